@@ -1,7 +1,7 @@
 # The modules, lower layers first: a module may use only what stands above it here.
 add_subdirectory(base)      # L0
 foreach(module log metrics os                        # L1
-               config loop store proto auth          # L2
+               config loop store proto auth record   # L2
                journal rpc                           # L3
                http consensus registry broker routing  # L4
                runtime                               # L5
