@@ -8,7 +8,7 @@
 #include "base/utf8.h"
 #include "broker/internal.h"
 #include "os/os.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 
 typedef Core__MessageBroker__Actors__V1__CloudEvent cloud_event;
 typedef Core__MessageBroker__Actors__V1__CloudEvent__AttributesEntry attribute_entry;

@@ -231,7 +231,7 @@ static void *loop_main(void *data)
     struct chassis_loop *loop = data;
     current_loop = loop;
     pthread_setname_np(pthread_self(), loop->name);
-    chassis_os_short_slice();
+    chassis_os_low_latency();
     pthread_mutex_lock(&loop->role);
     while (may_go_on(loop)) {
         turn(loop);

@@ -1,9 +1,9 @@
-/* The loop role: one libuv loop on its own thread, as an executor, with signals, child processes and
- * a probe of TCP ports. The only user of <uv.h>.
+/* The loop: one libuv loop on its own thread, as an executor, with signals, child processes and a
+ * probe of TCP ports. The only user of <uv.h>.
  *
- * A turn of the loop: wait → inbox → (end of turn) → due timers and I/O callbacks → (end of turn). At
- * each end of turn the deferred tasks run. While the thread waits, others may be the loop: what is
- * dispatched to its executor runs on the thread that has it.
+ * One iteration: wait → inbox → deferred tasks → due timers and I/O callbacks → deferred tasks.
+ * While the thread waits, a task that is dispatched to the loop runs on the caller's thread. That
+ * saves a wake-up.
  *
  * Invariants: tasks run in the order posted; a timer never runs early (libuv counts milliseconds,
  * delays are rounded up); a callback of this header runs on the loop thread only.

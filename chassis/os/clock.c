@@ -30,6 +30,16 @@ uint64_t chassis_os_monotonic_ns(void)
     return read_clock(CLOCK_MONOTONIC);
 }
 
+bool chassis_os_cond_wait_until(pthread_cond_t *cond, pthread_mutex_t *mutex, uint64_t deadline_ns)
+{
+    if (deadline_ns == UINT64_MAX) {
+        return pthread_cond_wait(cond, mutex) == 0;
+    }
+    struct timespec until = {.tv_sec = (time_t)(deadline_ns / CHASSIS_NS_PER_S),
+                             .tv_nsec = (long)(deadline_ns % CHASSIS_NS_PER_S)};
+    return pthread_cond_clockwait(cond, mutex, CLOCK_MONOTONIC, &until) == 0;
+}
+
 int chassis_os_boot_id(char out[37])
 {
     int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);

@@ -5,6 +5,7 @@
 #ifndef CHASSIS_OS_OS_H
 #define CHASSIS_OS_OS_H
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -21,29 +22,31 @@ static inline int64_t chassis_wall_ns(struct chassis_clock *clock)
     return clock->wall_ns(clock);
 }
 uint64_t chassis_os_monotonic_ns(void);
+/* pthread_cond_wait with a deadline in chassis_os_monotonic_ns(); UINT64_MAX = none. False when the
+ * deadline has passed. `cond` needs no attributes. Setting the wall clock has no effect on it. */
+bool chassis_os_cond_wait_until(pthread_cond_t *cond, pthread_mutex_t *mutex, uint64_t deadline_ns);
 /* The kernel's boot id (36 characters): tells a crash of the process from one of the machine. */
 int chassis_os_boot_id(char out[37]);
 
-/* An executor that is a thread with an inbox, timers and end-of-turn tasks. `stop` runs what is
+/* An executor that is a thread with an inbox, timers and deferred tasks. `stop` runs what is
  * queued, then joins. The name shows in ps and gdb (at most 15 characters). */
 int chassis_os_thread_start(const char *name, struct chassis_executor **ret_executor);
-/* The same, with a short slice. */
-int chassis_os_thread_start_prompt(const char *name, struct chassis_executor **ret_executor);
+/* The same as a low-latency thread. */
+int chassis_os_thread_start_low_latency(const char *name, struct chassis_executor **ret_executor);
 void chassis_os_thread_stop(struct chassis_executor *executor);
 
-/* Errands: what is dispatched to a thread executor that waits, by a thread that takes errands, is run
- * by that thread: not inside the call but when it says so, out of all roles it may be in by then, since
- * an errand may block. While it does the executor is this thread; what is posted to it meanwhile
- * waits, and goes to the executor's own thread after two turns. At most one waits at a time: what else
- * is dispatched is posted. Who takes errands must come to run them soon. */
-void chassis_os_errands_take(bool take); /* of the calling thread; none may wait */
-bool chassis_os_errand_waits(void);
-void chassis_os_errand_run(void);
+/* Caller-runs tasks save a wake-up. A thread that allows them and dispatches to an idle thread
+ * executor keeps the task and must run it soon. The task may block, so the thread first leaves all
+ * other executors. It then acts as that executor for at most two iterations. Tasks posted meanwhile
+ * keep their order. Only one task is pending at a time; further dispatches are posts. */
+void chassis_os_caller_runs_allow(bool allow); /* for the calling thread; no task may be pending */
+bool chassis_os_caller_task_pending(void);
+void chassis_os_caller_task_run(void);
 
-/* The calling thread is one that others wait for and that never runs long: where there are more threads
- * than processors it runs as soon as it is woken, before those that take long turns. Its share of the
- * processor stays what it was. On kernels before 6.12, or where it is forbidden, nothing happens. */
-void chassis_os_short_slice(void);
+/* Gives the calling thread short scheduler slices, so that it runs as soon as it is woken. For threads
+ * that others wait for. Its share of the processor stays the same. Does nothing before Linux 6.12 or
+ * where it is forbidden. */
+void chassis_os_low_latency(void);
 
 /* A pool of threads with one bounded queue: tasks run in parallel and in no order; only post is
  * allowed. try_post fails with CHASSIS_BUSY when `queue_max` tasks wait. */

@@ -1,19 +1,27 @@
 /* Scheduling of threads that others wait for. */
 #include <linux/sched.h>
-#include <linux/sched/types.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "os/os.h"
+
+/* The argument of sched_setattr(2). The kernel's header for it clashes with <pthread.h>. */
+struct scheduling {
+    uint32_t size, sched_policy;
+    uint64_t sched_flags;
+    int32_t sched_nice;
+    uint32_t sched_priority;
+    uint64_t sched_runtime, sched_deadline, sched_period;
+};
 
 enum { SLICE_NS = 100 * 1000 };
 
 /* The kernel reads the slice from sched_runtime since 6.12; before, it takes no notice of it. Threads
  * and processes started from here do not inherit it; they would lose a negative nice value with it, so
  * who has one, or another policy, keeps what was chosen. */
-void chassis_os_short_slice(void)
+void chassis_os_low_latency(void)
 {
-    struct sched_attr attr = {.size = sizeof attr};
+    struct scheduling attr = {.size = sizeof attr};
     if (syscall(SYS_sched_getattr, 0, &attr, sizeof attr, 0) == 0 &&
         attr.sched_policy == SCHED_NORMAL && attr.sched_nice >= 0) {
         attr.sched_flags |= SCHED_FLAG_RESET_ON_FORK;

@@ -12,7 +12,6 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/assert.h"
 #include "base/fault.h"
@@ -150,17 +149,8 @@ static const struct chassis_executor_ops thread_ops = {
 static void thread_wait(struct thread *t)
 {
     struct chassis_timer *first = t->errand ? NULL : chassis_timers_first(&t->timers);
-    if (first == NULL) {
-        t->waiting = true;
-        pthread_cond_wait(&t->wake, &t->lock);
-    } else {
-        struct timespec until = {
-            .tv_sec = (time_t)(first->due_ns / CHASSIS_NS_PER_S),
-            .tv_nsec = (long)(first->due_ns % CHASSIS_NS_PER_S),
-        };
-        t->waiting = true;
-        pthread_cond_timedwait(&t->wake, &t->lock, &until);
-    }
+    t->waiting = true;
+    chassis_os_cond_wait_until(&t->wake, &t->lock, first != NULL ? first->due_ns : UINT64_MAX);
     t->waiting = false;
 }
 
@@ -218,7 +208,7 @@ static void *thread_main(void *data)
     struct thread *t = data;
     current_thread = t;
     if (t->prompt) {
-        chassis_os_short_slice();
+        chassis_os_low_latency();
     }
     struct chassis_queue tasks;
     while (thread_next_turn(t, &tasks)) {
@@ -231,13 +221,13 @@ static void *thread_main(void *data)
 
 /* ---- errands ---- */
 
-void chassis_os_errands_take(bool take)
+void chassis_os_caller_runs_allow(bool take)
 {
     CHASSIS_ASSERT(errand.of == NULL);
     errand.taken = take;
 }
 
-bool chassis_os_errand_waits(void)
+bool chassis_os_caller_task_pending(void)
 {
     return errand.of != NULL;
 }
@@ -258,7 +248,7 @@ static bool give_back(struct thread *t, bool enough, struct chassis_queue *ret_t
     return true;
 }
 
-void chassis_os_errand_run(void)
+void chassis_os_caller_task_run(void)
 {
     struct thread *t = errand.of;
     const struct thread *before = current_thread;
@@ -288,11 +278,7 @@ static int start(const char *name, bool prompt, struct chassis_executor **ret_ex
     chassis_queue_init(&t->inbox);
     chassis_queue_init(&t->deferred);
     pthread_mutex_init(&t->lock, NULL);
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&t->wake, &attr);
-    pthread_condattr_destroy(&attr);
+    pthread_cond_init(&t->wake, NULL);
 
     /* Signals are for the loop: no role's thread may be the one the kernel picks for SIGTERM. */
     sigset_t all, before;
@@ -316,7 +302,7 @@ int chassis_os_thread_start(const char *name, struct chassis_executor **ret_exec
     return start(name, false, ret_executor);
 }
 
-int chassis_os_thread_start_prompt(const char *name, struct chassis_executor **ret_executor)
+int chassis_os_thread_start_low_latency(const char *name, struct chassis_executor **ret_executor)
 {
     return start(name, true, ret_executor);
 }

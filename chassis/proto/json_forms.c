@@ -2,7 +2,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "proto/json_parse.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 #include "proto/wire.h"
 
 /* Where a member of the object ahead begins, without consuming anything; NULL if it is not there. */

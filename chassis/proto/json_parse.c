@@ -6,8 +6,9 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "proto/json_parse.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 #include "proto/wire.h"
+#include "base/base64.h"
 
 size_t parse_block_begin(struct chassis_buf *out)
 {
@@ -184,7 +185,7 @@ int parse_base64(struct parser *p, const ProtobufCFieldDescriptor *field,
                         field->name);
     }
     size_t len;
-    if (!text_parse_base64(text, data, &len)) {
+    if (!base64_decode_to(text, BASE64_LENIENT, data, &len)) {
         return expected(p, field, "base64 text is");
     }
     *ret_bytes = chassis_view(data, len);

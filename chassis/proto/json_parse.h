@@ -5,7 +5,7 @@
 #ifndef CHASSIS_PROTO_JSON_PARSE_H
 #define CHASSIS_PROTO_JSON_PARSE_H
 
-#include "proto/json_lex.h"
+#include "base/json_lex.h"
 #include "proto/message.h"
 #include "proto/schema.h"
 

@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "proto/message.h"
 #include "proto/schema.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 #include "proto/wire.h"
 
 enum { DEPTH_MAX = 64, SMALL = 24 };

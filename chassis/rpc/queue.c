@@ -329,11 +329,11 @@ static void run_errand(struct rpc_queue *queue)
 {
     rpc_queue_leave(queue);
     bool stood_in = rpc_standin_begin(&queue->standin);
-    chassis_os_errand_run();
+    chassis_os_caller_task_run();
     if (stood_in) {
         rpc_standin_end(&queue->standin);
     } else {
-        chassis_os_errands_take(false);
+        chassis_os_caller_runs_allow(false);
     }
     rpc_queue_enter(queue);
 }
@@ -344,7 +344,7 @@ static void *queue_main(void *arg)
     rpc_queue_enter(queue);
     for (bool more = true; more;) {
         queue->until_ns = run_timers(queue);
-        if (chassis_os_errand_waits()) {
+        if (chassis_os_caller_task_pending()) {
             run_errand(queue);
         } else {
             more = wait_turn(queue, queue->until_ns);
@@ -356,8 +356,8 @@ static void *queue_main(void *arg)
 
 static void *queue_thread(void *arg)
 {
-    chassis_os_short_slice();
-    chassis_os_errands_take(true);
+    chassis_os_low_latency();
+    chassis_os_caller_runs_allow(true);
     return queue_main(arg);
 }
 

@@ -8,7 +8,8 @@
 #include "base/text.h"
 #include "base/utf8.h"
 #include "event.h"
-#include "proto/text.h"
+#include "base/json_text.h"
+#include "base/base64.h"
 
 typedef Core__MessageBroker__Actors__V1__CloudEvent__AttributesEntry attribute_entry;
 typedef Core__MessageBroker__Actors__V1__CloudEvent__CloudEventAttributeValue attribute_value;
@@ -145,7 +146,7 @@ static int parse_base64(struct chassis_arena *a, cloud_event *e, const struct dc
     e->data_case = DATA(BINARY_DATA);
     if (n->kind == DCTL_TEXT) {
         e->binary_data.data = chassis_arena_alloc(a, n->text.len + 1);
-        if (text_parse_base64(n->text, e->binary_data.data, &e->binary_data.len)) {
+        if (base64_decode_to(n->text, BASE64_LENIENT, e->binary_data.data, &e->binary_data.len)) {
             return 0;
         }
     }

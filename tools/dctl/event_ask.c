@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "event.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 
 typedef Draft__Events__V1__Filter filter;
 typedef Draft__Events__V1__Filter__Attributes filter_attributes;

@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "value.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 
 /* How: everything under its name, for people and scripts, or as a file says it, for reading back. */
 struct printing {

@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "proto/schema.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 #include "value.h"
 
 struct reading {

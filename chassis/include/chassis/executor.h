@@ -1,17 +1,17 @@
-/* Executors: where a role runs its work.
+/* Executors: run queues, such as the loop, the journal's writer and the workers.
  *
- * A role (loop, journal, apply, worker, …) is a run queue. Code is handed to it as a task that is
- * embedded in the object the work is about, so that passing work on allocates nothing. In production
- * an executor is a thread (or a libuv loop); in a simulation one thread runs all of them in a seeded
- * order over virtual time. Code that only knows this header runs the same in both.
+ * Work is handed over as a task that is embedded in its object, so handing over allocates nothing.
+ * In production an executor is a thread or a libuv loop. In a simulation one thread runs all
+ * executors in a seeded order over virtual time. Code that only knows this header runs the same in
+ * both. An iteration is one pass over the due timers and the queued tasks.
  *
- * Invariants: tasks of one executor run one at a time in the order posted; a task is posted at most
- * once until it runs (asserted); after post() the poster must not touch the object any more.
- * `defer` runs a task at the end of the present turn, after everything that was queued when the turn
- * began: this is where batches are closed. Deferring a task twice before it runs does nothing.
- * `dispatch` is a post whose task may run at once, inside the call, when the executor is idle: the
- * caller's thread then is the executor for one turn, and nobody has to be woken. An executor that is
- * a thread, whose tasks may block, is run when the caller's own turn is over (errands, os/os.h).
+ * Invariants: tasks of one executor run one at a time in the order posted. A task is posted at most
+ * once until it runs (asserted). After post() the poster must not touch the object any more.
+ * `defer` runs a task at the end of the present iteration: this is where batches are closed.
+ * Deferring a task twice before it runs does nothing.
+ * `dispatch` is a post that may save a wake-up: if the executor is idle, the caller's thread runs one
+ * iteration of it inside the call. Tasks of a thread executor may block, so they run only after the
+ * caller's own iteration (caller-runs tasks, os/os.h).
  * Threads: post and dispatch from any; post_after, cancel and defer only from the executor itself.
  * Ownership: a task or timer is caller's memory and must live until it ran or was cancelled.
  */
@@ -62,9 +62,9 @@ static inline void chassis_post(struct chassis_executor *ex, struct chassis_task
 {
     ex->ops->post(ex, task);
 }
-/* Post a task that is short and waited for, in a state in which it may run before this returns: no
- * lock is held that it or what else is due in its turn could want. For the last thing a step does
- * when nothing else is under way; where much is, threads that work beside one another do more. */
+/* Post a short task that somebody waits for. It may run before this returns, so hold no lock that
+ * any task of the executor could want. Use it as the last thing a step does, and only when little
+ * else is under way: under load, threads that work in parallel get more done. */
 static inline void chassis_dispatch(struct chassis_executor *ex, struct chassis_task *task)
 {
     (ex->ops->dispatch != NULL ? ex->ops->dispatch : ex->ops->post)(ex, task);

@@ -4,7 +4,7 @@
 
 #include "catalyst/event/check.h"
 #include "catalyst/event/wire.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 
 static const struct {
     const char *name;

@@ -4,7 +4,8 @@
 #include "catalyst/event/check.h"
 #include "catalyst/event/json.h"
 #include "catalyst/event/json_value.h"
-#include "proto/text.h"
+#include "base/json_text.h"
+#include "base/base64.h"
 
 /* What of an object is settled only when all its members are known. */
 struct reader {
@@ -142,7 +143,7 @@ static int put_base64(struct reader *r)
     uint8_t *bytes = chassis_arena_alloc(r->l.arena, r->data_base64.len + 1);
     size_t len;
     CHASSIS_ASSERT(bytes != NULL); /* the arena has no limit, the text has one */
-    if (!text_parse_base64(r->data_base64, bytes, &len)) {
+    if (!base64_decode_to(r->data_base64, BASE64_LENIENT, bytes, &len)) {
         return chassis_error_set(r->l.err, CHASSIS_MALFORMED, "'data_base64' is not base64");
     }
     cat_build_data(r->out, CAT_DATA_BINARY, chassis_view(bytes, len));

@@ -2,7 +2,7 @@
 #include "catalyst/event/attribute.h"
 #include "catalyst/event/json.h"
 #include "catalyst/event/json_value.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 
 static void put_name_view(struct chassis_buf *out, struct chassis_view name)
 {

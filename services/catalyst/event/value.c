@@ -1,7 +1,7 @@
 /* Values of attributes as text and back. */
 #include "base/assert.h"
 #include "catalyst/event/event.h"
-#include "proto/text.h"
+#include "base/json_text.h"
 
 void cat_value_print(const struct cat_value *value, struct chassis_buf *out)
 {

@@ -2,7 +2,7 @@
 #include "base/assert.h"
 #include "catalyst/event/check.h"
 #include "catalyst/filter/filter.h"
-#include "proto/json_lex.h"
+#include "base/json_lex.h"
 
 /* Lists of unknown length while they are read; the arena forgets the outgrown ones. */
 struct list {

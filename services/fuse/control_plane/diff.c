@@ -1,6 +1,6 @@
 #include "diff.h"
 
-#include "proto/text.h"
+#include "base/json_text.h"
 
 static void diff_messages(const ProtobufCMessage *from, const ProtobufCMessage *to,
                           const char *prefix, struct fuse_differences *out);

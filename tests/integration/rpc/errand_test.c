@@ -30,7 +30,7 @@ static void run_start(struct chassis_task *task)
     struct slow *slow = chassis_container_of(task, struct slow, start);
     chassis_dispatch(slow->ex, &slow->task);
     pthread_mutex_lock(&slow->lock);
-    slow->errand = chassis_os_errand_waits();
+    slow->errand = chassis_os_caller_task_pending();
     slow->dispatched = true;
     pthread_cond_broadcast(&slow->changed);
     pthread_mutex_unlock(&slow->lock);

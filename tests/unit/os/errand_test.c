@@ -50,8 +50,8 @@ static void wait_for_idle(struct chassis_executor *ex)
     for (;;) {
         struct job job = job_of(ex, NULL);
         chassis_dispatch(ex, &job.task);
-        if (chassis_os_errand_waits()) {
-            chassis_os_errand_run();
+        if (chassis_os_caller_task_pending()) {
+            chassis_os_caller_task_run();
             return;
         }
         test_wait_until(atomic_load(&job.ran));
@@ -64,14 +64,14 @@ static struct chassis_executor *start(void)
     assert_int_equal(chassis_os_thread_start("errand", &ex), 0);
     memset(order, 0, sizeof order);
     atomic_store(&n_order, 0);
-    chassis_os_errands_take(true);
+    chassis_os_caller_runs_allow(true);
     wait_for_idle(ex);
     return ex;
 }
 
 static void stop(struct chassis_executor *ex)
 {
-    chassis_os_errands_take(false);
+    chassis_os_caller_runs_allow(false);
     chassis_os_thread_stop(ex);
 }
 
@@ -80,10 +80,10 @@ static void an_errand_is_run_when_who_took_it_says_so(void **state)
     struct chassis_executor *ex = start();
     struct job job = job_of(ex, NULL);
     chassis_dispatch(ex, &job.task);
-    assert_true(chassis_os_errand_waits());
+    assert_true(chassis_os_caller_task_pending());
     assert_false(atomic_load(&job.ran));
-    chassis_os_errand_run();
-    assert_false(chassis_os_errand_waits());
+    chassis_os_caller_task_run();
+    assert_false(chassis_os_caller_task_pending());
     assert_true(atomic_load(&job.ran) && was_here(&job));
     assert_false(chassis_is_current(ex));
     stop(ex);
@@ -92,10 +92,10 @@ static void an_errand_is_run_when_who_took_it_says_so(void **state)
 static void without_taking_errands_a_dispatch_is_a_post(void **state)
 {
     struct chassis_executor *ex = start();
-    chassis_os_errands_take(false);
+    chassis_os_caller_runs_allow(false);
     struct job job = job_of(ex, NULL);
     chassis_dispatch(ex, &job.task);
-    assert_false(chassis_os_errand_waits());
+    assert_false(chassis_os_caller_task_pending());
     test_wait_until(atomic_load(&job.ran));
     assert_false(was_here(&job));
     stop(ex);
@@ -112,7 +112,7 @@ static void a_second_one_is_posted(void **state)
     test_wait_until(atomic_load(&second.ran));
     assert_false(was_here(&second));
     assert_false(atomic_load(&behind.ran)); /* it has its place behind the errand */
-    chassis_os_errand_run();
+    chassis_os_caller_task_run();
     test_wait_until(atomic_load(&behind.ran));
     assert_true(was_here(&first));
     stop(ex);
@@ -145,7 +145,7 @@ static void after_two_turns_the_rest_is_the_threads_own(void **state)
     inner[0] = job_of(ex, post_third);
     inner[1] = job_of(ex, note_third);
     chassis_dispatch(ex, &first.task);
-    chassis_os_errand_run();
+    chassis_os_caller_task_run();
     test_wait_until(atomic_load(&inner[1].ran));
     assert_string_equal(order, "123");
     assert_true(was_here(&first) && was_here(&inner[0]));
@@ -179,7 +179,7 @@ static void what_others_post_meanwhile_waits_for_its_end(void **state)
     struct chassis_executor *ex = start();
     struct job job = job_of(ex, let_others_post);
     chassis_dispatch(ex, &job.task);
-    chassis_os_errand_run();
+    chassis_os_caller_task_run();
     for (unsigned i = 0; i < 3; i++) {
         test_wait_until(atomic_load(&inner[i].ran));
     }
@@ -218,7 +218,7 @@ static void a_timer_set_by_an_errand_is_the_threads_own(void **state)
     struct chassis_executor *ex = start();
     struct job job = job_of(ex, arm_and_defer);
     chassis_dispatch(ex, &job.task);
-    chassis_os_errand_run();
+    chassis_os_caller_task_run();
     assert_true(atomic_load(&later.deferred_ran));
     test_wait_until(atomic_load(&later.ran));
     assert_false(pthread_equal(later.on, pthread_self()));
@@ -255,10 +255,10 @@ static void a_timer_that_is_due_meanwhile_waits(void **state)
         test_wait_until(atomic_load(&arm.ran));
         let_pass(2); /* it waits for the timer now, unless the machine is very busy */
         chassis_dispatch(ex, &job.task);
-        errand = chassis_os_errand_waits() && !atomic_load(&later.ran);
-        if (chassis_os_errand_waits()) {
+        errand = chassis_os_caller_task_pending() && !atomic_load(&later.ran);
+        if (chassis_os_caller_task_pending()) {
             job.work = errand ? outlast_the_timer : NULL;
-            chassis_os_errand_run();
+            chassis_os_caller_task_run();
         }
         test_wait_until(atomic_load(&later.ran) && atomic_load(&job.ran));
     }
@@ -281,10 +281,10 @@ static void an_executor_ends_after_the_errand_and_what_it_left(void **state)
         inner[1] = job_of(ex, note_third);
         chassis_dispatch(ex, &first.task);
         pthread_create(&stopper, NULL, stop_it, ex);
-        chassis_os_errand_run();
+        chassis_os_caller_task_run();
         pthread_join(stopper, NULL);
         assert_string_equal(order, "123");
-        chassis_os_errands_take(false);
+        chassis_os_caller_runs_allow(false);
     }
 }
 
@@ -300,13 +300,13 @@ static void count(struct job *job)
 
 static void *run_many(void *data)
 {
-    chassis_os_errands_take(true);
+    chassis_os_caller_runs_allow(true);
     for (unsigned i = 0; i < JOBS; i++) {
         struct job job = job_of(shared, count);
         chassis_dispatch(shared, &job.task);
-        if (chassis_os_errand_waits()) {
+        if (chassis_os_caller_task_pending()) {
             atomic_fetch_add(&errands_run, 1);
-            chassis_os_errand_run();
+            chassis_os_caller_task_run();
         }
         test_wait_until(atomic_load(&job.ran));
     }

@@ -268,7 +268,7 @@ static void a_prompt_thread_has_a_short_slice_and_what_it_starts_has_not(void **
         skip(); /* a kernel before 6.12, or somebody chose otherwise */
     }
     slices.task.run = on_prompt_thread;
-    assert_int_equal(chassis_os_thread_start_prompt("prompt", &thread), 0);
+    assert_int_equal(chassis_os_thread_start_low_latency("prompt", &thread), 0);
     chassis_post(thread, &slices.task);
     chassis_os_thread_stop(thread);
     assert_int_equal(slices.own.slice_ns, 100000);
@@ -403,6 +403,20 @@ static void the_boot_id_is_a_uuid(void **state)
     assert_true(chassis_wall_ns(chassis_clock_posix()) > 1700000000000000000LL);
 }
 
+static void a_wait_ends_at_its_deadline_on_the_monotonic_clock(void **state)
+{
+    (void)state;
+    pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+    pthread_cond_t cond = PTHREAD_COND_INITIALIZER;
+    uint64_t deadline_ns = chassis_os_monotonic_ns() + 20 * CHASSIS_NS_PER_MS;
+    pthread_mutex_lock(&mutex);
+    assert_false(chassis_os_cond_wait_until(&cond, &mutex, 0));
+    while (chassis_os_cond_wait_until(&cond, &mutex, deadline_ns)) {
+    }
+    pthread_mutex_unlock(&mutex);
+    assert_true(chassis_os_monotonic_ns() >= deadline_ns);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -412,6 +426,7 @@ int main(void)
         cmocka_unit_test(a_full_pool_refuses_and_a_permit_never_is),
         cmocka_unit_test(tasks_that_block_get_threads_of_their_own),
         cmocka_unit_test(a_thread_that_cannot_start_is_an_error_and_leaves_nothing),
+        cmocka_unit_test(a_wait_ends_at_its_deadline_on_the_monotonic_clock),
         cmocka_unit_test(a_prompt_thread_has_a_short_slice_and_what_it_starts_has_not),
         cmocka_unit_test(timers_come_in_order_whatever_is_cancelled),
         cmocka_unit_test(files_keep_what_was_written),

@@ -1,4 +1,4 @@
-#include "proto/text.h"
+#include "base/json_text.h"
 
 #include <errno.h>
 #include <math.h>
@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/base64.h"
 
 void text_print_string(struct chassis_view text, struct chassis_buf *out)
 {
@@ -35,60 +36,9 @@ void text_print_string(struct chassis_view text, struct chassis_buf *out)
 
 void text_print_base64(struct chassis_view data, struct chassis_buf *out)
 {
-    static const char alphabet[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    chassis_buf_reserve(out, (data.len + 2) / 3 * 4 + 3);
     chassis_buf_append_byte(out, '"');
-    for (size_t i = 0; i < data.len; i += 3) {
-        size_t n = data.len - i < 3 ? data.len - i : 3;
-        uint32_t v = (uint32_t)data.data[i] << 16 | (n > 1 ? (uint32_t)data.data[i + 1] << 8 : 0) |
-                     (n > 2 ? data.data[i + 2] : 0);
-        char quad[4] = {alphabet[v >> 18], alphabet[v >> 12 & 63],
-                        n > 1 ? alphabet[v >> 6 & 63] : '=', n > 2 ? alphabet[v & 63] : '='};
-        chassis_buf_append(out, quad, 4);
-    }
+    base64_encode(data, BASE64_PADDED, out);
     chassis_buf_append_byte(out, '"');
-}
-
-static int base64_digit(uint8_t c)
-{
-    if (c >= 'A' && c <= 'Z') {
-        return c - 'A';
-    }
-    if (c >= 'a' && c <= 'z') {
-        return c - 'a' + 26;
-    }
-    if (c >= '0' && c <= '9') {
-        return c - '0' + 52;
-    }
-    return c == '+' || c == '-' ? 62 : c == '/' || c == '_' ? 63 : -1;
-}
-
-bool text_parse_base64(struct chassis_view text, uint8_t *ret_data, size_t *ret_len)
-{
-    size_t digits = text.len, len = 0;
-    while (digits > 0 && text.len - digits < 2 && text.data[digits - 1] == '=') {
-        digits--;
-    }
-    if (digits % 4 == 1 || (digits != text.len && text.len % 4 != 0)) {
-        return false;
-    }
-    uint32_t bits = 0;
-    unsigned n_bits = 0;
-    for (size_t i = 0; i < digits; i++) {
-        int digit = base64_digit(text.data[i]);
-        if (digit < 0) {
-            return false;
-        }
-        bits = bits << 6 | (uint32_t)digit;
-        n_bits += 6;
-        if (n_bits >= 8) {
-            n_bits -= 8;
-            ret_data[len++] = (uint8_t)(bits >> n_bits);
-        }
-    }
-    *ret_len = len;
-    return true;
 }
 
 static bool print_special(double value, struct chassis_buf *out)

@@ -1,10 +1,10 @@
-#include "proto/json_lex.h"
+#include "base/json_lex.h"
 
 #include <stdio.h>
 
 #include "base/utf8.h"
-#include "proto/text.h"
-#include "proto/wire.h"
+#include "base/json_text.h"
+#include "base/hex.h"
 
 int lex_fail(struct lexer *l, int code, const char *format, ...)
 {
@@ -62,22 +62,8 @@ int lex_expect(struct lexer *l, char c)
 
 static int hex4(const uint8_t *p, const uint8_t *end)
 {
-    int value = 0;
-    if (end - p < 4) {
-        return -1;
-    }
-    for (int i = 0; i < 4; i++) {
-        int c = p[i];
-        int digit = c >= '0' && c <= '9'   ? c - '0'
-                    : c >= 'a' && c <= 'f' ? c - 'a' + 10
-                    : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                           : -1;
-        if (digit < 0) {
-            return -1;
-        }
-        value = value << 4 | digit;
-    }
-    return value;
+    uint64_t value;
+    return end - p >= 4 && hex_number(p, 4, HEX_ANY_CASE, &value) ? (int)value : -1;
 }
 
 static size_t put_utf8(uint8_t *out, uint32_t c)

@@ -2,8 +2,8 @@
  *
  * Threads: any. Printing appends; parsing returns false for what is not well-formed or out of range.
  */
-#ifndef CHASSIS_PROTO_TEXT_H
-#define CHASSIS_PROTO_TEXT_H
+#ifndef CHASSIS_BASE_JSON_TEXT_H
+#define CHASSIS_BASE_JSON_TEXT_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -15,8 +15,6 @@
 void text_print_string(struct chassis_view text, struct chassis_buf *out);
 /* Standard alphabet with padding (RFC 4648 §4), quoted. */
 void text_print_base64(struct chassis_view data, struct chassis_buf *out);
-/* Both alphabets, padding optional. `ret_data` has room for text.len bytes. */
-bool text_parse_base64(struct chassis_view text, uint8_t *ret_data, size_t *ret_len);
 /* The shortest text that reads back as the same number; NaN and infinities as quoted names. */
 void text_print_double(double value, struct chassis_buf *out);
 void text_print_float(float value, struct chassis_buf *out);

@@ -4,8 +4,8 @@
  * Invariants: after an error the lexer stays where it is and `err` holds line and column.
  * Threads: any. Ownership: strings without escapes borrow from the text, others lie in the arena.
  */
-#ifndef CHASSIS_PROTO_JSON_LEX_H
-#define CHASSIS_PROTO_JSON_LEX_H
+#ifndef CHASSIS_BASE_JSON_LEX_H
+#define CHASSIS_BASE_JSON_LEX_H
 
 #include <stdbool.h>
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/text.h"
+#include "base/json_text.h"
 
 static const int64_t timestamp_min = -62135596800, timestamp_max = 253402300799;
 static const int64_t duration_max = 315576000000;

@@ -1,0 +1,31 @@
+/* Addresses as text: "db:5432", "127.0.0.1:80", "[::1]:80". Nothing is looked up.
+ *
+ * Threads: any. Nothing allocates.
+ */
+#ifndef CHASSIS_BASE_HOST_PORT_H
+#define CHASSIS_BASE_HOST_PORT_H
+
+#include <chassis/buf.h>
+
+enum {
+    HOST_SIZE = 256,                /* a host and its NUL */
+    HOST_PORT_SIZE = HOST_SIZE + 8, /* with brackets, colon and port */
+};
+
+struct host_port {
+    char host[HOST_SIZE]; /* without brackets; empty in ":80" */
+    uint16_t port;        /* 0 if there is none */
+    bool has_port;
+    bool bracketed;
+};
+
+/* Splits "host" or "host:port". The port follows the last colon outside the brackets.
+ * False if the port is no decimal number up to 65535, if the host is too long or holds a NUL, or if
+ * a bracket is out of place. */
+bool host_port_split(struct chassis_view text, struct host_port *ret_address);
+/* The same for an address to connect to: it needs a host and a port other than 0. */
+bool host_port_parse(const char *text, struct host_port *ret_address);
+/* Writes "host:port" as snprintf would and returns `out`. A bare IPv6 host gets brackets. */
+char *host_port_join(const char *host, unsigned port, char *out, size_t size);
+
+#endif
