@@ -3,7 +3,7 @@ add_subdirectory(base)      # L0
 foreach(module log metrics os                        # L1
                config loop store proto auth record   # L2
                journal rpc                           # L3
-               http consensus registry broker routing  # L4
+               http consensus broker platform        # L4
                runtime                               # L5
                codegen)                              # a tool of the build
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/CMakeLists.txt)

@@ -1,9 +1,9 @@
-if(NOT TARGET chassis_http OR NOT TARGET chassis_registry OR NOT TARGET chassis_consensus
-        OR NOT TARGET chassis_broker OR NOT TARGET chassis_routing)
+if(NOT TARGET chassis_http OR NOT TARGET chassis_platform OR NOT TARGET chassis_consensus
+        OR NOT TARGET chassis_broker)
     return()
 endif()
 chassis_module(NAME runtime LAYER 5
     SOURCES boot.c brokers.c chassis.c cluster.c command_line.c life.c listeners.c notify.c ready.c reachable.c
             routes.c run.c settings.c stages.c
-    DEPS base log metrics os config loop store proto auth rpc http registry consensus broker routing)
+    DEPS base log metrics os config loop store proto auth rpc http consensus broker platform)
 target_compile_definitions(chassis_runtime PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")

@@ -1,3 +1,3 @@
-if(TARGET chassis_registry)
-    chassis_test(NAME registry KIND integration SOURCES registry_test.c fake.c DEPS registry loop)
+if(TARGET chassis_platform)
+    chassis_test(NAME registry KIND integration SOURCES registry_test.c fake.c DEPS platform loop)
 endif()

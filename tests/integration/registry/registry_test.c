@@ -2,7 +2,7 @@
 
 #include "fake.h"
 #include "loop/loop.h"
-#include "registry/registry.h"
+#include "platform/registry.h"
 
 static struct chassis_loop *loop;
 static struct fake fakes[2];

@@ -1,3 +1,3 @@
-if(TARGET chassis_routing)
-    chassis_test(NAME routing KIND integration SOURCES routing_test.c fake.c DEPS routing loop)
+if(TARGET chassis_platform)
+    chassis_test(NAME routing KIND integration SOURCES routing_test.c fake.c DEPS platform loop)
 endif()

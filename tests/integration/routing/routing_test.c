@@ -2,7 +2,7 @@
 
 #include "fake.h"
 #include "loop/loop.h"
-#include "routing/routing.h"
+#include "platform/routing.h"
 
 static struct chassis_loop *loop;
 static struct fake fake = {.mutex = PTHREAD_MUTEX_INITIALIZER};

@@ -3,7 +3,7 @@
 #include <time.h>
 
 #include "os/os.h"
-#include "registry/internal.h"
+#include "platform/registry_impl.h"
 
 enum { ASK_KEYS_NS = 1000000000 }; /* between reports hurried for unknown keys */
 

@@ -1,7 +1,7 @@
 #include <stdio.h>
 
 #include "base/fault.h"
-#include "registry/internal.h"
+#include "platform/registry_impl.h"
 
 struct loop_call {
     struct chassis_task task;

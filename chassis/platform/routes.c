@@ -8,7 +8,7 @@
  */
 #include <stdio.h>
 
-#include "routing/internal.h"
+#include "platform/routing_impl.h"
 
 static void next_route(struct chassis_routing *r);
 

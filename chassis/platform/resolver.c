@@ -7,7 +7,7 @@
  */
 #include <stdio.h>
 
-#include "registry/internal.h"
+#include "platform/registry_impl.h"
 
 struct chassis_resolution {
     struct chassis_list link; /* in the watch's users; empty before and after */

@@ -1,6 +1,6 @@
 /* What the files of this module share; included by no other module. */
-#ifndef CHASSIS_REGISTRY_INTERNAL_H
-#define CHASSIS_REGISTRY_INTERNAL_H
+#ifndef CHASSIS_PLATFORM_REGISTRY_IMPL_H
+#define CHASSIS_PLATFORM_REGISTRY_IMPL_H
 
 #include <pthread.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/prng.h"
-#include "registry/registry.h"
+#include "platform/registry.h"
 
 enum { REGISTRY_NODES_MAX = 16, REGISTRY_KEYS_MAX = 64, REGISTRY_WATCH_PROCESSES_MAX = 4096 };
 

@@ -24,7 +24,7 @@
  */
 #include <stdio.h>
 
-#include "registry/internal.h"
+#include "platform/registry_impl.h"
 
 enum { NONCE_LIFE_S = 90, SILENT_REPORTS = 3, INTERVAL_MIN_MS = 100, INTERVAL_MAX_MS = 60000 };
 enum { FINALIZE_MS = 1000, FINALIZE_PAUSE_MS = 100 }; /* of one attempt, and between two */

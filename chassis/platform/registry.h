@@ -11,8 +11,8 @@
  * any but the loop's.
  * Ownership: what options and registrations point to is copied; `loop` is borrowed.
  */
-#ifndef CHASSIS_REGISTRY_REGISTRY_H
-#define CHASSIS_REGISTRY_REGISTRY_H
+#ifndef CHASSIS_PLATFORM_REGISTRY_H
+#define CHASSIS_PLATFORM_REGISTRY_H
 
 #include <stdbool.h>
 

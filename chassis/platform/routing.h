@@ -11,8 +11,8 @@
  * loop's, one at a time.
  * Ownership: what options and routes point to is copied, but for the executor; `data` is borrowed.
  */
-#ifndef CHASSIS_ROUTING_ROUTING_H
-#define CHASSIS_ROUTING_ROUTING_H
+#ifndef CHASSIS_PLATFORM_ROUTING_H
+#define CHASSIS_PLATFORM_ROUTING_H
 
 #include <chassis/client.h>
 #include <chassis/executor.h>

@@ -1,6 +1,6 @@
 /* What the files of this module share; included by no other module. */
-#ifndef CHASSIS_ROUTING_INTERNAL_H
-#define CHASSIS_ROUTING_INTERNAL_H
+#ifndef CHASSIS_PLATFORM_ROUTING_IMPL_H
+#define CHASSIS_PLATFORM_ROUTING_IMPL_H
 
 #include <pthread.h>
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 
 #include "base/assert.h"
 #include "base/prng.h"
-#include "routing/routing.h"
+#include "platform/routing.h"
 #include "rpc/resolver.h"
 
 enum { ROUTING_ROUTES_MAX = 64, ROUTING_ADDRESS_SIZE = 256 };

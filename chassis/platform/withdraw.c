@@ -3,7 +3,7 @@
  *   (a call of keep.c ends) ──▶ Fuse known? ──▶ own routes: still ours? delete ──▶ AwaitWithdrawn ──▶ over
  *                                  └── read the record once; none: over
  */
-#include "routing/internal.h"
+#include "platform/routing_impl.h"
 
 static void next_own(struct chassis_routing *r);
 

@@ -1,10 +1,10 @@
 /* Opening and closing; where Fuse is. */
-#include "routing/routing.h"
+#include "platform/routing.h"
 
 #include <stdio.h>
 
 #include "base/fault.h"
-#include "routing/internal.h"
+#include "platform/routing_impl.h"
 
 static char fuse_record[] = "fuse_address";
 static char plain_kind[] = "type.googleapis.com/core.registry.key_value.v1.Value";

@@ -4,7 +4,7 @@
 #include <google/protobuf/duration.pb-c.h>
 
 #include "proto/message.h"
-#include "routing/internal.h"
+#include "platform/routing_impl.h"
 
 typedef Core__ControlPlane__Networking__V1__RouteMatch match_message;
 
