@@ -3,8 +3,8 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 
-void record_encode(struct chassis_buf *buf, const struct record_header *h,
-                   struct chassis_view payload)
+void journal_record_encode(struct chassis_buf *buf, const struct record_header *h,
+                           struct chassis_view payload)
 {
     size_t size = record_size(payload.len);
     chassis_buf_reserve(buf, size);

@@ -60,8 +60,8 @@ static inline size_t record_size(size_t payload_len)
     return (RECORD_HEADER_SIZE + payload_len + 7) & ~(size_t)7;
 }
 /* Appends header, payload and padding. */
-void record_encode(struct chassis_buf *buf, const struct record_header *header,
-                   struct chassis_view payload);
+void journal_record_encode(struct chassis_buf *buf, const struct record_header *header,
+                           struct chassis_view payload);
 /* The fields, whatever they are; false if the magic is another. */
 bool record_header_decode(const uint8_t bytes[RECORD_HEADER_SIZE], struct record_header *ret);
 /* `bytes` holds header and payload. */

@@ -55,7 +55,7 @@ uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
     h->format = h->kind == RECORD_COPY ? JOURNAL_FORMAT : JOURNAL_FORMAT_OLDEST;
     h->sequence = ++j->last_sequence;
     h->durable = j->synced_sequence;
-    record_encode(&part->bytes, h, payload);
+    journal_record_encode(&part->bytes, h, payload);
     part->last_sequence = h->sequence;
     *ret_at = (struct place){j->tail_segment, j->tail_offset};
     j->tail_offset += (uint32_t)size;

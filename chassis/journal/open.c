@@ -157,7 +157,7 @@ static int end_clean(struct chassis_journal *j, struct journal_walk *walk)
                               .sequence = walk->last_sequence + 1,
                               .durable = walk->last_sequence};
     struct chassis_buf bytes = {0};
-    record_encode(&bytes, &h, chassis_view(NULL, 0));
+    journal_record_encode(&bytes, &h, chassis_view(NULL, 0));
     int rc = j->disk->ops->write(tail->file, walk->tail_offset, bytes.data, bytes.len);
     if (rc == 0) {
         rc = j->disk->ops->sync(tail->file);
