@@ -256,7 +256,7 @@ void http_op_read(struct chassis_call *call);
 
 /* route.c */
 extern const struct chassis_transport_ops http_ops_route;
-void http_routes_init(struct chassis_http *http);
+int http_routes_init(struct chassis_http *http, struct chassis_error *err);
 void http_routes_fini(struct chassis_http *http);
 /* A route has this path; the answer to the head. */
 bool http_route_accept(struct http_exchange *x, enum MHD_Result *ret_result);

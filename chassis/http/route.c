@@ -32,12 +32,19 @@ static struct http_route *route_new(struct chassis_http *http,
     r->route = *route;
     r->name = (char *)name.data;
     r->path_len = strlen(route->path);
-    r->method = (struct chassis_method){
-        .name = r->name, .path = r->name, .service = "http", .kind = CHASSIS_SERVER_STREAM};
+    /* The chassis ends streams on the loop itself. Only a lasting route expects that. */
+    bool unary = route->runs_on == CHASSIS_ON_LOOP && !route->lasting;
+    r->method = (struct chassis_method){.name = r->name,
+                                        .path = r->name,
+                                        .service = "http",
+                                        .kind = unary ? CHASSIS_UNARY : CHASSIS_SERVER_STREAM};
     r->binding = (struct chassis_method_binding){.method = &r->method, .message = invoke};
     r->options[0] = (struct chassis_method_options){.method = r->name,
                                                     .access = route->access,
                                                     .never_blocks = route->never_blocks,
+                                                    .runs_on = route->runs_on,
+                                                    .state_bytes = route->state_bytes,
+                                                    .prepare = route->prepare,
                                                     .request_bytes_max = route->body_bytes_max};
     r->type = (struct chassis_service_type){.name = "http", .methods = &r->binding, .n_methods = 1};
     r->service = (struct chassis_service){
@@ -52,16 +59,20 @@ static int by_length(const void *a, const void *b)
     return ((*x)->path_len < (*y)->path_len) - ((*x)->path_len > (*y)->path_len);
 }
 
-void http_routes_init(struct chassis_http *http)
+int http_routes_init(struct chassis_http *http, struct chassis_error *err)
 {
+    int rc = 0;
     size_t n = http->options.n_routes;
     CHASSIS_ASSERT(n == 0 || http->options.server != NULL);
     http->routes = chassis_base_alloc((n + 1) * sizeof(struct http_route *));
     for (size_t i = 0; i < n; i++) {
         CHASSIS_ASSERT(http->options.routes[i].path[0] == '/');
         http->routes[i] = route_new(http, &http->options.routes[i]);
+        rc = rc == 0 ? chassis_server_validate(http->options.server, &http->routes[i]->service, err)
+                     : rc;
     }
     qsort(http->routes, n, sizeof(struct http_route *), by_length);
+    return rc;
 }
 
 void http_routes_fini(struct chassis_http *http)

@@ -432,8 +432,8 @@ int chassis_http_start(const struct chassis_http_options *options, struct chassi
     fill_defaults(http);
     make_metrics(http);
     collect_types(http);
-    http_routes_init(http);
-    int rc = http->options.identity != NULL ? http_tls_open(http, err) : 0;
+    int rc = http_routes_init(http, err);
+    rc = rc == 0 && http->options.identity != NULL ? http_tls_open(http, err) : rc;
     rc = rc == 0 ? open_listeners(http, err) : rc;
     if (rc == 0) {
         rc = start_thread(http);

@@ -29,6 +29,22 @@ struct rpc_pairs {
     size_t n, cap;
 };
 
+/* Of a call whose method runs on the loop (deliver_loop.c). Guarded by the call's lock. */
+struct rpc_loop_call {
+    struct chassis_executor *executor; /* where the task is posted or running; NULL = nowhere */
+    struct rpc_message *first, *last;  /* of a stream from the client: read and not yet freed */
+    struct chassis_error *rejection;   /* ends the call after the messages that wait */
+    void (*on_drain)(struct chassis_call *, void *);
+    void *on_drain_data;
+    uint32_t n_waiting; /* messages that the handler has not seen */
+    bool started;       /* from here on only the loop ends the call */
+    bool open_due, end_due, writable_due;
+    bool preparing;
+    bool handled;      /* the handler has seen a message */
+    bool first_in_use; /* the handler has seen `first` */
+    bool drained;      /* on_drain has run */
+};
+
 struct chassis_call {
     /* these outlive the call: the object goes back to the server's pool */
     struct chassis_server *server;
@@ -61,8 +77,10 @@ struct chassis_call {
     void (*on_writable)(struct chassis_call *, void *);
     void *on_writable_data;
     atomic_uint n_writable; /* how often there was room again */
+    struct rpc_loop_call loop;
 
-    struct chassis_task task; /* the step, on a worker */
+    struct chassis_task task; /* runs steps on a worker or the loop */
+    bool prepared;            /* the next message needs no `prepare` */
     enum rpc_step step;
     const void *request; /* of the step */
     struct chassis_view raw_request;
@@ -97,6 +115,7 @@ struct chassis_call {
 
     struct chassis_arena arena;         /* of the call */
     struct chassis_arena message_arena; /* of one message of a stream from the client */
+    struct chassis_arena answer_arena;  /* set up on first use */
     _Alignas(16) uint8_t first[];       /* RPC_FIRST bytes; lean: RPC_FIRST_OWN */
 };
 
@@ -106,13 +125,18 @@ static inline bool rpc_client_streams(const struct chassis_call *call)
     return kind == CHASSIS_CLIENT_STREAM || kind == CHASSIS_BIDI_STREAM;
 }
 
-/* Of streams whose messages are handled as they came there are many, open for long. */
+/* These streams keep no message in the call object. There are many of them, open for long. */
 static inline bool rpc_call_is_lean(const struct chassis_server_method *method)
 {
     enum chassis_method_kind kind = method->method->kind;
-    return method->encoded && (kind == CHASSIS_CLIENT_STREAM || kind == CHASSIS_BIDI_STREAM);
+    return (method->encoded || method->runs_on == CHASSIS_ON_LOOP) &&
+           (kind == CHASSIS_CLIENT_STREAM || kind == CHASSIS_BIDI_STREAM);
 }
 
+/* For a call found in the server's list, under its lock. False: the call is being freed. */
+bool rpc_call_try_ref(struct chassis_call *call);
+/* Ends the call on this thread, unless it has ended. */
+void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *err);
 void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
                    struct chassis_view value);
 /* google.rpc.Status {1 code, 2 message, 3 repeated Any}. */

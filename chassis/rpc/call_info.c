@@ -67,6 +67,19 @@ struct chassis_arena *chassis_call_arena(struct chassis_call *call)
     return &call->arena;
 }
 
+struct chassis_arena *chassis_call_answer_arena(struct chassis_call *call)
+{
+    if (call->answer_arena.limit == 0) {
+        chassis_arena_init(&call->answer_arena, NULL, 0, 0);
+    }
+    return &call->answer_arena;
+}
+
+const void *chassis_call_request(const struct chassis_call *call)
+{
+    return call->request;
+}
+
 size_t chassis_call_request_max(const struct chassis_call *call)
 {
     return call->method->request_bytes_max;

@@ -524,8 +524,7 @@ void rpc_grpc_call_accept(struct rpc_slot *slot, const struct chassis_server_met
     struct rpc_grpc_call *g = call_take(slot, call);
     struct chassis_server *server = slot->listener->owner->server;
     bool generic = slot->method == NULL, unary = method->method->kind == CHASSIS_UNARY;
-    bool inline_unary =
-        unary && !generic && (method->never_blocks || server->options.workers == NULL);
+    bool inline_unary = unary && !generic && method->runs_on == CHASSIS_ON_QUEUE;
     g->core = chassis_call_new(server, method, &grpc_ops, g, deadline_ns);
     g->core->metadata_bytes = rpc_grpc_metadata_bytes(&g->metadata);
     if (!inline_unary) { /* cancellation must be seen while the handler is elsewhere */

@@ -189,7 +189,7 @@ static const struct chassis_service_type type = {.name = "grpc.health.v1.Health"
 static const struct chassis_method_options options[] = {
     {.method = "*",
      .access = CHASSIS_ACCESS_PUBLIC,
-     .never_blocks = true,
+     .runs_on = CHASSIS_ON_QUEUE,
      .idempotent = true,
      .request_bytes_max = 4096},
     {.method = NULL},

@@ -158,8 +158,13 @@ static int limits_begin(struct chassis_call *call, struct chassis_error *err)
 int rpc_intercept_bytes(struct chassis_call *call, size_t bytes, struct chassis_error *err)
 {
     struct chassis_server *server = call->server;
-    chassis_server_unreserve(server, call->permit_bytes);
-    call->permit_bytes = 0;
+    size_t max = call->method->request_bytes_max;
+    if (bytes > max) {
+        return chassis_error_set(
+            err, CHASSIS_RESOURCE_EXHAUSTED,
+            "message of %zu bytes to '%s' is larger than the limit of %zu bytes", bytes,
+            call->method->method->path, max);
+    }
     if (!chassis_server_reserve(server, bytes)) {
         return chassis_error_set(
             err, CHASSIS_RESOURCE_EXHAUSTED,
@@ -167,7 +172,6 @@ int rpc_intercept_bytes(struct chassis_call *call, size_t bytes, struct chassis_
             "of this server: try again later",
             server->options.call_bytes_max);
     }
-    call->permit_bytes = bytes;
     return 0;
 }
 

@@ -14,8 +14,7 @@ int rpc_intercept_begin(struct chassis_call *call, struct chassis_error *err);
 void rpc_intercept_end(struct chassis_call *call);
 /* Give back permits. */
 void rpc_intercept_release(struct chassis_call *call);
-/* A message of `bytes` came in: takes a permit for them until the call goes (streams: replaces the
- * permit of the message before). */
+/* Admits a message: checks its size and reserves its bytes. The caller unreserves them. */
 int rpc_intercept_bytes(struct chassis_call *call, size_t bytes, struct chassis_error *err);
 
 #endif

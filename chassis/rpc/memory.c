@@ -53,11 +53,9 @@ static struct chassis_call *slowest(struct chassis_server *server, uint64_t now_
             found = call;
         }
     }
-    unsigned refs = found != NULL ? atomic_load(&found->refs) : 0;
-    while (refs != 0 && !atomic_compare_exchange_weak(&found->refs, &refs, refs + 1)) {
-    }
+    found = found != NULL && rpc_call_try_ref(found) ? found : NULL;
     pthread_mutex_unlock(&server->pool_lock);
-    return refs != 0 ? found : NULL;
+    return found;
 }
 
 bool rpc_memory_drop_slowest(struct chassis_server *server)

@@ -266,7 +266,7 @@ static const struct chassis_service_type types[] = {
 static const struct chassis_method_options options[] = {
     {.method = "*",
      .access = CHASSIS_ACCESS_PUBLIC,
-     .never_blocks = true,
+     .runs_on = CHASSIS_ON_QUEUE,
      .request_bytes_max = 65536},
     {.method = NULL},
 };

@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "os/os.h"
+#include "rpc/deliver.h"
 #include "rpc/quota.h"
 #include "rpc/server_impl.h"
 
@@ -96,7 +97,26 @@ static const struct chassis_method_options *options_of(const struct chassis_serv
     return all;
 }
 
-static int options_check(const struct chassis_service *service, struct chassis_error *err)
+static enum chassis_runs_on runs_on(const struct chassis_method_options *o)
+{
+    return o->never_blocks && o->runs_on == CHASSIS_ON_WORKER ? CHASSIS_ON_QUEUE : o->runs_on;
+}
+
+/* NULL if the options can be met. */
+static const char *options_problem(const struct chassis_server *server,
+                                   const struct chassis_method_options *o)
+{
+    if (runs_on(o) == CHASSIS_ON_LOOP && server->options.loop == NULL) {
+        return "it runs on the loop, but the server has none";
+    }
+    if (runs_on(o) == CHASSIS_ON_QUEUE && o->prepare != NULL) {
+        return "'prepare' does not go with CHASSIS_ON_QUEUE: use CHASSIS_ON_LOOP";
+    }
+    return NULL;
+}
+
+int chassis_server_validate(const struct chassis_server *server,
+                            const struct chassis_service *service, struct chassis_error *err)
 {
     for (const struct chassis_method_options *o = service->options; o != NULL && o->method != NULL;
          o++) {
@@ -108,6 +128,11 @@ static int options_check(const struct chassis_service *service, struct chassis_e
             return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                      "service '%s' has options for '%s', which is no method of it",
                                      service->type->name, o->method);
+        }
+        const char *problem = options_problem(server, o);
+        if (problem != NULL) {
+            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "method '%s' of '%s': %s",
+                                     o->method, service->type->name, problem);
         }
     }
     return 0;
@@ -153,13 +178,20 @@ static struct chassis_server_method *method_new(struct chassis_server *server,
     m->idempotent = binding->method->idempotency == CHASSIS_NO_SIDE_EFFECTS;
     if (o != NULL) {
         m->access = o->access;
-        m->never_blocks = o->never_blocks;
+        m->runs_on = runs_on(o);
+        m->state_bytes = o->state_bytes;
+        m->prepare = o->prepare;
+        m->prepare_each = o->prepare_each;
+        m->read_ahead = o->read_ahead != 0 ? o->read_ahead : 1;
         m->idempotent = m->idempotent || o->idempotent;
         m->encoded = o->encoded;
         m->rare = o->rare;
         if (o->request_bytes_max != 0 && o->request_bytes_max < m->request_bytes_max) {
             m->request_bytes_max = o->request_bytes_max;
         }
+    }
+    if (m->runs_on == CHASSIS_ON_WORKER && server->options.workers == NULL) {
+        m->runs_on = CHASSIS_ON_QUEUE;
     }
     m->metrics = chassis_base_zalloc(sizeof *m->metrics);
     m->metrics->seconds =
@@ -189,7 +221,7 @@ int chassis_server_add(struct chassis_server *server, struct chassis_service ser
                                      "service '%s' is registered twice", service.type->name);
         }
     }
-    int rc = options_check(&service, err);
+    int rc = chassis_server_validate(server, &service, err);
     if (rc != 0) {
         return rc;
     }
@@ -260,7 +292,9 @@ uint16_t chassis_server_port(const struct chassis_server *server, unsigned liste
 
 void chassis_server_refuse(struct chassis_server *server)
 {
-    atomic_store(&server->refusing, true);
+    if (!atomic_exchange(&server->refusing, true)) {
+        rpc_loop_drain(server);
+    }
 }
 
 static void wait_idle(struct chassis_server *server, uint64_t grace_ms)

@@ -36,7 +36,11 @@ struct chassis_server_method {
     const struct chassis_method_binding *binding;
     const struct chassis_service *service;
     enum chassis_access access;
-    bool never_blocks;
+    enum chassis_runs_on runs_on;
+    size_t state_bytes;
+    chassis_prepare_fn prepare;
+    bool prepare_each;
+    uint32_t read_ahead; /* at least 1 */
     bool idempotent;
     bool encoded;
     bool rare;
@@ -59,6 +63,8 @@ struct chassis_server_options {
     unsigned n_listeners;
     /* Where handlers that may block run; NULL: on the completion-queue (transport's) thread. */
     struct chassis_executor *workers;
+    /* For methods with CHASSIS_ON_LOOP. It must run until the server is freed. */
+    struct chassis_executor *loop;
     unsigned
         n_queues; /* completion-queue threads; 0 = 1 on up to 2 cores, else cores / 2, at most 4 */
 
@@ -93,9 +99,13 @@ struct chassis_server_options {
 int chassis_server_new(const struct chassis_server_options *options,
                        struct chassis_server **ret_server, struct chassis_error *err);
 /* CHASSIS_ALREADY_EXISTS for a service that is there; CHASSIS_INVALID_ARGUMENT for an option row
- * that names no method. The tables and handlers are borrowed. */
+ * that names no method or cannot be met.
+ * The tables and handlers are borrowed. */
 int chassis_server_add(struct chassis_server *server, struct chassis_service service,
                        struct chassis_error *err);
+/* The check of the options that chassis_server_add makes. */
+int chassis_server_validate(const struct chassis_server *server,
+                            const struct chassis_service *service, struct chassis_error *err);
 /* A method of a transport's own, which no path leads to and which is not listed. `service` and
  * `binding` are borrowed as long as the server lives; allowed after start. Its options must be the
  * service's. The answer lives as long as the server. */
@@ -108,7 +118,8 @@ uint16_t chassis_server_port(const struct chassis_server *server, unsigned liste
 /* Refuse new calls with UNAVAILABLE, let those in flight finish for `grace_ms`, then cancel them
  * and wait until every transport has released its calls. Listeners are closed afterwards. */
 void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms);
-/* Only the refusing: from now on new calls of every transport get UNAVAILABLE. */
+/* The first step of a drain. New calls of every transport get UNAVAILABLE. Calls on the loop are
+ * notified by tasks that are posted before this returns. */
 void chassis_server_refuse(struct chassis_server *server);
 /* NULL is fine; drains with no grace if that was not done. */
 void chassis_server_free(struct chassis_server *server);

@@ -64,6 +64,7 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
     struct chassis_server_options options = {
         .listeners = listeners,
         .n_listeners = second ? 2 : 1,
+        .loop = chassis_loop_executor(c->loop),
         .workers = chassis_os_pool_executor(c->workers),
         .types = chassis_dynamic_types(c->types),
         .message_bytes_max = s->message_bytes_max,

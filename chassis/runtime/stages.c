@@ -263,6 +263,7 @@ static int begin_closing(void *data)
 
 void unstage_runners(struct chassis *c)
 {
+    chassis_server_refuse(c->server); /* a boot that failed has had no drain to end its streams */
     chassis_loop_call(c->loop, stop_runners, c);
     while (c->n_closers > 0) {
         struct closing k = {.closer = c->closers[--c->n_closers]};

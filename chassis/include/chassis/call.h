@@ -8,18 +8,29 @@
  *     }
  *
  * Invariants:
- *  - a handler ends its call exactly once, now or later, from any role: reply, finish or fail.
- *    Until then the call and its arena live, even when the client is gone; afterwards it must not be
- *    touched;
- *  - a request message lives until the call ends (unary, server stream) or until the message
- *    handler returns (client and bidi streams);
- *  - messages of one call are delivered one at a time and in order; the next is read when the
- *    handler returned, unless it called chassis_call_hold();
- *  - what is sent is encoded (or copied) before the function returns.
- * Threads: handlers run on a worker, or on a completion-queue thread if the method "never blocks";
- * on_cancel and on_writable callbacks run on a completion-queue thread and must not block: pass work
- * on to your executor. The functions below may be called from any role, but for one call not by two
- * roles at the same time (chassis_call_cancelled and chassis_call_send excepted).
+ *  - A call is ended exactly once, now or later: reply, finish or fail.
+ *  - Until then the call and its memory live, even when the client is gone. Afterwards they live only
+ *    for a handler that is still running, and for whoever has a reference.
+ *  - The request of a unary call or server stream lives until the call ends. A message of a stream from
+ *    the client lives until its handler returns.
+ *  - Messages of one call are handled one at a time and in order.
+ *  - What is sent is encoded or copied before the function returns.
+ *
+ * Threads: the option `runs_on` of the method decides (<chassis/service.h>).
+ *
+ * CHASSIS_ON_WORKER and CHASSIS_ON_QUEUE
+ *  - on_cancel and on_writable run on the thread that received the call. They must not block.
+ *  - Any thread may use and end the call, but only one at a time. chassis_call_cancelled and
+ *    chassis_call_send are always safe.
+ *
+ * CHASSIS_ON_LOOP
+ *  - Handlers and all callbacks run on the loop, one at a time.
+ *  - Only the loop ends the call. Other threads may send, and ask for the end with chassis_call_abort.
+ *  - Once its handler has run, the chassis never ends a unary call. It can be passed to work that
+ *    completes later.
+ *  - The chassis ends a stream when it is cancelled, when a message is rejected, and at a drain.
+ *    Messages that were read before are handled first. Release what the stream uses in on_end.
+ *  - chassis_call_hold puts that off while work for the stream is pending.
  */
 #ifndef CHASSIS_CALL_H
 #define CHASSIS_CALL_H
@@ -45,7 +56,7 @@ struct chassis_pair {
 struct chassis_peer {
     const char *address; /* "ipv4:127.0.0.1:50312" */
     const char *name;    /* from the client certificate (SAN, else CN); empty without mTLS */
-    bool loopback; /* the request was made on this machine and came by no proxy */
+    bool loopback;       /* the request was made on this machine and came by no proxy */
     bool encrypted;
     enum chassis_access access; /* the highest class the caller has proved */
     const char *process;        /* pid of the signed token, empty without one */
@@ -55,12 +66,17 @@ struct chassis_peer {
 const struct chassis_method *chassis_call_method(const struct chassis_call *call);
 /* The `data` the service was registered with. */
 void *chassis_call_data(const struct chassis_call *call);
-/* The handler's own pointer, for what it keeps between messages. */
+/* The request, or the message being handled. NULL for methods with `encoded`. */
+const void *chassis_call_request(const struct chassis_call *call);
+/* What the handler keeps for this call. With the option `state_bytes` it is there from the start. */
 void chassis_call_set_state(struct chassis_call *call, void *state);
 void *chassis_call_state(const struct chassis_call *call);
 /* Memory that lives as long as the call; bounded by the server's per-call limit. Only from the role
  * that has the call in hand. */
 struct chassis_arena *chassis_call_arena(struct chassis_call *call);
+/* Memory to build the answer in. It has no limit, so allocations never fail: the handler bounds the
+ * size of its answer. It is freed when the call ends. */
+struct chassis_arena *chassis_call_answer_arena(struct chassis_call *call);
 /* Where an answer is sent at the least cost: the thread of the call's completion queue, for tasks
  * that never block; handlers that never block and callbacks run there, too, so state that only they
  * touch needs no lock. Can post and defer: a deferred task runs when the messages at hand have been
@@ -84,21 +100,28 @@ const char *chassis_call_trace_id(const struct chassis_call *call);
 /* The full traceparent header for a call made on behalf of this one. */
 const char *chassis_call_traceparent(const struct chassis_call *call);
 
-/* The client cancelled, is gone, or the deadline passed. The handler still has to end the call, with
- * one exception: a stream from the client that waits for its next message and has no on_cancel is
- * ended for it. (So a handler that keeps the call to send from elsewhere sets on_cancel.) */
+/* The client cancelled, is gone, or the deadline passed. The handler still has to end the call.
+ * Without on_cancel the chassis ends two kinds itself: a stream on the loop, and a stream that waits
+ * for the client's next message. */
 bool chassis_call_cancelled(const struct chassis_call *call);
-/* `cb` once when that happens (at once if it has); not called any more after the call ended. */
+/* `cb` runs once when that happens, never after the end. If it has happened, `cb` runs at once; on the
+ * loop, after the caller has returned. */
 void chassis_call_on_cancel(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
                             void *data);
+/* Only for CHASSIS_ON_LOOP. `cb` runs once when the service drains, and should end the call soon.
+ * Without it a stream is ended with CHASSIS_SHUTTING_DOWN. That status makes the client of a stream go
+ * on at another node. */
+void chassis_call_on_drain(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
+                           void *data);
 
-/* `cb` once when the call has ended, whoever ended it (the server itself, after a malformed message):
- * on the role that ended it, which must not be kept waiting. The call's memory is still there. */
+/* `cb` runs once, inside the function that ends the call, also when the chassis ends it. It must not
+ * block. The call's state and arena are still there. `prepare` may set it to free what it made. */
 void chassis_call_on_end(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
                          void *data);
 /* Keep the memory of the call and its arena, for who may come after its end. */
 void chassis_call_ref(struct chassis_call *call);
 void chassis_call_unref(struct chassis_call *call);
+bool chassis_call_ended(const struct chassis_call *call);
 /* As chassis_call_fail_error, but nothing happens if the call has ended meanwhile: for ending a
  * stream beside its handler. Needs a reference or a lock that on_end takes. */
 void chassis_call_abort(struct chassis_call *call, const struct chassis_error *err);
@@ -147,7 +170,9 @@ void chassis_call_fail(struct chassis_call *call, int code, const char *format, 
     CHASSIS_PRINTF(3, 4);
 void chassis_call_fail_error(struct chassis_call *call, const struct chassis_error *err);
 
-/* Client and bidi streams: inside the message handler, do not read on; later read on. */
+/* Streams: no further message is handled between hold and resume. Call hold inside a handler.
+ * On the loop the present message also stays valid, and the chassis does not end the stream.
+ * Callbacks still run. A stream that is held may be ended without a resume. */
 void chassis_call_hold(struct chassis_call *call);
 void chassis_call_resume(struct chassis_call *call);
 

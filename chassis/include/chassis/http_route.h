@@ -12,7 +12,7 @@
  * metrics, trace context, deadline, cancellation and back-pressure are those of RPCs. While a handler
  * is at it the connection is suspended and costs no thread.
  *
- *     chassis_http_answer        the whole answer, now or later, from any role
+ *     chassis_http_answer        the whole answer, now or later
  *     chassis_http_begin         status and headers; then chassis_call_send_bytes pieces of the body,
  *                                refused with CHASSIS_RESOURCE_EXHAUSTED while the client reads too
  *                                slowly (chassis_call_on_writable), then chassis_call_finish
@@ -23,8 +23,8 @@
  * Invariants: the longest path of a route wins; another method of a path that has routes is answered
  * 405 with what is allowed; RPCs and the pages of the chassis itself (/livez …) come first. OPTIONS is
  * answered by the chassis, as a browser's preflight; a route for OPTIONS gets those that are none.
- * Threads: handlers run on a worker, or on the http thread if the route "never blocks"; the functions
- * below as those of calls.
+ * Threads: as for calls; CHASSIS_ON_QUEUE is the http thread. On the loop a `lasting` route follows the
+ * rules for streams, any other those for unary calls.
  * Ownership: a route is copied, its texts are borrowed; a request lives until its call ends.
  */
 #ifndef CHASSIS_HTTP_ROUTE_H
@@ -46,11 +46,15 @@ struct chassis_http_route {
     const char *method;
     const char *path; /* "/events": this path and everything below it ("/events/orders") */
     enum chassis_access access;
-    bool never_blocks;
+    bool never_blocks;     /* deprecated: the same as runs_on = CHASSIS_ON_QUEUE */
     bool lasting;          /* no deadline: the answer may go on for ever */
     size_t body_bytes_max; /* 0 = the server's limit */
     void (*handle)(struct chassis_call *call, const struct chassis_http_request *request);
     void *data; /* chassis_call_data() */
+    /* As in struct chassis_method_options. `prepare` gets the struct chassis_http_request. */
+    enum chassis_runs_on runs_on;
+    size_t state_bytes;
+    chassis_prepare_fn prepare;
 };
 
 /* A parameter of the query, percent-decoded; NULL if absent, the first if there are several. */

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 struct chassis_call;
+struct chassis_error;
 
 enum chassis_method_kind {
     CHASSIS_UNARY,
@@ -81,16 +82,34 @@ struct chassis_service_type {
     const struct chassis_file_descriptor *file;
 };
 
-/* What a method is given beyond its handler; rows by method name, "*" for all. */
+/* Where the code of a method runs. <chassis/call.h> has the rules for each. */
+enum chassis_runs_on {
+    CHASSIS_ON_WORKER, /* the default; may block */
+    CHASSIS_ON_QUEUE,  /* the thread that received the call: cheapest; must not block */
+    CHASSIS_ON_LOOP,   /* where the service's state lives: needs no lock; must not block */
+};
+
+/* Runs on a worker before the handler gets `request`. It is for work that takes too long on the loop.
+ * It leaves its result in chassis_call_state(). An error ends the call, and the handler does not run.
+ * It must not end the call itself, and no other code may use the call meanwhile. */
+typedef int (*chassis_prepare_fn)(struct chassis_call *call, const void *request,
+                                  struct chassis_error *err);
+
+/* Options of a method. The row "*" is for all methods that have no row of their own. */
 struct chassis_method_options {
     const char *method;
     enum chassis_access access;
-    bool never_blocks;        /* run on the completion-queue thread instead of a worker */
+    bool never_blocks;        /* deprecated: the same as runs_on = CHASSIS_ON_QUEUE */
     bool idempotent;          /* as if the contract said NO_SIDE_EFFECTS */
     bool encoded;             /* not decoded: the handler is given NULL and asks
                                  chassis_call_encoded; checking the bytes is then its own work */
     bool rare;                /* called now and then: calls cost more, connections less memory */
     size_t request_bytes_max; /* 0 = the server's limit */
+    enum chassis_runs_on runs_on;
+    size_t state_bytes;         /* chassis_call_state() begins as so many zeroed bytes */
+    chassis_prepare_fn prepare; /* for the request or first message; not with CHASSIS_ON_QUEUE */
+    bool prepare_each;          /* for every message of a stream */
+    uint32_t read_ahead;        /* messages that may wait for the loop; 0 = 1 */
 };
 
 /* A service as registered: the generated type, the author's handlers, options and data. */

@@ -1,0 +1,406 @@
+/* From the transport to the code of a method: admission, decoding, steps and callbacks. */
+#include "rpc/deliver.h"
+
+#include "base/assert.h"
+#include "proto/message.h"
+#include "rpc/interceptors.h"
+#include "rpc/server_impl.h"
+
+static void message_arena_init(struct chassis_call *call)
+{
+    chassis_arena_init(&call->message_arena, call->lean ? NULL : call->first + RPC_FIRST_OWN,
+                       call->lean ? 0 : RPC_FIRST - RPC_FIRST_OWN,
+                       call->server->options.arena_bytes_max);
+}
+
+static int no_memory(struct chassis_error *err)
+{
+    return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
+                             "the request needs more memory than a call may use");
+}
+
+/* ---- steps ---- */
+
+/* A stream that was cancelled while it waits for the client's next message, by a handler that does
+ * not ask to be told: nothing would ever end it. Under the lock. */
+static bool is_orphan(const struct chassis_call *call)
+{
+    return rpc_client_streams(call) &&
+           atomic_load_explicit(&call->cancelled, memory_order_relaxed) && !call->minded &&
+           !call->busy && !call->held && !call->finished;
+}
+
+void rpc_deliver_end_cancelled(struct chassis_call *call)
+{
+    struct chassis_error err;
+    chassis_error_set(&err, CHASSIS_CANCELLED, "the client cancelled the stream or is gone");
+    rpc_call_fail_once(call, &err);
+}
+
+static void step_done(struct chassis_call *call, enum rpc_step step)
+{
+    bool read = false, orphan = false;
+    if (rpc_client_streams(call)) {
+        if (step == RPC_STEP_MESSAGE) {
+            chassis_arena_fini(&call->message_arena);
+            message_arena_init(call);
+        }
+        pthread_mutex_lock(&call->lock);
+        call->busy = false;
+        orphan = is_orphan(call);
+        read = !orphan && !atomic_load_explicit(&call->ended, memory_order_relaxed) &&
+               !call->held && !call->finished && !call->reading;
+        call->reading = call->reading || read;
+        pthread_mutex_unlock(&call->lock);
+    }
+    if (orphan) {
+        rpc_deliver_end_cancelled(call);
+    } else if (read) {
+        call->ops->read(call);
+    }
+}
+
+static void step_run(struct chassis_call *call)
+{
+    enum rpc_step step = call->step;
+    const struct chassis_method_binding *b = call->method->binding;
+    chassis_invoke_fn fn = step == RPC_STEP_OPEN  ? b->open
+                           : step == RPC_STEP_END ? b->end
+                                                  : b->message;
+    if (step == RPC_STEP_MESSAGE && !call->prepared && !chassis_call_ended(call)) {
+        struct chassis_error err = {0};
+        call->prepared = !call->method->prepare_each;
+        if (call->method->prepare(call, call->request, &err) != 0) {
+            rpc_call_fail_once(call, &err);
+        }
+    }
+    /* A stream's handler may have ended the call while this step was on its way. */
+    if (fn != NULL && !atomic_load_explicit(&call->ended, memory_order_acquire)) {
+        fn(call->method->service->handlers, call, call->request);
+    }
+    step_done(call, step);
+    chassis_call_unref(call);
+}
+
+static void step_task(struct chassis_task *task)
+{
+    step_run(chassis_container_of(task, struct chassis_call, task));
+}
+
+void rpc_deliver_init(struct chassis_call *call)
+{
+    call->task.run = rpc_on_loop(call) ? rpc_loop_run : step_task;
+    call->prepared = call->method->prepare == NULL;
+    if (rpc_client_streams(call)) {
+        message_arena_init(call);
+    }
+}
+
+void rpc_deliver_fini(struct chassis_call *call)
+{
+    if (rpc_on_loop(call)) {
+        rpc_loop_fini(call);
+    } else if (rpc_client_streams(call)) {
+        chassis_arena_fini(&call->message_arena);
+    }
+}
+
+static void step_dispatch(struct chassis_call *call, enum rpc_step step, const void *request)
+{
+    call->step = step;
+    call->request = request;
+    if (rpc_on_loop(call)) {
+        rpc_loop_start(call);
+        return;
+    }
+    chassis_call_ref(call);
+    if (call->method->runs_on == CHASSIS_ON_QUEUE) {
+        step_run(call);
+    } else {
+        chassis_post(call->server->options.workers, &call->task);
+    }
+}
+
+void chassis_call_start(struct chassis_call *call)
+{
+    struct chassis_error err;
+    chassis_error_clear(&err);
+    if (rpc_intercept_begin(call, &err) != 0) {
+        chassis_call_reject(call, &err);
+        return;
+    }
+    const struct chassis_server_method *m = call->method;
+    if (m->binding->present != NULL && !m->binding->present(m->service->handlers)) {
+        chassis_error_set(&err, CHASSIS_UNIMPLEMENTED, "method '%s' is not implemented here",
+                          m->method->path);
+        chassis_call_reject(call, &err);
+        return;
+    }
+    if (m->state_bytes != 0) {
+        call->state = chassis_arena_zalloc(&call->arena, m->state_bytes);
+        if (call->state == NULL) {
+            no_memory(&err);
+            chassis_call_reject(call, &err);
+            return;
+        }
+    }
+    if (!rpc_client_streams(call)) {
+        return;
+    }
+    if (rpc_on_loop(call)) {
+        rpc_loop_start(call);
+    } else if (m->binding->open != NULL) {
+        call->busy = true;
+        step_dispatch(call, RPC_STEP_OPEN, NULL);
+    } else {
+        call->reading = true;
+        call->ops->read(call);
+    }
+}
+
+/* The permit of a message replaces that of the one before. */
+static bool message_admit(struct chassis_call *call, size_t bytes, struct chassis_error *err)
+{
+    chassis_server_unreserve(call->server, call->permit_bytes);
+    call->permit_bytes = 0;
+    if (rpc_intercept_bytes(call, bytes, err) != 0) {
+        return false;
+    }
+    call->permit_bytes = bytes;
+    call->messages_in++;
+    call->bytes_in += bytes;
+    return true;
+}
+
+/* True if this message or end may be handled now. */
+static bool deliver_begin(struct chassis_call *call, bool end)
+{
+    pthread_mutex_lock(&call->lock);
+    bool go = !atomic_load_explicit(&call->ended, memory_order_relaxed) && !call->finished;
+    call->reading = false;
+    if (go) {
+        CHASSIS_ASSERT(!call->busy);
+        call->busy = true;
+        call->finished = end || !rpc_client_streams(call);
+    }
+    pthread_mutex_unlock(&call->lock);
+    return go;
+}
+
+int rpc_deliver_decode(const struct chassis_call *call, struct chassis_arena *arena,
+                       struct chassis_view *bytes, const void **ret_request,
+                       struct chassis_error *err)
+{
+    const struct chassis_message_type *type = call->method->method->request;
+    if (type == NULL || call->method->encoded) {
+        /* A message that is handled before the transport goes on needs no copy. */
+        if (!rpc_client_streams(call) || call->method->runs_on != CHASSIS_ON_QUEUE) {
+            *bytes = chassis_arena_copy(arena, *bytes);
+            if (bytes->data == NULL) {
+                return no_memory(err);
+            }
+        }
+        *ret_request = type == NULL ? bytes : NULL;
+        return 0;
+    }
+    ProtobufCMessage *message;
+    struct chassis_decode_limits limits = {.types = call->server->options.types};
+    int rc = chassis_message_decode(chassis_message_descriptor(type), *bytes, &limits, arena,
+                                    &message, err);
+    if (rc != 0) {
+        chassis_error_wrap(err, "request of '%s'", call->method->method->path);
+        return rc;
+    }
+    *ret_request = message;
+    return 0;
+}
+
+void chassis_call_deliver(struct chassis_call *call, struct chassis_view encoded)
+{
+    bool streams = rpc_client_streams(call);
+    if (streams && rpc_on_loop(call)) {
+        rpc_loop_message(call, encoded);
+        return;
+    }
+    if (!deliver_begin(call, false)) {
+        return;
+    }
+    struct chassis_error err;
+    struct chassis_arena *arena = streams ? &call->message_arena : &call->arena;
+    const void *request = NULL;
+    chassis_error_clear(&err);
+    call->raw_request = encoded;
+    if (!message_admit(call, encoded.len, &err) ||
+        rpc_deliver_decode(call, arena, &call->raw_request, &request, &err) != 0) {
+        chassis_call_reject(call, &err);
+        return;
+    }
+    step_dispatch(call, RPC_STEP_MESSAGE, request);
+}
+
+void chassis_call_deliver_message(struct chassis_call *call, const void *message, size_t bytes)
+{
+    struct chassis_error err;
+    if (!deliver_begin(call, false)) {
+        return;
+    }
+    chassis_error_clear(&err);
+    if (!message_admit(call, bytes, &err)) {
+        chassis_call_reject(call, &err);
+        return;
+    }
+    if (call->method->encoded) {
+        size_t len = chassis_message_size(message);
+        uint8_t *encoded = chassis_arena_alloc(&call->arena, len + 1);
+        if (encoded == NULL) {
+            no_memory(&err);
+            chassis_call_reject(call, &err);
+            return;
+        }
+        protobuf_c_message_pack(message, encoded);
+        call->raw_request = chassis_view(encoded, len);
+        message = NULL;
+    }
+    step_dispatch(call, RPC_STEP_MESSAGE, message);
+}
+
+void chassis_call_deliver_end(struct chassis_call *call)
+{
+    if (rpc_client_streams(call) && rpc_on_loop(call)) {
+        pthread_mutex_lock(&call->lock);
+        call->finished = call->loop.end_due = true;
+        rpc_loop_unlock(call);
+        return;
+    }
+    if (!deliver_begin(call, true)) {
+        return;
+    }
+    if (rpc_client_streams(call)) {
+        step_dispatch(call, RPC_STEP_END, NULL);
+        return;
+    }
+    struct chassis_error err;
+    chassis_error_set(&err, CHASSIS_UNIMPLEMENTED, "call of '%s' carries no request message",
+                      call->method->method->path);
+    chassis_call_reject(call, &err);
+}
+
+/* ---- cancellation and flow ---- */
+
+typedef void (*call_cb)(struct chassis_call *, void *);
+
+/* Run `*cb` so that an end from another role waits for it. */
+static void run_callback(struct chassis_call *call, call_cb *cb, void *const *data, bool once)
+{
+    pthread_mutex_lock(&call->lock);
+    call_cb fn = *cb;
+    void *arg = *data;
+    if (fn != NULL && !atomic_load_explicit(&call->ended, memory_order_relaxed)) {
+        if (once) {
+            *cb = NULL;
+        }
+        call->in_callback = true;
+        call->callback_thread = pthread_self();
+        pthread_mutex_unlock(&call->lock);
+        fn(call, arg);
+        pthread_mutex_lock(&call->lock);
+        call->in_callback = false;
+        pthread_cond_broadcast(&call->changed);
+    }
+    pthread_mutex_unlock(&call->lock);
+}
+
+void chassis_call_cancel(struct chassis_call *call)
+{
+    pthread_mutex_lock(&call->lock);
+    atomic_store_explicit(&call->cancelled, true, memory_order_release);
+    pthread_cond_broadcast(&call->changed);
+    if (rpc_on_loop(call)) {
+        rpc_loop_unlock(call);
+        return;
+    }
+    bool orphan = is_orphan(call);
+    pthread_mutex_unlock(&call->lock);
+    if (orphan) {
+        rpc_deliver_end_cancelled(call);
+        return;
+    }
+    run_callback(call, &call->on_cancel, &call->on_cancel_data, true);
+}
+
+void chassis_call_writable(struct chassis_call *call)
+{
+    pthread_mutex_lock(&call->lock);
+    atomic_fetch_add(&call->n_writable, 1);
+    pthread_cond_broadcast(&call->changed);
+    if (rpc_on_loop(call)) {
+        call->loop.writable_due = true;
+        rpc_loop_unlock(call);
+        return;
+    }
+    pthread_mutex_unlock(&call->lock);
+    run_callback(call, &call->on_writable, &call->on_writable_data, false);
+}
+
+void chassis_call_on_cancel(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
+                            void *data)
+{
+    pthread_mutex_lock(&call->lock);
+    bool now = !rpc_on_loop(call) && atomic_load_explicit(&call->cancelled, memory_order_relaxed);
+    call->minded = call->minded || cb != NULL;
+    if (!now) {
+        call->on_cancel = cb;
+        call->on_cancel_data = data;
+    }
+    if (rpc_on_loop(call)) {
+        rpc_loop_unlock(call);
+        return;
+    }
+    pthread_mutex_unlock(&call->lock);
+    if (now && cb != NULL) {
+        cb(call, data);
+    }
+}
+
+void chassis_call_on_writable(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
+                              void *data)
+{
+    pthread_mutex_lock(&call->lock);
+    call->on_writable = cb;
+    call->on_writable_data = data;
+    pthread_mutex_unlock(&call->lock);
+}
+
+bool chassis_call_cancelled(const struct chassis_call *call)
+{
+    return atomic_load_explicit(&call->cancelled, memory_order_acquire) ||
+           (call->deadline_ns != UINT64_MAX && chassis_call_time_left_ns(call) == 0);
+}
+
+void chassis_call_hold(struct chassis_call *call)
+{
+    pthread_mutex_lock(&call->lock);
+    call->held = true;
+    pthread_mutex_unlock(&call->lock);
+}
+
+void chassis_call_resume(struct chassis_call *call)
+{
+    pthread_mutex_lock(&call->lock);
+    if (rpc_on_loop(call)) {
+        call->held = false;
+        rpc_loop_unlock(call);
+        return;
+    }
+    bool read = call->held && !call->busy && !call->reading && !call->finished &&
+                !atomic_load_explicit(&call->ended, memory_order_relaxed);
+    call->held = false;
+    bool orphan = is_orphan(call);
+    call->reading = call->reading || (read && !orphan);
+    pthread_mutex_unlock(&call->lock);
+    if (orphan) {
+        rpc_deliver_end_cancelled(call);
+    } else if (read) {
+        call->ops->read(call);
+    }
+}

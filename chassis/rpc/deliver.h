@@ -1,0 +1,45 @@
+/* How the events of a call reach the code of its method. <chassis/call.h> has the contract.
+ *
+ * deliver.c takes them from the transport, and runs methods on workers and on the queue.
+ * deliver_loop.c runs methods on the loop.
+ *
+ * Threads: any, unless a function says otherwise. Ownership: the caller keeps the call alive.
+ */
+#ifndef CHASSIS_RPC_DELIVER_H
+#define CHASSIS_RPC_DELIVER_H
+
+#include "rpc/call_impl.h"
+
+static inline bool rpc_on_loop(const struct chassis_call *call)
+{
+    return call->method->runs_on == CHASSIS_ON_LOOP;
+}
+
+static inline bool rpc_is_stream(const struct chassis_call *call)
+{
+    return call->method->method->kind != CHASSIS_UNARY;
+}
+
+void rpc_deliver_init(struct chassis_call *call);
+void rpc_deliver_fini(struct chassis_call *call);
+/* Makes the handler's argument of `*bytes`. For a method that takes bytes, `*bytes` becomes a copy
+ * in `arena` if it has to outlive the transport's buffer. */
+int rpc_deliver_decode(const struct chassis_call *call, struct chassis_arena *arena,
+                       struct chassis_view *bytes, const void **ret_request,
+                       struct chassis_error *err);
+void rpc_deliver_end_cancelled(struct chassis_call *call);
+
+/* The request is in call->request, or a stream from the client was admitted. */
+void rpc_loop_start(struct chassis_call *call);
+/* A message of a stream from the client. On the transport's thread. */
+void rpc_loop_message(struct chassis_call *call, struct chassis_view encoded);
+/* Ends the call after the messages that wait. `at_once` does not wait for them; only on the loop. */
+void rpc_loop_reject(struct chassis_call *call, const struct chassis_error *err, bool at_once);
+/* Releases the call's lock and starts the step or read that a change under it has made due. */
+void rpc_loop_unlock(struct chassis_call *call);
+/* The server has begun to refuse calls. */
+void rpc_loop_drain(struct chassis_server *server);
+void rpc_loop_run(struct chassis_task *task);
+void rpc_loop_fini(struct chassis_call *call);
+
+#endif
