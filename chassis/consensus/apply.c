@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/upgrade.h"
 
 static struct apply_batch *batch_get(struct chassis_consensus *n)
 {
@@ -154,6 +155,12 @@ static void prepare(struct chassis_consensus *n, struct apply_batch *b)
                                (unsigned long long)e->entry.index);
             node_fatal(n, "cannot apply", &err);
         }
+        if (e->envelope.kind == ENVELOPE_VERSION) {
+            struct chassis_error err = {0};
+            if (node_check_version(n, envelope_version(&e->envelope), &err) != 0) {
+                node_fatal(n, "cannot apply", &err); /* downgraded after it had announced more */
+            }
+        }
         e->entry.time_ns = e->envelope.time_ns;
         e->entry.command = e->envelope.command;
         if (e->envelope.node == n->identity.id && e->envelope.boot == n->identity.boot) {
@@ -196,7 +203,9 @@ static void tell_ready(struct chassis_consensus *n)
         n->ready_index = n->commit;
         apply_want(n, n->ready_index);
     }
-    if (n->role == RAFT_LEADER ? n->leading : n->ready_index != 0 && n->applied >= n->ready_index) {
+    if (n->role == RAFT_LEADER
+            ? n->leading
+            : n->ready_index != 0 && n->applied >= n->ready_index && !upgrade_awaited(n)) {
         chassis_consensus_ready_cb ready = n->ready;
         n->ready = NULL;
         ready(0, "", n->ready_data);
@@ -267,6 +276,10 @@ int apply_open(struct chassis_consensus *n, struct chassis_error *err)
     if (n->role_apply.dedupe == NULL) {
         n->role_apply.dedupe = dedupe_new(n->own_table);
     }
+    uint32_t version = VERSION_FIRST;
+    rc = rc != 0 ? rc : version_get(txn, n->own_table, &version, err);
+    atomic_store(&n->version.cluster, version);
+    rc = rc != 0 ? rc : node_check_version(n, version, err);
     if (rc == 0) {
         rc = dedupe_restore(n->role_apply.dedupe, txn, n->role_apply.applied, err);
         sum_restore(n, txn, n->role_apply.applied);

@@ -92,6 +92,20 @@ static bool known_run(struct chassis_consensus *n, struct apply_entry *e, struct
     return false;
 }
 
+static void raise_run(struct chassis_consensus *n, struct chassis_txn *txn,
+                      const struct apply_entry *e)
+{
+    uint32_t version =
+        version_max(atomic_load(&n->version.cluster), envelope_version(&e->envelope));
+    fatal_rc(n, version_put(txn, n->own_table, version), "store the cluster version",
+             e->entry.index);
+    atomic_store(&n->version.cluster, version);
+    chassis_log_info(n->log, "cluster version raised",
+                     chassis_f_u64("version", version_service(version)),
+                     chassis_f_u64("chassis_level", version_level(version)),
+                     chassis_f_u64("index", e->entry.index));
+}
+
 static void entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struct apply_entry *e)
 {
     uint8_t id_bytes[1 + 64];
@@ -100,6 +114,11 @@ static void entry_run(struct chassis_consensus *n, struct chassis_txn *txn, stru
     if (e->type != RAFT_COMMAND) {
         return;
     }
+    if (e->envelope.kind == ENVELOPE_VERSION) {
+        raise_run(n, txn, e);
+        return;
+    }
+    e->entry.version = version_service(atomic_load(&n->version.cluster));
     struct chassis_view id = envelope_id(&e->envelope, id_bytes);
     dedupe_advance(n->role_apply.dedupe, e->entry.index - 1);
     if (!known_run(n, e, id, &status, &result)) {
@@ -317,7 +336,8 @@ int apply_install_run(struct chassis_consensus *n, const char *path,
     }
     rc = checkpoint_load(n->disk, path, fresh, &h, err);
     if (rc == 0) {
-        rc = check_loaded(n, path, fresh, &h, err);
+        rc = node_check_version(n, h.version, err);
+        rc = rc != 0 ? rc : check_loaded(n, path, fresh, &h, err);
         rc = rc != 0 ? rc : store_replace(n, fresh, err);
         if (rc != 0) {
             checkpoint_header_fini(&h);
@@ -330,6 +350,7 @@ int apply_install_run(struct chassis_consensus *n, const char *path,
     n->role_apply.applied = h.index;
     n->role_apply.term = h.term;
     atomic_store(&n->stored, h.index);
+    atomic_store(&n->version.cluster, h.version);
     *ret_header = h;
     if (n->o.machine->ops->restored != NULL) {
         n->o.machine->ops->restored(n->o.machine->data);

@@ -4,6 +4,14 @@
 
 #include "base/assert.h"
 
+struct ask_state {
+    struct chassis_list link;
+    struct chassis_consensus *node;
+    uint64_t sequence, deadline_ns, peer;
+};
+_Static_assert(sizeof(struct ask_state) <= sizeof(((struct chassis_ask *)0)->internal),
+               "internal of chassis_ask is too small");
+
 static struct ask_state *ask_state(struct chassis_ask *a)
 {
     return (struct ask_state *)(void *)a->internal;

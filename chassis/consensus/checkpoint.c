@@ -7,6 +7,8 @@
 #include "base/bytes.h"
 #include "base/fault.h"
 #include "base/hash.h"
+#include "consensus/packing.h"
+#include "consensus/version.h"
 
 static const char checkpoint_magic[8] = "DRFTCHKP";
 enum {
@@ -263,35 +265,6 @@ int checkpoint_write(struct chassis_disk *disk, const char *directory,
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
-/* How many pages records take that are put in their order, as LMDB lays them out. */
-struct packing {
-    uint64_t pages;
-    size_t left; /* of the newest leaf */
-    uint8_t table;
-};
-
-static void pack(struct packing *p, uint8_t table, size_t key_len, size_t value_len)
-{
-    enum { PAGE = 4096, HEADER = 16, NODE_HEADER = 8, NODE_MAX = 2038, NUMBER = 8, SLOT = 2 };
-    size_t node = NODE_HEADER + key_len + value_len;
-    if (node > NODE_MAX) { /* in pages of its own, and their number in the leaf */
-        p->pages += (HEADER + value_len + PAGE - 1) / PAGE;
-        node = NODE_HEADER + key_len + NUMBER;
-    }
-    node += (node & 1) + SLOT;
-    if (table != p->table || node > p->left) {
-        p->pages++;
-        p->left = PAGE - HEADER;
-        p->table = table;
-    }
-    p->left -= node;
-}
-
-static uint64_t packed_bytes(const struct packing *p)
-{
-    return (p->pages + p->pages / 32 + 64) * 4096; /* with the pages above the leaves */
-}
-
 struct reader {
     struct chassis_disk *disk;
     struct chassis_file *file;
@@ -303,6 +276,8 @@ struct reader {
     struct chassis_txn *txn;     /* of it */
     size_t step;                 /* bytes in txn */
     struct packing packing;
+    uint32_t own_table; /* of consensus: the last one */
+    uint32_t version;
 };
 
 static int corrupt(const struct reader *r, uint64_t offset, const char *what,
@@ -344,6 +319,8 @@ static int header_fields(struct reader *r, const char *const *tables, unsigned w
     h->configuration_index = chassis_read_le64(&in);
     chassis_buf_append_view(&h->configuration, chassis_read_block(&in));
     uint32_t n_tables = chassis_read_le32(&in);
+    r->own_table = n_tables - 1;
+    r->version = VERSION_FIRST;
     bool same = tables == NULL || n_tables == wanted;
     for (uint32_t i = 0; i < n_tables && !in.bad && same; i++) {
         struct chassis_view name = chassis_read_block(&in);
@@ -426,6 +403,10 @@ static int block_records(struct reader *r, uint64_t begin, uint64_t *n_records,
         if (in.bad || key.len == 0 || key.len > CHASSIS_STORE_KEY_MAX ||
             (r->store != NULL && table >= r->store->n_tables)) {
             return corrupt(r, begin, "malformed record", err);
+        }
+        if (table == r->own_table && chassis_view_eq(key, chassis_view_str(VERSION_KEY)) &&
+            !version_decode(value, &r->version)) {
+            return corrupt(r, begin, "malformed cluster version", err);
         }
         ++*n_records;
         pack(&r->packing, table, key.len, value.len);
@@ -535,6 +516,7 @@ static int load(struct chassis_disk *disk, const char *path, bool whole,
         chassis_txn_abort(r.txn);
     }
     h.store_bytes = packed_bytes(&r.packing);
+    h.version = r.version;
     disk->ops->close(r.file);
     chassis_buf_fini(&r.data);
     if (rc == 0 && ret_header != NULL) {
@@ -585,6 +567,7 @@ int checkpoint_copy(struct chassis_disk *disk, const char *from, const char *dir
         rc = rc != 0 ? rc : read_blocks(&r, &w, err);
         rc = writer_close(&w, rc, directory, path, err);
         h.store_bytes = packed_bytes(&r.packing);
+        h.version = r.version;
     }
     disk->ops->close(r.file);
     chassis_buf_fini(&r.data);

@@ -32,6 +32,7 @@ struct checkpoint_header {
     uint64_t configuration_index;
     struct chassis_buf configuration; /* as raft encodes it */
     uint64_t store_bytes;             /* what its records take in a store; not in the file */
+    uint32_t version;                 /* the cluster version, from its row among the records */
 };
 void checkpoint_header_fini(struct checkpoint_header *header);
 

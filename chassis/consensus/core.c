@@ -389,6 +389,7 @@ struct start_scan {
     unsigned n, cap;
     uint64_t next;
     int64_t last_time_ns;
+    uint32_t version; /* the highest that an entry raises to */
 };
 
 static int see_record(const struct chassis_journal_record *record, void *data)
@@ -405,9 +406,9 @@ static int see_record(const struct chassis_journal_record *record, void *data)
         out->buf.len = record->payload.len;
         out->buf.base = out->batch = chassis_base_alloc(record->payload.len + 1);
         memcpy(out->buf.base, record->payload.data, record->payload.len);
-    } else if (record->type == RAFT_COMMAND && envelope_decode(record->payload, &e) == 0 &&
-               e.time_ns > s->last_time_ns) {
-        s->last_time_ns = e.time_ns;
+    } else if (record->type == RAFT_COMMAND && envelope_decode(record->payload, &e) == 0) {
+        s->last_time_ns = e.time_ns > s->last_time_ns ? e.time_ns : s->last_time_ns;
+        s->version = version_max(s->version, envelope_version(&e));
     }
     s->next = record->index + 1;
     return 0;
@@ -427,7 +428,15 @@ static void scan_log(struct chassis_consensus *n, uint64_t first, struct start_s
     }
 }
 
-void core_start(struct chassis_consensus *n)
+static void scan_fini(struct start_scan *s)
+{
+    for (unsigned i = 0; i < s->n; i++) {
+        free(s->entries[i].batch);
+    }
+    free(s->entries);
+}
+
+int core_start(struct chassis_consensus *n, struct chassis_error *err)
 {
     struct raft_snapshot_metadata metadata;
     struct raft_event event = {.type = RAFT_START};
@@ -437,6 +446,10 @@ void core_start(struct chassis_consensus *n)
                          ? stream.first_index
                          : n->checkpoint_index + 1;
     scan_log(n, first, &scan);
+    if (node_check_version(n, scan.version, err) != 0) { /* the entry may be committed */
+        scan_fini(&scan);
+        return CHASSIS_BAD_VERSION;
+    }
     event.start.term = n->raft.current_term;
     event.start.voted_for = n->raft.voted_for;
     if ((n->o.planted & CHASSIS_PLANTED_FORGOTTEN_VOTE) && scan.n != 0 &&
@@ -450,9 +463,8 @@ void core_start(struct chassis_consensus *n)
         metadata.configuration_index = n->checkpoint_conf_index;
         struct raft_buffer conf = {n->checkpoint_conf.data, n->checkpoint_conf.len};
         if (raft_configuration_decode(&conf, &metadata.configuration) != 0) {
-            struct chassis_error err = {0};
-            chassis_error_set(&err, CHASSIS_CORRUPT, "malformed configuration in the checkpoint");
-            node_fatal(n, "cannot start", &err);
+            chassis_error_set(err, CHASSIS_CORRUPT, "malformed configuration in the checkpoint");
+            node_fatal(n, "cannot start", err);
         }
         event.start.metadata = &metadata;
     }
@@ -463,13 +475,11 @@ void core_start(struct chassis_consensus *n)
     n->raft.current_term = n->raft.voted_for = 0;
     int rc = core_step(n, &event);
     CHASSIS_ASSERT(rc == 0);
-    for (unsigned i = 0; i < scan.n; i++) {
-        free(scan.entries[i].batch);
-    }
-    free(scan.entries);
+    scan_fini(&scan);
     n->started = true;
     n->role = raft_state(&n->raft); /* a follower begins as one: nothing has flagged a change */
     n->commit = raft_commit_index(&n->raft);
+    return 0;
 }
 
 void core_close(struct chassis_consensus *n)

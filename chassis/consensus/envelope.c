@@ -2,8 +2,12 @@
 
 void envelope_encode(struct chassis_buf *out, const struct envelope *e)
 {
-    chassis_buf_append_byte(out, ENVELOPE_FORMAT);
+    chassis_buf_append_byte(out,
+                            e->kind == ENVELOPE_SERVICE ? ENVELOPE_FORMAT : ENVELOPE_FORMAT_KIND);
     chassis_buf_append_le64(out, (uint64_t)e->time_ns);
+    if (e->kind != ENVELOPE_SERVICE) {
+        chassis_buf_append_byte(out, (uint8_t)e->kind);
+    }
     chassis_buf_append_varint(out, e->node);
     chassis_buf_append_varint(out, e->boot);
     chassis_buf_append_varint(out, e->sequence);
@@ -16,10 +20,15 @@ int envelope_decode(struct chassis_view payload, struct envelope *ret_envelope)
 {
     struct envelope e;
     struct chassis_reader r = chassis_reader(payload);
-    if (chassis_read_byte(&r) != ENVELOPE_FORMAT) {
+    uint8_t format = chassis_read_byte(&r);
+    if (format != ENVELOPE_FORMAT && format != ENVELOPE_FORMAT_KIND) {
         return payload.len == 0 ? CHASSIS_MALFORMED : CHASSIS_BAD_VERSION;
     }
     e.time_ns = (int64_t)chassis_read_le64(&r);
+    e.kind = format == ENVELOPE_FORMAT ? ENVELOPE_SERVICE : chassis_read_byte(&r);
+    if (!r.bad && format == ENVELOPE_FORMAT_KIND && e.kind != ENVELOPE_VERSION) {
+        return CHASSIS_BAD_VERSION;
+    }
     e.node = chassis_read_varint(&r);
     e.boot = chassis_read_varint(&r);
     e.sequence = chassis_read_varint(&r);
@@ -29,6 +38,9 @@ int envelope_decode(struct chassis_view payload, struct envelope *ret_envelope)
         return CHASSIS_MALFORMED;
     }
     e.command = chassis_read_bytes(&r, chassis_reader_left(&r));
+    if (e.kind == ENVELOPE_VERSION && e.command.len != 4) {
+        return CHASSIS_MALFORMED;
+    }
     *ret_envelope = e;
     return 0;
 }

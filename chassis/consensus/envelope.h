@@ -3,6 +3,9 @@
  *   format u8 (1) | time i64 | origin node varint | origin boot varint | origin sequence varint
  *   | floor varint | client's request id (block) | command (the rest)
  *
+ * Consensus' own commands have format 2, with `kind u8` after the time. Builds of level 0 (version.h)
+ * cannot read it. ENVELOPE_VERSION never changes: by it an old build learns that it is too old.
+ *
  * `time` is the leader's wall clock, written when it takes the command into the log; the rest comes
  * from the node that accepted it. `floor` is 0 on a first submission; on a resubmission it is an
  * index below which the first one cannot stand, so that a state machine whose memory of ids does not
@@ -17,12 +20,19 @@
 
 enum {
     ENVELOPE_FORMAT = 1,
+    ENVELOPE_FORMAT_KIND = 2,
     ENVELOPE_TIME_OFFSET = 1,
     ENVELOPE_REQUEST_ID_MAX = 64,
     ENVELOPE_OVERHEAD_MAX = 1 + 8 + 40 + 2 + ENVELOPE_REQUEST_ID_MAX,
 };
 
+enum envelope_kind {
+    ENVELOPE_SERVICE, /* for the state machine; always in format 1 */
+    ENVELOPE_VERSION, /* command: the new cluster version, u32 */
+};
+
 struct envelope {
+    enum envelope_kind kind;
     int64_t time_ns;
     uint64_t node, boot, sequence; /* of the node that accepted it */
     uint64_t floor;
@@ -33,6 +43,11 @@ struct envelope {
 void envelope_encode(struct chassis_buf *out, const struct envelope *envelope);
 /* CHASSIS_MALFORMED, CHASSIS_BAD_VERSION. */
 int envelope_decode(struct chassis_view payload, struct envelope *ret_envelope);
+/* The cluster version that the entry raises to; 0 for other kinds. */
+static inline uint32_t envelope_version(const struct envelope *envelope)
+{
+    return envelope->kind == ENVELOPE_VERSION ? chassis_get_le32(envelope->command.data) : 0;
+}
 /* The identity by which duplicates are found: the client's id, else the origin's. */
 struct chassis_view envelope_id(const struct envelope *envelope, uint8_t out[1 + 64]);
 

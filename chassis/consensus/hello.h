@@ -1,7 +1,7 @@
 /* The first message of a peer stream each way; see transport_grpc.h.
  *
  *   magic "DPHE" (hello) or "DPWE" (welcome) | format u32 (1) | cluster id (16) | from u64 | to u64
- *   | boot u64 | session u64 | command version u32 | nonce (32, the caller's) | mac (32)
+ *   | boot u64 | session u64 | build's version u32 | nonce (32, the caller's) | mac (32)
  *
  * Threads: any.
  */

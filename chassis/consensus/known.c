@@ -273,12 +273,18 @@ void known_tick(struct chassis_consensus *n, uint64_t now)
 
 /* --- what others say ----------------------------------------------------------------------------- */
 
-int known_admit(void *data, uint64_t peer, uint64_t boot, struct chassis_error *err)
+int known_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
+                struct chassis_error *err)
 {
     struct chassis_consensus *n = data;
     enum verdict verdict = FINE;
     if (peer_find(n, peer) == NULL) {
         return 0; /* refused elsewhere */
+    }
+    int rc = version_check(n->identity.members[peer - 1].name, version,
+                           atomic_load(&n->version.cluster), err);
+    if (rc != 0) {
+        return rc;
     }
     pthread_mutex_lock(&n->known.lock);
     struct known_peer *known = &n->known.peers[peer - 1];
@@ -385,6 +391,14 @@ static void on_verdict(struct chassis_consensus *n, uint64_t peer, struct chassi
     if (text.len != 0) {
         chassis_log_error(n->log, "this node is refused", chassis_f_view("error", text));
     }
+}
+
+bool known_seen(struct chassis_consensus *n, uint64_t peer)
+{
+    pthread_mutex_lock(&n->known.lock);
+    bool seen = n->known.peers[peer - 1].boot != 0;
+    pthread_mutex_unlock(&n->known.lock);
+    return seen;
 }
 
 bool known_doubted(const struct chassis_consensus *n, uint64_t peer)

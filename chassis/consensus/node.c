@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/upgrade.h"
 
 _Noreturn void node_fatal(struct chassis_consensus *n, const char *what,
                           const struct chassis_error *err)
@@ -18,20 +19,6 @@ _Noreturn void node_fatal(struct chassis_consensus *n, const char *what,
 
 #define FORGET_CRASHES_NS (60 * CHASSIS_NS_PER_S)
 
-static void agree_version(struct chassis_consensus *n)
-{
-    uint32_t version = n->o.machine->ops->version;
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        const struct peer *p = &n->peers[i];
-        if (p->member->id == n->identity.id) {
-            continue;
-        }
-        uint32_t announced = p->announced ? p->version : 1;
-        version = announced < version ? announced : version;
-    }
-    atomic_store(&n->agreed_version, version);
-}
-
 static void on_turn(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, turn);
@@ -40,6 +27,7 @@ static void on_turn(struct chassis_task *task)
     }
     log_turn(n);
     catchup_try_install(n);
+    upgrade_turn(n);
     propose_turn(n);
     read_turn(n);
     apply_turn(n);
@@ -47,7 +35,6 @@ static void on_turn(struct chassis_task *task)
     transfer_turn(n);
     snapshot_turn(n);
     peer_flush(n);
-    agree_version(n);
     status_turn(n);
 }
 
@@ -112,7 +99,7 @@ static void start_transport(struct chassis_consensus *n)
     struct chassis_transport_self self = {
         .id = n->identity.id,
         .boot = n->identity.boot,
-        .version = n->o.machine->ops->version,
+        .version = n->version.build,
         .secret = chassis_buf_view(&n->secret),
         .loop = n->o.loop,
         .members = n->identity.members,
@@ -167,11 +154,23 @@ static int check_emptied(struct chassis_consensus *n, struct chassis_error *err)
         n->o.name, n->directory);
 }
 
+static void refuse(struct chassis_consensus *n, const struct chassis_error *err)
+{
+    chassis_log_error(n->log, "this node does not start", chassis_f_err(err));
+    if (n->ready != NULL) {
+        n->ready(err->code, err->text, n->ready_data);
+    }
+}
+
 static void begin(struct chassis_consensus *n)
 {
+    struct chassis_error err = {0};
     join(n);
     n->begun_ns = node_now(n);
-    core_start(n);
+    if (core_start(n, &err) != 0) {
+        refuse(n, &err);
+        return;
+    }
     known_started(n);
     start_transport(n);
     n->ticking = true;
@@ -206,6 +205,7 @@ static void bootstrap(struct chassis_consensus *n)
     uint8_t term_one[17] = {1, 1};
     b->n = n;
     n->bootstrap = b;
+    n->version.bootstrapped = true;
     raft_configuration_init(&conf);
     for (unsigned i = 0; i < n->identity.n_members; i++) {
         CHASSIS_ASSERT(raft_configuration_add(&conf, n->identity.members[i].id,
@@ -247,10 +247,7 @@ static void on_start(struct chassis_task *task)
         rc = check_emptied(n, &err);
     }
     if (rc != 0) {
-        chassis_log_error(n->log, "this node does not start", chassis_f_err(&err));
-        if (n->ready != NULL) {
-            n->ready(rc, err.text, n->ready_data);
-        }
+        refuse(n, &err);
         return;
     }
     n->last_index = n->durable = n->space.start = s.last_index;

@@ -1,20 +1,5 @@
 /* The inside of a consensus node: one struct, owned by the loop role, and the parts that work on it.
  *
- *   core.c      one event into libraft, its obligations out in order
- *   log.c       raft entries <-> journal; what is durable
- *   peer.c      messages to and from the other members
- *   propose.c   commands of this node: queued, submitted or forwarded, resubmitted, timed out
- *   read.c      shared read-index rounds
- *   ask.c       questions to the leader
- *   apply.c     committed entries on their way to the state machine and back
- *   apply_run.c … in its hands (the apply role)
- *   stores.c    the store's files and users; replacing it
- *   space.c     room for what is admitted
- *   snapshot.c  when a checkpoint is due, who writes it, what follows
- *   catchup.c   a checkpoint sent to, or fetched by, a node that is too far behind
- *   open.c      what the last run left;  node.c  start, turns, close
- *   status.c    what others may see; handing over leadership
- *
  * Invariants: raft_step is never re-entered (core_step asserts it); nothing is applied that is not
  * committed and durable here; `generation` counts truncations and installs, and a completion of an
  * older generation tells libraft nothing.
@@ -36,6 +21,7 @@
 #include "consensus/frame.h"
 #include "consensus/identity.h"
 #include "consensus/options.h"
+#include "consensus/version.h"
 #include "journal/journal.h"
 #include "journal/slots.h"
 #include "os/queue.h"
@@ -83,27 +69,6 @@ static inline struct chassis_proposal *proposal_of(struct chassis_list *link)
                                                offsetof(struct chassis_proposal, internal));
 }
 
-/* A read waiting, here or (peer != 0) on a follower that asked us. */
-struct read_item {
-    struct chassis_list link;
-    struct chassis_read *read; /* NULL for a follower's */
-    struct chassis_consensus *node;
-    uint64_t index; /* to be applied first; known once the round was confirmed */
-    uint64_t deadline_ns;
-    uint64_t sequence;  /* of a follower's question */
-    uint64_t peer_boot; /* peer number << 56 | its boot; 0 = local */
-};
-_Static_assert(sizeof(struct read_item) <= sizeof(((struct chassis_read *)0)->internal),
-               "internal of chassis_read is too small");
-
-struct ask_state {
-    struct chassis_list link;
-    struct chassis_consensus *node;
-    uint64_t sequence, deadline_ns, peer;
-};
-_Static_assert(sizeof(struct ask_state) <= sizeof(((struct chassis_ask *)0)->internal),
-               "internal of chassis_ask is too small");
-
 /* A forwarded command waiting to be submitted. */
 struct foreign {
     struct chassis_list link;
@@ -136,13 +101,13 @@ struct known_peer {
 
 struct peer {
     struct chassis_consensus_member *member;
-    bool up, announced;
+    bool up;
     uint64_t start;         /* the one it named last, which was judged; 0 = it does not name any */
     bool refused;           /* it lost data: nothing it says counts */
     bool accepts;           /* it found that this node lost none */
     enum chassis_room room; /* it said so last: what is committed must also be applied there */
     uint64_t boot;
-    uint32_t version;
+    uint32_t version; /* that its build announced */
     struct peer_frame *first, **last;
     struct chassis_buf open; /* the frame being filled */
     size_t queued_bytes;
@@ -204,6 +169,7 @@ struct fetch {
 
 struct node_metrics {
     struct chassis_gauge *term, *role, *commit, *applied, *outstanding, *store_used, *room;
+    struct chassis_gauge *version, *version_max, *level;
     struct chassis_counter *elections, *dropped, *checkpoints, *installs, *resubmitted, *duplicates;
     struct chassis_histogram *proposal, *batch, *sync;
 };
@@ -371,7 +337,13 @@ struct chassis_consensus {
     bool transport_started;
     struct bootstrap *bootstrap;
     struct chassis_file *lock;
-    atomic_uint agreed_version; /* any thread */
+
+    struct {
+        uint32_t build;      /* constant */
+        atomic_uint cluster; /* as applied; written by the apply thread, read by any */
+        bool bootstrapped;   /* this start wrote the first log entry */
+        uint64_t awaited_ns; /* until when a follower that starts waits for it to rise */
+    } version;
 
     struct {
         pthread_mutex_t lock;
@@ -404,6 +376,19 @@ static inline bool node_alone(const struct chassis_consensus *n)
 {
     return n->identity.n_members == 1;
 }
+/* The time for a new entry. It never goes back. */
+static inline int64_t node_leader_time(struct chassis_consensus *n)
+{
+    int64_t now = chassis_wall_ns(n->o.clock);
+    return now > n->last_time_ns ? now : n->last_time_ns;
+}
+/* CHASSIS_BAD_VERSION if this build is too old for `version`. Any thread. */
+static inline int node_check_version(const struct chassis_consensus *n, uint32_t version,
+                                     struct chassis_error *err)
+{
+    return version_check(n->identity.members[n->identity.id - 1].name, n->version.build, version,
+                         err);
+}
 /* Something happened: close the turn's batches at its end. */
 static inline void node_touch(struct chassis_consensus *n)
 {
@@ -426,7 +411,8 @@ int node_mark(struct chassis_consensus *n, bool clean, struct chassis_error *err
 
 /* core.c */
 int core_open(struct chassis_consensus *n, struct chassis_error *err);
-void core_start(struct chassis_consensus *n);
+/* CHASSIS_BAD_VERSION if the log is too new for this build. */
+int core_start(struct chassis_consensus *n, struct chassis_error *err);
 void core_close(struct chassis_consensus *n);
 /* `event` needs type and its own fields only. Returns libraft's code; obligations are met. */
 int core_step(struct chassis_consensus *n, struct raft_event *event);
@@ -469,7 +455,10 @@ void known_tell(struct chassis_consensus *n, uint64_t peer);
 bool known_doubted(const struct chassis_consensus *n, uint64_t peer);
 /* A FRAME_ABOUT whose body begins with 0. */
 void known_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body);
-int known_admit(void *data, uint64_t peer, uint64_t boot, struct chassis_error *err);
+int known_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
+                struct chassis_error *err);
+/* Whether the peer has ever connected. */
+bool known_seen(struct chassis_consensus *n, uint64_t peer);
 
 /* sum.c: a running checksum over the entries applied, compared between leader and followers */
 void sum_add(struct chassis_consensus *n, const struct apply_batch *batch);

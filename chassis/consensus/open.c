@@ -95,10 +95,10 @@ static int open_store(struct chassis_consensus *n, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
-    if (n->o.machine->ops->verify != NULL) {
+    rc = apply_open(n, err); /* first: records of a newer version would look damaged */
+    if (rc == 0 && n->o.machine->ops->verify != NULL) {
         rc = n->o.machine->ops->verify(n->o.machine->data, n->store, err);
     }
-    rc = rc == 0 ? apply_open(n, err) : rc;
     if (rc != 0) {
         chassis_store_close(n->store);
         n->store = NULL;
@@ -122,7 +122,9 @@ static int open_store_or_rebuild(struct chassis_consensus *n, struct chassis_err
         return rc;
     }
     rc = open_store(n, err);
-    if (rc != 0) {
+    if (rc != 0 && node_check_version(n, atomic_load(&n->version.cluster), NULL) != 0) {
+        (void)node_mark(n, n->crashes == 0, NULL); /* the store is kept for the newer build */
+    } else if (rc != 0) {
         drop_store(n, chassis_error_text(err));
         chassis_error_clear(err);
         rc = open_store(n, err);
@@ -155,7 +157,7 @@ static int open_checkpoint(struct chassis_consensus *n, struct chassis_error *er
     n->checkpoint_term = h.term;
     n->checkpoint_conf_index = h.configuration_index;
     n->checkpoint_conf = chassis_buf_move(&h.configuration);
-    return 0;
+    return node_check_version(n, h.version, err);
 }
 
 static int load_checkpoint(struct chassis_consensus *n, struct chassis_error *err)
@@ -251,6 +253,12 @@ static void open_metrics(struct chassis_consensus *n)
                             "0 enough, 1 low (90 % used: only deletions are accepted), 2 full "
                             "(97 %: only compaction).",
                             NULL, 0);
+    m->version = chassis_gauge("chassis_consensus_cluster_version",
+                               "Version in which commands and records are written.", NULL, 0);
+    m->version_max = chassis_gauge("chassis_consensus_cluster_version_max",
+                                   "Newest cluster version that this build knows.", NULL, 0);
+    m->level = chassis_gauge("chassis_consensus_cluster_level",
+                             "Version of the log entries of consensus itself.", NULL, 0);
     m->elections = chassis_counter("chassis_consensus_elections_total",
                                    "Times this node became a candidate.", NULL, 0);
     m->dropped = chassis_counter("chassis_consensus_dropped_messages_total",
@@ -297,6 +305,7 @@ static struct chassis_consensus *allocate(const struct chassis_consensus_options
     struct chassis_consensus *n = chassis_base_zalloc(sizeof *n);
     n->o = *options;
     defaults(&n->o);
+    n->version.build = version_of_build(options->machine);
     n->disk = options->disk;
     n->log = options->log != NULL ? options->log : chassis_log_module("consensus");
     snprintf(n->directory, sizeof n->directory, "%s", options->directory);

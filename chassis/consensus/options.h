@@ -103,9 +103,6 @@ void chassis_consensus_set_service_address(struct chassis_consensus *node, const
  * process ends soon. */
 void chassis_consensus_distrust(struct chassis_consensus *node, const char *why);
 
-/* The newest command version that every member has announced (its own if it stands alone). */
-uint32_t chassis_consensus_version(struct chassis_consensus *node);
-
 /* Have what is applied by now in a checkpoint, after the one that may be under way. `done` runs on
  * the loop role with the index it covers, when status and path say so too; CHASSIS_ALREADY_EXISTS if
  * nothing was applied since the last. */

@@ -302,7 +302,7 @@ static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
         return;
     }
     drop_queue(p);
-    p->up = p->announced = true;
+    p->up = true;
     p->boot = boot;
     p->version = version;
     p->room = CHASSIS_ROOM_ENOUGH;

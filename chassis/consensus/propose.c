@@ -256,12 +256,6 @@ static void mark_sent(struct chassis_consensus *n, struct chassis_proposal *p)
     chassis_list_append(&n->sent, &s->link);
 }
 
-static int64_t leader_time(struct chassis_consensus *n)
-{
-    int64_t now = chassis_wall_ns(n->o.clock);
-    return now > n->last_time_ns ? now : n->last_time_ns;
-}
-
 static void foreign_free(struct chassis_consensus *n, struct foreign *f)
 {
     chassis_list_remove(&f->link);
@@ -346,7 +340,7 @@ static bool submit(struct chassis_consensus *n)
     size_t offsets[NODE_SUBMIT_ENTRIES];
     struct chassis_buf bytes = {0};
     unsigned count = 0;
-    int64_t time_ns = leader_time(n);
+    int64_t time_ns = node_leader_time(n);
     struct round r = {0};
     choose_foreign(n, &r);
     choose_own(n, &r);
@@ -515,7 +509,8 @@ static void receive_foreign(struct chassis_consensus *n, uint64_t peer,
 {
     struct envelope e;
     int rc = envelope_decode(m->body, &e);
-    if (rc != 0 || e.node != peer || m->body.len > n->o.command_bytes_max + ENVELOPE_OVERHEAD_MAX) {
+    if (rc != 0 || e.kind != ENVELOPE_SERVICE || e.node != peer ||
+        m->body.len > n->o.command_bytes_max + ENVELOPE_OVERHEAD_MAX) {
         chassis_log_warn(n->log, "a malformed command was dropped", chassis_f_u64("peer", peer));
         return;
     }

@@ -11,6 +11,19 @@
 
 #include "base/assert.h"
 
+/* A read waiting, here or (peer != 0) on a follower that asked us. */
+struct read_item {
+    struct chassis_list link;
+    struct chassis_read *read; /* NULL for a follower's */
+    struct chassis_consensus *node;
+    uint64_t index; /* to be applied first; known once the round was confirmed */
+    uint64_t deadline_ns;
+    uint64_t sequence;  /* of a follower's question */
+    uint64_t peer_boot; /* peer number << 56 | its boot; 0 = local */
+};
+_Static_assert(sizeof(struct read_item) <= sizeof(((struct chassis_read *)0)->internal),
+               "internal of chassis_read is too small");
+
 static struct read_item *item_of(struct chassis_list *link)
 {
     return chassis_list_entry(link, struct read_item, link);

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/fault.h"
 #include "consensus/checkpoint.h"
+#include "consensus/version.h"
 #include "journal/slots.h"
 
 enum { TERM_FORMAT = 1, TERM_LEN = 17 };
@@ -112,6 +113,7 @@ static int write_pieces(const struct chassis_consensus_restore *o, const char *d
         encode_members(id, &given.configuration);
         rc = checkpoint_copy(o->disk, o->file, directory, tables, n_tables, &given, &copied, err);
     }
+    rc = rc != 0 ? rc : version_check(o->name, version_of_build(o->machine), copied.version, err);
     rc = rc != 0 ? rc : check_fits(o, copied.store_bytes, err);
     if (rc == 0) {
         rc = write_term(o, directory, copied.term, err);

@@ -37,6 +37,9 @@ void status_turn(struct chassis_consensus *n)
     s->checkpoint_index = n->checkpoint_index;
     s->store_used_bytes = n->space.used_bytes;
     s->store_limit_bytes = n->o.store_bytes_max;
+    s->version = chassis_consensus_version(n);
+    s->version_max = version_service(n->version.build);
+    s->level = version_level(atomic_load(&n->version.cluster));
     s->room = n->space.store;
     s->room_everywhere = space_everywhere(n);
     for (unsigned i = 0; i < n->identity.n_members; i++) {
@@ -55,6 +58,9 @@ void status_turn(struct chassis_consensus *n)
     chassis_gauge_set(n->metrics.applied, (int64_t)n->applied);
     chassis_gauge_set(n->metrics.outstanding, (int64_t)atomic_load(&n->outstanding));
     chassis_gauge_set(n->metrics.store_used, (int64_t)n->space.used_bytes);
+    chassis_gauge_set(n->metrics.version, s->version);
+    chassis_gauge_set(n->metrics.version_max, s->version_max);
+    chassis_gauge_set(n->metrics.level, s->level);
     chassis_gauge_set(n->metrics.room, (int64_t)n->space.store);
 }
 
@@ -118,7 +124,7 @@ void status_told(struct chassis_consensus *n, uint64_t peer, struct chassis_view
 
 uint32_t chassis_consensus_version(struct chassis_consensus *n)
 {
-    return atomic_load(&n->agreed_version);
+    return version_service(atomic_load(&n->version.cluster));
 }
 
 /* --- transfer ---------------------------------------------------------------------------------- */

@@ -19,7 +19,7 @@ struct chassis_transport_self {
     uint8_t cluster_id[16];
     uint64_t id;
     uint64_t boot;    /* number of this start of the node */
-    uint32_t version; /* newest command version understood */
+    uint32_t version; /* newest cluster version of this build (version.h) */
     struct chassis_view secret;
     struct chassis_executor *loop;
     const struct chassis_consensus_member *members;
@@ -32,9 +32,10 @@ struct chassis_transport_events {
     void (*up)(void *data, uint64_t peer, uint64_t boot, uint32_t version);
     void (*down)(void *data, uint64_t peer);
     void (*writable)(void *data, uint64_t peer); /* after a refused send */
-    /* May this member take part with this boot number? Asked before anything of it is believed, from
-     * any role. 0, or CHASSIS_PERMISSION_DENIED with a text. */
-    int (*admit)(void *data, uint64_t peer, uint64_t boot, struct chassis_error *err);
+    /* May this member take part? Asked on any thread, before anything of it is believed.
+     * 0, or CHASSIS_PERMISSION_DENIED or CHASSIS_BAD_VERSION with a text. */
+    int (*admit)(void *data, uint64_t peer, uint64_t boot, uint32_t version,
+                 struct chassis_error *err);
     void (*frame)(void *data, uint64_t peer, struct chassis_view frame);
 };
 

@@ -24,7 +24,7 @@ struct outbound {
     uint64_t session, backoff_ms;
     struct hello hello;
     struct chassis_timer timer; /* the next try, or the end of patience with a handshake */
-    bool complained;
+    int logged;                 /* code of the failure that was logged last */
 };
 /* Which of a peer's streams is the newest: of one start by session, else as they came. */
 struct stream_order {
@@ -105,7 +105,7 @@ static void on_welcome(struct outbound *o, struct chassis_view encoded)
         (got.from != o->member->id || memcmp(got.nonce, o->hello.nonce, sizeof got.nonce) != 0)) {
         rc = chassis_error_set(&err, CHASSIS_PERMISSION_DENIED, "the answer is not to our hello");
     }
-    rc = rc != 0 ? rc : o->t->events->admit(o->t->data, o->member->id, got.boot, &err);
+    rc = rc != 0 ? rc : o->t->events->admit(o->t->data, o->member->id, got.boot, got.version, &err);
     if (rc != 0) {
         chassis_log_warn(o->t->log, "a peer was refused", chassis_f_str("peer", o->member->name),
                          chassis_f_err(&err));
@@ -115,7 +115,6 @@ static void on_welcome(struct outbound *o, struct chassis_view encoded)
     chassis_cancel(o->t->self.loop, &o->timer);
     o->state = OUT_UP;
     o->backoff_ms = BACKOFF_FIRST_MS;
-    o->complained = false;
     o->t->events->up(o->t->data, o->member->id, got.boot, got.version);
 }
 
@@ -148,8 +147,8 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
         stop_if_done(o->t);
         return;
     }
-    if (was_up || !o->complained) {
-        o->complained = true; /* once per outage, not once per try */
+    if (was_up || o->logged != status->code) {
+        o->logged = status->code; /* once per reason, not once per try */
         chassis_log_warn(o->t->log, "no connection to a peer",
                          chassis_f_str("peer", o->member->name),
                          chassis_f_str("address", o->member->address), chassis_f_code(status->code),
@@ -263,7 +262,9 @@ static int check_hello(struct grpc_transport *t, struct chassis_view data, struc
         rc = chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "node %llu is no other member",
                                (unsigned long long)ret_hello->from);
     }
-    return rc != 0 ? rc : t->events->admit(t->data, ret_hello->from, ret_hello->boot, err);
+    return rc != 0 ? rc
+                   : t->events->admit(t->data, ret_hello->from, ret_hello->boot, ret_hello->version,
+                                      err);
 }
 
 static void inbound_hello(struct inbound *in, struct chassis_call *call, struct chassis_view data)
@@ -274,9 +275,9 @@ static void inbound_hello(struct inbound *in, struct chassis_call *call, struct 
     int rc = check_hello(t, data, &in->hello, &err);
     if (rc != 0) {
         if (rc != CHASSIS_UNAVAILABLE) {
-            chassis_log_warn(t->log, "a stranger was refused",
-                             chassis_f_str("address", chassis_call_peer(call)->address),
-                             chassis_f_err(&err));
+            chassis_log_warn(
+                t->log, rc == CHASSIS_BAD_VERSION ? "a peer was refused" : "a stranger was refused",
+                chassis_f_str("address", chassis_call_peer(call)->address), chassis_f_err(&err));
         }
         if (inbound_may_end(in)) {
             chassis_call_fail_error(call, &err);

@@ -71,6 +71,9 @@ static void add_node(struct dctl *d, struct dctl_node *nodes, const node_status 
     dctl_add_u64(a, node, "store_used_bytes", n->store_used_bytes);
     dctl_add_u64(a, node, "store_limit_bytes", n->store_limit_bytes);
     dctl_add_text(a, node, "room", room_of(n));
+    dctl_add_u64(a, node, "cluster_version", n->cluster_version);
+    dctl_add_u64(a, node, "cluster_version_max", n->cluster_version_max);
+    dctl_add_u64(a, node, "cluster_level", n->cluster_level);
 }
 
 int dctl_cluster_status(struct dctl *d, int argc, char **argv)
@@ -85,6 +88,7 @@ int dctl_cluster_status(struct dctl *d, int argc, char **argv)
                                                  {"STORE", "store_used_bytes", 0},
                                                  {"ROOM", "room", 0},
                                                  {"VERSION", "version", 0},
+                                                 {"CLUSTER", "cluster_version", 0},
                                                  {0}};
     struct chassis_error err = {0};
     Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;

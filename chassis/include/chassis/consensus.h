@@ -30,6 +30,7 @@ struct chassis_entry {
     uint64_t index, term;
     int64_t time_ns;             /* wall clock of the leader when proposed; same on all nodes */
     struct chassis_view command; /* borrowed for the call */
+    uint32_t version;            /* the cluster version here: encode records and results in it */
 };
 
 /* What a command does for a store that is nearly full. */
@@ -72,7 +73,8 @@ struct chassis_state_machine_ops {
     /* A question to this very node, whoever leads; on its loop role. NULL: CHASSIS_UNIMPLEMENTED. */
     int (*ask_node)(void *data, uint64_t from, struct chassis_view question,
                     struct chassis_buf *ret_answer);
-    /* The newest command version the code understands; the other nodes are told when they connect. */
+    /* The newest cluster version that this build knows, up to 65,535; 0 = 1. The build must read and
+     * write every older one, too. */
     uint32_t version;
     /* Whether `command` frees space; asked on the loop role while room is low. NULL: none does. */
     enum chassis_frees (*frees)(void *data, struct chassis_view command);
@@ -106,6 +108,11 @@ struct chassis_proposal {
 };
 /* The command is forwarded to the leader in one hop when this node is not it. */
 void chassis_consensus_propose(struct chassis_consensus *node, struct chassis_proposal *proposal);
+
+/* The cluster version that this node has applied, from 1. Encode commands and questions in it. Refuse
+ * requests that need a newer one. It rises when all members run a build that knows the new version.
+ * It never falls. Any thread. */
+uint32_t chassis_consensus_version(struct chassis_consensus *node);
 
 /* A linearizable read: `done` with status 0 means that a read transaction begun now sees everything
  * acknowledged before the read was asked for. All waiting reads share one round. */
@@ -172,6 +179,8 @@ struct chassis_consensus_status {
     uint64_t store_used_bytes, store_limit_bytes; /* of this node */
     enum chassis_room room;                       /* in this node's store */
     enum chassis_room room_everywhere; /* the least of the connected members: what is accepted */
+    uint32_t version, version_max;     /* the cluster version; the newest that this build knows */
+    uint32_t level;                    /* as `version`, for the log entries of consensus itself */
 };
 void chassis_consensus_status(struct chassis_consensus *node,
                               struct chassis_consensus_status *ret_status);

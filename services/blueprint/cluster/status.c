@@ -77,6 +77,9 @@ static void own_status(struct bp_cluster *cluster, const struct chassis_consensu
     node->connected = true;
     node->store_used_bytes = s->store_used_bytes;
     node->store_limit_bytes = s->store_limit_bytes;
+    node->cluster_version = s->version;
+    node->cluster_version_max = s->version_max;
+    node->cluster_level = s->level;
     node->room = rooms[s->room];
     node->version = (char *)(uintptr_t)cluster->version;
     node->uptime_ms = (chassis_os_monotonic_ns() - cluster->started_ns) / CHASSIS_NS_PER_MS;

@@ -33,6 +33,9 @@ enum sim_fault {
     SIM_FAULT_STALL,      /* a process stands still for a while */
     SIM_FAULT_COPY,       /* an old copy of a node's directory is put back */
     SIM_FAULT_SYNC,       /* a sync fails, which ends the process, and later syncs lie */
+    SIM_FAULT_UPGRADE,    /* a node starts with a newer build */
+    SIM_FAULT_ROLLBACK,   /* … with the one before, while that is still possible */
+    SIM_FAULT_TOO_OLD,    /* … with one that is too old for its data */
     SIM_FAULTS,
 };
 extern const char *const sim_fault_names[SIM_FAULTS];

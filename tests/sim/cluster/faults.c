@@ -6,7 +6,8 @@ const char *const sim_fault_names[SIM_FAULTS] = {
     "splits",           "leaders cut off",   "one-way splits",      "resets",
     "slow networks",    "full disks",        "all disks full",      "slow syncs",
     "transfers",        "checkpoints asked", "clock jumps",         "stores lost",
-    "stalls",           "old copies",        "failed syncs",
+    "stalls",           "old copies",        "failed syncs",        "upgrades",
+    "rollbacks",        "too old builds",
 };
 
 static uint64_t dice(struct cluster *c, uint64_t n)

@@ -42,6 +42,9 @@ struct node {
     void *events_data;
     uint64_t boot;
     uint32_t version;
+    uint32_t build;           /* the newest cluster version that its present build knows */
+    uint32_t build_max;       /* … and any of its builds so far */
+    uint32_t applied_version; /* the highest that it has applied a command in */
 };
 struct client {
     struct cluster *c;
@@ -97,6 +100,8 @@ void client_node_down(struct cluster *c, struct node *node);
 /* node.c */
 void node_init(struct cluster *c, unsigned index);
 void node_start(struct node *node);
+/* The newest version that every node has announced at some time. */
+uint32_t node_common_build(const struct cluster *c);
 void node_crash(struct node *node, bool power);
 void node_close(struct node *node); /* a clean shutdown; it stays down */
 static inline bool node_up(const struct node *node)

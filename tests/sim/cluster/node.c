@@ -15,16 +15,62 @@ static struct node *node_of(void *data)
     return data;
 }
 
+uint32_t node_common_build(const struct cluster *c)
+{
+    uint32_t least = UINT32_MAX;
+    for (unsigned i = 0; i < c->n; i++) {
+        least = c->nodes[i].build_max < least ? c->nodes[i].build_max : least;
+    }
+    return least;
+}
+
+static bool too_old(const struct node *node)
+{
+    return node->build < node->applied_version;
+}
+
+/* Each start may bring another build. */
+static void choose_build(struct node *node)
+{
+    struct cluster *c = node->c;
+    if (node->build == 0) {
+        node->build_max = node->machine->ops->version;
+    }
+    node->build = node->build_max;
+    /* Only a cluster that has commands waits for all its members. */
+    if (!c->workload->upgrades || !c->faults || c->config->copies || c->cap_results == 0) {
+        return;
+    }
+    uint32_t common = node_common_build(c);
+    bool rolled_back = false;
+    for (unsigned i = 0; i < c->n; i++) {
+        rolled_back = rolled_back || c->nodes[i].build != c->nodes[i].build_max;
+    }
+    uint64_t dice = chassis_prng_below(&c->prng, 10);
+    if (dice == 0 && node->build > common) {
+        node->build--;
+        c->report.faults[SIM_FAULT_ROLLBACK]++;
+    } else if (dice < 3 && node->applied_version > 1) {
+        node->build = node->applied_version - 1;
+        c->report.faults[SIM_FAULT_TOO_OLD]++;
+    } else if (
+        !rolled_back) { /* else a leader may act on a stale announcement, which ends a node */
+        node->build = ++node->build_max;
+        c->report.faults[SIM_FAULT_UPGRADE]++;
+    }
+}
+
 static void compare_result(struct node *node, const struct chassis_entry *entry, int status,
                            struct chassis_view result)
 {
     struct cluster *c = node->c;
-    uint8_t head[28];
+    uint8_t head[32];
     chassis_put_le64(head, entry->term);
     chassis_put_le64(head + 8, (uint64_t)entry->time_ns);
     chassis_put_le32(head + 16, (uint32_t)status);
     chassis_put_le32(head + 20, chassis_crc32c(0, entry->command.data, entry->command.len));
     chassis_put_le32(head + 24, chassis_crc32c(0, result.data, result.len));
+    chassis_put_le32(head + 28, entry->version);
     uint32_t sum = chassis_crc32c(0, head, sizeof head) | 1;
     if (entry->index >= c->cap_results) {
         uint64_t cap = entry->index * 2 + 1024;
@@ -46,6 +92,11 @@ static int outer_apply(void *data, struct chassis_txn *txn, const struct chassis
                        struct chassis_buf *ret_result)
 {
     struct node *node = node_of(data);
+    CHASSIS_ASSERT(entry->version >= 1 && entry->version <= node->build);
+    CHASSIS_ASSERT(entry->version <= node_common_build(node->c));
+    if (entry->version > node->applied_version) {
+        node->applied_version = entry->version;
+    }
     int status = node->machine->ops->apply(node->machine->data, txn, entry, ret_result);
     compare_result(node, entry, status, chassis_buf_view(ret_result));
     return status;
@@ -94,7 +145,7 @@ static void watch_machine(struct node *node)
         .restored = outer_restored,
         .leadership = outer_leadership,
         .ask = node->machine->ops->ask != NULL ? outer_ask : NULL,
-        .version = node->machine->ops->version,
+        .version = node->build,
     };
     node->outer = (struct chassis_state_machine){&node->outer_ops, node, node->machine->tables,
                                                  node->machine->n_tables};
@@ -108,10 +159,24 @@ static void try_again(void *data)
     }
 }
 
+static void replace_build(void *data)
+{
+    struct node *node = data;
+    if (!node_down(node) && too_old(node)) {
+        node_crash(node, false);
+        node_start(node);
+    }
+}
+
 static void on_ready(int status, const char *text, void *data)
 {
     struct node *node = data;
     struct cluster *c = node->c;
+    if (too_old(node)) {
+        CHASSIS_ASSERT(status == CHASSIS_BAD_VERSION);
+        chassis_sim_at(c->sim, 0, replace_build, node);
+        return;
+    }
     if (status != 0) {
         if (!c->config->quiet) {
             fprintf(stderr, "node %u does not start: %s\n", node->index, text);
@@ -191,6 +256,7 @@ void node_start(struct node *node)
     node->ready = node->closing = false;
     node->machine = c->workload->machine_new(c->workload, node->index);
     node->transport.ops = &network_ops;
+    choose_build(node);
     watch_machine(node);
     struct chassis_consensus_options o = options_of(node);
     int rc = chassis_consensus_open(&o, &node->consensus, &err);
@@ -205,7 +271,7 @@ void node_start(struct node *node)
     c->workload->machine_free(c->workload, node->machine);
     node->machine = NULL;
     chassis_sim_host_crash(node->host, false);
-    if (rc == -ENOSPC || rc == CHASSIS_NO_SPACE) {
+    if (rc == -ENOSPC || rc == CHASSIS_NO_SPACE || (rc == CHASSIS_BAD_VERSION && too_old(node))) {
         chassis_sim_at(c->sim, CHASSIS_NS_PER_S, try_again, node);
         return;
     }

@@ -154,6 +154,7 @@ struct sim_workload *sim_register_new(unsigned planted)
     struct registers *r = chassis_base_zalloc(sizeof *r);
     r->base = (struct sim_workload){.name = "registers",
                                     .n_keys = KEYS,
+                                    .upgrades = true,
                                     .machine_new = machine_new,
                                     .machine_free = machine_free,
                                     .next = next,

@@ -131,6 +131,16 @@ static bool all_settled(void *data)
     return all_equal(c) && on_every_store(c, c->workload->settled);
 }
 
+static bool all_upgraded(void *data)
+{
+    struct cluster *c = data;
+    uint32_t oldest = UINT32_MAX;
+    for (unsigned i = 0; i < c->n; i++) {
+        oldest = c->nodes[i].build < oldest ? c->nodes[i].build : oldest;
+    }
+    return all_equal(c) && chassis_consensus_version(c->nodes[0].consensus) == oldest;
+}
+
 bool verify(struct cluster *c)
 {
     for (unsigned i = 0; i < c->config->n_clients; i++) {
@@ -146,6 +156,9 @@ bool verify(struct cluster *c)
     }
     if (!chassis_sim_run(c->sim, 30 * CHASSIS_NS_PER_S, all_equal, c)) {
         return complain(c, "the nodes do not arrive at the same index");
+    }
+    if (!chassis_sim_run(c->sim, 30 * CHASSIS_NS_PER_S, all_upgraded, c)) {
+        return complain(c, "the cluster version is not that of the oldest build");
     }
     if (!chassis_sim_run(c->sim, 60 * CHASSIS_NS_PER_S, all_settled, c)) {
         return complain(c, "the workload does not come to rest");

@@ -25,6 +25,7 @@ struct sim_replica {
 struct sim_workload {
     const char *name;
     unsigned n_keys;
+    bool upgrades; /* its machine works in any cluster version, so the harness may change builds */
     /* Set by the harness. */
     struct sim_history *history;
     bool stopping; /* no operation begins any more */

@@ -4,6 +4,7 @@
 #include "consensus/envelope.h"
 #include "consensus/frame.h"
 #include "consensus/hello.h"
+#include "consensus/version.h"
 
 struct seen {
     unsigned n;
@@ -114,6 +115,34 @@ static void an_envelope_keeps_everything(void **state)
     chassis_buf_fini(&out);
 }
 
+static void the_entry_that_raises_the_version_keeps_its_bytes(void **state)
+{
+    uint8_t golden[] = {2, 99, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 7, 0, 1, 0};
+    struct chassis_view bytes = chassis_view(golden, sizeof golden);
+    struct chassis_buf out = {0};
+    struct envelope e;
+    assert_int_equal(envelope_decode(bytes, &e), 0);
+    assert_int_equal(envelope_version(&e), 0x10007);
+    envelope_encode(&out, &e);
+    assert_true(chassis_view_eq(chassis_buf_view(&out), bytes));
+    for (size_t len = 0; len < sizeof golden; len++) {
+        assert_int_equal(envelope_decode(chassis_view(golden, len), &e), CHASSIS_MALFORMED);
+    }
+    golden[0] = 3;
+    assert_int_equal(envelope_decode(bytes, &e), CHASSIS_BAD_VERSION);
+    chassis_buf_fini(&out);
+}
+
+static void a_build_must_know_both_halves_of_the_version(void **state)
+{
+    assert_int_equal(version_min(0x10005, 0x20003), 0x10003);
+    assert_int_equal(version_max(0x10005, 0x20003), 0x20005);
+    assert_int_equal(version_check("n", 0x20003, 0x10005, NULL), CHASSIS_BAD_VERSION);
+    assert_int_equal(version_check("n", 0x10005, 0x20003, NULL), CHASSIS_BAD_VERSION);
+    assert_int_equal(version_check("n", 0x20005, 0x20003, NULL), 0);
+    assert_int_equal(version_check("n", 0, VERSION_FIRST, NULL), 0);
+}
+
 static void a_hello_of_another_cluster_is_refused(void **state)
 {
     struct hello h = {.from = 1, .to = 2, .boot = 3, .session = 4, .version = 5}, got;
@@ -147,6 +176,8 @@ int main(void)
         cmocka_unit_test(a_cut_frame_is_refused),
         cmocka_unit_test(lengths_beyond_the_frame_are_refused_under_a_right_checksum),
         cmocka_unit_test(an_envelope_keeps_everything),
+        cmocka_unit_test(the_entry_that_raises_the_version_keeps_its_bytes),
+        cmocka_unit_test(a_build_must_know_both_halves_of_the_version),
         cmocka_unit_test(a_hello_of_another_cluster_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
