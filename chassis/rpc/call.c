@@ -63,18 +63,25 @@ void chassis_call_release(struct chassis_call *call)
 
 /* ---- the end ---- */
 
+void rpc_call_await_callback(struct chassis_call *call)
+{
+    while (call->in_callback && !pthread_equal(call->callback_thread, pthread_self())) {
+        pthread_cond_wait(&call->changed, &call->lock);
+    }
+}
+
 static bool call_begin_end(struct chassis_call *call, bool must)
 {
     pthread_mutex_lock(&call->lock);
+    if (!chassis_call_ended(call)) {
+        rpc_call_await_callback(call); /* which may end the call */
+    }
     bool first = !atomic_load_explicit(&call->ended, memory_order_relaxed);
     if (first) {
         if (call->loop.started &&
             (call->loop.preparing || !chassis_is_current(call->server->options.loop))) {
             CHASSIS_PANIC("call of %s must be ended on the loop, and not during prepare",
                           call->method->method->path);
-        }
-        while (call->in_callback && !pthread_equal(call->callback_thread, pthread_self())) {
-            pthread_cond_wait(&call->changed, &call->lock);
         }
         atomic_store_explicit(&call->ended, true, memory_order_release);
         call->on_cancel = NULL;
@@ -118,7 +125,8 @@ static void call_end(struct chassis_call *call)
 
 static void call_fail_text(struct chassis_call *call, int code, const char *text)
 {
-    if (code == CHASSIS_SHUTTING_DOWN && call->loop.started && rpc_is_stream(call)) {
+    if (code == CHASSIS_SHUTTING_DOWN && (call->loop.started || call->drained) &&
+        rpc_is_stream(call)) {
         rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1"));
     }
     const char *kept = chassis_arena_strdup(&call->arena, text);

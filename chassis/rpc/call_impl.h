@@ -34,15 +34,12 @@ struct rpc_loop_call {
     struct chassis_executor *executor; /* where the task is posted or running; NULL = nowhere */
     struct rpc_message *first, *last;  /* of a stream from the client: read and not yet freed */
     struct chassis_error *rejection;   /* ends the call after the messages that wait */
-    void (*on_drain)(struct chassis_call *, void *);
-    void *on_drain_data;
-    uint32_t n_waiting; /* messages that the handler has not seen */
-    bool started;       /* from here on only the loop ends the call */
+    uint32_t n_waiting;                /* messages that the handler has not seen */
+    bool started;                      /* from here on only the loop ends the call */
     bool open_due, end_due, writable_due;
     bool preparing;
     bool handled;      /* the handler has seen a message */
     bool first_in_use; /* the handler has seen `first` */
-    bool drained;      /* on_drain has run */
 };
 
 struct chassis_call {
@@ -77,10 +74,14 @@ struct chassis_call {
     void (*on_writable)(struct chassis_call *, void *);
     void *on_writable_data;
     atomic_uint n_writable; /* how often there was room again */
+    void (*on_drain)(struct chassis_call *, void *);
+    void *on_drain_data;
+    bool drained; /* on_drain has run or is posted */
     struct rpc_loop_call loop;
 
-    struct chassis_task task; /* runs steps on a worker or the loop */
-    bool prepared;            /* the next message needs no `prepare` */
+    struct chassis_task task;       /* runs steps on a worker or the loop */
+    struct chassis_task drain_task; /* runs on_drain of a method that is not on the loop */
+    bool prepared;                  /* the next message needs no `prepare` */
     enum rpc_step step;
     const void *request; /* of the step */
     struct chassis_view raw_request;
@@ -135,6 +136,8 @@ static inline bool rpc_call_is_lean(const struct chassis_server_method *method)
 
 /* For a call found in the server's list, under its lock. False: the call is being freed. */
 bool rpc_call_try_ref(struct chassis_call *call);
+/* Under the lock: waits until no other thread runs a callback of the call. */
+void rpc_call_await_callback(struct chassis_call *call);
 /* Ends the call on this thread, unless it has ended. */
 void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *err);
 void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,

@@ -1,6 +1,8 @@
 /* From the transport to the code of a method: admission, decoding, steps and callbacks. */
 #include "rpc/deliver.h"
 
+#include <stdlib.h>
+
 #include "base/assert.h"
 #include "proto/message.h"
 #include "rpc/interceptors.h"
@@ -293,6 +295,7 @@ typedef void (*call_cb)(struct chassis_call *, void *);
 static void run_callback(struct chassis_call *call, call_cb *cb, void *const *data, bool once)
 {
     pthread_mutex_lock(&call->lock);
+    rpc_call_await_callback(call);
     call_cb fn = *cb;
     void *arg = *data;
     if (fn != NULL && !atomic_load_explicit(&call->ended, memory_order_relaxed)) {
@@ -403,4 +406,66 @@ void chassis_call_resume(struct chassis_call *call)
     } else if (read) {
         call->ops->read(call);
     }
+}
+
+/* ---- drain ---- */
+
+static void drain_task(struct chassis_task *task)
+{
+    struct chassis_call *call = chassis_container_of(task, struct chassis_call, drain_task);
+    run_callback(call, &call->on_drain, &call->on_drain_data, true);
+    chassis_call_unref(call);
+}
+
+/* Releases the call's lock, and notifies the call if the server drains. */
+static void drain_and_unlock(struct chassis_call *call)
+{
+    if (rpc_on_loop(call)) {
+        rpc_loop_unlock(call);
+        return;
+    }
+    bool due = atomic_load(&call->server->refusing) && call->on_drain != NULL && !call->drained &&
+               !chassis_call_ended(call);
+    if (due) {
+        call->drained = true;
+        chassis_call_ref(call);
+    }
+    pthread_mutex_unlock(&call->lock);
+    if (due) {
+        struct chassis_executor *executor = chassis_call_executor(call);
+        executor = executor != NULL ? executor : call->server->options.loop;
+        CHASSIS_ASSERT(executor != NULL);
+        call->drain_task.run = drain_task;
+        chassis_post(executor, &call->drain_task);
+    }
+}
+
+void chassis_call_on_drain(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
+                           void *data)
+{
+    pthread_mutex_lock(&call->lock);
+    call->on_drain = cb;
+    call->on_drain_data = data;
+    drain_and_unlock(call);
+}
+
+void rpc_deliver_drain(struct chassis_server *server)
+{
+    size_t n = 0;
+    pthread_mutex_lock(&server->pool_lock);
+    struct chassis_call **calls =
+        chassis_base_alloc((atomic_load(&server->objects) + 1) * sizeof(struct chassis_call *));
+    chassis_list_foreach (it, &server->open) {
+        struct chassis_call *call = chassis_list_entry(it, struct chassis_call, open);
+        if (rpc_call_try_ref(call)) {
+            calls[n++] = call;
+        }
+    }
+    pthread_mutex_unlock(&server->pool_lock);
+    for (size_t i = 0; i < n; i++) {
+        pthread_mutex_lock(&calls[i]->lock);
+        drain_and_unlock(calls[i]);
+        chassis_call_unref(calls[i]);
+    }
+    free(calls);
 }

@@ -28,6 +28,8 @@ int rpc_deliver_decode(const struct chassis_call *call, struct chassis_arena *ar
                        struct chassis_view *bytes, const void **ret_request,
                        struct chassis_error *err);
 void rpc_deliver_end_cancelled(struct chassis_call *call);
+/* The server has begun to refuse calls. */
+void rpc_deliver_drain(struct chassis_server *server);
 
 /* The request is in call->request, or a stream from the client was admitted. */
 void rpc_loop_start(struct chassis_call *call);
@@ -37,8 +39,6 @@ void rpc_loop_message(struct chassis_call *call, struct chassis_view encoded);
 void rpc_loop_reject(struct chassis_call *call, const struct chassis_error *err, bool at_once);
 /* Releases the call's lock and starts the step or read that a change under it has made due. */
 void rpc_loop_unlock(struct chassis_call *call);
-/* The server has begun to refuse calls. */
-void rpc_loop_drain(struct chassis_server *server);
 void rpc_loop_run(struct chassis_task *task);
 void rpc_loop_fini(struct chassis_call *call);
 

@@ -59,8 +59,8 @@ static bool may_end(const struct chassis_call *call)
 
 static bool drain_is_due(const struct chassis_call *call)
 {
-    return atomic_load(&call->server->refusing) && !call->loop.drained &&
-           (call->loop.on_drain != NULL || may_end(call));
+    return atomic_load(&call->server->refusing) && !call->drained &&
+           (call->on_drain != NULL || may_end(call));
 }
 
 static bool cancel_is_due(const struct chassis_call *call)
@@ -251,8 +251,9 @@ static void run_step(struct chassis_call *call, enum step step)
         run_callback(call, on_cancel != NULL ? on_cancel : end_cancelled, call->on_cancel_data);
         break;
     case DRAIN:
-        l->drained = true;
-        run_callback(call, l->on_drain != NULL ? l->on_drain : end_drained, l->on_drain_data);
+        call->drained = true;
+        run_callback(call, call->on_drain != NULL ? call->on_drain : end_drained,
+                     call->on_drain_data);
         break;
     }
 }
@@ -347,38 +348,4 @@ void rpc_loop_reject(struct chassis_call *call, const struct chassis_error *err,
         set_rejection(l, err);
     }
     rpc_loop_unlock(call);
-}
-
-void chassis_call_on_drain(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
-                           void *data)
-{
-    if (!rpc_on_loop(call)) {
-        CHASSIS_PANIC("on_drain needs CHASSIS_ON_LOOP in the options of %s",
-                      call->method->method->path);
-    }
-    pthread_mutex_lock(&call->lock);
-    call->loop.on_drain = cb;
-    call->loop.on_drain_data = data;
-    rpc_loop_unlock(call);
-}
-
-void rpc_loop_drain(struct chassis_server *server)
-{
-    size_t n = 0;
-    pthread_mutex_lock(&server->pool_lock);
-    struct chassis_call **calls =
-        chassis_base_alloc((atomic_load(&server->objects) + 1) * sizeof(struct chassis_call *));
-    chassis_list_foreach (it, &server->open) {
-        struct chassis_call *call = chassis_list_entry(it, struct chassis_call, open);
-        if (rpc_on_loop(call) && rpc_call_try_ref(call)) {
-            calls[n++] = call;
-        }
-    }
-    pthread_mutex_unlock(&server->pool_lock);
-    for (size_t i = 0; i < n; i++) {
-        pthread_mutex_lock(&calls[i]->lock);
-        rpc_loop_unlock(calls[i]);
-        chassis_call_unref(calls[i]);
-    }
-    free(calls);
 }

@@ -293,7 +293,7 @@ uint16_t chassis_server_port(const struct chassis_server *server, unsigned liste
 void chassis_server_refuse(struct chassis_server *server)
 {
     if (!atomic_exchange(&server->refusing, true)) {
-        rpc_loop_drain(server);
+        rpc_deliver_drain(server);
     }
 }
 

@@ -20,6 +20,7 @@
  *
  * CHASSIS_ON_WORKER and CHASSIS_ON_QUEUE
  *  - on_cancel and on_writable run on the thread that received the call. They must not block.
+ *  - So does on_drain with gRPC. With HTTP it runs on the loop.
  *  - Any thread may use and end the call, but only one at a time. chassis_call_cancelled and
  *    chassis_call_send are always safe.
  *
@@ -108,9 +109,9 @@ bool chassis_call_cancelled(const struct chassis_call *call);
  * loop, after the caller has returned. */
 void chassis_call_on_cancel(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
                             void *data);
-/* Only for CHASSIS_ON_LOOP. `cb` runs once when the service drains, and should end the call soon.
- * Without it a stream is ended with CHASSIS_SHUTTING_DOWN. That status makes the client of a stream go
- * on at another node. */
+/* `cb` runs once when the service drains, also if that has begun. It should end the call soon.
+ * CHASSIS_SHUTTING_DOWN then makes the client of a stream go on at another node. Without `cb` a stream
+ * on the loop is ended with that status, and any other call has the grace time. */
 void chassis_call_on_drain(struct chassis_call *call, void (*cb)(struct chassis_call *, void *),
                            void *data);
 

@@ -403,6 +403,31 @@ static void a_request_that_comes_during_a_drain_opens_no_stream(void **state)
     assert_int_equal(status(), CHASSIS_SHUTTING_DOWN);
 }
 
+static void end_at_drain(struct chassis_call *call, void *data)
+{
+    chassis_call_fail(call, CHASSIS_SHUTTING_DOWN, "draining");
+}
+
+static void a_stream_off_the_loop_is_drained_only_if_it_asks(void **state)
+{
+    for (int late = 0; late < 2; late++) {
+        begin(CHASSIS_SERVER_STREAM, (struct chassis_method_options){0});
+        client_sends("a");
+        run_all();
+        chassis_call_on_end(world.call, NULL, NULL);
+        if (late) {
+            chassis_server_refuse(world.server);
+            run_all();
+        }
+        chassis_call_on_drain(world.call, end_at_drain, NULL);
+        chassis_server_refuse(world.server);
+        assert_false(world.ended);
+        run_all();
+        assert_true(world.not_run);
+        assert_int_equal(status(), CHASSIS_SHUTTING_DOWN);
+    }
+}
+
 static void what_does_not_fit_reaches_no_handler(void **state)
 {
     begin(CHASSIS_UNARY, ON_LOOP());
@@ -467,6 +492,7 @@ int main(void)
         cmocka_unit_test(no_more_is_read_ahead_than_the_method_allows),
         cmocka_unit_test(the_loop_ends_a_stream_in_every_state),
         cmocka_unit_test(a_request_that_comes_during_a_drain_opens_no_stream),
+        cmocka_unit_test(a_stream_off_the_loop_is_drained_only_if_it_asks),
         cmocka_unit_test(what_does_not_fit_reaches_no_handler),
         cmocka_unit_test(events_in_any_order_end_a_stream_once_and_leave_nothing),
     };
