@@ -1,11 +1,9 @@
-# One library a part; the service itself is put together from them.
-file(GLOB lists RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/*/CMakeLists.txt)
-foreach(list IN LISTS lists)
-    get_filename_component(folder ${list} DIRECTORY)
+# One library a folder. A folder uses only those that stand before it.
+foreach(folder event filter broker engines groups push rpc)
     add_subdirectory(${folder})
 endforeach()
 
-# Everything but main and the views, so that tests and the simulation link the very same objects.
+# Everything but main and rpc/, so that tests and the simulation link the very same objects.
 add_library(catalyst_core INTERFACE)
 target_link_libraries(catalyst_core INTERFACE catalyst_groups catalyst_broker catalyst_filter
     catalyst_event)
@@ -13,5 +11,5 @@ target_link_libraries(catalyst_core INTERFACE catalyst_groups catalyst_broker ca
 if(NOT TARGET chassis_runtime)
     return()
 endif()
-chassis_service(NAME catalyst SOURCES main.c LIBS catalyst_views catalyst_core catalyst_push catalyst_engines)
+chassis_service(NAME catalyst SOURCES main.c LIBS catalyst_rpc catalyst_core catalyst_push catalyst_engines)
 set_target_properties(catalyst PROPERTIES ENABLE_EXPORTS TRUE) # for the engines' plugins

@@ -8,7 +8,7 @@ add_library(catalyst_groups_rows STATIC codec.c letter.c)
 target_link_libraries(catalyst_groups_rows PRIVATE draft_options
     PUBLIC catalyst_groups_model catalyst_event chassis_log chassis_os chassis_journal)
 
-# Groups, members, dead letters: everything but the views.
+# Groups, members, dead letters.
 add_library(catalyst_groups STATIC change.c config.c controller.c dead.c measure.c member.c replay.c
     save.c work.c)
 target_link_libraries(catalyst_groups PRIVATE draft_options

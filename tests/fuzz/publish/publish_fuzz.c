@@ -3,8 +3,8 @@
  * memory that was counted is given back. */
 #include <stdlib.h>
 
-#include "catalyst/broker/convert.h"
-#include "catalyst/broker/intake.h"
+#include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/intake.h"
 #include "core/message_broker/actors/v1/actors.pb-c.h"
 #include "draft/events/v1/events.pb-c.h"
 

@@ -1,4 +1,4 @@
-if(TARGET catalyst_views)
+if(TARGET catalyst_rpc)
     foreach(name groups http produce push push_permission subscribe)
         set(hook)
         if(name MATCHES "^push")
@@ -6,7 +6,7 @@ if(TARGET catalyst_views)
         endif()
         chassis_test(NAME catalyst_${name} KIND integration
             SOURCES ${name}_test.c ${hook} rig.c ../http/raw.c
-            LIBS catalyst_views catalyst_core catalyst_push)
+            LIBS catalyst_rpc catalyst_core catalyst_push)
         target_compile_definitions(test_integration_catalyst_${name} PRIVATE
             DRAFT_BUILD_DIR="${CMAKE_BINARY_DIR}")
         if(TARGET catalyst-push)
@@ -15,7 +15,7 @@ if(TARGET catalyst_views)
     endforeach()
     if(TARGET chassis_broker)
         chassis_test(NAME catalyst_plugin KIND integration SOURCES plugin_test.c rig.c
-            LIBS catalyst_views catalyst_core catalyst_push chassis_broker)
+            LIBS catalyst_rpc catalyst_core catalyst_push chassis_broker)
         target_compile_definitions(test_integration_catalyst_plugin PRIVATE
             DRAFT_BUILD_DIR="${CMAKE_BINARY_DIR}")
     endif()

@@ -3,7 +3,7 @@
 
 #include <chassis/metrics.h>
 
-#include "catalyst/broker/convert.h"
+#include "catalyst/rpc/convert.h"
 
 /* ---- streams ---- */
 

@@ -2,7 +2,7 @@
 #include "rig.h"
 
 #include "base/bytes.h"
-#include "catalyst/broker/intake.h"
+#include "catalyst/rpc/intake.h"
 #include "catalyst/event/build.h"
 
 static void send_raw(struct tap *tap, struct chassis_view event)

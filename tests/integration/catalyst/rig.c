@@ -4,8 +4,8 @@
 
 #include "base/assert.h"
 #include "catalyst/event/build.h"
-#include "catalyst/groups/rpc.h"
-#include "catalyst/http/http.h"
+#include "catalyst/rpc/groups.h"
+#include "catalyst/rpc/http.h"
 #include "http/http.h"
 #include "loop/loop.h"
 #include "os/disk.h"

@@ -9,7 +9,7 @@
 
 #include <chassis/client.h>
 
-#include "catalyst/broker/rpc.h"
+#include "catalyst/rpc/rpc.h"
 #include "catalyst/groups/groups.h"
 #include "catalyst/push/push.h"
 #include "core/message_broker/actors/v1/actors.chassis.h"
