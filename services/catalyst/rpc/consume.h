@@ -15,7 +15,6 @@ struct cat_template {
     struct chassis_view source, type, subject; /* patterns; empty = any */
     struct chassis_view stream, group, sql;
     struct cat_start start;
-    bool has_start;
 };
 
 /* NULL = everything. CHASSIS_INVALID_ARGUMENT names the field or attribute. */

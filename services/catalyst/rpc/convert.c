@@ -161,40 +161,7 @@ EV(Stream) * cat_stream_message(struct chassis_arena *arena, const struct cat_st
     return m;
 }
 
-/* ---- where and what ---- */
-
-int cat_start_of(const EV(Start) * start, struct cat_start *ret_start, struct chassis_error *err)
-{
-    *ret_start = (struct cat_start){.kind = CAT_START_NEW};
-    if (start == NULL) {
-        return 0;
-    }
-    switch (start->at_case) {
-    case DRAFT__EVENTS__V1__START__AT_NEW:
-    case DRAFT__EVENTS__V1__START__AT__NOT_SET:
-        return 0;
-    case DRAFT__EVENTS__V1__START__AT_EARLIEST:
-        ret_start->kind = CAT_START_EARLIEST;
-        return 0;
-    case DRAFT__EVENTS__V1__START__AT_SEQUENCE:
-        ret_start->kind = CAT_START_SEQUENCE;
-        ret_start->sequence = start->sequence;
-        return start->sequence != 0 ? 0
-                                    : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                                        "field 'start.sequence' is 0, sequences "
-                                                        "begin at 1");
-    case DRAFT__EVENTS__V1__START__AT_TIME_NS:
-        ret_start->kind = CAT_START_TIME;
-        ret_start->time_ns = (int64_t)start->time_ns;
-        return ret_start->time_ns >= 0 ? 0
-                                       : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                                           "field 'start.time_ns' is beyond the "
-                                                           "year 2262");
-    default:
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "field 'start' is of no known kind");
-    }
-}
+/* ---- filters and limits ---- */
 
 static int spec_of(struct chassis_arena *arena, const EV(Filter) * filter, unsigned depth,
                    struct cat_filter_spec *ret_spec, struct chassis_error *err);

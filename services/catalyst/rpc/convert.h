@@ -25,8 +25,6 @@ int cat_stream_config_of(struct chassis_arena *arena, const EV(StreamConfig) * c
 EV(Stream) * cat_stream_message(struct chassis_arena *arena, const struct cat_stream_info *info,
                                 struct cat_groups *groups);
 
-/* NULL = new. */
-int cat_start_of(const EV(Start) * start, struct cat_start *ret_start, struct chassis_error *err);
 /* All of the list must match; none gives NULL. */
 int cat_filter_of(struct chassis_arena *arena, EV(Filter) *const *filters, size_t n,
                   struct cat_filter **ret_filter, struct chassis_error *err);

@@ -1,6 +1,7 @@
 #include "catalyst/rpc/convert_group.h"
 
 #include "catalyst/rpc/groups.h"
+#include "catalyst/rpc/start.h"
 
 enum { FILTER_ARENA_MAX = 4 << 20 };
 
@@ -76,31 +77,6 @@ int cat_group_config_of(struct chassis_arena *arena, const EV(GroupConfig) * con
     return rc;
 }
 
-static EV(Start) * start_message(struct chassis_arena *arena, const struct cat_start *start)
-{
-    EV(Start) *m = chassis_arena_alloc(arena, sizeof *m);
-    draft__events__v1__start__init(m);
-    switch (start->kind) {
-    case CAT_START_NEW:
-        m->at_case = DRAFT__EVENTS__V1__START__AT_NEW;
-        m->new_ = true;
-        break;
-    case CAT_START_EARLIEST:
-        m->at_case = DRAFT__EVENTS__V1__START__AT_EARLIEST;
-        m->earliest = true;
-        break;
-    case CAT_START_SEQUENCE:
-        m->at_case = DRAFT__EVENTS__V1__START__AT_SEQUENCE;
-        m->sequence = start->sequence;
-        break;
-    case CAT_START_TIME:
-        m->at_case = DRAFT__EVENTS__V1__START__AT_TIME_NS;
-        m->time_ns = (uint64_t)start->time_ns;
-        break;
-    }
-    return m;
-}
-
 static EV(Push) * push_message(struct chassis_arena *arena, const struct cat_push_config *push)
 {
     if (push->url.len == 0) {
@@ -147,7 +123,7 @@ static EV(GroupConfig) *
     draft__events__v1__group_config__init(m);
     m->name = cat_text(arena, c->name);
     m->stream = cat_text(arena, c->stream);
-    m->start = start_message(arena, &c->start);
+    m->start = cat_start_message(arena, &c->start);
     if (c->filter.len != 0 &&
         draft__events__v1__group_config__decode(c->filter, arena, &stored, NULL) == 0) {
         m->n_filters = stored->n_filters;

@@ -2,6 +2,7 @@
 #include "catalyst/rpc/groups.h"
 
 #include "catalyst/rpc/convert_group.h"
+#include "catalyst/rpc/start.h"
 #include "proto/message.h"
 
 enum { LIST_DEFAULT = 100, LIST_MAX = 1000, LIST_BYTES = 3000000 };

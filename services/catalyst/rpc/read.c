@@ -1,6 +1,7 @@
 /* EventService.Read: what is there already, up to a limit. */
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/session.h"
+#include "catalyst/rpc/start.h"
 
 enum { LIMIT_DEFAULT = 100, LIMIT_MAX = 1000, ANSWER_BYTES = 3500000 };
 

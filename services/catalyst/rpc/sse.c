@@ -8,6 +8,7 @@
 #include "catalyst/event/json.h"
 #include "catalyst/event/subject.h"
 #include "catalyst/rpc/http.h"
+#include "catalyst/rpc/start.h"
 
 enum { HEARTBEAT_MS = 15000 };
 
@@ -165,54 +166,6 @@ static const struct cat_session_ops session_ops = {start, news, stop};
 
 /* ---- the request ---- */
 
-static int sequence_of(const char *name, const char *text, uint64_t *ret_sequence,
-                       struct chassis_error *err)
-{
-    size_t len = strlen(text);
-    if (len == 0 || len > 19 || strspn(text, "0123456789") != len) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s is '%.64s', must be a sequence",
-                                 name, text);
-    }
-    *ret_sequence = strtoull(text, NULL, 10);
-    return 0;
-}
-
-static int start_of(struct chassis_call *call, struct cat_start *ret_start,
-                    struct chassis_error *err)
-{
-    const char *last = chassis_call_metadata(call, "last-event-id");
-    const char *text = chassis_http_query(call, "start");
-    struct cat_value time;
-    uint64_t sequence;
-    *ret_start = (struct cat_start){.kind = CAT_START_NEW};
-    if (last != NULL && last[0] != '\0') {
-        int rc = sequence_of("header Last-Event-ID", last, &sequence, err);
-        *ret_start = (struct cat_start){.kind = CAT_START_SEQUENCE, .sequence = sequence + 1};
-        return rc;
-    }
-    if (text == NULL || strcmp(text, "new") == 0) {
-        return 0;
-    }
-    if (strcmp(text, "earliest") == 0) {
-        ret_start->kind = CAT_START_EARLIEST;
-        return 0;
-    }
-    if (cat_value_parse(chassis_view_str(text), CAT_TIMESTAMP, &time) && time.time.seconds >= 0 &&
-        time.time.seconds < INT64_MAX / 1000000000) {
-        ret_start->kind = CAT_START_TIME;
-        ret_start->time_ns = time.time.seconds * 1000000000 + time.time.nanos;
-        return 0;
-    }
-    if (sequence_of("parameter 'start'", text, &sequence, NULL) != 0 || sequence == 0) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "parameter 'start' is '%.64s', must be new, earliest, a sequence "
-                                 "from 1 up or an RFC 3339 time",
-                                 text);
-    }
-    *ret_start = (struct cat_start){.kind = CAT_START_SEQUENCE, .sequence = sequence};
-    return 0;
-}
-
 static int pattern_of(struct chassis_call *call, const char *name, struct chassis_view *ret_pattern,
                       struct chassis_error *err)
 {
@@ -294,7 +247,7 @@ void cat_http_follow(struct chassis_call *call, const struct chassis_http_reques
     }
     struct cat_template *t = &f->template;
     t->stream = chassis_view_str(request->rest);
-    int rc = start_of(call, &t->start, &err);
+    int rc = cat_start_of_query(call, &t->start, &err);
     rc = rc == 0 ? pattern_of(call, "source", &t->source, &err) : rc;
     rc = rc == 0 ? pattern_of(call, "type", &t->type, &err) : rc;
     rc = rc == 0 ? pattern_of(call, "subject", &t->subject, &err) : rc;

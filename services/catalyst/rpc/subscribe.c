@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/session.h"
+#include "catalyst/rpc/start.h"
 
 enum { CREDIT_DEFAULT = 1000, PROGRESS_MIN_MS = 10, PROGRESS_MAX_MS = 3600000 };
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "catalyst/event/subject.h"
+#include "catalyst/rpc/start.h"
 
 #define ACTORS(name) Core__MessageBroker__Actors__V1__##name
 #define VALUE(name)                                                                                \
@@ -32,32 +33,6 @@ static int pattern_of(const char *name, struct chassis_view text, struct chassis
     return 0;
 }
 
-static int start_of(const value_t *value, struct cat_template *t, struct chassis_error *err)
-{
-    struct chassis_view text;
-    struct cat_value time;
-    int rc = string_of("start", value, &text, err);
-    if (rc != 0) {
-        return rc;
-    }
-    t->has_start = true;
-    if (chassis_view_eq(text, chassis_view_str("new"))) {
-        t->start.kind = CAT_START_NEW;
-    } else if (chassis_view_eq(text, chassis_view_str("earliest"))) {
-        t->start.kind = CAT_START_EARLIEST;
-    } else if (cat_value_parse(text, CAT_TIMESTAMP, &time) && time.time.seconds >= 0 &&
-               time.time.seconds < INT64_MAX / 1000000000) {
-        t->start.kind = CAT_START_TIME;
-        t->start.time_ns = time.time.seconds * 1000000000 + time.time.nanos;
-    } else {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "attribute 'start' of the template is '%.*s', must be new, "
-                                 "earliest or an RFC 3339 time",
-                                 CHASSIS_VIEW_ARG(text));
-    }
-    return 0;
-}
-
 static int sequence_of(const value_t *value, struct cat_template *t, struct chassis_error *err)
 {
     uint64_t sequence = 0;
@@ -68,14 +43,7 @@ static int sequence_of(const value_t *value, struct cat_template *t, struct chas
         sequence = strtoull(value->ce_string, &end, 10);
         sequence = *end == '\0' && value->ce_string[0] != '-' ? sequence : 0;
     }
-    if (sequence == 0) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "attribute 'startsequence' of the template must be a number from "
-                                 "1 up");
-    }
-    t->has_start = true;
-    t->start = (struct cat_start){.kind = CAT_START_SEQUENCE, .sequence = sequence};
-    return 0;
+    return cat_start_of_sequence(sequence, &t->start, err);
 }
 
 static int attribute_of(const char *name, const value_t *value, struct cat_template *t,
@@ -96,7 +64,9 @@ static int attribute_of(const char *name, const value_t *value, struct cat_templ
         return rc != 0 ? rc : pattern_of(name, text, &t->subject, err);
     }
     if (strcmp(name, "start") == 0) {
-        return start_of(value, t, err);
+        struct chassis_view text;
+        int rc = string_of(name, value, &text, err);
+        return rc != 0 ? rc : cat_start_of_text(text, &t->start, err);
     }
     if (strcmp(name, "startsequence") == 0) {
         return sequence_of(value, t, err);
