@@ -15,60 +15,35 @@
 /* Events of 64 KB in binary mode, and what the HTTP server needs to keep some 2,000 headers. */
 enum { HEADER_BYTES_MAX = 192 << 10 };
 
-struct settings {
+struct journal_settings {
     const char *directory;
-    uint64_t segment_bytes, reserve_bytes, publish_bytes, cache_bytes;
-    int64_t dedupe_events;
-    struct cat_engines_config engines;
-    const char *push_origin;
-    struct chassis_config_list push_unvalidated;
+    uint64_t segment_bytes, reserve_bytes, cache_bytes;
 };
-static const struct chassis_config_key table[] = {
-    {"catalyst.journal.directory", CHASSIS_CONFIG_STRING, offsetof(struct settings, directory),
-     NULL, 0, 0, NULL,
+static const struct chassis_config_key journal_keys[] = {
+    {"catalyst.journal.directory", CHASSIS_CONFIG_STRING,
+     offsetof(struct journal_settings, directory), NULL, 0, 0, NULL,
      "Where the events are kept; empty = the folder \"journal\" of the data directory.", 0},
     {"catalyst.journal.segment-bytes", CHASSIS_CONFIG_SIZE,
-     offsetof(struct settings, segment_bytes), "64MiB", 4 << 20, 1 << 30, NULL,
+     offsetof(struct journal_settings, segment_bytes), "64MiB", 4 << 20, 1 << 30, NULL,
      "Size of one file of the journal, bytes; a multiple of 4096.", 0},
     {"catalyst.journal.reserve-bytes", CHASSIS_CONFIG_SIZE,
-     offsetof(struct settings, reserve_bytes), "128MiB", 1 << 20, INT64_MAX, NULL,
+     offsetof(struct journal_settings, reserve_bytes), "128MiB", 1 << 20, INT64_MAX, NULL,
      "Free disk space below which events are refused, bytes.", 0},
-    {"catalyst.journal.cache-bytes", CHASSIS_CONFIG_SIZE, offsetof(struct settings, cache_bytes),
-     "1MiB", 64 << 10, 1 << 30, NULL,
+    {"catalyst.journal.cache-bytes", CHASSIS_CONFIG_SIZE,
+     offsetof(struct journal_settings, cache_bytes), "1MiB", 64 << 10, 1 << 30, NULL,
      "Newest events of one stream kept in memory, bytes; 64 MiB over all.", 0},
-    {"catalyst.publish-bytes-max", CHASSIS_CONFIG_SIZE, offsetof(struct settings, publish_bytes),
-     "64MiB", 1 << 20, 1 << 30, NULL,
-     "Events accepted and not yet stored, bytes; more wait at their producers.", 0},
-    {"catalyst.engines.directory", CHASSIS_CONFIG_STRING,
-     offsetof(struct settings, engines.directory), NULL, 0, 0, NULL,
-     "Where engines and the HTTP client of push groups are loaded from; empty = lib/draft beside "
-     "the program's bin.",
-     0},
-    {"catalyst.engines.nats.url", CHASSIS_CONFIG_STRING, offsetof(struct settings, engines.urls[0]),
-     NULL, 0, 0, NULL,
-     "Servers of streams with backend nats (nats://host:port, several by commas).", 0},
-    {"catalyst.engines.kafka.url", CHASSIS_CONFIG_STRING,
-     offsetof(struct settings, engines.urls[1]), NULL, 0, 0, NULL,
-     "Brokers of streams with backend kafka (host:port, several by commas).", 0},
-    {"catalyst.push.origin", CHASSIS_CONFIG_STRING, offsetof(struct settings, push_origin), NULL, 0,
-     0, NULL,
-     "Name of this broker to push URLs (WebHook-Request-Origin), the same on all its nodes; empty "
-     "= "
-     "the host's name.",
-     0},
-    {"catalyst.push.unvalidated-hosts", CHASSIS_CONFIG_LIST,
-     offsetof(struct settings, push_unvalidated), NULL, 0, 0, NULL,
-     "Hosts of push URLs (host or host:port) that are posted to without asking for their "
-     "permission; * = all, which lets whoever makes groups aim this broker at strangers.",
-     0},
-    {"catalyst.dedupe-events-max", CHASSIS_CONFIG_INT, offsetof(struct settings, dedupe_events),
-     "4194304", 1000, 1 << 28, NULL,
-     "Events remembered over all streams for their dedupe windows, some 40 bytes each.", 0},
     {0},
 };
 
+/* Filled in by the tables of keys. */
 static struct {
-    struct settings settings;
+    struct journal_settings journal;
+    struct cat_broker_options broker;
+    struct cat_engines_config engines;
+    struct cat_push_options push;
+} config;
+
+static struct {
     struct chassis_executor *writer, *preparer;
     struct chassis_journal *journal;
     struct cat_engines engines;
@@ -91,8 +66,8 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
     const struct chassis_settings *own = chassis_runtime_settings(c);
     struct chassis_disk *disk = chassis_disk_posix();
     char path[600];
-    if (node.settings.directory != NULL && node.settings.directory[0] != '\0') {
-        snprintf(path, sizeof path, "%s", node.settings.directory);
+    if (config.journal.directory != NULL && config.journal.directory[0] != '\0') {
+        snprintf(path, sizeof path, "%s", config.journal.directory);
     } else {
         int rc = disk->ops->mkdir(disk, own->data_directory);
         if (rc < 0) {
@@ -100,7 +75,7 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
         }
         snprintf(path, sizeof path, "%s/journal", own->data_directory);
     }
-    if (node.settings.segment_bytes % 4096 != 0) {
+    if (config.journal.segment_bytes % 4096 != 0) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "catalyst.journal.segment-bytes: not a multiple of 4096");
     }
@@ -116,10 +91,10 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
         .writer = node.writer,
         .preparer = node.preparer,
         .log = chassis_log_module("journal"),
-        .segment_bytes = node.settings.segment_bytes,
-        .reserve_bytes = node.settings.reserve_bytes,
-        .pending_bytes_max = 2 * node.settings.publish_bytes, /* events are refused before */
-        .cache_bytes_per_stream = node.settings.cache_bytes,
+        .segment_bytes = config.journal.segment_bytes,
+        .reserve_bytes = config.journal.reserve_bytes,
+        .pending_bytes_max = 2 * config.broker.publish_bytes_max, /* events are refused before */
+        .cache_bytes_per_stream = config.journal.cache_bytes,
         .sync_interval_ms = CAT_JOURNAL_SYNC_MS,
         .live_percent = 50,
     };
@@ -134,25 +109,21 @@ static int secret(void *data, const char *name, struct chassis_buf *ret_secret,
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
-    int rc = cat_push_check_origin(node.settings.push_origin, err);
+    int rc = cat_push_check_origin(config.push.origin, err);
     rc = rc == 0 ? open_journal(c, err) : rc;
     if (rc < 0) {
         return rc;
     }
-    cat_engines_init(&node.engines, &node.settings.engines, chassis_loop(c),
+    cat_engines_init(&node.engines, &config.engines, chassis_loop(c),
                      chassis_log_module("catalyst.engines"));
-    struct cat_broker_options options = {
-        .journal = node.journal,
-        .loop = chassis_loop(c),
-        .workers = chassis_workers(c),
-        .log = chassis_logger(c),
-        .wall_ns = wall_ns,
-        .engine = cat_engines_get,
-        .engine_data = &node.engines,
-        .publish_bytes_max = node.settings.publish_bytes,
-        .dedupe_events_max = (size_t)node.settings.dedupe_events,
-    };
-    rc = cat_broker_open(&options, &node.broker, err);
+    config.broker.journal = node.journal;
+    config.broker.loop = chassis_loop(c);
+    config.broker.workers = chassis_workers(c);
+    config.broker.log = chassis_logger(c);
+    config.broker.wall_ns = wall_ns;
+    config.broker.engine = cat_engines_get;
+    config.broker.engine_data = &node.engines;
+    rc = cat_broker_open(&config.broker, &node.broker, err);
     if (rc < 0) {
         return rc;
     }
@@ -163,16 +134,12 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
         .filter = cat_group_filter_of,
         .push = cat_push_group,
     };
-    groups.push_data = node.push = cat_push_new(&(struct cat_push_options){
-        .loop = chassis_loop(c),
-        .log = chassis_log_module("catalyst.push"),
-        .directory = node.settings.engines.directory,
-        .secret = secret,
-        .secret_data = c,
-        .origin = node.settings.push_origin,
-        .unvalidated_hosts = node.settings.push_unvalidated.items,
-        .n_unvalidated_hosts = node.settings.push_unvalidated.n,
-    });
+    config.push.loop = chassis_loop(c);
+    config.push.log = chassis_log_module("catalyst.push");
+    config.push.directory = config.engines.directory;
+    config.push.secret = secret;
+    config.push.secret_data = c;
+    groups.push_data = node.push = cat_push_new(&config.push);
     rc = cat_groups_open(&groups, &node.groups, err);
     if (rc == 0) {
         cat_push_start(node.push, node.groups);
@@ -264,7 +231,10 @@ int main(int argc, char **argv)
     chassis_runtime_with_default(c, "service.network.bind_port", "2220");
     chassis_runtime_with_http_offset(c, 100);
     chassis_runtime_with_header_bytes(c, HEADER_BYTES_MAX);
-    chassis_with_config(c, table, &node.settings);
+    chassis_with_config(c, journal_keys, &config.journal);
+    chassis_with_config(c, cat_broker_keys, &config.broker);
+    chassis_with_config(c, cat_engines_keys, &config.engines);
+    chassis_with_config(c, cat_push_keys, &config.push);
     chassis_with_runner(c, &(struct chassis_runner){start, stop, NULL});
     chassis_runtime_with_drain(c, drain, NULL);
     chassis_runtime_with_closer(c, close_all, NULL);

@@ -17,6 +17,7 @@
 #ifndef CAT_BROKER_BROKER_H
 #define CAT_BROKER_BROKER_H
 
+#include <chassis/config.h>
 #include <chassis/executor.h>
 #include <chassis/log.h>
 
@@ -78,11 +79,11 @@ struct cat_broker_options {
     int (*engine)(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
                   struct chassis_error *err);
     void *engine_data;
-    size_t publish_bytes_max; /* under way at a time; 0 = 64 MiB; beyond: CHASSIS_BUSY */
-    /* Remembered over all streams for their dedupe windows, some 40 bytes each; 0 = 4,194,304. When
-     * there are more, a stream that stores an event forgets its oldest. */
-    size_t dedupe_events_max;
+    /* From cat_broker_keys; 0 = no limit. */
+    uint64_t publish_bytes_max; /* beyond it a publish is CHASSIS_BUSY */
+    int64_t dedupe_events_max;  /* beyond it a stream that stores an event forgets its oldest */
 };
+extern const struct chassis_config_key cat_broker_keys[];
 /* Reads the catalog; makes the stream "default" if it is not there. */
 int cat_broker_open(const struct cat_broker_options *options, struct cat_broker **ret_broker,
                     struct chassis_error *err);

@@ -7,7 +7,15 @@
 #include "catalyst/broker/journal_log.h"
 #include "catalyst/broker/rebuild.h"
 
-enum { DEDUPE_EVENTS = 4 << 20 };
+const struct chassis_config_key cat_broker_keys[] = {
+    {"catalyst.publish-bytes-max", CHASSIS_CONFIG_SIZE,
+     offsetof(struct cat_broker_options, publish_bytes_max), "64MiB", 1 << 20, 1 << 30, NULL,
+     "Events accepted and not yet stored, bytes; more wait at their producers.", 0},
+    {"catalyst.dedupe-events-max", CHASSIS_CONFIG_INT,
+     offsetof(struct cat_broker_options, dedupe_events_max), "4194304", 1000, 1 << 28, NULL,
+     "Events remembered over all streams for their dedupe windows, some 40 bytes each.", 0},
+    {0},
+};
 
 /* ---- opening ---- */
 
@@ -195,8 +203,8 @@ int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_
     cat_clock_init(&b->clock, o->loop, o->wall_ns, o->wall_data);
     b->engine = o->engine;
     b->engine_data = o->engine_data;
-    b->publish_bytes_max = o->publish_bytes_max != 0 ? o->publish_bytes_max : 64 << 20;
-    b->dedupe_pool.max = o->dedupe_events_max != 0 ? o->dedupe_events_max : DEDUPE_EVENTS;
+    b->publish_bytes_max = o->publish_bytes_max != 0 ? o->publish_bytes_max : SIZE_MAX;
+    b->dedupe_pool.max = o->dedupe_events_max != 0 ? (uint64_t)o->dedupe_events_max : UINT64_MAX;
     b->journal_engine = cat_journal_engine_new(o->journal, o->loop, o->workers, b->clock.begun_ns);
     b->rules = cat_subject_index_new();
     b->close_task.run = on_close_task;

@@ -1,11 +1,25 @@
 #include "catalyst/engines/engines.h"
 
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 static const char *const names[CAT_ENGINES_MAX] = {"nats", "kafka"};
+
+const struct chassis_config_key cat_engines_keys[] = {
+    {"catalyst.engines.directory", CHASSIS_CONFIG_STRING,
+     offsetof(struct cat_engines_config, directory), NULL, 0, 0, NULL,
+     "Where engines and the HTTP client of push groups are loaded from; empty = lib/draft beside "
+     "the program's bin.",
+     0},
+    {"catalyst.engines.nats.url", CHASSIS_CONFIG_STRING,
+     offsetof(struct cat_engines_config, urls[0]), NULL, 0, 0, NULL,
+     "Servers of streams with backend nats (nats://host:port, several by commas).", 0},
+    {"catalyst.engines.kafka.url", CHASSIS_CONFIG_STRING,
+     offsetof(struct cat_engines_config, urls[1]), NULL, 0, 0, NULL,
+     "Brokers of streams with backend kafka (host:port, several by commas).", 0},
+    {0},
+};
 
 void cat_engines_init(struct cat_engines *engines, const struct cat_engines_config *config,
                       struct chassis_executor *loop, struct chassis_logger *log)
@@ -13,9 +27,12 @@ void cat_engines_init(struct cat_engines *engines, const struct cat_engines_conf
     *engines = (struct cat_engines){.config = config, .loop = loop, .log = log};
 }
 
-/* lib/draft beside bin, as built and as installed. */
-static int default_directory(char out[PATH_MAX], struct chassis_error *err)
+int cat_plugin_directory(const char *configured, char out[PATH_MAX], struct chassis_error *err)
 {
+    if (configured != NULL && configured[0] != '\0') {
+        snprintf(out, PATH_MAX, "%s", configured);
+        return 0;
+    }
     char program[PATH_MAX];
     ssize_t n = readlink("/proc/self/exe", program, sizeof program - 1);
     program[n > 0 ? n : 0] = '\0';
@@ -41,13 +58,9 @@ static int open_engine(struct cat_engines *engines, unsigned i, struct chassis_e
                                  "backend '%s' is not configured: set catalyst.engines.%s.url",
                                  names[i], names[i]);
     }
-    if (config->directory != NULL && config->directory[0] != '\0') {
-        snprintf(directory, sizeof directory, "%s", config->directory);
-    } else {
-        int rc = default_directory(directory, err);
-        if (rc != 0) {
-            return rc;
-        }
+    int rc = cat_plugin_directory(config->directory, directory, err);
+    if (rc != 0) {
+        return rc;
     }
     const struct cat_engine_plugin_options options = {.version = CAT_ENGINE_PLUGIN_VERSION,
                                                       .url = config->urls[i],

@@ -6,6 +6,10 @@
 #ifndef CAT_ENGINES_ENGINES_H
 #define CAT_ENGINES_ENGINES_H
 
+#include <limits.h>
+
+#include <chassis/config.h>
+
 #include "catalyst/engines/plugin.h"
 
 enum { CAT_ENGINES_MAX = 2 };
@@ -14,6 +18,9 @@ struct cat_engines_config {
     const char *directory;             /* of the plugins; empty = lib/draft beside the program */
     const char *urls[CAT_ENGINES_MAX]; /* of "nats" and "kafka"; empty = not to be used */
 };
+extern const struct chassis_config_key cat_engines_keys[];
+/* `configured`, or else lib/draft beside the program's bin. */
+int cat_plugin_directory(const char *configured, char out[PATH_MAX], struct chassis_error *err);
 
 struct cat_engines {
     const struct cat_engines_config *config;

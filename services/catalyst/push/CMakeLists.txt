@@ -2,7 +2,7 @@
 add_library(catalyst_push STATIC permit.c push.c pusher.c)
 target_include_directories(catalyst_push PUBLIC ${CMAKE_SOURCE_DIR}/services)
 target_link_libraries(catalyst_push PRIVATE draft_options ${CMAKE_DL_LIBS}
-    PUBLIC catalyst_groups catalyst_event chassis_base chassis_log chassis_metrics)
+    PUBLIC catalyst_groups catalyst_engines catalyst_event chassis_base chassis_log chassis_metrics)
 
 pkg_check_modules(PUSH_CURL QUIET IMPORTED_TARGET libcurl)
 if(NOT PUSH_CURL_FOUND)

@@ -6,40 +6,36 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* ---- the plugin ---- */
+#include "catalyst/engines/engines.h"
 
-static int plugin_path(const struct cat_push *push, char out[PATH_MAX], struct chassis_error *err)
-{
-    char program[PATH_MAX - 64];
-    const char *directory = push->options.directory;
-    if (directory != NULL && directory[0] != '\0') {
-        snprintf(out, PATH_MAX, "%s/catalyst-push.so", directory);
-        return 0;
-    }
-    ssize_t n = readlink("/proc/self/exe", program, sizeof program - 1);
-    program[n > 0 ? n : 0] = '\0';
-    for (int up = 0; up < 2; up++) {
-        char *slash = strrchr(program, '/');
-        if (slash == NULL) {
-            return chassis_error_set(err, CHASSIS_CONFIG, "the program's own place is unknown");
-        }
-        *slash = '\0';
-    }
-    snprintf(out, PATH_MAX, "%s/lib/draft/catalyst-push.so", program);
-    return 0;
-}
+const struct chassis_config_key cat_push_keys[] = {
+    {"catalyst.push.origin", CHASSIS_CONFIG_STRING, offsetof(struct cat_push_options, origin), NULL,
+     0, 0, NULL,
+     "Name of this broker to push URLs (WebHook-Request-Origin), the same on all its nodes; empty "
+     "= the host's name.",
+     0},
+    {"catalyst.push.unvalidated-hosts", CHASSIS_CONFIG_LIST,
+     offsetof(struct cat_push_options, unvalidated_hosts), NULL, 0, 0, NULL,
+     "Hosts of push URLs (host or host:port) that are posted to without asking for their "
+     "permission; * = all, which lets whoever makes groups aim this broker at strangers.",
+     0},
+    {0},
+};
+
+/* ---- the plugin ---- */
 
 int cat_push_load(struct cat_push *push, struct chassis_error *err)
 {
-    char path[PATH_MAX];
+    char directory[PATH_MAX], path[PATH_MAX + 32];
     cat_push_open_fn open;
     if (push->client != NULL) {
         return 0;
     }
-    int rc = plugin_path(push, path, err);
+    int rc = cat_plugin_directory(push->options.directory, directory, err);
     if (rc != 0) {
         return rc;
     }
+    snprintf(path, sizeof path, "%s/catalyst-push.so", directory);
     void *object = dlopen(path, RTLD_NOW | RTLD_LOCAL);
     void *symbol = object != NULL ? dlsym(object, CAT_PUSH_SYMBOL) : NULL;
     if (symbol == NULL) {

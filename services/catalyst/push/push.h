@@ -28,16 +28,16 @@ struct cat_push;
 struct cat_push_options {
     struct chassis_executor *loop;
     struct chassis_logger *log;
-    const char *
-        directory; /* of the plugin; NULL or empty = lib/draft beside the program's bin. Borrowed */
+    const char *directory; /* of the plugin, see cat_plugin_directory; borrowed */
     /* The text of a secret by name; may be NULL. */
     int (*secret)(void *data, const char *name, struct chassis_buf *ret_secret,
                   struct chassis_error *err);
     void *secret_data;
-    const char *origin; /* who we are to endpoints; NULL or empty = the host's name */
-    const char *const *unvalidated_hosts; /* not asked: "host", "host:port", "*" = all. Borrowed */
-    size_t n_unvalidated_hosts;
+    /* From cat_push_keys; borrowed. */
+    const char *origin;
+    struct chassis_config_list unvalidated_hosts;
 };
+extern const struct chassis_config_key cat_push_keys[];
 
 /* The origin may be used. */
 int cat_push_check_origin(const char *origin, struct chassis_error *err);

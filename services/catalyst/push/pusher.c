@@ -431,7 +431,7 @@ static void try(struct cat_pusher *p)
     struct chassis_error err = {0};
     if (cat_push_load(p->push, &err) != 0) {
         refused(p, chassis_error_text(&err), 0);
-    } else if (cat_permit_exempt(o->unvalidated_hosts, o->n_unvalidated_hosts, p->url)) {
+    } else if (cat_permit_exempt(o->unvalidated_hosts.items, o->unvalidated_hosts.n, p->url)) {
         permit(p, CAT_PUSH_EXEMPT, 0);
     } else {
         ask(p);

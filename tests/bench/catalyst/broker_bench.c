@@ -249,7 +249,9 @@ static void open_broker(void)
                                          .loop = b.loop,
                                          .workers = b.worker,
                                          .log = chassis_log_module("catalyst"),
-                                         .wall_ns = wall_ns};
+                                         .wall_ns = wall_ns,
+                                         .publish_bytes_max = 64 << 20,
+                                         .dedupe_events_max = 4 << 20};
     struct chassis_error err = {0};
     if (cat_broker_open(&options, &b.broker, &err) != 0) {
         CHASSIS_PANIC("%s", err.text);
