@@ -122,6 +122,24 @@ def check_messages(root: str) -> Iterator[str]:
             for number, _, header in includes(full):
                 if GENERATED_MESSAGES.search(header):
                     yield f"{path}:{number}: only the view (rpc*.c) may include {header}"
+        if re.match(r"services/catalyst/(?!rpc/)\w+/", path):
+            for number, _, header in includes(full):
+                if re.search(r"\.(pb-c|chassis)\.h$|^chassis/call\.h$|\brpc/", header):
+                    yield f"{path}:{number}: only catalyst/rpc/ may include {header}"
+
+
+def check_sources(root: str) -> Iterator[str]:
+    """A source is compiled by the list of its own folder or of the one above."""
+    for path, full in files(root, PRODUCT, ("CMakeLists.txt",)):
+        here = os.path.dirname(full)
+        for number, line in enumerate(lines(full), 1):
+            for word in re.findall(r'[^\s()"]+\.c(?![\w.])', line.split("#")[0]):
+                source = re.sub(r"\$\{(CMAKE|PROJECT)_SOURCE_DIR\}", root, word)
+                source = re.sub(r"\$\{CMAKE_CURRENT_(SOURCE|LIST)_DIR\}", here, source)
+                folder = os.path.dirname(os.path.normpath(os.path.join(here, source)))
+                generated = "_BINARY_DIR}" in source
+                if not generated and here not in (folder, os.path.dirname(folder)):
+                    yield f"{path}:{number}: compiles {word} of another folder: move it, or link its library"
 
 
 def check_size(root: str) -> Iterator[str]:
@@ -189,7 +207,12 @@ PLANTED = {
                ("services/s/a.c", '#include "t/model.h"\n'),
                ("services/s/b.c", '#include "services/t/model.h"\n'),
                ("services/s/kv/c.c", '#include "../../t/model.h"\n')],
-    "messages": [("services/s/kv/model.c", '#include "core/kv.pb-c.h"\n')],
+    "messages": [("services/s/kv/model.c", '#include "core/kv.pb-c.h"\n'),
+                 ("services/catalyst/broker/a.c", '#include "catalyst/rpc/convert.h"\n')],
+    "sources": [("services/s/a/CMakeLists.txt", "add_library(a STATIC a.c\n    ../b/b.c)\n"),
+                ("services/s/b/CMakeLists.txt", "add_library(b STATIC ../main.c)\n"),
+                ("services/t/CMakeLists.txt", "add_library(t STATIC two/below/a.c)\n"),
+                ("tools/dctl/CMakeLists.txt", 'add_executable(d "${CMAKE_SOURCE_DIR}/chassis/low/a.c")\n')],
     "size": [("chassis/low/c.c", "int a;\n" * 601),
              ("tools/dctl/b.c", "void f(void)\n{\n" + "    g();\n" * 69 + "}\n")],
     "words": [("services/s/c.c", "/* TODO: later */\n"), ("chassis/low/d.c", "/* a stub */\n")],
@@ -204,6 +227,7 @@ CLEAN = {
     "chassis/loop/a.c": "#include <uv.h>\n",
     "chassis/include/chassis/b.h": "#include <stdint.h>\n\n#include <chassis/a.h>\n",
     "services/s/kv/rpc.c": '#include "core/kv.pb-c.h"\n\n#include "../model.h"\n',
+    "services/s/CMakeLists.txt": "add_library(s main.c kv/rpc.c ${CMAKE_BINARY_DIR}/a/b.c) # ../t/a.c\n",
     "services/t/model.h": "/* XXXXXX as in mkdtemp is no unfinished word */\n",
     "tests/unit/b.c": "/* waits; never sleeps */\n",
 }
