@@ -217,6 +217,10 @@ static void rows_read_back_and_what_is_none_is_refused(void **state)
     static struct cat_stream_row back;
     struct chassis_error err = {0};
     cat_stream_row_encode(&config, 77, 99, &row);
+    static const char golden[] =
+        "\1\115\143\6orders\2\0\3a.>\0\2/s\0\2x*\2\372\1\1"
+        "\377\377\377\377\377\377\377\377\177\3\4\5\2\7journal\11of people";
+    assert_true(chassis_view_eq(chassis_buf_view(&row), chassis_view(golden, sizeof golden - 1)));
     assert_int_equal(cat_stream_row_decode(chassis_buf_view(&row), &back, &err), 0);
     assert_int_equal(back.number, 77);
     assert_int_equal(back.created_ns, 99);
