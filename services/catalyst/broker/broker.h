@@ -28,6 +28,7 @@
 #include "catalyst/event/event.h"
 #include "catalyst/filter/filter.h"
 #include "journal/journal.h"
+#include "record/record.h"
 
 enum {
     CAT_NAME_MAX = 128,
@@ -40,22 +41,27 @@ enum {
 
 enum cat_when_full { CAT_DISCARD_OLD = 1, CAT_REFUSE_NEW = 2 };
 
-struct cat_selection { /* those that are not empty must match; subject.h */
-    struct chassis_view source, type, subject;
-};
+/* A subject rule. The patterns that are not empty must match; see event/subject.h. */
+#define CAT_SELECTION(FIELD, RECORD, LIST, LOCAL)                                                  \
+    FIELD(source, BYTES, 1, 0)                                                                     \
+    FIELD(type, BYTES, 1, 0)                                                                       \
+    FIELD(subject, BYTES, 1, 0)
+RECORD_DECLARE(cat_selection, CAT_SELECTION);
 
-struct cat_stream_config {
-    struct chassis_view name;
-    const struct cat_selection *takes;
-    uint32_t n_takes;
-    enum cat_durability durability;
-    uint32_t interval_ms;
-    uint64_t age_max_ms, bytes_max, events_max, dedupe_ms;
-    uint32_t event_bytes_max;
-    enum cat_when_full when_full;
-    struct chassis_view backend; /* "journal" */
-    struct chassis_view description;
-};
+#define CAT_STREAM_CONFIG(FIELD, RECORD, LIST, LOCAL)                                              \
+    FIELD(name, BYTES, 1, 0)                                                                       \
+    LIST(takes, cat_selection, 1, CAT_SELECTIONS_MAX)                                              \
+    FIELD(durability, U32, 1, 0) /* enum cat_durability */                                         \
+    FIELD(interval_ms, U32, 1, 0)                                                                  \
+    FIELD(age_max_ms, U64, 1, 0)                                                                   \
+    FIELD(bytes_max, U64, 1, 0)                                                                    \
+    FIELD(events_max, U64, 1, 0)                                                                   \
+    FIELD(dedupe_ms, U64, 1, 0)                                                                    \
+    FIELD(event_bytes_max, U32, 1, 0)                                                              \
+    FIELD(when_full, U32, 1, 0) /* enum cat_when_full */                                           \
+    FIELD(backend, BYTES, 1, 0) /* "journal" */                                                    \
+    FIELD(description, BYTES, 1, 0)
+RECORD_DECLARE(cat_stream_config, CAT_STREAM_CONFIG);
 
 struct cat_stream_info { /* borrowed from the broker until the loop's turn ends */
     struct cat_stream_config config;
@@ -165,12 +171,13 @@ void cat_publish(struct cat_broker *broker, struct cat_publish *publish);
 
 /* ---- reading ---- */
 
+/* Where a consumer starts. The numbers are stored. */
 enum cat_start_kind { CAT_START_NEW, CAT_START_EARLIEST, CAT_START_SEQUENCE, CAT_START_TIME };
-struct cat_start {
-    enum cat_start_kind kind;
-    uint64_t sequence;
-    int64_t time_ns;
-};
+#define CAT_START(FIELD, RECORD, LIST, LOCAL)                                                      \
+    FIELD(kind, U32, 1, CAT_START_TIME)                                                            \
+    FIELD(sequence, U64, 1, 0)                                                                     \
+    FIELD(time_ns, I64, 1, 0)
+RECORD_DECLARE(cat_start, CAT_START);
 
 struct cat_reader;
 struct cat_reader_ops {

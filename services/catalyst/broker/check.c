@@ -35,12 +35,13 @@ static int check_pattern(const char *what, struct chassis_view pattern, uint32_t
 
 static int check_takes(const struct cat_stream_config *c, struct chassis_error *err)
 {
-    if (c->n_takes > CAT_SELECTIONS_MAX) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "takes: %u rules, at most %d",
-                                 c->n_takes, CAT_SELECTIONS_MAX);
+    if (c->takes.n > CAT_SELECTIONS_MAX) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "takes: %zu rules, at most %d",
+                                 c->takes.n, CAT_SELECTIONS_MAX);
     }
-    for (uint32_t i = 0; i < c->n_takes; i++) {
-        const struct cat_selection *s = &c->takes[i];
+    const struct cat_selection *rules = c->takes.items;
+    for (uint32_t i = 0; i < c->takes.n; i++) {
+        const struct cat_selection *s = &rules[i];
         if (s->source.len + s->type.len + s->subject.len == 0) {
             return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                      "takes[%u]: one of source, type and subject must be given", i);

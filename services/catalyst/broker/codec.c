@@ -1,149 +1,42 @@
 #include "catalyst/broker/codec.h"
 
 #include "base/assert.h"
-#include "base/bytes.h"
 
-enum { CODEC_VERSION = 1 };
+enum { NUMBER_VERSION = 1 };
 
-enum field_type { FIELD_U32, FIELD_U64, FIELD_TEXT, FIELD_TAKES };
+RECORD_DEFINE(cat_start, 0, "a start", CAT_START);
+RECORD_DEFINE(cat_selection, 0, "a subject rule", CAT_SELECTION);
+RECORD_DEFINE(cat_stream_config, 0, "the configuration of a stream", CAT_STREAM_CONFIG);
+RECORD_DEFINE(cat_stream_row, 0, "the row of a stream", CAT_STREAM_ROW);
 
-struct field {
-    enum field_type type;
-    uint8_t since;
-    size_t offset;
-};
-
-#define AT(member) offsetof(struct cat_stream_row, member)
-static const struct field fields[] = {
-    {FIELD_U32, 1, AT(number)},
-    {FIELD_U64, 1, AT(created_ns)},
-    {FIELD_TEXT, 1, AT(config.name)},
-    {FIELD_TAKES, 1, 0},
-    {FIELD_U32, 1, AT(config.durability)},
-    {FIELD_U32, 1, AT(config.interval_ms)},
-    {FIELD_U64, 1, AT(config.age_max_ms)},
-    {FIELD_U64, 1, AT(config.bytes_max)},
-    {FIELD_U64, 1, AT(config.events_max)},
-    {FIELD_U64, 1, AT(config.dedupe_ms)},
-    {FIELD_U32, 1, AT(config.event_bytes_max)},
-    {FIELD_U32, 1, AT(config.when_full)},
-    {FIELD_TEXT, 1, AT(config.backend)},
-    {FIELD_TEXT, 1, AT(config.description)},
-};
-#undef AT
-enum { N_FIELDS = sizeof fields / sizeof fields[0] };
-
-static void encode_takes(const struct cat_stream_config *config, struct chassis_buf *out)
+void cat_row_encode(const struct record_layout *layout, const void *row, struct chassis_buf *out)
 {
-    chassis_buf_append_varint(out, config->n_takes);
-    for (uint32_t i = 0; i < config->n_takes; i++) {
-        chassis_buf_append_block(out, config->takes[i].source);
-        chassis_buf_append_block(out, config->takes[i].type);
-        chassis_buf_append_block(out, config->takes[i].subject);
-    }
+    record_encode(layout, UINT32_MAX, row, out);
 }
 
-void cat_stream_row_encode(const struct cat_stream_config *config, uint32_t number,
-                           int64_t created_ns, struct chassis_buf *out)
+int cat_row_decode(const struct record_layout *layout, struct chassis_view bytes, void *room,
+                   size_t room_bytes, void *ret_row, struct chassis_error *err)
 {
-    struct cat_stream_row row; /* without its selections, which need not be copied */
-    row.config = *config;
-    row.number = number;
-    row.created_ns = created_ns;
-    chassis_buf_append_byte(out, CODEC_VERSION);
-    for (unsigned i = 0; i < N_FIELDS; i++) {
-        const uint8_t *at = (const uint8_t *)&row + fields[i].offset;
-        uint32_t u32;
-        uint64_t u64;
-        struct chassis_view view;
-        switch (fields[i].type) {
-        case FIELD_U32:
-            memcpy(&u32, at, sizeof u32);
-            chassis_buf_append_varint(out, u32);
-            break;
-        case FIELD_U64:
-            memcpy(&u64, at, sizeof u64);
-            chassis_buf_append_varint(out, u64);
-            break;
-        case FIELD_TEXT:
-            memcpy(&view, at, sizeof view);
-            chassis_buf_append_block(out, view);
-            break;
-        case FIELD_TAKES:
-            encode_takes(config, out);
-            break;
-        }
-    }
+    struct chassis_arena arena;
+    struct chassis_error why = {0};
+    chassis_arena_init(&arena, room, room_bytes, room_bytes);
+    int rc = record_decode(layout, bytes, &arena, ret_row, &why);
+    CHASSIS_ASSERT(arena.blocks == NULL);
+    rc = rc == CHASSIS_MALFORMED ? CHASSIS_CORRUPT : rc;
+    return rc != 0 ? chassis_error_set(err, rc, "%s", chassis_error_text(&why)) : 0;
 }
 
-static void decode_takes(struct chassis_reader *reader, struct cat_stream_row *row)
+int cat_row_version(struct chassis_reader *reader, const char *what, uint8_t known,
+                    uint8_t *ret_version, struct chassis_error *err)
 {
-    uint64_t n = chassis_read_varint(reader);
-    if (n > CAT_SELECTIONS_MAX) {
-        reader->bad = true;
-        return;
-    }
-    for (uint64_t i = 0; i < n; i++) {
-        row->selections[i].source = chassis_read_block(reader);
-        row->selections[i].type = chassis_read_block(reader);
-        row->selections[i].subject = chassis_read_block(reader);
-    }
-    row->config.takes = row->selections;
-    row->config.n_takes = (uint32_t)n;
-}
-
-static int check_version(struct chassis_reader *reader, const char *what, uint8_t *ret_version,
-                         struct chassis_error *err)
-{
-    *ret_version = chassis_read_byte(reader);
-    if (*ret_version > CODEC_VERSION) {
+    uint8_t version = chassis_read_byte(reader);
+    if (version > known) {
         return chassis_error_set(err, CHASSIS_BAD_VERSION,
                                  "%s has format version %u, this program knows up to %u: run the "
                                  "newer version",
-                                 what, *ret_version, CODEC_VERSION);
+                                 what, version, known);
     }
-    return 0;
-}
-
-int cat_stream_row_decode(struct chassis_view bytes, struct cat_stream_row *row,
-                          struct chassis_error *err)
-{
-    struct chassis_reader reader = chassis_reader(bytes);
-    uint8_t version;
-    int rc = check_version(&reader, "the row of a stream", &version, err);
-    if (rc < 0) {
-        return rc;
-    }
-    memset(&row->config, 0, sizeof row->config);
-    for (unsigned i = 0; i < N_FIELDS; i++) {
-        uint8_t *at = (uint8_t *)row + fields[i].offset;
-        if (fields[i].since > version) {
-            continue;
-        }
-        uint64_t value;
-        struct chassis_view view;
-        switch (fields[i].type) {
-        case FIELD_U32:
-            value = chassis_read_varint(&reader);
-            reader.bad = reader.bad || value > UINT32_MAX;
-            memcpy(at, &(uint32_t){(uint32_t)value}, sizeof(uint32_t));
-            break;
-        case FIELD_U64:
-            value = chassis_read_varint(&reader);
-            memcpy(at, &value, sizeof value);
-            break;
-        case FIELD_TEXT:
-            view = chassis_read_block(&reader);
-            memcpy(at, &view, sizeof view);
-            break;
-        case FIELD_TAKES:
-            decode_takes(&reader, row);
-            break;
-        }
-    }
-    if (version == 0 || reader.bad || chassis_reader_left(&reader) != 0) {
-        return chassis_error_set(err, CHASSIS_CORRUPT, "the row of a stream is malformed");
-    }
+    *ret_version = version;
     return 0;
 }
 
@@ -156,7 +49,7 @@ struct cat_number_key cat_number_key(uint32_t number)
 
 struct cat_number_row cat_number_row(uint64_t value)
 {
-    struct cat_number_row row = {{CODEC_VERSION}};
+    struct cat_number_row row = {{NUMBER_VERSION}};
     chassis_put_le64(row.bytes + 1, value);
     return row;
 }
@@ -164,8 +57,8 @@ struct cat_number_row cat_number_row(uint64_t value)
 int cat_number_row_decode(struct chassis_view bytes, uint64_t *ret_value, struct chassis_error *err)
 {
     struct chassis_reader reader = chassis_reader(bytes);
-    uint8_t version;
-    int rc = check_version(&reader, "a row with a number", &version, err);
+    uint8_t version = 0;
+    int rc = cat_row_version(&reader, "a row with a number", NUMBER_VERSION, &version, err);
     uint64_t value = chassis_read_le64(&reader);
     if (rc == 0 && (version == 0 || reader.bad || chassis_reader_left(&reader) != 0)) {
         rc = chassis_error_set(err, CHASSIS_CORRUPT, "a row with a number is malformed");

@@ -1,6 +1,5 @@
-/* Rows of the catalog that belong to the broker, as bytes: one table of fields per row gives encode
- * and decode. The first byte is the format version; a field names the version it came with, so that a
- * row of an older version decodes with that field zero.
+/* Rows of the catalog as bytes. The first byte is the format version.
+ * A row with a list of fields is a record (record/record.h).
  *
  * Invariants: no input makes decode read out of bounds; a newer version is CHASSIS_BAD_VERSION naming
  * both. Threads: any. Ownership: decoded views point into the input.
@@ -8,19 +7,24 @@
 #ifndef CAT_BROKER_CODEC_H
 #define CAT_BROKER_CODEC_H
 
+#include "base/bytes.h"
 #include "catalyst/broker/broker.h"
 
-struct cat_stream_row {
-    struct cat_stream_config config; /* `takes` points to `selections` once decoded */
-    uint32_t number;
-    int64_t created_ns;
-    struct cat_selection selections[CAT_SELECTIONS_MAX];
-};
+#define CAT_STREAM_ROW(FIELD, RECORD, LIST, LOCAL)                                                 \
+    FIELD(number, U32, 1, 0)                                                                       \
+    FIELD(created_ns, U64, 1, 0)                                                                   \
+    RECORD(config, cat_stream_config, 1)
+RECORD_DECLARE(cat_stream_row, CAT_STREAM_ROW);
 
-void cat_stream_row_encode(const struct cat_stream_config *config, uint32_t number,
-                           int64_t created_ns, struct chassis_buf *out);
-int cat_stream_row_decode(struct chassis_view bytes, struct cat_stream_row *ret_row,
-                          struct chassis_error *err);
+/* Appends the row in its newest version: no other node reads it. */
+void cat_row_encode(const struct record_layout *layout, const void *row, struct chassis_buf *out);
+/* CHASSIS_CORRUPT, CHASSIS_BAD_VERSION. The elements of lists are put into `room`.
+ * Its address and its size are multiples of 16. */
+int cat_row_decode(const struct record_layout *layout, struct chassis_view bytes, void *room,
+                   size_t room_bytes, void *ret_row, struct chassis_error *err);
+/* Reads the version of a row that is no record. */
+int cat_row_version(struct chassis_reader *reader, const char *what, uint8_t known,
+                    uint8_t *ret_version, struct chassis_error *err);
 
 /* Keys of rows that belong to a stream: its number, big-endian. */
 struct cat_number_key {

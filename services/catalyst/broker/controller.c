@@ -165,7 +165,8 @@ static int commit_config(struct change *c, const struct cat_stream_config *confi
     struct chassis_buf row = {0};
     struct cat_number_key key = cat_number_key(STREAM_COUNTER);
     struct cat_number_row next = cat_number_row(c->broker->next_number);
-    cat_stream_row_encode(config, c->stream->number, c->stream->created_ns, &row);
+    struct cat_stream_row as = {c->stream->number, (uint64_t)c->stream->created_ns, *config};
+    cat_row_encode(&cat_stream_row_layout, &as, &row);
     struct cat_change changes[2] = {
         {CAT_ROW_STREAM, config->name, chassis_buf_view(&row)},
         {CAT_ROW_COUNTER, chassis_view(key.bytes, sizeof key), chassis_view(&next, sizeof next)},

@@ -212,7 +212,7 @@ void cat_resolve(struct cat_broker *b, struct chassis_view stream, struct cat_st
         resolved(data, cat_stream_missing(b, stream, &err), 0, &err);
         return;
     }
-    switch (start.kind) {
+    switch ((enum cat_start_kind)start.kind) {
     case CAT_START_NEW:
         resolved(data, 0, s->readable + 1, NULL);
         break;

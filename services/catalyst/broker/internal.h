@@ -24,7 +24,7 @@ enum { READ_BYTES = 64 << 10, READ_EVENTS = 1024 };
 
 struct config { /* a configuration that owns its texts */
     struct cat_stream_config is;
-    uint8_t bytes[];
+    _Alignas(16) uint8_t bytes[];
 };
 
 enum phase {

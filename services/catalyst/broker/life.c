@@ -22,7 +22,6 @@ const struct chassis_config_key cat_broker_keys[] = {
 struct loading {
     struct cat_broker *broker;
     struct chassis_error *err;
-    struct cat_stream_row row;
     int rc;
 };
 
@@ -30,14 +29,16 @@ static int load_stream(void *data, struct chassis_view key, struct chassis_view 
 {
     struct loading *l = data;
     struct cat_broker *b = l->broker;
-    l->rc = cat_stream_row_decode(value, &l->row, l->err);
+    _Alignas(16) struct cat_selection rules[CAT_SELECTIONS_MAX];
+    struct cat_stream_row row;
+    l->rc = cat_row_decode(&cat_stream_row_layout, value, rules, sizeof rules, &row, l->err);
     if (l->rc < 0) {
         chassis_error_wrap(l->err, "stream '%.*s'", CHASSIS_VIEW_ARG(key));
         return 1;
     }
-    struct config *copy = cat_config_copy(&l->row.config);
-    struct stream *s = cat_model_add(b, &copy, l->row.number);
-    s->created_ns = l->row.created_ns;
+    struct config *copy = cat_config_copy(&row.config);
+    struct stream *s = cat_model_add(b, &copy, row.number);
+    s->created_ns = (int64_t)row.created_ns;
     cat_away_open(s);
     return 0;
 }

@@ -4,66 +4,34 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "catalyst/broker/codec.h"
 #include "catalyst/broker/internal.h"
 
 /* ---- configurations ---- */
 
-static size_t texts_size(const struct cat_stream_config *c)
-{
-    size_t size = c->name.len + c->backend.len + c->description.len;
-    for (uint32_t i = 0; i < c->n_takes; i++) {
-        size += c->takes[i].source.len + c->takes[i].type.len + c->takes[i].subject.len;
-    }
-    return size;
-}
-
-static void copy_text(struct chassis_view *text, uint8_t **at)
-{
-    if (text->len != 0) {
-        memcpy(*at, text->data, text->len);
-    }
-    text->data = *at;
-    *at += text->len;
-}
-
+/* The copy keeps its rules, and behind them its encoded form, which its texts point into. */
 struct config *cat_config_copy(const struct cat_stream_config *from)
 {
-    size_t takes = from->n_takes * sizeof(struct cat_selection);
-    struct config *c = chassis_base_alloc(sizeof *c + takes + texts_size(from));
-    c->is = *from;
-    struct cat_selection *selections = (struct cat_selection *)(void *)c->bytes;
-    uint8_t *at = c->bytes + takes;
-    c->is.takes = selections;
-    for (uint32_t i = 0; i < from->n_takes; i++) {
-        selections[i] = from->takes[i];
-        copy_text(&selections[i].source, &at);
-        copy_text(&selections[i].type, &at);
-        copy_text(&selections[i].subject, &at);
-    }
-    copy_text(&c->is.name, &at);
-    copy_text(&c->is.backend, &at);
-    copy_text(&c->is.description, &at);
+    struct chassis_buf row = {0};
+    cat_row_encode(&cat_stream_config_layout, from, &row);
+    size_t rules = from->takes.n * sizeof(struct cat_selection);
+    struct config *c = chassis_base_alloc(sizeof *c + rules + row.len);
+    struct chassis_view kept = chassis_view(memcpy(c->bytes + rules, row.data, row.len), row.len);
+    int rc = cat_row_decode(&cat_stream_config_layout, kept, c->bytes, rules, &c->is, NULL);
+    CHASSIS_ASSERT(rc == 0);
+    chassis_buf_fini(&row);
     return c;
 }
 
 bool cat_config_equal(const struct cat_stream_config *a, const struct cat_stream_config *b)
 {
-    if (a->n_takes != b->n_takes || !chassis_view_eq(a->name, b->name) ||
-        !chassis_view_eq(a->backend, b->backend) ||
-        !chassis_view_eq(a->description, b->description)) {
-        return false;
-    }
-    for (uint32_t i = 0; i < a->n_takes; i++) {
-        if (!chassis_view_eq(a->takes[i].source, b->takes[i].source) ||
-            !chassis_view_eq(a->takes[i].type, b->takes[i].type) ||
-            !chassis_view_eq(a->takes[i].subject, b->takes[i].subject)) {
-            return false;
-        }
-    }
-    return a->durability == b->durability && a->interval_ms == b->interval_ms &&
-           a->age_max_ms == b->age_max_ms && a->bytes_max == b->bytes_max &&
-           a->events_max == b->events_max && a->dedupe_ms == b->dedupe_ms &&
-           a->event_bytes_max == b->event_bytes_max && a->when_full == b->when_full;
+    struct chassis_buf x = {0}, y = {0};
+    cat_row_encode(&cat_stream_config_layout, a, &x);
+    cat_row_encode(&cat_stream_config_layout, b, &y);
+    bool equal = chassis_view_eq(chassis_buf_view(&x), chassis_buf_view(&y));
+    chassis_buf_fini(&x);
+    chassis_buf_fini(&y);
+    return equal;
 }
 
 /* ---- by name ---- */
@@ -176,9 +144,10 @@ void cat_model_set_rules(struct cat_broker *b, struct stream *s)
 {
     const struct cat_stream_config *c = &s->config->is;
     cat_subject_index_remove(b->rules, s->number);
-    for (uint32_t i = 0; i < c->n_takes; i++) {
-        int rc = cat_subject_index_add(b->rules, s->number, c->takes[i].source, c->takes[i].type,
-                                       c->takes[i].subject, NULL);
+    const struct cat_selection *rules = c->takes.items;
+    for (uint32_t i = 0; i < c->takes.n; i++) {
+        int rc = cat_subject_index_add(b->rules, s->number, rules[i].source, rules[i].type,
+                                       rules[i].subject, NULL);
         CHASSIS_ASSERT(rc == 0); /* they were checked */
     }
 }

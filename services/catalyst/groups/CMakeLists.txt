@@ -6,7 +6,7 @@ target_link_libraries(catalyst_groups_model PRIVATE draft_options PUBLIC chassis
 # Rows and dead letters as bytes: pure too.
 add_library(catalyst_groups_rows STATIC codec.c letter.c)
 target_link_libraries(catalyst_groups_rows PRIVATE draft_options
-    PUBLIC catalyst_groups_model catalyst_event chassis_log chassis_os chassis_journal)
+    PUBLIC catalyst_groups_model catalyst_broker)
 
 # Groups, members, dead letters.
 add_library(catalyst_groups STATIC change.c config.c controller.c dead.c measure.c member.c replay.c

@@ -94,7 +94,7 @@ static void make_resolved(void *data, int status, uint64_t sequence,
 static bool same_config(const struct cat_group *g, const struct cat_group_config *config)
 {
     struct chassis_buf row = {0};
-    struct cat_group_row as = {*config, g->number, g->created_ns};
+    struct cat_group_row as = {g->number, g->created_ns, *config};
     cat_group_row_encode(&as, &row);
     bool same = chassis_view_eq(chassis_buf_view(&row), chassis_buf_view(&g->row));
     chassis_buf_fini(&row);
@@ -140,8 +140,8 @@ static int create(struct cat_groups *all, const struct cat_group_config *config,
                                  "there are %u groups, the most: delete some", CAT_GROUPS_MAX);
     }
     struct chassis_buf row = {0};
-    struct cat_group_row as = {c, ++all->last_number,
-                               cat_clock_wall(cat_broker_clock(all->options.broker))};
+    struct cat_group_row as = {++all->last_number,
+                               cat_clock_wall(cat_broker_clock(all->options.broker)), c};
     cat_group_row_encode(&as, &row);
     g = cat_group_new(all, &row, stream.number, CAT_GROUP_MAKING);
     cat_groups_insert(all, g);
@@ -213,7 +213,7 @@ static void apply(struct cat_group *g, struct chassis_buf *row)
     struct cat_group_row decoded;
     struct chassis_error err = {0};
     bool was_pushed = g->config.push.url.len != 0;
-    int rc = cat_group_row_decode(chassis_buf_view(row), &decoded, NULL);
+    int rc = cat_group_row_decode(chassis_buf_view(row), &g->lists, &decoded, NULL);
     CHASSIS_ASSERT(rc == 0);
     cat_group_detach(g);
     cat_filter_free(g->filter);
@@ -269,7 +269,7 @@ static int update(struct cat_groups *all, const struct cat_group_config *config,
     }
     c.start = g->config.start;
     struct change *ch = change_new(g, done, data);
-    struct cat_group_row as = {c, g->number, g->created_ns};
+    struct cat_group_row as = {g->number, g->created_ns, c};
     struct chassis_buf key = {0};
     cat_group_row_encode(&as, &ch->row);
     cat_group_key(g->stream_number, c.name, &key);

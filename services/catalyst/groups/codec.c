@@ -2,45 +2,11 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "catalyst/broker/codec.h"
 
-enum { CONFIG_VERSION = 2, PLACE_VERSION = 3 };
+enum { PLACE_VERSION = 3 };
 #define NS_PER_MS   UINT64_C(1000000)
 #define WAIT_MS_MAX (UINT64_C(36500) * 86400000) /* a hundred years */
-
-enum field_type { FIELD_U32, FIELD_U64, FIELD_I64, FIELD_BOOL, FIELD_TEXT, FIELD_BACKOFF };
-
-struct field {
-    enum field_type type;
-    uint8_t since; /* the version that brought it */
-    size_t offset;
-};
-
-#define AT(member) offsetof(struct cat_group_row, member)
-static const struct field fields[] = {
-    {FIELD_U32, 1, AT(number)},
-    {FIELD_I64, 1, AT(created_ns)},
-    {FIELD_TEXT, 1, AT(config.stream)},
-    {FIELD_TEXT, 1, AT(config.name)},
-    {FIELD_TEXT, 1, AT(config.description)},
-    {FIELD_U32, 1, AT(config.start.kind)},
-    {FIELD_U64, 1, AT(config.start.sequence)},
-    {FIELD_I64, 1, AT(config.start.time_ns)},
-    {FIELD_TEXT, 1, AT(config.filter)},
-    {FIELD_U32, 1, AT(config.ack_wait_ms)},
-    {FIELD_U32, 1, AT(config.deliveries_max)},
-    {FIELD_U32, 1, AT(config.in_flight_max)},
-    {FIELD_BACKOFF, 1, 0},
-    {FIELD_BOOL, 1, AT(config.ordered_by_key)},
-    {FIELD_TEXT, 1, AT(config.dead_letter_stream)},
-    {FIELD_TEXT, 1, AT(config.push.url)},
-    {FIELD_TEXT, 1, AT(config.push.token_secret)},
-    {FIELD_BOOL, 1, AT(config.push.structured)},
-    {FIELD_U32, 1, AT(config.push.timeout_ms)},
-    {FIELD_U32, 1, AT(config.push.concurrency)},
-    {FIELD_U32, 2, AT(config.push.per_minute)},
-};
-#undef AT
-enum { N_FIELDS = sizeof fields / sizeof fields[0] };
 
 static uint64_t zigzag(int64_t v)
 {
@@ -53,136 +19,26 @@ static int64_t unzigzag(uint64_t v)
 
 /* ---- configuration ---- */
 
-static void encode_field(const struct field *f, const struct cat_group_row *row,
-                         struct chassis_buf *out)
-{
-    const uint8_t *at = (const uint8_t *)row + f->offset;
-    uint32_t u32;
-    uint64_t u64;
-    int64_t i64;
-    struct chassis_view view;
-    switch (f->type) {
-    case FIELD_U32:
-        memcpy(&u32, at, sizeof u32);
-        chassis_buf_append_varint(out, u32);
-        break;
-    case FIELD_U64:
-        memcpy(&u64, at, sizeof u64);
-        chassis_buf_append_varint(out, u64);
-        break;
-    case FIELD_I64:
-        memcpy(&i64, at, sizeof i64);
-        chassis_buf_append_varint(out, zigzag(i64));
-        break;
-    case FIELD_BOOL:
-        chassis_buf_append_byte(out, *at);
-        break;
-    case FIELD_TEXT:
-        memcpy(&view, at, sizeof view);
-        chassis_buf_append_block(out, view);
-        break;
-    case FIELD_BACKOFF:
-        chassis_buf_append_varint(out, row->config.n_backoff);
-        for (uint32_t i = 0; i < row->config.n_backoff; i++) {
-            chassis_buf_append_varint(out, row->config.backoff_ms[i]);
-        }
-        break;
-    }
-}
+RECORD_DEFINE(cat_backoff, 0, "a back-off", CAT_BACKOFF);
+RECORD_DEFINE(cat_push_config, 0, "the endpoint of a group", CAT_PUSH_CONFIG);
+RECORD_DEFINE(cat_group_config, 0, "the configuration of a group", CAT_GROUP_CONFIG);
+RECORD_DEFINE(cat_group_row, 0, "the row of a group", CAT_GROUP_ROW);
 
 void cat_group_row_encode(const struct cat_group_row *row, struct chassis_buf *out)
 {
-    chassis_buf_append_byte(out, CONFIG_VERSION);
-    for (unsigned i = 0; i < N_FIELDS; i++) {
-        encode_field(&fields[i], row, out);
-    }
+    cat_row_encode(&cat_group_row_layout, row, out);
 }
 
-static uint32_t read_u32(struct chassis_reader *reader, uint64_t max)
+int cat_group_row_decode(struct chassis_view bytes, struct cat_group_lists *lists,
+                         struct cat_group_row *ret_row, struct chassis_error *err)
 {
-    uint64_t value = chassis_read_varint(reader);
-    reader->bad = reader->bad || value > max;
-    return (uint32_t)value;
-}
-
-static void decode_field(const struct field *f, struct chassis_reader *reader,
-                         struct cat_group_row *row)
-{
-    uint8_t *at = (uint8_t *)row + f->offset;
-    uint32_t u32;
-    uint64_t u64;
-    int64_t i64;
-    struct chassis_view view;
-    switch (f->type) {
-    case FIELD_U32:
-        u32 = read_u32(reader, UINT32_MAX);
-        memcpy(at, &u32, sizeof u32);
-        break;
-    case FIELD_U64:
-        u64 = chassis_read_varint(reader);
-        memcpy(at, &u64, sizeof u64);
-        break;
-    case FIELD_I64:
-        i64 = unzigzag(chassis_read_varint(reader));
-        memcpy(at, &i64, sizeof i64);
-        break;
-    case FIELD_BOOL:
-        *at = (uint8_t)read_u32(reader, 1);
-        *at &= 1;
-        break;
-    case FIELD_TEXT:
-        view = chassis_read_block(reader);
-        memcpy(at, &view, sizeof view);
-        break;
-    case FIELD_BACKOFF:
-        row->config.n_backoff = read_u32(reader, CAT_BACKOFF_MAX);
-        for (uint32_t i = 0; !reader->bad && i < row->config.n_backoff; i++) {
-            row->config.backoff_ms[i] = read_u32(reader, UINT32_MAX);
-        }
-        break;
-    }
-}
-
-static int check_version(struct chassis_reader *reader, const char *what, uint8_t known,
-                         uint8_t *ret_version, struct chassis_error *err)
-{
-    uint8_t version = chassis_read_byte(reader);
-    if (version > known) {
-        return chassis_error_set(err, CHASSIS_BAD_VERSION,
-                                 "%s has format version %u, this program knows up to %u: run the "
-                                 "newer version",
-                                 what, version, known);
-    }
-    *ret_version = version;
-    return 0;
-}
-
-/* Within what the model asserts. */
-static bool config_sane(const struct cat_group_config *c)
-{
-    return c->stream.len != 0 && c->stream.len <= CAT_NAME_MAX && c->name.len != 0 &&
-           c->name.len <= CAT_NAME_MAX && c->start.kind <= CAT_START_TIME &&
-           c->deliveries_max >= 1 && c->deliveries_max <= CAT_DELIVERIES_MAX &&
-           c->in_flight_max >= 1 && c->in_flight_max <= CAT_IN_FLIGHT_MAX;
-}
-
-int cat_group_row_decode(struct chassis_view bytes, struct cat_group_row *ret_row,
-                         struct chassis_error *err)
-{
-    struct chassis_reader reader = chassis_reader(bytes);
-    struct cat_group_row row = {0};
-    uint8_t version = 0;
-    int rc = check_version(&reader, "the row of a group", CONFIG_VERSION, &version, err);
-    if (rc < 0) {
+    struct cat_group_row row;
+    int rc = cat_row_decode(&cat_group_row_layout, bytes, lists, sizeof *lists, &row, err);
+    if (rc != 0) {
         return rc;
     }
-    for (unsigned i = 0; i < N_FIELDS; i++) {
-        if (fields[i].since <= version) {
-            decode_field(&fields[i], &reader, &row);
-        }
-    }
-    if (version == 0 || reader.bad || chassis_reader_left(&reader) != 0 ||
-        !config_sane(&row.config)) {
+    const struct cat_group_config *c = &row.config; /* the model asserts these */
+    if (c->stream.len == 0 || c->name.len == 0 || c->deliveries_max == 0 || c->in_flight_max == 0) {
         return chassis_error_set(err, CHASSIS_CORRUPT, "the row of a group is malformed");
     }
     *ret_row = row;
@@ -198,6 +54,13 @@ void cat_group_key(uint32_t stream, struct chassis_view name, struct chassis_buf
 }
 
 /* ---- place ---- */
+
+static uint32_t read_u32(struct chassis_reader *reader, uint64_t max)
+{
+    uint64_t value = chassis_read_varint(reader);
+    reader->bad = reader->bad || value > max;
+    return (uint32_t)value;
+}
 
 struct encode_entries {
     struct chassis_buf *out;
@@ -315,7 +178,7 @@ int cat_place_row_decode(struct chassis_view bytes, uint64_t now_ns, int64_t wal
     CHASSIS_ASSERT(place->n_entries == 0 && replayed->n == 0);
     struct chassis_reader reader = chassis_reader(bytes);
     uint8_t version = 0;
-    int rc = check_version(&reader, "the place of a group", PLACE_VERSION, &version, err);
+    int rc = cat_row_version(&reader, "the place of a group", PLACE_VERSION, &version, err);
     if (rc < 0) {
         return rc;
     }

@@ -1,7 +1,6 @@
 /* Rows of groups as bytes: configuration (catalog kind 3) and place (kind 4). The first byte is the
- * format version; the configuration is one table of fields, each with the version that brought it, so
- * that a row of an older version decodes with that field zero. Version 1 of a place has
- * attempts << 4 and no letters.
+ * format version. The configuration is a record (record/record.h).
+ * Version 1 of a place has attempts << 4 and no letters.
  *
  *     place: version 2 · next varint · saved at, ms since the epoch varint · keys are kept 1 ·
  *            replayed runs: count varint, from - last to varint, to - from varint ·
@@ -22,15 +21,19 @@
 #include "catalyst/groups/model.h"
 #include "catalyst/groups/runs.h"
 
-struct cat_group_row {
-    struct cat_group_config config;
-    uint32_t number; /* of the group within this node */
-    int64_t created_ns;
+#define CAT_GROUP_ROW(FIELD, RECORD, LIST, LOCAL)                                                  \
+    FIELD(number, U32, 1, 0) /* of the group within this node */                                   \
+    FIELD(created_ns, I64, 1, 0)                                                                   \
+    RECORD(config, cat_group_config, 1)
+RECORD_DECLARE(cat_group_row, CAT_GROUP_ROW);
+/* What the lists of a decoded row point to. */
+struct cat_group_lists {
+    _Alignas(16) uint32_t backoff_ms[CAT_BACKOFF_MAX];
 };
 
 void cat_group_row_encode(const struct cat_group_row *row, struct chassis_buf *out);
-int cat_group_row_decode(struct chassis_view bytes, struct cat_group_row *ret_row,
-                         struct chassis_error *err);
+int cat_group_row_decode(struct chassis_view bytes, struct cat_group_lists *lists,
+                         struct cat_group_row *ret_row, struct chassis_error *err);
 
 void cat_place_row_encode(const struct cat_place *place, const struct cat_runs *replayed,
                           uint64_t now_ns, int64_t wall_ms, struct chassis_buf *out);

@@ -98,12 +98,13 @@ int cat_group_check(const struct cat_groups *all, struct cat_group_config *c,
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "dead_letter_stream: must not be the group's own stream");
     }
-    if (c->n_backoff > CAT_BACKOFF_MAX) {
+    if (c->backoff_ms.n > CAT_BACKOFF_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "backoff_ms: at most %d waits",
                                  CAT_BACKOFF_MAX);
     }
-    for (uint32_t i = 0; i < c->n_backoff; i++) {
-        if (c->backoff_ms[i] > 86400000) {
+    const uint32_t *backoff_ms = c->backoff_ms.items;
+    for (size_t i = 0; i < c->backoff_ms.n; i++) {
+        if (backoff_ms[i] > 86400000) {
             return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                      "backoff_ms: at most 86,400,000 each");
         }

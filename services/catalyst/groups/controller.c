@@ -170,13 +170,14 @@ struct cat_place_rules cat_group_rules(const struct cat_group_config *c)
 {
     struct cat_place_rules rules = {
         .ack_wait_ns = c->ack_wait_ms * CHASSIS_NS_PER_MS,
-        .n_backoff = c->n_backoff,
+        .n_backoff = (uint32_t)c->backoff_ms.n,
         .deliveries_max = c->deliveries_max,
         .in_flight_max = c->in_flight_max,
         .ordered = c->ordered_by_key,
     };
-    for (uint32_t i = 0; i < c->n_backoff; i++) {
-        rules.backoff_ns[i] = c->backoff_ms[i] * CHASSIS_NS_PER_MS;
+    const uint32_t *backoff_ms = c->backoff_ms.items;
+    for (size_t i = 0; i < c->backoff_ms.n; i++) {
+        rules.backoff_ns[i] = backoff_ms[i] * CHASSIS_NS_PER_MS;
     }
     return rules;
 }
@@ -190,7 +191,7 @@ struct cat_group *cat_group_new(struct cat_groups *all, struct chassis_buf *row,
     chassis_list_append(&all->groups, &g->link);
     g->row = chassis_buf_move(row);
     struct cat_group_row decoded;
-    int rc = cat_group_row_decode(chassis_buf_view(&g->row), &decoded, NULL);
+    int rc = cat_group_row_decode(chassis_buf_view(&g->row), &g->lists, &decoded, NULL);
     CHASSIS_ASSERT(rc == 0);
     g->config = decoded.config;
     g->number = decoded.number;
@@ -283,7 +284,8 @@ static int load_one(void *data, struct chassis_view key, struct chassis_view val
     struct cat_stream_info stream;
     struct chassis_view place;
     struct chassis_buf row = {0};
-    l->rc = cat_group_row_decode(value, &decoded, l->err);
+    struct cat_group_lists lists;
+    l->rc = cat_group_row_decode(value, &lists, &decoded, l->err);
     if (l->rc == 0 && key.len < 4) {
         l->rc = chassis_error_set(l->err, CHASSIS_CORRUPT, "the key of a group is malformed");
     }

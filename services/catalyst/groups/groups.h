@@ -25,22 +25,33 @@ enum {
     CAT_REASON_MAX = 255,
 };
 
-struct cat_push_config {
-    struct chassis_view url, token_secret;
-    bool structured;
-    uint32_t timeout_ms, concurrency;
-    uint32_t per_minute; /* requests at most; 0 = as many as the endpoint allows */
-};
-struct cat_group_config {
-    struct chassis_view stream, name, description;
-    struct cat_start start;
-    struct chassis_view filter; /* draft.events.v1 filters as encoded by the view; "" = all */
-    uint32_t ack_wait_ms, deliveries_max, in_flight_max;
-    uint32_t backoff_ms[CAT_BACKOFF_MAX], n_backoff;
-    bool ordered_by_key;
-    struct chassis_view dead_letter_stream;
-    struct cat_push_config push;
-};
+#define CAT_PUSH_CONFIG(FIELD, RECORD, LIST, LOCAL)                                                \
+    FIELD(url, BYTES, 1, 0)                                                                        \
+    FIELD(token_secret, BYTES, 1, 0)                                                               \
+    FIELD(structured, BOOL, 1, 0)                                                                  \
+    FIELD(timeout_ms, U32, 1, 0)                                                                   \
+    FIELD(concurrency, U32, 1, 0)                                                                  \
+    FIELD(per_minute, U32, 2, 0) /* requests at most; 0 = as many as the endpoint allows */
+RECORD_DECLARE(cat_push_config, CAT_PUSH_CONFIG);
+
+#define CAT_BACKOFF(FIELD, RECORD, LIST, LOCAL) FIELD(ms, U32, 1, 0)
+RECORD_DECLARE(cat_backoff, CAT_BACKOFF);
+
+#define CAT_GROUP_CONFIG(FIELD, RECORD, LIST, LOCAL)                                               \
+    FIELD(stream, BYTES, 1, CAT_NAME_MAX)                                                          \
+    FIELD(name, BYTES, 1, CAT_NAME_MAX)                                                            \
+    FIELD(description, BYTES, 1, 0)                                                                \
+    RECORD(start, cat_start, 1)                                                                    \
+    FIELD(filter, BYTES, 1, 0) /* as rpc/ encoded it; empty = all events */                        \
+    FIELD(ack_wait_ms, U32, 1, 0)                                                                  \
+    FIELD(deliveries_max, U32, 1, CAT_DELIVERIES_MAX)                                              \
+    FIELD(in_flight_max, U32, 1, CAT_IN_FLIGHT_MAX)                                                \
+    LIST(backoff_ms, cat_backoff, 1, CAT_BACKOFF_MAX) /* an array of uint32_t */                   \
+    FIELD(ordered_by_key, BOOL, 1, 0)                                                              \
+    FIELD(dead_letter_stream, BYTES, 1, 0)                                                         \
+    RECORD(push, cat_push_config, 1)
+RECORD_DECLARE(cat_group_config, CAT_GROUP_CONFIG);
+
 enum cat_push_state {
     CAT_PUSH_NONE,       /* no push URL */
     CAT_PUSH_UNVERIFIED, /* the endpoint has not allowed it: nothing is posted */

@@ -66,7 +66,8 @@ enum cat_group_state {
 struct cat_group {
     struct cat_groups *all;
     struct chassis_list link;       /* of all groups, those that are gone too */
-    struct cat_group_config config; /* views into `row` */
+    struct cat_group_config config; /* points into `row` and `lists` */
+    struct cat_group_lists lists;
     struct chassis_buf row;
     uint32_t number, stream_number;
     int64_t created_ns;

@@ -108,7 +108,7 @@ static void configure(struct cat_pusher *p, const struct cat_group_config *confi
     p->url = text_of(c->url);
     p->authorization = authorization_of(p->push, c);
     p->structured = c->structured;
-    p->own_backoff = config->n_backoff == 0;
+    p->own_backoff = config->backoff_ms.n == 0;
     p->timeout_ms = c->timeout_ms < longest ? c->timeout_ms : longest;
     p->concurrency = c->concurrency;
     p->per_minute = c->per_minute;

@@ -14,8 +14,7 @@ char *cat_text(struct chassis_arena *arena, struct chassis_view text)
 
 /* ---- streams ---- */
 
-static int durability_of(EV(Durability) from, enum cat_durability *ret_to,
-                         struct chassis_error *err)
+static int durability_of(EV(Durability) from, uint32_t *ret_to, struct chassis_error *err)
 {
     switch (from) {
     case DRAFT__EVENTS__V1__DURABILITY__DURABILITY_UNSPECIFIED:
@@ -34,7 +33,7 @@ static int durability_of(EV(Durability) from, enum cat_durability *ret_to,
     }
 }
 
-static int when_full_of(EV(WhenFull) from, enum cat_when_full *ret_to, struct chassis_error *err)
+static int when_full_of(EV(WhenFull) from, uint32_t *ret_to, struct chassis_error *err)
 {
     switch (from) {
     case DRAFT__EVENTS__V1__WHEN_FULL__WHEN_FULL_UNSPECIFIED:
@@ -67,8 +66,7 @@ static int takes_of(struct chassis_arena *arena, const EV(StreamConfig) * config
         takes[i] = (struct cat_selection){chassis_view_str(s->source), chassis_view_str(s->type),
                                           chassis_view_str(s->subject)};
     }
-    ret_config->takes = takes;
-    ret_config->n_takes = (uint32_t)config->n_takes;
+    ret_config->takes = (struct record_list){takes, config->n_takes};
     return 0;
 }
 
@@ -108,14 +106,15 @@ static EV(StreamConfig) *
     EV(StreamConfig) *m = chassis_arena_alloc(arena, sizeof *m);
     draft__events__v1__stream_config__init(m);
     m->name = cat_text(arena, c->name);
-    m->n_takes = c->n_takes;
-    m->takes = chassis_arena_alloc(arena, (c->n_takes + 1) * sizeof *m->takes);
-    for (uint32_t i = 0; i < c->n_takes; i++) {
+    m->n_takes = c->takes.n;
+    m->takes = chassis_arena_alloc(arena, (c->takes.n + 1) * sizeof *m->takes);
+    const struct cat_selection *rules = c->takes.items;
+    for (uint32_t i = 0; i < c->takes.n; i++) {
         m->takes[i] = chassis_arena_alloc(arena, sizeof *m->takes[i]);
         draft__events__v1__selection__init(m->takes[i]);
-        m->takes[i]->source = cat_text(arena, c->takes[i].source);
-        m->takes[i]->type = cat_text(arena, c->takes[i].type);
-        m->takes[i]->subject = cat_text(arena, c->takes[i].subject);
+        m->takes[i]->source = cat_text(arena, rules[i].source);
+        m->takes[i]->type = cat_text(arena, rules[i].type);
+        m->takes[i]->subject = cat_text(arena, rules[i].subject);
     }
     m->durability = (EV(Durability))c->durability;
     m->interval_ms = c->interval_ms;

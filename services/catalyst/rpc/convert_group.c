@@ -61,13 +61,10 @@ int cat_group_config_of(struct chassis_arena *arena, const EV(GroupConfig) * con
         .ack_wait_ms = config->ack_wait_ms,
         .deliveries_max = config->deliveries_max,
         .in_flight_max = config->in_flight_max,
-        .n_backoff = (uint32_t)config->n_backoff_ms,
+        .backoff_ms = {config->backoff_ms, config->n_backoff_ms},
         .ordered_by_key = config->ordered_by_key,
         .dead_letter_stream = chassis_view_str(config->dead_letter_stream),
     };
-    for (uint32_t i = 0; i < c.n_backoff; i++) {
-        c.backoff_ms[i] = config->backoff_ms[i];
-    }
     push_of(config->push, &c.push);
     int rc = cat_start_of(config->start, &c.start, err);
     if (rc == 0) {
@@ -132,9 +129,11 @@ static EV(GroupConfig) *
     m->ack_wait_ms = c->ack_wait_ms;
     m->deliveries_max = c->deliveries_max;
     m->in_flight_max = c->in_flight_max;
-    m->n_backoff_ms = c->n_backoff;
-    m->backoff_ms = chassis_arena_alloc(arena, (c->n_backoff + 1) * sizeof *m->backoff_ms);
-    memcpy(m->backoff_ms, c->backoff_ms, c->n_backoff * sizeof *m->backoff_ms);
+    m->n_backoff_ms = c->backoff_ms.n;
+    m->backoff_ms = chassis_arena_alloc(arena, (c->backoff_ms.n + 1) * sizeof *m->backoff_ms);
+    if (m->n_backoff_ms != 0) {
+        memcpy(m->backoff_ms, c->backoff_ms.items, m->n_backoff_ms * sizeof *m->backoff_ms);
+    }
     m->ordered_by_key = c->ordered_by_key;
     m->dead_letter_stream = cat_text(arena, c->dead_letter_stream);
     m->push = push_message(arena, &c->push);

@@ -43,7 +43,7 @@ EV(Start) * cat_start_message(struct chassis_arena *arena, const struct cat_star
 {
     EV(Start) *m = chassis_arena_alloc(arena, sizeof *m);
     draft__events__v1__start__init(m);
-    switch (start->kind) {
+    switch ((enum cat_start_kind)start->kind) {
     case CAT_START_NEW:
         m->at_case = DRAFT__EVENTS__V1__START__AT_NEW;
         m->new_ = true;

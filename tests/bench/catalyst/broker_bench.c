@@ -354,8 +354,7 @@ static void create_next(void)
     many.begun++;
     struct cat_selection takes = {.type = chassis_view_str(type)};
     struct cat_stream_config config = {.name = chassis_view_str(name),
-                                       .takes = &takes,
-                                       .n_takes = 1,
+                                       .takes = {&takes, 1},
                                        .age_max_ms = 3600000,
                                        .dedupe_ms = 120000};
     cat_stream_create(b.broker, &config, on_one_created, NULL);

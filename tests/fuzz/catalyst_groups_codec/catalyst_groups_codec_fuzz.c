@@ -14,10 +14,11 @@ static void check(const struct chassis_buf *once, const struct chassis_buf *twic
 static void read_group(struct chassis_view input)
 {
     struct cat_group_row row, again;
+    struct cat_group_lists lists;
     struct chassis_buf once = {0}, twice = {0};
-    if (cat_group_row_decode(input, &row, NULL) == 0) {
+    if (cat_group_row_decode(input, &lists, &row, NULL) == 0) {
         cat_group_row_encode(&row, &once);
-        if (cat_group_row_decode(chassis_buf_view(&once), &again, NULL) != 0) {
+        if (cat_group_row_decode(chassis_buf_view(&once), &lists, &again, NULL) != 0) {
             abort();
         }
         cat_group_row_encode(&again, &twice);

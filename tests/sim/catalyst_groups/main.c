@@ -419,8 +419,7 @@ static void make_group_now(void *data)
         .ack_wait_ms = g->ack_wait_ms,
         .deliveries_max = g->deliveries_max,
         .in_flight_max = g->in_flight_max,
-        .backoff_ms = {g->backoff_ms},
-        .n_backoff = g->backoff_ms != 0,
+        .backoff_ms = {&g->backoff_ms, g->backoff_ms != 0},
         .ordered_by_key = g->ordered,
         .filter = g->odd_only ? V("{\"exact\": {\"type\": \"odd\"}}") : chassis_view(NULL, 0),
     };

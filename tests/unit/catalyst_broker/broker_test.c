@@ -184,12 +184,10 @@ static void rules_say_which_streams_take_an_event(void **state)
     struct cat_selection b = {.type = chassis_view_str("order.*.paid"),
                               .source = chassis_view_str("/test")};
     struct cat_stream_config config = named("orders");
-    config.takes = &a;
-    config.n_takes = 1;
+    config.takes = (struct record_list){&a, 1};
     assert_int_equal(stream_create(&config), 0);
     config = named("paid");
-    config.takes = &b;
-    config.n_takes = 1;
+    config.takes = (struct record_list){&b, 1};
     assert_int_equal(stream_create(&config), 0);
     fixture_reopen(true);
     struct seen *all = seen_open("", new_ones, 100);

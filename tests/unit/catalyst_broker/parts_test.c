@@ -195,14 +195,21 @@ static void weights_find_what_fits_a_limit(void **state)
     cat_weights_fini(&w);
 }
 
+static _Alignas(16) struct cat_selection rules[CAT_SELECTIONS_MAX];
+
+static int decode(struct chassis_view bytes, struct cat_stream_row *ret_row,
+                  struct chassis_error *err)
+{
+    return cat_row_decode(&cat_stream_row_layout, bytes, rules, sizeof rules, ret_row, err);
+}
+
 static void rows_read_back_and_what_is_none_is_refused(void **state)
 {
     struct cat_selection takes[2] = {
         {.type = chassis_view_str("a.>")},
         {.source = chassis_view_str("/s"), .subject = chassis_view_str("x*")}};
     struct cat_stream_config config = {.name = chassis_view_str("orders"),
-                                       .takes = takes,
-                                       .n_takes = 2,
+                                       .takes = {takes, 2},
                                        .durability = CAT_INTERVAL,
                                        .interval_ms = 250,
                                        .age_max_ms = 1,
@@ -216,25 +223,24 @@ static void rows_read_back_and_what_is_none_is_refused(void **state)
     struct chassis_buf row = {0};
     static struct cat_stream_row back;
     struct chassis_error err = {0};
-    cat_stream_row_encode(&config, 77, 99, &row);
+    cat_row_encode(&cat_stream_row_layout, &(struct cat_stream_row){77, 99, config}, &row);
     static const char golden[] =
         "\1\115\143\6orders\2\0\3a.>\0\2/s\0\2x*\2\372\1\1"
         "\377\377\377\377\377\377\377\377\177\3\4\5\2\7journal\11of people";
     assert_true(chassis_view_eq(chassis_buf_view(&row), chassis_view(golden, sizeof golden - 1)));
-    assert_int_equal(cat_stream_row_decode(chassis_buf_view(&row), &back, &err), 0);
+    assert_int_equal(decode(chassis_buf_view(&row), &back, &err), 0);
     assert_int_equal(back.number, 77);
     assert_int_equal(back.created_ns, 99);
     assert_int_equal(back.config.bytes_max, config.bytes_max);
     assert_int_equal(back.config.when_full, CAT_REFUSE_NEW);
-    assert_int_equal(back.config.n_takes, 2);
-    assert_true(chassis_view_eq(back.config.takes[1].subject, takes[1].subject));
+    assert_int_equal(back.config.takes.n, 2);
+    assert_true(chassis_view_eq(rules[1].subject, takes[1].subject));
     assert_true(chassis_view_eq(back.config.description, config.description));
     for (size_t len = 0; len < row.len; len++) {
-        assert_int_not_equal(cat_stream_row_decode(chassis_view(row.data, len), &back, &err), 0);
+        assert_int_not_equal(decode(chassis_view(row.data, len), &back, &err), 0);
     }
     row.data[0] = 9;
-    assert_int_equal(cat_stream_row_decode(chassis_buf_view(&row), &back, &err),
-                     CHASSIS_BAD_VERSION);
+    assert_int_equal(decode(chassis_buf_view(&row), &back, &err), CHASSIS_BAD_VERSION);
     assert_non_null(strstr(err.text, "9"));
     chassis_buf_fini(&row);
     uint64_t value = 0;
@@ -253,17 +259,17 @@ static void rows_of_version_1_are_read_for_ever(void **state)
                                      7, 'j', 'o', 'u', 'r', 'n', 'a', 'l', 0};
     static struct cat_stream_row row;
     struct chassis_error err = {0};
-    assert_int_equal(cat_stream_row_decode(chassis_view(golden, sizeof golden), &row, &err), 0);
+    assert_int_equal(decode(chassis_view(golden, sizeof golden), &row, &err), 0);
     assert_int_equal(row.number, 16);
     assert_true(chassis_view_eq(row.config.name, chassis_view_str("old")));
-    assert_true(chassis_view_eq(row.config.takes[0].type, chassis_view_str("a")));
+    assert_true(chassis_view_eq(rules[0].type, chassis_view_str("a")));
     assert_int_equal(row.config.durability, CAT_FSYNC);
     assert_int_equal(row.config.interval_ms, 100);
     assert_int_equal(row.config.event_bytes_max, 1 << 20);
     assert_int_equal(row.config.when_full, CAT_DISCARD_OLD);
     assert_true(chassis_view_eq(row.config.backend, chassis_view_str("journal")));
     struct chassis_buf out = {0};
-    cat_stream_row_encode(&row.config, row.number, row.created_ns, &out);
+    cat_row_encode(&cat_stream_row_layout, &row, &out);
     assert_int_equal(out.len, sizeof golden);
     assert_memory_equal(out.data, golden, sizeof golden);
     chassis_buf_fini(&out);

@@ -102,13 +102,12 @@ static void changed_rules_count_from_then_on(void **state)
                                     .type = chassis_view_str("order/>")};
     fixture_begin(3, 1 << 20);
     struct cat_stream_config config = named("s");
-    config.takes = &dots;
-    config.n_takes = 1;
+    config.takes = (struct record_list){&dots, 1};
     assert_int_equal(stream_create(&config), 0);
     post_type("1", "order.eu.paid");
     post_type("2", "order/eu/paid");
     assert_int_equal(info_of("s").events, 1);
-    config.takes = &slashes;
+    config.takes.items = &slashes;
     change_to(&config);
     for (int crash = 0; crash < 2; crash++) {
         post_type(crash != 0 ? "3c" : "3", "order.eu.paid");
@@ -116,7 +115,7 @@ static void changed_rules_count_from_then_on(void **state)
         assert_int_equal(info_of("s").events, 2 + crash);
         fixture_reopen(true);
     }
-    config.n_takes = 0; /* only by name */
+    config.takes.n = 0; /* only by name */
     change_to(&config);
     post_type("5", "order/eu/paid");
     assert_int_equal(info_of("s").events, 3);
@@ -254,8 +253,7 @@ static void what_cannot_change_is_refused_by_its_name(void **state)
     assert_non_null(strstr(change_err.text, "event_bytes_max"));
     struct cat_selection bad = {.subject = chassis_view_str("a.>.b")};
     other = config;
-    other.takes = &bad;
-    other.n_takes = 1;
+    other.takes = (struct record_list){&bad, 1};
     assert_int_equal(stream_update(&other), CHASSIS_INVALID_ARGUMENT);
     assert_non_null(strstr(change_err.text, "takes[0].subject"));
     assert_int_equal(info_of("s").config.events_max, 0);
@@ -404,18 +402,15 @@ static void each_refused_event_is_told_why_and_the_others_are_stored(void **stat
     f.options.engine = fake_engine;
     fixture_reopen(false);
     struct cat_stream_config config = named("far");
-    config.takes = &far;
-    config.n_takes = 1;
+    config.takes = (struct record_list){&far, 1};
     config.backend = chassis_view_str("far");
     assert_int_equal(stream_create(&config), 0);
     config = named("small");
-    config.takes = &small;
-    config.n_takes = 1;
+    config.takes = (struct record_list){&small, 1};
     config.event_bytes_max = 20;
     assert_int_equal(stream_create(&config), 0);
     config = named("full");
-    config.takes = &full;
-    config.n_takes = 1;
+    config.takes = (struct record_list){&full, 1};
     config.events_max = 1;
     config.when_full = CAT_REFUSE_NEW;
     assert_int_equal(stream_create(&config), 0);
@@ -563,8 +558,7 @@ static void make_many(void *data)
         name_of(i, name);
         struct cat_selection rule = {.type = chassis_view_str(name)};
         struct cat_stream_config config = {.name = chassis_view_str(name),
-                                           .takes = &rule,
-                                           .n_takes = 1,
+                                           .takes = {&rule, 1},
                                            .age_max_ms = 3600000,
                                            .dedupe_ms = 120000};
         cat_stream_create(f.broker, &config, on_made, NULL);

@@ -20,14 +20,14 @@ static const struct cat_group_row group_row = {
                .ack_wait_ms = 30000,
                .deliveries_max = 5,
                .in_flight_max = 1024,
-               .backoff_ms = {100, 2000, 86400000},
-               .n_backoff = 3,
+               .backoff_ms = {(const uint32_t[]){100, 2000, 86400000}, 3},
                .ordered_by_key = true,
                .dead_letter_stream = T("morgue"),
                .push = {T("https://example.org/hook"), T("token"), true, 10000, 16, 600}},
     .number = 4711,
     .created_ns = 1700000000000000000,
 };
+static struct cat_group_lists lists;
 static const int64_t WALL = 1700000000000;
 
 static void make_place(struct cat_place *p, struct cat_runs *runs, bool ordered)
@@ -110,7 +110,7 @@ static void a_row_of_an_older_version_is_understood(void **state)
     struct chassis_error err = {0};
     uint8_t kept[4096];
     size_t n = read_golden("group-v1", kept);
-    assert_int_equal(cat_group_row_decode(chassis_view(kept, n), &row, &err), 0);
+    assert_int_equal(cat_group_row_decode(chassis_view(kept, n), &lists, &row, &err), 0);
     assert_true(chassis_view_eq(row.config.push.url, group_row.config.push.url));
     assert_int_equal(row.config.push.concurrency, 16);
     assert_int_equal(row.config.push.per_minute, 0);
@@ -144,24 +144,26 @@ static void a_configuration_comes_back_as_it_was(void **state)
     struct cat_group_row row;
     struct chassis_error err = {0};
     cat_group_row_encode(&group_row, &b);
-    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &row, &err), 0);
+    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &lists, &row, &err), 0);
     assert_int_equal(row.number, 4711);
     assert_int_equal(row.created_ns, group_row.created_ns);
     assert_int_equal(row.config.start.time_ns, group_row.config.start.time_ns);
-    assert_int_equal(row.config.backoff_ms[2], 86400000);
+    assert_int_equal(((const uint32_t *)row.config.backoff_ms.items)[2], 86400000);
     assert_true(row.config.ordered_by_key && row.config.push.structured);
     assert_int_equal(row.config.push.per_minute, 600);
     assert_true(chassis_view_eq(row.config.push.url, group_row.config.push.url));
     cat_group_row_encode(&row, &again);
     assert_true(chassis_view_eq(chassis_buf_view(&b), chassis_buf_view(&again)));
     for (size_t cut = 0; cut < b.len; cut++) {
-        assert_int_equal(cat_group_row_decode(chassis_view(b.data, cut), &row, &err),
+        assert_int_equal(cat_group_row_decode(chassis_view(b.data, cut), &lists, &row, &err),
                          CHASSIS_CORRUPT);
     }
     chassis_buf_append_byte(&b, 0);
-    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &row, &err), CHASSIS_CORRUPT);
+    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &lists, &row, &err),
+                     CHASSIS_CORRUPT);
     b.data[0] = 3;
-    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &row, &err), CHASSIS_BAD_VERSION);
+    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &lists, &row, &err),
+                     CHASSIS_BAD_VERSION);
     assert_non_null(strstr(err.text, "version 3"));
     chassis_buf_fini(&b);
     chassis_buf_fini(&again);

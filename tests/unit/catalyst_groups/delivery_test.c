@@ -143,9 +143,7 @@ static void no_answer_within_the_ack_wait_means_again(void **state)
 static void a_negative_answer_waits_as_told_or_as_configured(void **state)
 {
     struct cat_group_config config = billing;
-    config.backoff_ms[0] = 100;
-    config.backoff_ms[1] = 400;
-    config.n_backoff = 2;
+    config.backoff_ms = (struct record_list){(const uint32_t[]){100, 400}, 2};
     with(config);
     a.policy = HOLD;
     join(&a);

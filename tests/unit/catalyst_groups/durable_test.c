@@ -250,6 +250,7 @@ static void a_crash_right_after_a_stream_is_deleted_leaves_no_group(void **state
 
 static void bad_configurations_are_refused_by_name_of_the_field(void **state)
 {
+    static const uint32_t too_long_ms = 86400001;
     static const struct {
         const char *field;
         struct cat_group_config config;
@@ -260,8 +261,8 @@ static void bad_configurations_are_refused_by_name_of_the_field(void **state)
         {"ack_wait_ms", {.ack_wait_ms = 3600001}},
         {"deliveries_max", {.deliveries_max = 1001}},
         {"in_flight_max", {.in_flight_max = 65537}},
-        {"backoff_ms", {.n_backoff = 17}},
-        {"backoff_ms", {.n_backoff = 1, .backoff_ms = {86400001}}},
+        {"backoff_ms", {.backoff_ms.n = 17}},
+        {"backoff_ms", {.backoff_ms = {&too_long_ms, 1}}},
         {"dead_letter_stream", {.dead_letter_stream = {(const uint8_t *)"orders", 6}}},
         {"dead_letter_stream", {.dead_letter_stream = {(const uint8_t *)"/", 1}}},
         {"push.url", {.push = {.url = {(const uint8_t *)"ftp://x", 7}}}},
