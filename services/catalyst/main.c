@@ -5,9 +5,8 @@
 #include "catalyst/broker/journal_log.h"
 #include "catalyst/engines/engines.h"
 #include "catalyst/groups/groups.h"
-#include "catalyst/rpc/groups.h"
 #include "catalyst/push/push.h"
-#include "catalyst/rpc/views.h"
+#include "catalyst/rpc/rpc.h"
 #include "os/disk.h"
 #include "os/os.h"
 #include "runtime/runtime.h"
@@ -50,8 +49,7 @@ static struct {
     struct cat_broker *broker;
     struct cat_groups *groups;
     struct cat_push *push;
-    struct cat_views views;
-    bool has_views;
+    struct cat_service service;
     void (*closed)(void *data);
     void *closed_data;
 } node;
@@ -143,24 +141,10 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     rc = cat_groups_open(&groups, &node.groups, err);
     if (rc == 0) {
         cat_push_start(node.push, node.groups);
-        cat_views_init(&node.views, node.broker, node.groups, chassis_loop(c));
-        node.has_views = true;
+        node.service = (struct cat_service){
+            .broker = node.broker, .groups = node.groups, .loop = chassis_loop(c)};
     }
     return rc;
-}
-
-static void drain(void *data)
-{
-    if (node.has_views) {
-        cat_views_drain(&node.views);
-    }
-}
-
-static void stop(struct chassis *c, void *data)
-{
-    if (node.has_views) {
-        cat_views_fini(&node.views);
-    }
 }
 
 static void on_journal_closed(void *data)
@@ -235,10 +219,9 @@ int main(int argc, char **argv)
     chassis_with_config(c, cat_broker_keys, &config.broker);
     chassis_with_config(c, cat_engines_keys, &config.engines);
     chassis_with_config(c, cat_push_keys, &config.push);
-    chassis_with_runner(c, &(struct chassis_runner){start, stop, NULL});
-    chassis_runtime_with_drain(c, drain, NULL);
+    chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_runtime_with_closer(c, close_all, NULL);
-    cat_views_add(c, &node.views);
+    cat_service_add(c, &node.service);
     chassis_register(c, "catalyst", NULL, 0);
     int code = chassis_run(c);
     stop_threads();

@@ -213,7 +213,7 @@ struct cat_reader_options {
  * never. */
 int cat_reader_open(struct cat_broker *broker, const struct cat_reader_options *options,
                     struct cat_reader **ret_reader, struct chassis_error *err);
-/* The taker has room again after `event` refused, or wants to begin. Callbacks may run at once. */
+/* The taker has room again after `event` refused, or wants to begin. Callbacks run later. */
 void cat_reader_wake(struct cat_reader *reader);
 /* The next event to look at; for readers of one stream. */
 uint64_t cat_reader_next(const struct cat_reader *reader);

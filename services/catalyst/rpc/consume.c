@@ -1,55 +1,66 @@
-/* Consumer.Consume: events that fit a template, one a message, as they are stored.
+/* Consumer.Consume: the events that fit a template, one in each message.
  *
- * The reader holds a place, not events: while the client does not read it stands still.
+ * Alone, a consumer has a reader, which stands still while the client does not read.
+ * With the option `group` it is a member that acknowledges what it has sent.
+ * A member also acknowledges events that do not fit, so all members need the same template.
+ * At most WINDOW events wait for a slow member.
  */
 #include "base/assert.h"
-#include "catalyst/rpc/consume.h"
 #include "catalyst/rpc/convert.h"
-#include "catalyst/rpc/session.h"
-#include "catalyst/event/subject.h"
+#include "catalyst/rpc/reading.h"
+#include "catalyst/rpc/template.h"
 #include "core/message_broker/actors/v1/actors.chassis.h"
 
-struct consumer {
-    struct cat_session session; /* first */
-    struct cat_template template;
-    struct cat_filter *filter;
-    struct cat_reader *reader;
-    struct chassis_buf out;
-    struct cat_gaps gaps;
+enum { GAPS_MAX = 16, WINDOW = 32 };
+
+struct waiting {
+    uint64_t sequence;
+    struct chassis_buf message;
 };
 
-enum { GAPS_MAX = 16 };
+struct consumer {
+    struct cat_reading r; /* first */
+    struct cat_template template;
+    struct chassis_buf gaps; /* not yet sent: fields of the next message */
+    uint32_t n_gaps;
+    /* As a member: */
+    struct cat_member *member;
+    struct cat_filter_scratch scratch;
+    struct waiting waiting[WINDOW]; /* not taken by the client, oldest first */
+    uint32_t n;
+    uint32_t used; /* credit to be given again */
+};
 
-static bool fits(struct chassis_view pattern, struct chassis_view name)
-{
-    return pattern.len == 0 || cat_subject_match(pattern, name);
-}
-
-bool cat_template_fits(const struct cat_template *t, const struct cat_event *event)
-{
-    return fits(t->source, event->source) && fits(t->type, event->type) &&
-           fits(t->subject, event->subject);
-}
-
-void cat_gaps_add(struct cat_gaps *gaps, struct chassis_view stream, uint64_t from, uint64_t to)
+static void add_gap(struct consumer *c, struct chassis_view stream, uint64_t from, uint64_t to)
 {
     struct chassis_buf gap = {0};
-    if (gaps->n == GAPS_MAX) {
+    if (c->n_gaps == GAPS_MAX) {
         return;
     }
     cat_put_block(&gap, 1, stream);
     cat_put_varint(&gap, 2, from);
     cat_put_varint(&gap, 3, to);
-    cat_put_block(&gaps->fields, 100, chassis_buf_view(&gap));
-    gaps->n++;
+    cat_put_block(&c->gaps, 100, chassis_buf_view(&gap));
+    c->n_gaps++;
     chassis_buf_fini(&gap);
 }
 
-void cat_gaps_clear(struct cat_gaps *gaps)
+static void clear_gaps(struct consumer *c)
 {
-    chassis_buf_fini(&gaps->fields);
-    *gaps = (struct cat_gaps){0};
+    if (c->n_gaps != 0) {
+        chassis_buf_fini(&c->gaps);
+        c->n_gaps = 0;
+    }
 }
+
+static void build_message(struct consumer *c, const struct cat_log_event *stored)
+{
+    chassis_buf_clear(&c->r.out);
+    cat_put_block(&c->r.out, 1, stored->bytes);
+    chassis_buf_append_view(&c->r.out, chassis_buf_view(&c->gaps));
+}
+
+/* ---- alone ---- */
 
 static int on_event(void *data, struct chassis_view stream, const struct cat_log_event *stored,
                     const struct cat_event *event)
@@ -58,111 +69,199 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     if (!cat_template_fits(&c->template, event)) {
         return 0;
     }
-    chassis_buf_clear(&c->out);
-    cat_put_block(&c->out, 1, stored->bytes);
-    chassis_buf_append_view(&c->out, chassis_buf_view(&c->gaps.fields));
-    if (cat_session_send(&c->session, chassis_buf_view(&c->out)) == CHASSIS_RESOURCE_EXHAUSTED) {
+    build_message(c, stored);
+    if (!cat_reading_send(&c->r)) {
         return 1;
     }
-    if (c->gaps.n != 0) {
-        cat_gaps_clear(&c->gaps);
-    }
+    clear_gaps(c);
     return 0;
-}
-
-static void on_pause(void *data, uint64_t next)
-{
 }
 
 static void on_gap(void *data, struct chassis_view stream, uint64_t from, uint64_t to)
 {
     struct consumer *c = data;
-    chassis_log_warn(chassis_call_logger(c->session.call),
+    chassis_log_warn(chassis_call_logger(c->r.call),
                      "consumer fell behind what is kept: events are missing for it",
                      chassis_f_view("stream", stream), chassis_f_u64("from", from),
                      chassis_f_u64("to", to));
-    cat_gaps_add(&c->gaps, stream, from, to);
+    add_gap(c, stream, from, to);
 }
 
-static void on_ended(void *data, int status, const struct chassis_error *err)
+static const struct cat_reader_ops reader_ops = {on_event, NULL, on_gap, cat_reading_ended};
+
+static void read_on(struct chassis_call *call, void *reader)
+{
+    cat_reader_wake(reader);
+}
+
+/* ---- as a member ---- */
+
+static void done_with(struct consumer *c, uint64_t sequence)
+{
+    cat_member_answer(c->member, &(struct cat_answer){.sequence = sequence, .kind = CAT_ACK});
+    c->used++;
+}
+
+static bool fits(struct consumer *c, const struct cat_log_event *stored)
+{
+    const struct cat_template *t = &c->template;
+    struct cat_event event;
+    if (t->source.len == 0 && t->type.len == 0 && t->subject.len == 0 && c->r.filter == NULL) {
+        return true;
+    }
+    return cat_event_parse(stored->bytes, &event, NULL) == 0 && cat_template_fits(t, &event) &&
+           cat_filter_matches(c->r.filter, &event, &c->scratch);
+}
+
+static void deliver(void *data, const struct cat_log_event *stored, uint32_t attempt)
 {
     struct consumer *c = data;
-    cat_session_stop(&c->session, err);
-}
-
-static const struct cat_reader_ops reader_ops = {on_event, on_pause, on_gap, on_ended};
-
-static void start(struct cat_session *session)
-{
-    struct consumer *c = chassis_container_of(session, struct consumer, session);
-    struct chassis_error err = {0};
-    const struct cat_reader_options options = {.stream = c->template.stream,
-                                               .start = c->template.start,
-                                               .filter = c->filter,
-                                               .ops = &reader_ops,
-                                               .data = c};
-    if (cat_reader_open(session->views->broker, &options, &c->reader, &err) != 0) {
-        cat_session_stop(session, &err);
+    if (!fits(c, stored)) {
+        done_with(c, stored->sequence);
         return;
     }
-    cat_reader_wake(c->reader);
+    build_message(c, stored);
+    clear_gaps(c);
+    if (c->n == 0 && chassis_call_send_bytes(c->r.call, chassis_buf_view(&c->r.out)) == 0) {
+        done_with(c, stored->sequence);
+        return;
+    }
+    CHASSIS_ASSERT(c->n < WINDOW); /* no more than the credit */
+    c->waiting[c->n++] = (struct waiting){stored->sequence, chassis_buf_move(&c->r.out)};
 }
 
-static void news(struct cat_session *session)
+static void give_credit(void *data)
 {
-    struct consumer *c = chassis_container_of(session, struct consumer, session);
-    cat_reader_wake(c->reader);
+    struct consumer *c = data;
+    if (c->n == 0 && c->used != 0) {
+        uint32_t more = c->used;
+        c->used = 0;
+        cat_member_credit(c->member, more);
+    }
 }
 
-static void stop(struct cat_session *session)
+static void send_waiting(struct chassis_call *call, void *data)
 {
-    struct consumer *c = chassis_container_of(session, struct consumer, session);
-    cat_reader_close(c->reader);
-    c->reader = NULL;
-    cat_filter_free(c->filter);
-    c->filter = NULL;
-    chassis_buf_fini(&c->out);
-    cat_gaps_clear(&c->gaps);
+    struct consumer *c = data;
+    uint32_t i = 0;
+    for (; i < c->n; i++) {
+        struct waiting *w = &c->waiting[i];
+        if (chassis_call_send_bytes(call, chassis_buf_view(&w->message)) != 0) {
+            break;
+        }
+        chassis_buf_fini(&w->message);
+        done_with(c, w->sequence);
+    }
+    memmove(c->waiting, c->waiting + i, (c->n - i) * sizeof *c->waiting);
+    c->n -= i;
+    give_credit(c);
 }
 
-static const struct cat_session_ops session_ops = {start, news, stop};
+static void ended(void *data, int status, const struct chassis_error *err)
+{
+    struct consumer *c = data;
+    c->member = NULL;
+    chassis_call_fail_error(c->r.call, err);
+}
+
+static void gap(void *data, uint64_t from, uint64_t to)
+{
+    struct consumer *c = data;
+    add_gap(c, c->template.stream, from, to);
+}
+
+static const struct cat_member_ops member_ops = {deliver, give_credit, ended, gap};
+
+static void join(struct chassis_call *call)
+{
+    struct consumer *c = chassis_call_state(call);
+    struct chassis_error err = {0};
+    uint64_t next;
+    const char *address = chassis_call_peer(call)->address;
+    const struct cat_member_options options = {.stream = c->template.stream,
+                                               .group = c->template.group,
+                                               .name = chassis_view_str(address),
+                                               .address = chassis_view_str(address),
+                                               .ops = &member_ops,
+                                               .data = c};
+    if (cat_member_join(cat_service_of(call)->groups, &options, &c->member, &next, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    chassis_call_on_writable(call, send_waiting, c);
+    cat_member_credit(c->member, WINDOW);
+}
+
+static void created(void *call, int status, const struct chassis_error *err)
+{
+    if (cat_join_resume(call, status, err)) {
+        join(call);
+    }
+}
+
+/* ---- the call ---- */
+
+static void on_end(struct chassis_call *call, void *data)
+{
+    struct consumer *c = data;
+    if (c->member != NULL) {
+        cat_member_leave(c->member);
+    }
+    for (uint32_t i = 0; i < c->n; i++) {
+        chassis_buf_fini(&c->waiting[i].message);
+    }
+    cat_filter_scratch_fini(&c->scratch);
+    clear_gaps(c);
+    cat_reading_fini(call, &c->r);
+}
+
+static int prepare(struct chassis_call *call, const void *request, struct chassis_error *err)
+{
+    const Core__MessageBroker__Actors__V1__ConsumeRequest *req = request;
+    struct consumer *c = chassis_call_state(call);
+    cat_reading_init(&c->r, call);
+    int rc = cat_template_of(req->message, &c->template, err);
+    c->r.start = c->template.start;
+    const struct cat_filter_spec spec = {.dialect = CAT_DIALECT_SQL, .sql = c->template.sql};
+    return rc == 0 && spec.sql.len != 0 ? cat_filter_compile(&spec, &c->r.filter, err) : rc;
+}
 
 static void consume(struct chassis_call *call,
                     const Core__MessageBroker__Actors__V1__ConsumeRequest *req)
 {
-    struct chassis_error err = {0};
-    struct consumer *c = chassis_arena_zalloc(chassis_call_arena(call), sizeof *c);
-    if (c == NULL) {
-        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
-        return;
-    }
-    int rc = cat_template_of(req->message, &c->template, &err);
-    if (rc == 0 && c->template.group.len != 0) {
-        rc = cat_consume_as_member(call, &c->template, &err);
-        if (rc == 0) {
-            return;
+    struct consumer *c = chassis_call_state(call);
+    struct cat_groups *groups = cat_service_of(call)->groups;
+    const struct cat_template *t = &c->template;
+    struct cat_group_info info;
+    chassis_call_on_end(call, on_end, c);
+    if (t->group.len == 0) {
+        const struct cat_reader_options options = {.stream = t->stream, .ops = &reader_ops};
+        if (cat_reading_open(&c->r, options)) {
+            chassis_call_on_writable(call, read_on, c->r.reader);
         }
+    } else if (cat_group_get(groups, t->stream, t->group, &info, NULL) == 0) {
+        join(call);
+    } else {
+        const struct cat_group_config config = {
+            .stream = t->stream, .name = t->group, .start = t->start};
+        chassis_call_hold(call);
+        cat_group_create(groups, &config, created, call);
     }
-    const struct cat_filter_spec sql = {.dialect = CAT_DIALECT_SQL, .sql = c->template.sql};
-    if (rc == 0 && c->template.sql.len != 0) {
-        rc = cat_filter_compile(&sql, &c->filter, &err);
-    }
-    if (rc != 0) {
-        chassis_call_fail_error(call, &err);
-        return;
-    }
-    cat_session_open(&c->session, call, &session_ops);
 }
 
 static const struct actors_consumer_handlers handlers = {.consume = consume};
 static const struct chassis_method_options options[] = {
-    {.method = "*", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true},
+    {.method = "*",
+     .access = CHASSIS_ACCESS_SERVICE,
+     .runs_on = CHASSIS_ON_LOOP,
+     .state_bytes = sizeof(struct consumer),
+     .prepare = prepare},
     {.method = NULL},
 };
 
-struct chassis_service cat_consumer_service(struct cat_views *views)
+struct chassis_service cat_consumer_service(struct cat_service *data)
 {
-    struct chassis_service service = actors_consumer_service(&handlers, views);
+    struct chassis_service service = actors_consumer_service(&handlers, data);
     service.options = options;
     return service;
 }

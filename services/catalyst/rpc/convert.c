@@ -2,8 +2,6 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "catalyst/rpc/rpc.h"
-#include "catalyst/groups/groups.h"
 
 enum { FILTERS_MAX = 64 };
 
@@ -58,9 +56,6 @@ static int takes_of(struct chassis_arena *arena, const EV(StreamConfig) * config
                                  CAT_SELECTIONS_MAX);
     }
     struct cat_selection *takes = chassis_arena_alloc(arena, (config->n_takes + 1) * sizeof *takes);
-    if (takes == NULL) {
-        return chassis_error_code(err, CHASSIS_RESOURCE_EXHAUSTED, "memory of the call");
-    }
     for (size_t i = 0; i < config->n_takes; i++) {
         const EV(Selection) *s = config->takes[i];
         takes[i] = (struct cat_selection){chassis_view_str(s->source), chassis_view_str(s->type),
@@ -134,10 +129,7 @@ static EV(StreamConfig) *
 static void count_consumers(const struct cat_stream_info *info, struct cat_groups *groups,
                             EV(Stream) * m)
 {
-    struct cat_stream_groups of = {0};
-    if (groups != NULL) {
-        of = cat_groups_of_stream(groups, info->config.name);
-    }
+    struct cat_stream_groups of = cat_groups_of_stream(groups, info->config.name);
     m->groups = of.groups;
     m->consumers = of.members + (info->readers > of.readers ? info->readers - of.readers : 0);
 }

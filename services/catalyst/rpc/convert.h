@@ -1,20 +1,24 @@
-/* draft.events.v1 to plain structs and back; shared by the views' files.
+/* Messages of draft.events.v1 to structs and back.
  *
- * Threads: any. Ownership: what is made lies in the arena and points into what was given.
+ * Threads: any. Ownership: a result lies in the arena and points into the input.
+ * Only cat_filter_of takes an arena with a limit.
  */
 #ifndef CAT_RPC_CONVERT_H
 #define CAT_RPC_CONVERT_H
 
-#include "catalyst/broker/broker.h"
+#include "catalyst/rpc/rpc.h"
 #include "draft/events/v1/events.chassis.h"
 
 #define EV(name)      Draft__Events__V1__##name
 #define EV_INIT(name) DRAFT__EVENTS__V1__##name##__INIT
 
-struct cat_groups;
-
 enum { CAT_BATCH_DEFAULT = 256, CAT_BATCH_MAX = 10000, CAT_MESSAGE_BYTES = 1 << 20 };
 
+/* A request that names no stream means this one. */
+static inline struct chassis_view cat_stream_or_default(const char *name)
+{
+    return chassis_view_str(name[0] != '\0' ? name : "default");
+}
 /* `text` as a C string. */
 char *cat_text(struct chassis_arena *arena, struct chassis_view text);
 
@@ -24,6 +28,11 @@ int cat_stream_config_of(struct chassis_arena *arena, const EV(StreamConfig) * c
                          struct cat_stream_config *ret_config, struct chassis_error *err);
 EV(Stream) * cat_stream_message(struct chassis_arena *arena, const struct cat_stream_info *info,
                                 struct cat_groups *groups);
+
+/* The controller checks ranges and fills in defaults. `config` NULL: CHASSIS_INVALID_ARGUMENT. */
+int cat_group_config_of(struct chassis_arena *arena, const EV(GroupConfig) * config,
+                        struct cat_group_config *ret_config, struct chassis_error *err);
+EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_group_info *info);
 
 /* All of the list must match; none gives NULL. */
 int cat_filter_of(struct chassis_arena *arena, EV(Filter) *const *filters, size_t n,
@@ -55,15 +64,25 @@ void cat_put_publish_response(struct chassis_buf *out, const struct cat_intake *
 /* The event of an encoded ProduceRequest (produce.c). */
 int cat_produce_request_of(struct chassis_view request, struct chassis_view *ret_event,
                            struct chassis_error *err);
-/* PublishStream is a producer of batches (produce.c). */
+
+/* ---- methods that stand in another file than the table of their service ---- */
+
+extern const struct chassis_method_options cat_publish_stream_options;
 void cat_publish_stream_open(struct chassis_call *call);
 void cat_publish_stream_message(struct chassis_call *call, const EV(PublishRequest) * req);
 void cat_publish_stream_end(struct chassis_call *call);
 
-/* Subscribe (subscribe.c), Read (read.c). */
-void cat_subscribe_open(struct chassis_call *call);
+extern const struct chassis_method_options cat_subscribe_options;
 void cat_subscribe_message(struct chassis_call *call, const EV(SubscribeRequest) * req);
 void cat_subscribe_end(struct chassis_call *call);
+
+extern const struct chassis_method_options cat_read_options;
 void cat_rpc_read(struct chassis_call *call, const EV(ReadRequest) * req);
+
+extern const struct chassis_method_options cat_join_options;
+void cat_join_message(struct chassis_call *call, const EV(JoinRequest) * req);
+void cat_join_end(struct chassis_call *call);
+/* Resumes a call that was held while its consumer group was created. False: the call has failed. */
+bool cat_join_resume(struct chassis_call *call, int status, const struct chassis_error *err);
 
 #endif

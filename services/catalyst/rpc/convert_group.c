@@ -1,6 +1,5 @@
-#include "catalyst/rpc/convert_group.h"
-
-#include "catalyst/rpc/groups.h"
+/* Consumer groups as messages. */
+#include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/start.h"
 
 enum { FILTER_ARENA_MAX = 4 << 20 };
@@ -55,7 +54,7 @@ int cat_group_config_of(struct chassis_arena *arena, const EV(GroupConfig) * con
                                  config->n_backoff_ms, CAT_BACKOFF_MAX);
     }
     struct cat_group_config c = {
-        .stream = chassis_view_str(config->stream),
+        .stream = cat_stream_or_default(config->stream),
         .name = chassis_view_str(config->name),
         .description = chassis_view_str(config->description),
         .ack_wait_ms = config->ack_wait_ms,

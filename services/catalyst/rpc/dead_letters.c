@@ -1,52 +1,25 @@
 /* DeadLetterService. */
-#include "catalyst/rpc/convert_group.h"
-#include "catalyst/rpc/groups.h"
+#include "catalyst/rpc/convert.h"
 
 enum { PEEK_DEFAULT = 100, PEEK_MAX = 1000, REPLAY_MAX = 10000, ANSWER_BYTES = 3500000 };
 
-struct job {
-    struct chassis_task task;
+/* An answer of List or Peek. */
+struct page {
     struct chassis_call *call;
-    struct cat_views *views;
-    struct chassis_view stream, group;
-    uint64_t number; /* from, through */
-    uint32_t limit, n;
-    const uint64_t *sequences;
     struct chassis_buf out;
-    uint64_t first_left; /* peek: the first that had no room; 0 = all had */
+    uint64_t first_left; /* Peek: the first sequence that had no room; 0 = all had */
 };
-
-static struct job *job_new(struct chassis_call *call, chassis_task_fn run, const char *stream,
-                           const char *group)
-{
-    struct job *job = chassis_arena_zalloc(chassis_call_arena(call), sizeof *job);
-    if (job == NULL) {
-        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
-        return NULL;
-    }
-    job->task.run = run;
-    job->call = call;
-    job->views = chassis_call_data(call);
-    job->stream = chassis_view_str(stream);
-    job->group = chassis_view_str(group);
-    return job;
-}
-
-static void job_start(struct job *job)
-{
-    job->stream = job->stream.len != 0 ? job->stream : chassis_view_str("default");
-    chassis_post(job->views->loop, &job->task);
-}
 
 /* ---- list ---- */
 
 static int list_one(void *data, const struct cat_group_info *info)
 {
-    struct job *job = data;
+    struct page *page = data;
     struct cat_dead_letters state;
     struct chassis_buf name = {0}, one = {0};
     const struct cat_group_config *c = &info->config;
-    if (cat_dead_letter_state(job->views->groups, c->stream, c->name, &state, NULL) != 0 ||
+    if (cat_dead_letter_state(cat_service_of(page->call)->groups, c->stream, c->name, &state,
+                              NULL) != 0 ||
         state.events == 0) {
         return 0;
     }
@@ -57,100 +30,74 @@ static int list_one(void *data, const struct cat_group_info *info)
     cat_put_varint(&one, 4, state.events);
     cat_put_varint(&one, 5, (uint64_t)state.first_time_ns);
     cat_put_varint(&one, 6, (uint64_t)state.last_time_ns);
-    cat_put_block(&job->out, 1, chassis_buf_view(&one));
+    cat_put_block(&page->out, 1, chassis_buf_view(&one));
     chassis_buf_fini(&name);
     chassis_buf_fini(&one);
-    return job->out.len > ANSWER_BYTES;
-}
-
-static void run_list(struct chassis_task *task)
-{
-    struct job *job = chassis_container_of(task, struct job, task);
-    struct chassis_buf out;
-    cat_group_list(job->views->groups, job->stream, chassis_view(NULL, 0), chassis_view(NULL, 0),
-                   list_one, job);
-    out = chassis_buf_move(&job->out); /* the job goes with the call */
-    chassis_call_reply_bytes(job->call, chassis_buf_view(&out));
-    chassis_buf_fini(&out);
+    return page->out.len > ANSWER_BYTES;
 }
 
 static void list(struct chassis_call *call, const EV(ListDeadLettersRequest) * req)
 {
-    struct job *job = job_new(call, run_list, req->stream, "");
-    if (job != NULL) {
-        chassis_post(job->views->loop, &job->task); /* no stream = all */
-    }
+    struct page page = {.call = call};
+    cat_group_list(cat_service_of(call)->groups, chassis_view_str(req->stream),
+                   chassis_view(NULL, 0), chassis_view(NULL, 0), list_one, &page);
+    chassis_call_reply_bytes(call, chassis_buf_view(&page.out));
+    chassis_buf_fini(&page.out);
 }
 
 /* ---- peek ---- */
 
 static void peek_one(void *data, const struct cat_log_event *stored)
 {
-    struct job *job = data;
-    bool full = job->n != 0 && job->out.len + stored->bytes.len > ANSWER_BYTES;
-    if (full || job->first_left != 0) {
-        job->first_left = job->first_left != 0 ? job->first_left : stored->sequence;
+    struct page *page = data;
+    bool full = page->out.len != 0 && page->out.len + stored->bytes.len > ANSWER_BYTES;
+    if (full || page->first_left != 0) {
+        page->first_left = page->first_left != 0 ? page->first_left : stored->sequence;
         return;
     }
-    cat_put_delivery(&job->out, stored, 0);
-    job->n++;
+    cat_put_delivery(&page->out, stored, 0);
 }
 
 static void peeked(void *data, int status, uint64_t next, const struct chassis_error *err)
 {
-    struct job *job = data;
-    struct chassis_buf out = chassis_buf_move(&job->out);
+    struct page *page = data;
+    struct chassis_buf out = chassis_buf_move(&page->out);
     if (status != 0) {
-        chassis_call_fail_error(job->call, err);
+        chassis_call_fail_error(page->call, err);
     } else {
-        cat_put_varint(&out, 2, job->first_left != 0 ? job->first_left : next);
-        chassis_call_reply_bytes(job->call, chassis_buf_view(&out));
+        cat_put_varint(&out, 2, page->first_left != 0 ? page->first_left : next);
+        chassis_call_reply_bytes(page->call, chassis_buf_view(&out));
     }
     chassis_buf_fini(&out);
-}
-
-static void run_peek(struct chassis_task *task)
-{
-    struct job *job = chassis_container_of(task, struct job, task);
-    cat_dead_letter_peek(job->views->groups, job->stream, job->group, job->number, job->limit,
-                         peek_one, peeked, job);
 }
 
 static void peek(struct chassis_call *call, const EV(PeekDeadLettersRequest) * req)
 {
     struct chassis_error err = {0};
-    struct job *job = job_new(call, run_peek, req->stream, req->group);
-    if (job == NULL) {
-        return;
-    }
-    job->number = req->from_sequence;
-    if (cat_limit_of("limit", req->limit, PEEK_DEFAULT, PEEK_MAX, &job->limit, &err) != 0) {
+    struct page *page = chassis_call_state(call);
+    uint32_t limit;
+    if (cat_limit_of("limit", req->limit, PEEK_DEFAULT, PEEK_MAX, &limit, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
-    job_start(job);
+    page->call = call;
+    cat_dead_letter_peek(cat_service_of(call)->groups, cat_stream_or_default(req->stream),
+                         chassis_view_str(req->group), req->from_sequence, limit, peek_one, peeked,
+                         page);
 }
 
 /* ---- replay, purge ---- */
 
-static void replayed(void *data, int status, uint64_t count, const struct chassis_error *err)
+static void replayed(void *call, int status, uint64_t count, const struct chassis_error *err)
 {
-    struct job *job = data;
     if (status != 0) {
-        chassis_call_fail(job->call, status, "%s (%llu were replayed)", chassis_error_text(err),
+        chassis_call_fail(call, status, "%s (%llu were replayed)", chassis_error_text(err),
                           (unsigned long long)count);
         return;
     }
     EV(ReplayDeadLettersResponse) res = EV_INIT(REPLAY_DEAD_LETTERS_RESPONSE);
     res.replayed = count;
-    events_dead_letter_service_replay_reply(job->call, &res);
-}
-
-static void run_replay(struct chassis_task *task)
-{
-    struct job *job = chassis_container_of(task, struct job, task);
-    cat_dead_letter_replay(job->views->groups, job->stream, job->group, job->sequences, job->n,
-                           replayed, job);
+    events_dead_letter_service_replay_reply(call, &res);
 }
 
 static int sequences_of(const EV(ReplayDeadLettersRequest) * req, struct chassis_error *err)
@@ -173,58 +120,52 @@ static int sequences_of(const EV(ReplayDeadLettersRequest) * req, struct chassis
 static void replay(struct chassis_call *call, const EV(ReplayDeadLettersRequest) * req)
 {
     struct chassis_error err = {0};
-    struct job *job = job_new(call, run_replay, req->stream, req->group);
-    if (job == NULL) {
-        return;
-    }
     if (sequences_of(req, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
-    job->n = (uint32_t)req->n_sequences;
-    job->sequences = job->n != 0 ? req->sequences : NULL;
-    job_start(job);
+    cat_dead_letter_replay(cat_service_of(call)->groups, cat_stream_or_default(req->stream),
+                           chassis_view_str(req->group),
+                           req->n_sequences != 0 ? req->sequences : NULL,
+                           (uint32_t)req->n_sequences, replayed, call);
 }
 
-static void purged(void *data, int status, uint64_t count, const struct chassis_error *err)
+static void purged(void *call, int status, uint64_t count, const struct chassis_error *err)
 {
-    struct job *job = data;
     if (status != 0) {
-        chassis_call_fail_error(job->call, err);
+        chassis_call_fail_error(call, err);
         return;
     }
     EV(PurgeDeadLettersResponse) res = EV_INIT(PURGE_DEAD_LETTERS_RESPONSE);
     res.purged = count;
-    events_dead_letter_service_purge_reply(job->call, &res);
-}
-
-static void run_purge(struct chassis_task *task)
-{
-    struct job *job = chassis_container_of(task, struct job, task);
-    cat_dead_letter_purge(job->views->groups, job->stream, job->group, job->number, purged, job);
+    events_dead_letter_service_purge_reply(call, &res);
 }
 
 static void purge(struct chassis_call *call, const EV(PurgeDeadLettersRequest) * req)
 {
-    struct job *job = job_new(call, run_purge, req->stream, req->group);
-    if (job != NULL) {
-        job->number = req->through_sequence;
-        job_start(job);
-    }
+    cat_dead_letter_purge(cat_service_of(call)->groups, cat_stream_or_default(req->stream),
+                          chassis_view_str(req->group), req->through_sequence, purged, call);
 }
 
 static const struct events_dead_letter_service_handlers handlers = {
     .list = list, .peek = peek, .replay = replay, .purge = purge};
 static const struct chassis_method_options options[] = {
-    {.method = "List", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true, .idempotent = true},
-    {.method = "Peek", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true, .idempotent = true},
-    {.method = "*", .access = CHASSIS_ACCESS_OPERATOR, .never_blocks = true},
+    {.method = "List",
+     .access = CHASSIS_ACCESS_SERVICE,
+     .runs_on = CHASSIS_ON_LOOP,
+     .idempotent = true},
+    {.method = "Peek",
+     .access = CHASSIS_ACCESS_SERVICE,
+     .runs_on = CHASSIS_ON_LOOP,
+     .idempotent = true,
+     .state_bytes = sizeof(struct page)},
+    {.method = "*", .access = CHASSIS_ACCESS_OPERATOR, .runs_on = CHASSIS_ON_LOOP},
     {.method = NULL},
 };
 
-struct chassis_service cat_dead_letter_service(struct cat_views *views)
+struct chassis_service cat_dead_letter_service(struct cat_service *data)
 {
-    struct chassis_service service = events_dead_letter_service_service(&handlers, views);
+    struct chassis_service service = events_dead_letter_service_service(&handlers, data);
     service.options = options;
     return service;
 }

@@ -23,10 +23,9 @@
 
 enum { CAT_HTTP_ROUTES = 2 };
 
-void cat_http_routes(struct cat_views *views, struct chassis_http_route ret[CAT_HTTP_ROUTES]);
+void cat_http_routes(struct cat_service *service, struct chassis_http_route ret[CAT_HTTP_ROUTES]);
 
-/* The handlers (post.c, sse.c). */
+/* The handler of POST. */
 void cat_http_post(struct chassis_call *call, const struct chassis_http_request *request);
-void cat_http_follow(struct chassis_call *call, const struct chassis_http_request *request);
 
 #endif

@@ -1,20 +1,17 @@
 /* GroupService.Join: a member of a group while the stream is open.
  *
- * The handler (cq) copies what a message says into an `order`, the loop carries orders out one after
- * the other. Of the client's credit the group is given as much as fits into about WINDOW_BYTES, so
- * that what a slow client leaves here is bounded whatever it asked for.
+ * Of the client's credit, the group gets only as much as fits into about WINDOW_BYTES.
+ * So the memory of a slow client is bounded, whatever it asked for.
  */
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "catalyst/rpc/session.h"
-#include "catalyst/rpc/convert_group.h"
+#include "catalyst/rpc/convert.h"
 
 enum {
     CREDIT_DEFAULT = 100,
     WINDOW_BYTES = 4 << 20,
-    ORDERS_MAX = 16, /* not yet carried out, of one call */
     ANSWERS_MAX = 10000,
 };
 
@@ -25,17 +22,9 @@ struct message {
 };
 
 struct member {
-    struct cat_session session; /* first */
-    /* the handler's */
-    bool opened;
-    atomic_uint orders; /* under way to the loop */
-    /* from the first message */
-    struct chassis_view stream, group, name;
-    struct cat_group_config create;
-    bool may_create;
+    struct chassis_call *call;
+    struct cat_member *member; /* NULL before the first message */
     uint32_t batch_max;
-    /* the loop's */
-    struct cat_member *member;
     bool first; /* the first answer says where the group is */
     uint64_t credit, next;
     uint32_t given;         /* of it, to the group, not yet used */
@@ -47,26 +36,13 @@ struct member {
     uint64_t gap_from, gap_to; /* to be told; 0 = none */
 };
 
-struct order {
-    struct chassis_task task;
-    struct member *member;
-    uint64_t credit;
-    uint32_t n;
-    struct cat_answer answers[];
-};
-
-static struct member *of(struct cat_session *session)
-{
-    return chassis_container_of(session, struct member, session);
-}
-
 /* ---- sending ---- */
 
-static void drain(struct member *m)
+static void send_waiting(struct member *m)
 {
     while (m->head != NULL) {
         struct message *message = m->head;
-        if (cat_session_send(&m->session, chassis_buf_view(&message->bytes)) ==
+        if (chassis_call_send_bytes(m->call, chassis_buf_view(&message->bytes)) ==
             CHASSIS_RESOURCE_EXHAUSTED) {
             return;
         }
@@ -106,7 +82,7 @@ static void give(struct member *m)
 {
     uint64_t window = m->average != 0 ? WINDOW_BYTES / m->average + 1 : 64;
     window = window < m->batch_max ? window : m->batch_max;
-    if (m->head != NULL || m->given > window / 2 || m->credit == 0 || m->member == NULL) {
+    if (m->head != NULL || m->given > window / 2 || m->credit == 0) {
         return;
     }
     uint64_t more = window - m->given < m->credit ? window - m->given : m->credit;
@@ -118,7 +94,7 @@ static void give(struct member *m)
 static void send_all(struct member *m)
 {
     close_out(m);
-    drain(m);
+    send_waiting(m);
     give(m);
 }
 
@@ -131,7 +107,7 @@ static void deliver(void *data, const struct cat_log_event *stored, uint32_t att
         m->n == m->batch_max || (m->n != 0 && m->out.len + stored->bytes.len > CAT_MESSAGE_BYTES);
     if (full) {
         close_out(m);
-        drain(m);
+        send_waiting(m);
     }
     cat_put_delivery(&m->out, stored, attempt);
     m->n++;
@@ -149,7 +125,7 @@ static void ended(void *data, int status, const struct chassis_error *err)
 {
     struct member *m = data;
     m->member = NULL;
-    cat_session_stop(&m->session, err);
+    chassis_call_fail_error(m->call, err);
 }
 
 /* In a message of its own: what was gathered comes before. */
@@ -164,120 +140,7 @@ static void gap(void *data, uint64_t from, uint64_t to)
 
 static const struct cat_member_ops member_ops = {deliver, flush, ended, gap};
 
-/* ---- the session ---- */
-
-static void join(struct member *m)
-{
-    struct chassis_error err = {0};
-    const struct cat_member_options options = {
-        .stream = m->stream,
-        .group = m->group,
-        .name = m->name,
-        .address = chassis_view_str(chassis_call_peer(m->session.call)->address),
-        .ops = &member_ops,
-        .data = m};
-    if (cat_member_join(m->session.views->groups, &options, &m->member, &m->next, &err) != 0) {
-        cat_session_stop(&m->session, &err);
-        return;
-    }
-    m->first = true;
-    send_all(m);
-}
-
-static void created(void *data, int status, const struct chassis_error *err)
-{
-    struct member *m = data;
-    if (m->session.stopped) {
-    } else if (status != 0 && status != CHASSIS_ALREADY_EXISTS) {
-        cat_session_stop(&m->session, err);
-    } else {
-        join(m);
-    }
-    cat_session_put(&m->session);
-}
-
-static void start(struct cat_session *session)
-{
-    struct member *m = of(session);
-    struct cat_group_info info;
-    bool there = cat_group_get(session->views->groups, m->stream, m->group, &info, NULL) == 0;
-    m->tail = &m->head;
-    if (there || !m->may_create) {
-        join(m);
-        return;
-    }
-    cat_session_hold(session);
-    cat_group_create(session->views->groups, &m->create, created, m);
-}
-
-static void news(struct cat_session *session)
-{
-    struct member *m = of(session);
-    drain(m);
-    if (m->gap_to != 0 && m->head == NULL) {
-        close_out(m);
-        drain(m);
-    }
-    give(m);
-}
-
-static void stop(struct cat_session *session)
-{
-    struct member *m = of(session);
-    if (m->member != NULL) {
-        cat_member_leave(m->member);
-        m->member = NULL;
-    }
-    while (m->head != NULL) {
-        struct message *message = m->head;
-        m->head = message->next;
-        chassis_buf_fini(&message->bytes);
-        free(message);
-    }
-    chassis_buf_fini(&m->out);
-    chassis_buf_fini(&m->stale);
-}
-
-static const struct cat_session_ops session_ops = {start, news, stop};
-
-/* ---- orders ---- */
-
-static void answer(struct member *m, const struct cat_answer *a)
-{
-    if (cat_member_answer(m->member, a) == CHASSIS_NOT_FOUND) {
-        chassis_buf_append_varint(&m->stale, a->sequence);
-    }
-}
-
-static void run_order(struct chassis_task *task)
-{
-    struct order *order = chassis_container_of(task, struct order, task);
-    struct member *m = order->member;
-    struct cat_session *session = &m->session;
-    if (!session->stopped) {
-        m->credit += order->credit;
-        for (uint32_t i = 0; i < order->n && m->member != NULL; i++) {
-            answer(m, &order->answers[i]);
-        }
-        if (m->member != NULL && !session->stopped) {
-            send_all(m);
-        }
-    }
-    if (atomic_fetch_sub(&m->orders, 1) - 1 == ORDERS_MAX / 2) {
-        chassis_call_resume(session->call);
-    }
-    cat_session_put(session);
-    free(order);
-}
-
-static size_t reasons_size(const EV(JoinRequest) * req)
-{
-    size_t n = 0;
-    for (size_t i = 0; i < req->n_answers; i++) {
-        n += strlen(req->answers[i]->reason);
-    }
-    return n;
-}
+/* ---- answers ---- */
 
 static int answer_of(const EV(Answer) * from, struct cat_answer *ret_to, struct chassis_error *err)
 {
@@ -316,86 +179,140 @@ static int answer_of(const EV(Answer) * from, struct cat_answer *ret_to, struct 
                              from->kind);
 }
 
-static int order_of(const EV(JoinRequest) * req, struct order **ret_order,
-                    struct chassis_error *err)
+static int validate_answers(const EV(JoinRequest) * req, struct chassis_error *err)
 {
     if (req->n_answers > ANSWERS_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "field 'answers' has %zu elements, the limit is %d",
                                  req->n_answers, ANSWERS_MAX);
     }
-    size_t list = req->n_answers * sizeof(struct cat_answer);
-    struct order *order = chassis_base_alloc(sizeof *order + list + reasons_size(req));
-    char *room = (char *)order->answers + list;
-    *order =
-        (struct order){.task.run = run_order, .credit = req->credit, .n = (uint32_t)req->n_answers};
-    for (size_t i = 0; i < req->n_answers; i++) {
-        struct cat_answer *a = &order->answers[i];
-        int rc = answer_of(req->answers[i], a, err);
-        if (rc != 0) {
-            free(order);
-            return rc;
-        }
-        memcpy(room, req->answers[i]->reason, a->reason.len);
-        a->reason.data = (const uint8_t *)room;
-        room += a->reason.len;
+    int rc = 0;
+    for (size_t i = 0; i < req->n_answers && rc == 0; i++) {
+        struct cat_answer a;
+        rc = answer_of(req->answers[i], &a, err);
     }
-    *ret_order = order;
-    return 0;
+    return rc;
 }
 
-/* ---- the handlers ---- */
-
-void cat_join_open(struct chassis_call *call)
+/* The credit and the answers of a valid message. */
+static void apply(struct member *m, const EV(JoinRequest) * req)
 {
-    struct member *m = chassis_arena_zalloc(chassis_call_arena(call), sizeof *m);
-    if (m == NULL) {
-        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
+    m->credit += req->credit;
+    for (size_t i = 0; i < req->n_answers; i++) {
+        struct cat_answer a;
+        answer_of(req->answers[i], &a, NULL);
+        if (cat_member_answer(m->member, &a) == CHASSIS_NOT_FOUND) {
+            chassis_buf_append_varint(&m->stale, a.sequence);
+        }
+    }
+    send_all(m);
+}
+
+/* ---- the call ---- */
+
+static void on_writable(struct chassis_call *call, void *data)
+{
+    struct member *m = data;
+    send_waiting(m);
+    if (m->gap_to != 0 && m->head == NULL) {
+        close_out(m);
+        send_waiting(m);
+    }
+    give(m);
+}
+
+static void on_end(struct chassis_call *call, void *data)
+{
+    struct member *m = data;
+    if (m->member != NULL) {
+        cat_member_leave(m->member);
+    }
+    while (m->head != NULL) {
+        struct message *message = m->head;
+        m->head = message->next;
+        chassis_buf_fini(&message->bytes);
+        free(message);
+    }
+    chassis_buf_fini(&m->out);
+    chassis_buf_fini(&m->stale);
+}
+
+static void join(struct chassis_call *call)
+{
+    const EV(JoinRequest) *req = chassis_call_request(call);
+    struct member *m = chassis_call_state(call);
+    struct chassis_error err = {0};
+    const struct cat_member_options options = {
+        .stream = cat_stream_or_default(req->stream),
+        .group = chassis_view_str(req->group),
+        .name = chassis_view_str(req->member),
+        .address = chassis_view_str(chassis_call_peer(call)->address),
+        .ops = &member_ops,
+        .data = m};
+    if (cat_member_join(cat_service_of(call)->groups, &options, &m->member, &m->next, &err) != 0) {
+        chassis_call_fail_error(call, &err);
         return;
     }
-    chassis_call_set_state(call, m);
+    m->call = call;
+    m->tail = &m->head;
+    m->first = true;
+    chassis_call_on_end(call, on_end, m);
+    chassis_call_on_writable(call, on_writable, m);
+    send_all(m);
+    m->credit = req->credit == 0 ? CREDIT_DEFAULT : 0;
+    apply(m, req);
 }
 
-static struct chassis_view kept(struct chassis_call *call, struct chassis_view text)
+bool cat_join_resume(struct chassis_call *call, int status, const struct chassis_error *err)
 {
-    return chassis_arena_copy(chassis_call_arena(call), text);
+    if (status != 0 && status != CHASSIS_ALREADY_EXISTS) {
+        chassis_call_fail_error(call, err);
+        return false;
+    }
+    if (chassis_call_cancelled(call)) { /* a delivery to it would cost the event an attempt */
+        chassis_call_fail(call, CHASSIS_CANCELLED, "the client went away");
+        return false;
+    }
+    chassis_call_resume(call);
+    return true;
 }
 
-/* The message goes with its handler: what is needed later is copied. */
-static int creation_of(struct chassis_call *call, struct member *m, const EV(JoinRequest) * req,
-                       struct chassis_error *err)
+static void created(void *call, int status, const struct chassis_error *err)
 {
-    struct cat_group_config *c = &m->create;
-    int rc = cat_group_config_of(chassis_call_arena(call), req->create, c, err);
+    if (cat_join_resume(call, status, err)) {
+        join(call);
+    }
+}
+
+static int first_message(struct chassis_call *call, struct member *m, const EV(JoinRequest) * req,
+                         struct chassis_error *err)
+{
+    struct cat_groups *groups = cat_service_of(call)->groups;
+    struct cat_group_config config = {0};
+    struct cat_group_info info;
+    if (strlen(req->member) > CAT_NAME_MAX) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "field 'member' has %zu bytes, the limit is %d",
+                                 strlen(req->member), CAT_NAME_MAX);
+    }
+    int rc = cat_limit_of("batch_max", req->batch_max, CAT_BATCH_DEFAULT, CAT_BATCH_MAX,
+                          &m->batch_max, err);
+    if (rc == 0 && req->create != NULL) {
+        rc = cat_group_config_of(chassis_call_answer_arena(call), req->create, &config, err);
+    }
     if (rc != 0) {
         return rc;
     }
-    m->may_create = true;
-    c->stream = m->stream;
-    c->name = m->group;
-    c->description = kept(call, c->description);
-    c->dead_letter_stream = kept(call, c->dead_letter_stream);
-    c->push.url = kept(call, c->push.url);
-    c->push.token_secret = kept(call, c->push.token_secret);
-    return 0;
-}
-
-static int options_of(struct chassis_call *call, struct member *m, const EV(JoinRequest) * req,
-                      struct chassis_error *err)
-{
-    const char *stream = req->stream[0] != '\0' ? req->stream : "default";
-    const char *name = req->member[0] != '\0' ? req->member : chassis_call_peer(call)->address;
-    if (strlen(name) > CAT_NAME_MAX) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "field 'member' has %zu bytes, the limit is %d", strlen(name),
-                                 CAT_NAME_MAX);
+    config.stream = cat_stream_or_default(req->stream);
+    config.name = chassis_view_str(req->group);
+    if (req->create == NULL ||
+        cat_group_get(groups, config.stream, config.name, &info, NULL) == 0) {
+        join(call);
+    } else {
+        chassis_call_hold(call);
+        cat_group_create(groups, &config, created, call);
     }
-    m->stream = kept(call, chassis_view_str(stream));
-    m->group = kept(call, chassis_view_str(req->group));
-    m->name = kept(call, chassis_view_str(name));
-    int rc = cat_limit_of("batch_max", req->batch_max, CAT_BATCH_DEFAULT, CAT_BATCH_MAX,
-                          &m->batch_max, err);
-    return rc == 0 && req->create != NULL ? creation_of(call, m, req, err) : rc;
+    return 0;
 }
 
 static bool is_more(const EV(JoinRequest) * req)
@@ -408,41 +325,36 @@ void cat_join_message(struct chassis_call *call, const EV(JoinRequest) * req)
 {
     struct member *m = chassis_call_state(call);
     struct chassis_error err = {0};
-    struct order *order = NULL;
-    int rc = 0;
-    if (!m->opened) {
-        rc = options_of(call, m, req, &err);
-    } else if (!is_more(req)) {
+    int rc = validate_answers(req, &err);
+    if (rc == 0 && m->member == NULL) {
+        rc = first_message(call, m, req, &err);
+    } else if (rc == 0 && is_more(req)) {
+        apply(m, req);
+    } else if (rc == 0) {
         rc = chassis_error_set(&err, CHASSIS_INVALID_ARGUMENT,
                                "only fields 'credit' and 'answers' can be given after the first "
                                "message");
     }
-    rc = rc == 0 ? order_of(req, &order, &err) : rc;
     if (rc != 0) {
         chassis_call_fail_error(call, &err);
-        return;
     }
-    if (!m->opened) {
-        m->opened = true;
-        order->credit = order->credit != 0 ? order->credit : CREDIT_DEFAULT;
-        cat_session_open(&m->session, call, &session_ops);
-    }
-    order->member = m;
-    chassis_call_hold(call);
-    cat_session_hold(&m->session);
-    if (atomic_fetch_add(&m->orders, 1) + 1 < ORDERS_MAX) {
-        chassis_call_resume(call);
-    }
-    chassis_post(m->session.views->loop, &order->task);
 }
 
 /* The client gives no more credit and answers nothing more: what it has goes to others. */
 void cat_join_end(struct chassis_call *call)
 {
     struct member *m = chassis_call_state(call);
-    if (!m->opened) {
+    if (m->member == NULL) {
         chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "no message came that names the group");
         return;
     }
-    cat_session_finish(&m->session);
+    chassis_call_finish(call);
 }
+
+const struct chassis_method_options cat_join_options = {
+    .method = "Join",
+    .access = CHASSIS_ACCESS_SERVICE,
+    .runs_on = CHASSIS_ON_LOOP,
+    .state_bytes = sizeof(struct member),
+    .read_ahead = 16,
+};

@@ -194,16 +194,16 @@ static int read_events(const struct cat_intake_options *options,
 
 void cat_http_post(struct chassis_call *call, const struct chassis_http_request *request)
 {
-    struct cat_views *views = chassis_call_data(call);
+    struct cat_service *service = chassis_call_data(call);
     struct chassis_error err = {0};
     struct cat_intake *intake;
     const char *type = chassis_call_metadata(call, "content-type");
     enum cat_http_mode mode = cat_http_mode(chassis_view_str(type));
-    struct cat_intake_options options = {.broker = views->broker,
-                                         .loop = views->loop,
+    struct cat_intake_options options = {.broker = service->broker,
+                                         .loop = service->loop,
                                          .done = published,
                                          .data = call,
-                                         .memory = &views->intake_memory};
+                                         .memory = &service->intake_memory};
     if (mode == CAT_HTTP_UNKNOWN) {
         static const char text[] =
             "{\"code\":\"invalid_argument\",\"message\":\"this event format is not known here: "

@@ -7,8 +7,7 @@
  * Invariants: answers leave in the order of what came; at most UNDER_WAY_EVENTS and _BYTES of one
  * stream are not yet answered, beyond that the client is not read from; answers the client does not
  * take count as under way, too. Nothing that was read is dropped.
- * Threads: everything here on the call's executor, which is why there is no lock; drain comes from the
- * loop as a task.
+ * Threads: everything runs on the call's executor, so there is no lock.
  */
 #include <stdlib.h>
 
@@ -31,9 +30,8 @@ enum {
 };
 
 struct producer {
-    struct cat_producer_link drain; /* first: of the views' list */
     struct chassis_call *call;
-    struct cat_views *views;
+    struct cat_service *service;
     struct chassis_executor *home;
     struct cat_lane lane;
     bool batches;                    /* PublishStream */
@@ -48,10 +46,9 @@ struct producer {
     bool held, blocked; /* not reading; the client does not read */
     bool finished;      /* the client sent its last */
     bool gone, draining;
-    bool over; /* the call has ended */
-    bool stop_ran;
+    bool over;  /* the call has ended */
     bool ended; /* and nothing is under way any more */
-    struct chassis_task turn, stop;
+    struct chassis_task turn;
     struct chassis_buf out;
 };
 
@@ -64,13 +61,13 @@ static void intake_done(struct cat_intake *intake)
 
 static struct cat_intake_options intake_options(struct producer *p)
 {
-    return (struct cat_intake_options){.broker = p->views->broker,
-                                       .loop = p->views->loop,
+    return (struct cat_intake_options){.broker = p->service->broker,
+                                       .loop = p->service->loop,
                                        .home = p->home,
                                        .done = intake_done,
                                        .data = p,
                                        .lane = &p->lane,
-                                       .memory = &p->views->intake_memory};
+                                       .memory = &p->service->intake_memory};
 }
 
 static void submit(struct producer *p, struct cat_intake *intake)
@@ -126,9 +123,7 @@ static void end_if_done(struct producer *p)
             "the service is shutting down: what was answered is stored, send the rest "
             "again, later or elsewhere");
     }
-    if (cat_views_remove_producer(p->views, &p->drain) || p->stop_ran) { /* else it is on its way */
-        chassis_call_unref(p->call);
-    }
+    chassis_call_unref(p->call);
 }
 
 /* ---- answers ---- */
@@ -187,13 +182,13 @@ static void head_done(struct producer *p)
     p->answered = 0;
     p->events -= intake->n_items;
     p->bytes -= intake->bytes;
-    atomic_fetch_sub_explicit(&p->views->intake_memory, intake->bytes, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&p->service->intake_memory, intake->bytes, memory_order_relaxed);
     recycle(p, intake);
 }
 
 static bool is_full(const struct producer *p, unsigned part)
 {
-    bool many = atomic_load_explicit(&p->views->intake_memory, memory_order_relaxed) >
+    bool many = atomic_load_explicit(&p->service->intake_memory, memory_order_relaxed) >
                 CAT_INTAKE_MEMORY_MAX / 2;
     return p->events > (many ? SHARE_EVENTS : UNDER_WAY_EVENTS) / part ||
            p->bytes > (size_t)(many ? SHARE_BYTES : UNDER_WAY_BYTES) / part;
@@ -250,54 +245,34 @@ static void on_end(struct chassis_call *call, void *data)
     }
 }
 
-/* ---- drain ---- */
-
-static void run_stop(struct chassis_task *task)
+static void on_drain(struct chassis_call *call, void *data)
 {
-    struct producer *p = chassis_container_of(task, struct producer, stop);
-    if (p->ended) {
-        chassis_call_unref(p->call);
-        return;
-    }
-    p->draining = p->stop_ran = true;
-    if (!p->over && !p->held) {
+    struct producer *p = data;
+    p->draining = true;
+    if (!p->held) {
         p->held = true;
         chassis_call_hold(p->call);
     }
     run_turn(&p->turn);
 }
 
-static void drain(struct cat_producer_link *link)
-{
-    struct producer *p = chassis_container_of(link, struct producer, drain);
-    chassis_post(p->home, &p->stop);
-}
-
 /* ---- what comes in ---- */
 
-static struct producer *producer_open(struct chassis_call *call, bool batches)
+static void producer_open(struct chassis_call *call, bool batches)
 {
-    struct producer *p = chassis_arena_zalloc(chassis_call_arena(call), sizeof *p);
-    if (p == NULL) {
-        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
-        return NULL;
-    }
+    struct producer *p = chassis_call_state(call);
     p->call = call;
-    p->views = chassis_call_data(call);
+    p->service = chassis_call_data(call);
     p->home = chassis_call_executor(call);
     CHASSIS_ASSERT(p->home != NULL); /* streams from the client come by gRPC */
     p->batches = batches;
     p->tail = &p->head;
     p->turn.run = run_turn;
-    p->stop.run = run_stop;
     chassis_call_ref(call);
-    chassis_call_set_state(call, p);
-    p->drain.drain = drain;
-    cat_views_add_producer(p->views, &p->drain);
     chassis_call_on_end(call, on_end, p);
     chassis_call_on_writable(call, on_writable, p);
+    chassis_call_on_drain(call, on_drain, p);
     chassis_call_on_cancel(call, on_cancel, p);
-    return p;
 }
 
 static void open_produce(struct chassis_call *call)
@@ -313,7 +288,7 @@ void cat_publish_stream_open(struct chassis_call *call)
 static void came(struct producer *p, struct cat_intake *intake, uint32_t items, size_t bytes)
 {
     intake->bytes += bytes;
-    atomic_fetch_add_explicit(&p->views->intake_memory, bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&p->service->intake_memory, bytes, memory_order_relaxed);
     p->bytes += bytes;
     p->events += items;
     if (is_full(p, 1) && !p->held) {
@@ -405,17 +380,29 @@ void cat_publish_stream_end(struct chassis_call *call)
     run_turn(&p->turn);
 }
 
+const struct chassis_method_options cat_publish_stream_options = {
+    .method = "PublishStream",
+    .access = CHASSIS_ACCESS_SERVICE,
+    .runs_on = CHASSIS_ON_QUEUE,
+    .state_bytes = sizeof(struct producer),
+    .encoded = true,
+};
+
 static const struct actors_producer_handlers handlers = {
     .produce = {.open = open_produce, .message = on_event, .end = cat_publish_stream_end},
 };
 static const struct chassis_method_options options[] = {
-    {.method = "Produce", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true, .encoded = true},
+    {.method = "Produce",
+     .access = CHASSIS_ACCESS_SERVICE,
+     .runs_on = CHASSIS_ON_QUEUE,
+     .state_bytes = sizeof(struct producer),
+     .encoded = true},
     {.method = NULL},
 };
 
-struct chassis_service cat_producer_service(struct cat_views *views)
+struct chassis_service cat_producer_service(struct cat_service *data)
 {
-    struct chassis_service service = actors_producer_service(&handlers, views);
+    struct chassis_service service = actors_producer_service(&handlers, data);
     service.options = options;
     return service;
 }

@@ -116,16 +116,16 @@ static void publish_done(struct cat_intake *intake)
 
 static void publish(struct chassis_call *call, const EV(PublishRequest) * req)
 {
-    struct cat_views *views = chassis_call_data(call);
+    struct cat_service *service = chassis_call_data(call);
     struct chassis_error err = {0};
     struct cat_intake *intake;
     uint64_t request;
-    struct cat_intake_options options = {.broker = views->broker,
-                                         .loop = views->loop,
+    struct cat_intake_options options = {.broker = service->broker,
+                                         .loop = service->loop,
                                          .home = chassis_call_executor(call),
                                          .done = publish_done,
                                          .data = call,
-                                         .memory = &views->intake_memory};
+                                         .memory = &service->intake_memory};
     if (cat_publish_request_of(&options, chassis_call_encoded(call), &intake, &request, &err) !=
         0) {
         chassis_call_fail_error(call, &err);
@@ -139,25 +139,23 @@ static const struct events_event_service_handlers handlers = {
     .publish_stream = {.open = cat_publish_stream_open,
                        .message = cat_publish_stream_message,
                        .end = cat_publish_stream_end},
-    .subscribe = {.open = cat_subscribe_open,
-                  .message = cat_subscribe_message,
-                  .end = cat_subscribe_end},
+    .subscribe = {.message = cat_subscribe_message, .end = cat_subscribe_end},
     .read = cat_rpc_read,
 };
-static const struct chassis_method_options options[] = {
-    {.method = "Publish", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true, .encoded = true},
-    {.method = "PublishStream",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .never_blocks = true,
-     .encoded = true},
-    {.method = "Read", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true, .idempotent = true},
-    {.method = "*", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true},
-    {.method = NULL},
-};
 
-struct chassis_service cat_event_service(struct cat_views *views)
+struct chassis_service cat_event_service(struct cat_service *data)
 {
-    struct chassis_service service = events_event_service_service(&handlers, views);
+    struct chassis_service service = events_event_service_service(&handlers, data);
+    static struct chassis_method_options options[6] = {
+        {.method = "Publish",
+         .access = CHASSIS_ACCESS_SERVICE,
+         .runs_on = CHASSIS_ON_QUEUE,
+         .encoded = true},
+        {.method = "*", .access = CHASSIS_ACCESS_SERVICE},
+    };
+    options[2] = cat_publish_stream_options;
+    options[3] = cat_subscribe_options;
+    options[4] = cat_read_options;
     service.options = options;
     return service;
 }

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "catalyst/rpc/consume.h"
-#include "catalyst/rpc/session.h"
+#include "catalyst/rpc/template.h"
+#include "catalyst/rpc/reading.h"
 #include "catalyst/event/json.h"
 #include "catalyst/event/subject.h"
 #include "catalyst/rpc/http.h"
@@ -13,31 +13,22 @@
 enum { HEARTBEAT_MS = 15000 };
 
 struct follower {
-    struct cat_session session; /* first */
+    struct cat_reading r; /* first */
     struct cat_template template;
-    struct cat_filter *filter;
-    struct cat_reader *reader;
-    struct chassis_timer heartbeat;
-    struct chassis_buf out;
     uint64_t gap_from, gap_to; /* to be told; 0 = none */
     uint64_t id;               /* where it goes on when it comes back: behind this one */
     bool has_id;
 };
-
-static bool send_out(struct follower *f)
-{
-    return cat_session_send(&f->session, chassis_buf_view(&f->out)) != CHASSIS_RESOURCE_EXHAUSTED;
-}
 
 static bool send_gap(struct follower *f)
 {
     if (f->gap_to == 0) {
         return true;
     }
-    chassis_buf_clear(&f->out);
-    chassis_buf_printf(&f->out, "event: gap\ndata: {\"from\":%llu,\"to\":%llu}\n\n",
+    chassis_buf_clear(&f->r.out);
+    chassis_buf_printf(&f->r.out, "event: gap\ndata: {\"from\":%llu,\"to\":%llu}\n\n",
                        (unsigned long long)f->gap_from, (unsigned long long)f->gap_to);
-    bool sent = send_out(f);
+    bool sent = cat_reading_send(&f->r);
     f->gap_to = sent ? 0 : f->gap_to;
     return sent;
 }
@@ -52,11 +43,11 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     if (!send_gap(f)) {
         return 1;
     }
-    chassis_buf_clear(&f->out);
-    chassis_buf_printf(&f->out, "id: %llu\ndata: ", (unsigned long long)stored->sequence);
-    cat_json_write(event, &f->out);
-    chassis_buf_append_str(&f->out, "\n\n");
-    if (!send_out(f)) {
+    chassis_buf_clear(&f->r.out);
+    chassis_buf_printf(&f->r.out, "id: %llu\ndata: ", (unsigned long long)stored->sequence);
+    cat_json_write(event, &f->r.out);
+    chassis_buf_append_str(&f->r.out, "\n\n");
+    if (!cat_reading_send(&f->r)) {
         return 1;
     }
     f->id = stored->sequence;
@@ -67,9 +58,9 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
 /* An id without an event: the browser remembers it and shows nothing. */
 static void send_id(struct follower *f, uint64_t id)
 {
-    chassis_buf_clear(&f->out);
-    chassis_buf_printf(&f->out, "id: %llu\n\n", (unsigned long long)id);
-    if (cat_session_send(&f->session, chassis_buf_view(&f->out)) == 0) {
+    chassis_buf_clear(&f->r.out);
+    chassis_buf_printf(&f->r.out, "id: %llu\n\n", (unsigned long long)id);
+    if (chassis_call_send_bytes(f->r.call, chassis_buf_view(&f->r.out)) == 0) {
         f->id = id;
         f->has_id = true;
     }
@@ -93,76 +84,36 @@ static void on_gap(void *data, struct chassis_view stream, uint64_t from, uint64
     send_gap(f);
 }
 
-static void on_ended(void *data, int status, const struct chassis_error *err)
-{
-    struct follower *f = data;
-    cat_session_stop(&f->session, err);
-}
-
-static const struct cat_reader_ops reader_ops = {on_event, on_pause, on_gap, on_ended};
+static const struct cat_reader_ops reader_ops = {on_event, on_pause, on_gap, cat_reading_ended};
 
 static void arm_heartbeat(struct follower *f)
 {
-    const struct cat_views *views = f->session.views;
-    uint32_t ms = views->heartbeat_ms != 0 ? views->heartbeat_ms : HEARTBEAT_MS;
-    chassis_post_after(views->loop, &f->heartbeat, ms * CHASSIS_NS_PER_MS);
+    const struct cat_service *service = cat_service_of(f->r.call);
+    uint32_t ms = service->heartbeat_ms != 0 ? service->heartbeat_ms : HEARTBEAT_MS;
+    chassis_post_after(service->loop, &f->r.timer, ms * CHASSIS_NS_PER_MS);
 }
 
 /* Whoever stands in between sees that the connection is alive: by a comment, or by the place that a
  * follower has reached without an event for it. */
 static void on_heartbeat(struct chassis_timer *timer)
 {
-    struct follower *f = chassis_container_of(timer, struct follower, heartbeat);
-    uint64_t next = cat_reader_next(f->reader);
+    struct follower *f = chassis_container_of(timer, struct follower, r.timer);
+    uint64_t next = cat_reader_next(f->r.reader);
     if (f->has_id && next > f->id + 1) {
         send_id(f, next - 1);
     } else {
-        cat_session_send(&f->session, chassis_view_str(":\n\n"));
+        chassis_call_send_bytes(f->r.call, chassis_view_str(":\n\n"));
     }
     arm_heartbeat(f);
 }
 
-static void start(struct cat_session *session)
+static void on_writable(struct chassis_call *call, void *data)
 {
-    struct follower *f = chassis_container_of(session, struct follower, session);
-    struct chassis_error err = {0};
-    const struct cat_reader_options options = {.stream = f->template.stream,
-                                               .start = f->template.start,
-                                               .filter = f->filter,
-                                               .ops = &reader_ops,
-                                               .data = f};
-    if (cat_reader_open(session->views->broker, &options, &f->reader, &err) != 0) {
-        cat_session_stop(session, &err);
-        return;
-    }
-    chassis_call_set_header(session->call, "cache-control", chassis_view_str("no-cache"));
-    chassis_http_begin(session->call, 200, "text/event-stream");
-    cat_session_send(session, chassis_view_str(":\n\n"));
-    f->heartbeat.run = on_heartbeat;
-    arm_heartbeat(f);
-    cat_reader_wake(f->reader);
-}
-
-static void news(struct cat_session *session)
-{
-    struct follower *f = chassis_container_of(session, struct follower, session);
+    struct follower *f = data;
     if (send_gap(f)) {
-        cat_reader_wake(f->reader);
+        cat_reader_wake(f->r.reader);
     }
 }
-
-static void stop(struct cat_session *session)
-{
-    struct follower *f = chassis_container_of(session, struct follower, session);
-    chassis_cancel(session->views->loop, &f->heartbeat);
-    cat_reader_close(f->reader);
-    f->reader = NULL;
-    cat_filter_free(f->filter);
-    f->filter = NULL;
-    chassis_buf_fini(&f->out);
-}
-
-static const struct cat_session_ops session_ops = {start, news, stop};
 
 /* ---- the request ---- */
 
@@ -226,13 +177,27 @@ static bool accepts_events(struct chassis_call *call)
     return accepted;
 }
 
-void cat_http_follow(struct chassis_call *call, const struct chassis_http_request *request)
+static int prepare(struct chassis_call *call, const void *request, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
-    if (request->rest[0] == '\0' || strchr(request->rest, '/') != NULL) {
-        chassis_call_fail(call, CHASSIS_NOT_FOUND, "name a stream: /events/STREAM");
-        return;
+    const struct chassis_http_request *req = request;
+    struct follower *f = chassis_call_state(call);
+    if (req->rest[0] == '\0' || strchr(req->rest, '/') != NULL) {
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "name a stream: /events/STREAM");
     }
+    if (!accepts_events(call)) {
+        return 0; /* the handler refuses: no error code stands for 406 */
+    }
+    cat_reading_init(&f->r, call);
+    int rc = cat_start_of_query(call, &f->r.start, err);
+    rc = rc == 0 ? pattern_of(call, "source", &f->template.source, err) : rc;
+    rc = rc == 0 ? pattern_of(call, "type", &f->template.type, err) : rc;
+    rc = rc == 0 ? pattern_of(call, "subject", &f->template.subject, err) : rc;
+    return rc == 0 ? filter_of(call, &f->r.filter, err) : rc;
+}
+
+static void follow(struct chassis_call *call, const struct chassis_http_request *request)
+{
+    struct follower *f = chassis_call_state(call);
     if (!accepts_events(call)) {
         static const char text[] =
             "{\"code\":\"invalid_argument\",\"message\":\"events of a stream "
@@ -240,37 +205,33 @@ void cat_http_follow(struct chassis_call *call, const struct chassis_http_reques
         chassis_http_answer(call, 406, "application/json", chassis_view_str(text));
         return;
     }
-    struct follower *f = chassis_arena_zalloc(chassis_call_arena(call), sizeof *f);
-    if (f == NULL) {
-        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
+    const struct cat_reader_options options = {.stream = chassis_view_str(request->rest),
+                                               .ops = &reader_ops};
+    if (!cat_reading_open(&f->r, options)) {
         return;
     }
-    struct cat_template *t = &f->template;
-    t->stream = chassis_view_str(request->rest);
-    int rc = cat_start_of_query(call, &t->start, &err);
-    rc = rc == 0 ? pattern_of(call, "source", &t->source, &err) : rc;
-    rc = rc == 0 ? pattern_of(call, "type", &t->type, &err) : rc;
-    rc = rc == 0 ? pattern_of(call, "subject", &t->subject, &err) : rc;
-    rc = rc == 0 ? filter_of(call, &f->filter, &err) : rc;
-    if (rc != 0) {
-        chassis_call_fail_error(call, &err);
-        return;
-    }
-    cat_session_open(&f->session, call, &session_ops);
+    chassis_call_on_writable(call, on_writable, f);
+    chassis_call_set_header(call, "cache-control", chassis_view_str("no-cache"));
+    chassis_http_begin(call, 200, "text/event-stream");
+    chassis_call_send_bytes(call, chassis_view_str(":\n\n"));
+    f->r.timer.run = on_heartbeat;
+    arm_heartbeat(f);
 }
 
-void cat_http_routes(struct cat_views *views, struct chassis_http_route ret[CAT_HTTP_ROUTES])
+void cat_http_routes(struct cat_service *service, struct chassis_http_route ret[CAT_HTTP_ROUTES])
 {
     ret[0] = (struct chassis_http_route){.method = "POST",
                                          .path = "/events",
                                          .access = CHASSIS_ACCESS_SERVICE,
                                          .handle = cat_http_post,
-                                         .data = views};
+                                         .data = service};
     ret[1] = (struct chassis_http_route){.method = "GET",
                                          .path = "/events",
                                          .access = CHASSIS_ACCESS_SERVICE,
-                                         .never_blocks = true,
+                                         .runs_on = CHASSIS_ON_LOOP,
                                          .lasting = true,
-                                         .handle = cat_http_follow,
-                                         .data = views};
+                                         .state_bytes = sizeof(struct follower),
+                                         .prepare = prepare,
+                                         .handle = follow,
+                                         .data = service};
 }

@@ -1,4 +1,4 @@
-#include "catalyst/rpc/consume.h"
+#include "catalyst/rpc/template.h"
 
 #include <stdlib.h>
 
@@ -99,4 +99,15 @@ int cat_template_of(const ACTORS(CloudEvent) * message, struct cat_template *ret
         *ret_template = t;
     }
     return rc;
+}
+
+static bool fits(struct chassis_view pattern, struct chassis_view name)
+{
+    return pattern.len == 0 || cat_subject_match(pattern, name);
+}
+
+bool cat_template_fits(const struct cat_template *t, const struct cat_event *event)
+{
+    return fits(t->source, event->source) && fits(t->type, event->type) &&
+           fits(t->subject, event->subject);
 }

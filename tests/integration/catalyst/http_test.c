@@ -447,7 +447,7 @@ static void followers_hear_that_the_connection_is_alive(void **state)
     struct rig *rig = *state;
     char room[4096] = "";
     rig_stream(rig, "s");
-    rig->views.heartbeat_ms = 50;
+    rig->service.heartbeat_ms = 50;
     int fd = raw_connect(rig->http_port);
     raw_send(fd, "GET", "/events/s?type=none", "", NULL, 0);
     read_until(fd, room, sizeof room, "id: 0\n\n");
@@ -455,7 +455,7 @@ static void followers_hear_that_the_connection_is_alive(void **state)
     read_until(fd, begun, sizeof room / 2, ":\n\n");
     rig_publish(rig, "s", 1, 3); /* none for this one: it comes back behind them */
     read_until(fd, begun, sizeof room / 2, "id: 3\n\n");
-    rig->views.heartbeat_ms = 0;
+    rig->service.heartbeat_ms = 0;
     close(fd);
 }
 

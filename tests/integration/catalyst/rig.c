@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "catalyst/event/build.h"
-#include "catalyst/rpc/groups.h"
 #include "catalyst/rpc/http.h"
 #include "http/http.h"
 #include "loop/loop.h"
@@ -112,7 +111,8 @@ static void open_all(struct step *step)
         CHASSIS_PANIC("%s", chassis_error_text(&err));
     }
     cat_push_start(rig->push, rig->groups);
-    cat_views_init(&rig->views, rig->broker, rig->groups, rig->loop);
+    rig->service =
+        (struct cat_service){.broker = rig->broker, .groups = rig->groups, .loop = rig->loop};
     step_done(step);
 }
 
@@ -122,13 +122,14 @@ static void serve(struct rig *rig)
     const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
     struct chassis_server_options options = {.listeners = &listener,
                                              .n_listeners = 1,
+                                             .loop = rig->loop,
                                              .workers = chassis_os_pool_executor(rig->workers),
                                              .queue_bytes_max = rig->queue_bytes_max,
                                              .operator_loopback = true};
     struct chassis_service services[] = {
-        cat_producer_service(&rig->views), cat_consumer_service(&rig->views),
-        cat_event_service(&rig->views),    cat_stream_service(&rig->views),
-        cat_group_service(&rig->views),    cat_dead_letter_service(&rig->views),
+        cat_producer_service(&rig->service), cat_consumer_service(&rig->service),
+        cat_event_service(&rig->service),    cat_stream_service(&rig->service),
+        cat_group_service(&rig->service),    cat_dead_letter_service(&rig->service),
     };
     struct chassis_http_route routes[CAT_HTTP_ROUTES];
     int rc = chassis_server_new(&options, &rig->server, &err);
@@ -136,7 +137,7 @@ static void serve(struct rig *rig)
         rc = chassis_server_add(rig->server, services[i], &err);
     }
     rc = rc == 0 ? chassis_server_start(rig->server, &err) : rc;
-    cat_http_routes(&rig->views, routes);
+    cat_http_routes(&rig->service, routes);
     static const char *const origins[] = {"https://app.example"};
     struct chassis_http_options http = {.address = "127.0.0.1:0",
                                         .origins = origins,
@@ -176,12 +177,6 @@ void rig_open(struct rig *rig)
     serve(rig);
 }
 
-static void drain(struct step *step)
-{
-    cat_views_drain(&step->rig->views);
-    step_done(step);
-}
-
 static void close_journal(void *data)
 {
     struct step *step = data;
@@ -208,7 +203,7 @@ static void close_push(struct step *step)
 
 void rig_drain(struct rig *rig)
 {
-    on_loop(rig, drain);
+    chassis_server_refuse(rig->server);
 }
 
 void rig_close(struct rig *rig)
@@ -219,9 +214,8 @@ void rig_close(struct rig *rig)
     chassis_http_stop(rig->http);
     chassis_client_free(rig->client);
     chassis_server_free(rig->server);
-    assert_int_equal(atomic_load(&rig->views.intake_memory), 0); /* whatever came, and went */
+    assert_int_equal(atomic_load(&rig->service.intake_memory), 0); /* whatever came, and went */
     on_loop(rig, close_push);
-    cat_views_fini(&rig->views);
     chassis_os_thread_stop(rig->reader);
     chassis_os_thread_stop(rig->writer);
     chassis_os_thread_stop(rig->preparer);

@@ -30,7 +30,7 @@ struct rig {
     struct cat_broker *broker;
     struct cat_groups *groups;
     struct cat_push *push;
-    struct cat_views views;
+    struct cat_service service;
     struct chassis_server *server;
     struct chassis_http *http;
     struct chassis_client *client;

@@ -1,0 +1,43 @@
+#include "catalyst/rpc/reading.h"
+
+void cat_reading_init(struct cat_reading *r, struct chassis_call *call)
+{
+    r->call = call;
+    chassis_call_on_end(call, cat_reading_fini, r);
+}
+
+void cat_reading_fini(struct chassis_call *call, void *data)
+{
+    struct cat_reading *r = data;
+    chassis_cancel(cat_service_of(call)->loop, &r->timer);
+    cat_reader_close(r->reader);
+    cat_filter_free(r->filter);
+    chassis_buf_fini(&r->out);
+}
+
+bool cat_reading_open(struct cat_reading *r, struct cat_reader_options options)
+{
+    struct cat_broker *broker = cat_service_of(r->call)->broker;
+    struct chassis_error err = {0};
+    struct cat_stream_info info;
+    options.start = r->start;
+    options.filter = r->filter;
+    options.data = r;
+    if (cat_reader_open(broker, &options, &r->reader, &err) != 0) {
+        chassis_call_fail_error(r->call, &err);
+    }
+    if (chassis_call_ended(r->call)) { /* also by a reader that could not find its start */
+        return false;
+    }
+    if (options.stream.len != 0 && cat_stream_get(broker, options.stream, &info, NULL) == 0) {
+        r->end = info.log.readable + 1;
+    }
+    cat_reader_wake(r->reader);
+    return true;
+}
+
+void cat_reading_ended(void *data, int status, const struct chassis_error *err)
+{
+    struct cat_reading *r = data;
+    chassis_call_fail_error(r->call, err);
+}
