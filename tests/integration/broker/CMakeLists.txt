@@ -1,3 +1,3 @@
 if(TARGET chassis_broker)
-    chassis_test(NAME broker KIND integration SOURCES broker_test.c fake.c ../rpc/tunnel.c DEPS broker loop)
+    chassis_test(NAME broker KIND integration SOURCES broker_test.c ../rpc/tunnel.c DEPS broker loop LIBS test_fakes)
 endif()

@@ -1,7 +1,8 @@
 /* The chassis' broker against one that is stopped, restarted and made to forget: what is published is
  * stored once and in order, subscriptions go on, members answer what their handlers said. */
-#include "fake.h"
+#include "lib/fake.h"
 
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include <chassis/plugin/broker.h>
@@ -11,7 +12,8 @@
 #include "os/os.h"
 #include "test.h"
 
-static struct fake fake;
+static struct fake *catalyst;
+static struct fake_events *events;
 static struct chassis_loop *loop;
 static struct chassis_pool *pool;
 static struct chassis_broker *broker;
@@ -36,14 +38,16 @@ static void open_broker_at(unsigned port, uint32_t outbox_events_max, uint32_t k
 
 static void open_broker(uint32_t outbox_events_max)
 {
-    open_broker_at(fake.port, outbox_events_max, 0);
+    open_broker_at(fake_port(catalyst), outbox_events_max, 0);
 }
 
 static int setup(void **state)
 {
     struct chassis_error err = {0};
-    fake_init(&fake);
-    fake_start(&fake);
+    catalyst = fake_catalyst_start();
+    events = fake_catalyst_events(catalyst);
+    fake_catalyst_create(catalyst, "greetings");
+    fake_catalyst_create(catalyst, "orders");
     assert_int_equal(chassis_loop_start("loop", &loop, &err), 0);
     assert_int_equal(chassis_os_pool_start("worker", 4, 4096, &pool), 0);
     open_broker(0);
@@ -58,7 +62,7 @@ static int teardown(void **state)
     broker = NULL;
     chassis_os_pool_stop(pool);
     chassis_loop_stop(loop);
-    fake_fini(&fake);
+    fake_free(catalyst);
     return 0;
 }
 
@@ -88,12 +92,10 @@ static void publish_number(unsigned n)
 
 static void assert_stored_in_order(unsigned n)
 {
-    pthread_mutex_lock(&fake.mutex);
-    assert_int_equal(fake.n_events, n);
+    assert_int_equal(fake_catalyst_stored(catalyst), n);
     for (unsigned i = 0; i < n; i++) {
-        assert_int_equal(atoi(fake.events[i].id), i);
+        assert_int_equal(atoi(events->at[i].id), i);
     }
-    pthread_mutex_unlock(&fake.mutex);
 }
 
 static void forget_counts(void)
@@ -110,12 +112,12 @@ static void an_event_is_acknowledged_when_it_is_stored(void **state)
                                   .subject = chassis_view_str("you")};
     struct chassis_publish_options to = {.stream = "greetings"};
     assert_int_equal(chassis_publish_wait(broker, &event, &to, 0, &err), 0);
-    assert_int_equal(fake_stored(&fake), 1);
-    assert_string_equal(fake.events[0].source, "/tester");
-    assert_int_equal(strlen(fake.events[0].id), 36);
-    assert_string_equal(fake.events[0].subject, "you");
-    assert_string_equal(fake.events[0].data, "hi");
-    assert_string_equal(fake.events[0].stream, "greetings");
+    assert_int_equal(fake_catalyst_stored(catalyst), 1);
+    assert_string_equal(events->at[0].source, "/tester");
+    assert_int_equal(strlen(events->at[0].id), 36);
+    assert_string_equal(events->at[0].subject, "you");
+    assert_string_equal(events->at[0].data, "hi");
+    assert_string_equal(fake_last(catalyst, "PublishStream", "stream"), "greetings");
 }
 
 static void many_events_are_pipelined_and_stay_in_order(void **state)
@@ -126,19 +128,20 @@ static void many_events_are_pipelined_and_stay_in_order(void **state)
     }
     test_wait_until(atomic_load(&published) == 5000);
     assert_stored_in_order(5000);
-    assert_true(fake.publishes < 5000); /* several in a batch */
+    assert_true(fake_messages(catalyst, "PublishStream") < 5000); /* several in a batch */
 }
 
 static void what_was_not_acknowledged_is_sent_again_and_stored_once(void **state)
 {
     forget_counts();
-    fake.cut_before_answer = 3;
+    fake_script(catalyst, "PublishStream", .lose_answer = true, .code = CHASSIS_UNAVAILABLE,
+                .times = 3);
     for (unsigned i = 0; i < 500; i++) {
         publish_number(i);
     }
     test_wait_until(atomic_load(&published) == 500);
     assert_stored_in_order(500);
-    assert_true(fake.duplicates > 0);
+    assert_true(events->duplicates > 0);
 }
 
 static void publishing_outlives_a_restart_of_the_broker(void **state)
@@ -147,10 +150,10 @@ static void publishing_outlives_a_restart_of_the_broker(void **state)
     for (unsigned i = 0; i < 3000; i++) {
         publish_number(i);
         if (i == 1000) {
-            fake_stop(&fake);
+            fake_stop(catalyst);
         }
         if (i == 2500) {
-            fake_start(&fake);
+            fake_restart(catalyst);
         }
     }
     test_wait_until(atomic_load(&published) == 3000);
@@ -164,13 +167,13 @@ static void a_full_outbox_refuses_and_takes_again(void **state)
     broker->ops->close(broker, 2000);
     open_broker(10);
     forget_counts();
-    fake_stop(&fake);
+    fake_stop(catalyst);
     for (unsigned i = 0; i < 10; i++) {
         publish_number(i);
     }
     assert_int_equal(chassis_publish(broker, &event, NULL, NULL, NULL, &err),
                      CHASSIS_RESOURCE_EXHAUSTED);
-    fake_start(&fake);
+    fake_restart(catalyst);
     test_wait_until(atomic_load(&published) == 10);
     publish_number(10);
     test_wait_until(atomic_load(&published) == 11);
@@ -181,7 +184,7 @@ static void a_refused_event_is_told_alone(void **state)
 {
     struct chassis_error err = {0};
     struct chassis_event event = {.type = chassis_view_str("bad")};
-    fake.refuse_type = "bad";
+    FAKE_LOCKED(events->refuse_type = "bad");
     assert_int_equal(chassis_publish_wait(broker, &event, NULL, 0, &err), CHASSIS_INVALID_ARGUMENT);
     assert_string_equal(err.text, "not this one");
     event.type = chassis_view_str("good");
@@ -192,13 +195,9 @@ static void a_batch_the_broker_never_takes_does_not_block_the_rest(void **state)
 {
     struct chassis_error err = {0};
     struct chassis_event event = {.type = chassis_view_str("x")};
-    pthread_mutex_lock(&fake.mutex);
-    fake.fail_with = CHASSIS_INVALID_ARGUMENT;
-    pthread_mutex_unlock(&fake.mutex);
+    fake_script(catalyst, "PublishStream", .code = CHASSIS_INVALID_ARGUMENT);
     assert_int_equal(chassis_publish_wait(broker, &event, NULL, 0, &err), CHASSIS_INVALID_ARGUMENT);
-    pthread_mutex_lock(&fake.mutex);
-    fake.fail_with = 0;
-    pthread_mutex_unlock(&fake.mutex);
+    fake_unscript(catalyst, "PublishStream");
     assert_int_equal(chassis_publish_wait(broker, &event, NULL, 0, &err), 0);
 }
 
@@ -217,7 +216,7 @@ static void wrong_events_are_refused_before_they_are_sent(void **state)
     assert_int_equal(chassis_publish(broker, &event, NULL, NULL, NULL, &err), CHASSIS_TOO_LARGE);
     assert_int_equal(chassis_publish(NULL, &event, NULL, NULL, NULL, &err),
                      CHASSIS_FAILED_PRECONDITION);
-    assert_int_equal(fake.publishes, 0);
+    assert_int_equal(fake_messages(catalyst, "PublishStream"), 0);
 }
 
 static void closing_flushes_and_says_what_was_not_acknowledged(void **state)
@@ -229,9 +228,7 @@ static void closing_flushes_and_says_what_was_not_acknowledged(void **state)
     broker->ops->close(broker, 10000);
     assert_int_equal(atomic_load(&published), 300);
     open_broker(0);
-    pthread_mutex_lock(&fake.mutex);
-    fake.mute = true;
-    pthread_mutex_unlock(&fake.mutex);
+    fake_mute(catalyst, "PublishStream");
     publish_number(300);
     broker->ops->close(broker, 10);
     broker = NULL;
@@ -300,20 +297,17 @@ subscribe(const char *type, const struct chassis_subscribe_options *options, str
 
 static unsigned joins(void)
 {
-    pthread_mutex_lock(&fake.mutex);
-    unsigned n = fake.joins + fake.subscriptions;
-    pthread_mutex_unlock(&fake.mutex);
-    return n;
+    return fake_calls(catalyst, "Join") + fake_calls(catalyst, "Subscribe");
 }
 
 static void a_subscription_gets_what_is_stored_from_now_on_in_order(void **state)
 {
     static struct handled h;
     memset(&h, 0, sizeof h);
-    fake_add(&fake, "before", "0");
+    fake_catalyst_add(catalyst, "/nowhere", "before", "0");
     struct chassis_subscription *s = subscribe("number", NULL, &h);
     test_wait_until(joins() == 1);
-    fake_add(&fake, "other", "0");
+    fake_catalyst_add(catalyst, "/nowhere", "other", "0");
     for (unsigned i = 0; i < 1000; i++) {
         publish_number(i);
     }
@@ -333,19 +327,19 @@ static void a_subscription_goes_on_after_a_restart_without_gap_or_repetition(voi
     struct chassis_subscribe_options all = {.ignore_type = true, .earliest = true};
     struct chassis_subscription *s = subscribe(NULL, &all, &h);
     for (unsigned i = 0; i < 10; i++) {
-        fake_add(&fake, "t", "x");
+        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
     }
     test_wait_until(count_of(&h) == 10);
-    fake_stop(&fake);
+    fake_stop(catalyst);
     for (unsigned i = 0; i < 10; i++) {
-        fake_add(&fake, "t", "x");
+        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
     }
-    fake_start(&fake);
+    fake_restart(catalyst);
     test_wait_until(count_of(&h) == 20);
     for (unsigned i = 0; i < 20; i++) {
         assert_int_equal(h.sequences[i], i + 1);
     }
-    assert_int_equal(fake.last_start, 11);
+    assert_string_equal(fake_field(catalyst, "Subscribe", -1, "start.sequence"), "11");
     chassis_unsubscribe(s);
 }
 
@@ -359,13 +353,15 @@ static void a_member_acknowledges_what_its_handler_took(void **state)
     struct chassis_subscription *s = subscribe("order.*", &group, &h);
     test_wait_until(joins() == 1);
     for (unsigned i = 0; i < 500; i++) {
-        fake_add(&fake, i % 2 == 0 ? "order.placed" : "other", "x");
+        fake_catalyst_add(catalyst, "/nowhere", i % 2 == 0 ? "order.placed" : "other", "x");
     }
-    test_wait_until(fake_done(&fake) == 250);
+    test_wait_until(fake_catalyst_acked(catalyst) == 250);
     assert_int_equal(count_of(&h), 250);
-    assert_string_equal(fake.group, "billing");
-    assert_string_equal(fake.stream, "orders");
-    assert_string_equal(fake.tags, "region=eu;");
+    assert_string_equal(fake_field(catalyst, "Join", -1, "group"), "billing");
+    assert_string_equal(fake_field(catalyst, "Join", -1, "stream"), "orders");
+    assert_string_equal(
+        fake_field(catalyst, "Join", -1, "create.filters"),
+        "[{'prefix':{'values':{'type':'order.'}}},{'exact':{'values':{'region':'eu'}}}]");
     chassis_unsubscribe(s);
 }
 
@@ -376,12 +372,10 @@ static void a_handler_that_fails_gets_the_event_again(void **state)
     h.fail_first = 2;
     struct chassis_subscribe_options group = {.group = "g"};
     struct chassis_subscription *s = subscribe("t", &group, &h);
-    fake_add(&fake, "t", "x");
-    test_wait_until(fake_done(&fake) == 1);
-    pthread_mutex_lock(&fake.mutex);
-    assert_int_equal(fake.nacks, 2);
-    assert_int_equal(fake.acks, 1);
-    pthread_mutex_unlock(&fake.mutex);
+    fake_catalyst_add(catalyst, "/nowhere", "t", "x");
+    test_wait_until(fake_catalyst_acked(catalyst) == 1);
+    assert_int_equal(events->nacks, 2);
+    assert_int_equal(events->acks, 1);
     chassis_unsubscribe(s);
 }
 
@@ -393,7 +387,7 @@ static void handlers_run_in_parallel_when_asked(void **state)
     struct chassis_subscribe_options group = {.group = "g", .parallel = 3};
     struct chassis_subscription *s = subscribe("t", &group, &h);
     for (unsigned i = 0; i < 50; i++) {
-        fake_add(&fake, "t", "x");
+        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
     }
     pthread_mutex_lock(&h.mutex);
     while (h.running < 3) {
@@ -403,7 +397,7 @@ static void handlers_run_in_parallel_when_asked(void **state)
     }
     pthread_mutex_unlock(&h.mutex);
     atomic_store(&h.block, false);
-    test_wait_until(fake_done(&fake) == 50);
+    test_wait_until(fake_catalyst_acked(catalyst) == 50);
     assert_int_equal(most_at_once(&h), 3);
     chassis_unsubscribe(s);
 }
@@ -416,18 +410,18 @@ static void a_slow_handler_is_sent_no_more_than_it_may_hold(void **state)
     struct chassis_subscribe_options group = {.group = "g", .in_flight = 8};
     struct chassis_subscription *s = subscribe("t", &group, &h);
     for (unsigned i = 0; i < 100; i++) {
-        fake_add(&fake, "t", "x");
+        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
     }
     test_wait_until(joins() == 1);
-    pthread_mutex_lock(&fake.mutex);
+    fake_lock();
     unsigned given = 0;
-    for (unsigned i = 0; i < fake.n_events; i++) {
-        given += fake.events[i].given;
+    for (unsigned i = 0; i < events->n; i++) {
+        given += events->at[i].delivered;
     }
-    pthread_mutex_unlock(&fake.mutex);
+    fake_unlock();
     assert_int_equal(given, 8);
     atomic_store(&h.block, false);
-    test_wait_until(fake_done(&fake) == 100);
+    test_wait_until(fake_catalyst_acked(catalyst) == 100);
     chassis_unsubscribe(s);
 }
 
@@ -439,12 +433,12 @@ static void members_go_on_over_restarts_and_no_event_is_left_out(void **state)
     struct chassis_subscription *s = subscribe("t", &group, &h);
     for (unsigned round = 0; round < 5; round++) {
         for (unsigned i = 0; i < 100; i++) {
-            fake_add(&fake, "t", "x");
+            fake_catalyst_add(catalyst, "/nowhere", "t", "x");
         }
-        fake_stop(&fake);
-        fake_start(&fake);
+        fake_stop(catalyst);
+        fake_restart(catalyst);
     }
-    test_wait_until(fake_done(&fake) == 500);
+    test_wait_until(fake_catalyst_acked(catalyst) == 500);
     chassis_unsubscribe(s);
 }
 
@@ -456,13 +450,13 @@ static void after_unsubscribe_no_handler_runs_and_the_rest_is_given_to_others(vo
     struct chassis_subscribe_options group = {.group = "g"};
     struct chassis_subscription *s = subscribe("t", &group, &h);
     for (unsigned i = 0; i < 200; i++) {
-        fake_add(&fake, "t", "x");
+        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
     }
     test_wait_until(count_of(&h) > 10);
     chassis_unsubscribe(s);
     unsigned handled = count_of(&h);
     s = subscribe("t", &group, &other);
-    test_wait_until(fake_done(&fake) == 200);
+    test_wait_until(fake_catalyst_acked(catalyst) == 200);
     assert_int_equal(count_of(&h), handled);
     assert_int_equal(count_of(&other), 200 - handled); /* the answers arrived before the end */
     chassis_unsubscribe(s);
@@ -480,7 +474,7 @@ static void connections_that_cannot_be_opened_are_tried_again(void **state)
     assert_true(chassis_fault_disarm());
     chassis_fault_arm("broker.open", 1);
     struct chassis_subscription *s = subscribe("t", &group, &h);
-    test_wait_until(fake_done(&fake) == 1);
+    test_wait_until(fake_catalyst_acked(catalyst) == 1);
     assert_true(chassis_fault_disarm());
     chassis_unsubscribe(s);
 }
@@ -492,7 +486,7 @@ static void idle_subscribers_and_members_notice_a_silent_break(void **state)
     struct handled alone = {0}, member = {0};
     struct tunnel tunnel;
     broker->ops->close(broker, 2000);
-    tunnel_start(&tunnel, fake.port);
+    tunnel_start(&tunnel, fake_port(catalyst));
     open_broker_at(tunnel.port, 0, 1000);
     struct chassis_subscription *a = subscribe("t", NULL, &alone);
     struct chassis_subscription *b = subscribe("t", &group, &member);
@@ -502,7 +496,7 @@ static void idle_subscribers_and_members_notice_a_silent_break(void **state)
     assert_int_equal(joins(), 2);
     tunnel_break(&tunnel);
     test_wait_until(joins() == 4);
-    fake_add(&fake, "t", "here again");
+    fake_catalyst_add(catalyst, "/nowhere", "t", "here again");
     test_wait_until(count_of(&alone) == 1);
     chassis_unsubscribe(a);
     chassis_unsubscribe(b);

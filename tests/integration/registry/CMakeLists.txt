@@ -1,3 +1,3 @@
 if(TARGET chassis_platform)
-    chassis_test(NAME registry KIND integration SOURCES registry_test.c fake.c DEPS platform loop)
+    chassis_test(NAME registry KIND integration SOURCES registry_test.c DEPS platform loop LIBS test_fakes)
 endif()

@@ -1,3 +1,3 @@
 if(TARGET chassis_platform)
-    chassis_test(NAME routing KIND integration SOURCES routing_test.c fake.c DEPS platform loop)
+    chassis_test(NAME routing KIND integration SOURCES routing_test.c DEPS platform loop LIBS test_fakes)
 endif()

@@ -1,24 +1,36 @@
 #include "test.h"
 
-#include "fake.h"
+#include "lib/fake.h"
 #include "loop/loop.h"
 #include "platform/routing.h"
+#include "core/control_plane/networking/v1/networking.chassis.h"
 
 static struct chassis_loop *loop;
-static struct fake fake = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+static struct fake *blueprint, *fuse;
 static struct chassis_routing *routing;
+
+#define OF_ANOTHER(name) "{'name':'" name "','endpoint':{'host':'10.9.9.9','port':9}}"
+
+static void announce_fuse(void)
+{
+    fake_blueprint_put(blueprint, "fuse_address",
+                       fake_printf(fuse, "http://%s", fake_address(fuse)));
+}
 
 static int setup(void **state)
 {
     routing = NULL;
     assert_int_equal(chassis_loop_start("loop", &loop, NULL), 0);
-    fake_start(&fake);
+    blueprint = fake_blueprint_start();
+    fuse = fake_fuse_start();
+    announce_fuse();
     return 0;
 }
 static int teardown(void **state)
 {
     chassis_routing_close(routing);
-    fake_stop(&fake);
+    fake_free(fuse);
+    fake_free(blueprint);
     chassis_loop_stop(loop);
     return 0;
 }
@@ -43,7 +55,7 @@ static int open_with(const char *address, const char *entrypoint, struct chassis
 
 static void open_routing(void)
 {
-    assert_int_equal(open_with(NULL, fake.blueprint_address, NULL), 0);
+    assert_int_equal(open_with(NULL, fake_address(blueprint), NULL), 0);
 }
 
 static void add(const struct chassis_route *route)
@@ -54,9 +66,7 @@ static void add(const struct chassis_route *route)
 
 static bool has(const char *name)
 {
-    char words[512];
-    fake_words(&fake, name, words);
-    return words[0] != '\0';
+    return fake_fuse_route(fuse, name)[0] != '\0';
 }
 
 static struct chassis_routing_status status_now(void)
@@ -66,12 +76,11 @@ static struct chassis_routing_status status_now(void)
     return s;
 }
 
-static void assert_says(const char *name, const char *wanted)
+static void assert_says(const char *name, const char *fields)
 {
-    char words[512];
     test_wait_until(has(name));
-    fake_words(&fake, name, words);
-    assert_string_equal(words, wanted);
+    assert_string_equal(fake_fuse_route(fuse, name),
+                        fake_printf(fuse, "{'name':'%s',%s}", name, fields));
 }
 
 static void a_route_goes_to_the_service_itself_under_its_domain_and_name(void **state)
@@ -86,14 +95,21 @@ static void a_route_goes_to_the_service_itself_under_its_domain_and_name(void **
     ADD(.name = "here", .this_process = true);
     ADD(.name = "here-too", .this_process = true, .http2 = true);
     chassis_routing_start(routing);
-    assert_says("examples-echo", " /api/    | 0 0  0ms 0 | echo");
-    assert_says("grpc", "*.example.com    a.B | 1 0  0ms 0 | echo");
-    assert_says("all", "  /x   GET PUT | 0 -3 /y 1500ms 2 | other");
-    assert_says("there", "   /[a-z]+  | 1 0  0ms 0 | 10.0.0.7:80");
-    assert_says("here", "     | 0 0  0ms 0 | ::1:8091");
-    assert_says("here-too", "     | 1 0  0ms 0 | 10.0.0.1:8090");
+    assert_says("examples-echo",
+                "'match':{'prefix':'/api/'},'targets':[{'service':'echo','weight':1}]");
+    assert_says("grpc", "'match':{'grpcMatchOptions':{'service':'a.B'},'host':'*.example.com'},"
+                        "'enableHttp2':true,'targets':[{'service':'echo','weight':1}]");
+    assert_says("all",
+                "'match':{'path':'/x','methods':['GET','PUT']},"
+                "'targets':[{'service':'other','weight':1}],'priority':-3,'prefixRewrite':'/y',"
+                "'timeout':'1.500s','retry':{'on':['CONNECT_FAILURE','RESET'],'retries':2}");
+    assert_says("there", "'match':{'regex':'/[a-z]+'},'endpoint':{'host':'10.0.0.7','port':80},"
+                         "'enableHttp2':true");
+    assert_says("here", "'match':{},'endpoint':{'host':'::1','port':8091}");
+    assert_says("here-too",
+                "'match':{},'endpoint':{'host':'10.0.0.1','port':8090},'enableHttp2':true");
     test_wait_until(status_now().told == 6);
-    assert_int_equal(fake_count(&fake, &fake.adds), 6);
+    assert_int_equal(fake_calls(fuse, "AddRoute"), 6);
 }
 
 static void an_encoded_route_is_taken_as_it_is(void **state)
@@ -113,7 +129,9 @@ static void an_encoded_route_is_taken_as_it_is(void **state)
     assert_int_not_equal(chassis_routing_add(routing, &broken, NULL), 0);
     chassis_buf_fini(&bytes);
     chassis_routing_start(routing);
-    assert_says("x", " /encoded    | 0 9  0ms 0 | echo");
+    assert_says(
+        "x",
+        "'match':{'prefix':'/encoded'},'targets':[{'service':'echo','weight':1}],'priority':9");
 }
 
 static void what_contradicts_itself_is_an_error_at_boot(void **state)
@@ -146,16 +164,16 @@ static void what_contradicts_itself_is_an_error_at_boot(void **state)
 
 static void a_fuse_that_comes_late_is_told(void **state)
 {
-    fake_record(&fake, "");
-    FAKE_SET(&fake, fail, CHASSIS_UNAVAILABLE);
+    fake_blueprint_put(blueprint, "fuse_address", NULL);
+    fake_script(fuse, "AddRoute", .code = CHASSIS_UNAVAILABLE);
     open_routing();
     ADD(.prefix = "/api/");
     chassis_routing_start(routing);
-    test_wait_until(fake_count(&fake, &fake.records) >= 3);
-    assert_int_equal(fake_count(&fake, &fake.adds), 0);
-    fake_record(&fake, fake.fuse_address);
-    test_wait_until(fake_count(&fake, &fake.adds) >= 3);
-    FAKE_SET(&fake, fail, 0);
+    test_wait_until(fake_calls(blueprint, "Get") >= 3);
+    assert_int_equal(fake_calls(fuse, "AddRoute"), 0);
+    announce_fuse();
+    test_wait_until(fake_calls(fuse, "AddRoute") >= 3);
+    fake_unscript(fuse, "AddRoute");
     test_wait_until(has("examples-echo"));
     test_wait_until(status_now().attempts == 0);
 }
@@ -163,30 +181,28 @@ static void a_fuse_that_comes_late_is_told(void **state)
 static void a_configured_fuse_needs_no_blueprint(void **state)
 {
     char url[96];
-    snprintf(url, sizeof url, "http://%s", fake.fuse_address);
+    snprintf(url, sizeof url, "http://%s", fake_address(fuse));
     assert_int_equal(open_with(url, NULL, NULL), 0);
     ADD(.prefix = "/api/");
     chassis_routing_start(routing);
     test_wait_until(has("examples-echo"));
-    assert_int_equal(fake_count(&fake, &fake.records), 0);
-    assert_string_equal(status_now().fuse, fake.fuse_address);
+    assert_int_equal(fake_calls(blueprint, "Get"), 0);
+    assert_string_equal(status_now().fuse, fake_address(fuse));
 }
 
 static void a_route_that_is_gone_comes_back_and_one_that_was_changed_stays(void **state)
 {
-    char words[512];
     open_routing();
     ADD(.prefix = "/api/");
     ADD(.name = "changed", .prefix = "/x");
     chassis_routing_start(routing);
     test_wait_until(status_now().told == 2);
-    fake_put(&fake, "changed", "10.9.9.9", 9);
-    fake_forget(&fake, "examples-echo");
+    fake_fuse_put(fuse, "changed", OF_ANOTHER("changed"));
+    fake_fuse_put(fuse, "examples-echo", "");
     test_wait_until(has("examples-echo"));
-    unsigned gets = fake_count(&fake, &fake.gets);
-    test_wait_until(fake_count(&fake, &fake.gets) > gets + 4);
-    fake_words(&fake, "changed", words);
-    assert_string_equal(words, "of another");
+    unsigned gets = fake_calls(fuse, "GetRoute");
+    test_wait_until(fake_calls(fuse, "GetRoute") > gets + 4);
+    assert_string_equal(fake_fuse_route(fuse, "changed"), OF_ANOTHER("changed"));
 }
 
 static void a_fuse_that_moved_is_found(void **state)
@@ -195,23 +211,26 @@ static void a_fuse_that_moved_is_found(void **state)
     ADD(.prefix = "/api/");
     chassis_routing_start(routing);
     test_wait_until(status_now().told == 1);
-    fake_move(&fake);
-    fake_forget(&fake, "examples-echo");
+    struct fake *old = fuse;
+    fuse = fake_fuse_start();
+    announce_fuse();
+    fake_free(old);
     test_wait_until(has("examples-echo"));
-    assert_string_equal(status_now().fuse, fake.fuse_address);
+    assert_string_equal(status_now().fuse, fake_address(fuse));
 }
 
 static void a_refused_route_keeps_no_other_back_and_is_tried_again(void **state)
 {
-    FAKE_SET(&fake, refuse, "bad");
-    FAKE_SET(&fake, refuse_why, "match.regex: '(' is not closed");
+    fake_script(fuse, "AddRoute", .when = "'name':'bad'",
+                .reply =
+                    "{'code':'INVALID_REQUEST','problems':['match.regex: `(` is not closed']}");
     open_routing();
     ADD(.name = "bad", .regex = "(");
     ADD(.name = "good", .prefix = "/");
     chassis_routing_start(routing);
     test_wait_until(status_now().refused == 1 && status_now().told == 1);
     assert_true(has("good") && !has("bad"));
-    FAKE_SET(&fake, refuse, NULL);
+    fake_unscript(fuse, "AddRoute");
     test_wait_until(has("bad"));
     test_wait_until(status_now().refused == 0 && status_now().told == 2);
 }
@@ -224,15 +243,15 @@ static void withdrawing_deletes_what_is_for_this_process_alone(void **state)
     ADD(.name = "taken-over", .this_process = true);
     chassis_routing_start(routing);
     test_wait_until(status_now().told == 3);
-    fake_put(&fake, "taken-over", "10.9.9.9", 9);
+    fake_fuse_put(fuse, "taken-over", OF_ANOTHER("taken-over"));
     assert_true(chassis_routing_withdraw(routing, "pid-1", 20000));
-    assert_int_equal(fake_count(&fake, &fake.awaits), 1);
-    assert_string_equal(fake.pid, "pid-1");
+    assert_int_equal(fake_calls(fuse, "AwaitWithdrawn"), 1);
+    assert_string_equal(fake_last(fuse, "AwaitWithdrawn", "pid"), "pid-1");
     assert_false(has("mine"));
     assert_true(has("taken-over") && has("examples-echo"));
-    unsigned adds = fake_count(&fake, &fake.adds);
-    fake_forget(&fake, "examples-echo");
-    assert_int_equal(fake_count(&fake, &fake.adds), adds); /* nothing is told any more */
+    unsigned adds = fake_calls(fuse, "AddRoute");
+    fake_fuse_put(fuse, "examples-echo", "");
+    assert_int_equal(fake_calls(fuse, "AddRoute"), adds); /* nothing is told any more */
 }
 
 static void a_process_without_routes_withdraws_too(void **state)
@@ -240,23 +259,23 @@ static void a_process_without_routes_withdraws_too(void **state)
     open_routing();
     chassis_routing_start(routing);
     assert_true(chassis_routing_withdraw(routing, "pid-2", 20000));
-    assert_int_equal(fake_count(&fake, &fake.adds), 0);
-    assert_string_equal(fake.pid, "pid-2");
+    assert_int_equal(fake_calls(fuse, "AddRoute"), 0);
+    assert_string_equal(fake_last(fuse, "AwaitWithdrawn", "pid"), "pid-2");
 }
 
 static void without_a_fuse_nobody_waits(void **state)
 {
-    fake_record(&fake, "");
+    fake_blueprint_put(blueprint, "fuse_address", NULL);
     open_routing();
     ADD(.prefix = "/api/");
     chassis_routing_start(routing);
     assert_false(chassis_routing_withdraw(routing, "pid-3", 60000)); /* the test's own time is up */
-    assert_int_equal(fake_count(&fake, &fake.awaits), 0);
+    assert_int_equal(fake_calls(fuse, "AwaitWithdrawn"), 0);
 }
 
 static void a_fuse_that_does_not_answer_is_not_waited_for_longer(void **state)
 {
-    FAKE_SET(&fake, mute, true);
+    fake_mute(fuse, "AwaitWithdrawn");
     open_routing();
     ADD(.prefix = "/api/");
     chassis_routing_start(routing);
@@ -266,7 +285,7 @@ static void a_fuse_that_does_not_answer_is_not_waited_for_longer(void **state)
 
 static void a_mute_fuse_does_not_hold_up_closing(void **state)
 {
-    FAKE_SET(&fake, mute, true);
+    fake_mute(fuse, "AwaitWithdrawn");
     open_routing();
     ADD(.prefix = "/api/");
     chassis_routing_start(routing);

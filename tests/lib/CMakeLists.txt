@@ -1,0 +1,5 @@
+add_library(test_fakes STATIC fake.c fake_blueprint.c fake_catalyst.c fake_fuse.c)
+target_include_directories(test_fakes PUBLIC ${CMAKE_SOURCE_DIR}/tests)
+target_link_libraries(test_fakes PRIVATE draft_options
+    PUBLIC chassis_rpc outside::cmocka draft_proto_key_value draft_proto_service_discovery
+        draft_proto_cluster draft_proto_events draft_proto_routing)
