@@ -24,6 +24,7 @@ set(tests # one a line
     open_files
     catalyst_kill
     catalyst_engines
+    catalyst_engine_faults
     catalyst_kafka
     catalyst_damage
     catalyst_disk_full

@@ -6,29 +6,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from e2e import check, dctl, main, processes, wait_for  # noqa: E402
-
-
-class Nats:
-    """Debian's nats-server on a fixed port."""
-
-    name = "nats-server"
-
-    def __init__(self):
-        self.directory = processes.workdir("nats")
-        self.port, self.monitor = processes.free_ports(2)
-        self.server = None
-
-    def start(self):
-        self.server = processes.Server(
-            ["nats-server", "-js", "-sd", f"{self.directory}/data", "-a", "127.0.0.1", "-p",
-             str(self.port), "-m", str(self.monitor)], log=f"{self.directory}/log")
-        wait_for("nats-server", lambda: processes.http(
-            f"http://127.0.0.1:{self.monitor}/healthz")[0] == 200)
-        return self
-
-    def remove(self):
-        self.server.stop()
-        processes.rmtree(self.directory)
+from nats_server import Nats  # noqa: E402
 
 
 def produce(catalyst, stream, first, n):

@@ -1,5 +1,5 @@
 # Streams, publishing, reading.
-add_library(catalyst_broker STATIC away.c catalog.c check.c clock.c codec.c controller.c dedupe.c fetch.c
+add_library(catalyst_broker STATIC appending.c away.c catalog.c check.c clock.c codec.c controller.c dedupe.c fetch.c
     journal_log.c journal_read.c late.c life.c model.c places.c publishing.c reader.c refuse.c rebuild.c retention.c weights.c)
 target_include_directories(catalyst_broker PUBLIC ${CMAKE_SOURCE_DIR}/services)
 target_link_libraries(catalyst_broker PRIVATE draft_options

@@ -80,8 +80,8 @@ static void on_done(struct cat_read *read, int status, uint64_t next,
 {
     struct cat_fetch *fetch = chassis_container_of(read, struct cat_fetch, read);
     struct stream *s = stream_of(fetch);
-    if (status == CHASSIS_NOT_FOUND && s->first < next) {
-        s->first = next;
+    if (status == CHASSIS_NOT_FOUND && next > read->from) {
+        s->first = next > s->first ? next : s->first; /* another reader may have noticed first */
     } else if (status < 0 && fetch->busy) {
         fetch->status = status;
         fetch->err = *err;

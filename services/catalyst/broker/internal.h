@@ -41,7 +41,8 @@ struct item { /* of a batch: an event of a publish */
 };
 struct rider { /* a duplicate of an event that is not stored yet */
     struct item item;
-    uint64_t entry; /* of dedupe */
+    uint64_t entry;      /* of dedupe */
+    uint32_t n_failures; /* of the stream when it came */
 };
 struct batch {
     struct cat_append append;
@@ -60,8 +61,9 @@ struct batch {
 struct stream {
     struct stream *chain; /* of its bucket */
     uint32_t hash, number;
-    uint32_t n_asked;  /* at_time of its engine that will answer with it */
-    uint32_t n_places; /* of them, for rebuilds: the last one counts */
+    uint32_t n_asked;    /* at_time of its engine that will answer with it */
+    uint32_t n_places;   /* of them, for rebuilds: the last one counts */
+    uint32_t n_failures; /* appends that were not stored whole */
     enum phase phase;
     bool changing;    /* a change of its row is on its way */
     bool away_told;   /* it was logged */
@@ -217,7 +219,14 @@ void cat_changes_abandon(struct cat_broker *b);
 void cat_stream_free_if_unused(struct stream *s);
 int cat_stream_not_found(struct chassis_view name, struct chassis_error *err);
 
+/* appending.c: the broker's task `flush`. */
+void cat_append_batches(struct chassis_task *task);
+
 /* publishing.c */
+void cat_batch_give_back(struct cat_broker *b, struct batch *batch);
+/* One event less of `p` is under way. */
+void cat_publish_unref(struct cat_broker *b, struct cat_publish *p);
+void cat_publish_duplicate(struct stream *s, struct item item, uint64_t sequence);
 void cat_publish_init(struct cat_broker *b);
 void cat_publish_fini(struct cat_broker *b);
 void cat_publish_run_ready(struct cat_broker *b);
@@ -241,6 +250,7 @@ void cat_readers_init(struct cat_broker *b);
 void cat_readers_fini(struct cat_broker *b);
 void cat_readers_abandon(struct chassis_list *readers); /* free them: the loop is gone */
 /* New events of a stream: those of `batch`, stored from `first` on. */
+/* Events from `first` on are readable. `batch` NULL: readers get them from the log. */
 void cat_readers_stored(struct stream *s, const struct batch *batch, uint64_t first);
 /* All of a stream (or, NULL, all) end. */
 void cat_readers_end(struct cat_broker *b, struct stream *s, int status,

@@ -7,7 +7,7 @@
  *  - sequences of a stream rise without gaps, from 1; `appended` of an append runs once, in the order
  *    of appends, only when the events are as durable as the stream promises;
  *  - what was appended is visible to readers only then;
- *  - an append is all or nothing.
+ *  - an append is all or nothing, unless it comes back with `results`.
  * Threads: everything is called, and calls back, on the loop role; nothing here blocks it.
  * Ownership: events of an append are borrowed until `appended`; events read are borrowed during the
  * callback.
@@ -20,6 +20,8 @@
 
 #include <chassis/buf.h>
 #include <chassis/error.h>
+
+#include "catalyst/broker/dedupe.h"
 
 enum cat_durability { CAT_FSYNC = 1, CAT_INTERVAL = 2, CAT_MEMORY = 3 };
 
@@ -49,6 +51,12 @@ struct cat_log_event { /* one stored event */
     uint16_t marks;            /* of enum cat_mark */
 };
 
+struct cat_append_result { /* of one event */
+    uint64_t sequence;
+    bool duplicate;                  /* the engine had it already */
+    const struct chassis_error *err; /* NULL = stored */
+};
+
 /* Caller's memory until `appended`. */
 struct cat_append {
     const struct chassis_view *events;
@@ -56,7 +64,14 @@ struct cat_append {
     uint32_t n_events;
     int64_t time_ns, clock_ns; /* as of struct cat_log_event */
     uint64_t first_sequence; /* set when `append` returns 0, by engines that know it then, else 0 */
-    /* `status` 0: stored from first_sequence on. Otherwise nothing was stored. */
+    /* For engines that find duplicates themselves: the stream's window (0 = none), and the
+     * fingerprint of event `i`. That is the same after a restart; any thread may ask for it. */
+    uint64_t dedupe_ms;
+    struct fingerprint (*identify)(const struct cat_append *append, uint32_t i);
+    /* NULL at first. An engine sets it, for the time of `appended`, if the events do not simply
+     * follow the end of the stream. Its state then says where the stream ends. */
+    const struct cat_append_result *results;
+    /* Without `results`: `status` 0 = stored from first_sequence on, else nothing was stored. */
     void (*appended)(struct cat_append *append, int status, const struct chassis_error *err);
     void *engine; /* the engine's own */
 };
@@ -76,8 +91,8 @@ struct cat_read {
     uint32_t events_max;
     /* Non-zero stops the read; negative: this event was not taken and is the next one. */
     int (*event)(struct cat_read *read, const struct cat_log_event *event);
-    /* Once. `next` = where to go on. CHASSIS_NOT_FOUND: `from` is not kept any more. May run before
-     * `read` returns. */
+    /* Once. `next` = where to go on. CHASSIS_NOT_FOUND: `from` is not kept any more, and `next` is
+     * the first that is. May run before `read` returns. */
     void (*done)(struct cat_read *read, int status, uint64_t next, const struct chassis_error *err);
     void *engine;
 };
@@ -111,6 +126,7 @@ struct cat_log_ops {
 };
 struct cat_log {
     const struct cat_log_ops *ops;
+    size_t pending_events, pending_bytes; /* taken by `append`, but without sequences so far */
 };
 
 struct cat_log_engine_ops {

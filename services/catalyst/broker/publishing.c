@@ -6,7 +6,6 @@
  *
  * Nothing is allocated per event: a batch is arrays that are used again.
  */
-#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -49,7 +48,7 @@ static void settle(struct cat_broker *b, struct cat_publish *p)
     }
 }
 
-static void release(struct cat_broker *b, struct cat_publish *p)
+void cat_publish_unref(struct cat_broker *b, struct cat_publish *p)
 {
     CHASSIS_ASSERT(p->under_way != 0);
     if (--p->under_way == 0) {
@@ -74,8 +73,6 @@ void cat_publish_run_ready(struct cat_broker *b)
 }
 
 /* ---- batches ---- */
-
-static void on_appended(struct cat_append *append, int status, const struct chassis_error *err);
 
 static struct batch *batch_take(struct stream *s)
 {
@@ -106,7 +103,7 @@ static void batch_free(struct batch *batch)
     free(batch);
 }
 
-static void batch_give_back(struct cat_broker *b, struct batch *batch)
+void cat_batch_give_back(struct cat_broker *b, struct batch *batch)
 {
     batch->n = batch->n_riders = 0;
     batch->bytes = 0;
@@ -154,13 +151,13 @@ static void batch_ride(struct stream *s, struct item item, uint64_t entry)
         batch->riders =
             chassis_base_realloc(batch->riders, batch->cap_riders * sizeof *batch->riders);
     }
-    batch->riders[batch->n_riders++] = (struct rider){item, entry};
+    batch->riders[batch->n_riders++] = (struct rider){item, entry, s->n_failures};
     item.publish->under_way++;
 }
 
 /* ---- one event into one stream ---- */
 
-static void set_duplicate(struct stream *s, struct item item, uint64_t sequence)
+void cat_publish_duplicate(struct stream *s, struct item item, uint64_t sequence)
 {
     struct cat_publish_event *e = &item.publish->events[item.event];
     chassis_counter_add(s->broker->duplicates, 1);
@@ -200,7 +197,7 @@ static bool deduped(struct stream *s, struct item item, int64_t now_ns, uint64_t
     uint64_t sequence = cat_dedupe_sequence(s->dedupe, entry);
     bool on_its_way = sequence == 0 || sequence > s->readable;
     if (!on_its_way || (s->gathering == NULL && s->newest == NULL)) {
-        set_duplicate(s, item, sequence);
+        cat_publish_duplicate(s, item, sequence);
     } else {
         batch_ride(s, item, entry);
     }
@@ -282,7 +279,7 @@ void cat_publish_release(struct stream *s, int status, const struct chassis_erro
         } else {
             cat_fail_event(s->broker, held[i].item, status, err);
         }
-        release(s->broker, held[i].item.publish);
+        cat_publish_unref(s->broker, held[i].item.publish);
     }
     free(held);
     chassis_defer(s->broker->loop, &s->broker->flush);
@@ -394,158 +391,13 @@ void cat_publish(struct cat_broker *b, struct cat_publish *p)
     } else {
         cat_refuse_whole(p, rc);
     }
-    release(b, p);
+    cat_publish_unref(b, p);
     chassis_defer(b->loop, &b->flush);
-}
-
-/* ---- end of turn ---- */
-
-static void batch_failed(struct batch *batch, int status, const struct chassis_error *err)
-{
-    struct stream *s = batch->stream;
-    for (uint32_t i = batch->n; i-- > 0;) { /* the newest first: the ring shrinks again */
-        if (batch->entries[i] != 0 && s->dedupe != NULL) {
-            cat_dedupe_remove(s->dedupe, batch->entries[i]);
-        }
-    }
-    for (uint32_t i = 0; i < batch->n; i++) {
-        cat_fail_event(s->broker, batch->items[i], status, err);
-        release(s->broker, batch->items[i].publish);
-    }
-    for (uint32_t i = 0; i < batch->n_riders; i++) {
-        cat_fail_event(s->broker, batch->riders[i].item, status, err);
-        release(s->broker, batch->riders[i].item.publish);
-    }
-}
-
-static void know_sequences(struct batch *batch)
-{
-    struct stream *s = batch->stream;
-    for (uint32_t i = 0; i < batch->n && s->dedupe != NULL; i++) {
-        if (batch->entries[i] != 0) {
-            cat_dedupe_set_sequence(s->dedupe, batch->entries[i], batch->append.first_sequence + i);
-        }
-    }
-}
-
-static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
-{
-    struct stream *s = batch->stream;
-    struct cat_broker *b = s->broker;
-    struct chassis_error err = {0};
-    int rc = s->phase == STREAM_OPEN ? 0 : cat_stream_not_found(stream_name(s), &err);
-    s->gathering = NULL;
-    batch->append.events = batch->views;
-    batch->append.marks = batch->marks;
-    batch->append.n_events = batch->n;
-    batch->append.time_ns = wall_ns;
-    batch->append.clock_ns = now_ns;
-    batch->append.first_sequence = 0;
-    batch->append.appended = on_appended;
-    rc = rc == 0 ? s->log->ops->append(s->log, &batch->append, &err) : rc;
-    if (rc < 0) {
-        batch_failed(batch, rc, &err);
-        batch_give_back(b, batch);
-        if (s->n_batches == 0 && s->rebuild != NULL) {
-            cat_rebuild_go_on(s);
-        }
-        if (rc == CHASSIS_NO_SPACE) {
-            cat_retention_flush(b);
-        }
-        cat_stream_free_if_unused(s);
-        return;
-    }
-    s->n_batches++;
-    s->newest = batch;
-    chassis_list_append(&b->in_flight, &batch->link);
-    if (batch->append.first_sequence != 0) {
-        s->last = batch->append.first_sequence + batch->n - 1;
-        know_sequences(batch);
-    }
-}
-
-static void on_flush(struct chassis_task *task)
-{
-    struct cat_broker *b = chassis_container_of(task, struct cat_broker, flush);
-    int64_t now_ns = broker_now(b), wall_ns = now_ns + cat_clock_set(&b->clock);
-    struct batch *batch = b->gathering;
-    b->turn_ns = 0;
-    b->gathering = NULL;
-    b->gathering_tail = &b->gathering;
-    for (struct batch *next; batch != NULL; batch = next) {
-        next = batch->next;
-        batch_append(batch, now_ns, wall_ns);
-    }
-    cat_publish_run_ready(b);
-}
-
-/* ---- stored ---- */
-
-static void count(struct stream *s, const struct batch *batch)
-{
-    struct cat_broker *b = s->broker;
-    int64_t now_ns = batch->append.clock_ns;
-    double age_s = (double)(now_ns - s->rate_ns) / 1e9;
-    s->rate = (age_s > 0 ? s->rate * exp(-age_s / 10) : s->rate) + (double)batch->n / 10;
-    s->rate_ns = now_ns;
-    chassis_counter_add(b->events_in, batch->n);
-    chassis_counter_add(b->bytes_in, batch->bytes);
-    chassis_histogram_observe(b->batch_events, (double)batch->n);
-}
-
-static void stored(struct batch *batch)
-{
-    struct stream *s = batch->stream;
-    uint64_t first = batch->append.first_sequence;
-    s->readable = first + batch->n - 1;
-    s->last = s->readable > s->last ? s->readable : s->last;
-    know_sequences(batch);
-    for (uint32_t i = 0; i < batch->n; i++) {
-        if (batch->items[i].first) {
-            batch->items[i].publish->events[batch->items[i].event].sequence = first + i;
-        }
-    }
-    count(s, batch);
-    cat_readers_stored(s, batch, first);
-    for (uint32_t i = 0; i < batch->n; i++) {
-        release(s->broker, batch->items[i].publish);
-    }
-    for (uint32_t i = 0; i < batch->n_riders; i++) {
-        const struct rider *r = &batch->riders[i];
-        set_duplicate(s, r->item, s->dedupe != NULL ? cat_dedupe_sequence(s->dedupe, r->entry) : 0);
-        release(s->broker, r->item.publish);
-    }
-    if (s->phase == STREAM_OPEN) {
-        cat_retention_check(s);
-    }
-}
-
-static void on_appended(struct cat_append *append, int status, const struct chassis_error *err)
-{
-    struct batch *batch = chassis_container_of(append, struct batch, append);
-    struct stream *s = batch->stream;
-    struct cat_broker *b = s->broker;
-    chassis_list_remove(&batch->link);
-    if (s->newest == batch) {
-        s->newest = NULL;
-    }
-    if (status == 0) {
-        stored(batch);
-    } else {
-        batch_failed(batch, status, err);
-    }
-    s->n_batches--;
-    batch_give_back(b, batch);
-    if (s->n_batches == 0 && s->rebuild != NULL) {
-        cat_rebuild_go_on(s);
-    }
-    cat_stream_free_if_unused(s);
-    cat_publish_run_ready(b);
 }
 
 void cat_publish_init(struct cat_broker *b)
 {
-    b->flush.run = on_flush;
+    b->flush.run = cat_append_batches;
     b->ready_tail = &b->ready;
     b->gathering_tail = &b->gathering;
     chassis_list_init(&b->in_flight);

@@ -25,8 +25,7 @@ struct cat_reader {
     struct stream *stream; /* NULL: of all streams, or it has ended */
     struct cat_reader_options o;
     uint64_t next;
-    uint64_t
-        beyond; /* where it wanted to begin, behind the stream's end; 0 = told, or was not so */
+    uint64_t beyond; /* where it wanted to begin, behind the stream's end; 0 = no gap to report */
     bool everywhere, awake, resolved, closed, ended;
     bool orphaned; /* nobody knows it any more but who looks for its place */
     bool reading, reading_late, refused, paused;
@@ -438,7 +437,7 @@ void cat_readers_stored(struct stream *s, const struct batch *batch, uint64_t fi
         if (r->closed || !r->awake || !r->resolved || r->reading) {
             continue;
         }
-        if (r->next == first && !cat_late_full(&r->late)) {
+        if (batch != NULL && r->next == first && !cat_late_full(&r->late)) {
             give_stored(r, s, batch, first);
         } else {
             run_soon(r);
@@ -449,7 +448,8 @@ void cat_readers_stored(struct stream *s, const struct batch *batch, uint64_t fi
         if (r->closed || cat_places_find(&r->behind, s->number) != NULL) {
             continue;
         }
-        if (r->awake && !cat_late_full(&r->late) && !(r->reading && r->reads == s)) {
+        if (batch != NULL && r->awake && !cat_late_full(&r->late) &&
+            !(r->reading && r->reads == s)) {
             give_stored(r, s, batch, first);
         } else {
             cat_places_add(&r->behind, s->number, first);

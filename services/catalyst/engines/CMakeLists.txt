@@ -3,7 +3,7 @@
 add_library(catalyst_engines STATIC engines.c load.c)
 target_include_directories(catalyst_engines PUBLIC ${CMAKE_SOURCE_DIR}/services)
 target_link_libraries(catalyst_engines PRIVATE draft_options ${CMAKE_DL_LIBS}
-    PUBLIC chassis_base chassis_config chassis_log chassis_os)
+    PUBLIC catalyst_broker chassis_base chassis_config chassis_log chassis_os)
 
 function(catalyst_engine name pkg)
     pkg_check_modules(ENGINE_${name} QUIET IMPORTED_TARGET GLOBAL ${pkg})
@@ -11,7 +11,7 @@ function(catalyst_engine name pkg)
         message(STATUS "no engine '${name}': ${pkg} is not installed")
         return()
     endif()
-    add_library(catalyst-engine-${name} MODULE ${name}.c remote.c)
+    add_library(catalyst-engine-${name} MODULE ${ARGN} remote.c remote_append.c)
     set_target_properties(catalyst-engine-${name} PROPERTIES PREFIX ""
         LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/draft)
     target_include_directories(catalyst-engine-${name} PRIVATE ${CMAKE_SOURCE_DIR}/services
@@ -19,5 +19,5 @@ function(catalyst_engine name pkg)
     target_link_libraries(catalyst-engine-${name} PRIVATE draft_options
         PkgConfig::ENGINE_${name})
 endfunction()
-catalyst_engine(nats libnats)
-catalyst_engine(kafka rdkafka)
+catalyst_engine(nats libnats nats.c nats_store.c)
+catalyst_engine(kafka rdkafka kafka.c kafka_topic.c)

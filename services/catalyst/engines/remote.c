@@ -1,7 +1,4 @@
-#include "catalyst/engines/remote.h"
-
-#include <pthread.h>
-#include <stdatomic.h>
+/* An engine on another server: opening, reading and trimming, as jobs of the manager. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,55 +6,12 @@
 #include <chassis/config.h>
 
 #include "base/assert.h"
-#include "base/list.h"
+#include "catalyst/engines/remote_log.h"
 #include "os/os.h"
-
-struct engine {
-    struct cat_log_engine engine;
-    const struct cat_backend_ops *ops;
-    struct chassis_executor *loop, *storer, *manager;
-    struct chassis_logger *log;
-    char *url;
-    struct cat_backend *backend; /* the manager's; NULL until the first stream is opened */
-    unsigned n_logs;
-    void (*closed)(void *data);
-    void *closed_data;
-};
-
-struct remote_log {
-    struct cat_log log;
-    struct engine *engine;
-    struct cat_backend_stream *stream;
-    struct cat_log_state state;
-    struct chassis_list appends; /* in their order */
-    size_t pending_bytes;
-    unsigned n_jobs; /* with the storer or the manager */
-    bool closing, destroy;
-};
-
-struct cat_stored {
-    struct remote_append *append;
-};
-
-/* One append on its way: loop → storer → library's threads → loop. */
-struct remote_append {
-    struct chassis_task task, back;
-    struct chassis_list link;
-    struct remote_log *log;
-    struct cat_append *append;
-    size_t bytes;
-    bool finished;
-    _Atomic uint32_t left; /* events without an answer, and one for the storer itself */
-    pthread_mutex_t lock;  /* of the results */
-    uint64_t first_sequence;
-    int status;
-    struct chassis_error err;
-    struct cat_stored stored[]; /* one each: the library keeps the pointer */
-};
 
 enum job_kind { JOB_OPEN, JOB_READ, JOB_AT_TIME, JOB_TRIM, JOB_CLOSE };
 
-/* One errand to the manager and back. */
+/* One request to the manager and back. */
 struct job {
     struct chassis_task task, back;
     enum job_kind kind;
@@ -70,24 +24,13 @@ struct job {
     void (*found)(void *data, int status, uint64_t sequence);                         /* at_time */
     void *data;
     struct cat_read *read; /* read; NULL when cancelled */
-    uint64_t from;
-    uint32_t events_max;
+    uint64_t from, through;
+    struct cat_log_state bounds; /* read: as the servers said; `first` 0 = they did not */
     size_t bytes_max;
     struct chassis_buf events; /* read: struct cat_log_event without bytes, then the bytes, each */
     int64_t time_ns;
     uint64_t sequence; /* at_time: result; trim: through */
 };
-
-void cat_remote_name(struct chassis_view name, const char *prefix, char out[CAT_REMOTE_NAME_MAX])
-{
-    size_t n = strlen(prefix);
-    memcpy(out, prefix, n);
-    for (size_t i = 0; i < name.len && n + 1 < CAT_REMOTE_NAME_MAX; i++) {
-        char c = ((const char *)name.data)[i];
-        out[n++] = c == '.' ? '=' : c;
-    }
-    out[n] = '\0';
-}
 
 /* ---- jobs ---- */
 
@@ -96,8 +39,7 @@ static void job_back(struct chassis_task *task);
 
 static struct job *job_new(enum job_kind kind, struct engine *engine, struct remote_log *log)
 {
-    struct job *job = chassis_base_alloc(sizeof *job);
-    memset(job, 0, sizeof *job);
+    struct job *job = chassis_base_zalloc(sizeof *job);
     job->kind = kind;
     job->engine = engine;
     job->log = log;
@@ -116,7 +58,8 @@ static void job_start(struct job *job)
 static int gather(void *data, const struct cat_log_event *event)
 {
     struct job *job = data;
-    if (job->events.len > 0 && job->events.len + event->bytes.len > job->bytes_max) {
+    if (event->sequence > job->through ||
+        (job->events.len > 0 && job->events.len + event->bytes.len > job->bytes_max)) {
         return 1;
     }
     struct cat_log_event head = *event;
@@ -126,6 +69,24 @@ static int gather(void *data, const struct cat_log_event *event)
     return 0;
 }
 
+/* A read fails when the servers were restarted or drop its events meanwhile. So it is tried twice. */
+static int manage_read(struct job *job)
+{
+    const struct cat_backend_ops *ops = job->engine->ops;
+    for (int attempt = 0;; attempt++) {
+        chassis_error_clear(&job->err);
+        int rc = ops->bounds(job->log->stream, &job->bounds, &job->err);
+        if (rc != 0 || job->from < job->bounds.first || job->through > job->bounds.last ||
+            job->from > job->through) {
+            return rc;
+        }
+        rc = ops->read(job->log->stream, job->from, job->through, gather, job, &job->err);
+        if (job->events.len > 0 || attempt == 1) {
+            return job->events.len > 0 ? 0 : rc;
+        }
+    }
+}
+
 static int manage_open(struct job *job)
 {
     struct engine *engine = job->engine;
@@ -133,7 +94,6 @@ static int manage_open(struct job *job)
     if (engine->backend == NULL) {
         int rc = engine->ops->connect(engine->url, engine->log, &engine->backend, &job->err);
         if (rc != 0) {
-            chassis_config_redact_error(&job->err); /* it names the URL */
             return rc;
         }
     }
@@ -163,7 +123,7 @@ static void job_run(struct chassis_task *task)
         job->status = manage_open(job);
         break;
     case JOB_READ:
-        job->status = ops->read(stream, job->from, job->events_max, gather, job, &job->err);
+        job->status = manage_read(job);
         break;
     case JOB_AT_TIME:
         job->status = ops->at_time(stream, job->time_ns, &job->sequence, &job->err);
@@ -175,30 +135,86 @@ static void job_run(struct chassis_task *task)
         job->status = manage_close(job);
         break;
     }
+    if (job->status != 0) {
+        chassis_config_redact_error(&job->err); /* it may name the URL */
+    }
     chassis_post(job->engine->loop, &job->back);
 }
 
 /* ---- reading ---- */
+
+static void drop_before(struct remote_log *log, uint64_t first)
+{
+    struct cat_log_state *state = &log->state;
+    first = first <= state->last ? first : state->last + 1;
+    if (first <= state->first) {
+        return;
+    }
+    double kept = (double)(state->last + 1 - first) / (double)(state->last + 1 - state->first);
+    state->bytes = (uint64_t)((double)state->bytes * kept);
+    state->first = first;
+    if (log->weights.marks != NULL) {
+        cat_weights_trim(&log->weights, first);
+    }
+}
+
+int cat_remote_lost(struct remote_log *log, struct chassis_error *err)
+{
+    chassis_error_clear(err);
+    int rc = chassis_error_set(err, CHASSIS_DATA_LOSS,
+                               "backend '%s' has lost events that it had acknowledged, up to %llu: "
+                               "restart Catalyst to go on with those that are there",
+                               log->engine->ops->name, (unsigned long long)log->state.last);
+    if (!log->lost) {
+        chassis_log_error(log->engine->log, "a stream takes no more events", chassis_f_err(err));
+    }
+    log->lost = true;
+    return rc;
+}
+
+/* Why a read has no events, and where it goes on. */
+static int explain_nothing(struct job *job, uint64_t *next)
+{
+    if (job->status != 0 || job->from > job->through) {
+        return job->status;
+    }
+    if (job->through > job->bounds.last) {
+        return chassis_error_set(&job->err, CHASSIS_UNAVAILABLE,
+                                 "backend '%s' has events up to %llu only, it acknowledged %llu",
+                                 job->engine->ops->name, (unsigned long long)job->bounds.last,
+                                 (unsigned long long)job->log->state.last);
+    }
+    if (job->from >= job->bounds.first) {
+        return chassis_error_set(&job->err, CHASSIS_DATA_LOSS,
+                                 "event %llu was removed from the middle of the stream in '%s'",
+                                 (unsigned long long)job->from, job->engine->ops->name);
+    }
+    drop_before(job->log, job->bounds.first);
+    *next = job->log->state.first;
+    return chassis_error_set(&job->err, CHASSIS_NOT_FOUND,
+                             "event %llu is gone: the first kept is %llu",
+                             (unsigned long long)job->from, (unsigned long long)*next);
+}
 
 static void give_events(struct job *job)
 {
     struct cat_read *read = job->read;
     const uint8_t *at = job->events.data, *end = at + job->events.len;
     uint64_t next = job->from;
-    int status = job->status;
+    int status = job->events.len == 0 ? explain_nothing(job, &next) : 0;
     while (at < end) {
         struct cat_log_event event;
         memcpy(&event, at, sizeof event);
         event.bytes.data = at + sizeof event;
         at += sizeof event + event.bytes.len;
-        if (read->event(read, &event) != 0) {
-            status = 0;
-            break;
-        }
-        next = event.sequence + 1;
+        int stop = read->event(read, &event);
         if (job->read == NULL) { /* cancelled by the reader itself */
             return;
         }
+        if (stop != 0) {
+            break;
+        }
+        next = event.sequence + 1;
     }
     read->engine = NULL;
     read->done(read, status, next, status != 0 ? &job->err : NULL);
@@ -210,7 +226,8 @@ static void log_read(struct cat_log *base, struct cat_read *read)
     struct job *job = job_new(JOB_READ, log->engine, log);
     job->read = read;
     job->from = read->from;
-    job->events_max = read->events_max;
+    job->through = read->from + read->events_max - 1;
+    job->through = job->through < log->state.readable ? job->through : log->state.readable;
     job->bytes_max = read->bytes_max;
     read->engine = job;
     job_start(job);
@@ -241,128 +258,27 @@ static struct cat_log_state log_state(struct cat_log *base)
     return ((struct remote_log *)base)->state;
 }
 
+static uint64_t log_at_bytes(struct cat_log *base, uint64_t bytes_max)
+{
+    struct remote_log *log = (struct remote_log *)base;
+    const struct cat_log_state *state = &log->state;
+    if (log->weights.marks == NULL) {
+        cat_weights_init(&log->weights, state->first, state->last, state->bytes, bytes_max / 32);
+    }
+    uint64_t sequence = cat_weights_at(&log->weights, bytes_max);
+    return sequence > state->first ? sequence : state->first;
+}
+
 static void log_trim(struct cat_log *base, uint64_t through)
 {
     struct remote_log *log = (struct remote_log *)base;
     if (through < log->state.first) {
         return;
     }
-    uint64_t events = log->state.last + 1 - log->state.first;
-    uint64_t gone = through + 1 - log->state.first;
-    log->state.bytes -= events == 0 ? 0
-                                    : (uint64_t)((double)log->state.bytes / (double)events *
-                                                 (double)(gone < events ? gone : events));
-    log->state.first = through + 1;
+    drop_before(log, through + 1);
     struct job *job = job_new(JOB_TRIM, log->engine, log);
-    job->sequence = through;
+    job->sequence = log->state.first - 1;
     job_start(job);
-}
-
-/* ---- appending ---- */
-
-static void append_put(struct remote_append *ra)
-{
-    if (atomic_fetch_sub_explicit(&ra->left, 1, memory_order_acq_rel) == 1) {
-        chassis_post(ra->log->engine->loop, &ra->back);
-    }
-}
-
-void cat_remote_stored(struct cat_stored *stored, uint64_t sequence, int status, const char *text)
-{
-    struct remote_append *ra = stored->append;
-    pthread_mutex_lock(&ra->lock);
-    if (status != 0 && ra->status == 0) {
-        ra->status = chassis_error_set(&ra->err, status, "%s", text);
-    } else if (status == 0 && (ra->first_sequence == 0 || sequence < ra->first_sequence)) {
-        ra->first_sequence = sequence;
-    }
-    pthread_mutex_unlock(&ra->lock);
-    append_put(ra);
-}
-
-static void append_store(struct chassis_task *task)
-{
-    struct remote_append *ra = (struct remote_append *)task;
-    const struct cat_backend_ops *ops = ra->log->engine->ops;
-    for (uint32_t i = 0; i < ra->append->n_events; i++) {
-        ra->stored[i].append = ra;
-        ops->store(ra->log->stream, ra->append->events[i], ra->append->time_ns, &ra->stored[i]);
-    }
-    if (ops->flush != NULL) {
-        ops->flush(ra->log->stream);
-    }
-    append_put(ra);
-}
-
-static void log_release(struct remote_log *log);
-
-static void append_finish(struct remote_append *ra)
-{
-    struct remote_log *log = ra->log;
-    struct cat_append *append = ra->append;
-    chassis_list_remove(&ra->link);
-    log->pending_bytes -= ra->bytes;
-    if (ra->status == 0) {
-        uint64_t last = ra->first_sequence + append->n_events - 1;
-        append->first_sequence = ra->first_sequence;
-        if (last > log->state.last) {
-            log->state.last = log->state.readable = last;
-            log->state.last_time_ns = append->time_ns;
-        }
-        log->state.bytes += ra->bytes;
-    } else {
-        chassis_error_wrap(&ra->err, "some of %u events may have been stored", append->n_events);
-    }
-    append->appended(append, ra->status, ra->status != 0 ? &ra->err : NULL);
-    pthread_mutex_destroy(&ra->lock);
-    free(ra);
-    log->n_jobs--;
-}
-
-static void append_back(struct chassis_task *task)
-{
-    struct remote_append *ra =
-        (struct remote_append *)((char *)task - offsetof(struct remote_append, back));
-    struct remote_log *log = ra->log;
-    ra->finished = true;
-    while (!chassis_list_empty(&log->appends)) {
-        ra = chassis_list_entry(log->appends.next, struct remote_append, link);
-        if (!ra->finished) {
-            return;
-        }
-        append_finish(ra);
-    }
-    log_release(log);
-}
-
-static int log_append(struct cat_log *base, struct cat_append *append, struct chassis_error *err)
-{
-    struct remote_log *log = (struct remote_log *)base;
-    size_t bytes = 0;
-    for (uint32_t i = 0; i < append->n_events; i++) {
-        bytes += append->events[i].len;
-    }
-    if (log->pending_bytes > 0 && log->pending_bytes + bytes > CAT_REMOTE_PENDING_MAX) {
-        return chassis_error_set(err, CHASSIS_BUSY,
-                                 "%zu bytes of events wait for the backend '%s': try again later",
-                                 log->pending_bytes, log->engine->ops->name);
-    }
-    struct remote_append *ra =
-        chassis_base_alloc(sizeof *ra + append->n_events * sizeof ra->stored[0]);
-    memset(ra, 0, sizeof *ra);
-    ra->task.run = append_store;
-    ra->back.run = append_back;
-    ra->log = log;
-    ra->append = append;
-    ra->bytes = bytes;
-    atomic_init(&ra->left, append->n_events + 1);
-    pthread_mutex_init(&ra->lock, NULL);
-    chassis_list_append(&log->appends, &ra->link);
-    log->pending_bytes += bytes;
-    log->n_jobs++;
-    append->first_sequence = 0;
-    chassis_post(log->engine->storer, &ra->task);
-    return 0;
 }
 
 /* ---- life ---- */
@@ -384,8 +300,7 @@ static void engine_release(struct engine *engine)
     closed(data);
 }
 
-/* The stream is closed there when nothing of it is under way any more. */
-static void log_release(struct remote_log *log)
+void cat_remote_release(struct remote_log *log)
 {
     if (log->closing && log->n_jobs == 0) {
         job_start(job_new(JOB_CLOSE, log->engine, log));
@@ -395,6 +310,7 @@ static void log_release(struct remote_log *log)
 static void log_gone(struct remote_log *log)
 {
     struct engine *engine = log->engine;
+    cat_weights_fini(&log->weights);
     free(log);
     engine->n_logs--;
     engine_release(engine);
@@ -404,7 +320,7 @@ static void log_close(struct cat_log *base)
 {
     struct remote_log *log = (struct remote_log *)base;
     log->closing = true;
-    log_release(log);
+    cat_remote_release(log);
 }
 
 static void log_destroy(struct cat_log *base)
@@ -414,11 +330,12 @@ static void log_destroy(struct cat_log *base)
 }
 
 static const struct cat_log_ops log_ops = {
-    .append = log_append,
+    .append = cat_remote_append,
     .read = log_read,
     .cancel = log_cancel,
     .at_time = log_at_time,
     .state = log_state,
+    .at_bytes = log_at_bytes,
     .trim = log_trim,
     .close = log_close,
     .destroy = log_destroy,
@@ -466,7 +383,7 @@ static void job_back(struct chassis_task *task)
     if (gone) {
         log_gone(log);
     } else {
-        log_release(log);
+        cat_remote_release(log);
     }
 }
 
@@ -476,8 +393,7 @@ static void engine_open(struct cat_log_engine *base, const struct cat_log_option
                         void *data)
 {
     struct engine *engine = (struct engine *)base;
-    struct remote_log *log = chassis_base_alloc(sizeof *log);
-    memset(log, 0, sizeof *log);
+    struct remote_log *log = chassis_base_zalloc(sizeof *log);
     log->log.ops = &log_ops;
     log->engine = engine;
     chassis_list_init(&log->appends);
@@ -485,7 +401,7 @@ static void engine_open(struct cat_log_engine *base, const struct cat_log_option
     struct job *job = job_new(JOB_OPEN, engine, log);
     job->opened = opened;
     job->data = data;
-    cat_remote_name(options->name, "draft-", job->name);
+    snprintf(job->name, sizeof job->name, "%.*s", CHASSIS_VIEW_ARG(options->name));
     job_start(job);
 }
 
@@ -508,8 +424,7 @@ int cat_remote_open(const struct cat_backend_ops *ops,
                                  "engine '%s' is of version %d, the service of version %u",
                                  ops->name, CAT_ENGINE_PLUGIN_VERSION, options->version);
     }
-    struct engine *engine = chassis_base_alloc(sizeof *engine);
-    memset(engine, 0, sizeof *engine);
+    struct engine *engine = chassis_base_zalloc(sizeof *engine);
     engine->engine = (struct cat_log_engine){.ops = &engine_ops, .name = ops->name};
     engine->ops = ops;
     engine->loop = options->loop;

@@ -105,8 +105,10 @@ static void close_engine(void *data)
 
 static void engine_opened(const char *name, const char *url)
 {
-    const struct cat_engine_plugin_options options = {
-        .version = CAT_ENGINE_PLUGIN_VERSION, .url = url, .loop = loop};
+    const struct cat_engine_plugin_options options = {.version = CAT_ENGINE_PLUGIN_VERSION,
+                                                      .url = url,
+                                                      .loop = loop,
+                                                      .log = chassis_log_module("engine")};
     struct chassis_error err = {0};
     if (cat_engine_load(ENGINES_DIRECTORY, chassis_view_str(name), &options, &engine, &err) != 0) {
         fail_msg("%s", err.text);

@@ -1,0 +1,225 @@
+/* Batches on their way through an engine: one append for each stream at the end of a loop iteration,
+ * and what its answer means for producers, readers and dedupe. */
+#include <math.h>
+
+#include "catalyst/broker/internal.h"
+#include "catalyst/broker/rebuild.h"
+
+static void on_appended(struct cat_append *append, int status, const struct chassis_error *err);
+
+static void batch_failed(struct batch *batch, int status, const struct chassis_error *err)
+{
+    struct stream *s = batch->stream;
+    s->n_failures++;
+    for (uint32_t i = batch->n; i-- > 0;) { /* the newest first: the ring shrinks again */
+        if (batch->entries[i] != 0 && s->dedupe != NULL) {
+            cat_dedupe_remove(s->dedupe, batch->entries[i]);
+        }
+    }
+    for (uint32_t i = 0; i < batch->n; i++) {
+        cat_fail_event(s->broker, batch->items[i], status, err);
+        cat_publish_unref(s->broker, batch->items[i].publish);
+    }
+    for (uint32_t i = 0; i < batch->n_riders; i++) {
+        cat_fail_event(s->broker, batch->riders[i].item, status, err);
+        cat_publish_unref(s->broker, batch->riders[i].item.publish);
+    }
+}
+
+static void know_sequences(struct batch *batch)
+{
+    struct stream *s = batch->stream;
+    for (uint32_t i = 0; i < batch->n && s->dedupe != NULL; i++) {
+        if (batch->entries[i] != 0) {
+            cat_dedupe_set_sequence(s->dedupe, batch->entries[i], batch->append.first_sequence + i);
+        }
+    }
+}
+
+static struct fingerprint identify(const struct cat_append *append, uint32_t i)
+{
+    static const uint8_t key[16];
+    struct item item = ((const struct batch *)append)->items[i];
+    const struct cat_event *event = &item.publish->events[item.event].event;
+    return cat_dedupe_fingerprint(key, event->source, event->id);
+}
+
+static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
+{
+    struct stream *s = batch->stream;
+    struct cat_broker *b = s->broker;
+    struct chassis_error err = {0};
+    int rc = s->phase == STREAM_OPEN ? 0 : cat_stream_not_found(stream_name(s), &err);
+    s->gathering = NULL;
+    batch->append.events = batch->views;
+    batch->append.marks = batch->marks;
+    batch->append.n_events = batch->n;
+    batch->append.time_ns = wall_ns;
+    batch->append.clock_ns = now_ns;
+    batch->append.first_sequence = 0;
+    batch->append.dedupe_ms = s->config->is.dedupe_ms;
+    batch->append.identify = identify;
+    batch->append.results = NULL;
+    batch->append.appended = on_appended;
+    rc = rc == 0 ? s->log->ops->append(s->log, &batch->append, &err) : rc;
+    if (rc < 0) {
+        batch_failed(batch, rc, &err);
+        cat_batch_give_back(b, batch);
+        if (s->n_batches == 0 && s->rebuild != NULL) {
+            cat_rebuild_go_on(s);
+        }
+        if (rc == CHASSIS_NO_SPACE) {
+            cat_retention_flush(b);
+        }
+        cat_stream_free_if_unused(s);
+        return;
+    }
+    s->n_batches++;
+    s->newest = batch;
+    chassis_list_append(&b->in_flight, &batch->link);
+    if (batch->append.first_sequence != 0) {
+        s->last = batch->append.first_sequence + batch->n - 1;
+        know_sequences(batch);
+    }
+}
+
+void cat_append_batches(struct chassis_task *task)
+{
+    struct cat_broker *b = chassis_container_of(task, struct cat_broker, flush);
+    int64_t now_ns = broker_now(b), wall_ns = now_ns + cat_clock_set(&b->clock);
+    struct batch *batch = b->gathering;
+    b->turn_ns = 0;
+    b->gathering = NULL;
+    b->gathering_tail = &b->gathering;
+    for (struct batch *next; batch != NULL; batch = next) {
+        next = batch->next;
+        batch_append(batch, now_ns, wall_ns);
+    }
+    cat_publish_run_ready(b);
+}
+
+/* ---- stored ---- */
+
+static void count(struct stream *s, int64_t now_ns, uint32_t n, size_t bytes)
+{
+    struct cat_broker *b = s->broker;
+    double age_s = (double)(now_ns - s->rate_ns) / 1e9;
+    s->rate = (age_s > 0 ? s->rate * exp(-age_s / 10) : s->rate) + (double)n / 10;
+    s->rate_ns = now_ns;
+    chassis_counter_add(b->events_in, n);
+    chassis_counter_add(b->bytes_in, bytes);
+    chassis_histogram_observe(b->batch_events, (double)n);
+}
+
+static void stored_in_a_row(struct batch *batch)
+{
+    struct stream *s = batch->stream;
+    uint64_t first = batch->append.first_sequence;
+    s->readable = first + batch->n - 1;
+    s->last = s->readable > s->last ? s->readable : s->last;
+    know_sequences(batch);
+    for (uint32_t i = 0; i < batch->n; i++) {
+        if (batch->items[i].first) {
+            batch->items[i].publish->events[batch->items[i].event].sequence = first + i;
+        }
+    }
+    count(s, batch->append.clock_ns, batch->n, batch->bytes);
+    cat_readers_stored(s, batch, first);
+}
+
+/* Only its size is the event's own fault. */
+static void refuse(struct cat_broker *b, struct item item, const struct chassis_error *err)
+{
+    if (err->code == CHASSIS_TOO_LARGE) {
+        cat_refuse_event(b, item, err->code, err->text);
+    } else {
+        cat_fail_event(b, item, err->code, err);
+    }
+}
+
+/* Another server refused some events, had some already, or has more than it acknowledged. */
+static void stored_one_by_one(struct batch *batch)
+{
+    struct stream *s = batch->stream;
+    uint64_t first = s->readable + 1;
+    uint32_t n = 0;
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < batch->n; i++) {
+        const struct cat_append_result *result = &batch->append.results[i];
+        struct item item = batch->items[i];
+        bool noted = batch->entries[i] != 0 && s->dedupe != NULL;
+        if (result->err != NULL) {
+            s->n_failures++;
+            refuse(s->broker, item, result->err);
+        } else if (result->duplicate) {
+            cat_publish_duplicate(s, item, result->sequence);
+        } else if (item.first) {
+            item.publish->events[item.event].sequence = result->sequence;
+        }
+        if (noted && result->err != NULL) {
+            cat_dedupe_remove(s->dedupe, batch->entries[i]);
+        } else if (noted) {
+            cat_dedupe_set_sequence(s->dedupe, batch->entries[i], result->sequence);
+        }
+        n += result->sequence >= first;
+        bytes += result->sequence >= first ? batch->views[i].len : 0;
+    }
+    if (s->phase == STREAM_OPEN) {
+        s->last = s->readable = s->log->ops->state(s->log).readable;
+        s->dedupe_stale |= s->readable + 1 - first > n; /* it does not know the others */
+        count(s, batch->append.clock_ns, n, bytes);
+        cat_readers_stored(s, NULL, first);
+    }
+}
+
+static void stored(struct batch *batch)
+{
+    struct stream *s = batch->stream;
+    if (batch->append.results != NULL) {
+        stored_one_by_one(batch);
+    } else {
+        stored_in_a_row(batch);
+    }
+    for (uint32_t i = 0; i < batch->n; i++) {
+        cat_publish_unref(s->broker, batch->items[i].publish);
+    }
+    for (uint32_t i = 0; i < batch->n_riders; i++) {
+        const struct rider *r = &batch->riders[i];
+        if (r->n_failures != s->n_failures) {
+            struct chassis_error err = {0};
+            chassis_error_set(&err, CHASSIS_UNAVAILABLE,
+                              "it repeats an event that may not have been stored: send it again");
+            refuse(s->broker, r->item, &err);
+        } else {
+            cat_publish_duplicate(s, r->item,
+                                  s->dedupe != NULL ? cat_dedupe_sequence(s->dedupe, r->entry) : 0);
+        }
+        cat_publish_unref(s->broker, r->item.publish);
+    }
+    if (s->phase == STREAM_OPEN) {
+        cat_retention_check(s);
+    }
+}
+
+static void on_appended(struct cat_append *append, int status, const struct chassis_error *err)
+{
+    struct batch *batch = chassis_container_of(append, struct batch, append);
+    struct stream *s = batch->stream;
+    struct cat_broker *b = s->broker;
+    chassis_list_remove(&batch->link);
+    if (s->newest == batch) {
+        s->newest = NULL;
+    }
+    if (status == 0 || append->results != NULL) {
+        stored(batch);
+    } else {
+        batch_failed(batch, status, err);
+    }
+    s->n_batches--;
+    cat_batch_give_back(b, batch);
+    if (s->n_batches == 0 && s->rebuild != NULL) {
+        cat_rebuild_go_on(s);
+    }
+    cat_stream_free_if_unused(s);
+    cat_publish_run_ready(b);
+}

@@ -1,0 +1,230 @@
+#include "catalyst/engines/kafka_topic.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/hash.h"
+
+enum { N_SETTINGS = 4, ELECTION_PAUSE_MS = 100 };
+
+/* Catalyst alone removes events. */
+static const char *const settings[N_SETTINGS][2] = {
+    {"retention.ms", "-1"},
+    {"retention.bytes", "-1"},
+    {"cleanup.policy", "delete"},
+    {"max.message.bytes", KAFKA_MESSAGE_BYTES_MAX},
+};
+
+/* One request of the admin API. */
+struct request {
+    rd_kafka_queue_t *queue;
+    rd_kafka_AdminOptions_t *options;
+    rd_kafka_event_t *answer;
+};
+
+/* `broker` -1: the library chooses. */
+static struct request request_begin(rd_kafka_t *rk, int32_t broker)
+{
+    char text[256];
+    struct request r = {.queue = rd_kafka_queue_new(rk),
+                        .options = rd_kafka_AdminOptions_new(rk, RD_KAFKA_ADMIN_OP_ANY)};
+    rd_kafka_AdminOptions_set_request_timeout(r.options, KAFKA_ANSWER_MS, text, sizeof text);
+    rd_kafka_AdminOptions_set_operation_timeout(r.options, KAFKA_ANSWER_MS / 2, text, sizeof text);
+    if (broker >= 0) {
+        rd_kafka_AdminOptions_set_broker(r.options, broker, text, sizeof text);
+    }
+    return r;
+}
+
+static rd_kafka_resp_err_t request_wait(struct request *r)
+{
+    r->answer = rd_kafka_queue_poll(r->queue, 2 * KAFKA_ANSWER_MS);
+    return r->answer != NULL ? rd_kafka_event_error(r->answer) : RD_KAFKA_RESP_ERR__TIMED_OUT;
+}
+
+static rd_kafka_resp_err_t request_end(struct request *r, rd_kafka_resp_err_t error)
+{
+    rd_kafka_event_destroy(r->answer);
+    rd_kafka_AdminOptions_destroy(r->options);
+    rd_kafka_queue_destroy(r->queue);
+    return error;
+}
+
+static rd_kafka_resp_err_t find_leader(rd_kafka_t *rk, const char *name, int32_t *ret_leader)
+{
+    const rd_kafka_metadata_t *metadata = NULL;
+    rd_kafka_topic_t *topic = rd_kafka_topic_new(rk, name, NULL);
+    rd_kafka_resp_err_t error = rd_kafka_metadata(rk, 0, topic, &metadata, KAFKA_ANSWER_MS);
+    rd_kafka_topic_destroy(topic);
+    if (error != 0) {
+        return error;
+    }
+    error = metadata->topic_cnt > 0 ? metadata->topics[0].err : RD_KAFKA_RESP_ERR__BAD_MSG;
+    bool has_partition = error == 0 && metadata->topics[0].partition_cnt > 0;
+    *ret_leader = has_partition ? metadata->topics[0].partitions[0].leader : -1;
+    rd_kafka_metadata_destroy(metadata);
+    return error == 0 && *ret_leader < 0 ? RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE : error;
+}
+
+static rd_kafka_resp_err_t create(rd_kafka_t *rk, const char *name)
+{
+    char text[256];
+    size_t n = 0;
+    int32_t leader;
+    struct request r = request_begin(rk, -1);
+    rd_kafka_NewTopic_t *topic = rd_kafka_NewTopic_new(name, 1, -1, text, sizeof text);
+    for (size_t i = 0; i < N_SETTINGS; i++) {
+        rd_kafka_NewTopic_set_config(topic, settings[i][0], settings[i][1]);
+    }
+    rd_kafka_CreateTopics(rk, &topic, 1, r.options, r.queue);
+    rd_kafka_NewTopic_destroy(topic);
+    rd_kafka_resp_err_t error = request_wait(&r);
+    if (error == 0) {
+        const rd_kafka_topic_result_t **results = rd_kafka_CreateTopics_result_topics(r.answer, &n);
+        error = n > 0 ? rd_kafka_topic_result_error(results[0]) : error;
+    }
+    /* Brokers learn of a new topic one after the other. */
+    for (int ms = 0; error == 0 && ms < KAFKA_ANSWER_MS; ms += ELECTION_PAUSE_MS) {
+        rd_kafka_resp_err_t found = find_leader(rk, name, &leader);
+        if (found != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART &&
+            found != RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE) {
+            break;
+        }
+        rd_kafka_event_destroy(rd_kafka_queue_poll(r.queue, ELECTION_PAUSE_MS));
+    }
+    return request_end(&r, error);
+}
+
+/* AlterConfigs resets what it does not name, so the topic's other settings go into `wanted`, too.
+ * True if something changes. */
+static bool merge_settings(const rd_kafka_ConfigResource_t *now, rd_kafka_ConfigResource_t *wanted)
+{
+    size_t n = 0;
+    bool changes = false;
+    const rd_kafka_ConfigEntry_t **entries = rd_kafka_ConfigResource_configs(now, &n);
+    for (size_t i = 0; i < n; i++) {
+        const char *name = rd_kafka_ConfigEntry_name(entries[i]);
+        const char *value = rd_kafka_ConfigEntry_value(entries[i]);
+        bool set =
+            rd_kafka_ConfigEntry_source(entries[i]) == RD_KAFKA_CONFIG_SOURCE_DYNAMIC_TOPIC_CONFIG;
+        for (size_t k = 0; k < N_SETTINGS; k++) {
+            if (strcmp(name, settings[k][0]) == 0) {
+                changes |= value == NULL || strcmp(value, settings[k][1]) != 0;
+                value = settings[k][1];
+                set = true;
+            }
+        }
+        if (set && value != NULL) {
+            rd_kafka_ConfigResource_set_config(wanted, name, value);
+        }
+    }
+    return changes;
+}
+
+static rd_kafka_resp_err_t alter(rd_kafka_t *rk, int32_t broker, rd_kafka_ConfigResource_t *wanted)
+{
+    size_t n = 0;
+    struct request r = request_begin(rk, broker);
+    rd_kafka_AlterConfigs(rk, &wanted, 1, r.options, r.queue);
+    rd_kafka_resp_err_t error = request_wait(&r);
+    if (error == 0) {
+        const rd_kafka_ConfigResource_t **results =
+            rd_kafka_AlterConfigs_result_resources(r.answer, &n);
+        error = n > 0 ? rd_kafka_ConfigResource_error(results[0]) : error;
+    }
+    return request_end(&r, error);
+}
+
+static rd_kafka_resp_err_t configure(rd_kafka_t *rk, int32_t broker, const char *name)
+{
+    size_t n = 0;
+    struct request r = request_begin(rk, broker);
+    rd_kafka_ConfigResource_t *wanted = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_TOPIC, name);
+    rd_kafka_DescribeConfigs(rk, &wanted, 1, r.options, r.queue);
+    rd_kafka_resp_err_t error = request_wait(&r);
+    if (error == 0) {
+        const rd_kafka_ConfigResource_t **now =
+            rd_kafka_DescribeConfigs_result_resources(r.answer, &n);
+        error = n > 0 ? rd_kafka_ConfigResource_error(now[0]) : RD_KAFKA_RESP_ERR__BAD_MSG;
+        if (error == 0 && merge_settings(now[0], wanted)) {
+            error = alter(rk, broker, wanted);
+        }
+    }
+    rd_kafka_ConfigResource_destroy(wanted);
+    return request_end(&r, error);
+}
+
+/* Kafka refuses a topic whose name differs from another only in '.' and '_'. Such a stream gets its
+ * second name. No first name looks like it, because no stream's name begins with '-'. */
+static void name_topic(const char *stream, bool second, char out[CAT_REMOTE_NAME_MAX])
+{
+    if (second) {
+        snprintf(out, CAT_REMOTE_NAME_MAX, "draft--%.200s-%016" PRIx64, stream,
+                 chassis_fnv1a(stream, strlen(stream)));
+    } else {
+        snprintf(out, CAT_REMOTE_NAME_MAX, "draft-%.200s", stream);
+    }
+}
+
+rd_kafka_resp_err_t cat_kafka_topic_open(rd_kafka_t *rk, const char *stream,
+                                         struct chassis_logger *log,
+                                         char ret_topic[CAT_REMOTE_NAME_MAX])
+{
+    int32_t leader = -1;
+    rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART;
+    int n_names = strpbrk(stream, "._") != NULL ? 2 : 1;
+    for (int i = 0; i < n_names && error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART; i++) {
+        name_topic(stream, i == 1, ret_topic);
+        error = find_leader(rk, ret_topic, &leader);
+    }
+    if (error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART) {
+        error = RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION;
+        for (int i = 0; i < n_names && error == RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION; i++) {
+            name_topic(stream, i == 1, ret_topic);
+            error = create(rk, ret_topic);
+        }
+        return error;
+    }
+    rd_kafka_resp_err_t unset = error == 0 ? configure(rk, leader, ret_topic) : 0;
+    if (unset != 0) {
+        chassis_log_warn(log,
+                         "Kafka may remove events by itself: set retention.ms and retention.bytes "
+                         "of the topic to -1",
+                         chassis_f_str("topic", ret_topic),
+                         chassis_f_str("error", rd_kafka_err2str(unset)));
+    }
+    return error;
+}
+
+rd_kafka_resp_err_t cat_kafka_topic_trim(rd_kafka_t *rk, const char *topic, int64_t offset)
+{
+    struct request r = request_begin(rk, -1);
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
+    rd_kafka_topic_partition_list_add(list, topic, KAFKA_PARTITION)->offset = offset;
+    rd_kafka_DeleteRecords_t *records = rd_kafka_DeleteRecords_new(list);
+    rd_kafka_DeleteRecords(rk, &records, 1, r.options, r.queue);
+    rd_kafka_DeleteRecords_destroy(records);
+    rd_kafka_topic_partition_list_destroy(list);
+    rd_kafka_resp_err_t error = request_wait(&r);
+    if (error == 0) {
+        const rd_kafka_topic_partition_list_t *done =
+            rd_kafka_DeleteRecords_result_offsets(r.answer);
+        error = done->cnt > 0 ? done->elems[0].err : error;
+    }
+    return request_end(&r, error);
+}
+
+rd_kafka_resp_err_t cat_kafka_topic_delete(rd_kafka_t *rk, const char *topic)
+{
+    size_t n = 0;
+    struct request r = request_begin(rk, -1);
+    rd_kafka_DeleteTopic_t *which = rd_kafka_DeleteTopic_new(topic);
+    rd_kafka_DeleteTopics(rk, &which, 1, r.options, r.queue);
+    rd_kafka_DeleteTopic_destroy(which);
+    rd_kafka_resp_err_t error = request_wait(&r);
+    if (error == 0) {
+        const rd_kafka_topic_result_t **results = rd_kafka_DeleteTopics_result_topics(r.answer, &n);
+        error = n > 0 ? rd_kafka_topic_result_error(results[0]) : error;
+    }
+    return request_end(&r, error == RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART ? 0 : error);
+}

@@ -1,0 +1,254 @@
+#include "catalyst/engines/nats_store.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/assert.h"
+
+enum {
+    UNANSWERED_MAX = 1 << 20, /* messages; remote_append.c bounds the bytes */
+    ANSWER_MS = 5000,
+    RECONNECT_MS = 250,
+    PING_MS = 10000, /* two without an answer end the connection */
+};
+
+/* A message whose answer is awaited: the library gives the message back, not whose it was. */
+struct waiting {
+    struct waiting *next;
+    const natsMsg *message;
+    struct cat_stored *stored;
+};
+
+static int status_from_nats(natsStatus status)
+{
+    switch ((int)status) { /* most of the others mean that the servers are not there */
+    case NATS_OK:
+        return 0;
+    case NATS_TIMEOUT:
+        return CHASSIS_DEADLINE_EXCEEDED;
+    case NATS_MAX_PAYLOAD:
+        return CHASSIS_TOO_LARGE;
+    case NATS_INVALID_ARG:
+        return CHASSIS_INVALID_ARGUMENT;
+    case NATS_NOT_PERMITTED:
+    case NATS_CONNECTION_AUTH_FAILED:
+        return CHASSIS_PERMISSION_DENIED;
+    case NATS_INSUFFICIENT_BUFFER:
+        return CHASSIS_BUSY;
+    default:
+        return CHASSIS_UNAVAILABLE;
+    }
+}
+
+int cat_nats_failed(natsStatus status, struct chassis_error *err, const char *what,
+                    const char *name)
+{
+    const char *last = nats_GetLastError(NULL);
+    return chassis_error_set(err, status_from_nats(status), "%s '%s': %s%s%s", what, name,
+                             natsStatus_GetText(status), last != NULL ? ": " : "",
+                             last != NULL ? last : "");
+}
+
+/* ---- answers ---- */
+
+static struct waiting **bucket(struct cat_backend *backend, const natsMsg *message)
+{
+    return &backend->waiting[((uintptr_t)message >> 5) % WAITING];
+}
+
+static void wait_for(struct cat_backend *backend, const natsMsg *message, struct cat_stored *stored)
+{
+    struct waiting *w = chassis_base_alloc(sizeof *w);
+    pthread_mutex_lock(&backend->lock);
+    struct waiting **head = bucket(backend, message);
+    *w = (struct waiting){.next = *head, .message = message, .stored = stored};
+    *head = w;
+    pthread_mutex_unlock(&backend->lock);
+}
+
+static struct cat_stored *answered(struct cat_backend *backend, const natsMsg *message)
+{
+    struct cat_stored *stored = NULL;
+    pthread_mutex_lock(&backend->lock);
+    for (struct waiting **at = bucket(backend, message); *at != NULL; at = &(*at)->next) {
+        if ((*at)->message == message) {
+            struct waiting *w = *at;
+            stored = w->stored;
+            *at = w->next;
+            free(w);
+            break;
+        }
+    }
+    pthread_mutex_unlock(&backend->lock);
+    return stored;
+}
+
+static void on_answer(jsCtx *js, natsMsg *message, jsPubAck *ack, jsPubAckErr *error, void *closure)
+{
+    struct cat_stored *stored = answered(closure, message);
+    if (stored != NULL && ack != NULL) {
+        cat_remote_stored(stored, ack->Sequence, ack->Duplicate);
+    } else if (stored != NULL) {
+        bool too_large = error->ErrCode == JSStreamMessageExceedsMaximumErr;
+        cat_remote_failed(stored, too_large ? CHASSIS_TOO_LARGE : status_from_nats(error->Err),
+                          error->ErrText);
+    }
+    natsMsg_Destroy(message);
+}
+
+/* The library gives no answer on a closed connection, not even a timeout. */
+static void on_closed(natsConnection *nats, void *closure)
+{
+    struct connection *c = closure;
+    struct cat_backend *backend = c->backend;
+    pthread_mutex_lock(&backend->lock);
+    for (size_t i = 0; c == &backend->storing && i < WAITING; i++) {
+        while (backend->waiting[i] != NULL) {
+            struct waiting *w = backend->waiting[i];
+            backend->waiting[i] = w->next;
+            cat_remote_failed(w->stored, CHASSIS_UNAVAILABLE, "the connection was closed");
+            free(w);
+        }
+    }
+    pthread_mutex_unlock(&backend->lock);
+    sem_post(&c->closed);
+}
+
+/* ---- connections ---- */
+
+static natsStatus set_servers(natsOptions *options, const char *list)
+{
+    char *copy = chassis_base_strdup(list), *rest = NULL;
+    const char **urls = chassis_base_alloc((strlen(list) + 1) * sizeof *urls);
+    int n = 0;
+    for (char *url = copy; (url = strtok_r(url, ", \t\n", &rest)) != NULL; url = NULL) {
+        urls[n++] = url;
+    }
+    natsStatus status = n > 0 ? natsOptions_SetServers(options, urls, n) : NATS_ADDRESS_MISSING;
+    free(urls);
+    free(copy);
+    return status;
+}
+
+static natsStatus connect_anew(struct connection *c)
+{
+    natsOptions *options = NULL;
+    natsStatus status = natsOptions_Create(&options);
+    status = status == NATS_OK ? set_servers(options, c->backend->url) : status;
+    if (status == NATS_OK) {
+        sem_init(&c->closed, 0, 0);
+        natsOptions_SetClosedCB(options, on_closed, c);
+        natsOptions_SetMaxReconnect(options, -1);
+        natsOptions_SetReconnectWait(options, RECONNECT_MS);
+        natsOptions_SetPingInterval(options, PING_MS);
+        natsOptions_SetWriteDeadline(options, PING_MS);
+        natsOptions_SetName(options, "catalyst");
+        status = natsConnection_Connect(&c->nats, options);
+    }
+    natsOptions_Destroy(options);
+    jsOptions js;
+    jsOptions_Init(&js);
+    js.PublishAsync.MaxPending = UNANSWERED_MAX;
+    js.PublishAsync.AckHandler = on_answer;
+    js.PublishAsync.AckHandlerClosure = c->backend;
+    return status == NATS_OK ? natsConnection_JetStream(&c->js, c->nats, &js) : status;
+}
+
+void cat_nats_close(struct connection *c)
+{
+    if (c->nats == NULL) {
+        return;
+    }
+    natsConnection_Close(c->nats);
+    while (sem_wait(&c->closed) != 0) {
+    }
+    jsCtx_Destroy(c->js);
+    natsConnection_Destroy(c->nats);
+    c->js = NULL;
+    c->nats = NULL;
+}
+
+static int64_t now_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+int cat_nats_ready(struct connection *c, struct chassis_error *err)
+{
+    if (c->js != NULL && !natsConnection_IsClosed(c->nats)) {
+        return 0;
+    }
+    cat_nats_close(c);
+    if (now_ms() >= c->next_attempt_ms) {
+        natsStatus status = connect_anew(c);
+        if (status == NATS_OK) {
+            return 0;
+        }
+        chassis_error_clear(&c->err);
+        cat_nats_failed(status, &c->err, "connect to", c->backend->url);
+        c->next_attempt_ms = now_ms() + RECONNECT_MS;
+    }
+    *err = c->err;
+    return err->code;
+}
+
+/* ---- storing ---- */
+
+/* JetStream's duplicate window follows the stream's. If the servers refuse that, theirs stays. */
+int cat_nats_prepare(struct cat_backend_stream *stream, const struct cat_append *append,
+                     struct chassis_error *err)
+{
+    struct connection *c = &stream->backend->storing;
+    uint64_t wanted_ms = append->dedupe_ms;
+    jsStreamInfo *info = NULL;
+    int rc = cat_nats_ready(c, err);
+    if (rc != 0 || wanted_ms == 0 || wanted_ms == stream->window_ms ||
+        wanted_ms == stream->asked_ms) {
+        return rc;
+    }
+    stream->asked_ms = wanted_ms;
+    if (js_GetStreamInfo(&info, c->js, stream->name, NULL, NULL) == NATS_OK) {
+        info->Config->Duplicates = (int64_t)wanted_ms * 1000000;
+        if (js_UpdateStream(NULL, c->js, info->Config, NULL, NULL) == NATS_OK) {
+            stream->window_ms = wanted_ms;
+        }
+    }
+    jsStreamInfo_Destroy(info);
+    return 0;
+}
+
+void cat_nats_store(struct cat_backend_stream *stream, const struct cat_append *append, uint32_t i,
+                    struct cat_stored *stored)
+{
+    struct cat_backend *backend = stream->backend;
+    struct chassis_view event = append->events[i];
+    char id[33], limit[96];
+    natsMsg *message = NULL;
+    jsPubOptions options;
+    jsPubOptions_Init(&options);
+    options.MaxWait = ANSWER_MS;
+    /* With a longer window than the stream's, JetStream would drop events that are no duplicates. */
+    if (append->dedupe_ms != 0 && stream->window_ms <= append->dedupe_ms) {
+        struct fingerprint fingerprint = append->identify(append, i);
+        snprintf(id, sizeof id, "%016" PRIx64 "%016" PRIx64, fingerprint.high, fingerprint.low);
+        options.MsgId = id;
+    }
+    natsStatus status =
+        natsMsg_Create(&message, stream->subject, NULL, (const char *)event.data, (int)event.len);
+    if (status == NATS_OK) {
+        wait_for(backend, message, stored);
+        status = js_PublishMsgAsync(backend->storing.js, &message, &options);
+        stored = status != NATS_OK ? answered(backend, message) : NULL;
+        natsMsg_Destroy(message); /* NULL if the library took it */
+    }
+    if (stored != NULL) {
+        snprintf(limit, sizeof limit, "the event is larger than max_payload, %" PRId64 " bytes",
+                 natsConnection_GetMaxPayload(backend->storing.nats));
+        cat_remote_failed(stored, status_from_nats(status),
+                          status == NATS_MAX_PAYLOAD ? limit : natsStatus_GetText(status));
+    }
+}

@@ -1,0 +1,62 @@
+/* Connections to NATS, and storing events in JetStream.
+ * Threads: the manager and the storer have a connection each, so that each can replace its own.
+ */
+#ifndef CAT_ENGINES_NATS_STORE_H
+#define CAT_ENGINES_NATS_STORE_H
+
+#include <nats/nats.h>
+#include <pthread.h>
+#include <semaphore.h>
+
+#include "catalyst/engines/remote.h"
+
+enum {
+    CURSORS = 4,    /* readers at different positions of one stream */
+    WAITING = 4096, /* buckets */
+};
+
+struct connection {
+    struct cat_backend *backend;
+    natsConnection *nats; /* NULL = to be made */
+    jsCtx *js;
+    sem_t closed;             /* the library has called back for the last time */
+    struct chassis_error err; /* of the last attempt; it holds until `next_attempt_ms` */
+    int64_t next_attempt_ms;
+};
+
+struct cat_backend {
+    char *url; /* one, or several with commas */
+    struct connection managing, storing;
+    struct ended *ended;  /* the manager's */
+    pthread_mutex_t lock; /* of `waiting` */
+    struct waiting *waiting[WAITING];
+};
+
+struct cursor {
+    natsSubscription *subscription; /* NULL = unused */
+    uint64_t next;
+    uint64_t used;
+};
+
+struct cat_backend_stream {
+    struct cat_backend *backend;
+    char name[CAT_REMOTE_NAME_MAX], subject[CAT_REMOTE_NAME_MAX];
+    struct cursor cursors[CURSORS];
+    uint64_t uses;
+    uint64_t window_ms,
+        asked_ms; /* the storer's: JetStream's duplicate window, and the last wish */
+};
+
+/* Connects if there is no connection, or if the library has closed it for good. */
+int cat_nats_ready(struct connection *connection, struct chassis_error *err);
+void cat_nats_close(struct connection *connection);
+int cat_nats_failed(natsStatus status, struct chassis_error *err, const char *what,
+                    const char *name);
+
+/* `prepare` and `store` of struct cat_backend_ops. */
+int cat_nats_prepare(struct cat_backend_stream *stream, const struct cat_append *append,
+                     struct chassis_error *err);
+void cat_nats_store(struct cat_backend_stream *stream, const struct cat_append *append, uint32_t i,
+                    struct cat_stored *stored);
+
+#endif

@@ -1,0 +1,40 @@
+/* What remote.c and remote_append.c share. Threads: the loop, unless marked. */
+#ifndef CAT_ENGINES_REMOTE_LOG_H
+#define CAT_ENGINES_REMOTE_LOG_H
+
+#include "base/list.h"
+#include "catalyst/broker/weights.h"
+#include "catalyst/engines/remote.h"
+
+struct engine {
+    struct cat_log_engine engine;
+    const struct cat_backend_ops *ops;
+    struct chassis_executor *loop, *storer, *manager;
+    struct chassis_logger *log;
+    char *url;
+    struct cat_backend *backend; /* made by the manager when the first stream is opened */
+    unsigned n_logs;
+    void (*closed)(void *data);
+    void *closed_data;
+};
+
+struct remote_log {
+    struct cat_log log;
+    struct engine *engine;
+    struct cat_backend_stream *stream;
+    struct cat_log_state state;
+    struct weights weights;
+    struct chassis_list appends; /* in their order */
+    unsigned n_jobs;             /* with the storer or the manager */
+    bool unsure;                 /* an append failed: the server may have more than `state` says */
+    bool lost;                   /* the server has lost events that it had acknowledged */
+    bool closing, destroy;
+};
+
+int cat_remote_append(struct cat_log *base, struct cat_append *append, struct chassis_error *err);
+/* Closes the stream if that was asked for and nothing of it is under way. */
+void cat_remote_release(struct remote_log *log);
+/* The server's stream ends before `state.last`. From now on appends are refused with this error. */
+int cat_remote_lost(struct remote_log *log, struct chassis_error *err);
+
+#endif

@@ -1,0 +1,209 @@
+#!/usr/bin/python3
+"""Streams in JetStream and Kafka when those servers drop, refuse, forget or fail to answer."""
+import json
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import kafka_broker as kafka  # noqa: E402
+from e2e import (Failed, actors_pb, check, client, dctl, events_pb, grpc, main,  # noqa: E402
+                 processes, wait_for)
+from nats_server import Nats  # noqa: E402
+
+EVENTS = "draft.events.v1.EventService"
+
+
+class Stream:
+    def __init__(self, catalyst, backend, *options, name="far"):
+        self.catalyst, self.name = catalyst, name
+        self.dctl("streams", "create", name, "--backend", backend, *options)
+
+    def dctl(self, *words):
+        done = dctl(self.catalyst.address, *words, "--timeout", "30s")
+        if done.code != 0:
+            raise Failed(f"dctl {' '.join(words)}: {done.err}")
+        return done
+
+    def publish(self, numbers, size=lambda n: 1000):
+        """The answer to one batch. If the call fails, that is its one refusal."""
+        request = events_pb.PublishRequest(stream=self.name, batch={"events": [
+            actors_pb.CloudEvent(id=str(n), source="/e2e", spec_version="1.0", type="t",
+                                 text_data="x" * size(n)) for n in numbers]})
+        with client(self.catalyst.address) as c:
+            try:
+                return c.unary(f"{EVENTS}/Publish", request, events_pb.PublishResponse, 60)
+            except grpc.RpcError as error:
+                return events_pb.PublishResponse(refusals=[{"text": error.details()}])
+
+    def store(self, numbers, **options):
+        """Sends until all are acknowledged, as a producer does."""
+        wait_for("the acknowledgement", lambda: not self.publish(numbers, **options).refusals)
+
+    def numbers(self, *options):
+        done = self.dctl("events", "consume", self.name, "--from", "earliest", "-o", "json",
+                         *(options or ["--until-end"]))
+        return [int(json.loads(line)["event"]["id"]) for line in done.out.splitlines()]
+
+    def restart(self):
+        self.catalyst.stop()
+        self.catalyst.start()
+        wait_for("the stream", lambda: dctl(self.catalyst.address, "streams", "get", self.name).code == 0)
+
+
+def started(running, backend, url, *options):
+    return Stream(running.service("catalyst", [f"--catalyst.engines.{backend}.url={url}"]), backend, *options)
+
+
+def both(running):
+    """(backend, URL, the first sequence at the server, a function that drops those before one)"""
+    nats, broker = running.add(Nats()).start(), running.add(kafka.Broker())
+    yield ("nats", nats.url, lambda: nats.api("STREAM.INFO.draft-far")["state"]["first_seq"],
+           lambda first: nats.api("STREAM.PURGE.draft-far", seq=first))
+    yield ("kafka", broker.url, lambda: broker.topics["draft-far"].low + 1,
+           lambda first: setattr(broker.topics["draft-far"], "low", first - 1))
+
+
+def a_limit_on_bytes_holds(running):
+    for backend, url, first_there, _ in both(running):
+        far = started(running, backend, url, "--max-bytes", "20KiB")
+        for n in range(0, 50, 5):
+            far.store(range(n, n + 5))
+        check(far.numbers() == list(range(30, 50)), f"{backend}: the newest 20 KiB are kept")
+        wait_for("the server to drop the others", lambda: first_there() == 31)
+        far.restart()
+        far.store(range(50, 55))
+        check(far.numbers() == list(range(35, 55)), "after a restart, too")
+        full = Stream(far.catalyst, backend, "--max-bytes", "20KiB", "--when-full", "refuse-new", name="full")
+        full.store(range(15))
+        answer = full.publish(range(15, 30))
+        check(answer.accepted == 5 and "bytes_max" in answer.refusals[0].text, "or new events are refused")
+
+
+def readers_go_on_behind_what_the_server_dropped(running):
+    for backend, url, _, drop_before in both(running):
+        far = started(running, backend, url)
+        far.store(range(30))
+        drop_before(11)
+        with client(far.catalyst.address) as c:
+            request = events_pb.SubscribeRequest(stream="far", credit=20, start={"sequence": 1})
+            answers = list(c.bidi(f"{EVENTS}/Subscribe", iter([request]), events_pb.SubscribeResponse, 20))
+        check([(a.gap.from_sequence, a.gap.to_sequence) for a in answers if a.HasField("gap")] == [(1, 11)],
+              f"{backend}: a subscriber is told of the gap")
+        check([d.sequence for a in answers for d in a.deliveries] == list(range(11, 31)), "and gets the rest")
+        drop_before(21)
+        check(far.numbers("--group", "g", "--count", "10") == list(range(20, 30)), "a group goes on, too")
+
+
+def one_of_several_nats_servers_is_enough(running):
+    nats = running.add(Nats()).start()
+    far = started(running, "nats", f"nats://127.0.0.1:{processes.free_port()}, {nats.url}")
+    check(far.publish([1]).accepted == 1, "URLs are separated by commas")
+
+
+def nats_is_used_again_after_it_refused_the_login(running):
+    login = "authorization {user: me, password: %s}"
+    nats = running.add(Nats()).start(login % "hunter2")
+    far = started(running, "nats", nats.url.replace("//", "//me:hunter2@"))
+    far.store([0])
+    check(far.numbers() == [0], "the password is right")
+    nats.server.stop()
+    nats.start(login % "other")
+    wait_for("the refusal", lambda: "Authentication" in far.publish([1]).refusals[0].text)
+    check("hunter2" not in far.publish([1]).refusals[0].text + far.catalyst.tail(100), "it stays secret")
+    nats.server.stop()
+    nats.start(login % "hunter2")
+    far.store([1])
+    check(far.numbers() == [0, 1], "events are stored and read without a restart")
+
+
+def what_nats_stored_after_the_timeout_stands_once(running):
+    nats = running.add(Nats()).start()
+    far = started(running, "nats", nats.url)
+    far.store([0])
+    nats.server.process.send_signal(signal.SIGSTOP)
+    answer = far.publish([1, 2])
+    nats.server.process.send_signal(signal.SIGCONT)
+    check(answer.accepted == 0 and "may have been stored" in answer.refusals[0].text, "no answer, no promise")
+    answer = far.publish([3, 1, 2, 4])
+    check((answer.accepted, answer.duplicates) == (4, 2), "sent again they are duplicates")
+    check(far.numbers() == [0, 1, 2, 3, 4], "and stand once")
+    far.dctl("streams", "update", "far", "--dedupe", "200ms")
+    far.store([5])
+    check(nats.api("STREAM.INFO.draft-far")["config"]["duplicate_window"] == 200e6, "the windows are equal")
+    wait_for("the end of the window", lambda: far.publish([5]).duplicates == 0)
+    far.dctl("streams", "update", "far", "--dedupe", "0")
+    far.store([6, 6])
+    check(far.numbers()[5:] == [5, 5, 6, 6], "outside of the stream's window nothing is a duplicate")
+
+
+def an_event_too_large_for_nats_is_refused_alone(running):
+    far = started(running, "nats", running.add(Nats()).start("max_payload: 5000").url)
+    answer = far.publish(range(3), lambda n: 6000 if n == 1 else 10)
+    check([r.index for r in answer.refusals] == [1] and "max_payload, 5000" in answer.refusals[0].text,
+          answer.refusals[0].text)
+    check(answer.refusals[0].code != grpc.StatusCode.UNAVAILABLE.value[0], "to send it again is of no use")
+    check(answer.last_sequence == 2 and far.numbers() == [0, 2], "the others are stored")
+    answer = far.publish([7, 7, 8], lambda n: 6000 if n == 7 else 10)
+    check(answer.accepted == 1, "a duplicate of a refused event is not acknowledged")
+
+
+def kafka_keeps_events_for_as_long_as_catalyst_says(running):
+    broker = running.add(kafka.Broker())
+    broker.topics["draft-old"] = kafka.Topic({"min.insync.replicas": "2"})
+    far = started(running, "kafka", broker.url)
+    Stream(far.catalyst, "kafka", name="old")
+    for name, topic in broker.topics.items():
+        check(topic.config.get("retention.ms") == topic.config.get("retention.bytes") == "-1", name)
+    check(broker.topics["draft-old"].config["min.insync.replicas"] == "2", "other settings stay")
+    check(far.publish([0], lambda n: (1 << 20) - 30).accepted == 1, "the largest event fits")
+
+
+def names_do_not_collide_in_kafka(running):
+    broker = running.add(kafka.Broker())
+    catalyst = started(running, "kafka", broker.url).catalyst
+    streams = [Stream(catalyst, "kafka", name=name) for name in ("a.b.c", "a_b.c", "a.b_c")]
+    for n, stream in enumerate(streams):
+        stream.store([n])
+    check([s.numbers() for s in streams] == [[0], [1], [2]], "each has its own events")
+    streams[0].dctl("streams", "delete", "a.b.c")
+    wait_for("the topic to go", lambda: "draft-a.b.c" not in broker.topics)
+    streams[1].restart()
+    check(streams[1].numbers() == [1], "also when the other name is free again")
+
+
+def kafka_answers_strangely(running):
+    broker = running.add(kafka.Broker())
+    far = started(running, "kafka", broker.url)
+    far.store([0])
+    broker.script = [(True, kafka.DUPLICATE)] * 99
+    answer = far.publish(range(1, 100))
+    check((answer.accepted, answer.last_sequence) == (99, 100), "without offsets the sequences are right")
+    for n, what, script in ((100, "acknowledged but not stored", (False, kafka.DUPLICATE)),
+                            (101, "a fatal error", (False, kafka.OUT_OF_ORDER)),
+                            (102, "stored but not acknowledged", (True, kafka.UNKNOWN_ERROR))):
+        broker.script = [script]
+        check(far.publish([n]).accepted == 0, f"{what}: the event is refused")
+        far.store([n])
+        check(far.numbers() == list(range(n + 1)), "sent again it stands once")
+
+
+def a_server_that_lost_events_is_not_written_over(running):
+    broker = running.add(kafka.Broker())
+    far = started(running, "kafka", broker.url)
+    far.store(range(3))
+    broker.topics["draft-far"] = kafka.Topic({})
+    check(all("has lost events" in far.publish([n]).refusals[0].text for n in range(3, 9)),
+          "no event is acknowledged under a sequence that readers have passed")
+    done = dctl(far.catalyst.address, "events", "consume", "far", "--from", "earliest", "--until-end",
+                "--timeout", "5s")
+    check(done.code != 0 and "it acknowledged 3" in done.err, f"readers are told: {done.err.strip()}")
+    far.restart()
+    check(far.publish([9]).accepted == 1, "after a restart it goes on")
+
+
+main(a_limit_on_bytes_holds, readers_go_on_behind_what_the_server_dropped,
+     one_of_several_nats_servers_is_enough, nats_is_used_again_after_it_refused_the_login,
+     what_nats_stored_after_the_timeout_stands_once, an_event_too_large_for_nats_is_refused_alone,
+     kafka_keeps_events_for_as_long_as_catalyst_says, names_do_not_collide_in_kafka, kafka_answers_strangely,
+     a_server_that_lost_events_is_not_written_over)
