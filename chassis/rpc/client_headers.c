@@ -76,9 +76,27 @@ bool rpc_has_header(const struct chassis_call_options *options, const char *key)
     return false;
 }
 
-static void add(struct rpc_headers *headers, const char *key, struct chassis_view value)
+/* False if it is not legal: gRPC would refuse the whole call. */
+static bool add(struct rpc_headers *headers, const char *key, struct chassis_view value)
 {
-    headers->items[headers->n++] = metadata_of(key, value);
+    grpc_metadata md = metadata_of(key, value);
+    if (grpc_header_key_is_legal(md.key) &&
+        (grpc_is_binary_header(md.key) || grpc_header_nonbin_value_is_legal(md.value))) {
+        headers->items[headers->n++] = md;
+        return true;
+    }
+    grpc_slice_unref(md.key);
+    grpc_slice_unref(md.value);
+    return false;
+}
+
+static void add_own(const struct chassis_client *client, const char *key, struct chassis_view value,
+                    struct rpc_headers *ret)
+{
+    if (!add(ret, key, value)) {
+        chassis_log_warn(client->log, "request metadata dropped: not legal in a header",
+                         chassis_f_str("key", key));
+    }
 }
 
 /* As HTTP/2 counts a list of headers. */
@@ -119,6 +137,9 @@ static void add_tracestate(struct chassis_call *parent, size_t room, struct rpc_
             chassis_buf_append_view(&state, value);
         }
     }
+    for (size_t i = 0; i < state.len; i++) { /* HTTP allows tabs, gRPC does not */
+        state.data[i] = state.data[i] == '\t' ? ' ' : state.data[i];
+    }
     if (state.len != 0 && state.len + sizeof "tracestate" + 32 <= room) {
         add(ret, "tracestate", chassis_buf_view(&state));
     }
@@ -142,24 +163,9 @@ static void add_authorization(const struct chassis_client *client,
         text.len = text.len != before ? text.len : 0;
     }
     if (text.len != 0) {
-        add(ret, "authorization", chassis_buf_view(&text));
+        add_own(client, "authorization", chassis_buf_view(&text), ret);
     }
     chassis_buf_fini(&text);
-}
-
-static void add_own(struct chassis_client *client, const char *key, struct chassis_view value,
-                    struct rpc_headers *ret)
-{
-    grpc_metadata md = metadata_of(key, value);
-    if (grpc_header_key_is_legal(md.key) &&
-        (grpc_is_binary_header(md.key) || grpc_header_nonbin_value_is_legal(md.value))) {
-        ret->items[ret->n++] = md;
-        return;
-    }
-    chassis_log_warn(client->log, "request metadata dropped: not legal in a header",
-                     chassis_f_str("key", key));
-    grpc_slice_unref(md.key);
-    grpc_slice_unref(md.value);
 }
 
 static void set_proof(const struct chassis_client *client, const char *path, grpc_metadata *md)

@@ -109,6 +109,10 @@ def callers_by_name_follow_instances_without_a_failed_call(things):
 
     echos = [echo()]
     registered(cluster.endpoint, name="echo")
+    for state in ("a=1,\tb=2", "a=\xe9"):  # HTTP takes both, gRPC neither
+        headers = {"content-type": "application/json", "tracestate": state,
+                   "traceparent": f"00-{'1' * 32}-{'2' * 16}-01"}
+        assert p.http(caller.url("/") + probe.PATH, b'{"input":"call:x"}', headers, 20)[0] == 200, state
     stop, failures, calls = threading.Event(), [], [0]
 
     def keep_calling():
