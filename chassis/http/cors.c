@@ -58,11 +58,20 @@ static bool host_of_allowed_origin(const struct http_exchange *x, const char *au
     return false;
 }
 
-/* Whether this listener takes the client for one on this machine. A page can claim to be a proxy: then it has
- * no rights of this machine, but the admin pages ask for none. */
+/* A page can send X-Forwarded-For. It cannot send Via, and cannot keep its browser from sending
+ * Accept-Language and "Connection: keep-alive". A proxy removes the latter (RFC 9110 7.6.1); Apache
+ * writes its own, with capitals. */
+static bool is_straight_from_browser(const struct http_exchange *x)
+{
+    const char *connection = http_header(x, "Connection");
+    return connection != NULL && strcmp(connection, "keep-alive") == 0 &&
+           http_header(x, "Accept-Language") != NULL && http_header(x, "Via") == NULL;
+}
+
+/* Whether the client is on this machine. No proxy stands before the admin listener. */
 static bool is_trusted(const struct http_exchange *x)
 {
-    return x->listener->admin
+    return x->listener->admin || is_straight_from_browser(x)
                ? http_is_loopback(
                      MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)
                          ->client_addr)

@@ -3,6 +3,7 @@
 over from, Blueprint's leader killed."""
 import os
 import sys
+from http.client import HTTPConnection
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from e2e import (check, client, dctl, main, net_pb, note, processes, routing_pb,  # noqa: E402
@@ -55,6 +56,18 @@ class Entry:
 def status(address, path, headers=()):
     return http(f"http://{address}{path}", data=b'{"input":"x"}',
                 headers={"content-type": "application/json", **dict(headers)})[0]
+
+
+def a_page_is_served_through_the_proxy_and_cannot_pose_as_one(running):
+    entry = Entry(running)
+    echo = running.echo(entry.cluster)
+    entry.open()
+    browser = {"Host": "shop.example", "Connection": "keep-alive", "Accept-Language": "en",
+               "Content-Type": "application/json", "X-Forwarded-For": "127.0.0.1"}
+    for address, expected in ((entry.address, 200), (f"127.0.0.1:{echo.ports['http']}", 403)):
+        connection = HTTPConnection(address, timeout=10)
+        connection.request("POST", "/examples.echo.v1.EchoService/Speak", "{}", browser)
+        check(connection.getresponse().status == expected, f"{expected} at {address}")
 
 
 def a_thousand_route_changes_while_traffic_flows(running):
@@ -151,6 +164,7 @@ def a_route_haproxy_refuses_is_kept_away_and_the_rest_goes_on(running):
 
 
 if __name__ == "__main__":
-    main(a_thousand_route_changes_while_traffic_flows,
+    main(a_page_is_served_through_the_proxy_and_cannot_pose_as_one,
+         a_thousand_route_changes_while_traffic_flows,
          traffic_goes_on_without_fuse_and_the_next_one_takes_over,
          a_route_haproxy_refuses_is_kept_away_and_the_rest_goes_on)
