@@ -144,7 +144,7 @@ static void bring(struct live_pool *pool, const struct fuse_pool *of,
         fuse_runtime_add(commands, "add server %s/%s %s", of->name, server->name,
                          (const char *)text.data);
         chassis_buf_fini(&text);
-        if (of->checked) {
+        if (of->checked && !server->backup) {
             fuse_runtime_add(commands, "enable health %s/%s", of->name, server->name);
         }
     } else if (is->weight != server->weight) {

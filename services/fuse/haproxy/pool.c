@@ -282,6 +282,7 @@ const struct fuse_pool *fuse_pools_of_route(struct fuse_pools *pools,
         write_breaker(route, &head, &params);
     }
     if (route->outlier.set) {
+        chassis_buf_append_str(&head, "    option allbackups\n");
         write_outlier(route, &params);
     }
     write_rewrite(route, &head);
@@ -416,25 +417,30 @@ unsigned fuse_pool_servers(const struct fuse_pool *pool, const struct fuse_model
         least = i == 0 || shares.items[i].of < least ? shares.items[i].of : least;
         most = shares.items[i].of > most ? shares.items[i].of : most;
     }
-    struct fuse_server *servers =
-        chassis_arena_zalloc(arena, (shares.n != 0 ? shares.n : 1) * sizeof *servers);
-    for (unsigned i = 0; i < shares.n; i++) {
-        const struct share *share = &shares.items[i];
-        servers[i].name = chassis_arena_strdup(arena, share->place.name);
-        servers[i].address = address_text(arena, servers[i].name);
+    /* Where servers can be ejected each has a backup at its own address. '-' sorts before digits. */
+    unsigned copies = pool->checked ? 2 : 1, n = shares.n * copies;
+    struct fuse_server *servers = chassis_arena_zalloc(arena, (n + 1) * sizeof *servers);
+    for (unsigned i = 0; i < n; i++) {
+        const struct share *share = &shares.items[i / copies];
+        const char *name = chassis_arena_strdup(arena, share->place.name);
+        servers[i].backup = i % copies != 0;
+        servers[i].name = servers[i].backup ? chassis_arena_printf(arena, "%s-backup", name) : name;
+        servers[i].address = address_text(arena, name);
         servers[i].by_name = share->place.by_name;
         servers[i].weight = weight_of(share->of, least, most);
         servers[i].number = pool->hashed ? number_of(servers, i, servers[i].name) : 0;
     }
     free(shares.items);
     *ret_servers = servers;
-    return shares.n;
+    return n;
 }
 
 void fuse_pool_server_text(const struct fuse_pool *pool, const struct fuse_server *server,
                            struct chassis_buf *out)
 {
-    chassis_buf_printf(out, "%s weight %u%s", server->address, server->weight, pool->params);
+    const char *end = server->backup ? strstr(pool->params, " check ") : strchr(pool->params, '\0');
+    chassis_buf_printf(out, "%s weight %u%.*s%s", server->address, server->weight,
+                       (int)(end - pool->params), pool->params, server->backup ? " backup" : "");
     if (pool->hashed) {
         chassis_buf_printf(out, " id %u", (unsigned)server->number);
     }

@@ -52,6 +52,7 @@ struct fuse_server {
     const char *address;
     unsigned weight;
     uint32_t number; /* of a hashed pool */
+    bool backup;     /* never ejected; serves only while all others are */
     bool by_name;    /* HAProxy must look the address up: only a new configuration brings it */
 };
 /* Those of now, by name; they live in `arena`. */

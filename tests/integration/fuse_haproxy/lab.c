@@ -259,6 +259,7 @@ void lab_servers_release(struct lab_servers *s)
 void lab_servers_close(struct lab_servers *s, unsigned i)
 {
     pthread_mutex_lock(&s->mutex);
+    shutdown(s->listeners[i], SHUT_RDWR); /* a poll under way would keep it listening */
     close(s->listeners[i]);
     s->listeners[i] = -1;
     pthread_mutex_unlock(&s->mutex);

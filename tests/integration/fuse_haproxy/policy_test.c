@@ -174,6 +174,26 @@ static void an_instance_with_errors_is_left_out_for_its_time(void **state)
     site_end(&s);
 }
 
+static void a_route_serves_while_all_its_instances_are_ejected(void **state)
+{
+    for (unsigned configured = 0; configured < 2; configured++) {
+        struct site s;
+        begin(&s,
+              route(.name = "web", .service = "web",
+                    .rest = {.outlier = {.set = true,
+                                         .consecutive_errors = 2,
+                                         .base_ejection_ms = 600000}}),
+              configured);
+        site_instance(&s, "web", 0, FUSE_INSTANCE_USABLE);
+        site_settle(&s);
+        for (unsigned i = 0; i < 10; i++) {
+            assert_int_equal(status_of(&s, "/?fail=0", NULL), 500);
+        }
+        assert_int_equal(status_of(&s, "/", NULL), 200);
+        site_end(&s);
+    }
+}
+
 static void a_timeout_is_answered_with_504(void **state)
 {
     struct site s;
@@ -272,6 +292,7 @@ int main(void)
         cmocka_unit_test(a_route_that_retries_hides_an_instance_that_fails),
         cmocka_unit_test(no_list_of_conditions_lets_requests_fail_at_a_dead_instance),
         cmocka_unit_test(an_instance_with_errors_is_left_out_for_its_time),
+        cmocka_unit_test(a_route_serves_while_all_its_instances_are_ejected),
         cmocka_unit_test(a_timeout_is_answered_with_504),
         cmocka_unit_test(websockets_pass),
         cmocka_unit_test(tls_listeners_speak_http2_and_http1),
