@@ -194,9 +194,6 @@ static void open_views(struct fuse_core *core)
     core->views.each_quarantine = each_quarantine;
     core->views.data = core;
     fuse_views_init(&core->views);
-    core->xds_views.loop = core->options.loop;
-    fuse_xds_views_init(&core->xds_views);
-    core->xds_views.xds = core->xds;
 }
 
 void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *options)
@@ -233,12 +230,6 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
 void fuse_core_statics_changed(struct fuse_core *core)
 {
     fuse_xds_statics_changed(core->xds);
-}
-
-void fuse_core_drain(struct fuse_core *core)
-{
-    fuse_views_drain(&core->views);
-    fuse_xds_views_drain(&core->xds_views);
 }
 
 static void on_store_idle(void *data)

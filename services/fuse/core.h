@@ -1,7 +1,7 @@
 /* All of Fuse but its configuration and its listeners: model, Blueprint's side, controller, views, xDS,
  * proxies. main.c puts it into a process, tests into theirs.
  *
- * Threads: everything on the loop role, but the services' handlers.
+ * Threads: the loop.
  * Ownership: the caller's memory, from before the first call until the client of Blueprint was freed
  * after `stopped`.
  */
@@ -41,7 +41,6 @@ struct fuse_core {
     struct fuse_link link;
     struct fuse_views views;
     struct fuse_xds *xds;
-    struct fuse_xds_views xds_views;
     /* core.c's own */
     struct chassis_gauge *instances, *usable, *revision, *lag, *streams;
     struct chassis_counter *invalid;
@@ -51,8 +50,6 @@ struct fuse_core {
 };
 
 void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *options);
-/* Streams end; see the drain of a service. */
-void fuse_core_drain(struct fuse_core *core);
 /* After the last call: `stopped` when nothing is under way at Blueprint any more. */
 void fuse_core_stop(struct fuse_core *core, void (*stopped)(void *data), void *data);
 /* What the configuration says has changed: a secret's files. */

@@ -144,13 +144,6 @@ static bool synced(void *data)
     return node.started && fuse_core_synced(&node.core);
 }
 
-static void drain(void *data)
-{
-    if (node.started) {
-        fuse_core_drain(&node.core);
-    }
-}
-
 static void on_statics_stopped(void *data)
 {
     fuse_statics_close(node.statics);
@@ -193,11 +186,10 @@ int main(int argc, char **argv)
     chassis_with_config(c, table, &node.settings);
     chassis_with_runner(c, &(struct chassis_runner){start, NULL, NULL});
     chassis_with_readiness(c, "blueprint", synced, NULL);
-    chassis_runtime_with_drain(c, drain, NULL);
     chassis_runtime_with_closer(c, close_all, NULL);
     chassis_with_rpc_handler(c, fuse_networking_service(&node.core.views));
     chassis_with_rpc_handler(c, fuse_routing_service(&node.core.views));
-    fuse_xds_services(&node.core.xds_views, services);
+    fuse_xds_services(&node.core.xds, services);
     for (unsigned i = 0; i < FUSE_XDS_SERVICES; i++) {
         chassis_with_rpc_handler(c, services[i]);
     }

@@ -1,4 +1,4 @@
-/* The services' tables, a call's way to the loop, and what changes routes. */
+/* The services' tables, and the calls that change routes. */
 #include "rpc.h"
 
 #include <chassis/metrics.h>
@@ -8,49 +8,37 @@
 #include "convert.h"
 #include "shadow.h"
 
-static void run_job(struct chassis_task *task)
+struct fuse_views *fuse_rpc_begin(struct chassis_call *call)
 {
-    struct fuse_job *job = chassis_container_of(task, struct fuse_job, task);
-    if (!job->views->ready(job->views->data)) {
-        fuse_route_unref(job->route);
-        chassis_call_fail(job->call, CHASSIS_UNAVAILABLE,
+    struct fuse_views *views = chassis_call_data(call);
+    if (!views->ready(views->data)) {
+        chassis_call_fail(call, CHASSIS_UNAVAILABLE,
                           "Fuse has not read all routes and processes from Blueprint yet");
-        return;
-    }
-    job->run(job);
-}
-
-struct fuse_job *fuse_job_new(struct chassis_call *call, const void *request,
-                              void (*run)(struct fuse_job *job))
-{
-    struct fuse_job *job = chassis_arena_zalloc(chassis_call_arena(call), sizeof *job);
-    if (job == NULL) {
-        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
         return NULL;
     }
-    job->task.run = run_job;
-    job->call = call;
-    job->views = chassis_call_data(call);
-    job->request = request;
-    job->run = run;
-    return job;
+    return views;
 }
 
-void fuse_job_start(struct fuse_job *job)
+struct fuse_views *fuse_rpc_begin_named(struct chassis_call *call, const char *name)
 {
-    chassis_post(job->views->loop, &job->task);
+    const char *problem = fuse_check_name(name);
+    if (problem != NULL) {
+        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "name '%.160s': %s", name, problem);
+        return NULL;
+    }
+    return fuse_rpc_begin(call);
 }
 
-static const char *actor_of(const struct fuse_job *job)
+static const char *actor_of(const struct chassis_call *call)
 {
-    return chassis_call_peer(job->call)->actor;
+    return chassis_call_peer(call)->actor;
 }
 
 /* ---- a route that was sent: conversion ---- */
 
 typedef NET(Route) route_message;
 
-/* What it lacks is known of its sender, if that is a registered process: on the loop. */
+/* A registered process may leave out name and target. The model on the loop has them. */
 static bool needs_its_sender(const route_message *m, struct chassis_call *call)
 {
     bool has_target =
@@ -59,50 +47,51 @@ static bool needs_its_sender(const route_message *m, struct chassis_call *call)
     return chassis_call_peer(call)->process[0] != '\0' && (m->name[0] == '\0' || !has_target);
 }
 
-static void convert(struct fuse_job *job, const route_message *message, bool ask_sender)
+/* The state of AddRoute and Validate. */
+struct conversion {
+    const struct fuse_route *route; /* NULL = refused, or not converted yet */
+    struct fuse_problems problems;
+};
+
+static void release_route(struct chassis_call *call, void *data)
 {
+    struct conversion *conversion = data;
+    fuse_route_unref(conversion->route);
+}
+
+/* On a worker, because regular expressions are compiled. */
+static int prepare_route(struct chassis_call *call, const route_message *message)
+{
+    struct conversion *conversion = chassis_call_state(call);
+    const struct fuse_route_defaults none = {"", ""};
+    chassis_call_on_end(call, release_route, conversion);
+    if (message == NULL) {
+        fuse_problem_error(&conversion->problems, "route", "is missing");
+    } else if (!needs_its_sender(message, call)) {
+        conversion->route = fuse_route_of_message(message, &none, &conversion->problems);
+    }
+    return 0;
+}
+
+/* Converts what prepare_route left for the loop. */
+static struct conversion *converted(struct chassis_call *call, const struct fuse_model *model,
+                                    const route_message *message)
+{
+    struct conversion *conversion = chassis_call_state(call);
+    if (conversion->route != NULL || conversion->problems.n_errors != 0) {
+        return conversion;
+    }
     struct fuse_route_defaults defaults = {"", ""};
     char name[FUSE_NAME_MAX * 2 + 2];
-    const char *pid = chassis_call_peer(job->call)->process;
     const struct fuse_instance *sender =
-        ask_sender ? fuse_model_instance(job->views->model, pid) : NULL;
+        fuse_model_instance(model, chassis_call_peer(call)->process);
     if (sender != NULL) {
         bool has_group = sender->group[0] != '\0';
         snprintf(name, sizeof name, "%s%s%s", sender->group, has_group ? "-" : "", sender->service);
         defaults = (struct fuse_route_defaults){name, sender->service};
     }
-    job->route = fuse_route_of_message(message, &defaults, job->problems);
-}
-
-static int begin(struct fuse_job *job, const route_message *message)
-{
-    job->problems = chassis_arena_zalloc(chassis_call_arena(job->call), sizeof *job->problems);
-    if (job->problems == NULL) {
-        chassis_call_fail(job->call, CHASSIS_RESOURCE_EXHAUSTED,
-                          "the call's memory limit is reached");
-        return CHASSIS_RESOURCE_EXHAUSTED;
-    }
-    if (message == NULL) {
-        fuse_problem_error(job->problems, "route", "is missing");
-    } else if (!needs_its_sender(message, job->call)) {
-        convert(job, message, false); /* here, not on the loop */
-    }
-    return 0;
-}
-
-/* On the loop. False when the route is refused. */
-static bool converted(struct fuse_job *job, const route_message *message)
-{
-    if (job->route == NULL && job->problems->n_errors == 0) {
-        convert(job, message, true);
-    }
-    return job->route != NULL;
-}
-
-static void route_done(struct fuse_job *job)
-{
-    fuse_route_unref(job->route);
-    job->route = NULL;
+    conversion->route = fuse_route_of_message(message, &defaults, &conversion->problems);
+    return conversion;
 }
 
 /* ---- AddRoute ---- */
@@ -123,164 +112,145 @@ static char **problem_texts(struct chassis_arena *arena, const struct fuse_probl
     return texts;
 }
 
-static void reply_added(struct fuse_job *job, const char *name, bool ok, uint64_t version,
+static void reply_added(struct chassis_call *call, const char *name, bool ok, uint64_t version,
                         const struct fuse_problems *more)
 {
-    struct chassis_arena arena;
-    const struct fuse_problems *lists[] = {job->problems, more};
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    const struct conversion *conversion = chassis_call_state(call);
+    const struct fuse_problems *lists[] = {&conversion->problems, more};
     NET(AddRouteResponse) res = NET_INIT(ADD_ROUTE_RESPONSE);
-    chassis_arena_init(&arena, NULL, 0, 0);
     res.code = ok ? CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK
                   : CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__INVALID_REQUEST;
-    res.name = chassis_arena_strdup(&arena, name);
+    res.name = chassis_arena_strdup(arena, name);
     res.version = version;
-    res.problems = problem_texts(&arena, lists, more != NULL ? 2 : 1, &res.n_problems);
-    route_done(job);
-    networking_add_route_reply(job->call, &res);
-    chassis_arena_fini(&arena);
+    res.problems = problem_texts(arena, lists, more != NULL ? 2 : 1, &res.n_problems);
+    networking_add_route_reply(call, &res);
 }
 
 static void on_added(const struct fuse_result *result, void *data)
 {
-    struct fuse_job *job = data;
+    struct chassis_call *call = data;
+    const struct conversion *conversion = chassis_call_state(call);
     if (result->code == 0 || result->code == CHASSIS_INVALID_ARGUMENT) {
-        reply_added(job, job->route->name, result->code == 0, result->version, result->problems);
+        reply_added(call, conversion->route->name, result->code == 0, result->version,
+                    result->problems);
     } else {
-        route_done(job);
-        chassis_call_fail_error(job->call, result->err);
+        chassis_call_fail_error(call, result->err);
     }
 }
 
-static void run_add(struct fuse_job *job)
+static int prepare_add(struct chassis_call *call, const void *request, struct chassis_error *err)
 {
-    const NET(AddRouteRequest) *req = job->request;
-    if (!converted(job, req->route)) {
-        const struct fuse_problem *first = &job->problems->items[0];
-        chassis_log_warn(job->views->log, "route refused",
+    const NET(AddRouteRequest) *req = request;
+    return prepare_route(call, req->route);
+}
+
+static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * req)
+{
+    struct fuse_views *views = fuse_rpc_begin(call);
+    if (views == NULL) {
+        return;
+    }
+    struct conversion *conversion = converted(call, views->model, req->route);
+    if (conversion->route == NULL) {
+        const struct fuse_problem *first = &conversion->problems.items[0];
+        chassis_log_warn(views->log, "route refused",
                          chassis_f_str("route", req->route != NULL ? req->route->name : ""),
-                         chassis_f_str("actor", actor_of(job)),
+                         chassis_f_str("actor", actor_of(call)),
                          chassis_f_str("field", first->field), chassis_f_str("text", first->text));
         chassis_counter_add(chassis_counter("fuse_route_refusals_total",
                                             "Changes of routes that were refused or failed.", NULL,
                                             0),
                             1);
-        reply_added(job, req->route != NULL ? req->route->name : "", false, 0, NULL);
+        reply_added(call, req->route != NULL ? req->route->name : "", false, 0, NULL);
         return;
     }
     bool has_expected =
         req->_expected_version_case ==
         CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
-    fuse_controller_add(job->views->controller, job->route,
-                        has_expected ? &req->expected_version : NULL, actor_of(job), on_added, job);
-}
-
-static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * req)
-{
-    struct fuse_job *job = fuse_job_new(call, req, run_add);
-    if (job != NULL && begin(job, req->route) == 0) {
-        fuse_job_start(job);
-    }
+    fuse_controller_add(views->controller, conversion->route,
+                        has_expected ? &req->expected_version : NULL, actor_of(call), on_added,
+                        call);
 }
 
 /* ---- Validate ---- */
 
-static void run_validate(struct fuse_job *job)
+static int prepare_validate(struct chassis_call *call, const void *request,
+                            struct chassis_error *err)
 {
-    const ROUTING(ValidateRequest) *req = job->request;
-    struct chassis_arena arena;
-    ROUTING(ValidateResponse) res = ROUTING_INIT(VALIDATE_RESPONSE);
-    if (converted(job, req->route)) {
-        fuse_shadow_check(job->views->model, job->route, job->problems);
-    }
-    chassis_arena_init(&arena, NULL, 0, 0);
-    res.problems = fuse_message_problems(&arena, job->problems, &res.n_problems);
-    route_done(job);
-    routing_validate_reply(job->call, &res);
-    chassis_arena_fini(&arena);
+    const ROUTING(ValidateRequest) *req = request;
+    return prepare_route(call, req->route);
 }
 
 static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) * req)
 {
-    struct fuse_job *job = fuse_job_new(call, req, run_validate);
-    if (job != NULL && begin(job, req->route) == 0) {
-        fuse_job_start(job);
+    struct fuse_views *views = fuse_rpc_begin(call);
+    if (views == NULL) {
+        return;
     }
+    struct chassis_arena arena;
+    ROUTING(ValidateResponse) res = ROUTING_INIT(VALIDATE_RESPONSE);
+    struct conversion *conversion = converted(call, views->model, req->route);
+    if (conversion->route != NULL) {
+        fuse_shadow_check(views->model, conversion->route, &conversion->problems);
+    }
+    chassis_arena_init(&arena, NULL, 0, 0);
+    res.problems = fuse_message_problems(&arena, &conversion->problems, &res.n_problems);
+    routing_validate_reply(call, &res);
+    chassis_arena_fini(&arena);
 }
 
 /* ---- DeleteRoute, Rollback ---- */
 
 static void on_deleted(const struct fuse_result *result, void *data)
 {
-    struct fuse_job *job = data;
+    struct chassis_call *call = data;
     NET(DeleteRouteResponse) res = NET_INIT(DELETE_ROUTE_RESPONSE);
     if (result->code != 0) {
-        chassis_call_fail_error(job->call, result->err);
+        chassis_call_fail_error(call, result->err);
         return;
     }
     res.code = CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_CODE__DELETE_ROUTE_OK;
     res.version = result->version;
-    networking_delete_route_reply(job->call, &res);
-}
-
-static void run_delete(struct fuse_job *job)
-{
-    const NET(DeleteRouteRequest) *req = job->request;
-    bool has_expected =
-        req->_expected_version_case ==
-        CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
-    fuse_controller_delete(job->views->controller, req->name,
-                           has_expected ? &req->expected_version : NULL, actor_of(job), on_deleted,
-                           job);
-}
-
-/* False after failing the call: names that no route can have reach no store. */
-static bool check_name(struct chassis_call *call, const char *name)
-{
-    const char *problem = fuse_check_name(name);
-    if (problem != NULL) {
-        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "name '%.160s': %s", name, problem);
-    }
-    return problem == NULL;
+    networking_delete_route_reply(call, &res);
 }
 
 static void delete_route(struct chassis_call *call, const NET(DeleteRouteRequest) * req)
 {
-    struct fuse_job *job = check_name(call, req->name) ? fuse_job_new(call, req, run_delete) : NULL;
-    if (job != NULL) {
-        fuse_job_start(job);
+    struct fuse_views *views = fuse_rpc_begin_named(call, req->name);
+    if (views == NULL) {
+        return;
     }
+    bool has_expected =
+        req->_expected_version_case ==
+        CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
+    fuse_controller_delete(views->controller, req->name,
+                           has_expected ? &req->expected_version : NULL, actor_of(call), on_deleted,
+                           call);
 }
 
 static void on_rolled_back(const struct fuse_result *result, void *data)
 {
-    struct fuse_job *job = data;
-    struct chassis_arena arena;
+    struct chassis_call *call = data;
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
     ROUTING(RollbackResponse) res = ROUTING_INIT(ROLLBACK_RESPONSE);
     if (result->code != 0 && result->code != CHASSIS_INVALID_ARGUMENT) {
-        chassis_call_fail_error(job->call, result->err);
+        chassis_call_fail_error(call, result->err);
         return;
     }
-    chassis_arena_init(&arena, NULL, 0, 0);
     res.version = result->version;
-    res.problems = fuse_message_problems(&arena, result->problems, &res.n_problems);
-    routing_rollback_reply(job->call, &res);
-    chassis_arena_fini(&arena);
-}
-
-static void run_rollback(struct fuse_job *job)
-{
-    const ROUTING(RollbackRequest) *req = job->request;
-    fuse_controller_rollback(job->views->controller, req->name, req->to_version, actor_of(job),
-                             on_rolled_back, job);
+    res.problems = fuse_message_problems(arena, result->problems, &res.n_problems);
+    routing_rollback_reply(call, &res);
 }
 
 static void rollback(struct chassis_call *call, const ROUTING(RollbackRequest) * req)
 {
-    struct fuse_job *job =
-        check_name(call, req->name) ? fuse_job_new(call, req, run_rollback) : NULL;
-    if (job != NULL) {
-        fuse_job_start(job);
+    struct fuse_views *views = fuse_rpc_begin_named(call, req->name);
+    if (views == NULL) {
+        return;
     }
+    fuse_controller_rollback(views->controller, req->name, req->to_version, actor_of(call),
+                             on_rolled_back, call);
 }
 
 /* ---- life ---- */
@@ -295,15 +265,7 @@ void fuse_views_init(struct fuse_views *views)
 {
     chassis_list_init(&views->watches);
     chassis_list_init(&views->leavers);
-    views->draining = false;
     fuse_model_listen(views->model, &(struct fuse_model_listener){on_model_changed, views});
-}
-
-void fuse_views_drain(struct fuse_views *views)
-{
-    views->draining = true;
-    fuse_watches_drain(views);
-    fuse_leavers_drain(views);
 }
 
 /* ---- tables ---- */
@@ -314,15 +276,14 @@ static const struct networking_handlers networking = {
     .delete_route = delete_route,
 };
 
-/* Routes decide where everybody's requests go: callers are registered processes or operators. What is
- * sent is checked on workers, for its regular expressions are compiled. */
+/* Routes decide where everybody's requests go, so callers are registered processes or operators. */
+#define METHOD(name) .method = (name), .access = CHASSIS_ACCESS_SERVICE, .runs_on = CHASSIS_ON_LOOP
+
 static const struct chassis_method_options networking_options[] = {
-    {.method = "AddRoute", .access = CHASSIS_ACCESS_SERVICE, .idempotent = true},
-    {.method = "ListRoutes",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .never_blocks = true,
-     .idempotent = true},
-    {.method = "*", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true},
+    {METHOD("AddRoute"), .idempotent = true, .state_bytes = sizeof(struct conversion),
+     .prepare = prepare_add},
+    {METHOD("ListRoutes"), .idempotent = true},
+    {METHOD("*")},
     {0},
 };
 
@@ -347,13 +308,13 @@ static const struct routing_handlers routing = {
 };
 
 static const struct chassis_method_options routing_options[] = {
-    {.method = "Rollback", .access = CHASSIS_ACCESS_SERVICE, .never_blocks = true, .rare = true},
-    {.method = "Validate", .access = CHASSIS_ACCESS_SERVICE, .idempotent = true, .rare = true},
-    {.method = "*",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .never_blocks = true,
-     .idempotent = true,
-     .rare = true},
+    {METHOD("Rollback"), .rare = true},
+    {METHOD("Validate"), .idempotent = true, .rare = true, .state_bytes = sizeof(struct conversion),
+     .prepare = prepare_validate},
+    {METHOD("Watch"), .idempotent = true, .rare = true, .state_bytes = sizeof(struct fuse_watch)},
+    {METHOD("AwaitWithdrawn"), .idempotent = true, .rare = true,
+     .state_bytes = sizeof(struct fuse_withdrawal)},
+    {METHOD("*"), .idempotent = true, .rare = true},
     {0},
 };
 

@@ -1,6 +1,6 @@
-/* What the files of the views share; included by them only.
+/* What the files of the two services share.
  *
- * Threads: as views.h. Ownership: a job lives as long as its call.
+ * Threads: the loop.
  */
 #ifndef FUSE_CONTROL_PLANE_RPC_H
 #define FUSE_CONTROL_PLANE_RPC_H
@@ -19,21 +19,36 @@ enum {
     FUSE_ENDPOINTS_MAX = 10000,   /* of all targets of a route in one answer */
 };
 
-/* --- a call's way to the loop --- */
+/* Every handler begins with one of these. They return NULL after failing the call. */
 
-struct fuse_job {
-    struct chassis_task task;
+/* Fails while Fuse is loading. */
+struct fuse_views *fuse_rpc_begin(struct chassis_call *call);
+/* Also fails for a name that no route can have, so that it reaches no store. */
+struct fuse_views *fuse_rpc_begin_named(struct chassis_call *call, const char *name);
+
+/* --- the states of calls that wait --- */
+
+enum fuse_watch_state { FUSE_WATCH_LISTING, FUSE_WATCH_LIVE, FUSE_WATCH_BEHIND };
+struct fuse_watch {
+    struct chassis_list link;
     struct chassis_call *call;
     struct fuse_views *views;
-    const void *request;
-    void (*run)(struct fuse_job *job); /* answers the call, now or later */
-    const struct fuse_route *route;    /* of Add and Validate; the job's reference */
-    struct fuse_problems *problems;
+    enum fuse_watch_state state;
+    bool full;                      /* waits for room in the send queue */
+    const char *only;               /* the one route; "" = all */
+    char cursor[FUSE_NAME_MAX + 1]; /* while listing: the last name that was sent */
+    struct chassis_timer next_turn;
 };
-/* In the call's arena; NULL after failing the call. */
-struct fuse_job *fuse_job_new(struct chassis_call *call, const void *request,
-                              void (*run)(struct fuse_job *job));
-void fuse_job_start(struct fuse_job *job);
+
+/* AwaitWithdrawn, for a process that drains. */
+struct fuse_withdrawal {
+    struct chassis_list link;   /* while the registry has the process */
+    struct chassis_timer timer; /* likewise */
+    struct chassis_call *call;
+    struct fuse_views *views;
+    const char *pid;
+    uint64_t due_ns;
+};
 
 /* --- messages (messages.c); all live in the arena, which has no limit --- */
 
@@ -61,10 +76,8 @@ void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest
 void fuse_rpc_await_withdrawn(struct chassis_call *call,
                               const ROUTING(AwaitWithdrawnRequest) * req);
 
-/* The model changed, or is about to end: what the views wait for. */
+/* The model changed. */
 void fuse_watches_changed(struct fuse_views *views, const struct fuse_change *change);
-void fuse_watches_drain(struct fuse_views *views);
 void fuse_leavers_changed(struct fuse_views *views, const struct fuse_change *change);
-void fuse_leavers_drain(struct fuse_views *views);
 
 #endif

@@ -51,9 +51,10 @@ static int request_of(const ROUTING(ExplainRequest) * req, struct chassis_arena 
     return 0;
 }
 
-static void reply(struct fuse_job *job, const struct fuse_decision *decision,
+static void reply(struct chassis_call *call, const struct fuse_decision *decision,
                   struct chassis_arena *arena)
 {
+    struct fuse_views *views = chassis_call_data(call);
     ROUTING(ExplainResponse) res = ROUTING_INIT(EXPLAIN_RESPONSE);
     res.verdicts = chassis_arena_alloc(arena, (decision->n_verdicts + 1) * sizeof *res.verdicts);
     for (unsigned i = 0; i < decision->n_verdicts; i++) {
@@ -70,23 +71,25 @@ static void reply(struct fuse_job *job, const struct fuse_decision *decision,
     if (decision->winner != NULL) {
         const struct fuse_route *route = decision->winner->route;
         res.winner = (char *)(uintptr_t)route->name;
-        res.targets = fuse_message_targets(arena, job->views->model, route, &res.n_targets);
+        res.targets = fuse_message_targets(arena, views->model, route, &res.n_targets);
         res.rewritten_path = (char *)(uintptr_t)decision->rewritten_path;
     }
-    routing_explain_reply(job->call, &res);
+    routing_explain_reply(call, &res);
 }
 
-static void run_explain(struct fuse_job *job)
+void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) * req)
 {
-    const ROUTING(ExplainRequest) *req = job->request;
-    struct fuse_views *views = job->views;
+    struct fuse_views *views = fuse_rpc_begin(call);
+    if (views == NULL) {
+        return;
+    }
     struct fuse_request request;
     struct fuse_decision decision = {0};
     struct chassis_error err = {0};
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     if (request_of(req, &arena, &request, &err) != 0) {
-        chassis_call_fail_error(job->call, &err);
+        chassis_call_fail_error(call, &err);
         chassis_arena_fini(&arena);
         return;
     }
@@ -94,17 +97,9 @@ static void run_explain(struct fuse_job *job)
     struct fuse_view *view = known != NULL ? known : fuse_view_new(views->model, req->group);
     fuse_decide_explain(view, req->listener[0] != '\0' ? req->listener : "default", &request,
                         &arena, &decision);
-    reply(job, &decision, &arena);
+    reply(call, &decision, &arena);
     if (known == NULL) {
         fuse_view_free(view);
     }
     chassis_arena_fini(&arena);
-}
-
-void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) * req)
-{
-    struct fuse_job *job = fuse_job_new(call, req, run_explain);
-    if (job != NULL) {
-        fuse_job_start(job);
-    }
 }

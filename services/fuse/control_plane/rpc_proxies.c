@@ -14,14 +14,18 @@ static ROUTING(Proxy) * describe(struct fuse_proxy *proxy, struct chassis_arena 
     return message;
 }
 
-static void run_list(struct fuse_job *job)
+void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesRequest) * req)
 {
+    struct fuse_views *views = fuse_rpc_begin(call);
+    if (views == NULL) {
+        return;
+    }
     struct chassis_arena arena;
     ROUTING(ListProxiesResponse) res = ROUTING_INIT(LIST_PROXIES_RESPONSE);
     size_t bytes = 0;
     chassis_arena_init(&arena, NULL, 0, 0);
-    res.proxies = chassis_arena_alloc(&arena, (job->views->proxies->n + 1) * sizeof *res.proxies);
-    chassis_list_foreach (it, &job->views->proxies->all) {
+    res.proxies = chassis_arena_alloc(&arena, (views->proxies->n + 1) * sizeof *res.proxies);
+    chassis_list_foreach (it, &views->proxies->all) {
         struct fuse_proxy *proxy = chassis_list_entry(it, struct fuse_proxy, link);
         ROUTING(Proxy) *message = describe(proxy, &arena);
         bytes += chassis_message_size(&message->base) + 8;
@@ -30,65 +34,44 @@ static void run_list(struct fuse_job *job)
         }
         res.proxies[res.n_proxies++] = message;
     }
-    res.total = job->views->proxies->n;
-    routing_list_proxies_reply(job->call, &res);
-    chassis_arena_fini(&arena);
-}
-
-void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesRequest) * req)
-{
-    struct fuse_job *job = fuse_job_new(call, req, run_list);
-    if (job != NULL) {
-        fuse_job_start(job);
-    }
-}
-
-static void run_get(struct fuse_job *job)
-{
-    const ROUTING(GetProxyRequest) *req = job->request;
-    struct fuse_proxy *proxy = fuse_proxies_find(job->views->proxies, req->id);
-    struct chassis_arena arena;
-    if (proxy == NULL) {
-        chassis_call_fail(job->call, CHASSIS_NOT_FOUND, "no proxy '%.160s' is connected", req->id);
-        return;
-    }
-    chassis_arena_init(&arena, NULL, 0, 0);
-    routing_get_proxy_reply(job->call, describe(proxy, &arena));
+    res.total = views->proxies->n;
+    routing_list_proxies_reply(call, &res);
     chassis_arena_fini(&arena);
 }
 
 void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest) * req)
 {
-    struct fuse_job *job = fuse_job_new(call, req, run_get);
-    if (job != NULL) {
-        fuse_job_start(job);
+    struct fuse_views *views = fuse_rpc_begin(call);
+    if (views == NULL) {
+        return;
     }
+    struct fuse_proxy *proxy = fuse_proxies_find(views->proxies, req->id);
+    struct chassis_arena arena;
+    if (proxy == NULL) {
+        chassis_call_fail(call, CHASSIS_NOT_FOUND, "no proxy '%.160s' is connected", req->id);
+        return;
+    }
+    chassis_arena_init(&arena, NULL, 0, 0);
+    routing_get_proxy_reply(call, describe(proxy, &arena));
+    chassis_arena_fini(&arena);
 }
 
 /* ---- AwaitWithdrawn: first the registry says so, then the proxies have it ---- */
 
 enum { TIMEOUT_MS = 1000, TIMEOUT_MAX_MS = 10000 };
 
-struct leaver {
-    struct chassis_list link;
-    struct fuse_job *job;
-    const char *pid;
-    uint64_t due_ns;
-    struct chassis_timer timer; /* while the registry has it */
-};
-
-static void reply(struct leaver *l, bool withdrawn)
+static void reply(struct fuse_withdrawal *w, bool withdrawn)
 {
     ROUTING(AwaitWithdrawnResponse) res = ROUTING_INIT(AWAIT_WITHDRAWN_RESPONSE);
     res.withdrawn = withdrawn;
-    chassis_list_remove(&l->link);
-    chassis_cancel(l->job->views->loop, &l->timer);
-    routing_await_withdrawn_reply(l->job->call, &res); /* frees l, which lies in its arena */
+    chassis_list_remove(&w->link);
+    chassis_cancel(w->views->loop, &w->timer);
+    routing_await_withdrawn_reply(w->call, &res); /* frees w */
 }
 
-static bool gets_requests(const struct leaver *l)
+static bool gets_requests(const struct fuse_withdrawal *w)
 {
-    const struct fuse_instance *i = fuse_model_instance(l->job->views->model, l->pid);
+    const struct fuse_instance *i = fuse_model_instance(w->views->model, w->pid);
     return i != NULL && i->state == FUSE_INSTANCE_USABLE;
 }
 
@@ -97,42 +80,47 @@ static void on_settled(bool settled, void *data)
     reply(data, settled);
 }
 
-static void await_proxies(struct leaver *l)
+static void await_proxies(struct fuse_withdrawal *w)
 {
-    struct fuse_views *views = l->job->views;
+    struct fuse_views *views = w->views;
     uint64_t now = chassis_now_ns(views->loop);
-    chassis_list_remove(&l->link);
-    chassis_cancel(views->loop, &l->timer);
-    fuse_proxies_await(views->proxies, l->due_ns > now ? (l->due_ns - now) / CHASSIS_NS_PER_MS : 0,
-                       on_settled, l);
+    chassis_list_remove(&w->link);
+    chassis_cancel(views->loop, &w->timer);
+    chassis_call_on_drain(w->call, NULL, NULL); /* from here on only on_settled replies */
+    fuse_proxies_await(views->proxies, w->due_ns > now ? (w->due_ns - now) / CHASSIS_NS_PER_MS : 0,
+                       on_settled, w);
 }
 
 static void on_timeout(struct chassis_timer *timer)
 {
-    reply(chassis_container_of(timer, struct leaver, timer), false);
+    reply(chassis_container_of(timer, struct fuse_withdrawal, timer), false);
 }
 
-static void run_await(struct fuse_job *job)
+static void on_drain(struct chassis_call *call, void *data)
 {
-    const ROUTING(AwaitWithdrawnRequest) *req = job->request;
-    struct leaver *l = chassis_arena_zalloc(chassis_call_arena(job->call), sizeof *l);
-    if (l == NULL || job->views->draining) {
-        chassis_call_fail(job->call, l == NULL ? CHASSIS_RESOURCE_EXHAUSTED : CHASSIS_SHUTTING_DOWN,
-                          l == NULL ? "the call's memory limit is reached"
-                                    : "Fuse is shutting down: ask another");
+    reply(data, false);
+}
+
+void fuse_rpc_await_withdrawn(struct chassis_call *call, const ROUTING(AwaitWithdrawnRequest) * req)
+{
+    struct fuse_views *views = fuse_rpc_begin(call);
+    if (views == NULL) {
         return;
     }
+    struct fuse_withdrawal *w = chassis_call_state(call);
     uint64_t timeout_ms = req->timeout_ms != 0 ? req->timeout_ms : TIMEOUT_MS;
     timeout_ms = timeout_ms < TIMEOUT_MAX_MS ? timeout_ms : TIMEOUT_MAX_MS;
-    l->job = job;
-    l->pid = req->pid;
-    l->timer.run = on_timeout;
-    l->due_ns = chassis_now_ns(job->views->loop) + timeout_ms * CHASSIS_NS_PER_MS;
-    chassis_list_append(&job->views->leavers, &l->link);
-    if (gets_requests(l)) {
-        chassis_post_after(job->views->loop, &l->timer, timeout_ms * CHASSIS_NS_PER_MS);
+    w->call = call;
+    w->views = views;
+    w->pid = req->pid;
+    w->timer.run = on_timeout;
+    w->due_ns = chassis_now_ns(views->loop) + timeout_ms * CHASSIS_NS_PER_MS;
+    chassis_list_append(&views->leavers, &w->link);
+    if (gets_requests(w)) {
+        chassis_call_on_drain(call, on_drain, w);
+        chassis_post_after(views->loop, &w->timer, timeout_ms * CHASSIS_NS_PER_MS);
     } else {
-        await_proxies(l);
+        await_proxies(w);
     }
 }
 
@@ -142,24 +130,9 @@ void fuse_leavers_changed(struct fuse_views *views, const struct fuse_change *ch
         return;
     }
     chassis_list_foreach_safe (it, &views->leavers) {
-        struct leaver *l = chassis_list_entry(it, struct leaver, link);
-        if (!gets_requests(l)) {
-            await_proxies(l);
+        struct fuse_withdrawal *w = chassis_list_entry(it, struct fuse_withdrawal, link);
+        if (!gets_requests(w)) {
+            await_proxies(w);
         }
-    }
-}
-
-void fuse_leavers_drain(struct fuse_views *views)
-{
-    while (!chassis_list_empty(&views->leavers)) {
-        reply(chassis_list_entry(views->leavers.next, struct leaver, link), false);
-    }
-}
-
-void fuse_rpc_await_withdrawn(struct chassis_call *call, const ROUTING(AwaitWithdrawnRequest) * req)
-{
-    struct fuse_job *job = fuse_job_new(call, req, run_await);
-    if (job != NULL) {
-        fuse_job_start(job);
     }
 }

@@ -1,9 +1,6 @@
-/* What the views of routes are given: NetworkingService and RoutingService.
+/* NetworkingService and RoutingService, and what they need of Fuse.
  *
- * A request is read where it came in (workers, or a completion-queue thread), then everything happens
- * on the loop, where it is answered, too.
- *
- * Threads: handlers as marked in rpc.c; everything else on the loop.
+ * Threads: the loop. Only a route that was sent is converted on a worker.
  * Ownership: the service's memory, from before the first call until after the last.
  */
 #ifndef FUSE_CONTROL_PLANE_VIEWS_H
@@ -36,14 +33,11 @@ struct fuse_views {
     void *data;
     /* the views' own */
     struct chassis_list watches, leavers;
-    bool draining;
 };
 /* What is above `own` is filled in. */
 void fuse_views_init(struct fuse_views *views);
 /* A quarantine of this route began or ended. */
 void fuse_views_quarantined(struct fuse_views *views, const char *route);
-/* The service begins to drain: streams end. */
-void fuse_views_drain(struct fuse_views *views);
 
 struct chassis_service fuse_networking_service(struct fuse_views *views);
 struct chassis_service fuse_routing_service(struct fuse_views *views);

@@ -102,12 +102,15 @@ void fuse_xds_statics_changed(struct fuse_xds *xds)
 
 /* ---- requests ---- */
 
-static void take_request(struct fuse_xds_session *session, struct chassis_view encoded)
+/* False: the session has failed and may be freed. */
+static bool take_request(struct fuse_xds_session *session, struct chassis_view encoded)
 {
     struct chassis_error err = {0};
-    if (!session->failed && session->protocol->request(session, encoded, &err) != 0) {
+    bool ok = !session->failed && session->protocol->request(session, encoded, &err) == 0;
+    if (!ok) {
         fuse_session_fail(session, &err);
     }
+    return ok;
 }
 
 void fuse_xds_request(struct fuse_xds_session *session, struct chassis_view encoded)
@@ -131,8 +134,7 @@ static void take_waiting(struct fuse_xds_session *session)
 {
     struct chassis_buf waiting = chassis_buf_move(&session->waiting);
     struct chassis_reader r = chassis_reader(chassis_buf_view(&waiting));
-    while (chassis_reader_left(&r) != 0) {
-        take_request(session, chassis_read_block(&r));
+    while (chassis_reader_left(&r) != 0 && take_request(session, chassis_read_block(&r))) {
     }
     chassis_buf_fini(&waiting);
 }

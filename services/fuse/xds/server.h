@@ -60,7 +60,7 @@ struct fuse_xds_session;
 struct fuse_xds_wire {
     /* 0, CHASSIS_RESOURCE_EXHAUSTED (not taken; fuse_xds_writable follows), CHASSIS_CANCELLED. */
     int (*send)(void *data, struct chassis_view response);
-    /* The proxy broke the rules: end the stream with this. Not called again; fuse_xds_close follows. */
+    /* The proxy broke the rules: end the stream with this. Called once. It may close the session. */
     void (*fail)(void *data, const struct chassis_error *err);
     void *data;
 };

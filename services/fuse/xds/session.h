@@ -122,6 +122,7 @@ int fuse_session_identify(struct fuse_xds_session *session, const void *node,
 struct fuse_feed *fuse_session_feed(struct fuse_xds_session *session, const char *type_url,
                                     struct chassis_error *err);
 bool fuse_session_nonce_is_latest(const struct fuse_feed *feed, const char *nonce);
+/* The session may be freed when this returns. */
 void fuse_session_fail(struct fuse_xds_session *session, const struct chassis_error *err);
 
 /* ---- order.c ---- */

@@ -29,7 +29,7 @@ struct rig {
     struct fuse_statics statics;
     struct fuse_proxies proxies;
     struct fuse_store store;
-    struct fuse_xds_views views;
+    struct fuse_xds *xds;
     struct chassis_service services[FUSE_XDS_SERVICES];
     uint64_t revision;
     unsigned n_proxies;
@@ -54,26 +54,24 @@ static int loop_start(void *data)
     struct rig *rig = data;
     struct chassis_executor *loop = chassis_loop_executor(rig->loop);
     fuse_proxies_init(&rig->proxies, loop);
-    rig->views.xds = fuse_xds_new(&(struct fuse_xds_options){.model = rig->model,
-                                                             .statics = &rig->statics,
-                                                             .proxies = &rig->proxies,
-                                                             .store = &rig->store,
-                                                             .loop = loop,
-                                                             .log = chassis_log_module("fuse.xds"),
-                                                             .wall_ns = wall_ns});
-    fuse_xds_ready(rig->views.xds);
+    rig->xds = fuse_xds_new(&(struct fuse_xds_options){.model = rig->model,
+                                                       .statics = &rig->statics,
+                                                       .proxies = &rig->proxies,
+                                                       .store = &rig->store,
+                                                       .loop = loop,
+                                                       .log = chassis_log_module("fuse.xds"),
+                                                       .wall_ns = wall_ns});
+    fuse_xds_ready(rig->xds);
     return 0;
 }
-static int loop_drain(void *data)
+static int loop_barrier(void *data)
 {
-    struct rig *rig = data;
-    fuse_xds_views_drain(&rig->views);
     return 0;
 }
 static int loop_stop(void *data)
 {
     struct rig *rig = data;
-    fuse_xds_free(rig->views.xds);
+    fuse_xds_free(rig->xds);
     fuse_proxies_fini(&rig->proxies);
     fuse_model_free(rig->model);
     return 0;
@@ -111,15 +109,14 @@ static int set_up(void **state)
     assert_int_equal(chassis_loop_start("loop", &rig->loop, &err), 0);
     rig->model = fuse_model_new();
     rig->store.ops = &store_ops;
-    rig->views.loop = chassis_loop_executor(rig->loop);
-    fuse_xds_views_init(&rig->views);
-    fuse_xds_services(&rig->views, rig->services);
+    options.loop = chassis_loop_executor(rig->loop);
+    fuse_xds_services(&rig->xds, rig->services);
     assert_int_equal(chassis_server_new(&options, &rig->server, &err), 0);
     for (unsigned i = 0; i < FUSE_XDS_SERVICES; i++) {
         assert_int_equal(chassis_server_add(rig->server, rig->services[i], &err), 0);
     }
-    assert_int_equal(chassis_server_start(rig->server, &err), 0);
     chassis_loop_call(rig->loop, loop_start, rig);
+    assert_int_equal(chassis_server_start(rig->server, &err), 0);
     snprintf(target, sizeof target, "127.0.0.1:%u", chassis_server_port(rig->server, 0));
     const struct chassis_client_options client = {.target = target};
     assert_int_equal(chassis_client_new(&client, &rig->client, &err), 0);
@@ -131,7 +128,6 @@ static int tear_down(void **state)
 {
     struct rig *rig = *state;
     chassis_client_free(rig->client);
-    chassis_loop_call(rig->loop, loop_drain, rig);
     chassis_server_free(rig->server);
     chassis_loop_call(rig->loop, loop_stop, rig);
     chassis_loop_stop(rig->loop);
@@ -368,7 +364,8 @@ static void draining_sends_proxies_elsewhere(void **state)
     add_instance(rig, "echo", "1", "10.0.0.1:1");
     seen_open(rig, &s, false, "echo");
     wait_answers(&s, 1);
-    chassis_loop_call(rig->loop, loop_drain, rig);
+    chassis_server_refuse(rig->server);
+    chassis_loop_call(rig->loop, loop_barrier, NULL);
     chassis_stream_half_close(s.stream);
     wait_closed(&s);
     assert_int_equal(s.code, CHASSIS_UNAVAILABLE);
