@@ -12,7 +12,7 @@
 #include <chassis/config.h>
 #include <chassis/executor.h>
 
-#include "fuse/xds/resources.h"
+#include "fuse/xds/resources/resources.h"
 
 struct fuse_statics_config {
     const char *listener_address;          /* fuse.listener.address */

@@ -18,7 +18,7 @@
 
 #include "fuse/control_plane/proxies.h"
 #include "fuse/control_plane/view.h"
-#include "fuse/xds/resources.h"
+#include "fuse/xds/resources/resources.h"
 #include "loop/loop.h"
 
 struct fuse_haproxy_options {

@@ -13,7 +13,7 @@
 
 #include "fuse/control_plane/view.h"
 #include "fuse/haproxy/pool.h"
-#include "fuse/xds/resources.h"
+#include "fuse/xds/resources/resources.h"
 
 enum { FUSE_PLAN_DIRECTORY_MAX = 80 }; /* paths of sockets are short */
 #define FUSE_PLAN_RUNTIME_SOCKET "runtime.sock"

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "fuse/xds/quirk.h"
+#include "fuse/xds/resources/quirk.h"
 #include "fuse/xds/state.h"
 #include "proto/wire.h"
 

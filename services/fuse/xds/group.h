@@ -16,7 +16,7 @@
 #include "base/list.h"
 #include "fuse/control_plane/tree.h"
 #include "fuse/xds/judge.h"
-#include "fuse/xds/resources.h"
+#include "fuse/xds/resources/resources.h"
 
 struct fuse_feed;
 struct fuse_sub;

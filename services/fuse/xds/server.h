@@ -19,7 +19,7 @@
 
 #include "fuse/control_plane/proxies.h"
 #include "fuse/control_plane/store.h"
-#include "resources.h"
+#include "fuse/xds/resources/resources.h"
 
 struct fuse_xds_options {
     const struct fuse_model *model; /* listened to by the server */

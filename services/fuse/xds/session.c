@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "envoy/config/core/v3/base.pb-c.h"
-#include "fuse/xds/quirk.h"
+#include "fuse/xds/resources/quirk.h"
 #include "fuse/xds/state.h"
 
 /* ---- who it is ---- */

@@ -1,5 +1,5 @@
 /* What a proxy is told about the places behind targets: clusters, endpoints, secrets. */
-#include "fuse/xds/quirk.h"
+#include "fuse/xds/resources/quirk.h"
 #include "world.h"
 
 #define EDS "'edsClusterConfig':{'edsConfig':{'ads':{},'resourceApiVersion':'V3'}"

@@ -3,7 +3,7 @@
  *
  *     fuse_xds_dump FOLDER PORT PORT PORT "gRPC C-core linux" "C-core 29.0.0"
  */
-#include "fuse/xds/quirk.h"
+#include "fuse/xds/resources/quirk.h"
 #include "showcase.h"
 
 struct dump {

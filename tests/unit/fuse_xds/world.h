@@ -5,7 +5,7 @@
 #define TESTS_FUSE_XDS_WORLD_H
 
 #include "envoy/config/route/v3/route.pb-c.h"
-#include "fuse/xds/resources.h"
+#include "fuse/xds/resources/resources.h"
 #include "test.h"
 
 #include <chassis/arena.h>

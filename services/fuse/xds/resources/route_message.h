@@ -12,7 +12,7 @@
 
 #include "envoy/config/route/v3/route_components.pb-c.h"
 #include "fuse/control_plane/route.h"
-#include "fuse/xds/message.h"
+#include "fuse/xds/resources/message.h"
 
 enum fuse_audience { FUSE_FOR_ENVOY, FUSE_FOR_PROXYLESS };
 

@@ -1,7 +1,7 @@
 /* Secrets: a certificate with its key as "<name>", whom it trusts as "<name>/ca". */
 #include "envoy/extensions/transport_sockets/tls/v3/secret.pb-c.h"
-#include "fuse/xds/message.h"
-#include "fuse/xds/part.h"
+#include "fuse/xds/resources/message.h"
+#include "fuse/xds/resources/part.h"
 
 #include <chassis/message.h>
 

@@ -1,9 +1,9 @@
 /* Endpoints: the usable instances of a service, or one fixed address. */
 #include "base/assert.h"
 #include "envoy/config/endpoint/v3/endpoint.pb-c.h"
-#include "fuse/xds/message.h"
-#include "fuse/xds/names.h"
-#include "fuse/xds/part.h"
+#include "fuse/xds/resources/message.h"
+#include "fuse/xds/resources/names.h"
+#include "fuse/xds/resources/part.h"
 
 #include <stdlib.h>
 

@@ -2,9 +2,9 @@
 #include "envoy/config/cluster/v3/cluster.pb-c.h"
 #include "base/assert.h"
 #include "envoy/extensions/upstreams/http/v3/http_protocol_options.pb-c.h"
-#include "fuse/xds/message.h"
-#include "fuse/xds/names.h"
-#include "fuse/xds/part.h"
+#include "fuse/xds/resources/message.h"
+#include "fuse/xds/resources/names.h"
+#include "fuse/xds/resources/part.h"
 #include "proto/wire.h"
 
 #include <chassis/message.h>

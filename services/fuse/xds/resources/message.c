@@ -1,4 +1,4 @@
-#include "fuse/xds/message.h"
+#include "fuse/xds/resources/message.h"
 
 #include <string.h>
 

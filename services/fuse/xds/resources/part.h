@@ -7,7 +7,7 @@
 
 #include <chassis/arena.h>
 
-#include "fuse/xds/resources.h"
+#include "fuse/xds/resources/resources.h"
 
 /* Append the resource of this name, made in `arena`, and set the newest revision of what it was
  * made of. False: there is none. */

@@ -4,8 +4,8 @@
 #include "envoy/extensions/filters/http/router/v3/router.pb-c.h"
 #include "envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.pb-c.h"
 #include "envoy/extensions/transport_sockets/tls/v3/tls.pb-c.h"
-#include "fuse/xds/message.h"
-#include "fuse/xds/part.h"
+#include "fuse/xds/resources/message.h"
+#include "fuse/xds/resources/part.h"
 
 #include <chassis/message.h>
 

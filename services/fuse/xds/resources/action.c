@@ -1,6 +1,6 @@
 #include "base/assert.h"
-#include "fuse/xds/names.h"
-#include "fuse/xds/route_message.h"
+#include "fuse/xds/resources/names.h"
+#include "fuse/xds/resources/route_message.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "fuse/xds/names.h"
+#include "fuse/xds/resources/names.h"
 
 #include <arpa/inet.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 #include "base/assert.h"
-#include "fuse/xds/route_message.h"
+#include "fuse/xds/resources/route_message.h"
 
 #include <string.h>
 

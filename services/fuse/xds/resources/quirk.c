@@ -1,4 +1,4 @@
-#include "fuse/xds/quirk.h"
+#include "fuse/xds/resources/quirk.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -3,8 +3,8 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "envoy/config/route/v3/route.pb-c.h"
-#include "fuse/xds/part.h"
-#include "fuse/xds/route_message.h"
+#include "fuse/xds/resources/part.h"
+#include "fuse/xds/resources/route_message.h"
 #include "proto/wire.h"
 
 #include <stdlib.h>

@@ -1,9 +1,9 @@
-#include "fuse/xds/resources.h"
+#include "fuse/xds/resources/resources.h"
 
 #include "base/assert.h"
 #include "base/hash.h"
-#include "fuse/xds/names.h"
-#include "fuse/xds/part.h"
+#include "fuse/xds/resources/names.h"
+#include "fuse/xds/resources/part.h"
 
 #include <inttypes.h>
 #include <stdio.h>
