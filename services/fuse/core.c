@@ -220,7 +220,7 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .log = options->log,
         .wall_ns = options->wall_ns,
         .parse = fuse_route_of_bytes,
-        .versions_kept = options->versions_kept,
+        .config = options->controller,
     });
     open_views(core);
     open_metrics(core);

@@ -21,7 +21,7 @@ struct fuse_core_options {
     struct chassis_executor *loop;
     struct chassis_logger *log;
     int64_t (*wall_ns)(void *data);
-    unsigned versions_kept; /* 0 = 20 */
+    struct fuse_controller_config controller;
     const struct fuse_statics *statics;
     /* See address.h; NULL = the address is not published. */
     bool (*self)(void *data, char ret_url[300], char ret_pid[64]);

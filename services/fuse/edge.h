@@ -12,13 +12,15 @@
 #include "fuse/haproxy/adapter.h"
 
 struct fuse_edge_config {
-    bool enabled;            /* fuse.haproxy.enabled */
-    const char *program;     /* fuse.haproxy.program */
-    const char *directory;   /* fuse.haproxy.directory; empty = "haproxy" in the data directory */
-    const char *group;       /* fuse.haproxy.group */
-    bool stop;               /* fuse.haproxy.stop */
-    int64_t max_connections; /* fuse.haproxy.max_connections */
+    bool enabled;
+    const char *program;
+    const char *directory;
+    const char *group;
+    bool stop;
+    int64_t max_connections;
 };
+extern const struct chassis_config_key fuse_edge_keys[];
+
 struct fuse_edge {
     const struct fuse_edge_config *config;
     struct fuse_core *core;

@@ -7,51 +7,13 @@
 #include "os/os.h"
 #include "runtime/runtime.h"
 
-struct settings {
+static struct {
     struct fuse_statics_config statics;
+    struct fuse_controller_config controller;
     struct fuse_edge_config edge;
-    int64_t versions;
-};
-static const struct chassis_config_key table[] = {
-    {"fuse.listener.address", CHASSIS_CONFIG_STRING,
-     offsetof(struct settings, statics.listener_address), "127.0.0.1", 0, 0, NULL,
-     "Address of the listener \"default\" of proxies.", 0},
-    {"fuse.listener.port", CHASSIS_CONFIG_INT, offsetof(struct settings, statics.listener_port),
-     "18080", 0, 65535, NULL, "Its port; 0 = there is no such listener.", 0},
-    {"fuse.listeners.*", CHASSIS_CONFIG_STRING, offsetof(struct settings, statics.listeners), NULL,
-     0, 0, NULL,
-     "Further listeners of proxies: http://address:port?group=a,b (node groups that have it; none "
-     "= "
-     "all) or https://address:port?secret=name.",
-     0},
-    {"fuse.secrets.*", CHASSIS_CONFIG_STRING, offsetof(struct settings, statics.secrets), NULL, 0,
-     0, NULL,
-     "TLS files of listeners: certificate.pem,key.pem[,ca.pem]; with a ca clients must show a "
-     "certificate. Read again when they change.",
-     0},
-    {"fuse.history.versions", CHASSIS_CONFIG_INT, offsetof(struct settings, versions), "20", 1,
-     1000, NULL, "Versions kept of each route.", 0},
-    {"fuse.haproxy.enabled", CHASSIS_CONFIG_BOOL, offsetof(struct settings, edge.enabled), "false",
-     0, 0, NULL, "Keep an HAProxy on this machine in step.", 0},
-    {"fuse.haproxy.program", CHASSIS_CONFIG_STRING, offsetof(struct settings, edge.program),
-     "haproxy", 0, 0, NULL, "The program.", 0},
-    {"fuse.haproxy.directory", CHASSIS_CONFIG_STRING, offsetof(struct settings, edge.directory),
-     NULL, 0, 0, NULL,
-     "Its files and sockets, at most 80 bytes; empty = the folder \"haproxy\" of the data "
-     "directory.",
-     0},
-    {"fuse.haproxy.group", CHASSIS_CONFIG_STRING, offsetof(struct settings, edge.group), "haproxy",
-     0, 0, NULL, "Its node group.", 0},
-    {"fuse.haproxy.max_connections", CHASSIS_CONFIG_INT,
-     offsetof(struct settings, edge.max_connections), "50000", 1, 1000000, NULL,
-     "Connections of clients it takes at a time; fewer where fewer files may be open.", 0},
-    {"fuse.haproxy.stop", CHASSIS_CONFIG_BOOL, offsetof(struct settings, edge.stop), "false", 0, 0,
-     NULL, "End it with Fuse; else it goes on and the next Fuse takes it over.", 0},
-    {0},
-};
+} config;
 
 static struct {
-    struct settings settings;
     struct fuse_core core;
     struct fuse_edge edge;
     bool started;
@@ -113,7 +75,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     char target[4096];
     struct chassis_client *client = NULL;
     int rc = target_of(&chassis_runtime_settings(c)->entrypoints, target, sizeof target, err);
-    rc = rc == 0 ? fuse_statics_open(&node.settings.statics, &node.statics, err) : rc;
+    rc = rc == 0 ? fuse_statics_open(&config.statics, &node.statics, err) : rc;
     rc = rc == 0 ? chassis_runtime_client(c, target, chassis_loop(c), &client, err) : rc;
     if (rc != 0) {
         return rc;
@@ -123,7 +85,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
                                     .loop = chassis_loop(c),
                                     .log = chassis_logger(c),
                                     .wall_ns = wall_ns,
-                                    .versions_kept = (unsigned)node.settings.versions,
+                                    .controller = config.controller,
                                     .statics = fuse_statics_of(node.statics),
                                     .self = self,
                                     .synced = on_synced,
@@ -135,7 +97,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
                                          .loop = chassis_loop(c),
                                          .changed = on_statics_changed,
                                      });
-    return fuse_edge_open(&node.edge, &node.settings.edge, &node.core, chassis_runtime_loop(c),
+    return fuse_edge_open(&node.edge, &config.edge, &node.core, chassis_runtime_loop(c),
                           chassis_workers(c), chassis_runtime_settings(c)->data_directory, err);
 }
 
@@ -183,7 +145,9 @@ int main(int argc, char **argv)
     struct chassis *c = chassis_new("fuse", argc, argv);
     chassis_runtime_with_default(c, "service.network.bind_port", "18000");
     chassis_runtime_with_http_offset(c, 1);
-    chassis_with_config(c, table, &node.settings);
+    chassis_with_config(c, fuse_statics_keys, &config.statics);
+    chassis_with_config(c, fuse_controller_keys, &config.controller);
+    chassis_with_config(c, fuse_edge_keys, &config.edge);
     chassis_with_runner(c, &(struct chassis_runner){start, NULL, NULL});
     chassis_with_readiness(c, "blueprint", synced, NULL);
     chassis_runtime_with_closer(c, close_all, NULL);

@@ -15,11 +15,13 @@
 #include "fuse/xds/resources/resources.h"
 
 struct fuse_statics_config {
-    const char *listener_address;          /* fuse.listener.address */
-    int64_t listener_port;                 /* fuse.listener.port; 0 = no listener `default` */
-    struct chassis_config_pairs listeners; /* fuse.listeners.<name> */
-    struct chassis_config_pairs secrets;   /* fuse.secrets.<name> */
+    const char *listener_address;
+    int64_t listener_port;
+    struct chassis_config_pairs listeners;
+    struct chassis_config_pairs secrets;
 };
+extern const struct chassis_config_key fuse_statics_keys[];
+
 struct fuse_static_set;
 
 /* Parses and reads everything. CHASSIS_CONFIG naming the key and what is wrong. */

@@ -10,8 +10,14 @@
 #include "record.h"
 #include "shadow.h"
 
+const struct chassis_config_key fuse_controller_keys[] = {
+    {"fuse.history.versions", CHASSIS_CONFIG_INT,
+     offsetof(struct fuse_controller_config, versions_kept), "20", 1, 1000, NULL,
+     "Versions kept of each route.", 0},
+    {0},
+};
+
 enum {
-    VERSIONS_KEPT = 20,
     ROUTES_MAX = 100000,
     CHANGES_MAX = 1000,
     ATTEMPTS_MAX = 16, /* each a little later: of writers who meet again and again none starves */
@@ -222,9 +228,10 @@ static void write_change(struct change *ch, uint64_t present, struct chassis_vie
         .rolled_back_to = ch->rolled_back_to,
     };
     fuse_record_encode(&record, &encoded);
-    c->options.store->ops->write(
-        c->options.store, ch->name, deletion ? chassis_view(NULL, 0) : ch->route->encoded,
-        chassis_buf_view(&encoded), present, c->options.versions_kept, on_written, ch);
+    c->options.store->ops->write(c->options.store, ch->name,
+                                 deletion ? chassis_view(NULL, 0) : ch->route->encoded,
+                                 chassis_buf_view(&encoded), present,
+                                 (unsigned)c->options.config.versions_kept, on_written, ch);
     chassis_buf_fini(&encoded);
 }
 
@@ -396,7 +403,6 @@ struct fuse_controller *fuse_controller_new(const struct fuse_controller_options
 {
     struct fuse_controller *c = chassis_base_zalloc(sizeof *c);
     c->options = *options;
-    c->options.versions_kept = options->versions_kept != 0 ? options->versions_kept : VERSIONS_KEPT;
     c->options.routes_max = options->routes_max != 0 ? options->routes_max : ROUTES_MAX;
     c->options.changes_max = options->changes_max != 0 ? options->changes_max : CHANGES_MAX;
     chassis_list_init(&c->changes);

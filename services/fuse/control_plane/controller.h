@@ -15,6 +15,7 @@
 #ifndef FUSE_CONTROL_PLANE_CONTROLLER_H
 #define FUSE_CONTROL_PLANE_CONTROLLER_H
 
+#include <chassis/config.h>
 #include <chassis/executor.h>
 #include <chassis/log.h>
 
@@ -24,6 +25,11 @@
 
 struct fuse_controller;
 
+struct fuse_controller_config {
+    int64_t versions_kept;
+};
+extern const struct chassis_config_key fuse_controller_keys[];
+
 struct fuse_controller_options {
     struct fuse_model *model; /* listened to */
     struct fuse_store *store;
@@ -32,9 +38,9 @@ struct fuse_controller_options {
     int64_t (*wall_ns)(void *data);
     /* convert.h's fuse_route_of_bytes. */
     struct fuse_route *(*parse)(struct chassis_view encoded, struct fuse_problems *problems);
-    unsigned versions_kept; /* of a route; 0 = 20 */
-    unsigned routes_max;    /* 0 = 100,000 */
-    unsigned changes_max;   /* under way at once; 0 = 1,000 */
+    struct fuse_controller_config config;
+    unsigned routes_max;  /* 0 = 100,000 */
+    unsigned changes_max; /* under way at once; 0 = 1,000 */
 };
 struct fuse_controller *fuse_controller_new(const struct fuse_controller_options *options);
 /* No change may be under way, and the model tells nobody any more. */

@@ -42,7 +42,7 @@ static int set_up_with(void **state, unsigned routes_max)
         .log = chassis_log_module("test"),
         .wall_ns = wall_ns,
         .parse = fuse_route_of_bytes,
-        .versions_kept = 3,
+        .config.versions_kept = 3,
         .routes_max = routes_max,
         .changes_max = 2,
     });
