@@ -10,8 +10,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <chassis/message.h>
-
 #include "base/bytes.h"
 #include "envoy/service/discovery/v3/discovery.pb-c.h"
 #include "fuse/xds/state.h"
@@ -29,11 +27,6 @@ static bool never(enum fuse_type type)
 
 /* ---- requests ---- */
 
-static bool is_star(const struct fuse_feed *feed, const char *name)
-{
-    return fuse_type_has_wildcard(feed->type) && strcmp(name, "*") == 0;
-}
-
 static int subscribe(struct fuse_feed *feed, const request_t *request, bool first,
                      struct chassis_error *err)
 {
@@ -42,7 +35,7 @@ static int subscribe(struct fuse_feed *feed, const request_t *request, bool firs
     for (size_t i = 0; i < request->n_resource_names_subscribe; i++) {
         const char *name = request->resource_names_subscribe[i];
         struct fuse_sub *sub = NULL;
-        if (is_star(feed, name)) {
+        if (fuse_feed_is_star(feed, name)) {
             wildcard = true;
             continue;
         }
@@ -62,7 +55,7 @@ static void unsubscribe(struct fuse_feed *feed, const request_t *request)
     for (size_t i = 0; i < request->n_resource_names_unsubscribe; i++) {
         const char *name = request->resource_names_unsubscribe[i];
         struct fuse_sub *sub = fuse_feed_find(feed, name);
-        if (is_star(feed, name)) {
+        if (fuse_feed_is_star(feed, name)) {
             fuse_feed_set_wildcard(feed, false);
         } else if (sub != NULL && (sub->flags & FUSE_SUB_NAMED) != 0) {
             if ((sub->flags & FUSE_SUB_WILD) != 0) {
@@ -101,14 +94,11 @@ static void resume(struct fuse_feed *feed, const request_t *request)
     }
 }
 
-static int handle(struct fuse_xds_session *session, const request_t *request,
-                  struct chassis_error *err)
+static int on_request(struct fuse_xds_session *session, const void *message,
+                      struct chassis_error *err)
 {
-    int rc = fuse_session_identify(session, request->node, err);
-    if (rc != 0) {
-        return rc;
-    }
-    struct fuse_feed *feed = fuse_session_feed(session, request->type_url, err);
+    const request_t *request = message;
+    struct fuse_feed *feed = fuse_session_feed(session, request->node, request->type_url, err);
     if (feed == NULL) {
         return err->code;
     }
@@ -116,16 +106,12 @@ static int handle(struct fuse_xds_session *session, const request_t *request,
          answers = fuse_session_nonce_is_latest(feed, request->response_nonce);
     feed->started = true;
     if (answers && feed->outstanding) {
-        if (request->error_detail != NULL) {
-            fuse_feed_refused(feed, request->error_detail->message);
-        } else {
-            fuse_feed_accepted(feed);
-        }
+        fuse_feed_answered(feed, request->error_detail);
     } else if (!first && request->response_nonce[0] != '\0') {
         fuse_measure_add(FUSE_MEASURE_STALE_NONCES, 1);
     }
     unsubscribe(feed, request);
-    rc = subscribe(feed, request, first, err);
+    int rc = subscribe(feed, request, first, err);
     if (rc == 0 && first) {
         /* Who has nothing and gets nothing is told so, or would wait. */
         feed->owed = feed->wildcard && request->n_initial_resource_versions == 0;
@@ -135,22 +121,6 @@ static int handle(struct fuse_xds_session *session, const request_t *request,
         }
     }
     fuse_session_wake(session);
-    return rc;
-}
-
-static int on_request(struct fuse_xds_session *session, struct chassis_view encoded,
-                      struct chassis_error *err)
-{
-    struct chassis_arena arena;
-    uint8_t memory[2048] __attribute__((aligned(16)));
-    void *message;
-    chassis_arena_init(&arena, memory, sizeof memory, 64 << 20);
-    int rc = chassis_decode(&envoy__service__discovery__v3__delta_discovery_request__descriptor,
-                            encoded, &arena, &message, err);
-    if (rc == 0) {
-        rc = handle(session, message, err);
-    }
-    chassis_arena_fini(&arena);
     return rc;
 }
 
@@ -222,6 +192,7 @@ static bool compose(struct fuse_feed *feed, bool with_breaks, struct chassis_buf
 
 const struct fuse_protocol_ops fuse_delta = {
     .name = "Delta",
+    .request_type = &envoy__service__discovery__v3__delta_discovery_request__descriptor,
     .request = on_request,
     .compose = compose,
     .tells_absence = always,

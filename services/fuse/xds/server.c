@@ -106,7 +106,7 @@ void fuse_xds_statics_changed(struct fuse_xds *xds)
 static bool take_request(struct fuse_xds_session *session, struct chassis_view encoded)
 {
     struct chassis_error err = {0};
-    bool ok = !session->failed && session->protocol->request(session, encoded, &err) == 0;
+    bool ok = !session->failed && fuse_session_request(session, encoded, &err) == 0;
     if (!ok) {
         fuse_session_fail(session, &err);
     }

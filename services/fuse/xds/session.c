@@ -2,8 +2,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <chassis/message.h>
+
 #include "base/assert.h"
-#include "envoy/config/core/v3/base.pb-c.h"
 #include "fuse/xds/resources/quirk.h"
 #include "fuse/xds/state.h"
 
@@ -42,11 +43,11 @@ static char *user_agent_of(const Envoy__Config__Core__V3__Node *node)
     return chassis_base_strdup(text);
 }
 
-int fuse_session_identify(struct fuse_xds_session *session, const void *data,
-                          struct chassis_error *err)
+static int identify(struct fuse_xds_session *session, const Envoy__Config__Core__V3__Node *node,
+                    struct chassis_error *err)
 {
     static const Envoy__Config__Core__V3__Node nobody = ENVOY__CONFIG__CORE__V3__NODE__INIT;
-    const Envoy__Config__Core__V3__Node *node = data != NULL ? data : &nobody;
+    node = node != NULL ? node : &nobody;
     struct fuse_xds *xds = session->xds;
     if (session->group != NULL) {
         return 0;
@@ -76,9 +77,28 @@ int fuse_session_identify(struct fuse_xds_session *session, const void *data,
     return 0;
 }
 
-struct fuse_feed *fuse_session_feed(struct fuse_xds_session *session, const char *type_url,
+/* ---- requests: what both protocols do alike ---- */
+
+int fuse_session_request(struct fuse_xds_session *session, struct chassis_view encoded,
+                         struct chassis_error *err)
+{
+    struct chassis_arena arena;
+    _Alignas(16) uint8_t memory[2048];
+    void *message;
+    chassis_arena_init(&arena, memory, sizeof memory, 64 << 20);
+    int rc = chassis_decode(session->protocol->request_type, encoded, &arena, &message, err);
+    rc = rc == 0 ? session->protocol->request(session, message, err) : rc;
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+struct fuse_feed *fuse_session_feed(struct fuse_xds_session *session,
+                                    const Envoy__Config__Core__V3__Node *node, const char *type_url,
                                     struct chassis_error *err)
 {
+    if (identify(session, node, err) != 0) {
+        return NULL;
+    }
     enum fuse_type type = fuse_type_of(type_url);
     if (session->only != FUSE_N_TYPES) {
         if (type_url[0] != '\0' && type != session->only) {
@@ -118,6 +138,20 @@ bool fuse_session_nonce_is_latest(const struct fuse_feed *feed, const char *nonc
     }
     fuse_feed_nonce(feed, feed->nonce, latest);
     return strcmp(latest, nonce) == 0;
+}
+
+bool fuse_feed_is_star(const struct fuse_feed *feed, const char *name)
+{
+    return fuse_type_has_wildcard(feed->type) && strcmp(name, "*") == 0;
+}
+
+void fuse_feed_answered(struct fuse_feed *feed, const Google__Rpc__Status *error)
+{
+    if (error != NULL) {
+        fuse_feed_refused(feed, error->message);
+    } else {
+        fuse_feed_accepted(feed);
+    }
 }
 
 void fuse_session_fail(struct fuse_xds_session *session, const struct chassis_error *err)
@@ -227,7 +261,7 @@ int fuse_xds_fetch(struct fuse_xds *xds, enum fuse_type only, const struct fuse_
         return rc;
     }
     session->fetching = true;
-    rc = session->protocol->request(session, encoded, err);
+    rc = fuse_session_request(session, encoded, err);
     if (rc == 0) {
         fuse_session_push(session);
     }

@@ -14,6 +14,7 @@
 #ifndef FUSE_XDS_SESSION_H
 #define FUSE_XDS_SESSION_H
 
+#include "envoy/service/discovery/v3/discovery.pb-c.h"
 #include "fuse/xds/group.h"
 #include "fuse/xds/server.h"
 
@@ -83,8 +84,9 @@ struct fuse_feed {
 
 struct fuse_protocol_ops {
     const char *name;
+    const ProtobufCMessageDescriptor *request_type;
     /* Take a request; a negative code ends the stream. */
-    int (*request)(struct fuse_xds_session *session, struct chassis_view encoded,
+    int (*request)(struct fuse_xds_session *session, const void *message,
                    struct chassis_error *err);
     /* Append what is to be sent of the feed and mark it picked; false = nothing. `with_breaks`:
      * removals may go. */
@@ -115,12 +117,18 @@ struct fuse_xds_session {
 };
 
 /* ---- session.c ---- */
-/* Learn who it is, at the first request. */
-int fuse_session_identify(struct fuse_xds_session *session, const void *node,
-                          struct chassis_error *err);
-/* The feed a request is for; NULL with an error, or without one when the type is not ours. */
-struct fuse_feed *fuse_session_feed(struct fuse_xds_session *session, const char *type_url,
+/* Decodes a request and passes it to the protocol. */
+int fuse_session_request(struct fuse_xds_session *session, struct chassis_view encoded,
+                         struct chassis_error *err);
+/* The feed a request is for. The first request also identifies the proxy. NULL with an error, or
+ * without one when Fuse does not serve the type. */
+struct fuse_feed *fuse_session_feed(struct fuse_xds_session *session,
+                                    const Envoy__Config__Core__V3__Node *node, const char *type_url,
                                     struct chassis_error *err);
+/* The name asks for the wildcard. */
+bool fuse_feed_is_star(const struct fuse_feed *feed, const char *name);
+/* ACK of the last response, or NACK if there is an `error`. */
+void fuse_feed_answered(struct fuse_feed *feed, const Google__Rpc__Status *error);
 bool fuse_session_nonce_is_latest(const struct fuse_feed *feed, const char *nonce);
 /* The session may be freed when this returns. */
 void fuse_session_fail(struct fuse_xds_session *session, const struct chassis_error *err);

@@ -15,8 +15,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <chassis/message.h>
-
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "envoy/service/discovery/v3/discovery.pb-c.h"
@@ -39,7 +37,7 @@ static int subscribe(struct fuse_feed *feed, const request_t *request, bool *ret
     feed->mark++;
     for (size_t i = 0; i < request->n_resource_names; i++) {
         struct fuse_sub *sub;
-        if (fuse_type_has_wildcard(feed->type) && strcmp(request->resource_names[i], "*") == 0) {
+        if (fuse_feed_is_star(feed, request->resource_names[i])) {
             star = true;
             continue;
         }
@@ -102,14 +100,11 @@ static void resume(struct fuse_feed *feed, const char *version)
     feed->accepted_time_ns = fuse_xds_wall_ns(feed->session->xds);
 }
 
-static int handle(struct fuse_xds_session *session, const request_t *request,
-                  struct chassis_error *err)
+static int on_request(struct fuse_xds_session *session, const void *message,
+                      struct chassis_error *err)
 {
-    int rc = fuse_session_identify(session, request->node, err);
-    if (rc != 0) {
-        return rc;
-    }
-    struct fuse_feed *feed = fuse_session_feed(session, request->type_url, err);
+    const request_t *request = message;
+    struct fuse_feed *feed = fuse_session_feed(session, request->node, request->type_url, err);
     if (feed == NULL) {
         return err->code;
     }
@@ -120,7 +115,7 @@ static int handle(struct fuse_xds_session *session, const request_t *request,
         return 0;
     }
     bool star = false;
-    rc = subscribe(feed, request, &star, err);
+    int rc = subscribe(feed, request, &star, err);
     if (rc != 0) {
         return rc;
     }
@@ -135,30 +130,10 @@ static int handle(struct fuse_xds_session *session, const request_t *request,
             fuse_session_follow_clusters(session);
         }
     } else if (answers && feed->outstanding) {
-        if (request->error_detail != NULL) {
-            fuse_feed_refused(feed, request->error_detail->message);
-        } else {
-            fuse_feed_accepted(feed);
-        }
+        fuse_feed_answered(feed, request->error_detail);
     }
     fuse_session_wake(session);
     return 0;
-}
-
-static int on_request(struct fuse_xds_session *session, struct chassis_view encoded,
-                      struct chassis_error *err)
-{
-    struct chassis_arena arena;
-    uint8_t memory[2048] __attribute__((aligned(16)));
-    void *message;
-    chassis_arena_init(&arena, memory, sizeof memory, 64 << 20);
-    int rc = chassis_decode(&envoy__service__discovery__v3__discovery_request__descriptor, encoded,
-                            &arena, &message, err);
-    if (rc == 0) {
-        rc = handle(session, message, err);
-    }
-    chassis_arena_fini(&arena);
-    return rc;
 }
 
 /* ---- answers ---- */
@@ -260,6 +235,7 @@ static bool compose(struct fuse_feed *feed, bool with_breaks, struct chassis_buf
 
 const struct fuse_protocol_ops fuse_sotw = {
     .name = "State of the World",
+    .request_type = &envoy__service__discovery__v3__discovery_request__descriptor,
     .request = on_request,
     .compose = compose,
     .tells_absence = carries_all,
