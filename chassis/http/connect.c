@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/base64.h"
 #include "base/bytes.h"
 #include "base/utf8.h"
 
@@ -103,7 +104,7 @@ void connect_error_json(int status, const char *text, const struct chassis_statu
         chassis_buf_append_str(out, i == 0 ? ",\"details\":[{\"type\":" : ",{\"type\":");
         connect_json_string(type, out);
         chassis_buf_append_str(out, ",\"value\":\"");
-        connect_base64(details[i].value, out);
+        base64_encode(details[i].value, BASE64_UNPADDED, out);
         chassis_buf_append_str(out, "\"}");
     }
     chassis_buf_append_str(out, n_details != 0 ? "]}" : "}");
@@ -146,57 +147,12 @@ int connect_open_envelope(struct chassis_view body, struct chassis_view *ret_mes
     return 0;
 }
 
-void connect_base64(struct chassis_view data, struct chassis_buf *out)
-{
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    for (size_t i = 0; i < data.len; i += 3) {
-        size_t n = data.len - i < 3 ? data.len - i : 3;
-        uint32_t bits = (uint32_t)data.data[i] << 16;
-        bits |= n > 1 ? (uint32_t)data.data[i + 1] << 8 : 0;
-        bits |= n > 2 ? data.data[i + 2] : 0;
-        for (size_t j = 0; j <= n; j++) {
-            chassis_buf_append_byte(out, (uint8_t)digits[bits >> (18 - 6 * j) & 63]);
-        }
-    }
-}
-
-static int base64_digit(uint8_t c)
-{
-    if (c >= 'A' && c <= 'Z') {
-        return c - 'A';
-    }
-    if (c >= 'a' && c <= 'z') {
-        return c - 'a' + 26;
-    }
-    if (c >= '0' && c <= '9') {
-        return c - '0' + 52;
-    }
-    return c == '+' || c == '-' ? 62 : c == '/' || c == '_' ? 63 : -1;
-}
-
 int connect_base64_decode(struct chassis_view text, struct chassis_buf *out)
 {
     while (text.len != 0 && text.data[text.len - 1] == '=') {
         text.len--;
     }
-    if (text.len % 4 == 1) {
-        return CHASSIS_MALFORMED;
-    }
-    uint32_t bits = 0;
-    unsigned n = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        int digit = base64_digit(text.data[i]);
-        if (digit < 0) {
-            return CHASSIS_MALFORMED;
-        }
-        bits = bits << 6 | (uint32_t)digit;
-        n += 6;
-        if (n >= 8) {
-            n -= 8;
-            chassis_buf_append_byte(out, (uint8_t)(bits >> n));
-        }
-    }
-    return 0;
+    return base64_decode(text, BASE64_LENIENT, out) ? 0 : CHASSIS_MALFORMED;
 }
 
 /* What is no UTF-8 is shown as \xNN, as chassis_utf8_show has it. */

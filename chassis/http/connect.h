@@ -39,8 +39,7 @@ void connect_envelope(uint8_t flags, struct chassis_view data, struct chassis_bu
 int connect_open_envelope(struct chassis_view body, struct chassis_view *ret_message,
                           struct chassis_error *err);
 
-/* Standard base64; decode takes padded, unpadded and URL-safe forms. */
-void connect_base64(struct chassis_view data, struct chassis_buf *out);
+/* Takes both alphabets, with any padding or none. */
 int connect_base64_decode(struct chassis_view text, struct chassis_buf *out);
 /* "text" with quotes and escapes. */
 void connect_json_string(const char *text, struct chassis_buf *out);

@@ -14,6 +14,7 @@
 
 #include "base/fault.h"
 #include "base/hash.h"
+#include "base/host_port.h"
 #include "http/internal.h"
 
 enum {
@@ -89,19 +90,17 @@ static int bind_address(const struct addrinfo *info, uint16_t *ret_port)
 static int open_socket(struct chassis_http *http, struct http_listener *l, const char *address,
                        struct chassis_error *err)
 {
-    char host[256];
-    const char *colon = strrchr(address, ':');
-    if (colon == NULL || (size_t)(colon - address) >= sizeof host) {
+    struct host_port parts;
+    if (!host_port_split(chassis_view_str(address), &parts) || !parts.has_port) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "http address '%s': must be host:port, such as 127.0.0.1:8091",
                                  address);
     }
-    bool v6 = address[0] == '[' && colon > address && colon[-1] == ']';
-    snprintf(host, sizeof host, "%.*s", (int)(colon - address - (v6 ? 2 : 0)),
-             address + (v6 ? 1 : 0));
+    char port[8];
+    snprintf(port, sizeof port, "%u", parts.port);
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
     struct addrinfo *info = NULL;
-    int rc = getaddrinfo(host[0] != '\0' ? host : NULL, colon + 1, &hints, &info);
+    int rc = getaddrinfo(parts.host[0] != '\0' ? parts.host : NULL, port, &hints, &info);
     if (rc != 0) {
         return chassis_error_set(err, CHASSIS_CONFIG, "http address '%s': %s", address,
                                  gai_strerror(rc));

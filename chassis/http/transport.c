@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/base64.h"
 #include "http/internal.h"
 
 enum { DECODE_ARENA_MAX = 64 * 1024 * 1024, HTTP_PEER_ADDRESS_SIZE = INET6_ADDRSTRLEN + 16 };
@@ -74,7 +75,7 @@ static bool is_binary(const char *key)
 static void append_value(const char *key, struct chassis_view value, struct chassis_buf *out)
 {
     if (is_binary(key)) {
-        connect_base64(value, out);
+        base64_encode(value, BASE64_UNPADDED, out);
     } else {
         chassis_buf_append_view(out, value);
     }

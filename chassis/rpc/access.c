@@ -8,6 +8,7 @@
 #include "auth/auth.h"
 #include "base/assert.h"
 #include "base/hash.h"
+#include "base/hex.h"
 #include "base/prng.h"
 #include "rpc/grpc_env.h"
 #include "rpc/server_impl.h"
@@ -108,36 +109,12 @@ void rpc_access_free(struct rpc_access *a)
 
 /* ---- proofs ---- */
 
-static void hex(char *out, const uint8_t *bytes, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        snprintf(out + 2 * i, 3, "%02x", bytes[i]);
-    }
-}
-
-static int unhex_digit(char c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-static bool unhex(uint8_t *out, const char *text, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        int hi = unhex_digit(text[2 * i]), lo = hi < 0 ? -1 : unhex_digit(text[2 * i + 1]);
-        if (lo < 0) {
-            return false;
-        }
-        out[i] = (uint8_t)(hi << 4 | lo);
-    }
-    return true;
-}
-
 static void proof_mac(struct chassis_view secret, const char *path, int64_t seconds,
                       const uint8_t nonce[NONCE_LEN], uint8_t ret_mac[CHASSIS_AUTH_MAC_LEN])
 {
     char nonce_text[2 * NONCE_LEN + 1];
     struct chassis_buf text = {0};
-    hex(nonce_text, nonce, NONCE_LEN);
+    hex_encode(nonce, NONCE_LEN, nonce_text);
     chassis_buf_printf(&text, "draft-proof-v1\n%s\n%lld\n%s", path, (long long)seconds, nonce_text);
     chassis_auth_mac(secret, chassis_buf_view(&text), ret_mac);
     chassis_buf_fini(&text);
@@ -150,8 +127,8 @@ void chassis_proof_make(struct chassis_view secret, const char *path, int64_t no
     char nonce_text[2 * NONCE_LEN + 1], mac_text[2 * CHASSIS_AUTH_MAC_LEN + 1];
     chassis_base_random_bytes(nonce, sizeof nonce);
     proof_mac(secret, path, now_s, nonce, mac);
-    hex(nonce_text, nonce, sizeof nonce);
-    hex(mac_text, mac, sizeof mac);
+    hex_encode(nonce, sizeof nonce, nonce_text);
+    hex_encode(mac, sizeof mac, mac_text);
     snprintf(ret_proof, CHASSIS_PROOF_MAX, "v1.%lld.%s.%s", (long long)now_s, nonce_text, mac_text);
 }
 
@@ -236,8 +213,9 @@ int rpc_access_check_proof(struct rpc_access *a, const char *proof, const char *
     bool form = strncmp(proof, "v1.", 3) == 0 && proof[3] >= '0' && proof[3] <= '9';
     long long seconds = form ? strtoll(proof + 3, &end, 10) : 0;
     form = form && strlen(end) == 1 + 2 * NONCE_LEN + 1 + 2 * CHASSIS_AUTH_MAC_LEN &&
-           end[0] == '.' && end[1 + 2 * NONCE_LEN] == '.' && unhex(nonce, end + 1, NONCE_LEN) &&
-           unhex(mac, end + 2 + 2 * NONCE_LEN, CHASSIS_AUTH_MAC_LEN);
+           end[0] == '.' && end[1 + 2 * NONCE_LEN] == '.' &&
+           hex_decode(end + 1, NONCE_LEN, HEX_LOWER_CASE, nonce) &&
+           hex_decode(end + 2 + 2 * NONCE_LEN, CHASSIS_AUTH_MAC_LEN, HEX_LOWER_CASE, mac);
     if (!form) {
         return chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "proof is not of the form v1");
     }

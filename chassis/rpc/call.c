@@ -243,12 +243,9 @@ static int wait_writable(struct chassis_call *call, unsigned seen)
 {
     uint64_t until = chassis_os_monotonic_ns() + SEND_STANDS_MS * CHASSIS_NS_PER_MS;
     until = call->deadline_ns < until ? call->deadline_ns : until;
-    const struct timespec at = {.tv_sec = (time_t)(until / CHASSIS_NS_PER_S),
-                                .tv_nsec = (long)(until % CHASSIS_NS_PER_S)};
-    int rc = 0;
     pthread_mutex_lock(&call->lock);
-    while (rc == 0 && call->n_writable == seen && !is_over(call)) {
-        rc = pthread_cond_timedwait(&call->changed, &call->lock, &at);
+    while (call->n_writable == seen && !is_over(call) &&
+           chassis_os_cond_wait_until(&call->changed, &call->lock, until)) {
     }
     bool room = call->n_writable != seen;
     pthread_mutex_unlock(&call->lock);

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/hex.h"
 #include "os/os.h"
 #include "proto/message.h"
 #include "rpc/server_impl.h"
@@ -149,21 +150,11 @@ void chassis_call_compress(struct chassis_call *call)
     call->compress = true;
 }
 
-static void hex(char *out, const uint8_t *bytes, size_t n)
-{
-    static const char digits[] = "0123456789abcdef";
-    for (size_t i = 0; i < n; i++) {
-        out[2 * i] = digits[bytes[i] >> 4];
-        out[2 * i + 1] = digits[bytes[i] & 15];
-    }
-    out[2 * n] = '\0';
-}
-
 const char *chassis_call_trace_id(const struct chassis_call *call)
 {
     struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
     if (own->trace_text[0] == '\0') {
-        hex(own->trace_text, own->trace_id, sizeof own->trace_id);
+        hex_encode(own->trace_id, sizeof own->trace_id, own->trace_text);
     }
     return own->trace_text;
 }
@@ -173,7 +164,7 @@ const char *chassis_call_traceparent(const struct chassis_call *call)
     struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
     if (own->traceparent[0] == '\0') {
         char span[17];
-        hex(span, own->span_id, sizeof own->span_id);
+        hex_encode(own->span_id, sizeof own->span_id, span);
         snprintf(own->traceparent, sizeof own->traceparent, "00-%s-%s-%02x",
                  chassis_call_trace_id(call), span, own->trace_flags);
     }
@@ -184,7 +175,7 @@ struct chassis_logger *chassis_call_logger(struct chassis_call *call)
 {
     if (call->logger == NULL) {
         char span[17];
-        hex(span, call->span_id, sizeof call->span_id);
+        hex_encode(call->span_id, sizeof call->span_id, span);
         const struct chassis_log_field fields[] = {
             chassis_f_str("method", call->method->method->path),
             chassis_f_str("trace_id", chassis_call_trace_id(call)),

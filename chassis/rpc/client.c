@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/fault.h"
 #include "os/os.h"
 #include "rpc/access.h"
@@ -151,8 +152,7 @@ void rpc_client_report(struct chassis_client *client, struct rpc_endpoint *endpo
         endpoint->failures++;
         bool alone = client->n_endpoints <= 1;
         if (!alone && (endpoint->failures >= EJECT_AFTER || endpoint->failures == 1)) {
-            unsigned doublings = endpoint->failures < 8 ? endpoint->failures - 1 : 7;
-            uint64_t ns = 50 * CHASSIS_NS_PER_MS << doublings; /* to 6.4 s */
+            uint64_t ns = backoff_ceiling(50, 6400, endpoint->failures - 1) * CHASSIS_NS_PER_MS;
             double jitter = 0.75 + 0.5 * chassis_prng_unit(&client->prng);
             endpoint->ejected_until_ns =
                 chassis_os_monotonic_ns() + (uint64_t)((double)ns * jitter);

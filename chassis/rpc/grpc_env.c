@@ -11,6 +11,7 @@
 #include <chassis/log.h>
 
 #include "base/assert.h"
+#include "base/host_port.h"
 #include "os/os.h"
 #include "proto/message.h"
 
@@ -81,28 +82,17 @@ static bool host_is_local(const char *host)
 
 bool rpc_address_is_local(const char *address)
 {
-    char host[256];
     if (strncmp(address, "unix:", 5) == 0 || strncmp(address, "unix-abstract:", 14) == 0) {
         return true;
     }
-    const char *colon = strrchr(address, ':');
-    size_t n = colon != NULL ? (size_t)(colon - address) : strlen(address);
-    if (n >= 2 && address[0] == '[' && address[n - 1] == ']') {
-        address++;
-        n -= 2;
-    }
-    if (n >= sizeof host) {
-        return false;
-    }
-    memcpy(host, address, n);
-    host[n] = '\0';
-    return host_is_local(host);
+    struct host_port parts;
+    return host_port_split(chassis_view_str(address), &parts) && host_is_local(parts.host);
 }
 
 /* "ipv4:127.0.0.1:50312", "ipv6:[::1]:50312" or "ipv6:%5B::1%5D:50312", "unix:…" */
 bool rpc_peer_is_local(const char *peer_uri)
 {
-    char host[256];
+    char host[HOST_SIZE];
     if (strncmp(peer_uri, "ipv4:", 5) == 0) {
         return rpc_address_is_local(peer_uri + 5);
     }

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "os/os.h"
 #include "rpc/channel.h"
 #include "rpc/grpc_call.h"
 #include "rpc/hang_up.h"
@@ -222,11 +223,7 @@ static struct rpc_grpc *grpc_new(struct chassis_server *server)
     struct rpc_grpc *grpc = chassis_base_zalloc(sizeof *grpc);
     grpc->server = server;
     pthread_mutex_init(&grpc->lock, NULL);
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&grpc->changed, &attr);
-    pthread_condattr_destroy(&attr);
+    pthread_cond_init(&grpc->changed, NULL);
     grpc->n_queues = server->options.n_queues;
     grpc->queues = chassis_base_zalloc(grpc->n_queues * sizeof(struct rpc_queue *));
     grpc->queues[0] = rpc_client_env_queue();
@@ -288,16 +285,10 @@ uint16_t rpc_grpc_port(const struct rpc_grpc *grpc, unsigned listener)
 
 static void wait_shut(struct rpc_grpc *grpc, uint64_t grace_ms)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += (time_t)(grace_ms / 1000);
-    until.tv_nsec += (long)(grace_ms % 1000) * 1000000L;
-    until.tv_sec += until.tv_nsec / 1000000000L;
-    until.tv_nsec %= 1000000000L;
+    uint64_t until_ns = chassis_os_monotonic_ns() + grace_ms * CHASSIS_NS_PER_MS;
     pthread_mutex_lock(&grpc->lock);
-    int rc = 0;
-    while (grpc->shut < grpc->n_listeners && rc != ETIMEDOUT) {
-        rc = pthread_cond_timedwait(&grpc->changed, &grpc->lock, &until);
+    while (grpc->shut < grpc->n_listeners &&
+           chassis_os_cond_wait_until(&grpc->changed, &grpc->lock, until_ns)) {
     }
     bool cancel = grpc->shut < grpc->n_listeners;
     pthread_mutex_unlock(&grpc->lock);

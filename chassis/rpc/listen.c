@@ -13,6 +13,7 @@
 
 #include "auth/identity.h"
 #include "base/assert.h"
+#include "base/host_port.h"
 
 /* A port with TLS, and what gRPC serves it with. gRPC keeps that for each port, so that ports cannot
  * share this. */
@@ -98,20 +99,16 @@ static bool is_unix(const char *address)
 
 static int resolve(const char *address, struct addrinfo **ret_found, struct chassis_error *err)
 {
-    char host[256];
-    const char *colon = strrchr(address, ':');
-    if (is_unix(address) || colon == NULL || (size_t)(colon - address) >= sizeof host) {
+    struct host_port parts;
+    if (is_unix(address) || !host_port_split(chassis_view_str(address), &parts) ||
+        !parts.has_port) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "listen on '%s': not an address of the form host:port", address);
     }
-    snprintf(host, sizeof host, "%.*s", (int)(colon - address), address);
-    char *name = host;
-    if (host[0] == '[' && host[strlen(host) - 1] == ']') {
-        host[strlen(host) - 1] = '\0';
-        name = host + 1;
-    }
+    char port[8];
+    snprintf(port, sizeof port, "%u", parts.port);
     struct addrinfo hints = {.ai_flags = AI_PASSIVE, .ai_socktype = SOCK_STREAM};
-    int rc = getaddrinfo(name, colon + 1, &hints, ret_found);
+    int rc = getaddrinfo(parts.host, port, &hints, ret_found);
     return rc == 0 ? 0
                    : chassis_error_set(err, CHASSIS_CONFIG, "listen on '%s': %s", address,
                                        gai_strerror(rc));
@@ -147,7 +144,7 @@ static void numeric(const struct addrinfo *info, int port, char *out, size_t siz
         v6 ? (const void *)&((const struct sockaddr_in6 *)(const void *)info->ai_addr)->sin6_addr
            : (const void *)&((const struct sockaddr_in *)(const void *)info->ai_addr)->sin_addr;
     inet_ntop(info->ai_family, from, text, sizeof text);
-    snprintf(out, size, v6 ? "[%s]:%d" : "%s:%d", text, port);
+    host_port_join(text, (unsigned)port, out, size);
 }
 
 static int port_of(const struct addrinfo *info)

@@ -2,6 +2,8 @@
 
 #include <chassis/executor.h>
 
+#include "base/backoff.h"
+
 void rpc_budget_init(struct rpc_budget *budget, uint64_t now_ns)
 {
     *budget = (struct rpc_budget){.milli = RPC_BUDGET_PER_S * 1000, .last_ns = now_ns};
@@ -33,7 +35,6 @@ bool rpc_budget_take(struct rpc_budget *budget, uint64_t now_ns)
 uint64_t rpc_retry_delay_ns(unsigned attempt, double random)
 {
     unsigned doublings = attempt > 2 ? attempt - 2 : 0;
-    uint64_t ns = doublings >= 6 ? CHASSIS_NS_PER_S : 20 * CHASSIS_NS_PER_MS << doublings;
-    ns = ns > CHASSIS_NS_PER_S ? CHASSIS_NS_PER_S : ns;
+    uint64_t ns = backoff_ceiling(20, 1000, doublings) * CHASSIS_NS_PER_MS;
     return (uint64_t)((double)ns * (0.5 + random));
 }

@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -62,11 +61,7 @@ int chassis_server_new(const struct chassis_server_options *options,
                         "Calls refused because a limit of the server was reached.", NULL, 0);
     pthread_mutex_init(&server->pool_lock, NULL);
     chassis_list_init(&server->open);
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&server->idle, &attr);
-    pthread_condattr_destroy(&attr);
+    pthread_cond_init(&server->idle, NULL);
     server->health = rpc_health_new(server);
     int rc = chassis_server_add(server, rpc_health_service(server->health), err);
     rc = rc != 0 ? rc : chassis_server_add(server, rpc_reflection_service(server, false), err);
@@ -299,15 +294,10 @@ void chassis_server_refuse(struct chassis_server *server)
 
 static void wait_idle(struct chassis_server *server, uint64_t grace_ms)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    uint64_t ns = (uint64_t)until.tv_nsec + grace_ms % 1000 * CHASSIS_NS_PER_MS;
-    until.tv_sec += (time_t)(grace_ms / 1000 + ns / CHASSIS_NS_PER_S);
-    until.tv_nsec = (long)(ns % CHASSIS_NS_PER_S);
-    int rc = 0;
+    uint64_t until_ns = chassis_os_monotonic_ns() + grace_ms * CHASSIS_NS_PER_MS;
     pthread_mutex_lock(&server->pool_lock);
-    while (atomic_load(&server->objects) > atomic_load(&server->lasting) && rc != ETIMEDOUT) {
-        rc = pthread_cond_timedwait(&server->idle, &server->pool_lock, &until);
+    while (atomic_load(&server->objects) > atomic_load(&server->lasting) &&
+           chassis_os_cond_wait_until(&server->idle, &server->pool_lock, until_ns)) {
     }
     pthread_mutex_unlock(&server->pool_lock);
 }
@@ -409,11 +399,7 @@ static struct chassis_call *call_make(struct chassis_server *server, bool lean)
         chassis_base_alloc(sizeof *call + (lean ? RPC_FIRST_OWN : RPC_FIRST));
     memset(call, 0, offsetof(struct chassis_call, first));
     pthread_mutex_init(&call->lock, NULL);
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&call->changed, &attr);
-    pthread_condattr_destroy(&attr);
+    pthread_cond_init(&call->changed, NULL);
     call->server = server;
     call->lean = lean;
     return call;

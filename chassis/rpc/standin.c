@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <signal.h>
-#include <time.h>
 
 #include "base/fault.h"
 #include "os/os.h"
@@ -12,16 +11,12 @@ enum { LOOK_MS = 10 };
 
 void rpc_standin_init(struct rpc_standin *s, struct rpc_queue *queue)
 {
-    pthread_condattr_t attr;
     s->queue = queue;
     s->running = s->stopping = false;
     atomic_init(&s->errands, 0);
     atomic_init(&s->watching, false);
     pthread_mutex_init(&s->lock, NULL);
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&s->changed, &attr);
-    pthread_condattr_destroy(&attr);
+    pthread_cond_init(&s->changed, NULL);
 }
 
 /* Until the errand that was seen is over. */
@@ -40,9 +35,7 @@ static void stand_in(struct rpc_standin *s, uint64_t seen)
 static void wait_for_look(struct rpc_standin *s)
 {
     uint64_t until_ns = chassis_os_monotonic_ns() + LOOK_MS * CHASSIS_NS_PER_MS;
-    struct timespec until = {.tv_sec = (time_t)(until_ns / CHASSIS_NS_PER_S),
-                             .tv_nsec = (long)(until_ns % CHASSIS_NS_PER_S)};
-    while (!s->stopping && pthread_cond_timedwait(&s->changed, &s->lock, &until) != ETIMEDOUT) {
+    while (!s->stopping && chassis_os_cond_wait_until(&s->changed, &s->lock, until_ns)) {
     }
 }
 

@@ -9,6 +9,7 @@
 
 #include "auth/identity.h"
 #include "base/assert.h"
+#include "base/host_port.h"
 
 const struct chassis_config_key fuse_statics_keys[] = {
     {"fuse.listener.address", CHASSIS_CONFIG_STRING,
@@ -125,19 +126,13 @@ static int parse_listener(struct parse *p, const char *url, struct fuse_socket_l
     }
     const char *host = url + (tls ? 8 : 7);
     size_t len = strcspn(host, "?/");
-    const char *colon = host + len;
-    while (colon > host && *colon != ':') {
-        colon--;
-    }
-    char *end;
-    unsigned long port = colon > host ? strtoul(colon + 1, &end, 10) : 0;
-    if (port == 0 || port > UINT16_MAX || end != host + len) {
+    struct host_port parts;
+    if (!host_port_split(chassis_view(host, len), &parts) || parts.host[0] == '\0' ||
+        parts.port == 0) {
         return bad(p, "no port of 1 to 65535");
     }
-    bool bracketed = host[0] == '[' && colon[-1] == ']';
-    l->address = chassis_arena_strndup(&p->set->arena, host + bracketed,
-                                       (size_t)(colon - host) - 2 * bracketed);
-    l->port = (uint16_t)port;
+    l->address = chassis_arena_strdup(&p->set->arena, parts.host);
+    l->port = parts.port;
     const char *rest = host + len + (host[len] == '/');
     if (*rest != '\0' && *rest != '?') {
         return bad(p, "a path");

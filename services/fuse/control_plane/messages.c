@@ -1,4 +1,5 @@
 /* What the model knows as messages. */
+#include "base/host_port.h"
 #include "rpc.h"
 #include "shadow.h"
 
@@ -76,9 +77,9 @@ static void add_instances(ROUTING(TargetState) * t, struct chassis_arena *arena,
 static void add_fixed(ROUTING(TargetState) * t, struct chassis_arena *arena,
                       const struct fuse_target *target)
 {
-    bool is_v6 = strchr(target->host, ':') != NULL;
-    t->target = chassis_arena_printf(arena, is_v6 ? "[%s]:%u" : "%s:%u", target->host,
-                                     (unsigned)target->port);
+    char address[HOST_PORT_SIZE];
+    t->target = chassis_arena_strdup(
+        arena, host_port_join(target->host, target->port, address, sizeof address));
     t->endpoints = chassis_arena_alloc(arena, sizeof *t->endpoints);
     t->endpoints[0] = endpoint_new(arena);
     t->endpoints[0]->address = t->target;

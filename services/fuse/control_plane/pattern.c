@@ -4,6 +4,7 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "base/hex.h"
 #include "fuse/control_plane/regex.h"
 
 enum {
@@ -48,14 +49,6 @@ static bool is_strange(char c)
 {
     return (uint8_t)c < ' ' || (uint8_t)c > '~';
 }
-static int hex_digit(char c)
-{
-    return is_digit(c)            ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
-
 /* ---- escapes ---- */
 
 struct escape {
@@ -88,7 +81,8 @@ static const struct letter_escape {
 /* \xHH; `at` stands behind the x. */
 static int scan_hex(struct scan *s, struct escape *ret_escape)
 {
-    int high = hex_digit(s->text[s->at]), low = high < 0 ? -1 : hex_digit(s->text[s->at + 1]);
+    int high = hex_value(s->text[s->at], HEX_ANY_CASE),
+        low = high < 0 ? -1 : hex_value(s->text[s->at + 1], HEX_ANY_CASE);
     if (low < 0 || high > 7 || high + low == 0) {
         return refuse(s, s->at - 2, "\\x needs two digits from 01 to 7f");
     }

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "fuse/haproxy/internal.h"
 
 enum { WATCH_MS = 250, BACKOFF_MIN_MS = 200, BACKOFF_MAX_MS = 30000, STEADY_S = 10 };
@@ -64,15 +65,12 @@ void haproxy_adopt(struct fuse_haproxy *h, struct fuse_plan *plan, struct fuse_l
 
 void haproxy_again_later(struct fuse_haproxy *h, const char *what, const char *words)
 {
-    h->backoff_ns = h->backoff_ns == 0 ? BACKOFF_MIN_MS * CHASSIS_NS_PER_MS : h->backoff_ns * 2;
-    if (h->backoff_ns > BACKOFF_MAX_MS * CHASSIS_NS_PER_MS) {
-        h->backoff_ns = BACKOFF_MAX_MS * CHASSIS_NS_PER_MS;
-    }
-    h->not_before_ns = chassis_now_ns(h->loop) + h->backoff_ns;
+    uint64_t pause_ms = backoff_ceiling(BACKOFF_MIN_MS, BACKOFF_MAX_MS, h->n_retries++);
+    h->not_before_ns = chassis_now_ns(h->loop) + pause_ms * CHASSIS_NS_PER_MS;
     h->changed = h->force = true;
     h->phase = FUSE_HAPROXY_IDLE;
     chassis_log_error(h->options.log, what, chassis_f_str("words", words),
-                      chassis_f_u64("again_ms", h->backoff_ns / CHASSIS_NS_PER_MS));
+                      chassis_f_u64("again_ms", pause_ms));
     haproxy_turn_soon(h);
 }
 

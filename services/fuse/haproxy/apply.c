@@ -314,7 +314,7 @@ static void wait_for_old_workers(struct fuse_haproxy *h)
     uint64_t gap_ms = (uint64_t)h->master.n_old * PER_OLD_WORKER_MS;
     gap_ms = gap_ms > GAP_MAX_MS ? GAP_MAX_MS : gap_ms;
     h->not_before_ns = chassis_now_ns(h->loop) + gap_ms * CHASSIS_NS_PER_MS;
-    h->backoff_ns = 0;
+    h->n_retries = 0;
 }
 
 static void in_use(struct fuse_haproxy *h, const struct fuse_master *master)
@@ -356,9 +356,9 @@ static void on_started_look(struct fuse_haproxy *h, struct fuse_haproxy_job *job
     fuse_process_lives(job->master.pid, &h->start_time);
     h->started_ns = chassis_now_ns(h->loop);
     h->connected_ns = h->options.wall_ns(h->options.data);
-    uint64_t backoff = h->backoff_ns;
+    unsigned n_retries = h->n_retries;
     in_use(h, &job->master);
-    h->backoff_ns = backoff; /* until it has lived for a while */
+    h->n_retries = n_retries; /* until it has lived for a while */
 }
 
 static void on_started(bool fine, const char *words, void *data)

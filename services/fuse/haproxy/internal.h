@@ -101,7 +101,8 @@ struct fuse_haproxy {
     struct fuse_plan *trial;
     struct fuse_run *run;
     void (*trial_done)(struct fuse_haproxy *haproxy, bool fine, const char *words);
-    uint64_t not_before_ns, backoff_ns;
+    uint64_t not_before_ns;
+    unsigned n_retries; /* the pause doubles with each */
     struct fuse_haproxy_guilty *guilty;
     unsigned n_guilty;
     struct fuse_haproxy_judge judge;

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/hash.h"
+#include "base/hex.h"
 #include "fuse/xds/resources/quirk.h"
 #include "fuse/xds/state.h"
 #include "proto/wire.h"
@@ -60,11 +61,7 @@ void fuse_state_text(const struct fuse_state *state, char ret_version[FUSE_VERSI
 bool fuse_state_sum(const char *version, uint64_t *ret_sum)
 {
     const char *dot = strchr(version, '.');
-    if (dot == NULL || strlen(dot + 1) != 16 || strspn(dot + 1, "0123456789abcdef") != 16) {
-        return false;
-    }
-    *ret_sum = strtoull(dot + 1, NULL, 16);
-    return true;
+    return dot != NULL && strlen(dot + 1) == 16 && hex_number(dot + 1, 16, HEX_LOWER_CASE, ret_sum);
 }
 
 /* ---- what a client has ---- */

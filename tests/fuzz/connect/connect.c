@@ -5,6 +5,7 @@
 
 #include <chassis/arena.h>
 
+#include "base/base64.h"
 #include "http/connect.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -56,7 +57,7 @@ static void base64(struct chassis_view text)
     struct chassis_buf raw = {0}, encoded = {0}, again = {0};
     if (connect_base64_decode(text, &raw) == 0) {
         require(raw.len <= text.len);
-        connect_base64(chassis_buf_view(&raw), &encoded);
+        base64_encode(chassis_buf_view(&raw), BASE64_UNPADDED, &encoded);
         require(connect_base64_decode(chassis_buf_view(&encoded), &again) == 0);
         require(chassis_view_eq(chassis_buf_view(&raw), chassis_buf_view(&again)));
     }

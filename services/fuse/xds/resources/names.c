@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/host_port.h"
+
 enum { HOST_MAX = 253 };
 static const char host_characters[] =
     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
@@ -75,9 +77,9 @@ const char *fuse_endpoints_name(const struct fuse_target *target, bool http2,
     if (target->service[0] != '\0') {
         return chassis_arena_printf(arena, "%s%s", target->service, suffix);
     }
-    bool is_v6 = strchr(target->host, ':') != NULL;
-    return chassis_arena_printf(arena, "%s%s%s:%u%s", is_v6 ? "[" : "", target->host,
-                                is_v6 ? "]" : "", target->port, suffix);
+    char address[HOST_PORT_SIZE];
+    return chassis_arena_printf(
+        arena, "%s%s", host_port_join(target->host, target->port, address, sizeof address), suffix);
 }
 
 const char *fuse_cluster_name(const struct fuse_route *route, unsigned i,
