@@ -83,7 +83,8 @@ static size_t shown_len(const char *p)
         return 1;
     }
     size_t len = chassis_utf8_len(byte, strnlen(p, 4));
-    bool control = (byte[0] < 0x20 && byte[0] != '\n' && byte[0] != '\t') || byte[0] == 0x7f ||
+    bool line_end = byte[0] == '\n' || (byte[0] == '\r' && byte[1] == '\n');
+    bool control = (byte[0] < 0x20 && !line_end && byte[0] != '\t') || byte[0] == 0x7f ||
                    (byte[0] == 0xc2 && byte[1] < 0xa0);
     return control ? 0 : len;
 }

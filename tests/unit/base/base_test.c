@@ -143,6 +143,7 @@ static void a_text_is_cut_at_a_character_and_strange_bytes_are_shown(void **stat
         {"a\x1b[2Jb", "a\\x1b[2Jb"},
         {"\xc2\x9b!", "\\xc2\\x9b!"},
         {"two\nlines\t.", "two\nlines\t."},
+        {"a\r\nb\rc", "a\r\nb\\x0dc"},
         {"at the end \xe2\x82", "at the end \\xe2\\x82"},
     };
     struct chassis_error err = {0};
