@@ -30,6 +30,7 @@ set(tests # one a line
     catalyst_disk_full
     catalyst_consumers
     events
+    contract
     registry
     routes
     rolling

@@ -7,6 +7,7 @@
 #include "lib/fake_model.h"
 #include "proto/message.h"
 #include "rpc/server.h"
+#include "google/protobuf/wrappers.pb-c.h"
 
 struct rule {
     struct rule *next;
@@ -312,6 +313,7 @@ struct fake *fake_new(const struct chassis_service_type *const *services,
     f->model = fake_alloc(f, model_bytes);
     f->types = chassis_type_registry_new();
     chassis_type_registry_add(f->types, &core__registry__key_value__v1__value__descriptor);
+    chassis_type_registry_add(f->types, &google__protobuf__bytes_value__descriptor);
     for (const struct chassis_service_type *s; (s = *services++) != NULL;) {
         assert_true(f->n_services < SERVICES_MAX && f->n_methods + s->n_methods <= METHODS_MAX);
         f->services[f->n_services] = *s;

@@ -169,7 +169,10 @@ static void on_synchronize(struct fake_call *c)
 
 static void on_finalize(struct fake_call *c)
 {
-    fake_answer(c, "{'pid':'%s'}", fake_arg(c, "pid"));
+    if (!fake_refuse_if(c, strncmp(c->authorization, "Bearer token-", 13) != 0,
+                        CHASSIS_UNAUTHENTICATED, "unknown token")) {
+        fake_answer(c, "{'pid':'%s'}", fake_arg(c, "pid"));
+    }
 }
 
 /* ---- processes ---- */

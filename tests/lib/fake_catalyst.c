@@ -237,10 +237,11 @@ static void on_publish(struct fake_call *c)
     struct fake_events *s = c->model;
     const EV(PublishRequest) *req = c->request;
     const char *refusals = "";
-    unsigned n = s->n, duplicates = s->duplicates;
+    unsigned accepted = 0, duplicates = s->duplicates;
     for (size_t i = 0; req->batch != NULL && i < req->batch->n_events; i++) {
         cloud_event *m = req->batch->events[i];
         int code = refusal_of(c, req->stream, m);
+        accepted += code == 0;
         if (code != 0) {
             refusals =
                 fake_printf(c->fake, "%s,{'index':%zu,'id':'%s','code':%d,'text':'not this one'}",
@@ -254,7 +255,7 @@ static void on_publish(struct fake_call *c)
     deliver(c->fake);
     fake_answer(c,
                 "{'request':%llu,'accepted':%u,'duplicates':%u,'lastSequence':%u,'refusals':[%s]}",
-                (unsigned long long)req->request, s->n - n, s->duplicates - duplicates, s->n,
+                (unsigned long long)req->request, accepted, s->duplicates - duplicates, s->n,
                 refusals + (refusals[0] == ','));
 }
 

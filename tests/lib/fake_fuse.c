@@ -48,7 +48,9 @@ static void on_add(struct fake_call *c)
     if (fake_arg(c, "route.targets")[0] == '\0' && fake_arg(c, "route.endpoint")[0] == '\0') {
         fake_answer(c, "{'code':'INVALID_REQUEST','name':'%s','problems':['targets: none']}", name);
     } else if (!refuse_other_version(c, name)) {
-        fake_fuse_put(c->fake, name, fake_arg(c, "route"));
+        if (strcmp(fake_fuse_route(c->fake, name), fake_arg(c, "route")) != 0) {
+            fake_fuse_put(c->fake, name, fake_arg(c, "route"));
+        }
         fake_answer(c, "{'code':'OK','name':'%s','version':%d}", name, find(c->fake, name)->number);
     }
 }

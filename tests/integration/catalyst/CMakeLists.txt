@@ -5,8 +5,8 @@ if(TARGET catalyst_rpc)
             set(hook hook.c)
         endif()
         chassis_test(NAME catalyst_${name} KIND integration
-            SOURCES ${name}_test.c ${hook} rig.c ../http/raw.c
-            LIBS catalyst_rpc catalyst_core catalyst_push)
+            SOURCES ${name}_test.c ${hook} rig.c
+            LIBS catalyst_rpc catalyst_core catalyst_push test_http)
         target_compile_definitions(test_integration_catalyst_${name} PRIVATE
             DRAFT_BUILD_DIR="${CMAKE_BINARY_DIR}")
         if(TARGET catalyst-push)

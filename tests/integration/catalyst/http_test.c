@@ -3,7 +3,7 @@
 
 #include <sys/socket.h>
 
-#include "../http/raw.h"
+#include "lib/raw_http.h"
 #include "catalyst/event/build.h"
 
 #define BINARY(id)                                                                                 \
@@ -315,17 +315,12 @@ static void a_browser_follows_a_stream_that_is_deleted_and_made_anew(void **stat
 {
     struct rig *rig = *state;
     static const char json[] = "Content-Type: application/json\r\n";
-    char room[4096];
-    size_t n = 0;
+    char room[4096] = "";
     rig_stream(rig, "s");
     rig_publish(rig, "s", 1, 50);
     int fd = raw_connect(rig->http_port);
     raw_send(fd, "GET", "/events/s?start=50", "", NULL, 0);
-    while (memmem(room, n, "\nid: 50\n", 8) == NULL) {
-        ssize_t got = recv(fd, room + n, sizeof room - n, 0);
-        assert_true(got > 0);
-        n += (size_t)got;
-    }
+    raw_read_until(fd, room, sizeof room, "\nid: 50\n");
     post_text(rig, "/draft.events.v1.StreamService/Delete", json, "{\"name\":\"s\"}", 200, "{}");
     while (recv(fd, room, sizeof room, 0) > 0) { /* it ends */
     }
@@ -335,17 +330,10 @@ static void a_browser_follows_a_stream_that_is_deleted_and_made_anew(void **stat
     fd = raw_connect(rig->http_port);
     raw_send(fd, "GET", "/events/s", "Last-Event-ID: 50\r\n", NULL, 0);
     static const char gap[] = "\ndata: {\"from\":51,\"to\":3}\n\n";
-    for (n = 0; memmem(room, n, gap, sizeof gap - 1) == NULL;) {
-        ssize_t got = recv(fd, room + n, sizeof room - n, 0);
-        assert_true(got > 0);
-        n += (size_t)got;
-    }
+    room[0] = '\0';
+    raw_read_until(fd, room, sizeof room, gap);
     rig_publish(rig, "s", 53, 1);
-    while (memmem(room, n, "\nid: 3\n", 7) == NULL) {
-        ssize_t got = recv(fd, room + n, sizeof room - n, 0);
-        assert_true(got > 0);
-        n += (size_t)got;
-    }
+    raw_read_until(fd, room, sizeof room, "\nid: 3\n");
     close(fd);
 }
 
@@ -379,36 +367,17 @@ static void a_page_of_an_allowed_site_may_send_and_follow(void **state)
 static void events_are_pushed_as_they_are_stored(void **state)
 {
     struct rig *rig = *state;
-    char room[4096];
-    size_t n = 0;
+    char room[4096] = "";
     rig_stream(rig, "s");
     rig_publish(rig, "s", 1, 3);
     int fd = raw_connect(rig->http_port);
     raw_send(fd, "GET", "/events/s", "", NULL, 0);
     /* The first comment says that it stands where new events come. */
-    while (memmem(room, n, ":\n\n", 3) == NULL) {
-        n += (size_t)recv(fd, room + n, sizeof room - n, 0);
-    }
+    raw_read_until(fd, room, sizeof room, ":\n\n");
     rig_publish(rig, "s", 4, 1);
-    while (memmem(room, n, "\"id\":\"4\"", 8) == NULL) {
-        ssize_t got = recv(fd, room + n, sizeof room - n, 0);
-        assert_true(got > 0);
-        n += (size_t)got;
-    }
-    assert_null(memmem(room, n, "\"id\":\"3\"", 8));
+    raw_read_until(fd, room, sizeof room, "\"id\":\"4\"");
+    assert_null(strstr(room, "\"id\":\"3\""));
     close(fd);
-}
-
-/* Read what a follower gets until `text` is there. */
-static void read_until(int fd, char *room, size_t size, const char *text)
-{
-    size_t n = strlen(room);
-    while (strstr(room, text) == NULL) {
-        ssize_t got = recv(fd, room + n, size - n - 1, 0);
-        assert_true(got > 0);
-        n += (size_t)got;
-        room[n] = '\0';
-    }
 }
 
 static void a_browser_that_was_cut_off_before_its_first_event_misses_none(void **state)
@@ -419,7 +388,7 @@ static void a_browser_that_was_cut_off_before_its_first_event_misses_none(void *
     rig_publish(rig, "s", 1, 3);
     int fd = raw_connect(rig->http_port);
     raw_send(fd, "GET", "/events/s", "", NULL, 0);
-    read_until(fd, room, sizeof room, "\nid: 3\n\n");
+    raw_read_until(fd, room, sizeof room, "\nid: 3\n\n");
     close(fd);
     rig_publish(rig, "s", 4, 2);
     char *all = follow(rig, "/events/s", "Last-Event-ID: 3\r\n", 2);
@@ -436,9 +405,9 @@ static void a_browser_that_comes_back_gets_a_delayed_event_it_had_not_seen(void 
     raw_send(fd, "GET", "/events/s?start=earliest", "", NULL, 0);
     post_text(rig, "/events/s", BINARY("1") "ce-delayms: 3600000\r\n", "{}", 200, "");
     post_text(rig, "/events/s", BINARY("2"), "{}", 200, "");
-    read_until(fd, room, sizeof room, "\"id\":\"2\"");
+    raw_read_until(fd, room, sizeof room, "\"id\":\"2\"");
     char *second = strstr(room, "\"id\":\"2\"");
-    read_until(fd, second, sizeof room / 2, "id: 0\n\n"); /* from the first on, then */
+    raw_read_until(fd, second, sizeof room / 2, "id: 0\n\n"); /* from the first on, then */
     close(fd);
 }
 
@@ -450,11 +419,11 @@ static void followers_hear_that_the_connection_is_alive(void **state)
     rig->service.heartbeat_ms = 50;
     int fd = raw_connect(rig->http_port);
     raw_send(fd, "GET", "/events/s?type=none", "", NULL, 0);
-    read_until(fd, room, sizeof room, "id: 0\n\n");
+    raw_read_until(fd, room, sizeof room, "id: 0\n\n");
     char *begun = strstr(room, "id: 0\n\n") + 7;
-    read_until(fd, begun, sizeof room / 2, ":\n\n");
+    raw_read_until(fd, begun, sizeof room / 2, ":\n\n");
     rig_publish(rig, "s", 1, 3); /* none for this one: it comes back behind them */
-    read_until(fd, begun, sizeof room / 2, "id: 3\n\n");
+    raw_read_until(fd, begun, sizeof room / 2, "id: 3\n\n");
     rig->service.heartbeat_ms = 0;
     close(fd);
 }

@@ -4,14 +4,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <pthread.h>
 #include <strings.h>
 #include <sys/socket.h>
 
 #include "lab.h"
+#include "lib/raw_http.h"
 
-enum { CONNS_MAX = 2000, HEAD_MAX = 16384, WAIT_MS = 30000 };
+enum { CONNS_MAX = 2000, HEAD_MAX = 16384 };
 
 uint16_t lab_free_port(void)
 {
@@ -278,67 +278,26 @@ void lab_client_close(struct lab_client *client)
 bool lab_send(struct lab_client *client, const char *head)
 {
     if (client->fd < 0) {
-        struct sockaddr_in a = {.sin_family = AF_INET,
-                                .sin_port = htons(client->port),
-                                .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-        int one = 1;
-        client->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-        setsockopt(client->fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
-        if (connect(client->fd, (void *)&a, sizeof a) != 0) {
-            lab_client_close(client);
-            return false;
-        }
+        client->fd = raw_try_connect(client->port);
     }
     size_t len = strlen(head);
-    return send(client->fd, head, len, MSG_NOSIGNAL) == (ssize_t)len;
-}
-
-static const char *field(const char *head, const char *name)
-{
-    size_t len = strlen(name);
-    for (const char *line = strstr(head, "\r\n"); line != NULL; line = strstr(line + 2, "\r\n")) {
-        if (strncasecmp(line + 2, name, len) == 0 && line[2 + len] == ':') {
-            return line + 3 + len + strspn(line + 3 + len, " ");
-        }
-    }
-    return NULL;
+    return client->fd >= 0 && send(client->fd, head, len, MSG_NOSIGNAL) == (ssize_t)len;
 }
 
 void lab_receive(struct lab_client *client, struct lab_answer *a)
 {
-    char in[HEAD_MAX];
-    size_t len = 0, want = 0;
-    *a = (struct lab_answer){.server = -1};
-    while (want == 0 || len < want) {
-        struct pollfd p = {.fd = client->fd, .events = POLLIN};
-        ssize_t n =
-            poll(&p, 1, WAIT_MS) == 1 ? recv(client->fd, in + len, HEAD_MAX - 1 - len, 0) : -1;
-        if (n <= 0) {
-            lab_client_close(client);
-            break;
-        }
-        len += (size_t)n;
-        in[len] = '\0';
-        const char *end = strstr(in, "\r\n\r\n"), *length;
-        if (end != NULL && want == 0) {
-            length = field(in, "content-length");
-            want = (size_t)(end + 4 - in) + (length != NULL ? strtoul(length, NULL, 10) : 0);
-        }
-    }
-    if (want == 0 || len < want) {
-        return;
-    }
-    const char *server = field(in, "x-server"), *path = field(in, "x-path"),
-               *connection = field(in, "connection");
-    sscanf(in, "HTTP/%*s %d", &a->status);
-    a->server = server != NULL ? atoi(server) : -1;
-    a->closes = connection != NULL && strncasecmp(connection, "close", 5) == 0;
-    if (path != NULL) {
-        snprintf(a->path, sizeof a->path, "%.*s", (int)strcspn(path, "\r"), path);
-    }
-    if (a->closes || field(in, "content-length") == NULL) {
+    struct raw_answer raw;
+    raw_read_one(client->fd, &raw);
+    const char *value = raw_header(&raw, "x-server");
+    *a = (struct lab_answer){.status = raw.status, .server = value != NULL ? atoi(value) : -1};
+    value = raw_header(&raw, "x-path");
+    snprintf(a->path, sizeof a->path, "%s", value != NULL ? value : "");
+    value = raw_header(&raw, "connection");
+    a->closes = value != NULL && strcasecmp(value, "close") == 0;
+    if (a->closes || raw_header(&raw, "content-length") == NULL) {
         lab_client_close(client);
     }
+    raw_free(&raw);
 }
 
 void lab_ask(struct lab_client *client, const char *head, struct lab_answer *ret_answer)

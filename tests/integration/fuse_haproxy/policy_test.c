@@ -6,6 +6,7 @@
 
 #include "os/disk.h"
 #include "site.h"
+#include "lib/raw_http.h"
 
 static int status_of(struct site *s, const char *path, int *ret_server)
 {
@@ -210,13 +211,7 @@ static void websockets_pass(void **state)
     assert_true(lab_send(&s.client, "GET /ws HTTP/1.1\r\nHost: any\r\nConnection: Upgrade\r\n"
                                     "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
                                     "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"));
-    size_t len = 0;
-    while (strstr(in, "\r\n\r\n") == NULL) {
-        ssize_t n = recv(s.client.fd, in + len, sizeof in - 1 - len, 0);
-        assert_true(n > 0);
-        len += (size_t)n;
-        in[len] = '\0';
-    }
+    raw_read_until(s.client.fd, in, sizeof in, "\r\n\r\n");
     assert_int_equal(strncmp(in, "HTTP/1.1 101", 12), 0);
     site_put(&s, route(.name = "other", .path = "/other", .service = "web"));
     site_settle(&s); /* the tunnel outlives its worker's time */

@@ -5,7 +5,7 @@
 #include <semaphore.h>
 
 #include "http/internal.h"
-#include "raw.h"
+#include "lib/raw_http.h"
 
 int __real_pthread_mutex_unlock(pthread_mutex_t *mutex);
 int __wrap_pthread_mutex_unlock(pthread_mutex_t *mutex);

@@ -7,7 +7,7 @@
 #include <chassis/http_route.h>
 
 #include "http/http.h"
-#include "raw.h"
+#include "lib/raw_http.h"
 #include "rpc/server.h"
 
 static struct chassis_server *server;

@@ -12,7 +12,7 @@
 #include "http/http.h"
 #include "os/os.h"
 #include "proto/message.h"
-#include "raw.h"
+#include "lib/raw_http.h"
 #include "rpc/server.h"
 
 #define SPEAK   "/examples.echo.v1.EchoService/Speak"

@@ -9,7 +9,7 @@
 
 #include "http/http.h"
 #include "os/os.h"
-#include "raw.h"
+#include "lib/raw_http.h"
 #include "rpc/server.h"
 
 static struct {
@@ -255,33 +255,21 @@ static void an_answer_may_come_later_and_from_any_role(void **state)
     raw_free(&a);
 }
 
-static size_t read_until(int fd, char *room, size_t size, const char *what)
-{
-    size_t n = 0;
-    while (memmem(room, n, what, strlen(what)) == NULL) {
-        ssize_t got = recv(fd, room + n, size - n - 1, 0);
-        assert_true(got > 0);
-        n += (size_t)got;
-    }
-    room[n] = '\0';
-    return n;
-}
-
 static void pieces_are_seen_as_they_are_sent(void **state)
 {
-    char room[4096];
+    char room[4096] = "";
     struct raw_answer a;
     int fd = raw_connect(world.port);
     raw_send(fd, "GET", "/park/begun", "", NULL, 0);
-    read_until(fd, room, sizeof room, "\r\n\r\n"); /* before there is any body */
+    raw_read_until(fd, room, sizeof room, "\r\n\r\n"); /* before there is any body */
     assert_non_null(strstr(room, "200 OK"));
     assert_non_null(strstr(room, "text/event-stream"));
     struct chassis_call *call = wait_call();
     assert_int_equal(chassis_call_send_bytes(call, chassis_view_str("first")), 0);
-    read_until(fd, room, sizeof room, "first");
+    raw_read_until(fd, room, sizeof room, "first");
     assert_int_equal(chassis_call_send_bytes(call, chassis_view_str("second")), 0);
     chassis_call_finish(call);
-    read_until(fd, room, sizeof room, "0\r\n\r\n");
+    raw_read_until(fd, room, sizeof room, "\n0\r\n\r\n");
     assert_non_null(strstr(room, "second"));
     close(fd);
 
@@ -309,15 +297,11 @@ static void a_client_that_goes_away_cancels_the_call(void **state)
 
 static void head_of_a_stream_is_its_headers(void **state)
 {
-    char room[4096];
-    size_t n = 0;
+    char room[4096] = "";
     int fd = raw_connect(world.port);
     raw_send(fd, "HEAD", "/park/begun", "", NULL, 0);
-    for (ssize_t got; (got = recv(fd, room + n, sizeof room - 1 - n, 0)) > 0;) {
-        n += (size_t)got;
-    }
+    raw_read_until(fd, room, sizeof room, NULL);
     close(fd);
-    room[n] = '\0';
     assert_non_null(strstr(room, "text/event-stream"));
     assert_string_equal(strstr(room, "\r\n\r\n"), "\r\n\r\n"); /* and no last chunk */
     test_wait_until(atomic_load(&world.cancelled) == 1);

@@ -6,7 +6,7 @@
 
 #include "http/http.h"
 #include "os/os.h"
-#include "raw.h"
+#include "lib/raw_http.h"
 
 enum { LIMIT_MS = 300, EVERY_MS = 20, BYTES = 200 };
 

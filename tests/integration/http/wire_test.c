@@ -12,7 +12,7 @@
 
 #include "http/http.h"
 #include "os/os.h"
-#include "raw.h"
+#include "lib/raw_http.h"
 #include "rpc/server.h"
 
 #define SPEAK "/examples.echo.v1.EchoService/Speak"
@@ -114,18 +114,14 @@ static int teardown(void **state)
 static const char *talk(uint16_t port, const char *bytes, size_t len, bool half_close)
 {
     static char answer[65536];
-    size_t n = 0;
-    ssize_t got;
+    answer[0] = '\0';
     int fd = raw_connect(port);
     assert_int_equal(send(fd, bytes, len, MSG_NOSIGNAL), (ssize_t)len);
     if (half_close) {
         shutdown(fd, SHUT_WR);
     }
-    while ((got = recv(fd, answer + n, sizeof answer - 1 - n, 0)) > 0) {
-        n += (size_t)got;
-    }
+    raw_read_until(fd, answer, sizeof answer, NULL);
     close(fd);
-    answer[n] = '\0';
     return answer;
 }
 
@@ -306,24 +302,16 @@ static void a_client_that_only_stops_sending_gets_its_answer(void **state)
     for (int i = 0; i < 2; i++) { /* before the call is at it, and while it waits */
         int fd = raw_connect(world.port);
         char room[4096] = "";
-        size_t n = 0;
         assert_int_equal(send(fd, CALL("wait"), sizeof CALL("wait") - 1, MSG_NOSIGNAL),
                          sizeof CALL("wait") - 1);
         if (i == 1) {
             test_wait_until(atomic_load(&world.waiting) != NULL);
         }
         shutdown(fd, SHUT_WR);
-        while (strstr(room, "100 Continue\r\n\r\n") == NULL) { /* the server has seen it */
-            ssize_t got = recv(fd, room + n, sizeof room - 1 - n, 0);
-            assert_true(got > 0);
-            n += (size_t)got;
-        }
+        raw_read_until(fd, room, sizeof room, "100 Continue\r\n\r\n"); /* the server has seen it */
         assert_int_equal(atomic_load(&world.cancelled), 0);
         end_waiting();
-        ssize_t got;
-        while ((got = recv(fd, room + n, sizeof room - 1 - n, 0)) > 0) {
-            n += (size_t)got;
-        }
+        raw_read_until(fd, room, sizeof room, NULL);
         close(fd);
         assert_non_null(strstr(room, "{\"output\":\"late\"}"));
     }
@@ -363,12 +351,8 @@ static void a_port_full_of_idle_connections_says_so_and_recovers(void **state)
 
 static bool is_closed(uint16_t port)
 {
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    struct sockaddr_in addr = {
-        .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    bool refused = connect(fd, (struct sockaddr *)&addr, sizeof addr) != 0;
-    close(fd);
-    return refused;
+    int fd = raw_try_connect(port);
+    return fd < 0 || close(fd) != 0;
 }
 
 static void *end_while_it_stops(void *data)

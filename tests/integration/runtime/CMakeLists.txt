@@ -1,9 +1,8 @@
 if(NOT TARGET echo)
     return()
 endif()
-chassis_test(NAME runtime KIND integration SOURCES runtime_test.c ../http/raw.c
-    DEPS runtime LIBS draft_proto_echo)
-target_include_directories(test_integration_runtime PRIVATE ../http)
+chassis_test(NAME runtime KIND integration SOURCES runtime_test.c
+    DEPS runtime LIBS draft_proto_echo test_http)
 add_dependencies(test_integration_runtime echo)
 
 chassis_test(NAME runtime_boot KIND integration SOURCES boot_test.c

@@ -8,7 +8,7 @@
 
 #include <examples/echo/v1/echo.chassis.h>
 
-#include "../http/raw.h"
+#include "lib/raw_http.h"
 #include "runtime/life.h"
 
 static char dir[256], port_file[300];

@@ -35,6 +35,25 @@ static inline void run_fini(struct run *r)
     free(r->err);
 }
 
+/* The same for one run at a time: what it printed lives until the next. */
+static inline struct run ask(const char *const *words)
+{
+    static struct run last;
+    run_fini(&last);
+    last = run_dctl(words);
+    return last;
+}
+#define ASK(...) ask((const char *const[]){__VA_ARGS__, NULL})
+
+static inline unsigned lines_of(const char *text)
+{
+    unsigned n = 0;
+    for (; *text != '\0'; text++) {
+        n += *text == '\n';
+    }
+    return n;
+}
+
 #define assert_contains(text, part)                                                                \
     do {                                                                                           \
         if (strstr((text), (part)) == NULL) {                                                      \

@@ -1,17 +1,29 @@
-#include "raw.h"
+#include "lib/raw_http.h"
 
 #include "test.h"
 
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <strings.h>
 #include <sys/socket.h>
 
-int raw_connect(uint16_t port)
+int raw_try_connect(uint16_t port)
 {
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct sockaddr_in addr = {
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    assert_int_equal(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+    if (connect(fd, (struct sockaddr *)&addr, sizeof addr) != 0) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+int raw_connect(uint16_t port)
+{
+    int fd = raw_try_connect(port);
+    assert_true(fd >= 0);
     return fd;
 }
 
@@ -64,32 +76,62 @@ static void unchunk(struct chassis_buf *body)
     *body = whole;
 }
 
+/* Reads more of the answer. False at the end of the connection. */
+static bool read_more(int fd, struct raw_answer *a)
+{
+    char room[65536];
+    ssize_t n = recv(fd, room, sizeof room, 0);
+    chassis_buf_append(&a->body, room, n > 0 ? (size_t)n : 0);
+    const char *all = (const char *)a->body.data;
+    const char *blank = a->headers.len == 0 ? strstr(all, "\r\n\r\n") : NULL;
+    if (blank != NULL) {
+        sscanf(all, "HTTP/1.1 %d", &a->status);
+        chassis_buf_append(&a->headers, all, (size_t)(blank + 4 - all));
+        chassis_buf_consume(&a->body, a->headers.len);
+    }
+    return n > 0;
+}
+
 void raw_read(int fd, struct raw_answer *ret)
 {
-    struct chassis_buf all = {0};
-    char room[65536];
-    ssize_t n;
-    memset(ret, 0, sizeof *ret);
-    while ((n = recv(fd, room, sizeof room, 0)) > 0) {
-        chassis_buf_append(&all, room, (size_t)n);
+    *ret = (struct raw_answer){0};
+    while (read_more(fd, ret)) {
     }
     close(fd);
-    if (all.len != 0) {
-        char *blank = strstr((char *)all.data, "\r\n\r\n");
-        assert_non_null(blank);
-        size_t head = (size_t)(blank - (char *)all.data) + 4;
-        assert_int_equal(sscanf((char *)all.data, "HTTP/1.1 %d", &ret->status), 1);
-        chassis_buf_append(&ret->headers, all.data, head);
-        chassis_buf_append(&ret->body, all.data + head, all.len - head);
-        const char *encoding = raw_header(ret, "Transfer-Encoding");
-        if (encoding != NULL && strcmp(encoding, "chunked") == 0) {
-            unchunk(&ret->body);
-        }
+    assert_true(ret->status != 0 || ret->headers.len + ret->body.len == 0);
+    const char *encoding = raw_header(ret, "Transfer-Encoding");
+    if (encoding != NULL && strcmp(encoding, "chunked") == 0) {
+        unchunk(&ret->body);
     }
     chassis_buf_append_str(&ret->body, "");
-    chassis_buf_reserve(&ret->body, 1);
-    ret->body.data[ret->body.len] = '\0';
-    chassis_buf_fini(&all);
+}
+
+void raw_read_one(int fd, struct raw_answer *ret)
+{
+    *ret = (struct raw_answer){0};
+    while (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 30000) == 1 &&
+           read_more(fd, ret)) {
+        const char *length = raw_header(ret, "Content-Length");
+        if (ret->headers.len != 0 &&
+            (length == NULL || ret->body.len >= strtoul(length, NULL, 10))) {
+            return;
+        }
+    }
+    raw_free(ret);
+    *ret = (struct raw_answer){0};
+}
+
+void raw_read_until(int fd, char *room, size_t size, const char *text)
+{
+    for (size_t n = strlen(room); text == NULL || strstr(room, text) == NULL;) {
+        assert_true(n + 1 < size);
+        ssize_t got = recv(fd, room + n, size - n - 1, 0);
+        if (got <= 0) {
+            assert_null(text);
+            return;
+        }
+        room[n += (size_t)got] = '\0';
+    }
 }
 
 void raw_free(struct raw_answer *answer)
@@ -100,7 +142,7 @@ void raw_free(struct raw_answer *answer)
 
 const char *raw_header(const struct raw_answer *answer, const char *name)
 {
-    static char value[512];
+    static _Thread_local char value[4096];
     size_t len = strlen(name);
     const char *line = answer->headers.data != NULL ? (const char *)answer->headers.data : "";
     while ((line = strstr(line, "\r\n")) != NULL) {
