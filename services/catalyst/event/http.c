@@ -1,5 +1,6 @@
 #include "catalyst/event/http.h"
 
+#include "base/hex.h"
 #include "base/utf8.h"
 #include "catalyst/event/attribute.h"
 #include "catalyst/event/build.h"
@@ -54,22 +55,14 @@ const char *cat_http_content_type(enum cat_http_mode mode)
 
 void cat_http_encode(struct chassis_view text, struct chassis_buf *out)
 {
-    static const char hex[] = "0123456789ABCDEF";
     for (size_t i = 0; i < text.len; i++) {
         uint8_t c = text.data[i];
         if (c > 0x20 && c < 0x7f && c != '"' && c != '%') {
             chassis_buf_append_byte(out, c);
         } else {
-            char code[3] = {'%', hex[c >> 4], hex[c & 15]};
-            chassis_buf_append(out, code, 3);
+            chassis_buf_printf(out, "%%%02X", c);
         }
     }
-}
-
-static int hex_digit(uint8_t c)
-{
-    c = lower(c);
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
 static struct chassis_view trim(struct chassis_view text)
@@ -108,12 +101,10 @@ int cat_http_decode(struct chassis_view value, struct chassis_buf *out, struct c
     }
     for (size_t i = begin; i < out->len; i++) {
         uint8_t c = out->data[i];
-        if (c == '%' && out->len - i > 2) {
-            int high = hex_digit(out->data[i + 1]), low = hex_digit(out->data[i + 2]);
-            if (high >= 0 && low >= 0) {
-                c = (uint8_t)(high << 4 | low);
-                i += 2;
-            }
+        uint8_t byte;
+        if (c == '%' && out->len - i > 2 && hex_decode(out->data + i + 1, 1, HEX_ANY_CASE, &byte)) {
+            c = byte;
+            i += 2;
         }
         out->data[to++] = c;
     }

@@ -1,17 +1,14 @@
 #include "catalyst/event/json_value.h"
 
+#include "base/hex.h"
 #include "base/utf8.h"
-
-static bool is_hex(uint8_t c)
-{
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
-}
 
 /* The length of the escape at `p`, which is a backslash; 0 = there is none such. */
 static size_t escape_len(const uint8_t *p, const uint8_t *end)
 {
     if (end - p >= 6 && p[1] == 'u') {
-        return is_hex(p[2]) && is_hex(p[3]) && is_hex(p[4]) && is_hex(p[5]) ? 6 : 0;
+        uint64_t code;
+        return hex_number(p + 2, 4, HEX_ANY_CASE, &code) ? 6 : 0;
     }
     return end - p >= 2 && p[1] != 0 && strchr("\"\\/bfnrt", p[1]) != NULL ? 2 : 0;
 }

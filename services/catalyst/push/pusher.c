@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "catalyst/event/http.h"
 #include "catalyst/event/json.h"
 
@@ -160,9 +161,7 @@ static uint32_t wait_ms(const struct delivery *d)
         return asked; /* 0 = as the group says */
     }
     uint32_t failures = d->attempt - 1 + d->pusher->throttled; /* before this one */
-    uint32_t doublings = failures < 6 ? failures : 6;
-    uint32_t wait = (uint32_t)BACKOFF_MIN_MS << doublings;
-    return wait < BACKOFF_MAX_MS ? wait : BACKOFF_MAX_MS;
+    return (uint32_t)backoff_ceiling(BACKOFF_MIN_MS, BACKOFF_MAX_MS, failures);
 }
 
 static void endpoint_gone(struct cat_pusher *p, const char *reason)
@@ -291,9 +290,7 @@ static void ask(struct cat_pusher *p);
 /* Not now: once more later. */
 static void refused(struct cat_pusher *p, const char *why, uint64_t asked_ms)
 {
-    uint32_t doublings = p->refusals < 9 ? p->refusals : 9;
-    uint64_t wait_ms = (uint64_t)ASK_AGAIN_MIN_MS << doublings;
-    wait_ms = wait_ms < ASK_AGAIN_MAX_MS ? wait_ms : ASK_AGAIN_MAX_MS;
+    uint64_t wait_ms = backoff_ceiling(ASK_AGAIN_MIN_MS, ASK_AGAIN_MAX_MS, p->refusals);
     wait_ms = wait_ms > asked_ms ? wait_ms : asked_ms;
     chassis_counter_add(p->push->refused, 1);
     if (p->refusals++ == 0) { /* once, however long it lasts */
