@@ -639,6 +639,26 @@ static void groups_are_managed(void **state)
     chassis_arena_fini(&arena);
 }
 
+static void messages_wait_while_the_group_is_created(void **state)
+{
+    struct rig *rig = *state;
+    EV(JoinRequest) more = EV_INIT(JOIN_REQUEST);
+    more.credit = 1;
+    rig_stream(rig, "s");
+    rig_publish(rig, "s", 1, 50);
+    for (char name[] = "a"; name[0] <= 'z'; name[0]++) {
+        struct member gone, m;
+        join(rig, &gone, "default", name, 1);
+        tap_cancel(&gone.tap);
+        join(rig, &m, "s", name, 1);
+        for (unsigned i = 1; i < 40; i++) { /* more than are read ahead */
+            tap_send(&m.tap, &more);
+        }
+        test_wait_until(tap_deliveries(&m.tap) == 40);
+        assert_int_equal(tap_end(&m.tap), 0);
+    }
+}
+
 static void a_join_that_cannot_be_is_refused(void **state)
 {
     struct rig *rig = *state;
@@ -696,6 +716,7 @@ int main(void)
         TEST_OF(dead_letters_can_be_seen_replayed_and_purged),
         TEST_OF(metrics_tell_what_the_broker_does),
         TEST_OF(groups_are_managed),
+        TEST_OF(messages_wait_while_the_group_is_created),
         TEST_OF(a_join_that_cannot_be_is_refused),
         TEST_OF(a_group_goes_on_after_a_restart),
     };
