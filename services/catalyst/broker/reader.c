@@ -74,7 +74,7 @@ static void follow_wall_clock(struct cat_reader *r)
 
 static void arm(struct cat_reader *r)
 {
-    if (r->late.n != 0) {
+    if (r->late.n != 0 && !r->closed && !r->ended) { /* a callback may have closed it */
         int64_t wait_ns = r->late.heap[0].due_ns - broker_now(r->broker);
         uint64_t delay_ns = wait_ns > 0 ? (uint64_t)wait_ns : 0;
         chassis_post_after(r->broker->loop, &r->due,

@@ -246,6 +246,45 @@ static void stored_times_are_the_clocks_and_can_be_searched(void **state)
     fixture_end();
 }
 
+static int take(void *data, struct chassis_view stream, const struct cat_log_event *stored,
+                const struct cat_event *event)
+{
+    return 0;
+}
+
+static void close_at_pause(void *data, uint64_t next)
+{
+    struct cat_reader **reader = data;
+    cat_reader_close(*reader);
+    *reader = NULL;
+}
+
+static void read_to_the_end(void *data)
+{
+    static const struct cat_reader_ops ops = {.event = take, .pause = close_at_pause};
+    struct cat_reader **reader = data;
+    const struct cat_reader_options options = {
+        .stream = chassis_view_str("default"), .start = earliest, .ops = &ops, .data = reader};
+    assert_int_equal(cat_reader_open(f.broker, &options, reader, NULL), 0);
+    cat_reader_wake(*reader);
+}
+
+/* As Subscribe does with until_end. A timer left behind would run on freed memory. */
+static void a_closed_reader_waits_for_no_delayed_event(void **state)
+{
+    struct cat_reader *reader;
+    fixture_begin(8, 1 << 20);
+    post_timed("late", "delayms", cat_value_integer(500));
+    fixture_call(read_to_the_end, &reader);
+    fixture_run_ms(100);
+    assert_null(reader);
+    struct seen *s = seen_open("default", earliest, 100);
+    fixture_run_ms(1000);
+    assert_int_equal(s->n, 1);
+    seen_close(s);
+    fixture_end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -256,6 +295,7 @@ int main(void)
         cmocka_unit_test(a_limit_on_age_counts_true_time),
         cmocka_unit_test(duplicates_are_known_for_the_window_whatever_the_clock_says),
         cmocka_unit_test(stored_times_are_the_clocks_and_can_be_searched),
+        cmocka_unit_test(a_closed_reader_waits_for_no_delayed_event),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
