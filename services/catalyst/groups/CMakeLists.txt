@@ -12,4 +12,4 @@ target_link_libraries(catalyst_groups_rows PRIVATE draft_options
 add_library(catalyst_groups STATIC change.c config.c controller.c dead.c measure.c member.c replay.c
     save.c work.c)
 target_link_libraries(catalyst_groups PRIVATE draft_options
-    PUBLIC catalyst_groups_rows catalyst_broker)
+    PUBLIC catalyst_groups_rows catalyst_broker chassis_config)

@@ -63,6 +63,28 @@ static int check_push(struct cat_push_config *p, struct chassis_error *err)
     return rc != 0 ? rc : number(&p->concurrency, 16, 1, 256, "push.concurrency", err);
 }
 
+/* Clients see a URL without its user and password. Sent back like that, it means the stored one. */
+static int restore_url(const struct cat_groups *all, struct cat_group_config *c,
+                       struct chassis_error *err)
+{
+    if (c->push.url.len == 0 || memmem(c->push.url.data, c->push.url.len, "***@", 4) == NULL) {
+        return 0;
+    }
+    const struct cat_group *g = cat_groups_find(all, c->stream, c->name);
+    struct chassis_view stored = g != NULL ? g->config.push.url : chassis_view(NULL, 0);
+    struct chassis_buf shown = {0};
+    chassis_config_redact(stored, &shown);
+    bool same = chassis_view_eq(chassis_buf_view(&shown), c->push.url);
+    chassis_buf_fini(&shown);
+    if (!same) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "push.url: '***' stands for user and password only in the URL "
+                                 "that the group has: write them out");
+    }
+    c->push.url = stored;
+    return 0;
+}
+
 static int check_filter(const struct cat_groups *all, struct chassis_view encoded,
                         struct chassis_error *err)
 {
@@ -113,6 +135,7 @@ int cat_group_check(const struct cat_groups *all, struct cat_group_config *c,
     rc = rc != 0 ? rc : number(&c->deliveries_max, 5, 1, CAT_DELIVERIES_MAX, "deliveries_max", err);
     rc = rc != 0 ? rc : number(&c->in_flight_max, 1024, 1, CAT_IN_FLIGHT_MAX, "in_flight_max", err);
     rc = rc != 0 ? rc : text(c->description, DESCRIPTION_MAX, "description", err);
+    rc = rc != 0 ? rc : restore_url(all, c, err);
     rc = rc != 0 ? rc : check_push(&c->push, err);
     return rc != 0 ? rc : check_filter(all, c->filter, err);
 }

@@ -41,6 +41,7 @@ struct cat_pusher {
     struct chassis_list link, waiting_link;
     struct cat_push *push;
     char *stream, *name, *url, *authorization; /* the last "" = none */
+    struct chassis_buf shown_url;              /* without user and password */
     bool structured, own_backoff;
     uint32_t timeout_ms, concurrency, per_minute;
     uint32_t allowed; /* requests per minute, by the endpoint and by per_minute; 0 = no limit */

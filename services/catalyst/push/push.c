@@ -106,6 +106,8 @@ static void configure(struct cat_pusher *p, const struct cat_group_config *confi
     free(p->url);
     free(p->authorization);
     p->url = text_of(c->url);
+    chassis_buf_clear(&p->shown_url);
+    chassis_config_redact(c->url, &p->shown_url);
     p->authorization = authorization_of(p->push, c);
     p->structured = c->structured;
     p->own_backoff = config->backoff_ms.n == 0;

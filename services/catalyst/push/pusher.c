@@ -136,6 +136,7 @@ static void pusher_free(struct cat_pusher *p)
     free(p->stream);
     free(p->name);
     free(p->url);
+    chassis_buf_fini(&p->shown_url);
     free(p->authorization);
     free(p);
 }
@@ -170,7 +171,7 @@ static void endpoint_gone(struct cat_pusher *p, const char *reason)
                      "the endpoint of a push group is gone: nothing is sent until the group is "
                      "updated",
                      chassis_f_str("stream", p->stream), chassis_f_str("group", p->name),
-                     chassis_f_str("url", p->url));
+                     chassis_f_view("url", chassis_buf_view(&p->shown_url)));
     cat_pusher_leave(p);
     p->state = CAT_PUSH_GONE;
     tell(p, reason, 0);
@@ -296,7 +297,8 @@ static void refused(struct cat_pusher *p, const char *why, uint64_t asked_ms)
     if (p->refusals++ == 0) { /* once, however long it lasts */
         chassis_log_warn(p->push->options.log, "group cannot be pushed now",
                          chassis_f_str("stream", p->stream), chassis_f_str("group", p->name),
-                         chassis_f_str("url", p->url), chassis_f_str("why", why));
+                         chassis_f_view("url", chassis_buf_view(&p->shown_url)),
+                         chassis_f_str("why", why));
     }
     p->state = CAT_PUSH_UNVERIFIED;
     tell(p, why, wait_ms);
@@ -324,7 +326,7 @@ static void join(struct cat_pusher *p)
     const struct cat_member_options options = {.stream = chassis_view_str(p->stream),
                                                .group = chassis_view_str(p->name),
                                                .name = chassis_view_str("push"),
-                                               .address = chassis_view_str(p->url),
+                                               .address = chassis_buf_view(&p->shown_url),
                                                .push = true,
                                                .ops = &member_ops,
                                                .data = p};

@@ -80,7 +80,10 @@ static EV(Push) * push_message(struct chassis_arena *arena, const struct cat_pus
     }
     EV(Push) *m = chassis_arena_alloc(arena, sizeof *m);
     draft__events__v1__push__init(m);
-    m->url = cat_text(arena, push->url);
+    struct chassis_buf url = {0};
+    chassis_config_redact(push->url, &url);
+    m->url = cat_text(arena, chassis_buf_view(&url));
+    chassis_buf_fini(&url);
     m->structured = push->structured;
     m->token_secret = cat_text(arena, push->token_secret);
     m->timeout_ms = push->timeout_ms;

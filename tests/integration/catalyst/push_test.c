@@ -1,6 +1,8 @@
 /* Push subscriptions: events are posted, and what the answers do. */
 #include "hook.h"
 
+#include <chassis/plugin/log_sink.h>
+
 static void events_are_posted_in_binary_mode_and_done_with_2xx(void **state)
 {
     struct rig *rig = *state;
@@ -188,6 +190,63 @@ static void a_group_that_is_deleted_is_not_pushed_any_more(void **state)
     assert_int_equal(atomic_load(&hook.n), 3);
 }
 
+static atomic_uint logged_urls, logged_passwords;
+
+static void count_urls(struct chassis_log_sink *sink, const struct chassis_log_record *record)
+{
+    logged_passwords += memmem(record->json.data, record->json.len, "sesame", 6) != NULL;
+    logged_urls += memmem(record->json.data, record->json.len, "@127.0.0.1", 10) != NULL;
+}
+
+static void flush_nothing(struct chassis_log_sink *sink)
+{
+}
+
+static void the_password_of_a_url_is_used_and_never_shown(void **state)
+{
+    static struct chassis_log_sink sink = {count_urls, flush_nothing};
+    struct rig *rig = *state;
+    struct group g;
+    struct chassis_arena arena;
+    char url[100], shown[100];
+    snprintf(url, sizeof url, "http://ann:sesame@%.60s", hook.url + strlen("http://"));
+    snprintf(shown, sizeof shown, "http://***@%.60s", hook.url + strlen("http://"));
+    chassis_arena_init(&arena, NULL, 0, 0);
+    chassis_log_set_sink(&sink);
+    hook.status[0] = 410;
+    hook_consent((struct consent){.status = 403});
+    rig_stream(rig, "s");
+    push_group_init(&g);
+    g.push.url = url;
+    push_group_create(rig, &g);
+    test_wait_until(logged_urls == 1); /* not allowed */
+    hook_consent((struct consent){.status = 200, .origin = "*"});
+
+    g.push.url = shown; /* as Get gave it */
+    push_group_update(rig, &g);
+    test_wait_until(push_group_ask(rig, MEMBERS) == 1);
+    EV(GetGroupRequest) get = EV_INIT(GET_GROUP_REQUEST);
+    get.stream = g.config.stream;
+    get.name = g.config.name;
+    const EV(GetGroupResponse) *res =
+        rig_call(rig, &events_group_service_get_method, &get, 0, &arena, NULL);
+    assert_string_equal(res->group->config->push->url, shown);
+    assert_string_equal(res->group->members[0]->address, shown);
+    rig_publish(rig, "s", 1, 1);
+    test_wait_until(push_status(rig).state == STATE(GONE));
+    assert_string_equal(hook.hits[0].authorization, "Basic YW5uOnNlc2FtZQ==");
+    assert_true(logged_urls >= 2);
+    assert_int_equal(logged_passwords, 0);
+
+    EV(UpdateGroupRequest) update = EV_INIT(UPDATE_GROUP_REQUEST);
+    update.config = &g.config;
+    shown[strlen(shown) - 1]++; /* the password does not move to another URL */
+    rig_call(rig, &events_group_service_update_method, &update, CHASSIS_INVALID_ARGUMENT, &arena,
+             NULL);
+    chassis_log_set_sink(chassis_log_sink_console(2, false));
+    chassis_arena_fini(&arena);
+}
+
 #define TEST_OF(f) cmocka_unit_test_setup_teardown(f, hook_setup, hook_teardown)
 
 int main(void)
@@ -203,6 +262,7 @@ int main(void)
         TEST_OF(no_more_requests_are_under_way_than_allowed),
         TEST_OF(closing_breaks_off_what_hangs_and_a_restart_goes_on),
         TEST_OF(a_group_that_is_deleted_is_not_pushed_any_more),
+        TEST_OF(the_password_of_a_url_is_used_and_never_shown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
