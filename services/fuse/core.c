@@ -58,13 +58,13 @@ static void quarantine(void *data, const char *group, const char *name, struct c
 {
     struct fuse_core *core = data;
     fuse_xds_quarantine(core->xds, group, name, record);
-    fuse_views_quarantined(&core->views, name);
+    fuse_rpc_quarantined(&core->rpc, name);
     if (core->options.regrouped != NULL) {
         core->options.regrouped(core->options.data, group);
     }
 }
 
-static void view_changed(void *data, const char *group)
+static void snapshot_changed(void *data, const char *group)
 {
     struct fuse_core *core = data;
     if (core->options.regrouped != NULL) {
@@ -81,7 +81,7 @@ static void synced(void *data)
     }
 }
 
-/* ---- what the views ask ---- */
+/* ---- what the RPC services ask ---- */
 
 bool fuse_core_synced(const struct fuse_core *core)
 {
@@ -93,10 +93,10 @@ static bool ready(void *data)
     return fuse_core_synced(data);
 }
 
-static struct fuse_view *view(void *data, const char *group)
+static struct fuse_snapshot *snapshot(void *data, const char *group)
 {
     struct fuse_core *core = data;
-    return fuse_xds_find_view(core->xds, group);
+    return fuse_xds_find_snapshot(core->xds, group);
 }
 
 static void each_quarantine(void *data, const char *name,
@@ -181,19 +181,19 @@ static void start_link(struct fuse_core *core)
     fuse_link_start(&core->link);
 }
 
-static void open_views(struct fuse_core *core)
+static void open_rpc(struct fuse_core *core)
 {
-    core->views.model = core->model;
-    core->views.controller = core->controller;
-    core->views.store = &core->store.store;
-    core->views.proxies = &core->proxies;
-    core->views.loop = core->options.loop;
-    core->views.log = core->options.log;
-    core->views.ready = ready;
-    core->views.view = view;
-    core->views.each_quarantine = each_quarantine;
-    core->views.data = core;
-    fuse_views_init(&core->views);
+    core->rpc.model = core->model;
+    core->rpc.controller = core->controller;
+    core->rpc.store = &core->store.store;
+    core->rpc.proxies = &core->proxies;
+    core->rpc.loop = core->options.loop;
+    core->rpc.log = core->options.log;
+    core->rpc.ready = ready;
+    core->rpc.snapshot = snapshot;
+    core->rpc.each_quarantine = each_quarantine;
+    core->rpc.data = core;
+    fuse_rpc_init(&core->rpc);
 }
 
 void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *options)
@@ -210,8 +210,8 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .loop = options->loop,
         .log = chassis_log_module("fuse.xds"),
         .wall_ns = options->wall_ns,
-        .view_changed = view_changed,
-        .view_data = core,
+        .snapshot_changed = snapshot_changed,
+        .snapshot_data = core,
     });
     core->controller = fuse_controller_new(&(struct fuse_controller_options){
         .model = core->model,
@@ -222,7 +222,7 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .parse = fuse_route_of_bytes,
         .config = options->controller,
     });
-    open_views(core);
+    open_rpc(core);
     open_metrics(core);
     start_link(core);
 }

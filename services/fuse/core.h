@@ -1,4 +1,4 @@
-/* All of Fuse but its configuration and its listeners: model, Blueprint's side, controller, views, xDS,
+/* All of Fuse but its configuration and its listeners: model, Blueprint's side, controller, RPC services, xDS,
  * proxies. main.c puts it into a process, tests into theirs.
  *
  * Threads: the loop.
@@ -10,7 +10,7 @@
 
 #include "fuse/blueprint/link.h"
 #include "fuse/blueprint/store.h"
-#include "fuse/control_plane/views.h"
+#include "fuse/control_plane/rpc.h"
 #include "fuse/xds/rpc.h"
 
 struct chassis_gauge;
@@ -25,7 +25,7 @@ struct fuse_core_options {
     const struct fuse_statics *statics;
     /* See address.h; NULL = the address is not published. */
     bool (*self)(void *data, char ret_url[300], char ret_pid[64]);
-    /* Everything is known; told once. The view of a group changed otherwise than with the model. Both
+    /* Everything is known; told once. The snapshot of a group changed otherwise than with the model. Both
      * may be NULL. */
     void (*synced)(void *data);
     void (*regrouped)(void *data, const char *group);
@@ -39,7 +39,7 @@ struct fuse_core {
     struct fuse_controller *controller;
     struct fuse_proxies proxies;
     struct fuse_link link;
-    struct fuse_views views;
+    struct fuse_rpc rpc;
     struct fuse_xds *xds;
     /* core.c's own */
     struct chassis_gauge *instances, *usable, *revision, *lag, *streams;

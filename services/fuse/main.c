@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "fuse/core.h"
-#include "fuse/edge.h"
+#include "fuse/local_haproxy.h"
 #include "fuse/statics.h"
 #include "os/os.h"
 #include "runtime/runtime.h"
@@ -10,12 +10,12 @@
 static struct {
     struct fuse_statics_config statics;
     struct fuse_controller_config controller;
-    struct fuse_edge_config edge;
+    struct fuse_local_haproxy_config local;
 } config;
 
 static struct {
     struct fuse_core core;
-    struct fuse_edge edge;
+    struct fuse_local_haproxy local;
     bool started;
     struct fuse_static_set *statics;
     void (*closed)(void *data);
@@ -56,18 +56,18 @@ static int target_of(const struct chassis_config_list *entrypoints, char *out, s
 
 static void on_synced(void *data)
 {
-    fuse_edge_synced(&node.edge);
+    fuse_local_haproxy_synced(&node.local);
 }
 
 static void on_regrouped(void *data, const char *group)
 {
-    fuse_edge_changed(&node.edge, group);
+    fuse_local_haproxy_changed(&node.local, group);
 }
 
 static void on_statics_changed(void *data)
 {
     fuse_core_statics_changed(&node.core);
-    fuse_edge_changed(&node.edge, NULL);
+    fuse_local_haproxy_changed(&node.local, NULL);
 }
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -97,8 +97,9 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
                                          .loop = chassis_loop(c),
                                          .changed = on_statics_changed,
                                      });
-    return fuse_edge_open(&node.edge, &config.edge, &node.core, chassis_runtime_loop(c),
-                          chassis_workers(c), chassis_runtime_settings(c)->data_directory, err);
+    return fuse_local_haproxy_open(&node.local, &config.local, &node.core, chassis_runtime_loop(c),
+                                   chassis_workers(c), chassis_runtime_settings(c)->data_directory,
+                                   err);
 }
 
 static bool synced(void *data)
@@ -123,7 +124,7 @@ static void on_core_stopped(void *data)
     }
 }
 
-static void on_edge_closed(void *data)
+static void on_haproxy_closed(void *data)
 {
     fuse_core_stop(&node.core, on_core_stopped, NULL);
 }
@@ -133,7 +134,7 @@ static void close_all(void *data, void (*closed)(void *closed_data), void *close
     node.closed = closed;
     node.closed_data = closed_data;
     if (node.started) {
-        fuse_edge_close(&node.edge, on_edge_closed, NULL);
+        fuse_local_haproxy_close(&node.local, on_haproxy_closed, NULL);
     } else {
         on_core_stopped(NULL);
     }
@@ -147,12 +148,12 @@ int main(int argc, char **argv)
     chassis_runtime_with_http_offset(c, 1);
     chassis_with_config(c, fuse_statics_keys, &config.statics);
     chassis_with_config(c, fuse_controller_keys, &config.controller);
-    chassis_with_config(c, fuse_edge_keys, &config.edge);
+    chassis_with_config(c, fuse_local_haproxy_keys, &config.local);
     chassis_with_runner(c, &(struct chassis_runner){start, NULL, NULL});
     chassis_with_readiness(c, "blueprint", synced, NULL);
     chassis_runtime_with_closer(c, close_all, NULL);
-    chassis_with_rpc_handler(c, fuse_networking_service(&node.core.views));
-    chassis_with_rpc_handler(c, fuse_routing_service(&node.core.views));
+    chassis_with_rpc_handler(c, fuse_networking_service(&node.core.rpc));
+    chassis_with_rpc_handler(c, fuse_routing_service(&node.core.rpc));
     fuse_xds_services(&node.core.xds, services);
     for (unsigned i = 0; i < FUSE_XDS_SERVICES; i++) {
         chassis_with_rpc_handler(c, services[i]);

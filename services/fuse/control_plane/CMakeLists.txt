@@ -1,7 +1,7 @@
 # Routes and what is decided about them. No thread, clock or wire but in controller and proxies.
 # One source a line.
 add_library(fuse_control_plane STATIC
-    advice.c
+    warnings.c
     convert.c
     convert_match.c
     convert_policy.c
@@ -18,7 +18,7 @@ add_library(fuse_control_plane STATIC
     shadow.c
     tree.c
     validate.c
-    view.c
+    snapshot.c
 )
 target_include_directories(fuse_control_plane PUBLIC ${CMAKE_SOURCE_DIR}/services)
 target_link_libraries(fuse_control_plane PRIVATE draft_options outside::pcre2
@@ -33,8 +33,8 @@ target_include_directories(fuse_controller PUBLIC ${CMAKE_SOURCE_DIR}/services)
 target_link_libraries(fuse_controller PRIVATE draft_options
     PUBLIC fuse_control_plane chassis_log chassis_metrics chassis_proto chassis_os)
 
-# The views: what knows messages and calls.
-add_library(fuse_views STATIC diff.c messages.c rpc.c rpc_explain.c rpc_proxies.c rpc_routes.c rpc_watch.c)
-target_include_directories(fuse_views PUBLIC ${CMAKE_SOURCE_DIR}/services)
-target_link_libraries(fuse_views PRIVATE draft_options
+# The RPC services: what knows messages and calls.
+add_library(fuse_rpc STATIC diff.c messages.c rpc.c rpc_explain.c rpc_proxies.c rpc_routes.c rpc_watch.c)
+target_include_directories(fuse_rpc PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_link_libraries(fuse_rpc PRIVATE draft_options
     PUBLIC fuse_controller fuse_proxies chassis_rpc draft_proto_networking draft_proto_routing)

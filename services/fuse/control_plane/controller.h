@@ -10,7 +10,7 @@
  *
  * Invariants: a change is answered once, when it is committed or refused; what has not changed is not
  * written; a change is of the version it was decided on, never of a newer one.
- * Threads: the loop role. Ownership: what is given is copied or referenced.
+ * Threads: the loop. Ownership: what is given is copied or referenced.
  */
 #ifndef FUSE_CONTROL_PLANE_CONTROLLER_H
 #define FUSE_CONTROL_PLANE_CONTROLLER_H

@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "core/control_plane/networking/v1/networking.chassis.h"
-#include "fuse/control_plane/advice.h"
+#include "fuse/control_plane/warnings.h"
 #include "fuse/control_plane/convert_parts.h"
 
 enum { WEIGHT_MAX = 10000, PRIORITY_MAX = 1000, DECODED_MAX = 64 * FUSE_ROUTE_BYTES_MAX };
@@ -250,7 +250,7 @@ static struct fuse_route *finish(struct fuse_converting *c)
     c->draft->encoded = chassis_buf_view(&encoded);
     struct fuse_route *route = fuse_route_new(c->draft);
     chassis_buf_fini(&encoded);
-    fuse_route_advise(route, c->problems);
+    fuse_route_warnings(route, c->problems);
     return route;
 }
 

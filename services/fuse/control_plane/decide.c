@@ -55,7 +55,7 @@ static const char *candidates_next(struct candidates *c)
     return NULL;
 }
 
-/* The routes of one host in this view and listener. */
+/* The routes of one host in this snapshot and listener. */
 struct search {
     struct fuse_look *look;
     bool any; /* there is one at all */
@@ -72,15 +72,15 @@ static bool search_entry(const struct fuse_entry *entry, void *data)
     return s->winner == NULL;
 }
 
-static struct search search_host(const struct fuse_view *view, const char *listener,
+static struct search search_host(const struct fuse_snapshot *snapshot, const char *listener,
                                  const char *host, struct fuse_look *look)
 {
     struct search s = {.look = look};
-    fuse_view_each_entry(view, host, listener, search_entry, &s);
+    fuse_snapshot_each_entry(snapshot, host, listener, search_entry, &s);
     return s;
 }
 
-const struct fuse_entry *fuse_decide(const struct fuse_view *view, const char *listener,
+const struct fuse_entry *fuse_decide(const struct fuse_snapshot *snapshot, const char *listener,
                                      const struct fuse_request *request)
 {
     struct search s = {0};
@@ -89,7 +89,7 @@ const struct fuse_entry *fuse_decide(const struct fuse_view *view, const char *l
     fuse_look_init(&look, request);
     candidates_init(&hosts, look.host);
     for (const char *host; !s.any && (host = candidates_next(&hosts)) != NULL;) {
-        s = search_host(view, listener, host, &look);
+        s = search_host(snapshot, listener, host, &look);
     }
     candidates_fini(&hosts);
     fuse_look_fini(&look);
@@ -97,7 +97,7 @@ const struct fuse_entry *fuse_decide(const struct fuse_view *view, const char *l
 }
 
 struct explain {
-    const struct fuse_view *view;
+    const struct fuse_snapshot *snapshot;
     const char *listener;
     struct fuse_look look;
     struct chassis_arena *arena;
@@ -157,9 +157,9 @@ static void list_names(struct chassis_buf *out, const char *const *names, unsign
 static bool not_here(struct explain *x, const struct fuse_entry *entry)
 {
     const struct fuse_route *route = entry->route;
-    const char *group = fuse_view_group(x->view), *name = route->name;
-    if (fuse_view_is_overridden(x->view, name)) {
-        const struct fuse_entry *instead = fuse_view_replacement(x->view, name);
+    const char *group = fuse_snapshot_group(x->snapshot), *name = route->name;
+    if (fuse_snapshot_is_overridden(x->snapshot, name)) {
+        const struct fuse_entry *instead = fuse_snapshot_replacement(x->snapshot, name);
         chassis_buf_printf(&x->reason, "quarantined: a proxy of node group '%s' refused it; ",
                            group);
         if (instead != NULL) {
@@ -188,7 +188,7 @@ static bool not_here(struct explain *x, const struct fuse_entry *entry)
 /* Routes of a host that others see, or the quarantine hides. */
 static void say_not_here(struct explain *x, const char *host)
 {
-    const struct fuse_vhost *vhost = fuse_model_vhost(fuse_view_model(x->view), host);
+    const struct fuse_vhost *vhost = fuse_model_vhost(fuse_snapshot_model(x->snapshot), host);
     for (unsigned i = 0; vhost != NULL && i < vhost->n_entries && !full(x); i++) {
         if (not_here(x, vhost->entries[i])) {
             say(x, vhost->entries[i], FUSE_NOT_HERE);
@@ -199,7 +199,7 @@ static void say_not_here(struct explain *x, const char *host)
 /* Of a less exact host the one route that would win there. */
 static void say_less_exact(struct explain *x, const char *host)
 {
-    struct search s = search_host(x->view, x->listener, host, &x->look);
+    struct search s = search_host(x->snapshot, x->listener, host, &x->look);
     if (s.winner != NULL) {
         chassis_buf_printf(&x->reason,
                            "would match, but its host '%s' is less exact than '%s', whose routes "
@@ -231,7 +231,7 @@ static void choose(struct explain *x, const char *name)
     struct candidates hosts;
     candidates_init(&hosts, name);
     for (const char *host; !s.any && (host = candidates_next(&hosts)) != NULL;) {
-        s = search_host(x->view, x->listener, host, &x->look);
+        s = search_host(x->snapshot, x->listener, host, &x->look);
         if (s.any) {
             const char *copy = chassis_arena_strdup(x->arena, host);
             x->decision->host = copy != NULL ? copy : "";
@@ -260,23 +260,23 @@ static void say_other_candidates(struct explain *x, const char *name)
     candidates_fini(&hosts);
 }
 
-void fuse_decide_explain(const struct fuse_view *view, const char *listener,
+void fuse_decide_explain(const struct fuse_snapshot *snapshot, const char *listener,
                          const struct fuse_request *request, struct chassis_arena *arena,
                          struct fuse_decision *ret_decision)
 {
     *ret_decision = (struct fuse_decision){.host = "", .rewritten_path = ""};
     struct explain x = {
-        .view = view, .listener = listener, .arena = arena, .decision = ret_decision};
+        .snapshot = snapshot, .listener = listener, .arena = arena, .decision = ret_decision};
     fuse_look_init(&x.look, request);
     ret_decision->verdicts =
         chassis_arena_alloc(arena, FUSE_VERDICTS_MAX * sizeof *ret_decision->verdicts);
     choose(&x, x.look.host);
     if (ret_decision->host[0] != '\0') {
-        fuse_view_each_entry(view, ret_decision->host, listener, say_entry, &x);
+        fuse_snapshot_each_entry(snapshot, ret_decision->host, listener, say_entry, &x);
         say_not_here(&x, ret_decision->host);
     }
     say_other_candidates(&x, x.look.host);
-    fuse_model_each_vhost(fuse_view_model(view), say_other_host, &x);
+    fuse_model_each_vhost(fuse_snapshot_model(snapshot), say_other_host, &x);
     if (ret_decision->winner != NULL) {
         ret_decision->rewritten_path =
             fuse_rewrite(ret_decision->winner->route, request->path, arena);

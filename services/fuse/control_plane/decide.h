@@ -1,14 +1,14 @@
 /* Which route a request takes: Explain's and the property tests' answer, the reference every data
  * plane is compared with.
  *
- * Threads: as the view's. Ownership: verdicts live in the caller's arena.
+ * Threads: as the snapshot's. Ownership: verdicts live in the caller's arena.
  */
 #ifndef FUSE_CONTROL_PLANE_DECIDE_H
 #define FUSE_CONTROL_PLANE_DECIDE_H
 
 #include <chassis/arena.h>
 
-#include "view.h"
+#include "snapshot.h"
 
 struct fuse_header {
     const char *name; /* lower case */
@@ -45,10 +45,10 @@ struct fuse_decision {
 enum { FUSE_VERDICTS_MAX = 1000 };
 
 /* The winner only: what a proxy does. */
-const struct fuse_entry *fuse_decide(const struct fuse_view *view, const char *listener,
+const struct fuse_entry *fuse_decide(const struct fuse_snapshot *snapshot, const char *listener,
                                      const struct fuse_request *request);
 /* The same with the reasons; what does not fit into the arena's limit is left out. */
-void fuse_decide_explain(const struct fuse_view *view, const char *listener,
+void fuse_decide_explain(const struct fuse_snapshot *snapshot, const char *listener,
                          const struct fuse_request *request, struct chassis_arena *arena,
                          struct fuse_decision *ret_decision);
 /* The path as the target sees it after this route, query string included. */

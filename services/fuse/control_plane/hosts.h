@@ -1,4 +1,4 @@
-/* Routes by host, in order of precedence: what the model and the replacements of a view have in
+/* Routes by host, in order of precedence: what the model and the replacements of a snapshot have in
  * common.
  *
  * Invariants: a host is there while it has an entry.

@@ -1,6 +1,6 @@
 /* What the model knows as messages. */
 #include "base/host_port.h"
-#include "rpc.h"
+#include "rpc_parts.h"
 #include "shadow.h"
 
 static char *text_of(const char *text)
@@ -141,8 +141,7 @@ static void add_quarantine(struct chassis_view record, void *data)
     q->items[q->n++] = message;
 }
 
-ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena,
-                                         const struct fuse_views *views,
+ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, const struct fuse_rpc *rpc,
                                          const struct fuse_entry *entry, unsigned with)
 {
     ROUTING(RouteState) *s = chassis_arena_alloc(arena, sizeof *s);
@@ -155,16 +154,16 @@ ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena,
     s->version = entry->version;
     s->created_version = entry->created_version;
     s->time = fuse_message_time(arena, entry->time_ns);
-    views->each_quarantine(views->data, entry->route->name, add_quarantine, &quarantines);
+    rpc->each_quarantine(rpc->data, entry->route->name, add_quarantine, &quarantines);
     s->quarantines = quarantines.items;
     s->n_quarantines = quarantines.n;
     if (with & FUSE_WITH_PROBLEMS) {
         struct fuse_problems *problems = chassis_arena_zalloc(arena, sizeof *problems);
-        fuse_shadow_check(views->model, entry->route, problems);
+        fuse_shadow_check(rpc->model, entry->route, problems);
         s->problems = fuse_message_problems(arena, problems, &s->n_problems);
     }
     if (with & FUSE_WITH_TARGETS) {
-        s->targets = fuse_message_targets(arena, views->model, entry->route, &s->n_targets);
+        s->targets = fuse_message_targets(arena, rpc->model, entry->route, &s->n_targets);
     }
     return s;
 }

@@ -22,7 +22,7 @@ struct fuse_model {
     uint64_t revision;
     uint64_t routes_list, instances_list; /* count lists */
     bool routes_listing, instances_listing;
-    bool telling; /* listeners must not change what they are told about */
+    bool notifying; /* listeners must not change what they are told about */
     struct fuse_model_listener listeners[LISTENERS_MAX];
     unsigned n_listeners;
 };
@@ -59,27 +59,27 @@ void fuse_model_listen(struct fuse_model *model, const struct fuse_model_listene
     model->listeners[model->n_listeners++] = *listener;
 }
 
-static void tell(struct fuse_model *model, const struct fuse_change *change)
+static void notify(struct fuse_model *model, const struct fuse_change *change)
 {
-    model->telling = true;
+    model->notifying = true;
     for (unsigned i = 0; i < model->n_listeners; i++) {
         model->listeners[i].changed(model->listeners[i].data, change);
     }
-    model->telling = false;
+    model->notifying = false;
 }
 
-static void tell_service(struct fuse_model *model, struct fuse_service_node *s)
+static void notify_service(struct fuse_model *model, struct fuse_service_node *s)
 {
     struct fuse_change change = {
         .service = &s->service, .service_appeared = s->fresh, .service_vanished = !s->listed};
     s->fresh = false;
-    tell(model, &change);
+    notify(model, &change);
 }
 
 /* Before every change. */
 static void enter(struct fuse_model *model, uint64_t revision)
 {
-    CHASSIS_ASSERT(!model->telling);
+    CHASSIS_ASSERT(!model->notifying);
     if (revision > model->revision) {
         model->revision = revision;
     }
@@ -112,13 +112,13 @@ static void targets_hold(struct fuse_model *model, const struct fuse_route *rout
     }
 }
 
-static void targets_tell(struct fuse_model *model, const struct fuse_route *route)
+static void notify_targets(struct fuse_model *model, const struct fuse_route *route)
 {
     for (unsigned i = 0; i < route->n_targets; i++) {
         struct fuse_service_node *s =
             fuse_services_find(&model->services, route->targets[i].service);
         if (s != NULL && s->fresh) {
-            tell_service(model, s);
+            notify_service(model, s);
         }
     }
 }
@@ -160,12 +160,12 @@ static void route_change(struct fuse_model *model, struct route *before, struct 
         n_gone = targets_release(model, before->entry.route, gone);
     }
     if (after != NULL) {
-        targets_tell(model, after->entry.route);
+        notify_targets(model, after->entry.route);
     }
-    tell(model, &(struct fuse_change){.before = before != NULL ? &before->entry : NULL,
-                                      .after = after != NULL ? &after->entry : NULL});
+    notify(model, &(struct fuse_change){.before = before != NULL ? &before->entry : NULL,
+                                        .after = after != NULL ? &after->entry : NULL});
     for (unsigned i = 0; i < n_gone; i++) {
-        tell_service(model, gone[i]);
+        notify_service(model, gone[i]);
         fuse_service_node_free(gone[i]);
     }
     route_free(before);
@@ -236,7 +236,7 @@ void fuse_model_routes_end(struct fuse_model *model, uint64_t revision)
 static void service_settle(struct fuse_model *model, struct fuse_service_node *s)
 {
     bool gone = fuse_services_drop(&model->services, s);
-    tell_service(model, s);
+    notify_service(model, s);
     if (gone) {
         fuse_service_node_free(s);
     }

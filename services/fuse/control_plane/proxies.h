@@ -1,7 +1,7 @@
 /* Every proxy Fuse programs, whatever its protocol, and what each has: for ListProxies, for metrics
  * and for processes that wait until nobody sends to them any more.
  *
- * Threads: the loop role. Ownership: a proxy is its owner's memory, from _add until _remove.
+ * Threads: the loop. Ownership: a proxy is its owner's memory, from _add until _remove.
  */
 #ifndef FUSE_CONTROL_PLANE_PROXIES_H
 #define FUSE_CONTROL_PLANE_PROXIES_H
@@ -31,7 +31,7 @@ struct fuse_proxy {
 struct fuse_proxies {
     struct chassis_list all, waiting;
     struct chassis_executor *loop;
-    struct chassis_timer look; /* armed: at the end of this turn */
+    struct chassis_timer look; /* armed: at the end of this loop iteration */
     uint64_t turn;             /* counts looks */
     unsigned n;
 };
@@ -42,7 +42,7 @@ void fuse_proxies_add(struct fuse_proxies *proxies, struct fuse_proxy *proxy, co
 void fuse_proxies_remove(struct fuse_proxies *proxies, struct fuse_proxy *proxy);
 struct fuse_proxy *fuse_proxies_find(const struct fuse_proxies *proxies, const char *id);
 /* An owner's proxy may have become settled: look after those who wait, once for all that is said in
- * this turn. Costs nothing while nobody waits. */
+ * this iteration. Costs nothing while nobody waits. */
 void fuse_proxies_moved(struct fuse_proxies *proxies);
 /* `done` once, never before this returns: true when every proxy of now has settled once since (or is
  * gone), false after `timeout_ms` or at fini. */

@@ -1,5 +1,5 @@
 /* The services' tables, and the calls that change routes. */
-#include "rpc.h"
+#include "rpc_parts.h"
 
 #include <chassis/metrics.h>
 #include <stdio.h>
@@ -8,18 +8,18 @@
 #include "convert.h"
 #include "shadow.h"
 
-struct fuse_views *fuse_rpc_begin(struct chassis_call *call)
+struct fuse_rpc *fuse_rpc_begin(struct chassis_call *call)
 {
-    struct fuse_views *views = chassis_call_data(call);
-    if (!views->ready(views->data)) {
+    struct fuse_rpc *rpc = chassis_call_data(call);
+    if (!rpc->ready(rpc->data)) {
         chassis_call_fail(call, CHASSIS_UNAVAILABLE,
                           "Fuse has not read all routes and processes from Blueprint yet");
         return NULL;
     }
-    return views;
+    return rpc;
 }
 
-struct fuse_views *fuse_rpc_begin_named(struct chassis_call *call, const char *name)
+struct fuse_rpc *fuse_rpc_begin_named(struct chassis_call *call, const char *name)
 {
     const char *problem = fuse_check_name(name);
     if (problem != NULL) {
@@ -147,14 +147,14 @@ static int prepare_add(struct chassis_call *call, const void *request, struct ch
 
 static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin(call);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc == NULL) {
         return;
     }
-    struct conversion *conversion = converted(call, views->model, req->route);
+    struct conversion *conversion = converted(call, rpc->model, req->route);
     if (conversion->route == NULL) {
         const struct fuse_problem *first = &conversion->problems.items[0];
-        chassis_log_warn(views->log, "route refused",
+        chassis_log_warn(rpc->log, "route refused",
                          chassis_f_str("route", req->route != NULL ? req->route->name : ""),
                          chassis_f_str("actor", actor_of(call)),
                          chassis_f_str("field", first->field), chassis_f_str("text", first->text));
@@ -168,7 +168,7 @@ static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * re
     bool has_expected =
         req->_expected_version_case ==
         CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
-    fuse_controller_add(views->controller, conversion->route,
+    fuse_controller_add(rpc->controller, conversion->route,
                         has_expected ? &req->expected_version : NULL, actor_of(call), on_added,
                         call);
 }
@@ -184,15 +184,15 @@ static int prepare_validate(struct chassis_call *call, const void *request,
 
 static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin(call);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc == NULL) {
         return;
     }
     struct chassis_arena arena;
     ROUTING(ValidateResponse) res = ROUTING_INIT(VALIDATE_RESPONSE);
-    struct conversion *conversion = converted(call, views->model, req->route);
+    struct conversion *conversion = converted(call, rpc->model, req->route);
     if (conversion->route != NULL) {
-        fuse_shadow_check(views->model, conversion->route, &conversion->problems);
+        fuse_shadow_check(rpc->model, conversion->route, &conversion->problems);
     }
     chassis_arena_init(&arena, NULL, 0, 0);
     res.problems = fuse_message_problems(&arena, &conversion->problems, &res.n_problems);
@@ -217,16 +217,15 @@ static void on_deleted(const struct fuse_result *result, void *data)
 
 static void delete_route(struct chassis_call *call, const NET(DeleteRouteRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin_named(call, req->name);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin_named(call, req->name);
+    if (rpc == NULL) {
         return;
     }
     bool has_expected =
         req->_expected_version_case ==
         CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
-    fuse_controller_delete(views->controller, req->name,
-                           has_expected ? &req->expected_version : NULL, actor_of(call), on_deleted,
-                           call);
+    fuse_controller_delete(rpc->controller, req->name, has_expected ? &req->expected_version : NULL,
+                           actor_of(call), on_deleted, call);
 }
 
 static void on_rolled_back(const struct fuse_result *result, void *data)
@@ -245,11 +244,11 @@ static void on_rolled_back(const struct fuse_result *result, void *data)
 
 static void rollback(struct chassis_call *call, const ROUTING(RollbackRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin_named(call, req->name);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin_named(call, req->name);
+    if (rpc == NULL) {
         return;
     }
-    fuse_controller_rollback(views->controller, req->name, req->to_version, actor_of(call),
+    fuse_controller_rollback(rpc->controller, req->name, req->to_version, actor_of(call),
                              on_rolled_back, call);
 }
 
@@ -258,14 +257,14 @@ static void rollback(struct chassis_call *call, const ROUTING(RollbackRequest) *
 static void on_model_changed(void *data, const struct fuse_change *change)
 {
     fuse_watches_changed(data, change);
-    fuse_leavers_changed(data, change);
+    fuse_withdrawals_changed(data, change);
 }
 
-void fuse_views_init(struct fuse_views *views)
+void fuse_rpc_init(struct fuse_rpc *rpc)
 {
-    chassis_list_init(&views->watches);
-    chassis_list_init(&views->leavers);
-    fuse_model_listen(views->model, &(struct fuse_model_listener){on_model_changed, views});
+    chassis_list_init(&rpc->watches);
+    chassis_list_init(&rpc->withdrawals);
+    fuse_model_listen(rpc->model, &(struct fuse_model_listener){on_model_changed, rpc});
 }
 
 /* ---- tables ---- */
@@ -287,9 +286,9 @@ static const struct chassis_method_options networking_options[] = {
     {0},
 };
 
-struct chassis_service fuse_networking_service(struct fuse_views *views)
+struct chassis_service fuse_networking_service(struct fuse_rpc *rpc)
 {
-    struct chassis_service service = networking_service(&networking, views);
+    struct chassis_service service = networking_service(&networking, rpc);
     service.options = networking_options;
     return service;
 }
@@ -318,9 +317,9 @@ static const struct chassis_method_options routing_options[] = {
     {0},
 };
 
-struct chassis_service fuse_routing_service(struct fuse_views *views)
+struct chassis_service fuse_routing_service(struct fuse_rpc *rpc)
 {
-    struct chassis_service service = routing_service(&routing, views);
+    struct chassis_service service = routing_service(&routing, rpc);
     service.options = routing_options;
     return service;
 }

@@ -1,83 +1,45 @@
-/* What the files of the two services share.
+/* NetworkingService and RoutingService, and what they need of Fuse.
  *
- * Threads: the loop.
+ * Threads: the loop. Only a route that was sent is converted on a worker.
+ * Ownership: the service's memory, from before the first call until after the last.
  */
 #ifndef FUSE_CONTROL_PLANE_RPC_H
 #define FUSE_CONTROL_PLANE_RPC_H
 
-#include "core/control_plane/networking/v1/networking.chassis.h"
-#include "draft/routing/v1/routing.chassis.h"
-#include "views.h"
+#include <chassis/call.h>
+#include <chassis/service.h>
 
-#define NET(name)          Core__ControlPlane__Networking__V1__##name
-#define NET_INIT(name)     CORE__CONTROL_PLANE__NETWORKING__V1__##name##__INIT
-#define ROUTING(name)      Draft__Routing__V1__##name
-#define ROUTING_INIT(name) DRAFT__ROUTING__V1__##name##__INIT
+#include "base/list.h"
+#include "controller.h"
+#include "proxies.h"
+#include "snapshot.h"
 
-enum {
-    FUSE_ANSWER_MAX = 3500 << 10, /* bytes: clients take messages of 4 MiB by default */
-    FUSE_ENDPOINTS_MAX = 10000,   /* of all targets of a route in one answer */
+struct fuse_rpc {
+    struct fuse_model *model; /* listened to */
+    struct fuse_controller *controller;
+    struct fuse_store *store;
+    struct fuse_proxies *proxies;
+    struct chassis_executor *loop;
+    struct chassis_logger *log;
+    /* The model is complete: until then calls are answered UNAVAILABLE. */
+    bool (*ready)(void *data);
+    /* The snapshot of a node group; of one that no proxy belongs to, NULL: as if nothing were
+     * quarantined there. */
+    struct fuse_snapshot *(*snapshot)(void *data, const char *group);
+    /* Records of the quarantines a route is in. */
+    void (*each_quarantine)(void *data, const char *route,
+                            void (*each)(struct chassis_view record, void *each_data),
+                            void *each_data);
+    void *data;
+    /* the services' own */
+    struct chassis_list watches, withdrawals;
 };
+/* What is above `own` is filled in. */
+void fuse_rpc_init(struct fuse_rpc *rpc);
+/* A quarantine of this route began or ended. */
+void fuse_rpc_quarantined(struct fuse_rpc *rpc, const char *route);
 
-/* Every handler begins with one of these. They return NULL after failing the call. */
-
-/* Fails while Fuse is loading. */
-struct fuse_views *fuse_rpc_begin(struct chassis_call *call);
-/* Also fails for a name that no route can have, so that it reaches no store. */
-struct fuse_views *fuse_rpc_begin_named(struct chassis_call *call, const char *name);
-
-/* --- the states of calls that wait --- */
-
-enum fuse_watch_state { FUSE_WATCH_LISTING, FUSE_WATCH_LIVE, FUSE_WATCH_BEHIND };
-struct fuse_watch {
-    struct chassis_list link;
-    struct chassis_call *call;
-    struct fuse_views *views;
-    enum fuse_watch_state state;
-    bool full;                      /* waits for room in the send queue */
-    const char *only;               /* the one route; "" = all */
-    char cursor[FUSE_NAME_MAX + 1]; /* while listing: the last name that was sent */
-    struct chassis_timer next_turn;
-};
-
-/* AwaitWithdrawn, for a process that drains. */
-struct fuse_withdrawal {
-    struct chassis_list link;   /* while the registry has the process */
-    struct chassis_timer timer; /* likewise */
-    struct chassis_call *call;
-    struct fuse_views *views;
-    const char *pid;
-    uint64_t due_ns;
-};
-
-/* --- messages (messages.c); all live in the arena, which has no limit --- */
-
-Google__Protobuf__Timestamp *fuse_message_time(struct chassis_arena *arena, int64_t time_ns);
-ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
-                                          const struct fuse_problems *problems, size_t *ret_n);
-ROUTING(TargetState) * *fuse_message_targets(struct chassis_arena *arena,
-                                             const struct fuse_model *model,
-                                             const struct fuse_route *route, size_t *ret_n);
-enum { FUSE_WITH_PROBLEMS = 1, FUSE_WITH_TARGETS = 2 };
-ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena,
-                                         const struct fuse_views *views,
-                                         const struct fuse_entry *entry, unsigned with);
-
-/* --- handlers --- */
-
-void fuse_rpc_list_routes(struct chassis_call *call, const NET(ListRoutesRequest) * req);
-void fuse_rpc_get_route(struct chassis_call *call, const ROUTING(GetRouteRequest) * req);
-void fuse_rpc_history(struct chassis_call *call, const ROUTING(HistoryRequest) * req);
-void fuse_rpc_diff(struct chassis_call *call, const ROUTING(DiffRequest) * req);
-void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) * req);
-void fuse_rpc_watch(struct chassis_call *call, const ROUTING(WatchRequest) * req);
-void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesRequest) * req);
-void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest) * req);
-void fuse_rpc_await_withdrawn(struct chassis_call *call,
-                              const ROUTING(AwaitWithdrawnRequest) * req);
-
-/* The model changed. */
-void fuse_watches_changed(struct fuse_views *views, const struct fuse_change *change);
-void fuse_leavers_changed(struct fuse_views *views, const struct fuse_change *change);
+struct chassis_service fuse_networking_service(struct fuse_rpc *rpc);
+struct chassis_service fuse_routing_service(struct fuse_rpc *rpc);
 
 #endif

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "decide.h"
-#include "rpc.h"
+#include "rpc_parts.h"
 
 enum { HEADERS_MAX = 128, TEXT_MAX = 8192 };
 
@@ -54,7 +54,7 @@ static int request_of(const ROUTING(ExplainRequest) * req, struct chassis_arena 
 static void reply(struct chassis_call *call, const struct fuse_decision *decision,
                   struct chassis_arena *arena)
 {
-    struct fuse_views *views = chassis_call_data(call);
+    struct fuse_rpc *rpc = chassis_call_data(call);
     ROUTING(ExplainResponse) res = ROUTING_INIT(EXPLAIN_RESPONSE);
     res.verdicts = chassis_arena_alloc(arena, (decision->n_verdicts + 1) * sizeof *res.verdicts);
     for (unsigned i = 0; i < decision->n_verdicts; i++) {
@@ -71,7 +71,7 @@ static void reply(struct chassis_call *call, const struct fuse_decision *decisio
     if (decision->winner != NULL) {
         const struct fuse_route *route = decision->winner->route;
         res.winner = (char *)(uintptr_t)route->name;
-        res.targets = fuse_message_targets(arena, views->model, route, &res.n_targets);
+        res.targets = fuse_message_targets(arena, rpc->model, route, &res.n_targets);
         res.rewritten_path = (char *)(uintptr_t)decision->rewritten_path;
     }
     routing_explain_reply(call, &res);
@@ -79,8 +79,8 @@ static void reply(struct chassis_call *call, const struct fuse_decision *decisio
 
 void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin(call);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc == NULL) {
         return;
     }
     struct fuse_request request;
@@ -93,13 +93,14 @@ void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) *
         chassis_arena_fini(&arena);
         return;
     }
-    struct fuse_view *known = views->view(views->data, req->group);
-    struct fuse_view *view = known != NULL ? known : fuse_view_new(views->model, req->group);
-    fuse_decide_explain(view, req->listener[0] != '\0' ? req->listener : "default", &request,
+    struct fuse_snapshot *known = rpc->snapshot(rpc->data, req->group);
+    struct fuse_snapshot *snapshot =
+        known != NULL ? known : fuse_snapshot_new(rpc->model, req->group);
+    fuse_decide_explain(snapshot, req->listener[0] != '\0' ? req->listener : "default", &request,
                         &arena, &decision);
     reply(call, &decision, &arena);
     if (known == NULL) {
-        fuse_view_free(view);
+        fuse_snapshot_free(snapshot);
     }
     chassis_arena_fini(&arena);
 }

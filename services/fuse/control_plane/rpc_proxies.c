@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "proto/message.h"
-#include "rpc.h"
+#include "rpc_parts.h"
 
 static ROUTING(Proxy) * describe(struct fuse_proxy *proxy, struct chassis_arena *arena)
 {
@@ -16,16 +16,16 @@ static ROUTING(Proxy) * describe(struct fuse_proxy *proxy, struct chassis_arena 
 
 void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin(call);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc == NULL) {
         return;
     }
     struct chassis_arena arena;
     ROUTING(ListProxiesResponse) res = ROUTING_INIT(LIST_PROXIES_RESPONSE);
     size_t bytes = 0;
     chassis_arena_init(&arena, NULL, 0, 0);
-    res.proxies = chassis_arena_alloc(&arena, (views->proxies->n + 1) * sizeof *res.proxies);
-    chassis_list_foreach (it, &views->proxies->all) {
+    res.proxies = chassis_arena_alloc(&arena, (rpc->proxies->n + 1) * sizeof *res.proxies);
+    chassis_list_foreach (it, &rpc->proxies->all) {
         struct fuse_proxy *proxy = chassis_list_entry(it, struct fuse_proxy, link);
         ROUTING(Proxy) *message = describe(proxy, &arena);
         bytes += chassis_message_size(&message->base) + 8;
@@ -34,18 +34,18 @@ void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesR
         }
         res.proxies[res.n_proxies++] = message;
     }
-    res.total = views->proxies->n;
+    res.total = rpc->proxies->n;
     routing_list_proxies_reply(call, &res);
     chassis_arena_fini(&arena);
 }
 
 void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin(call);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc == NULL) {
         return;
     }
-    struct fuse_proxy *proxy = fuse_proxies_find(views->proxies, req->id);
+    struct fuse_proxy *proxy = fuse_proxies_find(rpc->proxies, req->id);
     struct chassis_arena arena;
     if (proxy == NULL) {
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "no proxy '%.160s' is connected", req->id);
@@ -65,13 +65,13 @@ static void reply(struct fuse_withdrawal *w, bool withdrawn)
     ROUTING(AwaitWithdrawnResponse) res = ROUTING_INIT(AWAIT_WITHDRAWN_RESPONSE);
     res.withdrawn = withdrawn;
     chassis_list_remove(&w->link);
-    chassis_cancel(w->views->loop, &w->timer);
+    chassis_cancel(w->rpc->loop, &w->timer);
     routing_await_withdrawn_reply(w->call, &res); /* frees w */
 }
 
 static bool gets_requests(const struct fuse_withdrawal *w)
 {
-    const struct fuse_instance *i = fuse_model_instance(w->views->model, w->pid);
+    const struct fuse_instance *i = fuse_model_instance(w->rpc->model, w->pid);
     return i != NULL && i->state == FUSE_INSTANCE_USABLE;
 }
 
@@ -82,12 +82,12 @@ static void on_settled(bool settled, void *data)
 
 static void await_proxies(struct fuse_withdrawal *w)
 {
-    struct fuse_views *views = w->views;
-    uint64_t now = chassis_now_ns(views->loop);
+    struct fuse_rpc *rpc = w->rpc;
+    uint64_t now = chassis_now_ns(rpc->loop);
     chassis_list_remove(&w->link);
-    chassis_cancel(views->loop, &w->timer);
+    chassis_cancel(rpc->loop, &w->timer);
     chassis_call_on_drain(w->call, NULL, NULL); /* from here on only on_settled replies */
-    fuse_proxies_await(views->proxies, w->due_ns > now ? (w->due_ns - now) / CHASSIS_NS_PER_MS : 0,
+    fuse_proxies_await(rpc->proxies, w->due_ns > now ? (w->due_ns - now) / CHASSIS_NS_PER_MS : 0,
                        on_settled, w);
 }
 
@@ -103,33 +103,33 @@ static void on_drain(struct chassis_call *call, void *data)
 
 void fuse_rpc_await_withdrawn(struct chassis_call *call, const ROUTING(AwaitWithdrawnRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin(call);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc == NULL) {
         return;
     }
     struct fuse_withdrawal *w = chassis_call_state(call);
     uint64_t timeout_ms = req->timeout_ms != 0 ? req->timeout_ms : TIMEOUT_MS;
     timeout_ms = timeout_ms < TIMEOUT_MAX_MS ? timeout_ms : TIMEOUT_MAX_MS;
     w->call = call;
-    w->views = views;
+    w->rpc = rpc;
     w->pid = req->pid;
     w->timer.run = on_timeout;
-    w->due_ns = chassis_now_ns(views->loop) + timeout_ms * CHASSIS_NS_PER_MS;
-    chassis_list_append(&views->leavers, &w->link);
+    w->due_ns = chassis_now_ns(rpc->loop) + timeout_ms * CHASSIS_NS_PER_MS;
+    chassis_list_append(&rpc->withdrawals, &w->link);
     if (gets_requests(w)) {
         chassis_call_on_drain(call, on_drain, w);
-        chassis_post_after(views->loop, &w->timer, timeout_ms * CHASSIS_NS_PER_MS);
+        chassis_post_after(rpc->loop, &w->timer, timeout_ms * CHASSIS_NS_PER_MS);
     } else {
         await_proxies(w);
     }
 }
 
-void fuse_leavers_changed(struct fuse_views *views, const struct fuse_change *change)
+void fuse_withdrawals_changed(struct fuse_rpc *rpc, const struct fuse_change *change)
 {
     if (change->service == NULL) {
         return;
     }
-    chassis_list_foreach_safe (it, &views->leavers) {
+    chassis_list_foreach_safe (it, &rpc->withdrawals) {
         struct fuse_withdrawal *w = chassis_list_entry(it, struct fuse_withdrawal, link);
         if (!gets_requests(w)) {
             await_proxies(w);

@@ -6,7 +6,7 @@
 #include "diff.h"
 #include "proto/wire.h"
 #include "record.h"
-#include "rpc.h"
+#include "rpc_parts.h"
 
 /* ---- ListRoutes: the bytes of the routes, one after the other ---- */
 
@@ -37,19 +37,19 @@ static bool add_route(const struct fuse_entry *entry, void *data)
 
 void fuse_rpc_list_routes(struct chassis_call *call, const NET(ListRoutesRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin(call);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc == NULL) {
         return;
     }
     enum { NEXT_PAGE_TOKEN = 100 };
     struct list list = {.limit = req->limit};
-    fuse_model_each_route_after(views->model, req->page_token, add_route, &list);
+    fuse_model_each_route_after(rpc->model, req->page_token, add_route, &list);
     if (list.more && req->limit == 0) {
         chassis_buf_fini(&list.out);
         chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED,
                           "%u routes take more than %d bytes, the limit of an answer: ask with "
                           "limit, then go on with next_page_token",
-                          fuse_model_n_routes(views->model), FUSE_ANSWER_MAX);
+                          fuse_model_n_routes(rpc->model), FUSE_ANSWER_MAX);
         return;
     }
     if (list.more) {
@@ -82,16 +82,16 @@ static void on_got(int code, const struct chassis_error *err,
                    const struct fuse_stored_version *versions, unsigned n, void *data)
 {
     struct chassis_call *call = data;
-    struct fuse_views *views = chassis_call_data(call);
+    struct fuse_rpc *rpc = chassis_call_data(call);
     const ROUTING(GetRouteRequest) *req = chassis_call_request(call);
-    const struct fuse_entry *entry = fuse_model_route(views->model, req->name);
+    const struct fuse_entry *entry = fuse_model_route(rpc->model, req->name);
     struct chassis_arena *arena = chassis_call_answer_arena(call);
     if (entry == NULL) {
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "there is no route '%.160s'", req->name);
         return;
     }
     ROUTING(RouteState) *state =
-        fuse_message_state(arena, views, entry, FUSE_WITH_PROBLEMS | FUSE_WITH_TARGETS);
+        fuse_message_state(arena, rpc, entry, FUSE_WITH_PROBLEMS | FUSE_WITH_TARGETS);
     const char *actor = actor_of(versions, code == 0 ? n : 0, entry->version, arena);
     state->actor = (char *)(uintptr_t)(actor != NULL ? actor : entry->actor);
     routing_get_route_reply(call, state);
@@ -99,15 +99,15 @@ static void on_got(int code, const struct chassis_error *err,
 
 void fuse_rpc_get_route(struct chassis_call *call, const ROUTING(GetRouteRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin(call);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin(call);
+    if (rpc == NULL) {
         return;
     }
-    if (fuse_model_route(views->model, req->name) == NULL) {
+    if (fuse_model_route(rpc->model, req->name) == NULL) {
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "there is no route '%.160s'", req->name);
         return;
     }
-    views->store->ops->versions(views->store, req->name, on_got, call);
+    rpc->store->ops->versions(rpc->store, req->name, on_got, call);
 }
 
 /* ---- History and Diff ---- */
@@ -128,11 +128,11 @@ static ROUTING(RouteVersion) * version_message(struct chassis_call *call,
                                                const struct fuse_stored_version *stored,
                                                struct chassis_arena *arena)
 {
-    struct fuse_views *views = chassis_call_data(call);
+    struct fuse_rpc *rpc = chassis_call_data(call);
     ROUTING(RouteVersion) * message;
     struct chassis_error err = {0};
     if (draft__routing__v1__route_version__decode(stored->encoded, arena, &message, &err) != 0) {
-        chassis_log_error(views->log, "a version of a route cannot be read",
+        chassis_log_error(rpc->log, "a version of a route cannot be read",
                           chassis_f_u64("version", stored->version), chassis_f_err(&err));
         return NULL;
     }
@@ -165,11 +165,11 @@ static void on_history(int code, const struct chassis_error *err,
 
 void fuse_rpc_history(struct chassis_call *call, const ROUTING(HistoryRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin_named(call, req->name);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin_named(call, req->name);
+    if (rpc == NULL) {
         return;
     }
-    views->store->ops->versions(views->store, req->name, on_history, call);
+    rpc->store->ops->versions(rpc->store, req->name, on_history, call);
 }
 
 /* Which of the versions; n when it is not among them. */
@@ -233,9 +233,9 @@ static void on_diff(int code, const struct chassis_error *err,
 
 void fuse_rpc_diff(struct chassis_call *call, const ROUTING(DiffRequest) * req)
 {
-    struct fuse_views *views = fuse_rpc_begin_named(call, req->name);
-    if (views == NULL) {
+    struct fuse_rpc *rpc = fuse_rpc_begin_named(call, req->name);
+    if (rpc == NULL) {
         return;
     }
-    views->store->ops->versions(views->store, req->name, on_diff, call);
+    rpc->store->ops->versions(rpc->store, req->name, on_diff, call);
 }

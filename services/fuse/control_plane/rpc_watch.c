@@ -7,10 +7,10 @@
  */
 #include <stdio.h>
 
-#include "rpc.h"
+#include "rpc_parts.h"
 
 enum {
-    ROWS_PER_TURN = 32,   /* then others have the loop */
+    ROWS_PER_BATCH = 32,  /* then others have the loop */
     PROBLEMS_UP_TO = 1000 /* routes: with more the loop has better to do than to compare them all */
 };
 
@@ -29,16 +29,16 @@ static bool send_entry(struct fuse_watch *w, ROUTING(RouteEvent__Type) type,
                        const struct fuse_entry *entry)
 {
     struct chassis_arena arena;
-    unsigned with = fuse_model_n_routes(w->views->model) <= PROBLEMS_UP_TO ? FUSE_WITH_PROBLEMS : 0;
+    unsigned with = fuse_model_n_routes(w->rpc->model) <= PROBLEMS_UP_TO ? FUSE_WITH_PROBLEMS : 0;
     chassis_arena_init(&arena, NULL, 0, 0);
-    bool sent = send_event(w, type, fuse_message_state(&arena, w->views, entry, with));
+    bool sent = send_event(w, type, fuse_message_state(&arena, w->rpc, entry, with));
     chassis_arena_fini(&arena);
     return sent;
 }
 
 /* ---- listing ---- */
 
-struct turn {
+struct batch {
     struct fuse_watch *watch;
     unsigned rows;
     bool more;
@@ -46,43 +46,43 @@ struct turn {
 
 static bool list_row(const struct fuse_entry *entry, void *data)
 {
-    struct turn *turn = data;
-    struct fuse_watch *w = turn->watch;
-    if (turn->rows == ROWS_PER_TURN) {
-        turn->more = true;
+    struct batch *batch = data;
+    struct fuse_watch *w = batch->watch;
+    if (batch->rows == ROWS_PER_BATCH) {
+        batch->more = true;
         return false;
     }
     if (!send_entry(w, DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED, entry)) {
-        turn->more = true;
+        batch->more = true;
         return false;
     }
     snprintf(w->cursor, sizeof w->cursor, "%s", entry->route->name);
-    turn->rows++;
+    batch->rows++;
     return true;
 }
 
 static void list_on(struct fuse_watch *w)
 {
-    struct turn turn = {.watch = w};
-    const struct fuse_model *model = w->views->model;
+    struct batch batch = {.watch = w};
+    const struct fuse_model *model = w->rpc->model;
     if (w->only[0] == '\0') {
-        fuse_model_each_route_after(model, w->cursor, list_row, &turn);
+        fuse_model_each_route_after(model, w->cursor, list_row, &batch);
     } else if (w->cursor[0] == '\0' && fuse_model_route(model, w->only) != NULL) {
-        (void)list_row(fuse_model_route(model, w->only), &turn);
+        (void)list_row(fuse_model_route(model, w->only), &batch);
     }
     if (w->full) {
         return;
     }
-    if (turn.more) {
-        chassis_post_after(w->views->loop, &w->next_turn, 0);
+    if (batch.more) {
+        chassis_post_after(w->rpc->loop, &w->next_batch, 0);
     } else if (send_event(w, DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__SYNCED, NULL)) {
         w->state = FUSE_WATCH_LIVE;
     }
 }
 
-static void on_next_turn(struct chassis_timer *timer)
+static void on_next_batch(struct chassis_timer *timer)
 {
-    list_on(chassis_container_of(timer, struct fuse_watch, next_turn));
+    list_on(chassis_container_of(timer, struct fuse_watch, next_batch));
 }
 
 static void begin_anew(struct fuse_watch *w)
@@ -96,8 +96,8 @@ static void begin_anew(struct fuse_watch *w)
 
 /* ---- changes ---- */
 
-static void tell(struct fuse_watch *w, const struct fuse_entry *before,
-                 const struct fuse_entry *after)
+static void notify(struct fuse_watch *w, const struct fuse_entry *before,
+                   const struct fuse_entry *after)
 {
     const char *name = after != NULL ? after->route->name : before->route->name;
     bool listed_later = w->state == FUSE_WATCH_LISTING && strcmp(name, w->cursor) > 0;
@@ -118,35 +118,35 @@ static void tell(struct fuse_watch *w, const struct fuse_entry *before,
         NET(Route) route = NET_INIT(ROUTE);
         route.name = (char *)(uintptr_t)name;
         state.route = &route;
-        state.version = fuse_model_revision(w->views->model);
+        state.version = fuse_model_revision(w->rpc->model);
         sent = send_event(w, DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__DELETED, &state);
     }
     if (!sent) {
         w->state = FUSE_WATCH_BEHIND;
-        chassis_cancel(w->views->loop, &w->next_turn);
+        chassis_cancel(w->rpc->loop, &w->next_batch);
     }
 }
 
-static void tell_all(struct fuse_views *views, const struct fuse_entry *before,
-                     const struct fuse_entry *after)
+static void notify_all(struct fuse_rpc *rpc, const struct fuse_entry *before,
+                       const struct fuse_entry *after)
 {
-    chassis_list_foreach (it, &views->watches) {
-        tell(chassis_list_entry(it, struct fuse_watch, link), before, after);
+    chassis_list_foreach (it, &rpc->watches) {
+        notify(chassis_list_entry(it, struct fuse_watch, link), before, after);
     }
 }
 
-void fuse_watches_changed(struct fuse_views *views, const struct fuse_change *change)
+void fuse_watches_changed(struct fuse_rpc *rpc, const struct fuse_change *change)
 {
     if (change->before != NULL || change->after != NULL) {
-        tell_all(views, change->before, change->after);
+        notify_all(rpc, change->before, change->after);
     }
 }
 
-void fuse_views_quarantined(struct fuse_views *views, const char *route)
+void fuse_rpc_quarantined(struct fuse_rpc *rpc, const char *route)
 {
-    const struct fuse_entry *entry = fuse_model_route(views->model, route);
+    const struct fuse_entry *entry = fuse_model_route(rpc->model, route);
     if (entry != NULL) {
-        tell_all(views, entry, entry);
+        notify_all(rpc, entry, entry);
     }
 }
 
@@ -170,22 +170,22 @@ static void on_end(struct chassis_call *call, void *data)
 {
     struct fuse_watch *w = data;
     chassis_list_remove(&w->link);
-    chassis_cancel(w->views->loop, &w->next_turn);
+    chassis_cancel(w->rpc->loop, &w->next_batch);
 }
 
 void fuse_rpc_watch(struct chassis_call *call, const ROUTING(WatchRequest) * req)
 {
-    struct fuse_views *views =
+    struct fuse_rpc *rpc =
         req->name[0] != '\0' ? fuse_rpc_begin_named(call, req->name) : fuse_rpc_begin(call);
-    if (views == NULL) {
+    if (rpc == NULL) {
         return;
     }
     struct fuse_watch *w = chassis_call_state(call);
     w->call = call;
-    w->views = views;
+    w->rpc = rpc;
     w->only = req->name;
-    w->next_turn.run = on_next_turn;
-    chassis_list_append(&views->watches, &w->link);
+    w->next_batch.run = on_next_batch;
+    chassis_list_append(&rpc->watches, &w->link);
     chassis_call_on_writable(call, on_writable, w);
     chassis_call_on_end(call, on_end, w);
     list_on(w);

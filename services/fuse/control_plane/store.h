@@ -3,7 +3,7 @@
  * A change is one transaction: the route, its version, the versions that are too many. Its number is
  * the revision the store gives it. The store tells what happened by `fuse_store_events`, also of
  * changes made through it.
- * Threads: the loop role. Ownership: views live during the call.
+ * Threads: the loop. Ownership: views live during the call.
  */
 #ifndef FUSE_CONTROL_PLANE_STORE_H
 #define FUSE_CONTROL_PLANE_STORE_H

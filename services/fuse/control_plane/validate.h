@@ -1,7 +1,7 @@
 /* What is wrong with a route: everything a proxy would refuse, found before any proxy sees it.
  *
  * Checks of single values stand in a table by kind (validate.c); convert.c runs them while it makes the
- * route. What a route as a whole asks of data planes that cannot do it is advice.h's, what depends on
+ * route. What a route as a whole asks of data planes that cannot do it is warnings.h's, what depends on
  * other routes shadow.h's.
  *
  * What can stand in a route that was accepted, so what has to be escaped when it is written into a

@@ -1,5 +1,5 @@
 # The data plane where there is no Envoy: render is pure, the adapter lives on the loop.
-add_library(fuse_haproxy_render STATIC condition.c lookup.c pool.c render.c text.c)
+add_library(fuse_haproxy_render STATIC condition.c lookup.c backend.c render.c text.c)
 target_include_directories(fuse_haproxy_render PUBLIC ${CMAKE_SOURCE_DIR}/services)
 target_link_libraries(fuse_haproxy_render PRIVATE draft_options PUBLIC fuse_control_plane)
 
@@ -7,7 +7,7 @@ add_library(fuse_haproxy STATIC
     adapter.c
     apply.c
     describe.c
-    judge.c
+    nack.c
     live.c
     process.c
     runtime.c

@@ -17,7 +17,7 @@ static void on_loop(struct chassis_task *task)
     struct fuse_haproxy_job *job = chassis_container_of(task, struct fuse_haproxy_job, task);
     job->busy = false;
     job->done(job->haproxy, job);
-    haproxy_turn_soon(job->haproxy);
+    haproxy_schedule(job->haproxy);
 }
 
 static void on_worker(struct chassis_task *task)
@@ -47,10 +47,10 @@ void haproxy_forget(struct fuse_haproxy *h)
 {
     fuse_live_free(h->live);
     fuse_plan_free(h->plan);
-    free(h->pool_changed);
+    free(h->backend_changed);
     h->live = NULL;
     h->plan = NULL;
-    h->pool_changed = NULL;
+    h->backend_changed = NULL;
 }
 
 void haproxy_adopt(struct fuse_haproxy *h, struct fuse_plan *plan, struct fuse_live *live)
@@ -58,8 +58,8 @@ void haproxy_adopt(struct fuse_haproxy *h, struct fuse_plan *plan, struct fuse_l
     haproxy_forget(h);
     h->plan = plan;
     h->live = live;
-    h->pool_changed = chassis_base_alloc(plan->pools.n + 1);
-    memset(h->pool_changed, true, plan->pools.n + 1);
+    h->backend_changed = chassis_base_alloc(plan->backends.n + 1);
+    memset(h->backend_changed, true, plan->backends.n + 1);
     h->servers_changed = true;
 }
 
@@ -71,7 +71,7 @@ void haproxy_again_later(struct fuse_haproxy *h, const char *what, const char *w
     h->phase = FUSE_HAPROXY_IDLE;
     chassis_log_error(h->options.log, what, chassis_f_str("words", words),
                       chassis_f_u64("again_ms", pause_ms));
-    haproxy_turn_soon(h);
+    haproxy_schedule(h);
 }
 
 /* ---- what is to be done ---- */
@@ -84,7 +84,7 @@ static void finish(struct fuse_haproxy *h)
     chassis_cancel(h->loop, &h->turn);
     chassis_cancel(h->loop, &h->watch);
     haproxy_forget(h);
-    haproxy_judge_end(h);
+    haproxy_nack_end(h);
     fuse_plan_free(h->next);
     fuse_plan_free(h->trial);
     struct fuse_haproxy_job *jobs[] = {&h->main, &h->servers};
@@ -94,7 +94,7 @@ static void finish(struct fuse_haproxy *h)
         fuse_runtime_fini(&jobs[i]->commands);
         fuse_runtime_fini(&jobs[i]->removals);
     }
-    free(h->guilty);
+    free(h->rejected);
     free(h->directory);
     free(h->program);
     free(h);
@@ -128,7 +128,7 @@ static void close_on(struct fuse_haproxy *h)
     finish(h);
 }
 
-/* A timer's, so that changes of one turn of the loop are one. */
+/* A timer's, so that changes of one loop iteration are one. */
 static void on_turn(struct chassis_timer *timer)
 {
     struct fuse_haproxy *h = chassis_container_of(timer, struct fuse_haproxy, turn);
@@ -164,7 +164,7 @@ static void on_turn(struct chassis_timer *timer)
     fuse_proxies_moved(h->options.proxies);
 }
 
-void haproxy_turn_soon(struct fuse_haproxy *h)
+void haproxy_schedule(struct fuse_haproxy *h)
 {
     chassis_post_after(h->loop, &h->turn, 0);
 }
@@ -188,7 +188,7 @@ static void on_watch(struct chassis_timer *timer)
     }
     chassis_log_error(h->options.log, "haproxy died; starting it again");
     h->changed = h->force = true;
-    haproxy_turn_soon(h);
+    haproxy_schedule(h);
 }
 
 void fuse_haproxy_changed(struct fuse_haproxy *h, const struct fuse_change *change)
@@ -196,17 +196,17 @@ void fuse_haproxy_changed(struct fuse_haproxy *h, const struct fuse_change *chan
     if (change == NULL || change->service == NULL) {
         h->changed = true;
     }
-    for (unsigned i = 0; h->plan != NULL && i < h->plan->pools.n; i++) {
-        const struct fuse_pool *pool = h->plan->pools.items[i];
-        for (unsigned t = 0; t < pool->n_targets && change != NULL && change->service != NULL;
+    for (unsigned i = 0; h->plan != NULL && i < h->plan->backends.n; i++) {
+        const struct fuse_backend *backend = h->plan->backends.items[i];
+        for (unsigned t = 0; t < backend->n_targets && change != NULL && change->service != NULL;
              t++) {
-            if (strcmp(pool->targets[t].service, change->service->name) == 0) {
-                h->pool_changed[i] = h->servers_changed = true;
+            if (strcmp(backend->targets[t].service, change->service->name) == 0) {
+                h->backend_changed[i] = h->servers_changed = true;
             }
         }
     }
     if (h->changed || h->servers_changed) {
-        haproxy_turn_soon(h);
+        haproxy_schedule(h);
     }
 }
 
@@ -267,7 +267,7 @@ void fuse_haproxy_ready(struct fuse_haproxy *h)
 {
     h->ready = true;
     chassis_post_after(h->loop, &h->watch, WATCH_MS * CHASSIS_NS_PER_MS);
-    haproxy_turn_soon(h);
+    haproxy_schedule(h);
 }
 
 void fuse_haproxy_close(struct fuse_haproxy *h, void (*closed)(void *data), void *data)
@@ -275,5 +275,5 @@ void fuse_haproxy_close(struct fuse_haproxy *h, void (*closed)(void *data), void
     h->closing = true;
     h->closed = closed;
     h->closed_data = data;
-    haproxy_turn_soon(h);
+    haproxy_schedule(h);
 }

@@ -128,7 +128,7 @@ void haproxy_look(struct fuse_haproxy *h)
 struct fuse_plan *haproxy_render(struct fuse_haproxy *h)
 {
     struct fuse_plan_options options = {
-        .view = h->options.view,
+        .snapshot = h->options.snapshot,
         .statics = h->options.statics,
         .max_connections = h->options.max_connections,
         .directory = h->directory,
@@ -170,7 +170,7 @@ static void on_checked(bool fine, const char *words, void *data)
     struct fuse_haproxy *h = data;
     h->run = NULL;
     h->trial_done(h, fine, words);
-    haproxy_turn_soon(h);
+    haproxy_schedule(h);
 }
 
 static void on_written(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
@@ -189,7 +189,7 @@ static void on_written(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
         rc = job->rc = fuse_run_start(&options, &h->run, &job->err);
     }
     if (rc != 0 && !h->closing) {
-        haproxy_judge_end(h);
+        haproxy_nack_end(h);
         haproxy_again_later(h, "cannot check a configuration of haproxy", job->err.text);
     }
 }
@@ -224,7 +224,7 @@ static void on_discarded(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
         chassis_log_warn(h->options.log, "cannot keep the words of haproxy",
                          chassis_f_err(&job->err));
     }
-    haproxy_judge_begin(h);
+    haproxy_nack_begin(h);
 }
 
 static void on_next_checked(struct fuse_haproxy *h, bool fine, const char *words)
@@ -241,7 +241,7 @@ static void on_next_checked(struct fuse_haproxy *h, bool fine, const char *words
                       chassis_f_str("words", words));
     fuse_plan_free(h->next);
     h->next = NULL;
-    h->phase = FUSE_HAPROXY_JUDGING;
+    h->phase = FUSE_HAPROXY_BISECTING;
     chassis_buf_clear(&h->main.words);
     chassis_buf_printf(&h->main.words, "%s\n", words);
     haproxy_job_post(h, &h->main, work_discard, on_discarded);
@@ -329,10 +329,10 @@ static void in_use(struct fuse_haproxy *h, const struct fuse_master *master)
     chassis_histogram_observe(h->apply_time[0], (double)took / CHASSIS_NS_PER_S);
     chassis_counter_add(h->reloads, 1);
     wait_for_old_workers(h);
-    chassis_log_info(h->options.log, "haproxy has a new configuration",
-                     chassis_f_u64("routes", plan->n_routes), chassis_f_u64("pools", plan->pools.n),
-                     chassis_f_u64("ms", took / CHASSIS_NS_PER_MS),
-                     chassis_f_i64("worker", master->worker));
+    chassis_log_info(
+        h->options.log, "haproxy has a new configuration", chassis_f_u64("routes", plan->n_routes),
+        chassis_f_u64("pools", plan->backends.n), chassis_f_u64("ms", took / CHASSIS_NS_PER_MS),
+        chassis_f_i64("worker", master->worker));
 }
 
 static void work_started(struct fuse_haproxy_job *job)

@@ -76,11 +76,11 @@ static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
 {
     const struct fuse_haproxy *h = chassis_container_of(proxy, struct fuse_haproxy, proxy);
     out->kind = DRAFT__ROUTING__V1__PROXY__KIND__HAPROXY;
-    out->group = chassis_arena_strdup(arena, fuse_view_group(h->options.view));
+    out->group = chassis_arena_strdup(arena, fuse_snapshot_group(h->options.snapshot));
     out->user_agent = chassis_arena_printf(arena, "HAProxy %s", h->master.version);
     out->address = chassis_arena_printf(arena, "%s/%s", h->directory, FUSE_PLAN_RUNTIME_SOCKET);
     out->connected_time = time_of(arena, h->master.pid != 0 ? h->connected_ns : 0);
-    out->in_sync = h->master.pid != 0 && settled(proxy) && h->n_guilty == 0;
+    out->in_sync = h->master.pid != 0 && settled(proxy) && h->n_rejected == 0;
     out->n_resources = 2;
     out->resources = chassis_arena_alloc(arena, 2 * sizeof *out->resources);
     out->resources[0] = resources_of(&h->configuration_track, "configuration", arena);

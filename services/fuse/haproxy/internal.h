@@ -1,7 +1,7 @@
 /* What the adapter's files share.
  *
  *   adapter.c   life, and what is to be done next      apply.c    a new configuration, step by step
- *   servers.c   servers through the runtime socket     judge.c    which route was refused
+ *   servers.c   servers through the runtime socket     nack.c    which route was refused
  *   describe.c  what other parts see of it
  *
  * Two lanes run beside each other, a job at a time in each: `main` (look, write, check, reload) and
@@ -18,11 +18,11 @@
 
 enum fuse_haproxy_phase {
     FUSE_HAPROXY_IDLE,
-    FUSE_HAPROXY_LOOKING,  /* is one running, and what has it? */
-    FUSE_HAPROXY_CHECKING, /* written, haproxy -c runs */
-    FUSE_HAPROXY_JUDGING,  /* refused: halves are tried */
-    FUSE_HAPROXY_CHECKED,  /* waits for the servers' lane */
-    FUSE_HAPROXY_CHANGING, /* renamed, reload or start under way */
+    FUSE_HAPROXY_LOOKING,   /* is one running, and what has it? */
+    FUSE_HAPROXY_CHECKING,  /* written, haproxy -c runs */
+    FUSE_HAPROXY_BISECTING, /* refused: halves are tried */
+    FUSE_HAPROXY_CHECKED,   /* waits for the servers' lane */
+    FUSE_HAPROXY_CHANGING,  /* renamed, reload or start under way */
 };
 
 /* Work on a worker, then the rest on the loop. */
@@ -51,14 +51,14 @@ struct fuse_haproxy_job {
 };
 
 /* A refused version of a route. */
-struct fuse_haproxy_guilty {
+struct fuse_haproxy_rejected {
     char name[FUSE_NAME_MAX + 1];
     uint64_t version;
 };
-struct fuse_haproxy_judge {
-    struct fuse_haproxy_guilty *suspects; /* by name */
+struct fuse_haproxy_nack {
+    struct fuse_haproxy_rejected *candidates; /* by name */
     unsigned n, low, high, mid;
-    enum { JUDGE_NONE, JUDGE_WITHOUT, JUDGE_FIRST_HALF, JUDGE_ALONE } step;
+    enum { NACK_NONE, NACK_WITHOUT, NACK_FIRST_HALF, NACK_ALONE } step;
     unsigned try_low, try_high; /* of the trial */
 };
 
@@ -91,7 +91,7 @@ struct fuse_haproxy {
     bool must_look;         /* what runs is not known (any more) */
     struct fuse_plan *plan; /* what it runs; NULL = nothing of ours */
     struct fuse_live *live;
-    bool *pool_changed; /* by pool of `plan` */
+    bool *backend_changed; /* by backend of `plan` */
     bool servers_changed;
     unsigned servers_failed; /* in a row */
 
@@ -103,9 +103,9 @@ struct fuse_haproxy {
     void (*trial_done)(struct fuse_haproxy *haproxy, bool fine, const char *words);
     uint64_t not_before_ns;
     unsigned n_retries; /* the pause doubles with each */
-    struct fuse_haproxy_guilty *guilty;
-    unsigned n_guilty;
-    struct fuse_haproxy_judge judge;
+    struct fuse_haproxy_rejected *rejected;
+    unsigned n_rejected;
+    struct fuse_haproxy_nack nack;
 
     struct fuse_haproxy_job main, servers;
     struct fuse_haproxy_track configuration_track, servers_track;
@@ -113,7 +113,7 @@ struct fuse_haproxy {
     struct chassis_histogram *apply_time[2];
 };
 
-void haproxy_turn_soon(struct fuse_haproxy *h);
+void haproxy_schedule(struct fuse_haproxy *h);
 void haproxy_job_post(struct fuse_haproxy *h, struct fuse_haproxy_job *job,
                       void (*work)(struct fuse_haproxy_job *job),
                       void (*done)(struct fuse_haproxy *h, struct fuse_haproxy_job *job));
@@ -127,7 +127,7 @@ void haproxy_again_later(struct fuse_haproxy *h, const char *what, const char *w
 void haproxy_look(struct fuse_haproxy *h);
 void haproxy_apply(struct fuse_haproxy *h);
 void haproxy_change(struct fuse_haproxy *h); /* CHECKED → CHANGING */
-/* The view without what is hidden; NULL, and it is noted, when that is impossible. */
+/* The snapshot without what is hidden; NULL, and it is noted, when that is impossible. */
 struct fuse_plan *haproxy_render(struct fuse_haproxy *h);
 /* Write it and let HAProxy check it. Takes the plan, gives it back as h->trial. */
 void haproxy_try(struct fuse_haproxy *h, struct fuse_plan *plan, const char *file,
@@ -135,9 +135,9 @@ void haproxy_try(struct fuse_haproxy *h, struct fuse_plan *plan, const char *fil
 
 void haproxy_servers(struct fuse_haproxy *h);
 
-void haproxy_judge_begin(struct fuse_haproxy *h);
-void haproxy_judge_end(struct fuse_haproxy *h);
-/* Those whose version the view no longer has. */
+void haproxy_nack_begin(struct fuse_haproxy *h);
+void haproxy_nack_end(struct fuse_haproxy *h);
+/* Those whose version the snapshot no longer has. */
 void haproxy_forgive(struct fuse_haproxy *h);
 bool haproxy_hides(const struct fuse_entry *entry, void *data);
 

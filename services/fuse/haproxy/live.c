@@ -12,35 +12,37 @@ struct live_server {
     bool ready; /* else in maintenance */
     bool seen;
 };
-struct live_pool {
+struct live_backend {
     struct live_server *items; /* by name */
     unsigned n, cap;
 };
 struct fuse_live {
     const struct fuse_plan *plan;
-    struct live_pool *pools;
+    struct live_backend *backends;
 };
 
-static struct live_server *add(struct live_pool *pool, unsigned at, const char *name)
+static struct live_server *add(struct live_backend *backend, unsigned at, const char *name)
 {
-    if (pool->n == pool->cap) {
-        pool->cap = pool->cap == 0 ? 4 : pool->cap * 2;
-        pool->items = chassis_base_realloc(pool->items, pool->cap * sizeof *pool->items);
+    if (backend->n == backend->cap) {
+        backend->cap = backend->cap == 0 ? 4 : backend->cap * 2;
+        backend->items =
+            chassis_base_realloc(backend->items, backend->cap * sizeof *backend->items);
     }
-    memmove(pool->items + at + 1, pool->items + at, (pool->n - at) * sizeof *pool->items);
-    pool->n++;
-    pool->items[at] = (struct live_server){.name = chassis_base_strdup(name)};
-    return &pool->items[at];
+    memmove(backend->items + at + 1, backend->items + at,
+            (backend->n - at) * sizeof *backend->items);
+    backend->n++;
+    backend->items[at] = (struct live_server){.name = chassis_base_strdup(name)};
+    return &backend->items[at];
 }
 
 /* Where the server is or would be. */
-static unsigned place_of(const struct live_pool *pool, const char *name, bool *ret_found)
+static unsigned place_of(const struct live_backend *backend, const char *name, bool *ret_found)
 {
-    unsigned low = 0, high = pool->n;
+    unsigned low = 0, high = backend->n;
     *ret_found = false;
     while (low < high) {
         unsigned mid = low + (high - low) / 2;
-        int by = strcmp(pool->items[mid].name, name);
+        int by = strcmp(backend->items[mid].name, name);
         if (by == 0) {
             *ret_found = true;
             return mid;
@@ -55,16 +57,16 @@ static struct fuse_live *live_new(const struct fuse_plan *plan)
 {
     struct fuse_live *live = chassis_base_zalloc(sizeof *live);
     live->plan = plan;
-    live->pools = chassis_base_zalloc((plan->pools.n + 1) * sizeof *live->pools);
+    live->backends = chassis_base_zalloc((plan->backends.n + 1) * sizeof *live->backends);
     return live;
 }
 
 struct fuse_live *fuse_live_of_plan(const struct fuse_plan *plan)
 {
     struct fuse_live *live = live_new(plan);
-    for (unsigned i = 0; i < plan->pools.n; i++) {
+    for (unsigned i = 0; i < plan->backends.n; i++) {
         for (unsigned k = 0; k < plan->servers[i].n; k++) {
-            struct live_server *server = add(&live->pools[i], k, plan->servers[i].items[k].name);
+            struct live_server *server = add(&live->backends[i], k, plan->servers[i].items[k].name);
             server->weight = plan->servers[i].items[k].weight;
             server->ready = true;
         }
@@ -77,24 +79,24 @@ void fuse_live_free(struct fuse_live *live)
     if (live == NULL) {
         return;
     }
-    for (unsigned i = 0; i < live->plan->pools.n; i++) {
-        for (unsigned k = 0; k < live->pools[i].n; k++) {
-            free(live->pools[i].items[k].name);
+    for (unsigned i = 0; i < live->plan->backends.n; i++) {
+        for (unsigned k = 0; k < live->backends[i].n; k++) {
+            free(live->backends[i].items[k].name);
         }
-        free(live->pools[i].items);
+        free(live->backends[i].items);
     }
-    free(live->pools);
+    free(live->backends);
     free(live);
 }
 
-static struct live_pool *pool_named(const struct fuse_live *live, const char *name)
+static struct live_backend *backend_named(const struct fuse_live *live, const char *name)
 {
-    unsigned low = 0, high = live->plan->pools.n;
+    unsigned low = 0, high = live->plan->backends.n;
     while (low < high) {
         unsigned mid = low + (high - low) / 2;
-        int by = strcmp(live->plan->pools.items[mid]->name, name);
+        int by = strcmp(live->plan->backends.items[mid]->name, name);
         if (by == 0) {
-            return &live->pools[mid];
+            return &live->backends[mid];
         }
         low = by < 0 ? mid + 1 : low;
         high = by < 0 ? high : mid;
@@ -108,17 +110,17 @@ struct fuse_live *fuse_live_of_state(const struct fuse_plan *plan, const char *a
     struct fuse_live *live = live_new(plan);
     for (const char *line = answer; line != NULL; line = strchr(line, '\n')) {
         line += line[0] == '\n';
-        char pool_name[256], name[FUSE_SERVER_NAME_MAX];
+        char backend_name[256], name[FUSE_SERVER_NAME_MAX];
         unsigned admin, weight;
-        if (sscanf(line, "%*u %255s %*u %279s %*s %*u %u %u", pool_name, name, &admin, &weight) !=
-            4) {
+        if (sscanf(line, "%*u %255s %*u %279s %*s %*u %u %u", backend_name, name, &admin,
+                   &weight) != 4) {
             continue;
         }
-        struct live_pool *pool = pool_named(live, pool_name);
+        struct live_backend *backend = backend_named(live, backend_name);
         bool found = false;
-        unsigned at = pool != NULL ? place_of(pool, name, &found) : 0;
-        if (pool != NULL && !found) {
-            struct live_server *server = add(pool, at, name);
+        unsigned at = backend != NULL ? place_of(backend, name, &found) : 0;
+        if (backend != NULL && !found) {
+            struct live_server *server = add(backend, at, name);
             server->weight = weight;
             server->ready = (admin & FORCED_MAINTENANCE) == 0;
         }
@@ -126,21 +128,21 @@ struct fuse_live *fuse_live_of_state(const struct fuse_plan *plan, const char *a
     return live;
 }
 
-static void bring(struct live_pool *pool, const struct fuse_pool *of,
+static void bring(struct live_backend *backend, const struct fuse_backend *of,
                   const struct fuse_server *server, struct fuse_live_change *change)
 {
     struct fuse_runtime_batch *commands = change->commands;
     bool found;
-    unsigned at = place_of(pool, server->name, &found);
+    unsigned at = place_of(backend, server->name, &found);
     if (!found && server->by_name) {
         change->needs_configuration = true;
         return;
     }
-    struct live_server *is = found ? &pool->items[at] : add(pool, at, server->name);
+    struct live_server *is = found ? &backend->items[at] : add(backend, at, server->name);
     is->seen = true;
     if (!found) {
         struct chassis_buf text = {0};
-        fuse_pool_server_text(of, server, &text);
+        fuse_backend_server_text(of, server, &text);
         fuse_runtime_add(commands, "add server %s/%s %s", of->name, server->name,
                          (const char *)text.data);
         chassis_buf_fini(&text);
@@ -161,20 +163,20 @@ static void bring(struct live_pool *pool, const struct fuse_pool *of,
 void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_model *model,
                       struct fuse_live_change *change)
 {
-    const struct fuse_pool *of = live->plan->pools.items[i];
-    struct live_pool *pool = &live->pools[i];
+    const struct fuse_backend *of = live->plan->backends.items[i];
+    struct live_backend *backend = &live->backends[i];
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     struct fuse_server *wanted;
-    unsigned n = fuse_pool_servers(of, model, &arena, &wanted), gone = 0;
-    for (unsigned k = 0; k < pool->n; k++) {
-        pool->items[k].seen = false;
+    unsigned n = fuse_backend_servers(of, model, &arena, &wanted), gone = 0;
+    for (unsigned k = 0; k < backend->n; k++) {
+        backend->items[k].seen = false;
     }
     for (unsigned k = 0; k < n; k++) {
-        bring(pool, of, &wanted[k], change);
+        bring(backend, of, &wanted[k], change);
     }
-    for (unsigned k = 0; k < pool->n; k++) {
-        struct live_server *server = &pool->items[k];
+    for (unsigned k = 0; k < backend->n; k++) {
+        struct live_server *server = &backend->items[k];
         if (server->ready && !server->seen) {
             server->ready = false;
             fuse_runtime_add(change->commands, "set server %s/%s state maint", of->name,

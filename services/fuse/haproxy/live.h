@@ -26,7 +26,7 @@ struct fuse_live_change {
         *removals;            /* of them, for workers that are ending, too; may be NULL */
     bool needs_configuration; /* a server whose name must be looked up, or too many have gone */
 };
-/* What is to be done in pool `i` of the plan; taken for done from then on. */
+/* What is to be done in backend `i` of the plan; taken for done from then on. */
 void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_model *model,
                       struct fuse_live_change *change);
 /* HAProxy did what it was told. */

@@ -147,12 +147,12 @@ static void write_rule(struct fuse_lookup *l, unsigned list, const struct fuse_l
     struct fuse_conditions conditions;
     fuse_conditions_init(&conditions, r->route, &l->headers);
     if (conditions.n <= CONDITIONS_OF_A_LINE) {
-        chassis_buf_printf(&l->rules, "    use_backend %s if { var(txn.n) -m str !%u }", r->pool,
+        chassis_buf_printf(&l->rules, "    use_backend %s if { var(txn.n) -m str !%u }", r->backend,
                            list);
         chassis_buf_append_view(&l->rules, chassis_buf_view(&conditions.text));
     } else {
         write_steps(l, list, &conditions);
-        chassis_buf_printf(&l->rules, "    use_backend %s if { var(txn.w) -m str %u }", r->pool,
+        chassis_buf_printf(&l->rules, "    use_backend %s if { var(txn.w) -m str %u }", r->backend,
                            l->n_long);
     }
     chassis_buf_append_byte(&l->rules, '\n');
@@ -178,7 +178,7 @@ static void write_place(struct builder *b, bool grpc, const char *method, struct
             continue;
         }
         if (b->list.n == 0 && !needs_rule(r->route)) {
-            chassis_buf_append_str(out, r->pool);
+            chassis_buf_append_str(out, r->backend);
             return;
         }
         push(&b->list, b->candidates.items[i]);

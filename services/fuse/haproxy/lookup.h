@@ -4,7 +4,7 @@
  *   "<number>:<path>" ──exact, then longest of prefix──▶ a place: every route that can match there
  *
  * A place is one of
- *   <pool>   its first route has no conditions: decided
+ *   <backend>   its first route has no conditions: decided
  *   ?<n>     depends on the method or on gRPC: "?<n>.<g>.<method>", then "?<n>.<g>", in `classes`
  *   !<n>     depends on headers, query parameters or a regular expression: the rules of list n, in order
  *
@@ -26,10 +26,10 @@
 
 enum { FUSE_LOOKUP_RULES_MAX = 500000 };
 
-/* One route of a virtual host and the pool it goes to. */
+/* One route of a virtual host and the backend it goes to. */
 struct fuse_lookup_route {
     const struct fuse_route *route;
-    const char *pool;
+    const char *backend;
 };
 struct fuse_lookup {
     struct chassis_buf hosts, wild, exact, prefix, classes; /* lines of maps */

@@ -3,7 +3,7 @@
  *
  * Invariants: whatever is started is independent of us: it goes on when we are killed, and is found
  * again by the master's socket in its directory.
- * Threads: those that block say so; for a worker. The others: the loop role.
+ * Threads: those that block say so; for a worker. The others: the loop.
  */
 #ifndef FUSE_HAPROXY_PROCESS_H
 #define FUSE_HAPROXY_PROCESS_H

@@ -144,17 +144,17 @@ static bool add_host(const char *host, void *data)
 {
     struct render *r = data;
     const struct fuse_plan_options *o = r->options;
-    unsigned n = fuse_view_vhost(o->view, host, r->listener, r->entries, r->cap);
+    unsigned n = fuse_snapshot_vhost(o->snapshot, host, r->listener, r->entries, r->cap);
     if (n > r->cap) {
         make_room(r, n);
-        fuse_view_vhost(o->view, host, r->listener, r->entries, r->cap);
+        fuse_snapshot_vhost(o->snapshot, host, r->listener, r->entries, r->cap);
     }
     unsigned kept = 0;
     for (unsigned i = 0; i < n; i++) {
         if (o->hidden == NULL || !o->hidden(r->entries[i], o->data)) {
             const struct fuse_route *route = r->entries[i]->route;
             r->routes[kept++] = (struct fuse_lookup_route){
-                route, fuse_pools_of_route(&r->plan->pools, route)->name};
+                route, fuse_backends_of_route(&r->plan->backends, route)->name};
         }
     }
     r->plan->n_routes += kept;
@@ -243,7 +243,7 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
         return 0;
     }
     r->listener = listener->name;
-    fuse_view_each_host(r->options->view, listener->name, add_host, r);
+    fuse_snapshot_each_host(r->options->snapshot, listener->name, add_host, r);
     int rc = 0;
     if (fuse_lookup_is_too_large(&r->lookup)) {
         rc = chassis_error_set(err, CHASSIS_TOO_LARGE,
@@ -278,7 +278,7 @@ static bool in_group(const struct fuse_socket_listener *listener, const char *gr
 static int write_frontends(struct render *r, struct chassis_error *err)
 {
     const struct fuse_statics *statics = r->options->statics;
-    const char *group = fuse_view_group(r->options->view);
+    const char *group = fuse_snapshot_group(r->options->snapshot);
     int rc = 0;
     for (unsigned i = 0; i < statics->n_listeners && rc == 0; i++) {
         if (in_group(&statics->listeners[i], group)) {
@@ -296,17 +296,17 @@ static int write_frontends(struct render *r, struct chassis_error *err)
     return rc;
 }
 
-static int by_pool_name(const void *a, const void *b)
+static int by_backend_name(const void *a, const void *b)
 {
-    const struct fuse_pool *const *x = a, *const *y = b;
+    const struct fuse_backend *const *x = a, *const *y = b;
     return strcmp((*x)->name, (*y)->name);
 }
 
-static void write_server(const struct render *r, const struct fuse_pool *pool,
+static void write_server(const struct render *r, const struct fuse_backend *backend,
                          const struct fuse_server *server, struct chassis_buf *out)
 {
     chassis_buf_printf(out, "    server %s ", server->name);
-    fuse_pool_server_text(pool, server, out);
+    fuse_backend_server_text(backend, server, out);
     if (server->by_name) {
         bool dns = r->options->has_dns && strchr(server->address, '.') != NULL;
         chassis_buf_append_str(out, " init-addr libc,none");
@@ -315,23 +315,24 @@ static void write_server(const struct render *r, const struct fuse_pool *pool,
     chassis_buf_append_byte(out, '\n');
 }
 
-static void write_pools(struct render *r, struct chassis_buf *structure)
+static void write_backends(struct render *r, struct chassis_buf *structure)
 {
     struct fuse_plan *plan = r->plan;
     struct chassis_buf *out = &plan->config;
-    const struct fuse_model *model = fuse_view_model(r->options->view);
-    if (plan->pools.n > 1) {
-        qsort(plan->pools.items, plan->pools.n, sizeof *plan->pools.items, by_pool_name);
+    const struct fuse_model *model = fuse_snapshot_model(r->options->snapshot);
+    if (plan->backends.n > 1) {
+        qsort(plan->backends.items, plan->backends.n, sizeof *plan->backends.items,
+              by_backend_name);
     }
-    plan->servers = chassis_base_zalloc((plan->pools.n + 1) * sizeof *plan->servers);
-    for (unsigned i = 0; i < plan->pools.n; i++) {
-        const struct fuse_pool *pool = plan->pools.items[i];
+    plan->servers = chassis_base_zalloc((plan->backends.n + 1) * sizeof *plan->servers);
+    for (unsigned i = 0; i < plan->backends.n; i++) {
+        const struct fuse_backend *backend = plan->backends.items[i];
         struct fuse_plan_servers *servers = &plan->servers[i];
-        servers->n = fuse_pool_servers(pool, model, &plan->arena, &servers->items);
-        chassis_buf_printf(structure, "%s %s\n", pool->name, pool->head);
-        chassis_buf_printf(out, "backend %s\n%s", pool->name, pool->head);
+        servers->n = fuse_backend_servers(backend, model, &plan->arena, &servers->items);
+        chassis_buf_printf(structure, "%s %s\n", backend->name, backend->head);
+        chassis_buf_printf(out, "backend %s\n%s", backend->name, backend->head);
         for (unsigned s = 0; s < servers->n; s++) {
-            write_server(r, pool, &servers->items[s], out);
+            write_server(r, backend, &servers->items[s], out);
         }
         chassis_buf_append_byte(out, '\n');
     }
@@ -361,14 +362,14 @@ static void write_global(struct render *r, struct chassis_buf *out)
     chassis_buf_fini(&socket);
 }
 
-/* Everything but the pools' sections, then those; the description comes last of the beginning, as it
+/* Everything but the backends' sections, then those; the description comes last of the beginning, as it
  * names the structure, which is made of all the rest. */
 static void put_together(struct render *r)
 {
     struct fuse_plan *plan = r->plan;
-    struct chassis_buf structure = {0}, pools = {0}, *out = &plan->config;
-    write_pools(r, &structure);
-    pools = chassis_buf_move(out);
+    struct chassis_buf structure = {0}, backends = {0}, *out = &plan->config;
+    write_backends(r, &structure);
+    backends = chassis_buf_move(out);
     write_global(r, out);
     chassis_buf_append_view(&structure, chassis_buf_view(out));
     chassis_buf_append_view(&structure, chassis_buf_view(&r->frontends));
@@ -388,8 +389,8 @@ static void put_together(struct render *r)
     chassis_buf_append_str(out, "backend none\n"
                                 "    http-request return status 404 content-type text/plain "
                                 "string \"no route\\n\"\n\n");
-    chassis_buf_append_view(out, chassis_buf_view(&pools));
-    chassis_buf_fini(&pools);
+    chassis_buf_append_view(out, chassis_buf_view(&backends));
+    chassis_buf_fini(&backends);
     chassis_buf_fini(&structure);
 }
 
@@ -399,8 +400,8 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
     struct fuse_plan *plan = chassis_base_zalloc(sizeof *plan);
     struct render r = {.options = options, .plan = plan};
     chassis_arena_init(&plan->arena, NULL, 0, 0);
-    fuse_pools_init(&plan->pools);
-    plan->revision = fuse_model_revision(fuse_view_model(options->view));
+    fuse_backends_init(&plan->backends);
+    plan->revision = fuse_model_revision(fuse_snapshot_model(options->snapshot));
     make_room(&r, 64);
     int rc = write_frontends(&r, err);
     if (rc == 0) {
@@ -427,7 +428,7 @@ void fuse_plan_free(struct fuse_plan *plan)
     free(plan->files);
     free(plan->servers);
     chassis_buf_fini(&plan->config);
-    fuse_pools_fini(&plan->pools);
+    fuse_backends_fini(&plan->backends);
     chassis_arena_fini(&plan->arena);
     free(plan);
 }

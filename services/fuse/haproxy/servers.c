@@ -82,21 +82,21 @@ static void on_commands(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
 void haproxy_servers(struct fuse_haproxy *h)
 {
     struct fuse_haproxy_job *job = &h->servers;
-    const struct fuse_model *model = fuse_view_model(h->options.view);
+    const struct fuse_model *model = fuse_snapshot_model(h->options.snapshot);
     fuse_runtime_fini(&job->commands);
     fuse_runtime_fini(&job->removals);
     fuse_runtime_add(&job->commands, "show info");
     struct fuse_live_change change = {.commands = &job->commands, .removals = &job->removals};
-    for (unsigned i = 0; i < h->plan->pools.n; i++) {
-        if (h->pool_changed[i]) {
-            h->pool_changed[i] = false;
+    for (unsigned i = 0; i < h->plan->backends.n; i++) {
+        if (h->backend_changed[i]) {
+            h->backend_changed[i] = false;
             fuse_live_change(h->live, i, model, &change);
         }
     }
     h->servers_changed = false;
     if (change.needs_configuration) {
         h->changed = h->force = true;
-        haproxy_turn_soon(h);
+        haproxy_schedule(h);
     }
     haproxy_track_sent(h, &h->servers_track, fuse_model_revision(model), 0);
     if (job->commands.n == 1) {

@@ -27,69 +27,69 @@ static bool never(enum fuse_type type)
 
 /* ---- requests ---- */
 
-static int subscribe(struct fuse_feed *feed, const request_t *request, bool first,
+static int subscribe(struct fuse_subscription *sub, const request_t *request, bool first,
                      struct chassis_error *err)
 {
     bool wildcard =
-        first && request->n_resource_names_subscribe == 0 && fuse_type_has_wildcard(feed->type);
+        first && request->n_resource_names_subscribe == 0 && fuse_type_has_wildcard(sub->type);
     for (size_t i = 0; i < request->n_resource_names_subscribe; i++) {
         const char *name = request->resource_names_subscribe[i];
-        struct fuse_sub *sub = NULL;
-        if (fuse_feed_is_star(feed, name)) {
+        struct fuse_item *item = NULL;
+        if (fuse_subscription_is_star(sub, name)) {
             wildcard = true;
             continue;
         }
-        int rc = fuse_feed_subscribe(feed, name, FUSE_SUB_NAMED | FUSE_SUB_FORCED, &sub, err);
+        int rc = fuse_subscribe(sub, name, FUSE_ITEM_NAMED | FUSE_ITEM_FORCED, &item, err);
         if (rc != 0) {
             return rc;
         }
     }
     if (wildcard) {
-        fuse_feed_set_wildcard(feed, true);
+        fuse_subscription_set_wildcard(sub, true);
     }
     return 0;
 }
 
-static void unsubscribe(struct fuse_feed *feed, const request_t *request)
+static void unsubscribe(struct fuse_subscription *sub, const request_t *request)
 {
     for (size_t i = 0; i < request->n_resource_names_unsubscribe; i++) {
         const char *name = request->resource_names_unsubscribe[i];
-        struct fuse_sub *sub = fuse_feed_find(feed, name);
-        if (fuse_feed_is_star(feed, name)) {
-            fuse_feed_set_wildcard(feed, false);
-        } else if (sub != NULL && (sub->flags & FUSE_SUB_NAMED) != 0) {
-            if ((sub->flags & FUSE_SUB_WILD) != 0) {
-                sub->flags |= FUSE_SUB_FORCED;
+        struct fuse_item *item = fuse_subscription_find(sub, name);
+        if (fuse_subscription_is_star(sub, name)) {
+            fuse_subscription_set_wildcard(sub, false);
+        } else if (item != NULL && (item->flags & FUSE_ITEM_NAMED) != 0) {
+            if ((item->flags & FUSE_ITEM_WILD) != 0) {
+                item->flags |= FUSE_ITEM_FORCED;
             }
-            fuse_feed_unsubscribe(sub);
+            fuse_unsubscribe(item);
         }
     }
 }
 
 /* What the client has from an earlier stream. */
-static void resume(struct fuse_feed *feed, const request_t *request)
+static void resume(struct fuse_subscription *sub, const request_t *request)
 {
     for (size_t i = 0; i < request->n_initial_resource_versions; i++) {
         const char *name = request->initial_resource_versions[i]->key;
         const char *version = request->initial_resource_versions[i]->value;
-        struct fuse_sub *sub = fuse_feed_find(feed, name);
-        if (sub == NULL && feed->wildcard && name[0] != '\0' &&
+        struct fuse_item *item = fuse_subscription_find(sub, name);
+        if (item == NULL && sub->wildcard && name[0] != '\0' &&
             strlen(name) <= FUSE_NAME_BYTES_MAX) {
             struct chassis_error err = {0};
-            if (fuse_feed_subscribe(feed, name, 0, &sub, &err) != 0) {
+            if (fuse_subscribe(sub, name, 0, &item, &err) != 0) {
                 continue; /* beyond every limit: it stays what it is at the client */
             }
         }
-        if (sub == NULL) {
+        if (item == NULL) {
             continue; /* it does not want it any more */
         }
-        uint64_t target = fuse_sub_target(sub);
-        bool same = target != FUSE_ABSENT && fuse_feed_may_resume(feed) &&
-                    strcmp(fuse_sub_content(sub)->version, version) == 0;
-        sub->flags &= ~(uint32_t)FUSE_SUB_FORCED;
-        fuse_sub_has(sub, same ? target : FUSE_UNKNOWN);
+        uint64_t target = fuse_item_target(item);
+        bool same = target != FUSE_ABSENT && fuse_subscription_may_resume(sub) &&
+                    strcmp(fuse_item_content(item)->version, version) == 0;
+        item->flags &= ~(uint32_t)FUSE_ITEM_FORCED;
+        fuse_item_has(item, same ? target : FUSE_UNKNOWN);
         if (same) {
-            fuse_judge_claimed(sub->slot);
+            fuse_nack_claimed(item->slot);
         }
     }
 }
@@ -98,25 +98,26 @@ static int on_request(struct fuse_xds_session *session, const void *message,
                       struct chassis_error *err)
 {
     const request_t *request = message;
-    struct fuse_feed *feed = fuse_session_feed(session, request->node, request->type_url, err);
-    if (feed == NULL) {
+    struct fuse_subscription *sub =
+        fuse_session_subscription(session, request->node, request->type_url, err);
+    if (sub == NULL) {
         return err->code;
     }
-    bool first = !feed->started,
-         answers = fuse_session_nonce_is_latest(feed, request->response_nonce);
-    feed->started = true;
-    if (answers && feed->outstanding) {
-        fuse_feed_answered(feed, request->error_detail);
+    bool first = !sub->started,
+         answers = fuse_session_nonce_is_latest(sub, request->response_nonce);
+    sub->started = true;
+    if (answers && sub->outstanding) {
+        fuse_subscription_answered(sub, request->error_detail);
     } else if (!first && request->response_nonce[0] != '\0') {
         fuse_measure_add(FUSE_MEASURE_STALE_NONCES, 1);
     }
-    unsubscribe(feed, request);
-    int rc = subscribe(feed, request, first, err);
+    unsubscribe(sub, request);
+    int rc = subscribe(sub, request, first, err);
     if (rc == 0 && first) {
-        /* Who has nothing and gets nothing is told so, or would wait. */
-        feed->owed = feed->wildcard && request->n_initial_resource_versions == 0;
-        resume(feed, request);
-        if (feed->type == FUSE_ENDPOINTS) {
+        /* An empty response, or the client would wait. */
+        sub->owed = sub->wildcard && request->n_initial_resource_versions == 0;
+        resume(sub, request);
+        if (sub->type == FUSE_ENDPOINTS) {
             fuse_session_follow_clusters(session);
         }
     }
@@ -141,11 +142,11 @@ static size_t block_size(size_t len)
 }
 
 /* Resource {1 version, 2 resource, 3 name} */
-static void put_resource(const struct fuse_sub *sub, struct chassis_buf *out)
+static void put_resource(const struct fuse_item *item, struct chassis_buf *out)
 {
-    const char *name = sub->slot->name, *version = fuse_sub_content(sub)->version;
+    const char *name = item->slot->name, *version = fuse_item_content(item)->version;
     struct chassis_buf room = {0};
-    struct chassis_view any = fuse_sub_any(sub, &room);
+    struct chassis_view any = fuse_item_any(item, &room);
     fuse_put_tag(out, 2,
                  block_size(strlen(version)) + block_size(any.len) + block_size(strlen(name)));
     fuse_put_text(out, 1, version);
@@ -159,33 +160,33 @@ static void compose_list(struct chassis_list *list, struct fuse_state *state,
                          struct chassis_buf *out)
 {
     chassis_list_foreach (link, list) {
-        struct fuse_sub *sub = chassis_list_entry(link, struct fuse_sub, wanted);
-        if (out->len > FUSE_RESPONSE_SOFT || (sub->feed->only_kept && sub->kept == NULL)) {
+        struct fuse_item *item = chassis_list_entry(link, struct fuse_item, wanted);
+        if (out->len > FUSE_RESPONSE_SOFT || (item->sub->only_kept && item->kept == NULL)) {
             return;
         }
-        sub->flags |= FUSE_SUB_PICKED;
-        if (fuse_sub_target(sub) == FUSE_ABSENT) {
-            fuse_put_text(out, 6, sub->slot->name);
+        item->flags |= FUSE_ITEM_PICKED;
+        if (fuse_item_target(item) == FUSE_ABSENT) {
+            fuse_put_text(out, 6, item->slot->name);
             continue;
         }
-        put_resource(sub, out);
-        uint64_t revision = fuse_sub_content(sub)->revision;
+        put_resource(item, out);
+        uint64_t revision = fuse_item_content(item)->revision;
         state->revision = revision > state->revision ? revision : state->revision;
     }
 }
 
-static bool compose(struct fuse_feed *feed, bool with_breaks, struct chassis_buf *out)
+static bool compose(struct fuse_subscription *sub, bool with_removals, struct chassis_buf *out)
 {
     char version[24], nonce[FUSE_NONCE_MAX];
-    struct fuse_state state = feed->has;
-    compose_list(&feed->makes, &state, out);
-    if (with_breaks) {
-        compose_list(&feed->breaks, &state, out);
+    struct fuse_state state = sub->has;
+    compose_list(&sub->additions, &state, out);
+    if (with_removals) {
+        compose_list(&sub->removals, &state, out);
     }
     snprintf(version, sizeof version, "%llu", (unsigned long long)state.revision);
-    fuse_feed_nonce(feed, feed->nonce + 1, nonce);
+    fuse_subscription_nonce(sub, sub->nonce + 1, nonce);
     fuse_put_text(out, 1, version);
-    fuse_put_text(out, 4, fuse_type_urls[feed->type]);
+    fuse_put_text(out, 4, fuse_type_urls[sub->type]);
     fuse_put_text(out, 5, nonce);
     return true;
 }
@@ -195,6 +196,6 @@ const struct fuse_protocol_ops fuse_delta = {
     .request_type = &envoy__service__discovery__v3__delta_discovery_request__descriptor,
     .request = on_request,
     .compose = compose,
-    .tells_absence = always,
+    .sends_absence = always,
     .carries_all = never,
 };

@@ -26,15 +26,15 @@ struct fuse_group *fuse_group_get(struct fuse_xds *xds, const char *name)
     memcpy(group->name, name, len);
     group->node.key = group->name;
     group->xds = xds;
-    group->view = fuse_view_new(xds->options.model, name);
+    group->snapshot = fuse_snapshot_new(xds->options.model, name);
     for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
         chassis_list_init(&group->wildcards[type].slots);
-        chassis_list_init(&group->wildcards[type].feeds);
+        chassis_list_init(&group->wildcards[type].subs);
     }
     chassis_list_init(&group->stale);
     chassis_list_init(&group->touched);
     chassis_list_init(&group->sessions);
-    fuse_judge_init(group);
+    fuse_nack_init(group);
     fuse_tree_put(&xds->groups, &group->node);
     xds->n_groups++;
     fuse_quarantine_apply(group);
@@ -44,21 +44,21 @@ struct fuse_group *fuse_group_get(struct fuse_xds *xds, const char *name)
 void fuse_group_free(struct fuse_group *group)
 {
     CHASSIS_ASSERT(group->n_sessions == 0);
-    fuse_judge_fini(group);
+    fuse_nack_fini(group);
     for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
         CHASSIS_ASSERT(group->slots[type].n == 0);
     }
     fuse_tree_remove(&group->xds->groups, &group->node);
     group->xds->n_groups--;
     chassis_list_remove(&group->touched);
-    fuse_view_free(group->view);
+    fuse_snapshot_free(group->snapshot);
     free(group);
 }
 
 void fuse_group_release(struct fuse_group *group)
 {
     enum { WAITING_MAX = 1000 };
-    bool waits = !fuse_judge_is_idle(group) && group->xds->n_groups < WAITING_MAX;
+    bool waits = !fuse_nack_is_idle(group) && group->xds->n_groups < WAITING_MAX;
     if (group->n_sessions == 0 && !group->pinned && !waits) {
         fuse_group_free(group);
     }
@@ -66,7 +66,7 @@ void fuse_group_release(struct fuse_group *group)
 
 struct fuse_resource_source fuse_group_source(const struct fuse_group *group)
 {
-    return (struct fuse_resource_source){.view = group->view,
+    return (struct fuse_resource_source){.snapshot = group->snapshot,
                                          .statics = group->xds->options.statics};
 }
 
@@ -171,8 +171,8 @@ static void slot_refresh(struct fuse_slot *slot)
     chassis_list_remove(&slot->stale);
     slot_build(slot);
     if (slot->hash != before) {
-        chassis_list_foreach_safe (link, &slot->subs) {
-            fuse_sub_touch(chassis_list_entry(link, struct fuse_sub, link));
+        chassis_list_foreach_safe (link, &slot->items) {
+            fuse_item_touch(chassis_list_entry(link, struct fuse_item, link));
         }
     }
 }
@@ -193,7 +193,7 @@ struct fuse_slot *fuse_slot_get(struct fuse_group *group, enum fuse_type type, c
     slot->group = group;
     slot->type = type;
     slot->name_hash = chassis_fnv1a(name, len);
-    chassis_list_init(&slot->subs);
+    chassis_list_init(&slot->items);
     chassis_list_init(&slot->stale);
     chassis_list_init(&slot->wild);
     chassis_list_init(&slot->stem_link);
@@ -209,12 +209,12 @@ struct fuse_slot *fuse_slot_get(struct fuse_group *group, enum fuse_type type, c
 
 void fuse_slot_release(struct fuse_slot *slot)
 {
-    if (!chassis_list_empty(&slot->subs) || slot->in_wild) {
+    if (!chassis_list_empty(&slot->items) || slot->in_wild) {
         return;
     }
     struct fuse_group *group = slot->group;
     fuse_tree_remove(&group->slots[slot->type], &slot->node);
-    fuse_judge_forget(slot);
+    fuse_nack_forget(slot);
     chassis_list_remove(&slot->stale);
     chassis_list_remove(&slot->stem_link);
     if (slot->stem != NULL && chassis_list_empty(&slot->stem->slots)) {
@@ -277,7 +277,7 @@ static bool same_targets(const struct fuse_route *a, const struct fuse_route *b)
 
 static void wildcard_touch(struct fuse_group *group, enum fuse_type type)
 {
-    if (!chassis_list_empty(&group->wildcards[type].feeds)) {
+    if (!chassis_list_empty(&group->wildcards[type].subs)) {
         group->wildcards[type].dirty = true;
         fuse_group_wake(group);
     }
@@ -333,16 +333,18 @@ static void wildcard_has(const char *name, void *data)
     }
     slot->in_wild = true;
     chassis_list_append(&wildcard->slots, &slot->wild);
-    chassis_list_foreach (link, &wildcard->feeds) {
-        fuse_feed_wild(chassis_list_entry(link, struct fuse_feed, wild_link), slot, true);
+    chassis_list_foreach (link, &wildcard->subs) {
+        fuse_subscription_wild(chassis_list_entry(link, struct fuse_subscription, wild_link), slot,
+                               true);
     }
 }
 
 static void wildcard_drop(struct fuse_wildcard *wildcard, struct fuse_slot *slot)
 {
     chassis_list_remove(&slot->wild);
-    chassis_list_foreach (link, &wildcard->feeds) {
-        fuse_feed_wild(chassis_list_entry(link, struct fuse_feed, wild_link), slot, false);
+    chassis_list_foreach (link, &wildcard->subs) {
+        fuse_subscription_wild(chassis_list_entry(link, struct fuse_subscription, wild_link), slot,
+                               false);
     }
     slot->in_wild = false; /* kept it until now */
     fuse_slot_release(slot);
@@ -364,23 +366,23 @@ static void wildcard_refresh(struct fuse_group *group, enum fuse_type type)
     }
 }
 
-void fuse_wildcard_join(struct fuse_group *group, struct fuse_feed *feed)
+void fuse_wildcard_join(struct fuse_group *group, struct fuse_subscription *sub)
 {
-    struct fuse_wildcard *wildcard = &group->wildcards[feed->type];
-    if (chassis_list_empty(&wildcard->feeds) || wildcard->dirty) {
-        wildcard_refresh(group, feed->type);
+    struct fuse_wildcard *wildcard = &group->wildcards[sub->type];
+    if (chassis_list_empty(&wildcard->subs) || wildcard->dirty) {
+        wildcard_refresh(group, sub->type);
     }
-    chassis_list_append(&wildcard->feeds, &feed->wild_link);
+    chassis_list_append(&wildcard->subs, &sub->wild_link);
     chassis_list_foreach (link, &wildcard->slots) {
-        fuse_feed_wild(feed, chassis_list_entry(link, struct fuse_slot, wild), true);
+        fuse_subscription_wild(sub, chassis_list_entry(link, struct fuse_slot, wild), true);
     }
 }
 
-void fuse_wildcard_leave(struct fuse_group *group, struct fuse_feed *feed)
+void fuse_wildcard_leave(struct fuse_group *group, struct fuse_subscription *sub)
 {
-    struct fuse_wildcard *wildcard = &group->wildcards[feed->type];
-    chassis_list_remove(&feed->wild_link);
-    if (!chassis_list_empty(&wildcard->feeds)) {
+    struct fuse_wildcard *wildcard = &group->wildcards[sub->type];
+    chassis_list_remove(&sub->wild_link);
+    if (!chassis_list_empty(&wildcard->subs)) {
         return;
     }
     wildcard->dirty = false;
@@ -392,16 +394,16 @@ void fuse_wildcard_leave(struct fuse_group *group, struct fuse_feed *feed)
     }
 }
 
-/* ---- at the end of a turn ---- */
+/* ---- at the end of a loop iteration ---- */
 
 enum { LOOK_MAX = 8 }; /* of so many one can take something, or there is no use in waiting */
 
 static bool any_can_take(const struct fuse_slot *slot)
 {
     unsigned n = 0;
-    chassis_list_foreach (link, &slot->subs) {
+    chassis_list_foreach (link, &slot->items) {
         if (n++ == LOOK_MAX ||
-            fuse_feed_can_take(chassis_list_entry(link, struct fuse_sub, link)->feed)) {
+            fuse_subscription_can_take(chassis_list_entry(link, struct fuse_item, link)->sub)) {
             return true;
         }
     }
@@ -411,9 +413,9 @@ static bool any_can_take(const struct fuse_slot *slot)
 static bool any_wild_can_take(const struct fuse_wildcard *wildcard)
 {
     unsigned n = 0;
-    chassis_list_foreach (link, &wildcard->feeds) {
-        if (n++ == LOOK_MAX ||
-            fuse_feed_can_take(chassis_list_entry(link, struct fuse_feed, wild_link))) {
+    chassis_list_foreach (link, &wildcard->subs) {
+        if (n++ == LOOK_MAX || fuse_subscription_can_take(
+                                   chassis_list_entry(link, struct fuse_subscription, wild_link))) {
             return true;
         }
     }

@@ -35,17 +35,16 @@ static const uint8_t named_by[FUSE_N_TYPES] = {
     [FUSE_SECRET] = 1 << FUSE_LISTENER,
 };
 
-static bool is_quiet(const struct fuse_feed *feed)
+static bool is_quiet(const struct fuse_subscription *sub)
 {
-    return feed == NULL ||
-           (!feed->outstanding && chassis_list_empty(&feed->makes) &&
-            chassis_list_empty(&feed->breaks) && chassis_list_empty(&feed->refused));
+    return sub == NULL || (!sub->outstanding && chassis_list_empty(&sub->additions) &&
+                           chassis_list_empty(&sub->removals) && chassis_list_empty(&sub->refused));
 }
 
 static bool may_break(const struct fuse_xds_session *session, enum fuse_type type)
 {
     for (unsigned other = 0; other < FUSE_N_TYPES; other++) {
-        if ((named_by[type] & 1 << other) != 0 && !is_quiet(session->feeds[other])) {
+        if ((named_by[type] & 1 << other) != 0 && !is_quiet(session->subs[other])) {
             return false;
         }
     }
@@ -55,28 +54,29 @@ static bool may_break(const struct fuse_xds_session *session, enum fuse_type typ
 /* ---- clusters that warm ---- */
 
 /* NULL: the client's clusters need no time. */
-static struct fuse_feed *warming_clusters(const struct fuse_xds_session *session)
+static struct fuse_subscription *warming_clusters(const struct fuse_xds_session *session)
 {
-    struct fuse_feed *clusters = session->feeds[FUSE_CLUSTER];
+    struct fuse_subscription *clusters = session->subs[FUSE_CLUSTER];
     bool warms = clusters != NULL && (session->follows_servers || clusters->wildcard);
     return warms ? clusters : NULL;
 }
 
-static bool waits_for_clusters(const struct fuse_feed *feed)
+static bool waits_for_clusters(const struct fuse_subscription *sub)
 {
-    const struct fuse_feed *clusters =
-        feed->type == FUSE_ROUTES ? warming_clusters(feed->session) : NULL;
+    const struct fuse_subscription *clusters =
+        sub->type == FUSE_ROUTES ? warming_clusters(sub->session) : NULL;
     return clusters != NULL && clusters->outstanding;
 }
 
-bool fuse_feed_can_take(const struct fuse_feed *feed)
+bool fuse_subscription_can_take(const struct fuse_subscription *sub)
 {
-    return !feed->outstanding && !feed->session->blocked && !waits_for_clusters(feed);
+    return !sub->outstanding && !sub->session->blocked && !waits_for_clusters(sub);
 }
 
-static struct fuse_sub *endpoints_of(struct fuse_feed *endpoints, const struct fuse_sub *cluster)
+static struct fuse_item *endpoints_of(struct fuse_subscription *endpoints,
+                                      const struct fuse_item *cluster)
 {
-    struct chassis_view any = chassis_buf_view(&fuse_sub_content(cluster)->any), name;
+    struct chassis_view any = chassis_buf_view(&fuse_item_content(cluster)->any), name;
     struct wire_field value = {0};
     char text[FUSE_NAME_BYTES_MAX + 1];
     for (const uint8_t *p = any.data; p != NULL && p < wire_end(any);) {
@@ -87,84 +87,85 @@ static struct fuse_sub *endpoints_of(struct fuse_feed *endpoints, const struct f
     }
     memcpy(text, name.data, name.len);
     text[name.len] = '\0';
-    return fuse_feed_find(endpoints, text);
+    return fuse_subscription_find(endpoints, text);
 }
 
 void fuse_session_follow_clusters(struct fuse_xds_session *session)
 {
-    struct fuse_feed *clusters = warming_clusters(session),
-                     *endpoints = session->feeds[FUSE_ENDPOINTS];
+    struct fuse_subscription *clusters = warming_clusters(session),
+                             *endpoints = session->subs[FUSE_ENDPOINTS];
     if (clusters == NULL || endpoints == NULL) {
         return;
     }
     chassis_list_foreach (link, &clusters->flight) {
-        const struct fuse_sub *cluster = chassis_list_entry(link, struct fuse_sub, flight);
-        struct fuse_sub *sub =
+        const struct fuse_item *cluster = chassis_list_entry(link, struct fuse_item, flight);
+        struct fuse_item *item =
             cluster->sent >= FUSE_HASH_FIRST ? endpoints_of(endpoints, cluster) : NULL;
-        if (sub != NULL) {
-            fuse_sub_force(sub);
+        if (item != NULL) {
+            fuse_item_force(item);
         }
     }
 }
 
 /* Envoy asks for endpoints before clusters only while some are warming. */
-bool fuse_feed_may_resume(const struct fuse_feed *feed)
+bool fuse_subscription_may_resume(const struct fuse_subscription *sub)
 {
-    const struct fuse_xds_session *session = feed->session;
-    return feed->type != FUSE_ENDPOINTS || !session->follows_servers ||
-           session->only != FUSE_N_TYPES || session->feeds[FUSE_CLUSTER] != NULL;
+    const struct fuse_xds_session *session = sub->session;
+    return sub->type != FUSE_ENDPOINTS || !session->follows_servers ||
+           session->only != FUSE_N_TYPES || session->subs[FUSE_CLUSTER] != NULL;
 }
 
 /* ---- responses ---- */
 
-static void feed_send(struct fuse_feed *feed, bool with_breaks)
+static void subscription_send(struct fuse_subscription *sub, bool with_removals)
 {
-    struct fuse_xds_session *session = feed->session;
+    struct fuse_xds_session *session = sub->session;
     struct fuse_xds *xds = session->xds;
     chassis_buf_clear(&xds->out);
-    if (!session->protocol->compose(feed, with_breaks, &xds->out)) {
+    if (!session->protocol->compose(sub, with_removals, &xds->out)) {
         return;
     }
     int rc = session->wire.send(session->wire.data, chassis_buf_view(&xds->out));
     if (rc != 0) {
-        fuse_feed_uncommit(feed);
+        fuse_subscription_uncommit(sub);
         session->blocked = true; /* until writable, or for ever */
         return;
     }
-    fuse_measure_push(feed->type, xds->out.len);
-    fuse_feed_commit(feed);
-    if (feed == warming_clusters(session)) {
+    fuse_measure_push(sub->type, xds->out.len);
+    fuse_subscription_commit(sub);
+    if (sub == warming_clusters(session)) {
         fuse_session_follow_clusters(session);
-        if (session->feeds[FUSE_ROUTES] != NULL && chassis_list_empty(&feed->makes)) {
-            fuse_feed_keep(session->feeds[FUSE_ROUTES]);
+        if (session->subs[FUSE_ROUTES] != NULL && chassis_list_empty(&sub->additions)) {
+            fuse_subscription_keep(session->subs[FUSE_ROUTES]);
         }
     }
 }
 
-static void feed_push(struct fuse_feed *feed)
+static void subscription_push(struct fuse_subscription *sub)
 {
-    bool makes = !chassis_list_empty(&feed->makes) || feed->owed;
-    bool breaks = !chassis_list_empty(&feed->breaks) && may_break(feed->session, feed->type);
-    if (fuse_feed_can_take(feed) && (makes || breaks)) {
-        feed_send(feed, breaks);
+    bool additions = !chassis_list_empty(&sub->additions) || sub->owed;
+    bool removals = !chassis_list_empty(&sub->removals) && may_break(sub->session, sub->type);
+    if (fuse_subscription_can_take(sub) && (additions || removals)) {
+        subscription_send(sub, removals);
     }
 }
 
 /* Clusters were acknowledged: what was kept for them goes before newer clusters do. */
 static void push_kept(struct fuse_xds_session *session)
 {
-    struct fuse_feed *clusters = warming_clusters(session), *routes = session->feeds[FUSE_ROUTES];
-    if (clusters == NULL || routes == NULL || !fuse_feed_can_take(routes)) {
+    struct fuse_subscription *clusters = warming_clusters(session),
+                             *routes = session->subs[FUSE_ROUTES];
+    if (clusters == NULL || routes == NULL || !fuse_subscription_can_take(routes)) {
         return;
     }
-    if (chassis_list_empty(&clusters->makes) || !fuse_judge_is_idle(session->group)) {
-        fuse_feed_unkeep(routes); /* the newest can go, or is another */
+    if (chassis_list_empty(&clusters->additions) || !fuse_nack_is_idle(session->group)) {
+        fuse_subscription_unkeep(routes); /* the newest can go, or is another */
         return;
     }
-    if (!chassis_list_empty(&routes->makes) &&
-        chassis_list_entry(routes->makes.next, struct fuse_sub, wanted)->kept != NULL) {
+    if (!chassis_list_empty(&routes->additions) &&
+        chassis_list_entry(routes->additions.next, struct fuse_item, wanted)->kept != NULL) {
         routes->only_kept = true;
-        feed_send(routes, false);
+        subscription_send(routes, false);
         routes->only_kept = false;
     }
 }
@@ -175,14 +176,14 @@ void fuse_session_push(struct fuse_xds_session *session)
                                            FUSE_SECRET};
     push_kept(session);
     for (unsigned i = 0; i < FUSE_N_TYPES && !session->failed; i++) {
-        if (session->feeds[order[i]] != NULL) {
-            feed_push(session->feeds[order[i]]);
+        if (session->subs[order[i]] != NULL) {
+            subscription_push(session->subs[order[i]]);
         }
     }
 }
 
-bool fuse_feed_is_settled(const struct fuse_feed *feed)
+bool fuse_subscription_is_settled(const struct fuse_subscription *sub)
 {
-    return !feed->outstanding && !feed->owed && chassis_list_empty(&feed->makes) &&
-           (chassis_list_empty(&feed->breaks) || !may_break(feed->session, feed->type));
+    return !sub->outstanding && !sub->owed && chassis_list_empty(&sub->additions) &&
+           (chassis_list_empty(&sub->removals) || !may_break(sub->session, sub->type));
 }

@@ -1,6 +1,6 @@
-/* What is kept away from which group: the judge's verdicts and those Blueprint remembers.
+/* What is kept away from which group: the results of searches and those Blueprint remembers.
  *
- * A verdict names the version that is kept away and the one that is there instead. Of one that this
+ * A quarantine names the version that is kept away and the one that is there instead. Of one that this
  * Fuse did not pass itself the other version's content is fetched from the store; until it is there the
  * group has nothing of the route, and a Fuse that is starting waits for it before it answers anybody.
  */
@@ -84,7 +84,7 @@ void fuse_quarantine_apply(struct fuse_group *group)
     chassis_list_foreach (link, &group->xds->quarantines) {
         const struct quarantine *q = chassis_list_entry(link, struct quarantine, link);
         if (strcmp(q->group, group->name) == 0) {
-            fuse_view_override(group->view, q->route, entry_of(q));
+            fuse_snapshot_override(group->snapshot, q->route, entry_of(q));
         }
     }
 }
@@ -119,7 +119,7 @@ static void store(struct fuse_xds *xds, const char *group, const char *route,
     to->ops->quarantine(to, group, route, record, on_written, w);
 }
 
-static void encode(const struct fuse_entry *guilty, const struct quarantine *q, const char *proxy,
+static void encode(const struct fuse_entry *rejected, const struct quarantine *q, const char *proxy,
                    const char *words, struct chassis_buf *out)
 {
     int64_t now_ns = fuse_xds_wall_ns(q->xds);
@@ -129,7 +129,7 @@ static void encode(const struct fuse_entry *guilty, const struct quarantine *q, 
     time.nanos = (int32_t)(now_ns % 1000000000);
     message.group = (char *)(uintptr_t)q->group;
     message.route = (char *)(uintptr_t)q->route;
-    message.version = guilty->version;
+    message.version = rejected->version;
     message.instead = q->instead;
     message.proxy = (char *)(uintptr_t)proxy;
     message.text = (char *)(uintptr_t)words;
@@ -137,23 +137,23 @@ static void encode(const struct fuse_entry *guilty, const struct quarantine *q, 
     chassis_encode(&message, out);
 }
 
-/* ---- verdicts ---- */
+/* ---- results ---- */
 
-void fuse_quarantine_add(struct fuse_group *group, const struct fuse_entry *guilty,
+void fuse_quarantine_add(struct fuse_group *group, const struct fuse_entry *rejected,
                          const struct fuse_entry *instead, const char *proxy, const char *words)
 {
     struct fuse_xds *xds = group->xds;
-    struct quarantine *old = find(xds, group->name, guilty->route->name);
+    struct quarantine *old = find(xds, group->name, rejected->route->name);
     if (old != NULL) {
         forget(old);
     }
-    struct quarantine *q = quarantine_new(xds, group->name, guilty->route->name);
-    q->version = guilty->version;
+    struct quarantine *q = quarantine_new(xds, group->name, rejected->route->name);
+    q->version = rejected->version;
     q->instead = instead != NULL ? instead->version : 0;
     if (instead != NULL) {
         fuse_entry_copy(&q->entry, instead);
     }
-    encode(guilty, q, proxy, words, &q->record);
+    encode(rejected, q, proxy, words, &q->record);
     fuse_measure_add(FUSE_MEASURE_QUARANTINED, 1);
     chassis_log_warn(xds->options.log, "a route is kept away from a group: a proxy refuses it",
                      chassis_f_str("group", group->name), chassis_f_str("route", q->route),
@@ -174,7 +174,7 @@ static void release(struct quarantine *q, bool remove)
     }
     if (group != NULL) {
         fuse_group_restore(group, q->route);
-        fuse_judge_capture(group, q->route);
+        fuse_nack_capture(group, q->route);
     }
     forget(q);
 }
@@ -338,11 +338,11 @@ void fuse_xds_quarantine(struct fuse_xds *xds, const char *group_name, const cha
         return;
     }
     if (group != NULL) {
-        fuse_judge_leave(group, route);
-        const struct fuse_past *past = fuse_past_find(group, route);
-        if (instead != 0 && past != NULL && past->accepted.route != NULL &&
-            past->accepted.version == instead) {
-            fuse_entry_copy(&q->entry, &past->accepted);
+        fuse_nack_leave(group, route);
+        const struct fuse_accepted *last = fuse_accepted_find(group, route);
+        if (instead != 0 && last != NULL && last->accepted.route != NULL &&
+            last->accepted.version == instead) {
+            fuse_entry_copy(&q->entry, &last->accepted);
         }
         fuse_group_override(group, route, entry_of(q));
     }

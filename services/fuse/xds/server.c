@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 #include "fuse/xds/state.h"
 
-/* ---- the end of a turn ---- */
+/* ---- the end of a loop iteration ---- */
 
 void fuse_xds_wake(struct fuse_xds *xds)
 {
@@ -35,7 +35,7 @@ static bool settle_all(struct fuse_xds *xds)
     fuse_tree_walk_begin(&walk, &xds->groups);
     for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
         struct fuse_group *group = fuse_tree_entry(node, struct fuse_group, node);
-        moved = fuse_judge_settle(group) || moved;
+        moved = fuse_nack_settle(group) || moved;
     }
     return moved;
 }
@@ -81,7 +81,7 @@ static void on_change(void *data, const struct fuse_change *change)
     for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
         struct fuse_group *group = fuse_tree_entry(node, struct fuse_group, node);
         if (change->service == NULL) {
-            fuse_judge_route(group, change);
+            fuse_nack_route(group, change);
         }
         fuse_group_touch(group, change);
     }
@@ -207,15 +207,15 @@ void fuse_xds_free(struct fuse_xds *xds)
     free_when_idle(xds);
 }
 
-struct fuse_view *fuse_xds_view(struct fuse_xds *xds, const char *group)
+struct fuse_snapshot *fuse_xds_snapshot(struct fuse_xds *xds, const char *group)
 {
     struct fuse_group *found = fuse_group_get(xds, group);
     found->pinned = true;
-    return found->view;
+    return found->snapshot;
 }
 
-struct fuse_view *fuse_xds_find_view(const struct fuse_xds *xds, const char *group)
+struct fuse_snapshot *fuse_xds_find_snapshot(const struct fuse_xds *xds, const char *group)
 {
     struct fuse_group *found = fuse_group_find(xds, group);
-    return found != NULL ? found->view : NULL;
+    return found != NULL ? found->snapshot : NULL;
 }

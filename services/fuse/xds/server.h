@@ -1,7 +1,7 @@
 /* The xDS server without its wires: groups, sessions, acknowledgements, quarantine.
  *
  *   model ──changed──▶ group: touched resources are built again, once ──▶ sessions that asked for them
- *   session ──NACK──▶ judge: which route? ──▶ view override + quarantine record ──▶ group
+ *   session ──NACK──▶ nack.c: which route? ──▶ snapshot override + quarantine record ──▶ group
  *
  * A session is one stream of one proxy. It is given encoded requests and gives encoded responses; rpc.c
  * ties it to a call, tests and the fuzzer talk to it directly.
@@ -9,7 +9,7 @@
  * Invariants: what has not changed is never sent again; at most one response per type is
  * unacknowledged; of changes that came meanwhile only the newest state follows; types go out in the
  * order of enum fuse_type.
- * Threads: the loop role. Ownership: sessions are freed by fuse_xds_close.
+ * Threads: the loop. Ownership: sessions are freed by fuse_xds_close.
  */
 #ifndef FUSE_XDS_SERVER_H
 #define FUSE_XDS_SERVER_H
@@ -31,10 +31,10 @@ struct fuse_xds_options {
     int64_t (*wall_ns)(void *data);
     void *wall_data;
     unsigned proxies_max; /* 0 = 10,000 */
-    /* A view that fuse_xds_view gave away is another now, without a change of the model: a route is kept
+    /* A snapshot that fuse_xds_snapshot gave away is another now, without a change of the model: a route is kept
      * away, or no longer. May be NULL. */
-    void (*view_changed)(void *data, const char *group);
-    void *view_data;
+    void (*snapshot_changed)(void *data, const char *group);
+    void *snapshot_data;
 };
 struct fuse_xds *fuse_xds_new(const struct fuse_xds_options *options);
 /* Sessions must be closed before. */
@@ -49,12 +49,12 @@ void fuse_xds_quarantine(struct fuse_xds *xds, const char *group, const char *ro
 /* Quarantines of a route, for GetRoute; views live until the next change. */
 void fuse_xds_each_quarantine(const struct fuse_xds *xds, const char *route,
                               void (*each)(struct chassis_view record, void *data), void *data);
-/* The view of a node group, for who keeps it (the HAProxy adapter): made if it is not there, lives as
+/* The snapshot of a node group, for who keeps it (the HAProxy adapter): made if it is not there, lives as
  * long as the server. */
-struct fuse_view *fuse_xds_view(struct fuse_xds *xds, const char *group);
-/* The same for a look (Explain): NULL if the group has no proxies, then it is what fuse_view_new
- * makes. Lives until the loop's turn ends. */
-struct fuse_view *fuse_xds_find_view(const struct fuse_xds *xds, const char *group);
+struct fuse_snapshot *fuse_xds_snapshot(struct fuse_xds *xds, const char *group);
+/* The same for a look (Explain): NULL if the group has no proxies, then it is what fuse_snapshot_new
+ * makes. Lives until the loop iteration ends. */
+struct fuse_snapshot *fuse_xds_find_snapshot(const struct fuse_xds *xds, const char *group);
 
 struct fuse_xds_session;
 struct fuse_xds_wire {

@@ -5,7 +5,7 @@
 #include <chassis/message.h>
 
 #include "base/assert.h"
-#include "fuse/xds/resources/quirk.h"
+#include "fuse/xds/resources/workaround.h"
 #include "fuse/xds/state.h"
 
 /* ---- who it is ---- */
@@ -14,8 +14,8 @@ static bool fears_ring_hash(const Envoy__Config__Core__V3__Node *node)
 {
     bool has_version = node->user_agent_version_type_case ==
                        ENVOY__CONFIG__CORE__V3__NODE__USER_AGENT_VERSION_TYPE_USER_AGENT_VERSION;
-    return fuse_quirk_fears_ring_hash(node->user_agent_name,
-                                      has_version ? node->user_agent_version : "");
+    return fuse_workaround_fears_ring_hash(node->user_agent_name,
+                                           has_version ? node->user_agent_version : "");
 }
 
 static char *user_agent_of(const Envoy__Config__Core__V3__Node *node)
@@ -92,9 +92,9 @@ int fuse_session_request(struct fuse_xds_session *session, struct chassis_view e
     return rc;
 }
 
-struct fuse_feed *fuse_session_feed(struct fuse_xds_session *session,
-                                    const Envoy__Config__Core__V3__Node *node, const char *type_url,
-                                    struct chassis_error *err)
+struct fuse_subscription *fuse_session_subscription(struct fuse_xds_session *session,
+                                                    const Envoy__Config__Core__V3__Node *node,
+                                                    const char *type_url, struct chassis_error *err)
 {
     if (identify(session, node, err) != 0) {
         return NULL;
@@ -119,38 +119,38 @@ struct fuse_feed *fuse_session_feed(struct fuse_xds_session *session,
                           chassis_f_str("type", type_url));
         return NULL;
     }
-    if (session->feeds[type] == NULL) {
-        session->feeds[type] = fuse_feed_new(session, type);
+    if (session->subs[type] == NULL) {
+        session->subs[type] = fuse_subscription_new(session, type);
         if (type == FUSE_SECRET && !session->private_stream) {
             chassis_log_warn(session->xds->options.log,
                              "secrets are not sent over a stream that others can read: use TLS",
                              chassis_f_str("proxy", session->proxy.id));
         }
     }
-    return session->feeds[type];
+    return session->subs[type];
 }
 
-bool fuse_session_nonce_is_latest(const struct fuse_feed *feed, const char *nonce)
+bool fuse_session_nonce_is_latest(const struct fuse_subscription *sub, const char *nonce)
 {
     char latest[FUSE_NONCE_MAX];
-    if (feed->nonce == 0) {
+    if (sub->nonce == 0) {
         return false;
     }
-    fuse_feed_nonce(feed, feed->nonce, latest);
+    fuse_subscription_nonce(sub, sub->nonce, latest);
     return strcmp(latest, nonce) == 0;
 }
 
-bool fuse_feed_is_star(const struct fuse_feed *feed, const char *name)
+bool fuse_subscription_is_star(const struct fuse_subscription *sub, const char *name)
 {
-    return fuse_type_has_wildcard(feed->type) && strcmp(name, "*") == 0;
+    return fuse_type_has_wildcard(sub->type) && strcmp(name, "*") == 0;
 }
 
-void fuse_feed_answered(struct fuse_feed *feed, const Google__Rpc__Status *error)
+void fuse_subscription_answered(struct fuse_subscription *sub, const Google__Rpc__Status *error)
 {
     if (error != NULL) {
-        fuse_feed_refused(feed, error->message);
+        fuse_subscription_refused(sub, error->message);
     } else {
-        fuse_feed_accepted(feed);
+        fuse_subscription_accepted(sub);
     }
 }
 
@@ -203,10 +203,10 @@ void fuse_xds_close(struct fuse_xds_session *session)
     chassis_list_remove(&session->link);
     chassis_list_remove(&session->pushing);
     for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
-        struct fuse_feed *feed = session->feeds[type];
-        session->feeds[type] = NULL;
-        if (feed != NULL) {
-            fuse_feed_free(feed);
+        struct fuse_subscription *sub = session->subs[type];
+        session->subs[type] = NULL;
+        if (sub != NULL) {
+            fuse_subscription_free(sub);
         }
     }
     CHASSIS_ASSERT(session->bytes == 0);

@@ -1,6 +1,6 @@
 /* The server itself, for the files of this folder.
  *
- * Threads: the loop role.
+ * Threads: the loop.
  */
 #ifndef FUSE_XDS_STATE_H
 #define FUSE_XDS_STATE_H
@@ -9,8 +9,8 @@
 
 enum {
     FUSE_PROXIES_MAX = 10000,
-    FUSE_TRIAL_MS = 10000,           /* an oracle that says nothing for so long is none */
-    FUSE_SUBS_BYTES_MAX = 512 << 20, /* of all sessions' subscriptions */
+    FUSE_TRIAL_MS = 10000,            /* a test proxy that says nothing for so long is none */
+    FUSE_ITEMS_BYTES_MAX = 512 << 20, /* of all sessions' subscriptions */
 };
 
 struct fuse_xds {
@@ -25,8 +25,8 @@ struct fuse_xds {
     struct chassis_task flush;
     unsigned n_sessions, n_fetching;
     uint64_t serial;   /* of sessions */
-    uint64_t sequence; /* counts changes of model and views */
-    size_t bytes;      /* of subs */
+    uint64_t sequence; /* counts changes of model and snapshots */
+    size_t bytes;      /* of items */
     bool ready, ready_wanted, flushing, closing;
 };
 
@@ -38,7 +38,7 @@ static inline uint64_t fuse_xds_now_ns(const struct fuse_xds *xds)
 {
     return chassis_now_ns(xds->options.loop);
 }
-/* Look after everything at the end of the turn. */
+/* Look after everything at the end of the loop iteration. */
 void fuse_xds_wake(struct fuse_xds *xds);
 /* Readiness may have waited for this. */
 void fuse_xds_fetched(struct fuse_xds *xds);

@@ -24,11 +24,11 @@ static char *text(struct chassis_arena *arena, const char *words)
     return copy != NULL ? copy : (char *)(uintptr_t) "";
 }
 
-static char *version(struct chassis_arena *arena, const struct fuse_feed *feed,
+static char *version(struct chassis_arena *arena, const struct fuse_subscription *sub,
                      const struct fuse_state *state, bool any)
 {
     char made[FUSE_VERSION_MAX + 16] = "";
-    if (any && feed->session->protocol == &fuse_delta) {
+    if (any && sub->session->protocol == &fuse_delta) {
         snprintf(made, sizeof made, "%llu", (unsigned long long)state->revision);
     } else if (any) {
         fuse_state_text(state, made);
@@ -36,25 +36,25 @@ static char *version(struct chassis_arena *arena, const struct fuse_feed *feed,
     return text(arena, made);
 }
 
-static Draft__Routing__V1__ProxyResources *describe_feed(const struct fuse_feed *feed,
-                                                         struct chassis_arena *arena)
+static Draft__Routing__V1__ProxyResources *
+describe_subscription(const struct fuse_subscription *sub, struct chassis_arena *arena)
 {
     Draft__Routing__V1__ProxyResources *out = chassis_arena_alloc(arena, sizeof *out);
     if (out == NULL) {
         return NULL;
     }
     draft__routing__v1__proxy_resources__init(out);
-    out->type = text(arena, strchr(fuse_type_urls[feed->type], '/') + 1);
-    out->subscribed = feed->n_named;
-    out->wildcard = feed->wildcard;
-    out->sent_version = version(arena, feed, &feed->sent, feed->nonce != 0);
-    out->acked_version = version(arena, feed, &feed->accepted, feed->accepted_time_ns != 0);
-    out->sent_time = timestamp(feed->sent_time_ns, arena);
-    out->acked_time = timestamp(feed->accepted_time_ns, arena);
-    out->ack_lag_us = feed->lag_us;
-    out->nacks = feed->nacks;
-    out->last_nack = text(arena, feed->words);
-    out->last_nack_time = timestamp(feed->refused_time_ns, arena);
+    out->type = text(arena, strchr(fuse_type_urls[sub->type], '/') + 1);
+    out->subscribed = sub->n_named;
+    out->wildcard = sub->wildcard;
+    out->sent_version = version(arena, sub, &sub->sent, sub->nonce != 0);
+    out->acked_version = version(arena, sub, &sub->accepted, sub->accepted_time_ns != 0);
+    out->sent_time = timestamp(sub->sent_time_ns, arena);
+    out->acked_time = timestamp(sub->accepted_time_ns, arena);
+    out->ack_lag_us = sub->lag_us;
+    out->nacks = sub->nacks;
+    out->last_nack = text(arena, sub->words);
+    out->last_nack_time = timestamp(sub->refused_time_ns, arena);
     return out;
 }
 
@@ -64,7 +64,8 @@ static bool settled(struct fuse_proxy *proxy)
         chassis_container_of(proxy, struct fuse_xds_session, proxy);
     bool done = session->waiting.len == 0 && !fuse_group_is_stale(session->group);
     for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
-        done = done && (session->feeds[type] == NULL || fuse_feed_is_settled(session->feeds[type]));
+        done = done &&
+               (session->subs[type] == NULL || fuse_subscription_is_settled(session->subs[type]));
     }
     return done;
 }
@@ -83,12 +84,13 @@ static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
     out->in_sync = settled(proxy);
     out->resources = chassis_arena_alloc(arena, FUSE_N_TYPES * sizeof *out->resources);
     for (unsigned type = 0; type < FUSE_N_TYPES && out->resources != NULL; type++) {
-        if (session->feeds[type] != NULL) {
-            Draft__Routing__V1__ProxyResources *feed = describe_feed(session->feeds[type], arena);
-            if (feed != NULL) {
-                out->resources[out->n_resources++] = feed;
+        if (session->subs[type] != NULL) {
+            Draft__Routing__V1__ProxyResources *sub =
+                describe_subscription(session->subs[type], arena);
+            if (sub != NULL) {
+                out->resources[out->n_resources++] = sub;
             }
-            out->in_sync = out->in_sync && chassis_list_empty(&session->feeds[type]->refused);
+            out->in_sync = out->in_sync && chassis_list_empty(&session->subs[type]->refused);
         }
     }
 }

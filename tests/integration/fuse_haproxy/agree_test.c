@@ -14,7 +14,7 @@ enum { ROUTES = 70, REQUESTS = 700 };
 struct stage {
     char dir[256];
     struct fuse_model *model;
-    struct fuse_view *view;
+    struct fuse_snapshot *snapshot;
     struct fuse_socket_listener listener;
     struct fuse_statics statics;
     struct fuse_plan *plan;
@@ -69,7 +69,7 @@ static void stage_begin(struct stage *s, const char *group)
     snprintf(s->dir, sizeof s->dir, "/tmp/fuse-haproxy-XXXXXX"); /* sockets have short paths */
     assert_non_null(mkdtemp(s->dir));
     s->model = fuse_model_new();
-    s->view = fuse_view_new(s->model, group);
+    s->snapshot = fuse_snapshot_new(s->model, group);
     s->listener = (struct fuse_socket_listener){
         .name = "default", .address = "127.0.0.1", .port = lab_free_port()};
     s->statics = (struct fuse_statics){.listeners = &s->listener, .n_listeners = 1};
@@ -80,7 +80,7 @@ static void stage_render(struct stage *s)
 {
     struct chassis_error err = {0};
     struct fuse_plan_options options = {
-        .view = s->view, .statics = &s->statics, .directory = s->dir};
+        .snapshot = s->snapshot, .statics = &s->statics, .directory = s->dir};
     int rc = fuse_plan_new(&options, &s->plan, &err);
     if (rc != 0) {
         fail_msg("%s", err.text);
@@ -117,7 +117,7 @@ static void stage_end(struct stage *s)
     }
     lab_client_close(&s->client);
     fuse_plan_free(s->plan);
-    fuse_view_free(s->view);
+    fuse_snapshot_free(s->snapshot);
     fuse_model_free(s->model);
     test_rmtree(s->dir);
 }
@@ -126,7 +126,7 @@ static void compare(struct stage *s, const struct random_request *r)
 {
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
-    const struct fuse_entry *winner = fuse_decide(s->view, "default", &r->request);
+    const struct fuse_entry *winner = fuse_decide(s->snapshot, "default", &r->request);
     int server = winner != NULL ? atoi(winner->route->name + strlen("route-")) : -1;
     const char *path = winner != NULL ? fuse_rewrite(winner->route, r->path, &arena) : "";
     struct lab_answer a;
@@ -163,7 +163,7 @@ static void haproxy_does_what_explain_says(void **state)
             struct random_request r;
             random_request(&prng, &r);
             compare(&s, &r);
-            matched += fuse_decide(s.view, "default", &r.request) != NULL;
+            matched += fuse_decide(s.snapshot, "default", &r.request) != NULL;
         }
         stage_end(&s);
     }
@@ -244,7 +244,7 @@ static void routes_may_have_all_the_conditions_that_are_allowed(void **state)
     for (unsigned i = 0; i < 500; i++) {
         long_request(&prng, &r);
         compare(&s, &r);
-        const struct fuse_entry *winner = fuse_decide(s.view, "default", &r.request);
+        const struct fuse_entry *winner = fuse_decide(s.snapshot, "default", &r.request);
         winners |= winner != NULL ? 1u << atoi(winner->route->name + strlen("route-")) : 0;
     }
     assert_int_equal(winners & 0x3f, 0x3e); /* the regular expression comes last */

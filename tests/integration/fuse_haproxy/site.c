@@ -82,7 +82,7 @@ void site_begin_at(struct site *s, unsigned n_servers, const char *dir, uint16_t
     assert_int_equal(chassis_loop_start("loop", &s->loop, NULL), 0);
     assert_int_equal(chassis_os_pool_start("worker", 2, 100, &s->pool), 0);
     s->model = fuse_model_new();
-    s->view = fuse_view_new(s->model, "");
+    s->snapshot = fuse_snapshot_new(s->model, "");
     struct fuse_model_listener listener = {on_model_changed, s};
     fuse_model_listen(s->model, &listener);
     s->listener =
@@ -97,7 +97,7 @@ static void do_open(struct site *s, void *data)
 {
     struct chassis_error err = {0};
     struct fuse_haproxy_options options = {
-        .view = s->view,
+        .snapshot = s->snapshot,
         .statics = &s->statics,
         .proxies = &s->proxies,
         .loop = s->loop,
@@ -157,7 +157,7 @@ void site_end(struct site *s)
     on_loop(s, do_fini, NULL);
     chassis_os_pool_stop(s->pool);
     chassis_loop_stop(s->loop);
-    fuse_view_free(s->view);
+    fuse_snapshot_free(s->snapshot);
     fuse_model_free(s->model);
     if (s->servers != NULL) {
         lab_servers_stop(s->servers);

@@ -14,7 +14,7 @@ struct site {
     struct chassis_loop *loop;
     struct chassis_pool *pool;
     struct fuse_model *model;
-    struct fuse_view *view;
+    struct fuse_snapshot *snapshot;
     struct fuse_proxies proxies;
     struct fuse_socket_listener listener;
     struct fuse_statics statics;

@@ -1,3 +1,3 @@
-if(TARGET fuse_xds_views)
-    chassis_test(NAME fuse_xds KIND integration SOURCES xds_test.c LIBS fuse_xds_views chassis_loop)
+if(TARGET fuse_xds_rpc)
+    chassis_test(NAME fuse_xds KIND integration SOURCES xds_test.c LIBS fuse_xds_rpc chassis_loop)
 endif()

@@ -149,7 +149,7 @@ static void ref_rank(const struct fuse_entry *e, char out[256])
 }
 
 struct ref_world {
-    struct fuse_entry seen[ROUTES]; /* what the view should have */
+    struct fuse_entry seen[ROUTES]; /* what the snapshot should have */
     unsigned n;
 };
 
@@ -181,9 +181,9 @@ static const struct fuse_entry *ref_decide(const struct ref_world *w, const char
     return best;
 }
 
-/* Routes in the model, some of them replaced in the view, and what should be seen of it. */
-static void make(struct chassis_prng *prng, struct fuse_model *model, struct fuse_view *view,
-                 struct ref_world *w)
+/* Routes in the model, some of them replaced in the snapshot, and what should be seen of it. */
+static void make(struct chassis_prng *prng, struct fuse_model *model,
+                 struct fuse_snapshot *snapshot, struct ref_world *w)
 {
     char name[16];
     w->n = 0;
@@ -199,7 +199,7 @@ static void make(struct chassis_prng *prng, struct fuse_model *model, struct fus
                                .actor = ""};
         fuse_model_put_route(model, r, e.version, e.created_version, 0, "");
         if (chassis_prng_chance(prng, 0.1)) {
-            fuse_view_override(view, name, NULL);
+            fuse_snapshot_override(snapshot, name, NULL);
             fuse_route_unref(r);
             continue;
         }
@@ -207,7 +207,7 @@ static void make(struct chassis_prng *prng, struct fuse_model *model, struct fus
             fuse_route_unref(r);
             e.route = random_route(prng, name);
             e.version = 1;
-            fuse_view_override(view, name, &e);
+            fuse_snapshot_override(snapshot, name, &e);
         }
         w->seen[w->n++] = e;
     }
@@ -223,12 +223,12 @@ static void a_decision_is_what_looking_at_all_routes_gives(void **state)
         struct random_request r;
         chassis_prng_init(&prng, seed);
         struct fuse_model *model = fuse_model_new();
-        struct fuse_view *view = fuse_view_new(model, "g1");
-        make(&prng, model, view, &w);
+        struct fuse_snapshot *snapshot = fuse_snapshot_new(model, "g1");
+        make(&prng, model, snapshot, &w);
         for (unsigned i = 0; i < REQUESTS; i++) {
             random_request(&prng, &r);
             const struct fuse_entry *expected = ref_decide(&w, "g1", "l1", &r.request);
-            const struct fuse_entry *got = fuse_decide(view, "l1", &r.request);
+            const struct fuse_entry *got = fuse_decide(snapshot, "l1", &r.request);
             if ((expected == NULL) != (got == NULL) ||
                 (got != NULL && (got->version != expected->version ||
                                  strcmp(got->route->name, expected->route->name) != 0))) {
@@ -241,7 +241,7 @@ static void a_decision_is_what_looking_at_all_routes_gives(void **state)
         for (unsigned i = 0; i < w.n; i++) {
             fuse_route_unref(w.seen[i].route);
         }
-        fuse_view_free(view);
+        fuse_snapshot_free(snapshot);
         fuse_model_free(model);
     }
     assert_true(found > SEEDS * REQUESTS / 10); /* else the alphabets are wrong */
@@ -257,16 +257,16 @@ static void an_explanation_names_the_same_winner_and_every_route_once(void **sta
         struct random_request r;
         chassis_prng_init(&prng, seed);
         struct fuse_model *model = fuse_model_new();
-        struct fuse_view *view = fuse_view_new(model, "g2");
-        make(&prng, model, view, &w);
+        struct fuse_snapshot *snapshot = fuse_snapshot_new(model, "g2");
+        make(&prng, model, snapshot, &w);
         for (unsigned i = 0; i < 50; i++) {
             struct chassis_arena arena;
             struct fuse_decision d;
             unsigned wins = 0;
             random_request(&prng, &r);
             chassis_arena_init(&arena, NULL, 0, 0);
-            fuse_decide_explain(view, "l2", &r.request, &arena, &d);
-            assert_ptr_equal(d.winner, fuse_decide(view, "l2", &r.request));
+            fuse_decide_explain(snapshot, "l2", &r.request, &arena, &d);
+            assert_ptr_equal(d.winner, fuse_decide(snapshot, "l2", &r.request));
             for (unsigned j = 0; j < d.n_verdicts; j++) {
                 wins += d.verdicts[j].outcome == FUSE_WINS;
                 assert_true((d.verdicts[j].outcome == FUSE_WINS) ==
@@ -282,25 +282,25 @@ static void an_explanation_names_the_same_winner_and_every_route_once(void **sta
         for (unsigned i = 0; i < w.n; i++) {
             fuse_route_unref(w.seen[i].route);
         }
-        fuse_view_free(view);
+        fuse_snapshot_free(snapshot);
         fuse_model_free(model);
     }
 }
 
 struct ref_hosts {
     const struct ref_world *w;
-    const struct fuse_view *view;
+    const struct fuse_snapshot *snapshot;
     unsigned n_routes;
     char last[64];
 };
 
-/* One host of the view: its routes are those of the records, in rank. */
+/* One host of the snapshot: its routes are those of the records, in rank. */
 static bool check_host(const char *host, void *data)
 {
     struct ref_hosts *h = data;
     const struct fuse_entry *entries[ROUTES];
     char last[256] = "", rank[256];
-    unsigned n = fuse_view_vhost(h->view, host, "l1", entries, ROUTES), expected = 0;
+    unsigned n = fuse_snapshot_vhost(h->snapshot, host, "l1", entries, ROUTES), expected = 0;
     assert_true(strcmp(h->last, host) < 0);
     snprintf(h->last, sizeof h->last, "%s", host);
     for (unsigned i = 0; i < h->w->n; i++) {
@@ -314,13 +314,13 @@ static bool check_host(const char *host, void *data)
         ref_rank(entries[i], rank);
         assert_true(strcmp(last, rank) < 0);
         strcpy(last, rank);
-        assert_ptr_equal(fuse_view_route(h->view, entries[i]->route->name), entries[i]);
+        assert_ptr_equal(fuse_snapshot_route(h->snapshot, entries[i]->route->name), entries[i]);
     }
     h->n_routes += n;
     return true;
 }
 
-static void a_view_lists_every_host_and_route_it_has(void **state)
+static void a_snapshot_lists_every_host_and_route_it_has(void **state)
 {
     (void)state;
     for (unsigned seed = 1; seed <= SEEDS; seed++) {
@@ -328,11 +328,11 @@ static void a_view_lists_every_host_and_route_it_has(void **state)
         struct ref_world w;
         chassis_prng_init(&prng, seed);
         struct fuse_model *model = fuse_model_new();
-        struct fuse_view *view = fuse_view_new(model, "g1");
-        make(&prng, model, view, &w);
-        struct ref_hosts h = {.w = &w, .view = view};
+        struct fuse_snapshot *snapshot = fuse_snapshot_new(model, "g1");
+        make(&prng, model, snapshot, &w);
+        struct ref_hosts h = {.w = &w, .snapshot = snapshot};
         unsigned expected = 0;
-        fuse_view_each_host(view, "l1", check_host, &h);
+        fuse_snapshot_each_host(snapshot, "l1", check_host, &h);
         for (unsigned i = 0; i < w.n; i++) {
             const struct fuse_route *r = w.seen[i].route;
             expected += ref_listed(r->groups, r->n_groups, "g1") &&
@@ -340,7 +340,7 @@ static void a_view_lists_every_host_and_route_it_has(void **state)
             fuse_route_unref(r);
         }
         assert_int_equal(h.n_routes, expected);
-        fuse_view_free(view);
+        fuse_snapshot_free(snapshot);
         fuse_model_free(model);
     }
 }
@@ -385,7 +385,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_decision_is_what_looking_at_all_routes_gives),
         cmocka_unit_test(an_explanation_names_the_same_winner_and_every_route_once),
-        cmocka_unit_test(a_view_lists_every_host_and_route_it_has),
+        cmocka_unit_test(a_snapshot_lists_every_host_and_route_it_has),
         cmocka_unit_test(the_order_is_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

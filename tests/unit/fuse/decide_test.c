@@ -7,7 +7,7 @@
 
 struct world {
     struct fuse_model *model;
-    struct fuse_view *view;
+    struct fuse_snapshot *snapshot;
     struct chassis_arena arena;
     struct fuse_decision decision;
 };
@@ -16,7 +16,7 @@ static int setup(void **state)
 {
     struct world *w = calloc(1, sizeof *w);
     w->model = fuse_model_new();
-    w->view = fuse_view_new(w->model, "edge");
+    w->snapshot = fuse_snapshot_new(w->model, "edge");
     chassis_arena_init(&w->arena, NULL, 0, 0);
     *state = w;
     return 0;
@@ -26,7 +26,7 @@ static int teardown(void **state)
 {
     struct world *w = *state;
     chassis_arena_fini(&w->arena);
-    fuse_view_free(w->view);
+    fuse_snapshot_free(w->snapshot);
     fuse_model_free(w->model);
     free(w);
     return 0;
@@ -47,8 +47,8 @@ static const char *ask(struct world *w, const char *method, const char *host, co
         *colon = '\0';
         parsed[request.n_headers++] = (struct fuse_header){line, colon + 2};
     }
-    const struct fuse_entry *entry = fuse_decide(w->view, "default", &request);
-    fuse_decide_explain(w->view, "default", &request, &w->arena, &w->decision);
+    const struct fuse_entry *entry = fuse_decide(w->snapshot, "default", &request);
+    fuse_decide_explain(w->snapshot, "default", &request, &w->arena, &w->decision);
     assert_ptr_equal(entry, w->decision.winner);
     return entry != NULL ? entry->route->name : "-";
 }
@@ -170,7 +170,7 @@ static void every_route_of_the_host_has_its_reason(void **state)
     fixture_put(w->model, 7, route(.name = "all", .service = "s"));
     fixture_put(w->model, 8, route(.name = "elsewhere", .host = "i", .service = "s"));
     fixture_put(w->model, 9, route(.name = "quarantined", .host = "h", .service = "s"));
-    fuse_view_override(w->view, "quarantined", NULL);
+    fuse_snapshot_override(w->snapshot, "quarantined", NULL);
     assert_string_equal(ask(w, "GET", "h", "/api/x", ""), "api");
     static const char *const lines[] = {
         "high no match: path '/api/x' does not begin with '/b'",
@@ -292,7 +292,7 @@ static void a_bounded_arena_cuts_the_explanation_only(void **state)
     for (size_t limit = 16; limit < 25000; limit += 8000) {
         struct chassis_arena small;
         chassis_arena_init(&small, NULL, 0, limit);
-        fuse_decide_explain(w->view, NULL, &request, &small, &w->decision);
+        fuse_decide_explain(w->snapshot, NULL, &request, &small, &w->decision);
         assert_non_null(w->decision.winner);
         chassis_arena_fini(&small);
     }

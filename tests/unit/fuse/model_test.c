@@ -1,9 +1,9 @@
-/* The model and the view: what is there after changes, and what listeners were told. */
+/* The model and the snapshot: what is there after changes, and what listeners were told. */
 #include "test.h"
 
 #include "fuse/control_plane/model.h"
 #include "fuse/control_plane/order.h"
-#include "fuse/control_plane/view.h"
+#include "fuse/control_plane/snapshot.h"
 
 #include "fixture.h"
 
@@ -200,11 +200,11 @@ static void a_list_of_a_restored_blueprint_is_the_truth(void **state)
     fuse_model_free(m);
 }
 
-static const char *seen(const struct fuse_view *v, const char *host, const char *listener,
+static const char *seen(const struct fuse_snapshot *v, const char *host, const char *listener,
                         char out[256])
 {
     const struct fuse_entry *entries[16];
-    unsigned n = fuse_view_vhost(v, host, listener, entries, 16);
+    unsigned n = fuse_snapshot_vhost(v, host, listener, entries, 16);
     out[0] = '\0';
     for (unsigned i = 0; i < n; i++) {
         snprintf(out + strlen(out), 256 - strlen(out), "%s@%d ", entries[i]->route->name,
@@ -219,10 +219,10 @@ static bool add_host(const char *host, void *data)
     return true;
 }
 
-static const char *hosts(const struct fuse_view *v, const char *listener, char out[256])
+static const char *hosts(const struct fuse_snapshot *v, const char *listener, char out[256])
 {
     out[0] = '\0';
-    fuse_view_each_host(v, listener, add_host, out);
+    fuse_snapshot_each_host(v, listener, add_host, out);
     return out;
 }
 
@@ -234,18 +234,18 @@ static void a_group_sees_its_own_routes(void **state)
     fixture_put(m, 1, route(.name = "all", .host = "h", .service = "s"));
     fixture_put(m, 2, route(.name = "edge", .host = "h", .group = "edge", .service = "s"));
     fixture_put(m, 3, route(.name = "admin", .host = "i", .listener = "admin", .service = "s"));
-    struct fuse_view *edge = fuse_view_new(m, "edge"), *core = fuse_view_new(m, "core");
+    struct fuse_snapshot *edge = fuse_snapshot_new(m, "edge"), *core = fuse_snapshot_new(m, "core");
     assert_string_equal(seen(edge, "h", "default", text), "all@1 edge@2 ");
     assert_string_equal(seen(core, "h", "default", text), "all@1 ");
     assert_string_equal(seen(core, "i", NULL, text), "admin@3 ");
     assert_string_equal(hosts(core, NULL, text), "h i ");
     assert_string_equal(hosts(core, "default", text), "h ");
     assert_string_equal(hosts(core, "admin", text), "h i ");
-    assert_non_null(fuse_view_route(edge, "edge"));
-    assert_null(fuse_view_route(core, "edge"));
-    assert_int_equal(fuse_view_vhost(edge, "h", NULL, NULL, 0), 2);
-    fuse_view_free(edge);
-    fuse_view_free(core);
+    assert_non_null(fuse_snapshot_route(edge, "edge"));
+    assert_null(fuse_snapshot_route(core, "edge"));
+    assert_int_equal(fuse_snapshot_vhost(edge, "h", NULL, NULL, 0), 2);
+    fuse_snapshot_free(edge);
+    fuse_snapshot_free(core);
     fuse_model_free(m);
 }
 
@@ -257,23 +257,23 @@ static void a_quarantined_route_is_replaced_in_its_group_only(void **state)
     fixture_put(m, 1, route(.name = "a", .host = "old", .path = "/a", .service = "s"));
     fixture_put(m, 2, route(.name = "b", .host = "old", .path = "/b", .service = "s"));
     fixture_put(m, 3, route(.name = "z", .host = "zoo", .service = "s"));
-    struct fuse_view *v = fuse_view_new(m, "g"), *other = fuse_view_new(m, "other");
-    fuse_view_override(v, "a", fuse_model_route(m, "a"));
+    struct fuse_snapshot *v = fuse_snapshot_new(m, "g"), *other = fuse_snapshot_new(m, "other");
+    fuse_snapshot_override(v, "a", fuse_model_route(m, "a"));
     fixture_put(m, 4, route(.name = "a", .host = "new", .path = "/a", .service = "s"));
     assert_string_equal(seen(v, "old", NULL, text), "a@1 b@2 ");
     assert_string_equal(seen(v, "new", NULL, text), "");
     assert_string_equal(hosts(v, NULL, text), "old zoo ");
     assert_string_equal(hosts(other, NULL, text), "new old zoo ");
-    assert_int_equal(fuse_view_route(v, "a")->version, 1);
-    assert_int_equal(fuse_view_route(other, "a")->version, 4);
+    assert_int_equal(fuse_snapshot_route(v, "a")->version, 1);
+    assert_int_equal(fuse_snapshot_route(other, "a")->version, 4);
     fuse_model_delete_route(m, "b", 5);
     assert_string_equal(hosts(v, NULL, text), "old zoo "); /* only the replacement is left there */
-    fuse_view_override(v, "a", fuse_view_replacement(v, "a"));
-    assert_int_equal(fuse_view_route(v, "a")->version, 1);
-    fuse_view_override(v, "z", NULL);
-    assert_null(fuse_view_route(v, "z"));
+    fuse_snapshot_override(v, "a", fuse_snapshot_replacement(v, "a"));
+    assert_int_equal(fuse_snapshot_route(v, "a")->version, 1);
+    fuse_snapshot_override(v, "z", NULL);
+    assert_null(fuse_snapshot_route(v, "z"));
     assert_string_equal(hosts(v, NULL, text), "old ");
-    assert_true(fuse_view_is_overridden(v, "z"));
+    assert_true(fuse_snapshot_is_overridden(v, "z"));
     fixture_put(m, 6, route(.name = "zz", .host = "zoo", .service = "s"));
     fuse_model_delete_route(m, "z", 7);
     assert_string_equal(hosts(v, NULL, text), "old zoo ");
@@ -281,14 +281,14 @@ static void a_quarantined_route_is_replaced_in_its_group_only(void **state)
     assert_string_equal(hosts(v, NULL, text), "old "); /* behind every host of the model */
     fuse_model_delete_route(m, "a", 9);
     assert_string_equal(hosts(v, NULL, text), "");
-    assert_null(fuse_view_route(v, "a"));
-    assert_int_equal(fuse_view_replacement(v, "a")->version, 1);
-    assert_true(fuse_view_release(v, "z"));
-    assert_false(fuse_view_release(v, "z"));
+    assert_null(fuse_snapshot_route(v, "a"));
+    assert_int_equal(fuse_snapshot_replacement(v, "a")->version, 1);
+    assert_true(fuse_snapshot_release(v, "z"));
+    assert_false(fuse_snapshot_release(v, "z"));
     fixture_put(m, 10, route(.name = "z", .host = "zoo", .service = "s"));
     assert_string_equal(hosts(v, NULL, text), "zoo ");
-    fuse_view_free(v);
-    fuse_view_free(other);
+    fuse_snapshot_free(v);
+    fuse_snapshot_free(other);
     fuse_model_free(m);
 }
 

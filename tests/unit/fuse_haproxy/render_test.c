@@ -11,7 +11,7 @@
 
 struct stage {
     struct fuse_model *model;
-    struct fuse_view *view;
+    struct fuse_snapshot *snapshot;
     struct fuse_socket_listener listeners[3];
     struct fuse_secret_files secret;
     struct fuse_statics statics;
@@ -21,7 +21,7 @@ static int setup(void **state)
 {
     struct stage *s = calloc(1, sizeof *s);
     s->model = fuse_model_new();
-    s->view = fuse_view_new(s->model, "edge");
+    s->snapshot = fuse_snapshot_new(s->model, "edge");
     s->listeners[0] =
         (struct fuse_socket_listener){.name = "default", .address = "127.0.0.1", .port = 18000};
     s->statics = (struct fuse_statics){
@@ -32,7 +32,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct stage *s = *state;
-    fuse_view_free(s->view);
+    fuse_snapshot_free(s->snapshot);
     fuse_model_free(s->model);
     free(s);
     return 0;
@@ -42,7 +42,7 @@ static struct fuse_plan *render(struct stage *s)
 {
     struct fuse_plan *plan = NULL;
     struct fuse_plan_options options = {
-        .view = s->view, .statics = &s->statics, .directory = "/run/fuse/haproxy"};
+        .snapshot = s->snapshot, .statics = &s->statics, .directory = "/run/fuse/haproxy"};
     assert_int_equal(fuse_plan_new(&options, &plan, NULL), 0);
     return plan;
 }
@@ -280,8 +280,10 @@ static void connections_are_limited_whatever_the_machine_allows(void **state)
 {
     struct stage *s = *state;
     struct fuse_plan *plan = NULL;
-    struct fuse_plan_options options = {
-        .view = s->view, .statics = &s->statics, .directory = "/run", .max_connections = 1000};
+    struct fuse_plan_options options = {.snapshot = s->snapshot,
+                                        .statics = &s->statics,
+                                        .directory = "/run",
+                                        .max_connections = 1000};
     assert_int_equal(fuse_plan_new(&options, &plan, NULL), 0);
     assert_non_null(strstr(text_of(plan), "\n    fd-hard-limit 2200\n"));
     fuse_plan_free(plan);
@@ -309,7 +311,7 @@ static void ten_thousand_routes_need_no_rule_and_share_their_pools(void **state)
                       (double)(to.tv_nsec - from.tv_nsec) / 1e6,
                   plan->config.len);
     assert_int_equal(plan->n_routes, 10000);
-    assert_int_equal(plan->pools.n, 50);
+    assert_int_equal(plan->backends.n, 50);
     assert_null(strstr(text_of(plan), "-m str !"));
     fuse_plan_free(plan);
 }

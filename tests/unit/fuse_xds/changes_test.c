@@ -1,4 +1,4 @@
-/* What a change touches, what a wildcard means, who may be guilty, and versions. */
+/* What a change touches, what a wildcard means, the candidates, and versions. */
 #include "world.h"
 
 /* ---- types and versions ---- */
@@ -311,7 +311,7 @@ static void who_may_be_guilty_of_a_refused_resource(void **state)
     assert_guilty(w, FUSE_ENDPOINTS, "echo", "a b c d");
     assert_guilty(w, FUSE_LISTENER, "listener/default", "");
     assert_guilty(w, FUSE_SECRET, "front", "");
-    fuse_view_override(w->view, "a", NULL);
+    fuse_snapshot_override(w->snapshot, "a", NULL);
     assert_guilty(w, FUSE_ROUTES, "listener/default", "c d");
     assert_guilty(w, FUSE_CLUSTER, "echo", "b c");
 }

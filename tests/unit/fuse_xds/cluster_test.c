@@ -1,5 +1,5 @@
 /* What a proxy is told about the places behind targets: clusters, endpoints, secrets. */
-#include "fuse/xds/resources/quirk.h"
+#include "fuse/xds/resources/workaround.h"
 #include "world.h"
 
 #define EDS "'edsClusterConfig':{'edsConfig':{'ads':{},'resourceApiVersion':'V3'}"
@@ -103,20 +103,20 @@ static void clients_that_cannot_survive_ring_hash_get_round_robin(void **state)
 {
     struct world *w = *state;
     assert_true(
-        fuse_quirk_fears_ring_hash("gRPC C-core linux Python", "C-core 29.0.0 Python 1.51.1"));
-    assert_true(fuse_quirk_fears_ring_hash("gRPC C-core linux", ""));
-    assert_false(fuse_quirk_fears_ring_hash("gRPC C-core linux", "C-core 30.1.0"));
-    assert_false(fuse_quirk_fears_ring_hash("gRPC Node Pure JS", "1.14.1"));
-    assert_false(fuse_quirk_fears_ring_hash("envoy", ""));
+        fuse_workaround_fears_ring_hash("gRPC C-core linux Python", "C-core 29.0.0 Python 1.51.1"));
+    assert_true(fuse_workaround_fears_ring_hash("gRPC C-core linux", ""));
+    assert_false(fuse_workaround_fears_ring_hash("gRPC C-core linux", "C-core 30.1.0"));
+    assert_false(fuse_workaround_fears_ring_hash("gRPC Node Pure JS", "1.14.1"));
+    assert_false(fuse_workaround_fears_ring_hash("envoy", ""));
     struct fuse_route route = {.name = "r", .hash_kind = FUSE_HASH_SOURCE_ADDRESS};
     struct chassis_buf without = {0};
     world_route(w, 41, &route);
-    fuse_quirk_drop_ring_hash(world_bytes(w, FUSE_CLUSTER, "route/r/0"), &without);
+    fuse_workaround_drop_ring_hash(world_bytes(w, FUSE_CLUSTER, "route/r/0"), &without);
     route.hash_kind = FUSE_HASH_NONE;
     route.breaker.set = true;
     world_route(w, 42, &route);
     struct chassis_buf same = {0};
-    fuse_quirk_drop_ring_hash(world_bytes(w, FUSE_CLUSTER, "route/r/0"), &same);
+    fuse_workaround_drop_ring_hash(world_bytes(w, FUSE_CLUSTER, "route/r/0"), &same);
     assert_true(
         chassis_view_eq(chassis_buf_view(&same), world_bytes(w, FUSE_CLUSTER, "route/r/0")));
     world_assert_json(w, world_cluster_json(w, chassis_buf_view(&without)),
@@ -150,9 +150,9 @@ static void the_group_sees_the_policies_of_the_version_it_has(void **state)
     struct fuse_route route = {.name = "r"};
     route.breaker = (struct fuse_breaker){.set = true, .max_requests = 1};
     world_route(w, 41, &route);
-    fuse_view_override(w->view, "r", NULL);
+    fuse_snapshot_override(w->snapshot, "r", NULL);
     assert_false(world_exists(w, FUSE_CLUSTER, "route/r/0"));
-    fuse_view_release(w->view, "r");
+    fuse_snapshot_release(w->snapshot, "r");
     assert_true(world_exists(w, FUSE_CLUSTER, "route/r/0"));
 }
 

@@ -3,7 +3,7 @@
  *
  *     fuse_xds_dump FOLDER PORT PORT PORT "gRPC C-core linux" "C-core 29.0.0"
  */
-#include "fuse/xds/resources/quirk.h"
+#include "fuse/xds/resources/workaround.h"
 #include "showcase.h"
 
 struct dump {
@@ -20,7 +20,7 @@ static void dump(struct world *w, enum fuse_type type, const char *name, void *d
     struct chassis_view bytes = world_bytes(w, type, name);
     struct chassis_buf without = {0};
     if (type == FUSE_CLUSTER && d->no_ring_hash) {
-        fuse_quirk_drop_ring_hash(bytes, &without);
+        fuse_workaround_drop_ring_hash(bytes, &without);
         bytes = chassis_buf_view(&without);
     }
     FILE *f = fopen(path, "wb");
@@ -44,7 +44,7 @@ int main(int argc, char **argv)
     }
     world_set_up(&state);
     showcase_fill(state, ports);
-    struct dump d = {argv[1], fuse_quirk_fears_ring_hash(argv[argc - 2], argv[argc - 1])};
+    struct dump d = {argv[1], fuse_workaround_fears_ring_hash(argv[argc - 2], argv[argc - 1])};
     showcase_each(state, dump, &d);
     return world_tear_down(&state);
 }

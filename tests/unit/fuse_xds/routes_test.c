@@ -162,7 +162,7 @@ static void inverted_query_parameters_exclude_what_explain_excludes(void **state
         assert_int_equal(fuse_regex_new(header->string_match->safe_regex->regex, &regex, &err), 0);
         for (unsigned p = 0; p < N(paths); p++) {
             struct fuse_request request = {.method = "GET", .host = "", .path = paths[p]};
-            bool wanted = fuse_decide(w->view, "default", &request) != NULL;
+            bool wanted = fuse_decide(w->snapshot, "default", &request) != NULL;
             if (fuse_regex_matches(regex, chassis_view_str(paths[p])) == wanted) {
                 fail_msg("'%s' and '%s' differ about '%s'", values[i].text,
                          header->string_match->safe_regex->regex, paths[p]);

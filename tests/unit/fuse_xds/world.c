@@ -46,9 +46,9 @@ int world_set_up(void **state)
     secrets[1].name = "plain";
     secrets[1].ca = chassis_view(NULL, 0);
     w->model = fuse_model_new();
-    w->view = fuse_view_new(w->model, "edge");
+    w->snapshot = fuse_snapshot_new(w->model, "edge");
     w->statics = (struct fuse_statics){listeners, N(listeners), secrets, N(secrets)};
-    w->source = (struct fuse_resource_source){w->view, &w->statics};
+    w->source = (struct fuse_resource_source){w->snapshot, &w->statics};
     chassis_arena_init(&w->arena, NULL, 0, 0);
     *state = w;
     return 0;
@@ -57,7 +57,7 @@ int world_set_up(void **state)
 int world_tear_down(void **state)
 {
     struct world *w = *state;
-    fuse_view_free(w->view);
+    fuse_snapshot_free(w->snapshot);
     fuse_model_free(w->model);
     chassis_arena_fini(&w->arena);
     free(w);

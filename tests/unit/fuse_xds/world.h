@@ -12,7 +12,7 @@
 
 struct world {
     struct fuse_model *model;
-    struct fuse_view *view;
+    struct fuse_snapshot *snapshot;
     struct fuse_statics statics;
     struct fuse_resource_source source;
     struct chassis_arena arena;

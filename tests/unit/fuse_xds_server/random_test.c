@@ -1,4 +1,4 @@
-/* Naive clients over random changes: what they have in the end is what the view says, nothing that did
+/* Naive clients over random changes: what they have in the end is what the snapshot says, nothing that did
  * not change was sent again, and no route ever named a cluster its client did not have.
  *
  * DRAFT_SEED repeats one seed. */
@@ -312,7 +312,7 @@ static bool is_so_now(struct world *w, const struct naive *naive, enum fuse_type
                       const struct thing *thing)
 {
     char version[FUSE_VERSION_MAX];
-    struct fuse_resource_source source = {fuse_xds_view(w->rig.xds, naive->client.group),
+    struct fuse_resource_source source = {fuse_xds_snapshot(w->rig.xds, naive->client.group),
                                           &w->rig.statics};
     struct chassis_buf bytes = {0};
     uint64_t revision = 0;
@@ -524,7 +524,7 @@ static void check_all(struct world *w)
 {
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct naive *naive = &w->naives[i];
-        struct fuse_resource_source source = {fuse_xds_view(w->rig.xds, naive->client.group),
+        struct fuse_resource_source source = {fuse_xds_snapshot(w->rig.xds, naive->client.group),
                                               &w->rig.statics};
         for (unsigned type = 0; type < FUSE_SECRET; type++) {
             if (naive->sides[type].open) {

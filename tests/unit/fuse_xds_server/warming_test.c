@@ -126,7 +126,7 @@ static void a_broken_stream_does_not_leave_a_cluster_cold(struct rig *rig,
 
 static bool has_the_routes_of_now(struct rig *rig)
 {
-    struct fuse_resource_source source = {fuse_xds_view(rig->xds, ""), &rig->statics};
+    struct fuse_resource_source source = {fuse_xds_snapshot(rig->xds, ""), &rig->statics};
     struct chassis_buf routes = {0};
     uint64_t revision;
     assert_true(fuse_resource_build(&source, FUSE_ROUTES, "listener/default", &routes, &revision));

@@ -1,6 +1,6 @@
-# Views of the model as xDS resources: pure, no thread, no clock, no gRPC.
+# Snapshots of the model as xDS resources: pure, no thread, no clock, no gRPC.
 add_library(fuse_resources STATIC
-    action.c cluster.c endpoint.c listener.c match.c message.c names.c quirk.c
+    action.c cluster.c endpoint.c listener.c match.c message.c names.c workaround.c
     resources.c routes.c secret.c)
 target_include_directories(fuse_resources PUBLIC ${CMAKE_SOURCE_DIR}/services)
 target_link_libraries(fuse_resources PRIVATE draft_options

@@ -150,7 +150,7 @@ static void apply_policies(CLUSTER(Cluster) * cluster, const struct fuse_route *
 static const struct fuse_entry *owner(const struct fuse_resource_source *source,
                                       const struct fuse_cluster_name *name)
 {
-    const struct fuse_entry *entry = fuse_view_route(source->view, name->route);
+    const struct fuse_entry *entry = fuse_snapshot_route(source->snapshot, name->route);
     return entry != NULL && name->target < entry->route->n_targets &&
                    fuse_route_has_policies(entry->route) &&
                    fuse_target_is_used(entry->route, name->target)
@@ -163,7 +163,7 @@ bool fuse_cluster_build(const struct fuse_resource_source *source, const char *n
                         uint64_t *ret_revision)
 {
     struct fuse_cluster_name parsed;
-    if (!fuse_cluster_parse(fuse_view_model(source->view), name, arena, &parsed)) {
+    if (!fuse_cluster_parse(fuse_snapshot_model(source->snapshot), name, arena, &parsed)) {
         return false;
     }
     CLUSTER(Cluster) *cluster =

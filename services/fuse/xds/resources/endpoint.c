@@ -136,7 +136,7 @@ bool fuse_endpoints_build(const struct fuse_resource_source *source, const char 
                           struct chassis_arena *arena, struct chassis_buf *out,
                           uint64_t *ret_revision)
 {
-    const struct fuse_model *model = fuse_view_model(source->view);
+    const struct fuse_model *model = fuse_snapshot_model(source->snapshot);
     struct fuse_cluster_name parsed;
     if (!fuse_cluster_parse(model, name, arena, &parsed)) {
         return false;

@@ -1,6 +1,6 @@
 /* What resources.c puts together: one function a type, each in the file of its name.
  *
- * Threads: as the view's.
+ * Threads: as the snapshot's.
  */
 #ifndef FUSE_XDS_PART_H
 #define FUSE_XDS_PART_H
@@ -30,7 +30,7 @@ bool fuse_secret_build(const struct fuse_resource_source *source, const char *na
                        struct chassis_arena *arena, struct chassis_buf *out,
                        uint64_t *ret_revision);
 
-/* "listener/<name>" of this view's group; NULL if it is none. */
+/* "listener/<name>" of this snapshot's group; NULL if it is none. */
 const struct fuse_socket_listener *fuse_listener_find(const struct fuse_resource_source *source,
                                                       const char *name);
 bool fuse_listener_in_group(const struct fuse_socket_listener *listener, const char *group);

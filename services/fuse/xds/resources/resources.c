@@ -65,9 +65,9 @@ void fuse_resource_version(uint64_t revision, struct chassis_view bytes,
 
 /* ---- wildcards ---- */
 
-/* All routes of a view, whatever their listeners. */
+/* All routes of a snapshot, whatever their listeners. */
 struct walk {
-    const struct fuse_view *view;
+    const struct fuse_snapshot *snapshot;
     void (*each)(const struct fuse_entry *entry, void *data);
     void *data;
 };
@@ -75,18 +75,18 @@ struct walk {
 static bool walk_route(const struct fuse_entry *entry, void *data)
 {
     const struct walk *walk = data;
-    const struct fuse_entry *seen = fuse_view_route(walk->view, entry->route->name);
+    const struct fuse_entry *seen = fuse_snapshot_route(walk->snapshot, entry->route->name);
     if (seen != NULL) {
         walk->each(seen, walk->data);
     }
     return true;
 }
 
-static void each_route(const struct fuse_view *view,
+static void each_route(const struct fuse_snapshot *snapshot,
                        void (*each)(const struct fuse_entry *entry, void *data), void *data)
 {
-    struct walk walk = {view, each, data};
-    fuse_model_each_route(fuse_view_model(view), walk_route, &walk);
+    struct walk walk = {snapshot, each, data};
+    fuse_model_each_route(fuse_snapshot_model(snapshot), walk_route, &walk);
 }
 
 struct cluster_names {
@@ -120,7 +120,7 @@ static void each_cluster(const struct fuse_resource_source *source,
 {
     struct cluster_names names = {0};
     chassis_arena_init(&names.arena, NULL, 0, 0);
-    each_route(source->view, collect_clusters, &names);
+    each_route(source->snapshot, collect_clusters, &names);
     if (names.n != 0) {
         qsort(names.items, names.n, sizeof *names.items, by_name);
     }
@@ -138,7 +138,7 @@ static void each_listener(const struct fuse_resource_source *source,
 {
     for (unsigned i = 0; i < source->statics->n_listeners; i++) {
         const struct fuse_socket_listener *listener = &source->statics->listeners[i];
-        if (fuse_listener_in_group(listener, fuse_view_group(source->view))) {
+        if (fuse_listener_in_group(listener, fuse_snapshot_group(source->snapshot))) {
             struct chassis_arena arena;
             chassis_arena_init(&arena, NULL, 0, 0);
             each(chassis_arena_printf(&arena, "listener/%s", listener->name), data);
@@ -192,7 +192,7 @@ static void touch_service(struct touching *t, const char *name, bool existence)
 
 static void touch_route(struct touching *t, const struct fuse_entry *entry)
 {
-    const char *group = fuse_view_group(t->source->view);
+    const char *group = fuse_snapshot_group(t->source->snapshot);
     if (entry == NULL || !fuse_route_in_group(entry->route, group)) {
         return;
     }
@@ -230,18 +230,18 @@ void fuse_resource_touched(const struct fuse_resource_source *source,
     chassis_arena_fini(&t.arena);
 }
 
-/* ---- who may be guilty ---- */
+/* ---- the candidates ---- */
 
-struct accusing {
+struct collecting {
     const char *name;
     bool endpoints;
     void (*each)(const struct fuse_entry *entry, void *data);
     void *data;
 };
 
-static void accuse_if_named(const struct fuse_entry *entry, void *data)
+static void collect_if_named(const struct fuse_entry *entry, void *data)
 {
-    const struct accusing *a = data;
+    const struct collecting *a = data;
     const struct fuse_route *route = entry->route;
     for (unsigned i = 0; i < route->n_targets; i++) {
         _Alignas(16) uint8_t memory[NAMES_MEMORY];
@@ -263,14 +263,14 @@ void fuse_resource_routes(const struct fuse_resource_source *source, enum fuse_t
                           const char *name,
                           void (*each)(const struct fuse_entry *entry, void *data), void *data)
 {
-    struct accusing accusing = {name, type == FUSE_ENDPOINTS, each, data};
+    struct collecting collecting = {name, type == FUSE_ENDPOINTS, each, data};
     switch (type) {
     case FUSE_ROUTES:
         fuse_routes_each(source, name, each, data);
         break;
     case FUSE_CLUSTER:
     case FUSE_ENDPOINTS:
-        each_route(source->view, accuse_if_named, &accusing);
+        each_route(source->snapshot, collect_if_named, &collecting);
         break;
     case FUSE_LISTENER: /* of the configuration */
     case FUSE_SECRET:

@@ -1,17 +1,17 @@
-/* Views of the model as xDS resources. Pure; the only place that knows Envoy's messages of
+/* Snapshots of the model as xDS resources. Pure; the only place that knows Envoy's messages of
  * configuration.
  *
- * Invariants: equal views give equal bytes; the names are those of README.md's table; a resource is
+ * Invariants: equal snapshots give equal bytes; the names are those of README.md's table; a resource is
  * made of few routes and services and made without looking at the others, but for the
  * RouteConfiguration of a socket listener.
- * Threads: as the view's. Ownership: results are appended to the caller's buffers.
+ * Threads: as the snapshot's. Ownership: results are appended to the caller's buffers.
  */
 #ifndef FUSE_XDS_RESOURCES_H
 #define FUSE_XDS_RESOURCES_H
 
 #include <chassis/buf.h>
 
-#include "fuse/control_plane/view.h"
+#include "fuse/control_plane/snapshot.h"
 
 enum fuse_type { /* in the order in which they are sent: make before break */
                  FUSE_CLUSTER,
@@ -48,7 +48,7 @@ struct fuse_statics {
 };
 
 struct fuse_resource_source {
-    const struct fuse_view *view;
+    const struct fuse_snapshot *snapshot;
     const struct fuse_statics *statics;
 };
 
@@ -61,7 +61,7 @@ bool fuse_resource_build(const struct fuse_resource_source *source, enum fuse_ty
 void fuse_resource_each(const struct fuse_resource_source *source, enum fuse_type type,
                         void (*each)(const char *name, void *data), void *data);
 /* The names a change may have touched, of every type, each at least once; to be called after the
- * model (or the view) changed. */
+ * model (or the snapshot) changed. */
 void fuse_resource_touched(const struct fuse_resource_source *source,
                            const struct fuse_change *change,
                            void (*each)(enum fuse_type type, const char *name, void *data),
@@ -69,7 +69,7 @@ void fuse_resource_touched(const struct fuse_resource_source *source,
 /* How much of a name fuse_resource_touched says: all of it, but for a listener asked for with a
  * port ("echo:443"), which is touched as "echo". */
 size_t fuse_resource_stem(enum fuse_type type, const char *name);
-/* The routes a resource is made of: who may be guilty when it is refused. */
+/* The routes a resource is made of: the candidates when it is refused. */
 void fuse_resource_routes(const struct fuse_resource_source *source, enum fuse_type type,
                           const char *name,
                           void (*each)(const struct fuse_entry *entry, void *data), void *data);

@@ -17,18 +17,18 @@ enum {
     ROUTE_MEMORY = 8192,     /* most routes need no more */
 };
 
-/* The routes of one host, from the view. */
+/* The routes of one host, from the snapshot. */
 struct host_entries {
     const struct fuse_entry **items;
     unsigned n;
 };
 
-static void host_entries_load(struct host_entries *entries, const struct fuse_view *view,
+static void host_entries_load(struct host_entries *entries, const struct fuse_snapshot *snapshot,
                               const char *host, const char *listener)
 {
-    entries->n = fuse_view_vhost(view, host, listener, NULL, 0);
+    entries->n = fuse_snapshot_vhost(snapshot, host, listener, NULL, 0);
     entries->items = chassis_base_alloc((entries->n + 1) * sizeof *entries->items);
-    fuse_view_vhost(view, host, listener, entries->items, entries->n);
+    fuse_snapshot_vhost(snapshot, host, listener, entries->items, entries->n);
 }
 
 static void host_entries_fini(struct host_entries *entries)
@@ -117,7 +117,7 @@ static void begin_host(struct building *b, const char *host, const char *domain)
 static void append_entries(struct building *b, const char *host)
 {
     struct host_entries entries;
-    host_entries_load(&entries, b->source->view, host, b->listener);
+    host_entries_load(&entries, b->source->snapshot, host, b->listener);
     for (unsigned i = 0; i < entries.n; i++) {
         append_entry(b, entries.items[i]);
     }
@@ -137,7 +137,7 @@ static void append_proxyless(struct building *b, const char *name)
 {
     begin_host(b, name, "*");
     append_entries(b, name);
-    if (fuse_model_service(fuse_view_model(b->source->view), name) != NULL) {
+    if (fuse_model_service(fuse_snapshot_model(b->source->snapshot), name) != NULL) {
         append_service(b, name);
     }
     append_message(b->out, FIELD_VIRTUAL_HOSTS, &b->vhost);
@@ -159,7 +159,7 @@ bool fuse_routes_build(const struct fuse_resource_source *source, const char *na
     if (listener != NULL) {
         b.listener = listener->name;
         b.audience = FUSE_FOR_ENVOY;
-        fuse_view_each_host(source->view, listener->name, append_host, &b);
+        fuse_snapshot_each_host(source->snapshot, listener->name, append_host, &b);
         tail.ignore_port_in_host_matching = true;
         chassis_encode(&tail, out);
     } else {
@@ -178,9 +178,9 @@ bool fuse_routes_exist(const struct fuse_resource_source *source, const char *na
     if (name[0] == '\0' || name[0] == '*') {
         return false;
     }
-    bool found = fuse_model_service(fuse_view_model(source->view), name) != NULL;
+    bool found = fuse_model_service(fuse_snapshot_model(source->snapshot), name) != NULL;
     struct host_entries entries;
-    host_entries_load(&entries, source->view, name, NULL);
+    host_entries_load(&entries, source->snapshot, name, NULL);
     for (unsigned i = 0; i < entries.n && !found; i++) {
         found = is_for(entries.items[i], FUSE_FOR_PROXYLESS);
     }
@@ -189,7 +189,7 @@ bool fuse_routes_exist(const struct fuse_resource_source *source, const char *na
 }
 
 struct looking {
-    const struct fuse_view *view;
+    const struct fuse_snapshot *snapshot;
     const char *listener;
     enum fuse_audience audience;
     void (*each)(const struct fuse_entry *entry, void *data);
@@ -200,7 +200,7 @@ static bool look_at_host(const char *host, void *data)
 {
     const struct looking *look = data;
     struct host_entries entries;
-    host_entries_load(&entries, look->view, host, look->listener);
+    host_entries_load(&entries, look->snapshot, host, look->listener);
     for (unsigned i = 0; i < entries.n; i++) {
         if (is_for(entries.items[i], look->audience)) {
             look->each(entries.items[i], look->data);
@@ -214,11 +214,11 @@ void fuse_routes_each(const struct fuse_resource_source *source, const char *nam
                       void (*each)(const struct fuse_entry *entry, void *data), void *data)
 {
     const struct fuse_socket_listener *listener = fuse_listener_find(source, name);
-    struct looking look = {source->view, NULL, FUSE_FOR_PROXYLESS, each, data};
+    struct looking look = {source->snapshot, NULL, FUSE_FOR_PROXYLESS, each, data};
     if (listener != NULL) {
         look.listener = listener->name;
         look.audience = FUSE_FOR_ENVOY;
-        fuse_view_each_host(source->view, listener->name, look_at_host, &look);
+        fuse_snapshot_each_host(source->snapshot, listener->name, look_at_host, &look);
     } else {
         look_at_host(name, &look);
     }

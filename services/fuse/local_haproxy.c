@@ -1,4 +1,4 @@
-#include "edge.h"
+#include "local_haproxy.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -11,23 +11,24 @@
 #include "base/utf8.h"
 #include "draft/routing/v1/routing.chassis.h"
 
-const struct chassis_config_key fuse_edge_keys[] = {
-    {"fuse.haproxy.enabled", CHASSIS_CONFIG_BOOL, offsetof(struct fuse_edge_config, enabled),
-     "false", 0, 0, NULL, "Keep an HAProxy on this machine in step.", 0},
-    {"fuse.haproxy.program", CHASSIS_CONFIG_STRING, offsetof(struct fuse_edge_config, program),
-     "haproxy", 0, 0, NULL, "The program.", 0},
-    {"fuse.haproxy.directory", CHASSIS_CONFIG_STRING, offsetof(struct fuse_edge_config, directory),
-     NULL, 0, 0, NULL,
+const struct chassis_config_key fuse_local_haproxy_keys[] = {
+    {"fuse.haproxy.enabled", CHASSIS_CONFIG_BOOL,
+     offsetof(struct fuse_local_haproxy_config, enabled), "false", 0, 0, NULL,
+     "Keep an HAProxy on this machine in step.", 0},
+    {"fuse.haproxy.program", CHASSIS_CONFIG_STRING,
+     offsetof(struct fuse_local_haproxy_config, program), "haproxy", 0, 0, NULL, "The program.", 0},
+    {"fuse.haproxy.directory", CHASSIS_CONFIG_STRING,
+     offsetof(struct fuse_local_haproxy_config, directory), NULL, 0, 0, NULL,
      "Its files and sockets, at most 80 bytes; empty = the folder \"haproxy\" of the data "
      "directory.",
      0},
-    {"fuse.haproxy.group", CHASSIS_CONFIG_STRING, offsetof(struct fuse_edge_config, group),
+    {"fuse.haproxy.group", CHASSIS_CONFIG_STRING, offsetof(struct fuse_local_haproxy_config, group),
      "haproxy", 0, 0, NULL, "Its node group.", 0},
     {"fuse.haproxy.max_connections", CHASSIS_CONFIG_INT,
-     offsetof(struct fuse_edge_config, max_connections), "50000", 1, 1000000, NULL,
+     offsetof(struct fuse_local_haproxy_config, max_connections), "50000", 1, 1000000, NULL,
      "Connections of clients it takes at a time; fewer where fewer files may be open.", 0},
-    {"fuse.haproxy.stop", CHASSIS_CONFIG_BOOL, offsetof(struct fuse_edge_config, stop), "false", 0,
-     0, NULL, "End it with Fuse; else it goes on and the next Fuse takes it over.", 0},
+    {"fuse.haproxy.stop", CHASSIS_CONFIG_BOOL, offsetof(struct fuse_local_haproxy_config, stop),
+     "false", 0, 0, NULL, "End it with Fuse; else it goes on and the next Fuse takes it over.", 0},
     {0},
 };
 
@@ -37,9 +38,9 @@ enum { TEXT_MAX = 2048 }; /* of a proxy's words in a record */
 
 static void on_written(int code, const struct chassis_error *err, uint64_t version, void *data)
 {
-    struct fuse_edge *edge = data;
+    struct fuse_local_haproxy *local = data;
     if (code != 0) {
-        chassis_log_warn(edge->log,
+        chassis_log_warn(local->log,
                          "HAProxy refused a route, which could not be written down: it is left out "
                          "all the same",
                          chassis_f_err(err));
@@ -61,26 +62,26 @@ static char *cut(struct chassis_arena *arena, const char *text)
 
 static void on_refused(const struct fuse_entry *entry, const char *text, void *data)
 {
-    struct fuse_edge *edge = data;
+    struct fuse_local_haproxy *local = data;
     struct chassis_arena arena;
     struct chassis_buf record = {0};
     Draft__Routing__V1__Quarantine q = DRAFT__ROUTING__V1__QUARANTINE__INIT;
     Google__Protobuf__Timestamp time = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
-    int64_t now_ns = edge->core->options.wall_ns(NULL);
+    int64_t now_ns = local->core->options.wall_ns(NULL);
     chassis_arena_init(&arena, NULL, 0, 0);
     time.seconds = now_ns / 1000000000;
     time.nanos = (int32_t)(now_ns % 1000000000);
-    q.group = (char *)(uintptr_t)edge->config->group;
+    q.group = (char *)(uintptr_t)local->config->group;
     q.route = (char *)(uintptr_t)entry->route->name;
     q.version = entry->version;
     q.proxy = (char *)(uintptr_t) "haproxy";
     q.text = cut(&arena, text);
     q.time = &time;
     draft__routing__v1__quarantine__encode(&q, &record);
-    chassis_log_error(edge->log, "HAProxy refuses a route", chassis_f_str("route", q.route),
+    chassis_log_error(local->log, "HAProxy refuses a route", chassis_f_str("route", q.route),
                       chassis_f_u64("version", q.version), chassis_f_str("text", q.text));
-    struct fuse_store *store = &edge->core->store.store;
-    store->ops->quarantine(store, q.group, q.route, chassis_buf_view(&record), on_written, edge);
+    struct fuse_store *store = &local->core->store.store;
+    store->ops->quarantine(store, q.group, q.route, chassis_buf_view(&record), on_written, local);
     chassis_buf_fini(&record);
     chassis_arena_fini(&arena);
 }
@@ -89,14 +90,14 @@ static void on_refused(const struct fuse_entry *entry, const char *text, void *d
 
 static void on_model_changed(void *data, const struct fuse_change *change)
 {
-    struct fuse_edge *edge = data;
-    if (edge->haproxy != NULL) {
-        fuse_haproxy_changed(edge->haproxy, change);
+    struct fuse_local_haproxy *local = data;
+    if (local->haproxy != NULL) {
+        fuse_haproxy_changed(local->haproxy, change);
     }
 }
 
 /* Absolute; what is missing is made. */
-static int directory_of(const struct fuse_edge_config *config, const char *data_directory,
+static int directory_of(const struct fuse_local_haproxy_config *config, const char *data_directory,
                         char ret_path[PATH_MAX], struct chassis_error *err)
 {
     char text[PATH_MAX], base[PATH_MAX];
@@ -116,13 +117,13 @@ static int directory_of(const struct fuse_edge_config *config, const char *data_
                                             "fuse.haproxy.directory '%.200s': too long", text);
 }
 
-int fuse_edge_open(struct fuse_edge *edge, const struct fuse_edge_config *config,
-                   struct fuse_core *core, struct chassis_loop *loop,
-                   struct chassis_executor *workers, const char *data_directory,
-                   struct chassis_error *err)
+int fuse_local_haproxy_open(struct fuse_local_haproxy *local,
+                            const struct fuse_local_haproxy_config *config, struct fuse_core *core,
+                            struct chassis_loop *loop, struct chassis_executor *workers,
+                            const char *data_directory, struct chassis_error *err)
 {
     char directory[PATH_MAX];
-    *edge = (struct fuse_edge){
+    *local = (struct fuse_local_haproxy){
         .config = config, .core = core, .log = chassis_log_module("fuse.haproxy")};
     if (!config->enabled) {
         return 0;
@@ -132,45 +133,46 @@ int fuse_edge_open(struct fuse_edge *edge, const struct fuse_edge_config *config
         return rc;
     }
     struct fuse_haproxy_options options = {
-        .view = fuse_xds_view(core->xds, config->group),
+        .snapshot = fuse_xds_snapshot(core->xds, config->group),
         .statics = core->options.statics,
         .proxies = &core->proxies,
         .loop = loop,
         .workers = workers,
-        .log = edge->log,
+        .log = local->log,
         .wall_ns = core->options.wall_ns,
         .program = config->program,
         .directory = directory,
         .max_connections = (unsigned)config->max_connections,
         .stop_with_us = config->stop,
         .quarantine = on_refused,
-        .data = edge,
+        .data = local,
     };
-    rc = fuse_haproxy_open(&options, &edge->haproxy, err);
+    rc = fuse_haproxy_open(&options, &local->haproxy, err);
     if (rc == 0) {
-        fuse_model_listen(core->model, &(struct fuse_model_listener){on_model_changed, edge});
+        fuse_model_listen(core->model, &(struct fuse_model_listener){on_model_changed, local});
     }
     return rc;
 }
 
-void fuse_edge_synced(struct fuse_edge *edge)
+void fuse_local_haproxy_synced(struct fuse_local_haproxy *local)
 {
-    if (edge->haproxy != NULL) {
-        fuse_haproxy_ready(edge->haproxy);
+    if (local->haproxy != NULL) {
+        fuse_haproxy_ready(local->haproxy);
     }
 }
 
-void fuse_edge_changed(struct fuse_edge *edge, const char *group)
+void fuse_local_haproxy_changed(struct fuse_local_haproxy *local, const char *group)
 {
-    if (edge->haproxy != NULL && (group == NULL || strcmp(group, edge->config->group) == 0)) {
-        fuse_haproxy_changed(edge->haproxy, NULL);
+    if (local->haproxy != NULL && (group == NULL || strcmp(group, local->config->group) == 0)) {
+        fuse_haproxy_changed(local->haproxy, NULL);
     }
 }
 
-void fuse_edge_close(struct fuse_edge *edge, void (*closed)(void *data), void *data)
+void fuse_local_haproxy_close(struct fuse_local_haproxy *local, void (*closed)(void *data),
+                              void *data)
 {
-    struct fuse_haproxy *haproxy = edge->haproxy;
-    edge->haproxy = NULL; /* the model goes on changing until the core stops */
+    struct fuse_haproxy *haproxy = local->haproxy;
+    local->haproxy = NULL; /* the model goes on changing until the core stops */
     if (haproxy != NULL) {
         fuse_haproxy_close(haproxy, closed, data);
     } else {

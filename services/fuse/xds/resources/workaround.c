@@ -1,4 +1,4 @@
-#include "fuse/xds/resources/quirk.h"
+#include "fuse/xds/resources/workaround.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +11,7 @@ enum {
     FIELD_LB_POLICY = 6, /* of Cluster; absent = round robin */
 };
 
-bool fuse_quirk_fears_ring_hash(const char *user_agent_name, const char *user_agent_version)
+bool fuse_workaround_fears_ring_hash(const char *user_agent_name, const char *user_agent_version)
 {
     static const char name[] = "gRPC C-core", version[] = "C-core ";
     if (strncmp(user_agent_name, name, sizeof name - 1) != 0) {
@@ -21,7 +21,7 @@ bool fuse_quirk_fears_ring_hash(const char *user_agent_name, const char *user_ag
            strtoul(user_agent_version + sizeof version - 1, NULL, 10) < FIXED_IN_CORE;
 }
 
-void fuse_quirk_drop_ring_hash(struct chassis_view cluster, struct chassis_buf *out)
+void fuse_workaround_drop_ring_hash(struct chassis_view cluster, struct chassis_buf *out)
 {
     const uint8_t *end = wire_end(cluster);
     for (const uint8_t *p = cluster.data, *next; p < end; p = next) {

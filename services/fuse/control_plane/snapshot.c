@@ -4,27 +4,27 @@
 #include "base/assert.h"
 #include "fuse/control_plane/hosts.h"
 #include "fuse/control_plane/order.h"
-#include "fuse/control_plane/view.h"
+#include "fuse/control_plane/snapshot.h"
 
 struct override {
     struct fuse_entry instead; /* without a route = nothing */
     struct fuse_tree_node node;
     char texts[]; /* name, actor */
 };
-struct fuse_view {
+struct fuse_snapshot {
     const struct fuse_model *model;
     struct fuse_tree overrides;     /* by name */
     struct fuse_hosts replacements; /* what the overrides put in place */
     char group[];
 };
 
-struct fuse_view *fuse_view_new(const struct fuse_model *model, const char *group)
+struct fuse_snapshot *fuse_snapshot_new(const struct fuse_model *model, const char *group)
 {
     size_t len = strlen(group) + 1;
-    struct fuse_view *view = chassis_base_zalloc(sizeof *view + len);
-    memcpy(view->group, group, len);
-    view->model = model;
-    return view;
+    struct fuse_snapshot *snapshot = chassis_base_zalloc(sizeof *snapshot + len);
+    memcpy(snapshot->group, group, len);
+    snapshot->model = model;
+    return snapshot;
 }
 
 static void override_free(struct override *o)
@@ -33,38 +33,39 @@ static void override_free(struct override *o)
     free(o);
 }
 
-void fuse_view_free(struct fuse_view *view)
+void fuse_snapshot_free(struct fuse_snapshot *snapshot)
 {
-    if (view == NULL) {
+    if (snapshot == NULL) {
         return;
     }
-    fuse_hosts_fini(&view->replacements);
-    for (struct fuse_tree_node *node; (node = fuse_tree_pop(&view->overrides)) != NULL;) {
+    fuse_hosts_fini(&snapshot->replacements);
+    for (struct fuse_tree_node *node; (node = fuse_tree_pop(&snapshot->overrides)) != NULL;) {
         override_free(fuse_tree_entry(node, struct override, node));
     }
-    free(view);
+    free(snapshot);
 }
 
-const struct fuse_model *fuse_view_model(const struct fuse_view *view)
+const struct fuse_model *fuse_snapshot_model(const struct fuse_snapshot *snapshot)
 {
-    return view->model;
+    return snapshot->model;
 }
 
-const char *fuse_view_group(const struct fuse_view *view)
+const char *fuse_snapshot_group(const struct fuse_snapshot *snapshot)
 {
-    return view->group;
+    return snapshot->group;
 }
 
-static struct override *override_of(const struct fuse_view *view, const char *name)
+static struct override *override_of(const struct fuse_snapshot *snapshot, const char *name)
 {
-    if (view->overrides.n == 0) {
+    if (snapshot->overrides.n == 0) {
         return NULL;
     }
-    struct fuse_tree_node *node = fuse_tree_find(&view->overrides, name);
+    struct fuse_tree_node *node = fuse_tree_find(&snapshot->overrides, name);
     return node != NULL ? fuse_tree_entry(node, struct override, node) : NULL;
 }
 
-void fuse_view_override(struct fuse_view *view, const char *name, const struct fuse_entry *instead)
+void fuse_snapshot_override(struct fuse_snapshot *snapshot, const char *name,
+                            const struct fuse_entry *instead)
 {
     size_t name_len = strlen(name) + 1;
     size_t actor_len = instead != NULL ? strlen(instead->actor) + 1 : 0;
@@ -77,73 +78,75 @@ void fuse_view_override(struct fuse_view *view, const char *name, const struct f
         fuse_route_ref(instead->route);
         o->instead.actor = memcpy(o->texts + name_len, instead->actor, actor_len);
     }
-    fuse_view_release(view, name);
-    fuse_tree_put(&view->overrides, &o->node);
+    fuse_snapshot_release(snapshot, name);
+    fuse_tree_put(&snapshot->overrides, &o->node);
     if (instead != NULL) {
-        fuse_hosts_add(&view->replacements, &o->instead);
+        fuse_hosts_add(&snapshot->replacements, &o->instead);
     }
 }
 
-bool fuse_view_release(struct fuse_view *view, const char *name)
+bool fuse_snapshot_release(struct fuse_snapshot *snapshot, const char *name)
 {
-    struct override *o = override_of(view, name);
+    struct override *o = override_of(snapshot, name);
     if (o == NULL) {
         return false;
     }
-    fuse_tree_remove(&view->overrides, &o->node);
+    fuse_tree_remove(&snapshot->overrides, &o->node);
     if (o->instead.route != NULL) {
-        fuse_hosts_remove(&view->replacements, &o->instead);
+        fuse_hosts_remove(&snapshot->replacements, &o->instead);
     }
     override_free(o);
     return true;
 }
 
-bool fuse_view_is_overridden(const struct fuse_view *view, const char *name)
+bool fuse_snapshot_is_overridden(const struct fuse_snapshot *snapshot, const char *name)
 {
-    return override_of(view, name) != NULL;
+    return override_of(snapshot, name) != NULL;
 }
 
-const struct fuse_entry *fuse_view_replacement(const struct fuse_view *view, const char *name)
+const struct fuse_entry *fuse_snapshot_replacement(const struct fuse_snapshot *snapshot,
+                                                   const char *name)
 {
-    const struct override *o = override_of(view, name);
+    const struct override *o = override_of(snapshot, name);
     return o != NULL && o->instead.route != NULL ? &o->instead : NULL;
 }
 
-static bool visible(const struct fuse_view *view, const struct fuse_entry *entry,
+static bool visible(const struct fuse_snapshot *snapshot, const struct fuse_entry *entry,
                     const char *listener)
 {
     const struct fuse_route *route = entry->route;
-    return (route->n_groups == 0 || fuse_route_in_group(route, view->group)) &&
+    return (route->n_groups == 0 || fuse_route_in_group(route, snapshot->group)) &&
            (route->n_listeners == 0 || listener == NULL || fuse_route_on_listener(route, listener));
 }
 
-const struct fuse_entry *fuse_view_route(const struct fuse_view *view, const char *name)
+const struct fuse_entry *fuse_snapshot_route(const struct fuse_snapshot *snapshot, const char *name)
 {
-    const struct fuse_entry *entry = fuse_model_route(view->model, name);
-    const struct override *o = override_of(view, name);
+    const struct fuse_entry *entry = fuse_model_route(snapshot->model, name);
+    const struct override *o = override_of(snapshot, name);
     if (entry != NULL && o != NULL) {
         entry = o->instead.route != NULL ? &o->instead : NULL;
     }
-    return entry != NULL && visible(view, entry, NULL) ? entry : NULL;
+    return entry != NULL && visible(snapshot, entry, NULL) ? entry : NULL;
 }
 
-/* The model's routes of a host and the view's replacements there, merged. */
+/* The model's routes of a host and the snapshot's replacements there, merged. */
 struct merge {
-    const struct fuse_view *view;
+    const struct fuse_snapshot *snapshot;
     const char *listener;
     const struct fuse_vhost *own, *replaced; /* NULL = none, or no more */
     unsigned at_own, at_replaced;
 };
 
-static void merge_begin(struct merge *m, const struct fuse_view *view, const char *host,
+static void merge_begin(struct merge *m, const struct fuse_snapshot *snapshot, const char *host,
                         const char *listener)
 {
     *m = (struct merge){
-        .view = view,
+        .snapshot = snapshot,
         .listener = listener,
-        .own = fuse_model_vhost(view->model, host),
-        .replaced =
-            view->replacements.tree.n > 0 ? fuse_hosts_find(&view->replacements, host) : NULL,
+        .own = fuse_model_vhost(snapshot->model, host),
+        .replaced = snapshot->replacements.tree.n > 0
+                        ? fuse_hosts_find(&snapshot->replacements, host)
+                        : NULL,
     };
 }
 
@@ -151,8 +154,8 @@ static const struct fuse_entry *own_next(struct merge *m)
 {
     while (m->own != NULL && m->at_own < m->own->n_entries) {
         const struct fuse_entry *entry = m->own->entries[m->at_own];
-        if (visible(m->view, entry, m->listener) &&
-            override_of(m->view, entry->route->name) == NULL) {
+        if (visible(m->snapshot, entry, m->listener) &&
+            override_of(m->snapshot, entry->route->name) == NULL) {
             return entry;
         }
         m->at_own++;
@@ -164,8 +167,8 @@ static const struct fuse_entry *replaced_next(struct merge *m)
 {
     while (m->replaced != NULL && m->at_replaced < m->replaced->n_entries) {
         const struct fuse_entry *entry = m->replaced->entries[m->at_replaced];
-        if (visible(m->view, entry, m->listener) &&
-            fuse_model_route(m->view->model, entry->route->name) != NULL) {
+        if (visible(m->snapshot, entry, m->listener) &&
+            fuse_model_route(m->snapshot->model, entry->route->name) != NULL) {
             return entry;
         }
         m->at_replaced++;
@@ -184,12 +187,13 @@ static const struct fuse_entry *merge_next(struct merge *m)
     return b;
 }
 
-unsigned fuse_view_vhost(const struct fuse_view *view, const char *host, const char *listener,
-                         const struct fuse_entry **ret_entries, unsigned n_max)
+unsigned fuse_snapshot_vhost(const struct fuse_snapshot *snapshot, const char *host,
+                             const char *listener, const struct fuse_entry **ret_entries,
+                             unsigned n_max)
 {
     struct merge m;
     unsigned n = 0;
-    merge_begin(&m, view, host, listener);
+    merge_begin(&m, snapshot, host, listener);
     for (const struct fuse_entry *entry; (entry = merge_next(&m)) != NULL; n++) {
         if (n < n_max) {
             ret_entries[n] = entry;
@@ -198,11 +202,12 @@ unsigned fuse_view_vhost(const struct fuse_view *view, const char *host, const c
     return n;
 }
 
-void fuse_view_each_entry(const struct fuse_view *view, const char *host, const char *listener,
-                          bool (*each)(const struct fuse_entry *entry, void *data), void *data)
+void fuse_snapshot_each_entry(const struct fuse_snapshot *snapshot, const char *host,
+                              const char *listener,
+                              bool (*each)(const struct fuse_entry *entry, void *data), void *data)
 {
     struct merge m;
-    merge_begin(&m, view, host, listener);
+    merge_begin(&m, snapshot, host, listener);
     for (const struct fuse_entry *entry; (entry = merge_next(&m)) != NULL;) {
         if (!each(entry, data)) {
             return;
@@ -211,7 +216,7 @@ void fuse_view_each_entry(const struct fuse_view *view, const char *host, const 
 }
 
 struct host_walk {
-    const struct fuse_view *view;
+    const struct fuse_snapshot *snapshot;
     const char *listener;
     bool (*each)(const char *host, void *data);
     void *data;
@@ -224,7 +229,8 @@ struct host_walk {
 static void host_offer(struct host_walk *w, const struct fuse_vhost *own,
                        const struct fuse_vhost *replaced)
 {
-    struct merge m = {.view = w->view, .listener = w->listener, .own = own, .replaced = replaced};
+    struct merge m = {
+        .snapshot = w->snapshot, .listener = w->listener, .own = own, .replaced = replaced};
     const char *host = own != NULL ? own->host : replaced->host;
     w->done = w->done || (merge_next(&m) != NULL && !w->each(host, w->data));
 }
@@ -245,13 +251,13 @@ static bool own_host(const struct fuse_vhost *vhost, void *data)
     return !w->done;
 }
 
-void fuse_view_each_host(const struct fuse_view *view, const char *listener,
-                         bool (*each)(const char *host, void *data), void *data)
+void fuse_snapshot_each_host(const struct fuse_snapshot *snapshot, const char *listener,
+                             bool (*each)(const char *host, void *data), void *data)
 {
-    struct host_walk w = {.view = view, .listener = listener, .each = each, .data = data};
-    fuse_hosts_walk_begin(&w.replaced, &view->replacements);
+    struct host_walk w = {.snapshot = snapshot, .listener = listener, .each = each, .data = data};
+    fuse_hosts_walk_begin(&w.replaced, &snapshot->replacements);
     w.next = fuse_hosts_walk_next(&w.replaced);
-    fuse_model_each_vhost(view->model, own_host, &w);
+    fuse_model_each_vhost(snapshot->model, own_host, &w);
     while (!w.done && w.next != NULL) {
         host_offer(&w, NULL, w.next);
         w.next = fuse_hosts_walk_next(&w.replaced);

@@ -5,17 +5,17 @@
  * so that hash keys mean nothing to it, under the same version.
  * Threads: any.
  */
-#ifndef FUSE_XDS_QUIRK_H
-#define FUSE_XDS_QUIRK_H
+#ifndef FUSE_XDS_WORKAROUND_H
+#define FUSE_XDS_WORKAROUND_H
 
 #include <stdbool.h>
 
 #include <chassis/buf.h>
 
 /* Of a node: "gRPC C-core linux Python", "C-core 29.0.0 Python 1.51.1". */
-bool fuse_quirk_fears_ring_hash(const char *user_agent_name, const char *user_agent_version);
+bool fuse_workaround_fears_ring_hash(const char *user_agent_name, const char *user_agent_version);
 /* Appends a cluster, encoded, as it is but without its policy of load balancing, and without an Any
  * around it. */
-void fuse_quirk_drop_ring_hash(struct chassis_view cluster, struct chassis_buf *out);
+void fuse_workaround_drop_ring_hash(struct chassis_view cluster, struct chassis_buf *out);
 
 #endif

@@ -1,4 +1,4 @@
-#include "fuse/control_plane/advice.h"
+#include "fuse/control_plane/warnings.h"
 
 #include <stdio.h>
 
@@ -88,7 +88,7 @@ static bool rewrite_joins(const struct fuse_route *r)
 static const struct {
     bool (*holds)(const struct fuse_route *route);
     const char *field, *text;
-} advices[] = {
+} warnings[] = {
     {grpc_retry, "retry.on", "HAProxy does not see gRPC's trailers: it does not retry on GRPC_*"},
     {http_retry_only, "retry.on",
      "proxyless gRPC clients retry on the GRPC_* conditions only, so never on these"},
@@ -193,11 +193,11 @@ static void advise_headers(const struct fuse_route *route, struct fuse_problems 
     }
 }
 
-void fuse_route_advise(const struct fuse_route *route, struct fuse_problems *problems)
+void fuse_route_warnings(const struct fuse_route *route, struct fuse_problems *problems)
 {
-    for (size_t i = 0; i < sizeof advices / sizeof *advices; i++) {
-        if (advices[i].holds(route)) {
-            fuse_problem_warning(problems, advices[i].field, NULL, "%s", advices[i].text);
+    for (size_t i = 0; i < sizeof warnings / sizeof *warnings; i++) {
+        if (warnings[i].holds(route)) {
+            fuse_problem_warning(problems, warnings[i].field, NULL, "%s", warnings[i].text);
         }
     }
     advise_regex(route->path_regex, "match.regex", problems);

@@ -2,12 +2,12 @@
  *
  * Threads: any. Pure.
  */
-#ifndef FUSE_CONTROL_PLANE_ADVICE_H
-#define FUSE_CONTROL_PLANE_ADVICE_H
+#ifndef FUSE_CONTROL_PLANE_WARNINGS_H
+#define FUSE_CONTROL_PLANE_WARNINGS_H
 
 #include "fuse/control_plane/route.h"
 #include "fuse/control_plane/validate.h"
 
-void fuse_route_advise(const struct fuse_route *route, struct fuse_problems *problems);
+void fuse_route_warnings(const struct fuse_route *route, struct fuse_problems *problems);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
-#include "fuse/haproxy/pool.h"
+#include "fuse/haproxy/backend.h"
 
 enum {
     CONNECT_TIMEOUT_MS = 5000,
@@ -14,18 +14,18 @@ enum {
     CHECK_INTERVAL_MS = 600000, /* of the others */
 };
 
-void fuse_pools_init(struct fuse_pools *pools)
+void fuse_backends_init(struct fuse_backends *backends)
 {
-    *pools = (struct fuse_pools){0};
-    chassis_arena_init(&pools->arena, NULL, 0, 0);
+    *backends = (struct fuse_backends){0};
+    chassis_arena_init(&backends->arena, NULL, 0, 0);
 }
 
-void fuse_pools_fini(struct fuse_pools *pools)
+void fuse_backends_fini(struct fuse_backends *backends)
 {
-    fuse_texts_fini(&pools->keys);
-    fuse_texts_fini(&pools->names);
-    free(pools->items);
-    chassis_arena_fini(&pools->arena);
+    fuse_texts_fini(&backends->keys);
+    fuse_texts_fini(&backends->names);
+    free(backends->items);
+    chassis_arena_fini(&backends->arena);
 }
 
 /* Numbers of draft.routing.v1.RetryOn. Where no connection was made it is always tried again, as
@@ -196,11 +196,11 @@ static bool place_of(const char *address, struct place *ret_place)
     return true;
 }
 
-static const struct fuse_pool_target *copy_targets(struct fuse_pools *pools,
-                                                   const struct fuse_route *route, unsigned *ret_n)
+static const struct fuse_backend_target *
+copy_targets(struct fuse_backends *backends, const struct fuse_route *route, unsigned *ret_n)
 {
-    struct fuse_pool_target *out =
-        chassis_arena_alloc(&pools->arena, route->n_targets * sizeof *out);
+    struct fuse_backend_target *out =
+        chassis_arena_alloc(&backends->arena, route->n_targets * sizeof *out);
     unsigned n = 0;
     for (unsigned i = 0; i < route->n_targets; i++) {
         const struct fuse_target *t = &route->targets[i];
@@ -208,10 +208,10 @@ static const struct fuse_pool_target *copy_targets(struct fuse_pools *pools,
             continue;
         }
         bool fixed = t->service[0] == '\0';
-        out[n++] = (struct fuse_pool_target){
-            .service = chassis_arena_strdup(&pools->arena, t->service),
+        out[n++] = (struct fuse_backend_target){
+            .service = chassis_arena_strdup(&backends->arena, t->service),
             .address =
-                fixed ? chassis_arena_printf(&pools->arena, "%s:%u", t->host, (unsigned)t->port)
+                fixed ? chassis_arena_printf(&backends->arena, "%s:%u", t->host, (unsigned)t->port)
                       : "",
             .weight = route->n_targets == 1 ? 1 : t->weight,
         };
@@ -221,13 +221,13 @@ static const struct fuse_pool_target *copy_targets(struct fuse_pools *pools,
 }
 
 /* Readable, then unique: "echo.0123456789abcdef". */
-static const char *make_name(struct fuse_pools *pools, const struct fuse_pool *pool,
+static const char *make_name(struct fuse_backends *backends, const struct fuse_backend *backend,
                              const struct fuse_route *route, bool own, struct chassis_view key)
 {
-    const char *readable = own                                   ? route->name
-                           : pool->n_targets == 0                ? "none"
-                           : pool->targets[0].service[0] != '\0' ? pool->targets[0].service
-                                                                 : pool->targets[0].address;
+    const char *readable = own                                      ? route->name
+                           : backend->n_targets == 0                ? "none"
+                           : backend->targets[0].service[0] != '\0' ? backend->targets[0].service
+                                                                    : backend->targets[0].address;
     char start[49];
     snprintf(start, sizeof start, "%s", readable);
     for (char *c = start; *c != '\0'; c++) {
@@ -238,23 +238,23 @@ static const char *make_name(struct fuse_pools *pools, const struct fuse_pool *p
     uint64_t hash = chassis_fnv1a(key.data, key.len);
     for (bool is_new = false;; hash++) {
         char *name =
-            chassis_arena_printf(&pools->arena, "p-%s.%016llx", start, (unsigned long long)hash);
-        fuse_texts_put(&pools->names, chassis_view_str(name), 0, &is_new);
+            chassis_arena_printf(&backends->arena, "p-%s.%016llx", start, (unsigned long long)hash);
+        fuse_texts_put(&backends->names, chassis_view_str(name), 0, &is_new);
         if (is_new) {
             return name;
         }
     }
 }
 
-static struct fuse_pool *add_pool(struct fuse_pools *pools)
+static struct fuse_backend *add_backend(struct fuse_backends *backends)
 {
-    if (pools->n == pools->cap) {
-        pools->cap = pools->cap == 0 ? 64 : pools->cap * 2;
-        pools->items = chassis_base_realloc(pools->items, pools->cap * sizeof(void *));
+    if (backends->n == backends->cap) {
+        backends->cap = backends->cap == 0 ? 64 : backends->cap * 2;
+        backends->items = chassis_base_realloc(backends->items, backends->cap * sizeof(void *));
     }
-    struct fuse_pool *pool = chassis_arena_zalloc(&pools->arena, sizeof *pool);
-    pools->items[pools->n++] = pool;
-    return pool;
+    struct fuse_backend *backend = chassis_arena_zalloc(&backends->arena, sizeof *backend);
+    backends->items[backends->n++] = backend;
+    return backend;
 }
 
 static void write_key(const struct fuse_route *route, const struct chassis_buf *head,
@@ -269,8 +269,8 @@ static void write_key(const struct fuse_route *route, const struct chassis_buf *
     }
 }
 
-const struct fuse_pool *fuse_pools_of_route(struct fuse_pools *pools,
-                                            const struct fuse_route *route)
+const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends,
+                                                  const struct fuse_route *route)
 {
     struct chassis_buf head = {0}, params = {0}, key = {0};
     bool own = route->hash_kind != FUSE_HASH_NONE || route->breaker.set || route->outlier.set;
@@ -287,22 +287,22 @@ const struct fuse_pool *fuse_pools_of_route(struct fuse_pools *pools,
     }
     write_rewrite(route, &head);
     write_key(route, &head, &params, own, &key);
-    uint32_t at = fuse_texts_put(&pools->keys, chassis_buf_view(&key), pools->n, &is_new);
+    uint32_t at = fuse_texts_put(&backends->keys, chassis_buf_view(&key), backends->n, &is_new);
     if (is_new) {
-        struct fuse_pool *pool = add_pool(pools);
-        pool->head = chassis_arena_strndup(&pools->arena, head.data, head.len);
-        pool->params = chassis_arena_strndup(
-            &pools->arena, params.len != 0 ? (void *)params.data : "", params.len);
-        pool->targets = copy_targets(pools, route, &pool->n_targets);
-        pool->http2 = route->http2;
-        pool->hashed = hashed;
-        pool->checked = route->outlier.set;
-        pool->name = make_name(pools, pool, route, own, chassis_buf_view(&key));
+        struct fuse_backend *backend = add_backend(backends);
+        backend->head = chassis_arena_strndup(&backends->arena, head.data, head.len);
+        backend->params = chassis_arena_strndup(
+            &backends->arena, params.len != 0 ? (void *)params.data : "", params.len);
+        backend->targets = copy_targets(backends, route, &backend->n_targets);
+        backend->http2 = route->http2;
+        backend->hashed = hashed;
+        backend->checked = route->outlier.set;
+        backend->name = make_name(backends, backend, route, own, chassis_buf_view(&key));
     }
     chassis_buf_fini(&head);
     chassis_buf_fini(&params);
     chassis_buf_fini(&key);
-    return pools->items[at];
+    return backends->items[at];
 }
 
 struct share {
@@ -327,8 +327,8 @@ static void add_share(struct shares *shares, const char *address, double of)
     shares->items[shares->n++] = (struct share){place, of};
 }
 
-static void add_target(struct shares *shares, const struct fuse_pool *pool,
-                       const struct fuse_pool_target *target, const struct fuse_model *model)
+static void add_target(struct shares *shares, const struct fuse_backend *backend,
+                       const struct fuse_backend_target *target, const struct fuse_model *model)
 {
     if (target->service[0] == '\0') {
         add_share(shares, target->address, target->weight);
@@ -338,7 +338,7 @@ static void add_target(struct shares *shares, const struct fuse_pool *pool,
     unsigned before = shares->n;
     for (unsigned i = 0; service != NULL && i < service->n_instances; i++) {
         const struct fuse_instance *instance = service->instances[i];
-        const char *address = fuse_instance_address(instance, pool->http2);
+        const char *address = fuse_instance_address(instance, backend->http2);
         if (instance->state == FUSE_INSTANCE_USABLE && address[0] != '\0') {
             add_share(shares, address, target->weight);
         }
@@ -404,12 +404,12 @@ static uint32_t number_of(const struct fuse_server *servers, unsigned n, const c
     return number + 1;
 }
 
-unsigned fuse_pool_servers(const struct fuse_pool *pool, const struct fuse_model *model,
-                           struct chassis_arena *arena, struct fuse_server **ret_servers)
+unsigned fuse_backend_servers(const struct fuse_backend *backend, const struct fuse_model *model,
+                              struct chassis_arena *arena, struct fuse_server **ret_servers)
 {
     struct shares shares = {0};
-    for (unsigned i = 0; i < pool->n_targets; i++) {
-        add_target(&shares, pool, &pool->targets[i], model);
+    for (unsigned i = 0; i < backend->n_targets; i++) {
+        add_target(&shares, backend, &backend->targets[i], model);
     }
     merge(&shares);
     double least = 0, most = 0;
@@ -418,7 +418,7 @@ unsigned fuse_pool_servers(const struct fuse_pool *pool, const struct fuse_model
         most = shares.items[i].of > most ? shares.items[i].of : most;
     }
     /* Where servers can be ejected each has a backup at its own address. '-' sorts before digits. */
-    unsigned copies = pool->checked ? 2 : 1, n = shares.n * copies;
+    unsigned copies = backend->checked ? 2 : 1, n = shares.n * copies;
     struct fuse_server *servers = chassis_arena_zalloc(arena, (n + 1) * sizeof *servers);
     for (unsigned i = 0; i < n; i++) {
         const struct share *share = &shares.items[i / copies];
@@ -428,20 +428,22 @@ unsigned fuse_pool_servers(const struct fuse_pool *pool, const struct fuse_model
         servers[i].address = address_text(arena, name);
         servers[i].by_name = share->place.by_name;
         servers[i].weight = weight_of(share->of, least, most);
-        servers[i].number = pool->hashed ? number_of(servers, i, servers[i].name) : 0;
+        servers[i].number = backend->hashed ? number_of(servers, i, servers[i].name) : 0;
     }
     free(shares.items);
     *ret_servers = servers;
     return n;
 }
 
-void fuse_pool_server_text(const struct fuse_pool *pool, const struct fuse_server *server,
-                           struct chassis_buf *out)
+void fuse_backend_server_text(const struct fuse_backend *backend, const struct fuse_server *server,
+                              struct chassis_buf *out)
 {
-    const char *end = server->backup ? strstr(pool->params, " check ") : strchr(pool->params, '\0');
+    const char *end =
+        server->backup ? strstr(backend->params, " check ") : strchr(backend->params, '\0');
     chassis_buf_printf(out, "%s weight %u%.*s%s", server->address, server->weight,
-                       (int)(end - pool->params), pool->params, server->backup ? " backup" : "");
-    if (pool->hashed) {
+                       (int)(end - backend->params), backend->params,
+                       server->backup ? " backup" : "");
+    if (backend->hashed) {
         chassis_buf_printf(out, " id %u", (unsigned)server->number);
     }
 }

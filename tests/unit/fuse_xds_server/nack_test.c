@@ -93,8 +93,8 @@ static void the_bad_route_is_kept_away_and_the_others_go_on(void **state)
     assert_string_equal(rig->stored[0].proxy, "p");
     assert_string_equal(rig->stored[0].text, "bad, it says");
     assert_int_equal(t.refusals, 1);
-    struct fuse_view *view = fuse_xds_view(rig->xds, "edge");
-    assert_int_equal(fuse_view_route(view, "b")->version, before);
+    struct fuse_snapshot *snapshot = fuse_xds_snapshot(rig->xds, "edge");
+    assert_int_equal(fuse_snapshot_route(snapshot, "b")->version, before);
     rig_route(rig, "a", "shop", "x", "new");
     taste_all(&t, 1);
     assert_int_equal(t.refusals, 1);
@@ -110,32 +110,32 @@ static void a_new_bad_route_is_absent_until_it_changes(void **state)
     taste_all(&t, 1);
     rig_route(rig, "b", "shop", "x", "bad");
     taste_all(&t, 1);
-    struct fuse_view *view = fuse_xds_view(rig->xds, "edge");
+    struct fuse_snapshot *snapshot = fuse_xds_snapshot(rig->xds, "edge");
     assert_int_equal(quarantined(rig, "b"), 1);
     assert_int_equal(rig->stored[0].instead, 0);
-    assert_null(fuse_view_route(view, "b"));
+    assert_null(fuse_snapshot_route(snapshot, "b"));
     rig_route(rig, "b", "shop", "x", "good");
     taste_all(&t, 1);
     assert_int_equal(quarantined(rig, "b"), 0);
-    assert_non_null(fuse_view_route(view, "b"));
+    assert_non_null(fuse_snapshot_route(snapshot, "b"));
     assert_int_equal(t.refusals, 1);
     client_close(&t.client);
 }
 
-static void who_keeps_a_view_is_told_that_it_changed(void **state)
+static void who_keeps_a_snapshot_is_told_that_it_changed(void **state)
 {
     struct rig *rig = *state;
     struct taster t;
-    struct fuse_view *view = fuse_xds_view(rig->xds, "edge");
+    struct fuse_snapshot *snapshot = fuse_xds_snapshot(rig->xds, "edge");
     rig_route(rig, "a", "shop", "x", "");
     taster_open(&t, rig, "p", "shop");
     taste_all(&t, 1);
     rig_route(rig, "b", "shop", "x", "bad");
-    assert_int_equal(rig->view_changes, 0);
-    assert_non_null(fuse_view_route(view, "b"));
+    assert_int_equal(rig->snapshot_changes, 0);
+    assert_non_null(fuse_snapshot_route(snapshot, "b"));
     taste_all(&t, 1);
-    assert_true(rig->view_changes > 0);
-    assert_null(fuse_view_route(view, "b"));
+    assert_true(rig->snapshot_changes > 0);
+    assert_null(fuse_snapshot_route(snapshot, "b"));
     client_close(&t.client);
 }
 
@@ -148,8 +148,8 @@ static void other_groups_keep_the_route(void **state)
     taste_all(&t, 1);
     rig_route(rig, "b", "shop", "x", "bad");
     taste_all(&t, 1);
-    assert_null(fuse_view_route(fuse_xds_view(rig->xds, "edge"), "b"));
-    assert_non_null(fuse_view_route(fuse_xds_view(rig->xds, ""), "b"));
+    assert_null(fuse_snapshot_route(fuse_xds_snapshot(rig->xds, "edge"), "b"));
+    assert_non_null(fuse_snapshot_route(fuse_xds_snapshot(rig->xds, ""), "b"));
     client_close(&t.client);
 }
 
@@ -169,7 +169,7 @@ static void a_proxy_that_refuses_everything_convicts_nobody(void **state)
     assert_int_equal(rig->n_stored, 0);
     assert_true(t[0].rounds < 40);
     const struct fuse_entry *newest = fuse_model_route(rig->model, "a");
-    assert_int_equal(fuse_view_route(fuse_xds_view(rig->xds, "edge"), "a")->version,
+    assert_int_equal(fuse_snapshot_route(fuse_xds_snapshot(rig->xds, "edge"), "a")->version,
                      newest->version);
     client_close(&t[0].client);
 }
@@ -213,7 +213,7 @@ static void when_the_proxy_leaves_another_is_asked(void **state)
     client_close(&t[1].client);
 }
 
-static void without_a_proxy_suspects_stay_out_until_one_comes(void **state)
+static void without_a_proxy_candidates_stay_out_until_one_comes(void **state)
 {
     struct rig *rig = *state;
     struct taster t;
@@ -229,7 +229,7 @@ static void without_a_proxy_suspects_stay_out_until_one_comes(void **state)
     client_close(&t.client);
     rig_turn(rig);
     rig_route(rig, "other", "shop", "x", ""); /* is not held up */
-    assert_non_null(fuse_view_route(fuse_xds_view(rig->xds, "edge"), "other"));
+    assert_non_null(fuse_snapshot_route(fuse_xds_snapshot(rig->xds, "edge"), "other"));
     taster_open(&t, rig, "q", "shop");
     taste_all(&t, 1);
     assert_int_equal(rig->n_stored, 2);
@@ -507,12 +507,12 @@ static void churn_end(struct churn *c, uint64_t seed)
         }
     }
     taste_all(c->tasters, CHURN_TASTERS);
-    const struct fuse_view *view = fuse_xds_view(c->rig.xds, "edge");
+    const struct fuse_snapshot *snapshot = fuse_xds_snapshot(c->rig.xds, "edge");
     for (unsigned i = 0; i < CHURN_ROUTES; i++) {
         char name[16];
         snprintf(name, sizeof name, "r%u", i);
         const struct fuse_entry *newest = fuse_model_route(c->rig.model, name);
-        const struct fuse_entry *seen = fuse_view_route(view, name);
+        const struct fuse_entry *seen = fuse_snapshot_route(snapshot, name);
         if (newest != NULL && (seen == newest) == c->bad[i]) {
             fail_msg("seed %llu: route %s is %s", (unsigned long long)seed, name,
                      c->bad[i] ? "bad, and offered" : "good, and kept away");
@@ -556,12 +556,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(the_bad_route_is_kept_away_and_the_others_go_on),
         T(a_new_bad_route_is_absent_until_it_changes),
-        T(who_keeps_a_view_is_told_that_it_changed),
+        T(who_keeps_a_snapshot_is_told_that_it_changed),
         T(other_groups_keep_the_route),
         T(a_proxy_that_refuses_everything_convicts_nobody),
         T(what_others_of_the_group_accepted_is_not_in_doubt),
         T(when_the_proxy_leaves_another_is_asked),
-        T(without_a_proxy_suspects_stay_out_until_one_comes),
+        T(without_a_proxy_candidates_stay_out_until_one_comes),
         T(a_silent_proxy_does_not_hold_up_the_others),
         T(after_a_restart_the_bad_one_of_many_is_found),
         T(the_group_falls_back_to_what_it_accepted_last),

@@ -1,0 +1,41 @@
+/* The HAProxy of this Fuse, if it has one: the adapter as the configuration wants it, on the snapshot of
+ * its node group.
+ *
+ * What HAProxy refuses is written down as a quarantine of the group, as for any other proxy: every Fuse
+ * learns it from Blueprint, and it ends when the route changes.
+ * Threads: the loop. Ownership: caller's memory; must be closed before the core is stopped.
+ */
+#ifndef FUSE_LOCAL_HAPROXY_H
+#define FUSE_LOCAL_HAPROXY_H
+
+#include "fuse/core.h"
+#include "fuse/haproxy/adapter.h"
+
+struct fuse_local_haproxy_config {
+    bool enabled;
+    const char *program;
+    const char *directory;
+    const char *group;
+    bool stop;
+    int64_t max_connections;
+};
+extern const struct chassis_config_key fuse_local_haproxy_keys[];
+
+struct fuse_local_haproxy {
+    const struct fuse_local_haproxy_config *config;
+    struct fuse_core *core;
+    struct chassis_logger *log;
+    struct fuse_haproxy *haproxy; /* NULL = there is none */
+};
+int fuse_local_haproxy_open(struct fuse_local_haproxy *local,
+                            const struct fuse_local_haproxy_config *config, struct fuse_core *core,
+                            struct chassis_loop *loop, struct chassis_executor *workers,
+                            const char *data_directory, struct chassis_error *err);
+/* The core knows everything. */
+void fuse_local_haproxy_synced(struct fuse_local_haproxy *local);
+/* The core's snapshot of a group changed otherwise than with the model; NULL = the statics did. */
+void fuse_local_haproxy_changed(struct fuse_local_haproxy *local, const char *group);
+void fuse_local_haproxy_close(struct fuse_local_haproxy *local, void (*closed)(void *data),
+                              void *data);
+
+#endif

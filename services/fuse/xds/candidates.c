@@ -1,0 +1,83 @@
+/* Which routes may be to blame for a refused answer: those it was made of that nobody of the group has
+ * accepted as they are. */
+#include "fuse/xds/nack.h"
+#include "fuse/xds/state.h"
+
+struct search {
+    struct fuse_subscription *sub;
+    struct fuse_group *group;
+    void (*each)(const struct fuse_entry *entry, void *data);
+    void *data;
+    bool in_refused;
+    bool fresh; /* one of the refused was never accepted by anybody */
+};
+
+static void look_at_slot(struct fuse_slot *slot, void *data)
+{
+    struct search *a = data;
+    if (slot->type == a->sub->type) {
+        const struct fuse_item *item = fuse_subscription_find(a->sub, slot->name);
+        a->in_refused = a->in_refused || (item != NULL && (item->flags & FUSE_ITEM_REFUSED) != 0);
+    }
+}
+
+static void collect(struct search *a, struct fuse_accepted *last, const struct fuse_entry *entry)
+{
+    struct fuse_group *group = a->group;
+    const char *name = entry->route->name;
+    if (fuse_snapshot_is_overridden(group->snapshot, name) ||
+        (last != NULL && last->sequence > a->sub->sent_sequence)) {
+        return;
+    }
+    a->in_refused = false;
+    fuse_accepted_each_slot(group, &(struct fuse_change){.after = entry}, look_at_slot, a);
+    if (!a->in_refused || fuse_accepted_is_proven(group, last, entry, (int)a->sub->type)) {
+        return;
+    }
+    a->each(entry, a->data);
+}
+
+static bool collect_any(const struct fuse_entry *entry, void *data)
+{
+    struct search *a = data;
+    const struct fuse_entry *seen = fuse_snapshot_route(a->group->snapshot, entry->route->name);
+    if (seen != NULL && fuse_accepted_find(a->group, entry->route->name) == NULL) {
+        collect(a, NULL, seen);
+    }
+    return true;
+}
+
+static void collect_changed(struct search *a)
+{
+    struct fuse_tree_walk walk;
+    fuse_tree_walk_begin(&walk, &a->group->nack.accepted);
+    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
+        struct fuse_accepted *last = fuse_tree_entry(node, struct fuse_accepted, node);
+        const struct fuse_entry *entry = fuse_snapshot_route(a->group->snapshot, last->name);
+        if (entry != NULL) {
+            collect(a, last, entry);
+        }
+    }
+}
+
+/* After a restart nobody has accepted anything, and no route has a last accepted version. */
+static void collect_old(struct search *a)
+{
+    chassis_list_foreach (link, &a->sub->refused) {
+        const struct fuse_item *item = chassis_list_entry(link, struct fuse_item, flight);
+        a->fresh = a->fresh || item->slot->proven_sequence == 0;
+    }
+    if (a->fresh) {
+        fuse_model_each_route(a->group->xds->options.model, collect_any, a);
+    }
+}
+
+void fuse_candidates_each(struct fuse_subscription *sub,
+                          void (*each)(const struct fuse_entry *entry, void *data), void *data,
+                          bool *ret_fresh)
+{
+    struct search a = {.sub = sub, .group = sub->session->group, .each = each, .data = data};
+    collect_changed(&a);
+    collect_old(&a);
+    *ret_fresh = a.fresh;
+}
