@@ -196,6 +196,11 @@ static void open_rpc(struct fuse_core *core)
     fuse_rpc_init(&core->rpc);
 }
 
+static bool caller_waits(void *call)
+{
+    return !chassis_call_cancelled(call);
+}
+
 void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *options)
 {
     *core = (struct fuse_core){.options = *options};
@@ -219,6 +224,7 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .loop = options->loop,
         .log = options->log,
         .wall_ns = options->wall_ns,
+        .caller_waits = caller_waits,
         .parse = fuse_route_of_bytes,
         .config = options->controller,
     });

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/list.h"
 #include "base/prng.h"
 #include "record.h"
@@ -20,8 +21,8 @@ const struct chassis_config_key fuse_controller_keys[] = {
 enum {
     ROUTES_MAX = 100000,
     CHANGES_MAX = 1000,
-    ATTEMPTS_MAX = 16, /* each a little later: of writers who meet again and again none starves */
-    PAUSE_NS = 500000, /* at most, times the attempts so far */
+    RETRIES_MIN = 15, /* after a faster writer; more while the caller waits */
+    PAUSE_MAX_MS = 100,
     MODEL_WAIT_MS = 1000, /* for what was committed to come back */
 };
 
@@ -44,7 +45,7 @@ struct change {
     uint64_t rolled_back_to;
     bool has_expected;
     uint64_t expected;
-    unsigned attempts;
+    struct backoff backoff;
     struct chassis_timer again;   /* after a faster writer */
     struct chassis_timer give_up; /* waiting for the model */
     uint64_t version;
@@ -194,17 +195,22 @@ static void on_again(struct chassis_timer *timer)
     ask_store(chassis_container_of(timer, struct change, again));
 }
 
+static bool may_retry(const struct change *ch)
+{
+    return !ch->has_expected &&
+           (ch->backoff.attempts < RETRIES_MIN || ch->controller->options.caller_waits(ch->data));
+}
+
 static void on_written(int code, const struct chassis_error *err, uint64_t version, void *data)
 {
     struct change *ch = data;
     if (code == 0) {
         committed(ch, version);
-    } else if (code == CHASSIS_ABORTED && !ch->has_expected && ++ch->attempts < ATTEMPTS_MAX) {
+    } else if (code == CHASSIS_ABORTED && may_retry(ch)) {
         struct fuse_controller *c = ch->controller;
         chassis_counter_add(c->conflicts, 1);
         ch->again.run = on_again;
-        chassis_post_after(c->options.loop, &ch->again,
-                           chassis_prng_below(&c->prng, ch->attempts * PAUSE_NS));
+        chassis_post_after(c->options.loop, &ch->again, backoff_next_ns(&ch->backoff, &c->prng));
     } else {
         finish(ch, code, err, false);
     }
@@ -289,6 +295,7 @@ static struct change *begin(struct fuse_controller *c, enum fuse_record_kind kin
     ch->actor = chassis_base_strdup(actor);
     ch->has_expected = expected != NULL;
     ch->expected = expected != NULL ? *expected : 0;
+    ch->backoff = (struct backoff){.min_ms = 1, .max_ms = PAUSE_MAX_MS};
     ch->done = done;
     ch->data = data;
     chassis_list_append(&c->changes, &ch->link);

@@ -3,7 +3,7 @@
  *   add ─▶ shadow.h against the model ─▶ content as it is? ──yes──▶ ask the store ──still so──▶ answer
  *                                             │ no                        │ not any more
  *                                             ▼                           ▼
- *          store: one transaction ──ABORTED, a concurrent writer──▶ read again (a few times)
+ *          store: one transaction ──ABORTED, a concurrent writer──▶ read again while the caller waits
  *             │ committed
  *             ▼
  *          wait until the model has it (a second at most) ─▶ answer
@@ -38,6 +38,8 @@ struct fuse_controller_options {
     int64_t (*wall_ns)(void *data);
     /* convert.h's fuse_route_of_bytes. */
     struct fuse_route *(*parse)(struct chassis_view encoded, struct fuse_problems *problems);
+    /* Gets the `data` of a change. */
+    bool (*caller_waits)(void *data);
     struct fuse_controller_config config;
     unsigned routes_max;  /* 0 = 100,000 */
     unsigned changes_max; /* under way at once; 0 = 1,000 */

@@ -23,6 +23,13 @@ struct rig {
     struct outcome last;
 };
 
+static bool patient;
+
+static bool caller_waits(void *data)
+{
+    return patient;
+}
+
 static int64_t wall_ns(void *data)
 {
     return 1700000000LL * 1000000000;
@@ -42,6 +49,7 @@ static int set_up_with(void **state, unsigned routes_max)
         .log = chassis_log_module("test"),
         .wall_ns = wall_ns,
         .parse = fuse_route_of_bytes,
+        .caller_waits = caller_waits,
         .config.versions_kept = 3,
         .routes_max = routes_max,
         .changes_max = 2,
@@ -297,6 +305,18 @@ static void a_writer_who_is_always_faster_is_told(void **state)
     rig->store.rivals = 0;
 }
 
+static void a_write_is_retried_as_long_as_its_caller_waits(void **state)
+{
+    struct rig *rig = *state;
+    add(rig, "a", "/a");
+    rig->store.rival = overwrite;
+    rig->store.rivals = 40;
+    patient = true;
+    int code = add(rig, "a", "/b")->code;
+    patient = false;
+    assert_int_equal(code, 0);
+}
+
 static void who_expects_a_version_never_overwrites_another(void **state)
 {
     struct rig *rig = *state;
@@ -482,6 +502,7 @@ int main(void)
         CASE(only_so_many_versions_are_kept),
         CASE(a_faster_writer_does_not_keep_us_from_writing),
         CASE(a_writer_who_is_always_faster_is_told),
+        CASE(a_write_is_retried_as_long_as_its_caller_waits),
         CASE(who_expects_a_version_never_overwrites_another),
         CASE(a_route_in_conflict_is_refused_with_the_others_name),
         cmocka_unit_test_setup_teardown(the_limit_of_routes_is_named_and_does_not_hinder_changes,
