@@ -143,6 +143,11 @@ def outcomes(answer):
 # --- cases --------------------------------------------------------------------------------------
 
 
+def own_names(fuse):
+    """Without the routes that echo adds whenever it has found Fuse."""
+    return [name for name in fuse.names() if name not in ("default-echo", "echo-grpc")]
+
+
 def routes_have_a_life(running):
     cluster = running.cluster(1)
     echo = running.echo(cluster)
@@ -154,7 +159,7 @@ def routes_have_a_life(running):
     answer = fuse.add("shop", "/api", host="shop.example.com")
     check(answer.code == OK and answer.version > 0 and answer.name == "shop",
           f"a route is added as version {answer.version} {list(answer.problems)}")
-    check(fuse.names() == ["shop"], "it is listed at once")
+    check(own_names(fuse) == ["shop"], "it is listed at once")
     again = fuse.add("shop", "/api", host="shop.example.com")
     check(again.version == answer.version, "the same route again is the same version")
     refused(lambda: fuse.add("shop", "/x", host="shop.example.com", expected=0), "ABORTED", "shop",
@@ -190,12 +195,12 @@ def routes_have_a_life(running):
           f"rolled back as version {back.version}")
     refused(lambda: fuse.rollback("shop", 999999), "NOT_FOUND", "999999", "a version never kept")
     deleted = fuse.delete("shop")
-    check(deleted.code == 1 and fuse.names() == [], "deleted")
+    check(deleted.code == 1 and own_names(fuse) == [], "deleted")
     refused(lambda: fuse.delete("shop"), "NOT_FOUND", "shop", "deleted twice")
     refused(lambda: fuse.route("shop"), "NOT_FOUND", "shop", "got when it is gone")
     check([v.change for v in fuse.history("shop")] == [3, 4, 2, 1], "its versions stay")
     fuse.rollback("shop")
-    check(fuse.names() == ["shop"], "and bring it back")
+    check(own_names(fuse) == ["shop"], "and bring it back")
     done = dctl(None, "routes", "history", "shop", "-o", "json",
                 env={"DRAFT_ROUTES_ENDPOINT": node.address})
     check(done.code == 0 and len(done.json()) == 5, "dctl shows the same history")
@@ -417,6 +422,14 @@ def who_leaves_is_awaited(running):
     wait_for("Fuse to know it", lambda: any(
         e.pid == pid and e.usable for t in fuse.route("e").targets for e in t.endpoints))
     check(not fuse.withdrawn(pid, 100), "a process that is registered is not withdrawn")
+    other = start_fuse(running, cluster)
+    at_other = Fuse(other.address)
+    pending = at_other.channel.unary_unary(f"/{ROUTING}/AwaitWithdrawn").future(
+        routing_pb.AwaitWithdrawnRequest(pid=pid, timeout_ms=10000).SerializeToString(), timeout=9)
+    at_other.withdrawn(pid, 100)  # behind it on the same connection
+    ends_well(other)
+    check(not routing_pb.AwaitWithdrawnResponse.FromString(pending.result()).withdrawn,
+          "a Fuse that drains answers those who wait")
     answer = []
     waiting = threading.Thread(target=lambda: answer.append(fuse.withdrawn(pid, 10000)))
     waiting.start()
