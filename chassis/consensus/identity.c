@@ -331,6 +331,22 @@ int identity_join(struct chassis_disk *disk, const char *directory, bool anew,
     return rc;
 }
 
+void identity_withdraw(struct chassis_disk *disk, const char *directory,
+                       const struct identity *identity)
+{
+    struct identity *stored = chassis_base_zalloc(sizeof *stored);
+    struct chassis_error err = {0};
+    char path[512];
+    snprintf(path, sizeof path, "%s/identity", directory);
+    if (identity->n_starts != 0 && identity_read(disk, path, stored, &err) == 0 &&
+        stored->n_starts == identity->n_starts &&
+        !(stored->starts[stored->n_starts - 1] & IDENTITY_ANEW)) {
+        stored->n_starts--;
+        (void)identity_write(disk, path, stored, &err);
+    }
+    free(stored);
+}
+
 static void add_start(struct identity *id, const struct identity *stored, uint64_t start)
 {
     unsigned skip = stored->n_starts == IDENTITY_STARTS_MAX;

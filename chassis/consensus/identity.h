@@ -69,6 +69,10 @@ int identity_open(struct chassis_disk *disk, const char *directory,
  * `directory`/identity, and noted in `identity`. */
 int identity_join(struct chassis_disk *disk, const char *directory, bool anew,
                   struct identity *identity, struct chassis_error *err);
+/* This start failed before the node met any other: take its number back, if possible. Else a node that
+ * fails again and again would lose the numbers by which the others know it. */
+void identity_withdraw(struct chassis_disk *disk, const char *directory,
+                       const struct identity *identity);
 /* Make one for a node that was not started yet and comes from a backup. */
 int identity_create(struct chassis_disk *disk, const char *directory,
                     const struct identity_options *options,

@@ -330,10 +330,11 @@ static enum verdict judge(const struct known_peer *known, const struct claim *c)
     unsigned at = c->n_starts;
     bool anew = false;
     while (at != 0 && (c->starts[at - 1] | IDENTITY_ANEW) != (known->start | IDENTITY_ANEW)) {
-        anew = anew || (c->starts[--at] & IDENTITY_ANEW) != 0;
+        at--;
+        anew = anew || (c->starts[at] & IDENTITY_ANEW) != 0;
     }
-    if (at == 0) { /* only after very many starts it may have been there */
-        return c->boot < known->boot + IDENTITY_STARTS_MAX ? DATA_OLD : FINE;
+    if (at == 0) {
+        return DATA_OLD;
     }
     anew = anew || c->starts[at - 1] != known->start;
     return !anew && is_less(at == c->n_starts ? c->now : c->started, known->held) ? DATA_OLD : FINE;

@@ -156,6 +156,7 @@ static int check_emptied(struct chassis_consensus *n, struct chassis_error *err)
 
 static void refuse(struct chassis_consensus *n, const struct chassis_error *err)
 {
+    identity_withdraw(n->disk, n->directory, &n->identity);
     chassis_log_error(n->log, "this node does not start", chassis_f_err(err));
     if (n->ready != NULL) {
         n->ready(err->code, err->text, n->ready_data);
@@ -171,6 +172,7 @@ static void begin(struct chassis_consensus *n)
         refuse(n, &err);
         return;
     }
+    n->met_peers = true;
     known_started(n);
     start_transport(n);
     n->ticking = true;
@@ -352,6 +354,9 @@ static void on_final(struct chassis_task *task)
         /* A later sync would succeed without writing what this one did not. */
         chassis_consensus_distrust(n, chassis_error_text(&err));
         chassis_store_close(n->store);
+    }
+    if (!n->met_peers) {
+        identity_withdraw(n->disk, n->directory, &n->identity);
     }
     node_free(n);
     closed(data);

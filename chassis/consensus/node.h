@@ -231,8 +231,8 @@ struct chassis_consensus {
 
     struct {
         uint64_t checked_ns;
-        uint64_t log_bytes; /* appended since then */
-        bool disk_low;
+        uint64_t log_bytes;      /* appended since then */
+        enum chassis_room disk;  /* low: only what frees space; full: nothing */
         enum chassis_room store; /* as measured last */
         uint64_t used_bytes;     /* of the store, as measured last */
         uint64_t mark;           /* end of the log then */
@@ -335,6 +335,7 @@ struct chassis_consensus {
     void *closed_data;
     struct chassis_task start_task, close_task;
     bool transport_started;
+    bool met_peers; /* others may know the number of this start */
     struct bootstrap *bootstrap;
     struct chassis_file *lock;
 
@@ -538,8 +539,8 @@ void space_appended(struct chassis_consensus *n, size_t len);
  * before it. One that waits is asked for again when more is applied. */
 enum space_verdict space_admit(struct chassis_consensus *n, struct chassis_view command,
                                uint64_t *batch_takes, const char **ret_why);
-/* NULL, or why this node takes no command. */
-const char *space_refuses_disk(const struct chassis_consensus *n);
+/* NULL, or why this node does not take this command. */
+const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command);
 /* What the other members are told of this node's store; the least of all. */
 enum chassis_room space_told(const struct chassis_consensus *n);
 enum chassis_room space_everywhere(const struct chassis_consensus *n);

@@ -251,7 +251,7 @@ static void open_metrics(struct chassis_consensus *n)
                                   "Used of the replicated store (raft.store_size).", NULL, 0);
     m->room = chassis_gauge("chassis_consensus_store_room",
                             "0 enough, 1 low (90 % used: only deletions are accepted), 2 full "
-                            "(97 %: only compaction).",
+                            "(97 %).",
                             NULL, 0);
     m->version = chassis_gauge("chassis_consensus_cluster_version",
                                "Version in which commands and records are written.", NULL, 0);
@@ -295,8 +295,8 @@ static void defaults(struct chassis_consensus_options *o)
     DEFAULT(command_bytes_max, 2U << 20);
     DEFAULT(store_bytes_max, CHASSIS_STORE_BYTES_DEFAULT);
     DEFAULT(chunk_bytes, 256U << 10);
-    uint64_t segment = o->segment_bytes != 0 ? o->segment_bytes : 64ULL << 20;
-    DEFAULT(reserve_bytes, 3 * segment); /* above the journal's own: it should not have to refuse */
+    DEFAULT(segment_bytes, 64ULL << 20);
+    DEFAULT(reserve_bytes, 3 * o->segment_bytes); /* above the journal's own */
 #undef DEFAULT
 }
 
@@ -413,6 +413,7 @@ int chassis_consensus_open(const struct chassis_consensus_options *options,
         rc = open_pieces(n, err);
     }
     if (rc != 0) {
+        identity_withdraw(n->disk, n->directory, &n->identity);
         chassis_consensus_abandon(n);
         return rc;
     }

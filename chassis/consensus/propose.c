@@ -137,10 +137,11 @@ static void accept(struct chassis_consensus *n, struct chassis_proposal *p)
     s->next_in_bucket = *bucket(n, s->sequence);
     *bucket(n, s->sequence) = p;
     chassis_list_append(&n->queue, &s->link);
+    const char *no_space = space_refuses_disk(n, chassis_buf_view(&p->command));
     if (n->closing) {
         fail(n, p, CHASSIS_SHUTTING_DOWN, "this node is shutting down");
-    } else if (space_refuses_disk(n) != NULL) {
-        fail(n, p, CHASSIS_NO_SPACE, space_refuses_disk(n));
+    } else if (no_space != NULL) {
+        fail(n, p, CHASSIS_NO_SPACE, no_space);
     }
 }
 
@@ -516,7 +517,7 @@ static void receive_foreign(struct chassis_consensus *n, uint64_t peer,
     }
     if (n->role != RAFT_LEADER || n->closing) {
         refuse_foreign(n, peer, &e, CHASSIS_NOT_LEADER, "");
-    } else if (space_refuses_disk(n) != NULL) {
+    } else if (space_refuses_disk(n, e.command) != NULL) {
         refuse_foreign(n, peer, &e, CHASSIS_NO_SPACE, "the disk of the leader is nearly full");
     } else if (n->n_foreign >= ROUND_FOREIGN_MAX) {
         refuse_foreign(n, peer, &e, CHASSIS_RESOURCE_EXHAUSTED,

@@ -11,10 +11,12 @@
 
 enum {
     CHECK_MS = 200,
-    LOW_PERCENT = 90,    /* from here on only what frees space is accepted */
-    FULL_PERCENT = 97,   /* … only what frees it at once */
-    ENOUGH_PERCENT = 85, /* below it everything again */
+    LOW_PERCENT = 90,     /* from here on only what frees space is accepted */
+    FULL_PERCENT = 97,    /* from here on the store is reported as full */
+    DELETE_PERCENT = 200, /* deletions may overshoot so far: they are the only way out */
+    ENOUGH_PERCENT = 85,  /* below it everything again */
     PAGE_BYTES = 4096,
+    DISK_MARGIN_BYTES = 32 << 20, /* for the pages that deletions and compaction copy */
 };
 
 /* One command of the largest size must fit between two limits, so that deletions still do behind it. */
@@ -81,9 +83,15 @@ static void check_disk(struct chassis_consensus *n)
 {
     uint64_t free_bytes;
     n->space.log_bytes = 0;
-    n->space.disk_low =
-        n->stalled != NULL || (n->disk->ops->space(n->disk, n->directory, &free_bytes) == 0 &&
-                               free_bytes < n->o.reserve_bytes);
+    if (n->disk->ops->space(n->disk, n->directory, &free_bytes) != 0) {
+        free_bytes = UINT64_MAX;
+    }
+    bool low = free_bytes < n->o.reserve_bytes;
+    /* The journal keeps two segments for itself. */
+    bool full = low && free_bytes < 2 * n->o.segment_bytes + DISK_MARGIN_BYTES;
+    n->space.disk = full || n->stalled != NULL ? CHASSIS_ROOM_FULL
+                    : low                      ? CHASSIS_ROOM_LOW
+                                               : CHASSIS_ROOM_ENOUGH;
 }
 
 /* What is appended is stored a second time, so an eighth of the reserve must not go unseen. */
@@ -91,8 +99,10 @@ void space_tick(struct chassis_consensus *n, uint64_t now)
 {
     bool due = n->space.checked_ns == 0 ||
                now - n->space.checked_ns >= CHECK_MS * CHASSIS_NS_PER_MS ||
-               n->space.log_bytes >= n->o.reserve_bytes / 8;
-    bool disk = n->space.disk_low, store = n->space.store != CHASSIS_ROOM_ENOUGH;
+               n->space.log_bytes >= n->o.reserve_bytes / 8 ||
+               (n->space.disk != CHASSIS_ROOM_ENOUGH && n->space.log_bytes != 0);
+    enum chassis_room disk = n->space.disk;
+    bool store = n->space.store != CHASSIS_ROOM_ENOUGH;
     if (due) {
         n->space.checked_ns = now;
         check_disk(n);
@@ -100,10 +110,10 @@ void space_tick(struct chassis_consensus *n, uint64_t now)
     if (due || expected(n) >= percent(n, LOW_PERCENT)) {
         measure_store(n);
     }
-    if (disk != n->space.disk_low || store != (n->space.store != CHASSIS_ROOM_ENOUGH)) {
-        bool low = n->space.disk_low || n->space.store != CHASSIS_ROOM_ENOUGH;
+    if (disk != n->space.disk || store != (n->space.store != CHASSIS_ROOM_ENOUGH)) {
+        bool low = n->space.disk != CHASSIS_ROOM_ENOUGH || n->space.store != CHASSIS_ROOM_ENOUGH;
         chassis_log_warn(n->log, low ? "nearly out of space" : "there is space again",
-                         chassis_f_bool("disk", n->space.disk_low),
+                         chassis_f_bool("disk", n->space.disk != CHASSIS_ROOM_ENOUGH),
                          chassis_f_bool("store", n->space.store != CHASSIS_ROOM_ENOUGH),
                          chassis_f_u64("store_used_bytes", n->space.used_bytes));
     }
@@ -126,9 +136,16 @@ enum chassis_room space_everywhere(const struct chassis_consensus *n)
     return least;
 }
 
-const char *space_refuses_disk(const struct chassis_consensus *n)
+static enum chassis_frees frees_of(const struct chassis_consensus *n, struct chassis_view command)
 {
-    return n->space.disk_low
+    const struct chassis_state_machine *m = n->o.machine;
+    return m->ops->frees != NULL ? m->ops->frees(m->data, command) : CHASSIS_FREES_NOTHING;
+}
+
+const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command)
+{
+    return n->space.disk == CHASSIS_ROOM_FULL || (n->space.disk == CHASSIS_ROOM_LOW &&
+                                                  frees_of(n, command) == CHASSIS_FREES_NOTHING)
                ? "the disk of this node is nearly full: less than raft.reserve is free"
                : NULL;
 }
@@ -136,7 +153,6 @@ const char *space_refuses_disk(const struct chassis_consensus *n)
 enum space_verdict space_admit(struct chassis_consensus *n, struct chassis_view command,
                                uint64_t *batch_takes, const char **ret_why)
 {
-    const struct chassis_state_machine *m = n->o.machine;
     /* What was in the log at the start has not been counted. */
     bool counted = n->applied >= (n->space.start < n->last_index ? n->space.start : n->last_index);
     if (n->applied == n->last_index && expected(n) >= percent(n, LOW_PERCENT)) {
@@ -148,12 +164,15 @@ enum space_verdict space_admit(struct chassis_consensus *n, struct chassis_view 
     if (counted && room == CHASSIS_ROOM_ENOUGH && fill < percent(n, LOW_PERCENT)) {
         return SPACE_ADMITTED;
     }
-    enum chassis_frees frees =
-        m->ops->frees != NULL ? m->ops->frees(m->data, command) : CHASSIS_FREES_NOTHING;
+    enum chassis_frees frees = frees_of(n, command);
     if (frees == CHASSIS_FREES_NOW) {
         return SPACE_ADMITTED;
     }
-    if (room == CHASSIS_ROOM_FULL || (room == CHASSIS_ROOM_LOW && frees == CHASSIS_FREES_NOTHING)) {
+    if (n->space.used_bytes >= percent(n, DELETE_PERCENT)) {
+        *ret_why = "the store holds over twice raft.store_size: give the nodes more";
+        return SPACE_REFUSED;
+    }
+    if (room != CHASSIS_ROOM_ENOUGH && frees == CHASSIS_FREES_NOTHING) {
         *ret_why =
             n->space.store == room
                 ? "the store is nearly full: over 90 % of raft.store_size is used; delete records, "
@@ -162,6 +181,6 @@ enum space_verdict space_admit(struct chassis_consensus *n, struct chassis_view 
                   "used; delete records, or give that node more";
         return SPACE_REFUSED;
     }
-    unsigned most = frees == CHASSIS_FREES_NOTHING ? LOW_PERCENT : FULL_PERCENT;
+    unsigned most = frees == CHASSIS_FREES_NOTHING ? LOW_PERCENT : DELETE_PERCENT;
     return counted && fill < percent(n, most) ? SPACE_ADMITTED : SPACE_WAITS;
 }

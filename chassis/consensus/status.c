@@ -40,7 +40,8 @@ void status_turn(struct chassis_consensus *n)
     s->version = chassis_consensus_version(n);
     s->version_max = version_service(n->version.build);
     s->level = version_level(atomic_load(&n->version.cluster));
-    s->room = n->space.store;
+    s->disk_room = n->space.disk;
+    s->room = n->space.store > n->space.disk ? n->space.store : n->space.disk;
     s->room_everywhere = space_everywhere(n);
     for (unsigned i = 0; i < n->identity.n_members; i++) {
         raft_index match = 0;

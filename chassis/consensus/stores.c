@@ -105,9 +105,10 @@ int store_replace(struct chassis_consensus *n, struct chassis_store *fresh,
     *old = (struct old_store){n->stores.old, n->store, n->stores.users};
     n->store = fresh;
     n->stores.users = 0;
-    n->stores.old = old->users != 0 ? old : old->next;
+    bool in_use = old->users != 0; /* then its last reader frees it, at any moment */
+    n->stores.old = in_use ? old : old->next;
     pthread_mutex_unlock(&n->stores.lock);
-    if (old->users == 0) {
+    if (!in_use) {
         chassis_store_close(old->store);
         free(old);
     }

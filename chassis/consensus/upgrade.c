@@ -38,7 +38,7 @@ void upgrade_turn(struct chassis_consensus *n)
 {
     uint32_t present = atomic_load(&n->version.cluster);
     if (present == n->version.build || n->role != RAFT_LEADER || n->closing || n->stalled != NULL ||
-        n->space.disk_low || raft_transferee(&n->raft) != 0) {
+        n->space.disk != CHASSIS_ROOM_ENOUGH || raft_transferee(&n->raft) != 0) {
         return;
     }
     bool new_cluster = n->last_time_ns == 0 && n->checkpoint_index == 0; /* no command so far */

@@ -378,10 +378,13 @@ const char *cluster_room(struct chassis *c)
         return NULL;
     }
     chassis_consensus_status(c->cluster->node, &status);
+    if (status.disk_room != CHASSIS_ROOM_ENOUGH) {
+        return "the disk is nearly full: less than raft.reserve is free";
+    }
     return status.room_everywhere == CHASSIS_ROOM_ENOUGH ? NULL
            : status.room_everywhere == CHASSIS_ROOM_LOW
                ? "nearly full: only what frees space is accepted"
-               : "full: only compaction goes on";
+               : "full: only what frees space is accepted";
 }
 
 struct chassis_consensus *cluster_node(struct chassis *c)

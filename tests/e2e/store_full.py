@@ -79,6 +79,36 @@ def three_nodes_recover_by_themselves(running):
     fill_and_recover(running, 3)
 
 
+def deletions_get_through_to_a_store_full_of_live_data(running):
+    cluster = running.cluster(1, FLAGS)
+    node = cluster.nodes[0]
+    taken = fill(node)
+    node.stop()
+    node.flags[-1] = "--raft.store_size=29MiB"
+    node.start()
+    wait_for("a full store", lambda: room(cluster, node) == "full")
+    with client(node.address) as c:
+        check(refused(c), "a put is refused")
+        for key in taken[:10]:
+            c.delete(key)
+        wait_for("a write", lambda: not refused(c), every=0.1)
+    check(True, "after ten deletions puts are taken again")
+
+
+def deletions_may_use_the_reserve_of_the_disk(running):
+    cluster = running.cluster(1)
+    node = cluster.nodes[0]
+    dctl(node.address, "kv", "set", "k", "v")
+    node.stop()
+    node.flags.append("--raft.reserve=1024GiB")
+    node.spawn().listening()
+    wait_for("the state in dctl cluster status", lambda: room(cluster, node) == "low")
+    check("raft.reserve" in str(checks(node)), "/readyz names the disk")
+    with client(node.address) as c:
+        check(refused(c), "a put is refused")
+        check(status_of(lambda: c.delete("k"))[0] == "OK", "a deletion is taken")
+
+
 def a_backup_is_only_restored_into_a_store_that_holds_it(running):
     source = running.cluster(1)
     with client(source.nodes[0].address) as c:
@@ -108,6 +138,7 @@ def a_store_that_is_too_small_is_refused_with_the_least_size(running):
     check("29MiB" in node.tail(), node.tail(4).split("\n")[0])
 
 
-main(one_node_recovers_by_itself, three_nodes_recover_by_themselves,
+main(deletions_get_through_to_a_store_full_of_live_data, deletions_may_use_the_reserve_of_the_disk,
+     one_node_recovers_by_itself, three_nodes_recover_by_themselves,
      a_backup_is_only_restored_into_a_store_that_holds_it,
      a_store_that_is_too_small_is_refused_with_the_least_size)

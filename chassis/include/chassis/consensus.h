@@ -36,7 +36,7 @@ struct chassis_entry {
 /* What a command does for a store that is nearly full. */
 enum chassis_frees {
     CHASSIS_FREES_NOTHING, /* refused from 90 % on */
-    CHASSIS_FREES_LATER,   /* a deletion, which takes a little at first: refused from 97 % on */
+    CHASSIS_FREES_LATER,   /* a deletion, which takes a little at first: may exceed the limit */
     CHASSIS_FREES_NOW,     /* compaction: never refused for it */
 };
 /* Room in a store. */
@@ -177,10 +177,11 @@ struct chassis_consensus_status {
     unsigned n_members;
     struct chassis_consensus_member members[CHASSIS_CONSENSUS_NODES_MAX];
     uint64_t store_used_bytes, store_limit_bytes; /* of this node */
-    enum chassis_room room;                       /* in this node's store */
+    enum chassis_room room;            /* in this node's store or on its disk: the lesser */
     enum chassis_room room_everywhere; /* the least of the connected members: what is accepted */
     uint32_t version, version_max;     /* the cluster version; the newest that this build knows */
     uint32_t level;                    /* as `version`, for the log entries of consensus itself */
+    enum chassis_room disk_room; /* low: below raft.reserve; full: deletions are refused, too */
 };
 void chassis_consensus_status(struct chassis_consensus *node,
                               struct chassis_consensus_status *ret_status);

@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <signal.h>
 #include <sys/wait.h>
 
@@ -455,6 +456,178 @@ static void a_checkpoint_that_is_half_loaded_is_loaded_again(void **state)
     rig_fini(&rig);
 }
 
+/* As often as the identity has room for, without the rest of a start. */
+static void start_very_often(unsigned i, bool failing)
+{
+    static struct identity id;
+    struct chassis_error err = {0};
+    struct identity_options o = {.name = rig.nodes[i].name,
+                                 .members = rig.member_list,
+                                 .n_members = rig.n,
+                                 .secret = chassis_view_str("a test's secret")};
+    for (unsigned k = 0; k <= IDENTITY_STARTS_MAX; k++) {
+        o.start = 2 + 2 * k;
+        assert_int_equal(identity_open(chassis_disk_posix(), rig.nodes[i].directory, &o, &id, &err),
+                         0);
+        if (failing) {
+            identity_withdraw(chassis_disk_posix(), rig.nodes[i].directory, &id);
+        }
+    }
+}
+
+static void only_the_number_of_a_start_tells_an_old_copy(void **state)
+{
+    char old[340];
+    rig_init(&rig, 2);
+    snprintf(old, sizeof old, "%s/old", rig.root);
+    start_all();
+    rig_stop(&rig, 1);
+    start_very_often(1, true);
+    copy_directory(rig.nodes[1].directory, old);
+    start_one(1);
+    wait_ready(1);
+    test_wait_until(remembers(&rig.nodes[0], &rig.nodes[1]));
+    rig_stop(&rig, 1);
+    copy_directory(old, rig.nodes[1].directory);
+    start_very_often(1, false);
+    start_one(1);
+    assert_false(rig_wait(rig_is_ready, &rig.nodes[1], 3000));
+    rig_fini(&rig);
+}
+
+/* --- the cluster version --- */
+
+static void restart_with(unsigned i, uint32_t version)
+{
+    rig_stop(&rig, i);
+    rig.nodes[i].ops.version = version;
+    start_one(i);
+    wait_ready(i);
+}
+
+static uint32_t version_of_a_command(unsigned i)
+{
+    assert_int_equal(rig_propose(&rig.nodes[i], "a=1", "", 0, NULL), 0);
+    return atomic_load(&rig.nodes[i].entry_version);
+}
+
+static void a_new_cluster_starts_in_its_newest_version(void **state)
+{
+    rig_init(&rig, 3);
+    start_one(0);
+    start_one(1);
+    assert_int_equal(version_of_a_command(0), 3);
+    rig.nodes[2].ops.version = 2;
+    assert_int_equal(version_of_a_command(1), 3);
+    start_one(2);
+    assert_false(rig_wait(rig_is_ready, &rig.nodes[2], 2000)); /* too old: it gets no entry */
+    restart_with(2, 3);
+    assert_int_equal(version_of_a_command(2), 3);
+    rig_fini(&rig);
+}
+
+static bool sees(unsigned i, unsigned other)
+{
+    struct chassis_consensus_status s;
+    chassis_consensus_status(rig.nodes[i].node, &s);
+    return s.members[other].connected;
+}
+
+static void the_version_rises_when_all_members_know_it(void **state)
+{
+    rig_init(&rig, 3);
+    start_all();
+    restart_with(0, 5);
+    restart_with(1, 4);
+    assert_int_equal(version_of_a_command(0), 3);
+    rig_stop(&rig, 1); /* what it announced does not count while it is away */
+    test_wait_until(!sees(0, 1));
+    restart_with(2, 5);
+    assert_int_equal(version_of_a_command(2), 3);
+    restart_with(1, 3);
+    assert_int_equal(version_of_a_command(1), 3);
+    restart_with(1, 4);
+    for (unsigned i = 0; i < 3; i++) {
+        test_wait_until(chassis_consensus_version(rig.nodes[i].node) == 4);
+        assert_int_equal(version_of_a_command(i), 4);
+    }
+    rig_fini(&rig);
+}
+
+static void expect_too_old(void)
+{
+    struct chassis_error err = {0};
+    rig.nodes[0].ops.version = 3;
+    int rc = rig_start(&rig, 0, &err);
+    if (rc == 0) {
+        assert_true(rig_wait(rig_is_ready, &rig.nodes[0], 20000));
+    }
+    assert_int_equal(rc != 0 ? rc : atomic_load(&rig.nodes[0].ready), CHASSIS_BAD_VERSION);
+    assert_non_null(strstr(rc != 0 ? err.text : rig.nodes[0].refusal, "'n1' is too old"));
+    rig_stop(&rig, 0);
+}
+
+static void a_build_is_refused_on_newer_data(void **state)
+{
+    struct rig_done done = {0};
+    rig_init(&rig, 1);
+    start_all();
+    restart_with(0, 4);
+    assert_int_equal(chassis_consensus_version(rig.nodes[0].node), 4); /* when it is ready */
+    rig_stop(&rig, 0);
+    expect_too_old(); /* by the store */
+    remove_store(&rig.nodes[0]);
+    expect_too_old(); /* by the log */
+    restart_with(0, 4);
+    assert_int_equal(rig.nodes[0].node->identity.n_starts, 3); /* refused ones do not count */
+    for (unsigned i = 0; i < 20; i++) {
+        assert_int_equal(version_of_a_command(0), 4);
+    }
+    chassis_consensus_checkpoint(rig.nodes[0].node, on_checkpoint, &done);
+    assert_true(rig_wait(rig_is_done, &done, 20000));
+    rig_stop(&rig, 0);
+    remove_store(&rig.nodes[0]);
+    expect_too_old(); /* by the checkpoint */
+    restart_with(0, 4);
+    assert_int_equal(version_of_a_command(0), 4);
+    rig_fini(&rig);
+}
+
+static void on_moved(int status, const char *text, void *data)
+{
+}
+
+/* A node whose announcement is out of date: it has said 4 and knows 3. */
+static void a_node_downgraded_before_the_commit_ends_with_a_text(void **state)
+{
+    char path[340];
+    int status;
+    struct chassis_buf text = {0};
+    rig_init(&rig, 3);
+    snprintf(path, sizeof path, "%s/stderr", rig.root);
+    pid_t child = fork(); /* before anything here uses gRPC */
+    if (child == 0) {
+        signal(SIGABRT, SIG_DFL);
+        dup2(creat(path, 0600), STDERR_FILENO);
+        start_all();
+        restart_with(0, 4);
+        restart_with(1, 4);
+        rig.nodes[1].node->version.build--;
+        restart_with(2, 4);
+        for (unsigned i = 0; i < 2000 && version_of_a_command(1) == 3; i++) {
+            chassis_consensus_transfer(rig.nodes[1].node, 1, on_moved, NULL); /* it must not lead */
+            poll(NULL, 0, 5);
+        }
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
+    assert_int_equal(chassis_disk_read_file(chassis_disk_posix(), path, 1 << 20, &text, NULL), 0);
+    assert_non_null(memmem(text.data, text.len, "'n2' is too old", 15));
+    chassis_buf_fini(&text);
+    rig_fini(&rig);
+}
+
 /* --- a store that is nearly full --- */
 
 struct filler {
@@ -579,6 +752,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_follower_that_differs_from_the_leader_ends),
+        cmocka_unit_test(a_node_downgraded_before_the_commit_ends_with_a_text),
+        cmocka_unit_test(a_new_cluster_starts_in_its_newest_version),
+        cmocka_unit_test(the_version_rises_when_all_members_know_it),
+        cmocka_unit_test(a_build_is_refused_on_newer_data),
+        cmocka_unit_test(only_the_number_of_a_start_tells_an_old_copy),
         cmocka_unit_test(one_node_keeps_what_it_acknowledged),
         cmocka_unit_test(a_store_whose_sync_failed_is_not_believed_again),
         cmocka_unit_test(the_same_request_id_is_applied_once),

@@ -25,6 +25,8 @@ struct rig_node {
     struct chassis_transport *transport;
     struct chassis_consensus *node;
     struct chassis_state_machine machine;
+    struct chassis_state_machine_ops ops; /* set `version` before a start: another build */
+    atomic_uint entry_version;            /* of the last command */
     atomic_int ready, leading, committed;
     char refusal[512];
     uint64_t store_bytes_max;
@@ -46,6 +48,7 @@ static const char *const rig_tables[] = {"values"};
 static int rig_apply(void *data, struct chassis_txn *txn, const struct chassis_entry *entry,
                      struct chassis_buf *ret_result)
 {
+    atomic_store(&((struct rig_node *)data)->entry_version, entry->version);
     const uint8_t *eq = memchr(entry->command.data, '=', entry->command.len);
     if (entry->command.len > 1 && entry->command.data[0] == '-') {
         int rc =
@@ -193,7 +196,7 @@ static inline int rig_start(struct rig *rig, unsigned i, struct chassis_error *e
     assert_int_equal(chassis_os_pool_start("work", 1, 64, &n->workers), 0);
     snprintf(store, sizeof store, "%s/store", n->directory);
     n->machine = (struct chassis_state_machine){
-        .ops = &rig_ops, .data = n, .tables = rig_tables, .n_tables = 1};
+        .ops = &n->ops, .data = n, .tables = rig_tables, .n_tables = 1};
     struct chassis_listener_options listener = {.address = n->address};
     struct chassis_server_options so = {.listeners = &listener,
                                         .n_listeners = 1,
@@ -306,6 +309,7 @@ static inline void rig_init(struct rig *rig, unsigned n)
     rig->checkpoint_entries = 100000;
     for (unsigned i = 0; i < n; i++) {
         struct rig_node *node = &rig->nodes[i];
+        node->ops = rig_ops;
         node->port = rig_free_port();
         snprintf(node->name, sizeof node->name, "n%u", i + 1);
         snprintf(node->address, sizeof node->address, "127.0.0.1:%u", node->port);
