@@ -1,11 +1,14 @@
-/* Committed entries on their way to the state machine: read from the journal into batches, taken apart,
- * sent to the apply role; and what is told when they come back. apply_run.c is the other side.
- */
-#include "consensus/node.h"
+#include "consensus/apply.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/apply_run.h"
+#include "consensus/core.h"
+#include "consensus/known.h"
+#include "consensus/propose.h"
+#include "consensus/read.h"
+#include "consensus/sum.h"
 #include "consensus/upgrade.h"
 
 static struct apply_batch *batch_get(struct chassis_consensus *n)
@@ -44,31 +47,30 @@ static void stored_changed(struct chassis_consensus *n)
     if (stored > n->applied) {
         n->applied = stored;
         read_applied(n);
-        node_touch(n);
     }
-    node_close_step(n);
+    node_touch(n);
 }
 
-void apply_stored(struct chassis_task *task)
+static void on_stored(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, stored_task);
     atomic_store(&n->stored_on, false); /* before the index is read: none is missed */
     stored_changed(n);
 }
 
-void apply_batch_done(struct chassis_task *task)
+static void on_batch_done(struct chassis_task *task)
 {
     struct apply_batch *b = chassis_container_of(task, struct apply_batch, task);
     struct chassis_consensus *n = b->node;
     batch_unlink(n, b);
     batch_put(n, b);
-    node_touch(n);
     stored_changed(n);
 }
 
-void apply_flushed(struct chassis_task *task)
+static void apply_flushed(struct chassis_task *task)
 {
-    struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, flush_task);
+    struct chassis_consensus *n =
+        chassis_container_of(task, struct chassis_consensus, flushed_task);
     n->apply_flushed = true;
     stored_changed(n);
 }
@@ -77,23 +79,9 @@ bool apply_flush(struct chassis_consensus *n)
 {
     if (!n->apply_flushing) {
         n->apply_flushing = true;
-        n->flush_task.run = apply_flush_run;
         chassis_post(n->o.apply, &n->flush_task);
     }
     return n->apply_flushed;
-}
-
-void apply_want(struct chassis_consensus *n, uint64_t index)
-{
-    if (index <= n->apply_wanted || index <= n->applied || n->apply_flushing) {
-        return;
-    }
-    n->apply_wanted = index;
-    atomic_store(&n->store_wanted, index);
-    if (!atomic_exchange(&n->store_on, true)) {
-        chassis_post(n->o.apply, &n->store_task);
-    }
-    node_touch(n);
 }
 
 struct fill {
@@ -182,7 +170,7 @@ static void tell_leadership(struct chassis_consensus *n)
         }
     }
     if (leads && !n->leading) {
-        apply_want(n, n->read_floor);
+        node_want_applied(n, n->read_floor);
     }
     if (leads && !n->leading && n->applied >= n->read_floor && !n->closing) {
         n->leading = true;
@@ -201,7 +189,7 @@ static void tell_ready(struct chassis_consensus *n)
     }
     if (n->ready_index == 0 && n->role != RAFT_LEADER) {
         n->ready_index = n->commit;
-        apply_want(n, n->ready_index);
+        node_want_applied(n, n->ready_index);
     }
     if (n->role == RAFT_LEADER
             ? n->leading
@@ -245,6 +233,7 @@ static void send_batch(struct chassis_consensus *n, uint64_t limit)
             break;
         }
     }
+    f.batch->done = on_batch_done;
     f.batch->task.run = apply_batch_run;
     chassis_post(n->o.apply, &f.batch->task);
 }
@@ -262,6 +251,15 @@ void apply_turn(struct chassis_consensus *n)
     }
     tell_leadership(n);
     tell_ready(n);
+}
+
+void apply_init(struct chassis_consensus *n)
+{
+    n->stored_task.run = on_stored;
+    n->store_task.run = apply_store_run;
+    n->role_apply.timer.run = apply_timer_run;
+    n->flush_task.run = apply_flush_run;
+    n->flushed_task.run = apply_flushed;
 }
 
 int apply_open(struct chassis_consensus *n, struct chassis_error *err)

@@ -1,22 +1,10 @@
-/* The apply role: committed entries to the state machine, in transactions of the store that also carry
- * the applied index and the table of request ids.
- *
- *   batch -> entries run in the open transaction -> callers that need not read it are answered
- *         -> stored (committed): others are answered, the loop is told, read transactions see it
- *
- * Storing costs more than many entries, so it is put off while nobody waits for it: at most
- * NODE_STORE_MS. With somebody who watches it takes up to a sixth of the role's time, so it comes soon
- * where few pages change, and is put off NODE_PACE_MS at most. What was answered before is in the log
- * of a majority; after a crash it is run again.
- *
- * Threads: the apply role, but for apply_read_meta (who has the transaction) and apply_abandon.
- */
-#include "consensus/node.h"
-
-#include <stdlib.h>
+#include "consensus/apply_run.h"
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "consensus/propose.h"
+#include "consensus/stores.h"
+#include "consensus/sum.h"
 
 enum { META_FORMAT = 1, META_LEN = 4 + 1 + 8 + 8 };
 
@@ -192,8 +180,7 @@ void apply_flush_run(struct chassis_task *task)
     if (n->role_apply.txn != NULL) {
         store_run(n);
     }
-    task->run = apply_flushed;
-    chassis_post(n->o.loop, task);
+    chassis_post(n->o.loop, &n->flushed_task);
 }
 
 void apply_timer_run(struct chassis_timer *timer)
@@ -294,7 +281,7 @@ void apply_batch_run(struct chassis_task *task)
     } else {
         store_soon(n);
     }
-    b->task.run = apply_batch_done;
+    b->task.run = b->done;
     chassis_post(n->o.loop, &b->task);
 }
 

@@ -1,8 +1,6 @@
-/* Questions to another state machine, the leader's or a certain node's: answered from its memory,
- * never retried. */
-#include "consensus/node.h"
+#include "consensus/ask.h"
 
-#include "base/assert.h"
+#include "consensus/peer.h"
 
 struct ask_state {
     struct chassis_list link;

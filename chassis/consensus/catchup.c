@@ -1,19 +1,16 @@
-/* Catching up by checkpoint: the leader names one (INSTALL), the follower fetches it piece by piece
- * (FETCH, CHUNK), from where it stopped if the connection breaks, checks it, and only then hands the
- * message to the core, so that an interrupted transfer leaves the node as it was.
- *
- *   idle -> fetching -> fetched -> verifying -> complete -> (core) installing -> idle
- */
-#include "consensus/node.h"
+#include "consensus/catchup.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/core.h"
+#include "consensus/peer.h"
+#include "consensus/snapshot.h"
 
 enum { ASK_AGAIN_MS = 1000 };
 
-void catchup_path(struct chassis_consensus *n, char out[512])
+static void catchup_path(struct chassis_consensus *n, char out[512])
 {
     snprintf(out, 512, "%s/incoming.part", n->directory);
 }
@@ -82,7 +79,7 @@ static void fetch_drop(struct chassis_consensus *n)
     n->apply_held = false;
 }
 
-void catchup_done(struct chassis_consensus *n)
+static void on_installed(struct chassis_consensus *n, struct checkpoint_header *header)
 {
     fetch_drop(n);
 }
@@ -145,6 +142,27 @@ static void offered(struct chassis_consensus *n, uint64_t peer, const struct fra
     }
 }
 
+static void on_verified(struct chassis_consensus *n, struct checkpoint_header *header)
+{
+    if (n->fetch.state != FETCH_VERIFYING) {
+        return;
+    }
+    if (header == NULL || header->term != n->fetch.term) {
+        fetch_drop(n);
+        return;
+    }
+    n->fetch.state = FETCH_COMPLETE;
+    n->fetch.conf_index = header->configuration_index;
+    n->fetch.conf = chassis_buf_move(&header->configuration);
+}
+
+static void verify(struct chassis_consensus *n)
+{
+    char path[512];
+    catchup_path(n, path);
+    n->fetch.state = snapshot_verify(n, path, on_verified) ? FETCH_VERIFYING : FETCH_DONE;
+}
+
 static void chunk(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
 {
     struct fetch *f = &n->fetch;
@@ -172,21 +190,7 @@ static void chunk(struct chassis_consensus *n, uint64_t peer, const struct frame
     }
     n->disk->ops->close(f->file);
     f->file = NULL;
-    f->state = snapshot_verify(n) ? FETCH_VERIFYING : FETCH_DONE;
-}
-
-void catchup_verified(struct chassis_consensus *n, struct checkpoint_header *header)
-{
-    if (n->fetch.state != FETCH_VERIFYING) {
-        return;
-    }
-    if (header == NULL || header->term != n->fetch.term) {
-        fetch_drop(n);
-        return;
-    }
-    n->fetch.state = FETCH_COMPLETE;
-    n->fetch.conf_index = header->configuration_index;
-    n->fetch.conf = chassis_buf_move(&header->configuration);
+    verify(n);
 }
 
 /* What a checkpoint holds is committed, so any leader of now may stand as its sender. */
@@ -225,6 +229,9 @@ void catchup_try_install(struct chassis_consensus *n)
     struct raft_event event = {.type = RAFT_RECEIVE, .receive.message = &message};
     int rc = core_step(n, &event);
     if (n->installing.index != 0) {
+        char path[512];
+        catchup_path(n, path);
+        snapshot_install(n, path, on_installed);
         free(data); /* the core passed it on with the obligation */
         return;
     }
@@ -255,8 +262,8 @@ void catchup_tick(struct chassis_consensus *n, uint64_t now)
         now - n->fetch.asked_ns > ASK_AGAIN_MS * CHASSIS_NS_PER_MS) {
         n->fetch.state = FETCH_PAUSED; /* until somebody offers one again */
     }
-    if (n->fetch.state == FETCH_DONE && snapshot_verify(n)) {
-        n->fetch.state = FETCH_VERIFYING;
+    if (n->fetch.state == FETCH_DONE) {
+        verify(n);
     }
     catchup_try_install(n);
 }

@@ -1,11 +1,12 @@
-/* libraft's core: one event in, its obligations out. See docs/internals/consensus.md for the order. */
-#include "consensus/node.h"
+#include "consensus/core.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/prng.h"
+#include "consensus/log.h"
+#include "consensus/peer.h"
 
 enum { SLOT_FORMAT = 1, CAPACITY_UNUSED = 1024 };
 
@@ -53,16 +54,23 @@ static void heap_install(void)
 
 /* --- term and vote ----------------------------------------------------------------------------- */
 
-static void write_term(struct chassis_consensus *n)
+int core_write_term(struct chassis_slots *slots, uint64_t term, uint64_t vote,
+                    struct chassis_error *err)
 {
     uint8_t value[17] = {SLOT_FORMAT};
+    chassis_put_le64(value + 1, term);
+    chassis_put_le64(value + 9, vote);
+    return chassis_slots_write(slots, chassis_view(value, sizeof value), err);
+}
+
+static void write_term(struct chassis_consensus *n)
+{
     struct chassis_error err = {0};
     if (n->o.planted & CHASSIS_PLANTED_FORGOTTEN_VOTE) {
         return;
     }
-    chassis_put_le64(value + 1, raft_current_term(&n->raft));
-    chassis_put_le64(value + 9, raft_voted_for(&n->raft));
-    if (chassis_slots_write(n->slots, chassis_view(value, sizeof value), &err) != 0) {
+    if (core_write_term(n->slots, raft_current_term(&n->raft), raft_voted_for(&n->raft), &err) !=
+        0) {
         node_fatal(n, "cannot make term and vote durable", &err);
     }
 }
@@ -99,8 +107,7 @@ static void leader_changed(struct chassis_consensus *n)
     n->term = term;
     chassis_log_info(n->log, id != 0 ? "leader known" : "no leader known",
                      chassis_f_u64("leader", id), chassis_f_u64("term", term));
-    propose_leader_changed(n);
-    read_leader_changed(n);
+    n->leader_changed = true;
 }
 
 static void state_changed(struct chassis_consensus *n)
@@ -145,7 +152,8 @@ static void meet_obligations(struct chassis_consensus *n, struct raft_update *u)
         }
     }
     if (u->flags & (RAFT_UPDATE_SNAPSHOT)) {
-        snapshot_install(n, &u->snapshot.metadata);
+        n->installing = u->snapshot.metadata; /* catchup.c, which made this step, goes on */
+        log_invalidate(n);
     }
     if (u->flags & (RAFT_UPDATE_COMMIT_INDEX)) {
         n->commit = raft_commit_index(&n->raft);
@@ -180,13 +188,6 @@ int core_step(struct chassis_consensus *n, struct raft_event *event)
         node_touch(n);
     }
     return rc;
-}
-
-static void on_raft_timer(struct chassis_timer *timer)
-{
-    struct chassis_consensus *n = chassis_container_of(timer, struct chassis_consensus, raft_timer);
-    struct raft_event event = {.type = RAFT_TIMEOUT};
-    (void)core_step(n, &event);
 }
 
 /* --- messages in ------------------------------------------------------------------------------- */
@@ -364,7 +365,6 @@ int core_open(struct chassis_consensus *n, struct chassis_error *err)
     raft_set_heartbeat_timeout(&n->raft, n->o.heartbeat_ms);
     raft_set_pre_vote(&n->raft, true);
     raft_set_install_snapshot_timeout(&n->raft, n->o.election_ms * 10);
-    n->raft_timer.run = on_raft_timer;
     n->raft.current_term = term; /* until START, which is given them again */
     n->raft.voted_for = vote;
     return 0;
@@ -382,6 +382,21 @@ int core_configuration(const struct chassis_consensus *n, struct raft_configurat
         }
     }
     return 0;
+}
+
+void core_encode_members(const struct identity *id, struct chassis_buf *out)
+{
+    struct raft_configuration conf;
+    struct raft_buffer encoded;
+    raft_configuration_init(&conf);
+    for (unsigned i = 0; i < id->n_members; i++) {
+        CHASSIS_ASSERT(raft_configuration_add(&conf, id->members[i].id, id->members[i].address,
+                                              RAFT_VOTER) == 0);
+    }
+    CHASSIS_ASSERT(raft_configuration_encode(&conf, &encoded) == 0);
+    chassis_buf_append(out, encoded.base, encoded.len);
+    raft_free(encoded.base);
+    raft_configuration_close(&conf);
 }
 
 struct start_scan {

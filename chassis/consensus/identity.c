@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/hash.h"
+#include "base/host_port.h"
 #include "base/prng.h"
 
 static const char identity_magic[8] = "DRFTNODE";
@@ -71,16 +72,18 @@ static int member_parse(const char *text, struct chassis_consensus_member *ret_m
 {
     memset(ret_member, 0, sizeof *ret_member);
     const char *at = strchr(text, '@');
-    const char *colon = at != NULL ? strrchr(at, ':') : NULL;
+    struct host_port address;
     size_t name_len = at != NULL ? (size_t)(at - text) : 0;
-    if (colon == NULL || name_len == 0 || colon == at + 1 || colon[1] == '\0') {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "member '%s' is not of the form name@host:port", text);
-    }
-    if (name_len >= sizeof ret_member->name || strlen(at + 1) >= sizeof ret_member->address) {
+    if (name_len >= sizeof ret_member->name ||
+        (at != NULL && strlen(at + 1) >= sizeof ret_member->address)) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "member '%s' is too long (name: 63 bytes, address: %d)", text,
                                  CHASSIS_CONSENSUS_ADDRESS_MAX - 1);
+    }
+    if (name_len == 0 || !host_port_split(chassis_view_str(at + 1), &address) ||
+        !address.has_port || address.host[0] == '\0') {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "member '%s' is not of the form name@host:port", text);
     }
     memcpy(ret_member->name, text, name_len);
     snprintf(ret_member->address, sizeof ret_member->address, "%s", at + 1);

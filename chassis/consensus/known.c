@@ -1,29 +1,13 @@
-/* What this node remembers of the others, so that one that lost data is noticed. It has forgotten what
- * it had promised, its votes and its part of the log, and counting on it could lose acknowledged
- * writes: it is refused until somebody who knows decides.
- *
- * In every stream a node says first who it is (FRAME_ABOUT, body):
- *
- *   0 u8 | 1 u8 | boot u64 | held at its start, held now: term u64, index u64 each | count u32 |
- *   numbers of its newest starts: u64 each, this one last
- *
- * It is refused if these lack the start it came with last (an old copy), or if it holds less than it
- * said before. Programs that do not send this give a boot number only, when the stream is opened.
- *
- *   0 u8 | 2 u8 | held now | of the leader: checksum (sum.c): base u64, log index u64, value u32
- *       once a second while it changes: what it holds is remembered, and written now and then
- *   0 u8 | 3 u8 | start of the receiver u64 | why it is refused: text, empty if it is not
- *
- *   file "peers" = small file, payload: for each member, by id: boot u64 (0 = never seen); then, from
- *   format 2 on, for each: start u64, held: term u64, index u64
- *
- * Threads: admit from any role, under a lock of its own; written by a worker; the rest: loop.
- */
+#include "consensus/known.h"
+
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "consensus/node.h"
+#include "consensus/log.h"
+#include "consensus/peer.h"
+#include "consensus/sum.h"
 
 static const char known_magic[8] = "DRFTPEER";
 enum { KNOWN_FORMAT = 2, TELL_MS = 1000, WRITE_MS = 10000 };
@@ -101,7 +85,7 @@ static void on_written(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, known.task);
     n->known.writing = false;
-    node_close_step(n);
+    node_touch(n);
 }
 
 static void write_run(struct chassis_task *task)

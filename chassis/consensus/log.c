@@ -1,9 +1,21 @@
-/* Raft's log in the journal: what was accepted, what is durable, what waits for the disk. */
-#include "consensus/node.h"
+#include "consensus/log.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/space.h"
+
+/* One journal append on its way. */
+struct log_append {
+    struct chassis_journal_append append;
+    struct chassis_list link; /* of all that are not done */
+    struct chassis_consensus *node;
+    uint64_t generation;
+    uint64_t begun_ns;
+    struct log_append *next;                /* of the stalled ones */
+    struct chassis_journal_record *records; /* copies, while stalled */
+    struct chassis_buf bytes;
+};
 
 static void append_free(struct log_append *a)
 {
@@ -13,11 +25,10 @@ static void append_free(struct log_append *a)
     free(a);
 }
 
-static void persisted(struct chassis_consensus *n, uint64_t index)
+void log_invalidate(struct chassis_consensus *n)
 {
-    n->durable = index;
-    struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries.index = index};
-    (void)core_step(n, &event);
+    n->generation++;
+    n->synced = 0;
 }
 
 static void on_appended(struct chassis_journal_append *append)
@@ -31,8 +42,8 @@ static void on_appended(struct chassis_journal_append *append)
     n->appends_out--;
     /* What was truncated meanwhile is not durable, whatever the disk says; what stands in its place
      * completes later, and the journal's order makes that completion cover this one. */
-    if (current && n->raft_open && last > n->durable) {
-        persisted(n, last);
+    if (current) {
+        n->synced = last;
     }
     node_touch(n);
 }
@@ -111,7 +122,7 @@ void log_append_entries(struct chassis_consensus *n, uint64_t index, const struc
         log_diverged(n, index);
     }
     if (index <= n->last_index) {
-        n->generation++;
+        log_invalidate(n);
         if (n->durable >= index) {
             n->durable = index - 1;
         }
@@ -169,7 +180,7 @@ void log_reset(struct chassis_consensus *n, uint64_t index, uint64_t term)
         append_free(a);
     }
     n->stalled_last = &n->stalled;
-    n->generation++;
+    log_invalidate(n);
     chassis_journal_reset(n->journal, NODE_STREAM, index + 1, term);
     n->last_index = n->durable = index;
 }
@@ -184,11 +195,13 @@ void log_fini(struct chassis_consensus *n)
     n->stalled_last = &n->stalled;
 }
 
-void log_turn(struct chassis_consensus *n)
+bool log_turn(struct chassis_consensus *n)
 {
     log_retry(n);
-    if ((n->o.planted & CHASSIS_PLANTED_ACK_BEFORE_SYNC) && n->raft_open &&
-        n->durable < n->last_index) {
-        persisted(n, n->last_index);
+    uint64_t synced = n->o.planted & CHASSIS_PLANTED_ACK_BEFORE_SYNC ? n->last_index : n->synced;
+    if (synced <= n->durable) {
+        return false;
     }
+    n->durable = synced;
+    return true;
 }

@@ -1,4 +1,7 @@
-/* The inside of a consensus node: one struct, owned by the loop role, and the parts that work on it.
+/* The state of a consensus node, which all its parts share.
+ *
+ * A part calls only parts that stand before it in README.md. For those behind it, it leaves a note in
+ * this struct and schedules a turn (turn.h).
  *
  * Invariants: raft_step is never re-entered (core_step asserts it); nothing is applied that is not
  * committed and durable here; `generation` counts truncations and installs, and a completion of an
@@ -46,41 +49,6 @@ enum {
     NODE_TICK_MS = 10,
 };
 
-/* What lies in chassis_proposal.internal. */
-struct proposal_state {
-    struct chassis_list link; /* queue or sent */
-    struct chassis_proposal *next_in_bucket;
-    uint64_t sequence;
-    uint64_t deadline_ns;
-    uint64_t floor; /* applied index when first submitted */
-    struct chassis_consensus *node;
-    uint32_t held_bytes; /* of the permit */
-    uint32_t attempts;   /* ways on which it may have got into a log: the outcome may be unknown */
-};
-_Static_assert(sizeof(struct proposal_state) <= sizeof(((struct chassis_proposal *)0)->internal),
-               "internal of chassis_proposal is too small");
-static inline struct proposal_state *proposal_state(struct chassis_proposal *p)
-{
-    return (struct proposal_state *)(void *)p->internal;
-}
-static inline struct chassis_proposal *proposal_of(struct chassis_list *link)
-{
-    return (struct chassis_proposal *)(void *)((char *)link -
-                                               offsetof(struct chassis_proposal, internal));
-}
-
-/* A forwarded command waiting to be submitted. */
-struct foreign {
-    struct chassis_list link;
-    uint64_t peer, boot, sequence;
-    struct chassis_buf envelope;
-};
-
-struct peer_frame {
-    struct peer_frame *next;
-    struct chassis_buf data;
-};
-
 /* A checkpoint this node is sending. */
 struct checkpoint_sender {
     struct chassis_file *file;
@@ -118,18 +86,6 @@ struct peer {
     struct checkpoint_sender sender;
 };
 
-/* One journal append on its way. */
-struct log_append {
-    struct chassis_journal_append append;
-    struct chassis_list link; /* of all that are not done */
-    struct chassis_consensus *node;
-    uint64_t generation;
-    uint64_t begun_ns;
-    struct log_append *next;                /* of the stalled ones */
-    struct chassis_journal_record *records; /* copies, while stalled */
-    struct chassis_buf bytes;
-};
-
 struct apply_entry {
     struct chassis_entry entry;
     struct envelope envelope;
@@ -140,14 +96,12 @@ struct apply_entry {
 struct apply_batch {
     struct chassis_task task;
     struct chassis_consensus *node;
+    chassis_task_fn done; /* on the loop, when the batch is applied */
     unsigned n;
     uint64_t last_index, last_term;
     struct chassis_buf payloads;
     struct apply_entry entries[NODE_SUBMIT_ENTRIES];
 };
-
-struct snapshot_job; /* snapshot.c */
-struct transfer;     /* status.c */
 
 /* A checkpoint being fetched from the leader. */
 enum fetch_state {
@@ -206,7 +160,8 @@ struct chassis_consensus {
     struct raft raft;
     bool raft_open, stepping, started;
     enum raft_state role;
-    uint64_t leader; /* known leader, 0 = none */
+    uint64_t leader;     /* known leader, 0 = none */
+    bool leader_changed; /* or the term; turn.c passes it on */
     uint64_t term;
     struct chassis_slots *slots;
     struct chassis_timer raft_timer;
@@ -214,6 +169,7 @@ struct chassis_consensus {
     /* log */
     struct chassis_journal *journal;
     uint64_t generation, last_index, durable;
+    uint64_t synced;    /* by the journal, in this generation; `durable` follows in the next turn */
     uint64_t log_bytes; /* since the last checkpoint */
     uint64_t average_bytes;
     struct log_append *stalled, **stalled_last;
@@ -227,7 +183,6 @@ struct chassis_consensus {
     /* turn */
     struct chassis_task turn;
     struct chassis_timer tick;
-    bool ticking;
 
     struct {
         uint64_t checked_ns;
@@ -299,12 +254,12 @@ struct chassis_consensus {
         size_t bytes;
         bool armed; /* `timer` */
         struct chassis_timer timer;
-    } role_apply;                    /* the apply role's own */
-    _Atomic uint64_t stored;         /* apply role -> loop: index of the store */
-    _Atomic uint64_t store_wanted;   /* loop -> apply role: store this much at once */
-    struct chassis_task stored_task; /* apply role -> loop */
-    struct chassis_task store_task;  /* loop -> apply role */
-    struct chassis_task flush_task;  /* to and fro, when the node closes */
+    } role_apply;                                 /* the apply role's own */
+    _Atomic uint64_t stored;                      /* apply role -> loop: index of the store */
+    _Atomic uint64_t store_wanted;                /* loop -> apply role: store this much at once */
+    struct chassis_task stored_task;              /* apply role -> loop */
+    struct chassis_task store_task;               /* loop -> apply role */
+    struct chassis_task flush_task, flushed_task; /* to and fro, when the node closes */
     bool apply_flushing, apply_flushed;
     uint64_t ready_index;            /* a follower is ready when this is applied */
     atomic_bool stored_on, store_on; /* the task stands in a queue */
@@ -335,8 +290,9 @@ struct chassis_consensus {
     void *closed_data;
     struct chassis_task start_task, close_task;
     bool transport_started;
-    bool met_peers; /* others may know the number of this start */
-    struct bootstrap *bootstrap;
+    bool met_peers;                          /* others may know the number of this start */
+    struct chassis_journal_append bootstrap; /* the first log entry */
+    bool bootstrapping;
     struct chassis_file *lock;
 
     struct {
@@ -400,191 +356,7 @@ void node_pace(struct chassis_consensus *n, uint64_t delay_ns);
 /* Log and end the process: what follows cannot be trusted. */
 _Noreturn void node_fatal(struct chassis_consensus *n, const char *what,
                           const struct chassis_error *err);
-/* A waiting close goes on once nothing is under way. */
-void node_close_step(struct chassis_consensus *n);
-
-/* open.c, on the loop: do store, checkpoint and log overlap? */
-int node_check_pieces(struct chassis_consensus *n, struct chassis_error *err);
-void node_init_tasks(struct chassis_consensus *n);
-void node_free(struct chassis_consensus *n);
-/* open.c: write the mark that tells whether the store can be believed at the next start. */
-int node_mark(struct chassis_consensus *n, bool clean, struct chassis_error *err);
-
-/* core.c */
-int core_open(struct chassis_consensus *n, struct chassis_error *err);
-/* CHASSIS_BAD_VERSION if the log is too new for this build. */
-int core_start(struct chassis_consensus *n, struct chassis_error *err);
-void core_close(struct chassis_consensus *n);
-/* `event` needs type and its own fields only. Returns libraft's code; obligations are met. */
-int core_step(struct chassis_consensus *n, struct raft_event *event);
-int core_configuration(const struct chassis_consensus *n, struct raft_configuration *ret);
-void core_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
-
-/* log.c */
-void log_append_entries(struct chassis_consensus *n, uint64_t index, const struct raft_entry *e,
-                        unsigned count);
-/* The leader has another entry there than this node applied. */
-_Noreturn void log_diverged(struct chassis_consensus *n, uint64_t index);
-void log_turn(struct chassis_consensus *n);
-uint64_t log_term(struct chassis_consensus *n, uint64_t index);
-void log_reset(struct chassis_consensus *n, uint64_t index, uint64_t term);
-void log_fini(struct chassis_consensus *n);
-
-/* peer.c */
-void peer_init(struct chassis_consensus *n);
-void peer_fini(struct chassis_consensus *n);
-struct peer *peer_find(struct chassis_consensus *n, uint64_t id);
-/* Queue a message; false (and it is lost) when the peer is down or its queue is full. */
-bool peer_send(struct chassis_consensus *n, uint64_t id, const struct frame_message *m);
-void peer_send_raft(struct chassis_consensus *n, const struct raft_message *m);
-void peer_flush(struct chassis_consensus *n);
-/* On the leader: tell followers that would not hear of it otherwise what is committed. */
-void peer_tell_commit(struct chassis_consensus *n);
-/* Somebody at the peer waits until `index` is known to be committed. */
-void peer_want_commit(struct chassis_consensus *n, uint64_t id, uint64_t index);
-extern const struct chassis_transport_events peer_events;
-
-/* known.c */
-int known_open(struct chassis_consensus *n, struct chassis_error *err);
-/* Before this node meets others: note what it has. */
-void known_started(struct chassis_consensus *n);
-void known_tick(struct chassis_consensus *n, uint64_t now);
-void known_save(struct chassis_consensus *n); /* now, if there is something new */
-/* A stream to the peer begins: say who this is. */
-void known_tell(struct chassis_consensus *n, uint64_t peer);
-/* Whether the peer would refuse this node, or has not said yet. */
-bool known_doubted(const struct chassis_consensus *n, uint64_t peer);
-/* A FRAME_ABOUT whose body begins with 0. */
-void known_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body);
-int known_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
-                struct chassis_error *err);
-/* Whether the peer has ever connected. */
-bool known_seen(struct chassis_consensus *n, uint64_t peer);
-
-/* sum.c: a running checksum over the entries applied, compared between leader and followers */
-void sum_add(struct chassis_consensus *n, const struct apply_batch *batch);
-int sum_store(struct chassis_consensus *n, struct chassis_txn *txn);
-/* What the store has of it, whose applied index is `applied`. */
-void sum_restore(struct chassis_consensus *n, struct chassis_txn *txn, uint64_t applied);
-struct sum_at sum_of_leader(struct chassis_consensus *n);
-/* On a follower: ends the process if it differs. */
-void sum_compare(struct chassis_consensus *n, const struct sum_at *leader);
-
-/* propose.c */
-void propose_init(struct chassis_consensus *n);
-void propose_turn(struct chassis_consensus *n);
-void propose_tick(struct chassis_consensus *n, uint64_t now);
-/* The node closes: everybody is answered, nobody waits for a write. */
-void propose_stop(struct chassis_consensus *n);
-void propose_leader_changed(struct chassis_consensus *n);
-/* The session to `peer` began anew: what was forwarded may be lost. */
-void propose_peer_reset(struct chassis_consensus *n, uint64_t peer);
-void propose_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
-/* Take a proposal of ours out of the table because its entry is being applied; NULL if unknown. */
-struct chassis_proposal *propose_take(struct chassis_consensus *n, uint64_t sequence);
-/* Any role: end it and give the permit back. */
-void propose_finish(struct chassis_consensus *n, struct chassis_proposal *p);
-void propose_fail_all(struct chassis_consensus *n, int status);
-/* After a checkpoint was installed: entries of ours may have been jumped over. */
-void propose_installed(struct chassis_consensus *n);
-void propose_fini(struct chassis_consensus *n);
-
-/* read.c */
-void read_turn(struct chassis_consensus *n);
-void read_tick(struct chassis_consensus *n, uint64_t now);
-void read_leader_changed(struct chassis_consensus *n);
-void read_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
-void read_applied(struct chassis_consensus *n);
-void read_fail_all(struct chassis_consensus *n, int status);
-void read_fini(struct chassis_consensus *n);
-
-/* ask.c */
-void ask_tick(struct chassis_consensus *n, uint64_t now);
-void ask_peer_reset(struct chassis_consensus *n, uint64_t peer);
-void ask_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
-void ask_fail_all(struct chassis_consensus *n, int status);
-
-/* apply.c */
 /* Somebody waits until `index` is applied here and stored: make no pause. */
-void apply_want(struct chassis_consensus *n, uint64_t index);
-/* At the close: the apply role stores what it has; true once it has nothing left to do. */
-bool apply_flush(struct chassis_consensus *n);
-int apply_open(struct chassis_consensus *n, struct chassis_error *err);
-void apply_fini(struct chassis_consensus *n);
-void apply_turn(struct chassis_consensus *n);
-/* What the store says was applied; index 0 if nothing. CHASSIS_CORRUPT. */
-int apply_read_meta(struct chassis_consensus *n, struct chassis_txn *txn, uint64_t *ret_index,
-                    uint64_t *ret_term, struct chassis_error *err);
-/* apply_run.c, on the apply role */
-void apply_batch_run(struct chassis_task *task);
-void apply_store_run(struct chassis_task *task);
-void apply_flush_run(struct chassis_task *task);
-void apply_timer_run(struct chassis_timer *timer);
-/* The node is abandoned: forget what is not stored. */
-void apply_abandon(struct chassis_consensus *n);
-/* Replace the store by what a checkpoint file holds. CHASSIS_NO_SPACE: everything is as before. */
-int apply_install_run(struct chassis_consensus *n, const char *path,
-                      struct checkpoint_header *ret_header, struct chassis_error *err);
-
-/* apply.c, on the loop: a batch was run; more may be stored now */
-void apply_batch_done(struct chassis_task *task);
-void apply_stored(struct chassis_task *task);
-void apply_flushed(struct chassis_task *task);
-
-/* space.c */
-enum space_verdict { SPACE_ADMITTED, SPACE_WAITS, SPACE_REFUSED };
-void space_tick(struct chassis_consensus *n, uint64_t now);
-void space_appended(struct chassis_consensus *n, size_t len);
-/* On the leader: whether a command may get into the log; its room is added to that of the batch
- * before it. One that waits is asked for again when more is applied. */
-enum space_verdict space_admit(struct chassis_consensus *n, struct chassis_view command,
-                               uint64_t *batch_takes, const char **ret_why);
-/* NULL, or why this node does not take this command. */
-const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command);
-/* What the other members are told of this node's store; the least of all. */
-enum chassis_room space_told(const struct chassis_consensus *n);
-enum chassis_room space_everywhere(const struct chassis_consensus *n);
-/* Of raft.store_size: the least that the limits need; and how far the file may grow. */
-uint64_t space_store_least(const struct chassis_consensus *n);
-uint64_t space_store_file_max(const struct chassis_consensus *n);
-
-/* stores.c */
-int store_open(struct chassis_consensus *n, struct chassis_error *err);
-void store_drop(struct chassis_consensus *n);
-/* An empty store beside the present one, which it replaces or without which it goes on. */
-int store_open_fresh(struct chassis_consensus *n, struct chassis_store **ret_store,
-                     struct chassis_error *err);
-int store_replace(struct chassis_consensus *n, struct chassis_store *fresh,
-                  struct chassis_error *err);
-void store_close_fresh(struct chassis_consensus *n, struct chassis_store *store);
-void store_fini(struct chassis_consensus *n);
-
-/* snapshot.c */
-void snapshot_turn(struct chassis_consensus *n);
-int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_t, void *), void *data);
-/* The core wants the fetched file installed. */
-void snapshot_install(struct chassis_consensus *n, const struct raft_snapshot_metadata *metadata);
-/* A worker checks the fetched file; false if another job is under way. */
-bool snapshot_verify(struct chassis_consensus *n);
-void snapshot_fail_all(struct chassis_consensus *n, int status);
-void snapshot_fini(struct chassis_consensus *n);
-
-/* catchup.c */
-void catchup_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
-void catchup_tick(struct chassis_consensus *n, uint64_t now);
-void catchup_try_install(struct chassis_consensus *n);
-void catchup_verified(struct chassis_consensus *n, struct checkpoint_header *header);
-void catchup_done(struct chassis_consensus *n);
-void catchup_path(struct chassis_consensus *n, char out[512]);
-void catchup_peer_reset(struct chassis_consensus *n, uint64_t peer);
-void catchup_fini(struct chassis_consensus *n);
-
-/* status.c */
-void status_turn(struct chassis_consensus *n);
-void status_tell(struct chassis_consensus *n, uint64_t peer);
-void status_told(struct chassis_consensus *n, uint64_t peer, struct chassis_view address);
-void transfer_turn(struct chassis_consensus *n);
-void transfer_fini(struct chassis_consensus *n);
-void transfer_fail_all(struct chassis_consensus *n, int status, const char *text);
+void node_want_applied(struct chassis_consensus *n, uint64_t index);
 
 #endif

@@ -1,86 +1,18 @@
 /* Opening: read what the last run left, refuse what is damaged, rebuild the store if need be. */
-#include "consensus/node.h"
-
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/prng.h"
-
-static const char store_magic[8] = "DRFTSTOR";
-enum { STORE_FORMAT = 1, CRASHES_MAX = 3 };
-
-/* state (1 clean, 0 open, 1 + n open and n ends without a clean stop before) | boot id of the
- * machine, or "damaged" */
-static int write_state(struct chassis_consensus *n, uint8_t state, const char *boot_id,
-                       struct chassis_error *err)
-{
-    char path[512];
-    struct chassis_buf payload = {0};
-    snprintf(path, sizeof path, "%s/store.state", n->directory);
-    chassis_buf_append_byte(&payload, state);
-    chassis_buf_append_str(&payload, boot_id);
-    int rc =
-        small_file_write(n->disk, path, store_magic, STORE_FORMAT, chassis_buf_view(&payload), err);
-    chassis_buf_fini(&payload);
-    return rc;
-}
-
-int node_mark(struct chassis_consensus *n, bool clean, struct chassis_error *err)
-{
-    if (atomic_load(&n->distrusted)) {
-        return 0; /* it stays marked as damaged */
-    }
-    return write_state(n,
-                       clean             ? 1
-                       : n->crashes == 0 ? 0
-                                         : (uint8_t)(1 + n->crashes),
-                       n->boot_id, err);
-}
-
-void chassis_consensus_distrust(struct chassis_consensus *n, const char *why)
-{
-    struct chassis_error err = {0};
-    if (atomic_exchange(&n->distrusted, true)) {
-        return;
-    }
-    chassis_log_error(n->log, "the store is damaged: the next start rebuilds it",
-                      chassis_f_str("why", why));
-    if (write_state(n, 0, "damaged", &err) != 0) {
-        chassis_log_error(n->log, "the store is not marked as damaged", chassis_f_err(&err));
-    }
-}
-
-/* Why the store must not be believed, NULL if it may. It is written without sync, so after a crash
- * of the machine it is not; and a store whose damage kills the process again and again is not. */
-static int store_distrusted(struct chassis_consensus *n, const char **ret_why,
-                            struct chassis_error *err)
-{
-    char path[512];
-    struct chassis_buf payload = {0};
-    snprintf(path, sizeof path, "%s/store.state", n->directory);
-    int rc = small_file_read(n->disk, path, store_magic, STORE_FORMAT, &payload, err);
-    if (rc == CHASSIS_NOT_FOUND) {
-        chassis_error_clear(err);
-        return 0; /* the first start */
-    }
-    if (rc == 0 && payload.len > 1 && payload.data[0] != 1) {
-        struct chassis_view boot = chassis_view(payload.data + 1, payload.len - 1);
-        n->crashes = payload.data[0] < 2 ? 1 : payload.data[0];
-        if (chassis_view_eq(boot, chassis_view_str("damaged"))) {
-            *ret_why = "a damaged record was met";
-        } else if (!chassis_view_eq(boot, chassis_view_str(n->boot_id))) {
-            *ret_why = "the machine went down while it was open";
-        } else if (n->crashes >= CRASHES_MAX) {
-            *ret_why = "the process ended several times without a clean stop";
-        }
-    } else if (rc == 0 && payload.len <= 1) {
-        *ret_why = "its state is not known";
-    }
-    chassis_buf_fini(&payload);
-    return rc;
-}
+#include "consensus/apply.h"
+#include "consensus/apply_run.h"
+#include "consensus/core.h"
+#include "consensus/known.h"
+#include "consensus/peer.h"
+#include "consensus/space.h"
+#include "consensus/store_state.h"
+#include "consensus/stores.h"
+#include "consensus/turn.h"
 
 static void drop_store(struct chassis_consensus *n, const char *why)
 {
@@ -109,7 +41,7 @@ static int open_store(struct chassis_consensus *n, struct chassis_error *err)
 static int open_store_or_rebuild(struct chassis_consensus *n, struct chassis_error *err)
 {
     const char *why = NULL;
-    int rc = store_distrusted(n, &why, err);
+    int rc = store_state_read(n, &why, err);
     if (rc != 0) {
         return rc;
     }
@@ -117,13 +49,14 @@ static int open_store_or_rebuild(struct chassis_consensus *n, struct chassis_err
         drop_store(n, why);
         n->crashes = 0;
     }
-    rc = node_mark(n, false, err);
+    rc = store_state_mark(n, false, err);
     if (rc != 0) {
         return rc;
     }
     rc = open_store(n, err);
     if (rc != 0 && node_check_version(n, atomic_load(&n->version.cluster), NULL) != 0) {
-        (void)node_mark(n, n->crashes == 0, NULL); /* the store is kept for the newer build */
+        (void)store_state_mark(n, n->crashes == 0,
+                               NULL); /* the store is kept for the newer build */
     } else if (rc != 0) {
         drop_store(n, chassis_error_text(err));
         chassis_error_clear(err);
@@ -173,44 +106,6 @@ static int load_checkpoint(struct chassis_consensus *n, struct chassis_error *er
         checkpoint_header_fini(&h);
     }
     return rc;
-}
-
-/* Store, checkpoint and log must overlap; what is missing can only be had from the peers. */
-int node_check_pieces(struct chassis_consensus *n, struct chassis_error *err)
-{
-    struct chassis_journal_stream s = chassis_journal_stream(n->journal, NODE_STREAM);
-    uint64_t c = n->checkpoint_index, applied = n->role_apply.applied;
-    bool any = s.last_index != 0 && s.first_index <= s.last_index;
-    if (n->raft.current_term > 1 && s.last_index == 0 && c == 0) {
-        return chassis_error_set(err, CHASSIS_CORRUPT,
-                                 "'%s/journal' is empty, but this node voted in term %llu: the log "
-                                 "was lost; restore it, or replace the node",
-                                 n->directory, (unsigned long long)n->raft.current_term);
-    }
-    if (any && s.first_index > c + 1) {
-        return chassis_error_set(
-            err, CHASSIS_CORRUPT,
-            "the log in '%s/journal' begins at %llu, but the newest checkpoint "
-            "is at %llu: a checkpoint is missing",
-            n->directory, (unsigned long long)s.first_index, (unsigned long long)c);
-    }
-    if (applied > s.last_index && applied > c) {
-        return chassis_error_set(err, CHASSIS_CORRUPT,
-                                 "the store has applied %llu entries, the log in '%s/journal' ends "
-                                 "at %llu: the log was cut or replaced; restore it, or remove the "
-                                 "data directory of this node",
-                                 (unsigned long long)applied, n->directory,
-                                 (unsigned long long)s.last_index);
-    }
-    if (any && s.last_term > n->raft.current_term &&
-        !(n->o.planted & CHASSIS_PLANTED_FORGOTTEN_VOTE)) {
-        return chassis_error_set(err, CHASSIS_CORRUPT,
-                                 "'%s/term' is at term %llu, the log has entries of term %llu: the "
-                                 "file was replaced by an older one",
-                                 n->directory, (unsigned long long)n->raft.current_term,
-                                 (unsigned long long)s.last_term);
-    }
-    return 0;
 }
 
 static int open_pieces(struct chassis_consensus *n, struct chassis_error *err)
@@ -330,7 +225,7 @@ static struct chassis_consensus *allocate(const struct chassis_consensus_options
     pthread_mutex_init(&n->sum.lock, NULL);
     pthread_mutex_init(&n->stores.lock, NULL);
     open_metrics(n);
-    node_init_tasks(n);
+    turn_init(n);
     return n;
 }
 

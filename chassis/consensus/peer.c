@@ -1,16 +1,22 @@
-/* Messages to and from the other members: queued per peer, sent as one frame per turn. */
-#include "consensus/node.h"
+#include "consensus/peer.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/log.h"
+#include "consensus/space.h"
+
+struct peer_frame {
+    struct peer_frame *next;
+    struct chassis_buf data;
+};
 
 struct peer *peer_find(struct chassis_consensus *n, uint64_t id)
 {
     return id >= 1 && id <= n->identity.n_members ? &n->peers[id - 1] : NULL;
 }
 
-static void drop_queue(struct peer *p)
+void peer_drop_queue(struct peer *p)
 {
     while (p->first != NULL) {
         struct peer_frame *f = p->first;
@@ -35,7 +41,7 @@ void peer_fini(struct chassis_consensus *n)
 {
     for (unsigned i = 0; i < n->identity.n_members; i++) {
         if (n->peers[i].last != NULL) {
-            drop_queue(&n->peers[i]);
+            peer_drop_queue(&n->peers[i]);
             chassis_buf_fini(&n->peers[i].open);
         }
     }
@@ -291,125 +297,3 @@ void peer_tell_commit(struct chassis_consensus *n)
         tell_commit(n, &n->peers[i], now);
     }
 }
-
-/* --- events of the transport ------------------------------------------------------------------- */
-
-static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
-{
-    struct chassis_consensus *n = data;
-    struct peer *p = peer_find(n, peer);
-    if (p == NULL) {
-        return;
-    }
-    drop_queue(p);
-    p->up = true;
-    p->boot = boot;
-    p->version = version;
-    p->room = CHASSIS_ROOM_ENOUGH;
-    p->commit_told = p->commit_asked = 0;
-    chassis_log_info(n->log, "peer connected", chassis_f_str("peer", p->member->name));
-    known_tell(n, peer);
-    status_tell(n, peer);
-    propose_peer_reset(n, peer);
-    ask_peer_reset(n, peer);
-    catchup_peer_reset(n, peer);
-    n->asking = false;
-    node_touch(n);
-}
-
-static void on_down(void *data, uint64_t peer)
-{
-    struct chassis_consensus *n = data;
-    struct peer *p = peer_find(n, peer);
-    if (p == NULL || !p->up) {
-        return;
-    }
-    p->up = false;
-    drop_queue(p);
-    chassis_log_info(n->log, "peer disconnected", chassis_f_str("peer", p->member->name));
-    propose_peer_reset(n, peer);
-    ask_peer_reset(n, peer);
-    catchup_peer_reset(n, peer);
-    n->asking = false;
-    node_touch(n);
-}
-
-static void on_writable(void *data, uint64_t peer)
-{
-    node_touch(data);
-}
-
-struct incoming {
-    struct chassis_consensus *n;
-    uint64_t peer;
-};
-
-static int on_message(const struct frame_message *m, void *data)
-{
-    struct incoming *in = data;
-    if (m->type == FRAME_ABOUT && m->body.len != 0 && m->body.data[0] == 0) {
-        known_receive(in->n, in->peer, m->body);
-        return 0;
-    }
-    if (peer_find(in->n, in->peer)->refused) {
-        return 0;
-    }
-    switch (m->type) {
-    case FRAME_APPEND:
-    case FRAME_APPEND_RESULT:
-    case FRAME_VOTE:
-    case FRAME_VOTE_RESULT:
-    case FRAME_TIMEOUT_NOW:
-        core_receive(in->n, in->peer, m);
-        return 0;
-    case FRAME_PROPOSE:
-    case FRAME_PROPOSE_REFUSED:
-        propose_receive(in->n, in->peer, m);
-        return 0;
-    case FRAME_READ_PING:
-    case FRAME_READ_PONG:
-    case FRAME_READ_ASK:
-    case FRAME_READ_ANSWER:
-        read_receive(in->n, in->peer, m);
-        return 0;
-    case FRAME_ASK:
-    case FRAME_ASK_NODE:
-    case FRAME_ANSWER:
-        ask_receive(in->n, in->peer, m);
-        return 0;
-    case FRAME_INSTALL:
-    case FRAME_FETCH:
-    case FRAME_CHUNK:
-        catchup_receive(in->n, in->peer, m);
-        return 0;
-    case FRAME_ABOUT:
-        status_told(in->n, in->peer, m->body);
-        return 0;
-    case FRAME_TYPE_END:
-        break;
-    }
-    return 0;
-}
-
-static void on_frame(void *data, uint64_t peer, struct chassis_view frame)
-{
-    struct chassis_consensus *n = data;
-    struct incoming in = {n, peer};
-    struct chassis_error err = {0};
-    if (peer_find(n, peer) == NULL || peer == n->identity.id || !n->started) {
-        return;
-    }
-    if (frame_decode(frame, on_message, &in, &err) != 0) {
-        chassis_log_warn(n->log, "a frame was dropped", chassis_f_u64("peer", peer),
-                         chassis_f_err(&err));
-    }
-    node_touch(n);
-}
-
-const struct chassis_transport_events peer_events = {
-    .up = on_up,
-    .down = on_down,
-    .writable = on_writable,
-    .admit = known_admit,
-    .frame = on_frame,
-};

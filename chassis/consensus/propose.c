@@ -1,18 +1,31 @@
-/* Commands accepted by this node, and those other nodes forward to it while it leads.
- *
- *   queue --(leader: one SUBMIT per turn; follower: PROPOSE to the leader)--> sent
- *   sent  --(leadership or session lost)--> queue, with a floor
- *   sent  --(its entry is being applied here)--> taken by the apply role, which completes it
- *   any   --(timeout, refusal, close)--> done
- */
-#include "consensus/node.h"
+#include "consensus/propose.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/core.h"
+#include "consensus/peer.h"
+#include "consensus/space.h"
 
 enum { BUCKETS = 16384, ROUND_FOREIGN_MAX = 65536 };
+
+static struct proposal_state *proposal_state(struct chassis_proposal *p)
+{
+    return (struct proposal_state *)(void *)p->internal;
+}
+static struct chassis_proposal *proposal_of(struct chassis_list *link)
+{
+    return (struct chassis_proposal *)(void *)((char *)link -
+                                               offsetof(struct chassis_proposal, internal));
+}
+
+/* A forwarded command waiting to be submitted. */
+struct foreign {
+    struct chassis_list link;
+    uint64_t peer, boot, sequence;
+    struct chassis_buf envelope;
+};
 
 static void arriving_run(struct chassis_task *task);
 
@@ -117,7 +130,7 @@ static void fail(struct chassis_consensus *n, struct chassis_proposal *p, int st
     propose_finish(n, p);
 }
 
-void propose_fail_all(struct chassis_consensus *n, int status)
+static void propose_fail_all(struct chassis_consensus *n, int status)
 {
     chassis_list_foreach_safe (link, &n->queue) {
         fail(n, proposal_of(link), status, chassis_status_text(status));
@@ -346,7 +359,7 @@ static bool submit(struct chassis_consensus *n)
     choose_foreign(n, &r);
     choose_own(n, &r);
     if (r.waits) {
-        apply_want(n, n->last_index);
+        node_want_applied(n, n->last_index);
     }
     if (r.foreign + r.own == 0) {
         return false;

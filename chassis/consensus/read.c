@@ -1,15 +1,9 @@
-/* Linearizable reads: shared read-index rounds (Raft dissertation, 6.4), no disk write.
- *
- *   waiting --(leader: READ_PING to all; follower: READ_ASK to the leader)--> round
- *   round   --(a majority agrees on the term; READ_ANSWER)--> apply: the index is known
- *   apply   --(applied here)--> done
- * One round is under way at a time; what arrives meanwhile joins the next one.
- */
-#include "consensus/node.h"
+#include "consensus/read.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/peer.h"
 
 /* A read waiting, here or (peer != 0) on a follower that asked us. */
 struct read_item {
@@ -269,7 +263,7 @@ void read_applied(struct chassis_consensus *n)
             most = index;
         }
     }
-    apply_want(n, most);
+    node_want_applied(n, most);
 }
 
 static void expire(struct chassis_consensus *n, struct chassis_list *list, uint64_t now)

@@ -1,17 +1,13 @@
 #include "consensus/restore.h"
 
-#include <raft.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/bytes.h"
 #include "base/fault.h"
-#include "consensus/checkpoint.h"
+#include "consensus/core.h"
 #include "consensus/version.h"
 #include "journal/slots.h"
-
-enum { TERM_FORMAT = 1, TERM_LEN = 17 };
 
 static int any_file(const char *name, void *data)
 {
@@ -43,35 +39,18 @@ static int remove_one(const char *name, void *data)
     return o->disk->ops->unlink(o->disk, path);
 }
 
-static void encode_members(const struct identity *id, struct chassis_buf *out)
-{
-    struct raft_configuration conf;
-    struct raft_buffer encoded;
-    raft_configuration_init(&conf);
-    for (unsigned i = 0; i < id->n_members; i++) {
-        CHASSIS_ASSERT(raft_configuration_add(&conf, id->members[i].id, id->members[i].address,
-                                              RAFT_VOTER) == 0);
-    }
-    CHASSIS_ASSERT(raft_configuration_encode(&conf, &encoded) == 0);
-    chassis_buf_append(out, encoded.base, encoded.len);
-    raft_free(encoded.base);
-    raft_configuration_close(&conf);
-}
-
 /* The new cluster goes on in the term of the backup, in which nobody has voted. */
 static int write_term(const struct chassis_consensus_restore *o, const char *directory,
                       uint64_t term, struct chassis_error *err)
 {
     char path[544];
-    uint8_t value[TERM_LEN] = {TERM_FORMAT};
     struct chassis_slots *slots;
     struct chassis_buf empty = {0};
     snprintf(path, sizeof path, "%s/term", directory);
     int rc = chassis_slots_open(o->disk, path, &slots, &empty, err);
     chassis_buf_fini(&empty);
     if (rc == 0) {
-        chassis_put_le64(value + 1, term);
-        rc = chassis_slots_write(slots, chassis_view(value, sizeof value), err);
+        rc = core_write_term(slots, term, 0, err);
         chassis_slots_close(slots);
     }
     return rc;
@@ -110,7 +89,7 @@ static int write_pieces(const struct chassis_consensus_restore *o, const char *d
     int rc = identity_create(o->disk, directory, &io, o->origin, id, err);
     if (rc == 0) {
         memcpy(given.cluster_id, id->cluster_id, sizeof given.cluster_id);
-        encode_members(id, &given.configuration);
+        core_encode_members(id, &given.configuration);
         rc = checkpoint_copy(o->disk, o->file, directory, tables, n_tables, &given, &copied, err);
     }
     rc = rc != 0 ? rc : version_check(o->name, version_of_build(o->machine), copied.version, err);

@@ -1,13 +1,15 @@
-/* Checkpoints of this node: when one is due, who writes it, what follows; and the installation of
- * one that was fetched. One job at a time, in a worker (writing) or the apply role (installing).
- *
- * Threads: functions named _run on worker or apply role; the rest: loop.
- */
-#include "consensus/node.h"
+#include "consensus/snapshot.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/apply_run.h"
+#include "consensus/core.h"
+#include "consensus/log.h"
+#include "consensus/propose.h"
+#include "consensus/read.h"
+#include "consensus/status.h"
 
 struct snapshot_job {
     struct chassis_task task;
@@ -16,6 +18,8 @@ struct snapshot_job {
     struct chassis_error err;
     struct checkpoint_header header;
     char path[512];
+    char part[512]; /* the fetched file */
+    snapshot_cb fetched;
     bool named; /* the fetched file has its name */
     struct chassis_timer again;
     void (*done)(int, uint64_t, void *);
@@ -46,7 +50,6 @@ static void job_end(struct chassis_consensus *n)
     free(n->job);
     n->job = NULL;
     node_touch(n);
-    node_close_step(n);
 }
 
 void snapshot_fini(struct chassis_consensus *n)
@@ -160,7 +163,8 @@ static void write_run(struct chassis_task *task)
     chassis_post(n->o.loop, task);
 }
 
-int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_t, void *), void *data)
+static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_t, void *),
+                          void *data)
 {
     struct raft_configuration conf;
     struct raft_buffer encoded;
@@ -236,7 +240,7 @@ static void on_request(struct chassis_task *task)
     struct chassis_consensus *n = r->n;
     r->index = n->apply_next != 0 ? n->apply_next - 1 : 0; /* everything answered so far */
     chassis_list_append(&n->checkpoint_requests, &r->link);
-    apply_want(n, r->index);
+    node_want_applied(n, r->index);
     requests_turn(n);
 }
 
@@ -294,7 +298,7 @@ static void on_installed(struct chassis_task *task)
     (void)core_step(n, &event); /* takes the configuration */
     chassis_counter_add(n->metrics.installs, 1);
     chassis_log_info(n->log, "checkpoint installed", chassis_f_u64("index", n->applied));
-    catchup_done(n);
+    job->fetched(n, &job->header);
     read_applied(n);
     propose_installed(n);
     job_end(n);
@@ -304,9 +308,8 @@ static void install_run(struct chassis_task *task)
 {
     struct snapshot_job *job = chassis_container_of(task, struct snapshot_job, task);
     struct chassis_consensus *n = job->n;
-    char part[512];
+    const char *part = job->part;
     uint64_t newest;
-    catchup_path(n, part);
     int rc = job->named ? 0 : n->disk->ops->rename(n->disk, part, job->path);
     rc = rc != 0 ? rc : n->disk->ops->dir_sync(n->disk, n->directory);
     job->named = job->named || rc == 0;
@@ -322,12 +325,12 @@ static void install_run(struct chassis_task *task)
     chassis_post(n->o.loop, task);
 }
 
-void snapshot_install(struct chassis_consensus *n, const struct raft_snapshot_metadata *metadata)
+void snapshot_install(struct chassis_consensus *n, const char *part, snapshot_cb done)
 {
     struct snapshot_job *job = job_begin(n);
-    n->installing = *metadata;
-    n->generation++; /* entries on their way to the disk are not in the log any more */
-    checkpoint_path(n->directory, metadata->index, job->path);
+    snprintf(job->part, sizeof job->part, "%s", part);
+    job->fetched = done;
+    checkpoint_path(n->directory, n->installing.index, job->path);
     job->task.run = install_run;
     chassis_post(n->o.apply, &job->task);
 }
@@ -341,8 +344,7 @@ static void on_verified(struct chassis_task *task)
     if (job->status != 0) {
         chassis_log_warn(n->log, "a fetched checkpoint was dropped", chassis_f_err(&job->err));
     }
-    catchup_verified(n,
-                     job->status == 0 && job->header.index == n->fetch.index ? &job->header : NULL);
+    job->fetched(n, job->status == 0 && job->header.index == n->fetch.index ? &job->header : NULL);
     job_end(n);
 }
 
@@ -351,8 +353,7 @@ static void verify_run(struct chassis_task *task)
     struct snapshot_job *job = chassis_container_of(task, struct snapshot_job, task);
     struct chassis_consensus *n = job->n;
     struct chassis_file *file;
-    char part[512];
-    catchup_path(n, part);
+    const char *part = job->part;
     int rc = n->disk->ops->open(n->disk, part, CHASSIS_DISK_WRITE, &file);
     if (rc == 0) {
         rc = n->disk->ops->sync(file);
@@ -364,12 +365,14 @@ static void verify_run(struct chassis_task *task)
     chassis_post(n->o.loop, task);
 }
 
-bool snapshot_verify(struct chassis_consensus *n)
+bool snapshot_verify(struct chassis_consensus *n, const char *part, snapshot_cb done)
 {
     if (n->job != NULL) {
         return false;
     }
     struct snapshot_job *job = job_begin(n);
+    snprintf(job->part, sizeof job->part, "%s", part);
+    job->fetched = done;
     job->task.run = verify_run;
     chassis_post(n->o.worker, &job->task);
     return true;

@@ -1,13 +1,4 @@
-/* Room for what is admitted: on the disk, and in the stores of all members.
- *
- * An entry that is committed must be applied by everybody, so room is made sure of before a command
- * gets into the log. The store is measured now and then; what was admitted since is added, entry by
- * entry, until a measurement contains it. A command that may not fit waits for such a measurement: it
- * is refused only when the store is known to be full.
- */
-#include "consensus/node.h"
-
-#include "base/assert.h"
+#include "consensus/space.h"
 
 enum {
     CHECK_MS = 200,
@@ -24,13 +15,6 @@ uint64_t space_store_least(const struct chassis_consensus *n)
 {
     uint64_t bytes = n->o.command_bytes_max * UINT64_C(100) / (FULL_PERCENT - LOW_PERCENT);
     return (bytes + (1 << 20) - 1) >> 20 << 20;
-}
-
-/* The limit is kept at admission. The file behind it may grow further: one transaction may copy every
- * page, and pages are used again two transactions later. */
-uint64_t space_store_file_max(const struct chassis_consensus *n)
-{
-    return 4 * n->o.store_bytes_max + (UINT64_C(256) << 20);
 }
 
 static uint64_t percent(const struct chassis_consensus *n, unsigned of_100)

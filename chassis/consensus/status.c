@@ -1,10 +1,12 @@
-/* What others may see of the node, and handing over leadership. */
-#include "consensus/node.h"
+#include "consensus/status.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "consensus/core.h"
+#include "consensus/peer.h"
+#include "consensus/space.h"
 
 static enum chassis_consensus_role role_of(const struct chassis_consensus *n)
 {

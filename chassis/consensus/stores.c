@@ -1,13 +1,4 @@
-/* The store of the node, on disk and in use.
- *
- * A checkpoint fills a store of its own beside the present one, which is then replaced by it. Who
- * reads goes on in the old one; its files are gone from the directory, and their space is free with
- * the last reader. Nothing of it is synced: after a crash anywhere in between the store is missing or
- * behind the checkpoint, and is filled again at the start.
- *
- * Threads: acquire and release from any role; replace on the apply role.
- */
-#include "consensus/node.h"
+#include "consensus/stores.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -53,10 +44,17 @@ void store_drop(struct chassis_consensus *n)
     (void)remove_files(fresh);
 }
 
+/* The limit is kept at admission. The file behind it may grow further: one transaction may copy every
+ * page, and pages are used again two transactions later. */
+static uint64_t file_bytes_max(const struct chassis_consensus *n)
+{
+    return 4 * n->o.store_bytes_max + (UINT64_C(256) << 20);
+}
+
 int store_open(struct chassis_consensus *n, struct chassis_error *err)
 {
     struct chassis_repository_options o = {.path = n->store_directory,
-                                           .size_max_bytes = space_store_file_max(n),
+                                           .size_max_bytes = file_bytes_max(n),
                                            .tables = n->tables,
                                            .n_tables = n->n_tables};
     return n->o.repository->open(&o, &n->store, err);
@@ -68,7 +66,7 @@ int store_open_fresh(struct chassis_consensus *n, struct chassis_store **ret_sto
     char directory[420];
     fresh_directory(n, directory);
     struct chassis_repository_options o = {.path = directory,
-                                           .size_max_bytes = space_store_file_max(n),
+                                           .size_max_bytes = file_bytes_max(n),
                                            .tables = n->tables,
                                            .n_tables = n->n_tables};
     int rc = remove_files(directory);

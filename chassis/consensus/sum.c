@@ -1,17 +1,7 @@
-/* A running checksum over all entries applied. Followers compare theirs with the leader's, which
- * names an entry and the value after it about once a second while there is something new.
- *
- *   row "sum" of the store: crc32c u32 (of what follows) | format u8 | base u64 | index u64 | value u32
- *
- * A store that was written without it has no value. A leader then begins one in the middle (a new base),
- * and a follower takes over the leader's base if it has another one or none.
- *
- * Threads: add, store and restore on the apply role; the rest on the loop; under a lock.
- */
-#include "base/assert.h"
+#include "consensus/sum.h"
+
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "consensus/node.h"
 
 enum { SUM_FORMAT = 1, SUM_LEN = 4 + 1 + 8 + 8 + 4 };
 

@@ -6,7 +6,7 @@
 #include <chassis/call.h>
 
 #include "base/assert.h"
-#include "base/prng.h"
+#include "base/backoff.h"
 #include "consensus/hello.h"
 
 #define PEER_SERVICE "draft.cluster.v1.PeerService"
@@ -21,7 +21,8 @@ struct outbound {
     struct chassis_client *client;
     struct chassis_client_stream *stream;
     enum outbound_state state;
-    uint64_t session, backoff_ms;
+    uint64_t session;
+    unsigned attempts; /* since it was up */
     struct hello hello;
     struct chassis_timer timer; /* the next try, or the end of patience with a handshake */
     int logged;                 /* code of the failure that was logged last */
@@ -75,8 +76,9 @@ static void connect_now(struct outbound *o);
 
 static void connect_later(struct outbound *o)
 {
-    uint64_t ms = o->backoff_ms / 2 + chassis_prng_below(&o->t->prng, o->backoff_ms / 2 + 1);
-    o->backoff_ms = o->backoff_ms * 2 < BACKOFF_MAX_MS ? o->backoff_ms * 2 : BACKOFF_MAX_MS;
+    /* Half jitter, not full: failover was measured with it. */
+    uint64_t half = backoff_ceiling(BACKOFF_FIRST_MS, BACKOFF_MAX_MS, o->attempts++) / 2;
+    uint64_t ms = half + chassis_prng_below(&o->t->prng, half + 1);
     chassis_post_after(o->t->self.loop, &o->timer, ms * CHASSIS_NS_PER_MS);
 }
 
@@ -114,7 +116,7 @@ static void on_welcome(struct outbound *o, struct chassis_view encoded)
     }
     chassis_cancel(o->t->self.loop, &o->timer);
     o->state = OUT_UP;
-    o->backoff_ms = BACKOFF_FIRST_MS;
+    o->attempts = 0;
     o->t->events->up(o->t->data, o->member->id, got.boot, got.version);
 }
 
@@ -385,7 +387,6 @@ static int transport_start(struct chassis_transport *base,
         struct outbound *o = &t->out[i];
         o->t = t;
         o->member = &self->members[i];
-        o->backoff_ms = BACKOFF_FIRST_MS;
         o->timer.run = on_timer;
         if (o->member->id == self->id) {
             continue;

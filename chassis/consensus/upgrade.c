@@ -1,5 +1,8 @@
 #include "consensus/upgrade.h"
 
+#include "consensus/core.h"
+#include "consensus/known.h"
+
 /* The newest version that all members know; not below the present one. */
 static uint32_t target(struct chassis_consensus *n, bool new_cluster)
 {

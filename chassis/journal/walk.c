@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "base/hex.h"
 #include "base/bytes.h"
 
 void journal_path(char out[JOURNAL_PATH_MAX], const char *directory, const char *name)
@@ -25,12 +26,9 @@ void journal_segment_path(char out[JOURNAL_PATH_MAX], const char *directory, uin
 static int note_segment(const char *name, void *data)
 {
     struct journal_walk *s = data;
+    uint64_t number;
     if (strlen(name) != 20 || strcmp(name + 16, ".seg") != 0 ||
-        strspn(name, "0123456789abcdef") != 16) {
-        return 0;
-    }
-    unsigned long long number = strtoull(name, NULL, 16);
-    if (number > UINT32_MAX) {
+        !hex_number(name, 16, HEX_LOWER_CASE, &number) || number > UINT32_MAX) {
         return 0;
     }
     s->segments = chassis_base_realloc(s->segments, (s->n_segments + 1) * sizeof s->segments[0]);

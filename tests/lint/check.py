@@ -115,6 +115,25 @@ def check_layers(root: str) -> Iterator[str]:
                     yield f"{path}:{number}: service {here} includes \"{header}\" of another service"
 
 
+def check_order(root: str) -> Iterator[str]:
+    """Where a README has a table of parts "lowest first", a part includes only earlier ones."""
+    for readme, full in files(root, PRODUCT, ("README.md",)):
+        table = "\n".join(lines(full)).partition("| part, lowest first |")[2].split("\n\n")[0]
+        parts = [part for row in table.splitlines()[2:]
+                 for part in re.findall(r"`(\w+)`", row.split("|")[1])]
+        folder = os.path.dirname(readme)
+        for path, source in files(root, [folder] if parts else [], (".c", ".h")):
+            part = os.path.basename(path)[:-2]
+            if part not in parts:
+                yield f"{path}: give it a row in the table of {readme}"
+                continue
+            for number, _, header in includes(source):
+                where, name = os.path.split(header)
+                if where in ("", os.path.basename(folder)) \
+                        and name[:-2] in parts[parts.index(part) + 1:]:
+                    yield f"{path}:{number}: includes \"{header}\", a higher part in {readme}"
+
+
 def check_messages(root: str) -> Iterator[str]:
     """Models, controllers and codecs of services are free of protobuf."""
     for path, full in files(root, ["services"], (".c", ".h")):
@@ -213,6 +232,9 @@ PLANTED = {
                 ("services/s/b/CMakeLists.txt", "add_library(b STATIC ../main.c)\n"),
                 ("services/t/CMakeLists.txt", "add_library(t STATIC two/below/a.c)\n"),
                 ("tools/dctl/CMakeLists.txt", 'add_executable(d "${CMAKE_SOURCE_DIR}/chassis/low/a.c")\n')],
+    "order": [("chassis/parts/first.c", '#include "parts/second.h"\n'),
+              ("chassis/parts/second.h", '#include "third.h"\n'),
+              ("chassis/parts/unlisted.c", "int a;\n")],
     "size": [("chassis/low/c.c", "int a;\n" * 601),
              ("tools/dctl/b.c", "void f(void)\n{\n" + "    g();\n" * 69 + "}\n")],
     "words": [("services/s/c.c", "/* TODO: later */\n"), ("chassis/low/d.c", "/* a stub */\n")],
@@ -224,6 +246,9 @@ CLEAN = {
     "chassis/level/CMakeLists.txt": "chassis_module(NAME level LAYER 1 SOURCES a.c)\n",
     "chassis/high/CMakeLists.txt": "chassis_module(NAME high LAYER 2 SOURCES a.c)\n",
     "chassis/high/a.c": '#include "low/b.h"\n',
+    "chassis/parts/README.md": "| part, lowest first | what |\n|---|---|\n"
+                               "| `first`, `second` | below `third` |\n| `third` | |\n",
+    "chassis/parts/second.c": '#include "parts/second.h"\n\n#include "parts/first.h"\n',
     "chassis/loop/a.c": "#include <uv.h>\n",
     "chassis/include/chassis/b.h": "#include <stdint.h>\n\n#include <chassis/a.h>\n",
     "services/s/kv/rpc.c": '#include "core/kv.pb-c.h"\n\n#include "../model.h"\n',

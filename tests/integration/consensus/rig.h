@@ -29,6 +29,7 @@ struct rig_node {
     atomic_uint entry_version;            /* of the last command */
     atomic_int ready, leading, committed;
     char refusal[512];
+    char secret[300]; /* path; the transport reads it later, on the loop */
     uint64_t store_bytes_max;
     uint32_t command_bytes_max;
     bool failed; /* a fault point, while it was opened */
@@ -202,12 +203,11 @@ static inline int rig_start(struct rig *rig, unsigned i, struct chassis_error *e
                                         .n_listeners = 1,
                                         .cluster_secret = chassis_view_str("a test's secret")};
     struct chassis_transport_grpc_options to = {.cluster_secret_file = NULL};
-    char secret[300];
     if (rig->n > 1) {
-        snprintf(secret, sizeof secret, "%s/secret", rig->root);
-        to.cluster_secret_file = secret;
+        snprintf(n->secret, sizeof n->secret, "%s/secret", rig->root);
+        to.cluster_secret_file = n->secret;
         struct chassis_buf value = {0};
-        assert_int_equal(chassis_auth_secret_open(secret, true, &value, err), 0);
+        assert_int_equal(chassis_auth_secret_open(n->secret, true, &value, err), 0);
         so.cluster_secret = chassis_buf_view(&value);
         n->transport = chassis_transport_grpc_new(&to);
         assert_int_equal(chassis_server_new(&so, &n->server, err), 0);

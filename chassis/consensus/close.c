@@ -1,0 +1,170 @@
+#include "consensus/close.h"
+
+#include <stdlib.h>
+
+#include "consensus/apply.h"
+#include "consensus/apply_run.h"
+#include "consensus/ask.h"
+#include "consensus/catchup.h"
+#include "consensus/core.h"
+#include "consensus/known.h"
+#include "consensus/log.h"
+#include "consensus/peer.h"
+#include "consensus/propose.h"
+#include "consensus/read.h"
+#include "consensus/snapshot.h"
+#include "consensus/status.h"
+#include "consensus/store_state.h"
+#include "consensus/stores.h"
+
+static void node_free(struct chassis_consensus *n)
+{
+    core_close(n);
+    snapshot_fini(n);
+    catchup_fini(n);
+    peer_fini(n);
+    read_fini(n);
+    propose_fini(n);
+    transfer_fini(n);
+    log_fini(n);
+    apply_fini(n);
+    if (n->lock != NULL) {
+        n->disk->ops->close(n->lock);
+    }
+    chassis_buf_fini(&n->checkpoint_conf);
+    chassis_buf_fini(&n->secret);
+    free(n->tables);
+    free(n->records);
+    free(n->entries);
+    free(n->frame_entries);
+    store_fini(n);
+    pthread_mutex_destroy(&n->status_lock);
+    pthread_mutex_destroy(&n->known.lock);
+    pthread_mutex_destroy(&n->sum.lock);
+    free(n);
+}
+
+void chassis_consensus_abandon(struct chassis_consensus *n)
+{
+    if (n->journal != NULL) {
+        chassis_journal_abandon(n->journal);
+    }
+    apply_abandon(n);
+    chassis_store_close(n->store);
+    node_free(n);
+}
+
+static void on_final(struct chassis_task *task)
+{
+    struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, close_task);
+    struct chassis_error err = {0};
+    void (*closed)(void *) = n->closed;
+    void *data = n->closed_data;
+    if (n->turn.queued) { /* the node must outlive its task */
+        chassis_post(n->o.loop, task);
+        return;
+    }
+    if (chassis_store_sync(n->store, &err) == 0) {
+        chassis_store_close(n->store);
+        n->store = NULL;
+        (void)store_state_mark(n, true, &err);
+    } else {
+        /* A later sync would succeed without writing what this one did not. */
+        chassis_consensus_distrust(n, chassis_error_text(&err));
+        chassis_store_close(n->store);
+    }
+    if (!n->met_peers) {
+        identity_withdraw(n->disk, n->directory, &n->identity);
+    }
+    node_free(n);
+    closed(data);
+}
+
+static void on_journal_closed(void *data)
+{
+    struct chassis_consensus *n = data;
+    n->journal = NULL;
+    /* One turn later: nothing of ours stands on the stack or in the loop's queue any more. */
+    n->close_task.run = on_final;
+    chassis_post(n->o.loop, &n->close_task);
+}
+
+static void on_transport_stopped(void *data)
+{
+    struct chassis_consensus *n = data;
+    n->transport_started = false;
+    node_touch(n);
+}
+
+void close_turn(struct chassis_consensus *n)
+{
+    if (!n->closing || n->journal_closing || n->bootstrapping) {
+        return;
+    }
+    bool others = n->started && !node_alone(n) && n->transport_started && !n->stopping_transport;
+    if (others && n->role == RAFT_LEADER && node_now(n) < n->close_deadline_ns) {
+        return; /* the tick looks again */
+    }
+    if (!n->answered) {
+        n->answered = true;
+        known_save(n);
+        peer_flush(n);
+        propose_stop(n);
+        read_fail_all(n, CHASSIS_SHUTTING_DOWN);
+        ask_fail_all(n, CHASSIS_SHUTTING_DOWN);
+        snapshot_fail_all(n, CHASSIS_SHUTTING_DOWN);
+        transfer_fail_all(n, CHASSIS_SHUTTING_DOWN, "this node is shutting down");
+        if (n->leading && n->o.machine->ops->leadership != NULL) {
+            n->o.machine->ops->leadership(n->o.machine->data, false, n->leading_term);
+        }
+        n->leading = false;
+    }
+    if (n->transport_started) {
+        if (!n->stopping_transport) {
+            n->stopping_transport = true;
+            n->o.transport->ops->stop(n->o.transport, on_transport_stopped, n);
+        }
+        return;
+    }
+    n->started = false; /* no further turn does anything */
+    if (n->batches_out != 0 || n->job != NULL || n->appends_out != 0 || n->known.writing ||
+        !apply_flush(n)) {
+        return;
+    }
+    chassis_cancel(n->o.loop, &n->tick);
+    chassis_cancel(n->o.loop, &n->raft_timer);
+    chassis_cancel(n->o.loop, &n->pace);
+    if (n->raft_open) {
+        core_close(n);
+    }
+    n->journal_closing = true;
+    chassis_journal_close(n->journal, on_journal_closed, n);
+}
+
+static void transfer_for_close(int status, const char *text, void *data)
+{
+    struct chassis_consensus *n = data;
+    n->close_deadline_ns = 0; /* handed over, or nobody can take it */
+    node_touch(n);
+}
+
+static void on_close(struct chassis_task *task)
+{
+    struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, close_task);
+    n->closing = true;
+    n->ready = NULL;
+    n->close_deadline_ns = node_now(n) + n->o.election_ms * CHASSIS_NS_PER_MS;
+    if (n->role == RAFT_LEADER && !node_alone(n) && n->started) {
+        chassis_consensus_transfer(n, 0, transfer_for_close, n);
+    }
+    node_touch(n);
+}
+
+void chassis_consensus_close(struct chassis_consensus *n, void (*closed)(void *data), void *data)
+{
+    atomic_store(&n->refusing, true);
+    n->closed = closed;
+    n->closed_data = data;
+    n->close_task.run = on_close;
+    chassis_post(n->o.loop, &n->close_task);
+}

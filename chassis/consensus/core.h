@@ -1,0 +1,21 @@
+/* libraft's core: one event in, its obligations out. See docs/internals/consensus.md for the order. */
+#ifndef CHASSIS_CONSENSUS_CORE_H
+#define CHASSIS_CONSENSUS_CORE_H
+
+#include "consensus/node.h"
+
+int core_open(struct chassis_consensus *n, struct chassis_error *err);
+/* CHASSIS_BAD_VERSION if the log is too new for this build. */
+int core_start(struct chassis_consensus *n, struct chassis_error *err);
+void core_close(struct chassis_consensus *n);
+/* `event` needs type and its own fields only. Returns libraft's code; obligations are met. */
+int core_step(struct chassis_consensus *n, struct raft_event *event);
+int core_configuration(const struct chassis_consensus *n, struct raft_configuration *ret);
+/* The member list as libraft encodes it. */
+void core_encode_members(const struct identity *id, struct chassis_buf *out);
+/* Durable when it returns. */
+int core_write_term(struct chassis_slots *slots, uint64_t term, uint64_t vote,
+                    struct chassis_error *err);
+void core_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
+
+#endif

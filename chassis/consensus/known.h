@@ -1,0 +1,43 @@
+/* What this node remembers of the others, so that one that lost data is noticed. It has forgotten what
+ * it had promised, its votes and its part of the log, and counting on it could lose acknowledged
+ * writes: it is refused until somebody who knows decides.
+ *
+ * In every stream a node says first who it is (FRAME_ABOUT, body):
+ *
+ *   0 u8 | 1 u8 | boot u64 | held at its start, held now: term u64, index u64 each | count u32 |
+ *   numbers of its newest starts: u64 each, this one last
+ *
+ * It is refused if these lack the start it came with last (an old copy), or if it holds less than it
+ * said before. Programs that do not send this give a boot number only, when the stream is opened.
+ *
+ *   0 u8 | 2 u8 | held now | of the leader: checksum (sum.c): base u64, log index u64, value u32
+ *       once a second while it changes: what it holds is remembered, and written now and then
+ *   0 u8 | 3 u8 | start of the receiver u64 | why it is refused: text, empty if it is not
+ *
+ *   file "peers" = small file, payload: for each member, by id: boot u64 (0 = never seen); then, from
+ *   format 2 on, for each: start u64, held: term u64, index u64
+ *
+ * Threads: admit from any role, under a lock of its own; written by a worker; the rest: loop.
+ */
+#ifndef CHASSIS_CONSENSUS_KNOWN_H
+#define CHASSIS_CONSENSUS_KNOWN_H
+
+#include "consensus/node.h"
+
+int known_open(struct chassis_consensus *n, struct chassis_error *err);
+/* Before this node meets others: note what it has. */
+void known_started(struct chassis_consensus *n);
+void known_tick(struct chassis_consensus *n, uint64_t now);
+void known_save(struct chassis_consensus *n); /* now, if there is something new */
+/* A stream to the peer begins: say who this is. */
+void known_tell(struct chassis_consensus *n, uint64_t peer);
+/* Whether the peer would refuse this node, or has not said yet. */
+bool known_doubted(const struct chassis_consensus *n, uint64_t peer);
+/* A FRAME_ABOUT whose body begins with 0. */
+void known_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body);
+int known_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
+                struct chassis_error *err);
+/* Whether the peer has ever connected. */
+bool known_seen(struct chassis_consensus *n, uint64_t peer);
+
+#endif

@@ -1,0 +1,20 @@
+/* Messages to and from the other members: queued per peer, sent as one frame per turn. */
+#ifndef CHASSIS_CONSENSUS_PEER_H
+#define CHASSIS_CONSENSUS_PEER_H
+
+#include "consensus/node.h"
+
+void peer_init(struct chassis_consensus *n);
+void peer_fini(struct chassis_consensus *n);
+struct peer *peer_find(struct chassis_consensus *n, uint64_t id);
+/* Queue a message; false (and it is lost) when the peer is down or its queue is full. */
+bool peer_send(struct chassis_consensus *n, uint64_t id, const struct frame_message *m);
+void peer_send_raft(struct chassis_consensus *n, const struct raft_message *m);
+void peer_flush(struct chassis_consensus *n);
+/* On the leader: tell followers that would not hear of it otherwise what is committed. */
+void peer_tell_commit(struct chassis_consensus *n);
+/* Somebody at the peer waits until `index` is known to be committed. */
+void peer_want_commit(struct chassis_consensus *n, uint64_t id, uint64_t index);
+void peer_drop_queue(struct peer *p);
+
+#endif

@@ -1,0 +1,22 @@
+/* Checkpoints of this node: when one is due, who writes it, what follows; and the installation of
+ * one that was fetched. One job at a time, in a worker (writing) or the apply role (installing).
+ *
+ * Threads: functions named _run on worker or apply role; the rest: loop.
+ */
+#ifndef CHASSIS_CONSENSUS_SNAPSHOT_H
+#define CHASSIS_CONSENSUS_SNAPSHOT_H
+
+#include "consensus/node.h"
+
+/* On the loop. `header` is NULL if the fetched file is unusable. */
+typedef void (*snapshot_cb)(struct chassis_consensus *n, struct checkpoint_header *header);
+
+void snapshot_turn(struct chassis_consensus *n);
+/* The core wants the fetched file installed. */
+void snapshot_install(struct chassis_consensus *n, const char *part, snapshot_cb done);
+/* A worker checks the fetched file; false if another job is under way. */
+bool snapshot_verify(struct chassis_consensus *n, const char *part, snapshot_cb done);
+void snapshot_fail_all(struct chassis_consensus *n, int status);
+void snapshot_fini(struct chassis_consensus *n);
+
+#endif

@@ -1,0 +1,14 @@
+/* What others may see of the node, and handing over leadership. */
+#ifndef CHASSIS_CONSENSUS_STATUS_H
+#define CHASSIS_CONSENSUS_STATUS_H
+
+#include "consensus/node.h"
+
+void status_turn(struct chassis_consensus *n);
+void status_tell(struct chassis_consensus *n, uint64_t peer);
+void status_told(struct chassis_consensus *n, uint64_t peer, struct chassis_view address);
+void transfer_turn(struct chassis_consensus *n);
+void transfer_fini(struct chassis_consensus *n);
+void transfer_fail_all(struct chassis_consensus *n, int status, const char *text);
+
+#endif

@@ -1,0 +1,227 @@
+#include "consensus/turn.h"
+
+#include "consensus/apply.h"
+#include "consensus/ask.h"
+#include "consensus/catchup.h"
+#include "consensus/close.h"
+#include "consensus/core.h"
+#include "consensus/known.h"
+#include "consensus/log.h"
+#include "consensus/peer.h"
+#include "consensus/propose.h"
+#include "consensus/read.h"
+#include "consensus/snapshot.h"
+#include "consensus/space.h"
+#include "consensus/status.h"
+#include "consensus/store_state.h"
+#include "consensus/upgrade.h"
+
+/* What the core has noted for the parts above it. Every step schedules a turn, which begins here. */
+static void after_step(struct chassis_consensus *n)
+{
+    if (n->leader_changed) {
+        n->leader_changed = false;
+        propose_leader_changed(n);
+        read_leader_changed(n);
+    }
+}
+
+static void run_parts(struct chassis_consensus *n)
+{
+    if (log_turn(n)) {
+        struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES,
+                                   .persisted_entries.index = n->durable};
+        (void)core_step(n, &event);
+    }
+    catchup_try_install(n);
+    after_step(n);
+    upgrade_turn(n);
+    propose_turn(n);
+    read_turn(n);
+    apply_turn(n);
+    peer_tell_commit(n);
+    transfer_turn(n);
+    snapshot_turn(n);
+    peer_flush(n);
+    status_turn(n);
+}
+
+static void on_turn(struct chassis_task *task)
+{
+    struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, turn);
+    if (n->started) {
+        run_parts(n);
+    }
+    close_turn(n);
+}
+
+static void on_tick(struct chassis_timer *timer)
+{
+    struct chassis_consensus *n = chassis_container_of(timer, struct chassis_consensus, tick);
+    uint64_t now = node_now(n);
+    space_tick(n, now);
+    propose_tick(n, now);
+    read_tick(n, now);
+    ask_tick(n, now);
+    catchup_tick(n, now);
+    store_state_tick(n, now);
+    known_tick(n, now);
+    node_touch(n);
+    chassis_post_after(n->o.loop, &n->tick, NODE_TICK_MS * CHASSIS_NS_PER_MS);
+}
+
+static void on_raft_timer(struct chassis_timer *timer)
+{
+    struct chassis_consensus *n = chassis_container_of(timer, struct chassis_consensus, raft_timer);
+    struct raft_event event = {.type = RAFT_TIMEOUT};
+    (void)core_step(n, &event);
+    after_step(n);
+}
+
+/* --- events of the transport ------------------------------------------------------------------- */
+
+/* Messages of the last connection may be lost. */
+static void connection_changed(struct chassis_consensus *n, uint64_t peer)
+{
+    propose_peer_reset(n, peer);
+    ask_peer_reset(n, peer);
+    catchup_peer_reset(n, peer);
+    n->asking = false;
+    node_touch(n);
+}
+
+static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
+{
+    struct chassis_consensus *n = data;
+    struct peer *p = peer_find(n, peer);
+    if (p == NULL) {
+        return;
+    }
+    peer_drop_queue(p);
+    p->up = true;
+    p->boot = boot;
+    p->version = version;
+    p->room = CHASSIS_ROOM_ENOUGH;
+    p->commit_told = p->commit_asked = 0;
+    chassis_log_info(n->log, "peer connected", chassis_f_str("peer", p->member->name));
+    known_tell(n, peer);
+    status_tell(n, peer);
+    connection_changed(n, peer);
+}
+
+static void on_down(void *data, uint64_t peer)
+{
+    struct chassis_consensus *n = data;
+    struct peer *p = peer_find(n, peer);
+    if (p == NULL || !p->up) {
+        return;
+    }
+    p->up = false;
+    peer_drop_queue(p);
+    chassis_log_info(n->log, "peer disconnected", chassis_f_str("peer", p->member->name));
+    connection_changed(n, peer);
+}
+
+static void on_writable(void *data, uint64_t peer)
+{
+    node_touch(data);
+}
+
+struct incoming {
+    struct chassis_consensus *n;
+    uint64_t peer;
+};
+
+static int on_message(const struct frame_message *m, void *data)
+{
+    struct incoming *in = data;
+    if (m->type == FRAME_ABOUT && m->body.len != 0 && m->body.data[0] == 0) {
+        known_receive(in->n, in->peer, m->body);
+        return 0;
+    }
+    if (peer_find(in->n, in->peer)->refused) {
+        return 0;
+    }
+    switch (m->type) {
+    case FRAME_APPEND:
+    case FRAME_APPEND_RESULT:
+    case FRAME_VOTE:
+    case FRAME_VOTE_RESULT:
+    case FRAME_TIMEOUT_NOW:
+        core_receive(in->n, in->peer, m);
+        after_step(in->n);
+        return 0;
+    case FRAME_PROPOSE:
+    case FRAME_PROPOSE_REFUSED:
+        propose_receive(in->n, in->peer, m);
+        return 0;
+    case FRAME_READ_PING:
+    case FRAME_READ_PONG:
+    case FRAME_READ_ASK:
+    case FRAME_READ_ANSWER:
+        read_receive(in->n, in->peer, m);
+        return 0;
+    case FRAME_ASK:
+    case FRAME_ASK_NODE:
+    case FRAME_ANSWER:
+        ask_receive(in->n, in->peer, m);
+        return 0;
+    case FRAME_INSTALL:
+    case FRAME_FETCH:
+    case FRAME_CHUNK:
+        catchup_receive(in->n, in->peer, m);
+        return 0;
+    case FRAME_ABOUT:
+        status_told(in->n, in->peer, m->body);
+        return 0;
+    case FRAME_TYPE_END:
+        break;
+    }
+    return 0;
+}
+
+static void on_frame(void *data, uint64_t peer, struct chassis_view frame)
+{
+    struct chassis_consensus *n = data;
+    struct incoming in = {n, peer};
+    struct chassis_error err = {0};
+    if (peer_find(n, peer) == NULL || peer == n->identity.id || !n->started) {
+        return;
+    }
+    if (frame_decode(frame, on_message, &in, &err) != 0) {
+        chassis_log_warn(n->log, "a frame was dropped", chassis_f_u64("peer", peer),
+                         chassis_f_err(&err));
+    }
+    node_touch(n);
+}
+
+const struct chassis_transport_events turn_events = {
+    .up = on_up,
+    .down = on_down,
+    .writable = on_writable,
+    .admit = known_admit,
+    .frame = on_frame,
+};
+
+void turn_init(struct chassis_consensus *n)
+{
+    n->turn.run = on_turn;
+    n->tick.run = on_tick;
+    n->raft_timer.run = on_raft_timer;
+    apply_init(n);
+    n->stalled_last = &n->stalled;
+    chassis_list_init(&n->appends);
+    chassis_list_init(&n->reads_waiting);
+    chassis_list_init(&n->reads_round);
+    chassis_list_init(&n->reads_apply);
+    chassis_list_init(&n->asks);
+    chassis_list_init(&n->transfers);
+    chassis_list_init(&n->posted);
+    chassis_list_init(&n->checkpoint_requests);
+    propose_init(n);
+}
+
+void turn_start(struct chassis_consensus *n)
+{
+    on_tick(&n->tick);
+}
