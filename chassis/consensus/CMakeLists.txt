@@ -2,8 +2,8 @@ if(NOT TARGET chassis_rpc OR NOT TARGET chassis_journal OR NOT TARGET chassis_au
     return()
 endif()
 chassis_module(NAME consensus LAYER 4
-    SOURCES apply.c apply_run.c ask.c catchup.c checkpoint.c close.c core.c dedupe.c
-            envelope.c frame.c hello.c identity.c known.c log.c node.c open.c peer.c
+    SOURCES apply.c apply_run.c query.c catchup.c checkpoint.c close.c core.c dedupe.c
+            envelope.c frame.c hello.c identity.c incarnations.c log.c node.c open.c peer.c
             propose.c read.c restore.c snapshot.c space.c start.c status.c store_state.c
             stores.c sum.c transport_grpc.c turn.c upgrade.c version.c
     DEPS base log metrics os store journal proto auth rpc

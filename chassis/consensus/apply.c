@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "consensus/apply_run.h"
 #include "consensus/core.h"
-#include "consensus/known.h"
+#include "consensus/incarnations.h"
 #include "consensus/propose.h"
 #include "consensus/read.h"
 #include "consensus/sum.h"
@@ -48,7 +48,7 @@ static void stored_changed(struct chassis_consensus *n)
         n->applied = stored;
         read_applied(n);
     }
-    node_touch(n);
+    node_schedule(n);
 }
 
 static void on_stored(struct chassis_task *task)
@@ -159,7 +159,7 @@ static void prepare(struct chassis_consensus *n, struct apply_batch *b)
     b->last_term = b->entries[b->n - 1].entry.term;
 }
 
-static void tell_leadership(struct chassis_consensus *n)
+static void notify_leadership(struct chassis_consensus *n)
 {
     bool leads = n->role == RAFT_LEADER;
     const struct chassis_state_machine *m = n->o.machine;
@@ -182,9 +182,9 @@ static void tell_leadership(struct chassis_consensus *n)
 }
 
 /* A follower is ready when it has what was committed when it first knew. */
-static void tell_ready(struct chassis_consensus *n)
+static void notify_ready(struct chassis_consensus *n)
 {
-    if (n->ready == NULL || n->leader == 0 || !n->started || known_doubted(n, n->leader)) {
+    if (n->ready == NULL || n->leader == 0 || !n->started || incarnations_doubted(n, n->leader)) {
         return;
     }
     if (n->ready_index == 0 && n->role != RAFT_LEADER) {
@@ -200,16 +200,16 @@ static void tell_ready(struct chassis_consensus *n)
     }
 }
 
-/* Whether to apply now. A follower nobody waits for gathers what comes. */
-static bool hurry(struct chassis_consensus *n, uint64_t limit)
+/* Whether to apply now. A follower nobody waits for batches what comes. */
+static bool apply_early(struct chassis_consensus *n, uint64_t limit)
 {
-    uint64_t now = node_now(n), due = n->applied_at_ns + NODE_PACE_MS * CHASSIS_NS_PER_MS;
+    uint64_t now = node_now(n), due = n->applied_at_ns + NODE_DELAY_MS * CHASSIS_NS_PER_MS;
     if (n->role == RAFT_LEADER || n->ready != NULL || n->closing || due <= now ||
         n->apply_wanted >= n->apply_next || !chassis_list_empty(&n->sent) ||
         limit - n->apply_next + 1 >= NODE_APPLY_WAIT) {
         return true;
     }
-    node_pace(n, due - now);
+    node_schedule_after(n, due - now);
     return false;
 }
 
@@ -243,21 +243,21 @@ void apply_turn(struct chassis_consensus *n)
     /* Not beyond what is durable here: the store must never be ahead of this node's own log. */
     uint64_t limit = n->commit < n->durable ? n->commit : n->durable;
     bool may = n->started && n->installing.index == 0 && !n->apply_held;
-    if (may && n->apply_next <= limit && hurry(n, limit)) {
+    if (may && n->apply_next <= limit && apply_early(n, limit)) {
         while (n->batches_out < NODE_APPLY_BATCHES && n->apply_next <= limit) {
             send_batch(n, limit);
         }
         n->applied_at_ns = node_now(n);
     }
-    tell_leadership(n);
-    tell_ready(n);
+    notify_leadership(n);
+    notify_ready(n);
 }
 
 void apply_init(struct chassis_consensus *n)
 {
     n->stored_task.run = on_stored;
     n->store_task.run = apply_store_run;
-    n->role_apply.timer.run = apply_timer_run;
+    n->applier.timer.run = apply_timer_run;
     n->flush_task.run = apply_flush_run;
     n->flushed_task.run = apply_flushed;
 }
@@ -269,18 +269,18 @@ int apply_open(struct chassis_consensus *n, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
-    rc = apply_read_meta(n, txn, &n->role_apply.applied, &n->role_apply.term, err);
-    atomic_store(&n->stored, n->role_apply.applied);
-    if (n->role_apply.dedupe == NULL) {
-        n->role_apply.dedupe = dedupe_new(n->own_table);
+    rc = apply_read_meta(n, txn, &n->applier.applied, &n->applier.term, err);
+    atomic_store(&n->stored, n->applier.applied);
+    if (n->applier.dedupe == NULL) {
+        n->applier.dedupe = dedupe_new(n->own_table);
     }
     uint32_t version = VERSION_FIRST;
     rc = rc != 0 ? rc : version_get(txn, n->own_table, &version, err);
     atomic_store(&n->version.cluster, version);
     rc = rc != 0 ? rc : node_check_version(n, version, err);
     if (rc == 0) {
-        rc = dedupe_restore(n->role_apply.dedupe, txn, n->role_apply.applied, err);
-        sum_restore(n, txn, n->role_apply.applied);
+        rc = dedupe_restore(n->applier.dedupe, txn, n->applier.applied, err);
+        sum_restore(n, txn, n->applier.applied);
     }
     chassis_txn_abort(txn);
     return rc;
@@ -300,5 +300,5 @@ void apply_fini(struct chassis_consensus *n)
         chassis_buf_fini(&b->payloads);
         free(b);
     }
-    dedupe_free(n->role_apply.dedupe);
+    dedupe_free(n->applier.dedupe);
 }

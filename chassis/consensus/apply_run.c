@@ -59,12 +59,12 @@ static void fatal_rc(struct chassis_consensus *n, int rc, const char *what, uint
 }
 
 /* Answer from memory if this id was applied before; false if it was not. */
-static bool known_run(struct chassis_consensus *n, struct apply_entry *e, struct chassis_view id,
-                      int *ret_status, struct chassis_buf *ret_result)
+static bool duplicate_run(struct chassis_consensus *n, struct apply_entry *e,
+                          struct chassis_view id, int *ret_status, struct chassis_buf *ret_result)
 {
-    struct dedupe *d = n->role_apply.dedupe;
+    struct dedupe *d = n->applier.dedupe;
     struct dedupe_entry seen;
-    if (n->o.planted & CHASSIS_PLANTED_NO_DEDUPE) {
+    if (n->o.injected & CHASSIS_INJECTED_NO_DEDUPE) {
         return false;
     }
     if (dedupe_find(d, id, &seen)) {
@@ -108,10 +108,10 @@ static void entry_run(struct chassis_consensus *n, struct chassis_txn *txn, stru
     }
     e->entry.version = version_service(atomic_load(&n->version.cluster));
     struct chassis_view id = envelope_id(&e->envelope, id_bytes);
-    dedupe_advance(n->role_apply.dedupe, e->entry.index - 1);
-    if (!known_run(n, e, id, &status, &result)) {
+    dedupe_advance(n->applier.dedupe, e->entry.index - 1);
+    if (!duplicate_run(n, e, id, &status, &result)) {
         status = n->o.machine->ops->apply(n->o.machine->data, txn, &e->entry, &result);
-        dedupe_add(n->role_apply.dedupe, e->entry.index, id, status, chassis_buf_view(&result));
+        dedupe_add(n->applier.dedupe, e->entry.index, id, status, chassis_buf_view(&result));
     }
     if (e->proposal != NULL) {
         e->proposal->status = status;
@@ -129,22 +129,20 @@ static void entry_run(struct chassis_consensus *n, struct chassis_txn *txn, stru
 static void store_run(struct chassis_consensus *n)
 {
     struct chassis_error err = {0};
-    uint64_t index = n->role_apply.applied, began = chassis_now_ns(n->o.apply);
-    fatal_rc(n, dedupe_store(n->role_apply.dedupe, n->role_apply.txn, index), "store request ids",
-             index);
-    fatal_rc(n, put_meta(n, n->role_apply.txn, index, n->role_apply.term), "store the index",
-             index);
-    fatal_rc(n, sum_store(n, n->role_apply.txn), "store the checksum", index);
-    if (chassis_txn_commit(n->role_apply.txn, &err) != 0) {
+    uint64_t index = n->applier.applied, began = chassis_now_ns(n->o.apply);
+    fatal_rc(n, dedupe_store(n->applier.dedupe, n->applier.txn, index), "store request ids", index);
+    fatal_rc(n, put_meta(n, n->applier.txn, index, n->applier.term), "store the index", index);
+    fatal_rc(n, sum_store(n, n->applier.txn), "store the checksum", index);
+    if (chassis_txn_commit(n->applier.txn, &err) != 0) {
         node_fatal(n, "cannot commit to the store", &err);
     }
-    n->role_apply.txn = NULL;
-    if (n->role_apply.armed) {
-        n->role_apply.armed = false;
-        chassis_cancel(n->o.apply, &n->role_apply.timer);
+    n->applier.txn = NULL;
+    if (n->applier.armed) {
+        n->applier.armed = false;
+        chassis_cancel(n->o.apply, &n->applier.timer);
     }
-    n->role_apply.stored_ns = chassis_now_ns(n->o.apply);
-    n->role_apply.store_ns = n->role_apply.stored_ns - began;
+    n->applier.stored_ns = chassis_now_ns(n->o.apply);
+    n->applier.store_ns = n->applier.stored_ns - began;
     atomic_store(&n->stored, index);
     if (n->o.machine->ops->committed != NULL) {
         n->o.machine->ops->committed(n->o.machine->data, index);
@@ -154,10 +152,10 @@ static void store_run(struct chassis_consensus *n)
 static bool store_wanted(struct chassis_consensus *n)
 {
     uint64_t wanted = atomic_load(&n->store_wanted);
-    return wanted > atomic_load(&n->stored) && wanted <= n->role_apply.applied;
+    return wanted > atomic_load(&n->stored) && wanted <= n->applier.applied;
 }
 
-static void tell_stored(struct chassis_consensus *n)
+static void notify_stored(struct chassis_consensus *n)
 {
     if (!atomic_exchange(&n->stored_on, true)) {
         chassis_post(n->o.loop, &n->stored_task);
@@ -168,16 +166,16 @@ void apply_store_run(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, store_task);
     atomic_store(&n->store_on, false);
-    if (n->role_apply.txn != NULL && store_wanted(n)) {
+    if (n->applier.txn != NULL && store_wanted(n)) {
         store_run(n);
-        tell_stored(n);
+        notify_stored(n);
     }
 }
 
 void apply_flush_run(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, flush_task);
-    if (n->role_apply.txn != NULL) {
+    if (n->applier.txn != NULL) {
         store_run(n);
     }
     chassis_post(n->o.loop, &n->flushed_task);
@@ -186,11 +184,11 @@ void apply_flush_run(struct chassis_task *task)
 void apply_timer_run(struct chassis_timer *timer)
 {
     struct chassis_consensus *n =
-        chassis_container_of(timer, struct chassis_consensus, role_apply.timer);
-    n->role_apply.armed = false;
-    if (n->role_apply.txn != NULL) {
+        chassis_container_of(timer, struct chassis_consensus, applier.timer);
+    n->applier.armed = false;
+    if (n->applier.txn != NULL) {
         store_run(n);
-        tell_stored(n);
+        notify_stored(n);
     }
 }
 
@@ -201,29 +199,29 @@ static uint64_t store_pause_ns(struct chassis_consensus *n)
     if (m->ops->watched == NULL || !m->ops->watched(m->data)) {
         return NODE_STORE_MS * CHASSIS_NS_PER_MS;
     }
-    uint64_t least = CHASSIS_NS_PER_MS, most = NODE_PACE_MS * CHASSIS_NS_PER_MS;
-    uint64_t share = 5 * n->role_apply.store_ns;
+    uint64_t least = CHASSIS_NS_PER_MS, most = NODE_DELAY_MS * CHASSIS_NS_PER_MS;
+    uint64_t share = 5 * n->applier.store_ns;
     return share < least ? least : share < most ? share : most;
 }
 
 /* Put off, unless it is due. */
 static void store_soon(struct chassis_consensus *n)
 {
-    uint64_t now = chassis_now_ns(n->o.apply), due = n->role_apply.stored_ns + store_pause_ns(n);
-    if (due <= now || store_wanted(n) || n->role_apply.entries >= NODE_STORE_ENTRIES ||
-        n->role_apply.bytes >= NODE_STORE_BYTES) {
+    uint64_t now = chassis_now_ns(n->o.apply), due = n->applier.stored_ns + store_pause_ns(n);
+    if (due <= now || store_wanted(n) || n->applier.entries >= NODE_STORE_ENTRIES ||
+        n->applier.bytes >= NODE_STORE_BYTES) {
         store_run(n);
-    } else if (!n->role_apply.armed) {
-        n->role_apply.armed = true;
-        chassis_post_after(n->o.apply, &n->role_apply.timer, due - now);
+    } else if (!n->applier.armed) {
+        n->applier.armed = true;
+        chassis_post_after(n->o.apply, &n->applier.timer, due - now);
     }
 }
 
 void apply_abandon(struct chassis_consensus *n)
 {
-    if (n->role_apply.txn != NULL) {
-        chassis_txn_abort(n->role_apply.txn);
-        n->role_apply.txn = NULL;
+    if (n->applier.txn != NULL) {
+        chassis_txn_abort(n->applier.txn);
+        n->applier.txn = NULL;
     }
 }
 
@@ -232,14 +230,14 @@ void apply_abandon(struct chassis_consensus *n)
 static void begin_run(struct chassis_consensus *n)
 {
     struct chassis_error err = {0};
-    if (n->role_apply.txn != NULL) {
+    if (n->applier.txn != NULL) {
         return;
     }
-    if (chassis_store_begin(n->store, true, &n->role_apply.txn, &err) != 0) {
+    if (chassis_store_begin(n->store, true, &n->applier.txn, &err) != 0) {
         node_fatal(n, "cannot begin a transaction of the store", &err);
     }
-    n->role_apply.entries = 0;
-    n->role_apply.bytes = 0;
+    n->applier.entries = 0;
+    n->applier.bytes = 0;
 }
 
 /* Answer those that may be answered `early`, or the others; true if some are left. */
@@ -265,16 +263,16 @@ void apply_batch_run(struct chassis_task *task)
 {
     struct apply_batch *b = chassis_container_of(task, struct apply_batch, task);
     struct chassis_consensus *n = b->node;
-    CHASSIS_ASSERT(b->entries[0].entry.index == n->role_apply.applied + 1);
+    CHASSIS_ASSERT(b->entries[0].entry.index == n->applier.applied + 1);
     begin_run(n);
     for (unsigned i = 0; i < b->n; i++) {
-        entry_run(n, n->role_apply.txn, &b->entries[i]);
+        entry_run(n, n->applier.txn, &b->entries[i]);
     }
     sum_add(n, b);
-    n->role_apply.applied = b->last_index;
-    n->role_apply.term = b->last_term;
-    n->role_apply.entries += b->n;
-    n->role_apply.bytes += b->payloads.len;
+    n->applier.applied = b->last_index;
+    n->applier.term = b->last_term;
+    n->applier.entries += b->n;
+    n->applier.bytes += b->payloads.len;
     if (finish_run(n, b, true)) {
         store_run(n);
         finish_run(n, b, false);
@@ -303,7 +301,7 @@ static int check_loaded(struct chassis_consensus *n, const char *path, struct ch
         rc = chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is at index %llu, its store at %llu",
                                path, (unsigned long long)h->index, (unsigned long long)index);
     }
-    rc = rc != 0 ? rc : dedupe_restore(n->role_apply.dedupe, txn, index, err);
+    rc = rc != 0 ? rc : dedupe_restore(n->applier.dedupe, txn, index, err);
     sum_restore(n, txn, index);
     chassis_txn_abort(txn);
     return rc;
@@ -314,7 +312,7 @@ int apply_install_run(struct chassis_consensus *n, const char *path,
 {
     struct chassis_store *fresh;
     struct checkpoint_header h;
-    if (n->role_apply.txn != NULL) {
+    if (n->applier.txn != NULL) {
         store_run(n);
     }
     int rc = store_open_fresh(n, &fresh, err);
@@ -334,8 +332,8 @@ int apply_install_run(struct chassis_consensus *n, const char *path,
         store_close_fresh(n, fresh);
         return rc;
     }
-    n->role_apply.applied = h.index;
-    n->role_apply.term = h.term;
+    n->applier.applied = h.index;
+    n->applier.term = h.term;
     atomic_store(&n->stored, h.index);
     atomic_store(&n->version.cluster, h.version);
     *ret_header = h;

@@ -1,15 +1,15 @@
-/* The apply role: committed entries to the state machine, in transactions of the store that also carry
+/* The apply thread: committed entries to the state machine, in transactions of the store that also carry
  * the applied index and the table of request ids.
  *
  *   batch -> entries run in the open transaction -> callers that need not read it are answered
  *         -> stored (committed): others are answered, the loop is told, read transactions see it
  *
  * Storing costs more than many entries, so it is put off while nobody waits for it: at most
- * NODE_STORE_MS. With somebody who watches it takes up to a sixth of the role's time, so it comes soon
- * where few pages change, and is put off NODE_PACE_MS at most. What was answered before is in the log
+ * NODE_STORE_MS. With somebody who watches it takes up to a sixth of the thread's time, so it comes soon
+ * where few pages change, and is put off NODE_DELAY_MS at most. What was answered before is in the log
  * of a majority; after a crash it is run again.
  *
- * Threads: the apply role, but for apply_read_meta (who has the transaction) and apply_abandon.
+ * Threads: the apply thread, but for apply_read_meta (who has the transaction) and apply_abandon.
  */
 #ifndef CHASSIS_CONSENSUS_APPLY_RUN_H
 #define CHASSIS_CONSENSUS_APPLY_RUN_H

@@ -1,6 +1,6 @@
-/* Catching up by checkpoint: the leader names one (INSTALL), the follower fetches it piece by piece
- * (FETCH, CHUNK), from where it stopped if the connection breaks, checks it, and only then hands the
- * message to the core, so that an interrupted transfer leaves the node as it was.
+/* Catching up by checkpoint. The leader offers one (INSTALL).
+ * The follower fetches it in pieces (FETCH, CHUNK) and resumes after a lost connection.
+ * The core hears of it only when it is verified. So an interrupted transfer changes nothing.
  *
  *   idle -> fetching -> fetched -> verifying -> complete -> (core) installing -> idle
  */

@@ -10,7 +10,7 @@
  * A file is written beside its name, synced and renamed, so what bears the name is complete; it is
  * still verified whenever it is opened, sent or loaded.
  *
- * Threads: blocking: workers, the apply role (load) and boot. Ownership: readers are closed.
+ * Threads: blocking: workers, the apply thread (load) and boot. Ownership: readers are closed.
  */
 #ifndef CHASSIS_CONSENSUS_CHECKPOINT_H
 #define CHASSIS_CONSENSUS_CHECKPOINT_H

@@ -4,13 +4,13 @@
 
 #include "consensus/apply.h"
 #include "consensus/apply_run.h"
-#include "consensus/ask.h"
 #include "consensus/catchup.h"
 #include "consensus/core.h"
-#include "consensus/known.h"
+#include "consensus/incarnations.h"
 #include "consensus/log.h"
 #include "consensus/peer.h"
 #include "consensus/propose.h"
+#include "consensus/query.h"
 #include "consensus/read.h"
 #include "consensus/snapshot.h"
 #include "consensus/status.h"
@@ -39,7 +39,7 @@ static void node_free(struct chassis_consensus *n)
     free(n->frame_entries);
     store_fini(n);
     pthread_mutex_destroy(&n->status_lock);
-    pthread_mutex_destroy(&n->known.lock);
+    pthread_mutex_destroy(&n->incarnations.lock);
     pthread_mutex_destroy(&n->sum.lock);
     free(n);
 }
@@ -93,7 +93,7 @@ static void on_transport_stopped(void *data)
 {
     struct chassis_consensus *n = data;
     n->transport_started = false;
-    node_touch(n);
+    node_schedule(n);
 }
 
 void close_turn(struct chassis_consensus *n)
@@ -107,11 +107,11 @@ void close_turn(struct chassis_consensus *n)
     }
     if (!n->answered) {
         n->answered = true;
-        known_save(n);
+        incarnations_save(n);
         peer_flush(n);
         propose_stop(n);
         read_fail_all(n, CHASSIS_SHUTTING_DOWN);
-        ask_fail_all(n, CHASSIS_SHUTTING_DOWN);
+        query_fail_all(n, CHASSIS_SHUTTING_DOWN);
         snapshot_fail_all(n, CHASSIS_SHUTTING_DOWN);
         transfer_fail_all(n, CHASSIS_SHUTTING_DOWN, "this node is shutting down");
         if (n->leading && n->o.machine->ops->leadership != NULL) {
@@ -127,13 +127,13 @@ void close_turn(struct chassis_consensus *n)
         return;
     }
     n->started = false; /* no further turn does anything */
-    if (n->batches_out != 0 || n->job != NULL || n->appends_out != 0 || n->known.writing ||
+    if (n->batches_out != 0 || n->job != NULL || n->appends_out != 0 || n->incarnations.writing ||
         !apply_flush(n)) {
         return;
     }
     chassis_cancel(n->o.loop, &n->tick);
     chassis_cancel(n->o.loop, &n->raft_timer);
-    chassis_cancel(n->o.loop, &n->pace);
+    chassis_cancel(n->o.loop, &n->delay);
     if (n->raft_open) {
         core_close(n);
     }
@@ -145,7 +145,7 @@ static void transfer_for_close(int status, const char *text, void *data)
 {
     struct chassis_consensus *n = data;
     n->close_deadline_ns = 0; /* handed over, or nobody can take it */
-    node_touch(n);
+    node_schedule(n);
 }
 
 static void on_close(struct chassis_task *task)
@@ -157,7 +157,7 @@ static void on_close(struct chassis_task *task)
     if (n->role == RAFT_LEADER && !node_alone(n) && n->started) {
         chassis_consensus_transfer(n, 0, transfer_for_close, n);
     }
-    node_touch(n);
+    node_schedule(n);
 }
 
 void chassis_consensus_close(struct chassis_consensus *n, void (*closed)(void *data), void *data)

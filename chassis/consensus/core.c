@@ -66,7 +66,7 @@ int core_write_term(struct chassis_slots *slots, uint64_t term, uint64_t vote,
 static void write_term(struct chassis_consensus *n)
 {
     struct chassis_error err = {0};
-    if (n->o.planted & CHASSIS_PLANTED_FORGOTTEN_VOTE) {
+    if (n->o.injected & CHASSIS_INJECTED_FORGOTTEN_VOTE) {
         return;
     }
     if (core_write_term(n->slots, raft_current_term(&n->raft), raft_voted_for(&n->raft), &err) !=
@@ -119,7 +119,7 @@ static void state_changed(struct chassis_consensus *n)
          * before us, and reads must wait for it (Raft dissertation, 6.4). */
         n->read_floor = raft_last_index(&n->raft);
         for (unsigned i = 0; i < n->identity.n_members; i++) {
-            n->peers[i].commit_told = n->peers[i].commit_asked = 0;
+            n->peers[i].commit_sent = n->peers[i].commit_asked = 0;
         }
     }
     if (n->role == RAFT_CANDIDATE && was != RAFT_CANDIDATE) {
@@ -185,7 +185,7 @@ int core_step(struct chassis_consensus *n, struct raft_event *event)
     n->stepping = false;
     if (rc == 0) {
         leader_changed(n);
-        node_touch(n);
+        node_schedule(n);
     }
     return rc;
 }
@@ -467,7 +467,7 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err)
     }
     event.start.term = n->raft.current_term;
     event.start.voted_for = n->raft.voted_for;
-    if ((n->o.planted & CHASSIS_PLANTED_FORGOTTEN_VOTE) && scan.n != 0 &&
+    if ((n->o.injected & CHASSIS_INJECTED_FORGOTTEN_VOTE) && scan.n != 0 &&
         event.start.term < scan.entries[scan.n - 1].term) {
         event.start.term = scan.entries[scan.n - 1].term;
     }

@@ -5,7 +5,7 @@
  * rows are the same on all nodes; in memory a ring by index and a hash table by id.
  *
  * Invariants: memory and rows say the same at every commit; what stands here depends on the log
- * alone. Threads: the apply role.
+ * alone. Threads: the apply thread.
  */
 #ifndef CHASSIS_CONSENSUS_DEDUPE_H
 #define CHASSIS_CONSENSUS_DEDUPE_H

@@ -39,7 +39,7 @@ enum frame_type {
     FRAME_ANSWER,
     FRAME_FETCH,
     FRAME_CHUNK,
-    FRAME_ABOUT, /* where the sender serves clients; once per stream. Beginning with 0: see known.c
+    FRAME_ABOUT, /* where the sender serves clients; once per stream. Beginning with 0: see incarnations.c
                        (programs that do not know of it ignore it) */
     FRAME_ASK_NODE, /* to the state machine of this very node; answered by FRAME_ANSWER */
     FRAME_TYPE_END,

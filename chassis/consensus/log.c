@@ -36,7 +36,8 @@ static void on_appended(struct chassis_journal_append *append)
     struct log_append *a = chassis_container_of(append, struct log_append, append);
     struct chassis_consensus *n = a->node;
     uint64_t last = append->last_index;
-    bool current = a->generation == n->generation || (n->o.planted & CHASSIS_PLANTED_NO_GENERATION);
+    bool current =
+        a->generation == n->generation || (n->o.injected & CHASSIS_INJECTED_NO_GENERATION);
     chassis_histogram_observe(n->metrics.sync, (double)(node_now(n) - a->begun_ns) / 1e9);
     append_free(a);
     n->appends_out--;
@@ -45,7 +46,7 @@ static void on_appended(struct chassis_journal_append *append)
     if (current) {
         n->synced = last;
     }
-    node_touch(n);
+    node_schedule(n);
 }
 
 static int try_append(struct chassis_consensus *n, struct log_append *a,
@@ -198,7 +199,7 @@ void log_fini(struct chassis_consensus *n)
 bool log_turn(struct chassis_consensus *n)
 {
     log_retry(n);
-    uint64_t synced = n->o.planted & CHASSIS_PLANTED_ACK_BEFORE_SYNC ? n->last_index : n->synced;
+    uint64_t synced = n->o.injected & CHASSIS_INJECTED_ACK_BEFORE_SYNC ? n->last_index : n->synced;
     if (synced <= n->durable) {
         return false;
     }

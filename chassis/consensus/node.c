@@ -10,19 +10,19 @@ _Noreturn void node_fatal(struct chassis_consensus *n, const char *what,
     CHASSIS_PANIC("consensus: %s: %s", what, chassis_error_text(err));
 }
 
-static void on_pace(struct chassis_timer *timer)
+static void on_delay(struct chassis_timer *timer)
 {
-    struct chassis_consensus *n = chassis_container_of(timer, struct chassis_consensus, pace);
-    n->pacing = false;
-    node_touch(n);
+    struct chassis_consensus *n = chassis_container_of(timer, struct chassis_consensus, delay);
+    n->delaying = false;
+    node_schedule(n);
 }
 
-void node_pace(struct chassis_consensus *n, uint64_t delay_ns)
+void node_schedule_after(struct chassis_consensus *n, uint64_t delay_ns)
 {
-    if (!n->pacing) { /* the one that is armed is at most NODE_PACE_MS away */
-        n->pacing = true;
-        n->pace.run = on_pace;
-        chassis_post_after(n->o.loop, &n->pace, delay_ns);
+    if (!n->delaying) { /* the one that is armed is at most NODE_DELAY_MS away */
+        n->delaying = true;
+        n->delay.run = on_delay;
+        chassis_post_after(n->o.loop, &n->delay, delay_ns);
     }
 }
 
@@ -36,5 +36,5 @@ void node_want_applied(struct chassis_consensus *n, uint64_t index)
     if (!atomic_exchange(&n->store_on, true)) {
         chassis_post(n->o.apply, &n->store_task);
     }
-    node_touch(n);
+    node_schedule(n);
 }

@@ -37,11 +37,11 @@ enum {
     NODE_STREAM = 1, /* of the journal */
     NODE_SUBMIT_ENTRIES = 1024,
     NODE_SUBMIT_BYTES = 1024 * 1024,
-    NODE_APPLY_BATCHES = 8,    /* on their way to the apply role */
-    NODE_APPLY_WAIT = 256,     /* entries for which a follower in no hurry waits, or NODE_PACE_MS */
-    NODE_PACE_MS = 5,          /* under load nobody waits for: apply, tell at most so often */
-    NODE_STORE_MS = 20,        /* … and store, if nobody watches */
-    NODE_STORE_ENTRIES = 4096, /* most in one transaction of the store */
+    NODE_APPLY_BATCHES = 8, /* on their way to the apply thread */
+    NODE_APPLY_WAIT = 256,  /* entries for which a follower in no hurry waits, or NODE_DELAY_MS */
+    NODE_DELAY_MS = 5,      /* under load nobody waits for: apply, tell at most so often */
+    NODE_STORE_MS = 20,     /* … and store, if nobody watches */
+    NODE_STORE_ENTRIES = 4096,  /* most in one transaction of the store */
     NODE_STORE_BYTES = 4 << 20, /* … and their bytes */
     NODE_PEER_QUEUE_BYTES = 16 * 1024 * 1024,
     NODE_INFLIGHT_ENTRIES = 4096,
@@ -61,7 +61,7 @@ struct held {
     uint64_t term, index;
 };
 /* What this node remembers of another one. */
-struct known_peer {
+struct incarnation {
     uint64_t boot;    /* 0 = never seen */
     uint64_t start;   /* number of the start it came with last; 0 = it named none */
     struct held held; /* it said so, and acknowledged accordingly */
@@ -70,7 +70,7 @@ struct known_peer {
 struct peer {
     struct chassis_consensus_member *member;
     bool up;
-    uint64_t start;         /* the one it named last, which was judged; 0 = it does not name any */
+    uint64_t start;         /* the one it named last, which was checked; 0 = it does not name any */
     bool refused;           /* it lost data: nothing it says counts */
     bool accepts;           /* it found that this node lost none */
     enum chassis_room room; /* it said so last: what is committed must also be applied there */
@@ -80,9 +80,9 @@ struct peer {
     struct chassis_buf open; /* the frame being filled */
     size_t queued_bytes;
     uint64_t dropped;
-    uint64_t commit_told;  /* highest commit index in a message to it */
+    uint64_t commit_sent;  /* highest commit index in a message to it */
     uint64_t commit_asked; /* somebody there waits to hear of this one */
-    uint64_t told_ns;      /* when a message was sent for nothing else */
+    uint64_t sent_ns;      /* when a message was sent for nothing else */
     struct checkpoint_sender sender;
 };
 
@@ -202,19 +202,19 @@ struct chassis_consensus {
     /* proposals */
     struct {
         pthread_mutex_t lock;
-        struct chassis_queue tasks; /* under lock: of proposals any role handed over */
-        bool gathering;             /* under lock: the loop looks by itself soon; written by it */
+        struct chassis_queue tasks; /* under lock: of proposals any thread handed over */
+        bool batching;              /* under lock: the loop looks by itself soon; written by it */
         bool posted;                /* under lock: `task` stands in the loop's queue */
         struct chassis_task task;
     } arriving;
-    struct chassis_list queue, sent, foreign;
+    struct chassis_list queue, sent, forwarded;
     uint64_t next_sequence;
     uint64_t forward_after_ns; /* the supposed leader refused: wait a little */
     struct chassis_proposal **buckets;
     atomic_uint outstanding; /* any thread */
     atomic_ullong outstanding_bytes;
     atomic_bool refusing; /* any thread: closing */
-    unsigned n_foreign;
+    unsigned n_forwarded;
 
     /* reads */
     struct chassis_list reads_waiting, reads_round, reads_apply;
@@ -224,17 +224,17 @@ struct chassis_consensus {
     bool asking; /* as follower: a READ_ASK is out */
     uint64_t asked_ns;
 
-    /* asks */
-    struct chassis_list asks;
+    /* queries */
+    struct chassis_list queries;
 
     /* apply */
     uint64_t commit;
-    uint64_t apply_next;    /* to be sent to the apply role */
+    uint64_t apply_next;    /* to be sent to the apply thread */
     uint64_t applied;       /* in the store, visible to a read transaction that begins now */
     uint64_t apply_wanted;  /* somebody waits until this index is applied */
-    uint64_t applied_at_ns; /* when a batch was sent to the apply role last */
-    bool pacing;            /* `pace` is armed */
-    struct chassis_timer pace;
+    uint64_t applied_at_ns; /* when a batch was sent to the apply thread last */
+    bool delaying;          /* `delay` is armed */
+    struct chassis_timer delay;
     unsigned batches_out;
     bool apply_held; /* a fetched checkpoint is about to be installed */
     struct apply_batch *batches_running[NODE_APPLY_BATCHES];
@@ -254,11 +254,11 @@ struct chassis_consensus {
         size_t bytes;
         bool armed; /* `timer` */
         struct chassis_timer timer;
-    } role_apply;                                 /* the apply role's own */
-    _Atomic uint64_t stored;                      /* apply role -> loop: index of the store */
-    _Atomic uint64_t store_wanted;                /* loop -> apply role: store this much at once */
-    struct chassis_task stored_task;              /* apply role -> loop */
-    struct chassis_task store_task;               /* loop -> apply role */
+    } applier;                       /* the apply thread's own */
+    _Atomic uint64_t stored;         /* apply thread -> loop: index of the store */
+    _Atomic uint64_t store_wanted;   /* loop -> apply thread: store this much at once */
+    struct chassis_task stored_task; /* apply thread -> loop */
+    struct chassis_task store_task;  /* loop -> apply thread */
     struct chassis_task flush_task, flushed_task; /* to and fro, when the node closes */
     bool apply_flushing, apply_flushed;
     uint64_t ready_index;            /* a follower is ready when this is applied */
@@ -266,10 +266,10 @@ struct chassis_consensus {
     struct chassis_store *store;
     struct {
         pthread_mutex_t lock;
-        unsigned users;        /* of `store`; under lock, as the pointer itself for other roles */
+        unsigned users;        /* of `store`; under lock, as the pointer itself for other threads */
         struct old_store *old; /* under lock */
     } stores;
-    atomic_bool distrusted; /* any role: a damaged record was met */
+    atomic_bool store_damaged; /* any thread: a damaged record was met */
     uint64_t begun_ns;
     unsigned crashes; /* ends without a clean stop in a row, before this start */
 
@@ -304,15 +304,15 @@ struct chassis_consensus {
 
     struct {
         pthread_mutex_t lock;
-        struct known_peer peers[CHASSIS_CONSENSUS_NODES_MAX]; /* by id - 1; under lock */
-        bool dirty;                                           /* under lock */
+        struct incarnation peers[CHASSIS_CONSENSUS_NODES_MAX]; /* by id - 1; under lock */
+        bool dirty;                                            /* under lock */
         bool grown; /* somebody has more than was written */
         bool writing;
-        uint64_t written_ns, told_ns;
+        uint64_t written_ns, sent_ns;
         struct chassis_task task;
-        struct held started, told; /* of this node */
-        uint64_t told_sum;         /* index */
-    } known;
+        struct held started, sent; /* of this node */
+        uint64_t sent_sum;         /* index */
+    } incarnations;
     struct sum sum;
     struct chassis_list transfers;
     struct chassis_list posted; /* under status_lock: transfers on their way to the loop */
@@ -347,12 +347,12 @@ static inline int node_check_version(const struct chassis_consensus *n, uint32_t
                          err);
 }
 /* Something happened: close the turn's batches at its end. */
-static inline void node_touch(struct chassis_consensus *n)
+static inline void node_schedule(struct chassis_consensus *n)
 {
     chassis_defer(n->o.loop, &n->turn);
 }
 /* Have a turn after `delay_ns`, or sooner: for what is put off while nobody waits for it. */
-void node_pace(struct chassis_consensus *n, uint64_t delay_ns);
+void node_schedule_after(struct chassis_consensus *n, uint64_t delay_ns);
 /* Log and end the process: what follows cannot be trusted. */
 _Noreturn void node_fatal(struct chassis_consensus *n, const char *what,
                           const struct chassis_error *err);

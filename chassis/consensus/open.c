@@ -7,7 +7,7 @@
 #include "consensus/apply.h"
 #include "consensus/apply_run.h"
 #include "consensus/core.h"
-#include "consensus/known.h"
+#include "consensus/incarnations.h"
 #include "consensus/peer.h"
 #include "consensus/space.h"
 #include "consensus/store_state.h"
@@ -120,10 +120,10 @@ static int open_pieces(struct chassis_consensus *n, struct chassis_error *err)
                                          .log = n->log,
                                          .segment_bytes = n->o.segment_bytes};
     int rc = core_open(n, err);
-    rc = rc != 0 ? rc : known_open(n, err);
+    rc = rc != 0 ? rc : incarnations_open(n, err);
     rc = rc != 0 ? rc : open_checkpoint(n, err);
     rc = rc != 0 ? rc : open_store_or_rebuild(n, err);
-    if (rc == 0 && n->role_apply.applied < n->checkpoint_index) {
+    if (rc == 0 && n->applier.applied < n->checkpoint_index) {
         rc = load_checkpoint(n, err);
     }
     return rc != 0 ? rc : chassis_journal_open(&jo, &n->journal, err);
@@ -221,7 +221,7 @@ static struct chassis_consensus *allocate(const struct chassis_consensus_options
     n->entries = chassis_base_alloc(FRAME_ENTRIES_MAX * sizeof *n->entries);
     n->frame_entries = chassis_base_alloc(FRAME_ENTRIES_MAX * sizeof *n->frame_entries);
     pthread_mutex_init(&n->status_lock, NULL);
-    pthread_mutex_init(&n->known.lock, NULL);
+    pthread_mutex_init(&n->incarnations.lock, NULL);
     pthread_mutex_init(&n->sum.lock, NULL);
     pthread_mutex_init(&n->stores.lock, NULL);
     open_metrics(n);

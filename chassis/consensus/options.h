@@ -25,15 +25,15 @@
 /* The chassis' own table of the store, behind the machine's. */
 #define CHASSIS_CONSENSUS_TABLE "chassis"
 
-/* Bugs planted on purpose, so that a test can show that the simulation finds them. Never set
+/* Bugs injected on purpose, so that a test can show that the simulation finds them. Never set
  * outside tests. */
-enum chassis_consensus_planted {
-    CHASSIS_PLANTED_NONE = 0,
-    CHASSIS_PLANTED_ACK_BEFORE_SYNC = 1, /* entries count as durable when handed to the journal */
-    CHASSIS_PLANTED_FORGOTTEN_VOTE = 2,  /* term and vote are not written */
-    CHASSIS_PLANTED_STALE_READ = 4,      /* reads are confirmed without asking the others */
-    CHASSIS_PLANTED_NO_GENERATION = 8,   /* completions of truncated writes count */
-    CHASSIS_PLANTED_NO_DEDUPE = 16,      /* a resubmitted command is applied twice */
+enum chassis_consensus_injected {
+    CHASSIS_INJECTED_NONE = 0,
+    CHASSIS_INJECTED_ACK_BEFORE_SYNC = 1, /* entries count as durable when handed to the journal */
+    CHASSIS_INJECTED_FORGOTTEN_VOTE = 2,  /* term and vote are not written */
+    CHASSIS_INJECTED_STALE_READ = 4,      /* reads are confirmed without asking the others */
+    CHASSIS_INJECTED_NO_GENERATION = 8,   /* completions of truncated writes count */
+    CHASSIS_INJECTED_NO_DEDUPE = 16,      /* a resubmitted command is applied twice */
 };
 
 struct chassis_consensus_options {
@@ -70,21 +70,21 @@ struct chassis_consensus_options {
 
     uint64_t seed;       /* of election jitter; 0 = random */
     const char *boot_id; /* NULL = the kernel's; simulations give their own */
-    unsigned planted;    /* enum chassis_consensus_planted; tests only */
+    unsigned injected;   /* enum chassis_consensus_injected; tests only */
 };
 
 /* Read identity, term and vote, checkpoint, store and journal; refuse what is damaged, naming file
  * and offset. Nothing runs yet (whether the pieces fit is seen at start, on the loop). */
 int chassis_consensus_open(const struct chassis_consensus_options *options,
                            struct chassis_consensus **ret_node, struct chassis_error *err);
-/* Begin to take part. `ready` (may be NULL) runs once on the loop role: with 0 when a leader is known
+/* Begin to take part. `ready` (may be NULL) runs once on the loop: with 0 when a leader is known
  * and what was committed before has been applied here; with an error and its text if log, checkpoint
  * and store do not fit one another: the node then does nothing until it is closed. */
 typedef void (*chassis_consensus_ready_cb)(int status, const char *text, void *data);
 void chassis_consensus_start(struct chassis_consensus *node, chassis_consensus_ready_cb ready,
                              void *data);
 /* Hand over leadership if it is ours, end what is outstanding, write the clean-shutdown marks, free.
- * `closed` runs on the loop role. Call from any role, once. */
+ * `closed` runs on the loop. Call from any thread, once. */
 void chassis_consensus_close(struct chassis_consensus *node, void (*closed)(void *data),
                              void *data);
 /* Free everything without writing, as a crash would: after the executors of the node are gone. */
@@ -99,12 +99,12 @@ void chassis_consensus_set_address(struct chassis_consensus *node, const char *a
 void chassis_consensus_set_service_address(struct chassis_consensus *node, const char *address);
 
 /* A damaged record was met in the store: durable, so that the next start drops the store and fills
- * it from checkpoint and log. From any role; blocks for a write. The caller sees to it that the
+ * it from checkpoint and log. From any thread; blocks for a write. The caller sees to it that the
  * process ends soon. */
 void chassis_consensus_distrust(struct chassis_consensus *node, const char *why);
 
 /* Have what is applied by now in a checkpoint, after the one that may be under way. `done` runs on
- * the loop role with the index it covers, when status and path say so too; CHASSIS_ALREADY_EXISTS if
+ * the loop with the index it covers, when status and path say so too; CHASSIS_ALREADY_EXISTS if
  * nothing was applied since the last. */
 void chassis_consensus_checkpoint(struct chassis_consensus *node,
                                   void (*done)(int status, uint64_t index, void *data), void *data);

@@ -86,7 +86,7 @@ bool peer_send(struct chassis_consensus *n, uint64_t id, const struct frame_mess
         return false;
     }
     frame_append(frame, m);
-    node_touch(n);
+    node_schedule(n);
     return true;
 }
 
@@ -171,12 +171,12 @@ static void send_append(struct chassis_consensus *n, const struct raft_message *
             return;
         }
         frame_append_end(frame, begin, o.count);
-        p->commit_told = a->leader_commit;
+        p->commit_sent = a->leader_commit;
         left -= o.count;
         prev = o.last;
         prev_term = o.last_term;
     } while (left != 0);
-    node_touch(n);
+    node_schedule(n);
 }
 
 static void send_install(struct chassis_consensus *n, const struct raft_message *m)
@@ -212,9 +212,9 @@ void peer_send_raft(struct chassis_consensus *n, const struct raft_message *m)
                                      .index = r->last_log_index,
                                      .features = r->features,
                                      .capacity = r->capacity};
-        if (space_told(n) != CHASSIS_ROOM_ENOUGH) {
+        if (space_reported(n) != CHASSIS_ROOM_ENOUGH) {
             out.capacity = NODE_CAPACITY_STORE_LOW;
-            out.features |= space_told(n) == CHASSIS_ROOM_FULL ? NODE_FEATURE_STORE_FULL : 0;
+            out.features |= space_reported(n) == CHASSIS_ROOM_FULL ? NODE_FEATURE_STORE_FULL : 0;
         }
         break;
     }
@@ -263,17 +263,17 @@ void peer_want_commit(struct chassis_consensus *n, uint64_t id, uint64_t index)
 
 /* A follower hears of a commit with the next entries. If there are none it is told by an append
  * without entries, anchored where it is known to agree: at once when somebody waits there (a caller
- * whose command it forwarded, a read), else at most every NODE_PACE_MS. */
-static void tell_commit(struct chassis_consensus *n, struct peer *p, uint64_t now)
+ * whose command it forwarded, a read), else at most every NODE_DELAY_MS. */
+static void send_commit(struct chassis_consensus *n, struct peer *p, uint64_t now)
 {
     raft_index match = 0;
-    if (p->member->id == n->identity.id || !p->up || p->commit_told >= n->commit ||
+    if (p->member->id == n->identity.id || !p->up || p->commit_sent >= n->commit ||
         raft_match_index(&n->raft, p->member->id, &match) != 0 || match < n->commit) {
         return; /* one that is behind gets entries, and the commit index with them */
     }
-    uint64_t due = p->told_ns + NODE_PACE_MS * CHASSIS_NS_PER_MS;
-    if (p->commit_asked <= p->commit_told && now < due) {
-        node_pace(n, due - now);
+    uint64_t due = p->sent_ns + NODE_DELAY_MS * CHASSIS_NS_PER_MS;
+    if (p->commit_asked <= p->commit_sent && now < due) {
+        node_schedule_after(n, due - now);
         return;
     }
     struct frame_message out = {.type = FRAME_APPEND,
@@ -282,18 +282,18 @@ static void tell_commit(struct chassis_consensus *n, struct peer *p, uint64_t no
                                 .index_term = log_term(n, match),
                                 .commit = n->commit};
     if (out.index_term != 0 && peer_send(n, p->member->id, &out)) {
-        p->commit_told = n->commit;
-        p->told_ns = now;
+        p->commit_sent = n->commit;
+        p->sent_ns = now;
     }
 }
 
-void peer_tell_commit(struct chassis_consensus *n)
+void peer_send_commit(struct chassis_consensus *n)
 {
     uint64_t now = node_now(n);
     if (n->role != RAFT_LEADER || !n->raft_open) {
         return;
     }
     for (unsigned i = 0; i < n->identity.n_members; i++) {
-        tell_commit(n, &n->peers[i], now);
+        send_commit(n, &n->peers[i], now);
     }
 }

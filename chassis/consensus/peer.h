@@ -12,7 +12,7 @@ bool peer_send(struct chassis_consensus *n, uint64_t id, const struct frame_mess
 void peer_send_raft(struct chassis_consensus *n, const struct raft_message *m);
 void peer_flush(struct chassis_consensus *n);
 /* On the leader: tell followers that would not hear of it otherwise what is committed. */
-void peer_tell_commit(struct chassis_consensus *n);
+void peer_send_commit(struct chassis_consensus *n);
 /* Somebody at the peer waits until `index` is known to be committed. */
 void peer_want_commit(struct chassis_consensus *n, uint64_t id, uint64_t index);
 void peer_drop_queue(struct peer *p);

@@ -8,7 +8,7 @@
 #include "consensus/peer.h"
 #include "consensus/space.h"
 
-enum { BUCKETS = 16384, ROUND_FOREIGN_MAX = 65536 };
+enum { BUCKETS = 16384, ROUND_FORWARDED_MAX = 65536 };
 
 static struct proposal_state *proposal_state(struct chassis_proposal *p)
 {
@@ -21,7 +21,7 @@ static struct chassis_proposal *proposal_of(struct chassis_list *link)
 }
 
 /* A forwarded command waiting to be submitted. */
-struct foreign {
+struct forwarded {
     struct chassis_list link;
     uint64_t peer, boot, sequence;
     struct chassis_buf envelope;
@@ -33,7 +33,7 @@ void propose_init(struct chassis_consensus *n)
 {
     chassis_list_init(&n->queue);
     chassis_list_init(&n->sent);
-    chassis_list_init(&n->foreign);
+    chassis_list_init(&n->forwarded);
     pthread_mutex_init(&n->arriving.lock, NULL);
     chassis_queue_init(&n->arriving.tasks);
     n->arriving.task.run = arriving_run;
@@ -42,8 +42,8 @@ void propose_init(struct chassis_consensus *n)
 
 void propose_fini(struct chassis_consensus *n)
 {
-    chassis_list_foreach_safe (link, &n->foreign) {
-        struct foreign *f = chassis_list_entry(link, struct foreign, link);
+    chassis_list_foreach_safe (link, &n->forwarded) {
+        struct forwarded *f = chassis_list_entry(link, struct forwarded, link);
         chassis_buf_fini(&f->envelope);
         free(f);
     }
@@ -181,15 +181,15 @@ static void arriving_run(struct chassis_task *task)
     n->arriving.posted = false;
     pthread_mutex_unlock(&n->arriving.lock);
     (void)propose_accept(n);
-    node_touch(n);
+    node_schedule(n);
 }
 
-/* Any role: hand over to the loop, which is woken unless it will look by itself. */
+/* Any thread: hand over to the loop, which is woken unless it will look by itself. */
 static void arrive(struct chassis_consensus *n, struct chassis_proposal *p)
 {
     pthread_mutex_lock(&n->arriving.lock);
     chassis_queue_push(&n->arriving.tasks, &p->task);
-    bool post = !n->arriving.gathering && !n->arriving.posted;
+    bool post = !n->arriving.batching && !n->arriving.posted;
     n->arriving.posted = n->arriving.posted || post;
     pthread_mutex_unlock(&n->arriving.lock);
     if (post) {
@@ -270,17 +270,17 @@ static void mark_sent(struct chassis_consensus *n, struct chassis_proposal *p)
     chassis_list_append(&n->sent, &s->link);
 }
 
-static void foreign_free(struct chassis_consensus *n, struct foreign *f)
+static void forwarded_free(struct chassis_consensus *n, struct forwarded *f)
 {
     chassis_list_remove(&f->link);
     chassis_buf_fini(&f->envelope);
     free(f);
-    n->n_foreign--;
+    n->n_forwarded--;
 }
 
 /* False if the queue to the peer is full. */
-static bool refuse_foreign(struct chassis_consensus *n, uint64_t peer, const struct envelope *e,
-                           int status, const char *text)
+static bool refuse_forwarded(struct chassis_consensus *n, uint64_t peer, const struct envelope *e,
+                             int status, const char *text)
 {
     struct frame_message m = {.type = FRAME_PROPOSE_REFUSED,
                               .boot = e->boot,
@@ -292,7 +292,7 @@ static bool refuse_foreign(struct chassis_consensus *n, uint64_t peer, const str
 
 /* The first of the forwarded commands and of the queue, which go with the next batch. */
 struct round {
-    unsigned foreign, own;
+    unsigned forwarded, own;
     size_t bytes;
     uint64_t takes; /* room in the stores */
     bool waits;     /* the next one, for room in a store, or for its refusal in the peer's queue */
@@ -300,26 +300,27 @@ struct round {
 
 static bool round_full(const struct round *r)
 {
-    return r->waits || r->foreign + r->own == NODE_SUBMIT_ENTRIES || r->bytes >= NODE_SUBMIT_BYTES;
+    return r->waits || r->forwarded + r->own == NODE_SUBMIT_ENTRIES ||
+           r->bytes >= NODE_SUBMIT_BYTES;
 }
 
-static void choose_foreign(struct chassis_consensus *n, struct round *r)
+static void choose_forwarded(struct chassis_consensus *n, struct round *r)
 {
     const char *why;
-    chassis_list_foreach_safe (link, &n->foreign) {
-        struct foreign *f = chassis_list_entry(link, struct foreign, link);
+    chassis_list_foreach_safe (link, &n->forwarded) {
+        struct forwarded *f = chassis_list_entry(link, struct forwarded, link);
         struct envelope e;
         if (round_full(r)) {
             return;
         }
         CHASSIS_ASSERT(envelope_decode(chassis_buf_view(&f->envelope), &e) == 0);
-        enum space_verdict verdict = space_admit(n, e.command, &r->takes, &why);
-        if (verdict == SPACE_REFUSED && refuse_foreign(n, f->peer, &e, CHASSIS_NO_SPACE, why)) {
-            foreign_free(n, f);
+        enum space_result result = space_admit(n, e.command, &r->takes, &why);
+        if (result == SPACE_REFUSED && refuse_forwarded(n, f->peer, &e, CHASSIS_NO_SPACE, why)) {
+            forwarded_free(n, f);
             continue;
         }
-        r->waits = verdict != SPACE_ADMITTED;
-        r->foreign += !r->waits;
+        r->waits = result != SPACE_ADMITTED;
+        r->forwarded += !r->waits;
         r->bytes += f->envelope.len;
     }
 }
@@ -333,15 +334,15 @@ static void choose_own(struct chassis_consensus *n, struct round *r)
             return;
         }
         /* One that may be in a log already was admitted. */
-        enum space_verdict verdict =
+        enum space_result result =
             proposal_state(p)->attempts != 0
                 ? SPACE_ADMITTED
                 : space_admit(n, chassis_buf_view(&p->command), &r->takes, &why);
-        if (verdict == SPACE_REFUSED) {
+        if (result == SPACE_REFUSED) {
             fail(n, p, CHASSIS_NO_SPACE, why);
             continue;
         }
-        r->waits = verdict == SPACE_WAITS;
+        r->waits = result == SPACE_WAITS;
         r->own += !r->waits;
         r->bytes += p->command.len + ENVELOPE_OVERHEAD_MAX;
     }
@@ -356,21 +357,21 @@ static bool submit(struct chassis_consensus *n)
     unsigned count = 0;
     int64_t time_ns = node_leader_time(n);
     struct round r = {0};
-    choose_foreign(n, &r);
+    choose_forwarded(n, &r);
     choose_own(n, &r);
     if (r.waits) {
         node_want_applied(n, n->last_index);
     }
-    if (r.foreign + r.own == 0) {
+    if (r.forwarded + r.own == 0) {
         return false;
     }
-    struct chassis_list *link = n->foreign.next;
-    for (; count < r.foreign; link = link->next) {
+    struct chassis_list *link = n->forwarded.next;
+    for (; count < r.forwarded; link = link->next) {
         offsets[count++] = bytes.len;
-        struct foreign *f = chassis_list_entry(link, struct foreign, link);
+        struct forwarded *f = chassis_list_entry(link, struct forwarded, link);
         chassis_buf_append_view(&bytes, chassis_buf_view(&f->envelope));
     }
-    for (link = n->queue.next; count < r.foreign + r.own; link = link->next) {
+    for (link = n->queue.next; count < r.forwarded + r.own; link = link->next) {
         offsets[count++] = bytes.len;
         encode(n, proposal_of(link), time_ns, &bytes);
     }
@@ -387,10 +388,10 @@ static bool submit(struct chassis_consensus *n)
     int rc = core_step(n, &event);
     if (rc == 0) {
         chassis_histogram_observe(n->metrics.batch, count);
-        for (unsigned i = 0; i < r.foreign; i++) {
-            struct foreign *f = chassis_list_entry(n->foreign.next, struct foreign, link);
+        for (unsigned i = 0; i < r.forwarded; i++) {
+            struct forwarded *f = chassis_list_entry(n->forwarded.next, struct forwarded, link);
             peer_want_commit(n, f->peer, n->last_index);
-            foreign_free(n, f);
+            forwarded_free(n, f);
         }
         for (unsigned i = 0; i < r.own; i++) {
             mark_sent(n, proposal_of(n->queue.next));
@@ -399,7 +400,7 @@ static bool submit(struct chassis_consensus *n)
     free(batch);
     chassis_buf_fini(&bytes);
     return rc == 0 && !r.waits &&
-           (!chassis_list_empty(&n->queue) || !chassis_list_empty(&n->foreign));
+           (!chassis_list_empty(&n->queue) || !chassis_list_empty(&n->forwarded));
 }
 
 static void forward(struct chassis_consensus *n)
@@ -432,19 +433,19 @@ static bool submit_turn(struct chassis_consensus *n)
     if (chassis_list_empty(&n->appends)) {
         propose_accept(n);
         if (raft_transferee(&n->raft) == 0 && submit(n)) {
-            node_touch(n);
+            node_schedule(n);
         }
     }
     return !chassis_list_empty(&n->appends) && !n->closing;
 }
 
-static void gather(struct chassis_consensus *n, bool on)
+static void set_batching(struct chassis_consensus *n, bool on)
 {
     pthread_mutex_lock(&n->arriving.lock);
-    n->arriving.gathering = on;
+    n->arriving.batching = on;
     pthread_mutex_unlock(&n->arriving.lock);
     if (!on && propose_accept(n)) { /* what came before this was known */
-        node_touch(n);
+        node_schedule(n);
     }
 }
 
@@ -456,14 +457,14 @@ void propose_turn(struct chassis_consensus *n)
     } else if (n->started && n->stalled == NULL) {
         forward(n);
     }
-    if (wait != n->arriving.gathering) { /* only this role writes it */
-        gather(n, wait);
+    if (wait != n->arriving.batching) { /* only this thread writes it */
+        set_batching(n, wait);
     }
 }
 
 void propose_stop(struct chassis_consensus *n)
 {
-    gather(n, false);
+    set_batching(n, false);
     propose_fail_all(n, CHASSIS_SHUTTING_DOWN);
 }
 
@@ -479,23 +480,23 @@ static void send_again(struct chassis_consensus *n)
     }
 }
 
-static void drop_foreign(struct chassis_consensus *n, int status)
+static void drop_forwarded(struct chassis_consensus *n, int status)
 {
-    while (!chassis_list_empty(&n->foreign)) {
-        struct foreign *f = chassis_list_entry(n->foreign.next, struct foreign, link);
+    while (!chassis_list_empty(&n->forwarded)) {
+        struct forwarded *f = chassis_list_entry(n->forwarded.next, struct forwarded, link);
         struct frame_message m = {.type = FRAME_PROPOSE_REFUSED,
                                   .boot = f->boot,
                                   .sequence = f->sequence,
                                   .status = status};
         peer_send(n, f->peer, &m);
-        foreign_free(n, f);
+        forwarded_free(n, f);
     }
 }
 
 void propose_leader_changed(struct chassis_consensus *n)
 {
     if (n->role != RAFT_LEADER) {
-        drop_foreign(n, CHASSIS_NOT_LEADER);
+        drop_forwarded(n, CHASSIS_NOT_LEADER);
     }
     if (n->leader != 0) {
         n->forward_after_ns = 0;
@@ -518,8 +519,8 @@ void propose_installed(struct chassis_consensus *n)
 
 /* --- from and to other nodes ------------------------------------------------------------------- */
 
-static void receive_foreign(struct chassis_consensus *n, uint64_t peer,
-                            const struct frame_message *m)
+static void receive_forwarded(struct chassis_consensus *n, uint64_t peer,
+                              const struct frame_message *m)
 {
     struct envelope e;
     int rc = envelope_decode(m->body, &e);
@@ -529,28 +530,28 @@ static void receive_foreign(struct chassis_consensus *n, uint64_t peer,
         return;
     }
     if (n->role != RAFT_LEADER || n->closing) {
-        refuse_foreign(n, peer, &e, CHASSIS_NOT_LEADER, "");
+        refuse_forwarded(n, peer, &e, CHASSIS_NOT_LEADER, "");
     } else if (space_refuses_disk(n, e.command) != NULL) {
-        refuse_foreign(n, peer, &e, CHASSIS_NO_SPACE, "the disk of the leader is nearly full");
-    } else if (n->n_foreign >= ROUND_FOREIGN_MAX) {
-        refuse_foreign(n, peer, &e, CHASSIS_RESOURCE_EXHAUSTED,
-                       "too many commands are waiting to be committed");
+        refuse_forwarded(n, peer, &e, CHASSIS_NO_SPACE, "the disk of the leader is nearly full");
+    } else if (n->n_forwarded >= ROUND_FORWARDED_MAX) {
+        refuse_forwarded(n, peer, &e, CHASSIS_RESOURCE_EXHAUSTED,
+                         "too many commands are waiting to be committed");
     } else {
-        struct foreign *f = chassis_base_zalloc(sizeof *f);
+        struct forwarded *f = chassis_base_zalloc(sizeof *f);
         f->peer = peer;
         f->boot = e.boot;
         f->sequence = e.sequence;
         chassis_buf_append_view(&f->envelope, m->body);
-        chassis_list_append(&n->foreign, &f->link);
-        n->n_foreign++;
-        node_touch(n);
+        chassis_list_append(&n->forwarded, &f->link);
+        n->n_forwarded++;
+        node_schedule(n);
     }
 }
 
 void propose_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
 {
     if (m->type == FRAME_PROPOSE) {
-        receive_foreign(n, peer, m);
+        receive_forwarded(n, peer, m);
         return;
     }
     struct chassis_proposal *p = m->boot == n->identity.boot ? lookup(n, m->sequence) : NULL;
@@ -588,8 +589,8 @@ static void expire(struct chassis_consensus *n, struct chassis_list *list, uint6
 
 void propose_tick(struct chassis_consensus *n, uint64_t now)
 {
-    if (propose_accept(n)) { /* gathered while a write takes long: their time runs */
-        node_touch(n);
+    if (propose_accept(n)) { /* batched while a write takes long: their time runs */
+        node_schedule(n);
     }
     expire(n, &n->queue, now);
     expire(n, &n->sent, now);

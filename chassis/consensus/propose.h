@@ -2,7 +2,7 @@
  *
  *   queue --(leader: one SUBMIT per turn; follower: PROPOSE to the leader)--> sent
  *   sent  --(leadership or session lost)--> queue, with a floor
- *   sent  --(its entry is being applied here)--> taken by the apply role, which completes it
+ *   sent  --(its entry is being applied here)--> taken by the apply thread, which completes it
  *   any   --(timeout, refusal, close)--> done
  */
 #ifndef CHASSIS_CONSENSUS_PROPOSE_H
@@ -35,7 +35,7 @@ void propose_peer_reset(struct chassis_consensus *n, uint64_t peer);
 void propose_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
 /* Take a proposal of ours out of the table because its entry is being applied; NULL if unknown. */
 struct chassis_proposal *propose_take(struct chassis_consensus *n, uint64_t sequence);
-/* Any role: end it and give the permit back. */
+/* Any thread: end it and give the permit back. */
 void propose_finish(struct chassis_consensus *n, struct chassis_proposal *p);
 /* After a checkpoint was installed: entries of ours may have been jumped over. */
 void propose_installed(struct chassis_consensus *n);

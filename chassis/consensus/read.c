@@ -80,7 +80,7 @@ static void on_read(struct chassis_task *task)
     if (n->closing) {
         finish(n, i, CHASSIS_SHUTTING_DOWN, "this node is shutting down");
     }
-    node_touch(n);
+    node_schedule(n);
 }
 
 void chassis_consensus_read(struct chassis_consensus *n, struct chassis_read *r)
@@ -131,7 +131,7 @@ static void leader_turn(struct chassis_consensus *n)
     n->round_term = n->term;
     n->round_index = n->commit > n->read_floor ? n->commit : n->read_floor;
     n->round_mask = 1ULL << (n->identity.id - 1);
-    if (node_alone(n) || (n->o.planted & CHASSIS_PLANTED_STALE_READ)) {
+    if (node_alone(n) || (n->o.injected & CHASSIS_INJECTED_STALE_READ)) {
         confirmed(n, n->round_index);
     } else {
         ping(n);
@@ -147,7 +147,7 @@ static void pong(struct chassis_consensus *n, uint64_t peer, const struct frame_
     n->round_mask |= 1ULL << (peer - 1);
     if ((unsigned)__builtin_popcountll(n->round_mask) > n->identity.n_members / 2) {
         confirmed(n, n->round_index);
-        node_touch(n);
+        node_schedule(n);
     }
 }
 
@@ -199,7 +199,7 @@ static void answered(struct chassis_consensus *n, const struct frame_message *m)
     } else {
         n->forward_after_ns = node_now(n) + n->o.heartbeat_ms * CHASSIS_NS_PER_MS;
     }
-    node_touch(n);
+    node_schedule(n);
 }
 
 /* --- both -------------------------------------------------------------------------------------- */

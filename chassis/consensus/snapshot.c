@@ -49,7 +49,7 @@ static void job_end(struct chassis_consensus *n)
     checkpoint_header_fini(&n->job->header);
     free(n->job);
     n->job = NULL;
-    node_touch(n);
+    node_schedule(n);
 }
 
 void snapshot_fini(struct chassis_consensus *n)

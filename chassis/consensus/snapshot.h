@@ -1,7 +1,7 @@
 /* Checkpoints of this node: when one is due, who writes it, what follows; and the installation of
- * one that was fetched. One job at a time, in a worker (writing) or the apply role (installing).
+ * one that was fetched. One job at a time, in a worker (writing) or the apply thread (installing).
  *
- * Threads: functions named _run on worker or apply role; the rest: loop.
+ * Threads: functions named _run on worker or apply thread; the rest: loop.
  */
 #ifndef CHASSIS_CONSENSUS_SNAPSHOT_H
 #define CHASSIS_CONSENSUS_SNAPSHOT_H

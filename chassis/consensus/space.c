@@ -103,7 +103,7 @@ void space_tick(struct chassis_consensus *n, uint64_t now)
     }
 }
 
-enum chassis_room space_told(const struct chassis_consensus *n)
+enum chassis_room space_reported(const struct chassis_consensus *n)
 {
     return n->space.store == CHASSIS_ROOM_ENOUGH && expected(n) >= percent(n, LOW_PERCENT)
                ? CHASSIS_ROOM_LOW
@@ -134,8 +134,8 @@ const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis
                : NULL;
 }
 
-enum space_verdict space_admit(struct chassis_consensus *n, struct chassis_view command,
-                               uint64_t *batch_takes, const char **ret_why)
+enum space_result space_admit(struct chassis_consensus *n, struct chassis_view command,
+                              uint64_t *batch_takes, const char **ret_why)
 {
     /* What was in the log at the start has not been counted. */
     bool counted = n->applied >= (n->space.start < n->last_index ? n->space.start : n->last_index);

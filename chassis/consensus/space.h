@@ -10,17 +10,17 @@
 
 #include "consensus/node.h"
 
-enum space_verdict { SPACE_ADMITTED, SPACE_WAITS, SPACE_REFUSED };
+enum space_result { SPACE_ADMITTED, SPACE_WAITS, SPACE_REFUSED };
 void space_tick(struct chassis_consensus *n, uint64_t now);
 void space_appended(struct chassis_consensus *n, size_t len);
 /* On the leader: whether a command may get into the log; its room is added to that of the batch
  * before it. One that waits is asked for again when more is applied. */
-enum space_verdict space_admit(struct chassis_consensus *n, struct chassis_view command,
-                               uint64_t *batch_takes, const char **ret_why);
+enum space_result space_admit(struct chassis_consensus *n, struct chassis_view command,
+                              uint64_t *batch_takes, const char **ret_why);
 /* NULL, or why this node does not take this command. */
 const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis_view command);
 /* What the other members are told of this node's store; the least of all. */
-enum chassis_room space_told(const struct chassis_consensus *n);
+enum chassis_room space_reported(const struct chassis_consensus *n);
 enum chassis_room space_everywhere(const struct chassis_consensus *n);
 /* Of raft.store_size: the least that the limits need. */
 uint64_t space_store_least(const struct chassis_consensus *n);

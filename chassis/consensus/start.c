@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "consensus/core.h"
-#include "consensus/known.h"
+#include "consensus/incarnations.h"
 #include "consensus/log.h"
 #include "consensus/turn.h"
 
@@ -10,7 +10,7 @@
 static int check_pieces(struct chassis_consensus *n, struct chassis_error *err)
 {
     struct chassis_journal_stream s = chassis_journal_stream(n->journal, NODE_STREAM);
-    uint64_t c = n->checkpoint_index, applied = n->role_apply.applied;
+    uint64_t c = n->checkpoint_index, applied = n->applier.applied;
     bool any = s.last_index != 0 && s.first_index <= s.last_index;
     if (n->raft.current_term > 1 && s.last_index == 0 && c == 0) {
         return chassis_error_set(err, CHASSIS_CORRUPT,
@@ -34,7 +34,7 @@ static int check_pieces(struct chassis_consensus *n, struct chassis_error *err)
                                  (unsigned long long)s.last_index);
     }
     if (any && s.last_term > n->raft.current_term &&
-        !(n->o.planted & CHASSIS_PLANTED_FORGOTTEN_VOTE)) {
+        !(n->o.injected & CHASSIS_INJECTED_FORGOTTEN_VOTE)) {
         return chassis_error_set(err, CHASSIS_CORRUPT,
                                  "'%s/term' is at term %llu, the log has entries of term %llu: the "
                                  "file was replaced by an older one",
@@ -124,7 +124,7 @@ static void begin(struct chassis_consensus *n)
         return;
     }
     n->met_peers = true;
-    known_started(n);
+    incarnations_started(n);
     start_transport(n);
     turn_start(n);
     chassis_log_info(n->log, "node started", chassis_f_u64("id", n->identity.id),
@@ -140,7 +140,7 @@ static void on_bootstrapped(struct chassis_journal_append *append)
     if (!n->closing) {
         begin(n);
     } else {
-        node_touch(n);
+        node_schedule(n);
     }
 }
 
@@ -174,7 +174,7 @@ static void on_start(struct chassis_task *task)
     struct chassis_journal_stream s = chassis_journal_stream(n->journal, NODE_STREAM);
     struct chassis_error err = {0};
     if (n->closing) {
-        node_touch(n);
+        node_schedule(n);
         return;
     }
     int rc = check_pieces(n, &err);
@@ -186,7 +186,7 @@ static void on_start(struct chassis_task *task)
         return;
     }
     n->last_index = n->durable = n->space.start = s.last_index;
-    n->applied = n->role_apply.applied;
+    n->applied = n->applier.applied;
     n->apply_next = n->applied + 1;
     uint64_t c = n->checkpoint_index;
     if (c != 0 && (s.last_index < c ||

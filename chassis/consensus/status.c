@@ -108,14 +108,14 @@ void chassis_consensus_set_service_address(struct chassis_consensus *n, const ch
 }
 
 /* A peer hears where this node serves clients: peers may dial another port. */
-void status_tell(struct chassis_consensus *n, uint64_t peer)
+void status_send_address(struct chassis_consensus *n, uint64_t peer)
 {
     const struct chassis_consensus_member *self = &n->status.members[n->identity.id - 1];
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view_str(self->service)};
     peer_send(n, peer, &m);
 }
 
-void status_told(struct chassis_consensus *n, uint64_t peer, struct chassis_view address)
+void status_receive_address(struct chassis_consensus *n, uint64_t peer, struct chassis_view address)
 {
     struct chassis_consensus_member *member = &n->status.members[peer - 1];
     if (address.len < sizeof member->service && memchr(address.data, 0, address.len) == NULL) {

@@ -25,7 +25,7 @@ static int write_state(struct chassis_consensus *n, uint8_t state, const char *b
 
 int store_state_mark(struct chassis_consensus *n, bool clean, struct chassis_error *err)
 {
-    if (atomic_load(&n->distrusted)) {
+    if (atomic_load(&n->store_damaged)) {
         return 0; /* it stays marked as damaged */
     }
     return write_state(n,
@@ -38,7 +38,7 @@ int store_state_mark(struct chassis_consensus *n, bool clean, struct chassis_err
 void chassis_consensus_distrust(struct chassis_consensus *n, const char *why)
 {
     struct chassis_error err = {0};
-    if (atomic_exchange(&n->distrusted, true)) {
+    if (atomic_exchange(&n->store_damaged, true)) {
         return;
     }
     chassis_log_error(n->log, "the store is damaged: the next start rebuilds it",

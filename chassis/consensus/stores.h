@@ -5,7 +5,7 @@
  * the last reader. Nothing of it is synced: after a crash anywhere in between the store is missing or
  * behind the checkpoint, and is filled again at the start.
  *
- * Threads: acquire and release from any role; replace on the apply role.
+ * Threads: acquire and release from any thread; replace on the apply thread.
  */
 #ifndef CHASSIS_CONSENSUS_STORES_H
 #define CHASSIS_CONSENSUS_STORES_H

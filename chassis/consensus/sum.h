@@ -6,7 +6,7 @@
  * A store that was written without it has no value. A leader then begins one in the middle (a new base),
  * and a follower takes over the leader's base if it has another one or none.
  *
- * Threads: add, store and restore on the apply role; the rest on the loop; under a lock.
+ * Threads: add, store and restore on the apply thread; the rest on the loop; under a lock.
  */
 #ifndef CHASSIS_CONSENSUS_SUM_H
 #define CHASSIS_CONSENSUS_SUM_H

@@ -4,7 +4,7 @@
  * its session or, with everything behind it, lost when the session ends; consensus copes with loss,
  * not with repetition or disorder.
  *
- * Threads: `start`, `send` and `stop` are called on the loop role, and the events must be delivered
+ * Threads: `start`, `send` and `stop` are called on the loop, and the events must be delivered
  * there. Ownership: `send` takes the frame only when it returns 0.
  */
 #ifndef CHASSIS_CONSENSUS_TRANSPORT_H

@@ -1,14 +1,14 @@
 #include "consensus/turn.h"
 
 #include "consensus/apply.h"
-#include "consensus/ask.h"
 #include "consensus/catchup.h"
 #include "consensus/close.h"
 #include "consensus/core.h"
-#include "consensus/known.h"
+#include "consensus/incarnations.h"
 #include "consensus/log.h"
 #include "consensus/peer.h"
 #include "consensus/propose.h"
+#include "consensus/query.h"
 #include "consensus/read.h"
 #include "consensus/snapshot.h"
 #include "consensus/space.h"
@@ -39,7 +39,7 @@ static void run_parts(struct chassis_consensus *n)
     propose_turn(n);
     read_turn(n);
     apply_turn(n);
-    peer_tell_commit(n);
+    peer_send_commit(n);
     transfer_turn(n);
     snapshot_turn(n);
     peer_flush(n);
@@ -62,11 +62,11 @@ static void on_tick(struct chassis_timer *timer)
     space_tick(n, now);
     propose_tick(n, now);
     read_tick(n, now);
-    ask_tick(n, now);
+    query_tick(n, now);
     catchup_tick(n, now);
     store_state_tick(n, now);
-    known_tick(n, now);
-    node_touch(n);
+    incarnations_tick(n, now);
+    node_schedule(n);
     chassis_post_after(n->o.loop, &n->tick, NODE_TICK_MS * CHASSIS_NS_PER_MS);
 }
 
@@ -84,10 +84,10 @@ static void on_raft_timer(struct chassis_timer *timer)
 static void connection_changed(struct chassis_consensus *n, uint64_t peer)
 {
     propose_peer_reset(n, peer);
-    ask_peer_reset(n, peer);
+    query_peer_reset(n, peer);
     catchup_peer_reset(n, peer);
     n->asking = false;
-    node_touch(n);
+    node_schedule(n);
 }
 
 static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
@@ -102,10 +102,10 @@ static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
     p->boot = boot;
     p->version = version;
     p->room = CHASSIS_ROOM_ENOUGH;
-    p->commit_told = p->commit_asked = 0;
+    p->commit_sent = p->commit_asked = 0;
     chassis_log_info(n->log, "peer connected", chassis_f_str("peer", p->member->name));
-    known_tell(n, peer);
-    status_tell(n, peer);
+    incarnations_announce(n, peer);
+    status_send_address(n, peer);
     connection_changed(n, peer);
 }
 
@@ -124,7 +124,7 @@ static void on_down(void *data, uint64_t peer)
 
 static void on_writable(void *data, uint64_t peer)
 {
-    node_touch(data);
+    node_schedule(data);
 }
 
 struct incoming {
@@ -136,7 +136,7 @@ static int on_message(const struct frame_message *m, void *data)
 {
     struct incoming *in = data;
     if (m->type == FRAME_ABOUT && m->body.len != 0 && m->body.data[0] == 0) {
-        known_receive(in->n, in->peer, m->body);
+        incarnations_receive(in->n, in->peer, m->body);
         return 0;
     }
     if (peer_find(in->n, in->peer)->refused) {
@@ -164,7 +164,7 @@ static int on_message(const struct frame_message *m, void *data)
     case FRAME_ASK:
     case FRAME_ASK_NODE:
     case FRAME_ANSWER:
-        ask_receive(in->n, in->peer, m);
+        query_receive(in->n, in->peer, m);
         return 0;
     case FRAME_INSTALL:
     case FRAME_FETCH:
@@ -172,7 +172,7 @@ static int on_message(const struct frame_message *m, void *data)
         catchup_receive(in->n, in->peer, m);
         return 0;
     case FRAME_ABOUT:
-        status_told(in->n, in->peer, m->body);
+        status_receive_address(in->n, in->peer, m->body);
         return 0;
     case FRAME_TYPE_END:
         break;
@@ -192,14 +192,14 @@ static void on_frame(void *data, uint64_t peer, struct chassis_view frame)
         chassis_log_warn(n->log, "a frame was dropped", chassis_f_u64("peer", peer),
                          chassis_f_err(&err));
     }
-    node_touch(n);
+    node_schedule(n);
 }
 
 const struct chassis_transport_events turn_events = {
     .up = on_up,
     .down = on_down,
     .writable = on_writable,
-    .admit = known_admit,
+    .admit = incarnations_admit,
     .frame = on_frame,
 };
 
@@ -214,7 +214,7 @@ void turn_init(struct chassis_consensus *n)
     chassis_list_init(&n->reads_waiting);
     chassis_list_init(&n->reads_round);
     chassis_list_init(&n->reads_apply);
-    chassis_list_init(&n->asks);
+    chassis_list_init(&n->queries);
     chassis_list_init(&n->transfers);
     chassis_list_init(&n->posted);
     chassis_list_init(&n->checkpoint_requests);

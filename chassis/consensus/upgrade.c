@@ -1,7 +1,7 @@
 #include "consensus/upgrade.h"
 
 #include "consensus/core.h"
-#include "consensus/known.h"
+#include "consensus/incarnations.h"
 
 /* The newest version that all members know; not below the present one. */
 static uint32_t target(struct chassis_consensus *n, bool new_cluster)
@@ -14,7 +14,7 @@ static uint32_t target(struct chassis_consensus *n, bool new_cluster)
         }
         if (p->up && !p->refused) {
             version = version_min(version, p->version);
-        } else if (!new_cluster || known_seen(n, p->member->id)) {
+        } else if (!new_cluster || incarnations_seen(n, p->member->id)) {
             version = VERSION_FIRST; /* it may come back with an older build than it announced */
         }
     }

@@ -1,4 +1,4 @@
-/* The index of a stream: a sorted array of entries, each the place from where its records, up to the
+/* The index of a stream: a sorted array of entries, each the position from where its records, up to the
  * next entry, are met in order by reading on.
  *
  *     entries   5 @2:512   9 @3:512   14 @3:9000   20 @2:7000 (forced)
@@ -9,7 +9,7 @@
  * it does. A record that was copied forward is moved: the run it stood in is split around it.
  *
  * While a journal is read at open, copies may be met before records that stand between them. What is
- * missing is an entry without a place: a hole. When all is read, what lies before the last hole was
+ * missing is an entry without a position: a hole. When all is read, what lies before the last hole was
  * trimmed before its segments went, and is dropped.
  */
 #include <stdlib.h>
@@ -81,7 +81,7 @@ static uint32_t entries_max(const struct chassis_journal *j, const struct stream
 
 /* Whether the record that follows the run's last one needs no entry of its own. */
 static bool joins(const struct chassis_journal *j, const struct stream *s, const struct entry *run,
-                  struct place at)
+                  struct position at)
 {
     if (run->segment == at.segment) {
         return at.offset > run->offset && at.offset - run->offset < s->spacing;
@@ -97,7 +97,8 @@ static void thin(struct chassis_journal *j, struct stream *s)
     s->spacing = s->spacing != 0 ? s->spacing * 2 : INDEX_SPACING_FIRST;
     for (uint32_t i = 1; i < s->n_entries; i++) {
         const struct entry *e = &s->entries[i];
-        if (e->forced || !joins(j, s, &s->entries[n - 1], (struct place){e->segment, e->offset})) {
+        if (e->forced ||
+            !joins(j, s, &s->entries[n - 1], (struct position){e->segment, e->offset})) {
             s->entries[n++] = *e;
         } else {
             let_go(j, e);
@@ -106,13 +107,13 @@ static void thin(struct chassis_journal *j, struct stream *s)
     s->n_entries = n;
 }
 
-static struct entry entry_at(const struct record_header *h, struct place at, bool forced)
+static struct entry entry_at(const struct record_header *h, struct position at, bool forced)
 {
     return (struct entry){h->index, h->time_ns, at.segment, at.offset & 0x7fffffffU, forced};
 }
 
 void journal_entries_add(struct chassis_journal *j, struct stream *s, const struct record_header *h,
-                         struct place at, bool forced)
+                         struct position at, bool forced)
 {
     if (s->n_entries != 0 && !forced && joins(j, s, &s->entries[s->n_entries - 1], at)) {
         return;
@@ -149,7 +150,7 @@ void journal_entries_trim(struct chassis_journal *j, struct stream *s, uint64_t 
     const struct entry *e = journal_entry(s, first);
     if (e != NULL) {
         remove_some(j, s, 0, (uint32_t)(e - s->entries));
-        s->entries[0].index = first; /* reading on from its place one meets it */
+        s->entries[0].index = first; /* reading on from its position one meets it */
     }
 }
 
@@ -189,7 +190,7 @@ static uint32_t take_out(struct chassis_journal *j, struct stream *s, const stru
 }
 
 void journal_entries_move(struct chassis_journal *j, struct stream *s,
-                          const struct record_header *h, struct place at)
+                          const struct record_header *h, struct position at)
 {
     uint32_t i = take_out(j, s, h);
     const struct entry *before = i != 0 ? &s->entries[i - 1] : NULL;

@@ -78,8 +78,8 @@ struct stream {
     uint32_t cache_head, cache_n, cache_cap;
     size_t cache_bytes;
 
-    uint64_t next_read; /* where the last read from disk ended: 0, or the index at next_place */
-    struct place next_place;
+    uint64_t next_read; /* where the last read from disk ended: 0, or the index at next_position */
+    struct position next_position;
 };
 
 struct part { /* bytes for one segment */
@@ -118,7 +118,7 @@ struct prepare_job {
     bool busy;
     struct segment_making making;
     uint32_t number, to;       /* fill it up to here; 0: nothing to prepare */
-    bool hurry;                /* records wait for it */
+    bool awaited;              /* records wait for it */
     struct chassis_file *file; /* result, once it is whole */
     uint32_t unlink_from, unlink_to;
     uint64_t reserve_bytes;
@@ -130,7 +130,7 @@ struct prepare_job {
 /* A record that was put a second time. */
 struct move {
     struct record_header header;
-    struct place from, to;
+    struct position from, to;
 };
 
 struct copy_job {
@@ -210,13 +210,13 @@ struct stream *journal_stream_find(struct chassis_journal *j, uint32_t id);
 struct stream *journal_stream_make(struct chassis_journal *j, uint32_t id);
 /* A record now stands at `at`; it replaces what follows. `payload` NULL: not to be cached. */
 void journal_stream_add(struct chassis_journal *j, struct stream *s, const struct record_header *h,
-                        struct place at, const struct chassis_view *payload);
+                        struct position at, const struct chassis_view *payload);
 void journal_stream_reset(struct chassis_journal *j, struct stream *s,
                           const struct record_header *h, uint32_t segment);
-/* At open, and once a copy was written: a record stands at another place now. False if the stream
+/* At open, and once a copy was written: a record stands at another position now. False if the stream
  * cannot have it. */
 bool journal_stream_copied(struct chassis_journal *j, struct stream *s,
-                           const struct record_header *h, struct place at);
+                           const struct record_header *h, struct position at);
 /* All was read at open. */
 void journal_stream_settle(struct chassis_journal *j, struct stream *s);
 void journal_stream_forget(struct chassis_journal *j, struct stream *s);
@@ -235,13 +235,13 @@ struct cached *journal_cached(const struct stream *s, uint64_t index);
 const struct entry *journal_entry(const struct stream *s, uint64_t index);
 /* The stream's next record. */
 void journal_entries_add(struct chassis_journal *j, struct stream *s, const struct record_header *h,
-                         struct place at, bool forced);
+                         struct position at, bool forced);
 void journal_entries_cut(struct chassis_journal *j, struct stream *s, uint64_t index);
 /* Keep what leads to the records from `first` on, which is there. */
 void journal_entries_trim(struct chassis_journal *j, struct stream *s, uint64_t first);
 /* One record stands elsewhere now. */
 void journal_entries_move(struct chassis_journal *j, struct stream *s,
-                          const struct record_header *h, struct place at);
+                          const struct record_header *h, struct position at);
 /* The records from `index` on are not known of yet; one beyond is added next. */
 void journal_entries_hole(struct chassis_journal *j, struct stream *s, uint64_t index);
 /* Drop what lies before a hole: the first index kept. */
@@ -249,7 +249,7 @@ uint64_t journal_entries_settle(struct chassis_journal *j, struct stream *s);
 /* What still points into a segment none of whose records it needs shall point to the next one. */
 void journal_entries_leave(struct chassis_journal *j, struct segment *seg);
 
-/* copy.c */
+/* clean.c */
 /* Go on copying records forward, or begin to, if that is worth it. */
 void journal_copy(struct chassis_journal *j);
 void journal_copy_init(struct chassis_journal *j);
@@ -285,7 +285,7 @@ void journal_free(struct chassis_journal *j);
 
 /* journal.c */
 uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
-                     struct chassis_view payload, struct place *ret_at);
+                     struct chassis_view payload, struct position *ret_at);
 void journal_flush_soon(struct chassis_journal *j);
 void journal_waiting_free(struct chassis_journal *j);
 void journal_files_free(struct chassis_journal *j, struct files *files);

@@ -1,4 +1,4 @@
-/* Appending. The owner encodes records into parts, each for one segment, and knows their place at
+/* Appending. The owner encodes records into parts, each for one segment, and knows their position at
  * once; the writer writes and syncs what has gathered, one job at a time.
  *
  *     append -> part (pending) -> flush at the end of the owner's turn -> job on the writer:
@@ -48,7 +48,7 @@ static struct part *make_room(struct chassis_journal *j, size_t len)
 }
 
 uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
-                     struct chassis_view payload, struct place *ret_at)
+                     struct chassis_view payload, struct position *ret_at)
 {
     size_t size = record_size(payload.len);
     struct part *part = make_room(j, size);
@@ -57,7 +57,7 @@ uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
     h->durable = j->synced_sequence;
     journal_record_encode(&part->bytes, h, payload);
     part->last_sequence = h->sequence;
-    *ret_at = (struct place){j->tail_segment, j->tail_offset};
+    *ret_at = (struct position){j->tail_segment, j->tail_offset};
     j->tail_offset += (uint32_t)size;
     j->pending_bytes += size;
     j->last_is_marker = h->kind == RECORD_MARKER;
@@ -215,7 +215,7 @@ static void put_marker(struct chassis_journal *j)
 {
     if (!j->last_is_marker && !j->closing && !j->no_space) {
         struct record_header h = {.kind = RECORD_MARKER};
-        struct place at;
+        struct position at;
         journal_put(j, &h, chassis_view(NULL, 0), &at);
         journal_flush_soon(j);
     }
@@ -482,7 +482,7 @@ int chassis_journal_append(struct chassis_journal *j, struct chassis_journal_app
             .time_ns = r->time_ns,
             .length = (uint32_t)r->payload.len,
         };
-        struct place at;
+        struct position at;
         a->batch = journal_put(j, &h, r->payload, &at);
         journal_stream_add(j, s, &h, at, &r->payload);
     }
@@ -517,7 +517,7 @@ void chassis_journal_reset(struct chassis_journal *j, uint32_t stream, uint64_t 
     struct stream *s = journal_stream_make(j, stream);
     struct record_header h = {
         .kind = RECORD_RESET, .stream = stream, .index = next_index - 1, .term = last_term};
-    struct place at;
+    struct position at;
     journal_put(j, &h, chassis_view(NULL, 0), &at);
     journal_stream_reset(j, s, &h, at.segment);
     journal_scans_cut(j, stream, 0, next_index);
@@ -533,7 +533,7 @@ void chassis_journal_forget(struct chassis_journal *j, uint32_t stream)
         return;
     }
     struct record_header h = {.kind = RECORD_RESET, .type = 1, .stream = stream};
-    struct place at;
+    struct position at;
     journal_put(j, &h, chassis_view(NULL, 0), &at);
     journal_stream_forget(j, s);
     journal_scans_cut(j, stream, 0, 1);
@@ -555,7 +555,7 @@ void chassis_journal_close(struct chassis_journal *j, void (*closed)(void *data)
     j->closed = closed;
     j->closed_data = data;
     struct record_header h = {.kind = RECORD_MARKER, .type = 1};
-    struct place at;
+    struct position at;
     journal_put(j, &h, chassis_view(NULL, 0), &at);
     journal_flush_soon(j);
 }

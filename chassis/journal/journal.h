@@ -139,7 +139,7 @@ void chassis_journal_each_stream(struct chassis_journal *journal,
 
 /* ---- reading away from the owner ----
  *
- * A scan is opened, refreshed and closed on the owner and read on any other role, one call at a time
+ * A scan is opened, refreshed and closed on the owner and read on any other thread, one call at a time
  * (the hand-over is the caller's: a message each way). It sees the records from `index` up to a
  * bound noted at open and refresh, at most written_index. The segments up to there stay open, whatever is trimmed
  * meanwhile; a record that was replaced is not delivered any more: the scan then ends before it.
@@ -147,7 +147,7 @@ void chassis_journal_each_stream(struct chassis_journal *journal,
  *     owner: open ─▶ worker: read, read … next == end ─▶ owner: refresh ─▶ … ─▶ owner: close
  */
 struct chassis_journal_scan;
-/* Memory to read into: one per reading role, shared by all scans read there. Zeroed is ready. */
+/* Memory to read into: one per reading thread, shared by all scans read there. Zeroed is ready. */
 struct chassis_journal_scratch {
     struct chassis_buf bytes;
     uint64_t scan, start;
@@ -159,7 +159,7 @@ void chassis_journal_scratch_fini(struct chassis_journal_scratch *scratch);
  * names the first that is. */
 int chassis_journal_scan_open(struct chassis_journal *journal, uint32_t stream, uint64_t index,
                               struct chassis_journal_scan **ret_scan, struct chassis_error *err);
-/* Any role. As chassis_journal_read; `each` gets views into `scratch`, valid during its call. No
+/* Any thread. As chassis_journal_read; `each` gets views into `scratch`, valid during its call. No
  * record, and 0, at the bound. */
 int chassis_journal_scan_read(struct chassis_journal_scan *scan,
                               struct chassis_journal_scratch *scratch, size_t bytes_max,

@@ -24,7 +24,7 @@ void journal_free(struct chassis_journal *j)
 }
 
 static int does_not_follow(struct journal_walk *walk, const struct record_header *h,
-                           struct place at, struct chassis_error *err)
+                           struct position at, struct chassis_error *err)
 {
     char path[JOURNAL_PATH_MAX];
     journal_segment_path(path, walk->directory, at.segment);
@@ -53,7 +53,7 @@ static int replay(struct journal_walk *walk, const struct record_header *h, uint
     } else {
         ok = ok && h->kind == RECORD_RESET;
     }
-    struct place at = {segment, offset};
+    struct position at = {segment, offset};
     if (ok && h->kind == RECORD_RESET && h->type == 1) {
         if (s != NULL) {
             journal_stream_forget(j, s);

@@ -30,13 +30,13 @@ static int read_disk(struct chassis_journal *j, struct stream *s, struct journal
     r->source = find_source;
     r->context = j;
     bool go_on = s->next_read == r->index && e->index != r->index;
-    int rc =
-        journal_reader_go(r, go_on ? s->next_place : (struct place){e->segment, e->offset}, err);
+    int rc = journal_reader_go(
+        r, go_on ? s->next_position : (struct position){e->segment, e->offset}, err);
     if (rc == 0) {
         rc = journal_reader_run(r, end, err);
     }
     s->next_read = rc == 0 ? r->index : 0;
-    s->next_place = (struct place){r->in.number, r->offset};
+    s->next_position = (struct position){r->in.number, r->offset};
     return rc;
 }
 

@@ -54,7 +54,7 @@ static int damaged(const struct journal_reader *r, struct chassis_error *err)
                              JOURNAL_REPAIR);
 }
 
-int journal_reader_go(struct journal_reader *r, struct place at, struct chassis_error *err)
+int journal_reader_go(struct journal_reader *r, struct position at, struct chassis_error *err)
 {
     r->sequence = at.offset == r->offset && at.segment == r->in.number ? r->sequence : 0;
     r->offset = at.offset;
@@ -79,7 +79,8 @@ static int next_header(struct journal_reader *r, struct record_header *ret,
 {
     while (r->in.end != 0 && r->offset >= r->in.end) {
         uint64_t sequence = r->sequence;
-        int rc = journal_reader_go(r, (struct place){r->in.number + 1, SEGMENT_HEADER_SIZE}, err);
+        int rc =
+            journal_reader_go(r, (struct position){r->in.number + 1, SEGMENT_HEADER_SIZE}, err);
         if (rc < 0) {
             return rc;
         }
@@ -144,7 +145,7 @@ int journal_reader_run(struct journal_reader *r, uint64_t end, struct chassis_er
     while (!r->enough && r->index < end) {
         if (r->run + 1 < r->n_runs && r->runs[r->run + 1].index == r->index) {
             const struct entry *e = &r->runs[++r->run];
-            int rc = journal_reader_go(r, (struct place){e->segment, e->offset}, err);
+            int rc = journal_reader_go(r, (struct position){e->segment, e->offset}, err);
             if (rc < 0) {
                 return rc;
             }

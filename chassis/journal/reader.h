@@ -20,13 +20,13 @@ int journal_window_get(struct journal_window *w, uint64_t offset, size_t len,
                        const uint8_t **ret_bytes);
 void journal_window_move(struct journal_window *w, struct chassis_file *file);
 
-struct place {
+struct position {
     uint32_t segment;
     uint32_t offset;
 };
 
-/* Where the records of a stream from `index` on stand, up to the next entry: reading on from the place
- * one meets them in order. Entries rise in index and in place; readers jump from one to the next. One
+/* Where the records of a stream from `index` on stand, up to the next entry: reading on from the position
+ * one meets them in order. Entries rise in index and in position; readers jump from one to the next. One
  * that is `forced` stands at a truncation: older records of the same index lie before it. */
 struct entry {
     uint64_t index;
@@ -61,8 +61,8 @@ struct journal_reader {
     int (*each)(const struct chassis_journal_record *record, void *data);
     void *data;
 };
-/* Stand at a place, keeping what the window holds of that segment. */
-int journal_reader_go(struct journal_reader *r, struct place at, struct chassis_error *err);
+/* Stand at a position, keeping what the window holds of that segment. */
+int journal_reader_go(struct journal_reader *r, struct position at, struct chassis_error *err);
 /* Deliver the record at `index` and those that follow, below `end`, until enough. */
 int journal_reader_run(struct journal_reader *r, uint64_t end, struct chassis_error *err);
 /* Hand one record over and count it. */

@@ -1,6 +1,6 @@
 /* Reading away from the owner. The owner copies into the scan what a reader needs: the part of the
  * stream's index up to the bound, and the segments it points to, which stay open as long as the scan
- * holds them. Between two refreshes only the reading role touches the position; the one thing shared
+ * holds them. Between two refreshes only the reading thread touches the position; the one thing shared
  * while it reads is `limit`, which the owner lowers when records are replaced.
  */
 #include <stdatomic.h>
@@ -14,7 +14,7 @@ enum {
 };
 
 struct pin {
-    struct source source; /* as of the refresh: what the reading role looks at */
+    struct source source; /* as of the refresh: what the reading thread looks at */
     struct segment *segment;
 };
 
@@ -32,7 +32,7 @@ struct chassis_journal_scan {
     struct entry *runs;
     struct pin *pins; /* rising numbers */
     uint32_t n_runs, run, n_pins, cap_pins;
-    struct place at; /* segment 0: at the beginning of runs[run] */
+    struct position at; /* segment 0: at the beginning of runs[run] */
     uint64_t sequence;
 };
 
@@ -193,7 +193,7 @@ int chassis_journal_scan_refresh(struct chassis_journal_scan *scan, struct chass
         before = scan->runs[scan->run];
     }
     take_snapshot(scan, s);
-    /* The place stays right as long as the run it was reached in is there as it was. */
+    /* The position stays right as long as the run it was reached in is there as it was. */
     if (scan->n_runs == 0 || scan->runs[0].segment != before.segment ||
         scan->runs[0].offset != before.offset || scan->runs[0].index != before.index) {
         scan->at.segment = 0;
@@ -238,7 +238,7 @@ void journal_scans_detach(struct chassis_journal *j)
     }
 }
 
-/* ---- on the reading role ---- */
+/* ---- on the reading thread ---- */
 
 uint64_t chassis_journal_scan_next(const struct chassis_journal_scan *scan)
 {
@@ -300,7 +300,7 @@ static int read_runs(struct chassis_journal_scan *scan, struct journal_reader *r
                      struct chassis_error *err)
 {
     const struct entry *e = &scan->runs[scan->run];
-    struct place at = {e->segment, e->offset};
+    struct position at = {e->segment, e->offset};
     if (scan->at.segment != 0) {
         at = scan->at;
     }
@@ -310,7 +310,7 @@ static int read_runs(struct chassis_journal_scan *scan, struct journal_reader *r
         rc = journal_reader_run(r, scan->end, err);
     }
     scan->run = r->run;
-    scan->at = (struct place){rc == 0 ? r->in.number : 0, r->offset};
+    scan->at = (struct position){rc == 0 ? r->in.number : 0, r->offset};
     scan->sequence = r->sequence;
     return rc;
 }

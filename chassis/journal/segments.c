@@ -78,7 +78,7 @@ static int making_begin(struct chassis_disk *disk, const char *directory,
 /* Zeros up to `to`. Each piece is synced before the next, for a large sync would keep the one that
  * callers wait for from the disk; unless they wait for this. */
 static int making_fill(struct chassis_disk *disk, struct segment_making *making, uint32_t to,
-                       bool hurry)
+                       bool awaited)
 {
     uint8_t *bytes = chassis_base_zalloc(SEGMENT_STEP);
     int rc = 0;
@@ -90,7 +90,7 @@ static int making_fill(struct chassis_disk *disk, struct segment_making *making,
         }
         rc = disk->ops->write(making->file, making->filled, bytes, len);
         memset(bytes, 0, SEGMENT_HEADER_SIZE);
-        if (rc == 0 && (!hurry || making->filled + len >= to)) {
+        if (rc == 0 && (!awaited || making->filled + len >= to)) {
             rc = disk->ops->sync(making->file);
         }
         making->filled += rc == 0 ? len : 0;
@@ -116,11 +116,11 @@ static int making_finish(struct chassis_disk *disk, const char *directory,
 
 /* A step: up to `to` bytes; the file once it is whole. After a failure there is nothing left of it. */
 static int making_step(struct chassis_disk *disk, const char *directory,
-                       struct segment_making *making, uint32_t to, bool hurry,
+                       struct segment_making *making, uint32_t to, bool awaited,
                        struct chassis_file **ret_file)
 {
     int rc = making->file == NULL ? making_begin(disk, directory, making) : 0;
-    rc = rc != 0 ? rc : making_fill(disk, making, to, hurry);
+    rc = rc != 0 ? rc : making_fill(disk, making, to, awaited);
     if (rc == 0 && making->filled == making->size) {
         rc = making_finish(disk, directory, making, ret_file);
     }
@@ -156,7 +156,7 @@ static void prepare_run(struct chassis_task *task)
     if (job->rc == 0 && job->to != 0) {
         job->rc = job->free_bytes < m->size - m->filled + job->reserve_bytes
                       ? CHASSIS_NO_SPACE
-                      : making_step(j->disk, j->directory, m, job->to, job->hurry, &job->file);
+                      : making_step(j->disk, j->directory, m, job->to, job->awaited, &job->file);
     }
     chassis_post(j->owner, &job->done);
 }
@@ -309,7 +309,7 @@ void journal_prepare(struct chassis_journal *j)
         drop_free(j, job);
     }
     job->to = to;
-    job->hurry = seg != NULL && seg->number <= j->tail_segment;
+    job->awaited = seg != NULL && seg->number <= j->tail_segment;
     job->number = seg != NULL ? seg->number : 0;
     job->file = NULL;
     /* The reserve is what lets a journal write what it accepted when it closes, what is urgent, and
@@ -328,7 +328,7 @@ static void move_empty_streams(struct chassis_journal *j, struct segment *seg)
         struct stream *s = chassis_list_entry(seg->empty.next, struct stream, link);
         struct record_header h = {
             .kind = RECORD_RESET, .stream = s->id, .index = s->last, .term = s->last_term};
-        struct place at;
+        struct position at;
         journal_put(j, &h, chassis_view(NULL, 0), &at);
         uint64_t written = s->written, durable = s->durable;
         journal_stream_reset(j, s, &h, at.segment);

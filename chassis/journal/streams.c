@@ -311,7 +311,7 @@ static void cut_end(struct chassis_journal *j, struct stream *s, uint64_t index,
 }
 
 void journal_stream_add(struct chassis_journal *j, struct stream *s, const struct record_header *h,
-                        struct place at, const struct chassis_view *payload)
+                        struct position at, const struct chassis_view *payload)
 {
     bool replaces = h->index <= s->last;
     if (replaces) {
@@ -362,7 +362,7 @@ void journal_stream_reset(struct chassis_journal *j, struct stream *s,
 }
 
 bool journal_stream_copied(struct chassis_journal *j, struct stream *s,
-                           const struct record_header *h, struct place at)
+                           const struct record_header *h, struct position at)
 {
     if (s->n_entries == 0 || h->index > s->last) {
         bool first = !s->known; /* what came before was trimmed, or is met as a copy later */

@@ -44,7 +44,7 @@ struct sim_config {
     uint64_t seed;
     unsigned n_nodes, n_clients;
     uint64_t fault_ns; /* virtual time with faults */
-    unsigned planted;  /* enum chassis_consensus_planted */
+    unsigned planted;  /* enum chassis_consensus_injected */
     bool faults;
     bool storm;  /* crashes and short splits only, one upon the other: elections all the time */
     bool grind;  /* leaders cut off above slow disks, losses of power */

@@ -2,10 +2,10 @@
 #include "program.h"
 
 static const struct sim_planted planted[] = {
-    {"acknowledging before the sync", CHASSIS_PLANTED_ACK_BEFORE_SYNC, 0, false, false},
-    {"forgetting term and vote", CHASSIS_PLANTED_FORGOTTEN_VOTE, 0, true, false},
-    {"reading without asking a majority", CHASSIS_PLANTED_STALE_READ, 0, false, false},
-    {"applying a command twice", CHASSIS_PLANTED_NO_DEDUPE, 0, false, false},
+    {"acknowledging before the sync", CHASSIS_INJECTED_ACK_BEFORE_SYNC, 0, false, false},
+    {"forgetting term and vote", CHASSIS_INJECTED_FORGOTTEN_VOTE, 0, true, false},
+    {"reading without asking a majority", CHASSIS_INJECTED_STALE_READ, 0, false, false},
+    {"applying a command twice", CHASSIS_INJECTED_NO_DEDUPE, 0, false, false},
 };
 
 int main(int argc, char **argv)

@@ -6,7 +6,7 @@
 
 struct sim_planted {
     const char *name;
-    unsigned consensus; /* enum chassis_consensus_planted */
+    unsigned consensus; /* enum chassis_consensus_injected */
     unsigned workload;  /* given to workload_new */
     bool storm, grind;  /* of sim_config */
 };

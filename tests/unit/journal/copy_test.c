@@ -1,4 +1,4 @@
-/* Copying forward, and streams whose few records lie far apart. */
+/* Segment cleaning, and streams whose few records lie far apart. */
 #include "tests/unit/journal/rig.h"
 
 #include <chassis/metrics.h>

@@ -1,4 +1,4 @@
-/* Copying forward: what is still needed of the oldest segment is put again at the end of the log, so
+/* Segment cleaning: what is still needed of the oldest segment is put again at the end of the log, so
  * that old records of a slow stream do not keep all that was written since.
  *
  *     worth it? -> preparer: read 1 MiB of the oldest segment -> owner: put the live records as copies
@@ -45,7 +45,7 @@ static void copy_read(struct chassis_task *task)
 
 static void stop(struct chassis_journal *j, const char *why, int rc)
 {
-    chassis_log_error(j->log, "copying forward stopped: old records keep their segments", //
+    chassis_log_error(j->log, "segment cleaning stopped: old records keep their segments", //
                       chassis_f_str("reason", why), chassis_f_str("directory", j->directory),
                       chassis_f_u64("segment", j->copy.segment->number),
                       chassis_f_u64("offset", j->copy.offset), chassis_f_code(rc));
@@ -53,7 +53,7 @@ static void stop(struct chassis_journal *j, const char *why, int rc)
 }
 
 /* Whether what stands there is the record its stream would read. */
-static bool is_live(struct chassis_journal *j, const struct record_header *h, struct place at)
+static bool is_live(struct chassis_journal *j, const struct record_header *h, struct position at)
 {
     const struct stream *s = journal_stream_find(j, h->stream);
     if (s == NULL || s->n_entries == 0 || h->index < s->first || h->index > s->last ||
@@ -65,7 +65,7 @@ static bool is_live(struct chassis_journal *j, const struct record_header *h, st
 }
 
 static void put_copy(struct chassis_journal *j, const struct record_header *header,
-                     const uint8_t *bytes, struct place from)
+                     const uint8_t *bytes, struct position from)
 {
     struct copy_job *job = &j->copy;
     if (job->n_moves == job->cap_moves) {
@@ -89,7 +89,7 @@ static void put_copies(struct chassis_journal *j)
     while (job->bytes.len - at >= RECORD_HEADER_SIZE) {
         const uint8_t *bytes = job->bytes.data + at;
         struct record_header h;
-        struct place from = {job->segment->number, job->offset};
+        struct position from = {job->segment->number, job->offset};
         if (!record_header_decode(bytes, &h) ||
             record_size(h.length) > job->segment->end - job->offset) {
             stop(j, "no valid record", CHASSIS_CORRUPT);

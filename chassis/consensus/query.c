@@ -1,20 +1,20 @@
-#include "consensus/ask.h"
+#include "consensus/query.h"
 
 #include "consensus/peer.h"
 
-struct ask_state {
+struct query_state {
     struct chassis_list link;
     struct chassis_consensus *node;
     uint64_t sequence, deadline_ns, peer;
 };
-_Static_assert(sizeof(struct ask_state) <= sizeof(((struct chassis_ask *)0)->internal),
+_Static_assert(sizeof(struct query_state) <= sizeof(((struct chassis_ask *)0)->internal),
                "internal of chassis_ask is too small");
 
-static struct ask_state *ask_state(struct chassis_ask *a)
+static struct query_state *query_state(struct chassis_ask *a)
 {
-    return (struct ask_state *)(void *)a->internal;
+    return (struct query_state *)(void *)a->internal;
 }
-static struct chassis_ask *ask_of(struct chassis_list *link)
+static struct chassis_ask *query_of(struct chassis_list *link)
 {
     return (struct chassis_ask *)(void *)((char *)link - offsetof(struct chassis_ask, internal));
 }
@@ -27,7 +27,7 @@ static void run_done(struct chassis_task *task)
 
 static void finish(struct chassis_ask *a, int status, const char *text)
 {
-    chassis_list_remove(&ask_state(a)->link);
+    chassis_list_remove(&query_state(a)->link);
     a->status = status;
     if (status != 0 && a->error.code == 0) {
         chassis_error_set(&a->error, status, "%s", text);
@@ -55,10 +55,10 @@ static int answer(struct chassis_consensus *n, bool leader_only, uint64_t from,
                : CHASSIS_NOT_LEADER;
 }
 
-static void on_ask(struct chassis_task *task)
+static void on_query(struct chassis_task *task)
 {
     struct chassis_ask *a = chassis_container_of(task, struct chassis_ask, task);
-    struct ask_state *s = ask_state(a);
+    struct query_state *s = query_state(a);
     struct chassis_consensus *n = s->node;
     chassis_list_init(&s->link);
     if (n->closing) {
@@ -83,8 +83,8 @@ static void on_ask(struct chassis_task *task)
                s->peer == 0 ? "no leader is known" : "the other node cannot be reached");
         return;
     }
-    chassis_list_append(&n->asks, &s->link);
-    node_touch(n);
+    chassis_list_append(&n->queries, &s->link);
+    node_schedule(n);
 }
 
 void chassis_consensus_ask_leader(struct chassis_consensus *n, struct chassis_ask *a)
@@ -95,15 +95,15 @@ void chassis_consensus_ask_leader(struct chassis_consensus *n, struct chassis_as
 void chassis_consensus_ask_node(struct chassis_consensus *n, uint64_t member, struct chassis_ask *a)
 {
     memset(a->internal, 0, sizeof a->internal);
-    ask_state(a)->node = n;
-    ask_state(a)->peer = member;
+    query_state(a)->node = n;
+    query_state(a)->peer = member;
     a->status = 0;
     chassis_error_clear(&a->error);
-    a->task.run = on_ask;
+    a->task.run = on_query;
     chassis_post(n->o.loop, &a->task);
 }
 
-void ask_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
+void query_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
 {
     if (m->type != FRAME_ANSWER) {
         struct chassis_buf out = {0};
@@ -118,9 +118,9 @@ void ask_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_
     if (m->boot != n->identity.boot) {
         return;
     }
-    chassis_list_foreach_safe (link, &n->asks) {
-        struct chassis_ask *a = ask_of(link);
-        if (ask_state(a)->sequence == m->sequence) {
+    chassis_list_foreach_safe (link, &n->queries) {
+        struct chassis_ask *a = query_of(link);
+        if (query_state(a)->sequence == m->sequence) {
             chassis_buf_append_view(&a->answer, m->body);
             finish(a, m->status, chassis_status_text(m->status));
             return;
@@ -128,27 +128,28 @@ void ask_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_
     }
 }
 
-void ask_peer_reset(struct chassis_consensus *n, uint64_t peer)
+void query_peer_reset(struct chassis_consensus *n, uint64_t peer)
 {
-    chassis_list_foreach_safe (link, &n->asks) {
-        if (ask_state(ask_of(link))->peer == peer) {
-            finish(ask_of(link), CHASSIS_UNAVAILABLE, "the connection to the other node was lost");
+    chassis_list_foreach_safe (link, &n->queries) {
+        if (query_state(query_of(link))->peer == peer) {
+            finish(query_of(link), CHASSIS_UNAVAILABLE,
+                   "the connection to the other node was lost");
         }
     }
 }
 
-void ask_tick(struct chassis_consensus *n, uint64_t now)
+void query_tick(struct chassis_consensus *n, uint64_t now)
 {
-    chassis_list_foreach_safe (link, &n->asks) {
-        if (ask_state(ask_of(link))->deadline_ns <= now) {
-            finish(ask_of(link), CHASSIS_UNAVAILABLE, "the other node did not answer in time");
+    chassis_list_foreach_safe (link, &n->queries) {
+        if (query_state(query_of(link))->deadline_ns <= now) {
+            finish(query_of(link), CHASSIS_UNAVAILABLE, "the other node did not answer in time");
         }
     }
 }
 
-void ask_fail_all(struct chassis_consensus *n, int status)
+void query_fail_all(struct chassis_consensus *n, int status)
 {
-    chassis_list_foreach_safe (link, &n->asks) {
-        finish(ask_of(link), status, chassis_status_text(status));
+    chassis_list_foreach_safe (link, &n->queries) {
+        finish(query_of(link), status, chassis_status_text(status));
     }
 }

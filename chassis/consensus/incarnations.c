@@ -1,4 +1,4 @@
-#include "consensus/known.h"
+#include "consensus/incarnations.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "consensus/peer.h"
 #include "consensus/sum.h"
 
-static const char known_magic[8] = "DRFTPEER";
-enum { KNOWN_FORMAT = 2, TELL_MS = 1000, WRITE_MS = 10000 };
-enum about { ABOUT_SELF = 1, ABOUT_PROGRESS = 2, ABOUT_VERDICT = 3 };
+static const char incarnations_magic[8] = "DRFTPEER";
+enum { INCARNATIONS_FORMAT = 2, PROGRESS_MS = 1000, WRITE_MS = 10000 };
+enum about { ABOUT_SELF = 1, ABOUT_PROGRESS = 2, ABOUT_RESULT = 3 };
 
 /* What a member says of itself. */
 struct claim {
@@ -20,7 +20,7 @@ struct claim {
     uint32_t n_starts;
     uint64_t starts[IDENTITY_STARTS_MAX];
 };
-enum verdict { FINE, DATA_LOST, DATA_OLD };
+enum result { FINE, DATA_LOST, DATA_OLD };
 
 static bool is_less(struct held a, struct held b)
 {
@@ -35,7 +35,7 @@ static struct held held_now(struct chassis_consensus *n)
 
 /* --- the file ------------------------------------------------------------------------------------ */
 
-static void known_path(const struct chassis_consensus *n, char out[512])
+static void incarnations_path(const struct chassis_consensus *n, char out[512])
 {
     snprintf(out, 512, "%s/peers", n->directory);
 }
@@ -52,13 +52,13 @@ static void put_held(struct chassis_buf *b, struct held held)
     chassis_buf_append_le64(b, held.index);
 }
 
-int known_open(struct chassis_consensus *n, struct chassis_error *err)
+int incarnations_open(struct chassis_consensus *n, struct chassis_error *err)
 {
     char path[512];
     struct chassis_buf payload = {0};
-    struct known_peer *peers = n->known.peers;
-    known_path(n, path);
-    int rc = small_file_read(n->disk, path, known_magic, KNOWN_FORMAT, &payload, err);
+    struct incarnation *peers = n->incarnations.peers;
+    incarnations_path(n, path);
+    int rc = small_file_read(n->disk, path, incarnations_magic, INCARNATIONS_FORMAT, &payload, err);
     if (rc == CHASSIS_NOT_FOUND) {
         chassis_error_clear(err);
         return 0;
@@ -83,30 +83,32 @@ int known_open(struct chassis_consensus *n, struct chassis_error *err)
 /* On the loop again. */
 static void on_written(struct chassis_task *task)
 {
-    struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, known.task);
-    n->known.writing = false;
-    node_touch(n);
+    struct chassis_consensus *n =
+        chassis_container_of(task, struct chassis_consensus, incarnations.task);
+    n->incarnations.writing = false;
+    node_schedule(n);
 }
 
 static void write_run(struct chassis_task *task)
 {
-    struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, known.task);
+    struct chassis_consensus *n =
+        chassis_container_of(task, struct chassis_consensus, incarnations.task);
     struct chassis_error err = {0};
     struct chassis_buf payload = {0};
     char path[512];
-    known_path(n, path);
-    pthread_mutex_lock(&n->known.lock);
-    n->known.dirty = false;
+    incarnations_path(n, path);
+    pthread_mutex_lock(&n->incarnations.lock);
+    n->incarnations.dirty = false;
     for (unsigned i = 0; i < n->identity.n_members; i++) {
-        chassis_buf_append_le64(&payload, n->known.peers[i].boot);
+        chassis_buf_append_le64(&payload, n->incarnations.peers[i].boot);
     }
     for (unsigned i = 0; i < n->identity.n_members; i++) {
-        chassis_buf_append_le64(&payload, n->known.peers[i].start);
-        put_held(&payload, n->known.peers[i].held);
+        chassis_buf_append_le64(&payload, n->incarnations.peers[i].start);
+        put_held(&payload, n->incarnations.peers[i].held);
     }
-    pthread_mutex_unlock(&n->known.lock);
-    if (small_file_write(n->disk, path, known_magic, KNOWN_FORMAT, chassis_buf_view(&payload),
-                         &err) != 0) {
+    pthread_mutex_unlock(&n->incarnations.lock);
+    if (small_file_write(n->disk, path, incarnations_magic, INCARNATIONS_FORMAT,
+                         chassis_buf_view(&payload), &err) != 0) {
         chassis_log_warn(n->log, "what is known of the other nodes was not written",
                          chassis_f_err(&err));
     }
@@ -115,17 +117,17 @@ static void write_run(struct chassis_task *task)
     chassis_post(n->o.loop, task);
 }
 
-void known_save(struct chassis_consensus *n)
+void incarnations_save(struct chassis_consensus *n)
 {
-    pthread_mutex_lock(&n->known.lock);
-    bool dirty = n->known.dirty || n->known.grown;
-    pthread_mutex_unlock(&n->known.lock);
-    if (dirty && !n->known.writing) {
-        n->known.writing = true;
-        n->known.grown = false;
-        n->known.written_ns = node_now(n);
-        n->known.task.run = write_run;
-        chassis_post(n->o.worker, &n->known.task);
+    pthread_mutex_lock(&n->incarnations.lock);
+    bool dirty = n->incarnations.dirty || n->incarnations.grown;
+    pthread_mutex_unlock(&n->incarnations.lock);
+    if (dirty && !n->incarnations.writing) {
+        n->incarnations.writing = true;
+        n->incarnations.grown = false;
+        n->incarnations.written_ns = node_now(n);
+        n->incarnations.task.run = write_run;
+        chassis_post(n->o.worker, &n->incarnations.task);
     }
 }
 
@@ -136,7 +138,7 @@ static uint64_t this_start(const struct chassis_consensus *n)
 
 /* --- what this node says ------------------------------------------------------------------------- */
 
-static void tell(struct chassis_consensus *n, uint64_t peer, struct chassis_buf *body)
+static void send_about(struct chassis_consensus *n, uint64_t peer, struct chassis_buf *body)
 {
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_buf_view(body)};
     peer_send(n, peer, &m);
@@ -148,14 +150,14 @@ static void about(struct chassis_buf *body, enum about what)
     chassis_buf_append_byte(body, (uint8_t)what);
 }
 
-static void describe(struct chassis_consensus *n, uint64_t peer, enum verdict verdict,
+static void describe(struct chassis_consensus *n, uint64_t peer, enum result result,
                      struct chassis_error *err)
 {
     const char *name = n->identity.members[peer - 1].name;
     const char *self = n->identity.members[n->identity.id - 1].name;
     char path[512];
-    known_path(n, path);
-    if (verdict == DATA_OLD) {
+    incarnations_path(n, path);
+    if (result == DATA_OLD) {
         chassis_error_set(
             err, CHASSIS_PERMISSION_DENIED,
             "node '%s' runs with an older copy of its data than node '%s' knows of: "
@@ -172,53 +174,53 @@ static void describe(struct chassis_consensus *n, uint64_t peer, enum verdict ve
     }
 }
 
-static void tell_verdict(struct chassis_consensus *n, uint64_t peer)
+static void send_result(struct chassis_consensus *n, uint64_t peer)
 {
     const struct peer *p = peer_find(n, peer);
     struct chassis_error err = {0};
     struct chassis_buf body = {0};
-    about(&body, ABOUT_VERDICT);
+    about(&body, ABOUT_RESULT);
     chassis_buf_append_le64(&body, p->start);
     if (p->refused) {
         describe(n, peer, DATA_OLD, &err);
         chassis_buf_append_str(&body, err.text);
     }
-    tell(n, peer, &body);
+    send_about(n, peer, &body);
     chassis_buf_fini(&body);
 }
 
-void known_tell(struct chassis_consensus *n, uint64_t peer)
+void incarnations_announce(struct chassis_consensus *n, uint64_t peer)
 {
     const struct identity *id = &n->identity;
     struct chassis_buf body = {0};
     about(&body, ABOUT_SELF);
     chassis_buf_append_le64(&body, id->boot);
-    put_held(&body, n->known.started);
+    put_held(&body, n->incarnations.started);
     put_held(&body, held_now(n));
     chassis_buf_append_le32(&body, id->n_starts);
     for (unsigned i = 0; i < id->n_starts; i++) {
         chassis_buf_append_le64(&body, id->starts[i]);
     }
-    tell(n, peer, &body);
+    send_about(n, peer, &body);
     chassis_buf_fini(&body);
     if (peer_find(n, peer)->start != 0) {
-        tell_verdict(n, peer);
+        send_result(n, peer);
     }
 }
 
-static void tell_progress(struct chassis_consensus *n)
+static void send_progress(struct chassis_consensus *n)
 {
     struct held now = held_now(n);
     struct sum_at sum = {0};
     if (n->role == RAFT_LEADER) {
         sum = sum_of_leader(n);
     }
-    if (now.term == n->known.told.term && now.index == n->known.told.index &&
-        sum.index == n->known.told_sum) {
+    if (now.term == n->incarnations.sent.term && now.index == n->incarnations.sent.index &&
+        sum.index == n->incarnations.sent_sum) {
         return;
     }
-    n->known.told = now;
-    n->known.told_sum = sum.index;
+    n->incarnations.sent = now;
+    n->incarnations.sent_sum = sum.index;
     struct chassis_buf body = {0};
     about(&body, ABOUT_PROGRESS);
     put_held(&body, now);
@@ -227,41 +229,41 @@ static void tell_progress(struct chassis_consensus *n)
     chassis_buf_append_le32(&body, sum.value);
     for (unsigned i = 0; i < n->identity.n_members; i++) {
         if (n->peers[i].up) {
-            tell(n, i + 1, &body);
+            send_about(n, i + 1, &body);
         }
     }
     chassis_buf_fini(&body);
 }
 
-void known_started(struct chassis_consensus *n)
+void incarnations_started(struct chassis_consensus *n)
 {
-    n->known.started = held_now(n);
+    n->incarnations.started = held_now(n);
 }
 
-void known_tick(struct chassis_consensus *n, uint64_t now)
+void incarnations_tick(struct chassis_consensus *n, uint64_t now)
 {
     if (n->closing || node_alone(n)) {
         return;
     }
-    if (now - n->known.told_ns >= TELL_MS * CHASSIS_NS_PER_MS) {
-        n->known.told_ns = now;
-        tell_progress(n);
+    if (now - n->incarnations.sent_ns >= PROGRESS_MS * CHASSIS_NS_PER_MS) {
+        n->incarnations.sent_ns = now;
+        send_progress(n);
     }
-    pthread_mutex_lock(&n->known.lock);
-    bool dirty = n->known.dirty;
-    pthread_mutex_unlock(&n->known.lock);
-    if (dirty || now - n->known.written_ns >= WRITE_MS * CHASSIS_NS_PER_MS) {
-        known_save(n);
+    pthread_mutex_lock(&n->incarnations.lock);
+    bool dirty = n->incarnations.dirty;
+    pthread_mutex_unlock(&n->incarnations.lock);
+    if (dirty || now - n->incarnations.written_ns >= WRITE_MS * CHASSIS_NS_PER_MS) {
+        incarnations_save(n);
     }
 }
 
 /* --- what others say ----------------------------------------------------------------------------- */
 
-int known_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
-                struct chassis_error *err)
+int incarnations_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
+                       struct chassis_error *err)
 {
     struct chassis_consensus *n = data;
-    enum verdict verdict = FINE;
+    enum result result = FINE;
     if (peer_find(n, peer) == NULL) {
         return 0; /* refused elsewhere */
     }
@@ -270,19 +272,19 @@ int known_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
     if (rc != 0) {
         return rc;
     }
-    pthread_mutex_lock(&n->known.lock);
-    struct known_peer *known = &n->known.peers[peer - 1];
+    pthread_mutex_lock(&n->incarnations.lock);
+    struct incarnation *known = &n->incarnations.peers[peer - 1];
     if (known->boot != 0 && identity_incarnation(known->boot) != identity_incarnation(boot)) {
-        verdict = DATA_LOST;
+        result = DATA_LOST;
     } else if (boot < known->boot) {
-        verdict = DATA_OLD;
+        result = DATA_OLD;
     } else if (boot > known->boot && known->start == 0) { /* else it says more in a moment */
         known->boot = boot;
-        n->known.dirty = true; /* the tick sees it */
+        n->incarnations.dirty = true; /* the tick sees it */
     }
-    pthread_mutex_unlock(&n->known.lock);
-    if (verdict != FINE) {
-        describe(n, peer, verdict, err);
+    pthread_mutex_unlock(&n->incarnations.lock);
+    if (result != FINE) {
+        describe(n, peer, result, err);
         return CHASSIS_PERMISSION_DENIED;
     }
     return 0;
@@ -303,7 +305,7 @@ static int read_claim(struct chassis_reader *r, struct claim *c)
     return r->bad ? CHASSIS_MALFORMED : 0;
 }
 
-static enum verdict judge(const struct known_peer *known, const struct claim *c)
+static enum result check_claim(const struct incarnation *known, const struct claim *c)
 {
     if (known->boot != 0 && identity_incarnation(known->boot) != identity_incarnation(c->boot)) {
         return DATA_LOST;
@@ -324,53 +326,53 @@ static enum verdict judge(const struct known_peer *known, const struct claim *c)
     return !anew && is_less(at == c->n_starts ? c->now : c->started, known->held) ? DATA_OLD : FINE;
 }
 
-static void refuse(struct chassis_consensus *n, uint64_t peer, enum verdict verdict)
+static void refuse(struct chassis_consensus *n, uint64_t peer, enum result result)
 {
     struct chassis_error err = {0};
-    describe(n, peer, verdict, &err);
+    describe(n, peer, result, &err);
     chassis_log_error(n->log, "a member is refused", chassis_f_err(&err));
     peer_find(n, peer)->refused = true;
 }
 
 static void on_claim(struct chassis_consensus *n, uint64_t peer, const struct claim *c)
 {
-    struct known_peer *known = &n->known.peers[peer - 1];
-    pthread_mutex_lock(&n->known.lock);
-    enum verdict verdict = judge(known, c);
-    if (verdict == FINE) {
-        n->known.dirty = n->known.dirty || known->start != c->starts[c->n_starts - 1];
-        *known = (struct known_peer){c->boot, c->starts[c->n_starts - 1], c->now};
+    struct incarnation *known = &n->incarnations.peers[peer - 1];
+    pthread_mutex_lock(&n->incarnations.lock);
+    enum result result = check_claim(known, c);
+    if (result == FINE) {
+        n->incarnations.dirty = n->incarnations.dirty || known->start != c->starts[c->n_starts - 1];
+        *known = (struct incarnation){c->boot, c->starts[c->n_starts - 1], c->now};
     }
-    pthread_mutex_unlock(&n->known.lock);
+    pthread_mutex_unlock(&n->incarnations.lock);
     struct peer *p = peer_find(n, peer);
     p->start = c->starts[c->n_starts - 1];
     p->refused = false;
-    if (verdict != FINE) {
-        refuse(n, peer, verdict);
+    if (result != FINE) {
+        refuse(n, peer, result);
     }
-    tell_verdict(n, peer);
+    send_result(n, peer);
 }
 
 static void on_progress(struct chassis_consensus *n, uint64_t peer, struct held now,
                         const struct sum_at *sum)
 {
-    struct known_peer *known = &n->known.peers[peer - 1];
-    pthread_mutex_lock(&n->known.lock);
+    struct incarnation *known = &n->incarnations.peers[peer - 1];
+    pthread_mutex_lock(&n->incarnations.lock);
     bool lost = is_less(now, known->held);
     if (!lost) {
         known->held = now;
-        n->known.grown = true;
+        n->incarnations.grown = true;
     }
-    pthread_mutex_unlock(&n->known.lock);
+    pthread_mutex_unlock(&n->incarnations.lock);
     if (lost) {
         refuse(n, peer, DATA_OLD);
-        tell_verdict(n, peer);
+        send_result(n, peer);
     } else if (sum->index != 0 && peer == n->leader) {
         sum_compare(n, sum);
     }
 }
 
-static void on_verdict(struct chassis_consensus *n, uint64_t peer, struct chassis_view text)
+static void on_result(struct chassis_consensus *n, uint64_t peer, struct chassis_view text)
 {
     peer_find(n, peer)->accepts = text.len == 0;
     if (text.len != 0) {
@@ -378,20 +380,20 @@ static void on_verdict(struct chassis_consensus *n, uint64_t peer, struct chassi
     }
 }
 
-bool known_seen(struct chassis_consensus *n, uint64_t peer)
+bool incarnations_seen(struct chassis_consensus *n, uint64_t peer)
 {
-    pthread_mutex_lock(&n->known.lock);
-    bool seen = n->known.peers[peer - 1].boot != 0;
-    pthread_mutex_unlock(&n->known.lock);
+    pthread_mutex_lock(&n->incarnations.lock);
+    bool seen = n->incarnations.peers[peer - 1].boot != 0;
+    pthread_mutex_unlock(&n->incarnations.lock);
     return seen;
 }
 
-bool known_doubted(const struct chassis_consensus *n, uint64_t peer)
+bool incarnations_doubted(const struct chassis_consensus *n, uint64_t peer)
 {
     return peer != n->identity.id && n->peers[peer - 1].start != 0 && !n->peers[peer - 1].accepts;
 }
 
-void known_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body)
+void incarnations_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body)
 {
     struct chassis_reader r = chassis_reader(body);
     (void)chassis_read_byte(&r);
@@ -410,11 +412,11 @@ void known_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_vi
         if (!r.bad) {
             on_progress(n, peer, now, &sum);
         }
-    } else if (what == ABOUT_VERDICT) {
+    } else if (what == ABOUT_RESULT) {
         uint64_t start = chassis_read_le64(&r);
         struct chassis_view text = chassis_read_bytes(&r, chassis_reader_left(&r));
         if (!r.bad && start == this_start(n)) {
-            on_verdict(n, peer, text);
+            on_result(n, peer, text);
         }
     }
 }

@@ -1,6 +1,6 @@
-/* What this node remembers of the others, so that one that lost data is noticed. It has forgotten what
- * it had promised, its votes and its part of the log, and counting on it could lose acknowledged
- * writes: it is refused until somebody who knows decides.
+/* What this node remembers of the others, to notice a member that has lost data.
+ * Such a member has forgotten its votes and log entries. Counting on it could lose acknowledged writes.
+ * It is refused until an operator decides.
  *
  * In every stream a node says first who it is (FRAME_ABOUT, body):
  *
@@ -17,27 +17,27 @@
  *   file "peers" = small file, payload: for each member, by id: boot u64 (0 = never seen); then, from
  *   format 2 on, for each: start u64, held: term u64, index u64
  *
- * Threads: admit from any role, under a lock of its own; written by a worker; the rest: loop.
+ * Threads: admit from any thread, under a lock of its own; written by a worker; the rest: loop.
  */
-#ifndef CHASSIS_CONSENSUS_KNOWN_H
-#define CHASSIS_CONSENSUS_KNOWN_H
+#ifndef CHASSIS_CONSENSUS_INCARNATIONS_H
+#define CHASSIS_CONSENSUS_INCARNATIONS_H
 
 #include "consensus/node.h"
 
-int known_open(struct chassis_consensus *n, struct chassis_error *err);
+int incarnations_open(struct chassis_consensus *n, struct chassis_error *err);
 /* Before this node meets others: note what it has. */
-void known_started(struct chassis_consensus *n);
-void known_tick(struct chassis_consensus *n, uint64_t now);
-void known_save(struct chassis_consensus *n); /* now, if there is something new */
+void incarnations_started(struct chassis_consensus *n);
+void incarnations_tick(struct chassis_consensus *n, uint64_t now);
+void incarnations_save(struct chassis_consensus *n); /* now, if there is something new */
 /* A stream to the peer begins: say who this is. */
-void known_tell(struct chassis_consensus *n, uint64_t peer);
+void incarnations_announce(struct chassis_consensus *n, uint64_t peer);
 /* Whether the peer would refuse this node, or has not said yet. */
-bool known_doubted(const struct chassis_consensus *n, uint64_t peer);
+bool incarnations_doubted(const struct chassis_consensus *n, uint64_t peer);
 /* A FRAME_ABOUT whose body begins with 0. */
-void known_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body);
-int known_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
-                struct chassis_error *err);
+void incarnations_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body);
+int incarnations_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
+                       struct chassis_error *err);
 /* Whether the peer has ever connected. */
-bool known_seen(struct chassis_consensus *n, uint64_t peer);
+bool incarnations_seen(struct chassis_consensus *n, uint64_t peer);
 
 #endif
