@@ -204,7 +204,6 @@ static inline int rig_start(struct rig *rig, unsigned i, struct chassis_error *e
                                         .cluster_secret = chassis_view_str("a test's secret")};
     struct chassis_transport_grpc_options to = {.cluster_secret_file = NULL};
     if (rig->n > 1) {
-        snprintf(n->secret, sizeof n->secret, "%s/secret", rig->root);
         to.cluster_secret_file = n->secret;
         struct chassis_buf value = {0};
         assert_int_equal(chassis_auth_secret_open(n->secret, true, &value, err), 0);
@@ -310,6 +309,7 @@ static inline void rig_init(struct rig *rig, unsigned n)
     for (unsigned i = 0; i < n; i++) {
         struct rig_node *node = &rig->nodes[i];
         node->ops = rig_ops;
+        snprintf(node->secret, sizeof node->secret, "%s/secret", root);
         node->port = rig_free_port();
         snprintf(node->name, sizeof node->name, "n%u", i + 1);
         snprintf(node->address, sizeof node->address, "127.0.0.1:%u", node->port);
