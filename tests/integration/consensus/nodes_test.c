@@ -359,6 +359,21 @@ static bool caught_up(void *data)
     return here.applied >= there.applied;
 }
 
+/* Nobody lags or writes a checkpoint, whose reader would keep overwritten values in the store. */
+static bool at_rest(void *data)
+{
+    for (unsigned i = 0; i < rig.n; i++) {
+        struct chassis_consensus_status s = {0};
+        if (rig.nodes[i].node != NULL) {
+            chassis_consensus_status(rig.nodes[i].node, &s);
+        }
+        if (s.applied != s.last_index || s.applied >= s.checkpoint_index + rig.checkpoint_entries) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static long file_bytes(const struct rig_node *node)
 {
     char path[400];
@@ -389,6 +404,7 @@ static void a_follower_with_a_store_over_half_full_is_caught_up_while_it_is_read
     assert_int_equal(rig_propose(&rig.nodes[leader()], "seen=after", "", 0, NULL), 0);
     for (unsigned i = 0; i < 60; i++) { /* until only a checkpoint helps */
         snprintf(key, sizeof key, "k%u", i % 25);
+        assert_true(rig_wait(at_rest, NULL, 20000));
         assert_int_equal(set_large(leader(), key, 900 << 10), 0);
     }
     assert_int_equal(rig_start(&rig, away, &err), 0);
