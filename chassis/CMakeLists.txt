@@ -5,6 +5,7 @@ foreach(module log metrics os                        # L1
                journal rpc                           # L3
                http consensus broker platform        # L4
                runtime                               # L5
+               replica                               # L6
                codegen)                              # a tool of the build
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/CMakeLists.txt)
         add_subdirectory(${module})

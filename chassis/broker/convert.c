@@ -6,6 +6,7 @@
 #include <chassis/uuid.h>
 
 #include "base/utf8.h"
+#include "broker/broker.h"
 #include "broker/internal.h"
 #include "os/os.h"
 #include "base/json_text.h"

@@ -122,9 +122,6 @@ void subscriptions_halt(struct catalyst_broker *b);
 void subscriptions_free(struct catalyst_broker *b);
 
 /* convert.c */
-/* CloudEvent bytes; CHASSIS_INVALID_ARGUMENT, CHASSIS_TOO_LARGE. */
-int broker_encode(const struct chassis_event *event, const char *source, struct chassis_buf *out,
-                  struct chassis_error *err);
 /* Copied into the arena. */
 void broker_decode(const Core__MessageBroker__Actors__V1__CloudEvent *from,
                    struct chassis_arena *arena, struct chassis_event *ret_event);

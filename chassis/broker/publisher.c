@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "base/fault.h"
+#include "broker/broker.h"
 #include "broker/internal.h"
 
 typedef Draft__Events__V1__PublishResponse publish_response;

@@ -43,18 +43,22 @@ static void encode_fields(struct encode *e, const struct record_layout *layout,
 static void encode_field(struct encode *e, const struct record_field *f, const void *at)
 {
     struct chassis_buf *out = e->out;
+    uint64_t n = 0; /* what `max` bounds */
     switch (f->type) {
     case RECORD_BOOL:
         chassis_buf_append_byte(out, *(const bool *)at);
         break;
     case RECORD_U32:
-        chassis_buf_append_varint(out, *(const uint32_t *)at);
+        n = *(const uint32_t *)at;
+        chassis_buf_append_varint(out, n);
         break;
     case RECORD_U64:
-        chassis_buf_append_varint(out, *(const uint64_t *)at);
+        n = *(const uint64_t *)at;
+        chassis_buf_append_varint(out, n);
         break;
     case RECORD_I64:
-        chassis_buf_append_varint(out, zigzag(*(const int64_t *)at));
+        n = zigzag(*(const int64_t *)at);
+        chassis_buf_append_varint(out, n);
         break;
     case RECORD_FLOAT: {
         uint32_t bits;
@@ -64,11 +68,13 @@ static void encode_field(struct encode *e, const struct record_field *f, const v
     }
     case RECORD_BYTES:
     case RECORD_TEXT:
+        n = ((const struct chassis_view *)at)->len;
         chassis_buf_append_block(out, *(const struct chassis_view *)at);
         break;
     case RECORD_LIST: {
         const struct record_list *list = at;
-        chassis_buf_append_varint(out, list->n);
+        n = list->n;
+        chassis_buf_append_varint(out, n);
         for (size_t i = 0; i < list->n; i++) {
             encode_fields(e, f->of, (const uint8_t *)list->items + i * f->of->size);
         }
@@ -77,6 +83,9 @@ static void encode_field(struct encode *e, const struct record_field *f, const v
     case RECORD_NESTED:
         encode_fields(e, f->of, at);
         break;
+    }
+    if (f->max != 0 && n > f->max) {
+        e->lost = f;
     }
 }
 

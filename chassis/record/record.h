@@ -69,7 +69,7 @@ struct record_layout {
 };
 
 /* Appends `record` without the fields that are newer than `version`.
- * Returns NULL, or a field whose value was lost that way.
+ * Returns NULL, or a field whose value is lost: it was left out, or it passes its bound.
  * A record exists since its first field does: before that version, this field counts as lost. */
 const struct record_field *record_encode(const struct record_layout *layout, uint32_t version,
                                          const void *record, struct chassis_buf *out);

@@ -17,6 +17,7 @@ set(tests # one a line
     catch_up
     service
     backup
+    counter
     disk_full
     store_full
     failed_sync

@@ -11,7 +11,7 @@ import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from e2e import (ALL, Client, Failed, check, dctl, echo_pb, events_pb, grpc, kv_pb, main,  # noqa: E402
-                 note, plain, sd_pb, status_of, wait_for)
+                 note, plain, sd_pb, status_of, stored, wait_for)
 
 ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "24" if ALL else "6"))
 EVENTS, STREAM = "draft.events.v1", "blueprint"
@@ -69,19 +69,6 @@ class Writer(threading.Thread):
             client.close()
         if self.error:
             raise self.error
-
-
-def stored(client, stream):
-    """All events of a stream, page by page."""
-    found, at = [], 1
-    while True:
-        answer = client.unary(f"{EVENTS}.EventService/Read", events_pb.ReadRequest(
-            stream=stream, start=events_pb.Start(sequence=at), limit=1000),
-            events_pb.ReadResponse, 30)
-        found += answer.deliveries
-        if not answer.deliveries:
-            return found
-        at = answer.next_sequence
 
 
 def place(event_id):

@@ -5,16 +5,24 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/hash.h"
+#include "base/hex.h"
+#include "base/utf8.h"
 
-#define VALUE_KIND "type.googleapis.com/core.registry.key_value.v1.Value"
 enum {
     COMPACT_STEP = 1000, /* revisions of one compaction command: bounded work in apply */
     LEADER_TICK_MS = 1000,
-    KEEP_REVISIONS = 10000,
-    KEEP_MS = 3600 * 1000,
-    HOLD_MAX = 1000000, /* revisions that compaction waits for somebody */
-    KEEP_LOW = 1000,    /* revisions kept while the store is nearly full */
-    LOOK_MS = 250,      /* until it is known what a compaction freed */
+    RETAIN_MAX = 1000000, /* revisions that compaction waits for the publisher */
+    KEEP_LOW = 1000,      /* revisions kept while the store is nearly full */
+    LOOK_MS = 250,        /* until it is known what a compaction freed */
+};
+
+const struct chassis_config_key bp_kv_config[] = {
+    {"blueprint.history.revisions", CHASSIS_CONFIG_INT,
+     offsetof(struct bp_kv_options, keep_revisions), "10000", 1, INT64_MAX, NULL,
+     "Revisions that compaction leaves at least.", 0},
+    {"blueprint.history.time", CHASSIS_CONFIG_DURATION, offsetof(struct bp_kv_options, keep_ms),
+     "1h", 1, INT64_MAX, NULL, "Age up to which revisions are kept.", 0},
+    {0},
 };
 
 /* --- limits --- */
@@ -43,7 +51,7 @@ static int check_text(struct chassis_view text, const char *what, size_t max,
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "%s has %zu bytes, the limit is %zu", what, text.len, max);
     }
-    if (!bp_text_valid(text)) {
+    if (!chassis_utf8_valid(text)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s is not valid UTF-8", what);
     }
     return 0;
@@ -96,7 +104,7 @@ int bp_kv_check_op(const struct bp_kv_op *op, struct chassis_error *err)
     return r != 0 ? r : check_value(op->value, err);
 }
 
-static int check_ops(const struct bp_array *list, const char *branch, size_t *bytes,
+static int check_ops(const struct record_list *list, const char *branch, size_t *bytes,
                      struct chassis_error *err)
 {
     const struct bp_kv_op *ops = list->items;
@@ -149,50 +157,7 @@ int bp_kv_check_txn(const struct bp_kv_txn *txn, struct chassis_error *err)
     return r;
 }
 
-void bp_kv_encode_write(const struct bp_kv_write *write, struct chassis_buf *out)
-{
-    bp_codec_encode(&bp_kv_layout_write, BP_CODEC_VERSION, write, out);
-}
-
-void bp_kv_encode_txn(const struct bp_kv_txn *txn, struct chassis_buf *out)
-{
-    bp_codec_encode(&bp_kv_layout_txn, BP_CODEC_VERSION, txn, out);
-}
-
-/* --- reading --- */
-
-int bp_read(struct chassis_consensus *consensus,
-            int (*read)(struct chassis_txn *txn, void *data, struct chassis_error *err), void *data,
-            struct chassis_error *err)
-{
-    struct chassis_store *store = chassis_consensus_store_acquire(consensus);
-    if (store == NULL) {
-        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "the store is not open");
-    }
-    struct chassis_txn *txn;
-    int r = chassis_store_begin(store, false, &txn, err);
-    if (r == 0) {
-        r = read(txn, data, err);
-        chassis_txn_abort(txn);
-    }
-    chassis_consensus_store_release(consensus, store);
-    return r;
-}
-
-static struct chassis_store *acquire(void *data)
-{
-    return chassis_consensus_store_acquire(data);
-}
-
-static void release(void *data, struct chassis_store *store)
-{
-    chassis_consensus_store_release(data, store);
-}
-
-struct bp_source bp_consensus_source(struct chassis_consensus *consensus)
-{
-    return (struct bp_source){acquire, release, consensus};
-}
+/* --- page tokens --- */
 
 static uint32_t token_check(uint64_t revision, struct chassis_view kind, struct chassis_view prefix,
                             struct chassis_view last_key)
@@ -215,27 +180,14 @@ void bp_kv_token_make(uint64_t revision, struct chassis_view kind, struct chassi
     chassis_buf_append_view(out, last_key);
 }
 
-static bool hex(const uint8_t *text, size_t n, uint64_t *ret_number)
-{
-    uint64_t v = 0;
-    for (size_t i = 0; i < n; i++) {
-        uint8_t c = text[i];
-        if (!((c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'))) {
-            return false;
-        }
-        v = v << 4 | (uint64_t)(c <= '9' ? c - '0' : c - 'a' + 10);
-    }
-    *ret_number = v;
-    return true;
-}
-
 int bp_kv_token_parse(struct chassis_view token, struct chassis_view kind,
                       struct chassis_view prefix, uint64_t *ret_revision,
                       struct chassis_view *ret_last_key, struct chassis_error *err)
 {
     uint64_t revision, check;
-    if (token.len > 24 && token.len <= 24 + BP_KV_KEY_MAX && hex(token.data, 16, &revision) &&
-        hex(token.data + 16, 8, &check) && revision != 0) {
+    if (token.len > 24 && token.len <= 24 + BP_KV_KEY_MAX &&
+        hex_number(token.data, 16, HEX_LOWER_CASE, &revision) &&
+        hex_number(token.data + 16, 8, HEX_LOWER_CASE, &check) && revision != 0) {
         struct chassis_view last = chassis_view(token.data + 24, token.len - 24);
         if (check == token_check(revision, kind, prefix, last)) {
             *ret_revision = revision;
@@ -260,7 +212,7 @@ static void arm(struct bp_kv *kv, uint64_t delay_ms)
 struct compaction {
     const struct bp_kv_options *options;
     int64_t now_ns; /* wall clock */
-    uint64_t hold;
+    uint64_t retain;
     bool low; /* the store is nearly full */
     uint64_t target;
     uint64_t pause_ms; /* before the next one */
@@ -270,26 +222,12 @@ struct compaction {
 static int time_of(struct chassis_txn *txn, uint64_t revision, int64_t *ret_time_ns,
                    struct chassis_error *err)
 {
-    struct chassis_cursor *cursor;
-    int r = chassis_cursor_open(txn, BP_TABLE_REVS, &cursor);
-    if (r != 0) {
-        return r;
-    }
-    struct bp_key key;
-    struct chassis_view k, v;
-    bp_key_position(&key, (struct bp_position){revision, 0});
-    r = chassis_cursor_seek(cursor, bp_key_view(&key), &k, &v);
-    if (r == 0) {
-        struct bp_kv_version version;
-        uint8_t room[sizeof version + 64];
-        struct chassis_arena arena;
-        chassis_arena_init(&arena, room, sizeof room, 0);
-        r = bp_store_unseal(BP_TABLE_REVS, k, v, &bp_kv_layout_version, &arena, &version, err);
-        *ret_time_ns = r == 0 ? version.time_ns : 0;
-        chassis_arena_fini(&arena);
-    }
-    chassis_cursor_close(cursor);
-    return r;
+    struct replica_scan s =
+        replica_scan_begin_at(txn, &bp_revs, (struct replica_position){revision, 0});
+    struct bp_kv_version version = {0};
+    int r = s.more ? replica_store_decode(s.table, s.key, s.value, NULL, &version, err) : s.status;
+    *ret_time_ns = version.time_ns;
+    return replica_scan_end(&s, r, err);
 }
 
 /* Without regard to settings and readers, until the store is no longer nearly full: all but the last
@@ -316,8 +254,8 @@ static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_e
         return 0;
     }
     uint64_t target = floor + c->options->compact_step;
-    if (c->hold < revision && revision - c->hold <= HOLD_MAX && target > c->hold) {
-        target = c->hold;
+    if (c->retain < revision && revision - c->retain <= RETAIN_MAX && target > c->retain) {
+        target = c->retain;
     }
     if (r != 0 || target + c->options->keep_revisions > revision || target <= floor) {
         return r;
@@ -351,22 +289,22 @@ static void own_done(struct chassis_proposal *proposal)
     arm(kv, proposal->status == 0 && compacted ? kv->pause_ms : LEADER_TICK_MS);
 }
 
-static void propose_own(struct bp_kv *kv)
+void bp_kv_propose_text(struct replica *replica, struct chassis_proposal *proposal,
+                        const char *actor, const char *key, struct chassis_view text,
+                        void (*done)(struct chassis_proposal *proposal))
 {
-    kv->proposing = true;
-    kv->proposal.executor = kv->options.loop;
-    kv->proposal.done = own_done;
-    chassis_consensus_propose(kv->options.consensus, &kv->proposal);
-}
-
-static const struct chassis_consensus_member *self_of(const struct chassis_consensus_status *status)
-{
-    for (unsigned i = 0; i < status->n_members; i++) {
-        if (status->members[i].id == status->id) {
-            return &status->members[i];
-        }
-    }
-    return NULL;
+    struct chassis_buf value = {0};
+    chassis_buf_append_byte(&value, 0x0a); /* Value.data: field 1, length-delimited */
+    chassis_buf_append_block(&value, text);
+    struct bp_kv_write write = {
+        .actor = chassis_view_str(actor),
+        .op = {.type = BP_KV_OP_SET,
+               .kind = chassis_view_str(BP_KV_VALUE_KIND),
+               .key = chassis_view_str(key),
+               .value = chassis_buf_view(&value)},
+    };
+    replica_propose(replica->consensus, proposal, &bp_kv_write_layout, &write, replica->loop, done);
+    chassis_buf_fini(&value);
 }
 
 /* Key `leader` of kind Value: the URL of this node's RPC endpoint. */
@@ -374,28 +312,18 @@ static void record_leader(struct bp_kv *kv)
 {
     struct chassis_consensus_status status;
     chassis_consensus_status(kv->options.consensus, &status);
-    const struct chassis_consensus_member *self = self_of(&status);
+    const struct chassis_consensus_member *self = replica_member(&status, status.id);
     if (self == NULL) {
         arm(kv, LEADER_TICK_MS);
         return;
     }
-    struct chassis_buf url = {0}, value = {0};
+    struct chassis_buf url = {0};
     chassis_buf_printf(&url, "%s://%s", kv->options.scheme, self->service);
-    chassis_buf_append_byte(&value, 0x0a); /* Value.data: field 1, length-delimited */
-    chassis_buf_append_block(&value, chassis_buf_view(&url));
-    struct bp_kv_write write = {
-        .actor = chassis_view_str(self->name),
-        .op = {.type = BP_KV_OP_SET,
-               .kind = chassis_view_str(VALUE_KIND),
-               .key = chassis_view_str("leader"),
-               .value = chassis_buf_view(&value)},
-    };
-    memset(&kv->proposal, 0, sizeof kv->proposal);
     kv->compacting_to = 0;
-    bp_kv_encode_write(&write, &kv->proposal.command);
+    kv->proposing = true;
+    bp_kv_propose_text(kv->replica, &kv->proposal, self->name, "leader", chassis_buf_view(&url),
+                       own_done);
     chassis_buf_fini(&url);
-    chassis_buf_fini(&value);
-    propose_own(kv);
 }
 
 static bool nearly_full(struct bp_kv *kv)
@@ -410,11 +338,11 @@ static void compact(struct bp_kv *kv, bool low)
     /* Entries carry the leader's wall clock; asking the clock here only chooses what is proposed. */
     struct compaction c = {.options = &kv->options,
                            .now_ns = chassis_wall_ns(kv->options.clock),
-                           .hold = kv->hold,
+                           .retain = kv->replica->retain,
                            .low = low,
                            .pause_ms = 1};
     struct chassis_error err = {0};
-    if (bp_read(kv->options.consensus, plan_compaction, &c, &err) != 0) {
+    if (replica_store_read(kv->options.consensus, plan_compaction, &c, &err) != 0) {
         chassis_log_warn(kv->log, "cannot plan a compaction", chassis_f_err(&err));
     }
     if (c.target == 0) {
@@ -422,11 +350,11 @@ static void compact(struct bp_kv *kv, bool low)
         return;
     }
     struct bp_kv_compact command = {c.target};
-    memset(&kv->proposal, 0, sizeof kv->proposal);
+    kv->proposing = true;
     kv->compacting_to = c.target;
     kv->pause_ms = c.pause_ms;
-    bp_codec_encode(&bp_kv_layout_compact, BP_CODEC_VERSION, &command, &kv->proposal.command);
-    propose_own(kv);
+    replica_propose(kv->options.consensus, &kv->proposal, &bp_kv_compact_layout, &command,
+                    kv->options.loop, own_done);
 }
 
 static void tick(struct chassis_timer *timer)
@@ -443,36 +371,22 @@ static void tick(struct chassis_timer *timer)
     }
 }
 
-void bp_kv_start(struct bp_kv *kv, const struct bp_kv_options *options)
+void bp_kv_start(struct bp_kv *kv, struct replica *replica, const struct bp_kv_options *options)
 {
     memset(kv, 0, sizeof *kv);
     kv->options = *options;
     kv->options.scheme = options->scheme != NULL ? options->scheme : "http";
     kv->options.clock = options->clock != NULL ? options->clock : chassis_clock_posix();
-    kv->options.keep_revisions =
-        options->keep_revisions != 0 ? options->keep_revisions : KEEP_REVISIONS;
     kv->options.compact_step = options->compact_step != 0 ? options->compact_step : COMPACT_STEP;
-    kv->options.keep_ms = options->keep_ms != 0 ? options->keep_ms : KEEP_MS;
     kv->log = chassis_log_module("blueprint.key_value");
     kv->timer.run = tick;
-    kv->hold = UINT64_MAX;
-    struct bp_source source = bp_consensus_source(options->consensus);
-    bp_feed_init(&kv->feed, &bp_kv_feed_ops, &source, options->loop, kv->log);
-}
-
-void bp_kv_drain(struct bp_kv *kv)
-{
-    struct chassis_error err = {0};
-    chassis_error_set(&err, CHASSIS_SHUTTING_DOWN, "the node is shutting down: watch at another");
-    bp_feed_close(&kv->feed, &err);
+    kv->replica = replica;
 }
 
 void bp_kv_stop(struct bp_kv *kv)
 {
     kv->stopping = true;
     chassis_cancel(kv->options.loop, &kv->timer);
-    bp_kv_drain(kv);
-    bp_feed_fini(&kv->feed);
 }
 
 void bp_kv_leadership(struct bp_kv *kv, bool leader)
@@ -484,9 +398,4 @@ void bp_kv_leadership(struct bp_kv *kv, bool leader)
     } else if (!kv->proposing) {
         arm(kv, 0);
     }
-}
-
-void bp_kv_committed(struct bp_kv *kv)
-{
-    bp_feed_notify(&kv->feed);
 }

@@ -1,4 +1,4 @@
-/* Plain structs of key_value to protobuf, in an arena; shared by its view's files.
+/* Plain structs of key_value to protobuf and back.
  *
  * Ownership: messages point into the arena and into what the views given point to.
  */
@@ -7,6 +7,7 @@
 
 #include "controller.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
+#include "replica/service.h"
 
 #define KV(name)      Core__Registry__KeyValue__V1__##name
 #define KV_INIT(name) CORE__REGISTRY__KEY_VALUE__V1__##name##__INIT
@@ -14,28 +15,36 @@
 char *bp_kv_text(struct chassis_arena *arena, struct chassis_view text);
 Google__Protobuf__Any *bp_kv_any(struct chassis_arena *arena, struct chassis_view kind,
                                  struct chassis_view value);
-KV(Meta) * bp_kv_meta(struct chassis_arena *arena, uint64_t revision, uint64_t created,
-                      uint64_t version, int64_t time_ns, struct chassis_view actor);
+KV(Meta) * bp_kv_result_meta(struct chassis_arena *arena, const struct bp_kv_result *result);
 KV(Meta) * bp_kv_meta_of(struct chassis_arena *arena, const struct bp_kv_version *version);
 struct chassis_view bp_kv_kind_of(const Google__Protobuf__Any *any);
 struct chassis_view bp_kv_value_of(const Google__Protobuf__Any *any);
 KV(Event) * bp_kv_event_message(struct chassis_arena *arena, const struct bp_kv_event *event);
-/* For bp_watch_options.encode. */
-void bp_kv_encode_batch(const struct bp_feed_batch *batch, struct chassis_buf *out);
-/* List and Query, in list.c. */
+const void *bp_kv_batch_message(struct chassis_arena *arena,
+                                const struct replica_feed_batch *batch);
+struct chassis_view bp_kv_key_of(const char *key);
+/* What follows the last slash. */
+struct chassis_view bp_kv_type_name(struct chassis_view type_url);
+struct bp_kv_op bp_kv_set_op(const KV(SetRequest) * req);
+struct bp_kv_op bp_kv_delete_op(const KV(DeleteRequest) * req);
+
+/* List and Query, in list.c, and the state of their calls. */
+struct bp_kv_page {
+    struct bp_kv_range range;
+    uint32_t limit;
+    uint64_t revision; /* the answer shows */
+    /* while it runs */
+    struct chassis_arena *arena;
+    KV(ListResponse) res;
+    size_t cap, bytes;
+    bool more;
+    struct chassis_view last_key;
+    /* Query only */
+    const KV(Equal) * equal;
+    const ProtobufCMessageDescriptor *type;
+    struct chassis_view id;
+};
 void bp_kv_rpc_list(struct chassis_call *call, const KV(ListRequest) * req);
 void bp_kv_rpc_query(struct chassis_call *call, const KV(Statement) * req);
-
-/* A read on its way: filled by the handler, run with a read transaction, linearizable unless stale.
- * `run` ends the call or returns the error to end it with. In the call's arena. */
-struct bp_kv_read_job {
-    struct chassis_read read;
-    struct chassis_call *call;
-    struct bp_kv *kv;
-    int (*run)(struct chassis_txn *txn, void *job, struct chassis_error *err);
-};
-/* NULL after failing the call: the arena is full. */
-void *bp_kv_job_new(struct chassis_call *call, size_t size);
-void bp_kv_read_job_start(struct bp_kv_read_job *job, bool stale);
 
 #endif

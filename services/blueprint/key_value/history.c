@@ -4,14 +4,14 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 
-void bp_kv_index_key(struct bp_key *ret_key, uint32_t kind, struct chassis_view key)
+void bp_kv_index_key(struct replica_key *ret_key, uint32_t kind, struct chassis_view key)
 {
     ret_key->len = 0;
-    bp_key_append_be32(ret_key, kind);
-    bp_key_append(ret_key, key.data, key.len);
+    replica_key_append_be32(ret_key, kind);
+    replica_key_append(ret_key, key.data, key.len);
 }
 
-void bp_kv_slot_find(struct bp_change *change, uint32_t kind, struct chassis_view key,
+void bp_kv_slot_find(struct replica_change *change, uint32_t kind, struct chassis_view key,
                      struct bp_kv_slot *ret_slot)
 {
     memset(ret_slot, 0, sizeof *ret_slot);
@@ -20,16 +20,16 @@ void bp_kv_slot_find(struct bp_change *change, uint32_t kind, struct chassis_vie
         return;
     }
     bp_kv_index_key(&ret_slot->index_key, kind, key);
-    ret_slot->exists = bp_change_get(change, BP_TABLE_INDEX, bp_key_view(&ret_slot->index_key),
-                                     &bp_kv_layout_index, false, &ret_slot->index);
+    ret_slot->exists = replica_change_get(change, &bp_index, replica_key_view(&ret_slot->index_key),
+                                          false, &ret_slot->index);
 }
 
-static bool load(struct bp_change *change, struct bp_position at, struct bp_kv_version *ret_version)
+static bool load(struct replica_change *change, struct replica_position at,
+                 struct bp_kv_version *ret_version)
 {
-    struct bp_key key;
-    bp_key_position(&key, at);
-    return bp_change_get(change, BP_TABLE_REVS, bp_key_view(&key), &bp_kv_layout_version, false,
-                         ret_version);
+    struct replica_key key;
+    replica_key_position(&key, at);
+    return replica_change_get(change, &bp_revs, replica_key_view(&key), false, ret_version);
 }
 
 /* How far back the jump pointer of a version of this depth leads: the smallest term of the depth as a
@@ -48,7 +48,8 @@ static uint64_t jump_length(uint64_t depth)
 /* Where the jump pointer of the version after `newest` leads: one step, or from where newest's leads
  * to where that one's does, which was one as long. Compaction, a command and so the same on all nodes,
  * may have taken it away: then one step, for what lies behind is gone as well. */
-static struct bp_position next_jump(struct bp_change *change, const struct bp_kv_index *newest)
+static struct replica_position next_jump(struct replica_change *change,
+                                         const struct bp_kv_index *newest)
 {
     struct bp_kv_version j;
     bool far = jump_length(newest->depth + 1) > 1 && newest->jump.revision != 0 &&
@@ -56,10 +57,10 @@ static struct bp_position next_jump(struct bp_change *change, const struct bp_kv
     return far ? j.jump : newest->at;
 }
 
-static void append_version(struct bp_change *change, struct bp_kv_slot *slot,
+static void append_version(struct replica_change *change, struct bp_kv_slot *slot,
                            struct bp_kv_version *v)
 {
-    struct bp_position at = bp_change_next(change);
+    struct replica_position at = replica_change_next(change);
     v->kind = slot->kind;
     v->actor = change->actor;
     v->time_ns = change->time_ns;
@@ -73,9 +74,9 @@ static void append_version(struct bp_change *change, struct bp_kv_slot *slot,
         v->created = live ? slot->index.created : at.revision;
         v->version = live ? slot->index.version + 1 : 1;
     }
-    struct bp_key key;
-    bp_key_position(&key, at);
-    bp_change_append(change, BP_TABLE_REVS, bp_key_view(&key), &bp_kv_layout_version, v);
+    struct replica_key key;
+    replica_key_position(&key, at);
+    replica_change_append(change, &bp_revs, replica_key_view(&key), v);
     slot->exists = true;
     slot->index.at = at;
     slot->index.created = v->created;
@@ -84,13 +85,12 @@ static void append_version(struct bp_change *change, struct bp_kv_slot *slot,
     slot->index.jump = v->jump;
 }
 
-static void store_index(struct bp_change *change, const struct bp_kv_slot *slot)
+static void store_index(struct replica_change *change, const struct bp_kv_slot *slot)
 {
-    bp_change_put(change, BP_TABLE_INDEX, bp_key_view(&slot->index_key), &bp_kv_layout_index,
-                  &slot->index);
+    replica_change_put(change, &bp_index, replica_key_view(&slot->index_key), &slot->index);
 }
 
-static void change_lease(struct bp_change *change, struct bp_kv_slot *slot, uint64_t number)
+static void change_lease(struct replica_change *change, struct bp_kv_slot *slot, uint64_t number)
 {
     if (slot->index.lease == number) {
         return;
@@ -104,34 +104,26 @@ static void change_lease(struct bp_change *change, struct bp_kv_slot *slot, uint
     slot->index.lease = number;
 }
 
-void bp_kv_slot_set(struct bp_change *change, struct bp_kv_slot *slot, struct chassis_view key,
-                    struct chassis_view value, struct chassis_view lease, uint64_t lease_number)
+void bp_kv_slot_set(struct replica_change *change, struct bp_kv_slot *slot, struct bp_kv_version *v,
+                    uint64_t lease_number)
 {
-    struct bp_kv_version v = {.key = key, .value = value, .lease = lease};
-    append_version(change, slot, &v);
+    append_version(change, slot, v);
     change_lease(change, slot, lease_number);
     store_index(change, slot);
 }
 
-void bp_kv_slot_delete(struct bp_change *change, struct bp_kv_slot *slot, struct chassis_view key)
+void bp_kv_slot_delete(struct replica_change *change, struct bp_kv_slot *slot,
+                       struct chassis_view key)
 {
-    struct bp_kv_version v = {.key = key, .deleted = true};
-    append_version(change, slot, &v);
-    change_lease(change, slot, 0);
-    store_index(change, slot);
+    bp_kv_slot_set(change, slot, &(struct bp_kv_version){.key = key, .deleted = true}, 0);
 }
 
-int bp_kv_version_at(struct chassis_txn *txn, struct bp_position at,
+int bp_kv_version_at(struct chassis_txn *txn, struct replica_position at,
                      struct bp_kv_version *ret_version, struct chassis_error *err)
 {
-    struct bp_key key;
-    bp_key_position(&key, at);
-    uint8_t room[sizeof(struct bp_kv_version) + 64];
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, room, sizeof room, 0);
-    int r = bp_store_get(txn, BP_TABLE_REVS, bp_key_view(&key), &bp_kv_layout_version, &arena,
-                         ret_version, err);
-    chassis_arena_fini(&arena);
+    struct replica_key key;
+    replica_key_position(&key, at);
+    int r = replica_store_get(txn, &bp_revs, replica_key_view(&key), NULL, ret_version, err);
     if (r == 0) {
         ret_version->at = at;
     }
@@ -141,76 +133,53 @@ int bp_kv_version_at(struct chassis_txn *txn, struct bp_position at,
 /* Compaction keeps, of every key, the newest version at or below the floor and all above it. A
  * version in (old floor, new floor] makes its predecessor superfluous; a deletion there is itself
  * superfluous, and with it the index record if nothing came after. */
-static void compact_version(struct bp_change *change, struct bp_position at,
+static void compact_version(struct replica_change *change, struct replica_position at,
                             const struct bp_kv_version *v)
 {
-    struct bp_key key, index_key;
+    struct replica_key key, index_key;
     bp_kv_index_key(&index_key, v->kind, v->key);
     bool deleted = v->deleted;
     if (v->prev.revision != 0) {
-        bp_key_position(&key, v->prev);
-        bp_change_del(change, BP_TABLE_REVS, bp_key_view(&key));
+        replica_key_position(&key, v->prev);
+        replica_change_del(change, &bp_revs, replica_key_view(&key));
     }
     if (!deleted) {
         return;
     }
     struct bp_kv_index index;
-    if (bp_change_get(change, BP_TABLE_INDEX, bp_key_view(&index_key), &bp_kv_layout_index, false,
-                      &index) &&
+    if (replica_change_get(change, &bp_index, replica_key_view(&index_key), false, &index) &&
         index.at.revision == at.revision && index.at.sub == at.sub) {
-        bp_change_del(change, BP_TABLE_INDEX, bp_key_view(&index_key));
+        replica_change_del(change, &bp_index, replica_key_view(&index_key));
     }
-    bp_key_position(&key, at);
-    bp_change_del(change, BP_TABLE_REVS, bp_key_view(&key));
+    replica_key_position(&key, at);
+    replica_change_del(change, &bp_revs, replica_key_view(&key));
 }
 
-static int next_position(struct bp_change *change, struct bp_position from, uint64_t last,
-                         struct bp_position *ret_at)
+int bp_kv_compact_to(struct replica_change *change, uint64_t revision)
 {
-    struct bp_key key;
-    bp_key_position(&key, from);
-    struct chassis_cursor *cursor;
-    struct chassis_view k, v;
-    int r = chassis_cursor_open(change->txn, BP_TABLE_REVS, &cursor);
-    if (r != 0) {
-        bp_change_damaged("open a cursor: %s", chassis_status_text(r));
-    }
-    r = chassis_cursor_seek(cursor, bp_key_view(&key), &k, &v);
-    if (r == 0) {
-        *ret_at = bp_position_of(k);
-        if (ret_at->revision > last) {
-            r = CHASSIS_NOT_FOUND;
-        }
-    } else if (r != CHASSIS_NOT_FOUND) {
-        bp_change_damaged("walk the revisions: %s", chassis_status_text(r));
-    }
-    chassis_cursor_close(cursor);
-    return r;
-}
-
-int bp_kv_compact_to(struct bp_change *change, uint64_t revision)
-{
-    uint64_t floor = bp_change_counter(change, BP_COUNTER_FLOOR);
+    uint64_t floor = replica_change_counter(change, BP_COUNTER_FLOOR);
     if (revision > change->revision) {
-        return bp_change_refuse(change, CHASSIS_OUT_OF_RANGE,
-                                "cannot compact to revision %llu: the newest is %llu",
-                                (unsigned long long)revision, (unsigned long long)change->revision);
+        return replica_change_refuse(
+            change, CHASSIS_OUT_OF_RANGE, "cannot compact to revision %llu: the newest is %llu",
+            (unsigned long long)revision, (unsigned long long)change->revision);
     }
     if (revision <= floor) {
         return 0;
     }
-    struct bp_position at = {floor + 1, 0};
-    while (next_position(change, at, revision, &at) == 0) {
+    struct replica_key from, key;
+    replica_key_position(&from, (struct replica_position){floor + 1, 0});
+    while (replica_change_seek(change, &bp_revs, replica_key_view(&from), &key)) {
+        struct replica_position at = replica_position_of(replica_key_view(&key));
+        if (at.revision > revision) {
+            break;
+        }
         struct bp_kv_version v;
         if (!load(change, at, &v)) {
-            bp_change_damaged("revision %llu vanished", (unsigned long long)at.revision);
+            replica_change_damaged("revision %llu vanished", (unsigned long long)at.revision);
         }
         compact_version(change, at, &v);
-        at.sub++;
-        if (at.sub > UINT16_MAX) {
-            at = (struct bp_position){at.revision + 1, 0};
-        }
+        replica_key_position(&from, replica_position_after(at));
     }
-    bp_change_set_counter(change, BP_COUNTER_FLOOR, revision);
+    replica_change_set_counter(change, BP_COUNTER_FLOOR, revision);
     return 0;
 }

@@ -3,45 +3,45 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 
-static void kind_key(struct bp_key *key, struct chassis_view kind)
+static void kind_key(struct replica_key *key, struct chassis_view kind)
 {
     key->len = 0;
-    bp_key_append(key, "u", 1);
-    bp_key_append(key, kind.data, kind.len);
+    replica_key_append(key, "u", 1);
+    replica_key_append(key, kind.data, kind.len);
 }
 
-static void kind_name_key(struct bp_key *key, uint32_t id)
+static void kind_name_key(struct replica_key *key, uint32_t id)
 {
     key->len = 0;
-    bp_key_append(key, "i", 1);
-    bp_key_append_be32(key, id);
+    replica_key_append(key, "i", 1);
+    replica_key_append_be32(key, id);
 }
 
 /* 0 if it is not known yet. */
-static uint32_t kind_find(struct bp_change *change, struct chassis_view kind)
+static uint32_t kind_find(struct replica_change *change, struct chassis_view kind)
 {
-    struct bp_key key;
+    struct replica_key key;
     kind_key(&key, kind);
-    struct bp_counter id = {0};
-    bp_change_get(change, BP_TABLE_KINDS, bp_key_view(&key), &bp_layout_counter, false, &id);
+    struct replica_counter id = {0};
+    replica_change_get(change, &bp_kinds, replica_key_view(&key), false, &id);
     return (uint32_t)id.value;
 }
 
-static uint32_t kind_intern(struct bp_change *change, struct chassis_view kind)
+static uint32_t kind_intern(struct replica_change *change, struct chassis_view kind)
 {
     uint32_t id = kind_find(change, kind);
     if (id != 0) {
         return id;
     }
-    struct bp_counter counter = {bp_change_counter(change, BP_COUNTER_KINDS) + 1};
+    struct replica_counter counter = {replica_change_counter(change, BP_COUNTER_KINDS) + 1};
     CHASSIS_ASSERT(counter.value <= BP_KV_KINDS_MAX);
-    bp_change_set_counter(change, BP_COUNTER_KINDS, counter.value);
-    struct bp_key key;
+    replica_change_set_counter(change, BP_COUNTER_KINDS, counter.value);
+    struct replica_key key;
     kind_key(&key, kind);
-    bp_change_put(change, BP_TABLE_KINDS, bp_key_view(&key), &bp_layout_counter, &counter);
-    struct bp_text name = {kind};
+    replica_change_put(change, &bp_kinds, replica_key_view(&key), &counter);
+    struct replica_text name = {kind};
     kind_name_key(&key, (uint32_t)counter.value);
-    bp_change_put(change, BP_TABLE_KINDS, bp_key_view(&key), &bp_layout_text, &name);
+    replica_change_put(change, &bp_kinds, replica_key_view(&key), &name);
     return (uint32_t)counter.value;
 }
 
@@ -53,7 +53,7 @@ static bool is_live(const struct bp_kv_slot *slot)
 /* What a refused operation is about, for its text. */
 #define KEY_ARG(op) CHASSIS_VIEW_ARG((op)->key)
 
-static int check_expected(struct bp_change *change, const struct bp_kv_op *op,
+static int check_expected(struct replica_change *change, const struct bp_kv_op *op,
                           const struct bp_kv_slot *slot)
 {
     uint64_t present = is_live(slot) ? slot->index.at.revision : 0;
@@ -61,25 +61,25 @@ static int check_expected(struct bp_change *change, const struct bp_kv_op *op,
         return 0;
     }
     if (present == 0) {
-        return bp_change_refuse(change, CHASSIS_ABORTED,
-                                "record '%.*s' does not exist (present revision 0), expected "
-                                "revision %llu",
-                                KEY_ARG(op), (unsigned long long)op->expected);
+        return replica_change_refuse(change, CHASSIS_ABORTED,
+                                     "record '%.*s' does not exist (present revision 0), expected "
+                                     "revision %llu",
+                                     KEY_ARG(op), (unsigned long long)op->expected);
     }
-    return bp_change_refuse(change, CHASSIS_ABORTED,
-                            "record '%.*s' is at revision %llu, expected %llu%s", KEY_ARG(op),
-                            (unsigned long long)present, (unsigned long long)op->expected,
-                            op->expected == 0 ? " (it must not exist)" : "");
+    return replica_change_refuse(change, CHASSIS_ABORTED,
+                                 "record '%.*s' is at revision %llu, expected %llu%s", KEY_ARG(op),
+                                 (unsigned long long)present, (unsigned long long)op->expected,
+                                 op->expected == 0 ? " (it must not exist)" : "");
 }
 
-static int check_set(struct bp_change *change, const struct bp_kv_op *op,
+static int check_set(struct replica_change *change, const struct bp_kv_op *op,
                      const struct bp_kv_slot *slot, unsigned before)
 {
-    if (slot->kind == 0 &&
-        bp_change_counter(change, BP_COUNTER_KINDS) + before >= BP_KV_KINDS_MAX - BP_KV_OPS_MAX) {
-        return bp_change_refuse(change, CHASSIS_RESOURCE_EXHAUSTED,
-                                "the store holds %d kinds already, the most it can",
-                                BP_KV_KINDS_MAX - BP_KV_OPS_MAX);
+    if (slot->kind == 0 && replica_change_counter(change, BP_COUNTER_KINDS) + before >=
+                               BP_KV_KINDS_MAX - BP_KV_OPS_MAX) {
+        return replica_change_refuse(change, CHASSIS_RESOURCE_EXHAUSTED,
+                                     "the store holds %d kinds already, the most it can",
+                                     BP_KV_KINDS_MAX - BP_KV_OPS_MAX);
     }
     if (op->lease.len == 0) {
         return 0;
@@ -87,40 +87,40 @@ static int check_set(struct bp_change *change, const struct bp_kv_op *op,
     uint64_t number;
     unsigned records;
     if (!bp_kv_lease_find(change, op->lease, &number, &records)) {
-        return bp_change_refuse(change, CHASSIS_FAILED_PRECONDITION,
-                                "lease '%.*s' of record '%.*s' is not a registered process",
-                                CHASSIS_VIEW_ARG(op->lease), KEY_ARG(op));
+        return replica_change_refuse(change, CHASSIS_FAILED_PRECONDITION,
+                                     "lease '%.*s' of record '%.*s' is not a registered process",
+                                     CHASSIS_VIEW_ARG(op->lease), KEY_ARG(op));
     }
     if (slot->index.lease != number && records + before >= BP_KV_LEASE_RECORDS_MAX) {
-        return bp_change_refuse(change, CHASSIS_RESOURCE_EXHAUSTED,
-                                "lease '%.*s' holds %u records already, the limit is %d",
-                                CHASSIS_VIEW_ARG(op->lease), records, BP_KV_LEASE_RECORDS_MAX);
+        return replica_change_refuse(change, CHASSIS_RESOURCE_EXHAUSTED,
+                                     "lease '%.*s' holds %u records already, the limit is %d",
+                                     CHASSIS_VIEW_ARG(op->lease), records, BP_KV_LEASE_RECORDS_MAX);
     }
     return 0;
 }
 
-static int check_delete(struct bp_change *change, const struct bp_kv_op *op,
+static int check_delete(struct replica_change *change, const struct bp_kv_op *op,
                         const struct bp_kv_slot *slot, bool absent_is_refused)
 {
     if (!is_live(slot)) {
-        return absent_is_refused
-                   ? bp_change_refuse(change, CHASSIS_NOT_FOUND, "no record '%.*s' of kind '%.*s'",
-                                      KEY_ARG(op), CHASSIS_VIEW_ARG(op->kind))
-                   : 0;
+        return absent_is_refused ? replica_change_refuse(change, CHASSIS_NOT_FOUND,
+                                                         "no record '%.*s' of kind '%.*s'",
+                                                         KEY_ARG(op), CHASSIS_VIEW_ARG(op->kind))
+                                 : 0;
     }
     uint64_t number = 0;
     if (op->lease.len != 0 &&
         (!bp_kv_lease_find(change, op->lease, &number, NULL) || number != slot->index.lease)) {
-        return bp_change_refuse(change, CHASSIS_FAILED_PRECONDITION,
-                                "record '%.*s' does not belong to lease '%.*s'", KEY_ARG(op),
-                                CHASSIS_VIEW_ARG(op->lease));
+        return replica_change_refuse(change, CHASSIS_FAILED_PRECONDITION,
+                                     "record '%.*s' does not belong to lease '%.*s'", KEY_ARG(op),
+                                     CHASSIS_VIEW_ARG(op->lease));
     }
     return 0;
 }
 
 /* Everything that may refuse an operation; nothing is changed. `before`: how many operations of the
  * same transaction come first, for the limits they may use up. The slot is good until a change. */
-static int check_op(struct bp_change *change, const struct bp_kv_op *op, bool alone,
+static int check_op(struct replica_change *change, const struct bp_kv_op *op, bool alone,
                     unsigned before, struct bp_kv_slot *ret_slot)
 {
     bp_kv_slot_find(change, kind_find(change, op->kind), op->key, ret_slot);
@@ -133,7 +133,7 @@ static int check_op(struct bp_change *change, const struct bp_kv_op *op, bool al
     return r;
 }
 
-static void run_get(struct bp_change *change, const struct bp_kv_op *op,
+static void run_get(struct replica_change *change, const struct bp_kv_op *op,
                     struct bp_kv_result *ret_result)
 {
     struct bp_kv_slot slot;
@@ -141,12 +141,12 @@ static void run_get(struct bp_change *change, const struct bp_kv_op *op,
     if (!is_live(&slot)) {
         return;
     }
-    struct bp_key key;
-    bp_key_position(&key, slot.index.at);
+    struct replica_key key;
+    replica_key_position(&key, slot.index.at);
     struct bp_kv_version v;
-    if (!bp_change_get(change, BP_TABLE_REVS, bp_key_view(&key), &bp_kv_layout_version, true, &v)) {
-        bp_change_damaged("record '%.*s' has no version %llu", KEY_ARG(op),
-                          (unsigned long long)slot.index.at.revision);
+    if (!replica_change_get(change, &bp_revs, replica_key_view(&key), true, &v)) {
+        replica_change_damaged("record '%.*s' has no version %llu", KEY_ARG(op),
+                               (unsigned long long)slot.index.at.revision);
     }
     *ret_result = (struct bp_kv_result){
         .found = true,
@@ -160,8 +160,8 @@ static void run_get(struct bp_change *change, const struct bp_kv_op *op,
 }
 
 /* A set or a delete, in the slot check_op found. */
-static void run_write(struct bp_change *change, const struct bp_kv_op *op, struct bp_kv_slot *slot,
-                      struct bp_kv_result *ret_result)
+static void run_write(struct replica_change *change, const struct bp_kv_op *op,
+                      struct bp_kv_slot *slot, struct bp_kv_result *ret_result)
 {
     bool set = op->type == BP_KV_OP_SET, live = is_live(slot);
     if (set) {
@@ -172,7 +172,8 @@ static void run_write(struct bp_change *change, const struct bp_kv_op *op, struc
         if (slot->kind == 0) {
             bp_kv_slot_find(change, kind_intern(change, op->kind), op->key, slot);
         }
-        bp_kv_slot_set(change, slot, op->key, op->value, op->lease, number);
+        struct bp_kv_version v = {.key = op->key, .value = op->value, .lease = op->lease};
+        bp_kv_slot_set(change, slot, &v, number);
     } else if (live) {
         bp_kv_slot_delete(change, slot, op->key);
     }
@@ -186,7 +187,7 @@ static void run_write(struct bp_change *change, const struct bp_kv_op *op, struc
     }
 }
 
-static void run_op(struct bp_change *change, const struct bp_kv_op *op,
+static void run_op(struct replica_change *change, const struct bp_kv_op *op,
                    struct bp_kv_result *ret_result)
 {
     if (op->type == BP_KV_OP_GET) {
@@ -200,11 +201,12 @@ static void run_op(struct bp_change *change, const struct bp_kv_op *op,
     run_write(change, op, &slot, ret_result);
 }
 
-static int apply_write(struct bp_change *change, const struct bp_kv_write *write)
+static int apply_write(struct replica_change *change, const void *command)
 {
+    const struct bp_kv_write *write = command;
     change->actor = write->actor;
     if (write->op.type == BP_KV_OP_GET) {
-        return bp_change_refuse(change, CHASSIS_MALFORMED, "a get is not a write");
+        return replica_change_refuse(change, CHASSIS_MALFORMED, "a get is not a write");
     }
     struct bp_kv_slot slot;
     int r = check_op(change, &write->op, true, 0, &slot);
@@ -213,11 +215,10 @@ static int apply_write(struct bp_change *change, const struct bp_kv_write *write
     }
     struct bp_kv_result result;
     run_write(change, &write->op, &slot, &result);
-    bp_codec_encode(&bp_kv_layout_result, BP_CODEC_VERSION, &result, change->result);
-    return 0;
+    return replica_change_reply(change, &result);
 }
 
-static bool holds(struct bp_change *change, const struct bp_kv_compare *c)
+static bool holds(struct replica_change *change, const struct bp_kv_compare *c)
 {
     struct bp_kv_op get = {.type = BP_KV_OP_GET, .kind = c->kind, .key = c->key};
     struct bp_kv_slot slot;
@@ -242,15 +243,15 @@ static bool holds(struct bp_change *change, const struct bp_kv_compare *c)
 }
 
 /* A key may be written once: else the order inside one revision would matter. */
-static int check_distinct(struct bp_change *change, const struct bp_kv_op *ops, size_t n)
+static int check_distinct(struct replica_change *change, const struct bp_kv_op *ops, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         for (size_t j = 0; j < i && ops[i].type != BP_KV_OP_GET; j++) {
             if (ops[j].type != BP_KV_OP_GET && chassis_view_eq(ops[i].key, ops[j].key) &&
                 chassis_view_eq(ops[i].kind, ops[j].kind)) {
-                return bp_change_refuse(change, CHASSIS_INVALID_ARGUMENT,
-                                        "operations %zu and %zu both write record '%.*s'", j, i,
-                                        KEY_ARG(&ops[i]));
+                return replica_change_refuse(change, CHASSIS_INVALID_ARGUMENT,
+                                             "operations %zu and %zu both write record '%.*s'", j,
+                                             i, KEY_ARG(&ops[i]));
             }
         }
     }
@@ -258,7 +259,7 @@ static int check_distinct(struct bp_change *change, const struct bp_kv_op *ops, 
 }
 
 /* The values a transaction would answer may not pass its limit. */
-static int check_answer(struct bp_change *change, const struct bp_kv_op *ops, size_t n)
+static int check_answer(struct replica_change *change, const struct bp_kv_op *ops, size_t n)
 {
     size_t bytes = 0;
     for (size_t i = 0; i < n; i++) {
@@ -270,20 +271,22 @@ static int check_answer(struct bp_change *change, const struct bp_kv_op *ops, si
     }
     return bytes <= BP_KV_TXN_BYTES_MAX
                ? 0
-               : bp_change_refuse(change, CHASSIS_RESOURCE_EXHAUSTED,
-                                  "the values of the transaction take %zu bytes, the limit is %d",
-                                  bytes, BP_KV_TXN_BYTES_MAX);
+               : replica_change_refuse(
+                     change, CHASSIS_RESOURCE_EXHAUSTED,
+                     "the values of the transaction take %zu bytes, the limit is %d", bytes,
+                     BP_KV_TXN_BYTES_MAX);
 }
 
-static int apply_txn(struct bp_change *change, const struct bp_kv_txn *txn)
+static int apply_txn(struct replica_change *change, const void *command)
 {
+    const struct bp_kv_txn *txn = command;
     change->actor = txn->actor;
     const struct bp_kv_compare *compare = txn->compare.items;
     struct bp_kv_txn_result result = {.succeeded = true};
     for (size_t i = 0; i < txn->compare.n && result.succeeded; i++) {
         result.succeeded = holds(change, &compare[i]);
     }
-    const struct bp_array *list = result.succeeded ? &txn->success : &txn->failure;
+    const struct record_list *list = result.succeeded ? &txn->success : &txn->failure;
     const struct bp_kv_op *ops = list->items;
     int r = check_distinct(change, ops, list->n);
     if (r == 0) {
@@ -302,44 +305,16 @@ static int apply_txn(struct bp_change *change, const struct bp_kv_txn *txn)
         run_op(change, &ops[i], &results[i]);
     }
     result.revision = change->revision;
-    result.results = (struct bp_array){results, list->n};
-    bp_codec_encode(&bp_kv_layout_txn_result, BP_CODEC_VERSION, &result, change->result);
-    return 0;
+    result.results = (struct record_list){results, list->n};
+    return replica_change_reply(change, &result);
 }
 
-static int decoded(struct bp_change *change, const struct bp_layout *layout,
-                   struct chassis_view command, void *ret_message)
+static int apply_compact(struct replica_change *change, const void *command)
 {
-    struct chassis_error err = {0};
-    int r = bp_codec_decode(layout, command, &change->arena, ret_message, &err);
-    return r == 0 ? 0 : bp_change_refuse(change, r, "%s", err.text);
+    return bp_kv_compact_to(change, ((const struct bp_kv_compact *)command)->revision);
 }
 
-int bp_kv_apply(struct bp_change *change, struct chassis_view command)
-{
-    union {
-        struct bp_kv_write write;
-        struct bp_kv_txn txn;
-        struct bp_kv_compact compact;
-    } m;
-    int r;
-    switch (bp_codec_id(command)) {
-    case BP_KV_WRITE:
-        r = decoded(change, &bp_kv_layout_write, command, &m.write);
-        return r != 0 ? r : apply_write(change, &m.write);
-    case BP_KV_TXN:
-        r = decoded(change, &bp_kv_layout_txn, command, &m.txn);
-        return r != 0 ? r : apply_txn(change, &m.txn);
-    case BP_KV_COMPACT:
-        r = decoded(change, &bp_kv_layout_compact, command, &m.compact);
-        return r != 0 ? r : bp_kv_compact_to(change, m.compact.revision);
-    default:
-        return bp_change_refuse(change, CHASSIS_MALFORMED, "no command of key_value has number %u",
-                                bp_codec_id(command));
-    }
-}
-
-static bool sets(const struct bp_array *list)
+static bool sets(const struct record_list *list)
 {
     const struct bp_kv_op *ops = list->items;
     for (size_t i = 0; i < list->n; i++) {
@@ -350,20 +325,26 @@ static bool sets(const struct bp_array *list)
     return false;
 }
 
-bool bp_kv_frees(struct chassis_view command)
+static enum chassis_frees write_frees(const void *command)
 {
-    struct bp_kv_write write;
-    struct bp_kv_txn txn;
-    struct chassis_arena arena;
-    bool frees = false;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    if (bp_codec_id(command) == BP_KV_WRITE) {
-        frees = bp_codec_decode(&bp_kv_layout_write, command, &arena, &write, NULL) == 0 &&
-                write.op.type == BP_KV_OP_DELETE;
-    } else if (bp_codec_id(command) == BP_KV_TXN) {
-        frees = bp_codec_decode(&bp_kv_layout_txn, command, &arena, &txn, NULL) == 0 &&
-                !sets(&txn.success) && !sets(&txn.failure);
-    }
-    chassis_arena_fini(&arena);
-    return frees;
+    const struct bp_kv_write *write = command;
+    return write->op.type == BP_KV_OP_DELETE ? CHASSIS_FREES_LATER : CHASSIS_FREES_NOTHING;
 }
+
+static enum chassis_frees txn_frees(const void *command)
+{
+    const struct bp_kv_txn *txn = command;
+    return sets(&txn->success) || sets(&txn->failure) ? CHASSIS_FREES_NOTHING : CHASSIS_FREES_LATER;
+}
+
+static enum chassis_frees compact_frees(const void *command)
+{
+    return CHASSIS_FREES_NOW;
+}
+
+const struct replica_command bp_kv_commands[] = {
+    {&bp_kv_write_layout, apply_write, &bp_kv_result_layout, .frees = write_frees},
+    {&bp_kv_txn_layout, apply_txn, &bp_kv_txn_result_layout, .frees = txn_frees},
+    {&bp_kv_compact_layout, apply_compact, .frees = compact_frees},
+    {0},
+};

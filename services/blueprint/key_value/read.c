@@ -6,23 +6,18 @@
 int bp_kv_revisions(struct chassis_txn *txn, uint64_t *ret_revision, uint64_t *ret_floor,
                     struct chassis_error *err)
 {
-    int r = bp_store_counter(txn, BP_COUNTER_REVISION, ret_revision, err);
-    return r != 0 ? r : bp_store_counter(txn, BP_COUNTER_FLOOR, ret_floor, err);
+    int r = replica_store_counter(txn, &bp_meta, REPLICA_COUNTER_REVISION, ret_revision, err);
+    return r != 0 ? r : replica_store_counter(txn, &bp_meta, BP_COUNTER_FLOOR, ret_floor, err);
 }
 
 int bp_kv_kind_id(struct chassis_txn *txn, struct chassis_view kind, uint32_t *ret_id,
                   struct chassis_error *err)
 {
-    struct bp_key key = {.len = 0};
-    bp_key_append(&key, "u", 1);
-    bp_key_append(&key, kind.data, kind.len);
-    uint8_t room[64];
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, room, sizeof room, 0);
-    struct bp_counter id = {0};
-    int r =
-        bp_store_get(txn, BP_TABLE_KINDS, bp_key_view(&key), &bp_layout_counter, &arena, &id, err);
-    chassis_arena_fini(&arena);
+    struct replica_key key = {.len = 0};
+    replica_key_append(&key, "u", 1);
+    replica_key_append(&key, kind.data, kind.len);
+    struct replica_counter id = {0};
+    int r = replica_store_get(txn, &bp_kinds, replica_key_view(&key), NULL, &id, err);
     if (r == 0 || r == CHASSIS_NOT_FOUND) {
         *ret_id = (uint32_t)id.value;
         r = 0;
@@ -33,16 +28,11 @@ int bp_kv_kind_id(struct chassis_txn *txn, struct chassis_view kind, uint32_t *r
 int bp_kv_kind_name(struct chassis_txn *txn, uint32_t id, struct chassis_view *ret_kind,
                     struct chassis_error *err)
 {
-    struct bp_key key = {.len = 0};
-    bp_key_append(&key, "i", 1);
-    bp_key_append_be32(&key, id);
-    uint8_t room[64];
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, room, sizeof room, 0);
-    struct bp_text name;
-    int r =
-        bp_store_get(txn, BP_TABLE_KINDS, bp_key_view(&key), &bp_layout_text, &arena, &name, err);
-    chassis_arena_fini(&arena);
+    struct replica_key key = {.len = 0};
+    replica_key_append(&key, "i", 1);
+    replica_key_append_be32(&key, id);
+    struct replica_text name;
+    int r = replica_store_get(txn, &bp_kinds, replica_key_view(&key), NULL, &name, err);
     if (r == 0) {
         *ret_kind = name.text;
     }
@@ -77,7 +67,7 @@ static int lost_version(struct chassis_view key, uint64_t revision, struct chass
                       "the version of record '%.*s' at revision %llu is missing: the store must be "
                       "rebuilt from checkpoint and journal",
                       CHASSIS_VIEW_ARG(key), (unsigned long long)revision);
-    return bp_store_damaged(err);
+    return replica_store_damaged(err);
 }
 
 /* From the newest version back to the one of `at_revision`. A version that is missing was compacted
@@ -94,7 +84,7 @@ static int find_version(struct chassis_txn *txn, const struct bp_kv_index *index
     }
     while (r == 0 && at_revision != 0 && v.at.revision > at_revision) {
         bool far = v.jump.revision != 0 && v.jump.revision >= at_revision;
-        struct bp_position next = far ? v.jump : v.prev;
+        struct replica_position next = far ? v.jump : v.prev;
         bool must_exist = !v.deleted && v.version > 1 && !far;
         if (next.revision == 0) {
             return CHASSIS_NOT_FOUND;
@@ -133,15 +123,10 @@ int bp_kv_get(struct chassis_txn *txn, struct chassis_view kind, struct chassis_
     if (id == 0) {
         return not_found(kind, key, err);
     }
-    struct bp_key index_key;
+    struct replica_key index_key;
     bp_kv_index_key(&index_key, id, key);
-    uint8_t room[sizeof(struct bp_kv_index) + 64];
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, room, sizeof room, 0);
     struct bp_kv_index index;
-    r = bp_store_get(txn, BP_TABLE_INDEX, bp_key_view(&index_key), &bp_kv_layout_index, &arena,
-                     &index, err);
-    chassis_arena_fini(&arena);
+    r = replica_store_get(txn, &bp_index, replica_key_view(&index_key), NULL, &index, err);
     if (r == 0) {
         r = find_version(txn, &index, key, at_revision, ret_version, err);
     }
@@ -151,7 +136,7 @@ int bp_kv_get(struct chassis_txn *txn, struct chassis_view kind, struct chassis_
 struct walk {
     struct chassis_txn *txn;
     const struct bp_kv_range *range;
-    struct bp_key prefix;
+    struct replica_key prefix;
     int (*each)(const struct bp_kv_version *version, void *data);
     void *data;
     struct chassis_error *err;
@@ -159,13 +144,8 @@ struct walk {
 
 static int visit(struct walk *w, struct chassis_view key, struct chassis_view value)
 {
-    uint8_t room[sizeof(struct bp_kv_index) + 64];
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, room, sizeof room, 0);
     struct bp_kv_index index;
-    int r =
-        bp_store_unseal(BP_TABLE_INDEX, key, value, &bp_kv_layout_index, &arena, &index, w->err);
-    chassis_arena_fini(&arena);
+    int r = replica_store_decode(&bp_index, key, value, NULL, &index, w->err);
     if (r != 0 || (index.version == 0 && w->range->at_revision == 0)) {
         return r;
     }
@@ -176,24 +156,6 @@ static int visit(struct walk *w, struct chassis_view key, struct chassis_view va
         return 0;
     }
     return r != 0 ? r : w->each(&v, w->data);
-}
-
-static int walk_index(struct walk *w, struct chassis_cursor *cursor, const struct bp_key *from)
-{
-    struct chassis_view k, v;
-    int r = chassis_cursor_seek(cursor, bp_key_view(from), &k, &v);
-    while (r == 0 && chassis_view_starts_with(k, bp_key_view(&w->prefix))) {
-        bool skip = w->range->after.len != 0 &&
-                    chassis_view_eq(chassis_view(k.data + 4, k.len - 4), w->range->after);
-        r = skip ? 0 : visit(w, k, v);
-        if (r != 0) {
-            return r;
-        }
-        r = chassis_cursor_next(cursor, &k, &v);
-    }
-    return r == CHASSIS_NOT_FOUND ? 0
-           : r != 0               ? chassis_error_code(w->err, r, "walk table 'index'")
-                                  : 0;
 }
 
 int bp_kv_list(struct chassis_txn *txn, const struct bp_kv_range *range,
@@ -210,15 +172,15 @@ int bp_kv_list(struct chassis_txn *txn, const struct bp_kv_range *range,
     }
     struct walk w = {.txn = txn, .range = range, .each = each, .data = data, .err = err};
     bp_kv_index_key(&w.prefix, id, range->prefix);
-    struct bp_key from;
+    struct replica_key from;
     bool after = chassis_view_cmp(range->after, range->prefix) > 0;
     bp_kv_index_key(&from, id, after ? range->after : range->prefix);
-    struct chassis_cursor *cursor;
-    r = chassis_cursor_open(txn, BP_TABLE_INDEX, &cursor);
-    if (r != 0) {
-        return chassis_error_code(err, r, "open a cursor on table 'index'");
+    struct replica_scan s = replica_scan_begin(txn, &bp_index, replica_key_view(&from));
+    while (r == 0 && s.more && chassis_view_starts_with(s.key, replica_key_view(&w.prefix))) {
+        bool skip = range->after.len != 0 &&
+                    chassis_view_eq(chassis_view(s.key.data + 4, s.key.len - 4), range->after);
+        r = skip ? 0 : visit(&w, s.key, s.value);
+        replica_scan_next(&s);
     }
-    r = walk_index(&w, cursor, &from);
-    chassis_cursor_close(cursor);
-    return r;
+    return replica_scan_end(&s, r, err);
 }

@@ -1,18 +1,9 @@
 #include "rpc.h"
 
-#include "../deadline.h"
-#include "../watch_call.h"
+#include "base/utf8.h"
 #include "convert.h"
 
 /* --- writes --- */
-
-struct write_job {
-    struct chassis_proposal proposal;
-    struct chassis_call *call;
-    struct chassis_view key;
-    const struct bp_kv_txn *txn; /* as asked, for the keys and kinds of the answer */
-    void (*reply)(struct write_job *job, struct chassis_view result);
-};
 
 /* Cut at a character, for it must stay valid UTF-8. */
 static struct chassis_view actor_of(struct chassis_call *call)
@@ -24,142 +15,49 @@ static struct chassis_view actor_of(struct chassis_call *call)
             actor.len--;
         }
     }
-    return bp_text_valid(actor) ? actor : chassis_view_str("(not UTF-8)");
+    return chassis_utf8_valid(actor) ? actor : chassis_view_str("(not UTF-8)");
 }
 
-static void proposal_done(struct chassis_proposal *proposal)
+static void reply_set(struct chassis_call *call, const void *result)
 {
-    struct write_job *job = chassis_container_of(proposal, struct write_job, proposal);
-    struct chassis_buf result = chassis_buf_move(&proposal->result);
-    if (proposal->status == 0) {
-        job->reply(job, chassis_buf_view(&result));
-    } else if (result.len != 0) {
-        chassis_call_fail(job->call, proposal->status, "%.*s",
-                          CHASSIS_VIEW_ARG(chassis_buf_view(&result)));
-    } else {
-        if (proposal->error.code == 0) {
-            chassis_error_code(&proposal->error, proposal->status, "propose the change");
-        }
-        chassis_call_fail_error(job->call, &proposal->error);
-    }
-    chassis_buf_fini(&result);
-}
-
-static void propose(struct write_job *job)
-{
-    struct bp_kv *kv = chassis_call_data(job->call);
-    const char *id = chassis_call_metadata(job->call, "draft-request-id");
-    job->proposal.request_id = chassis_view_str(id);
-    if (job->proposal.request_id.len > 64) {
-        chassis_buf_fini(&job->proposal.command);
-        chassis_call_fail(job->call, CHASSIS_INVALID_ARGUMENT,
-                          "draft-request-id has %zu bytes, the limit is 64",
-                          job->proposal.request_id.len);
-        return;
-    }
-    job->proposal.timeout_ns = bp_timeout_ns(job->call);
-    job->proposal.early = true; /* the answer is made of the result alone */
-    job->proposal.executor = chassis_call_executor(job->call);
-    job->proposal.done = proposal_done;
-    chassis_consensus_propose(kv->options.consensus, &job->proposal);
-}
-
-static bool decode_result(struct write_job *job, const struct bp_layout *layout,
-                          struct chassis_view encoded, void *ret_result)
-{
-    struct chassis_error err = {0};
-    if (bp_codec_decode(layout, encoded, chassis_call_arena(job->call), ret_result, &err) == 0) {
-        return true;
-    }
-    chassis_call_fail_error(job->call, &err);
-    return false;
-}
-
-static KV(Meta) * meta_of(struct chassis_arena *arena, const struct bp_kv_result *r)
-{
-    return bp_kv_meta(arena, r->revision, r->created, r->version, r->time_ns, r->actor);
-}
-
-static void reply_set(struct write_job *job, struct chassis_view encoded)
-{
-    struct bp_kv_result result;
-    if (!decode_result(job, &bp_kv_layout_result, encoded, &result)) {
-        return;
-    }
-    struct chassis_arena *arena = chassis_call_arena(job->call);
+    const KV(SetRequest) *req = chassis_call_request(call);
+    struct chassis_arena *arena = chassis_call_arena(call);
     KV(SetResponse) res = KV_INIT(SET_RESPONSE);
-    res.key = bp_kv_text(arena, job->key);
-    res.meta = meta_of(arena, &result);
-    key_value_set_reply(job->call, &res);
+    res.key = bp_kv_text(arena, bp_kv_key_of(req->key));
+    res.meta = bp_kv_result_meta(arena, result);
+    key_value_set_reply(call, &res);
 }
 
-static void reply_delete(struct write_job *job, struct chassis_view encoded)
+static void reply_delete(struct chassis_call *call, const void *result)
 {
-    struct bp_kv_result result;
-    if (!decode_result(job, &bp_kv_layout_result, encoded, &result)) {
-        return;
-    }
-    struct chassis_arena *arena = chassis_call_arena(job->call);
+    const KV(DeleteRequest) *req = chassis_call_request(call);
+    struct chassis_arena *arena = chassis_call_arena(call);
     KV(DeleteResponse) res = KV_INIT(DELETE_RESPONSE);
-    res.key = bp_kv_text(arena, job->key);
-    res.meta = meta_of(arena, &result);
-    key_value_delete_reply(job->call, &res);
-}
-
-static struct bp_kv_op set_op(const KV(SetRequest) * req)
-{
-    return (struct bp_kv_op){
-        .type = BP_KV_OP_SET,
-        .kind = bp_kv_kind_of(req->value),
-        .key = bp_kv_trim(chassis_view_str(req->key)),
-        .value = bp_kv_value_of(req->value),
-        .lease = chassis_view_str(req->lease),
-        .has_expected = req->_expected_revision_case != 0,
-        .expected = req->_expected_revision_case != 0 ? req->expected_revision : 0,
-    };
-}
-
-static struct bp_kv_op delete_op(const KV(DeleteRequest) * req)
-{
-    return (struct bp_kv_op){
-        .type = BP_KV_OP_DELETE,
-        .kind = bp_kv_kind_of(req->value),
-        .key = bp_kv_trim(chassis_view_str(req->key)),
-        .lease = chassis_view_str(req->lease),
-        .has_expected = req->_expected_revision_case != 0,
-        .expected = req->_expected_revision_case != 0 ? req->expected_revision : 0,
-    };
+    res.key = bp_kv_text(arena, bp_kv_key_of(req->key));
+    res.meta = bp_kv_result_meta(arena, result);
+    key_value_delete_reply(call, &res);
 }
 
 static void write_one(struct chassis_call *call, const struct bp_kv_op *op,
-                      void (*reply)(struct write_job *job, struct chassis_view result))
+                      void (*reply)(struct chassis_call *call, const void *result))
 {
     struct chassis_error err = {0};
     if (bp_kv_check_op(op, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
-    struct write_job *job = bp_kv_job_new(call, sizeof *job);
-    if (job == NULL) {
-        return;
-    }
-    struct bp_kv_write write = {actor_of(call), *op};
-    job->call = call;
-    job->key = op->key;
-    job->reply = reply;
-    bp_kv_encode_write(&write, &job->proposal.command);
-    propose(job);
+    replica_write(call, &bp_kv_write_layout, &(struct bp_kv_write){actor_of(call), *op}, reply);
 }
 
 static void rpc_set(struct chassis_call *call, const KV(SetRequest) * req)
 {
-    struct bp_kv_op op = set_op(req);
+    struct bp_kv_op op = bp_kv_set_op(req);
     write_one(call, &op, reply_set);
 }
 
 static void rpc_delete(struct chassis_call *call, const KV(DeleteRequest) * req)
 {
-    struct bp_kv_op op = delete_op(req);
+    struct bp_kv_op op = bp_kv_delete_op(req);
     write_one(call, &op, reply_delete);
 }
 
@@ -169,10 +67,10 @@ static int op_of(const KV(Op) * op, struct bp_kv_op *ret_op, struct chassis_erro
 {
     switch (op->op_case) {
     case CORE__REGISTRY__KEY_VALUE__V1__OP__OP_SET:
-        *ret_op = set_op(op->set);
+        *ret_op = bp_kv_set_op(op->set);
         return 0;
     case CORE__REGISTRY__KEY_VALUE__V1__OP__OP_DELETE:
-        *ret_op = delete_op(op->delete_);
+        *ret_op = bp_kv_delete_op(op->delete_);
         return 0;
     case CORE__REGISTRY__KEY_VALUE__V1__OP__OP_GET:
         if (op->get->stale || op->get->at_revision != 0) {
@@ -182,7 +80,7 @@ static int op_of(const KV(Op) * op, struct bp_kv_op *ret_op, struct chassis_erro
         }
         *ret_op = (struct bp_kv_op){.type = BP_KV_OP_GET,
                                     .kind = bp_kv_kind_of(op->get->value),
-                                    .key = bp_kv_trim(chassis_view_str(op->get->key))};
+                                    .key = bp_kv_key_of(op->get->key)};
         return 0;
     case CORE__REGISTRY__KEY_VALUE__V1__OP__OP__NOT_SET:
     default:
@@ -192,7 +90,7 @@ static int op_of(const KV(Op) * op, struct bp_kv_op *ret_op, struct chassis_erro
 }
 
 static int ops_of(struct chassis_arena *arena, KV(Op) *const *list, size_t n,
-                  struct bp_array *ret_ops, struct chassis_error *err)
+                  struct record_list *ret_ops, struct chassis_error *err)
 {
     if (n > BP_KV_OPS_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
@@ -210,14 +108,13 @@ static int ops_of(struct chassis_arena *arena, KV(Op) *const *list, size_t n,
             return r;
         }
     }
-    *ret_ops = (struct bp_array){ops, n};
+    *ret_ops = (struct record_list){ops, n};
     return 0;
 }
 
 static int compare_of(const KV(Compare) * c, struct bp_kv_compare *ret, struct chassis_error *err)
 {
-    *ret = (struct bp_kv_compare){.kind = bp_kv_kind_of(c->kind),
-                                  .key = bp_kv_trim(chassis_view_str(c->key))};
+    *ret = (struct bp_kv_compare){.kind = bp_kv_kind_of(c->kind), .key = bp_kv_key_of(c->key)};
     switch (c->target_case) {
     case CORE__REGISTRY__KEY_VALUE__V1__COMPARE__TARGET_REVISION:
         ret->target = BP_KV_TARGET_REVISION;
@@ -262,7 +159,7 @@ static int txn_of(struct chassis_call *call, const KV(TxnRequest) * req, struct 
         r = compare_of(req->compare[i], &compare[i], err);
     }
     ret_txn->actor = actor_of(call);
-    ret_txn->compare = (struct bp_array){compare, req->n_compare};
+    ret_txn->compare = (struct record_list){compare, req->n_compare};
     if (r == 0) {
         r = ops_of(arena, req->success, req->n_success, &ret_txn->success, err);
     }
@@ -277,7 +174,7 @@ static KV(OpResult) * op_result_of(struct chassis_arena *arena, const struct bp_
 {
     KV(OpResult) *r = chassis_arena_alloc(arena, sizeof *r);
     core__registry__key_value__v1__op_result__init(r);
-    KV(Meta) *meta = result->found ? meta_of(arena, result) : NULL;
+    KV(Meta) *meta = result->found ? bp_kv_result_meta(arena, result) : NULL;
     switch ((enum bp_kv_op_type)op->type) {
     case BP_KV_OP_SET:
         r->result_case = CORE__REGISTRY__KEY_VALUE__V1__OP_RESULT__RESULT_SET;
@@ -305,97 +202,70 @@ static KV(OpResult) * op_result_of(struct chassis_arena *arena, const struct bp_
     return r;
 }
 
-static void reply_txn(struct write_job *job, struct chassis_view encoded)
+static void reply_txn(struct chassis_call *call, const void *data)
 {
-    struct bp_kv_txn_result result;
-    if (!decode_result(job, &bp_kv_layout_txn_result, encoded, &result)) {
-        return;
-    }
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0); /* bounded by the limits of a transaction */
-    const struct bp_array *list = result.succeeded ? &job->txn->success : &job->txn->failure;
+    const struct bp_kv_txn_result *result = data;
+    const struct bp_kv_txn *txn = chassis_call_state(call);
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    const struct record_list *list = result->succeeded ? &txn->success : &txn->failure;
     const struct bp_kv_op *ops = list->items;
-    const struct bp_kv_result *results = result.results.items;
+    const struct bp_kv_result *results = result->results.items;
     KV(TxnResponse) res = KV_INIT(TXN_RESPONSE);
-    res.succeeded = result.succeeded;
-    res.revision = result.revision;
-    res.results = chassis_arena_alloc(&arena, (list->n + 1) * sizeof *res.results);
+    res.succeeded = result->succeeded;
+    res.revision = result->revision;
+    res.results = chassis_arena_alloc(arena, (list->n + 1) * sizeof *res.results);
     /* A repeated request id is answered with the first one's result, whatever is asked now. */
-    for (size_t i = 0; i < result.results.n && i < list->n; i++) {
-        res.results[res.n_results++] = op_result_of(&arena, &ops[i], &results[i]);
+    for (size_t i = 0; i < result->results.n && i < list->n; i++) {
+        res.results[res.n_results++] = op_result_of(arena, &ops[i], &results[i]);
     }
-    key_value_txn_reply(job->call, &res);
-    chassis_arena_fini(&arena);
+    key_value_txn_reply(call, &res);
 }
 
 static void rpc_txn(struct chassis_call *call, const KV(TxnRequest) * req)
 {
-    struct bp_kv_txn *txn = bp_kv_job_new(call, sizeof *txn);
-    struct write_job *job = txn != NULL ? bp_kv_job_new(call, sizeof *job) : NULL;
+    struct bp_kv_txn *txn = chassis_call_state(call);
     struct chassis_error err = {0};
-    if (job == NULL) {
-        return;
-    }
     if (txn_of(call, req, txn, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
-    job->call = call;
-    job->txn = txn;
-    job->reply = reply_txn;
-    bp_kv_encode_txn(txn, &job->proposal.command);
-    propose(job);
+    replica_write(call, &bp_kv_txn_layout, txn, reply_txn);
 }
 
 /* --- reads --- */
 
-struct get_job {
-    struct bp_kv_read_job base;
-    struct chassis_view kind, key;
-    uint64_t at_revision;
-};
-
-static int run_get(struct chassis_txn *txn, void *data, struct chassis_error *err)
+static int run_get(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
 {
-    struct get_job *job = data;
+    const KV(GetRequest) *req = chassis_call_request(call);
+    struct chassis_view kind = bp_kv_kind_of(req->value);
     struct bp_kv_version v;
-    int r = bp_kv_get(txn, job->kind, job->key, job->at_revision, &v, err);
+    int r = bp_kv_get(txn, kind, bp_kv_key_of(req->key), req->at_revision, &v, err);
     if (r != 0) {
         return r;
     }
-    struct chassis_arena *arena = chassis_call_arena(job->base.call);
+    struct chassis_arena *arena = chassis_call_arena(call);
     KV(GetResponse) res = KV_INIT(GET_RESPONSE);
-    res.value = bp_kv_any(arena, job->kind, v.value); /* encoded before the transaction ends */
+    res.value = bp_kv_any(arena, kind, v.value); /* encoded before the transaction ends */
     res.meta = bp_kv_meta_of(arena, &v);
-    key_value_get_reply(job->base.call, &res);
+    key_value_get_reply(call, &res);
     return 0;
 }
 
 static void rpc_get(struct chassis_call *call, const KV(GetRequest) * req)
 {
     struct chassis_error err = {0};
-    struct chassis_view key = bp_kv_trim(chassis_view_str(req->key));
+    struct chassis_view key = bp_kv_key_of(req->key);
     struct chassis_view kind = bp_kv_kind_of(req->value);
     if (bp_kv_check_key(key, &err) != 0 || bp_kv_check_kind(kind, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
-    struct get_job *job = bp_kv_job_new(call, sizeof *job);
-    if (job == NULL) {
-        return;
-    }
-    job->base =
-        (struct bp_kv_read_job){.call = call, .kv = chassis_call_data(call), .run = run_get};
-    job->kind = kind;
-    job->key = key;
-    job->at_revision = req->at_revision;
-    bp_kv_read_job_start(&job->base, req->stale);
+    replica_read(call, req->stale, run_get);
 }
 
 static void rpc_watch(struct chassis_call *call, const KV(WatchRequest) * req)
 {
     struct chassis_error err = {0};
-    struct bp_kv *kv = chassis_call_data(call);
     struct chassis_view kind = bp_kv_kind_of(req->kind), prefix = chassis_view_str(req->key_prefix);
     int r = bp_kv_check_kind(kind, &err);
     if (r == 0) {
@@ -411,14 +281,14 @@ static void rpc_watch(struct chassis_call *call, const KV(WatchRequest) * req)
     }
     struct chassis_buf filter = {0};
     bp_kv_watch_filter(kind, prefix, req->prev_value, &filter);
-    struct bp_watch_options options = {
-        .feed = &kv->feed,
+    struct replica_watch_options options = {
+        .history = &bp_kv_history,
         .filter = chassis_buf_view(&filter),
         .start_revision = req->start_revision,
         .progress_ms = req->progress_ms,
-        .encode = bp_kv_encode_batch,
+        .batch_message = bp_kv_batch_message,
     };
-    bp_watch_call_open(call, &options);
+    replica_watch(call, &options);
     chassis_buf_fini(&filter);
 }
 
@@ -435,18 +305,30 @@ static const struct key_value_handlers handlers = {
 /* Nothing here waits: writes are handed to consensus, reads take a few microseconds; List and Query
  * may walk far and run on workers. */
 static const struct chassis_method_options options[] = {
-    {.method = "Set", .access = CHASSIS_ACCESS_PUBLIC, .never_blocks = true},
-    {.method = "Delete", .access = CHASSIS_ACCESS_PUBLIC, .never_blocks = true},
-    {.method = "Txn", .access = CHASSIS_ACCESS_PUBLIC, .never_blocks = true},
-    {.method = "Get", .access = CHASSIS_ACCESS_PUBLIC, .never_blocks = true, .idempotent = true},
-    {.method = "Watch", .access = CHASSIS_ACCESS_PUBLIC, .never_blocks = true, .idempotent = true},
-    {.method = "*", .access = CHASSIS_ACCESS_PUBLIC, .idempotent = true},
+    {.method = "Set", .access = CHASSIS_ACCESS_PUBLIC, .runs_on = CHASSIS_ON_QUEUE},
+    {.method = "Delete", .access = CHASSIS_ACCESS_PUBLIC, .runs_on = CHASSIS_ON_QUEUE},
+    {.method = "Txn",
+     .access = CHASSIS_ACCESS_PUBLIC,
+     .runs_on = CHASSIS_ON_QUEUE,
+     .state_bytes = sizeof(struct bp_kv_txn)},
+    {.method = "Get",
+     .access = CHASSIS_ACCESS_PUBLIC,
+     .runs_on = CHASSIS_ON_QUEUE,
+     .idempotent = true},
+    {.method = "Watch",
+     .access = CHASSIS_ACCESS_PUBLIC,
+     .runs_on = CHASSIS_ON_LOOP,
+     .idempotent = true},
+    {.method = "*",
+     .access = CHASSIS_ACCESS_PUBLIC,
+     .idempotent = true,
+     .state_bytes = sizeof(struct bp_kv_page)},
     {0},
 };
 
-struct chassis_service bp_kv_service(struct bp_kv *kv)
+struct chassis_service bp_kv_service(struct replica *replica)
 {
-    struct chassis_service service = key_value_service(&handlers, kv);
+    struct chassis_service service = key_value_service(&handlers, replica);
     service.options = options;
     return service;
 }

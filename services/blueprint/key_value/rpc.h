@@ -1,4 +1,4 @@
-/* The view of key_value: protobuf to plain structs and back, status codes, streams. */
+/* The RPC service of key_value. */
 #ifndef BP_KEY_VALUE_RPC_H
 #define BP_KEY_VALUE_RPC_H
 
@@ -6,6 +6,6 @@
 
 #include "controller.h"
 
-struct chassis_service bp_kv_service(struct bp_kv *kv);
+struct chassis_service bp_kv_service(struct replica *replica);
 
 #endif

@@ -29,7 +29,7 @@ static struct filter parse(const struct chassis_buf *bytes)
 }
 
 /* Where it is still kept and the batch has room; a damaged one is not left out silently. */
-static int add_prev(struct bp_kv_event *event, struct bp_feed_batch *batch,
+static int add_prev(struct bp_kv_event *event, struct replica_feed_batch *batch,
                     struct chassis_error *err)
 {
     struct bp_kv_version prev;
@@ -48,8 +48,9 @@ static int add_prev(struct bp_kv_event *event, struct bp_feed_batch *batch,
     return r;
 }
 
-static int event(struct bp_feed_group *group, struct bp_position at, struct chassis_view key,
-                 struct chassis_view value, struct bp_feed_batch *batch, struct chassis_error *err)
+static int event(struct replica_feed_group *group, struct replica_position at,
+                 struct chassis_view key, struct chassis_view value,
+                 struct replica_feed_batch *batch, struct chassis_error *err)
 {
     struct filter f = parse(&group->filter);
     uint32_t kind = (uint32_t)group->cache;
@@ -62,7 +63,7 @@ static int event(struct bp_feed_group *group, struct bp_position at, struct chas
         return r;
     }
     struct bp_kv_version v;
-    r = bp_store_unseal(BP_TABLE_REVS, key, value, &bp_kv_layout_version, &batch->arena, &v, err);
+    r = replica_store_decode(&bp_revs, key, value, &batch->arena, &v, err);
     if (r != 0 || v.kind != kind || !chassis_view_starts_with(v.key, f.prefix)) {
         return r;
     }
@@ -74,16 +75,11 @@ static int event(struct bp_feed_group *group, struct bp_position at, struct chas
         r = add_prev(e, batch, err);
     }
     if (r == 0) {
-        bp_feed_batch_add(batch, e, at.revision,
-                          64 + v.key.len + v.value.len + e->prev_value.len + f.kind.len);
+        replica_feed_batch_add(batch, e, at.revision,
+                               64 + v.key.len + v.value.len + e->prev_value.len + f.kind.len);
     }
     return r;
 }
 
-static int floor_of(struct chassis_txn *txn, uint64_t *ret_floor, struct chassis_error *err)
-{
-    return bp_store_counter(txn, BP_COUNTER_FLOOR, ret_floor, err);
-}
-
-const struct bp_feed_ops bp_kv_feed_ops = {
-    .table = BP_TABLE_REVS, .event = event, .floor = floor_of, .snapshot = NULL};
+const struct replica_history bp_kv_history = {
+    .table = &bp_revs, .floor = BP_COUNTER_FLOOR, .logger = "blueprint.key_value", .event = event};

@@ -5,7 +5,7 @@
 #ifndef BP_KEY_VALUE_WATCH_H
 #define BP_KEY_VALUE_WATCH_H
 
-#include "../feed.h"
+#include "replica/feed.h"
 #include "model.h"
 
 /* One event of a batch. */
@@ -15,8 +15,6 @@ struct bp_kv_event {
     bool has_prev;
     struct chassis_view prev_value;
 };
-
-extern const struct bp_feed_ops bp_kv_feed_ops;
 
 /* The filter of a watcher, appended. */
 void bp_kv_watch_filter(struct chassis_view kind, struct chassis_view prefix, bool prev_value,

@@ -5,14 +5,12 @@
 
 #include "../key_value/controller.h"
 #include "base/assert.h"
+#include "base/utf8.h"
+#include "base/hex.h"
 
 enum {
-    TTL_MS = 15000,
     INTERVAL_MS_MAX = 5000,
     RECONNECT_MS = 3000, /* of gRPC, once there is somebody to connect to */
-    FIRST_REPORT_MS = 120 * 1000,
-    FORGET_MS = 600 * 1000,
-    TOKEN_MS = 24 * 3600 * 1000,
     BEAT_MS = 200,
     KEY_RETRY_MS = 1000,
     SCAN_MS_MAX = 1000,
@@ -20,6 +18,42 @@ enum {
     LOOKUP_MS = 1000,
     REMOVALS_MAX = 256, /* proposed at one time; the rest at the next scan */
 };
+
+const struct chassis_config_key bp_sd_config[] = {
+    {"blueprint.registry.ttl", CHASSIS_CONFIG_DURATION, offsetof(struct bp_sd_options, ttl_ms),
+     "15s", 100, 86400000, NULL, "Silence after which a process expires.", 0},
+    {"blueprint.registry.interval", CHASSIS_CONFIG_DURATION,
+     offsetof(struct bp_sd_options, interval_ms), "0", 0, 3600000, NULL,
+     "Time between the reports that processes are asked for, at most half of "
+     "blueprint.registry.ttl; "
+     "0 = a third of it, 5s at most.",
+     0},
+    {"blueprint.registry.first-report", CHASSIS_CONFIG_DURATION,
+     offsetof(struct bp_sd_options, first_report_ms), "2m", 100, 86400000, NULL,
+     "Time to the first report, after which a process is removed.", 0},
+    {"blueprint.registry.forget", CHASSIS_CONFIG_DURATION,
+     offsetof(struct bp_sd_options, forget_ms), "10m", 100, INT64_MAX, NULL,
+     "Time an expired process is still listed.", 0},
+    {"blueprint.registry.token-life", CHASSIS_CONFIG_DURATION,
+     offsetof(struct bp_sd_options, token_ms), "24h", 1000, 31536000000, NULL,
+     "Life of a process's token; one that has lived half of it is renewed.", 0},
+    {"blueprint.registry.legacy-nonce", CHASSIS_CONFIG_STRING,
+     offsetof(struct bp_sd_options, legacy_nonce), NULL, 0, 0, NULL,
+     "Constant nonce of original clients that is accepted again and again; empty = none.", 0},
+    {0},
+};
+
+int bp_sd_check_options(const struct bp_sd_options *options, struct chassis_error *err)
+{
+    return options->interval_ms * 2 <= options->ttl_ms
+               ? 0
+               : chassis_error_set(
+                     err, CHASSIS_CONFIG,
+                     "blueprint.registry.interval is %llu ms, blueprint.registry.ttl "
+                     "%llu ms: it must be at least twice as long, or processes expire "
+                     "between two reports",
+                     (unsigned long long)options->interval_ms, (unsigned long long)options->ttl_ms);
+}
 
 /* --- limits --- */
 
@@ -31,7 +65,7 @@ static int check_text(struct chassis_view text, const char *what, size_t min, si
                                  "%s has %zu bytes, %zu to %zu are allowed", what, text.len, min,
                                  max);
     }
-    if (!bp_text_valid(text)) {
+    if (!chassis_utf8_valid(text)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s is not valid UTF-8", what);
     }
     return 0;
@@ -51,6 +85,11 @@ int bp_sd_check_register(const struct bp_sd *sd, struct bp_sd_register *reg,
         return check_text(reg->nonce, "the nonce", 1, BP_SD_NONCE_MAX, err);
     }
     return check_text(reg->nonce, "the nonce", BP_SD_NONCE_MIN, BP_SD_NONCE_MAX, err);
+}
+
+int bp_sd_check_pid(struct chassis_view pid, struct chassis_error *err)
+{
+    return check_text(pid, "the pid", 1, BP_SD_PID_MAX, err);
 }
 
 int bp_sd_check_details(const struct bp_sd_details *details, struct chassis_error *err)
@@ -137,12 +176,27 @@ int bp_sd_token_check(const struct bp_sd *sd, const char *token,
     if (strcmp(claims.key_id, sd->key_id) == 0) {
         memcpy(lookup.public_key, sd->public_key, sizeof lookup.public_key);
     } else {
-        int r = bp_read(sd->options.consensus, find_key, &lookup, err);
+        int r = replica_store_read(sd->options.consensus, find_key, &lookup, err);
         if (r != 0) {
             return r;
         }
     }
     return chassis_auth_token_verify(token, lookup.public_key, now_s(sd), ret_claims, err);
+}
+
+int bp_sd_authenticate(const struct bp_sd *sd, const char *token, struct chassis_view pid,
+                       struct chassis_auth_claims *ret_claims, struct chassis_error *err)
+{
+    struct chassis_auth_claims claims;
+    int r = bp_sd_token_check(sd, token, &claims, err);
+    if (r == 0 && !chassis_view_eq(chassis_view_str(claims.process), pid)) {
+        r = chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+                              "the token is another process's than '%.*s'", CHASSIS_VIEW_ARG(pid));
+    }
+    if (r == 0) {
+        *ret_claims = claims;
+    }
+    return r;
 }
 
 bool bp_sd_token_aging(const struct bp_sd *sd, const struct chassis_auth_claims *claims)
@@ -180,12 +234,9 @@ static void publish_key(struct chassis_timer *timer)
         .key_id = chassis_view_str(sd->key_id),
         .public_key = chassis_view(sd->public_key, sizeof sd->public_key),
     };
-    memset(&sd->key_proposal, 0, sizeof sd->key_proposal);
-    bp_codec_encode(&bp_sd_layout_node_key, BP_CODEC_VERSION, &command, &sd->key_proposal.command);
-    sd->key_proposal.executor = sd->options.loop;
-    sd->key_proposal.done = key_done;
     sd->key_proposing = true;
-    chassis_consensus_propose(sd->options.consensus, &sd->key_proposal);
+    replica_propose(sd->options.consensus, &sd->key_proposal, &bp_sd_node_key_layout, &command,
+                    sd->options.loop, key_done);
 }
 
 /* --- heartbeats --- */
@@ -216,7 +267,8 @@ static void send_beats(struct chassis_timer *timer)
         return;
     }
     memset(&sd->ask, 0, sizeof sd->ask);
-    bp_codec_encode(&bp_sd_layout_heartbeats, BP_CODEC_VERSION, &beats, &sd->ask.question);
+    record_encode(&bp_sd_heartbeats_layout, chassis_consensus_version(sd->options.consensus),
+                  &beats, &sd->ask.question);
     sd->n_outbox = 0;
     chassis_arena_fini(&sd->outbox_arena);
     chassis_arena_init(&sd->outbox_arena, NULL, 0, 0);
@@ -254,7 +306,8 @@ static void answer_last_seen(struct bp_sd *sd, const struct bp_sd_heartbeats *of
         seen[i] = (struct bp_sd_seen){pids[i].text, bp_expiry_last(&sd->expiry, pids[i].text)};
     }
     struct bp_sd_last_seen answer = {{seen, of->pids.n}};
-    bp_codec_encode(&bp_sd_layout_last_seen, BP_CODEC_VERSION, &answer, ret_answer);
+    record_encode(&bp_sd_last_seen_layout, chassis_consensus_version(sd->options.consensus),
+                  &answer, ret_answer);
 }
 
 int bp_sd_ask(struct bp_sd *sd, struct chassis_view question, struct chassis_buf *ret_answer)
@@ -262,12 +315,12 @@ int bp_sd_ask(struct bp_sd *sd, struct chassis_view question, struct chassis_buf
     if (!sd->leader) {
         return CHASSIS_NOT_LEADER;
     }
-    bool beats = bp_codec_id(question) == BP_SD_HEARTBEATS;
+    bool beats = record_id(question) == BP_SD_HEARTBEATS;
     struct bp_sd_heartbeats of;
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 64 << 20);
-    int r = bp_codec_decode(beats ? &bp_sd_layout_heartbeats : &bp_sd_layout_ask_last_seen,
-                            question, &arena, &of, NULL);
+    int r = record_decode(beats ? &bp_sd_heartbeats_layout : &bp_sd_ask_last_seen_layout, question,
+                          &arena, &of, NULL);
     const struct bp_sd_text *pids = r == 0 ? of.pids.items : NULL;
     for (size_t i = 0; r == 0 && beats && i < of.pids.n; i++) {
         touch(sd, pids[i].text);
@@ -289,7 +342,7 @@ static int step_lookup(struct chassis_txn *txn, void *data, struct chassis_error
 static void follow_lookup(struct chassis_timer *timer)
 {
     struct bp_sd *sd = chassis_container_of(timer, struct bp_sd, lookup_timer);
-    bool more = bp_read(sd->options.consensus, step_lookup, &sd->lookup, NULL) > 0;
+    bool more = replica_store_read(sd->options.consensus, step_lookup, &sd->lookup, NULL) > 0;
     chassis_post_after(sd->options.loop, timer,
                        (more ? SCAN_MORE_MS : LOOKUP_MS) * CHASSIS_NS_PER_MS);
 }
@@ -333,11 +386,9 @@ static void due(const struct bp_sd_process *process, enum bp_sd_removal kind, co
     };
     removal->sd = sd;
     chassis_buf_append_view(&removal->pid, process->pid);
-    bp_codec_encode(&bp_sd_layout_remove, BP_CODEC_VERSION, &command, &removal->proposal.command);
-    removal->proposal.executor = sd->options.loop;
-    removal->proposal.done = removal_done;
     sd->removals++;
-    chassis_consensus_propose(sd->options.consensus, &removal->proposal);
+    replica_propose(sd->options.consensus, &removal->proposal, &bp_sd_remove_layout, &command,
+                    sd->options.loop, removal_done);
 }
 
 static int scan_store(struct chassis_txn *txn, void *data, struct chassis_error *err)
@@ -370,7 +421,7 @@ static void scan(struct chassis_timer *timer)
                          chassis_f_u64("ms", (now_ns - sd->scan_at_ns) / CHASSIS_NS_PER_MS));
         bp_expiry_excuse(&sd->expiry, now_ns);
     }
-    if (bp_read(sd->options.consensus, scan_store, sd, &err) != 0) {
+    if (replica_store_read(sd->options.consensus, scan_store, sd, &err) != 0) {
         chassis_log_error(sd->log, "cannot look for silent processes", chassis_f_err(&err));
     }
     arm_scan(sd);
@@ -378,20 +429,15 @@ static void scan(struct chassis_timer *timer)
 
 /* --- life --- */
 
-#define DEFAULT(field, value)                                                                      \
-    sd->options.field = sd->options.field != 0 ? sd->options.field : (value)
-
 void bp_sd_start(struct bp_sd *sd, const struct bp_sd_options *options)
 {
     memset(sd, 0, sizeof *sd);
     sd->options = *options;
     sd->options.clock = options->clock != NULL ? options->clock : chassis_clock_posix();
-    DEFAULT(ttl_ms, TTL_MS);
     uint64_t third = sd->options.ttl_ms / 3;
-    DEFAULT(interval_ms, third < INTERVAL_MS_MAX ? third : INTERVAL_MS_MAX);
-    DEFAULT(first_report_ms, FIRST_REPORT_MS);
-    DEFAULT(forget_ms, FORGET_MS);
-    DEFAULT(token_ms, TOKEN_MS);
+    if (options->interval_ms == 0) {
+        sd->options.interval_ms = third < INTERVAL_MS_MAX ? third : INTERVAL_MS_MAX;
+    }
     sd->log = chassis_log_module("blueprint.service_discovery");
     bp_lookup_init(&sd->lookup);
     struct bp_expiry_limits limits = {
@@ -402,35 +448,15 @@ void bp_sd_start(struct bp_sd *sd, const struct bp_sd_options *options)
     bp_expiry_init(&sd->expiry, &limits);
     sd->expiry.again_ns = (2 * sd->options.interval_ms + RECONNECT_MS) * CHASSIS_NS_PER_MS;
     chassis_arena_init(&sd->outbox_arena, NULL, 0, 0);
-    pthread_mutex_init(&sd->sessions_lock, NULL);
-    chassis_list_init(&sd->sessions);
     sd->scan_timer.run = scan;
     sd->beat_timer.run = send_beats;
     sd->key_timer.run = publish_key;
     sd->lookup_timer.run = follow_lookup;
-    struct bp_source source = bp_consensus_source(options->consensus);
-    bp_feed_init(&sd->feed, &bp_sd_feed_ops, &source, options->loop, sd->log);
     chassis_auth_key_public(options->key, sd->public_key);
     /* The id of a key is its first 16 bytes: as good as the key itself at telling keys apart. */
-    for (size_t i = 0; i < 16; i++) {
-        snprintf(sd->key_id + 2 * i, 3, "%02x", sd->public_key[i]);
-    }
+    hex_encode(sd->public_key, 16, sd->key_id);
     chassis_post_after(sd->options.loop, &sd->lookup_timer, 0);
     arm_key(sd, 0);
-}
-
-void bp_sd_drain(struct bp_sd *sd)
-{
-    struct chassis_error err = {0};
-    sd->draining = true;
-    chassis_error_set(&err, CHASSIS_SHUTTING_DOWN, "the node is shutting down: watch at another");
-    bp_feed_close(&sd->feed, &err);
-    pthread_mutex_lock(&sd->sessions_lock);
-    void (*end_sessions)(struct bp_sd *) = sd->end_sessions;
-    pthread_mutex_unlock(&sd->sessions_lock);
-    if (end_sessions != NULL) {
-        end_sessions(sd);
-    }
 }
 
 void bp_sd_stop(struct bp_sd *sd)
@@ -440,12 +466,9 @@ void bp_sd_stop(struct bp_sd *sd)
     chassis_cancel(sd->options.loop, &sd->beat_timer);
     chassis_cancel(sd->options.loop, &sd->key_timer);
     chassis_cancel(sd->options.loop, &sd->lookup_timer);
-    bp_sd_drain(sd);
-    bp_feed_fini(&sd->feed);
     bp_expiry_fini(&sd->expiry);
     bp_lookup_fini(&sd->lookup);
     chassis_arena_fini(&sd->outbox_arena);
-    pthread_mutex_destroy(&sd->sessions_lock);
     free(sd->outbox);
     sd->outbox = NULL;
     sd->n_outbox = sd->cap_outbox = 0;
@@ -464,9 +487,4 @@ void bp_sd_leadership(struct bp_sd *sd, bool leader)
     if (!sd->key_published && !sd->key_proposing) {
         arm_key(sd, 0);
     }
-}
-
-void bp_sd_committed(struct bp_sd *sd)
-{
-    bp_feed_notify(&sd->feed);
 }

@@ -4,50 +4,43 @@
  * to the leader, at most once in 200 ms; the leader keeps them on its monotonic clock. Only changes
  * are commands.
  *
- * Threads: start, stop, leadership, ask, heartbeat and the feed on the loop role; checks, tokens and
- * encoding from any.
+ * Threads: checks and tokens on any; the rest on the loop.
  * Ownership: requests are caller's memory until their callback.
  */
 #ifndef BP_SERVICE_DISCOVERY_CONTROLLER_H
 #define BP_SERVICE_DISCOVERY_CONTROLLER_H
 
-#include <chassis/consensus.h>
+#include <chassis/config.h>
 #include <chassis/log.h>
 
 #include "auth/auth.h"
 #include "expiry.h"
 #include "lookup.h"
 #include "os/os.h"
-#include <pthread.h>
-
 #include "watch.h"
 
 struct bp_sd_options {
     struct chassis_consensus *consensus;
     struct chassis_executor *loop;
-    struct chassis_executor *readers;   /* where reads run; NULL = where consensus answers */
     struct chassis_clock *clock;        /* NULL = the machine's */
     const struct chassis_auth_key *key; /* signs tokens */
     const char *legacy_nonce;           /* accepted again and again; NULL = none */
-    uint64_t ttl_ms;                    /* 0 = 15 s */
-    uint64_t interval_ms;               /* asked of processes; 0 = ttl / 3, at most 5 s */
-    uint64_t first_report_ms;           /* 0 = 2 min */
-    uint64_t forget_ms;                 /* 0 = 10 min */
-    uint64_t token_ms;                  /* 0 = 24 h */
+    uint64_t ttl_ms;
+    uint64_t interval_ms; /* asked of processes; 0 = ttl / 3, at most 5 s */
+    uint64_t first_report_ms;
+    uint64_t forget_ms;
+    uint64_t token_ms;
 };
+extern const struct chassis_config_key bp_sd_config[]; /* fills the options */
 
 struct bp_sd {
     struct bp_sd_options options;
     struct chassis_logger *log;
-    struct bp_feed feed;
     struct bp_expiry expiry;
     struct bp_lookup lookup;
     char key_id[BP_SD_KEY_ID_MAX + 1];
     uint8_t public_key[CHASSIS_AUTH_PUBLIC_KEY_LEN];
-    bool leader, draining, stopping;
-    pthread_mutex_t sessions_lock; /* of the list of Synchronize streams */
-    struct chassis_list sessions;
-    void (*end_sessions)(struct bp_sd *sd); /* the view's; NULL before the first stream */
+    bool leader, stopping;
     struct chassis_timer scan_timer, beat_timer, key_timer, lookup_timer;
     unsigned removals;   /* proposals under way */
     uint64_t scan_at_ns; /* when the next scan is due */
@@ -61,12 +54,11 @@ struct bp_sd {
     bool key_published, key_proposing;
 };
 
+/* CHASSIS_CONFIG if the options contradict each other. */
+int bp_sd_check_options(const struct bp_sd_options *options, struct chassis_error *err);
 void bp_sd_start(struct bp_sd *sd, const struct bp_sd_options *options);
-/* End watches and Synchronize streams: clients go on at another node. */
-void bp_sd_drain(struct bp_sd *sd);
 void bp_sd_stop(struct bp_sd *sd);
 void bp_sd_leadership(struct bp_sd *sd, bool leader);
-void bp_sd_committed(struct bp_sd *sd);
 /* The leader's answer from memory; see chassis_state_machine_ops.ask. */
 int bp_sd_ask(struct bp_sd *sd, struct chassis_view question, struct chassis_buf *ret_answer);
 /* A process was heard of at this node. */
@@ -75,6 +67,7 @@ void bp_sd_heartbeat(struct bp_sd *sd, struct chassis_view pid);
 /* INVALID_ARGUMENT naming the limit. */
 int bp_sd_check_register(const struct bp_sd *sd, struct bp_sd_register *reg,
                          struct chassis_error *err);
+int bp_sd_check_pid(struct chassis_view pid, struct chassis_error *err);
 int bp_sd_check_details(const struct bp_sd_details *details, struct chassis_error *err);
 
 int bp_sd_token_make(const struct bp_sd *sd, struct chassis_view pid, struct chassis_view name,
@@ -84,6 +77,9 @@ int bp_sd_token_make(const struct bp_sd *sd, struct chassis_view pid, struct cha
  * CHASSIS_NOT_FOUND when the key is not known here (yet). */
 int bp_sd_token_check(const struct bp_sd *sd, const char *token,
                       struct chassis_auth_claims *ret_claims, struct chassis_error *err);
+/* The same, and the token must be that of process `pid`. */
+int bp_sd_authenticate(const struct bp_sd *sd, const char *token, struct chassis_view pid,
+                       struct chassis_auth_claims *ret_claims, struct chassis_error *err);
 /* Less than half of its life is left. */
 bool bp_sd_token_aging(const struct bp_sd *sd, const struct chassis_auth_claims *claims);
 

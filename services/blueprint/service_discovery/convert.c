@@ -1,8 +1,6 @@
 #include "convert.h"
 
-#include "../key_value/controller.h"
-
-#include "base/bytes.h"
+#include "base/utf8.h"
 
 static char *text_of(struct chassis_arena *arena, struct chassis_view text)
 {
@@ -74,7 +72,7 @@ SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp
 
 /* "a,b,c" */
 static int split_services(struct chassis_view list, struct chassis_arena *arena,
-                          struct bp_array *ret_services, struct chassis_error *err)
+                          struct record_list *ret_services, struct chassis_error *err)
 {
     struct bp_sd_text *items = chassis_arena_alloc(arena, BP_SD_SERVICES_MAX * sizeof *items);
     size_t n = 0;
@@ -92,7 +90,7 @@ static int split_services(struct chassis_view list, struct chassis_arena *arena,
         len += comma != NULL ? 1 : 0;
         list = chassis_view(list.data + len, list.len - len);
     }
-    *ret_services = (struct bp_array){items, n};
+    *ret_services = (struct record_list){items, n};
     return 0;
 }
 
@@ -144,7 +142,7 @@ int bp_sd_details_of(const SD(ClientDetails) * message, struct chassis_arena *ar
             return r;
         }
     }
-    d.metadata = (struct bp_array){metadata, message->n_metadata};
+    d.metadata = (struct record_list){metadata, message->n_metadata};
     int r = bp_sd_check_details(&d, err);
     if (r == 0) {
         *ret_details = d;
@@ -201,7 +199,7 @@ static int add_key(struct chassis_view key_id, struct chassis_view public_key, v
     key->key_id = text_of(keys->arena, key_id);
     key->public_key = (ProtobufCBinaryData){copy.len, (uint8_t *)(uintptr_t)copy.data};
     m->node_keys[m->n_node_keys++] = key;
-    return m->n_node_keys == BP_SD_KEYS_TOLD ? 1 : 0;
+    return m->n_node_keys == BP_SD_KEYS_SENT ? 1 : 0;
 }
 
 static int walk_keys(struct chassis_txn *txn, void *data, struct chassis_error *err)
@@ -214,10 +212,10 @@ static void add_keys(struct bp_sd *sd, struct chassis_arena *arena, SD(ClusterDe
 {
     struct keys keys = {arena, m};
     struct chassis_error err = {0};
-    m->node_keys = chassis_arena_alloc(arena, BP_SD_KEYS_TOLD * sizeof *m->node_keys);
-    int r = bp_read(sd->options.consensus, walk_keys, &keys, &err);
+    m->node_keys = chassis_arena_alloc(arena, BP_SD_KEYS_SENT * sizeof *m->node_keys);
+    int r = replica_store_read(sd->options.consensus, walk_keys, &keys, &err);
     if (r < 0) {
-        chassis_log_error(sd->log, "cannot tell the nodes' keys", chassis_f_err(&err));
+        chassis_log_error(sd->log, "cannot read the nodes' keys", chassis_f_err(&err));
     }
 }
 
@@ -252,9 +250,9 @@ static char *reason_of(struct chassis_arena *arena, const struct bp_sd_process *
                                       CHASSIS_VIEW_ARG(p->actor));
 }
 
-SD(ProcessEvent) *
-    bp_sd_event_message(struct chassis_arena *arena, const struct bp_sd_transition *t)
+const void *bp_sd_event_message(struct chassis_arena *arena, const void *transition)
 {
+    const struct bp_sd_transition *t = transition;
     SD(ProcessEvent) *event = chassis_arena_alloc(arena, sizeof *event);
     core__registry__service_discovery__v1__process_event__init(event);
     event->type = (SD(ProcessEvent__Type))t->type;
@@ -267,25 +265,10 @@ SD(ProcessEvent) *
     return event;
 }
 
-void bp_sd_encode_batch(const struct bp_feed_batch *batch, struct chassis_buf *out)
-{
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    for (size_t i = 0; i < batch->n; i++) {
-        const SD(ProcessEvent) *event = bp_sd_event_message(&arena, batch->events[i]);
-        size_t size = core__registry__service_discovery__v1__process_event__get_packed_size(event);
-        chassis_buf_append_varint(out, size);
-        chassis_buf_reserve(out, size);
-        core__registry__service_discovery__v1__process_event__pack(event, out->data + out->len);
-        out->len += size;
-    }
-    chassis_arena_fini(&arena);
-}
-
 struct chassis_view bp_sd_actor(struct chassis_call *call)
 {
     struct chassis_view actor = chassis_view_str(chassis_call_peer(call)->actor);
-    if (actor.len > BP_SD_ACTOR_MAX || !bp_text_valid(actor)) {
+    if (actor.len > BP_SD_ACTOR_MAX || !chassis_utf8_valid(actor)) {
         return chassis_view_str(chassis_call_peer(call)->address);
     }
     return actor;

@@ -1,11 +1,12 @@
-/* Plain structs of service_discovery to protobuf and back; shared by its view's files.
+/* Plain structs of service_discovery to protobuf and back.
  *
  * Ownership: messages point into the arena and into what the views given point to.
  */
 #ifndef BP_SERVICE_DISCOVERY_CONVERT_H
 #define BP_SERVICE_DISCOVERY_CONVERT_H
 
-#include "controller.h"
+#include "../machine.h"
+#include "replica/service.h"
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
 
 #define SD(name)      Core__Registry__ServiceDiscovery__V1__##name
@@ -20,17 +21,41 @@ int bp_sd_details_of(const SD(ClientDetails) * message, struct chassis_arena *ar
 int bp_sd_filter_of(const SD(Filter) * message, struct bp_sd_filter *ret_filter,
                     struct chassis_error *err);
 SD(ClusterDetails) * bp_sd_cluster_message(struct bp_sd *sd, struct chassis_arena *arena);
-SD(ProcessEvent) *
-    bp_sd_event_message(struct chassis_arena *arena, const struct bp_sd_transition *transition);
-/* For bp_watch_options.encode. */
-void bp_sd_encode_batch(const struct bp_feed_batch *batch, struct chassis_buf *out);
+/* A ProcessEvent of a struct bp_sd_transition. */
+const void *bp_sd_event_message(struct chassis_arena *arena, const void *transition);
 struct chassis_view bp_sd_actor(struct chassis_call *call);
 
-/* The handlers of Synchronize, in session.c. */
-void bp_sd_sync_open(struct chassis_call *call);
+static inline struct bp_sd *bp_sd_of(struct chassis_call *call)
+{
+    return &bp_of(chassis_call_data(call))->sd;
+}
+
+/* Synchronize, in synchronize.c. Its state is the report under way. */
+struct bp_sd_sync {
+    struct chassis_call *call;
+    struct bp_sd *sd;
+    const char *token;
+    struct chassis_auth_claims claims; /* of the token; `process` is empty until it is verified */
+    bool refreshed;                    /* a linearizable read was made for this report */
+    bool same;                         /* the store says what the report says */
+    struct chassis_arena arena;
+    struct bp_sd_report report;
+    struct chassis_proposal proposal;
+    struct chassis_read read;
+};
+int bp_sd_sync_prepare(struct chassis_call *call, const void *message, struct chassis_error *err);
 void bp_sd_sync_message(struct chassis_call *call, const SD(ClientDetails) * req);
-void bp_sd_sync_end(struct chassis_call *call);
+
 /* Query, in query.c. */
+struct bp_sd_query {
+    struct chassis_ask ask;
+    struct chassis_call *call;
+    struct bp_sd *sd;
+    struct bp_sd_filter filter;
+    struct chassis_view after; /* the last pid of the page before */
+    uint32_t page_size;
+    struct bp_sd_last_seen last; /* the leader's answer, if there is one */
+};
 void bp_sd_rpc_query(struct chassis_call *call, const SD(QueryRequest) * req);
 
 #endif

@@ -194,7 +194,7 @@ static int walk(struct bp_expiry *e, struct chassis_txn *txn)
             return r;
         }
         r = chassis_cursor_last(cursor, &k, &v);
-        e->tail = r == 0 ? bp_position_of(k) : (struct bp_position){0, 0};
+        e->tail = r == 0 ? replica_position_of(k) : (struct replica_position){0, 0};
         chassis_cursor_close(cursor);
         if (r != 0 && r != CHASSIS_NOT_FOUND) {
             return r;
@@ -202,74 +202,43 @@ static int walk(struct bp_expiry *e, struct chassis_txn *txn)
         e->begun = true;
         e->walked.len = 0;
     }
-    r = chassis_cursor_open(txn, BP_TABLE_PROCESSES, &cursor);
-    if (r != 0) {
-        return r;
-    }
-    struct chassis_view from = e->walked.len != 0 ? bp_key_view(&e->walked) : chassis_view("\0", 1);
-    r = chassis_cursor_seek(cursor, from, &k, &v);
-    for (unsigned n = 0; r == 0 && n < READ_MAX; n++) {
-        find_or_add(e, k, e->now_ns);
+    struct replica_scan s = replica_scan_begin(txn, &bp_processes, replica_key_view(&e->walked));
+    for (unsigned n = 0; s.more && n < READ_MAX; n++, replica_scan_next(&s)) {
+        find_or_add(e, s.key, e->now_ns);
         e->walked.len = 0;
-        bp_key_append(&e->walked, k.data, k.len);
-        r = chassis_cursor_next(cursor, &k, &v);
+        replica_key_append(&e->walked, s.key.data, s.key.len);
     }
-    e->walking = r == 0;
-    chassis_cursor_close(cursor);
-    return r == CHASSIS_NOT_FOUND ? 0 : r;
-}
-
-/* Whether transitions behind `tail` may have been dropped. */
-static int missed(const struct bp_expiry *e, struct chassis_txn *txn, bool *ret_missed)
-{
-    struct chassis_cursor *cursor;
-    struct chassis_view k, v;
-    int r = chassis_cursor_open(txn, BP_TABLE_TRANSITIONS, &cursor);
-    if (r != 0) {
-        return r;
-    }
-    r = chassis_cursor_seek(cursor, chassis_view("\0", 1), &k, &v);
-    *ret_missed = r == 0 && bp_position_of(k).revision > e->tail.revision &&
-                  chassis_txn_count(txn, BP_TABLE_TRANSITIONS) >= BP_SD_TRANSITIONS_MAX;
-    chassis_cursor_close(cursor);
-    return r == CHASSIS_NOT_FOUND ? 0 : r;
+    e->walking = s.status != CHASSIS_NOT_FOUND;
+    return replica_scan_end(&s, 0, NULL);
 }
 
 static int follow(struct bp_expiry *e, struct chassis_txn *txn, struct chassis_error *err)
 {
-    struct chassis_cursor *cursor;
-    struct chassis_view k, v;
-    struct bp_key key;
-    struct chassis_arena arena;
-    int r = chassis_cursor_open(txn, BP_TABLE_TRANSITIONS, &cursor);
-    if (r != 0) {
-        return r;
-    }
-    bp_key_position(&key, (struct bp_position){e->tail.revision, e->tail.sub + 1});
-    r = chassis_cursor_seek(cursor, bp_key_view(&key), &k, &v);
-    for (unsigned n = 0; r == 0 && n < READ_MAX; n++) {
+    struct replica_scan s =
+        replica_scan_begin_at(txn, &bp_transitions, replica_position_after(e->tail));
+    int r = 0;
+    for (unsigned n = 0; r == 0 && s.more && n < READ_MAX; n++, replica_scan_next(&s)) {
         struct bp_sd_transition t;
+        struct chassis_arena arena;
         chassis_arena_init(&arena, NULL, 0, 0);
-        r = bp_store_unseal(BP_TABLE_TRANSITIONS, k, v, &bp_sd_layout_transition, &arena, &t, err);
+        r = replica_store_decode(s.table, s.key, s.value, &arena, &t, err);
         if (r == 0) {
             find_or_add(e, t.process.pid, e->now_ns)->came = true;
-            e->tail = bp_position_of(k);
+            e->tail = replica_position_of(s.key);
         }
         chassis_arena_fini(&arena);
-        r = r == 0 ? chassis_cursor_next(cursor, &k, &v) : r;
     }
-    chassis_cursor_close(cursor);
-    return r == CHASSIS_NOT_FOUND ? 0 : r;
+    return replica_scan_end(&s, r, err);
 }
 
 static int discover(struct bp_expiry *e, struct chassis_txn *txn, struct chassis_error *err)
 {
-    bool lost = false;
-    int r = e->walking ? 0 : missed(e, txn, &lost);
+    uint64_t floor = 0;
+    int r = e->walking ? 0 : replica_history_floor(&bp_schema, &bp_sd_history, txn, &floor, err);
     if (r != 0) {
         return r;
     }
-    if (lost) {
+    if (floor > e->tail.revision) { /* transitions may have been dropped */
         e->walking = true;
         e->begun = false;
     }

@@ -31,13 +31,13 @@ struct bp_expiry {
     size_t n_buckets, n;
     struct bp_seen **heap; /* by time, n of them */
     size_t cap_heap;
-    uint64_t now_ns;         /* of the last scan */
-    uint64_t deaf_ns;        /* until then nobody could be heard */
-    bool walking;            /* the store is being read */
-    bool begun;              /* `tail` counts */
-    struct bp_key walked;    /* the last pid that was read */
-    struct bp_position tail; /* of the last transition that was read */
-    uint64_t looked;         /* entries looked at, for tests */
+    uint64_t now_ns;              /* of the last scan */
+    uint64_t deaf_ns;             /* until then nobody could be heard */
+    bool walking;                 /* the store is being read */
+    bool begun;                   /* `tail` counts */
+    struct replica_key walked;    /* the last pid that was read */
+    struct replica_position tail; /* of the last transition that was read */
+    uint64_t looked;              /* entries looked at, for tests */
 };
 
 void bp_expiry_init(struct bp_expiry *expiry, const struct bp_expiry_limits *limits);

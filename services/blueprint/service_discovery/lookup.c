@@ -102,21 +102,21 @@ static void forget(struct bp_lookup *l, struct process *p)
     drop(&l->processes, &p->node);
 }
 
-static struct chassis_view term_key(struct bp_key *key, enum bp_sd_filter_type type,
+static struct chassis_view term_key(struct replica_key *key, enum bp_sd_filter_type type,
                                     struct chassis_view text)
 {
     uint8_t first = (uint8_t)type;
     size_t most = sizeof key->data - 1; /* longer ones that begin the same share a term */
     key->len = 0;
-    bp_key_append(key, &first, 1);
-    bp_key_append(key, text.data, text.len < most ? text.len : most);
-    return bp_key_view(key);
+    replica_key_append(key, &first, 1);
+    replica_key_append(key, text.data, text.len < most ? text.len : most);
+    return replica_key_view(key);
 }
 
 static void join(struct bp_lookup *l, struct process *p, enum bp_sd_filter_type type,
                  struct chassis_view text)
 {
-    struct bp_key room;
+    struct replica_key room;
     struct chassis_view key = term_key(&room, type, text);
     struct term *term = (struct term *)get(&l->terms, key);
     if (term == NULL) {
@@ -160,29 +160,24 @@ static void clear(struct bp_lookup *l)
 
 /* --- following the store ----------------------------------------------------------------------- */
 
-static bool before(struct bp_position a, struct bp_position b)
-{
-    return a.revision != b.revision ? a.revision < b.revision : a.sub < b.sub;
-}
-
 /* The transitions behind the tail. */
 static int follow(struct bp_lookup *l, struct chassis_cursor *cursor, struct chassis_error *err)
 {
-    struct bp_key key;
+    struct replica_key key;
     struct chassis_view k, v;
-    bp_key_position(&key, (struct bp_position){l->tail.revision, l->tail.sub + 1});
-    int r = chassis_cursor_seek(cursor, bp_key_view(&key), &k, &v);
+    replica_key_position(&key, (struct replica_position){l->tail.revision, l->tail.sub + 1});
+    int r = chassis_cursor_seek(cursor, replica_key_view(&key), &k, &v);
     while (r == 0) {
         struct bp_sd_transition t;
         struct chassis_arena arena;
         chassis_arena_init(&arena, NULL, 0, 0);
-        r = bp_store_unseal(BP_TABLE_TRANSITIONS, k, v, &bp_sd_layout_transition, &arena, &t, err);
+        r = replica_store_decode(&bp_transitions, k, v, &arena, &t, err);
         if (r == 0) {
             remember(&t.process, l);
             if (t.type == BP_SD_EVENT_LEFT) {
                 forget(l, (struct process *)get(&l->processes, t.process.pid));
             }
-            l->tail = bp_position_of(k);
+            l->tail = replica_position_of(k);
         }
         chassis_arena_fini(&arena);
         r = r == 0 ? chassis_cursor_next(cursor, &k, &v) : r;
@@ -191,16 +186,16 @@ static int follow(struct bp_lookup *l, struct chassis_cursor *cursor, struct cha
 }
 
 /* The places of the oldest and the newest transition; zero = none. */
-static int ends(struct chassis_cursor *cursor, struct bp_position *ret_oldest,
-                struct bp_position *ret_newest)
+static int ends(struct chassis_cursor *cursor, struct replica_position *ret_oldest,
+                struct replica_position *ret_newest)
 {
     struct chassis_view k, v;
-    *ret_oldest = *ret_newest = (struct bp_position){0, 0};
+    *ret_oldest = *ret_newest = (struct replica_position){0, 0};
     int r = chassis_cursor_last(cursor, &k, &v);
     if (r == 0) {
-        *ret_newest = bp_position_of(k);
+        *ret_newest = replica_position_of(k);
         r = chassis_cursor_seek(cursor, chassis_view("\0", 1), &k, &v);
-        *ret_oldest = r == 0 ? bp_position_of(k) : *ret_newest;
+        *ret_oldest = r == 0 ? replica_position_of(k) : *ret_newest;
     }
     return r == CHASSIS_NOT_FOUND ? 0 : r;
 }
@@ -210,12 +205,12 @@ static int ends(struct chassis_cursor *cursor, struct bp_position *ret_oldest,
 static bool catch_up(struct bp_lookup *l, struct chassis_txn *txn)
 {
     struct chassis_cursor *cursor;
-    struct bp_position oldest, newest;
+    struct replica_position oldest, newest;
     if (!l->complete || chassis_cursor_open(txn, BP_TABLE_TRANSITIONS, &cursor) != 0) {
         return false;
     }
-    bool same = ends(cursor, &oldest, &newest) == 0 && !before(newest, l->tail);
-    if (same && before(l->tail, oldest) &&
+    bool same = ends(cursor, &oldest, &newest) == 0 && !replica_position_before(newest, l->tail);
+    if (same && replica_position_before(l->tail, oldest) &&
         chassis_txn_count(txn, BP_TABLE_TRANSITIONS) >= BP_SD_TRANSITIONS_MAX) {
         l->begun = l->complete = same = false;
     }
@@ -235,7 +230,7 @@ static int each_of_piece(const struct bp_sd_process *process, void *data)
     struct bp_lookup *l = piece->lookup;
     remember(process, l);
     l->walked.len = 0;
-    bp_key_append(&l->walked, process->pid.data, process->pid.len);
+    replica_key_append(&l->walked, process->pid.data, process->pid.len);
     return ++piece->n == STEP ? 1 : 0;
 }
 
@@ -246,7 +241,7 @@ static int walk(struct bp_lookup *l, struct chassis_txn *txn)
     struct chassis_arena arena;
     if (!l->begun) {
         struct chassis_cursor *cursor;
-        struct bp_position oldest;
+        struct replica_position oldest;
         int r = chassis_cursor_open(txn, BP_TABLE_TRANSITIONS, &cursor);
         if (r != 0) {
             return r;
@@ -261,7 +256,7 @@ static int walk(struct bp_lookup *l, struct chassis_txn *txn)
         l->begun = true;
     }
     chassis_arena_init(&arena, NULL, 0, 0);
-    int r = bp_sd_each(txn, bp_key_view(&l->walked), &arena, each_of_piece, &piece, NULL);
+    int r = bp_sd_each(txn, replica_key_view(&l->walked), &arena, each_of_piece, &piece, NULL);
     chassis_arena_fini(&arena);
     l->complete = r == 0;
     return r;
@@ -284,14 +279,14 @@ static int by_bytes(const void *a, const void *b)
 }
 
 /* The pids that fit and lie behind `after`, in order. */
-static struct bp_array pids_of(const struct bp_lookup *l, const struct bp_sd_filter *filter,
-                               struct chassis_view after, struct chassis_arena *arena)
+static struct record_list pids_of(const struct bp_lookup *l, const struct bp_sd_filter *filter,
+                                  struct chassis_view after, struct chassis_arena *arena)
 {
-    struct bp_key key;
+    struct replica_key key;
     const struct term *term =
         (const struct term *)get(&l->terms, term_key(&key, filter->type, filter->text));
     if (term == NULL) {
-        return (struct bp_array){NULL, 0};
+        return (struct record_list){NULL, 0};
     }
     struct bp_sd_text *pids = chassis_arena_alloc(arena, term->n * sizeof *pids);
     size_t n = 0;
@@ -308,7 +303,7 @@ static struct bp_array pids_of(const struct bp_lookup *l, const struct bp_sd_fil
             pids[kept++] = pids[i];
         }
     }
-    return (struct bp_array){pids, kept};
+    return (struct record_list){pids, kept};
 }
 
 struct scan {
@@ -329,11 +324,11 @@ int bp_lookup_each(struct bp_lookup *l, struct chassis_txn *txn, const struct bp
                    struct chassis_error *err)
 {
     struct scan scan = {filter, each, data};
-    struct bp_array list = {NULL, 0};
+    struct record_list list = {NULL, 0};
     struct bp_sd_text id = {filter->text};
     bool found = filter->type == BP_SD_FILTER_ID;
     if (found) {
-        list = (struct bp_array){&id, 1};
+        list = (struct record_list){&id, 1};
     } else if (filter->type != BP_SD_FILTER_ALL) {
         pthread_mutex_lock(&l->lock);
         found = catch_up(l, txn);

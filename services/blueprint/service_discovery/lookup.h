@@ -22,9 +22,9 @@ struct bp_lookup {
     pthread_mutex_t lock; /* of all below */
     struct bp_lookup_table processes, terms;
     bool begun, complete;
-    struct bp_key walked;    /* the last pid that was read, until it is complete */
-    struct bp_position tail; /* of the last transition it contains */
-    uint64_t read;           /* processes and transitions read, for tests */
+    struct replica_key walked;    /* the last pid that was read, until it is complete */
+    struct replica_position tail; /* of the last transition it contains */
+    uint64_t read;                /* processes and transitions read, for tests */
 };
 
 void bp_lookup_init(struct bp_lookup *lookup);

@@ -10,15 +10,11 @@
 #ifndef BP_SERVICE_DISCOVERY_MODEL_H
 #define BP_SERVICE_DISCOVERY_MODEL_H
 
-#include "codec.h"
+#include "records.h"
 
-/* Apply one encoded command. The result is an encoded bp_sd_register_result or bp_sd_change_result,
- * or the text of a refusal: CHASSIS_NOT_FOUND (no such process), CHASSIS_FAILED_PRECONDITION
- * (another incarnation), CHASSIS_ALREADY_EXISTS (a nonce used too late, a key id taken),
- * CHASSIS_RESOURCE_EXHAUSTED. */
-int bp_sd_apply(struct bp_change *change, struct chassis_view command);
-/* Whether a process leaves by it. */
-bool bp_sd_frees(struct chassis_view command);
+/* They refuse with CHASSIS_NOT_FOUND (no such process), CHASSIS_FAILED_PRECONDITION (another
+ * incarnation), CHASSIS_ALREADY_EXISTS (a late nonce, a key id taken) or CHASSIS_RESOURCE_EXHAUSTED. */
+extern const struct replica_command bp_sd_commands[];
 
 /* CHASSIS_NOT_FOUND, CHASSIS_CORRUPT. Lists live in the arena. */
 int bp_sd_get(struct chassis_txn *txn, struct chassis_view pid, struct chassis_arena *arena,

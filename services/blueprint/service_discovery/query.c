@@ -1,6 +1,4 @@
 /* Query: processes from this node's store, and when they last reported from the leader's memory. */
-#include "../deadline.h"
-#include "../key_value/controller.h"
 #include "convert.h"
 
 enum {
@@ -11,24 +9,14 @@ enum {
     LAST_SEEN_TIMEOUT_MS = 500, /* the answer goes out without, rather than late */
 };
 
-struct query {
-    struct chassis_read read;
-    struct chassis_ask ask;
-    struct chassis_call *call;
-    struct bp_sd *sd;
-    struct bp_sd_filter filter;
-    struct chassis_view after; /* the last pid of the page before */
-    uint32_t page_size;
-};
-
 enum { STOP_PAGE = 1 };
 
 /* While it runs; the processes point into the store. */
 struct run {
-    struct query *query;
+    struct bp_sd_query *query;
     const struct bp_sd_seen *seen; /* in order of pids, as they come here */
     size_t n_seen;
-    struct chassis_arena arena;
+    struct chassis_arena *arena;
     SD(QueryResponse) res;
     size_t cap, bytes, fields;
     bool more;
@@ -48,9 +36,9 @@ static int each_process(const struct bp_sd_process *process, void *data)
 {
     struct run *run = data;
     SD(QueryResponse) *res = &run->res;
-    SD(QueryResponse__DataEntry) *e = chassis_arena_alloc(&run->arena, sizeof *e);
+    SD(QueryResponse__DataEntry) *e = chassis_arena_alloc(run->arena, sizeof *e);
     core__registry__service_discovery__v1__query_response__data_entry__init(e);
-    e->value = bp_sd_process_message(&run->arena, process, last_of(run, process->pid));
+    e->value = bp_sd_process_message(run->arena, process, last_of(run, process->pid));
     e->key = e->value->pid;
     size_t bytes = protobuf_c_message_get_packed_size(&e->base) + 8;
     size_t fields = PROCESS_FIELDS + 4 * e->value->n_metadata + e->value->n_rpc_services;
@@ -63,7 +51,7 @@ static int each_process(const struct bp_sd_process *process, void *data)
     }
     if (res->n_data == run->cap) {
         size_t cap = run->cap != 0 ? run->cap * 2 : 32;
-        void *grown = chassis_arena_alloc(&run->arena, cap * sizeof *res->data);
+        void *grown = chassis_arena_alloc(run->arena, cap * sizeof *res->data);
         if (run->cap != 0) {
             memcpy(grown, res->data, run->cap * sizeof *res->data);
         }
@@ -76,56 +64,43 @@ static int each_process(const struct bp_sd_process *process, void *data)
     return 0;
 }
 
-static int collect(struct chassis_txn *txn, void *data, struct chassis_error *err)
+static int reply(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
 {
-    struct run *run = data;
-    struct query *q = run->query;
-    int r = bp_lookup_each(&q->sd->lookup, txn, &q->filter, q->after, &run->arena, each_process,
-                           run, err);
+    struct bp_sd_query *q = chassis_call_state(call);
+    struct run run = {q, q->last.seen.items, q->last.seen.n, chassis_call_answer_arena(call),
+                      .res = SD_INIT(QUERY_RESPONSE)};
+    int r = bp_lookup_each(&q->sd->lookup, txn, &q->filter, q->after, run.arena, each_process, &run,
+                           err);
     if (r == STOP_PAGE && q->page_size == 0) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
                                  "the answer passes %d bytes: ask with page_size, or by id, group, "
                                  "name or RPC service",
                                  ANSWER_BYTES_MAX);
     }
-    return r == STOP_PAGE ? 0 : r;
-}
-
-static void reply(struct query *q, const struct bp_sd_last_seen *seen)
-{
-    struct run run = {.query = q};
-    struct chassis_error err = {0};
-    if (seen != NULL) {
-        run.seen = seen->seen.items;
-        run.n_seen = seen->seen.n;
+    if (r < 0) {
+        return r;
     }
-    chassis_arena_init(&run.arena, NULL, 0, 0);
-    core__registry__service_discovery__v1__query_response__init(&run.res);
-    if (bp_read(q->sd->options.consensus, collect, &run, &err) != 0) {
-        chassis_call_fail_error(q->call, &err);
-    } else {
-        if (run.more) {
-            run.res.next_page_token = run.res.data[run.res.n_data - 1]->key;
-        }
-        service_discovery_query_reply(q->call, &run.res);
+    if (run.more) {
+        run.res.next_page_token = run.res.data[run.res.n_data - 1]->key;
     }
-    chassis_arena_fini(&run.arena);
+    service_discovery_query_reply(call, &run.res);
+    return 0;
 }
 
 static void answered(struct chassis_ask *ask)
 {
-    struct query *q = chassis_container_of(ask, struct query, ask);
+    struct bp_sd_query *q = chassis_container_of(ask, struct bp_sd_query, ask);
     struct chassis_buf answer = chassis_buf_move(&ask->answer);
-    struct bp_sd_last_seen seen;
-    bool known =
-        ask->status == 0 && bp_codec_decode(&bp_sd_layout_last_seen, chassis_buf_view(&answer),
-                                            chassis_call_arena(q->call), &seen, NULL) == 0;
-    reply(q, known ? &seen : NULL);
+    if (ask->status == 0) {
+        (void)record_decode(&bp_sd_last_seen_layout, chassis_buf_view(&answer),
+                            chassis_call_answer_arena(q->call), &q->last, NULL);
+    }
+    replica_read(q->call, true, reply);
     chassis_buf_fini(&answer);
 }
 
 struct pids {
-    struct query *query;
+    struct bp_sd_query *query;
     struct bp_sd_text *items;
     size_t n, cap;
     struct chassis_arena *arena;
@@ -148,56 +123,39 @@ static int each_pid(const struct bp_sd_process *process, void *data)
     return pids->n == (most != 0 && most < PIDS_MAX ? most : PIDS_MAX) ? STOP_PAGE : 0;
 }
 
-static int collect_pids(struct chassis_txn *txn, void *data, struct chassis_error *err)
+static int ask_leader(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
 {
-    struct pids *pids = data;
-    struct query *q = pids->query;
-    int r =
-        bp_lookup_each(&q->sd->lookup, txn, &q->filter, q->after, pids->arena, each_pid, pids, err);
-    return r < 0 ? r : 0;
-}
-
-static void read_done(struct chassis_read *read)
-{
-    struct query *q = chassis_container_of(read, struct query, read);
-    struct chassis_error err = {0};
-    if (read->status != 0) {
-        chassis_error_code(&read->error, read->status, "linearizable read");
-        chassis_call_fail_error(q->call, &read->error);
-        return;
-    }
+    struct replica *replica = chassis_call_data(call);
+    struct bp_sd_query *q = chassis_call_state(call);
     struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
     struct pids pids = {.query = q, .arena = &arena};
-    if (bp_read(q->sd->options.consensus, collect_pids, &pids, &err) != 0) {
-        chassis_call_fail_error(q->call, &err);
-    } else if (pids.n == 0) {
-        reply(q, NULL);
-    } else {
-        struct bp_sd_heartbeats question = {{pids.items, pids.n}};
-        bp_codec_encode(&bp_sd_layout_ask_last_seen, BP_CODEC_VERSION, &question, &q->ask.question);
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int r = bp_lookup_each(&q->sd->lookup, txn, &q->filter, q->after, &arena, each_pid, &pids, err);
+    if (r >= 0 && pids.n == 0) {
+        r = reply(call, txn, err);
+    } else if (r >= 0) {
+        struct bp_sd_ask_last_seen question = {{pids.items, pids.n}};
+        record_encode(&bp_sd_ask_last_seen_layout, chassis_consensus_version(replica->consensus),
+                      &question, &q->ask.question);
         q->ask.timeout_ns = LAST_SEEN_TIMEOUT_MS * CHASSIS_NS_PER_MS;
-        q->ask.executor = q->sd->options.readers;
+        q->ask.executor = chassis_workers(replica->chassis);
         q->ask.done = answered;
-        chassis_consensus_ask_leader(q->sd->options.consensus, &q->ask);
+        chassis_consensus_ask_leader(replica->consensus, &q->ask);
     }
     chassis_arena_fini(&arena);
+    return r < 0 ? r : 0;
 }
 
 void bp_sd_rpc_query(struct chassis_call *call, const SD(QueryRequest) * req)
 {
     struct chassis_error err = {0};
-    struct query *q = chassis_arena_zalloc(chassis_call_arena(call), sizeof *q);
-    if (q == NULL) {
-        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
-        return;
-    }
+    struct bp_sd_query *q = chassis_call_state(call);
     if (bp_sd_filter_of(req->filter, &q->filter, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
     q->call = call;
-    q->sd = chassis_call_data(call);
+    q->sd = bp_sd_of(call);
     q->after = chassis_view_str(req->page_token);
     q->page_size = req->page_size;
     if (q->after.len > BP_SD_PID_MAX) {
@@ -205,12 +163,5 @@ void bp_sd_rpc_query(struct chassis_call *call, const SD(QueryRequest) * req)
                           "the page token is none: give back next_page_token as it came");
         return;
     }
-    if (req->stale) {
-        reply(q, NULL);
-        return;
-    }
-    q->read.timeout_ns = bp_timeout_ns(call);
-    q->read.executor = q->sd->options.readers;
-    q->read.done = read_done;
-    chassis_consensus_read(q->sd->options.consensus, &q->read);
+    replica_read(call, req->stale, req->stale ? reply : ask_leader);
 }

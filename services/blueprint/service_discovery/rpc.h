@@ -1,4 +1,4 @@
-/* The view of service_discovery: protobuf to plain structs and back, status codes, streams. */
+/* The RPC service of service_discovery. */
 #ifndef BP_SERVICE_DISCOVERY_RPC_H
 #define BP_SERVICE_DISCOVERY_RPC_H
 
@@ -6,6 +6,6 @@
 
 #include "controller.h"
 
-struct chassis_service bp_sd_service(struct bp_sd *sd);
+struct chassis_service bp_sd_service(struct replica *replica);
 
 #endif

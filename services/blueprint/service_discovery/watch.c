@@ -2,7 +2,7 @@
 #include "watch.h"
 
 #include "base/bytes.h"
-#include "controller.h"
+#include "../machine.h"
 
 void bp_sd_watch_filter(const struct bp_sd_filter *filter, struct chassis_buf *out)
 {
@@ -16,20 +16,21 @@ static struct bp_sd_filter parse(const struct chassis_buf *bytes)
                                  chassis_view(bytes->data + 1, bytes->len - 1)};
 }
 
-static void add(struct bp_feed_batch *batch, const struct bp_sd_transition *t, uint64_t revision)
+static void add(struct replica_feed_batch *batch, const struct bp_sd_transition *t,
+                uint64_t revision)
 {
     struct bp_sd_transition *copy = chassis_arena_alloc(&batch->arena, sizeof *copy);
     *copy = *t;
-    bp_feed_batch_add(batch, copy, revision, 512);
+    replica_feed_batch_add(batch, copy, revision, 512);
 }
 
-static int event(struct bp_feed_group *group, struct bp_position at, struct chassis_view key,
-                 struct chassis_view value, struct bp_feed_batch *batch, struct chassis_error *err)
+static int event(struct replica_feed_group *group, struct replica_position at,
+                 struct chassis_view key, struct chassis_view value,
+                 struct replica_feed_batch *batch, struct chassis_error *err)
 {
     struct bp_sd_filter filter = parse(&group->filter);
     struct bp_sd_transition t;
-    int r = bp_store_unseal(BP_TABLE_TRANSITIONS, key, value, &bp_sd_layout_transition,
-                            &batch->arena, &t, err);
+    int r = replica_store_decode(&bp_transitions, key, value, &batch->arena, &t, err);
     if (r == 0 && bp_sd_matches(&filter, &t.process)) {
         t.revision = at.revision;
         add(batch, &t, at.revision);
@@ -37,28 +38,8 @@ static int event(struct bp_feed_group *group, struct bp_position at, struct chas
     return r;
 }
 
-/* Transitions older than the oldest one kept may be gone. */
-static int floor_of(struct chassis_txn *txn, uint64_t *ret_floor, struct chassis_error *err)
-{
-    *ret_floor = 0;
-    if (chassis_txn_count(txn, BP_TABLE_TRANSITIONS) < BP_SD_TRANSITIONS_MAX) {
-        return 0;
-    }
-    struct chassis_cursor *cursor;
-    struct chassis_view k, v;
-    int r = chassis_cursor_open(txn, BP_TABLE_TRANSITIONS, &cursor);
-    if (r == 0) {
-        r = chassis_cursor_seek(cursor, chassis_view("\0", 1), &k, &v);
-        *ret_floor = r == 0 ? bp_position_of(k).revision : 0;
-        chassis_cursor_close(cursor);
-    }
-    return r == 0 || r == CHASSIS_NOT_FOUND
-               ? 0
-               : chassis_error_code(err, r, "read table 'transitions'");
-}
-
 struct snapshot {
-    struct bp_feed_batch *batch;
+    struct replica_feed_batch *batch;
     struct bp_sd_filter filter;
 };
 
@@ -71,15 +52,15 @@ static int each_process(const struct bp_sd_process *process, void *data)
     return 0;
 }
 
-static int snapshot(struct bp_feed *feed, struct bp_feed_group *group, struct bp_feed_batch *batch,
-                    struct chassis_error *err)
+static int snapshot(struct replica_feed *feed, struct replica_feed_group *group,
+                    struct replica_feed_batch *batch, struct chassis_error *err)
 {
     struct snapshot s = {batch, parse(&group->filter)};
     struct bp_sd_transition mark = {.type = BP_SD_EVENT_RESYNC, .revision = batch->revision};
-    if (batch->kind == BP_FEED_RESYNC) {
+    if (batch->kind == REPLICA_FEED_RESYNC) {
         add(batch, &mark, batch->revision);
     }
-    struct bp_sd *sd = chassis_container_of(feed, struct bp_sd, feed);
+    struct bp_sd *sd = &bp_of(feed->replica)->sd;
     int r = bp_lookup_each(&sd->lookup, batch->txn, &s.filter, chassis_view("", 0), &batch->arena,
                            each_process, &s, err);
     mark.type = BP_SD_EVENT_SYNCED;
@@ -87,5 +68,8 @@ static int snapshot(struct bp_feed *feed, struct bp_feed_group *group, struct bp
     return r;
 }
 
-const struct bp_feed_ops bp_sd_feed_ops = {
-    .table = BP_TABLE_TRANSITIONS, .event = event, .floor = floor_of, .snapshot = snapshot};
+const struct replica_history bp_sd_history = {.table = &bp_transitions,
+                                              .keep = BP_SD_TRANSITIONS_MAX,
+                                              .logger = "blueprint.service_discovery",
+                                              .event = event,
+                                              .snapshot = snapshot};

@@ -21,7 +21,7 @@ PROTOS = ["core/registry/key_value/v1/key_value.proto", "draft/cluster/v1/cluste
           "core/consensus/raft/v1/raft.proto", "examples/echo/v1/echo.proto",
           "core/message_broker/actors/v1/actors.proto", "draft/events/v1/events.proto",
           "draft/routing/v1/policy.proto", "core/control_plane/networking/v1/networking.proto",
-          "draft/routing/v1/routing.proto"]
+          "draft/routing/v1/routing.proto", "examples/counter/v1/counter.proto"]
 
 
 def generate():
@@ -36,7 +36,7 @@ def generate():
 
 
 (kv_pb, cluster_pb, sd_pb, raft_pb, echo_pb, actors_pb, events_pb, policy_pb, net_pb,
- routing_pb) = generate()
+ routing_pb, counter_pb) = generate()
 import grpc  # noqa: E402
 
 # --- checks -------------------------------------------------------------------------------------
@@ -235,6 +235,19 @@ class Client:
     def processes(self, **filter_):
         request = sd_pb.QueryRequest(filter=sd_pb.Filter(**filter_))
         return self.unary(f"{self.SD}/Query", request, sd_pb.QueryResponse).data
+
+
+def stored(catalyst, stream):
+    """All events of a stream, page by page."""
+    found, at = [], 1
+    while True:
+        answer = catalyst.unary("draft.events.v1.EventService/Read", events_pb.ReadRequest(
+            stream=stream, start=events_pb.Start(sequence=at), limit=1000),
+            events_pb.ReadResponse, 30)
+        found += answer.deliveries
+        if not answer.deliveries:
+            return found
+        at = answer.next_sequence
 
 
 def plain(text):

@@ -3,19 +3,19 @@
  * (a newer version excepted, which is refused before). */
 #include "blueprint/key_value/model.h"
 #include "blueprint/service_discovery/model.h"
-#include "tests/unit/blueprint/array_store.h"
+#include "unit/replica/array_store.h"
 
 #include <stdlib.h>
 
-static const struct bp_layout *const layouts[] = {
-    &bp_layout_counter,          &bp_layout_text,          &bp_kv_layout_write,
-    &bp_kv_layout_txn,           &bp_kv_layout_compact,    &bp_kv_layout_result,
-    &bp_kv_layout_txn_result,    &bp_kv_layout_version,    &bp_kv_layout_index,
-    &bp_sd_layout_register,      &bp_sd_layout_report,     &bp_sd_layout_remove,
-    &bp_sd_layout_node_key,      &bp_sd_layout_set_health, &bp_sd_layout_register_result,
-    &bp_sd_layout_change_result, &bp_sd_layout_process,    &bp_sd_layout_transition,
-    &bp_sd_layout_nonce,         &bp_sd_layout_key,        &bp_sd_layout_heartbeats,
-    &bp_sd_layout_ask_last_seen, &bp_sd_layout_last_seen,
+static const struct record_layout *const layouts[] = {
+    &replica_counter_layout,     &replica_text_layout,     &bp_kv_write_layout,
+    &bp_kv_txn_layout,           &bp_kv_compact_layout,    &bp_kv_result_layout,
+    &bp_kv_txn_result_layout,    &bp_kv_version_layout,    &bp_kv_index_layout,
+    &bp_sd_register_layout,      &bp_sd_report_layout,     &bp_sd_remove_layout,
+    &bp_sd_node_key_layout,      &bp_sd_set_health_layout, &bp_sd_register_result_layout,
+    &bp_sd_change_result_layout, &bp_sd_process_layout,    &bp_sd_transition_layout,
+    &bp_sd_nonce_layout,         &bp_sd_key_layout,        &bp_sd_heartbeats_layout,
+    &bp_sd_ask_last_seen_layout, &bp_sd_last_seen_layout,
 };
 
 union any_message {
@@ -27,7 +27,7 @@ union any_message {
     uint8_t room[1024];
 };
 
-static void round_trip(const struct bp_layout *layout, struct chassis_view input)
+static void round_trip(const struct record_layout *layout, struct chassis_view input)
 {
     union any_message message;
     struct chassis_arena arena;
@@ -36,12 +36,12 @@ static void round_trip(const struct bp_layout *layout, struct chassis_view input
     if (layout->size > sizeof message) {
         abort();
     }
-    if (bp_codec_decode(layout, input, &arena, &message, NULL) == 0) {
-        bp_codec_encode(layout, BP_CODEC_VERSION, &message, &once);
-        if (bp_codec_decode(layout, chassis_buf_view(&once), &arena, &message, NULL) != 0) {
+    if (record_decode(layout, input, &arena, &message, NULL) == 0) {
+        record_encode(layout, 1, &message, &once);
+        if (record_decode(layout, chassis_buf_view(&once), &arena, &message, NULL) != 0) {
             abort();
         }
-        bp_codec_encode(layout, BP_CODEC_VERSION, &message, &twice);
+        record_encode(layout, 1, &message, &twice);
         if (!chassis_view_eq(chassis_buf_view(&once), chassis_buf_view(&twice))) {
             abort();
         }
@@ -53,23 +53,17 @@ static void round_trip(const struct bp_layout *layout, struct chassis_view input
 
 static void apply(struct chassis_view input)
 {
-    struct chassis_store *store = array_store_new(bp_tables, BP_TABLES);
+    struct chassis_store *store = array_store_of(&bp_schema);
     struct chassis_txn *txn;
     struct chassis_buf result = {0};
     if (chassis_store_begin(store, true, &txn, NULL) != 0) {
         abort();
     }
     for (int i = 0; i < 2; i++) { /* twice: the second meets what the first left */
-        struct bp_change change;
+        struct chassis_entry entry = {.time_ns = 1000 + i, .command = input, .version = 1};
         chassis_buf_clear(&result);
-        bp_change_begin(&change, txn, 1000 + i, &result);
-        uint8_t id = bp_codec_id(input);
-        int r = id >= BP_SD_REGISTER && id < BP_COMMANDS_END ? bp_sd_apply(&change, input)
-                                                             : bp_kv_apply(&change, input);
-        if (r != 0 && change.changed) {
-            abort();
-        }
-        bp_change_end(&change);
+        replica_apply(&bp_schema, txn, &entry,
+                      &result); /* asserts that a refusal changes nothing */
     }
     chassis_txn_commit(txn, NULL);
     chassis_buf_fini(&result);

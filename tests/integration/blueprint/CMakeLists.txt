@@ -1,4 +1,5 @@
-if(TARGET blueprint_views)
-    chassis_test(NAME blueprint_link KIND integration SOURCES link_test.c DEPS loop
-        LIBS blueprint_views)
+if(TARGET blueprint_rpc)
+    chassis_test(NAME blueprint_link KIND integration SOURCES link_test.c
+        ../../unit/blueprint/kv_fixture.c ../../unit/replica/array_store.c DEPS loop
+        LIBS blueprint_rpc)
 endif()

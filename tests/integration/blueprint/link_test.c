@@ -1,13 +1,15 @@
 /* Blueprint's link to a broker: where it goes on in a stream, and what it makes of the broker's
  * answers. The broker is a server in this process with a stream of short texts. */
-#include "blueprint/events/link.h"
+#include "replica/catalyst.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
 
 #include "loop/loop.h"
 #include "rpc/server.h"
-#include "test.h"
+#include "blueprint/events.h"
+#include "draft/events/v1/events.chassis.h"
+#include "unit/blueprint/kv_fixture.h"
 
 #define SOURCE "/blueprint/0123"
 enum { EVENTS_MAX = 8192 };
@@ -28,7 +30,7 @@ static struct {
 static struct chassis_server *server;
 static struct chassis_client *client;
 static struct chassis_loop *loop;
-static struct bp_link bp;
+static struct replica_catalyst bp;
 
 static void on_get(struct chassis_call *call, const Draft__Events__V1__GetStreamRequest *req)
 {
@@ -101,7 +103,7 @@ static void on_publish(struct chassis_call *call, const Draft__Events__V1__Publi
         const Core__MessageBroker__Actors__V1__CloudEvent *e = req->batch->events[i];
         size_t len = strlen(broker.published);
         snprintf(broker.published + len, sizeof broker.published - len, "%s %s %s\n", e->id,
-                 e->type, e->text_data);
+                 e->type, e->data_case != 0 ? e->text_data : "");
     }
     int fail = broker.fail_publish;
     if (broker.refuse_code != 0) {
@@ -152,6 +154,7 @@ static void on_writable(void *data)
 static void on_lost(void *data, int code, const char *text)
 {
     pthread_mutex_lock(&heard.mutex);
+    bp.sink.ops->stop(&bp.sink); /* each test begins its attempts itself */
     heard.lost++;
     heard.code = code;
     snprintf(heard.text, sizeof heard.text, "%s", text);
@@ -176,7 +179,7 @@ static unsigned count(const unsigned *what)
 
 static int do_find(void *data)
 {
-    bp.sink.ops->find(&bp.sink, SOURCE);
+    bp.sink.ops->start(&bp.sink, SOURCE);
     return 0;
 }
 
@@ -199,23 +202,30 @@ static const char *found(void)
 
 static int do_publish(void *data)
 {
-    struct bp_events_row row = {.at = {7, 0}};
-    row.record.version.at = row.at;
-    row.record.kind = chassis_view_str("type.googleapis.com/core.registry.key_value.v1.Value");
-    row.record.version.key = chassis_view_str("color");
-    row.record.version.value = chassis_view_str("\x0a\x04"
-                                                "blue");
-    bp.sink.ops->add(&bp.sink, SOURCE, &row);
-    row.at.sub = 1;
-    row.record.version.deleted = true;
-    bp.sink.ops->add(&bp.sink, SOURCE, &row);
-    bp.sink.ops->add_gap(&bp.sink, SOURCE, "gap-1-6", 1, 6);
+    struct kv kv;
+    struct chassis_txn *txn;
+    kv_init(&kv);
+    kv_set(&kv, "the kind gets number 1", "");
+    assert_int_equal(chassis_store_begin(kv.store, false, &txn, NULL), 0);
+    for (uint32_t sub = 0; sub < 2; sub++) {
+        struct bp_kv_version v = {
+            .kind = 1, .key = V("color"), .value = V("\n\4blue"), .deleted = sub == 1};
+        struct replica_row row = {&bp_kv_history, {7, sub}, &v};
+        struct chassis_event event = {.id = V(sub == 0 ? "7" : "7.1")};
+        assert_int_equal(bp_events.describe(txn, &row, &kv.arena, &event, NULL), 0);
+        bp.sink.ops->add(&bp.sink, &event);
+    }
+    chassis_txn_abort(txn);
+    kv_fini(&kv);
+    bp.sink.ops->add(
+        &bp.sink, &(struct chassis_event){
+                      .id = V("8"), .type = V("unsendable"), .subject = V("\xff"), .data = V("x")});
     return bp.sink.ops->send(&bp.sink);
 }
 
 static int do_close(void *data)
 {
-    bp.sink.ops->close(&bp.sink);
+    bp.sink.ops->stop(&bp.sink);
     return 0;
 }
 
@@ -245,8 +255,9 @@ static int setup(void **state)
     assert_int_equal(chassis_loop_start("loop", &loop, &err), 0);
     struct chassis_client_options to = {.target = address, .executor = chassis_loop_executor(loop)};
     assert_int_equal(chassis_client_new(&to, &client, &err), 0);
-    bp_link_init(&bp, client, "blueprint");
-    bp.sink.handlers = (struct bp_events_sink_handlers){on_found, on_stored, on_writable, on_lost};
+    replica_catalyst_init(&bp, client, to.executor, "blueprint", bp_events.description);
+    bp.sink.log = chassis_log_module("test");
+    bp.sink.handlers = (struct replica_sink_handlers){on_found, on_stored, on_writable, on_lost};
     return 0;
 }
 
@@ -328,7 +339,7 @@ static void changes_are_sent_as_events_of_the_contract(void **state)
         "7.1 draft.blueprint.record.deleted {\"type\":\"DELETE\",\"key\":\"color\",\"value\":"
         "{\"@type\":\"type.googleapis.com/core.registry.key_value.v1.Value\",\"data\":\"blue\"},"
         "\"meta\":{\"revision\":\"7\",\"time\":\"1970-01-01T00:00:00Z\"}}\n"
-        "gap-1-6 draft.blueprint.gap {\"fromRevision\":\"1\",\"throughRevision\":\"6\"}\n");
+        "8 unsendable \n");
 }
 
 static void an_event_that_is_wrong_is_left_out_and_anything_else_is_tried_again(void **state)

@@ -19,7 +19,7 @@ enum load_planted {
 };
 enum { LOAD_KEYS = 5, LOAD_CLIENTS = SIM_CLIENTS_MAX };
 
-struct replica { /* one start of one node */
+struct instance { /* one start of one node */
     struct load *load;
     struct chassis_state_machine machine, inner;
     struct blueprint blueprint;
@@ -37,7 +37,7 @@ struct load {
     struct sim_workload base;
     unsigned planted;
     uint64_t next_value, next_nonce, acknowledged; /* newest revision anybody was told */
-    struct replica *replicas[SIM_NODES_MAX];       /* the present start of each node */
+    struct instance *replicas[SIM_NODES_MAX];      /* the present start of each node */
     struct truth truth;
     struct watch watches[WATCHES];
     struct process processes[LOAD_CLIENTS];

@@ -20,7 +20,7 @@ static void encode_write(const struct bp_kv_op *op, struct chassis_buf *out)
     struct bp_kv_write write = {ACTOR, *op};
     struct chassis_error err = {0};
     CHASSIS_ASSERT(bp_kv_check_op(op, &err) == 0);
-    bp_kv_encode_write(&write, out);
+    record_encode(&bp_kv_write_layout, 1, &write, out);
 }
 
 static void next_write(struct load *load, struct sim_op *op, struct chassis_buf *out)
@@ -73,7 +73,7 @@ static void next_txn(struct load *load, struct chassis_prng *prng, struct sim_op
         ACTOR, {&compare, 1}, {success, op->flavour == F_TXN ? 2 : 1}, {&failure, 1}};
     struct chassis_error err = {0};
     CHASSIS_ASSERT(bp_kv_check_txn(&txn, &err) == 0);
-    bp_kv_encode_txn(&txn, out);
+    record_encode(&bp_kv_txn_layout, 1, &txn, out);
 }
 
 /* An acknowledged change is in the log, at the revision that was told. */
@@ -112,7 +112,7 @@ static bool wrote_register(struct load *load, struct sim_op *op, int status,
     struct bp_kv_result r;
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
-    CHASSIS_ASSERT(bp_codec_decode(&bp_kv_layout_result, result, &arena, &r, NULL) == 0);
+    CHASSIS_ASSERT(record_decode(&bp_kv_result_layout, result, &arena, &r, NULL) == 0);
     chassis_arena_fini(&arena);
     if (op->flavour == F_DELETE && !r.found) {
         op->kind = SIM_READ;
@@ -141,7 +141,7 @@ static bool wrote_txn(struct load *load, struct sim_op *op, int status, struct c
         return false;
     }
     chassis_arena_init(&arena, NULL, 0, 0);
-    CHASSIS_ASSERT(bp_codec_decode(&bp_kv_layout_txn_result, result, &arena, &r, NULL) == 0);
+    CHASSIS_ASSERT(record_decode(&bp_kv_txn_result_layout, result, &arena, &r, NULL) == 0);
     op->swapped = r.succeeded;
     if (r.succeeded) {
         acknowledged(load, op, TRUTH_REGISTERS, r.revision, op->value);
@@ -175,7 +175,7 @@ static void next_register(struct load *load, struct sim_op *op, struct process *
                                      .pid = chassis_view_str(pid),
                                      .name = chassis_view_str(name),
                                      .nonce = chassis_view_str(nonce)};
-    bp_codec_encode(&bp_sd_layout_register, BP_CODEC_VERSION, &command, out);
+    record_encode(&bp_sd_register_layout, 1, &command, out);
 }
 
 static void next_lease(struct load *load, struct sim_op *op, const struct process *p,
@@ -210,7 +210,7 @@ static void next_report(struct sim_op *op, struct process *p, struct chassis_buf
                                               .services = {&service, 1}}};
     struct chassis_error err = {0};
     CHASSIS_ASSERT(bp_sd_check_details(&report.details, &err) == 0);
-    bp_codec_encode(&bp_sd_layout_report, BP_CODEC_VERSION, &report, out);
+    record_encode(&bp_sd_report_layout, 1, &report, out);
 }
 
 static void next_process(struct load *load, struct chassis_prng *prng, struct sim_op *op,
@@ -238,14 +238,14 @@ static void next_process(struct load *load, struct chassis_prng *prng, struct si
                                           .incarnation = p->incarnation,
                                           .health =
                                               dice % 2 == 0 ? BP_SD_HEALTHY : BP_SD_UNHEALTHY};
-        bp_codec_encode(&bp_sd_layout_set_health, BP_CODEC_VERSION, &health, out);
+        record_encode(&bp_sd_set_health_layout, 1, &health, out);
     } else {
         op->flavour = F_FINALIZE;
         struct bp_sd_remove remove = {.actor = ACTOR,
                                       .pid = chassis_view_str(p->pid),
                                       .reason = chassis_view_str("finalized"),
                                       .removal = BP_SD_FINALIZED};
-        bp_codec_encode(&bp_sd_layout_remove, BP_CODEC_VERSION, &remove, out);
+        record_encode(&bp_sd_remove_layout, 1, &remove, out);
     }
 }
 
@@ -258,7 +258,7 @@ static void joined(struct process *p, int status, struct chassis_view result)
         return;
     }
     chassis_arena_init(&arena, NULL, 0, 0);
-    CHASSIS_ASSERT(bp_codec_decode(&bp_sd_layout_register_result, result, &arena, &r, NULL) == 0);
+    CHASSIS_ASSERT(record_decode(&bp_sd_register_result_layout, result, &arena, &r, NULL) == 0);
     truth_copy(p->pid, sizeof p->pid, r.pid);
     p->incarnation = r.incarnation;
     p->state = P_THERE;
@@ -291,7 +291,7 @@ static void wrote_process(struct load *load, struct sim_op *op, int status,
         struct bp_kv_result r;
         struct chassis_arena arena;
         chassis_arena_init(&arena, NULL, 0, 0);
-        CHASSIS_ASSERT(bp_codec_decode(&bp_kv_layout_result, result, &arena, &r, NULL) == 0);
+        CHASSIS_ASSERT(record_decode(&bp_kv_result_layout, result, &arena, &r, NULL) == 0);
         acknowledged(load, op, TRUTH_LEASED, r.revision, op->value);
         chassis_arena_fini(&arena);
     } else if ((status == CHASSIS_NOT_FOUND && op->flavour != F_LEASE) ||

@@ -56,7 +56,7 @@ static void compare(struct reading *g, unsigned key, uint64_t at, uint64_t value
  * anybody was told before it began. */
 static void check_age(struct reading *g)
 {
-    struct replica *r = g->load->replicas[g->op->node];
+    struct instance *r = g->load->replicas[g->op->node];
     uint64_t *seen = &r->seen[g->op->client];
     if (g->revision < *seen) {
         truth_wrong(&g->load->truth, "node %u went back from revision %" PRIu64 " to %" PRIu64,

@@ -11,7 +11,7 @@
 static int apply(void *data, struct chassis_txn *txn, const struct chassis_entry *entry,
                  struct chassis_buf *ret_result)
 {
-    struct replica *r = data;
+    struct instance *r = data;
     int status = r->inner.ops->apply(r->inner.data, txn, entry, ret_result);
     truth_note(&r->load->truth, txn);
     return status;
@@ -19,26 +19,26 @@ static int apply(void *data, struct chassis_txn *txn, const struct chassis_entry
 
 static void committed(void *data, uint64_t applied)
 {
-    struct replica *r = data;
+    struct instance *r = data;
     r->inner.ops->committed(r->inner.data, applied);
 }
 
 static void restored(void *data)
 {
-    struct replica *r = data;
+    struct instance *r = data;
     r->inner.ops->restored(r->inner.data);
 }
 
 static void leadership(void *data, bool leader, uint64_t term)
 {
-    struct replica *r = data;
+    struct instance *r = data;
     r->inner.ops->leadership(r->inner.data, leader, term);
 }
 
 static int ask(void *data, uint64_t from, struct chassis_view question,
                struct chassis_buf *ret_answer)
 {
-    struct replica *r = data;
+    struct instance *r = data;
     return r->inner.ops->ask(r->inner.data, from, question, ret_answer);
 }
 
@@ -47,31 +47,33 @@ static const struct chassis_state_machine_ops ops = {.apply = apply,
                                                      .restored = restored,
                                                      .leadership = leadership,
                                                      .ask = ask,
-                                                     .version = BP_CODEC_VERSION};
+                                                     .version = 1};
 
 struct chassis_state_machine *load_machine_new(struct sim_workload *w, unsigned node)
 {
-    struct replica *r = chassis_base_zalloc(sizeof *r);
+    struct instance *r = chassis_base_zalloc(sizeof *r);
     r->load = load_of(w);
     r->node = node;
-    r->inner = bp_machine(&r->blueprint);
-    r->machine = (struct chassis_state_machine){&ops, r, bp_tables, BP_TABLES};
+    bp_blueprint_init(&r->blueprint);
+    r->inner = replica_machine(&r->blueprint.replica);
+    r->machine = (struct chassis_state_machine){&ops, r, r->inner.tables, r->inner.n_tables};
     r->load->replicas[node] = r;
     return &r->machine;
 }
 
 void load_stopped(struct sim_workload *w, struct chassis_state_machine *machine)
 {
-    struct replica *r = machine->data;
+    struct instance *r = machine->data;
     if (r->serving) {
         r->serving = false;
+        replica_stop(&r->blueprint.replica);
         bp_blueprint_stop(&r->blueprint);
     }
 }
 
 void load_machine_free(struct sim_workload *w, struct chassis_state_machine *machine)
 {
-    struct replica *r = machine->data;
+    struct instance *r = machine->data;
     load_stopped(w, machine);
     r->load->replicas[r->node] = NULL;
     /* Answers of the node's own proposals that it did not live to take. */
@@ -82,37 +84,36 @@ void load_machine_free(struct sim_workload *w, struct chassis_state_machine *mac
 
 /* --- planted bugs of the feed --- */
 
-static int skip_event(struct bp_feed_group *group, struct bp_position at, struct chassis_view key,
-                      struct chassis_view value, struct bp_feed_batch *batch,
-                      struct chassis_error *err)
+static int skip_event(struct replica_feed_group *group, struct replica_position at,
+                      struct chassis_view key, struct chassis_view value,
+                      struct replica_feed_batch *batch, struct chassis_error *err)
 {
-    return at.revision % 53 == 0 ? 0 : bp_kv_feed_ops.event(group, at, key, value, batch, err);
+    return at.revision % 53 == 0 ? 0 : bp_kv_history.event(group, at, key, value, batch, err);
 }
 
-static int double_event(struct bp_feed_group *group, struct bp_position at, struct chassis_view key,
-                        struct chassis_view value, struct bp_feed_batch *batch,
-                        struct chassis_error *err)
+static int double_event(struct replica_feed_group *group, struct replica_position at,
+                        struct chassis_view key, struct chassis_view value,
+                        struct replica_feed_batch *batch, struct chassis_error *err)
 {
-    int r = bp_kv_feed_ops.event(group, at, key, value, batch, err);
-    return r != 0 || at.revision % 53 != 0
-               ? r
-               : bp_kv_feed_ops.event(group, at, key, value, batch, err);
+    int r = bp_kv_history.event(group, at, key, value, batch, err);
+    return r != 0 || at.revision % 53 != 0 ? r
+                                           : bp_kv_history.event(group, at, key, value, batch, err);
 }
 
 static bool swap_next; /* a watcher was resynchronised */
 
-static int resync_then_swap(struct bp_feed *feed, struct bp_feed_group *group,
-                            struct bp_feed_batch *batch, struct chassis_error *err)
+static int resync_then_swap(struct replica_feed *feed, struct replica_feed_group *group,
+                            struct replica_feed_batch *batch, struct chassis_error *err)
 {
     swap_next = true;
     return 0;
 }
 
-static int swapped_event(struct bp_feed_group *group, struct bp_position at,
+static int swapped_event(struct replica_feed_group *group, struct replica_position at,
                          struct chassis_view key, struct chassis_view value,
-                         struct bp_feed_batch *batch, struct chassis_error *err)
+                         struct replica_feed_batch *batch, struct chassis_error *err)
 {
-    int r = bp_kv_feed_ops.event(group, at, key, value, batch, err);
+    int r = bp_kv_history.event(group, at, key, value, batch, err);
     if (r == 0 && swap_next && batch->n >= 2) {
         const void *last = batch->events[batch->n - 1];
         batch->events[batch->n - 1] = batch->events[batch->n - 2];
@@ -122,10 +123,10 @@ static int swapped_event(struct bp_feed_group *group, struct bp_position at,
     return r;
 }
 
-static void plant(struct replica *r)
+static void plant(struct instance *r)
 {
-    static struct bp_feed_ops planted;
-    planted = bp_kv_feed_ops;
+    static struct replica_history planted;
+    planted = bp_kv_history;
     if (r->load->planted & LOAD_SKIP) {
         planted.event = skip_event;
     } else if (r->load->planted & LOAD_DUPLICATE) {
@@ -134,7 +135,7 @@ static void plant(struct replica *r)
         planted.event = swapped_event;
         planted.snapshot = resync_then_swap;
     }
-    r->blueprint.kv.feed.ops = &planted;
+    r->blueprint.replica.feeds[0].history = &planted;
 }
 
 /* --- life --- */
@@ -142,7 +143,7 @@ static void plant(struct replica *r)
 void load_started(struct sim_workload *w, const struct sim_replica *replica)
 {
     struct load *load = load_of(w);
-    struct replica *r = replica->machine->data;
+    struct instance *r = replica->machine->data;
     r->loop = replica->loop;
     r->serving = true;
     bp_blueprint_start(&r->blueprint,
@@ -160,6 +161,7 @@ void load_started(struct sim_workload *w, const struct sim_replica *replica)
                                                .interval_ms = 500,
                                                .first_report_ms = 3000,
                                                .forget_ms = 3000});
+    replica_start(&r->blueprint.replica, replica->consensus, replica->loop);
     if (load->planted != 0) {
         plant(r);
     }
@@ -167,21 +169,22 @@ void load_started(struct sim_workload *w, const struct sim_replica *replica)
 
 /* --- watch clients and heartbeats, on the loop of some node --- */
 
-static struct replica *some_replica(struct load *load)
+static struct instance *some_replica(struct load *load)
 {
-    struct replica *r = load->replicas[chassis_prng_below(load->prng, SIM_NODES_MAX)];
+    struct instance *r = load->replicas[chassis_prng_below(load->prng, SIM_NODES_MAX)];
     return r != NULL && r->serving ? r : NULL;
 }
 
 struct visit {
-    struct replica *replica;
+    struct instance *replica;
     struct watch *watch;
     struct process *process;
 };
 
-static struct bp_feed *feed_of(struct replica *r, const struct watch *w)
+static struct replica_feed *feed_of(struct instance *r, const struct watch *w)
 {
-    return w->log == TRUTH_TRANSITIONS ? &r->blueprint.sd.feed : &r->blueprint.kv.feed;
+    return w->log == TRUTH_TRANSITIONS ? &r->blueprint.replica.feeds[1]
+                                       : &r->blueprint.replica.feeds[0];
 }
 
 static void connect_watch(void *data)
@@ -217,7 +220,7 @@ static void tick_watch(struct load *load, struct watch *w)
         return;
     }
     for (unsigned i = 0; i < SIM_NODES_MAX; i++) {
-        struct replica *r = load->replicas[i];
+        struct instance *r = load->replicas[i];
         if (r != NULL && r->serving && feed_of(r, w) == w->feed) {
             v.replica = r;
         }

@@ -37,7 +37,7 @@ uint64_t truth_number(struct chassis_view text)
     return strtoull(number, NULL, 10);
 }
 
-static struct truth_row *add(struct truth *t, enum truth_log log, struct bp_position at)
+static struct truth_row *add(struct truth *t, enum truth_log log, struct replica_position at)
 {
     struct truth_rows *l = &t->logs[log];
     if (l->n == l->cap) {
@@ -49,7 +49,7 @@ static struct truth_row *add(struct truth *t, enum truth_log log, struct bp_posi
     return row;
 }
 
-static void note_version(struct truth *t, struct chassis_txn *txn, struct bp_position at,
+static void note_version(struct truth *t, struct chassis_txn *txn, struct replica_position at,
                          const struct bp_kv_version *v)
 {
     struct chassis_view kind;
@@ -70,23 +70,23 @@ static void note_table(struct truth *t, struct chassis_txn *txn, enum bp_table t
 {
     struct chassis_cursor *cursor;
     struct chassis_view k, v;
-    struct bp_key from;
-    bp_key_position(&from, (struct bp_position){t->revision + 1, 0});
+    struct replica_key from;
+    replica_key_position(&from, (struct replica_position){t->revision + 1, 0});
     CHASSIS_ASSERT(chassis_cursor_open(txn, table, &cursor) == 0);
-    int r = chassis_cursor_seek(cursor, bp_key_view(&from), &k, &v);
+    int r = chassis_cursor_seek(cursor, replica_key_view(&from), &k, &v);
     for (; r == 0; r = chassis_cursor_next(cursor, &k, &v)) {
         struct chassis_arena arena;
         chassis_arena_init(&arena, NULL, 0, 0);
         if (table == BP_TABLE_REVS) {
             struct bp_kv_version version;
             CHASSIS_ASSERT(
-                bp_store_unseal(table, k, v, &bp_kv_layout_version, &arena, &version, NULL) == 0);
-            note_version(t, txn, bp_position_of(k), &version);
+                replica_store_decode(bp_schema.tables[table], k, v, &arena, &version, NULL) == 0);
+            note_version(t, txn, replica_position_of(k), &version);
         } else {
             struct bp_sd_transition transition;
-            CHASSIS_ASSERT(bp_store_unseal(table, k, v, &bp_sd_layout_transition, &arena,
-                                           &transition, NULL) == 0);
-            struct truth_row *row = add(t, TRUTH_TRANSITIONS, bp_position_of(k));
+            CHASSIS_ASSERT(replica_store_decode(bp_schema.tables[table], k, v, &arena, &transition,
+                                                NULL) == 0);
+            struct truth_row *row = add(t, TRUTH_TRANSITIONS, replica_position_of(k));
             row->value = transition.type;
             truth_copy(row->key, sizeof row->key, transition.process.pid);
         }

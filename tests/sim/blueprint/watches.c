@@ -22,7 +22,7 @@ static bool same_event(const struct watch *w, const void *event, const struct tr
            (row->deleted || truth_number(e->version.value) == row->value);
 }
 
-static void take_changes(struct watch *w, const struct bp_feed_batch *batch)
+static void take_changes(struct watch *w, const struct replica_feed_batch *batch)
 {
     for (size_t i = 0; i < batch->n; i++) {
         const struct truth_row *row = row_of(w, w->at++);
@@ -46,9 +46,9 @@ static void take_changes(struct watch *w, const struct bp_feed_batch *batch)
 }
 
 /* What replaces all it knew: it may only happen to one that had to miss something. */
-static void take_snapshot(struct watch *w, const struct bp_feed_batch *batch)
+static void take_snapshot(struct watch *w, const struct replica_feed_batch *batch)
 {
-    if (batch->kind == BP_FEED_RESYNC && w->next > batch->floor) {
+    if (batch->kind == REPLICA_FEED_RESYNC && w->next > batch->floor) {
         truth_wrong(w->truth, "a watcher at revision %llu was resynchronised, the floor is %llu",
                     (unsigned long long)w->next, (unsigned long long)batch->floor);
     }
@@ -56,7 +56,7 @@ static void take_snapshot(struct watch *w, const struct bp_feed_batch *batch)
     w->resyncs++;
 }
 
-static int send(struct bp_watcher *watcher, struct bp_feed_batch *batch)
+static int send(struct replica_watcher *watcher, struct replica_feed_batch *batch)
 {
     struct watch *w = chassis_container_of(watcher, struct watch, watcher);
     if (w->room == 0) {
@@ -69,12 +69,12 @@ static int send(struct bp_watcher *watcher, struct bp_feed_batch *batch)
                     (unsigned long long)w->next, (unsigned long long)batch->revision);
     }
     switch (batch->kind) {
-    case BP_FEED_NORMAL:
-    case BP_FEED_PROGRESS:
+    case REPLICA_FEED_NORMAL:
+    case REPLICA_FEED_PROGRESS:
         take_changes(w, batch);
         break;
-    case BP_FEED_SNAPSHOT:
-    case BP_FEED_RESYNC:
+    case REPLICA_FEED_SNAPSHOT:
+    case REPLICA_FEED_RESYNC:
         take_snapshot(w, batch);
         break;
     }
@@ -82,7 +82,7 @@ static int send(struct bp_watcher *watcher, struct bp_feed_batch *batch)
     return 0;
 }
 
-static void ended(struct bp_watcher *watcher, const struct chassis_error *err)
+static void ended(struct replica_watcher *watcher, const struct chassis_error *err)
 {
     struct watch *w = chassis_container_of(watcher, struct watch, watcher);
     if (err->code != CHASSIS_SHUTTING_DOWN) {
@@ -91,7 +91,7 @@ static void ended(struct bp_watcher *watcher, const struct chassis_error *err)
     w->feed = NULL;
 }
 
-static const struct bp_sink_ops sink_ops = {send, ended};
+static const struct replica_watcher_ops sink_ops = {send, ended};
 
 void watch_init(struct watch *w, struct truth *truth, unsigned number)
 {
@@ -111,7 +111,7 @@ static void filter_of(const struct watch *w, struct chassis_buf *out)
     }
 }
 
-bool watch_connect(struct watch *w, struct bp_feed *feed)
+bool watch_connect(struct watch *w, struct replica_feed *feed)
 {
     struct chassis_buf filter = {0};
     struct chassis_error err = {0};
@@ -119,7 +119,7 @@ bool watch_connect(struct watch *w, struct bp_feed *feed)
     w->watcher.next = w->next;
     w->watcher.progress_ns = w->slow ? 0 : 200 * CHASSIS_NS_PER_MS;
     w->room = w->slow ? 0 : UINT32_MAX;
-    int r = bp_feed_add(feed, &w->watcher, chassis_buf_view(&filter), &err);
+    int r = replica_feed_add(feed, &w->watcher, chassis_buf_view(&filter), &err);
     if (r == CHASSIS_OUT_OF_RANGE) {
         if (w->next > w->truth->floor) {
             truth_wrong(w->truth, "a watcher may not go on from %llu: %s",
@@ -128,7 +128,7 @@ bool watch_connect(struct watch *w, struct bp_feed *feed)
         chassis_error_clear(&err);
         w->watcher.next = w->next = 0; /* it begins anew */
         w->resyncs++;
-        r = bp_feed_add(feed, &w->watcher, chassis_buf_view(&filter), &err);
+        r = replica_feed_add(feed, &w->watcher, chassis_buf_view(&filter), &err);
     }
     chassis_buf_fini(&filter);
     chassis_error_clear(&err);
@@ -145,14 +145,14 @@ bool watch_connect(struct watch *w, struct bp_feed *feed)
 
 void watch_disconnect(struct watch *w)
 {
-    bp_feed_remove(w->feed, &w->watcher);
+    replica_feed_remove(w->feed, &w->watcher);
     w->feed = NULL;
 }
 
 void watch_make_room(struct watch *w, unsigned batches)
 {
     w->room = batches;
-    bp_feed_writable(w->feed, &w->watcher);
+    replica_feed_writable(w->feed, &w->watcher);
 }
 
 bool watch_caught_up(const struct watch *w)

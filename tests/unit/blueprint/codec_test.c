@@ -1,8 +1,9 @@
 /* The bytes of commands and records are kept in golden files, one per message and version: a change
  * of the format that forgets to raise the version fails here. With GOLDEN_WRITE set in the
  * environment missing files are written (never replaced). */
-#include "blueprint/key_value/codec.h"
-#include "blueprint/service_discovery/codec.h"
+#include "blueprint/key_value/records.h"
+#include "blueprint/service_discovery/records.h"
+#include "base/utf8.h"
 #include "test.h"
 
 #define V(text) chassis_view_str(text)
@@ -59,8 +60,8 @@ static const struct bp_sd_seen seen[] = {{{(const uint8_t *)"pid", 3}, 123456789
         .changed_ns = 20, .left_ns = 0, .reported = true, .reason = T("why"), .actor = T("who")    \
     }
 
-static const struct bp_counter counter = {4711};
-static const struct bp_text text = {T("type_url")};
+static const struct replica_counter counter = {4711};
+static const struct replica_text text = {T("type_url")};
 static const struct bp_kv_write kv_write = {
     T("actor"), {.type = BP_KV_OP_DELETE, .kind = T("kind"), .key = T("key")}};
 static const struct bp_kv_txn txn = {T("actor"), {compares, 1}, {ops, 2}, {ops + 1, 1}};
@@ -97,32 +98,33 @@ static const struct bp_sd_last_seen last_seen = {{seen, 1}};
 
 static const struct {
     const char *name;
-    const struct bp_layout *layout;
+    const struct record_layout *layout;
     const void *message;
 } goldens[] = {
-    {"counter", &bp_layout_counter, &counter},
-    {"text", &bp_layout_text, &text},
-    {"kv-write", &bp_kv_layout_write, &kv_write},
-    {"kv-txn", &bp_kv_layout_txn, &txn},
-    {"kv-compact", &bp_kv_layout_compact, &compact},
-    {"kv-result", &bp_kv_layout_result, results},
-    {"kv-txn-result", &bp_kv_layout_txn_result, &txn_result},
-    {"kv-version", &bp_kv_layout_version, &version},
-    {"kv-index", &bp_kv_layout_index, &index_record},
-    {"sd-register", &bp_sd_layout_register, &reg},
-    {"sd-report", &bp_sd_layout_report, &report},
-    {"sd-remove", &bp_sd_layout_remove, &remove_command},
-    {"sd-node-key", &bp_sd_layout_node_key, &node_key},
-    {"sd-health", &bp_sd_layout_set_health, &health},
-    {"sd-register-result", &bp_sd_layout_register_result, &register_result},
-    {"sd-change-result", &bp_sd_layout_change_result, &change_result},
-    {"sd-process", &bp_sd_layout_process, &process},
-    {"sd-transition", &bp_sd_layout_transition, &transition},
-    {"sd-nonce", &bp_sd_layout_nonce, &nonce},
-    {"sd-key", &bp_sd_layout_key, &key_record},
-    {"sd-heartbeats", &bp_sd_layout_heartbeats, &beats},
-    {"sd-ask-last-seen", &bp_sd_layout_ask_last_seen, &beats},
-    {"sd-last-seen", &bp_sd_layout_last_seen, &last_seen},
+    {"counter", &replica_counter_layout, &counter},
+    {"published", &replica_published_layout, &counter},
+    {"text", &replica_text_layout, &text},
+    {"kv-write", &bp_kv_write_layout, &kv_write},
+    {"kv-txn", &bp_kv_txn_layout, &txn},
+    {"kv-compact", &bp_kv_compact_layout, &compact},
+    {"kv-result", &bp_kv_result_layout, results},
+    {"kv-txn-result", &bp_kv_txn_result_layout, &txn_result},
+    {"kv-version", &bp_kv_version_layout, &version},
+    {"kv-index", &bp_kv_index_layout, &index_record},
+    {"sd-register", &bp_sd_register_layout, &reg},
+    {"sd-report", &bp_sd_report_layout, &report},
+    {"sd-remove", &bp_sd_remove_layout, &remove_command},
+    {"sd-node-key", &bp_sd_node_key_layout, &node_key},
+    {"sd-health", &bp_sd_set_health_layout, &health},
+    {"sd-register-result", &bp_sd_register_result_layout, &register_result},
+    {"sd-change-result", &bp_sd_change_result_layout, &change_result},
+    {"sd-process", &bp_sd_process_layout, &process},
+    {"sd-transition", &bp_sd_transition_layout, &transition},
+    {"sd-nonce", &bp_sd_nonce_layout, &nonce},
+    {"sd-key", &bp_sd_key_layout, &key_record},
+    {"sd-heartbeats", &bp_sd_heartbeats_layout, &beats},
+    {"sd-ask-last-seen", &bp_sd_ask_last_seen_layout, &beats},
+    {"sd-last-seen", &bp_sd_last_seen_layout, &last_seen},
 };
 enum { N_GOLDENS = sizeof goldens / sizeof goldens[0] };
 
@@ -150,8 +152,9 @@ static void messages_keep_their_bytes(void **state)
     for (size_t i = 0; i < N_GOLDENS; i++) {
         char path[512];
         struct chassis_buf now = {0}, golden = {0};
-        golden_path(path, sizeof path, goldens[i].name, BP_CODEC_VERSION);
-        bp_codec_encode(goldens[i].layout, BP_CODEC_VERSION, goldens[i].message, &now);
+        golden_path(path, sizeof path, goldens[i].name, replica_schema_version(&bp_schema));
+        record_encode(goldens[i].layout, replica_schema_version(&bp_schema), goldens[i].message,
+                      &now);
         if (!read_file(path, &golden)) {
             if (getenv("GOLDEN_WRITE") == NULL) {
                 fail_msg("no golden file '%s'", path);
@@ -172,7 +175,7 @@ static void messages_keep_their_bytes(void **state)
 
 static void golden_files_of_every_version_decode(void **state)
 {
-    for (unsigned v = 1; v <= BP_CODEC_VERSION; v++) {
+    for (unsigned v = 1; v <= replica_schema_version(&bp_schema); v++) {
         for (size_t i = 0; i < N_GOLDENS; i++) {
             char path[512];
             struct chassis_buf golden = {0}, again = {0};
@@ -183,9 +186,8 @@ static void golden_files_of_every_version_decode(void **state)
             assert_true(goldens[i].layout->size <= sizeof room);
             chassis_arena_init(&arena, NULL, 0, 0);
             assert_int_equal(
-                bp_codec_decode(goldens[i].layout, chassis_buf_view(&golden), &arena, room, NULL),
-                0);
-            bp_codec_encode(goldens[i].layout, (uint8_t)v, room, &again);
+                record_decode(goldens[i].layout, chassis_buf_view(&golden), &arena, room, NULL), 0);
+            record_encode(goldens[i].layout, (uint8_t)v, room, &again);
             assert_true(chassis_view_eq(chassis_buf_view(&golden), chassis_buf_view(&again)));
             chassis_arena_fini(&arena);
             chassis_buf_fini(&golden);
@@ -202,27 +204,54 @@ static void every_cut_and_every_flipped_version_is_refused(void **state)
         struct chassis_error err = {0};
         struct bp_sd_transition room[2];
         chassis_arena_init(&arena, NULL, 0, 1 << 20);
-        bp_codec_encode(goldens[i].layout, BP_CODEC_VERSION, goldens[i].message, &bytes);
+        record_encode(goldens[i].layout, replica_schema_version(&bp_schema), goldens[i].message,
+                      &bytes);
         for (size_t len = 0; len < bytes.len; len++) {
-            assert_int_equal(bp_codec_decode(goldens[i].layout, chassis_view(bytes.data, len),
-                                             &arena, room, &err),
-                             CHASSIS_MALFORMED);
+            assert_int_equal(
+                record_decode(goldens[i].layout, chassis_view(bytes.data, len), &arena, room, &err),
+                CHASSIS_MALFORMED);
         }
         chassis_buf_append_byte(&bytes, 0);
         assert_int_equal(
-            bp_codec_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
+            record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
             CHASSIS_MALFORMED);
-        bytes.data[0] = BP_CODEC_VERSION + 1;
+        bytes.data[0] = replica_schema_version(&bp_schema) + 1;
         assert_int_equal(
-            bp_codec_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
+            record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
             CHASSIS_BAD_VERSION);
         assert_non_null(strstr(err.text, "version 2, this build knows up to 1"));
         bytes.data[0] = 0;
         assert_int_equal(
-            bp_codec_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
+            record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
             CHASSIS_MALFORMED);
         chassis_arena_fini(&arena);
         chassis_buf_fini(&bytes);
+    }
+}
+
+static void assert_golden(const struct record_layout *layout)
+{
+    bool found = layout == NULL;
+    for (size_t i = 0; i < N_GOLDENS; i++) {
+        found = found || goldens[i].layout == layout;
+    }
+    if (!found) {
+        fail_msg("'%s' has no golden bytes", layout->name);
+    }
+}
+
+static void everything_in_the_schema_has_golden_bytes(void **state)
+{
+    for (unsigned i = 0; i < BP_TABLES; i++) {
+        assert_golden(bp_schema.tables[i]->layout);
+        assert_golden(bp_schema.tables[i]->prefixed);
+    }
+    for (unsigned id = 0; id <= UINT8_MAX; id++) {
+        const struct replica_command *c = replica_schema_command(&bp_schema, (uint8_t)id);
+        if (c != NULL) {
+            assert_golden(c->layout);
+            assert_golden(c->result);
+        }
     }
 }
 
@@ -240,12 +269,12 @@ static void text_is_utf8(void **state)
                          "\xff",
                          "a\xe2\x82"};
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
-        assert_true(bp_text_valid(V(good[i])));
+        assert_true(chassis_utf8_valid(V(good[i])));
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_false(bp_text_valid(V(bad[i])));
+        assert_false(chassis_utf8_valid(V(bad[i])));
     }
-    assert_false(bp_text_valid(chassis_view("a\0b", 3)));
+    assert_false(chassis_utf8_valid(chassis_view("a\0b", 3)));
 }
 
 int main(void)
@@ -254,6 +283,7 @@ int main(void)
         cmocka_unit_test(messages_keep_their_bytes),
         cmocka_unit_test(golden_files_of_every_version_decode),
         cmocka_unit_test(every_cut_and_every_flipped_version_is_refused),
+        cmocka_unit_test(everything_in_the_schema_has_golden_bytes),
         cmocka_unit_test(text_is_utf8),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

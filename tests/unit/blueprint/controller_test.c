@@ -3,7 +3,7 @@
 #include "auth/auth.h"
 #include "base/prng.h"
 #include "blueprint/machine.h"
-#include "fake_consensus.h"
+#include "unit/replica/fake_consensus.h"
 #include "kv_fixture.h"
 #include "os/sim.h"
 
@@ -54,17 +54,22 @@ struct starting {
 static void do_start(void *data)
 {
     struct starting *s = data;
+    with_defaults(bp_kv_config, &s->kv);
+    with_defaults(bp_sd_config, &s->sd);
     bp_blueprint_start(&s->world->blueprint, &s->kv, &s->sd);
+    replica_start(&s->world->blueprint.replica, s->kv.consensus, s->kv.loop);
 }
 
 static void do_stop(void *data)
 {
+    replica_stop(&((struct blueprint *)data)->replica);
     bp_blueprint_stop(data);
 }
 
 static void do_lead(void *data)
 {
-    bp_machine_ops.leadership(data, true, 1);
+    struct replica *replica = &((struct blueprint *)data)->replica;
+    replica->ops.leadership(replica, true, 1);
 }
 
 static bool key_published(void *data)
@@ -79,8 +84,9 @@ static void start(struct world *w, uint64_t seed, const struct bp_kv_options *kv
     w->sim = chassis_sim_new(seed);
     w->host = chassis_sim_host_new(w->sim, "one");
     w->loop = chassis_sim_executor(w->host, "loop", 0);
-    w->machine = bp_machine(&w->blueprint);
-    w->node = (struct chassis_consensus){.store = array_store_new(bp_tables, BP_TABLES),
+    bp_blueprint_init(&w->blueprint);
+    w->machine = replica_machine(&w->blueprint.replica);
+    w->node = (struct chassis_consensus){.store = array_store_of(&bp_schema),
                                          .executor = w->loop,
                                          .machine = &w->machine,
                                          .wall_ns = chassis_wall_ns(chassis_sim_clock(w->host))};
@@ -115,19 +121,20 @@ static void run_ms(struct world *w, uint64_t ms)
     w->node.wall_ns = chassis_wall_ns(chassis_sim_clock(w->host));
 }
 
-static int apply(struct world *w, const struct bp_layout *layout, const void *message,
+static int apply(struct world *w, const struct record_layout *layout, const void *message,
                  struct chassis_buf *ret_result)
 {
     struct chassis_buf command = {0}, result = {0};
     struct chassis_txn *txn;
-    bp_codec_encode(layout, BP_CODEC_VERSION, message, &command);
-    struct chassis_entry entry = {.index = ++w->node.applied,
+    record_encode(layout, 1, message, &command);
+    struct chassis_entry entry = {.version = 1,
+                                  .index = ++w->node.applied,
                                   .time_ns = w->node.wall_ns,
                                   .command = chassis_buf_view(&command)};
     assert_int_equal(chassis_store_begin(w->node.store, true, &txn, NULL), 0);
-    int r = bp_machine_apply(txn, &entry, &result);
+    int r = replica_apply(&bp_schema, txn, &entry, &result);
     chassis_txn_commit(txn, NULL);
-    bp_machine_ops.committed(&w->blueprint, w->node.applied);
+    w->machine.ops->committed(w->machine.data, w->node.applied);
     chassis_buf_fini(&command);
     if (ret_result != NULL) {
         *ret_result = result;
@@ -144,13 +151,13 @@ static int set(struct world *w, const char *key, const char *value)
                              .kind = V(KIND),
                              .key = V(key),
                              .value = V(value != NULL ? value : "")}};
-    return apply(w, &bp_kv_layout_write, &m, NULL);
+    return apply(w, &bp_kv_write_layout, &m, NULL);
 }
 
 /* --- a watcher that writes down what it gets --- */
 
 struct recorder {
-    struct bp_watcher watcher;
+    struct replica_watcher watcher;
     struct chassis_buf text; /* "3:a=1 4:-a " … */
     unsigned batches, resyncs, progress;
     unsigned room; /* batches it takes before it refuses */
@@ -158,7 +165,7 @@ struct recorder {
     int ended;
 };
 
-static int record(struct bp_watcher *watcher, struct bp_feed_batch *batch)
+static int record(struct replica_watcher *watcher, struct replica_feed_batch *batch)
 {
     struct recorder *r = chassis_container_of(watcher, struct recorder, watcher);
     if (r->room == 0) {
@@ -166,8 +173,8 @@ static int record(struct bp_watcher *watcher, struct bp_feed_batch *batch)
     }
     r->room--;
     r->batches++;
-    r->resyncs += batch->kind == BP_FEED_RESYNC;
-    r->progress += batch->kind == BP_FEED_PROGRESS;
+    r->resyncs += batch->kind == REPLICA_FEED_RESYNC;
+    r->progress += batch->kind == REPLICA_FEED_PROGRESS;
     for (size_t i = 0; i < batch->n; i++) {
         const struct bp_kv_event *e = batch->events[i];
         assert_true(e->version.at.revision >= r->last);
@@ -183,11 +190,11 @@ static int record(struct bp_watcher *watcher, struct bp_feed_batch *batch)
     return 0;
 }
 
-static void end_record(struct bp_watcher *watcher, const struct chassis_error *err)
+static void end_record(struct replica_watcher *watcher, const struct chassis_error *err)
 {
     chassis_container_of(watcher, struct recorder, watcher)->ended = err->code;
 }
-static const struct bp_sink_ops record_ops = {record, end_record};
+static const struct replica_watcher_ops record_ops = {record, end_record};
 
 struct watching {
     struct world *world;
@@ -199,8 +206,8 @@ struct watching {
 static void do_watch(void *data)
 {
     struct watching *x = data;
-    x->status = bp_feed_add(&x->world->blueprint.kv.feed, &x->recorder->watcher,
-                            chassis_buf_view(&x->filter), NULL);
+    x->status = replica_feed_add(&x->world->blueprint.replica.feeds[0], &x->recorder->watcher,
+                                 chassis_buf_view(&x->filter), NULL);
 }
 
 static int watch(struct world *w, struct recorder *r, const char *prefix, uint64_t from, bool prev)
@@ -217,13 +224,13 @@ static int watch(struct world *w, struct recorder *r, const char *prefix, uint64
 static void do_remove(void *data)
 {
     struct watching *x = data;
-    bp_feed_remove(&x->world->blueprint.kv.feed, &x->recorder->watcher);
+    replica_feed_remove(&x->world->blueprint.replica.feeds[0], &x->recorder->watcher);
 }
 
 static void do_writable(void *data)
 {
     struct watching *x = data;
-    bp_feed_writable(&x->world->blueprint.kv.feed, &x->recorder->watcher);
+    replica_feed_writable(&x->world->blueprint.replica.feeds[0], &x->recorder->watcher);
 }
 
 static void writable(struct world *w, struct recorder *r)
@@ -304,7 +311,7 @@ static void a_watcher_below_the_floor_is_told_to_resync(void **state)
     set(&w, "a", "3");
     run_ms(&w, 1);
     struct bp_kv_compact compact = {4};
-    assert_int_equal(apply(&w, &bp_kv_layout_compact, &compact, NULL), 0);
+    assert_int_equal(apply(&w, &bp_kv_compact_layout, &compact, NULL), 0);
     slow.room = 100;
     writable(&w, &slow);
     run_ms(&w, 1);
@@ -399,7 +406,7 @@ static uint64_t counter(struct world *w, const char *name)
     struct chassis_txn *txn;
     uint64_t value;
     chassis_store_begin(w->node.store, false, &txn, NULL);
-    assert_int_equal(bp_store_counter(txn, name, &value, NULL), 0);
+    assert_int_equal(replica_store_counter(txn, &bp_meta, name, &value, NULL), 0);
     chassis_txn_abort(txn);
     return value;
 }
@@ -436,14 +443,14 @@ static void a_nearly_full_store_keeps_no_history_until_it_has_room(void **state)
     for (unsigned i = 0; i < 3000; i++) {
         set(&w, "a", "1");
     }
-    w.blueprint.kv.hold = 5; /* of a broker that is away */
+    w.blueprint.replica.retain = 5; /* of a broker that is away */
     w.node.leader = true;
     w.node.room = CHASSIS_ROOM_LOW;
     on_loop(&w, do_lead, &w.blueprint);
     run_ms(&w, 200);
     assert_int_equal(counter(&w, BP_COUNTER_FLOOR), 2501); /* 1,000 are kept, then half of them */
     run_ms(&w, 5000);
-    assert_int_equal(counter(&w, BP_COUNTER_FLOOR), counter(&w, BP_COUNTER_REVISION));
+    assert_int_equal(counter(&w, BP_COUNTER_FLOOR), counter(&w, REPLICA_COUNTER_REVISION));
     w.node.room = CHASSIS_ROOM_ENOUGH;
     for (unsigned i = 0; i < 3000; i++) {
         set(&w, "a", "1");
@@ -468,24 +475,26 @@ static void only_what_deletes_or_leaves_frees_space(void **state)
         {.pid = V("p"), .details.running = BP_SD_DISCONNECTED},
     };
     const struct {
-        const struct bp_layout *layout;
+        const struct record_layout *layout;
         const void *command;
         enum chassis_frees frees;
     } cases[] = {
-        {&bp_kv_layout_write, &writes[0], CHASSIS_FREES_NOTHING},
-        {&bp_kv_layout_write, &writes[1], CHASSIS_FREES_LATER},
-        {&bp_kv_layout_txn, &txns[0], CHASSIS_FREES_NOTHING},
-        {&bp_kv_layout_txn, &txns[1], CHASSIS_FREES_LATER},
-        {&bp_kv_layout_compact, &compact, CHASSIS_FREES_NOW},
-        {&bp_sd_layout_remove, &remove, CHASSIS_FREES_LATER},
-        {&bp_sd_layout_register, &reg, CHASSIS_FREES_NOTHING},
-        {&bp_sd_layout_report, &reports[0], CHASSIS_FREES_NOTHING},
-        {&bp_sd_layout_report, &reports[1], CHASSIS_FREES_LATER},
+        {&bp_kv_write_layout, &writes[0], CHASSIS_FREES_NOTHING},
+        {&bp_kv_write_layout, &writes[1], CHASSIS_FREES_LATER},
+        {&bp_kv_txn_layout, &txns[0], CHASSIS_FREES_NOTHING},
+        {&bp_kv_txn_layout, &txns[1], CHASSIS_FREES_LATER},
+        {&bp_kv_compact_layout, &compact, CHASSIS_FREES_NOW},
+        {&bp_sd_remove_layout, &remove, CHASSIS_FREES_LATER},
+        {&bp_sd_register_layout, &reg, CHASSIS_FREES_NOTHING},
+        {&bp_sd_report_layout, &reports[0], CHASSIS_FREES_NOTHING},
+        {&bp_sd_report_layout, &reports[1], CHASSIS_FREES_LATER},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct chassis_buf command = {0};
-        bp_codec_encode(cases[i].layout, BP_CODEC_VERSION, cases[i].command, &command);
-        assert_int_equal(bp_machine_ops.frees(NULL, chassis_buf_view(&command)), cases[i].frees);
+        record_encode(cases[i].layout, 1, cases[i].command, &command);
+        struct replica replica = {.schema = &bp_schema};
+        assert_int_equal(replica_machine(&replica).ops->frees(&replica, chassis_buf_view(&command)),
+                         cases[i].frees);
         chassis_buf_fini(&command);
     }
 }
@@ -549,8 +558,8 @@ static void do_ask(void *data)
 {
     struct asking *x = data;
     struct chassis_buf answer = {0};
-    x->status =
-        bp_machine_ops.ask(&x->world->blueprint, 2, chassis_buf_view(&x->question), &answer);
+    x->status = x->world->machine.ops->ask(x->world->machine.data, 2,
+                                           chassis_buf_view(&x->question), &answer);
     chassis_buf_fini(&answer);
 }
 
@@ -565,18 +574,18 @@ static void silent_processes_expire_and_reported_ones_stay(void **state)
         const char *pid = i == 0 ? "quiet" : "lively";
         struct bp_sd_register reg = {V("t"), V(pid), V("echo"),
                                      i == 0 ? V("nonce-nonce-0000") : V("nonce-nonce-0001"), false};
-        assert_int_equal(apply(&w, &bp_sd_layout_register, &reg, NULL), 0);
+        assert_int_equal(apply(&w, &bp_sd_register_layout, &reg, NULL), 0);
         struct bp_sd_report report = {.actor = V("t"),
                                       .pid = V(pid),
                                       .reason = V("reported"),
                                       .details = {.running = BP_SD_RUNNING}};
-        assert_int_equal(apply(&w, &bp_sd_layout_report, &report, NULL), 0);
+        assert_int_equal(apply(&w, &bp_sd_report_layout, &report, NULL), 0);
     }
     for (unsigned i = 0; i < 15; i++) {
         struct bp_sd_text pid = {V("lively")};
         struct bp_sd_heartbeats beats = {{&pid, 1}};
         struct asking x = {&w, {0}, 0};
-        bp_codec_encode(&bp_sd_layout_heartbeats, BP_CODEC_VERSION, &beats, &x.question);
+        record_encode(&bp_sd_heartbeats_layout, 1, &beats, &x.question);
         on_loop(&w, do_ask, &x);
         assert_int_equal(x.status, 0);
         chassis_buf_fini(&x.question);

@@ -3,15 +3,15 @@
 #include "auth/auth.h"
 #include "base/assert.h"
 #include "base/prng.h"
-#include "blueprint/events/controller.h"
+#include "blueprint/events.h"
 #include "blueprint/machine.h"
-#include "fake_consensus.h"
+#include "unit/replica/fake_consensus.h"
 #include "kv_fixture.h"
 #include "os/sim.h"
 
 enum { STORED_MAX = 20000, BATCH_MAX = 600, PENDING_MAX = 64 };
 
-typedef char id_text[BP_EVENTS_ID_MAX];
+typedef char id_text[REPLICA_EVENT_ID_MAX];
 
 struct batch {
     id_text ids[BATCH_MAX];
@@ -20,7 +20,7 @@ struct batch {
 
 /* A stream of a broker. What is sent waits a while, then is stored, or not. */
 struct fake_sink {
-    struct bp_events_sink sink;
+    struct replica_sink sink;
     struct chassis_executor *loop;
     struct chassis_prng prng;
     struct chassis_timer timer;
@@ -32,6 +32,7 @@ struct fake_sink {
     unsigned trouble; /* percent of everything that fails */
     bool away;
     unsigned finds, lost;
+    char gap[128];
 };
 
 static bool goes_wrong(struct fake_sink *f)
@@ -51,17 +52,23 @@ static void lose(struct fake_sink *f)
 {
     f->n_pending = 0;
     f->lost++;
+    f->making.n = 0;
+    f->finding = true;
+    chassis_post_after(f->loop, &f->timer, 100 * CHASSIS_NS_PER_MS);
     f->sink.handlers.lost(f->sink.data, CHASSIS_UNAVAILABLE, "as the test wants");
 }
 
 static void arm(struct fake_sink *f)
 {
-    chassis_post_after(f->loop, &f->timer, CHASSIS_NS_PER_MS);
+    if (f->timer.due_ns == 0) {
+        chassis_post_after(f->loop, &f->timer, CHASSIS_NS_PER_MS);
+    }
 }
 
 static void answer_find(struct fake_sink *f)
 {
     f->finding = false;
+    f->finds++;
     if (f->away || goes_wrong(f)) {
         lose(f);
         return;
@@ -105,40 +112,38 @@ static void on_timer(struct chassis_timer *timer)
     }
 }
 
-static struct fake_sink *fake_of(struct bp_events_sink *sink)
+static struct fake_sink *fake_of(struct replica_sink *sink)
 {
     return chassis_container_of(sink, struct fake_sink, sink);
 }
 
-static void find(struct bp_events_sink *sink, const char *source)
+static void find(struct replica_sink *sink, const char *source)
 {
     struct fake_sink *f = fake_of(sink);
     f->finding = true;
-    f->finds++;
     f->n_pending = f->making.n = 0;
     arm(f);
 }
 
-static void add(struct bp_events_sink *sink, const char *source, const struct bp_events_row *row)
+static size_t add(struct replica_sink *sink, const struct chassis_event *event)
 {
-    struct batch *b = &fake_of(sink)->making;
+    struct fake_sink *f = fake_of(sink);
+    struct batch *b = &f->making;
     assert_true(b->n < BATCH_MAX);
-    bp_events_id(row->at, b->ids[b->n++]);
+    snprintf(b->ids[b->n++], sizeof(id_text), "%.*s", CHASSIS_VIEW_ARG(event->id));
+    if (chassis_view_eq(event->type, V("draft.blueprint.gap"))) {
+        snprintf(f->gap, sizeof f->gap, "%.*s %.*s", CHASSIS_VIEW_ARG(event->id),
+                 CHASSIS_VIEW_ARG(event->data));
+    }
+    return b->n * 100;
 }
 
-static void add_gap(struct bp_events_sink *sink, const char *source, const char *id, uint64_t from,
-                    uint64_t through)
+static void give_up(struct replica_sink *sink, const struct chassis_error *err)
 {
-    struct batch *b = &fake_of(sink)->making;
-    snprintf(b->ids[b->n++], sizeof(id_text), "%s", id);
+    lose(fake_of(sink));
 }
 
-static size_t size(struct bp_events_sink *sink)
-{
-    return fake_of(sink)->making.n * 100;
-}
-
-static int send_batch(struct bp_events_sink *sink)
+static int send_batch(struct replica_sink *sink)
 {
     struct fake_sink *f = fake_of(sink);
     bool full = f->n_pending == PENDING_MAX || goes_wrong(f);
@@ -151,7 +156,7 @@ static int send_batch(struct bp_events_sink *sink)
     return full ? CHASSIS_RESOURCE_EXHAUSTED : 0;
 }
 
-static void close_sink(struct bp_events_sink *sink)
+static void close_sink(struct replica_sink *sink)
 {
     struct fake_sink *f = fake_of(sink);
     f->finding = f->full = false;
@@ -166,7 +171,6 @@ struct world {
     struct chassis_executor *loop;
     struct chassis_consensus node;
     struct blueprint blueprint;
-    struct bp_events events;
     struct chassis_state_machine machine;
     struct chassis_auth_key *key;
     struct fake_sink sink;
@@ -200,45 +204,32 @@ static void on_loop(struct world *w, void (*fn)(struct world *w))
     assert_true(chassis_sim_run(w->sim, CHASSIS_NS_PER_S, call_ran, &call));
 }
 
-static void committed(void *data)
-{
-    bp_events_committed(data);
-}
-
-static void leadership(void *data, bool leader)
-{
-    bp_events_leadership(data, leader);
-}
-
 static void do_start(struct world *w)
 {
-    bp_events_start(&w->events, &(struct bp_events_options){.consensus = &w->node,
-                                                            .loop = w->loop,
-                                                            .kv = &w->blueprint.kv,
-                                                            .sink = &w->sink.sink});
-    w->blueprint.follower =
-        (struct bp_follower){.committed = committed, .leadership = leadership, .data = &w->events};
-    bp_blueprint_start(&w->blueprint, &w->kv,
-                       &(struct bp_sd_options){.consensus = &w->node,
-                                               .loop = w->loop,
-                                               .clock = chassis_sim_clock(w->host),
-                                               .key = w->key});
+    struct bp_sd_options sd = {
+        .consensus = &w->node, .loop = w->loop, .clock = chassis_sim_clock(w->host), .key = w->key};
+    with_defaults(bp_kv_config, &w->kv);
+    with_defaults(bp_sd_config, &sd);
+    w->blueprint.replica.events = &bp_events;
+    w->blueprint.replica.sink = &w->sink.sink;
+    bp_blueprint_start(&w->blueprint, &w->kv, &sd);
+    replica_start(&w->blueprint.replica, &w->node, w->loop);
 }
 
 static void do_stop(struct world *w)
 {
-    bp_events_stop(&w->events);
+    replica_stop(&w->blueprint.replica);
     bp_blueprint_stop(&w->blueprint);
 }
 
 static void do_lead(struct world *w)
 {
-    bp_machine_ops.leadership(&w->blueprint, true, 1);
+    w->machine.ops->leadership(w->machine.data, true, 1);
 }
 
 static void do_yield(struct world *w)
 {
-    bp_machine_ops.leadership(&w->blueprint, false, 1);
+    w->machine.ops->leadership(w->machine.data, false, 1);
 }
 
 static void run_ms(struct world *w, uint64_t ms)
@@ -249,14 +240,15 @@ static void run_ms(struct world *w, uint64_t ms)
 
 static void start(struct world *w, uint64_t seed, const struct bp_kv_options *kv)
 {
-    static const struct bp_events_sink_ops ops = {find, add, add_gap, size, send_batch, close_sink};
+    static const struct replica_sink_ops ops = {find, add, send_batch, give_up, close_sink};
     char path[300];
     memset(w, 0, sizeof *w);
     w->sim = chassis_sim_new(seed);
     w->host = chassis_sim_host_new(w->sim, "one");
     w->loop = chassis_sim_executor(w->host, "loop", 0);
-    w->machine = bp_machine(&w->blueprint);
-    w->node = (struct chassis_consensus){.store = array_store_new(bp_tables, BP_TABLES),
+    bp_blueprint_init(&w->blueprint);
+    w->machine = replica_machine(&w->blueprint.replica);
+    w->node = (struct chassis_consensus){.store = array_store_of(&bp_schema),
                                          .executor = w->loop,
                                          .machine = &w->machine,
                                          .wall_ns = chassis_wall_ns(chassis_sim_clock(w->host))};
@@ -286,18 +278,19 @@ static void stop(struct world *w)
     test_rmtree(w->dir);
 }
 
-static void apply(struct world *w, const struct bp_layout *layout, const void *message)
+static void apply(struct world *w, const struct record_layout *layout, const void *message)
 {
     struct chassis_buf command = {0}, result = {0};
     struct chassis_txn *txn;
-    bp_codec_encode(layout, BP_CODEC_VERSION, message, &command);
-    struct chassis_entry entry = {.index = ++w->node.applied,
+    record_encode(layout, 1, message, &command);
+    struct chassis_entry entry = {.version = 1,
+                                  .index = ++w->node.applied,
                                   .time_ns = w->node.wall_ns,
                                   .command = chassis_buf_view(&command)};
     assert_int_equal(chassis_store_begin(w->node.store, true, &txn, NULL), 0);
-    (void)bp_machine_apply(txn, &entry, &result);
+    (void)replica_apply(&bp_schema, txn, &entry, &result);
     chassis_txn_commit(txn, NULL);
-    bp_machine_ops.committed(&w->blueprint, w->node.applied);
+    w->machine.ops->committed(w->machine.data, w->node.applied);
     chassis_buf_fini(&command);
     chassis_buf_fini(&result);
 }
@@ -309,7 +302,7 @@ static void set(struct world *w, const char *key, const char *value)
                              .kind = V(KIND),
                              .key = V(key),
                              .value = V(value != NULL ? value : "")}};
-    apply(w, &bp_kv_layout_write, &m);
+    apply(w, &bp_kv_write_layout, &m);
 }
 
 static void set_three(struct world *w)
@@ -319,7 +312,7 @@ static void set_three(struct world *w)
         {.type = BP_KV_OP_SET, .kind = V(KIND), .key = V("y"), .value = V("2")},
         {.type = BP_KV_OP_SET, .kind = V(KIND), .key = V("z"), .value = V("3")}};
     struct bp_kv_txn m = {.actor = V("t"), .success = {ops, 3}};
-    apply(w, &bp_kv_layout_txn, &m);
+    apply(w, &bp_kv_txn_layout, &m);
 }
 
 static void join(struct world *w, unsigned n)
@@ -328,7 +321,7 @@ static void join(struct world *w, unsigned n)
     snprintf(pid, sizeof pid, "pid-%u", n);
     snprintf(nonce, sizeof nonce, "nonce-of-sixteen-%u", n);
     struct bp_sd_register m = {V("t"), V(pid), V("svc"), V(nonce), false};
-    apply(w, &bp_sd_layout_register, &m);
+    apply(w, &bp_sd_register_layout, &m);
 }
 
 /* --- what must be stored --- */
@@ -338,11 +331,11 @@ struct comparing {
     unsigned n;
 };
 
-static int compare_id(const struct bp_events_row *row, void *data)
+static int compare_id(const struct replica_row *row, void *data)
 {
     struct comparing *c = data;
     id_text id;
-    bp_events_id(row->at, id);
+    replica_event_id(row->at, id);
     if (c->n >= c->sink->n_stored || strcmp(c->sink->stored[c->n], id) != 0) {
         fail_msg("stored event %u is '%s', not '%s'", c->n,
                  c->n < c->sink->n_stored ? c->sink->stored[c->n] : "(none)", id);
@@ -356,7 +349,9 @@ static void assert_all_stored(struct world *w)
     struct comparing c = {&w->sink, 0};
     struct chassis_txn *txn;
     assert_int_equal(chassis_store_begin(w->node.store, false, &txn, NULL), 0);
-    assert_int_equal(bp_events_rows(txn, (struct bp_position){1, 0}, compare_id, &c, NULL), 0);
+    assert_int_equal(replica_history_each(&bp_schema, txn, (struct replica_position){1, 0},
+                                          compare_id, &c, NULL),
+                     0);
     chassis_txn_abort(txn);
     assert_int_equal(c.n, w->sink.n_stored);
 }
@@ -458,7 +453,7 @@ static uint64_t position(struct world *w)
     struct chassis_txn *txn;
     uint64_t revision;
     assert_int_equal(chassis_store_begin(w->node.store, false, &txn, NULL), 0);
-    assert_int_equal(bp_events_position_get(txn, &revision, NULL), 0);
+    assert_int_equal(bp_events_offset.get(&w->blueprint.replica, txn, &revision, NULL), 0);
     chassis_txn_abort(txn);
     return revision;
 }
@@ -494,9 +489,9 @@ static void after_the_stream_was_emptied_it_goes_on_behind_the_remembered_positi
     set(&w, "a", "2");
     on_loop(&w, do_lead);
     run_ms(&w, 500);
-    struct bp_position next;
+    struct replica_position next;
     uint64_t gap;
-    assert_true(bp_events_id_parse(w.sink.stored[0], &next, &gap));
+    assert_true(replica_event_id_parse(w.sink.stored[0], &next, &gap));
     assert_int_equal(next.revision, remembered + 1);
     stop(&w);
 }
@@ -519,9 +514,9 @@ static void compaction_waits_for_what_is_not_published(void **state)
     /* Nothing was left out, although by now most of it is compacted. */
     uint64_t expected = 0;
     for (unsigned i = 0; i < w.sink.n_stored; i++) {
-        struct bp_position next;
+        struct replica_position next;
         uint64_t gap;
-        assert_true(bp_events_id_parse(w.sink.stored[i], &next, &gap));
+        assert_true(replica_event_id_parse(w.sink.stored[i], &next, &gap));
         assert_int_equal(gap, 0);
         assert_true(expected == 0 || next.revision == expected);
         expected = next.revision + 1;
@@ -530,7 +525,7 @@ static void compaction_waits_for_what_is_not_published(void **state)
     struct chassis_txn *txn;
     uint64_t floor;
     assert_int_equal(chassis_store_begin(w.node.store, false, &txn, NULL), 0);
-    assert_int_equal(bp_store_counter(txn, BP_COUNTER_FLOOR, &floor, NULL), 0);
+    assert_int_equal(replica_store_counter(txn, &bp_meta, BP_COUNTER_FLOOR, &floor, NULL), 0);
     chassis_txn_abort(txn);
     assert_true(floor > 100);
     stop(&w);
@@ -550,7 +545,7 @@ static void what_is_compacted_unpublished_is_told_once(void **state)
         set(&w, "same", "v");
         compact.revision = 40;
     }
-    apply(&w, &bp_kv_layout_compact, &compact); /* another leader's, that did not wait */
+    apply(&w, &bp_kv_compact_layout, &compact); /* another leader's, that did not wait */
     unsigned before = w.sink.n_stored;
     on_loop(&w, do_lead);
     run_ms(&w, 500);
@@ -563,6 +558,7 @@ static void what_is_compacted_unpublished_is_told_once(void **state)
         gaps += memcmp(w.sink.stored[i], "gap-", 4) == 0;
     }
     assert_int_equal(gaps, 1);
+    assert_string_equal(w.sink.gap, "gap-5-40 {\"fromRevision\":\"5\",\"throughRevision\":\"40\"}");
     stop(&w);
 }
 
@@ -583,21 +579,21 @@ static void ids_read_back(void **state)
 {
     static const struct {
         const char *id;
-        struct bp_position next;
+        struct replica_position next;
         uint64_t gap;
     } good[] = {{"17", {17, 1}, 0}, {"17.3", {17, 4}, 0}, {"gap-18-29", {18, 0}, 29}};
     static const char *const bad[] = {"",    "x",     "0",    "17.",    "17.x",
                                       "17 ", "gap-1", "gap-", "1.70000"};
-    struct bp_position next;
+    struct replica_position next;
     uint64_t gap;
     for (unsigned i = 0; i < sizeof good / sizeof good[0]; i++) {
-        assert_true(bp_events_id_parse(good[i].id, &next, &gap));
+        assert_true(replica_event_id_parse(good[i].id, &next, &gap));
         assert_int_equal(next.revision, good[i].next.revision);
         assert_int_equal(next.sub, good[i].next.sub);
         assert_int_equal(gap, good[i].gap);
     }
     for (unsigned i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_false(bp_events_id_parse(bad[i], &next, &gap));
+        assert_false(replica_event_id_parse(bad[i], &next, &gap));
     }
 }
 

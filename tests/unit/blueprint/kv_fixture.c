@@ -3,7 +3,7 @@
 void kv_init(struct kv *kv)
 {
     memset(kv, 0, sizeof *kv);
-    kv->store = array_store_new(bp_tables, BP_TABLES);
+    kv->store = array_store_of(&bp_schema);
     chassis_arena_init(&kv->arena, NULL, 0, 0);
 }
 
@@ -19,19 +19,17 @@ int kv_apply(struct kv *kv, struct chassis_view command)
     struct chassis_txn *txn;
     assert_int_equal(chassis_store_begin(kv->store, true, &txn, NULL), 0);
     chassis_buf_clear(&kv->result);
-    struct bp_change change;
     kv->time_ns += 1000;
-    bp_change_begin(&change, txn, kv->time_ns, &kv->result);
-    int r = bp_kv_apply(&change, command);
-    bp_change_end(&change);
+    struct chassis_entry entry = {.time_ns = kv->time_ns, .command = command, .version = 1};
+    int r = replica_apply(&bp_schema, txn, &entry, &kv->result);
     assert_int_equal(chassis_txn_commit(txn, NULL), 0);
     return r;
 }
 
-static int apply(struct kv *kv, const struct bp_layout *layout, const void *message)
+static int apply(struct kv *kv, const struct record_layout *layout, const void *message)
 {
     struct chassis_buf command = {0};
-    bp_codec_encode(layout, BP_CODEC_VERSION, message, &command);
+    record_encode(layout, 1, message, &command);
     int r = kv_apply(kv, chassis_buf_view(&command));
     chassis_buf_fini(&command);
     return r;
@@ -40,7 +38,7 @@ static int apply(struct kv *kv, const struct bp_layout *layout, const void *mess
 int kv_op(struct kv *kv, const struct bp_kv_op *op)
 {
     struct bp_kv_write write = {.actor = V("tester"), .op = *op};
-    return apply(kv, &bp_kv_layout_write, &write);
+    return apply(kv, &bp_kv_write_layout, &write);
 }
 
 int kv_set(struct kv *kv, const char *key, const char *value)
@@ -57,19 +55,19 @@ int kv_del(struct kv *kv, const char *key)
 int kv_compact(struct kv *kv, uint64_t revision)
 {
     struct bp_kv_compact compact = {revision};
-    return apply(kv, &bp_kv_layout_compact, &compact);
+    return apply(kv, &bp_kv_compact_layout, &compact);
 }
 
 int kv_txn(struct kv *kv, const struct bp_kv_txn *txn)
 {
-    return apply(kv, &bp_kv_layout_txn, txn);
+    return apply(kv, &bp_kv_txn_layout, txn);
 }
 
 struct bp_kv_result kv_result(struct kv *kv)
 {
     struct bp_kv_result result;
-    assert_int_equal(bp_codec_decode(&bp_kv_layout_result, chassis_buf_view(&kv->result),
-                                     &kv->arena, &result, NULL),
+    assert_int_equal(record_decode(&bp_kv_result_layout, chassis_buf_view(&kv->result), &kv->arena,
+                                   &result, NULL),
                      0);
     return result;
 }
@@ -77,8 +75,8 @@ struct bp_kv_result kv_result(struct kv *kv)
 struct bp_kv_txn_result kv_txn_result(struct kv *kv)
 {
     struct bp_kv_txn_result result;
-    assert_int_equal(bp_codec_decode(&bp_kv_layout_txn_result, chassis_buf_view(&kv->result),
-                                     &kv->arena, &result, NULL),
+    assert_int_equal(record_decode(&bp_kv_txn_result_layout, chassis_buf_view(&kv->result),
+                                   &kv->arena, &result, NULL),
                      0);
     return result;
 }
@@ -140,13 +138,33 @@ void kv_lease(struct kv *kv, const char *lease, bool grant)
 {
     struct chassis_txn *txn;
     assert_int_equal(chassis_store_begin(kv->store, true, &txn, NULL), 0);
-    struct bp_change change;
-    bp_change_begin(&change, txn, kv->time_ns, &kv->result);
+    struct replica_change change;
+    replica_change_begin(&change, txn, &bp_meta,
+                         &(struct chassis_entry){.time_ns = kv->time_ns, .version = 1},
+                         &kv->result);
     if (grant) {
         bp_kv_lease_grant(&change, V(lease));
     } else {
         bp_kv_lease_revoke(&change, V(lease));
     }
-    bp_change_end(&change);
+    replica_change_end(&change);
     assert_int_equal(chassis_txn_commit(txn, NULL), 0);
+}
+
+void with_defaults(const struct chassis_config_key *table, void *options)
+{
+    uint64_t defaults[64] = {0};
+    struct chassis_config *config;
+    struct chassis_config_source source = {.tables =
+                                               (const struct chassis_config_key *[]){table, NULL},
+                                           .structs = (void *[]){defaults},
+                                           .environment = (char *[]){NULL}};
+    assert_int_equal(chassis_config_load(&source, &config, NULL, NULL), 0);
+    for (const struct chassis_config_key *key = table; key->name != NULL; key++) {
+        uint64_t *number = (uint64_t *)options + key->offset / sizeof *number;
+        if (key->type != CHASSIS_CONFIG_STRING && *number == 0) {
+            *number = defaults[key->offset / sizeof *number];
+        }
+    }
+    chassis_config_free(config);
 }

@@ -4,7 +4,7 @@
 
 #include <chassis/chassis.h>
 
-#include "array_store.h"
+#include "unit/replica/array_store.h"
 #include "blueprint/key_value/model.h"
 #include "test.h"
 
@@ -37,5 +37,8 @@ const char *kv_get(struct kv *kv, const char *key, uint64_t at, int *ret_status)
 /* "k=v k=v …" of the kind as of a revision. */
 const char *kv_list(struct kv *kv, const char *prefix, uint64_t at);
 void kv_lease(struct kv *kv, const char *lease, bool grant);
+
+/* Numbers that are 0 get the default of their key. */
+void with_defaults(const struct chassis_config_key *table, void *options);
 
 #endif

@@ -16,7 +16,7 @@ struct sd {
 static void sd_init(struct sd *sd)
 {
     memset(sd, 0, sizeof *sd);
-    sd->store = array_store_new(bp_tables, BP_TABLES);
+    sd->store = array_store_of(&bp_schema);
     sd->now_ns = S(1000);
     chassis_arena_init(&sd->arena, NULL, 0, 0);
 }
@@ -28,16 +28,16 @@ static void sd_fini(struct sd *sd)
     chassis_arena_fini(&sd->arena);
 }
 
-static int apply(struct sd *sd, const struct bp_layout *layout, const void *message)
+static int apply(struct sd *sd, const struct record_layout *layout, const void *message)
 {
     struct chassis_buf command = {0};
     struct chassis_txn *txn;
-    bp_codec_encode(layout, BP_CODEC_VERSION, message, &command);
+    record_encode(layout, 1, message, &command);
     struct chassis_entry entry = {
-        .index = 1, .time_ns = sd->now_ns, .command = chassis_buf_view(&command)};
+        .version = 1, .index = 1, .time_ns = sd->now_ns, .command = chassis_buf_view(&command)};
     assert_int_equal(chassis_store_begin(sd->store, true, &txn, NULL), 0);
     chassis_buf_clear(&sd->result);
-    int r = bp_machine_apply(txn, &entry, &sd->result);
+    int r = replica_apply(&bp_schema, txn, &entry, &sd->result);
     assert_int_equal(chassis_txn_commit(txn, NULL), 0);
     chassis_buf_fini(&command);
     return r;
@@ -46,14 +46,14 @@ static int apply(struct sd *sd, const struct bp_layout *layout, const void *mess
 static int reg(struct sd *sd, const char *pid, const char *name, const char *nonce)
 {
     struct bp_sd_register m = {V("127.0.0.1"), V(pid), V(name), V(nonce), false};
-    return apply(sd, &bp_sd_layout_register, &m);
+    return apply(sd, &bp_sd_register_layout, &m);
 }
 
 static struct bp_sd_register_result registered(struct sd *sd)
 {
     struct bp_sd_register_result result;
-    assert_int_equal(bp_codec_decode(&bp_sd_layout_register_result, chassis_buf_view(&sd->result),
-                                     &sd->arena, &result, NULL),
+    assert_int_equal(record_decode(&bp_sd_register_result_layout, chassis_buf_view(&sd->result),
+                                   &sd->arena, &result, NULL),
                      0);
     return result;
 }
@@ -61,8 +61,8 @@ static struct bp_sd_register_result registered(struct sd *sd)
 static bool changed(struct sd *sd)
 {
     struct bp_sd_change_result result;
-    assert_int_equal(bp_codec_decode(&bp_sd_layout_change_result, chassis_buf_view(&sd->result),
-                                     &sd->arena, &result, NULL),
+    assert_int_equal(record_decode(&bp_sd_change_result_layout, chassis_buf_view(&sd->result),
+                                   &sd->arena, &result, NULL),
                      0);
     return result.changed;
 }
@@ -84,13 +84,13 @@ static int report(struct sd *sd, const char *pid, uint64_t incarnation, uint32_t
                     .metadata = {metadata, 1},
                     .services = {services, 1}},
     };
-    return apply(sd, &bp_sd_layout_report, &m);
+    return apply(sd, &bp_sd_report_layout, &m);
 }
 
 static int removal(struct sd *sd, const char *pid, uint64_t incarnation, enum bp_sd_removal kind)
 {
     struct bp_sd_remove m = {V("n1"), V(pid), V("silent"), incarnation, kind};
-    return apply(sd, &bp_sd_layout_remove, &m);
+    return apply(sd, &bp_sd_remove_layout, &m);
 }
 
 static int get(struct sd *sd, const char *pid, struct bp_sd_process *ret_process)
@@ -129,9 +129,9 @@ static void the_constant_nonce_registers_again_and_again_when_allowed(void **sta
     struct sd sd;
     sd_init(&sd);
     struct bp_sd_register m = {V("x"), V("p1"), V("echo"), V("constant"), true};
-    assert_int_equal(apply(&sd, &bp_sd_layout_register, &m), 0);
+    assert_int_equal(apply(&sd, &bp_sd_register_layout, &m), 0);
     m.pid = V("p2");
-    assert_int_equal(apply(&sd, &bp_sd_layout_register, &m), 0);
+    assert_int_equal(apply(&sd, &bp_sd_register_layout, &m), 0);
     assert_true(chassis_view_eq(registered(&sd).pid, V("p2")));
     sd_fini(&sd);
 }
@@ -195,7 +195,7 @@ static void leased_records_go_with_an_expired_process_in_one_command(void **stat
                                        .key = V("addr"),
                                        .value = V("x"),
                                        .lease = V("p")}};
-    assert_int_equal(apply(&sd, &bp_kv_layout_write, &write), 0);
+    assert_int_equal(apply(&sd, &bp_kv_write_layout, &write), 0);
     assert_int_equal(removal(&sd, "p", incarnation + 7, BP_SD_EXPIRED),
                      CHASSIS_FAILED_PRECONDITION);
     assert_int_equal(removal(&sd, "p", incarnation, BP_SD_EXPIRED), 0);
@@ -212,7 +212,7 @@ static void leased_records_go_with_an_expired_process_in_one_command(void **stat
     assert_int_equal(report(&sd, "p", incarnation, BP_SD_RUNNING), 0);
     assert_int_equal(get(&sd, "p", &p), 0);
     assert_int_equal(p.left_ns, 0);
-    assert_int_equal(apply(&sd, &bp_kv_layout_write, &write), 0);
+    assert_int_equal(apply(&sd, &bp_kv_write_layout, &write), 0);
     /* Finalize removes it altogether. */
     assert_int_equal(removal(&sd, "p", 0, BP_SD_FINALIZED), 0);
     assert_int_equal(get(&sd, "p", &p), CHASSIS_NOT_FOUND);
@@ -239,9 +239,7 @@ static void every_transition_says_who_and_why(void **state)
     for (size_t i = 0; i < 4; i++) {
         struct bp_sd_transition t;
         assert_int_equal(r, 0);
-        assert_int_equal(bp_store_unseal(BP_TABLE_TRANSITIONS, k, v, &bp_sd_layout_transition,
-                                         &sd.arena, &t, NULL),
-                         0);
+        assert_int_equal(replica_store_decode(&bp_transitions, k, v, &sd.arena, &t, NULL), 0);
         assert_int_equal(t.type, types[i]);
         assert_int_equal(t.process.incarnation, 1);
         assert_true(t.process.reason.len != 0 && t.process.actor.len != 0);
@@ -259,10 +257,10 @@ static void a_key_id_belongs_to_one_key(void **state)
     sd_init(&sd);
     uint8_t a[32] = {1}, b[32] = {2}, out[32];
     struct bp_sd_node_key m = {V("n1"), V("id"), chassis_view(a, 32)};
-    assert_int_equal(apply(&sd, &bp_sd_layout_node_key, &m), 0);
-    assert_int_equal(apply(&sd, &bp_sd_layout_node_key, &m), 0);
+    assert_int_equal(apply(&sd, &bp_sd_node_key_layout, &m), 0);
+    assert_int_equal(apply(&sd, &bp_sd_node_key_layout, &m), 0);
     m.public_key = chassis_view(b, 32);
-    assert_int_equal(apply(&sd, &bp_sd_layout_node_key, &m), CHASSIS_ALREADY_EXISTS);
+    assert_int_equal(apply(&sd, &bp_sd_node_key_layout, &m), CHASSIS_ALREADY_EXISTS);
     struct chassis_txn *txn;
     chassis_store_begin(sd.store, false, &txn, NULL);
     assert_int_equal(bp_sd_key_get(txn, V("id"), out, NULL), 0);
@@ -584,7 +582,7 @@ static void the_index_finds_who_a_scan_finds(void **state)
             removal(&sd, pid, 0, chassis_prng_below(&prng, 2) ? BP_SD_EXPIRED : BP_SD_FORGOTTEN);
             break;
         default:
-            apply(&sd, &bp_sd_layout_report, &change);
+            apply(&sd, &bp_sd_report_layout, &change);
         }
         enum bp_sd_filter_type type = BP_SD_FILTER_GROUP + chassis_prng_below(&prng, 3);
         const char *text = texts[chassis_prng_below(&prng, 3)];

@@ -1,0 +1,163 @@
+/* Unary calls that write and read. */
+#include "base/assert.h"
+#include "replica/service.h"
+
+enum { REQUEST_ID_MAX = 64, MARGIN_MAX_MS = 250 };
+
+/* A little less than the caller waits, so that it hears the reason of a failure. 0: the default. */
+static uint64_t timeout_ns(struct chassis_call *call)
+{
+    const uint64_t margin_max = MARGIN_MAX_MS * CHASSIS_NS_PER_MS;
+    uint64_t left = chassis_call_time_left_ns(call);
+    if (left == UINT64_MAX) {
+        return 0;
+    }
+    uint64_t margin = left / 8 < margin_max ? left / 8 : margin_max;
+    return left - margin != 0 ? left - margin : 1;
+}
+
+/* In the call's arena, so it is gone when the call ends. */
+struct job {
+    struct chassis_call *call;
+    union {
+        struct chassis_proposal proposal;
+        struct chassis_read barrier;
+    };
+    const struct record_layout *result;
+    void (*reply)(struct chassis_call *call, const void *result);
+    void (*then)(struct chassis_call *call);
+    replica_read_fn read;
+};
+
+static struct job *job_new(struct chassis_call *call)
+{
+    struct job *job = chassis_arena_zalloc(chassis_call_arena(call), sizeof *job);
+    if (job == NULL) {
+        chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
+        return NULL;
+    }
+    job->call = call;
+    return job;
+}
+
+void replica_fail(struct chassis_call *call, struct chassis_proposal *p)
+{
+    struct chassis_buf refusal = chassis_buf_move(&p->result);
+    if (refusal.len != 0) {
+        chassis_call_fail(call, p->status, "%.*s", CHASSIS_VIEW_ARG(chassis_buf_view(&refusal)));
+    } else {
+        if (p->error.code == 0) {
+            chassis_error_code(&p->error, p->status, "propose the change");
+        }
+        chassis_call_fail_error(call, &p->error);
+    }
+    chassis_buf_fini(&refusal);
+}
+
+static void written(struct chassis_proposal *p)
+{
+    struct job *job = chassis_container_of(p, struct job, proposal);
+    if (p->status != 0) {
+        replica_fail(job->call, p);
+        return;
+    }
+    struct chassis_buf encoded = chassis_buf_move(&p->result);
+    union record_any result;
+    if (job->result == NULL) {
+        job->reply(job->call, NULL);
+    } else if (record_decode(job->result, chassis_buf_view(&encoded), chassis_call_arena(job->call),
+                             &result, &p->error) == 0) {
+        job->reply(job->call, &result);
+    } else {
+        chassis_call_fail_error(job->call, &p->error);
+    }
+    chassis_buf_fini(&encoded);
+}
+
+void replica_write(struct chassis_call *call, const struct record_layout *layout,
+                   const void *command,
+                   void (*reply)(struct chassis_call *call, const void *result))
+{
+    struct replica *r = chassis_call_data(call);
+    const struct replica_command *c = replica_schema_command(r->schema, layout->id);
+    CHASSIS_ASSERT(c != NULL && c->layout == layout);
+    struct job *job = job_new(call);
+    if (job == NULL) {
+        return;
+    }
+    struct chassis_proposal *p = &job->proposal;
+    if (!c->idempotent) {
+        p->request_id = chassis_view_str(chassis_call_metadata(call, "draft-request-id"));
+    }
+    if (p->request_id.len > REQUEST_ID_MAX) {
+        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT,
+                          "draft-request-id has %zu bytes, the limit is %d", p->request_id.len,
+                          REQUEST_ID_MAX);
+        return;
+    }
+    if (replica_encode(r->consensus, layout, command, &p->command, &p->error) != 0) {
+        chassis_buf_fini(&p->command);
+        chassis_call_fail_error(call, &p->error);
+        return;
+    }
+    job->result = c->result;
+    job->reply = reply;
+    p->timeout_ns = timeout_ns(call);
+    p->early = !c->reply_on_worker;
+    p->executor = c->reply_on_worker ? chassis_workers(r->chassis) : chassis_call_executor(call);
+    p->done = written;
+    chassis_consensus_propose(r->consensus, p);
+}
+
+static int run_read(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct job *job = data;
+    return job->read(job->call, txn, err);
+}
+
+static void passed(struct chassis_read *barrier)
+{
+    struct job *job = chassis_container_of(barrier, struct job, barrier);
+    struct replica *r = chassis_call_data(job->call);
+    struct chassis_error err = {0};
+    if (barrier->status != 0) {
+        if (barrier->error.code == 0) {
+            chassis_error_code(&barrier->error, barrier->status, "linearizable read");
+        }
+        chassis_call_fail_error(job->call, &barrier->error);
+    } else if (job->then != NULL) {
+        job->then(job->call);
+    } else if (replica_store_read(r->consensus, run_read, job, &err) != 0) {
+        chassis_call_fail_error(job->call, &err);
+    }
+}
+
+static void start(struct chassis_call *call, bool stale, void (*then)(struct chassis_call *call),
+                  replica_read_fn read)
+{
+    struct replica *r = chassis_call_data(call);
+    struct job *job = job_new(call);
+    if (job == NULL) {
+        return;
+    }
+    job->then = then;
+    job->read = read;
+    if (stale) {
+        passed(&job->barrier);
+        return;
+    }
+    job->barrier.timeout_ns = timeout_ns(call);
+    job->barrier.executor = chassis_workers(r->chassis);
+    job->barrier.done = passed;
+    chassis_consensus_read(r->consensus, &job->barrier);
+}
+
+void replica_barrier(struct chassis_call *call, void (*then)(struct chassis_call *call))
+{
+    start(call, false, then, NULL);
+}
+
+void replica_read(struct chassis_call *call, bool stale, replica_read_fn read)
+{
+    start(call, stale, NULL, read);
+}

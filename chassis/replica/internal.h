@@ -1,0 +1,29 @@
+/* What main.c puts together. */
+#ifndef CHASSIS_REPLICA_INTERNAL_H
+#define CHASSIS_REPLICA_INTERNAL_H
+
+#include "draft/cluster/v1/cluster.chassis.h"
+#include "replica/service.h"
+
+#define CL(name)      Draft__Cluster__V1__##name
+#define CL_INIT(name) DRAFT__CLUSTER__V1__##name##__INIT
+
+/* Status, Transfer and Backup. The method Peer belongs to consensus. */
+struct chassis_service replica_cluster_service(struct replica *replica);
+void replica_cluster_rpc_status(struct chassis_call *call, const CL(StatusRequest) * req);
+void replica_cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req);
+/* This node's status, for another node that collects them all. */
+int replica_cluster_describe(struct replica *replica, struct chassis_buf *ret_answer);
+
+/* What the command line asks for instead of serving. The node must not be running then. */
+struct replica_offline {
+    const struct replica_schema *schema;
+    const char *restore_file, *restore_id;
+    bool verify, repair;
+};
+/* Takes these flags out of the command line. */
+void replica_offline_parse(struct replica_offline *asked, int *argc, char **argv);
+/* Does what was asked, or else serves. Returns 0 done or sound, 1 damaged or failed, 2 usage. */
+int replica_run(struct chassis *c, struct replica_offline *asked);
+
+#endif

@@ -1,0 +1,90 @@
+/* The kit put together on the chassis. */
+#include <stdio.h>
+
+#include "broker/broker.h"
+#include "consensus/options.h"
+#include "os/os.h"
+#include "replica/catalyst.h"
+#include "replica/internal.h"
+#include "runtime/runtime.h"
+
+struct program {
+    struct replica *replica;
+    struct replica_catalyst catalyst;
+    char stream_key[96];
+    const char *stream;
+};
+
+/* A damaged store is never served. It is marked, the process ends, and the next start rebuilds it. */
+static void damaged(void *data, const char *text)
+{
+    struct chassis *c = data;
+    chassis_consensus_distrust(chassis_consensus(c), text);
+    chassis_runtime_fail(c, "a record of the store is damaged: start again to have it rebuilt");
+}
+
+static int open_sink(struct program *p, struct chassis *c, struct chassis_error *err)
+{
+    const char *url = chassis_runtime_broker_url(c, "catalyst");
+    struct chassis_client *client;
+    char target[1024];
+    if (url == NULL || p->stream == NULL || p->stream[0] == '\0') {
+        return 0;
+    }
+    if (strlen(p->stream) >= sizeof p->catalyst.stream) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "%s '%s': at most %zu bytes", p->stream_key,
+                                 p->stream, sizeof p->catalyst.stream - 1);
+    }
+    int r = chassis_broker_target(url, target, sizeof target, err);
+    r = r == 0 ? chassis_runtime_client(c, target, chassis_loop(c), &client, err) : r;
+    if (r == 0) {
+        replica_catalyst_init(&p->catalyst, client, chassis_loop(c), p->stream,
+                              p->replica->events->description);
+        p->replica->sink = &p->catalyst.sink;
+    }
+    return r;
+}
+
+static int start(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct program *p = data;
+    replica_store_on_damage(damaged, c);
+    int r = open_sink(p, c, err);
+    if (r == 0) {
+        replica_start(p->replica, chassis_consensus(c), chassis_loop(c));
+    }
+    return r;
+}
+
+static void stop(struct chassis *c, void *data)
+{
+    replica_stop(((struct program *)data)->replica);
+}
+
+int replica_main(struct replica *replica, int argc, char **argv,
+                 void (*setup)(struct chassis *c, struct replica *replica))
+{
+    const char *name = replica->schema->name;
+    struct program p = {.replica = replica};
+    struct replica_offline asked = {.schema = replica->schema};
+    const struct chassis_config_key keys[] = {
+        {p.stream_key, CHASSIS_CONFIG_STRING, offsetof(struct program, stream), name, 0, 0, NULL,
+         "Stream of brokers.catalyst.url that changes are published to; empty = none.", 0},
+        {0},
+    };
+    snprintf(p.stream_key, sizeof p.stream_key, "%s.events.stream", name);
+    replica_offline_parse(&asked, &argc, argv);
+    struct chassis *c = chassis_new(name, argc, argv);
+    replica->chassis = c;
+    replica->describe = replica_cluster_describe;
+    replica->booted_ns = chassis_os_monotonic_ns();
+    setup(c, replica);
+    struct chassis_state_machine machine = replica_machine(replica);
+    if (replica->events != NULL) {
+        chassis_with_config(c, keys, &p);
+    }
+    chassis_with_consensus(c, &machine);
+    chassis_with_runner(c, &(struct chassis_runner){start, stop, &p});
+    chassis_with_rpc_handler(c, replica_cluster_service(replica));
+    return replica_run(c, &asked);
+}

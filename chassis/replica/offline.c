@@ -1,0 +1,203 @@
+/* --verify, --repair and --restore. They run on the main thread, instead of serving. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "consensus/checkpoint.h"
+#include "consensus/restore.h"
+#include "journal/journal.h"
+#include "journal/slots.h"
+#include "os/disk.h"
+#include "runtime/runtime.h"
+#include "replica/internal.h"
+
+struct job {
+    struct chassis_disk *disk;
+    char directory[512]; /* of consensus: identity, term, checkpoints, journal/, store/ */
+    unsigned faults;
+};
+
+static void fault(const char *text, void *data)
+{
+    struct job *job = data;
+    job->faults++;
+    printf("damaged: %s\n", text);
+}
+
+static void report(struct job *job, int rc, const struct chassis_error *err)
+{
+    if (rc != 0) {
+        fault(chassis_error_text(err), job);
+    }
+}
+
+static void verify_journal(struct job *job)
+{
+    char path[600];
+    struct chassis_error err = {0};
+    unsigned before = job->faults;
+    snprintf(path, sizeof path, "%s/store.state", job->directory);
+    bool started = access(path, F_OK) == 0;
+    snprintf(path, sizeof path, "%s/journal", job->directory);
+    if (!started && access(path, F_OK) != 0 && errno == ENOENT) {
+        return; /* restored, and not started yet: the checkpoint is everything */
+    }
+    int rc = chassis_journal_verify(job->disk, path, fault, job, &err);
+    if (rc != 0 && job->faults == before) {
+        report(job, rc, &err);
+    }
+}
+
+static void verify_checkpoint(struct job *job)
+{
+    struct chassis_error err = {0};
+    struct checkpoint_header header;
+    uint64_t index = 0;
+    char path[512];
+    memset(&header, 0, sizeof header);
+    int rc = checkpoint_newest(job->disk, job->directory, false, &index, &err);
+    if (rc == 0 && index != 0) {
+        checkpoint_path(job->directory, index, path);
+        rc = checkpoint_load(job->disk, path, NULL, &header, &err);
+        checkpoint_header_fini(&header);
+    }
+    report(job, rc, &err);
+}
+
+static void verify_term(struct job *job)
+{
+    char path[600];
+    struct chassis_slots *slots;
+    struct chassis_buf value = {0};
+    struct chassis_error err = {0};
+    snprintf(path, sizeof path, "%s/term", job->directory);
+    FILE *f = fopen(path, "re");
+    if (f == NULL) {
+        return; /* never started: opening would make it */
+    }
+    fclose(f);
+    int rc = chassis_slots_open(job->disk, path, &slots, &value, &err);
+    if (rc == 0) {
+        chassis_slots_close(slots);
+    }
+    chassis_buf_fini(&value);
+    report(job, rc, &err);
+}
+
+static int remove_file(const char *name, void *data)
+{
+    char path[1200];
+    struct chassis_disk *disk = chassis_disk_posix();
+    snprintf(path, sizeof path, "%s/%s", (const char *)data, name);
+    return disk->ops->unlink(disk, path);
+}
+
+static void verify_store(struct job *job, const struct replica_schema *schema, bool repair)
+{
+    char path[600], data[700];
+    struct chassis_error err = {0};
+    unsigned before = job->faults;
+    snprintf(path, sizeof path, "%s/store", job->directory);
+    snprintf(data, sizeof data, "%s/data.mdb", path);
+    FILE *f = fopen(data, "re");
+    if (f == NULL) {
+        return; /* a cache: it is filled from checkpoint and journal */
+    }
+    fclose(f);
+    const char *tables[REPLICA_TABLES_MAX + 1];
+    unsigned n = replica_schema_names(schema, tables);
+    tables[n] = CHASSIS_CONSENSUS_TABLE;
+    struct chassis_repository_options options = {.path = path, .tables = tables, .n_tables = n + 1};
+    struct chassis_store *store;
+    int rc = chassis_repository_lmdb.open(&options, &store, &err);
+    if (rc == 0) {
+        rc = replica_verify(schema, store, data, fault, job, &err);
+        chassis_store_close(store);
+    }
+    report(job, rc, &err);
+    if (job->faults == before) {
+        return;
+    }
+    if (repair && job->disk->ops->list(job->disk, path, remove_file, path) == 0) {
+        printf("repaired: '%s' is removed; the next start fills it from checkpoint and journal\n",
+               path);
+    } else {
+        printf("repair: run again with --repair to drop '%s'; the next start fills it from "
+               "checkpoint and journal\n",
+               path);
+    }
+}
+
+static int verify(const struct chassis_settings *settings, void *data)
+{
+    const struct replica_offline *asked = data;
+    struct job job = {.disk = chassis_disk_posix()};
+    struct chassis_file *lock = NULL;
+    snprintf(job.directory, sizeof job.directory, "%s/consensus", settings->data_directory);
+    int rc = job.disk->ops->lock(job.disk, job.directory, &lock);
+    if (rc != 0) {
+        fprintf(stderr, "cannot lock '%s': %s (is the node running? stop it first)\n",
+                job.directory, chassis_status_text(rc));
+        return 1;
+    }
+    verify_term(&job);
+    verify_checkpoint(&job);
+    verify_journal(&job);
+    verify_store(&job, asked->schema, asked->repair);
+    job.disk->ops->close(lock);
+    if (job.faults == 0) {
+        printf("sound: '%s'\n", job.directory);
+    }
+    return job.faults == 0 ? 0 : 1;
+}
+
+/* True if the word is there; it is taken out. */
+static bool take(int *argc, char **argv, const char *word)
+{
+    for (int i = 1; i < *argc; i++) {
+        if (strcmp(argv[i], word) == 0) {
+            memmove(&argv[i], &argv[i + 1], (size_t)(*argc - i) * sizeof *argv);
+            --*argc;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* What `word` was given, as the next word or behind '='; NULL: it is not there. Taken out; "" if nothing
+ * follows. */
+static const char *take_value(int *argc, char **argv, const char *word)
+{
+    size_t len = strlen(word);
+    for (int i = 1; i < *argc; i++) {
+        if (strncmp(argv[i], word, len) != 0 || (argv[i][len] != '\0' && argv[i][len] != '=')) {
+            continue;
+        }
+        bool next = argv[i][len] == '\0' && i + 1 < *argc;
+        const char *value = argv[i][len] == '=' ? argv[i] + len + 1 : next ? argv[i + 1] : "";
+        int n = next ? 2 : 1;
+        memmove(&argv[i], &argv[i + n], (size_t)(*argc - i - n + 1) * sizeof *argv);
+        *argc -= n;
+        return value;
+    }
+    return NULL;
+}
+
+void replica_offline_parse(struct replica_offline *asked, int *argc, char **argv)
+{
+    asked->restore_file = take_value(argc, argv, "--restore");
+    asked->restore_id = take_value(argc, argv, "--restore-id");
+    asked->verify = take(argc, argv, "--verify");
+    asked->repair = asked->verify && take(argc, argv, "--repair");
+}
+
+int replica_run(struct chassis *c, struct replica_offline *asked)
+{
+    return asked->restore_file != NULL
+               ? chassis_runtime_restore(c, asked->restore_file, asked->restore_id)
+           : asked->verify ? chassis_runtime_offline(c, verify, asked)
+                           : chassis_run(c);
+}

@@ -1,0 +1,51 @@
+/* The replicated-service kit: the main function, and calls that write, read and watch.
+ * docs/guide/replicated-service.md builds a service with it.
+ *
+ * Invariants: RPC services are registered with the struct replica as their data.
+ * A function below that fails ends the call with the reason.
+ * Threads: as marked. Ownership: commands and options are copied.
+ */
+#ifndef CHASSIS_REPLICA_SERVICE_H
+#define CHASSIS_REPLICA_SERVICE_H
+
+#include <chassis/chassis.h>
+
+#include "replica/replica.h"
+
+/* Serve, or do --verify [--repair] or --restore FILE [--restore-id ID]. Returns the exit code.
+ * `setup` adds the service's own parts. Its runners start before the replica and stop after it. */
+int replica_main(struct replica *replica, int argc, char **argv,
+                 void (*setup)(struct chassis *c, struct replica *replica));
+
+/* Propose a command for a unary call. A request id that was seen before gets the first result.
+ * `reply` ends the call and must not block. Not for methods on the loop. */
+void replica_write(struct chassis_call *call, const struct record_layout *layout,
+                   const void *command,
+                   void (*reply)(struct chassis_call *call, const void *result));
+/* Run `then` on a worker when this node has all writes acknowledged so far. Not for methods on the loop. */
+void replica_barrier(struct chassis_call *call, void (*then)(struct chassis_call *call));
+/* Run `read` after such a barrier, or at once if `stale`. It replies, or returns an error. */
+typedef int (*replica_read_fn)(struct chassis_call *call, struct chassis_txn *txn,
+                               struct chassis_error *err);
+void replica_read(struct chassis_call *call, bool stale, replica_read_fn read);
+/* For streams that propose by themselves: end the call with the reason, and free the result. */
+void replica_fail(struct chassis_call *call, struct chassis_proposal *proposal);
+
+struct replica_watch_options {
+    const struct replica_history *history;
+    struct chassis_view
+        filter;              /* for the history's callbacks; equal filters share their messages */
+    uint64_t start_revision; /* 0 = from now on */
+    uint64_t progress_ms;
+    bool begin_with_snapshot;
+    /* One of the two: a protobuf message for each event, or for each batch. With the first and no
+ * snapshot, a watcher that falls below the floor is ended with CHASSIS_OUT_OF_RANGE. */
+    const void *(*event_message)(struct chassis_arena *arena, const void *event);
+    const void *(*batch_message)(struct chassis_arena *arena,
+                                 const struct replica_feed_batch *batch);
+};
+/* Serve a server stream from a history. The method must run on the loop.
+ * A slow client costs at most the rest of one batch. */
+void replica_watch(struct chassis_call *call, const struct replica_watch_options *options);
+
+#endif

@@ -1,0 +1,381 @@
+#include "replica/store.h"
+
+#include <stdio.h>
+
+#include "base/assert.h"
+#include "base/bytes.h"
+#include "base/hash.h"
+#include "base/hex.h"
+
+RECORD_DEFINE(replica_counter, 128, "counter", REPLICA_COUNTER);
+RECORD_DEFINE(replica_text, 129, "text record", REPLICA_TEXT);
+RECORD_DEFINE(replica_position, 0, "position", REPLICA_POSITION);
+const struct replica_table replica_meta = {0, "meta", .layout = &replica_counter_layout};
+
+enum { CRC_LEN = 4, POSITION_LEN = 10, SCRATCH_LEN = 512 };
+
+static void (*on_damage)(void *data, const char *text);
+static void *on_damage_data;
+
+void replica_store_on_damage(void (*damaged)(void *data, const char *text), void *data)
+{
+    on_damage = damaged;
+    on_damage_data = data;
+}
+
+int replica_store_damaged(const struct chassis_error *err)
+{
+    if (on_damage != NULL) {
+        on_damage(on_damage_data, chassis_error_text(err));
+    }
+    return CHASSIS_CORRUPT;
+}
+
+static const struct record_layout *layout_of(const struct replica_table *table,
+                                             struct chassis_view key)
+{
+    bool prefixed =
+        table->prefixed != NULL && key.len != 0 && key.data[0] == (uint8_t)table->prefix;
+    return prefixed ? table->prefixed : table->layout;
+}
+
+static uint32_t checksum(const struct replica_table *table, struct chassis_view key,
+                         const void *data, size_t len)
+{
+    uint8_t prefix[2] = {(uint8_t)table->number, (uint8_t)key.len};
+    uint32_t crc = chassis_crc32c(0, prefix, sizeof prefix);
+    crc = chassis_crc32c(crc, key.data, key.len);
+    return chassis_crc32c(crc, data, len);
+}
+
+int replica_store_decode(const struct replica_table *table, struct chassis_view key,
+                         struct chassis_view value, struct chassis_arena *arena, void *ret_record,
+                         struct chassis_error *err)
+{
+    struct chassis_error local = {0};
+    err = err != NULL ? err : &local;
+    if (value.len < CRC_LEN || chassis_get_le32(value.data + value.len - CRC_LEN) !=
+                                   checksum(table, key, value.data, value.len - CRC_LEN)) {
+        char text[129];
+        hex_encode(key.data, key.len < 64 ? key.len : 64, text);
+        chassis_error_set(err, CHASSIS_CORRUPT,
+                          "record %s of table '%s' is damaged (wrong checksum): the store must be "
+                          "rebuilt from checkpoint and journal",
+                          text, table->name);
+        return replica_store_damaged(err);
+    }
+    int r = record_decode(layout_of(table, key), chassis_view(value.data, value.len - CRC_LEN),
+                          arena, ret_record, err);
+    if (r != CHASSIS_MALFORMED) {
+        return r;
+    }
+    chassis_error_set(err, CHASSIS_CORRUPT, "record of table '%s' does not decode as %s",
+                      table->name, layout_of(table, key)->name);
+    return replica_store_damaged(err);
+}
+
+/* A key that cannot be stored is not there. */
+static int find(struct chassis_txn *txn, const struct replica_table *table, struct chassis_view key,
+                struct chassis_view *ret_value)
+{
+    bool fits = key.len != 0 && key.len <= CHASSIS_STORE_KEY_MAX;
+    return fits ? chassis_txn_get(txn, table->number, key, ret_value) : CHASSIS_NOT_FOUND;
+}
+
+int replica_store_get(struct chassis_txn *txn, const struct replica_table *table,
+                      struct chassis_view key, struct chassis_arena *arena, void *ret_record,
+                      struct chassis_error *err)
+{
+    struct chassis_view value;
+    int r = find(txn, table, key, &value);
+    if (r == CHASSIS_NOT_FOUND) {
+        return chassis_error_code(err, r, "%s", layout_of(table, key)->name);
+    }
+    if (r != 0) {
+        struct chassis_error local = {0};
+        err = err != NULL ? err : &local;
+        chassis_error_code(err, r, "read table '%s'", table->name);
+        return r == CHASSIS_CORRUPT ? replica_store_damaged(err) : r;
+    }
+    return replica_store_decode(table, key, value, arena, ret_record, err);
+}
+
+int replica_store_counter(struct chassis_txn *txn, const struct replica_table *table,
+                          const char *name, uint64_t *ret_value, struct chassis_error *err)
+{
+    struct replica_counter counter = {0};
+    int r = replica_store_get(txn, table, chassis_view_str(name), NULL, &counter, err);
+    if (r == 0 || r == CHASSIS_NOT_FOUND) {
+        *ret_value = counter.value;
+        r = 0;
+    }
+    return r;
+}
+
+int replica_store_read(struct chassis_consensus *consensus,
+                       int (*read)(struct chassis_txn *txn, void *data, struct chassis_error *err),
+                       void *data, struct chassis_error *err)
+{
+    struct chassis_store *store = chassis_consensus_store_acquire(consensus);
+    if (store == NULL) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE, "the store is not open");
+    }
+    struct chassis_txn *txn;
+    int r = chassis_store_begin(store, false, &txn, err);
+    if (r == 0) {
+        r = read(txn, data, err);
+        chassis_txn_abort(txn);
+    }
+    chassis_consensus_store_release(consensus, store);
+    return r;
+}
+
+struct replica_scan replica_scan_begin(struct chassis_txn *txn, const struct replica_table *table,
+                                       struct chassis_view from)
+{
+    struct replica_scan s = {.table = table};
+    s.status = chassis_cursor_open(txn, table->number, &s.cursor);
+    if (s.status == 0) {
+        from = from.len != 0 ? from : chassis_view("\0", 1);
+        s.status = chassis_cursor_seek(s.cursor, from, &s.key, &s.value);
+    }
+    s.more = s.status == 0;
+    return s;
+}
+
+struct replica_scan replica_scan_begin_at(struct chassis_txn *txn,
+                                          const struct replica_table *table,
+                                          struct replica_position from)
+{
+    struct replica_key key;
+    replica_key_position(&key, from);
+    return replica_scan_begin(txn, table, replica_key_view(&key));
+}
+
+void replica_scan_next(struct replica_scan *s)
+{
+    s->status = chassis_cursor_next(s->cursor, &s->key, &s->value);
+    s->more = s->status == 0;
+}
+
+int replica_scan_end(struct replica_scan *s, int status, struct chassis_error *err)
+{
+    if (s->cursor != NULL) {
+        chassis_cursor_close(s->cursor);
+    }
+    if (status != 0 || s->status == 0 || s->status == CHASSIS_NOT_FOUND) {
+        return status;
+    }
+    return chassis_error_code(err, s->status, "walk table '%s'", s->table->name);
+}
+
+bool replica_position_before(struct replica_position a, struct replica_position b)
+{
+    return a.revision != b.revision ? a.revision < b.revision : a.sub < b.sub;
+}
+
+struct replica_position replica_position_after(struct replica_position at)
+{
+    return at.sub >= UINT16_MAX ? (struct replica_position){at.revision + 1, 0}
+                                : (struct replica_position){at.revision, at.sub + 1};
+}
+
+void replica_key_append(struct replica_key *key, const void *data, size_t len)
+{
+    CHASSIS_ASSERT(key->len + len <= sizeof key->data);
+    if (len != 0) {
+        memcpy(key->data + key->len, data, len);
+        key->len += len;
+    }
+}
+
+void replica_key_append_be32(struct replica_key *key, uint32_t v)
+{
+    uint8_t b[4];
+    chassis_put_be32(b, v);
+    replica_key_append(key, b, sizeof b);
+}
+
+void replica_key_append_be64(struct replica_key *key, uint64_t v)
+{
+    uint8_t b[8];
+    chassis_put_be64(b, v);
+    replica_key_append(key, b, sizeof b);
+}
+
+void replica_key_position(struct replica_key *key, struct replica_position position)
+{
+    CHASSIS_ASSERT(position.sub <= UINT16_MAX);
+    key->len = 0;
+    replica_key_append_be64(key, position.revision);
+    uint8_t sub[2] = {(uint8_t)(position.sub >> 8), (uint8_t)position.sub};
+    replica_key_append(key, sub, sizeof sub);
+}
+
+struct replica_position replica_position_of(struct chassis_view key)
+{
+    CHASSIS_ASSERT(key.len == POSITION_LEN);
+    return (struct replica_position){chassis_get_be64(key.data),
+                                     (uint32_t)key.data[8] << 8 | key.data[9]};
+}
+
+void replica_change_begin(struct replica_change *change, struct chassis_txn *txn,
+                          const struct replica_table *meta, const struct chassis_entry *entry,
+                          struct chassis_buf *result)
+{
+    memset(change, 0, offsetof(struct replica_change, room));
+    change->txn = txn;
+    change->meta = meta;
+    change->time_ns = entry->time_ns;
+    change->version = entry->version;
+    change->result = result;
+    chassis_arena_init(&change->arena, change->room, sizeof change->room, 0);
+    chassis_buf_reserve(&change->scratch, SCRATCH_LEN);
+    change->revision = replica_change_counter(change, REPLICA_COUNTER_REVISION);
+}
+
+void replica_change_end(struct replica_change *change)
+{
+    if (change->changed) {
+        replica_change_set_counter(change, REPLICA_COUNTER_REVISION, change->revision);
+    }
+    chassis_arena_fini(&change->arena);
+    chassis_buf_fini(&change->scratch);
+}
+
+struct replica_position replica_change_next(struct replica_change *change)
+{
+    if (!change->changed) {
+        change->changed = true;
+        change->revision++;
+    }
+    return (struct replica_position){change->revision, change->next_sub++};
+}
+
+int replica_change_reply(struct replica_change *change, const void *result)
+{
+    record_encode(change->result_layout, change->version, result, change->result);
+    return 0;
+}
+
+int replica_change_refuse(struct replica_change *change, int code, const char *format, ...)
+{
+    CHASSIS_ASSERT(!change->changed && code < 0);
+    chassis_buf_clear(change->result);
+    va_list args;
+    va_start(args, format);
+    chassis_buf_vprintf(change->result, format, args);
+    va_end(args);
+    return code;
+}
+
+void replica_change_damaged(const char *format, ...)
+{
+    struct chassis_error err = {0};
+    char text[CHASSIS_ERROR_TEXT_MAX];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    chassis_error_set(&err, CHASSIS_CORRUPT, "%s", text);
+    replica_store_damaged(&err);
+    CHASSIS_PANIC("cannot apply: %s", text);
+}
+
+bool replica_change_get(struct replica_change *change, const struct replica_table *table,
+                        struct chassis_view key, bool copy, void *ret_record)
+{
+    struct chassis_view value;
+    int r = find(change->txn, table, key, &value);
+    if (r == CHASSIS_NOT_FOUND) {
+        return false;
+    }
+    struct chassis_error err = {0};
+    if (r == 0) {
+        if (copy) {
+            value = chassis_arena_copy(&change->arena, value);
+        }
+        r = replica_store_decode(table, key, value, &change->arena, ret_record, &err);
+    }
+    if (r == CHASSIS_CORRUPT) {
+        replica_change_damaged("read table '%s': %s", table->name,
+                               err.code != 0 ? err.text : chassis_status_text(r));
+    }
+    if (r != 0) {
+        CHASSIS_PANIC("cannot apply: read table '%s': %s", table->name,
+                      err.code != 0 ? err.text : chassis_status_text(r));
+    }
+    return true;
+}
+
+bool replica_change_seek(struct replica_change *change, const struct replica_table *table,
+                         struct chassis_view from, struct replica_key *ret_key)
+{
+    struct replica_scan s = replica_scan_begin(change->txn, table, from);
+    if (s.more) {
+        ret_key->len = 0;
+        replica_key_append(ret_key, s.key.data, s.key.len);
+    }
+    if (replica_scan_end(&s, 0, NULL) != 0) {
+        replica_change_damaged("walk table '%s': %s", table->name, chassis_status_text(s.status));
+    }
+    return s.more;
+}
+
+static struct chassis_view encode(struct replica_change *change, const struct replica_table *table,
+                                  struct chassis_view key, const void *record)
+{
+    struct chassis_buf *b = &change->scratch;
+    chassis_buf_clear(b);
+    record_encode(layout_of(table, key), change->version, record, b);
+    chassis_buf_append_le32(b, checksum(table, key, b->data, b->len));
+    return chassis_buf_view(b);
+}
+
+static void must(int r, const char *what, const struct replica_table *table)
+{
+    if (r == CHASSIS_CORRUPT) {
+        replica_change_damaged("%s table '%s': %s", what, table->name, chassis_status_text(r));
+    }
+    if (r != 0) {
+        CHASSIS_PANIC("cannot apply: %s table '%s': %s", what, table->name, chassis_status_text(r));
+    }
+}
+
+void replica_change_put(struct replica_change *change, const struct replica_table *table,
+                        struct chassis_view key, const void *record)
+{
+    must(chassis_txn_put(change->txn, table->number, key, encode(change, table, key, record)),
+         "write", table);
+}
+
+void replica_change_append(struct replica_change *change, const struct replica_table *table,
+                           struct chassis_view key, const void *record)
+{
+    must(chassis_txn_append(change->txn, table->number, key, encode(change, table, key, record)),
+         "append to", table);
+}
+
+bool replica_change_del(struct replica_change *change, const struct replica_table *table,
+                        struct chassis_view key)
+{
+    int r = chassis_txn_del(change->txn, table->number, key);
+    if (r == CHASSIS_NOT_FOUND) {
+        return false;
+    }
+    must(r, "delete from", table);
+    return true;
+}
+
+uint64_t replica_change_counter(struct replica_change *change, const char *name)
+{
+    struct replica_counter counter = {0};
+    replica_change_get(change, change->meta, chassis_view_str(name), false, &counter);
+    return counter.value;
+}
+
+void replica_change_set_counter(struct replica_change *change, const char *name, uint64_t value)
+{
+    struct replica_counter counter = {value};
+    replica_change_put(change, change->meta, chassis_view_str(name), &counter);
+}

@@ -1,0 +1,149 @@
+/* Tables of records with checksums, and the change that one command makes to them.
+ *
+ * A value is an encoded record and a CRC-32C over table number, key and record.
+ * A flipped bit is CHASSIS_CORRUPT when the record is read, never an answer.
+ * A change takes at most one revision. Revisions are the same on all nodes.
+ *
+ * Invariants: a failure inside a change ends the process, for this node would differ from the others.
+ * Threads: the transaction's.
+ * Ownership: views point into the store until the next write. Only lists need an arena.
+ */
+#ifndef CHASSIS_REPLICA_STORE_H
+#define CHASSIS_REPLICA_STORE_H
+
+#include <chassis/consensus.h>
+
+#include "record/record.h"
+
+struct replica_table {
+    unsigned number; /* index in the schema; part of every checksum */
+    const char *name;
+    const struct record_layout *layout;
+    char prefix; /* optional: keys with this first byte hold `prefixed` */
+    const struct record_layout *prefixed;
+};
+/* Table 0 of a new service: counters by name. */
+extern const struct replica_table replica_meta;
+#define REPLICA_COUNTER_REVISION "revision"
+
+#define REPLICA_COUNTER(FIELD, RECORD, LIST, LOCAL) FIELD(value, U64, 1, 0)
+RECORD_DECLARE(replica_counter, REPLICA_COUNTER);
+#define REPLICA_TEXT(FIELD, RECORD, LIST, LOCAL) FIELD(text, BYTES, 1, CHASSIS_STORE_KEY_MAX)
+RECORD_DECLARE(replica_text, REPLICA_TEXT);
+/* Where a row of a history stands: a revision, and its number within that revision. */
+#define REPLICA_POSITION(FIELD, RECORD, LIST, LOCAL)                                               \
+    FIELD(revision, U64, 1, 0)                                                                     \
+    FIELD(sub, U32, 1, UINT16_MAX)
+RECORD_DECLARE(replica_position, REPLICA_POSITION);
+bool replica_position_before(struct replica_position a, struct replica_position b);
+struct replica_position replica_position_after(struct replica_position at);
+
+struct replica_key {
+    uint8_t data[CHASSIS_STORE_KEY_MAX];
+    size_t len;
+};
+static inline struct chassis_view replica_key_view(const struct replica_key *key)
+{
+    return chassis_view(key->data, key->len);
+}
+void replica_key_position(struct replica_key *key, struct replica_position position);
+struct replica_position replica_position_of(struct chassis_view key);
+void replica_key_append(struct replica_key *key, const void *data, size_t len);
+void replica_key_append_be32(struct replica_key *key, uint32_t v);
+void replica_key_append_be64(struct replica_key *key, uint64_t v);
+
+/* --- reading --- */
+
+/* Run `read` in a read transaction on this node's store, and return its result. Any thread. */
+int replica_store_read(struct chassis_consensus *consensus,
+                       int (*read)(struct chassis_txn *txn, void *data, struct chassis_error *err),
+                       void *data, struct chassis_error *err);
+/* CHASSIS_NOT_FOUND, CHASSIS_BAD_VERSION, CHASSIS_CORRUPT naming table and key. */
+int replica_store_get(struct chassis_txn *txn, const struct replica_table *table,
+                      struct chassis_view key, struct chassis_arena *arena, void *ret_record,
+                      struct chassis_error *err);
+/* The same for a row of a scan. */
+int replica_store_decode(const struct replica_table *table, struct chassis_view key,
+                         struct chassis_view value, struct chassis_arena *arena, void *ret_record,
+                         struct chassis_error *err);
+/* 0 if it was never set. */
+int replica_store_counter(struct chassis_txn *txn, const struct replica_table *table,
+                          const char *name, uint64_t *ret_value, struct chassis_error *err);
+
+/* The rows of a table in order of keys. Errors are kept for the end:
+ *
+ *     struct replica_scan s = replica_scan_begin(txn, table, from);
+ *     for (; r == 0 && s.more; replica_scan_next(&s)) { r = … }
+ *     return replica_scan_end(&s, r, err);
+ */
+struct replica_scan {
+    bool more; /* key and value are a row */
+    struct chassis_view key, value;
+    const struct replica_table *table;
+    struct chassis_cursor *cursor;
+    int status;
+};
+struct replica_scan replica_scan_begin(struct chassis_txn *txn, const struct replica_table *table,
+                                       struct chassis_view from);
+struct replica_scan replica_scan_begin_at(struct chassis_txn *txn,
+                                          const struct replica_table *table,
+                                          struct replica_position from);
+void replica_scan_next(struct replica_scan *scan);
+/* Returns `status` unless it is 0, else the scan's own. */
+int replica_scan_end(struct replica_scan *scan, int status, struct chassis_error *err);
+
+/* `damaged` runs on whichever thread meets damage. Set it before the store is used. */
+void replica_store_on_damage(void (*damaged)(void *data, const char *text), void *data);
+/* Report that stored records contradict each other. Returns CHASSIS_CORRUPT. */
+int replica_store_damaged(const struct chassis_error *err);
+
+/* --- one command being applied --- */
+
+struct replica_change {
+    struct chassis_txn *txn;
+    int64_t time_ns;
+    uint32_t version;          /* of the cluster, at this command */
+    struct chassis_view actor; /* who asked; the service may set it */
+    struct chassis_arena arena;
+    uint64_t revision; /* the present one; the new one once `changed` */
+    bool changed;
+    /* the kit's own */
+    uint32_t next_sub;
+    const struct replica_table *meta;
+    const struct record_layout *result_layout;
+    struct chassis_buf *result, scratch;
+    uint8_t room[1024]; /* the arena's first */
+};
+void replica_change_begin(struct replica_change *change, struct chassis_txn *txn,
+                          const struct replica_table *meta, const struct chassis_entry *entry,
+                          struct chassis_buf *result);
+void replica_change_end(struct replica_change *change);
+/* The next position in this command's revision. The first call takes the revision. */
+struct replica_position replica_change_next(struct replica_change *change);
+/* Set the command's result. Returns 0. */
+int replica_change_reply(struct replica_change *change, const void *result);
+/* Refuse the command with a text. Returns `code`. Nothing may have been written. */
+int replica_change_refuse(struct replica_change *change, int code, const char *format, ...)
+    CHASSIS_PRINTF(3, 4);
+/* Stored records contradict each other. */
+_Noreturn void replica_change_damaged(const char *format, ...) CHASSIS_PRINTF(1, 2);
+
+/* False if there is no such record. With `copy`, its views outlive later writes. */
+bool replica_change_get(struct replica_change *change, const struct replica_table *table,
+                        struct chassis_view key, bool copy, void *ret_record);
+/* The first key at or after `from`. False if there is none. */
+bool replica_change_seek(struct replica_change *change, const struct replica_table *table,
+                         struct chassis_view from, struct replica_key *ret_key);
+/* A key has 1 to CHASSIS_STORE_KEY_MAX bytes. */
+void replica_change_put(struct replica_change *change, const struct replica_table *table,
+                        struct chassis_view key, const void *record);
+/* A faster put, for a key greater than all others. */
+void replica_change_append(struct replica_change *change, const struct replica_table *table,
+                           struct chassis_view key, const void *record);
+/* False if it was not there. */
+bool replica_change_del(struct replica_change *change, const struct replica_table *table,
+                        struct chassis_view key);
+uint64_t replica_change_counter(struct replica_change *change, const char *name);
+void replica_change_set_counter(struct replica_change *change, const char *name, uint64_t value);
+
+#endif

@@ -1,0 +1,1 @@
+chassis_service(NAME counter SOURCES main.c PROTOS examples/counter/v1/counter.proto PREFIX counter)

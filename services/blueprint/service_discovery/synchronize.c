@@ -1,0 +1,140 @@
+/* Synchronize: the stream on which one process reports.
+ *
+ * A worker validates a report and verifies its token. The loop compares it with the store,
+ * proposes a change if there is one, and answers. The stream is held until then.
+ */
+#include "convert.h"
+
+/* A fresh token, when the present one has lived half its life. */
+static void add_token(struct bp_sd_sync *s, SD(ClusterDetails) * m)
+{
+    if (!bp_sd_token_aging(s->sd, &s->claims)) {
+        return;
+    }
+    char *token = chassis_arena_alloc(&s->arena, CHASSIS_AUTH_TOKEN_MAX);
+    struct chassis_error err = {0};
+    if (bp_sd_token_make(s->sd, s->report.pid, chassis_view_str(s->claims.name),
+                         s->claims.incarnation, token, &err) != 0) {
+        chassis_log_error(s->sd->log, "cannot renew a token", chassis_f_err(&err));
+        return;
+    }
+    m->token = chassis_arena_alloc(&s->arena, sizeof *m->token);
+    core__registry__service_discovery__v1__token__init(m->token);
+    m->token->id = s->sd->key_id;
+    m->token->jwt = token;
+}
+
+static void answer(struct bp_sd_sync *s)
+{
+    bp_sd_heartbeat(s->sd, s->report.pid);
+    SD(ClusterDetails) *m = bp_sd_cluster_message(s->sd, &s->arena);
+    add_token(s, m);
+    (void)chassis_call_send(s->call, m); /* if the queue is full, the next answer is newer anyway */
+    chassis_arena_fini(&s->arena);
+    chassis_call_resume(s->call);
+}
+
+static void recorded(struct chassis_proposal *proposal)
+{
+    struct bp_sd_sync *s = chassis_container_of(proposal, struct bp_sd_sync, proposal);
+    if (proposal->status != 0) {
+        replica_fail(s->call, proposal);
+        return;
+    }
+    chassis_buf_fini(&proposal->result);
+    answer(s);
+}
+
+static int compare(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct bp_sd_sync *s = data;
+    struct bp_sd_process process;
+    int r = bp_sd_get(txn, s->report.pid, &s->arena, &process, err);
+    if (r == 0 && process.incarnation != s->claims.incarnation) {
+        r = chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+                              "the token is of incarnation %llu, the process has %llu: "
+                              "initialize again",
+                              (unsigned long long)s->claims.incarnation,
+                              (unsigned long long)process.incarnation);
+    }
+    s->same = r == 0 && process.reported && process.left_ns == 0 &&
+              bp_sd_details_equal(&process.details, &s->report.details);
+    return r;
+}
+
+static void handle(struct bp_sd_sync *s);
+
+static void refreshed(struct chassis_read *read)
+{
+    struct bp_sd_sync *s = chassis_container_of(read, struct bp_sd_sync, read);
+    if (read->status != 0) {
+        chassis_error_code(&read->error, read->status, "look up the process");
+        chassis_call_fail_error(s->call, &read->error);
+        return;
+    }
+    s->refreshed = true;
+    handle(s);
+}
+
+static void handle(struct bp_sd_sync *s)
+{
+    const struct bp_sd_options *o = &s->sd->options;
+    struct chassis_error err = {0};
+    int r = s->claims.process[0] != '\0'
+                ? 0
+                : bp_sd_authenticate(s->sd, s->token, s->report.pid, &s->claims, &err);
+    r = r == 0 ? replica_store_read(o->consensus, compare, s, &err) : r;
+    if (r == CHASSIS_NOT_FOUND && !s->refreshed) {
+        /* Another node may have registered the process or the key a moment ago. */
+        s->read = (struct chassis_read){.executor = o->loop, .done = refreshed};
+        chassis_consensus_read(o->consensus, &s->read);
+    } else if (r != 0) {
+        if (r == CHASSIS_NOT_FOUND && s->claims.process[0] == '\0') {
+            err.code = CHASSIS_UNAUTHENTICATED; /* no node has the key that signed it */
+        }
+        chassis_call_fail_error(s->call, &err);
+    } else if (s->same) {
+        answer(s);
+    } else {
+        s->report.incarnation = s->claims.incarnation;
+        replica_propose(o->consensus, &s->proposal, &bp_sd_report_layout, &s->report, o->loop,
+                        recorded);
+    }
+}
+
+static void on_end(struct chassis_call *call, void *arena)
+{
+    chassis_arena_fini(arena);
+}
+
+int bp_sd_sync_prepare(struct chassis_call *call, const void *message, struct chassis_error *err)
+{
+    const SD(ClientDetails) *req = message;
+    struct bp_sd_sync *s = chassis_call_state(call);
+    *s = (struct bp_sd_sync){
+        .call = call,
+        .sd = bp_sd_of(call),
+        .token = req->token,
+        .report = {.actor = bp_sd_actor(call),
+                   .pid = chassis_view_str(req->pid),
+                   .reason = chassis_view_str("reported")},
+    };
+    chassis_arena_init(&s->arena, NULL, 0, 4 << 20);
+    chassis_call_on_end(call, on_end, &s->arena);
+    int r = bp_sd_check_pid(s->report.pid, err);
+    r = r == 0 ? bp_sd_details_of(req, &s->arena, &s->report.details, err) : r;
+    if (r == 0 && strlen(s->token) >= CHASSIS_AUTH_TOKEN_MAX) {
+        r = chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
+                              "the token has %zu bytes, the limit is %d", strlen(s->token),
+                              CHASSIS_AUTH_TOKEN_MAX - 1);
+    }
+    /* Each time, for the token may have expired. A key that is not here yet is left to the loop. */
+    r = r == 0 ? bp_sd_authenticate(s->sd, s->token, s->report.pid, &s->claims, err) : r;
+    return r == CHASSIS_NOT_FOUND ? 0 : r;
+}
+
+void bp_sd_sync_message(struct chassis_call *call, const SD(ClientDetails) * req)
+{
+    chassis_call_hold(call);
+    handle(chassis_call_state(call));
+}

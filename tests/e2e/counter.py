@@ -1,0 +1,161 @@
+#!/usr/bin/python3
+"""examples/counter on three nodes: what the kit gives a service holds when the leader is killed."""
+import itertools
+import json
+import os
+import pathlib
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from e2e import (check, client, counter_pb, dctl, main, processes, refused, run,  # noqa: E402
+                 status_of, stored, wait_for)
+
+SERVICE = "examples.counter.v1.CounterService"
+NAME = "visits-of-the-front-page"
+
+
+def counters(running, nodes=3, flags=()):
+    cluster = running.add(processes.Cluster(nodes, flags, start=False))
+    for node in cluster.nodes:
+        node.program = "counter"
+    return cluster
+
+
+def call(node, method, request, **options):
+    with client(node.address) as c:
+        return c.unary(f"{SERVICE}/{method}", request, counter_pb.Count, **options)
+
+
+def add(node, amount, name=NAME, **options):
+    return call(node, "Add", counter_pb.AddRequest(name=name, amount=amount), **options)
+
+
+def get(node, name=NAME):
+    return call(node, "Get", counter_pb.GetRequest(name=name))
+
+
+def watch(c, start):
+    return c.server_stream(f"{SERVICE}/Watch", counter_pb.WatchRequest(start_revision=start),
+                           counter_pb.Count, 120)
+
+
+def add_each(node, numbers):
+    """Add each number once, however often it has to be sent."""
+    for n in numbers:
+        header = [("draft-request-id", f"add-{n}")]
+        wait_for(f"add {n}", lambda: status_of(lambda: add(node, n, metadata=header))[0] == "OK")
+
+
+def sums(first, last):
+    return [(n, n * (n + 1) // 2) for n in range(first, last + 1)]
+
+
+def take(stream, n):
+    return [(count.revision, count.value) for count in itertools.islice(stream, n)]
+
+
+def count_across_a_failover(cluster, before_kill=lambda: None):
+    """Add 1 to 40. Returns the killed leader and a survivor."""
+    leader = wait_for("a leader", cluster.leader)
+    survivor = next(node for node in cluster.nodes if node is not leader)
+    add_each(leader, range(1, 11))
+    before_kill()
+    add_each(leader, range(11, 21))
+    leader.kill()
+    add_each(survivor, range(15, 41))
+    check(get(survivor).value == 820, "nothing is lost, and repeated requests count once")
+    return leader, survivor
+
+
+def watches_and_history_outlive_the_leader(running):
+    cluster = counters(running)
+    cluster.start()
+    follower = cluster.followers()[0]
+    with client(follower.address) as c:
+        stream = watch(c, 1)
+        killed, _ = count_across_a_failover(cluster)
+        check(take(stream, 40) == sums(1, 40), "an open watch gets every change once, in order")
+        killed.start()
+        check(follower.stop() == 0, "a node with a watcher stops")
+        refused(lambda: next(stream), "UNAVAILABLE", "shutting down", "its watcher is sent on")
+    with client(killed.address) as c:
+        check(take(watch(c, 7), 34) == sums(7, 40), "the node that was killed has the history")
+
+
+def every_change_is_published_once(running):
+    catalyst = running.service("catalyst")
+    cluster = counters(running, 3, [f"--brokers.catalyst.url=http://{catalyst.address}"])
+    cluster.start()
+
+    def published(last):
+        with client(catalyst.address) as c:
+            code, found = status_of(lambda: stored(c, "counter"))
+        return code == "OK" and found and found[-1].event.id == last and [d.event for d in found]
+
+    _, survivor = count_across_a_failover(
+        cluster, lambda: wait_for("the first leader's events", lambda: published("10")))
+    wait_for("the second leader's events", lambda: published("40"))
+    catalyst.kill()
+    add_each(survivor, range(41, 51))
+    catalyst.start()
+    events = wait_for("the events after Catalyst was away", lambda: published("50"), 60)
+    check([(int(e.id), int(json.loads(e.text_data)["value"])) for e in events] == sums(1, 50),
+          "each once and in order")
+    source = f"/counter/{cluster.status()['cluster_id']}"
+    check({(e.source, e.type) for e in events} == {(source, "counter.changed")}, f"from {source}")
+    check(b"counter_events_published_total" in processes.http(survivor.url("/metrics"))[2],
+          "the metrics carry the service's name")
+
+
+def a_backup_restores_values_and_history(running):
+    cluster = counters(running)
+    cluster.start()
+    _, survivor = count_across_a_failover(cluster)
+    file = f"{cluster.directory}/backup"
+    check(dctl(survivor.address, "cluster", "backup", file).code == 0, "dctl takes a backup")
+    fresh = counters(running, 1)
+    node = fresh.nodes[0]
+    check(run([*node.argv(), "--restore", file]).code == 0, "--restore takes it")
+    fresh.start()
+    check(add(node, 41).value == 861, "the new cluster counts on")
+    with client(node.address) as c:
+        check(take(watch(c, 1), 41) == sums(1, 41), "and has the history")
+
+
+def verification_finds_damage_and_repairs_it(running):
+    cluster = counters(running)
+    cluster.start()
+    killed, node = count_across_a_failover(cluster)
+    done = run([*killed.argv(), "--verify"])
+    check(done.code == 0 and "sound" in done.out, "the killed leader's data is sound")
+    node.stop()
+    store = pathlib.Path(node.data, "consensus/store/data.mdb")
+    store.write_bytes(store.read_bytes().replace(NAME.encode(), NAME.upper().encode()))
+    done = run([*node.argv(), "--verify"])
+    check(done.code == 1 and "'counts'" in done.out and "'changes'" in done.out,
+          "damage is found in both tables")
+    check("repaired" in run([*node.argv(), "--verify", "--repair"]).out, "--repair drops the store")
+    check(get(node.start()).value == 820, "the next start rebuilds it")
+
+
+def bad_requests_change_nothing(running):
+    cluster = counters(running, 1)
+    cluster.start()
+    node = cluster.nodes[0]
+    add(node, 2**63 - 1)
+    refused(lambda: add(node, 1), "OUT_OF_RANGE", "64 bits", "an overflow")
+    refused(lambda: add(node, 1, ""), "INVALID_ARGUMENT", "name", "no name")
+    refused(lambda: add(node, 1, "x" * 256), "INVALID_ARGUMENT", ["name", "255"], "a long name")
+    for name in ("", "other", "x" * 600):
+        refused(lambda: get(node, name), "NOT_FOUND", "counter", f"a get of {len(name)} bytes")
+    check(add(node, -1).revision == 2, "none of them took a revision")
+
+
+def the_example_is_short(_):
+    lines = pathlib.Path(processes.SOURCE, "examples/counter/main.c").read_bytes().count(b"\n")
+    check(lines <= 120, f"{lines} lines")
+
+
+main(watches_and_history_outlive_the_leader, every_change_is_published_once,
+     a_backup_restores_values_and_history, verification_finds_damage_and_repairs_it,
+     bad_requests_change_nothing, the_example_is_short)

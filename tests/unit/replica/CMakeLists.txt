@@ -1,0 +1,2 @@
+chassis_test(NAME replica KIND unit SOURCES replica_test.c array_store.c fake_consensus.c
+    DEPS replica)
