@@ -152,7 +152,7 @@ static void attempt_after(struct unary *u, uint64_t delay_ns)
 {
     struct chassis_client *client = u->op.client;
     pthread_mutex_lock(&client->lock);
-    bool ending = u->op.ending != GRPC_STATUS_OK;
+    grpc_status_code ending = u->op.ending;
     rpc_timer_start(&u->op.timer, ending ? 0 : chassis_os_monotonic_ns() + delay_ns);
     pthread_mutex_unlock(&client->lock);
 }
@@ -203,7 +203,8 @@ static bool retry(struct unary *u, int code, bool never_run, uint64_t *ret_delay
     return go && (u->deadline_ns == UINT64_MAX || now_ns + delay_ns < u->deadline_ns);
 }
 
-static bool ended_here(struct unary *u)
+/* GRPC_STATUS_OK unless it was cancelled here or its deadline has passed. */
+static grpc_status_code ended_here(struct unary *u)
 {
     pthread_mutex_lock(&u->op.client->lock);
     bool ending = u->op.ending != GRPC_STATUS_OK;
@@ -214,8 +215,9 @@ static bool ended_here(struct unary *u)
 /* Both parts are complete. */
 static void attempt_over(struct unary *u)
 {
+    grpc_status_code here = ended_here(u);
     const struct rpc_ending ending = {u->error_words, u->status,    &u->details,
-                                      &u->initial,    &u->trailing, ended_here(u)};
+                                      &u->initial,    &u->trailing, here != GRPC_STATUS_OK};
     struct rpc_verdict verdict;
     rpc_client_op_over(&u->op, false);
     rpc_client_verdict(&ending, &verdict);
@@ -238,7 +240,7 @@ static void attempt_over(struct unary *u)
         attempt_after(u, delay_ns);
         return;
     }
-    if (code == CHASSIS_UNAVAILABLE && ending.cancelled) { /* or it would have been tried again */
+    if (code == CHASSIS_UNAVAILABLE && here == GRPC_STATUS_CANCELLED) { /* in place of a retry */
         finish(u, CHASSIS_CANCELLED, "the call was cancelled");
         return;
     }
