@@ -20,9 +20,9 @@ static void batch_failed(struct batch *batch, int status, const struct chassis_e
         cat_fail_event(s->broker, batch->items[i], status, err);
         cat_publish_unref(s->broker, batch->items[i].publish);
     }
-    for (uint32_t i = 0; i < batch->n_riders; i++) {
-        cat_fail_event(s->broker, batch->riders[i].item, status, err);
-        cat_publish_unref(s->broker, batch->riders[i].item.publish);
+    for (uint32_t i = 0; i < batch->n_duplicates; i++) {
+        cat_fail_event(s->broker, batch->duplicates[i].item, status, err);
+        cat_publish_unref(s->broker, batch->duplicates[i].item.publish);
     }
 }
 
@@ -88,7 +88,7 @@ void cat_append_batches(struct chassis_task *task)
     struct cat_broker *b = chassis_container_of(task, struct cat_broker, flush);
     int64_t now_ns = broker_now(b), wall_ns = now_ns + cat_clock_set(&b->clock);
     struct batch *batch = b->gathering;
-    b->turn_ns = 0;
+    b->iteration_ns = 0;
     b->gathering = NULL;
     b->gathering_tail = &b->gathering;
     for (struct batch *next; batch != NULL; batch = next) {
@@ -183,8 +183,8 @@ static void stored(struct batch *batch)
     for (uint32_t i = 0; i < batch->n; i++) {
         cat_publish_unref(s->broker, batch->items[i].publish);
     }
-    for (uint32_t i = 0; i < batch->n_riders; i++) {
-        const struct rider *r = &batch->riders[i];
+    for (uint32_t i = 0; i < batch->n_duplicates; i++) {
+        const struct pending_duplicate *r = &batch->duplicates[i];
         if (r->n_failures != s->n_failures) {
             struct chassis_error err = {0};
             chassis_error_set(&err, CHASSIS_UNAVAILABLE,

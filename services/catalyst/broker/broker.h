@@ -1,18 +1,15 @@
-/* The broker's controller: streams by name, publishing into them, reading from them.
+/* The broker: streams by name, publishing into them, reading from them.
  *
- * What it decides: which streams take an event, whether it is a duplicate, what retention removes,
- * when an event may be delivered. The events themselves are kept by a log engine (log.h); names,
- * configurations, floors and groups by the catalog (catalog.h), a model fed from its own journal
- * stream.
+ * It decides which streams store an event, what is a duplicate, what is removed and what is due.
+ * A log engine keeps the events (log.h). The catalog keeps everything else (catalog.h).
  *
  * Invariants:
- *  - `done` of a publish runs once, in the order of publishes of one caller, when every event of it is
- *    stored as durably as its streams say, refused by name of a rule, or a known duplicate;
- *  - readers see each readable event of their stream in order, exactly once per reader, and are told
- *    of every gap;
- *  - a reader costs bounded memory: it holds no events, only a place.
- * Threads: everything on the loop role, callbacks too.
- * Ownership: publish and read requests are caller's memory until their callback.
+ *  - `done` of a publish runs once. The publishes of one caller complete in order.
+ *  - By then each event is refused, a duplicate, or as durable as its streams promise.
+ *  - A reader sees each readable event once and in order. It is notified of every gap.
+ *  - A reader has a position and holds no events, so its memory is bounded.
+ * Threads: the loop, callbacks too.
+ * Ownership: publish and read requests are the caller's memory until their callback.
  */
 #ifndef CAT_BROKER_BROKER_H
 #define CAT_BROKER_BROKER_H
@@ -63,7 +60,7 @@ RECORD_DECLARE(cat_selection, CAT_SELECTION);
     FIELD(description, BYTES, 1, 0)
 RECORD_DECLARE(cat_stream_config, CAT_STREAM_CONFIG);
 
-struct cat_stream_info { /* borrowed from the broker until the loop's turn ends */
+struct cat_stream_info { /* borrowed from the broker until the loop iteration ends */
     struct cat_stream_config config;
     uint32_t number;
     int64_t created_ns;
@@ -140,7 +137,7 @@ struct cat_publish_event {
     int status; /* 0 stored or duplicate; CHASSIS_TOO_LARGE, CHASSIS_RESOURCE_EXHAUSTED … */
     bool duplicate;
     uint64_t sequence; /* in the first stream that took it; 0 for a duplicate not kept any more */
-    struct fingerprint print; /* the broker's own */
+    struct fingerprint fingerprint; /* the broker's own */
 };
 /* Publishes of one order are done in the order they were made. Zeroed = ready; must outlive them. */
 struct cat_publish_order {
@@ -201,7 +198,7 @@ struct cat_reader_options {
     struct cat_start start;
     const struct cat_filter *filter; /* NULL = all; must outlive the reader */
     /* Events whose time has not come are given like others: the taker keeps them until then. Groups
-     * do, durably; a reader that kept them back would leave them behind its place. */
+     * do, durably; a reader that kept them back would leave them behind its position. */
     bool delayed_at_once;
     /* Without a filter: `event` gets NULL for the parsed event, so that nobody parses it. */
     bool unparsed;
@@ -236,7 +233,7 @@ struct cat_fetch {
                  const struct chassis_error *err);
     struct cat_read read; /* the broker's own, zero at first, as what follows */
     void *broker;
-    uint32_t place;
+    uint32_t position;
     struct chassis_list link;
     uint64_t next;
     size_t bytes_left;

@@ -28,7 +28,7 @@ enum {
 };
 
 struct row {
-    struct chassis_list link; /* of live rows, in the order of their places in the log */
+    struct chassis_list link; /* of live rows, in the order of their positions in the log */
     struct row *chain;        /* of its bucket */
     uint64_t index, at;       /* record of its value, and bytes written before it */
     uint32_t hash, value_len, pending;
@@ -132,8 +132,8 @@ static void row_drop_if_unused(struct cat_catalog *c, struct row **at)
 static void apply(struct cat_catalog *c, const struct cat_change *change, uint64_t index,
                   uint64_t at, bool awaited)
 {
-    struct row **place = row_make(c, change);
-    struct row *r = *place;
+    struct row **position = row_make(c, change);
+    struct row *r = *position;
     if (r->live) {
         c->live_bytes -= row_size(r);
     }
@@ -142,7 +142,7 @@ static void apply(struct cat_catalog *c, const struct cat_change *change, uint64
     r->live = change->value.data != NULL;
     if (r->live) {
         if (r->value_len != change->value.len) {
-            *place = r =
+            *position = r =
                 chassis_base_realloc(r, sizeof *r + (size_t)r->key_len + change->value.len);
             chassis_list_init(&r->link);
             r->value_len = (uint32_t)change->value.len;
@@ -155,7 +155,7 @@ static void apply(struct cat_catalog *c, const struct cat_change *change, uint64
         chassis_list_append(&c->rows, &r->link);
         c->live_bytes += row_size(r);
     }
-    row_drop_if_unused(c, place);
+    row_drop_if_unused(c, position);
 }
 
 /* ---- records ---- */

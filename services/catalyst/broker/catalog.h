@@ -5,11 +5,11 @@
  * live rows are appended again in slices and the old part is trimmed, so it stays small.
  *
  * Kinds: 1 stream configuration (key: name), 2 stream floor (key: number), 3 group configuration
- * (key: stream number, name), 4 group place (key: group number), 5 counters.
+ * (key: stream number, name), 4 consumer state (key: group number), 5 counters.
  *
  * Invariants: `done` runs in order, when the change is synced; memory shows a change only then; a row
  * of a newer format version is refused naming both versions.
- * Threads: the loop role. Ownership: rows are copied.
+ * Threads: the loop. Ownership: rows are copied.
  */
 #ifndef CAT_BROKER_CATALOG_H
 #define CAT_BROKER_CATALOG_H
@@ -23,7 +23,7 @@ enum cat_row_kind {
     CAT_ROW_STREAM = 1,
     CAT_ROW_FLOOR = 2,
     CAT_ROW_GROUP = 3,
-    CAT_ROW_PLACE = 4,
+    CAT_ROW_STATE = 4,
     CAT_ROW_COUNTER = 5,
 };
 

@@ -2,7 +2,7 @@
  * the wall clock when the broker opens. When that one is set afterwards, `cat_clock_set` says by how
  * much, for times that people name: notbefore, expirytime, what is shown.
  *
- * Threads: the loop role.
+ * Threads: the loop.
  */
 #ifndef CAT_BROKER_CLOCK_H
 #define CAT_BROKER_CLOCK_H

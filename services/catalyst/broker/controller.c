@@ -111,7 +111,7 @@ static void deleted(struct change *c)
     cat_model_forget(b, s);
     s->phase = STREAM_DELETED;
     cat_retention_disarm(s);
-    chassis_list_append(&b->limbo, &s->dirty);
+    chassis_list_append(&b->deleting, &s->dirty);
     cat_readers_end(b, s, CHASSIS_NOT_FOUND, &err);
     cat_fetches_end(s, CHASSIS_NOT_FOUND, &err);
     cat_rebuild_cancel(s);
@@ -279,7 +279,7 @@ static int check_create(struct cat_broker *b, struct cat_stream_config *config,
                         struct cat_log_engine **ret_engine, struct chassis_error *err)
 {
     int rc = b->closing ? chassis_error_set(err, CHASSIS_SHUTTING_DOWN, "the broker is closing")
-                        : cat_check_config(config, err);
+                        : cat_stream_validate(config, err);
     rc = rc == 0 ? check_existing(b, config, err) : rc;
     if (rc == 0 && (b->n_names >= CAT_STREAMS_MAX || b->next_number == UINT32_MAX)) {
         rc = chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED, "%u streams, at most %d",
@@ -343,7 +343,7 @@ void cat_stream_update(struct cat_broker *b, const struct cat_stream_config *wan
     struct cat_stream_config config = *wanted;
     struct chassis_error err = {0};
     struct stream *s = NULL;
-    int rc = cat_check_config(&config, &err);
+    int rc = cat_stream_validate(&config, &err);
     rc = rc == 0 ? changeable(b, config.name, &s, &err) : rc;
     rc = rc == 0 ? check_update(s, &config, &err) : rc;
     if (rc < 0) {

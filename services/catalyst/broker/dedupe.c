@@ -9,7 +9,7 @@
 enum { RING_MIN = 4 };
 
 struct entry {
-    struct fingerprint print;
+    struct fingerprint fingerprint;
     uint64_t sequence;
     int64_t time_ns;
 };
@@ -17,8 +17,8 @@ struct entry {
 /* What a search compares first and a removal moves by stands here: the ring, far larger than a cache
  * of the processor, is looked at only for what is very likely the same event. */
 struct slot {
-    uint32_t place; /* in the ring + 1; 0 = free */
-    uint32_t low;   /* of its print */
+    uint32_t position; /* in the ring + 1; 0 = free */
+    uint32_t low;      /* of its print */
 };
 
 struct dedupe {
@@ -82,16 +82,16 @@ struct fingerprint cat_dedupe_fingerprint(const uint8_t key[16], struct chassis_
     uint64_t k0 = chassis_get_le64(key), k1 = chassis_get_le64(key + 8);
     uint64_t v[4] = {k0 ^ 0x736f6d6570736575ULL, k1 ^ 0x646f72616e646f6dULL ^ 0xee,
                      k0 ^ 0x6c7967656e657261ULL, k1 ^ 0x7465646279746573ULL};
-    struct fingerprint print;
+    struct fingerprint fingerprint;
     absorb_text(v, source);
     absorb_text(v, id);
     v[2] ^= 0xee;
     rounds(v, 4);
-    print.low = v[0] ^ v[1] ^ v[2] ^ v[3];
+    fingerprint.low = v[0] ^ v[1] ^ v[2] ^ v[3];
     v[1] ^= 0xdd;
     rounds(v, 4);
-    print.high = v[0] ^ v[1] ^ v[2] ^ v[3];
-    return print;
+    fingerprint.high = v[0] ^ v[1] ^ v[2] ^ v[3];
+    return fingerprint;
 }
 
 /* ---- the index: linear probing, deletion by moving back (Knuth 6.4, algorithm R) ---- */
@@ -101,36 +101,36 @@ static uint32_t index_mask(const struct dedupe *d)
     return d->cap * 2 - 1;
 }
 
-static uint32_t index_home(const struct dedupe *d, uint32_t place)
+static uint32_t index_first_slot(const struct dedupe *d, uint32_t position)
 {
-    return (uint32_t)d->ring[place].print.low & index_mask(d);
+    return (uint32_t)d->ring[position].fingerprint.low & index_mask(d);
 }
 
-static void index_put(struct dedupe *d, uint32_t place)
+static void index_put(struct dedupe *d, uint32_t position)
 {
-    uint32_t i = index_home(d, place);
-    while (d->index[i].place != 0) {
+    uint32_t i = index_first_slot(d, position);
+    while (d->index[i].position != 0) {
         i = (i + 1) & index_mask(d);
     }
-    d->index[i] = (struct slot){place + 1, (uint32_t)d->ring[place].print.low};
+    d->index[i] = (struct slot){position + 1, (uint32_t)d->ring[position].fingerprint.low};
 }
 
-static void index_remove(struct dedupe *d, uint32_t place)
+static void index_remove(struct dedupe *d, uint32_t position)
 {
-    uint32_t mask = index_mask(d), i = index_home(d, place);
-    while (d->index[i].place != place + 1) {
-        if (d->index[i].place == 0) {
+    uint32_t mask = index_mask(d), i = index_first_slot(d, position);
+    while (d->index[i].position != position + 1) {
+        if (d->index[i].position == 0) {
             return; /* removed before */
         }
         i = (i + 1) & mask;
     }
-    for (uint32_t j = (i + 1) & mask; d->index[j].place != 0; j = (j + 1) & mask) {
+    for (uint32_t j = (i + 1) & mask; d->index[j].position != 0; j = (j + 1) & mask) {
         if (((j - d->index[j].low) & mask) >= ((j - i) & mask)) {
             d->index[i] = d->index[j];
             i = j;
         }
     }
-    d->index[i].place = 0;
+    d->index[i].position = 0;
 }
 
 /* ---- the ring ---- */
@@ -143,8 +143,8 @@ static void resize(struct dedupe *d, uint32_t cap)
     uint32_t n_before = d->cap * 2;
     memset(gone, 1, d->cap);
     for (uint32_t i = 0; i < n_before; i++) {
-        if (before[i].place != 0) {
-            gone[before[i].place - 1] = 0;
+        if (before[i].position != 0) {
+            gone[before[i].position - 1] = 0;
         }
     }
     struct entry *old = d->ring;
@@ -168,7 +168,8 @@ static void drop_first(struct dedupe *d)
 {
     enum { AHEAD = 4 };
     uint32_t soon = (uint32_t)(d->first + AHEAD) & (d->cap - 1);
-    __builtin_prefetch(&d->index[index_home(d, soon)], 1); /* of those that are dropped next */
+    __builtin_prefetch(&d->index[index_first_slot(d, soon)],
+                       1); /* of those that are dropped next */
     index_remove(d, (uint32_t)d->first & (d->cap - 1));
     d->first++;
     d->pool->n--;
@@ -215,29 +216,29 @@ void cat_dedupe_set_window(struct dedupe *d, uint64_t window_ms)
     }
 }
 
-void cat_dedupe_prefetch(const struct dedupe *d, struct fingerprint print)
+void cat_dedupe_prefetch(const struct dedupe *d, struct fingerprint fingerprint)
 {
     if (d->cap != 0) {
-        __builtin_prefetch(&d->index[(uint32_t)print.low & index_mask(d)], 1);
+        __builtin_prefetch(&d->index[(uint32_t)fingerprint.low & index_mask(d)], 1);
     }
 }
 
-bool cat_dedupe_find(struct dedupe *d, struct fingerprint print, int64_t now_ns,
+bool cat_dedupe_find(struct dedupe *d, struct fingerprint fingerprint, int64_t now_ns,
                      uint64_t *ret_entry)
 {
     expire(d, now_ns);
     if (d->cap == 0) {
         return false;
     }
-    for (uint32_t i = (uint32_t)print.low & index_mask(d); d->index[i].place != 0;
+    for (uint32_t i = (uint32_t)fingerprint.low & index_mask(d); d->index[i].position != 0;
          i = (i + 1) & index_mask(d)) {
-        if (d->index[i].low != (uint32_t)print.low) {
+        if (d->index[i].low != (uint32_t)fingerprint.low) {
             continue;
         }
-        uint32_t place = d->index[i].place - 1;
-        const struct entry *e = &d->ring[place];
-        if (e->print.low == print.low && e->print.high == print.high) {
-            uint64_t behind = (place - (uint32_t)d->first) & (d->cap - 1);
+        uint32_t position = d->index[i].position - 1;
+        const struct entry *e = &d->ring[position];
+        if (e->fingerprint.low == fingerprint.low && e->fingerprint.high == fingerprint.high) {
+            uint64_t behind = (position - (uint32_t)d->first) & (d->cap - 1);
             *ret_entry = d->first + behind;
             return true;
         }
@@ -245,7 +246,7 @@ bool cat_dedupe_find(struct dedupe *d, struct fingerprint print, int64_t now_ns,
     return false;
 }
 
-uint64_t cat_dedupe_add(struct dedupe *d, struct fingerprint print, int64_t now_ns)
+uint64_t cat_dedupe_add(struct dedupe *d, struct fingerprint fingerprint, int64_t now_ns)
 {
     bool full = d->end - d->first == CAT_DEDUPE_EVENTS_MAX || d->pool->n >= d->pool->max;
     if (full && d->end != d->first) {
@@ -254,9 +255,9 @@ uint64_t cat_dedupe_add(struct dedupe *d, struct fingerprint print, int64_t now_
     if (d->end - d->first == d->cap) {
         resize(d, d->cap != 0 ? d->cap * 2 : RING_MIN);
     }
-    uint32_t place = (uint32_t)d->end & (d->cap - 1);
-    d->ring[place] = (struct entry){.print = print, .time_ns = now_ns};
-    index_put(d, place);
+    uint32_t position = (uint32_t)d->end & (d->cap - 1);
+    d->ring[position] = (struct entry){.fingerprint = fingerprint, .time_ns = now_ns};
+    index_put(d, position);
     d->pool->n++;
     return d->end++;
 }

@@ -36,12 +36,12 @@ void cat_dedupe_free(struct dedupe *dedupe);
 /* NULL is fine. */
 void cat_dedupe_set_window(struct dedupe *dedupe, uint64_t window_ms);
 /* It will be asked for soon. */
-void cat_dedupe_prefetch(const struct dedupe *dedupe, struct fingerprint print);
+void cat_dedupe_prefetch(const struct dedupe *dedupe, struct fingerprint fingerprint);
 /* Is it there? *ret_entry names it. */
-bool cat_dedupe_find(struct dedupe *dedupe, struct fingerprint print, int64_t now_ns,
+bool cat_dedupe_find(struct dedupe *dedupe, struct fingerprint fingerprint, int64_t now_ns,
                      uint64_t *ret_entry);
 /* One more; entries are numbered in rising order. Its sequence is 0 = on its way. */
-uint64_t cat_dedupe_add(struct dedupe *dedupe, struct fingerprint print, int64_t now_ns);
+uint64_t cat_dedupe_add(struct dedupe *dedupe, struct fingerprint fingerprint, int64_t now_ns);
 /* Of an entry that may have gone meanwhile. */
 void cat_dedupe_set_sequence(struct dedupe *dedupe, uint64_t entry, uint64_t sequence);
 uint64_t cat_dedupe_sequence(const struct dedupe *dedupe, uint64_t entry);

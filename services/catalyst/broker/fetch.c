@@ -27,22 +27,22 @@ static int on_event(struct cat_read *read, const struct cat_log_event *stored)
 {
     struct cat_fetch *fetch = chassis_container_of(read, struct cat_fetch, read);
     if (fetch->sequences != NULL) {
-        while (fetch->place < fetch->n_sequences &&
-               fetch->sequences[fetch->place] < stored->sequence) {
-            fetch->place++; /* it is gone */
+        while (fetch->position < fetch->n_sequences &&
+               fetch->sequences[fetch->position] < stored->sequence) {
+            fetch->position++; /* it is gone */
         }
-        if (fetch->place == fetch->n_sequences ||
-            fetch->sequences[fetch->place] != stored->sequence) {
+        if (fetch->position == fetch->n_sequences ||
+            fetch->sequences[fetch->position] != stored->sequence) {
             return -1; /* a hole: the next read begins behind it */
         }
     }
     size_t len = stored->bytes.len;
-    if (fetch->place != 0 && len > fetch->bytes_left) {
+    if (fetch->position != 0 && len > fetch->bytes_left) {
         fetch->bytes_left = 0;
         return -1;
     }
     fetch->bytes_left -= len < fetch->bytes_left ? len : fetch->bytes_left;
-    fetch->place++;
+    fetch->position++;
     fetch->next = stored->sequence + 1;
     fetch->event(fetch, stored);
     return 0;
@@ -56,16 +56,16 @@ static uint32_t wanted(struct cat_fetch *fetch, const struct stream *s, uint64_t
     }
     if (fetch->sequences == NULL) {
         *ret_from = fetch->next > s->first ? fetch->next : s->first;
-        return *ret_from <= s->readable ? fetch->events_max - fetch->place : 0;
+        return *ret_from <= s->readable ? fetch->events_max - fetch->position : 0;
     }
-    while (fetch->place < fetch->n_sequences && fetch->sequences[fetch->place] < s->first) {
-        fetch->place++;
+    while (fetch->position < fetch->n_sequences && fetch->sequences[fetch->position] < s->first) {
+        fetch->position++;
     }
-    if (fetch->place == fetch->n_sequences || fetch->sequences[fetch->place] > s->readable) {
+    if (fetch->position == fetch->n_sequences || fetch->sequences[fetch->position] > s->readable) {
         return 0;
     }
-    uint32_t n = 1, left = fetch->n_sequences - fetch->place;
-    const uint64_t *sequences = fetch->sequences + fetch->place;
+    uint32_t n = 1, left = fetch->n_sequences - fetch->position;
+    const uint64_t *sequences = fetch->sequences + fetch->position;
     while (n < left && sequences[n] == sequences[0] + n) {
         n++;
     }
@@ -124,7 +124,7 @@ void cat_fetch(struct cat_broker *b, struct cat_fetch *fetch)
     struct chassis_error err = {0};
     struct stream *s = cat_model_open_stream(b, fetch->stream);
     memset(&fetch->read, 0, sizeof fetch->read);
-    fetch->place = 0;
+    fetch->position = 0;
     fetch->next = fetch->from;
     fetch->bytes_left = fetch->bytes_max != 0 ? fetch->bytes_max : SIZE_MAX;
     fetch->busy = fetch->again = false;
@@ -152,7 +152,7 @@ void cat_fetches_end(struct stream *s, int status, const struct chassis_error *e
     }
 }
 
-/* ---- places ---- */
+/* ---- positions ---- */
 
 struct resolving {
     struct cat_broker *broker;
@@ -161,7 +161,7 @@ struct resolving {
     void *data;
 };
 
-static void on_place(void *data, int status, uint64_t sequence)
+static void on_position(void *data, int status, uint64_t sequence)
 {
     struct resolving *r = data;
     const struct stream *s = cat_model_by_number(r->broker, r->number);
@@ -226,7 +226,7 @@ void cat_resolve(struct cat_broker *b, struct chassis_view stream, struct cat_st
         struct resolving *r = chassis_base_zalloc(sizeof *r);
         *r = (struct resolving){b, s->number, resolved, data};
         b->n_reading++;
-        s->log->ops->at_time(s->log, start.time_ns, on_place, r);
+        s->log->ops->at_time(s->log, start.time_ns, on_position, r);
         break;
     }
     }

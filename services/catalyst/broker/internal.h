@@ -1,12 +1,4 @@
-/* The broker from inside: what its files share. Everything belongs to the loop role.
- *
- *     life.c        opening and closing                   model.c      streams by name and in order
- *     controller.c  streams: changing, looking            places.c     a reader's place in each stream
- *     check.c       what a configuration must obey        publishing.c from a publish to its `done`
- *     dedupe.c      who was there before                  retention.c  floors, ages, space
- *     reader.c      readers                               fetch.c      single events, places
- *     refuse.c      events that are not stored
- */
+/* What the files of the broker share; README.md lists them. Threads: the loop. */
 #ifndef CAT_BROKER_INTERNAL_H
 #define CAT_BROKER_INTERNAL_H
 
@@ -28,8 +20,8 @@ struct config { /* a configuration that owns its texts */
 };
 
 enum phase {
-    STREAM_MAKING, /* its row is on its way: nobody sees it */
-    STREAM_AWAY,   /* its engine cannot be reached: its rules count, what they take is refused */
+    STREAM_MAKING,      /* its row is on its way: nobody sees it */
+    STREAM_UNAVAILABLE, /* its engine cannot be reached: its rules count, what they take is refused */
     STREAM_OPEN,
     STREAM_DELETED, /* its row is gone; waits for what is under way */
 };
@@ -39,7 +31,7 @@ struct item { /* of a batch: an event of a publish */
     uint32_t event;
     bool first; /* of the streams that took it */
 };
-struct rider { /* a duplicate of an event that is not stored yet */
+struct pending_duplicate { /* a duplicate of an event that is not stored yet */
     struct item item;
     uint64_t entry;      /* of dedupe */
     uint32_t n_failures; /* of the stream when it came */
@@ -53,8 +45,8 @@ struct batch {
     uint16_t *marks;
     struct item *items;
     uint64_t *entries; /* of dedupe, one per event */
-    struct rider *riders;
-    uint32_t n, cap, n_riders, cap_riders;
+    struct pending_duplicate *duplicates;
+    uint32_t n, cap, n_duplicates, cap_duplicates;
     size_t bytes;
 };
 
@@ -62,12 +54,12 @@ struct stream {
     struct stream *chain; /* of its bucket */
     uint32_t hash, number;
     uint32_t n_asked;    /* at_time of its engine that will answer with it */
-    uint32_t n_places;   /* of them, for rebuilds: the last one counts */
+    uint32_t n_rebuilds; /* of them, for rebuilds: the last one counts */
     uint32_t n_failures; /* appends that were not stored whole */
     enum phase phase;
-    bool changing;    /* a change of its row is on its way */
-    bool away_told;   /* it was logged */
-    bool floor_dirty; /* stands in broker->dirty */
+    bool changing;       /* a change of its row is on its way */
+    bool failure_logged; /* it was logged */
+    bool floor_dirty;    /* stands in broker->dirty */
     struct config *config;
     struct cat_log *log;
     int64_t created_ns;
@@ -79,7 +71,7 @@ struct stream {
     struct dedupe *dedupe;
     struct rebuild *rebuild;
     struct chassis_list readers, fetches;
-    struct chassis_list dirty; /* of broker->dirty; when deleted, of broker->limbo */
+    struct chassis_list dirty; /* of broker->dirty; when deleted, of broker->deleting */
     bool dedupe_stale;
     double rate;
     int64_t rate_ns;
@@ -114,14 +106,14 @@ struct cat_broker {
     struct batch *gathering, **gathering_tail, *free_batches;
     uint32_t n_free_batches, n_publishes;
     struct chassis_list in_flight; /* batches */
-    int64_t turn_ns;               /* the time of this turn, 0 = not asked for yet */
+    int64_t iteration_ns;          /* the time of this iteration, 0 = not asked for yet */
     struct chassis_task flush;
     uint8_t dedupe_key[16];
     struct dedupe_pool dedupe_pool;
     uint32_t last_deduped; /* number of the stream */
 
     /* reader.c */
-    struct chassis_list everywhere; /* readers of all streams */
+    struct chassis_list all_streams; /* readers of all streams */
     struct chassis_list runnable, closed_readers;
     struct chassis_task pump;
     struct cat_filter_scratch scratch;
@@ -129,16 +121,16 @@ struct cat_broker {
     uint32_t n_reading;
 
     /* retention.c */
-    struct chassis_list dirty; /* streams whose floor is not durable */
-    struct chassis_list limbo; /* deleted streams that something is under way for */
+    struct chassis_list dirty;    /* streams whose floor is not durable */
+    struct chassis_list deleting; /* deleted streams that something is under way for */
     struct chassis_timer floors;
     struct chassis_list floor_commits;
 
     void (*deleted)(void *data, uint32_t number, struct chassis_view name);
     void *deleted_data;
-    struct chassis_list changes; /* of streams, under way */
-    uint32_t n_away, n_opening;  /* away.c */
-    struct chassis_timer away;
+    struct chassis_list changes;       /* of streams, under way */
+    uint32_t n_unavailable, n_opening; /* unavailable.c */
+    struct chassis_timer unavailable;
     bool closing, engines_closing;
     struct chassis_task close_task, draining;
     void (*closed)(void *data);
@@ -189,17 +181,17 @@ void cat_model_await(struct cat_broker *b, struct stream *s);
 void cat_model_hide(struct cat_broker *b, struct stream *s);
 void cat_model_forget(struct cat_broker *b, struct stream *s);
 void cat_model_set_rules(struct cat_broker *b, struct stream *s);
-/* The place in `sorted` of the first name after `after`. */
+/* The position in `sorted` of the first name after `after`. */
 uint32_t cat_model_after(const struct cat_broker *b, struct chassis_view after);
 void cat_model_fini(struct cat_broker *b);
 
-/* check.c: fills in defaults of *config. */
-int cat_check_config(struct cat_stream_config *config, struct chassis_error *err);
+/* validate.c: fills in defaults of *config. */
+int cat_stream_validate(struct cat_stream_config *config, struct chassis_error *err);
 
-/* away.c: the log of a stream that was found in the catalog; again and again until it is there. */
-void cat_away_init(struct cat_broker *b);
-void cat_away_open(struct stream *s);
-/* Why a stream cannot be used: there is none (CHASSIS_NOT_FOUND), or it is away
+/* unavailable.c: the log of a stream that was found in the catalog; again and again until it is there. */
+void cat_unavailable_init(struct cat_broker *b);
+void cat_unavailable_open(struct stream *s);
+/* Why a stream cannot be used: there is none (CHASSIS_NOT_FOUND), or it is unavailable
  * (CHASSIS_UNAVAILABLE). */
 int cat_stream_missing(struct cat_broker *b, struct chassis_view name, struct chassis_error *err);
 
@@ -265,7 +257,7 @@ void cat_retention_fini(struct cat_broker *b);
 void cat_retention_abandon(struct cat_broker *b); /* its memory: the loop is gone */
 /* Look whether limits leave room for what is there. */
 void cat_retention_check(struct stream *s);
-/* A stream that refuses new events: the limit that leaves no place for one more of `bytes`; NULL. */
+/* A stream that refuses new events: the limit that leaves no room for one more of `bytes`; NULL. */
 const char *cat_retention_refuses(const struct stream *s, size_t bytes);
 /* Its limit on age is new, or the stream is. */
 void cat_retention_arm(struct stream *s);

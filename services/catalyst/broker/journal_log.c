@@ -59,7 +59,7 @@ static void log_free_if_closed(struct journal_log *log)
 {
     if (log->closing && log->n_puts == 0) {
         chassis_list_remove(&log->link);
-        cat_weights_fini(&log->weights);
+        cat_size_index_fini(&log->size_index);
         free(log);
     }
 }
@@ -151,8 +151,9 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
     chassis_list_append(&engine->puts, &put->link);
     log->n_puts++;
     log->last_time_ns = append->time_ns;
-    for (uint32_t i = 0; i < append->n_events && log->weights.marks != NULL; i++) {
-        cat_weights_add(&log->weights, (append->events[i].len + RECORD_OVERHEAD) & ~(size_t)7);
+    for (uint32_t i = 0; i < append->n_events && log->size_index.marks != NULL; i++) {
+        cat_size_index_add(&log->size_index,
+                           (append->events[i].len + RECORD_OVERHEAD) & ~(size_t)7);
     }
     append->first_sequence = s.last_index + 1;
     if (engine->cap_records > RECORDS_KEPT_MAX) {
@@ -198,10 +199,10 @@ static uint64_t journal_log_at_bytes(struct cat_log *base, uint64_t bytes_max)
 {
     struct journal_log *log = log_of(base);
     struct chassis_journal_stream s = bounds(log);
-    if (log->weights.marks == NULL) {
-        cat_weights_init(&log->weights, s.first_index, s.last_index, s.bytes, bytes_max / 32);
+    if (log->size_index.marks == NULL) {
+        cat_size_index_init(&log->size_index, s.first_index, s.last_index, s.bytes, bytes_max / 32);
     }
-    uint64_t sequence = cat_weights_at(&log->weights, bytes_max);
+    uint64_t sequence = cat_size_index_at(&log->size_index, bytes_max);
     return sequence > s.first_index ? sequence : s.first_index;
 }
 
@@ -257,8 +258,8 @@ static void journal_log_trim(struct cat_log *base, uint64_t through)
 {
     struct journal_log *log = log_of(base);
     chassis_journal_trim(log->engine->journal, log->number, through);
-    if (log->weights.marks != NULL) {
-        cat_weights_trim(&log->weights, through + 1);
+    if (log->size_index.marks != NULL) {
+        cat_size_index_trim(&log->size_index, through + 1);
     }
 }
 
@@ -345,7 +346,7 @@ void cat_journal_engine_abandon(struct cat_log_engine *base)
     }
     chassis_list_foreach_safe (link, &engine->logs) {
         struct journal_log *log = chassis_list_entry(link, struct journal_log, link);
-        cat_weights_fini(&log->weights);
+        cat_size_index_fini(&log->size_index);
         free(log);
     }
     engine_free(engine);

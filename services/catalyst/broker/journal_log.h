@@ -10,7 +10,7 @@
  * anything from there. A span that its taker left half way is kept for the next read of the same
  * taker, a limited number of them at a time.
  *
- * Threads: the loop role; journal_read.c says what runs on workers. Ownership: the engine frees logs.
+ * Threads: the loop; journal_read.c says what runs on workers. Ownership: the engine frees logs.
  */
 #ifndef CAT_BROKER_JOURNAL_LOG_H
 #define CAT_BROKER_JOURNAL_LOG_H
@@ -19,7 +19,7 @@
 
 #include "base/list.h"
 #include "catalyst/broker/log.h"
-#include "catalyst/broker/weights.h"
+#include "catalyst/broker/size_index.h"
 #include "journal/journal.h"
 
 /* Reads that would block run on `workers`; `begun_ns`: of the broker's clock. */
@@ -87,7 +87,7 @@ struct journal_log {
     bool closing;
     int64_t ahead_ns; /* times of records are ahead of the broker's clock by so much */
     int64_t last_time_ns, first_time_ns; /* as the wall clock said */
-    struct weights weights;
+    struct size_index size_index;
     uint64_t first_time_of; /* the sequence that first_time_ns belongs to */
 };
 

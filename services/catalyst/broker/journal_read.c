@@ -1,7 +1,7 @@
 /* Reads of the built-in engine.
  *
  *     loop: what is in memory is copied into a span and given at once
- *           else wait for one of CAT_READS_MAX places → worker: scan into a span → loop: give
+ *           else wait for one of CAT_READS_MAX slots → worker: scan into a span → loop: give
  *
  * A read that stands still keeps its scan, so that reading on does not search, and, half way through
  * a span, the span.

@@ -39,7 +39,7 @@ static int load_stream(void *data, struct chassis_view key, struct chassis_view 
     struct config *copy = cat_config_copy(&row.config);
     struct stream *s = cat_model_add(b, &copy, row.number);
     s->created_ns = (int64_t)row.created_ns;
-    cat_away_open(s);
+    cat_unavailable_open(s);
     return 0;
 }
 
@@ -181,7 +181,7 @@ static void broker_free(struct cat_broker *b)
             stream_free_now(s);
         }
     }
-    chassis_list_foreach_safe (link, &b->limbo) {
+    chassis_list_foreach_safe (link, &b->deleting) {
         stream_free_now(chassis_list_entry(link, struct stream, dirty));
     }
     cat_publish_fini(b);
@@ -210,13 +210,13 @@ int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_
     b->rules = cat_subject_index_new();
     b->close_task.run = on_close_task;
     chassis_base_random_bytes(b->dedupe_key, sizeof b->dedupe_key);
-    chassis_list_init(&b->limbo);
+    chassis_list_init(&b->deleting);
     chassis_list_init(&b->changes);
     init_metrics(b);
     cat_publish_init(b);
     cat_readers_init(b);
     cat_retention_init(b);
-    cat_away_init(b);
+    cat_unavailable_init(b);
     int rc = load(b, err);
     rc = rc == 0 ? make_default(b, err) : rc;
     if (rc < 0) {
@@ -256,7 +256,7 @@ static void on_close_task(struct chassis_task *task)
     b->journal_engine->ops->close(b->journal_engine, on_engine_closed, b);
 }
 
-/* After the flush of this turn, which comes before: what was published is appended. */
+/* After the flush of this iteration, which comes before: what was published is appended. */
 static void on_drain(struct chassis_task *task)
 {
     struct cat_broker *b = chassis_container_of(task, struct cat_broker, draining);
@@ -285,7 +285,7 @@ void cat_broker_close(struct cat_broker *b, void (*closed)(void *data), void *da
         cat_retention_disarm(b->sorted[i]);
     }
     cat_retention_fini(b);
-    chassis_cancel(b->loop, &b->away);
+    chassis_cancel(b->loop, &b->unavailable);
     b->draining.run = on_drain;
     chassis_defer(b->loop, &b->draining);
     cat_broker_close_if_idle(b);

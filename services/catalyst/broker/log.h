@@ -8,7 +8,7 @@
  *    of appends, only when the events are as durable as the stream promises;
  *  - what was appended is visible to readers only then;
  *  - an append is all or nothing, unless it comes back with `results`.
- * Threads: everything is called, and calls back, on the loop role; nothing here blocks it.
+ * Threads: everything is called, and calls back, on the loop; nothing here blocks it.
  * Ownership: events of an append are borrowed until `appended`; events read are borrowed during the
  * callback.
  */

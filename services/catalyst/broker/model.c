@@ -155,7 +155,7 @@ void cat_model_set_rules(struct cat_broker *b, struct stream *s)
 void cat_model_await(struct cat_broker *b, struct stream *s)
 {
     set_number(b, s->number, s);
-    s->phase = STREAM_AWAY;
+    s->phase = STREAM_UNAVAILABLE;
     cat_model_set_rules(b, s);
 }
 

@@ -1,6 +1,6 @@
 /* From a publish to its `done`.
  *
- *     cat_publish → each event to the batches of its streams → flush at the end of the turn: one
+ *     cat_publish → each event to the batches of its streams → flush at the end of the iteration: one
  *     append per stream → appended: readers, then `done` of the publishes that have nothing left
  *     under way, in their orders
  *
@@ -17,7 +17,7 @@ enum {
     BATCH_KEPT_EVENTS = 8192,
     EVENT_OVERHEAD = 96, /* of an event under way, beside its bytes */
     HELD_MAX = 65536,    /* events of one stream that wait for its past */
-    AHEAD = 8,           /* events whose place in dedupe is on its way to the processor */
+    AHEAD = 8,           /* events whose position in dedupe is on its way to the processor */
 };
 
 struct held {
@@ -99,13 +99,13 @@ static void batch_free(struct batch *batch)
     free(batch->marks);
     free(batch->items);
     free(batch->entries);
-    free(batch->riders);
+    free(batch->duplicates);
     free(batch);
 }
 
 void cat_batch_give_back(struct cat_broker *b, struct batch *batch)
 {
-    batch->n = batch->n_riders = 0;
+    batch->n = batch->n_duplicates = 0;
     batch->bytes = 0;
     batch->stream = NULL;
     if (b->n_free_batches >= BATCHES_KEPT_MAX || batch->cap > BATCH_KEPT_EVENTS) {
@@ -146,12 +146,13 @@ static void batch_add(struct stream *s, struct item item, uint16_t marks, uint64
 static void batch_ride(struct stream *s, struct item item, uint64_t entry)
 {
     struct batch *batch = s->gathering != NULL ? s->gathering : s->newest;
-    if (batch->n_riders == batch->cap_riders) {
-        batch->cap_riders = batch->cap_riders != 0 ? batch->cap_riders * 2 : 16;
-        batch->riders =
-            chassis_base_realloc(batch->riders, batch->cap_riders * sizeof *batch->riders);
+    if (batch->n_duplicates == batch->cap_duplicates) {
+        batch->cap_duplicates = batch->cap_duplicates != 0 ? batch->cap_duplicates * 2 : 16;
+        batch->duplicates = chassis_base_realloc(batch->duplicates,
+                                                 batch->cap_duplicates * sizeof *batch->duplicates);
     }
-    batch->riders[batch->n_riders++] = (struct rider){item, entry, s->n_failures};
+    batch->duplicates[batch->n_duplicates++] =
+        (struct pending_duplicate){item, entry, s->n_failures};
     item.publish->under_way++;
 }
 
@@ -167,12 +168,12 @@ void cat_publish_duplicate(struct stream *s, struct item item, uint64_t sequence
     }
 }
 
-static struct fingerprint print_of(struct cat_broker *b, struct cat_publish_event *e)
+static struct fingerprint fingerprint_of(struct cat_broker *b, struct cat_publish_event *e)
 {
-    if ((e->print.low | e->print.high) == 0) { /* not asked for yet */
-        e->print = cat_dedupe_fingerprint(b->dedupe_key, e->event.source, e->event.id);
+    if ((e->fingerprint.low | e->fingerprint.high) == 0) { /* not asked for yet */
+        e->fingerprint = cat_dedupe_fingerprint(b->dedupe_key, e->event.source, e->event.id);
     }
-    return e->print;
+    return e->fingerprint;
 }
 
 /* Dedupe's index is larger than the processor's caches: what a search will want is fetched early. */
@@ -180,18 +181,18 @@ static void look_ahead(struct cat_broker *b, struct cat_publish *p, uint32_t i)
 {
     const struct stream *s = cat_model_by_number(b, b->last_deduped);
     if (i < p->n_events && s != NULL && s->dedupe != NULL) {
-        cat_dedupe_prefetch(s->dedupe, print_of(b, &p->events[i]));
+        cat_dedupe_prefetch(s->dedupe, fingerprint_of(b, &p->events[i]));
     }
 }
 
 /* True when the event was seen before; otherwise it is noted. */
 static bool deduped(struct stream *s, struct item item, int64_t now_ns, uint64_t *ret_entry)
 {
-    struct fingerprint print = print_of(s->broker, &item.publish->events[item.event]);
+    struct fingerprint fingerprint = fingerprint_of(s->broker, &item.publish->events[item.event]);
     uint64_t entry;
     s->broker->last_deduped = s->number;
-    if (!cat_dedupe_find(s->dedupe, print, now_ns, &entry)) {
-        *ret_entry = cat_dedupe_add(s->dedupe, print, now_ns);
+    if (!cat_dedupe_find(s->dedupe, fingerprint, now_ns, &entry)) {
+        *ret_entry = cat_dedupe_add(s->dedupe, fingerprint, now_ns);
         return false;
     }
     uint64_t sequence = cat_dedupe_sequence(s->dedupe, entry);
@@ -298,7 +299,7 @@ static void spread_to(void *data, uint32_t number)
 {
     struct spread *to = data;
     struct stream *s = cat_model_by_number(to->broker, number);
-    if (s != NULL && s->phase == STREAM_AWAY) {
+    if (s != NULL && s->phase == STREAM_UNAVAILABLE) {
         struct chassis_error err = {0};
         cat_stream_missing(to->broker, stream_name(s), &err);
         cat_refuse_event(to->broker, to->item, err.code, err.text);
@@ -316,16 +317,16 @@ static uint16_t marks_of(const struct cat_publish *p, const struct cat_event *ev
                       (event->has_expirytime ? CAT_MARK_EXPIRES : 0));
 }
 
-/* The clock is read once per turn. */
-static int64_t turn_now(struct cat_broker *b)
+/* The clock is read once per iteration. */
+static int64_t iteration_now(struct cat_broker *b)
 {
-    b->turn_ns = b->turn_ns != 0 ? b->turn_ns : broker_now(b);
-    return b->turn_ns;
+    b->iteration_ns = b->iteration_ns != 0 ? b->iteration_ns : broker_now(b);
+    return b->iteration_ns;
 }
 
 static void put_all(struct cat_broker *b, struct cat_publish *p, struct stream *stream)
 {
-    struct spread to = {.broker = b, .now_ns = turn_now(b)};
+    struct spread to = {.broker = b, .now_ns = iteration_now(b)};
     bool by_rules = stream == NULL && cat_subject_index_count(b->rules) != 0;
     for (uint32_t i = 0; i < AHEAD; i++) {
         look_ahead(b, p, i);
@@ -378,7 +379,7 @@ void cat_publish(struct cat_broker *b, struct cat_publish *p)
         e->status = 0;
         e->duplicate = false;
         e->sequence = 0;
-        e->print = (struct fingerprint){0};
+        e->fingerprint = (struct fingerprint){0};
         p->bytes += e->event.bytes.len + EVENT_OVERHEAD;
     }
     *(order->last != NULL ? &order->last->next : &order->first) = p;

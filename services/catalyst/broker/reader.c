@@ -1,22 +1,20 @@
-/* Readers. One that has seen everything is given new events straight from the publishes that brought
- * them, when they are stored; one that is behind reads from the log, a piece per turn, until it has
- * caught up.
+/* Readers. At the end of its stream a reader gets new events straight from their publishes.
+ * One that is behind reads a piece of the log in each loop iteration.
  *
  *     asleep ──wake──▶ behind ⇄ reading
  *       ▲ refused        │ nothing more
  *       └──────────── at the end ◀── stored: given at once
  *
- * Events whose time has not come are passed over and kept in mind (late.h): read again, one by one,
- * when they are due.
+ * A delayed event is skipped and noted (delayed.h). It is read again when it is due.
  */
 #include <stdlib.h>
 
 #include "catalyst/broker/internal.h"
-#include "catalyst/broker/late.h"
-#include "catalyst/broker/places.h"
+#include "catalyst/broker/delayed.h"
+#include "catalyst/broker/positions.h"
 
 enum offer { OFFER_DONE, OFFER_REFUSED, OFFER_CLOSED };
-#define LATE_CHECK_NS (2 * CHASSIS_NS_PER_S) /* the wall clock may be set meanwhile */
+#define DELAYED_CHECK_NS (2 * CHASSIS_NS_PER_S) /* the wall clock may be set meanwhile */
 
 struct cat_reader {
     struct chassis_list link; /* of its stream, or of those of all streams */
@@ -26,15 +24,15 @@ struct cat_reader {
     struct cat_reader_options o;
     uint64_t next;
     uint64_t beyond; /* where it wanted to begin, behind the stream's end; 0 = no gap to report */
-    bool everywhere, awake, resolved, closed, ended;
-    bool orphaned; /* nobody knows it any more but who looks for its place */
-    bool reading, reading_late, refused, paused;
+    bool all_streams, awake, resolved, closed, ended;
+    bool orphaned; /* closed while its start is being resolved */
+    bool reading, reading_delayed, refused, paused;
     struct stream *reads; /* where `read` was used last */
     struct cat_read read;
-    struct late late;
-    int64_t set_ns; /* of the wall clock, as `late` knows it */
+    struct delayed delayed;
+    int64_t set_ns; /* of the wall clock, as `delayed` knows it */
     struct chassis_timer due;
-    struct places behind; /* of all streams: where it is behind */
+    struct positions behind; /* of all streams: where it is behind */
     uint64_t n_given, bytes_given;
     struct chassis_gauge *readers_now; /* outlives the broker */
 };
@@ -67,18 +65,18 @@ static void follow_wall_clock(struct cat_reader *r)
 {
     int64_t set_ns = cat_clock_set(&r->broker->clock);
     if (set_ns != r->set_ns) {
-        cat_late_clock_set(&r->late, set_ns - r->set_ns);
+        cat_delayed_clock_set(&r->delayed, set_ns - r->set_ns);
         r->set_ns = set_ns;
     }
 }
 
 static void arm(struct cat_reader *r)
 {
-    if (r->late.n != 0 && !r->closed && !r->ended) { /* a callback may have closed it */
-        int64_t wait_ns = r->late.heap[0].due_ns - broker_now(r->broker);
+    if (r->delayed.n != 0 && !r->closed && !r->ended) { /* a callback may have closed it */
+        int64_t wait_ns = r->delayed.heap[0].due_ns - broker_now(r->broker);
         uint64_t delay_ns = wait_ns > 0 ? (uint64_t)wait_ns : 0;
         chassis_post_after(r->broker->loop, &r->due,
-                           delay_ns < LATE_CHECK_NS ? delay_ns : LATE_CHECK_NS);
+                           delay_ns < DELAYED_CHECK_NS ? delay_ns : DELAYED_CHECK_NS);
     }
 }
 
@@ -86,7 +84,7 @@ static void on_due(struct chassis_timer *timer)
 {
     struct cat_reader *r = chassis_container_of(timer, struct cat_reader, due);
     follow_wall_clock(r);
-    if (r->late.n != 0 && r->late.heap[0].due_ns > broker_now(r->broker)) {
+    if (r->delayed.n != 0 && r->delayed.heap[0].due_ns > broker_now(r->broker)) {
         arm(r);
     } else {
         run_soon(r);
@@ -97,14 +95,14 @@ static void on_due(struct chassis_timer *timer)
 static enum offer put_off(struct cat_reader *r, struct stream *s,
                           const struct cat_log_event *stored, int64_t due, bool by_wall_clock)
 {
-    if (cat_late_full(&r->late)) {
+    if (cat_delayed_full(&r->delayed)) {
         return OFFER_REFUSED; /* goes on when some are due */
     }
     follow_wall_clock(r);
-    cat_late_add(&r->late, (struct late_event){.due_ns = due,
-                                               .sequence = stored->sequence,
-                                               .stream = s->number,
-                                               .by_wall_clock = by_wall_clock});
+    cat_delayed_add(&r->delayed, (struct delayed_event){.due_ns = due,
+                                                        .sequence = stored->sequence,
+                                                        .stream = s->number,
+                                                        .by_wall_clock = by_wall_clock});
     arm(r);
     return OFFER_DONE;
 }
@@ -113,9 +111,9 @@ static enum offer offer(struct cat_reader *r, struct stream *s, const struct cat
                         const struct cat_event *event)
 {
     struct cat_broker *b = r->broker;
-    bool waited = event == NULL && r->reading_late;
+    bool waited = event == NULL && r->reading_delayed;
     uint16_t timed = stored->marks & (CAT_MARK_EXPIRES | CAT_MARK_DELAYED | CAT_MARK_UNKNOWN);
-    if (r->everywhere && (stored->marks & CAT_MARK_COPY) != 0) {
+    if (r->all_streams && (stored->marks & CAT_MARK_COPY) != 0) {
         return OFFER_DONE;
     }
     if (event == NULL && (timed != 0 || r->o.filter != NULL || !r->o.unparsed)) {
@@ -167,10 +165,10 @@ static void pause(struct cat_reader *r)
 
 uint64_t cat_reader_next(const struct cat_reader *r)
 {
-    if (r->everywhere) {
+    if (r->all_streams) {
         return 0;
     }
-    return r->late.n != 0 && r->late.lowest < r->next ? r->late.lowest : r->next;
+    return r->delayed.n != 0 && r->delayed.lowest < r->next ? r->delayed.lowest : r->next;
 }
 
 uint64_t cat_reader_seen(const struct cat_reader *r)
@@ -204,7 +202,7 @@ static int on_read_event(struct cat_read *read, const struct cat_log_event *stor
 {
     struct cat_reader *r = chassis_container_of(read, struct cat_reader, read);
     struct stream *s = r->reads;
-    if (r->reading_late && stored->sequence != read->from) {
+    if (r->reading_delayed && stored->sequence != read->from) {
         return -1; /* the one that was due is gone */
     }
     enum offer result = offer(r, s, stored, NULL);
@@ -215,12 +213,13 @@ static int on_read_event(struct cat_read *read, const struct cat_log_event *stor
     if (r->refused) {
         return -1;
     }
-    if (!r->reading_late) {
+    if (!r->reading_delayed) {
         uint64_t next = stored->sequence + 1;
-        struct place_in *place = r->everywhere ? cat_places_find(&r->behind, s->number) : NULL;
-        if (place != NULL) {
-            place->next = next;
-        } else if (!r->everywhere) {
+        struct position *position =
+            r->all_streams ? cat_positions_find(&r->behind, s->number) : NULL;
+        if (position != NULL) {
+            position->next = next;
+        } else if (!r->all_streams) {
             r->next = next;
         }
     }
@@ -245,14 +244,14 @@ static void on_read_done(struct cat_read *read, int status, uint64_t next,
     if (r->closed || r->ended) {
         return;
     }
-    if (r->reading_late && !r->refused && (status == 0 || status == CHASSIS_NOT_FOUND)) {
-        cat_late_pop(&r->late);
+    if (r->reading_delayed && !r->refused && (status == 0 || status == CHASSIS_NOT_FOUND)) {
+        cat_delayed_pop(&r->delayed);
     }
     if (status < 0 && status != CHASSIS_NOT_FOUND) {
         end_reader(r, status, err);
         return;
     }
-    if (status == CHASSIS_NOT_FOUND && !r->reading_late && r->reads != NULL &&
+    if (status == CHASSIS_NOT_FOUND && !r->reading_delayed && r->reads != NULL &&
         r->reads->first < next) {
         r->reads->first = next; /* the engine dropped more than it was told to */
     }
@@ -261,18 +260,18 @@ static void on_read_done(struct cat_read *read, int status, uint64_t next,
     run_soon(r);
 }
 
-static void start_read(struct cat_reader *r, struct stream *s, uint64_t from, bool late)
+static void start_read(struct cat_reader *r, struct stream *s, uint64_t from, bool delayed)
 {
     if (r->reads != s) {
         let_go(r);
         r->reads = s;
     }
     r->reading = true;
-    r->reading_late = late;
+    r->reading_delayed = delayed;
     r->refused = false;
     r->broker->n_reading++;
     r->read.from = from;
-    r->read.events_max = late ? 1 : READ_EVENTS;
+    r->read.events_max = delayed ? 1 : READ_EVENTS;
     r->read.bytes_max = READ_BYTES;
     r->read.event = on_read_event;
     r->read.done = on_read_done;
@@ -280,17 +279,17 @@ static void start_read(struct cat_reader *r, struct stream *s, uint64_t from, bo
 }
 
 /* An event whose time has come; true if one is read now. */
-static bool run_late(struct cat_reader *r)
+static bool run_delayed(struct cat_reader *r)
 {
-    while (r->late.n != 0 && r->late.heap[0].due_ns <= broker_now(r->broker)) {
-        struct late_event e = r->late.heap[0];
+    while (r->delayed.n != 0 && r->delayed.heap[0].due_ns <= broker_now(r->broker)) {
+        struct delayed_event e = r->delayed.heap[0];
         struct stream *s = cat_model_by_number(r->broker, e.stream);
         if (s != NULL && e.sequence >= s->first) {
-            cat_late_pin(&r->late);
+            cat_delayed_pin(&r->delayed);
             start_read(r, s, e.sequence, true);
             return true;
         }
-        cat_late_pop(&r->late); /* gone meanwhile */
+        cat_delayed_pop(&r->delayed); /* gone meanwhile */
     }
     return false;
 }
@@ -307,7 +306,7 @@ static void run_stream(struct cat_reader *r)
             return;
         }
     }
-    if (r->next <= s->readable && !cat_late_full(&r->late)) {
+    if (r->next <= s->readable && !cat_delayed_full(&r->delayed)) {
         start_read(r, s, r->next, false);
     } else if (r->next > s->readable) {
         let_go(r);
@@ -317,25 +316,25 @@ static void run_stream(struct cat_reader *r)
     }
 }
 
-static void run_everywhere(struct cat_reader *r)
+static void run_all_streams(struct cat_reader *r)
 {
-    struct place_in *place;
-    while ((place = cat_places_any(&r->behind)) != NULL && !cat_late_full(&r->late)) {
-        struct stream *s = cat_model_by_number(r->broker, place->stream);
-        if (s == NULL || place->next > s->readable) {
-            cat_places_remove(&r->behind, place->stream);
+    struct position *position;
+    while ((position = cat_positions_any(&r->behind)) != NULL && !cat_delayed_full(&r->delayed)) {
+        struct stream *s = cat_model_by_number(r->broker, position->stream);
+        if (s == NULL || position->next > s->readable) {
+            cat_positions_remove(&r->behind, position->stream);
             continue;
         }
-        if (place->next < s->first) {
-            uint64_t next = place->next;
-            place->next = s->first;
+        if (position->next < s->first) {
+            uint64_t next = position->next;
+            position->next = s->first;
             gap(r, s, &next, s->first);
             if (r->closed || r->ended) {
                 return;
             }
             continue;
         }
-        start_read(r, s, place->next, false);
+        start_read(r, s, position->next, false);
         return;
     }
     if (r->behind.n == 0) {
@@ -346,8 +345,8 @@ static void run_everywhere(struct cat_reader *r)
 static void reader_free(struct cat_reader *r)
 {
     chassis_gauge_add(r->readers_now, -1);
-    cat_late_fini(&r->late);
-    cat_places_fini(&r->behind);
+    cat_delayed_fini(&r->delayed);
+    cat_positions_fini(&r->behind);
     free(r);
 }
 
@@ -388,11 +387,11 @@ static void on_pump(struct chassis_task *task)
     while (!chassis_list_empty(&now)) { /* those that go on stand in b->runnable again */
         struct cat_reader *r = chassis_list_entry(now.next, struct cat_reader, run);
         chassis_list_remove(&r->run);
-        if (r->closed || r->ended || !r->awake || r->reading || run_late(r)) {
+        if (r->closed || r->ended || !r->awake || r->reading || run_delayed(r)) {
             continue;
         }
-        if (r->everywhere) {
-            run_everywhere(r);
+        if (r->all_streams) {
+            run_all_streams(r);
         } else {
             run_stream(r);
         }
@@ -421,10 +420,10 @@ static void give_stored(struct cat_reader *r, struct stream *s, const struct bat
     if (result == OFFER_CLOSED) {
         return;
     }
-    if (!r->everywhere) {
+    if (!r->all_streams) {
         r->next = next;
     } else if (next != first + batch->n) {
-        cat_places_add(&r->behind, s->number, next);
+        cat_positions_add(&r->behind, s->number, next);
     }
     pause(r);
 }
@@ -437,22 +436,22 @@ void cat_readers_stored(struct stream *s, const struct batch *batch, uint64_t fi
         if (r->closed || !r->awake || !r->resolved || r->reading) {
             continue;
         }
-        if (batch != NULL && r->next == first && !cat_late_full(&r->late)) {
+        if (batch != NULL && r->next == first && !cat_delayed_full(&r->delayed)) {
             give_stored(r, s, batch, first);
         } else {
             run_soon(r);
         }
     }
-    chassis_list_foreach (link, &b->everywhere) {
+    chassis_list_foreach (link, &b->all_streams) {
         struct cat_reader *r = chassis_list_entry(link, struct cat_reader, link);
-        if (r->closed || cat_places_find(&r->behind, s->number) != NULL) {
+        if (r->closed || cat_positions_find(&r->behind, s->number) != NULL) {
             continue;
         }
-        if (batch != NULL && r->awake && !cat_late_full(&r->late) &&
+        if (batch != NULL && r->awake && !cat_delayed_full(&r->delayed) &&
             !(r->reading && r->reads == s)) {
             give_stored(r, s, batch, first);
         } else {
-            cat_places_add(&r->behind, s->number, first);
+            cat_positions_add(&r->behind, s->number, first);
             run_soon(r);
         }
     }
@@ -495,12 +494,12 @@ int cat_reader_open(struct cat_broker *b, const struct cat_reader_options *optio
     r->stream = s;
     r->o = *options;
     r->o.stream = chassis_view(NULL, 0);
-    r->everywhere = s == NULL;
+    r->all_streams = s == NULL;
     r->resolved = true;
     r->due.run = on_due;
     r->readers_now = b->readers_now;
     chassis_list_init(&r->run);
-    chassis_list_append(s != NULL ? &s->readers : &b->everywhere, &r->link);
+    chassis_list_append(s != NULL ? &s->readers : &b->all_streams, &r->link);
     *ret_reader = r;
     chassis_gauge_add(b->readers_now, 1);
     if (s != NULL) {
@@ -557,14 +556,14 @@ void cat_readers_end(struct cat_broker *b, struct stream *s, int status,
                      const struct chassis_error *err)
 {
     if (s != NULL) {
-        chassis_list_foreach (link, &b->everywhere) {
+        chassis_list_foreach (link, &b->all_streams) {
             struct cat_reader *r = chassis_list_entry(link, struct cat_reader, link);
             if (r->reads == s) {
                 let_go(r);
                 run_soon(r);
             }
-            cat_places_remove(&r->behind, s->number);
-            cat_late_drop_stream(&r->late, s->number);
+            cat_positions_remove(&r->behind, s->number);
+            cat_delayed_drop_stream(&r->delayed, s->number);
         }
         end_all(&s->readers, status, err);
         return;
@@ -572,12 +571,12 @@ void cat_readers_end(struct cat_broker *b, struct stream *s, int status,
     for (uint32_t i = 0; i < b->n_streams; i++) {
         end_all(&b->sorted[i]->readers, status, err);
     }
-    end_all(&b->everywhere, status, err);
+    end_all(&b->all_streams, status, err);
 }
 
 void cat_readers_init(struct cat_broker *b)
 {
-    chassis_list_init(&b->everywhere);
+    chassis_list_init(&b->all_streams);
     chassis_list_init(&b->runnable);
     chassis_list_init(&b->closed_readers);
     b->pump.run = on_pump;
@@ -595,6 +594,6 @@ void cat_readers_abandon(struct chassis_list *readers)
 
 void cat_readers_fini(struct cat_broker *b)
 {
-    cat_readers_abandon(&b->everywhere);
+    cat_readers_abandon(&b->all_streams);
     cat_filter_scratch_fini(&b->scratch);
 }

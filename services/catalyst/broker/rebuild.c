@@ -29,9 +29,9 @@ static int on_event(struct cat_read *read, const struct cat_log_event *stored)
     struct cat_broker *b = r->stream->broker;
     int64_t time_ns = cat_clock_stored(&b->clock, stored);
     if (time_ns >= r->since_ns && cat_event_parse(stored->bytes, &b->parsed, NULL) == 0) {
-        struct fingerprint print =
+        struct fingerprint fingerprint =
             cat_dedupe_fingerprint(b->dedupe_key, b->parsed.source, b->parsed.id);
-        uint64_t entry = cat_dedupe_add(r->stream->dedupe, print, time_ns);
+        uint64_t entry = cat_dedupe_add(r->stream->dedupe, fingerprint, time_ns);
         cat_dedupe_set_sequence(r->stream->dedupe, entry, stored->sequence);
     }
     return 0;
@@ -66,13 +66,13 @@ static void read_on(struct rebuild *r)
     s->log->ops->read(s->log, &r->read);
 }
 
-static void on_place(void *data, int status, uint64_t sequence)
+static void on_position(void *data, int status, uint64_t sequence)
 {
     struct stream *s = data;
     struct cat_broker *b = s->broker;
     struct rebuild *r = s->rebuild;
     stream_answered(s);
-    if (--s->n_places != 0 || r == NULL) { /* cancelled meanwhile, perhaps begun anew */
+    if (--s->n_rebuilds != 0 || r == NULL) { /* cancelled meanwhile, perhaps begun anew */
         cat_stream_free_if_unused(s);
         cat_broker_close_if_idle(b);
         return;
@@ -100,9 +100,9 @@ void cat_rebuild_go_on(struct stream *s)
     if (state.first > state.readable) {
         finish(r, 0, NULL);
     } else {
-        s->n_places++;
+        s->n_rebuilds++;
         stream_ask(s);
-        cat_stream_since(s, r->since_ns, on_place, s);
+        cat_stream_since(s, r->since_ns, on_position, s);
     }
 }
 

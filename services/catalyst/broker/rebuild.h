@@ -1,7 +1,6 @@
-/* What dedupe must know of the time before: read from the stream's own events, at the first publish
- * into it after a start.
+/* Rebuilds the dedupe window from the stream's events, at the first publish after a start.
  *
- * Threads: the loop role.
+ * Threads: the loop.
  */
 #ifndef CAT_BROKER_REBUILD_H
 #define CAT_BROKER_REBUILD_H

@@ -1,6 +1,6 @@
-/* What a stream keeps. Readers see nothing before `first`. It is raised in memory at once; the row that
- * makes it durable follows within seconds, many streams at a time, and only then the engine may give
- * the space back: otherwise events that were gone could come back after a crash.
+/* Retention. Readers see nothing before `first`, which is raised in memory at once.
+ * Its row follows within seconds, for many streams in one commit.
+ * Only then may the engine free the space, or a crash could bring removed events back.
  */
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
-/* The engines beside the journal that this node has been told of: loaded when first asked for, closed
+/* The engines beside the journal that are configured: loaded when first asked for, closed
  * after the broker.
  *
- * Threads: the loop role. Ownership: the configuration is borrowed.
+ * Threads: the loop. Ownership: the configuration is borrowed.
  */
 #ifndef CAT_ENGINES_ENGINES_H
 #define CAT_ENGINES_ENGINES_H

@@ -6,7 +6,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
-#include "catalyst/broker/weights.h"
+#include "catalyst/broker/size_index.h"
 #include "catalyst/engines/plugin.h"
 #include "os/os.h"
 
@@ -15,7 +15,7 @@ typedef void (*any_fn)(void);
 __attribute__((used)) static const any_fn for_plugins[] = {
     (any_fn)chassis_base_alloc,
     (any_fn)chassis_fnv1a,
-    (any_fn)cat_weights_init,
+    (any_fn)cat_size_index_init,
     (any_fn)chassis_base_strdup,
     (any_fn)chassis_buf_append,
     (any_fn)chassis_buf_append_view,

@@ -3,7 +3,7 @@
  * "nats" is found as catalyst-engine-nats.so in the engines' directory and exports
  * cat_engine_plugin_open. What it needs of the chassis it takes from the service's executable.
  *
- * Threads: load and open on the loop role. Ownership: an engine lives until its close; its code is
+ * Threads: load and open on the loop. Ownership: an engine lives until its close; its code is
  * never unloaded.
  */
 #ifndef CAT_ENGINES_PLUGIN_H

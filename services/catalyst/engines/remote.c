@@ -153,8 +153,8 @@ static void drop_before(struct remote_log *log, uint64_t first)
     double kept = (double)(state->last + 1 - first) / (double)(state->last + 1 - state->first);
     state->bytes = (uint64_t)((double)state->bytes * kept);
     state->first = first;
-    if (log->weights.marks != NULL) {
-        cat_weights_trim(&log->weights, first);
+    if (log->size_index.marks != NULL) {
+        cat_size_index_trim(&log->size_index, first);
     }
 }
 
@@ -262,10 +262,11 @@ static uint64_t log_at_bytes(struct cat_log *base, uint64_t bytes_max)
 {
     struct remote_log *log = (struct remote_log *)base;
     const struct cat_log_state *state = &log->state;
-    if (log->weights.marks == NULL) {
-        cat_weights_init(&log->weights, state->first, state->last, state->bytes, bytes_max / 32);
+    if (log->size_index.marks == NULL) {
+        cat_size_index_init(&log->size_index, state->first, state->last, state->bytes,
+                            bytes_max / 32);
     }
-    uint64_t sequence = cat_weights_at(&log->weights, bytes_max);
+    uint64_t sequence = cat_size_index_at(&log->size_index, bytes_max);
     return sequence > state->first ? sequence : state->first;
 }
 
@@ -310,7 +311,7 @@ void cat_remote_release(struct remote_log *log)
 static void log_gone(struct remote_log *log)
 {
     struct engine *engine = log->engine;
-    cat_weights_fini(&log->weights);
+    cat_size_index_fini(&log->size_index);
     free(log);
     engine->n_logs--;
     engine_release(engine);

@@ -167,8 +167,8 @@ static void grow(struct remote_log *log, uint64_t last, size_t bytes, int64_t ti
     for (; log->state.last < last; log->state.readable = ++log->state.last) {
         log->state.bytes += bytes;
         log->state.last_time_ns = time_ns;
-        if (log->weights.marks != NULL) {
-            cat_weights_add(&log->weights, bytes);
+        if (log->size_index.marks != NULL) {
+            cat_size_index_add(&log->size_index, bytes);
         }
     }
 }

@@ -1,15 +1,15 @@
-# The place of a group: pure.
-add_library(catalyst_groups_model STATIC heap.c keys.c model.c runs.c)
+# The consumer state of a group: pure.
+add_library(catalyst_groups_model STATIC heap.c keys.c model.c ranges.c)
 target_include_directories(catalyst_groups_model PUBLIC ${CMAKE_SOURCE_DIR}/services)
 target_link_libraries(catalyst_groups_model PRIVATE draft_options PUBLIC chassis_base)
 
 # Rows and dead letters as bytes: pure too.
-add_library(catalyst_groups_rows STATIC codec.c letter.c)
+add_library(catalyst_groups_rows STATIC codec.c dead_letter.c)
 target_link_libraries(catalyst_groups_rows PRIVATE draft_options
     PUBLIC catalyst_groups_model catalyst_broker)
 
 # Groups, members, dead letters.
-add_library(catalyst_groups STATIC change.c config.c controller.c dead.c measure.c member.c replay.c
+add_library(catalyst_groups STATIC change.c config.c controller.c dead_lettering.c measure.c member.c replay.c
     save.c work.c)
 target_link_libraries(catalyst_groups PRIVATE draft_options
     PUBLIC catalyst_groups_rows catalyst_broker chassis_config)

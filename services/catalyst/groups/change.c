@@ -27,7 +27,7 @@ static void made(struct making *m, int status, const struct chassis_error *err)
         g->state = CAT_GROUP_LIVE;
         cat_group_measured(g);
         if (g->config.push.url.len != 0) {
-            cat_group_tell_push(g, true);
+            cat_group_notify_push(g, true);
         }
     } else if (g->state == CAT_GROUP_MAKING) {
         cat_group_gone(g, status, err);
@@ -71,20 +71,21 @@ static void make_resolved(void *data, int status, uint64_t sequence,
         made(m, status, &err);
         return;
     }
-    g->place.next = sequence != 0 ? sequence : 1;
-    struct chassis_buf key = {0}, place = {0};
+    g->consumer.next = sequence != 0 ? sequence : 1;
+    struct chassis_buf key = {0}, consumer = {0};
     struct cat_number_key number = cat_number_key(g->number);
     cat_group_key(g->stream_number, g->config.name, &key);
-    cat_place_row_encode(&g->place, &g->replayed, cat_groups_now(all), cat_groups_wall_ms(all),
-                         &place);
+    cat_state_row_encode(&g->consumer, &g->replayed, cat_groups_now(all), cat_groups_wall_ms(all),
+                         &consumer);
     struct cat_change changes[] = {
         {CAT_ROW_GROUP, chassis_buf_view(&key), chassis_buf_view(&g->row)},
-        {CAT_ROW_PLACE, chassis_view(number.bytes, sizeof number.bytes), chassis_buf_view(&place)},
+        {CAT_ROW_STATE, chassis_view(number.bytes, sizeof number.bytes),
+         chassis_buf_view(&consumer)},
     };
     m->commit.done = make_committed;
     int rc = cat_catalog_commit(all->catalog, changes, 2, &m->commit, &err);
     chassis_buf_fini(&key);
-    chassis_buf_fini(&place);
+    chassis_buf_fini(&consumer);
     if (rc != 0) {
         made(m, rc, &err);
     }
@@ -113,7 +114,7 @@ static int create(struct cat_groups *all, const struct cat_group_config *config,
 {
     struct cat_group_config c = *config;
     struct cat_stream_info stream;
-    int rc = cat_group_check(all, &c, err);
+    int rc = cat_group_validate(all, &c, err);
     if (rc == 0) {
         rc = cat_stream_get(all->options.broker, c.stream, &stream, err);
     }
@@ -220,15 +221,15 @@ static void apply(struct cat_group *g, struct chassis_buf *row)
     g->filter = NULL;
     g->filter_made = false;
     if (!chassis_view_eq(g->config.dead_letter_stream, decoded.config.dead_letter_stream)) {
-        cat_runs_fini(&g->replayed); /* letters of another stream */
+        cat_ranges_fini(&g->replayed); /* letters of another stream */
     }
     struct chassis_buf old = chassis_buf_move(&g->row);
     g->row = chassis_buf_move(row);
     g->config = decoded.config;
     chassis_buf_fini(&old);
-    struct cat_place_rules rules = cat_group_rules(&g->config);
-    g->generation += rules.ordered != g->place.rules.ordered;
-    cat_place_change(&g->place, &rules, cat_groups_now(g->all));
+    struct cat_state_rules rules = cat_group_rules(&g->config);
+    g->generation += rules.ordered != g->consumer.rules.ordered;
+    cat_state_change(&g->consumer, &rules, cat_groups_now(g->all));
     cat_group_dirty(g);
     cat_group_reload(g);
     bool pushed = g->config.push.url.len != 0;
@@ -241,7 +242,7 @@ static void apply(struct cat_group *g, struct chassis_buf *row)
         cat_group_end_members(g, err.code, &err);
     }
     if (pushed || was_pushed) {
-        cat_group_tell_push(g, true);
+        cat_group_notify_push(g, true);
     }
     cat_group_touch(g);
 }
@@ -259,7 +260,7 @@ static int update(struct cat_groups *all, const struct cat_group_config *config,
                   void *data, struct chassis_error *err)
 {
     struct cat_group_config c = *config;
-    int rc = cat_group_check(all, &c, err);
+    int rc = cat_group_validate(all, &c, err);
     struct cat_group *g = rc == 0 ? cat_groups_live(all, c.stream, c.name, err) : NULL;
     if (g == NULL) {
         return rc != 0 ? rc : err->code;
@@ -301,7 +302,7 @@ static int commit_removal(struct cat_group *g, struct cat_commit *commit, struct
     cat_group_key(g->stream_number, g->config.name, &key);
     struct cat_change changes[] = {
         {.kind = CAT_ROW_GROUP, .key = chassis_buf_view(&key)},
-        {.kind = CAT_ROW_PLACE, .key = chassis_view(number.bytes, sizeof number.bytes)},
+        {.kind = CAT_ROW_STATE, .key = chassis_view(number.bytes, sizeof number.bytes)},
     };
     int rc = cat_catalog_commit(g->all->catalog, changes, 2, commit, err);
     chassis_buf_fini(&key);
@@ -361,7 +362,7 @@ static void forget_replayed(struct cat_groups *all, struct chassis_view name)
         }
         cat_dead_letter_stream(&g->config, &dead);
         if (chassis_view_eq(chassis_buf_view(&dead), name)) {
-            cat_runs_fini(&g->replayed);
+            cat_ranges_fini(&g->replayed);
             cat_group_dirty(g);
         }
         chassis_buf_fini(&dead);
@@ -382,12 +383,12 @@ void cat_groups_stream_deleted(void *data, uint32_t number, struct chassis_view 
             continue;
         }
         bool live = g->state == CAT_GROUP_LIVE;
-        cat_group_hold(g);
+        cat_group_ref(g);
         cat_group_gone(g, err.code, &err);
         if (live) {
             cat_group_remove_rows(g);
         }
-        cat_group_release(g);
+        cat_group_unref(g);
     }
 }
 
@@ -413,7 +414,7 @@ static void seek_resolved(void *data, int status, uint64_t sequence,
     }
     cat_group_detach(g);
     g->generation++;
-    cat_place_seek(&g->place, sequence != 0 ? sequence : 1);
+    cat_state_seek(&g->consumer, sequence != 0 ? sequence : 1);
     cat_group_reload(g);
     cat_group_dirty(g);
     if (cat_group_attend(g, &err) != 0) {

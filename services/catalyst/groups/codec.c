@@ -4,7 +4,7 @@
 #include "base/bytes.h"
 #include "catalyst/broker/codec.h"
 
-enum { PLACE_VERSION = 3 };
+enum { STATE_VERSION = 3 };
 #define NS_PER_MS   UINT64_C(1000000)
 #define WAIT_MS_MAX (UINT64_C(36500) * 86400000) /* a hundred years */
 
@@ -53,7 +53,7 @@ void cat_group_key(uint32_t stream, struct chassis_view name, struct chassis_buf
     chassis_buf_append_view(out, name);
 }
 
-/* ---- place ---- */
+/* ---- state ---- */
 
 static uint32_t read_u32(struct chassis_reader *reader, uint64_t max)
 {
@@ -69,7 +69,7 @@ struct encode_entries {
     bool keys;
 };
 
-static void encode_entry(void *data, const struct cat_place_item *item)
+static void encode_entry(void *data, const struct cat_state_item *item)
 {
     struct encode_entries *e = data;
     uint64_t wait_ms = (item->wait_ns + NS_PER_MS - 1) / NS_PER_MS;
@@ -93,15 +93,15 @@ static void encode_entry(void *data, const struct cat_place_item *item)
     e->last = item->sequence;
 }
 
-void cat_place_row_encode(const struct cat_place *place, const struct cat_runs *replayed,
+void cat_state_row_encode(const struct cat_state *consumer, const struct cat_ranges *replayed,
                           uint64_t now_ns, int64_t wall_ms, struct chassis_buf *out)
 {
-    bool keys = place->rules.ordered && place->n_entries != 0;
-    chassis_buf_append_byte(out, PLACE_VERSION);
-    chassis_buf_append_varint(out, place->next);
+    bool keys = consumer->rules.ordered && consumer->n_entries != 0;
+    chassis_buf_append_byte(out, STATE_VERSION);
+    chassis_buf_append_varint(out, consumer->next);
     chassis_buf_append_varint(out, (uint64_t)wall_ms);
     chassis_buf_append_byte(out, keys);
-    uint64_t paused_ns = place->paused_ns > now_ns ? place->paused_ns - now_ns : 0;
+    uint64_t paused_ns = consumer->paused_ns > now_ns ? consumer->paused_ns - now_ns : 0;
     chassis_buf_append_varint(out, (paused_ns + NS_PER_MS - 1) / NS_PER_MS);
     chassis_buf_append_varint(out, replayed->n);
     uint64_t last = 0;
@@ -110,14 +110,14 @@ void cat_place_row_encode(const struct cat_place *place, const struct cat_runs *
         chassis_buf_append_varint(out, replayed->items[i].to - replayed->items[i].from);
         last = replayed->items[i].to;
     }
-    chassis_buf_append_varint(out, place->n_entries);
+    chassis_buf_append_varint(out, consumer->n_entries);
     struct encode_entries e = {out, 0, wall_ms, keys};
-    cat_place_each(place, now_ns, encode_entry, &e);
+    cat_state_each(consumer, now_ns, encode_entry, &e);
 }
 
-static void decode_runs(struct chassis_reader *reader, struct cat_runs *replayed)
+static void decode_ranges(struct chassis_reader *reader, struct cat_ranges *replayed)
 {
-    uint32_t n = read_u32(reader, CAT_RUNS_MAX);
+    uint32_t n = read_u32(reader, CAT_RANGES_MAX);
     uint64_t last = 0;
     for (uint32_t i = 0; i < n && !reader->bad; i++) {
         uint64_t gap = chassis_read_varint(reader), more = chassis_read_varint(reader);
@@ -126,7 +126,7 @@ static void decode_runs(struct chassis_reader *reader, struct cat_runs *replayed
             reader->bad = true;
             return;
         }
-        cat_runs_add(replayed, last + gap, last + gap + more);
+        cat_ranges_add(replayed, last + gap, last + gap + more);
         last += gap + more;
     }
 }
@@ -147,7 +147,7 @@ static uint64_t wait_left_ns(uint64_t wait_ms, int64_t saved_ms, int64_t wall_ms
 }
 
 /* False: the row is malformed. */
-static bool decode_entry(const struct decode_entries *d, struct cat_place_item *item)
+static bool decode_entry(const struct decode_entries *d, struct cat_state_item *item)
 {
     struct chassis_reader *reader = d->reader;
     uint64_t gap = chassis_read_varint(reader), packed = chassis_read_varint(reader);
@@ -157,7 +157,7 @@ static bool decode_entry(const struct decode_entries *d, struct cat_place_item *
     uint64_t letter = came_back ? chassis_read_varint(reader) : 0;
     int64_t since_ms = attempts != 0 ? unzigzag(chassis_read_varint(reader)) : 0;
     uint64_t sequence = item->sequence + gap;
-    *item = (struct cat_place_item){
+    *item = (struct cat_state_item){
         .sequence = sequence,
         .attempts = (uint16_t)attempts,
         .cause = (uint8_t)(packed >> 1 & 7),
@@ -171,34 +171,34 @@ static bool decode_entry(const struct decode_entries *d, struct cat_place_item *
            item->cause < CAT_CAUSES && came_back == (letter != 0);
 }
 
-int cat_place_row_decode(struct chassis_view bytes, uint64_t now_ns, int64_t wall_ms,
-                         struct cat_place *place, struct cat_runs *replayed,
+int cat_state_row_decode(struct chassis_view bytes, uint64_t now_ns, int64_t wall_ms,
+                         struct cat_state *consumer, struct cat_ranges *replayed,
                          struct chassis_error *err)
 {
-    CHASSIS_ASSERT(place->n_entries == 0 && replayed->n == 0);
+    CHASSIS_ASSERT(consumer->n_entries == 0 && replayed->n == 0);
     struct chassis_reader reader = chassis_reader(bytes);
     uint8_t version = 0;
-    int rc = cat_row_version(&reader, "the place of a group", PLACE_VERSION, &version, err);
+    int rc = cat_row_version(&reader, "the place of a group", STATE_VERSION, &version, err);
     if (rc < 0) {
         return rc;
     }
-    place->next = chassis_read_varint(&reader);
+    consumer->next = chassis_read_varint(&reader);
     int64_t saved_ms = (int64_t)chassis_read_varint(&reader);
     uint8_t keys = chassis_read_byte(&reader);
     uint64_t paused_ms = version >= 3 ? chassis_read_varint(&reader) : 0;
-    reader.bad = reader.bad || version == 0 || place->next == 0 || saved_ms < 0 || keys > 1;
+    reader.bad = reader.bad || version == 0 || consumer->next == 0 || saved_ms < 0 || keys > 1;
     uint64_t paused_ns = wait_left_ns(paused_ms, saved_ms, wall_ms);
-    place->paused_ns = paused_ns != 0 ? now_ns + paused_ns : 0;
-    decode_runs(&reader, replayed);
+    consumer->paused_ns = paused_ns != 0 ? now_ns + paused_ns : 0;
+    decode_ranges(&reader, replayed);
     uint64_t n = chassis_read_varint(&reader);
-    struct cat_place_item item = {0};
+    struct cat_state_item item = {0};
     const struct decode_entries entries = {&reader, version, keys != 0, saved_ms, wall_ms};
     for (uint64_t i = 0; i < n && !reader.bad; i++) {
-        if (!decode_entry(&entries, &item) || item.sequence >= place->next) {
+        if (!decode_entry(&entries, &item) || item.sequence >= consumer->next) {
             reader.bad = true;
             break;
         }
-        cat_place_restore(place, &item, now_ns);
+        cat_state_restore(consumer, &item, now_ns);
     }
     if (reader.bad || chassis_reader_left(&reader) != 0) {
         return chassis_error_set(err, CHASSIS_CORRUPT, "the place of a group is malformed");

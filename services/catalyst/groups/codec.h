@@ -1,9 +1,9 @@
-/* Rows of groups as bytes: configuration (catalog kind 3) and place (kind 4). The first byte is the
+/* Rows of groups as bytes: configuration (catalog kind 3) and state (kind 4). The first byte is the
  * format version. The configuration is a record (record/record.h).
- * Version 1 of a place has attempts << 4 and no letters.
+ * Version 1 of a state has attempts << 4 and no letters.
  *
- *     place: version 2 · next varint · saved at, ms since the epoch varint · keys are kept 1 ·
- *            replayed runs: count varint, from - last to varint, to - from varint ·
+ *     state: version 2 · next varint · saved at, ms since the epoch varint · keys are kept 1 ·
+ *            replayed ranges: count varint, from - last to varint, to - from varint ·
  *            entries: count varint, then each: sequence - the last one's varint ·
  *            attempts << 5 | came back << 4 | cause << 1 | waits varint · ms to wait varint if it
  *            waits · letter it came back from varint if it did ·
@@ -19,7 +19,7 @@
 
 #include "catalyst/groups/groups.h"
 #include "catalyst/groups/model.h"
-#include "catalyst/groups/runs.h"
+#include "catalyst/groups/ranges.h"
 
 #define CAT_GROUP_ROW(FIELD, RECORD, LIST, LOCAL)                                                  \
     FIELD(number, U32, 1, 0) /* of the group within this node */                                   \
@@ -35,12 +35,12 @@ void cat_group_row_encode(const struct cat_group_row *row, struct chassis_buf *o
 int cat_group_row_decode(struct chassis_view bytes, struct cat_group_lists *lists,
                          struct cat_group_row *ret_row, struct chassis_error *err);
 
-void cat_place_row_encode(const struct cat_place *place, const struct cat_runs *replayed,
+void cat_state_row_encode(const struct cat_state *consumer, const struct cat_ranges *replayed,
                           uint64_t now_ns, int64_t wall_ms, struct chassis_buf *out);
-/* Into a place that has its rules and no entry, and an empty set; after a failure they may hold a
+/* Into a state that has its rules and no entry, and an empty set; after a failure they may hold a
  * part. What waited goes on waiting for what is left of it at `wall_ms`. */
-int cat_place_row_decode(struct chassis_view bytes, uint64_t now_ns, int64_t wall_ms,
-                         struct cat_place *place, struct cat_runs *replayed,
+int cat_state_row_decode(struct chassis_view bytes, uint64_t now_ns, int64_t wall_ms,
+                         struct cat_state *consumer, struct cat_ranges *replayed,
                          struct chassis_error *err);
 
 /* The key of a group's configuration: its stream's number, then its name. */

@@ -1,4 +1,4 @@
-/* What a group's configuration may be, and what is said of a group. */
+/* Validating the configuration of a group; describing groups. */
 #include "catalyst/groups/internal.h"
 
 #include "base/utf8.h"
@@ -100,8 +100,8 @@ static int check_filter(const struct cat_groups *all, struct chassis_view encode
     return rc;
 }
 
-int cat_group_check(const struct cat_groups *all, struct cat_group_config *c,
-                    struct chassis_error *err)
+int cat_group_validate(const struct cat_groups *all, struct cat_group_config *c,
+                       struct chassis_error *err)
 {
     if (all->closing) {
         return chassis_error_set(err, CHASSIS_SHUTTING_DOWN, "the service is shutting down");
@@ -148,9 +148,9 @@ uint64_t cat_group_lag(const struct cat_group *g)
     if (cat_stream_get(g->all->options.broker, g->config.stream, &stream, NULL) != 0) {
         return 0;
     }
-    uint64_t next = g->place.next > stream.log.first ? g->place.next : stream.log.first;
+    uint64_t next = g->consumer.next > stream.log.first ? g->consumer.next : stream.log.first;
     uint64_t unseen = stream.log.last >= next ? stream.log.last - next + 1 : 0;
-    return unseen + g->place.n_entries;
+    return unseen + g->consumer.n_entries;
 }
 
 static void describe(struct cat_group *g, struct cat_group_info *ret_info)
@@ -170,15 +170,15 @@ static void describe(struct cat_group *g, struct cat_group_info *ret_info)
     *ret_info = (struct cat_group_info){
         .config = g->config,
         .created_ns = g->created_ns,
-        .ack_floor = cat_place_floor(&g->place),
-        .next_sequence = g->place.next,
+        .ack_floor = cat_state_floor(&g->consumer),
+        .next_sequence = g->consumer.next,
         .lag = cat_group_lag(g),
         .delivered = g->delivered,
         .redelivered = g->redelivered,
         .dead_lettered = g->dead_lettered,
         .lost = g->lost,
-        .in_flight = g->place.n_in_flight,
-        .waiting = g->place.n_entries - g->place.n_in_flight,
+        .in_flight = g->consumer.n_in_flight,
+        .waiting = g->consumer.n_entries - g->consumer.n_in_flight,
         .members = (const struct cat_member_info *)(const void *)all->infos.data,
         .n_members = g->n_members,
         .push = g->config.push.url.len != 0 ? g->push : NULL,
@@ -206,8 +206,9 @@ void cat_group_pause(struct cat_groups *all, struct chassis_view stream, struct 
                      uint64_t wait_ms)
 {
     struct cat_group *g = cat_groups_find(all, stream, name);
-    if (g != NULL && (wait_ms != 0 || g->place.paused_ns != 0)) {
-        g->place.paused_ns = wait_ms != 0 ? cat_groups_now(all) + wait_ms * CHASSIS_NS_PER_MS : 0;
+    if (g != NULL && (wait_ms != 0 || g->consumer.paused_ns != 0)) {
+        g->consumer.paused_ns =
+            wait_ms != 0 ? cat_groups_now(all) + wait_ms * CHASSIS_NS_PER_MS : 0;
         cat_group_dirty(g);
     }
 }
@@ -217,8 +218,8 @@ uint64_t cat_group_paused_ms(struct cat_groups *all, struct chassis_view stream,
 {
     const struct cat_group *g = cat_groups_find(all, stream, name);
     uint64_t now = cat_groups_now(all);
-    return g != NULL && g->place.paused_ns > now
-               ? (g->place.paused_ns - now + CHASSIS_NS_PER_MS - 1) / CHASSIS_NS_PER_MS
+    return g != NULL && g->consumer.paused_ns > now
+               ? (g->consumer.paused_ns - now + CHASSIS_NS_PER_MS - 1) / CHASSIS_NS_PER_MS
                : 0;
 }
 

@@ -90,23 +90,23 @@ static void forget_name(struct cat_group *g)
 
 /* ---- life of one group ---- */
 
-void cat_groups_hold(struct cat_groups *all)
+void cat_groups_ref(struct cat_groups *all)
 {
     all->under_way++;
 }
 
-void cat_groups_release(struct cat_groups *all)
+void cat_groups_unref(struct cat_groups *all)
 {
     CHASSIS_ASSERT(all->under_way != 0);
-    if (--all->under_way == 0 && all->closing && !all->in_turn && !all->turn.queued) {
-        chassis_defer(all->options.loop, &all->turn);
+    if (--all->under_way == 0 && all->closing && !all->in_iteration && !all->iteration.queued) {
+        chassis_defer(all->options.loop, &all->iteration);
     }
 }
 
-void cat_group_hold(struct cat_group *g)
+void cat_group_ref(struct cat_group *g)
 {
-    g->holds++;
-    cat_groups_hold(g->all);
+    g->refs++;
+    cat_groups_ref(g->all);
 }
 
 void cat_work_begin(struct cat_work *work, struct cat_groups *all, struct cat_group *g,
@@ -115,9 +115,9 @@ void cat_work_begin(struct cat_work *work, struct cat_groups *all, struct cat_gr
     *work = (struct cat_work){.group = g, .abandon = abandon};
     chassis_list_append(&all->works, &work->link);
     if (g != NULL) {
-        cat_group_hold(g);
+        cat_group_ref(g);
     } else {
-        cat_groups_hold(all);
+        cat_groups_ref(all);
     }
 }
 
@@ -125,9 +125,9 @@ void cat_work_end(struct cat_work *work, struct cat_groups *all)
 {
     chassis_list_remove(&work->link);
     if (work->group != NULL) {
-        cat_group_release(work->group);
+        cat_group_unref(work->group);
     } else {
-        cat_groups_release(all);
+        cat_groups_unref(all);
     }
 }
 
@@ -145,8 +145,8 @@ static void group_free(struct cat_group *g)
     g->all->entries -= g->counted;
     free_waits(g->makers);
     free_waits(g->savers);
-    cat_place_fini(&g->place);
-    cat_runs_fini(&g->replayed);
+    cat_state_fini(&g->consumer);
+    cat_ranges_fini(&g->replayed);
     cat_heap_fini(&g->able);
     cat_filter_free(g->filter);
     chassis_buf_fini(&g->row);
@@ -155,20 +155,20 @@ static void group_free(struct cat_group *g)
     free(g);
 }
 
-void cat_group_release(struct cat_group *g)
+void cat_group_unref(struct cat_group *g)
 {
     struct cat_groups *all = g->all;
-    CHASSIS_ASSERT(g->holds != 0);
-    if (--g->holds == 0 && g->state == CAT_GROUP_GONE) {
+    CHASSIS_ASSERT(g->refs != 0);
+    if (--g->refs == 0 && g->state == CAT_GROUP_GONE) {
         CHASSIS_ASSERT(g->reader == NULL && g->n_members == 0);
         group_free(g);
     }
-    cat_groups_release(all);
+    cat_groups_unref(all);
 }
 
-struct cat_place_rules cat_group_rules(const struct cat_group_config *c)
+struct cat_state_rules cat_group_rules(const struct cat_group_config *c)
 {
-    struct cat_place_rules rules = {
+    struct cat_state_rules rules = {
         .ack_wait_ns = c->ack_wait_ms * CHASSIS_NS_PER_MS,
         .n_backoff = (uint32_t)c->backoff_ms.n,
         .deliveries_max = c->deliveries_max,
@@ -202,12 +202,12 @@ struct cat_group *cat_group_new(struct cat_groups *all, struct chassis_buf *row,
     chassis_list_init(&g->unflushed);
     chassis_list_init(&g->touched_link);
     chassis_list_init(&g->dirty_link);
-    struct cat_place_rules rules = cat_group_rules(&g->config);
-    cat_place_init(&g->place, &rules, 1);
+    struct cat_state_rules rules = cat_group_rules(&g->config);
+    cat_state_init(&g->consumer, &rules, 1);
     return g;
 }
 
-void cat_group_tell_push(struct cat_group *g, bool there)
+void cat_group_notify_push(struct cat_group *g, bool there)
 {
     const struct cat_groups_options *o = &g->all->options;
     if (o->push != NULL && !g->all->closing) {
@@ -222,7 +222,7 @@ void cat_group_gone(struct cat_group *g, int status, const struct chassis_error 
     bool pushed = g->config.push.url.len != 0 && g->state == CAT_GROUP_LIVE;
     g->state = CAT_GROUP_GONE;
     g->generation++;
-    g->holds++;
+    g->refs++;
     forget_name(g);
     cat_group_end_members(g, status, err);
     cat_group_detach(g);
@@ -231,9 +231,9 @@ void cat_group_gone(struct cat_group *g, int status, const struct chassis_error 
     g->touched = false;
     cat_heap_remove(&all->due, &cat_groups_by_due, g);
     if (pushed) {
-        cat_group_tell_push(g, false);
+        cat_group_notify_push(g, false);
     }
-    if (--g->holds == 0) {
+    if (--g->refs == 0) {
         group_free(g);
     }
 }
@@ -249,12 +249,12 @@ struct loading {
 /* What a stream that is not synced lost in a crash was never delivered: its sequences come again. */
 static void clamp(struct cat_group *g, const struct cat_stream_info *stream)
 {
-    if (stream->config.durability != CAT_FSYNC && g->place.next > stream->log.last + 1) {
+    if (stream->config.durability != CAT_FSYNC && g->consumer.next > stream->log.last + 1) {
         chassis_log_warn(
             g->all->options.log, "stream ends before the group's place: going back",
             chassis_f_view("stream", g->config.stream), chassis_f_view("group", g->config.name),
-            chassis_f_u64("place", g->place.next), chassis_f_u64("last", stream->log.last));
-        cat_place_cut(&g->place, stream->log.last + 1, cat_groups_now(g->all));
+            chassis_f_u64("place", g->consumer.next), chassis_f_u64("last", stream->log.last));
+        cat_state_cut(&g->consumer, stream->log.last + 1, cat_groups_now(g->all));
         cat_group_dirty(g);
     }
 }
@@ -270,7 +270,7 @@ static void check_replayed(struct cat_group *g)
     cat_dead_letter_stream(&g->config, &dead);
     if (cat_stream_get(g->all->options.broker, chassis_buf_view(&dead), &stream, NULL) != 0 ||
         stream.log.last < g->replayed.items[g->replayed.n - 1].to) {
-        cat_runs_fini(&g->replayed);
+        cat_ranges_fini(&g->replayed);
         cat_group_dirty(g);
     }
     chassis_buf_fini(&dead);
@@ -282,7 +282,7 @@ static int load_one(void *data, struct chassis_view key, struct chassis_view val
     struct cat_groups *all = l->all;
     struct cat_group_row decoded;
     struct cat_stream_info stream;
-    struct chassis_view place;
+    struct chassis_view consumer;
     struct chassis_buf row = {0};
     struct cat_group_lists lists;
     l->rc = cat_group_row_decode(value, &lists, &decoded, l->err);
@@ -303,15 +303,15 @@ static int load_one(void *data, struct chassis_view key, struct chassis_view val
         return 0;
     }
     cat_groups_insert(all, g);
-    struct cat_number_key place_key = cat_number_key(g->number);
-    l->rc = cat_catalog_get(all->catalog, CAT_ROW_PLACE,
-                            chassis_view(place_key.bytes, sizeof place_key.bytes), &place);
+    struct cat_number_key state_key = cat_number_key(g->number);
+    l->rc = cat_catalog_get(all->catalog, CAT_ROW_STATE,
+                            chassis_view(state_key.bytes, sizeof state_key.bytes), &consumer);
     if (l->rc != 0) {
         chassis_error_set(l->err, CHASSIS_CORRUPT, "it has no place");
         l->rc = CHASSIS_CORRUPT;
     } else {
-        l->rc = cat_place_row_decode(place, cat_groups_now(all), cat_groups_wall_ms(all), &g->place,
-                                     &g->replayed, l->err);
+        l->rc = cat_state_row_decode(consumer, cat_groups_now(all), cat_groups_wall_ms(all),
+                                     &g->consumer, &g->replayed, l->err);
     }
     if (l->rc != 0) {
         chassis_error_wrap(l->err, "group '%.*s' of stream '%.*s'",
@@ -337,7 +337,7 @@ static void load_finish(struct cat_groups *all, struct loading *l)
         cat_group_measured(all->sorted[i]);
         cat_group_touch(all->sorted[i]);
         if (all->sorted[i]->config.push.url.len != 0) {
-            cat_group_tell_push(all->sorted[i], true);
+            cat_group_notify_push(all->sorted[i], true);
         }
     }
 }
@@ -347,7 +347,7 @@ static void groups_free(struct cat_groups *all)
     while (!chassis_list_empty(&all->groups)) {
         group_free(chassis_list_entry(all->groups.next, struct cat_group, link));
     }
-    cat_groups_free_left(all); /* places have let go of what members hold */
+    cat_groups_free_left(all); /* states have let go of what members hold */
     cat_heap_fini(&all->due);
     chassis_buf_fini(&all->infos);
     free(all->sorted);
@@ -362,7 +362,7 @@ int cat_groups_open(const struct cat_groups_options *options, struct cat_groups 
     all->options.entries_max = options->entries_max != 0 ? options->entries_max : 1 << 20;
     all->catalog = cat_broker_catalog(options->broker);
     all->set_ns = cat_clock_set(cat_broker_clock(options->broker));
-    all->turn.run = cat_groups_turn;
+    all->iteration.run = cat_groups_iteration;
     all->due_timer.run = cat_groups_due;
     all->save_timer.run = cat_groups_save_due;
     all->measure_timer.run = cat_groups_measure;
@@ -385,7 +385,7 @@ int cat_groups_open(const struct cat_groups_options *options, struct cat_groups 
     return 0;
 }
 
-/* Everything is saved and has come back: the rest of the turn task calls this. */
+/* Everything is saved and has come back: the rest of the iteration task calls this. */
 void cat_groups_closed(struct cat_groups *all)
 {
     void (*closed)(void *data) = all->closed;
@@ -432,7 +432,7 @@ void cat_groups_close(struct cat_groups *all, void (*closed)(void *data), void *
         cat_group_detach(all->sorted[i]);
     }
     cat_groups_save_now(all);
-    if (!all->turn.queued) {
-        chassis_defer(all->options.loop, &all->turn);
+    if (!all->iteration.queued) {
+        chassis_defer(all->options.loop, &all->iteration);
     }
 }

@@ -1,14 +1,14 @@
-/* Groups' controller: durable places in streams, shared by members.
+/* Consumer groups: the members of a group share the events of a stream.
  *
  * Invariants:
- *  - every event of the stream that matches is delivered until it is acknowledged, terminated or
- *    has been delivered deliveries_max times (then it is a dead letter, stored before it is done);
- *  - at most in_flight_max deliveries are unanswered; with ordered_by_key at most one per key, in
- *    order of the stream;
- *  - the place is durable: after a restart nothing that was answered and committed is delivered
- *    again, everything else is, within ack_wait.
- * Threads: the loop role, callbacks too.
- * Ownership: options are copied; a member lives until cat_member_leave or its `ended`.
+ *  - Each matching event is delivered until it is acknowledged or becomes a dead letter.
+ *  - It becomes one when it is terminated, or after deliveries_max deliveries.
+ *  - A dead letter is stored before its event counts as done.
+ *  - At most in_flight_max deliveries are unanswered.
+ *  - With ordered_by_key, the events of a key are delivered one at a time and in order.
+ *  - After a restart, exactly the events without a saved answer come again, within ack_wait.
+ * Threads: the loop, callbacks too.
+ * Ownership: options are copied. A member lives until cat_member_leave or its `ended`.
  */
 #ifndef CAT_GROUPS_GROUPS_H
 #define CAT_GROUPS_GROUPS_H
@@ -72,7 +72,7 @@ struct cat_member_info {
     int64_t joined_ns;
     uint32_t in_flight;
 };
-struct cat_group_info { /* borrowed until the loop's turn ends */
+struct cat_group_info { /* borrowed until the loop iteration ends */
     struct cat_group_config config;
     int64_t created_ns;
     uint64_t ack_floor, next_sequence, lag, delivered, redelivered, dead_lettered, lost;
@@ -100,7 +100,7 @@ struct cat_groups_options {
 };
 int cat_groups_open(const struct cat_groups_options *options, struct cat_groups **ret_groups,
                     struct chassis_error *err);
-/* Members end with CHASSIS_SHUTTING_DOWN, places are made durable, then `closed`. Before the broker's. */
+/* Members end with CHASSIS_SHUTTING_DOWN, states are made durable, then `closed`. Before the broker's. */
 void cat_groups_close(struct cat_groups *groups, void (*closed)(void *data), void *data);
 /* Free without writing or calling anything, as a crash would: for simulations. */
 void cat_groups_abandon(struct cat_groups *groups);

@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 
-static uint32_t *place_of(const struct cat_heap_kind *kind, void *item)
+static uint32_t *position_of(const struct cat_heap_kind *kind, void *item)
 {
     return (uint32_t *)(void *)((char *)item + kind->at);
 }
@@ -12,7 +12,7 @@ static uint32_t *place_of(const struct cat_heap_kind *kind, void *item)
 static void set(struct cat_heap *heap, const struct cat_heap_kind *kind, uint32_t i, void *item)
 {
     heap->items[i] = item;
-    *place_of(kind, item) = i + 1;
+    *position_of(kind, item) = i + 1;
 }
 
 static void sift_up(struct cat_heap *heap, const struct cat_heap_kind *kind, uint32_t i, void *item)
@@ -49,7 +49,7 @@ void cat_heap_fini(struct cat_heap *heap)
 
 void cat_heap_put(struct cat_heap *heap, const struct cat_heap_kind *kind, void *item)
 {
-    CHASSIS_ASSERT(*place_of(kind, item) == 0);
+    CHASSIS_ASSERT(*position_of(kind, item) == 0);
     if (heap->n == heap->cap) {
         heap->cap = heap->cap != 0 ? 2 * heap->cap : 8;
         heap->items = chassis_base_realloc(heap->items, heap->cap * sizeof *heap->items);
@@ -60,7 +60,7 @@ void cat_heap_put(struct cat_heap *heap, const struct cat_heap_kind *kind, void 
 
 void cat_heap_moved(struct cat_heap *heap, const struct cat_heap_kind *kind, void *item)
 {
-    uint32_t i = *place_of(kind, item) - 1;
+    uint32_t i = *position_of(kind, item) - 1;
     CHASSIS_ASSERT(i < heap->n && heap->items[i] == item);
     if (i != 0 && kind->before(item, heap->items[(i - 1) / 2])) {
         sift_up(heap, kind, i, item);
@@ -71,15 +71,15 @@ void cat_heap_moved(struct cat_heap *heap, const struct cat_heap_kind *kind, voi
 
 void cat_heap_remove(struct cat_heap *heap, const struct cat_heap_kind *kind, void *item)
 {
-    uint32_t place = *place_of(kind, item);
-    if (place == 0) {
+    uint32_t position = *position_of(kind, item);
+    if (position == 0) {
         return;
     }
-    CHASSIS_ASSERT(place <= heap->n && heap->items[place - 1] == item);
-    *place_of(kind, item) = 0;
+    CHASSIS_ASSERT(position <= heap->n && heap->items[position - 1] == item);
+    *position_of(kind, item) = 0;
     void *last = heap->items[--heap->n];
     if (last != item) {
-        set(heap, kind, place - 1, last);
+        set(heap, kind, position - 1, last);
         cat_heap_moved(heap, kind, last);
     }
 }

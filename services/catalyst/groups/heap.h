@@ -1,7 +1,7 @@
 /* A binary heap of pointers whose items know where they stand, so that any of them can be moved or
  * removed in logarithmic time.
  *
- * Invariants: the uint32_t at offset `at` of an item is its place + 1, 0 while it stands in no heap.
+ * Invariants: the uint32_t at offset `at` of an item is its position + 1, 0 while it stands in no heap.
  * Threads: none of its own. Ownership: items are the caller's; an empty heap holds no memory after
  * cat_heap_fini.
  */
@@ -18,7 +18,7 @@ struct cat_heap { /* zeroed = empty */
 };
 struct cat_heap_kind {
     bool (*before)(const void *a, const void *b);
-    size_t at; /* offset of the place within an item */
+    size_t at; /* offset of the position within an item */
 };
 
 void cat_heap_fini(struct cat_heap *heap);

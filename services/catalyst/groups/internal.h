@@ -1,18 +1,9 @@
-/* What the files of this folder share: the groups of a node, one group, its members.
+/* What the files of this folder share; README.md lists them.
  *
- * controller.c  groups by name, their memory; open, close
- * change.c      create, update, delete, seek
- * config.c      what a configuration may be, what is said of a group: get, list
- * member.c      join, credit, answers, leave; who gets the next event
- * work.c        what a group does in a turn: time, redelivery, the reader
- * save.c        places become durable: many groups in one commit
- * dead.c        dead letters are stored · replay.c they come back, are read, purged
- * measure.c     metrics
+ * Whoever changes a group calls cat_group_touch.
+ * At the end of the loop iteration, one task does the work of all touched groups.
  *
- * A group does its work in the `turn` task of all groups: whoever changes something says so with
- * cat_group_touch, and at the end of the loop's turn every touched group looks at its place once.
- *
- * Threads: the loop role.
+ * Threads: the loop.
  */
 #ifndef CAT_GROUPS_INTERNAL_H
 #define CAT_GROUPS_INTERNAL_H
@@ -28,20 +19,20 @@ enum {
     CAT_FETCH_MAX = 256, /* events read again at a time, of one group */
     CAT_FETCH_BYTES = 4 << 20,
     CAT_RETRY_MS = 1000,      /* after a failure that is not the event's */
-    CAT_SAVE_MS = 20,         /* a place is written so much after its change */
-    CAT_SAVE_MAX_MS = 100,    /* and so much when places are large */
+    CAT_SAVE_MS = 20,         /* a state is written so much after its change */
+    CAT_SAVE_MAX_MS = 100,    /* and so much when states are large */
     CAT_SAVE_GROUPS = 512,    /* in one commit */
-    CAT_SAVE_BYTES = 1 << 20, /* of one commit, but for its last place */
+    CAT_SAVE_BYTES = 1 << 20, /* of one commit, but for its last state */
     CAT_NACK_DELAY_MAX = 86400000,
     CAT_MEASURED_MAX = 1000, /* groups with metrics of their own */
     CAT_MEASURE_MS = 2000,   /* how often lag is looked at */
 };
 
 struct cat_group;
-struct cat_fetching; /* work.c */
-struct cat_burial;   /* dead.c */
-struct cat_measures; /* measure.c */
-struct cat_saving;   /* save.c */
+struct cat_fetching;       /* work.c */
+struct cat_dead_lettering; /* dead_lettering.c */
+struct cat_measures;       /* measure.c */
+struct cat_saving;         /* save.c */
 
 /* Something under way that comes back: its group's memory stays meanwhile. */
 struct cat_work {
@@ -54,7 +45,7 @@ struct cat_group_wait { /* for something that happens to a group once */
     struct cat_group_wait *next;
     cat_done_cb done;
     void *data;
-    uint64_t version; /* of the place, for those who wait until it is saved */
+    uint64_t version; /* of the state, for those who wait until it is saved */
 };
 
 enum cat_group_state {
@@ -72,21 +63,21 @@ struct cat_group {
     uint32_t number, stream_number;
     int64_t created_ns;
     enum cat_group_state state;
-    uint32_t holds; /* of work under way that comes back to this memory */
+    uint32_t refs; /* of work under way that comes back to this memory */
     struct cat_group_wait *makers;
     bool changing; /* an update, seek or removal is under way */
     bool walking;  /* so is a replay or purge of its dead letters */
 
-    struct cat_place place;
+    struct cat_state consumer;
     uint32_t counted;    /* of its entries, in those of all groups */
-    uint64_t generation; /* of the place: a seek makes old work void */
-    struct cat_runs replayed;
+    uint64_t generation; /* of the state: a seek makes old work void */
+    struct cat_ranges replayed;
     uint64_t delivered, redelivered, dead_lettered, acked, nacked, lost;
 
     struct chassis_list members; /* struct cat_member, link */
     uint32_t n_members;
     struct cat_heap able; /* members with credit */
-    uint64_t credit, turn;
+    uint64_t credit, served;
     struct chassis_list unflushed; /* struct cat_member, flush_link */
 
     struct cat_filter *filter;
@@ -95,14 +86,14 @@ struct cat_group {
     bool reader_waits; /* it gave an event that was not taken, or has not begun */
     bool reader_holds; /* that event is one to be held */
     struct cat_fetching *fetching;
-    struct cat_burial *burial;
-    bool fetch_fails, burial_fails; /* lately; said in the log once */
+    struct cat_dead_lettering *dead_lettering;
+    bool fetch_fails, dead_lettering_fails; /* lately; said in the log once */
 
     uint64_t due_ns; /* in the heap of all groups, by at_due */
     uint32_t at_due;
     bool touched, dirty;
     struct chassis_list touched_link, dirty_link;
-    uint64_t version, saved_version; /* of the place */
+    uint64_t version, saved_version; /* of the state */
     struct cat_group_wait *savers;   /* in order of versions */
 
     struct cat_measures *measures;
@@ -116,8 +107,8 @@ struct cat_member {
     const struct cat_member_ops *ops;
     void *data;
     uint32_t credit, at_able;
-    uint32_t load; /* in flight, as the heap of able members knows it */
-    uint64_t turn; /* when it got its last event */
+    uint32_t load;   /* in flight, as the heap of able members knows it */
+    uint64_t served; /* when it got its last event */
     int64_t joined_ns;
     char *name, *address;
 };
@@ -129,14 +120,14 @@ struct cat_groups {
     size_t n, cap;
     struct chassis_list groups, works;
     uint32_t last_number;
-    uint64_t entries; /* of all places, as counted */
+    uint64_t entries; /* of all states, as counted */
     struct cat_heap due;
     struct chassis_timer due_timer;
     uint64_t due_armed_ns; /* 0 = not */
-    int64_t set_ns;        /* of the wall clock, as places know it */
-    struct chassis_task turn;
+    int64_t set_ns;        /* of the wall clock, as states know it */
+    struct chassis_task iteration;
     struct chassis_list touched;
-    bool in_turn;
+    bool in_iteration;
     struct chassis_list left; /* members to be freed, by link */
 
     struct chassis_list dirty;
@@ -172,7 +163,7 @@ struct cat_group *cat_groups_find(const struct cat_groups *all, struct chassis_v
 /* The same, LIVE; sets the error. */
 struct cat_group *cat_groups_live(const struct cat_groups *all, struct chassis_view stream,
                                   struct chassis_view name, struct chassis_error *err);
-/* The place in `sorted` after the given names, and not before `stream`. */
+/* The index in `sorted` after the given names, and not before `stream`. */
 size_t cat_groups_after(const struct cat_groups *all, struct chassis_view stream,
                         struct chassis_view after_stream, struct chassis_view after_name);
 extern const struct cat_heap_kind cat_groups_by_due;
@@ -182,18 +173,18 @@ void cat_work_begin(struct cat_work *work, struct cat_groups *all, struct cat_gr
 /* Before what it is embedded in is freed; may free the group. */
 void cat_work_end(struct cat_work *work, struct cat_groups *all);
 /* The group's memory stays. */
-void cat_group_hold(struct cat_group *group);
-void cat_group_release(struct cat_group *group);
-void cat_groups_hold(struct cat_groups *all);
-void cat_groups_release(struct cat_groups *all);
+void cat_group_ref(struct cat_group *group);
+void cat_group_unref(struct cat_group *group);
+void cat_groups_ref(struct cat_groups *all);
+void cat_groups_unref(struct cat_groups *all);
 /* From its row, which it takes. */
 struct cat_group *cat_group_new(struct cat_groups *all, struct chassis_buf *row,
                                 uint32_t stream_number, enum cat_group_state state);
 void cat_groups_insert(struct cat_groups *all, struct cat_group *group);
 /* It is not found any more. */
 void cat_group_gone(struct cat_group *group, int status, const struct chassis_error *err);
-void cat_group_tell_push(struct cat_group *group, bool there);
-struct cat_place_rules cat_group_rules(const struct cat_group_config *config);
+void cat_group_notify_push(struct cat_group *group, bool there);
+struct cat_state_rules cat_group_rules(const struct cat_group_config *config);
 
 /* ---- change.c ---- */
 
@@ -205,8 +196,8 @@ void cat_groups_stream_deleted(void *data, uint32_t number, struct chassis_view 
 /* ---- config.c ---- */
 
 /* Refusals name the field; defaults are filled in. */
-int cat_group_check(const struct cat_groups *all, struct cat_group_config *config,
-                    struct chassis_error *err);
+int cat_group_validate(const struct cat_groups *all, struct cat_group_config *config,
+                       struct chassis_error *err);
 
 /* ---- work.c ---- */
 
@@ -216,7 +207,7 @@ int cat_group_attend(struct cat_group *group, struct chassis_error *err);
 void cat_group_detach(struct cat_group *group);
 /* How many more events may be delivered now. */
 bool cat_group_may_deliver(const struct cat_group *group);
-void cat_groups_turn(struct chassis_task *task);
+void cat_groups_iteration(struct chassis_task *task);
 void cat_groups_due(struct chassis_timer *timer);
 /* Whoever waits for a time of the wall clock waits less or more when that is set. */
 void cat_groups_follow_wall_clock(struct cat_groups *all);
@@ -228,7 +219,7 @@ void cat_group_deliver(struct cat_group *group, struct cat_entry *entry,
                        const struct cat_log_event *stored);
 void cat_group_flush(struct cat_group *group);
 /* Every member hears of it; none leaves. */
-void cat_group_tell_gap(struct cat_group *group, uint64_t from, uint64_t to);
+void cat_group_notify_gap(struct cat_group *group, uint64_t from, uint64_t to);
 /* What members have in flight has changed in other ways than by their answers. */
 void cat_group_reload(struct cat_group *group);
 /* Every member: its last callback. */
@@ -237,19 +228,19 @@ void cat_groups_free_left(struct cat_groups *all);
 
 /* ---- save.c ---- */
 
-/* The place has changed. */
+/* The state has changed. */
 void cat_group_dirty(struct cat_group *group);
-/* `done` when the place is durable as it is now. */
+/* `done` when the state is durable as it is now. */
 void cat_group_save(struct cat_group *group, cat_done_cb done, void *data);
 void cat_groups_save_due(struct chassis_timer *timer);
 void cat_groups_save_now(struct cat_groups *all);
 /* The group is gone: it is not saved any more. */
 void cat_group_save_forget(struct cat_group *group);
 
-/* ---- dead.c ---- */
+/* ---- dead_lettering.c ---- */
 
 /* Begin to store what is dead, unless that is under way. */
-void cat_group_bury(struct cat_group *group);
+void cat_group_store_dead(struct cat_group *group);
 
 /* ---- measure.c ---- */
 

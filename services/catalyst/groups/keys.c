@@ -6,7 +6,7 @@
 #include "base/hash.h"
 #include "catalyst/groups/model.h"
 
-uint32_t cat_place_key(struct chassis_view key)
+uint32_t cat_state_key(struct chassis_view key)
 {
     uint64_t hash = chassis_fnv1a(key.data, key.len);
     uint32_t folded = (uint32_t)(hash ^ hash >> 32);

@@ -2,7 +2,7 @@
  * in a list.
  *
  * Invariants: the first stays first until it leaves; the others are in order of their sequences.
- * Threads: one owner. Ownership: entries are the place's; zeroed = empty.
+ * Threads: one owner. Ownership: entries are the state's; zeroed = empty.
  */
 #ifndef CAT_GROUPS_KEYS_H
 #define CAT_GROUPS_KEYS_H

@@ -7,7 +7,7 @@
 static bool rather(const void *a, const void *b)
 {
     const struct cat_member *x = a, *y = b;
-    return x->load != y->load ? x->load < y->load : x->turn < y->turn;
+    return x->load != y->load ? x->load < y->load : x->served < y->served;
 }
 static const struct cat_heap_kind by_load = {rather, offsetof(struct cat_member, at_able)};
 
@@ -37,11 +37,11 @@ void cat_group_deliver(struct cat_group *g, struct cat_entry *entry,
 {
     struct cat_member *m = cat_heap_top(&g->able);
     CHASSIS_ASSERT(m != NULL && m->credit != 0);
-    uint32_t attempt = cat_place_deliver(&g->place, entry, &m->holder, cat_groups_now(g->all),
+    uint32_t attempt = cat_state_deliver(&g->consumer, entry, &m->holder, cat_groups_now(g->all),
                                          cat_groups_wall_ms(g->all));
     m->credit--;
     g->credit--;
-    m->turn = ++g->turn;
+    m->served = ++g->served;
     reload(m);
     if (chassis_list_empty(&m->flush_link)) {
         chassis_list_append(&g->unflushed, &m->flush_link);
@@ -64,7 +64,7 @@ void cat_group_flush(struct cat_group *g)
     }
 }
 
-void cat_group_tell_gap(struct cat_group *g, uint64_t from, uint64_t to)
+void cat_group_notify_gap(struct cat_group *g, uint64_t from, uint64_t to)
 {
     chassis_list_foreach (link, &g->members) {
         const struct cat_member *m = chassis_list_entry(link, struct cat_member, link);
@@ -86,7 +86,7 @@ static char *copy(struct chassis_view text)
     return out;
 }
 
-/* Its memory goes at the end of the turn: it may be in the middle of a callback. */
+/* Its memory goes at the end of the iteration: it may be in the middle of a callback. */
 static void part(struct cat_member *m)
 {
     struct cat_group *g = m->group;
@@ -95,7 +95,7 @@ static void part(struct cat_member *m)
     chassis_list_remove(&m->flush_link);
     chassis_list_remove(&m->link);
     g->n_members--;
-    if (cat_place_release(&g->place, &m->holder) != 0) {
+    if (cat_state_release(&g->consumer, &m->holder) != 0) {
         cat_group_dirty(g);
     }
     m->group = NULL;
@@ -104,8 +104,8 @@ static void part(struct cat_member *m)
         cat_group_detach(g);
         cat_heap_fini(&g->able);
     }
-    if (!g->all->turn.queued) {
-        chassis_defer(g->all->options.loop, &g->all->turn);
+    if (!g->all->iteration.queued) {
+        chassis_defer(g->all->options.loop, &g->all->iteration);
     }
     cat_group_touch(g);
 }
@@ -175,7 +175,7 @@ int cat_member_join(struct cat_groups *all, const struct cat_member_options *o,
     chassis_list_init(&m->flush_link);
     chassis_list_append(&g->members, &m->link);
     *ret_member = m;
-    *ret_next = g->place.next;
+    *ret_next = g->consumer.next;
     return 0;
 }
 
@@ -221,24 +221,24 @@ static uint32_t answer(struct cat_member *m, const struct cat_answer *a)
     reason.len = reason.len < CAT_REASON_MAX ? reason.len : CAT_REASON_MAX;
     switch (a->kind) {
     case CAT_ACK:
-        n = a->through ? cat_place_ack_through(&g->place, &m->holder, a->sequence, now)
-                       : cat_place_ack(&g->place, &m->holder, a->sequence, now);
+        n = a->through ? cat_state_ack_through(&g->consumer, &m->holder, a->sequence, now)
+                       : cat_state_ack(&g->consumer, &m->holder, a->sequence, now);
         g->acked += n;
         cat_group_measure(g, CAT_MEASURE_ACKS, n);
         break;
     case CAT_NACK:
-        n = cat_place_nack(&g->place, &m->holder, a->sequence, now, delay_ns, reason);
+        n = cat_state_nack(&g->consumer, &m->holder, a->sequence, now, delay_ns, reason);
         g->nacked += n;
         cat_group_measure(g, CAT_MEASURE_NACKS, n);
         break;
     case CAT_DEFER:
-        n = cat_place_defer(&g->place, &m->holder, a->sequence, now, delay_ns);
+        n = cat_state_defer(&g->consumer, &m->holder, a->sequence, now, delay_ns);
         break;
     case CAT_TERM:
-        n = cat_place_term(&g->place, &m->holder, a->sequence, reason);
+        n = cat_state_term(&g->consumer, &m->holder, a->sequence, reason);
         break;
     case CAT_IN_PROGRESS:
-        n = cat_place_progress(&g->place, &m->holder, a->sequence, now);
+        n = cat_state_progress(&g->consumer, &m->holder, a->sequence, now);
         break;
     }
     return n;

@@ -18,7 +18,7 @@ static const struct cat_heap_kind by_sequence = {lower, offsetof(struct cat_entr
 
 /* ---- entries in order ---- */
 
-static size_t lower_bound(const struct cat_place *p, uint64_t sequence)
+static size_t lower_bound(const struct cat_state *p, uint64_t sequence)
 {
     size_t low = p->head, high = p->head + p->n_slots;
     while (low < high) {
@@ -32,21 +32,21 @@ static size_t lower_bound(const struct cat_place *p, uint64_t sequence)
     return low;
 }
 
-static struct cat_place_slot *slot_of(const struct cat_place *p, uint64_t sequence)
+static struct cat_state_slot *slot_of(const struct cat_state *p, uint64_t sequence)
 {
     size_t i = lower_bound(p, sequence);
     bool there = i < p->head + p->n_slots && p->slots[i].sequence == sequence;
     return there ? &p->slots[i] : NULL;
 }
 
-struct cat_entry *cat_place_find(const struct cat_place *p, uint64_t sequence)
+struct cat_entry *cat_state_find(const struct cat_state *p, uint64_t sequence)
 {
-    struct cat_place_slot *slot = slot_of(p, sequence);
+    struct cat_state_slot *slot = slot_of(p, sequence);
     return slot != NULL ? slot->entry : NULL;
 }
 
 /* Squeeze out what is done, so that at most half of the slots are. */
-static void compact(struct cat_place *p)
+static void compact(struct cat_state *p)
 {
     size_t n = 0;
     for (size_t i = p->head; i < p->head + p->n_slots; i++) {
@@ -59,7 +59,7 @@ static void compact(struct cat_place *p)
     p->n_done = 0;
 }
 
-static void room_for_slot(struct cat_place *p)
+static void room_for_slot(struct cat_state *p)
 {
     if (p->head + p->n_slots < p->cap_slots) {
         return;
@@ -72,33 +72,33 @@ static void room_for_slot(struct cat_place *p)
     p->slots = chassis_base_realloc(p->slots, p->cap_slots * sizeof *p->slots);
 }
 
-static bool has_key(const struct cat_place *p, const struct cat_entry *e)
+static bool has_key(const struct cat_state *p, const struct cat_entry *e)
 {
     return p->rules.ordered && e->key != 0;
 }
 
-static struct cat_entry *add(struct cat_place *p, size_t at_from_head, uint64_t sequence,
+static struct cat_entry *add(struct cat_state *p, size_t at_from_head, uint64_t sequence,
                              uint32_t key)
 {
     struct cat_entry *e = chassis_base_zalloc(sizeof *e);
     e->sequence = sequence;
     e->key = key;
-    struct cat_place_slot *slot = &p->slots[p->head + at_from_head];
+    struct cat_state_slot *slot = &p->slots[p->head + at_from_head];
     memmove(slot + 1, slot, (p->n_slots - at_from_head) * sizeof *slot);
-    *slot = (struct cat_place_slot){sequence, e};
+    *slot = (struct cat_state_slot){sequence, e};
     p->n_slots++;
     p->n_entries++;
     p->n_held++; /* BLOCKED */
     return e;
 }
 
-static struct cat_entry *add_last(struct cat_place *p, uint64_t sequence, uint32_t key)
+static struct cat_entry *add_last(struct cat_state *p, uint64_t sequence, uint32_t key)
 {
     room_for_slot(p);
     return add(p, p->n_slots, sequence, key);
 }
 
-static void drop_slot(struct cat_place *p, uint64_t sequence)
+static void drop_slot(struct cat_state *p, uint64_t sequence)
 {
     slot_of(p, sequence)->entry = NULL;
     p->n_entries--;
@@ -117,7 +117,7 @@ static void drop_slot(struct cat_place *p, uint64_t sequence)
 
 /* ---- states ---- */
 
-static void leave_state(struct cat_place *p, struct cat_entry *e)
+static void leave_state(struct cat_state *p, struct cat_entry *e)
 {
     cat_heap_remove(&p->due, &by_due, e);
     switch ((enum cat_entry_state)e->state) {
@@ -144,7 +144,7 @@ static void leave_state(struct cat_place *p, struct cat_entry *e)
     }
 }
 
-static void make_ready(struct cat_place *p, struct cat_entry *e)
+static void make_ready(struct cat_state *p, struct cat_entry *e)
 {
     leave_state(p, e);
     e->state = CAT_ENTRY_READY;
@@ -152,7 +152,7 @@ static void make_ready(struct cat_place *p, struct cat_entry *e)
     cat_heap_put(&p->ready, &by_sequence, e);
 }
 
-static void make_wait(struct cat_place *p, struct cat_entry *e, uint64_t due, uint64_t now)
+static void make_wait(struct cat_state *p, struct cat_entry *e, uint64_t due, uint64_t now)
 {
     if (due <= now) {
         make_ready(p, e);
@@ -165,7 +165,7 @@ static void make_wait(struct cat_place *p, struct cat_entry *e, uint64_t due, ui
     cat_heap_put(&p->due, &by_due, e);
 }
 
-static void make_dead(struct cat_place *p, struct cat_entry *e, enum cat_cause cause,
+static void make_dead(struct cat_state *p, struct cat_entry *e, enum cat_cause cause,
                       struct chassis_view reason)
 {
     leave_state(p, e);
@@ -180,7 +180,7 @@ static void make_dead(struct cat_place *p, struct cat_entry *e, enum cat_cause c
 }
 
 /* Where an entry belongs that is the first of its key now. */
-static void settle(struct cat_place *p, struct cat_entry *e, uint64_t now)
+static void settle(struct cat_state *p, struct cat_entry *e, uint64_t now)
 {
     struct chassis_view none = {NULL, 0};
     if (e->cause != CAT_CAUSE_NONE) {
@@ -198,7 +198,7 @@ static void free_entry(struct cat_entry *e)
     free(e);
 }
 
-static void remove_entry(struct cat_place *p, struct cat_entry *e, uint64_t now)
+static void remove_entry(struct cat_state *p, struct cat_entry *e, uint64_t now)
 {
     leave_state(p, e);
     struct cat_entry *heir = has_key(p, e) ? cat_keys_leave(&p->keys, e) : NULL;
@@ -211,14 +211,14 @@ static void remove_entry(struct cat_place *p, struct cat_entry *e, uint64_t now)
 
 /* ---- life ---- */
 
-void cat_place_init(struct cat_place *p, const struct cat_place_rules *rules, uint64_t next)
+void cat_state_init(struct cat_state *p, const struct cat_state_rules *rules, uint64_t next)
 {
     memset(p, 0, sizeof *p);
     p->rules = *rules;
     p->next = next;
 }
 
-void cat_place_seek(struct cat_place *p, uint64_t next)
+void cat_state_seek(struct cat_state *p, uint64_t next)
 {
     for (size_t i = p->head; i < p->head + p->n_slots; i++) {
         struct cat_entry *e = p->slots[i].entry;
@@ -229,53 +229,53 @@ void cat_place_seek(struct cat_place *p, uint64_t next)
             free_entry(e);
         }
     }
-    struct cat_place_rules rules = p->rules;
+    struct cat_state_rules rules = p->rules;
     uint64_t paused_ns = p->paused_ns;
     free(p->slots);
     cat_keys_fini(&p->keys);
     cat_heap_fini(&p->due);
     cat_heap_fini(&p->ready);
     cat_heap_fini(&p->dead);
-    cat_place_init(p, &rules, next);
+    cat_state_init(p, &rules, next);
     p->paused_ns = paused_ns;
 }
 
-void cat_place_fini(struct cat_place *p)
+void cat_state_fini(struct cat_state *p)
 {
-    cat_place_seek(p, p->next);
+    cat_state_seek(p, p->next);
 }
 
-void cat_place_shrink(struct cat_place *p)
+void cat_state_shrink(struct cat_state *p)
 {
     if (p->n_entries == 0) {
-        cat_place_seek(p, p->next);
+        cat_state_seek(p, p->next);
     }
 }
 
-static void collect(void *data, const struct cat_place_item *item)
+static void collect(void *data, const struct cat_state_item *item)
 {
     chassis_buf_append(data, item, sizeof *item);
 }
 
 /* As after a restart: with these rules, with what is below `next`. */
-static void rebuild(struct cat_place *p, const struct cat_place_rules *rules, uint64_t next,
+static void rebuild(struct cat_state *p, const struct cat_state_rules *rules, uint64_t next,
                     uint64_t now)
 {
     struct chassis_buf items = {0};
-    cat_place_each(p, now, collect, &items);
+    cat_state_each(p, now, collect, &items);
     p->rules = *rules;
-    cat_place_seek(p, next);
-    for (size_t at = 0; at < items.len; at += sizeof(struct cat_place_item)) {
-        struct cat_place_item item;
+    cat_state_seek(p, next);
+    for (size_t at = 0; at < items.len; at += sizeof(struct cat_state_item)) {
+        struct cat_state_item item;
         memcpy(&item, items.data + at, sizeof item);
         if (item.sequence < next) {
-            cat_place_restore(p, &item, now);
+            cat_state_restore(p, &item, now);
         }
     }
     chassis_buf_fini(&items);
 }
 
-void cat_place_change(struct cat_place *p, const struct cat_place_rules *rules, uint64_t now)
+void cat_state_change(struct cat_state *p, const struct cat_state_rules *rules, uint64_t now)
 {
     if (rules->ordered == p->rules.ordered) {
         p->rules = *rules;
@@ -284,37 +284,37 @@ void cat_place_change(struct cat_place *p, const struct cat_place_rules *rules, 
     }
 }
 
-void cat_place_cut(struct cat_place *p, uint64_t next, uint64_t now)
+void cat_state_cut(struct cat_state *p, uint64_t next, uint64_t now)
 {
-    struct cat_place_rules rules = p->rules;
+    struct cat_state_rules rules = p->rules;
     rebuild(p, &rules, next, now);
 }
 
-bool cat_place_key_busy(const struct cat_place *p, uint32_t key)
+bool cat_state_key_busy(const struct cat_state *p, uint32_t key)
 {
     return p->rules.ordered && key != 0 && cat_keys_first(&p->keys, key) != NULL;
 }
 
-uint64_t cat_place_floor(const struct cat_place *p)
+uint64_t cat_state_floor(const struct cat_state *p)
 {
     return p->n_slots != 0 ? p->slots[p->head].sequence : p->next;
 }
 
-uint64_t cat_place_due(const struct cat_place *p)
+uint64_t cat_state_due(const struct cat_state *p)
 {
     const struct cat_entry *e = cat_heap_top(&p->due);
     return e != NULL ? e->due_ns : UINT64_MAX;
 }
 
-uint32_t cat_place_entries_max(const struct cat_place *p)
+uint32_t cat_state_entries_max(const struct cat_state *p)
 {
     uint32_t max = p->rules.in_flight_max;
-    return max + (max > CAT_PLACE_BEHIND_MIN ? max : CAT_PLACE_BEHIND_MIN);
+    return max + (max > CAT_STATE_BEHIND_MIN ? max : CAT_STATE_BEHIND_MIN);
 }
 
 /* ---- what the stream gives ---- */
 
-struct cat_entry *cat_place_take(struct cat_place *p, uint64_t sequence, uint32_t key,
+struct cat_entry *cat_state_take(struct cat_state *p, uint64_t sequence, uint32_t key,
                                  uint64_t not_before, uint64_t now)
 {
     CHASSIS_ASSERT(sequence >= p->next);
@@ -327,7 +327,7 @@ struct cat_entry *cat_place_take(struct cat_place *p, uint64_t sequence, uint32_
     return e;
 }
 
-void cat_place_pass(struct cat_place *p, uint64_t next)
+void cat_state_pass(struct cat_state *p, uint64_t next)
 {
     if (next > p->next) {
         p->next = next;
@@ -336,7 +336,7 @@ void cat_place_pass(struct cat_place *p, uint64_t next)
 
 /* ---- time ---- */
 
-static uint64_t backoff(const struct cat_place *p, const struct cat_entry *e)
+static uint64_t backoff(const struct cat_state *p, const struct cat_entry *e)
 {
     uint32_t n = p->rules.n_backoff;
     if (n == 0 || e->attempts == 0) {
@@ -346,7 +346,7 @@ static uint64_t backoff(const struct cat_place *p, const struct cat_entry *e)
 }
 
 /* A delivery failed: once more after a delay, or never. */
-static void give_back(struct cat_place *p, struct cat_entry *e, uint64_t now, uint64_t delay_ns,
+static void give_back(struct cat_state *p, struct cat_entry *e, uint64_t now, uint64_t delay_ns,
                       enum cat_cause cause, struct chassis_view reason)
 {
     if (e->attempts >= p->rules.deliveries_max) {
@@ -356,7 +356,7 @@ static void give_back(struct cat_place *p, struct cat_entry *e, uint64_t now, ui
     }
 }
 
-uint32_t cat_place_expire(struct cat_place *p, uint64_t now)
+uint32_t cat_state_expire(struct cat_state *p, uint64_t now)
 {
     uint32_t unanswered = 0;
     struct chassis_view none = {NULL, 0};
@@ -374,7 +374,7 @@ uint32_t cat_place_expire(struct cat_place *p, uint64_t now)
     return unanswered;
 }
 
-void cat_place_clock_set(struct cat_place *p, int64_t by_ns)
+void cat_state_clock_set(struct cat_state *p, int64_t by_ns)
 {
     for (size_t i = p->head; i < p->head + p->n_slots; i++) {
         struct cat_entry *e = p->slots[i].entry;
@@ -395,7 +395,7 @@ void cat_place_clock_set(struct cat_place *p, int64_t by_ns)
 
 /* ---- delivery ---- */
 
-struct cat_entry *cat_place_fetch(struct cat_place *p)
+struct cat_entry *cat_state_fetch(struct cat_state *p)
 {
     struct cat_entry *e = cat_heap_top(&p->ready);
     if (e != NULL) {
@@ -406,14 +406,14 @@ struct cat_entry *cat_place_fetch(struct cat_place *p)
     return e;
 }
 
-void cat_place_fetch_failed(struct cat_place *p, struct cat_entry *e, uint64_t now,
+void cat_state_fetch_failed(struct cat_state *p, struct cat_entry *e, uint64_t now,
                             uint64_t delay_ns)
 {
     CHASSIS_ASSERT(e->state == CAT_ENTRY_FETCHING);
     make_wait(p, e, now + delay_ns, now);
 }
 
-uint32_t cat_place_deliver(struct cat_place *p, struct cat_entry *e, struct cat_holder *holder,
+uint32_t cat_state_deliver(struct cat_state *p, struct cat_entry *e, struct cat_holder *holder,
                            uint64_t now, int64_t wall_ms)
 {
     CHASSIS_ASSERT(e->state == CAT_ENTRY_READY || e->state == CAT_ENTRY_FETCHING);
@@ -429,7 +429,7 @@ uint32_t cat_place_deliver(struct cat_place *p, struct cat_entry *e, struct cat_
     return e->attempts;
 }
 
-void cat_place_done(struct cat_place *p, struct cat_entry *e, uint64_t now)
+void cat_state_done(struct cat_state *p, struct cat_entry *e, uint64_t now)
 {
     CHASSIS_ASSERT(e->state != CAT_ENTRY_IN_FLIGHT && e->state != CAT_ENTRY_BLOCKED);
     remove_entry(p, e, now);
@@ -437,14 +437,14 @@ void cat_place_done(struct cat_place *p, struct cat_entry *e, uint64_t now)
 
 /* ---- answers ---- */
 
-static struct cat_entry *held(const struct cat_place *p, const struct cat_holder *holder,
+static struct cat_entry *held(const struct cat_state *p, const struct cat_holder *holder,
                               uint64_t sequence)
 {
-    struct cat_entry *e = cat_place_find(p, sequence);
+    struct cat_entry *e = cat_state_find(p, sequence);
     return e != NULL && e->state == CAT_ENTRY_IN_FLIGHT && e->holder == holder ? e : NULL;
 }
 
-bool cat_place_ack(struct cat_place *p, struct cat_holder *holder, uint64_t sequence, uint64_t now)
+bool cat_state_ack(struct cat_state *p, struct cat_holder *holder, uint64_t sequence, uint64_t now)
 {
     struct cat_entry *e = held(p, holder, sequence);
     if (e != NULL) {
@@ -453,7 +453,7 @@ bool cat_place_ack(struct cat_place *p, struct cat_holder *holder, uint64_t sequ
     return e != NULL;
 }
 
-uint32_t cat_place_ack_through(struct cat_place *p, struct cat_holder *holder, uint64_t sequence,
+uint32_t cat_state_ack_through(struct cat_state *p, struct cat_holder *holder, uint64_t sequence,
                                uint64_t now)
 {
     uint32_t n = 0;
@@ -464,7 +464,7 @@ uint32_t cat_place_ack_through(struct cat_place *p, struct cat_holder *holder, u
     return n;
 }
 
-bool cat_place_nack(struct cat_place *p, struct cat_holder *holder, uint64_t sequence, uint64_t now,
+bool cat_state_nack(struct cat_state *p, struct cat_holder *holder, uint64_t sequence, uint64_t now,
                     uint64_t delay_ns, struct chassis_view reason)
 {
     struct cat_entry *e = held(p, holder, sequence);
@@ -474,7 +474,7 @@ bool cat_place_nack(struct cat_place *p, struct cat_holder *holder, uint64_t seq
     return e != NULL;
 }
 
-bool cat_place_defer(struct cat_place *p, struct cat_holder *holder, uint64_t sequence,
+bool cat_state_defer(struct cat_state *p, struct cat_holder *holder, uint64_t sequence,
                      uint64_t now, uint64_t delay_ns)
 {
     struct cat_entry *e = held(p, holder, sequence);
@@ -486,7 +486,7 @@ bool cat_place_defer(struct cat_place *p, struct cat_holder *holder, uint64_t se
     return e != NULL;
 }
 
-bool cat_place_term(struct cat_place *p, struct cat_holder *holder, uint64_t sequence,
+bool cat_state_term(struct cat_state *p, struct cat_holder *holder, uint64_t sequence,
                     struct chassis_view reason)
 {
     struct cat_entry *e = held(p, holder, sequence);
@@ -496,7 +496,7 @@ bool cat_place_term(struct cat_place *p, struct cat_holder *holder, uint64_t seq
     return e != NULL;
 }
 
-bool cat_place_progress(struct cat_place *p, struct cat_holder *holder, uint64_t sequence,
+bool cat_state_progress(struct cat_state *p, struct cat_holder *holder, uint64_t sequence,
                         uint64_t now)
 {
     struct cat_entry *e = held(p, holder, sequence);
@@ -507,7 +507,7 @@ bool cat_place_progress(struct cat_place *p, struct cat_holder *holder, uint64_t
     return e != NULL;
 }
 
-uint32_t cat_place_release(struct cat_place *p, struct cat_holder *holder)
+uint32_t cat_state_release(struct cat_state *p, struct cat_holder *holder)
 {
     uint32_t n = 0;
     struct chassis_view none = {NULL, 0};
@@ -520,7 +520,7 @@ uint32_t cat_place_release(struct cat_place *p, struct cat_holder *holder)
 
 /* ---- dead letters ---- */
 
-struct cat_entry *cat_place_bury(struct cat_place *p)
+struct cat_entry *cat_state_store_dead(struct cat_state *p)
 {
     struct cat_entry *e = cat_heap_top(&p->dead);
     if (e != NULL) {
@@ -530,8 +530,8 @@ struct cat_entry *cat_place_bury(struct cat_place *p)
     return e;
 }
 
-void cat_place_bury_failed(struct cat_place *p, struct cat_entry *e, uint64_t now,
-                           uint64_t delay_ns)
+void cat_state_store_failed(struct cat_state *p, struct cat_entry *e, uint64_t now,
+                            uint64_t delay_ns)
 {
     CHASSIS_ASSERT(e->state == CAT_ENTRY_STORING);
     e->state = CAT_ENTRY_DEAD;
@@ -539,12 +539,12 @@ void cat_place_bury_failed(struct cat_place *p, struct cat_entry *e, uint64_t no
     cat_heap_put(&p->due, &by_due, e);
 }
 
-bool cat_place_reopen(struct cat_place *p, uint64_t sequence, uint32_t key, uint64_t letter,
+bool cat_state_reopen(struct cat_state *p, uint64_t sequence, uint32_t key, uint64_t letter,
                       bool *ret_full)
 {
-    *ret_full = p->n_entries - p->n_held >= cat_place_entries_max(p) + CAT_PLACE_REOPEN_MAX ||
-                p->n_held >= CAT_PLACE_HELD_MAX + CAT_PLACE_REOPEN_MAX;
-    if (*ret_full || sequence >= p->next || cat_place_find(p, sequence) != NULL) {
+    *ret_full = p->n_entries - p->n_held >= cat_state_entries_max(p) + CAT_STATE_REOPEN_MAX ||
+                p->n_held >= CAT_STATE_HELD_MAX + CAT_STATE_REOPEN_MAX;
+    if (*ret_full || sequence >= p->next || cat_state_find(p, sequence) != NULL) {
         return false;
     }
     compact(p);
@@ -559,8 +559,8 @@ bool cat_place_reopen(struct cat_place *p, uint64_t sequence, uint32_t key, uint
 
 /* ---- what is kept ---- */
 
-void cat_place_each(const struct cat_place *p, uint64_t now,
-                    void (*each)(void *data, const struct cat_place_item *item), void *data)
+void cat_state_each(const struct cat_state *p, uint64_t now,
+                    void (*each)(void *data, const struct cat_state_item *item), void *data)
 {
     for (size_t i = p->head; i < p->head + p->n_slots; i++) {
         const struct cat_entry *e = p->slots[i].entry;
@@ -568,7 +568,7 @@ void cat_place_each(const struct cat_place *p, uint64_t now,
             continue;
         }
         bool waits = e->state == CAT_ENTRY_WAITING || e->state == CAT_ENTRY_BLOCKED;
-        struct cat_place_item item = {
+        struct cat_state_item item = {
             .sequence = e->sequence,
             .wait_ns = waits && e->due_ns > now ? e->due_ns - now : 0,
             .first_ms = e->first_ms,
@@ -582,7 +582,7 @@ void cat_place_each(const struct cat_place *p, uint64_t now,
     }
 }
 
-void cat_place_restore(struct cat_place *p, const struct cat_place_item *item, uint64_t now)
+void cat_state_restore(struct cat_state *p, const struct cat_state_item *item, uint64_t now)
 {
     CHASSIS_ASSERT(item->sequence < p->next && slot_of(p, item->sequence) == NULL);
     struct cat_entry *e = add_last(p, item->sequence, item->key);

@@ -1,13 +1,13 @@
-/* Dead letters come back, are looked at, are purged. All of it is one walk over the dead-letter stream
- * in slices, which differs in what is done with a letter.
+/* Replay, peek and purge of dead letters. Each is a walk over the dead-letter stream, in slices.
  *
- * A stream can only be cut at its front, so letters that were replayed from its middle stay; the place
- * of the group remembers them, in the same row as the events that were reopened: both or none are
- * there after a crash. */
+ * A stream can only be cut at its front, so dead letters replayed from its middle stay there.
+ * The consumer state records them, in the same row as the reopened events.
+ * So a crash keeps both or neither.
+ */
 #include <stdlib.h>
 
 #include "catalyst/groups/internal.h"
-#include "catalyst/groups/letter.h"
+#include "catalyst/groups/dead_letter.h"
 
 enum { SLICE = 256, SLICE_BYTES = 4 << 20 };
 enum walk_kind { PEEK, REPLAY, PURGE };
@@ -94,7 +94,7 @@ static void trim(struct walk *w)
         finish(w);
         return;
     }
-    cat_runs_cut(&g->replayed, stream.log.first);
+    cat_ranges_cut(&g->replayed, stream.log.first);
     if (own && g->replayed.n != 0 && g->replayed.items[0].from <= stream.log.first) {
         uint64_t keep_from = g->replayed.items[0].to + 1;
         cat_stream_purge(g->all->options.broker, chassis_buf_view(&w->dead_stream), keep_from, 0,
@@ -134,7 +134,7 @@ static void walked(struct walk *w)
         return;
     }
     if (w->kind == PURGE && w->err.code == 0 && w->from > 1 &&
-        !cat_runs_add(&g->replayed, 1, w->from - 1)) {
+        !cat_ranges_add(&g->replayed, 1, w->from - 1)) {
         chassis_error_set(&w->err, CHASSIS_RESOURCE_EXHAUSTED, "too many gaps: purge all");
     }
     cat_group_dirty(g);
@@ -147,7 +147,7 @@ static void walked(struct walk *w)
 static uint32_t key_of(const struct cat_group *g, const struct cat_event *event)
 {
     struct chassis_view key = event->partitionkey.len != 0 ? event->partitionkey : event->subject;
-    return g->config.ordered_by_key && key.len != 0 ? cat_place_key(key) : 0;
+    return g->config.ordered_by_key && key.len != 0 ? cat_state_key(key) : 0;
 }
 
 static bool still_kept(const struct cat_group *g, uint64_t sequence)
@@ -159,7 +159,7 @@ static bool still_kept(const struct cat_group *g, uint64_t sequence)
 
 static void removed(struct walk *w, uint64_t sequence)
 {
-    if (cat_runs_add(&w->work.group->replayed, sequence, sequence)) {
+    if (cat_ranges_add(&w->work.group->replayed, sequence, sequence)) {
         w->count++;
     } else {
         chassis_error_set(
@@ -170,22 +170,23 @@ static void removed(struct walk *w, uint64_t sequence)
 }
 
 static void replay_one(struct walk *w, uint64_t sequence, const struct cat_event *event,
-                       const struct cat_letter *letter)
+                       const struct cat_dead_letter *letter)
 {
     struct cat_group *g = w->work.group;
-    const struct cat_entry *e = cat_place_find(&g->place, letter->sequence);
+    const struct cat_entry *e = cat_state_find(&g->consumer, letter->sequence);
     bool storing = e != NULL && (e->state == CAT_ENTRY_DEAD || e->state == CAT_ENTRY_STORING);
     bool full = false;
     if (w->err.code != 0 || storing) { /* this very letter is being stored: it stays */
         return;
     }
-    if (g->replayed.n >= CAT_RUNS_MAX) {
+    if (g->replayed.n >= CAT_RANGES_MAX) {
         removed(w, sequence);
     } else if (!still_kept(g, letter->sequence)) {
         struct again *again = &w->again[w->n_again++];
         *again = (struct again){.sequence = sequence};
-        cat_letter_restore(event, g->config.name, &again->bytes);
-    } else if (!cat_place_reopen(&g->place, letter->sequence, key_of(g, event), sequence, &full) &&
+        cat_dead_letter_restore(event, g->config.name, &again->bytes);
+    } else if (!cat_state_reopen(&g->consumer, letter->sequence, key_of(g, event), sequence,
+                                 &full) &&
                full) {
         chassis_error_set(&w->err, CHASSIS_RESOURCE_EXHAUSTED,
                           "group '%.*s' has no room for more now: go on when some are done",
@@ -200,11 +201,11 @@ static void letter(struct cat_fetch *fetch, const struct cat_log_event *stored)
     struct walk *w = chassis_container_of(fetch, struct walk, fetch);
     struct cat_group *g = w->work.group;
     struct cat_event event;
-    struct cat_letter read;
+    struct cat_dead_letter read;
     w->from = stored->sequence + 1;
     if (g->state != CAT_GROUP_LIVE || stored->sequence > w->last ||
-        cat_runs_has(&g->replayed, stored->sequence) ||
-        cat_event_parse(stored->bytes, &event, NULL) != 0 || !cat_letter_read(&event, &read) ||
+        cat_ranges_has(&g->replayed, stored->sequence) ||
+        cat_event_parse(stored->bytes, &event, NULL) != 0 || !cat_dead_letter_read(&event, &read) ||
         !chassis_view_eq(read.stream, g->config.stream) ||
         !chassis_view_eq(read.group, g->config.name)) {
         return;
@@ -442,8 +443,8 @@ int cat_dead_letter_state(struct cat_groups *all, struct chassis_view stream,
     *ret_state = (struct cat_dead_letters){0};
     cat_dead_letter_stream(&g->config, &name);
     if (cat_stream_get(all->options.broker, chassis_buf_view(&name), &info, NULL) == 0) {
-        cat_runs_cut(&g->replayed, info.log.first);
-        uint64_t gone = cat_runs_count(&g->replayed);
+        cat_ranges_cut(&g->replayed, info.log.first);
+        uint64_t gone = cat_ranges_count(&g->replayed);
         *ret_state = (struct cat_dead_letters){
             .events = info.events > gone ? info.events - gone : 0,
             .first_time_ns = info.log.first_time_ns,

@@ -1,6 +1,7 @@
-/* Places become durable: a changed group stands in a list; a few ms later one commit takes the places
- * of all that stand there, so that thousands of answers ride one fdatasync. One commit is under way
- * at a time; large places are written less often. */
+/* Saving consumer states. A few milliseconds after a change, one commit saves all changed groups.
+ * So thousands of answers share one fdatasync. One commit is under way at a time.
+ * Large states are saved less often.
+ */
 #include <stdlib.h>
 
 #include "catalyst/broker/codec.h"
@@ -36,7 +37,7 @@ void cat_group_dirty(struct cat_group *g)
     }
     g->dirty = true;
     chassis_list_append(&all->dirty, &g->dirty_link);
-    cat_groups_hold(all); /* closing waits for it */
+    cat_groups_ref(all); /* closing waits for it */
     if (!all->save_armed && all->saving == NULL) {
         arm(all, all->closing ? 0 : CAT_SAVE_MS);
     }
@@ -46,7 +47,7 @@ static void clean(struct cat_group *g)
 {
     g->dirty = false;
     chassis_list_remove(&g->dirty_link);
-    cat_groups_release(g->all);
+    cat_groups_unref(g->all);
 }
 
 static void wake_savers(struct cat_group *g, int status, const struct chassis_error *err)
@@ -111,9 +112,9 @@ static void committed(struct cat_commit *commit)
         struct cat_group *g = s->groups[i].group;
         if (g != NULL) {
             g->saved_version = s->groups[i].version;
-            cat_group_hold(g);
+            cat_group_ref(g);
             wake_savers(g, 0, NULL);
-            cat_group_release(g);
+            cat_group_unref(g);
         }
     }
     if (!chassis_list_empty(&all->dirty) && !all->save_armed) {
@@ -133,12 +134,12 @@ static void not_taken(struct cat_saving *s, const struct chassis_error *err)
     all->save_failed = true;
     for (uint32_t i = 0; i < s->n; i++) {
         struct cat_group *g = s->groups[i].group;
-        cat_group_hold(g);
+        cat_group_ref(g);
         if (all->closing) { /* what is not saved is delivered again */
             clean(g);
         }
         wake_savers(g, err->code, err);
-        cat_group_release(g);
+        cat_group_unref(g);
     }
     if (!chassis_list_empty(&all->dirty)) {
         arm(all, CAT_SAVE_MAX_MS);
@@ -149,7 +150,7 @@ static void take(struct cat_saving *s, struct cat_group *g)
 {
     struct saved *saved = &s->groups[s->n++];
     *saved = (struct saved){g, g->version, cat_number_key(g->number), s->rows.len};
-    cat_place_row_encode(&g->place, &g->replayed, cat_groups_now(s->all),
+    cat_state_row_encode(&g->consumer, &g->replayed, cat_groups_now(s->all),
                          cat_groups_wall_ms(s->all), &s->rows);
 }
 
@@ -168,7 +169,7 @@ static void save(struct cat_groups *all)
     for (uint32_t i = 0; i < s->n; i++) {
         size_t end = i + 1 < s->n ? s->groups[i + 1].at : s->rows.len;
         changes[i] = (struct cat_change){
-            .kind = CAT_ROW_PLACE,
+            .kind = CAT_ROW_STATE,
             .key = chassis_view(s->groups[i].key.bytes, sizeof s->groups[i].key.bytes),
             .value = chassis_view(s->rows.data + s->groups[i].at, end - s->groups[i].at),
         };

@@ -1,4 +1,4 @@
-/* What a group does in a turn: what is due, what is dead, what is delivered again, what is new. */
+/* What a group does in an iteration: what is due, what is dead, what is delivered again, what is new. */
 #include <stdlib.h>
 
 #include "catalyst/groups/internal.h"
@@ -17,24 +17,24 @@ void cat_group_touch(struct cat_group *g)
     }
     g->touched = true;
     chassis_list_append(&all->touched, &g->touched_link);
-    if (!all->turn.queued) {
-        chassis_defer(all->options.loop, &all->turn);
+    if (!all->iteration.queued) {
+        chassis_defer(all->options.loop, &all->iteration);
     }
 }
 
 /* Credit that nothing else is meant for: what waits for redelivery comes before what is new. */
 bool cat_group_may_deliver(const struct cat_group *g)
 {
-    return g->credit > (uint64_t)g->place.n_fetching + g->place.ready.n &&
-           cat_place_may_deliver(&g->place);
+    return g->credit > (uint64_t)g->consumer.n_fetching + g->consumer.ready.n &&
+           cat_state_may_deliver(&g->consumer);
 }
 
 /* Room for another event, its own and that of all groups. */
 static bool may_take(const struct cat_group *g)
 {
     const struct cat_groups *all = g->all;
-    return cat_place_may_take(&g->place) &&
-           (g->place.n_entries < CAT_ENTRIES_EACH || all->entries < all->options.entries_max);
+    return cat_state_may_take(&g->consumer) &&
+           (g->consumer.n_entries < CAT_ENTRIES_EACH || all->entries < all->options.entries_max);
 }
 
 /* The same for one that has to wait. Who has many of these leaves half of the room of all groups to
@@ -42,16 +42,16 @@ static bool may_take(const struct cat_group *g)
 static bool may_hold(const struct cat_group *g)
 {
     const struct cat_groups *all = g->all;
-    bool many = g->place.n_held >= CAT_PLACE_BEHIND_MIN;
+    bool many = g->consumer.n_held >= CAT_STATE_BEHIND_MIN;
     uint32_t most = many ? all->options.entries_max / 2 : all->options.entries_max;
-    return cat_place_may_hold(&g->place) &&
-           (g->place.n_entries < CAT_ENTRIES_EACH || all->entries < most);
+    return cat_state_may_hold(&g->consumer) &&
+           (g->consumer.n_entries < CAT_ENTRIES_EACH || all->entries < most);
 }
 
 static void count_entries(struct cat_group *g)
 {
-    g->all->entries = g->all->entries - g->counted + g->place.n_entries;
-    g->counted = g->place.n_entries;
+    g->all->entries = g->all->entries - g->counted + g->consumer.n_entries;
+    g->counted = g->consumer.n_entries;
 }
 
 /* ---- the reader ---- */
@@ -62,7 +62,7 @@ static uint32_t key_of(const struct cat_group *g, const struct cat_event *event)
         return 0;
     }
     struct chassis_view key = event->partitionkey.len != 0 ? event->partitionkey : event->subject;
-    return key.len != 0 ? cat_place_key(key) : 0;
+    return key.len != 0 ? cat_state_key(key) : 0;
 }
 
 /* Monotonic; 0 = no delay. */
@@ -92,20 +92,20 @@ static int reader_event(void *data, struct chassis_view stream, const struct cat
         cat_event_parse(stored->bytes, &parsed, NULL) == 0) {
         event = &parsed;
     }
-    if (stored->sequence < g->place.next ||
+    if (stored->sequence < g->consumer.next ||
         (event != NULL && event->attribute_count != 0 && for_another(g, event))) {
         return 0;
     }
     uint64_t now = cat_groups_now(g->all);
     uint32_t key = event != NULL ? key_of(g, event) : 0;
     uint64_t due = event != NULL ? not_before(g, stored, event) : 0;
-    bool waits = due > now || cat_place_key_busy(&g->place, key);
+    bool waits = due > now || cat_state_key_busy(&g->consumer, key);
     if (waits ? !may_hold(g) : !may_take(g) || !cat_group_may_deliver(g)) {
         g->reader_waits = true;
         g->reader_holds = waits;
         return 1;
     }
-    struct cat_entry *e = cat_place_take(&g->place, stored->sequence, key, due, now);
+    struct cat_entry *e = cat_state_take(&g->consumer, stored->sequence, key, due, now);
     e->by_wall_clock = due > now && event->has_notbefore;
     count_entries(g);
     if (e->state == CAT_ENTRY_READY) {
@@ -119,8 +119,8 @@ static int reader_event(void *data, struct chassis_view stream, const struct cat
 static void reader_pause(void *data, uint64_t next)
 {
     struct cat_group *g = data;
-    if (next > g->place.next) {
-        cat_place_pass(&g->place, next);
+    if (next > g->consumer.next) {
+        cat_state_pass(&g->consumer, next);
         cat_group_dirty(g);
     }
     cat_group_flush(g);
@@ -129,17 +129,17 @@ static void reader_pause(void *data, uint64_t next)
 static void reader_gap(void *data, struct chassis_view stream, uint64_t from, uint64_t to)
 {
     struct cat_group *g = data;
-    if (to > g->place.next) {
-        uint64_t lost = to - (from > g->place.next ? from : g->place.next);
+    if (to > g->consumer.next) {
+        uint64_t lost = to - (from > g->consumer.next ? from : g->consumer.next);
         chassis_log_warn(g->all->options.log, "the stream removed events before the group got them",
                          chassis_f_view("stream", g->config.stream),
                          chassis_f_view("group", g->config.name), chassis_f_u64("from", to - lost),
                          chassis_f_u64("first kept", to));
         cat_group_measure(g, CAT_MEASURE_LOST, lost);
         g->lost += lost;
-        cat_place_pass(&g->place, to);
+        cat_state_pass(&g->consumer, to);
         cat_group_dirty(g);
-        cat_group_tell_gap(g, to - lost, to);
+        cat_group_notify_gap(g, to - lost, to);
     }
 }
 
@@ -174,7 +174,7 @@ int cat_group_attend(struct cat_group *g, struct chassis_error *err)
     }
     struct cat_reader_options options = {
         .stream = g->config.stream,
-        .start = {.kind = CAT_START_SEQUENCE, .sequence = g->place.next},
+        .start = {.kind = CAT_START_SEQUENCE, .sequence = g->consumer.next},
         .filter = g->filter,
         .delayed_at_once = true,
         .unparsed = g->filter == NULL && !g->config.ordered_by_key,
@@ -210,7 +210,7 @@ static struct cat_entry *fetching_entry(const struct cat_fetching *f, uint64_t s
     if (g->state != CAT_GROUP_LIVE || g->generation != f->generation) {
         return NULL;
     }
-    struct cat_entry *e = cat_place_find(&g->place, sequence);
+    struct cat_entry *e = cat_state_find(&g->consumer, sequence);
     return e != NULL && e->state == CAT_ENTRY_FETCHING ? e : NULL;
 }
 
@@ -231,11 +231,11 @@ static void fetched(struct cat_fetch *fetch, const struct cat_log_event *stored)
         return;
     }
     if (expired(g, stored)) {
-        cat_place_done(&g->place, e, cat_groups_now(g->all));
+        cat_state_done(&g->consumer, e, cat_groups_now(g->all));
     } else if (g->able.n != 0) {
         cat_group_deliver(g, e, stored);
     } else {
-        cat_place_fetch_failed(&g->place, e, cat_groups_now(g->all), 0); /* its taker left */
+        cat_state_fetch_failed(&g->consumer, e, cat_groups_now(g->all), 0); /* its taker left */
     }
 }
 
@@ -253,11 +253,11 @@ static void not_fetched(struct cat_fetching *f, int status, uint64_t next,
             continue;
         }
         if (failed) {
-            cat_place_fetch_failed(&g->place, e, now, CAT_RETRY_MS * CHASSIS_NS_PER_MS);
+            cat_state_fetch_failed(&g->consumer, e, now, CAT_RETRY_MS * CHASSIS_NS_PER_MS);
         } else if (status == 0 && next != 0 && f->sequences[i] >= next) {
-            cat_place_fetch_failed(&g->place, e, now, 0);
+            cat_state_fetch_failed(&g->consumer, e, now, 0);
         } else {
-            cat_place_done(&g->place, e, now);
+            cat_state_done(&g->consumer, e, now);
             lost++;
         }
     }
@@ -301,15 +301,15 @@ static void fetching_abandon(struct cat_work *work)
 /* Read what is ready, as far as there is credit for it. */
 static void redeliver(struct cat_group *g)
 {
-    if (g->fetching != NULL || g->place.ready.n == 0 || g->credit == 0 ||
-        !cat_place_may_deliver(&g->place)) {
+    if (g->fetching != NULL || g->consumer.ready.n == 0 || g->credit == 0 ||
+        !cat_state_may_deliver(&g->consumer)) {
         return;
     }
     struct cat_fetching *f = chassis_base_zalloc(sizeof *f);
     do {
-        f->sequences[f->n++] = cat_place_fetch(&g->place)->sequence;
-    } while (f->n < CAT_FETCH_MAX && g->place.ready.n != 0 && g->place.n_fetching < g->credit &&
-             cat_place_may_deliver(&g->place));
+        f->sequences[f->n++] = cat_state_fetch(&g->consumer)->sequence;
+    } while (f->n < CAT_FETCH_MAX && g->consumer.ready.n != 0 &&
+             g->consumer.n_fetching < g->credit && cat_state_may_deliver(&g->consumer));
     f->generation = g->generation;
     f->fetch = (struct cat_fetch){
         .stream = g->config.stream,
@@ -325,7 +325,7 @@ static void redeliver(struct cat_group *g)
     cat_fetch(g->all->options.broker, &f->fetch);
 }
 
-/* ---- the turn ---- */
+/* ---- the iteration ---- */
 
 static void arm(struct cat_groups *all)
 {
@@ -345,7 +345,7 @@ static void arm(struct cat_groups *all)
 
 static void schedule(struct cat_group *g)
 {
-    uint64_t due = cat_place_due(&g->place);
+    uint64_t due = cat_state_due(&g->consumer);
     cat_heap_remove(&g->all->due, &cat_groups_by_due, g);
     g->due_ns = due != 0 ? due : 1;
     if (due != UINT64_MAX) {
@@ -353,19 +353,19 @@ static void schedule(struct cat_group *g)
     }
 }
 
-static void group_turn(struct cat_group *g)
+static void group_iteration(struct cat_group *g)
 {
     if (g->state != CAT_GROUP_LIVE || g->all->closing) {
         return;
     }
-    if (cat_place_due(&g->place) <= cat_groups_now(g->all)) {
-        if (cat_place_expire(&g->place, cat_groups_now(g->all)) != 0) {
+    if (cat_state_due(&g->consumer) <= cat_groups_now(g->all)) {
+        if (cat_state_expire(&g->consumer, cat_groups_now(g->all)) != 0) {
             cat_group_reload(g);
         }
         cat_group_dirty(g);
     }
     count_entries(g);
-    cat_group_bury(g);
+    cat_group_store_dead(g);
     redeliver(g);
     bool room = g->reader_holds ? may_hold(g) : cat_group_may_deliver(g) && may_take(g);
     if (g->reader_waits && g->reader != NULL && room) {
@@ -377,19 +377,19 @@ static void group_turn(struct cat_group *g)
     if (g->state != CAT_GROUP_LIVE) {
         return; /* a callback removed it */
     }
-    if (g->n_members == 0 && g->fetching == NULL && g->burial == NULL) {
-        cat_place_shrink(&g->place);
+    if (g->n_members == 0 && g->fetching == NULL && g->dead_lettering == NULL) {
+        cat_state_shrink(&g->consumer);
     }
     schedule(g);
 }
 
-void cat_groups_turn(struct chassis_task *task)
+void cat_groups_iteration(struct chassis_task *task)
 {
-    struct cat_groups *all = chassis_container_of(task, struct cat_groups, turn);
+    struct cat_groups *all = chassis_container_of(task, struct cat_groups, iteration);
     struct chassis_list now;
     chassis_list_init(&now);
-    all->in_turn = true;
-    while (!chassis_list_empty(&all->touched)) { /* what is touched meanwhile: the next turn */
+    all->in_iteration = true;
+    while (!chassis_list_empty(&all->touched)) { /* what is touched meanwhile: the next iteration */
         struct chassis_list *link = all->touched.next;
         chassis_list_remove(link);
         chassis_list_append(&now, link);
@@ -398,13 +398,13 @@ void cat_groups_turn(struct chassis_task *task)
         struct cat_group *g = chassis_list_entry(now.next, struct cat_group, touched_link);
         chassis_list_remove(&g->touched_link);
         g->touched = false;
-        cat_group_hold(g);
-        group_turn(g);
-        cat_group_release(g);
+        cat_group_ref(g);
+        group_iteration(g);
+        cat_group_unref(g);
     }
     cat_groups_free_left(all);
     arm(all);
-    all->in_turn = false;
+    all->in_iteration = false;
     if (all->closing && all->under_way == 0) {
         cat_groups_closed(all);
     }
@@ -416,7 +416,7 @@ void cat_groups_follow_wall_clock(struct cat_groups *all)
     int64_t by_ns = set_ns - all->set_ns;
     all->set_ns = set_ns;
     for (size_t i = 0; by_ns != 0 && !all->closing && i < all->n; i++) {
-        cat_place_clock_set(&all->sorted[i]->place, by_ns);
+        cat_state_clock_set(&all->sorted[i]->consumer, by_ns);
         cat_group_dirty(all->sorted[i]);
         cat_group_touch(all->sorted[i]);
     }

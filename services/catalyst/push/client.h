@@ -3,7 +3,7 @@
  *
  * Invariants: `done` runs once for each request that was sent, within its timeout, and before
  * `closed` of a close; redirects are answers like others, they are not followed.
- * Threads: everything is called, and calls back, on the loop role.
+ * Threads: everything is called, and calls back, on the loop.
  * Ownership: a request and what it points to are caller's memory until `done`.
  */
 #ifndef CAT_PUSH_CLIENT_H

@@ -8,7 +8,7 @@
  * (EXEMPT stands for VERIFIED where the endpoint is not asked.) The group has its member while
  * VERIFIED, EXEMPT or PAUSED; otherwise nothing can be posted.
  *
- * Threads: the loop role.
+ * Threads: the loop.
  */
 #ifndef CAT_PUSH_INTERNAL_H
 #define CAT_PUSH_INTERNAL_H
@@ -47,7 +47,7 @@ struct cat_pusher {
     uint32_t allowed; /* requests per minute, by the endpoint and by per_minute; 0 = no limit */
     enum cat_push_state state, permitted; /* permitted: VERIFIED or EXEMPT, behind a PAUSED */
     struct cat_member *member;
-    uint32_t holds;       /* requests under way: its memory stays */
+    uint32_t refs;        /* requests under way: its memory stays */
     uint32_t joined;      /* how often it has: what is under way may be of a former member */
     uint32_t busy, given; /* of this member: requests under way, credit not used yet */
     uint32_t target;      /* raised when another is asked: answers to former questions are void */

@@ -16,7 +16,7 @@
  * Invariants: nothing is posted to an endpoint that has not allowed it, nor more often than it does;
  * at most `concurrency` requests of a group are under way; a request ends before its
  * event's ack_wait does, so that it is not sent beside its own repetition; redirects are not followed.
- * Threads: the loop role. Ownership: configurations are copied.
+ * Threads: the loop. Ownership: configurations are copied.
  */
 #ifndef CAT_PUSH_PUSH_H
 #define CAT_PUSH_PUSH_H
@@ -45,7 +45,7 @@ struct cat_push *cat_push_new(const struct cat_push_options *options);
 /* For cat_groups_options.push; `data` is the cat_push. */
 void cat_push_group(void *data, struct chassis_view stream, struct chassis_view name,
                     const struct cat_group_config *config);
-/* The groups are open: what was told so far begins. */
+/* The groups are open: the push groups found so far begin. */
 void cat_push_start(struct cat_push *push, struct cat_groups *groups);
 /* What is under way is broken off; `closed` when all of it has ended. Before the groups are closed.
  * Then free. */

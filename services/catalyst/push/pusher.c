@@ -44,7 +44,7 @@ static void put_header(void *data, const char *name, const char *value)
 /* ---- what is said of it ---- */
 
 /* `next_ms` until it is asked, or posted to, again; 0 = now, or never. */
-static void tell(struct cat_pusher *p, const char *reason, uint64_t next_ms)
+static void report(struct cat_pusher *p, const char *reason, uint64_t next_ms)
 {
     struct cat_push_info info = {.state = p->state, .per_minute = p->allowed};
     size_t n = strlen(reason) < sizeof info.reason ? strlen(reason) : sizeof info.reason - 1;
@@ -100,7 +100,7 @@ static void pause(struct cat_pusher *p, const char *reason, uint32_t wait_ms)
         cat_group_pause(p->push->groups, chassis_view_str(p->stream), chassis_view_str(p->name),
                         wait_ms);
         p->state = CAT_PUSH_PAUSED;
-        tell(p, reason, wait_ms);
+        report(p, reason, wait_ms);
     }
 }
 
@@ -143,8 +143,8 @@ static void pusher_free(struct cat_pusher *p)
 
 static void release(struct cat_pusher *p)
 {
-    p->holds--;
-    if (p->gone && p->holds == 0) {
+    p->refs--;
+    if (p->gone && p->refs == 0) {
         pusher_free(p);
     }
 }
@@ -174,7 +174,7 @@ static void endpoint_gone(struct cat_pusher *p, const char *reason)
                      chassis_f_view("url", chassis_buf_view(&p->shown_url)));
     cat_pusher_leave(p);
     p->state = CAT_PUSH_GONE;
-    tell(p, reason, 0);
+    report(p, reason, 0);
 }
 
 static void failed(struct cat_pusher *p, const struct delivery *d)
@@ -273,7 +273,7 @@ static void deliver(void *data, const struct cat_log_event *stored, uint32_t att
     } else {
         struct delivery *d = delivery_new(p, &event, stored->sequence, attempt);
         cat_rate_take(&p->rate, now_ns(p));
-        p->holds++;
+        p->refs++;
         p->busy++;
         p->push->client->ops->send(p->push->client, &d->request);
     }
@@ -301,7 +301,7 @@ static void refused(struct cat_pusher *p, const char *why, uint64_t asked_ms)
                          chassis_f_str("why", why));
     }
     p->state = CAT_PUSH_UNVERIFIED;
-    tell(p, why, wait_ms);
+    report(p, why, wait_ms);
     wake_after(p, wait_ms * CHASSIS_NS_PER_MS);
 }
 
@@ -311,8 +311,8 @@ static void ended(void *data, int status, const struct chassis_error *err)
     p->member = NULL;
     if (!p->gone) { /* if its group is gone, or not pushed any more, that is said next */
         p->state = CAT_PUSH_UNVERIFIED;
-        tell(p, err != NULL ? chassis_error_text(err) : chassis_status_text(status),
-             ASK_AGAIN_MIN_MS);
+        report(p, err != NULL ? chassis_error_text(err) : chassis_status_text(status),
+               ASK_AGAIN_MIN_MS);
         wake_after(p, ASK_AGAIN_MIN_MS * CHASSIS_NS_PER_MS);
     }
 }
@@ -339,7 +339,7 @@ static void join(struct cat_pusher *p)
     p->given = 0;
     p->refusals = 0;
     if (p->state != CAT_PUSH_PAUSED) {
-        tell(p, "", 0);
+        report(p, "", 0);
     }
     pump(p);
 }
@@ -419,7 +419,7 @@ static void ask(struct cat_pusher *p)
     q->request.headers = (const char *)q->headers.data;
     q->request.timeout_ms = ASK_MS;
     q->request.done = answered;
-    p->holds++;
+    p->refs++;
     push->asked++;
     push->client->ops->send(push->client, &q->request);
 }
@@ -446,7 +446,7 @@ static void wake(struct chassis_timer *timer)
     }
     if (p->state == CAT_PUSH_PAUSED && p->paused_until_ns <= now_ns(p)) {
         p->state = p->permitted;
-        tell(p, "", 0);
+        report(p, "", 0);
     }
     pump(p);
 }
@@ -478,11 +478,11 @@ void cat_pusher_begin(struct cat_pusher *p)
     }
     uint64_t left_ms = cat_group_paused_ms(p->push->groups, stream, name);
     if (left_ms != 0) { /* not asked before then either */
-        tell(p, "the endpoint asked to wait", left_ms);
+        report(p, "the endpoint asked to wait", left_ms);
         wake_after(p, left_ms * CHASSIS_NS_PER_MS);
         return;
     }
-    tell(p, "the endpoint is being asked", 0);
+    report(p, "the endpoint is being asked", 0);
     try(p);
 }
 
@@ -505,7 +505,7 @@ void cat_pusher_let_go(struct cat_pusher *p)
     cat_pusher_leave(p);
     chassis_list_remove(&p->waiting_link);
     p->gone = true;
-    if (p->holds == 0) {
+    if (p->refs == 0) {
         pusher_free(p);
     }
 }

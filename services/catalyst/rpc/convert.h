@@ -53,14 +53,14 @@ void cat_put_gap(struct chassis_buf *out, uint32_t field, uint64_t from, uint64_
 
 /* ---- publishing (publish.c, produce.c) ---- */
 
-struct cat_intake;
-struct cat_intake_options;
+struct cat_producer_batch;
+struct cat_producer_batch_options;
 /* All events of an encoded PublishRequest. *ret_request as far as it could be read. */
-int cat_publish_request_of(const struct cat_intake_options *options, struct chassis_view encoded,
-                           struct cat_intake **ret_intake, uint64_t *ret_request,
-                           struct chassis_error *err);
-/* Append the PublishResponse of a finished intake. */
-void cat_put_publish_response(struct chassis_buf *out, const struct cat_intake *intake);
+int cat_publish_request_of(const struct cat_producer_batch_options *options,
+                           struct chassis_view encoded, struct cat_producer_batch **ret_batch,
+                           uint64_t *ret_request, struct chassis_error *err);
+/* Append the PublishResponse of a finished batch. */
+void cat_put_publish_response(struct chassis_buf *out, const struct cat_producer_batch *batch);
 /* The event of an encoded ProduceRequest (produce.c). */
 int cat_produce_request_of(struct chassis_view request, struct chassis_view *ret_event,
                            struct chassis_error *err);

@@ -33,7 +33,7 @@ struct member {
     uint32_t n;
     struct message *head, **tail;
     struct chassis_buf stale;  /* varints */
-    uint64_t gap_from, gap_to; /* to be told; 0 = none */
+    uint64_t gap_from, gap_to; /* to be sent; 0 = none */
 };
 
 /* ---- sending ---- */

@@ -2,7 +2,7 @@
 #include "catalyst/event/http.h"
 
 #include "base/utf8.h"
-#include "catalyst/rpc/intake.h"
+#include "catalyst/rpc/producer_batch.h"
 #include "catalyst/event/json.h"
 #include "catalyst/rpc/http.h"
 #include "http/connect.h"
@@ -20,7 +20,7 @@ static void put_text(struct chassis_buf *out, const char *name, struct chassis_v
 }
 
 static void put_refusal(struct chassis_buf *out, uint32_t index,
-                        const struct cat_intake_result *result)
+                        const struct cat_producer_batch_result *result)
 {
     chassis_buf_printf(out, "{\"index\":%u,", index);
     put_text(out, "id", result->id);
@@ -43,19 +43,19 @@ static unsigned status_of(int code)
     }
 }
 
-static void answer(struct chassis_call *call, const struct cat_intake *intake)
+static void answer(struct chassis_call *call, const struct cat_producer_batch *batch)
 {
-    if (intake->n_items == 0 && intake->publish.status != 0) { /* an empty batch, and no stream */
-        chassis_call_fail_error(call, &intake->publish.err);
+    if (batch->n_items == 0 && batch->publish.status != 0) { /* an empty batch, and no stream */
+        chassis_call_fail_error(call, &batch->publish.err);
         return;
     }
     struct chassis_buf out = {0}, refusals = {0};
     unsigned accepted = 0, duplicates = 0, status = 200;
     uint64_t last = 0;
     chassis_buf_append_byte(&out, '{');
-    for (uint32_t i = 0; i < intake->n_items; i++) {
-        struct cat_intake_result r;
-        cat_intake_result(intake, i, &r);
+    for (uint32_t i = 0; i < batch->n_items; i++) {
+        struct cat_producer_batch_result r;
+        cat_producer_batch_result(batch, i, &r);
         if (r.code == 0) {
             accepted++;
             duplicates += r.duplicate;
@@ -84,24 +84,25 @@ static void answer(struct chassis_call *call, const struct cat_intake *intake)
     chassis_buf_fini(&out);
 }
 
-static void published(struct cat_intake *intake)
+static void published(struct cat_producer_batch *batch)
 {
-    answer(intake->options.data, intake);
-    cat_intake_free(intake);
+    answer(batch->options.data, batch);
+    cat_producer_batch_free(batch);
 }
 
 /* ---- the request ---- */
 
 struct reading {
-    struct cat_intake *intake;
+    struct cat_producer_batch *batch;
     struct chassis_error *err;
     bool too_many;
 };
 
-static void read_binary(struct cat_intake *intake, const struct chassis_http_request *request)
+static void read_binary(struct cat_producer_batch *batch,
+                        const struct chassis_http_request *request)
 {
     struct cat_http_header *headers =
-        chassis_arena_alloc(&intake->arena, (request->n_headers + 1) * sizeof *headers);
+        chassis_arena_alloc(&batch->arena, (request->n_headers + 1) * sizeof *headers);
     struct chassis_buf event = {0};
     struct chassis_error err = {0};
     struct chassis_view id = {0};
@@ -112,21 +113,21 @@ static void read_binary(struct cat_intake *intake, const struct chassis_http_req
     }
     if (cat_http_read(headers, request->n_headers, request->body, &event, &err) != 0) {
         id.len = id.len <= CAT_EVENT_TEXT_MAX && chassis_utf8_valid(id) ? id.len : 0;
-        cat_intake_refuse(intake, id, &err);
+        cat_producer_batch_refuse(batch, id, &err);
     } else {
-        cat_intake_add(intake, chassis_buf_view(&event));
+        cat_producer_batch_add(batch, chassis_buf_view(&event));
     }
     chassis_buf_fini(&event);
 }
 
-static void read_json(struct cat_intake *intake, struct chassis_view body)
+static void read_json(struct cat_producer_batch *batch, struct chassis_view body)
 {
     struct chassis_buf event = {0};
     struct chassis_error err = {0};
     if (cat_json_read(body, &event, &err) != 0) {
-        cat_intake_refuse(intake, chassis_view(NULL, 0), &err);
+        cat_producer_batch_refuse(batch, chassis_view(NULL, 0), &err);
     } else {
-        cat_intake_add(intake, chassis_buf_view(&event));
+        cat_producer_batch_add(batch, chassis_buf_view(&event));
     }
     chassis_buf_fini(&event);
 }
@@ -134,21 +135,21 @@ static void read_json(struct cat_intake *intake, struct chassis_view body)
 static void read_item(void *data, const struct cat_json_item *item)
 {
     struct reading *r = data;
-    r->too_many = r->intake->n_items == CAT_BATCH_EVENTS_MAX;
+    r->too_many = r->batch->n_items == CAT_BATCH_EVENTS_MAX;
     if (r->too_many) {
         return;
     }
     if (item->status != 0) {
-        cat_intake_refuse(r->intake, chassis_view(NULL, 0), item->err);
+        cat_producer_batch_refuse(r->batch, chassis_view(NULL, 0), item->err);
     } else {
-        cat_intake_add(r->intake, item->bytes);
+        cat_producer_batch_add(r->batch, item->bytes);
     }
 }
 
-static int read_json_batch(struct cat_intake *intake, struct chassis_view body,
+static int read_json_batch(struct cat_producer_batch *batch, struct chassis_view body,
                            struct chassis_error *err)
 {
-    struct reading r = {.intake = intake};
+    struct reading r = {.batch = batch};
     int rc = cat_json_read_batch(body, read_item, &r, err);
     if (rc == 0 && r.too_many) {
         rc = chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "the batch has more than %d events",
@@ -157,38 +158,39 @@ static int read_json_batch(struct cat_intake *intake, struct chassis_view body,
     return rc;
 }
 
-/* Into a new intake. What one event does wrong is a refusal in it, not a failure. */
-static int read_events(const struct cat_intake_options *options,
+/* Into a new batch. What one event does wrong is a refusal in it, not a failure. */
+static int read_events(const struct cat_producer_batch_options *options,
                        const struct chassis_http_request *request, enum cat_http_mode mode,
-                       struct cat_intake **ret_intake, struct chassis_error *err)
+                       struct cat_producer_batch **ret_batch, struct chassis_error *err)
 {
     if (mode == CAT_HTTP_PROTOBUF_BATCH && request->body.len != 0) {
-        return cat_intake_batch(options, request->body, ret_intake, err);
+        return cat_producer_batch_of(options, request->body, ret_batch, err);
     }
-    struct cat_intake *intake = cat_intake_new(options, mode == CAT_HTTP_JSON_BATCH ? 64 : 1);
+    struct cat_producer_batch *batch =
+        cat_producer_batch_new(options, mode == CAT_HTTP_JSON_BATCH ? 64 : 1);
     int rc = 0;
     switch (mode) {
     case CAT_HTTP_BINARY:
-        read_binary(intake, request);
+        read_binary(batch, request);
         break;
     case CAT_HTTP_JSON:
-        read_json(intake, request->body);
+        read_json(batch, request->body);
         break;
     case CAT_HTTP_JSON_BATCH:
-        rc = read_json_batch(intake, request->body, err);
+        rc = read_json_batch(batch, request->body, err);
         break;
     case CAT_HTTP_PROTOBUF:
-        cat_intake_add(intake, request->body);
+        cat_producer_batch_add(batch, request->body);
         break;
     case CAT_HTTP_PROTOBUF_BATCH:
     case CAT_HTTP_UNKNOWN:
         break;
     }
     if (rc != 0) {
-        cat_intake_free(intake);
+        cat_producer_batch_free(batch);
         return rc;
     }
-    *ret_intake = intake;
+    *ret_batch = batch;
     return 0;
 }
 
@@ -196,14 +198,14 @@ void cat_http_post(struct chassis_call *call, const struct chassis_http_request 
 {
     struct cat_service *service = chassis_call_data(call);
     struct chassis_error err = {0};
-    struct cat_intake *intake;
+    struct cat_producer_batch *batch;
     const char *type = chassis_call_metadata(call, "content-type");
     enum cat_http_mode mode = cat_http_mode(chassis_view_str(type));
-    struct cat_intake_options options = {.broker = service->broker,
-                                         .loop = service->loop,
-                                         .done = published,
-                                         .data = call,
-                                         .memory = &service->intake_memory};
+    struct cat_producer_batch_options options = {.broker = service->broker,
+                                                 .loop = service->loop,
+                                                 .done = published,
+                                                 .data = call,
+                                                 .memory = &service->batch_memory};
     if (mode == CAT_HTTP_UNKNOWN) {
         static const char text[] =
             "{\"code\":\"invalid_argument\",\"message\":\"this event format is not known here: "
@@ -217,10 +219,10 @@ void cat_http_post(struct chassis_call *call, const struct chassis_http_request 
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "no such page: '%.200s'", request->path);
         return;
     }
-    if (read_events(&options, request, mode, &intake, &err) != 0) {
+    if (read_events(&options, request, mode, &batch, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
-    intake->publish.stream = chassis_arena_copy(&intake->arena, chassis_view_str(request->rest));
-    cat_intake_submit(intake);
+    batch->publish.stream = chassis_arena_copy(&batch->arena, chassis_view_str(request->rest));
+    cat_producer_batch_submit(batch);
 }

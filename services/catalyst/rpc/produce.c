@@ -1,25 +1,26 @@
 /* Producer.Produce and EventService.PublishStream: streams of events coming in.
  *
- *   cq     message: parse, check, into the open intake ─┐ end of the turn: submit
- *   loop   cat_publish, in order of submits             │
- *   cq     done: answers in order, in one burst  ◀──────┘
+ *     executor of the call    parse each message into the open batch; submit it after the iteration
+ *     loop                    cat_publish, in order
+ *     executor of the call    send the answers, in one write
  *
- * Invariants: answers leave in the order of what came; at most UNDER_WAY_EVENTS and _BYTES of one
- * stream are not yet answered, beyond that the client is not read from; answers the client does not
- * take count as under way, too. Nothing that was read is dropped.
- * Threads: everything runs on the call's executor, so there is no lock.
+ * Invariants:
+ *  - Answers leave in the order of the messages. Nothing that was read is dropped.
+ *  - Reading pauses while more than UNDER_WAY_EVENTS or UNDER_WAY_BYTES are unanswered.
+ *  - An answer that the client does not take counts as unanswered.
+ * Threads: everything here runs on the executor of the call, so there is no lock.
  */
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "catalyst/rpc/convert.h"
-#include "catalyst/rpc/intake.h"
+#include "catalyst/rpc/producer_batch.h"
 #include "catalyst/rpc/rpc.h"
 #include "catalyst/event/wire.h"
 #include "core/message_broker/actors/v1/actors.chassis.h"
 
 enum {
-    TURN_EVENTS = 256, /* most single events of one publish */
+    ITERATION_EVENTS = 256, /* most single events of one publish */
     UNDER_WAY_EVENTS = 8192,
     UNDER_WAY_BYTES = 8 << 20,
     SHARE_EVENTS = 128, /* of each while all together have too much */
@@ -32,61 +33,61 @@ enum {
 struct producer {
     struct chassis_call *call;
     struct cat_service *service;
-    struct chassis_executor *home;
-    struct cat_lane lane;
-    bool batches;                    /* PublishStream */
-    struct cat_intake *open;         /* being filled; NULL = none */
-    struct cat_intake *head, **tail; /* submitted, oldest first */
-    struct cat_intake *spare;
+    struct chassis_executor *executor;
+    struct cat_ordered_queue queue;
+    bool batches;                            /* PublishStream */
+    struct cat_producer_batch *open;         /* being filled; NULL = none */
+    struct cat_producer_batch *head, **tail; /* submitted, oldest first */
+    struct cat_producer_batch *spare;
     unsigned n_spare;
-    uint32_t turn_events; /* of the last turn: the next will be like it */
-    uint32_t answered;    /* items of `head` */
-    size_t bytes;         /* under way */
+    uint32_t iteration_events; /* of the last iteration: the next will be like it */
+    uint32_t answered;         /* items of `head` */
+    size_t bytes;              /* under way */
     uint32_t events;
     bool held, blocked; /* not reading; the client does not read */
     bool finished;      /* the client sent its last */
     bool gone, draining;
     bool over;  /* the call has ended */
     bool ended; /* and nothing is under way any more */
-    struct chassis_task turn;
+    struct chassis_task iteration;
     struct chassis_buf out;
 };
 
 static void answer(struct producer *p);
 
-static void intake_done(struct cat_intake *intake)
+static void batch_done(struct cat_producer_batch *batch)
 {
-    answer(intake->options.data);
+    answer(batch->options.data);
 }
 
-static struct cat_intake_options intake_options(struct producer *p)
+static struct cat_producer_batch_options batch_options(struct producer *p)
 {
-    return (struct cat_intake_options){.broker = p->service->broker,
-                                       .loop = p->service->loop,
-                                       .home = p->home,
-                                       .done = intake_done,
-                                       .data = p,
-                                       .lane = &p->lane,
-                                       .memory = &p->service->intake_memory};
+    return (struct cat_producer_batch_options){.broker = p->service->broker,
+                                               .loop = p->service->loop,
+                                               .executor = p->executor,
+                                               .done = batch_done,
+                                               .data = p,
+                                               .queue = &p->queue,
+                                               .memory = &p->service->batch_memory};
 }
 
-static void submit(struct producer *p, struct cat_intake *intake)
+static void submit(struct producer *p, struct cat_producer_batch *batch)
 {
-    intake->next = NULL;
-    intake->alone = p->head == NULL && intake->n_items <= ALONE_MAX;
-    *p->tail = intake;
-    p->tail = &intake->next;
-    cat_intake_submit(intake);
+    batch->next = NULL;
+    batch->alone = p->head == NULL && batch->n_items <= ALONE_MAX;
+    *p->tail = batch;
+    p->tail = &batch->next;
+    cat_producer_batch_submit(batch);
 }
 
-static void run_turn(struct chassis_task *task)
+static void run_iteration(struct chassis_task *task)
 {
-    struct producer *p = chassis_container_of(task, struct producer, turn);
-    struct cat_intake *intake = p->open;
-    if (intake != NULL) {
+    struct producer *p = chassis_container_of(task, struct producer, iteration);
+    struct cat_producer_batch *batch = p->open;
+    if (batch != NULL) {
         p->open = NULL;
-        p->turn_events = intake->n_items;
-        submit(p, intake);
+        p->iteration_events = batch->n_items;
+        submit(p, batch);
     }
     answer(p);
 }
@@ -96,16 +97,16 @@ static void run_turn(struct chassis_task *task)
 static void free_spares(struct producer *p)
 {
     while (p->spare != NULL) {
-        struct cat_intake *intake = p->spare;
-        p->spare = intake->next;
-        cat_intake_free(intake);
+        struct cat_producer_batch *batch = p->spare;
+        p->spare = batch->next;
+        cat_producer_batch_free(batch);
     }
     p->n_spare = 0;
 }
 
 static void end_if_done(struct producer *p)
 {
-    bool idle = p->head == NULL && p->open == NULL && !p->turn.queued;
+    bool idle = p->head == NULL && p->open == NULL && !p->iteration.queued;
     if (!idle || p->ended || !(p->finished || p->gone || p->draining || p->over)) {
         return;
     }
@@ -128,10 +129,10 @@ static void end_if_done(struct producer *p)
 
 /* ---- answers ---- */
 
-static void answer_event(struct producer *p, const struct cat_intake *intake, uint32_t item)
+static void answer_event(struct producer *p, const struct cat_producer_batch *batch, uint32_t item)
 {
-    struct cat_intake_result r;
-    cat_intake_result(intake, item, &r);
+    struct cat_producer_batch_result r;
+    cat_producer_batch_result(batch, item, &r);
     chassis_buf_clear(&p->out);
     if (r.code == 0) {
         cat_put_block(&p->out, 1, r.id);
@@ -158,38 +159,38 @@ static uint32_t answer_next(struct producer *p)
 }
 
 /* Kept for what comes next, as long as something comes. */
-static void recycle(struct producer *p, struct cat_intake *intake)
+static void recycle(struct producer *p, struct cat_producer_batch *batch)
 {
     bool idle = p->head == NULL && p->open == NULL;
     if (idle) {
         free_spares(p);
     }
-    if (p->batches || p->n_spare == SPARE_MAX || (idle && intake->room > ROOM_FIRST)) {
-        cat_intake_free(intake);
+    if (p->batches || p->n_spare == SPARE_MAX || (idle && batch->room > ROOM_FIRST)) {
+        cat_producer_batch_free(batch);
         return;
     }
-    cat_intake_reset(intake);
-    intake->next = p->spare;
-    p->spare = intake;
+    cat_producer_batch_reset(batch);
+    batch->next = p->spare;
+    p->spare = batch;
     p->n_spare++;
 }
 
 static void head_done(struct producer *p)
 {
-    struct cat_intake *intake = p->head;
-    p->head = intake->next;
+    struct cat_producer_batch *batch = p->head;
+    p->head = batch->next;
     p->tail = p->head != NULL ? p->tail : &p->head;
     p->answered = 0;
-    p->events -= intake->n_items;
-    p->bytes -= intake->bytes;
-    atomic_fetch_sub_explicit(&p->service->intake_memory, intake->bytes, memory_order_relaxed);
-    recycle(p, intake);
+    p->events -= batch->n_items;
+    p->bytes -= batch->bytes;
+    atomic_fetch_sub_explicit(&p->service->batch_memory, batch->bytes, memory_order_relaxed);
+    recycle(p, batch);
 }
 
 static bool is_full(const struct producer *p, unsigned part)
 {
-    bool many = atomic_load_explicit(&p->service->intake_memory, memory_order_relaxed) >
-                CAT_INTAKE_MEMORY_MAX / 2;
+    bool many = atomic_load_explicit(&p->service->batch_memory, memory_order_relaxed) >
+                CAT_PRODUCER_BATCH_MEMORY_MAX / 2;
     return p->events > (many ? SHARE_EVENTS : UNDER_WAY_EVENTS) / part ||
            p->bytes > (size_t)(many ? SHARE_BYTES : UNDER_WAY_BYTES) / part;
 }
@@ -233,7 +234,7 @@ static void on_cancel(struct chassis_call *call, void *data)
 {
     struct producer *p = data;
     p->gone = true;
-    run_turn(&p->turn);
+    run_iteration(&p->iteration);
 }
 
 static void on_end(struct chassis_call *call, void *data)
@@ -241,7 +242,7 @@ static void on_end(struct chassis_call *call, void *data)
     struct producer *p = data;
     p->over = true;
     if (!p->ended) { /* by the server: a message too large */
-        chassis_defer(p->home, &p->turn);
+        chassis_defer(p->executor, &p->iteration);
     }
 }
 
@@ -253,7 +254,7 @@ static void on_drain(struct chassis_call *call, void *data)
         p->held = true;
         chassis_call_hold(p->call);
     }
-    run_turn(&p->turn);
+    run_iteration(&p->iteration);
 }
 
 /* ---- what comes in ---- */
@@ -263,11 +264,11 @@ static void producer_open(struct chassis_call *call, bool batches)
     struct producer *p = chassis_call_state(call);
     p->call = call;
     p->service = chassis_call_data(call);
-    p->home = chassis_call_executor(call);
-    CHASSIS_ASSERT(p->home != NULL); /* streams from the client come by gRPC */
+    p->executor = chassis_call_executor(call);
+    CHASSIS_ASSERT(p->executor != NULL); /* streams from the client come by gRPC */
     p->batches = batches;
     p->tail = &p->head;
-    p->turn.run = run_turn;
+    p->iteration.run = run_iteration;
     chassis_call_ref(call);
     chassis_call_on_end(call, on_end, p);
     chassis_call_on_writable(call, on_writable, p);
@@ -285,17 +286,17 @@ void cat_publish_stream_open(struct chassis_call *call)
     producer_open(call, true);
 }
 
-static void came(struct producer *p, struct cat_intake *intake, uint32_t items, size_t bytes)
+static void came(struct producer *p, struct cat_producer_batch *batch, uint32_t items, size_t bytes)
 {
-    intake->bytes += bytes;
-    atomic_fetch_add_explicit(&p->service->intake_memory, bytes, memory_order_relaxed);
+    batch->bytes += bytes;
+    atomic_fetch_add_explicit(&p->service->batch_memory, bytes, memory_order_relaxed);
     p->bytes += bytes;
     p->events += items;
     if (is_full(p, 1) && !p->held) {
         p->held = true;
         chassis_call_hold(p->call);
     }
-    chassis_defer(p->home, &p->turn);
+    chassis_defer(p->executor, &p->iteration);
 }
 
 int cat_produce_request_of(struct chassis_view request, struct chassis_view *ret_event,
@@ -322,9 +323,9 @@ int cat_produce_request_of(struct chassis_view request, struct chassis_view *ret
                                       n);
 }
 
-static struct cat_intake *intake_with_room(struct producer *p)
+static struct cat_producer_batch *batch_with_room(struct producer *p)
 {
-    if (p->open != NULL && p->open->n_items >= TURN_EVENTS) {
+    if (p->open != NULL && p->open->n_items >= ITERATION_EVENTS) {
         submit(p, p->open);
         p->open = NULL;
     }
@@ -334,9 +335,9 @@ static struct cat_intake *intake_with_room(struct producer *p)
         p->n_spare--;
     }
     if (p->open == NULL) {
-        struct cat_intake_options options = intake_options(p);
-        p->open =
-            cat_intake_new(&options, p->turn_events > ROOM_FIRST ? p->turn_events : ROOM_FIRST);
+        struct cat_producer_batch_options options = batch_options(p);
+        p->open = cat_producer_batch_new(
+            &options, p->iteration_events > ROOM_FIRST ? p->iteration_events : ROOM_FIRST);
     }
     return p->open;
 }
@@ -347,37 +348,37 @@ static void on_event(struct chassis_call *call,
     struct producer *p = chassis_call_state(call);
     struct chassis_view request = chassis_call_encoded(call), event;
     struct chassis_error err = {0};
-    struct cat_intake *intake = intake_with_room(p);
+    struct cat_producer_batch *batch = batch_with_room(p);
     if (cat_produce_request_of(request, &event, &err) != 0) {
-        cat_intake_refuse(intake, (struct chassis_view){0}, &err);
+        cat_producer_batch_refuse(batch, (struct chassis_view){0}, &err);
     } else {
-        cat_intake_add(intake, event);
+        cat_producer_batch_add(batch, event);
     }
-    came(p, intake, 1, request.len);
+    came(p, batch, 1, request.len);
 }
 
 void cat_publish_stream_message(struct chassis_call *call, const EV(PublishRequest) * req)
 {
     struct producer *p = chassis_call_state(call);
     struct chassis_view request = chassis_call_encoded(call);
-    struct cat_intake_options options = intake_options(p);
-    struct cat_intake *intake;
+    struct cat_producer_batch_options options = batch_options(p);
+    struct cat_producer_batch *batch;
     struct chassis_error err = {0};
     uint64_t number = 0;
-    if (cat_publish_request_of(&options, request, &intake, &number, &err) != 0) {
-        intake = cat_intake_new(&options, 1);
-        intake->request = number;
-        cat_intake_refuse(intake, (struct chassis_view){0}, &err);
+    if (cat_publish_request_of(&options, request, &batch, &number, &err) != 0) {
+        batch = cat_producer_batch_new(&options, 1);
+        batch->request = number;
+        cat_producer_batch_refuse(batch, (struct chassis_view){0}, &err);
     }
-    came(p, intake, intake->n_items, request.len);
-    submit(p, intake);
+    came(p, batch, batch->n_items, request.len);
+    submit(p, batch);
 }
 
 void cat_publish_stream_end(struct chassis_call *call)
 {
     struct producer *p = chassis_call_state(call);
     p->finished = true;
-    run_turn(&p->turn);
+    run_iteration(&p->iteration);
 }
 
 const struct chassis_method_options cat_publish_stream_options = {

@@ -1,6 +1,6 @@
 /* EventService: Publish; the table of the service. */
 #include "catalyst/rpc/convert.h"
-#include "catalyst/rpc/intake.h"
+#include "catalyst/rpc/producer_batch.h"
 #include "catalyst/rpc/rpc.h"
 #include "catalyst/event/wire.h"
 
@@ -38,12 +38,12 @@ static int fields_of(struct chassis_view encoded, struct fields *ret_fields,
     return 0;
 }
 
-int cat_publish_request_of(const struct cat_intake_options *options, struct chassis_view encoded,
-                           struct cat_intake **ret_intake, uint64_t *ret_request,
-                           struct chassis_error *err)
+int cat_publish_request_of(const struct cat_producer_batch_options *options,
+                           struct chassis_view encoded, struct cat_producer_batch **ret_batch,
+                           uint64_t *ret_request, struct chassis_error *err)
 {
     struct fields fields = {0};
-    struct cat_intake *intake;
+    struct cat_producer_batch *batch;
     int rc = fields_of(encoded, &fields, err);
     *ret_request = fields.request;
     if (rc == 0 && fields.stream.len > CAT_NAME_MAX) {
@@ -51,18 +51,18 @@ int cat_publish_request_of(const struct cat_intake_options *options, struct chas
                                "field 'stream' has %zu bytes, the limit is %d", fields.stream.len,
                                CAT_NAME_MAX);
     }
-    rc = rc == 0 ? cat_intake_batch(options, fields.batch, &intake, err) : rc;
+    rc = rc == 0 ? cat_producer_batch_of(options, fields.batch, &batch, err) : rc;
     if (rc != 0) {
         return rc;
     }
-    intake->request = fields.request;
-    intake->publish.stream = chassis_arena_copy(&intake->arena, fields.stream);
-    *ret_intake = intake;
+    batch->request = fields.request;
+    batch->publish.stream = chassis_arena_copy(&batch->arena, fields.stream);
+    *ret_batch = batch;
     return 0;
 }
 
 static void put_refusal(struct chassis_buf *out, uint32_t index,
-                        const struct cat_intake_result *result)
+                        const struct cat_producer_batch_result *result)
 {
     struct chassis_buf refusal = {0};
     cat_put_varint(&refusal, 1, index);
@@ -73,12 +73,12 @@ static void put_refusal(struct chassis_buf *out, uint32_t index,
     chassis_buf_fini(&refusal);
 }
 
-void cat_put_publish_response(struct chassis_buf *out, const struct cat_intake *intake)
+void cat_put_publish_response(struct chassis_buf *out, const struct cat_producer_batch *batch)
 {
     uint64_t accepted = 0, duplicates = 0, last = 0;
-    for (uint32_t i = 0; i < intake->n_items; i++) {
-        struct cat_intake_result r;
-        cat_intake_result(intake, i, &r);
+    for (uint32_t i = 0; i < batch->n_items; i++) {
+        struct cat_producer_batch_result r;
+        cat_producer_batch_result(batch, i, &r);
         if (r.code != 0) {
             put_refusal(out, i, &r);
             continue;
@@ -87,51 +87,50 @@ void cat_put_publish_response(struct chassis_buf *out, const struct cat_intake *
         duplicates += r.duplicate;
         last = r.duplicate ? last : r.sequence;
     }
-    cat_put_varint(out, 1, intake->request);
+    cat_put_varint(out, 1, batch->request);
     cat_put_varint(out, 2, accepted);
     cat_put_varint(out, 3, duplicates);
     cat_put_varint(out, 5, last);
 }
 
-static void publish_done(struct cat_intake *intake)
+static void publish_done(struct cat_producer_batch *batch)
 {
-    struct chassis_call *call = intake->options.data;
+    struct chassis_call *call = batch->options.data;
     bool none = true;
-    for (uint32_t i = 0; i < intake->publish.n_events && none; i++) {
-        none = intake->publish.events[i].status != 0;
+    for (uint32_t i = 0; i < batch->publish.n_events && none; i++) {
+        none = batch->publish.events[i].status != 0;
     }
-    if (intake->publish.status != 0 && none) { /* for a reason that is not an event's */
-        if (intake->publish.err.code == 0) {
-            chassis_error_code(&intake->publish.err, intake->publish.status, "publish");
+    if (batch->publish.status != 0 && none) { /* for a reason that is not an event's */
+        if (batch->publish.err.code == 0) {
+            chassis_error_code(&batch->publish.err, batch->publish.status, "publish");
         }
-        chassis_call_fail_error(call, &intake->publish.err);
+        chassis_call_fail_error(call, &batch->publish.err);
     } else {
         struct chassis_buf out = {0};
-        cat_put_publish_response(&out, intake);
+        cat_put_publish_response(&out, batch);
         chassis_call_reply_bytes(call, chassis_buf_view(&out));
         chassis_buf_fini(&out);
     }
-    cat_intake_free(intake);
+    cat_producer_batch_free(batch);
 }
 
 static void publish(struct chassis_call *call, const EV(PublishRequest) * req)
 {
     struct cat_service *service = chassis_call_data(call);
     struct chassis_error err = {0};
-    struct cat_intake *intake;
+    struct cat_producer_batch *batch;
     uint64_t request;
-    struct cat_intake_options options = {.broker = service->broker,
-                                         .loop = service->loop,
-                                         .home = chassis_call_executor(call),
-                                         .done = publish_done,
-                                         .data = call,
-                                         .memory = &service->intake_memory};
-    if (cat_publish_request_of(&options, chassis_call_encoded(call), &intake, &request, &err) !=
-        0) {
+    struct cat_producer_batch_options options = {.broker = service->broker,
+                                                 .loop = service->loop,
+                                                 .executor = chassis_call_executor(call),
+                                                 .done = publish_done,
+                                                 .data = call,
+                                                 .memory = &service->batch_memory};
+    if (cat_publish_request_of(&options, chassis_call_encoded(call), &batch, &request, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
-    cat_intake_submit(intake);
+    cat_producer_batch_submit(batch);
 }
 
 static const struct events_event_service_handlers handlers = {

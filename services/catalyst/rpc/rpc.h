@@ -19,8 +19,8 @@ struct cat_service {
     struct cat_broker *broker;
     struct cat_groups *groups;
     struct chassis_executor *loop;
-    atomic_size_t intake_memory; /* bytes of all producer batches */
-    uint32_t heartbeat_ms;       /* of server-sent events; 0 = 15,000 */
+    atomic_size_t batch_memory; /* bytes of all producer batches */
+    uint32_t heartbeat_ms;      /* of server-sent events; 0 = 15,000 */
 };
 
 static inline struct cat_service *cat_service_of(const struct chassis_call *call)

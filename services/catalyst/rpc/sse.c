@@ -15,7 +15,7 @@ enum { HEARTBEAT_MS = 15000 };
 struct follower {
     struct cat_reading r; /* first */
     struct cat_template template;
-    uint64_t gap_from, gap_to; /* to be told; 0 = none */
+    uint64_t gap_from, gap_to; /* to be sent; 0 = none */
     uint64_t id;               /* where it goes on when it comes back: behind this one */
     bool has_id;
 };
@@ -93,7 +93,7 @@ static void arm_heartbeat(struct follower *f)
     chassis_post_after(service->loop, &f->r.timer, ms * CHASSIS_NS_PER_MS);
 }
 
-/* Whoever stands in between sees that the connection is alive: by a comment, or by the place that a
+/* Whoever stands in between sees that the connection is alive: by a comment, or by the position that a
  * follower has reached without an event for it. */
 static void on_heartbeat(struct chassis_timer *timer)
 {

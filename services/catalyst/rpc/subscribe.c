@@ -18,7 +18,7 @@ struct subscription {
     uint64_t credit;
     uint32_t n;                /* events in `out` */
     uint64_t next;             /* everything before it is in `out` or was sent */
-    uint64_t gap_from, gap_to; /* to be told; 0 = none */
+    uint64_t gap_from, gap_to; /* to be sent; 0 = none */
     bool blocked;              /* `out` was refused */
 };
 

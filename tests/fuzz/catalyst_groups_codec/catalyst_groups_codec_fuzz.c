@@ -31,28 +31,29 @@ static void read_group(struct chassis_view input)
 static void read_place(struct chassis_view input, bool ordered)
 {
     const int64_t wall_ms = 1700000000000;
-    struct cat_place_rules rules = {
+    struct cat_state_rules rules = {
         .ack_wait_ns = 1, .deliveries_max = 3, .in_flight_max = 10, .ordered = ordered};
-    struct cat_place place;
-    struct cat_runs runs = {0};
+    struct cat_state consumer;
+    struct cat_ranges ranges = {0};
     struct chassis_buf rows[2] = {{0}};
-    cat_place_init(&place, &rules, 1);
-    if (cat_place_row_decode(input, 5, wall_ms, &place, &runs, NULL) == 0) {
+    cat_state_init(&consumer, &rules, 1);
+    if (cat_state_row_decode(input, 5, wall_ms, &consumer, &ranges, NULL) == 0) {
         for (unsigned i = 0; i < 2; i++) {
-            cat_place_row_encode(&place, &runs, 5, wall_ms, &rows[i]);
-            cat_place_seek(&place, 1);
-            cat_runs_fini(&runs);
-            if (cat_place_row_decode(chassis_buf_view(&rows[i]), 5, wall_ms, &place, &runs, NULL)) {
+            cat_state_row_encode(&consumer, &ranges, 5, wall_ms, &rows[i]);
+            cat_state_seek(&consumer, 1);
+            cat_ranges_fini(&ranges);
+            if (cat_state_row_decode(chassis_buf_view(&rows[i]), 5, wall_ms, &consumer, &ranges,
+                                     NULL)) {
                 abort();
             }
         }
         check(&rows[0], &rows[1]);
     }
-    for (struct cat_entry *e; (e = cat_place_bury(&place)) != NULL;) {
-        cat_place_done(&place, e, 5);
+    for (struct cat_entry *e; (e = cat_state_store_dead(&consumer)) != NULL;) {
+        cat_state_done(&consumer, e, 5);
     }
-    cat_place_fini(&place);
-    cat_runs_fini(&runs);
+    cat_state_fini(&consumer);
+    cat_ranges_fini(&ranges);
     chassis_buf_fini(&rows[0]);
     chassis_buf_fini(&rows[1]);
 }

@@ -2,7 +2,7 @@
 #include "rig.h"
 
 #include "base/bytes.h"
-#include "catalyst/rpc/intake.h"
+#include "catalyst/rpc/producer_batch.h"
 #include "catalyst/event/build.h"
 
 static void send_raw(struct tap *tap, struct chassis_view event)
@@ -486,7 +486,7 @@ static void without_memory_batches_are_refused_and_streams_go_on_slowly(void **s
     batch.n_events = 1;
     req.batch = &batch;
     chassis_arena_init(&arena, NULL, 0, 0);
-    atomic_fetch_add(&rig->service.intake_memory, CAT_INTAKE_MEMORY_MAX);
+    atomic_fetch_add(&rig->service.batch_memory, CAT_PRODUCER_BATCH_MEMORY_MAX);
     rig_call(rig, &events_event_service_publish_method, &req, CHASSIS_RESOURCE_EXHAUSTED, &arena,
              &err);
     assert_non_null(strstr(err.text, "try again later"));
@@ -496,7 +496,7 @@ static void without_memory_batches_are_refused_and_streams_go_on_slowly(void **s
     }
     expect_stored(&tap, 0, 1, N);
     assert_int_equal(tap_end(&tap), 0);
-    atomic_fetch_sub(&rig->service.intake_memory, CAT_INTAKE_MEMORY_MAX);
+    atomic_fetch_sub(&rig->service.batch_memory, CAT_PRODUCER_BATCH_MEMORY_MAX);
     chassis_arena_fini(&arena);
 }
 

@@ -8,7 +8,7 @@
 #include <inttypes.h>
 
 #include "catalyst/event/build.h"
-#include "catalyst/groups/letter.h"
+#include "catalyst/groups/dead_letter.h"
 #include "tests/unit/journal/rig.h"
 #include "truth.h"
 
@@ -369,8 +369,9 @@ static unsigned peeked_group;
 static void on_letter(void *data, const struct cat_log_event *stored)
 {
     struct cat_event event;
-    struct cat_letter letter;
-    if (cat_event_parse(stored->bytes, &event, NULL) != 0 || !cat_letter_read(&event, &letter)) {
+    struct cat_dead_letter letter;
+    if (cat_event_parse(stored->bytes, &event, NULL) != 0 ||
+        !cat_dead_letter_read(&event, &letter)) {
         wrong("a dead letter that is none");
     }
     unsigned e = w.truth->at_sequence[letter.sequence];

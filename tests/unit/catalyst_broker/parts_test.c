@@ -4,9 +4,9 @@
 #include "base/prng.h"
 #include "catalyst/broker/codec.h"
 #include "catalyst/broker/dedupe.h"
-#include "catalyst/broker/late.h"
-#include "catalyst/broker/places.h"
-#include "catalyst/broker/weights.h"
+#include "catalyst/broker/delayed.h"
+#include "catalyst/broker/positions.h"
+#include "catalyst/broker/size_index.h"
 
 static const uint8_t key[16] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
 
@@ -102,83 +102,84 @@ static void dedupe_forgets_the_oldest_when_there_are_too_many(void **state)
     cat_dedupe_free(a);
 }
 
-static void late_events_come_earliest_first(void **state)
+static void delayed_events_come_earliest_first(void **state)
 {
     struct chassis_prng prng;
     chassis_prng_init(&prng, 6);
-    struct late late = {0};
+    struct delayed delayed = {0};
     for (unsigned i = 1; i <= 3000; i++) {
-        cat_late_add(&late, (struct late_event){.due_ns = (int64_t)chassis_prng_below(&prng, 1000),
-                                                .sequence = i,
-                                                .stream = 16 + i % 3});
+        cat_delayed_add(&delayed,
+                        (struct delayed_event){.due_ns = (int64_t)chassis_prng_below(&prng, 1000),
+                                               .sequence = i,
+                                               .stream = 16 + i % 3});
     }
-    assert_int_equal(late.lowest, 1);
-    cat_late_drop_stream(&late, 17); /* those of 1, 4, 7 … */
-    assert_int_equal(late.lowest, 2);
-    assert_int_equal(late.n, 2000);
+    assert_int_equal(delayed.lowest, 1);
+    cat_delayed_drop_stream(&delayed, 17); /* those of 1, 4, 7 … */
+    assert_int_equal(delayed.lowest, 2);
+    assert_int_equal(delayed.n, 2000);
     int64_t before = 0;
-    while (late.n != 0) {
+    while (delayed.n != 0) {
         uint64_t lowest = UINT64_MAX;
-        for (uint32_t i = 0; i < late.n; i++) {
-            lowest = late.heap[i].sequence < lowest ? late.heap[i].sequence : lowest;
+        for (uint32_t i = 0; i < delayed.n; i++) {
+            lowest = delayed.heap[i].sequence < lowest ? delayed.heap[i].sequence : lowest;
         }
-        assert_int_equal(late.lowest, lowest);
-        assert_true(late.heap[0].due_ns >= before);
-        before = late.heap[0].due_ns;
-        cat_late_pop(&late);
+        assert_int_equal(delayed.lowest, lowest);
+        assert_true(delayed.heap[0].due_ns >= before);
+        before = delayed.heap[0].due_ns;
+        cat_delayed_pop(&delayed);
     }
-    cat_late_fini(&late);
+    cat_delayed_fini(&delayed);
 }
 
-static void places_are_found_and_all_have_their_turn(void **state)
+static void positions_are_found_and_all_have_their_turn(void **state)
 {
     struct chassis_prng prng;
     chassis_prng_init(&prng, 7);
-    struct places places = {0};
+    struct positions positions = {0};
     static uint64_t next[5000];
     uint32_t n = 0;
     memset(next, 0, sizeof next);
     for (unsigned i = 0; i < 60000; i++) {
         uint32_t stream = 16 + (uint32_t)chassis_prng_below(&prng, 4000);
-        struct place_in *place = cat_places_find(&places, stream);
+        struct position *place = cat_positions_find(&positions, stream);
         assert_int_equal(place != NULL ? place->next : 0, next[stream]);
         if (place == NULL) {
             next[stream] = i + 1;
-            cat_places_add(&places, stream, i + 1);
+            cat_positions_add(&positions, stream, i + 1);
             n++;
         } else {
             next[stream] = 0;
-            cat_places_remove(&places, stream);
+            cat_positions_remove(&positions, stream);
             n--;
         }
-        assert_int_equal(places.n, n);
+        assert_int_equal(positions.n, n);
     }
     unsigned seen = 0;
     for (uint32_t i = 0; i < n; i++) { /* once round */
-        struct place_in *place = cat_places_any(&places);
+        struct position *place = cat_positions_any(&positions);
         seen += next[place->stream] == place->next;
         next[place->stream] = UINT64_MAX;
     }
     assert_int_equal(seen, n);
-    cat_places_fini(&places);
-    assert_null(cat_places_any(&places));
+    cat_positions_fini(&positions);
+    assert_null(cat_positions_any(&positions));
 }
 
 /* A limit on bytes over events of very different sizes: never too much, never far too little. */
-static void weights_find_what_fits_a_limit(void **state)
+static void size_index_find_what_fits_a_limit(void **state)
 {
     enum { N = 20000, LIMIT = 1 << 20 };
     static uint64_t sizes[N + 1];
     struct chassis_prng prng;
     chassis_prng_init(&prng, 8);
-    struct weights w = {0};
+    struct size_index w = {0};
     uint64_t trimmed = 1;
-    cat_weights_init(&w, 1, 0, 0, LIMIT / 32);
+    cat_size_index_init(&w, 1, 0, 0, LIMIT / 32);
     for (unsigned i = 1; i <= N; i++) {
         sizes[i] = i / 2000 % 2 == 0 ? 100 : 5000 + chassis_prng_below(&prng, 3000);
-        cat_weights_add(&w, sizes[i]);
+        cat_size_index_add(&w, sizes[i]);
         if (i % 97 == 0) {
-            uint64_t first = cat_weights_at(&w, LIMIT), bytes = 0;
+            uint64_t first = cat_size_index_at(&w, LIMIT), bytes = 0;
             for (uint64_t k = first; k <= i; k++) {
                 bytes += sizes[k];
             }
@@ -186,13 +187,13 @@ static void weights_find_what_fits_a_limit(void **state)
             assert_true(first == trimmed || bytes + LIMIT / 4 >= LIMIT);
             if (i % 388 == 0) { /* behind, as floors are */
                 trimmed = first;
-                cat_weights_trim(&w, first);
+                cat_size_index_trim(&w, first);
             }
         }
     }
-    assert_true(cat_weights_at(&w, UINT64_MAX) <= trimmed);
-    assert_int_equal(cat_weights_at(&w, 0), N + 1);
-    cat_weights_fini(&w);
+    assert_true(cat_size_index_at(&w, UINT64_MAX) <= trimmed);
+    assert_int_equal(cat_size_index_at(&w, 0), N + 1);
+    cat_size_index_fini(&w);
 }
 
 static _Alignas(16) struct cat_selection rules[CAT_SELECTIONS_MAX];
@@ -281,9 +282,9 @@ int main(void)
         cmocka_unit_test(fingerprints_tell_source_from_id),
         cmocka_unit_test(dedupe_knows_what_was_there_within_the_window),
         cmocka_unit_test(dedupe_forgets_the_oldest_when_there_are_too_many),
-        cmocka_unit_test(late_events_come_earliest_first),
-        cmocka_unit_test(places_are_found_and_all_have_their_turn),
-        cmocka_unit_test(weights_find_what_fits_a_limit),
+        cmocka_unit_test(delayed_events_come_earliest_first),
+        cmocka_unit_test(positions_are_found_and_all_have_their_turn),
+        cmocka_unit_test(size_index_find_what_fits_a_limit),
         cmocka_unit_test(rows_read_back_and_what_is_none_is_refused),
         cmocka_unit_test(rows_of_version_1_are_read_for_ever),
     };

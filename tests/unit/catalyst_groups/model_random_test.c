@@ -20,7 +20,7 @@ struct row {
 };
 struct world {
     struct chassis_prng prng;
-    struct cat_place place;
+    struct cat_state consumer;
     struct cat_holder holders[HOLDERS];
     struct row rows[EVENTS + 1];
     uint64_t next, now, turns;
@@ -41,7 +41,7 @@ static bool is_entry(const struct row *r)
 
 static bool same_key(const struct world *w, const struct row *a, const struct row *b)
 {
-    return w->place.rules.ordered && a->key != 0 && a->key == b->key;
+    return w->consumer.rules.ordered && a->key != 0 && a->key == b->key;
 }
 
 static struct row *first_of_key(struct world *w, const struct row *of)
@@ -66,7 +66,7 @@ static void ref_settle(struct world *w, struct row *r)
 {
     if (r->cause != 0) {
         r->state = DEAD;
-    } else if (r->attempts >= w->place.rules.deliveries_max) {
+    } else if (r->attempts >= w->consumer.rules.deliveries_max) {
         r->state = DEAD;
         r->cause = CAT_CAUSE_UNANSWERED;
     } else {
@@ -78,7 +78,7 @@ static void ref_done(struct world *w, struct row *r)
 {
     r->state = DONE;
     struct row *heir = r->key != 0 ? first_of_key(w, r) : NULL;
-    if (heir != NULL && w->place.rules.ordered) {
+    if (heir != NULL && w->consumer.rules.ordered) {
         assert_int_equal(heir->state, BLOCKED);
         ref_settle(w, heir);
     }
@@ -86,13 +86,13 @@ static void ref_done(struct world *w, struct row *r)
 
 static uint64_t ref_backoff(const struct world *w, const struct row *r)
 {
-    uint32_t n = w->place.rules.n_backoff;
-    return n == 0 ? 0 : w->place.rules.backoff_ns[r->attempts <= n ? r->attempts - 1 : n - 1];
+    uint32_t n = w->consumer.rules.n_backoff;
+    return n == 0 ? 0 : w->consumer.rules.backoff_ns[r->attempts <= n ? r->attempts - 1 : n - 1];
 }
 
 static void ref_give_back(struct world *w, struct row *r, uint64_t delay, unsigned cause)
 {
-    if (r->attempts >= w->place.rules.deliveries_max) {
+    if (r->attempts >= w->consumer.rules.deliveries_max) {
         r->state = DEAD;
         r->cause = cause;
     } else {
@@ -135,7 +135,7 @@ struct compare {
     uint64_t at;
 };
 
-static void compare_item(void *data, const struct cat_place_item *item)
+static void compare_item(void *data, const struct cat_state_item *item)
 {
     struct compare *c = data;
     while (!is_entry(&c->w->rows[c->at])) {
@@ -169,19 +169,19 @@ static void compare_all(struct world *w)
         bool timed = r->state == IN_FLIGHT || r->state == WAITING || r->state == LATER;
         due = timed && r->due < due ? r->due : due;
     }
-    assert_int_equal(w->place.next, w->next);
-    assert_int_equal(cat_place_floor(&w->place), floor);
-    assert_int_equal(cat_place_due(&w->place), due);
-    assert_int_equal(w->place.n_entries, entries);
-    assert_int_equal(w->place.n_in_flight, in_flight);
-    assert_int_equal(w->place.n_fetching, fetching);
-    assert_int_equal(w->place.n_held, waiting);
-    assert_true(in_flight + fetching <= w->place.rules.in_flight_max);
+    assert_int_equal(w->consumer.next, w->next);
+    assert_int_equal(cat_state_floor(&w->consumer), floor);
+    assert_int_equal(cat_state_due(&w->consumer), due);
+    assert_int_equal(w->consumer.n_entries, entries);
+    assert_int_equal(w->consumer.n_in_flight, in_flight);
+    assert_int_equal(w->consumer.n_fetching, fetching);
+    assert_int_equal(w->consumer.n_held, waiting);
+    assert_true(in_flight + fetching <= w->consumer.rules.in_flight_max);
     for (unsigned h = 0; h < HOLDERS; h++) {
         assert_int_equal(w->holders[h].in_flight.n, held[h]);
     }
     struct compare c = {w, 1};
-    cat_place_each(&w->place, w->now, compare_item, &c);
+    cat_state_each(&w->consumer, w->now, compare_item, &c);
 }
 
 /* ---- operations ---- */
@@ -198,27 +198,27 @@ static void deliver(struct world *w, uint64_t s, struct cat_entry *e)
         assert_true(o->state == BLOCKED); /* one at a time */
         assert_true(r->turn < o->turn);   /* and in order */
     }
-    assert_int_equal(cat_place_deliver(&w->place, e, &w->holders[h], w->now, (int64_t)s + 7),
+    assert_int_equal(cat_state_deliver(&w->consumer, e, &w->holders[h], w->now, (int64_t)s + 7),
                      r->attempts + 1);
     if (r->attempts++ == 0) {
         r->first_ms = (int64_t)s + 7;
     }
     r->state = IN_FLIGHT;
     r->holder = h;
-    r->due = w->now + w->place.rules.ack_wait_ns;
+    r->due = w->now + w->consumer.rules.ack_wait_ns;
     w->delivered++;
 }
 
 static void op_take(struct world *w)
 {
-    if (!cat_place_may_take(&w->place) || w->next + 3 > EVENTS) {
+    if (!cat_state_may_take(&w->consumer) || w->next + 3 > EVENTS) {
         return;
     }
     for (uint64_t skip = below(w, 3) == 0 ? below(w, 3) : 0; skip != 0; skip--) {
         w->rows[w->next++].state = DONE;
     }
     if (below(w, 4) == 0) {
-        cat_place_pass(&w->place, w->next);
+        cat_state_pass(&w->consumer, w->next);
     }
     uint64_t s = w->next;
     struct row *r = &w->rows[s];
@@ -226,14 +226,14 @@ static void op_take(struct world *w)
     r->due = below(w, 8) == 0 ? w->now + below(w, 300) : 0;
     bool busy = first_of_key(w, r) != NULL;
     w->next++;
-    assert_int_equal(cat_place_key_busy(&w->place, r->key), busy);
-    struct cat_entry *e = cat_place_take(&w->place, s, r->key, r->due, w->now);
+    assert_int_equal(cat_state_key_busy(&w->consumer, r->key), busy);
+    struct cat_entry *e = cat_state_take(&w->consumer, s, r->key, r->due, w->now);
     if (busy) {
         r->state = BLOCKED;
     } else {
         ref_wait(w, r, r->due);
     }
-    if (r->state == READY && cat_place_may_deliver(&w->place) && below(w, 2) == 0) {
+    if (r->state == READY && cat_state_may_deliver(&w->consumer) && below(w, 2) == 0) {
         deliver(w, s, e);
     }
 }
@@ -242,10 +242,10 @@ static void op_fetch(struct world *w)
 {
     uint64_t s = 0;
     struct row *r = lowest(w, READY, &s);
-    if (!cat_place_may_deliver(&w->place)) {
+    if (!cat_state_may_deliver(&w->consumer)) {
         return;
     }
-    struct cat_entry *e = cat_place_fetch(&w->place);
+    struct cat_entry *e = cat_state_fetch(&w->consumer);
     assert_int_equal(e != NULL, r != NULL);
     if (r == NULL) {
         return;
@@ -255,11 +255,11 @@ static void op_fetch(struct world *w)
     compare_all(w);
     switch (below(w, 8)) {
     case 0:
-        cat_place_fetch_failed(&w->place, e, w->now, 50);
+        cat_state_fetch_failed(&w->consumer, e, w->now, 50);
         ref_wait(w, r, w->now + 50);
         break;
     case 1: /* it is gone */
-        cat_place_done(&w->place, e, w->now);
+        cat_state_done(&w->consumer, e, w->now);
         ref_done(w, r);
         break;
     default:
@@ -285,7 +285,7 @@ static void op_answer(struct world *w)
     switch (below(w, 5)) {
     case 0: {
         uint64_t delay = below(w, 2) * (1 + below(w, 200));
-        assert_int_equal(cat_place_nack(&w->place, holder, s, w->now, delay, reason), mine);
+        assert_int_equal(cat_state_nack(&w->consumer, holder, s, w->now, delay, reason), mine);
         if (mine) {
             ref_give_back(w, r, delay != 0 ? delay : ref_backoff(w, r), CAT_CAUSE_NACKED);
         }
@@ -293,7 +293,7 @@ static void op_answer(struct world *w)
     }
     case 1:
         if (below(w, 4) == 0) {
-            assert_int_equal(cat_place_term(&w->place, holder, s, reason), mine);
+            assert_int_equal(cat_state_term(&w->consumer, holder, s, reason), mine);
             if (mine) {
                 r->state = DEAD;
                 r->cause = CAT_CAUSE_TERMINATED;
@@ -301,13 +301,13 @@ static void op_answer(struct world *w)
         }
         break;
     case 2:
-        assert_int_equal(cat_place_progress(&w->place, holder, s, w->now), mine);
+        assert_int_equal(cat_state_progress(&w->consumer, holder, s, w->now), mine);
         if (mine) {
-            r->due = w->now + w->place.rules.ack_wait_ns;
+            r->due = w->now + w->consumer.rules.ack_wait_ns;
         }
         break;
     default:
-        assert_int_equal(cat_place_ack(&w->place, holder, s, w->now), mine);
+        assert_int_equal(cat_state_ack(&w->consumer, holder, s, w->now), mine);
         if (mine) {
             ref_done(w, r);
             w->acked++;
@@ -326,7 +326,7 @@ static void op_through(struct world *w)
             n++;
         }
     }
-    assert_int_equal(cat_place_ack_through(&w->place, &w->holders[h], through, w->now), n);
+    assert_int_equal(cat_state_ack_through(&w->consumer, &w->holders[h], through, w->now), n);
 }
 
 static void op_leave(struct world *w)
@@ -338,14 +338,14 @@ static void op_leave(struct world *w)
             n++;
         }
     }
-    assert_int_equal(cat_place_release(&w->place, &w->holders[h]), n);
+    assert_int_equal(cat_state_release(&w->consumer, &w->holders[h]), n);
 }
 
 static void op_bury(struct world *w)
 {
     uint64_t s = 0;
     struct row *r = lowest(w, DEAD, &s);
-    struct cat_entry *e = cat_place_bury(&w->place);
+    struct cat_entry *e = cat_state_store_dead(&w->consumer);
     assert_int_equal(e != NULL, r != NULL);
     if (r == NULL) {
         return;
@@ -354,11 +354,11 @@ static void op_bury(struct world *w)
     assert_int_equal(e->cause, r->cause);
     r->state = STORING;
     if (below(w, 4) == 0) {
-        cat_place_bury_failed(&w->place, e, w->now, 20);
+        cat_state_store_failed(&w->consumer, e, w->now, 20);
         r->state = LATER;
         r->due = w->now + 20;
     } else {
-        cat_place_done(&w->place, e, w->now);
+        cat_state_done(&w->consumer, e, w->now);
         ref_done(w, r);
         w->dead++;
     }
@@ -387,10 +387,10 @@ static void op_reopen(struct world *w)
             .state = first != NULL ? BLOCKED : READY, .key = key, .letter = s + 1, .turn = turn};
         w->reopened++;
     }
-    assert_int_equal(cat_place_reopen(&w->place, s, key, s + 1, &full), may);
+    assert_int_equal(cat_state_reopen(&w->consumer, s, key, s + 1, &full), may);
 }
 
-static void collect(void *data, const struct cat_place_item *item)
+static void collect(void *data, const struct cat_state_item *item)
 {
     chassis_buf_append(data, item, sizeof *item);
 }
@@ -398,19 +398,19 @@ static void collect(void *data, const struct cat_place_item *item)
 /* As after a crash: only what `each` gave is there. Or: order by key is switched. */
 static void op_restart(struct world *w, bool change)
 {
-    struct cat_place_rules rules = w->place.rules;
+    struct cat_state_rules rules = w->consumer.rules;
     if (change) {
         rules.ordered = !rules.ordered;
-        cat_place_change(&w->place, &rules, w->now);
+        cat_state_change(&w->consumer, &rules, w->now);
     } else {
         struct chassis_buf items = {0};
-        cat_place_each(&w->place, w->now, collect, &items);
-        cat_place_fini(&w->place);
-        cat_place_init(&w->place, &rules, w->next);
-        for (size_t at = 0; at < items.len; at += sizeof(struct cat_place_item)) {
-            struct cat_place_item item;
+        cat_state_each(&w->consumer, w->now, collect, &items);
+        cat_state_fini(&w->consumer);
+        cat_state_init(&w->consumer, &rules, w->next);
+        for (size_t at = 0; at < items.len; at += sizeof(struct cat_state_item)) {
+            struct cat_state_item item;
             memcpy(&item, items.data + at, sizeof item);
-            cat_place_restore(&w->place, &item, w->now);
+            cat_state_restore(&w->consumer, &item, w->now);
         }
         chassis_buf_fini(&items);
     }
@@ -437,7 +437,7 @@ static void op_seek(struct world *w)
     for (uint64_t s = 1; s <= EVENTS; s++) {
         w->rows[s].state = s < w->next ? DONE : UNSEEN;
     }
-    cat_place_seek(&w->place, w->next);
+    cat_state_seek(&w->consumer, w->next);
 }
 
 static void step(struct world *w)
@@ -466,37 +466,37 @@ static void step(struct world *w)
     } else {
         w->now += below(w, 30);
         ref_expire(w);
-        cat_place_expire(&w->place, w->now);
+        cat_state_expire(&w->consumer, w->now);
     }
 }
 
 /* Everything that was taken is delivered to its end once answers come. */
 static void drain(struct world *w)
 {
-    for (unsigned rounds = 0; w->place.n_entries != 0; rounds++) {
+    for (unsigned rounds = 0; w->consumer.n_entries != 0; rounds++) {
         assert_true(rounds < 20000);
         w->now += 10;
         ref_expire(w);
-        cat_place_expire(&w->place, w->now);
+        cat_state_expire(&w->consumer, w->now);
         op_fetch(w);
         op_bury(w);
         for (unsigned h = 0; h < HOLDERS; h++) {
             for (uint64_t s = 1; s < w->next; s++) {
                 if (w->rows[s].state == IN_FLIGHT && w->rows[s].holder == h) {
-                    assert_true(cat_place_ack(&w->place, &w->holders[h], s, w->now));
+                    assert_true(cat_state_ack(&w->consumer, &w->holders[h], s, w->now));
                     ref_done(w, &w->rows[s]);
                 }
             }
         }
     }
-    assert_int_equal(cat_place_floor(&w->place), w->next);
+    assert_int_equal(cat_state_floor(&w->consumer), w->next);
 }
 
 static void run(uint64_t seed, bool ordered)
 {
     struct world *w = calloc(1, sizeof *w);
     chassis_prng_init(&w->prng, seed);
-    struct cat_place_rules rules = {
+    struct cat_state_rules rules = {
         .ack_wait_ns = 40 + below(w, 200),
         .backoff_ns = {5, 0, 60},
         .n_backoff = (uint32_t)below(w, 4),
@@ -505,7 +505,7 @@ static void run(uint64_t seed, bool ordered)
         .ordered = ordered,
     };
     w->next = 1;
-    cat_place_init(&w->place, &rules, 1);
+    cat_state_init(&w->consumer, &rules, 1);
     for (unsigned i = 0; i < STEPS; i++) {
         step(w);
         if (i % 8 == 0 || i + 50 > STEPS) {
@@ -515,7 +515,7 @@ static void run(uint64_t seed, bool ordered)
     drain(w);
     compare_all(w);
     assert_true(w->delivered > 100 && w->acked > 10 && w->dead > 0 && w->reopened > 0);
-    cat_place_fini(&w->place);
+    cat_state_fini(&w->consumer);
     for (unsigned h = 0; h < HOLDERS; h++) {
         cat_heap_fini(&w->holders[h].in_flight);
     }

@@ -487,11 +487,11 @@ struct looking {
 static void keep(struct letters *out, const struct cat_log_event *stored)
 {
     struct cat_event event;
-    struct cat_letter letter;
+    struct cat_dead_letter letter;
     assert_true(out->n < 256);
     note(&out->seen[out->n], stored, 0);
     assert_int_equal(cat_event_parse(stored->bytes, &event, NULL), 0);
-    out->letter[out->n].is = cat_letter_read(&event, &letter);
+    out->letter[out->n].is = cat_dead_letter_read(&event, &letter);
     if (out->letter[out->n].is) {
         snprintf(out->letter[out->n].reason, 300, "%.*s", CHASSIS_VIEW_ARG(letter.reason));
         snprintf(out->letter[out->n].group, TEXT_MAX, "%.*s", CHASSIS_VIEW_ARG(letter.group));

@@ -6,7 +6,7 @@
 
 #include "catalyst/event/build.h"
 #include "catalyst/groups/groups.h"
-#include "catalyst/groups/letter.h"
+#include "catalyst/groups/dead_letter.h"
 
 #define V(text) chassis_view_str(text)
 #define MS      CHASSIS_NS_PER_MS

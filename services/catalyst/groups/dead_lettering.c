@@ -1,14 +1,15 @@
-/* Dead letters are stored: read the events, make letters of them, publish those into the group's
- * dead-letter stream, and only then count the events as done. What a crash interrupts is done again,
- * and (source, id) tells the stream that it has the letter already. If what has that source and id is
- * another letter, or the same but replayed since, this one gets another id, which is the same whenever
- * it is made again; what came back from a letter has one from the start, since the stream may have
- * forgotten that letter by then. */
+/* Dead-lettering: read the events, publish their dead letters, and only then count them as done.
+ *
+ * What a crash interrupts is done again. The stream knows the duplicate by source and id.
+ * If that id belongs to another dead letter, or to one that was replayed, this one gets a new id.
+ * A replayed event always gets a new id, for the stream may have forgotten the first.
+ * The new id is the same each time it is made.
+ */
 #include <stdlib.h>
 
 #include "base/hash.h"
 #include "catalyst/groups/internal.h"
-#include "catalyst/groups/letter.h"
+#include "catalyst/groups/dead_letter.h"
 
 enum { LETTERS = 32, LETTERS_BYTES = 4 << 20, RENAMES_MAX = 1000, LETTERS_DEDUPE_MS = 3600000 };
 
@@ -21,14 +22,14 @@ enum progress {
     FAILED, /* again later */
 };
 struct item {
-    struct cat_letter letter;
+    struct cat_dead_letter letter;
     char *reason;
     struct chassis_buf source, bytes; /* the event; the letter */
-    struct cat_letter_form form;
+    struct cat_dead_letter_form form;
     enum progress progress;
     uint64_t clash;
 };
-struct cat_burial {
+struct cat_dead_lettering {
     struct cat_work work;
     uint64_t generation;
     struct chassis_buf stream, own_stream, own_group; /* names, whatever happens to the group */
@@ -71,7 +72,7 @@ static const char *const causes[CAT_CAUSES] = {
     [CAT_CAUSE_LEFT] = "its consumer left",
 };
 
-static void burial_free(struct cat_burial *b)
+static void dead_lettering_free(struct cat_dead_lettering *b)
 {
     for (uint32_t i = 0; i < b->n; i++) {
         free(b->items[i].reason);
@@ -84,15 +85,15 @@ static void burial_free(struct cat_burial *b)
     free(b);
 }
 
-static void burial_abandon(struct cat_work *work)
+static void dead_lettering_abandon(struct cat_work *work)
 {
-    burial_free(chassis_container_of(work, struct cat_burial, work));
+    dead_lettering_free(chassis_container_of(work, struct cat_dead_lettering, work));
 }
 
 static void settle(struct cat_group *g, const struct item *item)
 {
     uint64_t now = cat_groups_now(g->all);
-    struct cat_entry *e = cat_place_find(&g->place, item->letter.sequence);
+    struct cat_entry *e = cat_state_find(&g->consumer, item->letter.sequence);
     if (e == NULL || e->state != CAT_ENTRY_STORING) {
         return;
     }
@@ -100,28 +101,28 @@ static void settle(struct cat_group *g, const struct item *item)
     case STORED:
         g->dead_lettered++;
         cat_group_measure(g, CAT_MEASURE_DEAD, 1);
-        cat_place_done(&g->place, e, now);
+        cat_state_done(&g->consumer, e, now);
         break;
     case GONE:
         g->lost++;
         cat_group_measure(g, CAT_MEASURE_LOST, 1);
-        cat_place_done(&g->place, e, now);
+        cat_state_done(&g->consumer, e, now);
         break;
     case UNREAD: /* not reached: at once */
-        cat_place_bury_failed(&g->place, e, now, 0);
+        cat_state_store_failed(&g->consumer, e, now, 0);
         break;
     case TO_SEND:
     case CLASHES:
     case FAILED:
-        cat_place_bury_failed(&g->place, e, now, CAT_RETRY_MS * CHASSIS_NS_PER_MS);
+        cat_state_store_failed(&g->consumer, e, now, CAT_RETRY_MS * CHASSIS_NS_PER_MS);
         break;
     }
 }
 
-static void finish(struct cat_burial *b)
+static void finish(struct cat_dead_lettering *b)
 {
     struct cat_group *g = b->work.group;
-    g->burial = NULL;
+    g->dead_lettering = NULL;
     if (g->state == CAT_GROUP_LIVE && g->generation == b->generation) {
         for (uint32_t i = 0; i < b->n; i++) {
             settle(g, &b->items[i]);
@@ -130,27 +131,27 @@ static void finish(struct cat_burial *b)
     }
     cat_group_touch(g);
     cat_work_end(&b->work, g->all);
-    burial_free(b);
+    dead_lettering_free(b);
 }
 
 /* Nothing more can be done now. */
-static void give_up(struct cat_burial *b, const struct chassis_error *err)
+static void give_up(struct cat_dead_lettering *b, const struct chassis_error *err)
 {
     struct cat_group *g = b->work.group;
-    if (!g->burial_fails) {
+    if (!g->dead_lettering_fails) {
         chassis_log_warn(g->all->options.log, "cannot store dead letters now",
                          chassis_f_view("stream", chassis_buf_view(&b->own_stream)),
                          chassis_f_view("group", chassis_buf_view(&b->own_group)),
                          chassis_f_view("dead-letter stream", chassis_buf_view(&b->stream)),
                          chassis_f_str("error", chassis_error_text(err)));
     }
-    g->burial_fails = true;
+    g->dead_lettering_fails = true;
     finish(b);
 }
 
 /* ---- publishing ---- */
 
-static void send(struct cat_burial *b);
+static void send(struct cat_dead_lettering *b);
 
 static bool make_letter(struct item *item)
 {
@@ -159,7 +160,7 @@ static bool make_letter(struct item *item)
     if (cat_event_parse(chassis_buf_view(&item->source), &event, NULL) != 0) {
         return false;
     }
-    cat_letter_build(&event, &item->letter, item->form, &item->bytes);
+    cat_dead_letter_build(&event, &item->letter, item->form, &item->bytes);
     if (cat_event_parse(chassis_buf_view(&item->bytes), &letter, NULL) == 0) {
         return true;
     }
@@ -186,7 +187,7 @@ static void rename_letter(struct item *item)
 
 static void stream_made(void *data, int status, const struct chassis_error *err)
 {
-    struct cat_burial *b = data;
+    struct cat_dead_lettering *b = data;
     if (status != 0 && status != CHASSIS_ALREADY_EXISTS) {
         give_up(b, err);
         return;
@@ -196,7 +197,7 @@ static void stream_made(void *data, int status, const struct chassis_error *err)
     send(b);
 }
 
-static void make_stream(struct cat_burial *b)
+static void make_stream(struct cat_dead_lettering *b)
 {
     struct cat_stream_config config = {
         .name = chassis_buf_view(&b->stream),
@@ -212,16 +213,16 @@ static void make_stream(struct cat_burial *b)
 
 static void compared(struct cat_fetch *fetch, const struct cat_log_event *stored)
 {
-    struct cat_burial *b = chassis_container_of(fetch, struct cat_burial, fetch);
+    struct cat_dead_lettering *b = chassis_container_of(fetch, struct cat_dead_lettering, fetch);
     struct cat_event event;
-    struct cat_letter there;
+    struct cat_dead_letter there;
     bool letter = cat_event_parse(stored->bytes, &event, NULL) == 0 &&
-                  cat_letter_read(&event, &there) &&
-                  !cat_runs_has(&b->work.group->replayed, stored->sequence);
+                  cat_dead_letter_read(&event, &there) &&
+                  !cat_ranges_has(&b->work.group->replayed, stored->sequence);
     for (uint32_t i = 0; i < b->n; i++) {
         struct item *item = &b->items[i];
         if (item->progress == CLASHES && item->clash == stored->sequence && letter &&
-            cat_letter_same(&there, &item->letter)) {
+            cat_dead_letter_same(&there, &item->letter)) {
             item->progress = STORED;
         }
     }
@@ -230,7 +231,7 @@ static void compared(struct cat_fetch *fetch, const struct cat_log_event *stored
 static void compare_done(struct cat_fetch *fetch, int status, uint64_t next,
                          const struct chassis_error *err)
 {
-    struct cat_burial *b = chassis_container_of(fetch, struct cat_burial, fetch);
+    struct cat_dead_lettering *b = chassis_container_of(fetch, struct cat_dead_lettering, fetch);
     for (uint32_t i = 0; i < b->n; i++) {
         if (b->items[i].progress == CLASHES) {
             rename_letter(&b->items[i]);
@@ -248,7 +249,7 @@ static int rising(const void *a, const void *b)
 }
 
 /* Is what stands there the same letter, stored before a crash, or another one? */
-static bool compare(struct cat_burial *b)
+static bool compare(struct cat_dead_lettering *b)
 {
     uint32_t n = 0, kept = 0;
     for (uint32_t i = 0; i < b->n; i++) {
@@ -298,7 +299,8 @@ static void judge(struct item *item, const struct cat_publish_event *event)
 
 static void published(struct cat_publish *publish)
 {
-    struct cat_burial *b = chassis_container_of(publish, struct cat_burial, publish);
+    struct cat_dead_lettering *b =
+        chassis_container_of(publish, struct cat_dead_lettering, publish);
     if (publish->status == CHASSIS_NOT_FOUND && !b->made) {
         make_stream(b);
         return;
@@ -307,7 +309,7 @@ static void published(struct cat_publish *publish)
         give_up(b, &publish->err);
         return;
     }
-    b->work.group->burial_fails = false;
+    b->work.group->dead_lettering_fails = false;
     for (uint32_t i = 0; i < publish->n_events; i++) {
         judge(&b->items[b->of[i]], &b->events[i]);
     }
@@ -317,7 +319,7 @@ static void published(struct cat_publish *publish)
 }
 
 /* Publish what is to be sent; nothing is: that was it. */
-static void send(struct cat_burial *b)
+static void send(struct cat_dead_lettering *b)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < b->n; i++) {
@@ -353,7 +355,7 @@ static void send(struct cat_burial *b)
 
 static void source_event(struct cat_fetch *fetch, const struct cat_log_event *stored)
 {
-    struct cat_burial *b = chassis_container_of(fetch, struct cat_burial, fetch);
+    struct cat_dead_lettering *b = chassis_container_of(fetch, struct cat_dead_lettering, fetch);
     for (uint32_t i = 0; i < b->n; i++) {
         struct item *item = &b->items[i];
         if (item->letter.sequence == stored->sequence && item->progress == UNREAD) {
@@ -366,7 +368,7 @@ static void source_event(struct cat_fetch *fetch, const struct cat_log_event *st
 static void source_done(struct cat_fetch *fetch, int status, uint64_t next,
                         const struct chassis_error *err)
 {
-    struct cat_burial *b = chassis_container_of(fetch, struct cat_burial, fetch);
+    struct cat_dead_lettering *b = chassis_container_of(fetch, struct cat_dead_lettering, fetch);
     bool failed = status != 0 && status != CHASSIS_NOT_FOUND;
     uint32_t gone = 0;
     for (uint32_t i = 0; i < b->n; i++) {
@@ -393,11 +395,11 @@ static void source_done(struct cat_fetch *fetch, int status, uint64_t next,
     }
 }
 
-static void add_item(struct cat_burial *b, const struct cat_entry *e, int64_t wall_ms)
+static void add_item(struct cat_dead_lettering *b, const struct cat_entry *e, int64_t wall_ms)
 {
     struct item *item = &b->items[b->n];
     item->reason = chassis_base_strdup(e->reason != NULL ? e->reason : causes[e->cause]);
-    item->letter = (struct cat_letter){
+    item->letter = (struct cat_dead_letter){
         .reason = chassis_view_str(item->reason),
         .stream = chassis_buf_view(&b->own_stream),
         .group = chassis_buf_view(&b->own_group),
@@ -410,18 +412,18 @@ static void add_item(struct cat_burial *b, const struct cat_entry *e, int64_t wa
     b->sequences[b->n++] = e->sequence;
 }
 
-void cat_group_bury(struct cat_group *g)
+void cat_group_store_dead(struct cat_group *g)
 {
     /* While letters are replayed it is not durable yet which of them still stand. */
-    if (g->burial != NULL || g->walking || g->place.dead.n == 0) {
+    if (g->dead_lettering != NULL || g->walking || g->consumer.dead.n == 0) {
         return;
     }
-    struct cat_burial *b = chassis_base_zalloc(sizeof *b);
+    struct cat_dead_lettering *b = chassis_base_zalloc(sizeof *b);
     b->generation = g->generation;
     cat_dead_letter_stream(&g->config, &b->stream);
     chassis_buf_append_view(&b->own_stream, g->config.stream);
     chassis_buf_append_view(&b->own_group, g->config.name);
-    for (struct cat_entry *e; b->n < LETTERS && (e = cat_place_bury(&g->place)) != NULL;) {
+    for (struct cat_entry *e; b->n < LETTERS && (e = cat_state_store_dead(&g->consumer)) != NULL;) {
         add_item(b, e, cat_groups_wall_ms(g->all));
     }
     b->fetch = (struct cat_fetch){
@@ -433,7 +435,7 @@ void cat_group_bury(struct cat_group *g)
         .event = source_event,
         .done = source_done,
     };
-    g->burial = b;
-    cat_work_begin(&b->work, g->all, g, burial_abandon);
+    g->dead_lettering = b;
+    cat_work_begin(&b->work, g->all, g, dead_lettering_abandon);
     cat_fetch(g->all->options.broker, &b->fetch);
 }

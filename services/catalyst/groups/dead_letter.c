@@ -1,4 +1,4 @@
-#include "catalyst/groups/letter.h"
+#include "catalyst/groups/dead_letter.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -83,7 +83,7 @@ static void begin(struct making *m, const struct cat_event *event, bool bare)
 }
 
 /* The same for the same letter, so that a second one is recognized as a duplicate. */
-static void own_id(const struct cat_event *event, const struct cat_letter *l, uint32_t renames,
+static void own_id(const struct cat_event *event, const struct cat_dead_letter *l, uint32_t renames,
                    char out[64])
 {
     struct chassis_buf text = {0};
@@ -100,15 +100,15 @@ static void own_id(const struct cat_event *event, const struct cat_letter *l, ui
 
 /* Its event was in a letter before: as an entry that was opened again, or as an event that was
  * published again. */
-static bool came_back(const struct cat_event *event, const struct cat_letter *l)
+static bool came_back(const struct cat_event *event, const struct cat_dead_letter *l)
 {
     struct cat_value group;
     return l->came_back_from != 0 ||
            cat_event_attribute(event, chassis_view_str("deadreplay"), &group);
 }
 
-void cat_letter_build(const struct cat_event *event, const struct cat_letter *l,
-                      struct cat_letter_form form, struct chassis_buf *out)
+void cat_dead_letter_build(const struct cat_event *event, const struct cat_dead_letter *l,
+                           struct cat_dead_letter_form form, struct chassis_buf *out)
 {
     struct making m;
     struct chassis_buf reason = {0};
@@ -154,9 +154,9 @@ static int64_t time_of(const struct cat_event *event, const char *name)
                : 0;
 }
 
-bool cat_letter_read(const struct cat_event *event, struct cat_letter *ret_letter)
+bool cat_dead_letter_read(const struct cat_event *event, struct cat_dead_letter *ret_letter)
 {
-    struct cat_letter l = {0};
+    struct cat_dead_letter l = {0};
     struct chassis_view sequence;
     struct cat_value attempts;
     if (!text_of(event, "deadstream", &l.stream) || !text_of(event, "deadgroup", &l.group) ||
@@ -181,14 +181,14 @@ bool cat_letter_read(const struct cat_event *event, struct cat_letter *ret_lette
     return l.sequence != 0;
 }
 
-bool cat_letter_same(const struct cat_letter *a, const struct cat_letter *b)
+bool cat_dead_letter_same(const struct cat_dead_letter *a, const struct cat_dead_letter *b)
 {
     return chassis_view_eq(a->stream, b->stream) && chassis_view_eq(a->group, b->group) &&
            a->sequence == b->sequence;
 }
 
-void cat_letter_restore(const struct cat_event *event, struct chassis_view group,
-                        struct chassis_buf *out)
+void cat_dead_letter_restore(const struct cat_event *event, struct chassis_view group,
+                             struct chassis_buf *out)
 {
     struct making m;
     struct chassis_view id;

@@ -1,26 +1,26 @@
-#include "catalyst/broker/places.h"
+#include "catalyst/broker/positions.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
 
-void cat_places_fini(struct places *p)
+void cat_positions_fini(struct positions *p)
 {
     free(p->slots);
-    *p = (struct places){0};
+    *p = (struct positions){0};
 }
 
-static uint32_t home(const struct places *p, uint32_t stream)
+static uint32_t first_slot(const struct positions *p, uint32_t stream)
 {
     return (uint32_t)(stream * 0x9e3779b97f4a7c15ULL >> 32) & (p->cap - 1);
 }
 
-struct place_in *cat_places_find(struct places *p, uint32_t stream)
+struct position *cat_positions_find(struct positions *p, uint32_t stream)
 {
     if (p->n == 0) {
         return NULL;
     }
-    for (uint32_t i = home(p, stream); p->slots[i].stream != 0; i = (i + 1) & (p->cap - 1)) {
+    for (uint32_t i = first_slot(p, stream); p->slots[i].stream != 0; i = (i + 1) & (p->cap - 1)) {
         if (p->slots[i].stream == stream) {
             return &p->slots[i];
         }
@@ -28,19 +28,19 @@ struct place_in *cat_places_find(struct places *p, uint32_t stream)
     return NULL;
 }
 
-static void put(struct places *p, struct place_in place)
+static void put(struct positions *p, struct position position)
 {
-    uint32_t i = home(p, place.stream);
+    uint32_t i = first_slot(p, position.stream);
     while (p->slots[i].stream != 0) {
         i = (i + 1) & (p->cap - 1);
     }
-    p->slots[i] = place;
+    p->slots[i] = position;
 }
 
-void cat_places_add(struct places *p, uint32_t stream, uint64_t next)
+void cat_positions_add(struct positions *p, uint32_t stream, uint64_t next)
 {
     if ((p->n + 1) * 2 > p->cap) {
-        struct places before = *p;
+        struct positions before = *p;
         p->cap = before.cap != 0 ? before.cap * 2 : 16;
         p->slots = chassis_base_zalloc(p->cap * sizeof *p->slots);
         for (uint32_t i = 0; i < before.cap; i++) {
@@ -50,38 +50,38 @@ void cat_places_add(struct places *p, uint32_t stream, uint64_t next)
         }
         free(before.slots);
     }
-    put(p, (struct place_in){stream, next});
+    put(p, (struct position){stream, next});
     p->n++;
 }
 
-void cat_places_remove(struct places *p, uint32_t stream)
+void cat_positions_remove(struct positions *p, uint32_t stream)
 {
-    const struct place_in *at = cat_places_find(p, stream);
+    const struct position *at = cat_positions_find(p, stream);
     if (at == NULL) {
         return;
     }
     uint32_t mask = p->cap - 1, i = (uint32_t)(at - p->slots);
     for (uint32_t j = (i + 1) & mask; p->slots[j].stream != 0; j = (j + 1) & mask) {
-        if (((j - home(p, p->slots[j].stream)) & mask) >= ((j - i) & mask)) {
+        if (((j - first_slot(p, p->slots[j].stream)) & mask) >= ((j - i) & mask)) {
             p->slots[i] = p->slots[j];
             i = j;
         }
     }
     p->slots[i].stream = 0;
     if (--p->n == 0) {
-        cat_places_fini(p);
+        cat_positions_fini(p);
     }
 }
 
-struct place_in *cat_places_any(struct places *p)
+struct position *cat_positions_any(struct positions *p)
 {
     if (p->n == 0) {
         return NULL;
     }
-    uint32_t i = p->turn & (p->cap - 1);
+    uint32_t i = p->cursor & (p->cap - 1);
     while (p->slots[i].stream == 0) {
         i = (i + 1) & (p->cap - 1);
     }
-    p->turn = i + 1;
+    p->cursor = i + 1;
     return &p->slots[i];
 }

@@ -23,12 +23,12 @@ static int check_name(struct chassis_view name, struct chassis_error *err)
                                   CAT_NAME_MAX);
 }
 
-static int check_pattern(const char *what, struct chassis_view pattern, uint32_t place,
+static int check_pattern(const char *what, struct chassis_view pattern, uint32_t position,
                          struct chassis_error *err)
 {
     int rc = pattern.len != 0 ? cat_subject_valid(pattern, err) : 0;
     if (rc < 0) {
-        chassis_error_wrap(err, "takes[%u].%s", place, what);
+        chassis_error_wrap(err, "takes[%u].%s", position, what);
     }
     return rc;
 }
@@ -79,7 +79,7 @@ static int check_choices(struct cat_stream_config *c, struct chassis_error *err)
     return 0;
 }
 
-int cat_check_config(struct cat_stream_config *c, struct chassis_error *err)
+int cat_stream_validate(struct cat_stream_config *c, struct chassis_error *err)
 {
     c->interval_ms = c->interval_ms == 0 ? INTERVAL_MS : c->interval_ms;
     c->event_bytes_max = c->event_bytes_max == 0 ? CAT_EVENT_BYTES_MAX : c->event_bytes_max;

@@ -1,23 +1,23 @@
-#include "catalyst/broker/late.h"
+#include "catalyst/broker/delayed.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
 
-void cat_late_fini(struct late *l)
+void cat_delayed_fini(struct delayed *l)
 {
     free(l->heap);
-    *l = (struct late){0};
+    *l = (struct delayed){0};
 }
 
-static void swap(struct late *l, uint32_t a, uint32_t b)
+static void swap(struct delayed *l, uint32_t a, uint32_t b)
 {
-    struct late_event event = l->heap[a];
+    struct delayed_event event = l->heap[a];
     l->heap[a] = l->heap[b];
     l->heap[b] = event;
 }
 
-static void up(struct late *l, uint32_t i)
+static void up(struct delayed *l, uint32_t i)
 {
     while (i != 0 && l->heap[i].due_ns < l->heap[(i - 1) / 2].due_ns) {
         swap(l, i, (i - 1) / 2);
@@ -25,7 +25,7 @@ static void up(struct late *l, uint32_t i)
     }
 }
 
-static void down(struct late *l, uint32_t i)
+static void down(struct delayed *l, uint32_t i)
 {
     for (;;) {
         uint32_t least = i;
@@ -40,7 +40,7 @@ static void down(struct late *l, uint32_t i)
     }
 }
 
-static void find_lowest(struct late *l)
+static void find_lowest(struct delayed *l)
 {
     l->lowest = UINT64_MAX;
     for (uint32_t i = 0; i < l->n; i++) {
@@ -48,9 +48,9 @@ static void find_lowest(struct late *l)
     }
 }
 
-void cat_late_add(struct late *l, struct late_event event)
+void cat_delayed_add(struct delayed *l, struct delayed_event event)
 {
-    CHASSIS_ASSERT(!cat_late_full(l));
+    CHASSIS_ASSERT(!cat_delayed_full(l));
     if (l->n == l->cap) {
         l->cap = l->cap != 0 ? l->cap * 2 : 8;
         l->heap = chassis_base_realloc(l->heap, l->cap * sizeof *l->heap);
@@ -60,13 +60,13 @@ void cat_late_add(struct late *l, struct late_event event)
     up(l, l->n++);
 }
 
-void cat_late_pin(struct late *l)
+void cat_delayed_pin(struct delayed *l)
 {
     l->heap[0].due_ns = 0;
     l->heap[0].by_wall_clock = false;
 }
 
-void cat_late_pop(struct late *l)
+void cat_delayed_pop(struct delayed *l)
 {
     CHASSIS_ASSERT(l->n != 0);
     uint64_t sequence = l->heap[0].sequence;
@@ -76,18 +76,18 @@ void cat_late_pop(struct late *l)
         find_lowest(l);
     }
     if (l->n == 0) {
-        cat_late_fini(l);
+        cat_delayed_fini(l);
     }
 }
 
-static void order(struct late *l)
+static void order(struct delayed *l)
 {
     for (uint32_t i = l->n / 2; i-- > 0;) {
         down(l, i);
     }
 }
 
-void cat_late_clock_set(struct late *l, int64_t by_ns)
+void cat_delayed_clock_set(struct delayed *l, int64_t by_ns)
 {
     for (uint32_t i = 0; i < l->n; i++) {
         int64_t *due_ns = &l->heap[i].due_ns;
@@ -98,7 +98,7 @@ void cat_late_clock_set(struct late *l, int64_t by_ns)
     order(l);
 }
 
-void cat_late_drop_stream(struct late *l, uint32_t stream)
+void cat_delayed_drop_stream(struct delayed *l, uint32_t stream)
 {
     uint32_t n = 0;
     for (uint32_t i = 0; i < l->n; i++) {

@@ -1,6 +1,4 @@
-/* Streams whose log cannot be opened at the start, because their engine cannot be reached: they are
- * tried again until it can. Those of the journal are open at once.
- */
+/* Unavailable streams: their engine cannot be reached. Opening is tried again until it can. */
 #include "catalyst/broker/codec.h"
 #include "catalyst/broker/internal.h"
 
@@ -9,7 +7,7 @@
 static void arm(struct cat_broker *b)
 {
     if (!b->closing) {
-        chassis_post_after(b->loop, &b->away, AGAIN_NS);
+        chassis_post_after(b->loop, &b->unavailable, AGAIN_NS);
     }
 }
 
@@ -23,7 +21,7 @@ static void show(struct stream *s, struct cat_log *log)
         0) {
         cat_number_row_decode(row, &floor, NULL);
     }
-    if (s->phase == STREAM_AWAY && --b->n_away == 0) {
+    if (s->phase == STREAM_UNAVAILABLE && --b->n_unavailable == 0) {
         chassis_log_info(b->log, "every stream is open");
     }
     cat_adopt_log(s, log, floor);
@@ -49,29 +47,29 @@ static void on_opened(void *data, struct cat_log *log, const struct chassis_erro
         show(s, log);
         return;
     }
-    if (!s->away_told) { /* once, not every two seconds */
+    if (!s->failure_logged) { /* once, not every two seconds */
         chassis_log_error(b->log, "a stream is away, what it takes is refused",
                           chassis_f_view("stream", stream_name(s)), chassis_f_err(err));
-        s->away_told = true;
+        s->failure_logged = true;
     }
-    if (s->phase != STREAM_AWAY) {
+    if (s->phase != STREAM_UNAVAILABLE) {
         cat_model_await(b, s);
-        b->n_away++;
+        b->n_unavailable++;
     }
     arm(b);
 }
 
-void cat_away_open(struct stream *s)
+void cat_unavailable_open(struct stream *s)
 {
     struct cat_broker *b = s->broker;
     struct cat_log_engine *engine;
     struct chassis_error err = {0};
     s->changing = true;
     b->n_opening++;
-    if (s->phase != STREAM_AWAY &&
+    if (s->phase != STREAM_UNAVAILABLE &&
         !chassis_view_eq(s->config->is.backend, chassis_view_str("journal"))) {
         cat_model_await(b, s); /* until then nothing of it may go elsewhere */
-        b->n_away++;
+        b->n_unavailable++;
     }
     if (cat_engine_for(b, s->config->is.backend, &engine, &err) < 0) {
         on_opened(s, NULL, &err);
@@ -82,24 +80,24 @@ void cat_away_open(struct stream *s)
 
 static void on_again(struct chassis_timer *timer)
 {
-    struct cat_broker *b = chassis_container_of(timer, struct cat_broker, away);
-    for (uint32_t i = 0; b->n_away != 0 && i < b->cap_numbers; i++) {
+    struct cat_broker *b = chassis_container_of(timer, struct cat_broker, unavailable);
+    for (uint32_t i = 0; b->n_unavailable != 0 && i < b->cap_numbers; i++) {
         struct stream *s = b->by_number[i];
-        if (s != NULL && s->phase == STREAM_AWAY && !s->changing) {
-            cat_away_open(s);
+        if (s != NULL && s->phase == STREAM_UNAVAILABLE && !s->changing) {
+            cat_unavailable_open(s);
         }
     }
 }
 
-void cat_away_init(struct cat_broker *b)
+void cat_unavailable_init(struct cat_broker *b)
 {
-    b->away.run = on_again;
+    b->unavailable.run = on_again;
 }
 
 int cat_stream_missing(struct cat_broker *b, struct chassis_view name, struct chassis_error *err)
 {
     const struct stream *s = cat_model_find(b, name);
-    if (s == NULL || s->phase != STREAM_AWAY) {
+    if (s == NULL || s->phase != STREAM_UNAVAILABLE) {
         return cat_stream_not_found(name, err);
     }
     return chassis_error_set(err, CHASSIS_UNAVAILABLE,

@@ -1,32 +1,32 @@
-#include "catalyst/broker/weights.h"
+#include "catalyst/broker/size_index.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
 
-void cat_weights_init(struct weights *w, uint64_t first, uint64_t last, uint64_t bytes,
-                      uint64_t spacing)
+void cat_size_index_init(struct size_index *w, uint64_t first, uint64_t last, uint64_t bytes,
+                         uint64_t spacing)
 {
-    w->marks = chassis_base_alloc(WEIGHTS_MARKS * sizeof *w->marks);
-    w->marks[0] = (struct weight_mark){first, 0};
+    w->marks = chassis_base_alloc(SIZE_INDEX_MARKS * sizeof *w->marks);
+    w->marks[0] = (struct size_mark){first, 0};
     w->n = 1;
     w->bytes = bytes;
     w->last = last;
     w->spacing = w->spacing_min = spacing != 0 ? spacing : 1;
     if (last >= first) {
-        w->marks[w->n++] = (struct weight_mark){last + 1, bytes};
+        w->marks[w->n++] = (struct size_mark){last + 1, bytes};
     }
 }
 
-void cat_weights_fini(struct weights *w)
+void cat_size_index_fini(struct size_index *w)
 {
     free(w->marks);
-    *w = (struct weights){0};
+    *w = (struct size_index){0};
 }
 
 /* Every other one goes, but the ends. */
-static void thin(struct weights *w)
+static void thin(struct size_index *w)
 {
     uint32_t n = 1;
     for (uint32_t i = 2; i + 1 < w->n; i += 2) {
@@ -37,19 +37,19 @@ static void thin(struct weights *w)
     w->spacing *= 2;
 }
 
-void cat_weights_add(struct weights *w, uint64_t bytes)
+void cat_size_index_add(struct size_index *w, uint64_t bytes)
 {
     w->bytes += bytes;
     w->last++;
     if (w->bytes - w->marks[w->n - 1].bytes >= w->spacing) {
-        if (w->n == WEIGHTS_MARKS) {
+        if (w->n == SIZE_INDEX_MARKS) {
             thin(w);
         }
-        w->marks[w->n++] = (struct weight_mark){w->last + 1, w->bytes};
+        w->marks[w->n++] = (struct size_mark){w->last + 1, w->bytes};
     }
 }
 
-void cat_weights_trim(struct weights *w, uint64_t first)
+void cat_size_index_trim(struct size_index *w, uint64_t first)
 {
     uint32_t gone = 0;
     while (gone + 1 < w->n && w->marks[gone + 1].sequence <= first) {
@@ -57,12 +57,12 @@ void cat_weights_trim(struct weights *w, uint64_t first)
     }
     w->n -= gone;
     memmove(w->marks, w->marks + gone, w->n * sizeof *w->marks);
-    if (gone != 0 && w->spacing > w->spacing_min && w->n < WEIGHTS_MARKS / 2) {
+    if (gone != 0 && w->spacing > w->spacing_min && w->n < SIZE_INDEX_MARKS / 2) {
         w->spacing /= 2;
     }
 }
 
-uint64_t cat_weights_at(const struct weights *w, uint64_t bytes)
+uint64_t cat_size_index_at(const struct size_index *w, uint64_t bytes)
 {
     if (w->bytes - w->marks[0].bytes <= bytes) {
         return w->marks[0].sequence;
@@ -77,9 +77,8 @@ uint64_t cat_weights_at(const struct weights *w, uint64_t bytes)
             high = mid;
         }
     }
-    struct weight_mark to =
-        low < w->n ? w->marks[low] : (struct weight_mark){w->last + 1, w->bytes};
-    struct weight_mark from = w->marks[low != 0 ? low - 1 : 0];
+    struct size_mark to = low < w->n ? w->marks[low] : (struct size_mark){w->last + 1, w->bytes};
+    struct size_mark from = w->marks[low != 0 ? low - 1 : 0];
     if (to.bytes <= from.bytes) {
         return to.sequence;
     }

@@ -15,32 +15,32 @@
  *
  * Threads: any. Ownership: views borrow from the event.
  */
-#ifndef CAT_GROUPS_LETTER_H
-#define CAT_GROUPS_LETTER_H
+#ifndef CAT_GROUPS_DEAD_LETTER_H
+#define CAT_GROUPS_DEAD_LETTER_H
 
 #include "catalyst/event/event.h"
 
-struct cat_letter {
+struct cat_dead_letter {
     struct chassis_view reason, stream, group;
     uint64_t sequence;
     uint64_t came_back_from; /* another letter of this event; 0 = none, or read from an event */
     uint32_t attempts;
     int64_t first_ms, dead_ms; /* since the epoch */
 };
-struct cat_letter_form {
+struct cat_dead_letter_form {
     bool bare;        /* without data and other attributes: with them it is too large */
     uint32_t renames; /* how often its id was found to be another letter's */
 };
 
 /* What is no text of CloudEvents in the reason becomes '?'. */
-void cat_letter_build(const struct cat_event *event, const struct cat_letter *letter,
-                      struct cat_letter_form form, struct chassis_buf *out);
+void cat_dead_letter_build(const struct cat_event *event, const struct cat_dead_letter *letter,
+                           struct cat_dead_letter_form form, struct chassis_buf *out);
 /* False: this event is no dead letter of this service. */
-bool cat_letter_read(const struct cat_event *event, struct cat_letter *ret_letter);
+bool cat_dead_letter_read(const struct cat_event *event, struct cat_dead_letter *ret_letter);
 /* The same event of the same group. */
-bool cat_letter_same(const struct cat_letter *a, const struct cat_letter *b);
+bool cat_dead_letter_same(const struct cat_dead_letter *a, const struct cat_dead_letter *b);
 /* The event as it was; `group` not empty: with deadreplay, so that only this group takes it. */
-void cat_letter_restore(const struct cat_event *event, struct chassis_view group,
-                        struct chassis_buf *out);
+void cat_dead_letter_restore(const struct cat_event *event, struct chassis_view group,
+                             struct chassis_buf *out);
 
 #endif

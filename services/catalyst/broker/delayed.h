@@ -1,0 +1,40 @@
+/* The delayed events that a reader has skipped. A binary heap, earliest first.
+ *
+ * Invariants: at most DELAYED_MAX entries. Threads: one owner.
+ */
+#ifndef CAT_BROKER_DELAYED_H
+#define CAT_BROKER_DELAYED_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { DELAYED_MAX = 65536 };
+
+struct delayed_event {
+    int64_t due_ns; /* on the broker's clock */
+    uint64_t sequence;
+    uint32_t stream;    /* its number */
+    bool by_wall_clock; /* it names a time of the wall clock */
+};
+struct delayed {
+    struct delayed_event *heap;
+    uint32_t n, cap;
+    uint64_t lowest; /* of the sequences, while n is not 0 */
+};
+
+void cat_delayed_fini(struct delayed *delayed);
+static inline bool cat_delayed_full(const struct delayed *delayed)
+{
+    return delayed->n == DELAYED_MAX;
+}
+void cat_delayed_add(struct delayed *delayed, struct delayed_event event); /* not when it is full */
+/* The earliest stays so, whatever is added or set. */
+void cat_delayed_pin(struct delayed *delayed);
+/* Take the earliest away. */
+void cat_delayed_pop(struct delayed *delayed);
+/* The wall clock was set forward by so much: what goes by it is due earlier. */
+void cat_delayed_clock_set(struct delayed *delayed, int64_t by_ns);
+/* Forget those of one stream. */
+void cat_delayed_drop_stream(struct delayed *delayed, uint32_t stream);
+
+#endif

@@ -1,0 +1,295 @@
+#include "catalyst/rpc/producer_batch.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "base/utf8.h"
+#include "catalyst/event/wire.h"
+
+/* What so many items need, parsed. */
+static size_t cost(uint32_t room)
+{
+    return room * (sizeof(struct cat_producer_batch_item) + sizeof(struct cat_publish_event));
+}
+
+static void count(struct cat_producer_batch *batch, size_t bytes)
+{
+    if (batch->options.memory != NULL) {
+        atomic_fetch_add(batch->options.memory, bytes - batch->counted);
+        batch->counted = bytes;
+    }
+}
+
+struct cat_producer_batch *cat_producer_batch_new(const struct cat_producer_batch_options *options,
+                                                  uint32_t room)
+{
+    struct cat_producer_batch *batch = chassis_base_zalloc(sizeof *batch);
+    batch->options = *options;
+    batch->room = room;
+    batch->items = chassis_base_alloc(room * sizeof *batch->items);
+    batch->publish.events = chassis_base_alloc(room * sizeof *batch->publish.events);
+    chassis_arena_init(&batch->arena, NULL, 0, 0); /* bounded by what one request may carry */
+    count(batch, cost(room));
+    return batch;
+}
+
+void cat_producer_batch_reset(struct cat_producer_batch *batch)
+{
+    struct cat_publish_event *events = batch->publish.events;
+    batch->publish = (struct cat_publish){.events = events};
+    batch->n_items = 0;
+    batch->bytes = 0;
+    batch->texts = NULL;
+    batch->finished = false;
+    chassis_arena_fini(&batch->arena);
+    chassis_arena_init(&batch->arena, NULL, 0, 0);
+}
+
+void cat_producer_batch_free(struct cat_producer_batch *batch)
+{
+    if (batch != NULL) {
+        count(batch, 0);
+        chassis_arena_fini(&batch->arena);
+        free(batch->publish.events);
+        free(batch->items);
+        free(batch);
+    }
+}
+
+/* ---- what comes in ---- */
+
+/* The id of an event that is not valid, for whoever sent it; empty if that is no text either. */
+static struct chassis_view id_of(struct chassis_view event)
+{
+    struct chassis_view id = {0};
+    struct cat_field field;
+    const uint8_t *end = cat_wire_end(event);
+    for (const uint8_t *p = event.data; p != end && (p = cat_wire_next(p, end, &field)) != NULL;) {
+        if (field.number == CAT_FIELD_ID && field.wire == CAT_WIRE_BYTES) {
+            id = field.bytes;
+        }
+    }
+    bool fit = id.len <= CAT_EVENT_TEXT_MAX && chassis_utf8_valid(id);
+    return fit ? id : (struct chassis_view){0};
+}
+
+/* One more item, and perhaps one more event. */
+static void make_room(struct cat_producer_batch *batch)
+{
+    if (batch->n_items == batch->room) {
+        struct cat_publish *publish = &batch->publish;
+        batch->room *= 2;
+        batch->items = chassis_base_realloc(batch->items, batch->room * sizeof *batch->items);
+        publish->events =
+            chassis_base_realloc(publish->events, batch->room * sizeof *publish->events);
+        count(batch, cost(batch->room));
+    }
+}
+
+static struct cat_producer_batch_item *item_add(struct cat_producer_batch *batch)
+{
+    struct cat_producer_batch_item *item = &batch->items[batch->n_items++];
+    *item = (struct cat_producer_batch_item){.event = -1};
+    return item;
+}
+
+void cat_producer_batch_refuse(struct cat_producer_batch *batch, struct chassis_view id,
+                               const struct chassis_error *err)
+{
+    make_room(batch);
+    struct cat_producer_batch_item *item = item_add(batch);
+    item->code = err->code;
+    item->id = chassis_arena_copy(&batch->arena, id);
+    item->text = chassis_arena_copy(&batch->arena, chassis_view_str(chassis_error_text(err)));
+}
+
+void cat_producer_batch_add(struct cat_producer_batch *batch, struct chassis_view event)
+{
+    struct chassis_error err;
+    make_room(batch);
+    struct chassis_view bytes = chassis_arena_copy(&batch->arena, event);
+    struct cat_publish_event *e = &batch->publish.events[batch->publish.n_events];
+    chassis_error_clear(&err);
+    if (cat_event_parse(bytes, &e->event, &err) != 0) {
+        cat_producer_batch_refuse(batch, id_of(bytes), &err);
+        return;
+    }
+    e->status = 0;
+    e->duplicate = false;
+    e->sequence = 0;
+    struct cat_producer_batch_item *item = item_add(batch);
+    item->event = (int32_t)batch->publish.n_events++;
+}
+
+int cat_producer_batch_of(const struct cat_producer_batch_options *options,
+                          struct chassis_view encoded, struct cat_producer_batch **ret_batch,
+                          struct chassis_error *err)
+{
+    struct chassis_view rest = encoded, event;
+    uint32_t n = 0;
+    int rc;
+    while ((rc = cat_batch_next(&rest, &event, err)) == 1) {
+        n++;
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (n == 0 || n > CAT_BATCH_EVENTS_MAX) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "field 'batch.events' has %u events, must have 1 to %d", n,
+                                 CAT_BATCH_EVENTS_MAX);
+    }
+    if (options->queue == NULL && options->memory != NULL &&
+        atomic_load(options->memory) + cost(n) > CAT_PRODUCER_BATCH_MEMORY_MAX) {
+        return chassis_error_set(err, CHASSIS_BUSY,
+                                 "events under way need %zu bytes of memory, the limit is %d: try "
+                                 "again later",
+                                 atomic_load(options->memory), CAT_PRODUCER_BATCH_MEMORY_MAX);
+    }
+    struct cat_producer_batch *batch = cat_producer_batch_new(options, n);
+    rest = encoded;
+    while (cat_batch_next(&rest, &event, err) == 1) {
+        cat_producer_batch_add(batch, event);
+    }
+    *ret_batch = batch;
+    return 0;
+}
+
+/* ---- to the loop and back ---- */
+
+static void publish_done(struct cat_publish *publish);
+
+static void event_refused(struct cat_publish *publish, uint32_t event, const char *text)
+{
+    struct cat_producer_batch *batch =
+        chassis_container_of(publish, struct cat_producer_batch, publish);
+    if (batch->texts == NULL) {
+        batch->texts =
+            chassis_arena_zalloc(&batch->arena, publish->n_events * sizeof *batch->texts);
+    }
+    batch->texts[event] = chassis_arena_copy(&batch->arena, chassis_view_str(text));
+}
+
+static void run_done(struct chassis_task *task)
+{
+    struct cat_producer_batch *batch = chassis_container_of(task, struct cat_producer_batch, task);
+    batch->finished = true;
+    batch->options.done(batch);
+}
+
+static void pass_on(struct cat_producer_batch *batch, struct chassis_executor *to)
+{
+    (batch->alone ? chassis_dispatch : chassis_post)(to, &batch->task);
+}
+
+static void complete(struct cat_producer_batch *batch)
+{
+    struct chassis_executor *executor = batch->options.executor;
+    batch->task.run = run_done;
+    pass_on(batch, executor != NULL ? executor : batch->options.loop);
+}
+
+static void publish_again(struct cat_producer_batch *batch)
+{
+    struct cat_publish *publish = &batch->publish;
+    struct cat_ordered_queue *queue = batch->options.queue;
+    batch->texts = NULL;
+    *publish = (struct cat_publish){.stream = publish->stream,
+                                    .events = publish->events,
+                                    .n_events = publish->n_events,
+                                    .order = queue != NULL ? &queue->order : &batch->order,
+                                    .refused = event_refused,
+                                    .done = publish_done};
+    cat_publish(batch->options.broker, publish);
+    if (queue != NULL && publish->status == CHASSIS_BUSY) {
+        queue->stalled = true; /* what comes now would overtake it */
+    }
+}
+
+/* In order of submits: those behind one that found the broker busy wait behind it. */
+static void queue_wait(struct cat_ordered_queue *queue, struct cat_producer_batch *batch)
+{
+    struct cat_producer_batch **at = &queue->head;
+    while (*at != NULL && (*at)->number < batch->number) {
+        at = &(*at)->waiting;
+    }
+    batch->waiting = *at;
+    *at = batch;
+}
+
+static void queue_retry(struct chassis_timer *timer)
+{
+    struct cat_ordered_queue *queue = chassis_container_of(timer, struct cat_ordered_queue, timer);
+    struct cat_producer_batch *all = queue->head;
+    queue->head = NULL;
+    while (all != NULL) {
+        struct cat_producer_batch *batch = all;
+        all = batch->waiting;
+        if (queue->stalled) { /* one before it was too much again */
+            queue_wait(queue, batch);
+        } else {
+            publish_again(batch);
+        }
+    }
+}
+
+static void publish_done(struct cat_publish *publish)
+{
+    struct cat_producer_batch *batch =
+        chassis_container_of(publish, struct cat_producer_batch, publish);
+    struct cat_ordered_queue *queue = batch->options.queue;
+    if (publish->status != CHASSIS_BUSY || queue == NULL) {
+        complete(batch);
+        return;
+    }
+    queue->timer.run = queue_retry;
+    queue->stalled = false;
+    queue_wait(queue, batch);
+    chassis_post_after(batch->options.loop, &queue->timer,
+                       CAT_ORDERED_QUEUE_RETRY_MS * CHASSIS_NS_PER_MS);
+}
+
+static void run_publish(struct chassis_task *task)
+{
+    struct cat_producer_batch *batch = chassis_container_of(task, struct cat_producer_batch, task);
+    struct cat_ordered_queue *queue = batch->options.queue;
+    if (queue != NULL && (queue->head != NULL || queue->stalled)) {
+        queue_wait(queue, batch);
+        return;
+    }
+    publish_again(batch);
+}
+
+void cat_producer_batch_submit(struct cat_producer_batch *batch)
+{
+    struct cat_ordered_queue *queue = batch->options.queue;
+    if (queue != NULL) {
+        batch->number = queue->next++;
+    }
+    if (batch->publish.n_events == 0 && batch->n_items != 0) { /* all were refused */
+        complete(batch);
+        return;
+    }
+    batch->task.run = run_publish;
+    pass_on(batch, batch->options.loop);
+}
+
+void cat_producer_batch_result(const struct cat_producer_batch *batch, uint32_t item,
+                               struct cat_producer_batch_result *ret_result)
+{
+    const struct cat_producer_batch_item *it = &batch->items[item];
+    const struct cat_publish *publish = &batch->publish;
+    if (it->event < 0) {
+        *ret_result =
+            (struct cat_producer_batch_result){.code = it->code, .id = it->id, .text = it->text};
+        return;
+    }
+    const struct cat_publish_event *e = &publish->events[it->event];
+    *ret_result = (struct cat_producer_batch_result){
+        .code = e->status, .id = e->event.id, .duplicate = e->duplicate, .sequence = e->sequence};
+    bool own = batch->texts != NULL && batch->texts[it->event].data != NULL;
+    if (e->status != 0) { /* of the whole, if it has none of its own */
+        ret_result->text =
+            own ? batch->texts[it->event] : chassis_view_str(chassis_error_text(&publish->err));
+    }
+}
