@@ -141,7 +141,7 @@ static void far_open(struct cat_log_engine *engine, const struct cat_log_options
                                            .state = far_state,
                                            .close = far_close,
                                            .destroy = far_close};
-    static struct cat_log log = {&ops};
+    static struct cat_log log = {.ops = &ops};
     opened(data, &log, NULL);
 }
 static int far_engine(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,

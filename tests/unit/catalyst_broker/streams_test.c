@@ -370,7 +370,7 @@ static void fake_open(struct cat_log_engine *engine, const struct cat_log_option
         .close = fake_close,
         .destroy = fake_close,
     };
-    static struct cat_log log = {&ops};
+    static struct cat_log log = {.ops = &ops};
     opened(data, &log, NULL);
 }
 static int fake_engine(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
