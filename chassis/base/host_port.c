@@ -55,3 +55,14 @@ char *host_port_join(const char *host, unsigned port, char *out, size_t size)
     snprintf(out, size, bare_v6 ? "[%s]:%u" : "%s:%u", host, port);
     return out;
 }
+
+bool host_port_of_url(struct chassis_view url, char ret_address[HOST_SIZE])
+{
+    const char *from = (const char *)url.data, *end = from + url.len;
+    const char *scheme_end = memmem(from, url.len, "://", 3);
+    from = scheme_end != NULL ? scheme_end + 3 : from;
+    const char *path = memchr(from, '/', (size_t)(end - from));
+    int len =
+        snprintf(ret_address, HOST_SIZE, "%.*s", (int)((path != NULL ? path : end) - from), from);
+    return len < HOST_SIZE && strchr(ret_address, ':') != NULL && strchr(ret_address, '@') == NULL;
+}

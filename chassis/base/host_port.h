@@ -27,5 +27,7 @@ bool host_port_split(struct chassis_view text, struct host_port *ret_address);
 bool host_port_parse(const char *text, struct host_port *ret_address);
 /* Writes "host:port" as snprintf would and returns `out`. A bare IPv6 host gets brackets. */
 char *host_port_join(const char *host, unsigned port, char *out, size_t size);
+/* Cuts "host:port" out of "[scheme://]host:port[/path]". False without a colon or with a user. */
+bool host_port_of_url(struct chassis_view url, char ret_address[HOST_SIZE]);
 
 #endif

@@ -1,0 +1,108 @@
+#include "os/future.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "os/os.h"
+
+struct chassis_future {
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    bool completed, waited;
+    struct chassis_error result;
+};
+
+struct chassis_future *chassis_future_new(void)
+{
+    struct chassis_future *f = chassis_base_zalloc(sizeof *f);
+    pthread_mutex_init(&f->mutex, NULL);
+    pthread_cond_init(&f->changed, NULL);
+    return f;
+}
+
+static void unlock_or_free(struct chassis_future *f)
+{
+    bool last = f->completed && f->waited;
+    pthread_mutex_unlock(&f->mutex);
+    if (last) {
+        pthread_cond_destroy(&f->changed);
+        pthread_mutex_destroy(&f->mutex);
+        free(f);
+    }
+}
+
+void chassis_future_complete(int status, const char *text, void *future)
+{
+    struct chassis_future *f = future;
+    pthread_mutex_lock(&f->mutex);
+    chassis_error_set(&f->result, status, "%s", text != NULL ? text : "");
+    f->completed = true;
+    pthread_cond_signal(&f->changed);
+    unlock_or_free(f);
+}
+
+void chassis_future_done(void *future)
+{
+    chassis_future_complete(0, "", future);
+}
+
+int chassis_future_wait_for(struct chassis_future *f, uint64_t timeout_ms, const char *timeout_text,
+                            struct chassis_error *err)
+{
+    uint64_t deadline_ns = timeout_ms < INT64_MAX / CHASSIS_NS_PER_MS
+                               ? chassis_os_monotonic_ns() + timeout_ms * CHASSIS_NS_PER_MS
+                               : UINT64_MAX;
+    pthread_mutex_lock(&f->mutex);
+    while (!f->completed && chassis_os_cond_wait_until(&f->changed, &f->mutex, deadline_ns)) {
+    }
+    int rc = f->completed ? f->result.code : CHASSIS_DEADLINE_EXCEEDED;
+    if (rc != 0) {
+        chassis_error_set(err, rc, "%s", f->completed ? f->result.text : timeout_text);
+    }
+    f->waited = true;
+    unlock_or_free(f);
+    return rc;
+}
+
+void chassis_future_wait(struct chassis_future *future)
+{
+    (void)chassis_future_wait_for(future, UINT64_MAX, "", NULL);
+}
+
+struct call {
+    struct chassis_task task;
+    void (*fn)(void *data);
+    void *data;
+    struct chassis_future *future; /* may be NULL */
+};
+
+static void run_call(struct chassis_task *task)
+{
+    struct call *call = chassis_container_of(task, struct call, task);
+    call->fn(call->data);
+    if (call->future != NULL) {
+        chassis_future_done(call->future);
+    }
+    free(call);
+}
+
+static void post(struct chassis_executor *executor, void (*fn)(void *data), void *data,
+                 struct chassis_future *future)
+{
+    struct call *call = chassis_base_alloc(sizeof *call);
+    *call = (struct call){.task.run = run_call, .fn = fn, .data = data, .future = future};
+    chassis_post(executor, &call->task);
+}
+
+void chassis_os_post_call(struct chassis_executor *executor, void (*fn)(void *data), void *data)
+{
+    post(executor, fn, data, NULL);
+}
+
+void chassis_os_call(struct chassis_executor *executor, void (*fn)(void *data), void *data)
+{
+    struct chassis_future *future = chassis_future_new();
+    CHASSIS_ASSERT(!chassis_is_current(executor));
+    post(executor, fn, data, future);
+    chassis_future_wait(future);
+}
