@@ -1,6 +1,4 @@
-/* The broker "catalyst" from inside.
- *
- * Owner of everything not marked otherwise: the loop role. */
+/* What the files of the broker "catalyst" share. The loop owns what is not marked otherwise. */
 #ifndef CHASSIS_BROKER_INTERNAL_H
 #define CHASSIS_BROKER_INTERNAL_H
 
@@ -14,8 +12,9 @@
 
 #include "base/assert.h"
 #include "base/list.h"
-#include "base/prng.h"
 #include "draft/events/v1/events.chassis.h"
+#include "os/future.h"
+#include "rpc/session.h"
 
 enum {
     BROKER_EVENT_BYTES_MAX = 1 << 20, /* the wire's limit of one event */
@@ -41,15 +40,9 @@ struct broker_batch {
     bool sent; /* on the present connection */
 };
 
-struct broker_backoff {
-    struct chassis_timer timer;
-    unsigned attempt;
-    bool complained; /* it was logged that the way is broken */
-};
-
 struct broker_publisher {
-    struct chassis_client_stream *stream; /* NULL = down */
-    struct broker_backoff backoff;
+    struct session session;
+    char what[300];              /* names it in the log */
     struct chassis_list batches; /* under way, in order */
     unsigned n_batches;
     uint64_t request;
@@ -62,15 +55,11 @@ struct catalyst_broker {
     struct chassis_client *client;
     struct chassis_logger *log;
     char *url, *service, *source;
-    uint64_t backoff_min_ms, backoff_max_ms;
+    struct backoff backoff; /* the limits, for every session */
     uint32_t outbox_events_max;
     size_t outbox_bytes_max;
-    struct chassis_prng prng;
     struct broker_publisher publisher;
     struct chassis_list subscriptions;
-    unsigned streams; /* open on the client */
-    bool halted;      /* nothing new begins */
-    bool clients_freed;
     struct chassis_counter *published, *refused, *received, *failed;
     struct chassis_gauge *waiting;
 
@@ -81,29 +70,23 @@ struct catalyst_broker {
     size_t bytes;
     unsigned running;    /* handlers of all subscriptions */
     unsigned subscribed; /* subscriptions that are not freed */
-    bool closing, pump_posted, quiet;
+    bool closing, pump_posted;
     struct chassis_task pump;
 };
 
 /* catalyst.c */
-/* A task of its own memory that runs `fn` on the loop. */
-void broker_on_loop(struct catalyst_broker *b, void (*fn)(struct catalyst_broker *, void *),
-                    void *data);
-/* Arm the timer of `backoff`: full jitter, doubling. */
-void broker_wait(struct catalyst_broker *b, struct broker_backoff *backoff, const char *what,
-                 int code, const char *text);
-void broker_connected(struct catalyst_broker *b, struct broker_backoff *backoff, const char *what);
-void broker_stream_opened(struct catalyst_broker *b);
-void broker_stream_closed(struct catalyst_broker *b);
+struct session broker_session(const struct catalyst_broker *b, const char *what,
+                              const struct session_ops *ops, void *data);
+/* session_open behind the fault point "broker.open". */
+bool broker_open(struct session *s, const struct chassis_method *method);
 
 /* publisher.c */
 int publisher_publish(struct chassis_broker *broker, const struct chassis_event *event,
                       const struct chassis_publish_options *options, chassis_published_cb done,
                       void *data, struct chassis_error *err);
 void publisher_init(struct catalyst_broker *b);
-void publisher_halt(struct catalyst_broker *b);
-/* Whatever is left ends with `status`. */
-void publisher_fail_all(struct catalyst_broker *b, int status);
+/* Whatever is not acknowledged ends with CHASSIS_SHUTTING_DOWN. */
+void publisher_fini(struct catalyst_broker *b);
 
 /* subscription.c */
 int subscription_open(struct chassis_broker *broker, const char *type,
@@ -112,13 +95,12 @@ int subscription_open(struct chassis_broker *broker, const char *type,
                       struct chassis_error *err);
 void subscription_close(struct chassis_subscription *subscription);
 /* On the loop: no handler begins any more. */
-void subscriptions_refuse(struct catalyst_broker *b);
+void subscriptions_refuse(void *broker);
 /* Not on the loop: until the handlers that run are over. */
 void subscriptions_quiesce(struct catalyst_broker *b);
 /* On the loop: send the answers, then end. */
-void subscriptions_stop(struct catalyst_broker *b);
+void subscriptions_stop(void *broker);
 /* On the loop: end without waiting. */
-void subscriptions_halt(struct catalyst_broker *b);
 void subscriptions_free(struct catalyst_broker *b);
 
 /* convert.c */

@@ -1,7 +1,5 @@
 /* What services call: one broker or another behind the vtable. */
-#include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "broker/internal.h"
 
@@ -45,74 +43,17 @@ struct chassis_view chassis_event_attribute(const struct chassis_event *event, c
     return (struct chassis_view){0};
 }
 
-/* One publish being waited for; whoever comes last, the waiting thread or the answer, frees. */
-struct waiting {
-    pthread_mutex_t mutex;
-    pthread_cond_t changed;
-    bool done, abandoned;
-    int status;
-    char text[256];
-};
-
-static void waiting_free(struct waiting *w)
-{
-    pthread_cond_destroy(&w->changed);
-    pthread_mutex_destroy(&w->mutex);
-    free(w);
-}
-
-static void on_published(int status, const char *text, void *data)
-{
-    struct waiting *w = data;
-    pthread_mutex_lock(&w->mutex);
-    w->done = true;
-    w->status = status;
-    snprintf(w->text, sizeof w->text, "%s", text);
-    bool abandoned = w->abandoned;
-    pthread_cond_signal(&w->changed);
-    pthread_mutex_unlock(&w->mutex);
-    if (abandoned) {
-        waiting_free(w);
-    }
-}
-
-static int waiting_end(struct waiting *w, uint64_t timeout_ms, struct chassis_error *err)
-{
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    uint64_t ns = (uint64_t)until.tv_nsec + timeout_ms * CHASSIS_NS_PER_MS;
-    until.tv_sec += (time_t)(ns / CHASSIS_NS_PER_S);
-    until.tv_nsec = (long)(ns % CHASSIS_NS_PER_S);
-    pthread_mutex_lock(&w->mutex);
-    while (!w->done && pthread_cond_timedwait(&w->changed, &w->mutex, &until) == 0) {
-    }
-    bool done = w->done;
-    w->abandoned = !done;
-    pthread_mutex_unlock(&w->mutex);
-    if (!done) {
-        return chassis_error_set(err, CHASSIS_DEADLINE_EXCEEDED,
-                                 "the event is not acknowledged yet: it is still being sent");
-    }
-    int rc = w->status != 0 ? chassis_error_set(err, w->status, "%s", w->text) : 0;
-    waiting_free(w);
-    return rc;
-}
-
 int chassis_publish_wait(struct chassis_broker *broker, const struct chassis_event *event,
                          const struct chassis_publish_options *options, uint64_t timeout_ms,
                          struct chassis_error *err)
 {
-    pthread_condattr_t monotonic;
-    struct waiting *w = chassis_base_zalloc(sizeof *w);
-    pthread_mutex_init(&w->mutex, NULL);
-    pthread_condattr_init(&monotonic);
-    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    pthread_cond_init(&w->changed, &monotonic);
-    pthread_condattr_destroy(&monotonic);
-    int rc = chassis_publish(broker, event, options, on_published, w, err);
+    struct chassis_future *future = chassis_future_new();
+    struct chassis_error refusal = {0};
+    int rc = chassis_publish(broker, event, options, chassis_future_complete, future, &refusal);
     if (rc != 0) {
-        waiting_free(w);
-        return rc;
+        chassis_future_complete(rc, refusal.text, future);
     }
-    return waiting_end(w, timeout_ms != 0 ? timeout_ms : 10000, err);
+    return chassis_future_wait_for(future, timeout_ms != 0 ? timeout_ms : 10000,
+                                   "the event is not acknowledged yet: it is still being sent",
+                                   err);
 }

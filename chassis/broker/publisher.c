@@ -5,7 +5,6 @@
  */
 #include <stdio.h>
 
-#include "base/fault.h"
 #include "broker/broker.h"
 #include "broker/internal.h"
 
@@ -127,31 +126,31 @@ static bool send_batch(struct catalyst_broker *b, struct broker_batch *batch)
 {
     struct chassis_buf bytes = {0};
     encode_batch(batch, &bytes);
-    int rc = chassis_stream_send_bytes(b->publisher.stream, chassis_buf_view(&bytes));
+    int rc = chassis_stream_send_bytes(b->publisher.session.stream, chassis_buf_view(&bytes));
     chassis_buf_fini(&bytes);
     batch->sent = rc == 0;
-    return rc == 0; /* full: `writable` comes; over: `closed` does */
+    return rc == 0; /* full: `writable` comes; over: `lost` does */
 }
 
-static void open_stream(struct catalyst_broker *b);
-
-/* Send whatever may be sent, on the loop. */
-static void pump(struct catalyst_broker *b)
+/* The stream is opened only when there is something to send. */
+static bool open_stream(struct catalyst_broker *b)
 {
     struct broker_publisher *p = &b->publisher;
-    if (b->halted || p->backoff.timer.due_ns != 0) {
+    pthread_mutex_lock(&b->mutex);
+    bool work = b->events != 0;
+    pthread_mutex_unlock(&b->mutex);
+    p->progress = false;
+    return work && !session_is_paused(&p->session) &&
+           broker_open(&p->session, &events_event_service_publish_stream_method);
+}
+
+/* Sends whatever may be sent. */
+static void pump(void *broker)
+{
+    struct catalyst_broker *b = broker;
+    struct broker_publisher *p = &b->publisher;
+    if (p->session.stream == NULL && !open_stream(b)) {
         return;
-    }
-    if (p->stream == NULL) {
-        pthread_mutex_lock(&b->mutex);
-        bool work = b->events != 0;
-        pthread_mutex_unlock(&b->mutex);
-        if (work) {
-            open_stream(b);
-        }
-        if (p->stream == NULL) {
-            return;
-        }
     }
     chassis_list_foreach (it, &p->batches) {
         struct broker_batch *batch = chassis_list_entry(it, struct broker_batch, link);
@@ -182,18 +181,10 @@ static void run_pump(struct chassis_task *task)
     pump(b);
 }
 
-static void on_timer(struct chassis_timer *timer)
-{
-    struct catalyst_broker *b =
-        chassis_container_of(timer, struct catalyst_broker, publisher.backoff.timer);
-    pump(b);
-}
-
 /* --- the stream --- */
 
 /* The answer to the oldest batch under way. */
-static void on_response(struct chassis_client_stream *stream, const void *message,
-                        struct chassis_view encoded, void *data)
+static void on_response(void *data, const void *message)
 {
     struct catalyst_broker *b = data;
     const publish_response *res = message;
@@ -205,10 +196,10 @@ static void on_response(struct chassis_client_stream *stream, const void *messag
     if (batch == NULL || !batch->sent || res->request != batch->request) {
         chassis_log_error(b->log, "an answer to nothing that was asked: connecting anew",
                           chassis_f_u64("request", res->request));
-        chassis_stream_cancel(stream);
+        session_fail(&p->session, CHASSIS_INTERNAL, "an unexpected answer");
         return;
     }
-    broker_connected(b, &p->backoff, "publishing");
+    session_succeeded(&p->session);
     p->progress = true;
     chassis_list_remove(&batch->link);
     p->n_batches--;
@@ -227,12 +218,7 @@ static void on_response(struct chassis_client_stream *stream, const void *messag
     pump(b);
 }
 
-static void on_writable(struct chassis_client_stream *stream, void *data)
-{
-    pump(data);
-}
-
-/* Closed for a reason that the batch itself must be: it would close every stream. */
+/* True if the oldest batch has caused the failure. It would end every new stream, too. */
 static bool batch_is_to_blame(const struct broker_publisher *p, int code)
 {
     enum chassis_error_class class = chassis_status_class(code);
@@ -241,42 +227,16 @@ static bool batch_is_to_blame(const struct broker_publisher *p, int code)
            code != CHASSIS_PERMISSION_DENIED;
 }
 
-static void on_closed(struct chassis_client_stream *stream, const struct chassis_reply *status,
-                      void *data)
+static void on_lost(void *data, int code, const char *text)
 {
     struct catalyst_broker *b = data;
     struct broker_publisher *p = &b->publisher;
-    p->stream = NULL;
     chassis_list_foreach (it, &p->batches) {
         chassis_list_entry(it, struct broker_batch, link)->sent = false;
     }
-    if (!b->halted) {
-        if (batch_is_to_blame(p, status->code) && !chassis_list_empty(&p->batches)) {
-            batch_fail(b, chassis_list_entry(p->batches.next, struct broker_batch, link),
-                       status->code, status->text);
-        }
-        broker_wait(b, &p->backoff, "publishing", status->code, status->text);
+    if (batch_is_to_blame(p, code) && !chassis_list_empty(&p->batches)) {
+        batch_fail(b, chassis_list_entry(p->batches.next, struct broker_batch, link), code, text);
     }
-    broker_stream_closed(b);
-}
-
-static void open_stream(struct catalyst_broker *b)
-{
-    static const struct chassis_stream_handlers handlers = {
-        .message = on_response, .writable = on_writable, .closed = on_closed};
-    struct broker_publisher *p = &b->publisher;
-    struct chassis_error err = {0};
-    int rc = CHASSIS_FAULT("broker.open")
-                 ? chassis_error_set(&err, CHASSIS_UNAVAILABLE, "fault injected")
-                 : events_event_service_publish_stream_open(b->client, NULL, &handlers, b,
-                                                            &p->stream, &err);
-    p->progress = false;
-    if (rc != 0) {
-        p->stream = NULL;
-        broker_wait(b, &p->backoff, "publishing", rc, chassis_error_text(&err));
-        return;
-    }
-    broker_stream_opened(b);
 }
 
 /* --- from any thread --- */
@@ -332,25 +292,28 @@ int publisher_publish(struct chassis_broker *broker, const struct chassis_event 
     return rc;
 }
 
+static void start_on_loop(void *session)
+{
+    session_start(session);
+}
+
 void publisher_init(struct catalyst_broker *b)
 {
+    static const struct session_ops ops = {pump, on_response, pump, on_lost};
+    struct broker_publisher *p = &b->publisher;
     chassis_list_init(&b->outbox);
-    chassis_list_init(&b->publisher.batches);
-    b->publisher.backoff.timer.run = on_timer;
+    chassis_list_init(&p->batches);
+    snprintf(p->what, sizeof p->what, "publishing to %s", b->url);
+    p->session = broker_session(b, p->what, &ops, b);
     b->pump.run = run_pump;
+    chassis_os_post_call(b->loop, start_on_loop, &p->session);
 }
 
-void publisher_halt(struct catalyst_broker *b)
-{
-    chassis_cancel(b->loop, &b->publisher.backoff.timer);
-    if (b->publisher.stream != NULL) {
-        chassis_stream_cancel(b->publisher.stream);
-    }
-}
-
-void publisher_fail_all(struct catalyst_broker *b, int status)
+void publisher_fini(struct catalyst_broker *b)
 {
     struct broker_publisher *p = &b->publisher;
+    int status = CHASSIS_SHUTTING_DOWN;
+    session_stop(&p->session);
     while (!chassis_list_empty(&p->batches)) {
         batch_fail(b, chassis_list_entry(p->batches.next, struct broker_batch, link), status,
                    "not acknowledged before the broker was closed");

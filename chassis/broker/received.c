@@ -108,7 +108,7 @@ void received_take(struct subscription *s, Draft__Events__V1__Delivery *const *d
         r->event.sequence = d->sequence;
         r->event.stored_ns = d->time_ns;
         r->event.attempt = d->attempt != 0 ? d->attempt : 1;
-        r->session = s->session;
+        r->generation = s->session.generation;
         r->arena = arena;
         chassis_list_init(&r->link);
         pthread_mutex_lock(&s->broker->mutex);
@@ -125,7 +125,7 @@ void received_take(struct subscription *s, Draft__Events__V1__Delivery *const *d
 
 /* --- answers and credit --- */
 
-/* Take up to ANSWERS_MAX off the answered; *ret_more if there are others. */
+/* Moves up to ANSWERS_MAX answered events to `taken`. */
 static size_t take_answers(struct subscription *s, answer *list, unsigned *ret_credit,
                            struct chassis_list *taken)
 {
@@ -139,7 +139,7 @@ static size_t take_answers(struct subscription *s, answer *list, unsigned *ret_c
         }
         chassis_list_remove(it);
         chassis_list_append(taken, it);
-        if (r->session != s->session || s->up == NULL) {
+        if (r->generation != s->session.generation || s->session.stream == NULL) {
             continue; /* of a connection that is gone: the group gives it to somebody again */
         }
         ++*ret_credit;
@@ -166,14 +166,14 @@ static int send_join(struct subscription *s, answer *list, size_t n, uint32_t cr
     req.answers = answers;
     req.n_answers = n;
     req.credit = credit;
-    return chassis_stream_send(s->up, &req);
+    return chassis_stream_send(s->session.stream, &req);
 }
 
 static int send_credit(struct subscription *s, uint32_t credit)
 {
     subscribe_request req = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
     req.credit = credit;
-    return chassis_stream_send(s->up, &req);
+    return chassis_stream_send(s->session.stream, &req);
 }
 
 /* Back in front of the others, to be sent when there is room. */
@@ -203,7 +203,8 @@ void received_answer(struct subscription *s)
         s->credit_due += credit;
         if (credit != 0 && s->group != NULL) {
             rc = send_join(s, list, n, credit);
-        } else if (s->up != NULL && s->group == NULL && s->credit_due * 2 >= s->in_flight) {
+        } else if (s->session.stream != NULL && s->group == NULL &&
+                   s->credit_due * 2 >= s->in_flight) {
             rc = send_credit(s, s->credit_due);
             s->credit_due = rc == 0 ? 0 : s->credit_due - credit;
         }
@@ -225,19 +226,20 @@ void received_run_answers(struct chassis_task *task)
     subscription_free_if_over(s);
 }
 
-/* Whatever a member still has is not lost: tell the group before it gives it to somebody else. */
+/* Reports the events that a member still has, so that the group does not deliver them again. */
 void received_still_working(struct chassis_timer *timer)
 {
     struct subscription *s = chassis_container_of(timer, struct subscription, still_working);
     answer list[ANSWERS_MAX];
     size_t n = 0;
-    if (s->up == NULL || s->closing) {
-        return;
-    }
     pthread_mutex_lock(&s->broker->mutex);
     chassis_list_foreach (it, &s->held) {
         struct received *r = chassis_list_entry(it, struct received, link);
-        if (n < ANSWERS_MAX && r->session == s->session) {
+        if (n == ANSWERS_MAX) {
+            (void)send_join(s, list, n, 0);
+            n = 0;
+        }
+        if (r->generation == s->session.generation) {
             draft__events__v1__answer__init(&list[n]);
             list[n].sequence = r->event.sequence;
             list[n++].kind = DRAFT__EVENTS__V1__ANSWER__KIND__IN_PROGRESS;

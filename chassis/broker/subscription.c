@@ -1,14 +1,11 @@
-/* Subscriptions: one stream each, of a group's member or of its own.
+/* Subscriptions: one session each, as the member of a consumer group or alone.
  *
- *            open, timer          closed                 stopped and closed
- *   DOWN ────────────────▶ UP ───────────▶ DOWN      any ──────────────────▶ freed
- *
- * When the stream of a member breaks, what no handler has begun is dropped: the group gives it to
- * somebody again. A subscription without a group keeps it and goes on behind it.
+ * An answer is valid only on the stream that delivered its event. When a member's stream breaks, it
+ * drops the events that no handler has begun. The group delivers all unanswered ones again.
+ * A subscription without a group keeps its events and continues after the last one.
  */
 #include <stdio.h>
 
-#include "base/fault.h"
 #include "broker/subscription.h"
 
 typedef Draft__Events__V1__Filter filter;
@@ -21,7 +18,7 @@ enum { IN_FLIGHT = 64, IN_FLIGHT_MAX = 1024, PARALLEL_MAX = 64, PROGRESS_MS = 50
 
 /* --- the stream --- */
 
-static void tell_gap(const struct subscription *s, const Draft__Events__V1__Gap *gap)
+static void log_gap(const struct subscription *s, const Draft__Events__V1__Gap *gap)
 {
     if (gap != NULL) {
         chassis_log_warn(s->broker->log, "events are gone before they were received",
@@ -30,23 +27,21 @@ static void tell_gap(const struct subscription *s, const Draft__Events__V1__Gap 
     }
 }
 
-static void on_joined(struct chassis_client_stream *stream, const void *message,
-                      struct chassis_view encoded, void *data)
+static void on_joined(void *data, const void *message)
 {
     struct subscription *s = data;
     const Draft__Events__V1__JoinResponse *res = message;
-    broker_connected(s->broker, &s->backoff, s->what);
-    tell_gap(s, res->gap);
+    session_succeeded(&s->session);
+    log_gap(s, res->gap);
     received_take(s, res->deliveries, res->n_deliveries);
 }
 
-static void on_subscribed(struct chassis_client_stream *stream, const void *message,
-                          struct chassis_view encoded, void *data)
+static void on_subscribed(void *data, const void *message)
 {
     struct subscription *s = data;
     const Draft__Events__V1__SubscribeResponse *res = message;
-    broker_connected(s->broker, &s->backoff, s->what);
-    tell_gap(s, res->gap);
+    session_succeeded(&s->session);
+    log_gap(s, res->gap);
     if (res->gap != NULL && res->gap->to_sequence < res->gap->from_sequence) {
         s->next_sequence = res->gap->to_sequence; /* the stream was made anew */
     }
@@ -56,29 +51,24 @@ static void on_subscribed(struct chassis_client_stream *stream, const void *mess
     }
 }
 
-static void on_writable(struct chassis_client_stream *stream, void *data)
+static void on_writable(void *data)
 {
     received_answer(data);
 }
 
-static void on_closed(struct chassis_client_stream *stream, const struct chassis_reply *status,
-                      void *data)
+static void on_lost(void *data, int code, const char *text)
 {
     struct subscription *s = data;
     struct catalyst_broker *b = s->broker;
-    s->up = NULL;
     chassis_cancel(b->loop, &s->still_working);
-    pthread_mutex_lock(&b->mutex);
-    if (s->group != NULL) {
+    if (s->stopped) {
+        session_stop(&s->session);
+        subscription_free_if_over(s);
+    } else if (s->group != NULL) {
+        pthread_mutex_lock(&b->mutex);
         received_drop(&s->held, false);
+        pthread_mutex_unlock(&b->mutex);
     }
-    bool stopped = s->stopped;
-    pthread_mutex_unlock(&b->mutex);
-    if (!stopped && !b->halted) {
-        broker_wait(b, &s->backoff, s->what, status->code, status->text);
-    }
-    subscription_free_if_over(s);
-    broker_stream_closed(b);
 }
 
 static void set_start(const struct subscription *s, Draft__Events__V1__Start *start)
@@ -103,8 +93,8 @@ static int send_first(struct subscription *s)
         subscribe_request req = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
         size_t held = 0;
         pthread_mutex_lock(&s->broker->mutex);
-        chassis_list_foreach (it, &s->held) {
-            chassis_list_entry(it, struct received, link)->session = s->session; /* gives credit */
+        chassis_list_foreach (it, &s->held) { /* these give their credit on the new stream */
+            chassis_list_entry(it, struct received, link)->generation = s->session.generation;
             held++;
         }
         pthread_mutex_unlock(&s->broker->mutex);
@@ -115,7 +105,7 @@ static int send_first(struct subscription *s)
         req.credit = held < s->in_flight ? s->in_flight - held : 1;
         req.batch_max = s->in_flight;
         req.progress_ms = PROGRESS_MS;
-        return chassis_stream_send(s->up, &req);
+        return chassis_stream_send(s->session.stream, &req);
     }
     join_request req = DRAFT__EVENTS__V1__JOIN_REQUEST__INIT;
     Draft__Events__V1__GroupConfig config = DRAFT__EVENTS__V1__GROUP_CONFIG__INIT;
@@ -128,50 +118,30 @@ static int send_first(struct subscription *s)
     config.start = &start;
     config.filters = s->filters;
     config.n_filters = s->n_filters;
-    return chassis_stream_send(s->up, &req);
+    return chassis_stream_send(s->session.stream, &req);
 }
 
-static void connect_stream(struct subscription *s)
+static void on_connect(void *data)
 {
-    static const struct chassis_stream_handlers joined = {
-        .message = on_joined, .writable = on_writable, .closed = on_closed};
-    static const struct chassis_stream_handlers subscribed = {
-        .message = on_subscribed, .writable = on_writable, .closed = on_closed};
-    struct catalyst_broker *b = s->broker;
-    struct chassis_error err = {0};
-    if (b->halted || s->stopped) {
+    struct subscription *s = data;
+    if (!broker_open(&s->session, s->group != NULL ? &events_group_service_join_method
+                                                   : &events_event_service_subscribe_method)) {
         return;
     }
-    int rc =
-        CHASSIS_FAULT("broker.open")
-            ? chassis_error_set(&err, CHASSIS_UNAVAILABLE, "fault injected")
-        : s->group != NULL
-            ? events_group_service_join_open(b->client, NULL, &joined, s, &s->up, &err)
-            : events_event_service_subscribe_open(b->client, NULL, &subscribed, s, &s->up, &err);
-    if (rc != 0) {
-        s->up = NULL;
-        broker_wait(b, &s->backoff, s->what, rc, chassis_error_text(&err));
-        return;
-    }
-    broker_stream_opened(b);
-    s->session++;
     s->credit_due = 0;
-    (void)send_first(s); /* the queue is empty; when it is over already, `closed` comes */
+    (void)send_first(s); /* fails only if `lost` is due */
     if (s->group != NULL) {
-        chassis_post_after(b->loop, &s->still_working,
+        chassis_post_after(s->broker->loop, &s->still_working,
                            RECEIVED_STILL_WORKING_MS * CHASSIS_NS_PER_MS);
     }
-}
-
-static void on_timer(struct chassis_timer *timer)
-{
-    connect_stream(chassis_container_of(timer, struct subscription, backoff.timer));
 }
 
 /* --- life --- */
 
 static void subscription_free(struct subscription *s)
 {
+    session_stop(&s->session);
+    chassis_cancel(s->broker->loop, &s->still_working);
     received_drop(&s->held, true);
     received_drop(&s->answered, true);
     chassis_list_remove(&s->link);
@@ -190,18 +160,21 @@ static void subscription_free(struct subscription *s)
 void subscription_free_if_over(struct subscription *s)
 {
     pthread_mutex_lock(&s->broker->mutex);
-    bool over = s->stopped && s->up == NULL && s->running == 0 && !s->answers_posted;
+    bool over = s->stopped && s->session.stream == NULL && s->running == 0 && !s->answers_posted;
     pthread_mutex_unlock(&s->broker->mutex);
     if (over) {
         subscription_free(s);
     }
 }
 
-static void begin_on_loop(struct catalyst_broker *b, void *data)
+static void begin_on_loop(void *data)
 {
+    static const struct session_ops member = {on_connect, on_joined, on_writable, on_lost};
+    static const struct session_ops alone = {on_connect, on_subscribed, on_writable, on_lost};
     struct subscription *s = data;
-    chassis_list_append(&b->subscriptions, &s->link);
-    connect_stream(s);
+    chassis_list_append(&s->broker->subscriptions, &s->link);
+    s->session = broker_session(s->broker, s->what, s->group != NULL ? &member : &alone, s);
+    session_start(&s->session);
 }
 
 static filter *attribute_filter(struct chassis_arena *a, const char *name,
@@ -263,8 +236,8 @@ int subscription_open(struct chassis_broker *broker, const char *type,
     s->broker = b;
     s->stream = chassis_base_strdup(o->stream != NULL ? o->stream : "default");
     s->group = o->group != NULL ? chassis_base_strdup(o->group) : NULL;
-    snprintf(what, sizeof what, "subscription %s of %s%s%s", type != NULL ? type : "*", s->stream,
-             s->group != NULL ? "/" : "", s->group != NULL ? s->group : "");
+    snprintf(what, sizeof what, "subscription %s of %s%s%s at %s", type != NULL ? type : "*",
+             s->stream, s->group != NULL ? "/" : "", s->group != NULL ? s->group : "", b->url);
     s->what = chassis_base_strdup(what);
     chassis_arena_init(&s->arena, NULL, 0, 0);
     make_filters(s, type, o);
@@ -283,7 +256,6 @@ int subscription_open(struct chassis_broker *broker, const char *type,
     chassis_list_init(&s->answered);
     chassis_list_init(&s->link);
     s->answers.run = received_run_answers;
-    s->backoff.timer.run = on_timer;
     s->still_working.run = received_still_working;
     pthread_mutex_lock(&b->mutex);
     b->subscribed++;
@@ -291,24 +263,23 @@ int subscription_open(struct chassis_broker *broker, const char *type,
     if (ret_subscription != NULL) {
         *ret_subscription = &s->base;
     }
-    broker_on_loop(b, begin_on_loop, s);
+    chassis_os_post_call(b->loop, begin_on_loop, s);
     return 0;
 }
 
-static void stop_on_loop(struct catalyst_broker *b, void *data)
+/* A member waits for the server to end the stream: a cancellation could overtake its last answers.
+ * Runs a second time if the broker closes meanwhile. */
+static void stop_on_loop(void *data)
 {
     struct subscription *s = data;
-    chassis_cancel(b->loop, &s->backoff.timer);
-    chassis_cancel(b->loop, &s->still_working);
+    chassis_cancel(s->broker->loop, &s->still_working);
     received_answer(s);
-    pthread_mutex_lock(&b->mutex);
     s->stopped = true;
-    pthread_mutex_unlock(&b->mutex);
-    if (s->up != NULL && s->group != NULL && !s->closing) {
-        s->closing = true;
-        chassis_stream_half_close(s->up); /* behind the answers */
-    } else if (s->up != NULL) {
-        chassis_stream_cancel(s->up);
+    if (s->session.stream != NULL && s->group != NULL) {
+        s->session.log = NULL; /* this end is no outage */
+        chassis_stream_half_close(s->session.stream);
+    } else {
+        session_stop(&s->session);
     }
     subscription_free_if_over(s);
 }
@@ -325,7 +296,7 @@ void subscription_close(struct chassis_subscription *subscription)
         pthread_cond_wait(&b->changed, &b->mutex);
     }
     pthread_mutex_unlock(&b->mutex);
-    broker_on_loop(b, stop_on_loop, s);
+    chassis_os_post_call(b->loop, stop_on_loop, s);
 }
 
 void subscriptions_quiesce(struct catalyst_broker *b)
@@ -337,38 +308,23 @@ void subscriptions_quiesce(struct catalyst_broker *b)
     pthread_mutex_unlock(&b->mutex);
 }
 
-static void set_stopping(struct subscription *s)
+void subscriptions_refuse(void *broker)
 {
-    pthread_mutex_lock(&s->broker->mutex);
-    s->stopping = true;
-    received_drop(&s->held, false);
-    pthread_mutex_unlock(&s->broker->mutex);
-}
-
-void subscriptions_halt(struct catalyst_broker *b)
-{
-    chassis_list_foreach_safe (it, &b->subscriptions) {
-        struct subscription *s = chassis_list_entry(it, struct subscription, link);
-        chassis_cancel(b->loop, &s->backoff.timer);
-        chassis_cancel(b->loop, &s->still_working);
-        set_stopping(s);
-        if (s->up != NULL) {
-            chassis_stream_cancel(s->up);
-        }
-    }
-}
-
-void subscriptions_refuse(struct catalyst_broker *b)
-{
+    struct catalyst_broker *b = broker;
+    pthread_mutex_lock(&b->mutex);
     chassis_list_foreach (it, &b->subscriptions) {
-        set_stopping(chassis_list_entry(it, struct subscription, link));
+        struct subscription *s = chassis_list_entry(it, struct subscription, link);
+        s->stopping = true;
+        received_drop(&s->held, false);
     }
+    pthread_mutex_unlock(&b->mutex);
 }
 
-void subscriptions_stop(struct catalyst_broker *b)
+void subscriptions_stop(void *broker)
 {
+    struct catalyst_broker *b = broker;
     chassis_list_foreach_safe (it, &b->subscriptions) {
-        stop_on_loop(b, chassis_list_entry(it, struct subscription, link));
+        stop_on_loop(chassis_list_entry(it, struct subscription, link));
     }
 }
 

@@ -9,8 +9,8 @@ struct received {
     struct chassis_list link; /* held or answered */
     struct chassis_arena arena;
     struct chassis_event event;
-    uint64_t session; /* the connection it came by */
-    bool begun;       /* a handler has it */
+    uint64_t generation; /* of the stream it came by */
+    bool begun;          /* a handler has it */
     int result;
 };
 
@@ -36,19 +36,17 @@ struct subscription {
     struct worker *workers;
     unsigned n_workers;
 
-    struct chassis_client_stream *up; /* NULL = down */
-    struct broker_backoff backoff;
+    struct session session;
     struct chassis_timer still_working;
-    uint64_t session;
     uint64_t next_sequence; /* without a group: where to go on; 0 = not known yet */
     uint32_t credit_due;
-    bool closing; /* half-closed, waiting for the end */
+    bool stopped; /* no new stream is opened */
 
     /* the broker's mutex guards what follows */
     struct chassis_list held;     /* received, by age */
     struct chassis_list answered; /* handled, the answer not on its way yet */
     unsigned running;
-    bool stopping, stopped, answers_posted;
+    bool stopping, answers_posted;
     struct chassis_task answers;
 };
 

@@ -1,0 +1,165 @@
+/* Acknowledgements when a node of Catalyst goes away, and when the broker closes. */
+#include <stdatomic.h>
+
+#include <chassis/plugin/broker.h>
+
+#include "lib/fake.h"
+#include "loop/loop.h"
+#include "os/os.h"
+#include "test.h"
+
+static struct fake *first, *second; /* the client tries them in this order */
+static struct chassis_loop *loop;
+static struct chassis_pool *pool;
+static struct chassis_broker *broker;
+static atomic_uint begun, allowed;
+
+static void open_broker(void)
+{
+    struct chassis_broker_options options = {
+        .url = fake_printf(first, "http://%s/,%s", fake_address(first), fake_address(second)),
+        .service = "tester",
+        .loop = chassis_loop_executor(loop),
+        .workers = chassis_os_pool_executor(pool),
+        .backoff_min_ms = 5,
+        .backoff_max_ms = 50};
+    assert_int_equal(chassis_broker_catalyst.open(&options, &broker, NULL), 0);
+}
+
+static void close_broker(void)
+{
+    if (broker != NULL) {
+        broker->ops->close(broker, 20000);
+    }
+    broker = NULL;
+}
+
+static int setup(void **state)
+{
+    first = fake_catalyst_start();
+    second = fake_catalyst_start();
+    begun = allowed = 0;
+    assert_int_equal(chassis_loop_start("loop", &loop, NULL), 0);
+    return chassis_os_pool_start("worker", 2, 4096, &pool);
+}
+
+static int teardown(void **state)
+{
+    allowed = UINT32_MAX;
+    close_broker();
+    chassis_os_pool_stop(pool);
+    chassis_loop_stop(loop);
+    fake_free(first);
+    fake_free(second);
+    return 0;
+}
+
+static int handle(const struct chassis_event *event, void *data)
+{
+    unsigned number = ++begun;
+    while (number > allowed) {
+        poll(NULL, 0, 1);
+    }
+    return 0;
+}
+
+static struct chassis_subscription *join(void)
+{
+    struct chassis_subscribe_options group = {.group = "g", .earliest = true, .in_flight = 512};
+    struct chassis_subscription *s;
+    open_broker();
+    assert_int_equal(chassis_subscribe(broker, "t", &group, handle, NULL, &s, NULL), 0);
+    return s;
+}
+
+static void add_events(struct fake *node, unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        fake_catalyst_add(node, "/test", "t", "x");
+    }
+}
+
+static unsigned acks(struct fake *node)
+{
+    unsigned n;
+    FAKE_LOCKED(n = fake_catalyst_events(node)->acks);
+    return n;
+}
+
+static void a_member_acknowledges_each_event_once_across_a_change_of_node(void **state)
+{
+    add_events(first, 10);
+    add_events(second, 10);
+    allowed = 1;
+    join();
+    test_wait_until(acks(first) == 1 && begun == 2);
+    FAKE_LOCKED(fake_catalyst_events(second)->at[0].acked = true);
+    fake_stop(first);
+    test_wait_until(fake_messages(second, "Join") == 1);
+    allowed = UINT32_MAX;
+    test_wait_until(fake_catalyst_acked(second) == 10);
+    close_broker();
+    assert_int_equal(acks(second), 9);
+    assert_int_equal(begun, 11); /* only the event that was being handled came twice */
+}
+
+static void on_published(int status, const char *text, void *data)
+{
+    *(unsigned *)data += status == 0 ? 1 : 100;
+}
+
+static void a_publisher_gets_one_acknowledgement_across_a_change_of_node(void **state)
+{
+    static unsigned results[300];
+    struct chassis_event event = {.type = chassis_view_str("t")};
+    open_broker();
+    assert_int_equal(chassis_publish_wait(broker, &event, NULL, 0, NULL), 0);
+    fake_script(first, "PublishStream", .lose_answer = true);
+    for (unsigned i = 0; i < 300; i++) {
+        assert_int_equal(chassis_publish(broker, &event, NULL, on_published, &results[i], NULL), 0);
+    }
+    test_wait_until(fake_catalyst_stored(first) > 1);
+    fake_stop(first);
+    close_broker();
+    assert_int_equal(fake_catalyst_stored(second), 300);
+    assert_string_equal(fake_catalyst_events(first)->at[1].id,
+                        fake_catalyst_events(second)->at[0].id);
+    for (unsigned i = 0; i < 300; i++) {
+        assert_int_equal(results[i], 1);
+    }
+}
+
+/* Every service ends in this order. */
+static void closing_right_after_unsubscribing_loses_no_acknowledgement(void **state)
+{
+    for (unsigned round = 0; round < 30; round++) {
+        add_events(first, 50);
+        allowed = begun;
+        struct chassis_subscription *s = join();
+        test_wait_until(begun > allowed);
+        allowed = UINT32_MAX;
+        chassis_unsubscribe(s);
+        close_broker();
+        assert_int_equal(acks(first), begun);
+    }
+}
+
+static void a_slow_member_reports_all_events_that_it_holds(void **state)
+{
+    add_events(first, 300);
+    join();
+    test_wait_until(fake_messages(first, "Join") >= 3);
+    assert_string_equal(fake_last(first, "Join", "answers.43.sequence"), "300"); /* after 256 */
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_member_acknowledges_each_event_once_across_a_change_of_node),
+        TEST(a_publisher_gets_one_acknowledgement_across_a_change_of_node),
+        TEST(closing_right_after_unsubscribing_loses_no_acknowledgement),
+        TEST(a_slow_member_reports_all_events_that_it_holds),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
