@@ -1,7 +1,8 @@
-/* The consensus node of a replicated service: its threads, its place on disk, its start and its
+/* The consensus node of a replicated service: its threads, its directory, its start and its
  * hand-over. */
 #include <stdio.h>
 
+#include "base/hex.h"
 #include "base/prng.h"
 #include "consensus/restore.h"
 #include "consensus/transport_grpc.h"
@@ -127,8 +128,8 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
     return chassis_consensus_open(&options, &k->node, err);
 }
 
-/* The place on disk and the secret. */
-static int open_place(struct runtime_cluster *k, struct chassis_error *err)
+/* The directory and the secret. */
+static int open_directory(struct runtime_cluster *k, struct chassis_error *err)
 {
     struct chassis_disk *disk = chassis_disk_posix();
     const char *data = k->c->settings.data_directory;
@@ -157,51 +158,13 @@ int stage_cluster(struct chassis *c, struct chassis_error *err)
     struct runtime_cluster *k = chassis_base_zalloc(sizeof *k);
     k->c = c;
     c->cluster = k;
-    int rc = open_place(k, err);
+    int rc = open_directory(k, err);
     rc = rc == 0 ? start_threads(k, err) : rc;
     rc = rc == 0 ? open_node(k, err) : rc;
     if (rc != 0) {
         cluster_free(k);
     }
     return rc;
-}
-
-/* One-shot: a thread waits for what happens on the loop. */
-struct waiter {
-    pthread_mutex_t mutex;
-    pthread_cond_t cond;
-    bool done;
-};
-
-static void waiter_init(struct waiter *w)
-{
-    memset(w, 0, sizeof *w);
-    pthread_mutex_init(&w->mutex, NULL);
-    pthread_cond_init(&w->cond, NULL);
-}
-
-static void waiter_hit(struct waiter *w)
-{
-    pthread_mutex_lock(&w->mutex);
-    w->done = true;
-    pthread_cond_signal(&w->cond);
-    pthread_mutex_unlock(&w->mutex);
-}
-
-static void waiter_wait(struct waiter *w)
-{
-    pthread_mutex_lock(&w->mutex);
-    while (!w->done) {
-        pthread_cond_wait(&w->cond, &w->mutex);
-    }
-    pthread_mutex_unlock(&w->mutex);
-    pthread_cond_destroy(&w->cond);
-    pthread_mutex_destroy(&w->mutex);
-}
-
-static void on_closed(void *data)
-{
-    waiter_hit(data);
 }
 
 void unstage_cluster(struct chassis *c)
@@ -211,10 +174,9 @@ void unstage_cluster(struct chassis *c)
         chassis_secret_wipe(&c->cluster_secret);
         return;
     }
-    struct waiter waiter;
-    waiter_init(&waiter);
-    chassis_consensus_close(k->node, on_closed, &waiter);
-    waiter_wait(&waiter);
+    struct chassis_future *closed = chassis_future_new();
+    chassis_consensus_close(k->node, chassis_future_done, closed);
+    chassis_future_wait(closed);
     cluster_free(k);
 }
 
@@ -249,9 +211,7 @@ static void set_own_address(struct chassis *c)
     if (far && strcmp(s->raft_host, "localhost") == 0) {
         snprintf(address, sizeof address, "%s", c->rpc_address);
     } else {
-        bool bare_v6 = strchr(s->raft_host, ':') != NULL && s->raft_host[0] != '[';
-        snprintf(address, sizeof address, bare_v6 ? "[%s]:%u" : "%s:%u", s->raft_host,
-                 (unsigned)chassis_server_port(c->server, 0));
+        host_port_join(s->raft_host, chassis_server_port(c->server, 0), address, sizeof address);
     }
     chassis_consensus_set_address(c->cluster->node, address);
 }
@@ -289,56 +249,7 @@ int stage_cluster_start(struct chassis *c, struct chassis_error *err)
     return 0;
 }
 
-/* A hand-over may never end (the others are gone too): it is waited for a limited time, and whoever
- * comes last, the waiting thread or the answer, frees. */
-struct hand_over {
-    pthread_mutex_t mutex;
-    pthread_cond_t cond;
-    bool done, abandoned;
-    int status;
-};
-
-static void hand_over_free(struct hand_over *h)
-{
-    pthread_cond_destroy(&h->cond);
-    pthread_mutex_destroy(&h->mutex);
-    free(h);
-}
-
-static void on_transferred(int status, const char *text, void *data)
-{
-    struct hand_over *h = data;
-    pthread_mutex_lock(&h->mutex);
-    h->done = true;
-    h->status = status;
-    bool abandoned = h->abandoned;
-    pthread_cond_signal(&h->cond);
-    pthread_mutex_unlock(&h->mutex);
-    if (abandoned) {
-        hand_over_free(h);
-    }
-}
-
-static int hand_over_wait(struct hand_over *h)
-{
-    struct timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += HAND_OVER_MS / 1000;
-    int rc = 0;
-    pthread_mutex_lock(&h->mutex);
-    while (!h->done && rc == 0) {
-        rc = pthread_cond_timedwait(&h->cond, &h->mutex, &until);
-    }
-    bool done = h->done;
-    int status = done ? h->status : CHASSIS_DEADLINE_EXCEEDED;
-    h->abandoned = !done;
-    pthread_mutex_unlock(&h->mutex);
-    if (done) {
-        hand_over_free(h);
-    }
-    return status;
-}
-
+/* A hand-over may never end if the other nodes are gone, so the wait has a limit. */
 void cluster_hand_over(struct chassis *c)
 {
     struct chassis_consensus_status status;
@@ -349,11 +260,9 @@ void cluster_hand_over(struct chassis *c)
     if (status.role != CHASSIS_ROLE_LEADER || status.n_members == 1) {
         return;
     }
-    struct hand_over *h = chassis_base_zalloc(sizeof *h);
-    pthread_mutex_init(&h->mutex, NULL);
-    pthread_cond_init(&h->cond, NULL);
-    chassis_consensus_transfer(c->cluster->node, 0, on_transferred, h);
-    int rc = hand_over_wait(h); /* not inside the record, which the level may leave out */
+    struct chassis_future *transferred = chassis_future_new();
+    chassis_consensus_transfer(c->cluster->node, 0, chassis_future_complete, transferred);
+    int rc = chassis_future_wait_for(transferred, HAND_OVER_MS, "", NULL);
     chassis_log_info(c->log, "leadership handed over", chassis_f_code(rc));
 }
 
@@ -412,16 +321,8 @@ static int read_origin(const char *text, uint8_t out[IDENTITY_ORIGIN_LEN],
         out[0] |= 1; /* not zero */
         return 0;
     }
-    size_t n = 0, len = strlen(text);
-    for (; n < IDENTITY_ORIGIN_LEN && len == 2 * IDENTITY_ORIGIN_LEN; n++) {
-        unsigned byte;
-        if (strspn(text + 2 * n, "0123456789abcdef") < 2 ||
-            sscanf(text + 2 * n, "%2x", &byte) != 1) {
-            break;
-        }
-        out[n] = (uint8_t)byte;
-    }
-    return n == IDENTITY_ORIGIN_LEN
+    return strlen(text) == 2 * IDENTITY_ORIGIN_LEN &&
+                   hex_decode(text, IDENTITY_ORIGIN_LEN, HEX_LOWER_CASE, out)
                ? 0
                : chassis_error_set(err, CHASSIS_CONFIG,
                                    "--restore-id '%s' is not the 32 digits that the first node "
@@ -429,13 +330,11 @@ static int read_origin(const char *text, uint8_t out[IDENTITY_ORIGIN_LEN],
                                    text);
 }
 
-static void print_hex(const char *before, const uint8_t *bytes, const char *after)
+static void print_id(const char *label, const uint8_t id[16])
 {
-    printf("%s", before);
-    for (unsigned i = 0; i < 16; i++) {
-        printf("%02x", bytes[i]);
-    }
-    printf("%s", after);
+    char digits[33];
+    hex_encode(id, 16, digits);
+    printf("%s%s\n", label, digits);
 }
 
 static int restore(struct runtime_cluster *k, const char *file, const char *origin,
@@ -453,7 +352,7 @@ static int restore(struct runtime_cluster *k, const char *file, const char *orig
     };
     int rc = read_origin(origin, o.origin, err);
     rc = rc == 0 ? list_members(k, &o.n_members, err) : rc;
-    rc = rc == 0 ? open_place(k, err) : rc;
+    rc = rc == 0 ? open_directory(k, err) : rc;
     o.secret = chassis_buf_view(&k->c->cluster_secret);
     rc = rc == 0 ? chassis_consensus_restore(&o, &restored, err) : rc;
     if (rc != 0) {
@@ -461,10 +360,10 @@ static int restore(struct runtime_cluster *k, const char *file, const char *orig
     }
     printf("restored: node '%s' in '%s' up to log index %llu\n", o.name, k->directory,
            (unsigned long long)restored.index);
-    print_hex("cluster: ", restored.cluster_id, "\n");
+    print_id("cluster: ", restored.cluster_id);
     if (o.n_members > 1 && origin == NULL) {
         printf("on every other node, before its first start:\n");
-        print_hex("    --restore FILE --restore-id ", o.origin, "\n");
+        print_id("    --restore FILE --restore-id ", o.origin);
     }
     return 0;
 }

@@ -9,6 +9,8 @@
 #include "http/http.h"
 #include "loop/loop.h"
 #include "os/disk.h"
+#include "base/host_port.h"
+#include "os/future.h"
 #include "os/os.h"
 #include "proto/dynamic.h"
 #include "platform/registry.h"

@@ -6,13 +6,6 @@
 
 enum { LEAVE_TIME_MS = 100 }; /* the drain has waited already */
 
-/* host:port, with brackets around an IPv6 host. */
-static void join_address(char *out, size_t size, const char *host, int64_t port)
-{
-    bool bare_v6 = strchr(host, ':') != NULL && host[0] != '[';
-    snprintf(out, size, bare_v6 ? "[%s]:%lld" : "%s:%lld", host, (long long)port);
-}
-
 static bool operator_loopback(const struct chassis_settings *s)
 {
     return s->operator_loopback == SETTINGS_ALWAYS ||
@@ -47,8 +40,8 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
 {
     const struct chassis_settings *s = &c->settings;
     char address[280], peer_address[280];
-    join_address(address, sizeof address, s->bind_address, s->bind_port);
-    join_address(peer_address, sizeof peer_address, s->bind_address, s->raft_port);
+    host_port_join(s->bind_address, (unsigned)s->bind_port, address, sizeof address);
+    host_port_join(s->bind_address, (unsigned)s->raft_port, peer_address, sizeof peer_address);
     struct chassis_listener_options listeners[2] = {
         {.address = address,
          .identity = c->identity,
@@ -118,7 +111,7 @@ int stage_listen(struct chassis *c, struct chassis_error *err)
     rc = rc == 0 ? chassis_server_start(c->server, err) : rc;
     if (rc == 0) {
         int64_t port = s->internal_port != 0 ? s->internal_port : chassis_server_port(c->server, 0);
-        join_address(c->rpc_address, sizeof c->rpc_address, c->host, port);
+        host_port_join(c->host, (unsigned)port, c->rpc_address, sizeof c->rpc_address);
     }
     return rc;
 }
@@ -135,9 +128,10 @@ int stage_http(struct chassis *c, struct chassis_error *err)
     const struct chassis_settings *s = &c->settings;
     char address[280], admin[280] = "";
     int64_t port = derived_port(s->http_port, s->bind_port, c->http_offset);
-    join_address(address, sizeof address, s->bind_address, port);
+    host_port_join(s->bind_address, (unsigned)port, address, sizeof address);
     if (s->admin_address != NULL && s->admin_address[0] != '\0') {
-        join_address(admin, sizeof admin, s->admin_address, derived_port(s->admin_port, port, 100));
+        host_port_join(s->admin_address, (unsigned)derived_port(s->admin_port, port, 100), admin,
+                       sizeof admin);
     }
     struct chassis_http_options options = {
         .address = address,
@@ -164,7 +158,8 @@ int stage_http(struct chassis *c, struct chassis_error *err)
     };
     int rc = chassis_http_start(&options, &c->http, err);
     if (rc == 0) {
-        join_address(c->http_address, sizeof c->http_address, c->host, chassis_http_port(c->http));
+        host_port_join(c->host, (unsigned)chassis_http_port(c->http), c->http_address,
+                       sizeof c->http_address);
     }
     return rc;
 }

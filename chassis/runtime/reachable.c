@@ -37,14 +37,12 @@ static bool address_towards(const struct addrinfo *to, char ret_host[256])
 /* Blueprint's address as configured: [scheme://]host:port. */
 static bool address_towards_entrypoint(const char *entrypoint, char ret_host[256])
 {
-    char host[256];
-    const char *scheme_end = strstr(entrypoint, "://");
-    const char *from = scheme_end != NULL ? scheme_end + 3 : entrypoint;
-    const char *end = from[0] == '[' ? strchr(from, ']') : strchr(from, ':');
-    from += from[0] == '[';
-    snprintf(host, sizeof host, "%.*s", end != NULL ? (int)(end - from) : (int)strlen(from), from);
+    char address[HOST_SIZE];
+    struct host_port to;
     struct addrinfo hints = {.ai_socktype = SOCK_DGRAM}, *found = NULL;
-    if (getaddrinfo(host, "1", &hints, &found) != 0) {
+    if (!host_port_of_url(chassis_view_str(entrypoint), address) ||
+        !host_port_split(chassis_view_str(address), &to) ||
+        getaddrinfo(to.host, "1", &hints, &found) != 0) {
         return false;
     }
     bool known = false;
@@ -58,9 +56,9 @@ static bool address_towards_entrypoint(const char *entrypoint, char ret_host[256
 int reachable_host(const struct chassis *c, char ret_host[256], struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
-    bool told = c->wants_registration || c->n_edge_routes != 0;
+    bool advertised = c->wants_registration || c->n_edge_routes != 0;
     snprintf(ret_host, 256, "%s", s->internal_host != NULL ? s->internal_host : s->bind_address);
-    if (!is_wildcard(ret_host) || s->entrypoints.n == 0 || !told) {
+    if (!is_wildcard(ret_host) || s->entrypoints.n == 0 || !advertised) {
         return 0;
     }
     for (size_t i = 0; i < s->entrypoints.n; i++) {
