@@ -1,15 +1,12 @@
-/* The client of Blueprint: keeps this process registered, finds others by name.
+/* The client of Blueprint's registry. Its member keeps this process registered. Its resolver turns
+ * a name ("draft:///echo") into the healthy, running processes of that name.
  *
- * Registered means for ever: when Blueprint dies, moves or forgets us, the registry tries the other
- * nodes of the last cluster view and the entrypoints, with exponential backoff and full jitter, and
- * registers anew where it must. Names ("draft:///echo") resolve to the healthy, running processes of
- * that name; a name is watched once however many clients use it, and what was known last is kept
- * while no node can be reached.
- *
- * Invariants: nothing here ever gives up but by leave or close.
- * Threads: all state lives on the loop role; every function may be called from any thread, close from
- * any but the loop's.
- * Ownership: what options and registrations point to is copied; `loop` is borrowed.
+ * Invariants: only leave and close give up. When a node fails, the next one is tried. When Blueprint
+ * has forgotten this process, it registers anew. The last endpoints stay while no node answers.
+ * Threads: the loop owns all state and runs the resolver's updates. Any thread may call these
+ * functions, but the loop must not call those that wait.
+ * Ownership: options and registrations are copied; `loop` is borrowed. Stop all resolutions before
+ * the close.
  */
 #ifndef CHASSIS_PLATFORM_REGISTRY_H
 #define CHASSIS_PLATFORM_REGISTRY_H
@@ -28,8 +25,8 @@ struct chassis_registry_options {
     size_t n_entrypoints;
     struct chassis_executor *loop;
     const struct chassis_tls_files *tls; /* NULL = plaintext */
-    uint64_t interval_ms;     /* between reports; 0 = 5,000. Blueprint may ask for another */
-    uint64_t backoff_min_ms;  /* 0 = 100 */
+    uint64_t interval_ms;                /* between reports; not 0. Blueprint may ask for another */
+    uint64_t backoff_min_ms;             /* 0 = 100 */
     uint64_t backoff_max_ms;  /* 0 = 10,000; never more than the interval between reports */
     uint64_t call_timeout_ms; /* of Initialize; 0 = 3,000 */
 };
@@ -55,7 +52,7 @@ void chassis_registry_set_healthy(struct chassis_registry *registry, bool health
 /* Begin to leave (Finalize); returns at once. */
 void chassis_registry_leave(struct chassis_registry *registry);
 /* Wait until Finalize is over, at most `wait_ms`. False when time was up; true at once for a process
- * that was not told to leave. Not on the loop. */
+ * that was not asked to leave. Not on the loop. */
 bool chassis_registry_wait_left(struct chassis_registry *registry, uint64_t wait_ms);
 /* Wait up to `wait_ms` for a leave under way, then end everything. NULL is fine. */
 void chassis_registry_close(struct chassis_registry *registry, uint64_t wait_ms);
@@ -70,7 +67,7 @@ int chassis_registry_verify_token(struct chassis_registry *registry, const char 
 
 struct chassis_resolver *chassis_registry_resolver(struct chassis_registry *registry);
 
-/* Our place in the registry; see member.c. */
+/* The state of the member; see member.c. */
 enum registry_state {
     REGISTRY_OUT,          /* nobody asked to be registered */
     REGISTRY_INITIALIZING, /* Initialize is under way */
@@ -82,13 +79,10 @@ enum registry_state {
 };
 struct chassis_registry_status {
     enum registry_state state;
-    char pid[64];     /* "" while there is none */
-    char node[256];   /* the Blueprint node in use */
-    unsigned n_nodes; /* known */
-    uint64_t registrations, reconnects, reports;
+    char pid[64]; /* "" while there is none */
+    uint64_t reconnects;
 };
 void chassis_registry_status(struct chassis_registry *registry,
                              struct chassis_registry_status *ret_status);
-const char *chassis_registry_state_name(enum registry_state state);
 
 #endif

@@ -1,339 +1,240 @@
-/* Names to endpoints: one Watch stream per name, shared by all who ask for it.
- *
- *   opened ──JOINED*──▶ filling `next` ──SYNCED──▶ `next` becomes `view`, told ──events──▶ told
- *     ▲                        ▲                                                 │
- *     │                        └──────────────── RESYNC ◀────────────────────────┤
- *     └── backoff, next node; `view` stays as it was ◀──────── closed ───────────┘
- */
-#include <stdio.h>
-
+/* The resolver of "draft:///name": one informer for each name, shared by all its users.
+ * A new list replaces the endpoints only when it is complete. */
+#include "platform/informer.h"
 #include "platform/registry_impl.h"
 
-struct chassis_resolution {
-    struct chassis_list link; /* in the watch's users; empty before and after */
-    struct registry_watch *watch;
-    struct chassis_registry *registry;
-    char *name;
-    chassis_endpoints_cb update;
-    void *data;
-    bool stopped; /* with the mutex */
+enum { PROCESSES_MAX = 4096 };
+
+struct process {
+    char pid[64];
+    char address[HOST_SIZE];
 };
 
-static void open_watch(struct registry_watch *w);
+/* Usable processes in the order of their pids, so that equal sets give equal lists. */
+struct process_set {
+    struct process *items;
+    size_t n, cap;
+};
 
-static void view_remove(struct registry_view *v, const char *pid)
+struct watch {
+    struct chassis_list link;
+    struct chassis_registry *registry;
+    char name[256], why[256];
+    struct chassis_list users; /* struct chassis_resolution */
+    struct informer informer;
+    unsigned node;
+    struct process_set current, listed;
+};
+
+struct chassis_resolution {
+    struct chassis_list link;
+    struct chassis_registry *registry;
+    struct watch *watch;
+    char name[256];
+    chassis_endpoints_cb update; /* NULL after the stop; guarded by the mutex */
+    void *data;
+};
+
+static void set_remove(struct process_set *set, const char *pid)
 {
-    for (size_t i = 0; i < v->n; i++) {
-        if (strcmp(v->items[i].pid, pid) == 0) {
-            memmove(&v->items[i], &v->items[i + 1], (v->n - i - 1) * sizeof *v->items);
-            v->n--;
+    for (size_t i = 0; i < set->n; i++) {
+        if (strcmp(set->items[i].pid, pid) == 0) {
+            memmove(&set->items[i], &set->items[i + 1], (set->n - i - 1) * sizeof *set->items);
+            set->n--;
             return;
         }
     }
 }
 
-/* Kept in order of pid, so that equal sets give equal lists. */
-static void view_put(struct registry_view *v, const char *pid, const char *address)
+static void set_put(struct process_set *set, const char *pid, const char *address)
 {
-    view_remove(v, pid);
-    if (v->n == REGISTRY_WATCH_PROCESSES_MAX) {
+    set_remove(set, pid);
+    if (set->n == PROCESSES_MAX) {
         return; /* more than one client can use */
     }
-    if (v->n == v->cap) {
-        v->cap = v->cap != 0 ? v->cap * 2 : 8;
-        v->items = chassis_base_realloc(v->items, v->cap * sizeof *v->items);
+    if (set->n == set->cap) {
+        set->cap = set->cap != 0 ? set->cap * 2 : 8;
+        set->items = chassis_base_realloc(set->items, set->cap * sizeof *set->items);
     }
-    size_t at = v->n;
-    while (at > 0 && strcmp(v->items[at - 1].pid, pid) > 0) {
+    size_t at = set->n;
+    while (at > 0 && strcmp(set->items[at - 1].pid, pid) > 0) {
         at--;
     }
-    memmove(&v->items[at + 1], &v->items[at], (v->n - at) * sizeof *v->items);
-    snprintf(v->items[at].pid, sizeof v->items[at].pid, "%s", pid);
-    snprintf(v->items[at].address, sizeof v->items[at].address, "%s", address);
-    v->n++;
+    memmove(&set->items[at + 1], &set->items[at], (set->n - at) * sizeof *set->items);
+    snprintf(set->items[at].pid, sizeof set->items[at].pid, "%s", pid);
+    snprintf(set->items[at].address, sizeof set->items[at].address, "%s", address);
+    set->n++;
 }
 
-static bool usable(const Core__Registry__ServiceDiscovery__V1__Process *p)
+static void notify(struct watch *w, struct chassis_resolution *user)
 {
-    return p->running_state ==
-               CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_RUNNING_STATE__PROCESS_RUNNING &&
-           p->health_state ==
-               CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_HEALTH_STATE__PROCESS_HEALTHY &&
-           p->ip_address[0] != '\0';
-}
-
-/* With the mutex: nobody is told after their stop returned. */
-static void tell(struct registry_watch *w, struct chassis_resolution *user)
-{
-    const struct chassis_endpoint none = {NULL};
-    struct chassis_endpoint *endpoints = chassis_base_alloc((w->view.n + 1) * sizeof *endpoints);
-    for (size_t i = 0; i < w->view.n; i++) {
-        endpoints[i].address = w->view.items[i].address;
+    struct chassis_endpoint *endpoints =
+        chassis_base_zalloc((w->current.n + 1) * sizeof *endpoints);
+    for (size_t i = 0; i < w->current.n; i++) {
+        endpoints[i].address = w->current.items[i].address;
     }
-    user->update(w->view.n != 0 ? endpoints : &none, w->view.n, w->why, user->data);
+    pthread_mutex_lock(&w->registry->mutex); /* no update runs after its stop has returned */
+    if (user->update != NULL) {
+        user->update(endpoints, w->current.n, w->current.n == 0 ? w->why : "", user->data);
+    }
+    pthread_mutex_unlock(&w->registry->mutex);
     free(endpoints);
 }
 
-static void tell_all(struct registry_watch *w)
+static void notify_all(struct watch *w)
 {
-    pthread_mutex_lock(&w->registry->mutex);
-    if (w->view.n == 0 && w->synced) {
-        snprintf(w->why, sizeof w->why, "no healthy process of '%s' is registered", w->name);
-    }
     chassis_list_foreach (it, &w->users) {
-        tell(w, chassis_list_entry(it, struct chassis_resolution, link));
+        notify(w, chassis_list_entry(it, struct chassis_resolution, link));
     }
-    pthread_mutex_unlock(&w->registry->mutex);
 }
 
-static void take_process(struct registry_watch *w,
-                         const Core__Registry__ServiceDiscovery__V1__Process *p)
+/* An empty address removes the process. */
+static void change(struct watch *w, const char *pid, const char *address)
 {
-    struct registry_view *v = w->filling ? &w->next : &w->view;
-    if (usable(p)) {
-        view_put(v, p->pid, p->ip_address);
+    struct process_set *set = w->informer.state == INFORMER_LISTING ? &w->listed : &w->current;
+    if (address[0] != '\0') {
+        set_put(set, pid, address);
     } else {
-        view_remove(v, p->pid);
+        set_remove(set, pid);
+    }
+    if (set == &w->current) {
+        notify_all(w);
     }
 }
 
-static void on_event(struct chassis_client_stream *stream, const void *message,
-                     struct chassis_view encoded, void *data)
+static void on_begin(void *data)
 {
-    struct registry_watch *w = data;
-    const Core__Registry__ServiceDiscovery__V1__ProcessEvent *event = message;
-    if (event == NULL || w->dropped) {
-        return;
-    }
-    switch (event->type) {
-    case CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE__JOINED:
-    case CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE__CHANGED:
-        if (event->process != NULL) {
-            take_process(w, event->process);
-        }
-        break;
-    case CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE__LEFT:
-    case CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE__EXPIRED:
-        if (event->process != NULL) {
-            view_remove(w->filling ? &w->next : &w->view, event->process->pid);
-        }
-        break;
-    case CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE__RESYNC:
-        w->filling = true;
-        w->next.n = 0;
-        break;
-    case CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE__SYNCED: {
-        struct registry_view old = w->view;
-        w->view = w->next;
-        w->next = old;
-        w->next.n = 0;
-        w->filling = false;
-        w->synced = true;
-        w->backoff.attempt = 0;
-        break;
-    }
-    case CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE__INVALID_TYPE:
-    case _CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE_IS_INT_SIZE:
-    default: /* of a newer Blueprint */
-        break;
-    }
-    if (!w->filling) {
-        tell_all(w);
+    ((struct watch *)data)->listed.n = 0;
+}
+
+static void on_process(void *data, const SD(Process) * p)
+{
+    bool usable = p->running_state == SD_RUNNING(PROCESS_RUNNING) &&
+                  p->health_state == SD_HEALTH(PROCESS_HEALTHY);
+    change(data, p->pid, usable ? p->ip_address : "");
+}
+
+static void on_deleted(void *data, const char *pid, uint64_t revision)
+{
+    change(data, pid, "");
+}
+
+static void on_end(void *data, uint64_t revision)
+{
+    struct watch *w = data;
+    free(w->current.items);
+    w->current = w->listed;
+    w->listed = (struct process_set){0};
+    snprintf(w->why, sizeof w->why, "no healthy process of '%.200s' is registered", w->name);
+    notify_all(w);
+}
+
+static bool choose_node(void *data, struct session *session)
+{
+    struct watch *w = data;
+    return nodes_connect(w->registry, w->node, session);
+}
+
+static void on_lost(void *data, const char *why)
+{
+    struct watch *w = data;
+    w->node = nodes_next(w->registry, w->node);
+    if (!w->informer.synced) {
+        snprintf(w->why, sizeof w->why, "the registry cannot be asked for '%.90s': %.120s", w->name,
+                 why);
+        notify_all(w);
     }
 }
 
-static void watch_free(struct registry_watch *w)
+static struct watch *find_or_start_watch(struct chassis_registry *r, const char *name)
 {
-    chassis_list_remove(&w->link);
-    free(w->view.items);
-    free(w->next.items);
-    free(w->name);
-    free(w);
-}
-
-static void on_retry(struct chassis_timer *timer)
-{
-    open_watch(chassis_container_of(timer, struct registry_watch, timer));
-}
-
-static void retry(struct registry_watch *w, int code, const char *text)
-{
-    struct chassis_registry *r = w->registry;
-    const char *node = registry_node_address(r, &w->backoff);
-    chassis_log_info(r->log, "watch interrupted", chassis_f_str("name", w->name),
-                     chassis_f_str("node", node), chassis_f_code(code),
-                     chassis_f_str("text", text));
-    if (!w->synced) {
-        snprintf(w->why, sizeof w->why, "the registry cannot be asked for '%s': %.120s", w->name,
-                 text);
-        tell_all(w);
-    }
-    chassis_post_after(r->loop, &w->timer, registry_next_attempt_ns(r, &w->backoff));
-}
-
-static void on_watch_closed(struct chassis_client_stream *stream,
-                            const struct chassis_reply *status, void *data)
-{
-    struct registry_watch *w = data;
-    struct chassis_registry *r = w->registry;
-    w->stream = NULL;
-    if (w->dropped) {
-        watch_free(w);
-    } else if (!r->closing) {
-        retry(w, status->code != 0 ? status->code : CHASSIS_UNAVAILABLE,
-              status->code != 0 ? status->text : "the node ended the stream");
-    }
-    registry_done_one(r);
-}
-
-static const struct chassis_stream_handlers watch_handlers = {.message = on_event,
-                                                              .closed = on_watch_closed};
-
-static void open_watch(struct registry_watch *w)
-{
-    struct chassis_registry *r = w->registry;
-    struct chassis_error err = {0};
-    struct chassis_client *client = registry_client(r, &w->backoff, &err);
-    Core__Registry__ServiceDiscovery__V1__Filter filter =
-        CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__INIT;
-    Core__Registry__ServiceDiscovery__V1__WatchRequest req =
-        CORE__REGISTRY__SERVICE_DISCOVERY__V1__WATCH_REQUEST__INIT;
-    filter.attribute_case = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__ATTRIBUTE_NAME;
-    filter.name = w->name;
-    req.filter = &filter;
-    int rc = client == NULL ? err.code
-                            : service_discovery_watch_open(client, &req, NULL, &watch_handlers, w,
-                                                           &w->stream, &err);
-    if (rc != 0) {
-        w->stream = NULL;
-        retry(w, rc, err.text);
-        return;
-    }
-    r->in_flight++;
-    w->filling = true;
-    w->next.n = 0;
-}
-
-static struct registry_watch *find_watch(struct chassis_registry *r, const char *name)
-{
+    static const struct informer_ops ops = {.begin = on_begin,
+                                            .put_process = on_process,
+                                            .deleted = on_deleted,
+                                            .end = on_end,
+                                            .choose_node = choose_node,
+                                            .lost = on_lost};
     chassis_list_foreach (it, &r->watches) {
-        struct registry_watch *w = chassis_list_entry(it, struct registry_watch, link);
-        if (!w->dropped && strcmp(w->name, name) == 0) {
+        struct watch *w = chassis_list_entry(it, struct watch, link);
+        if (strcmp(w->name, name) == 0) {
             return w;
         }
     }
-    return NULL;
-}
-
-static struct registry_watch *new_watch(struct chassis_registry *r, const char *name)
-{
-    struct registry_watch *w = chassis_base_zalloc(sizeof *w);
+    struct watch *w = chassis_base_zalloc(sizeof *w);
+    struct informer_options options = {
+        .executor = r->loop, .log = r->log, .name = w->name, .ops = &ops, .data = w};
     w->registry = r;
-    w->name = chassis_base_strdup(name);
-    w->timer.run = on_retry;
-    w->backoff.node = r->member.backoff.node;
+    w->node = r->member.node;
+    snprintf(w->name, sizeof w->name, "%s", name);
     chassis_list_init(&w->users);
     chassis_list_append(&r->watches, &w->link);
+    informer_start(&w->informer, &options);
     return w;
 }
 
-static void resolution_free(struct chassis_resolution *u)
+static void watch_free(struct watch *w)
 {
-    free(u->name);
-    free(u);
+    informer_stop(&w->informer);
+    chassis_list_remove(&w->link);
+    free(w->current.items);
+    free(w->listed.items);
+    free(w);
 }
 
-static void start_on_loop(struct chassis_registry *r, void *data)
+static void start_on_loop(void *data)
 {
-    struct chassis_resolution *u = data;
-    struct registry_watch *w = find_watch(r, u->name);
-    bool fresh = w == NULL && !r->closing;
-    if (fresh) {
-        w = new_watch(r, u->name);
-    }
-    u->watch = w;
-    if (w != NULL) {
-        w->n_users++;
-    }
-    pthread_mutex_lock(&r->mutex);
-    if (w != NULL && !u->stopped) {
-        chassis_list_append(&w->users, &u->link);
-        if (w->synced) {
-            tell(w, u);
-        }
-    }
-    pthread_mutex_unlock(&r->mutex);
-    if (fresh) {
-        open_watch(w);
+    struct chassis_resolution *user = data;
+    user->watch = find_or_start_watch(user->registry, user->name);
+    chassis_list_append(&user->watch->users, &user->link);
+    if (user->watch->informer.synced) {
+        notify(user->watch, user);
     }
 }
 
-static void drop_watch(struct chassis_registry *r, struct registry_watch *w)
+static void stop_on_loop(void *data)
 {
-    chassis_cancel(r->loop, &w->timer);
-    w->dropped = true;
-    if (w->stream != NULL) {
-        chassis_stream_cancel(w->stream);
-    } else {
-        watch_free(w);
+    struct chassis_resolution *user = data;
+    chassis_list_remove(&user->link);
+    if (chassis_list_empty(&user->watch->users)) {
+        watch_free(user->watch);
     }
+    free(user);
 }
 
-static void stop_on_loop(struct chassis_registry *r, void *data)
+static int start(struct chassis_resolver *resolver, const char *name, chassis_endpoints_cb update,
+                 void *data, struct chassis_resolution **ret_resolution, struct chassis_error *err)
 {
-    struct chassis_resolution *u = data;
-    struct registry_watch *w = u->watch;
-    resolution_free(u);
-    if (w != NULL && !r->closing && --w->n_users == 0) { /* closing: it may be gone */
-        drop_watch(r, w);
-    }
-}
-
-int registry_resolve(struct chassis_resolver *resolver, const char *name,
-                     chassis_endpoints_cb update, void *data,
-                     struct chassis_resolution **ret_resolution, struct chassis_error *err)
-{
-    struct chassis_registry *r = (struct chassis_registry *)(void *)resolver;
+    struct chassis_registry *r = chassis_container_of(resolver, struct chassis_registry, resolver);
     size_t len = strlen(name);
     if (len == 0 || len > 255) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "resolve '%.64s': a service name has 1 to 255 bytes", name);
     }
-    struct chassis_resolution *u = chassis_base_zalloc(sizeof *u);
-    chassis_list_init(&u->link);
-    u->registry = r;
-    u->name = chassis_base_strdup(name);
-    u->update = update;
-    u->data = data;
-    *ret_resolution = u;
-    registry_on_loop(r, start_on_loop, u);
+    struct chassis_resolution *user = chassis_base_alloc(sizeof *user);
+    *user = (struct chassis_resolution){.registry = r, .update = update, .data = data};
+    memcpy(user->name, name, len + 1);
+    *ret_resolution = user;
+    chassis_os_post_call(r->loop, start_on_loop, user);
     return 0;
 }
 
-void registry_unresolve(struct chassis_resolver *resolver, struct chassis_resolution *u)
+static void stop(struct chassis_resolver *resolver, struct chassis_resolution *user)
 {
-    struct chassis_registry *r = (struct chassis_registry *)(void *)resolver;
-    pthread_mutex_lock(&r->mutex);
-    u->stopped = true;
-    chassis_list_remove(&u->link);
-    pthread_mutex_unlock(&r->mutex);
-    registry_on_loop(r, stop_on_loop, u);
+    pthread_mutex_lock(&user->registry->mutex);
+    user->update = NULL;
+    pthread_mutex_unlock(&user->registry->mutex);
+    chassis_os_post_call(user->registry->loop, stop_on_loop, user);
 }
 
-void watches_stop(struct chassis_registry *r)
+void resolver_init(struct chassis_registry *r)
 {
-    chassis_list_foreach_safe (it, &r->watches) {
-        struct registry_watch *w = chassis_list_entry(it, struct registry_watch, link);
-        chassis_cancel(r->loop, &w->timer);
-        if (w->stream != NULL) {
-            chassis_stream_cancel(w->stream);
-        }
-    }
+    r->resolver = (struct chassis_resolver){start, stop};
+    chassis_list_init(&r->watches);
 }
 
-void watches_fini(struct chassis_registry *r)
+void resolver_fini(struct chassis_registry *r)
 {
     chassis_list_foreach_safe (it, &r->watches) {
-        watch_free(chassis_list_entry(it, struct registry_watch, link));
+        watch_free(chassis_list_entry(it, struct watch, link));
     }
 }

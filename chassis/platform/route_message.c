@@ -1,6 +1,4 @@
 /* From struct chassis_route to the message Fuse takes. */
-#include <stdio.h>
-
 #include <google/protobuf/duration.pb-c.h>
 
 #include "proto/message.h"
@@ -11,21 +9,6 @@ typedef Core__ControlPlane__Networking__V1__RouteMatch match_message;
 static char *copy(struct chassis_routing *r, const char *text)
 {
     return chassis_arena_strdup(&r->arena, text != NULL ? text : "");
-}
-
-bool routing_host_port(const char *url, struct chassis_buf *out)
-{
-    const char *scheme = strstr(url, "://");
-    const char *host = scheme != NULL ? scheme + 3 : url;
-    size_t len = strcspn(host, "/");
-    if (len == 0 || len >= ROUTING_ADDRESS_SIZE || memchr(host, ':', len) == NULL) {
-        return false;
-    }
-    if (out->len != 0) {
-        chassis_buf_append_byte(out, ',');
-    }
-    chassis_buf_append(out, host, len);
-    return true;
 }
 
 static void add_methods(struct chassis_routing *r, const char *const *methods, match_message *m)
@@ -85,20 +68,16 @@ static void behave(struct chassis_routing *r, const struct chassis_route *route,
 static int endpoint_of(struct chassis_routing *r, const char *address, routing_message *message,
                        struct chassis_error *err)
 {
-    const char *colon = strrchr(address, ':');
-    char *end = NULL;
-    long port = colon != NULL ? strtol(colon + 1, &end, 10) : 0;
-    if (colon == NULL || colon == address || *end != '\0' || port < 1 || port > 65535) {
+    struct host_port parsed;
+    if (!host_port_parse(address, &parsed)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "route '%s': the address '%s' is not host:port", message->name,
                                  address);
     }
-    bool v6 = address[0] == '[' && colon[-1] == ']';
     message->endpoint = chassis_arena_alloc(&r->arena, sizeof *message->endpoint);
     core__control_plane__networking__v1__endpoint__init(message->endpoint);
-    message->endpoint->host =
-        chassis_arena_strndup(&r->arena, address + v6, (size_t)(colon - address) - 2 * v6);
-    message->endpoint->port = (uint32_t)port;
+    message->endpoint->host = copy(r, parsed.host);
+    message->endpoint->port = parsed.port;
     return 0;
 }
 

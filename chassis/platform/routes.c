@@ -1,64 +1,50 @@
-/* Telling the routes, and looking after them.
+/* Adding the routes and keeping them there. One attempt of the session is one round:
  *
- *   round: find Fuse ──▶ route 0 ──▶ route 1 … ──▶ all seen: the next round after the interval
- *             │             │ not told: AddRoute
- *             │             │ told: GetRoute; NOT_FOUND: AddRoute
- *             └── failed ◀──┘ failed, but not refused
- *                  └──▶ the next round after a backoff
+ *   find a Fuse ──▶ route 0 ──▶ route 1 … ──▶ the next round after the interval
+ *
+ * A new or refused route is added. The others are looked for. A Fuse may not know yet what another
+ * one has just stored, so a missing route is added only if the next round misses it, too.
  */
-#include <stdio.h>
-
 #include "platform/routing_impl.h"
+
+enum {
+    SECOND_LOOK_MS = 1000,
+    WARN_AT_ATTEMPT = 8, /* earlier failures are normal while the platform comes up */
+};
 
 static void next_route(struct chassis_routing *r);
 
-static uint64_t jitter(struct chassis_routing *r, uint64_t from_ms, uint64_t to_ms)
+static unsigned count(const struct chassis_routing *r, unsigned state)
 {
-    return from_ms * CHASSIS_NS_PER_MS +
-           chassis_prng_below(&r->prng, (to_ms - from_ms) * CHASSIS_NS_PER_MS + 1);
+    unsigned n = 0;
+    for (unsigned i = 0; i < r->n_routes; i++) {
+        n += r->routes[i].state == state;
+    }
+    return n;
 }
 
-/* Another one has taken over, or the round is void. */
-static bool is_over(struct chassis_routing *r)
+static void update_status(struct chassis_routing *r)
 {
-    if (r->withdrawing && !r->closing) {
-        routing_withdraw_begin(r);
-    }
-    return r->withdrawing || r->closing;
+    pthread_mutex_lock(&r->mutex);
+    r->status.told = count(r, ROUTE_ADDED);
+    r->status.refused = count(r, ROUTE_REFUSED);
+    r->status.attempts = r->session.backoff.attempts;
+    pthread_mutex_unlock(&r->mutex);
+    chassis_gauge_set(r->gauge_told, r->status.told);
 }
 
-static void failed(struct chassis_routing *r, const char *what, int code, const char *text)
+static void refused(struct chassis_routing *r, struct routing_route *route, const char *reason)
 {
-    uint64_t ceiling = r->options.backoff_min_ms;
-    for (unsigned i = 0; i < r->attempt && ceiling < r->options.backoff_max_ms; i++) {
-        ceiling *= 2;
-    }
-    if (ceiling > r->options.backoff_max_ms) {
-        ceiling = r->options.backoff_max_ms;
-    }
-    /* While the platform comes up this is no news; a Fuse that stays away is, once. */
-    enum { NEWS = 8 };
-    enum chassis_log_level level = ++r->attempt == NEWS ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG;
-    chassis_log_at(r->log, level, what, chassis_f_code(code), chassis_f_str("text", text),
-                   chassis_f_u64("attempt", r->attempt));
-    chassis_counter_add(r->failures, 1);
-    routing_count(r);
-    chassis_post_after(r->loop, &r->timer, jitter(r, ceiling / 2, ceiling));
-}
-
-static void refused(struct chassis_routing *r, struct routing_route *route, const char *words)
-{
-    route->told = false;
-    if (!route->refused || strcmp(route->words, words) != 0) {
-        snprintf(route->words, sizeof route->words, "%s", words);
+    if (route->state != ROUTE_REFUSED || strcmp(route->reason, reason) != 0) {
+        snprintf(route->reason, sizeof route->reason, "%s", reason);
         chassis_log_error(r->log, "Fuse refuses a route of this service: requests do not get here",
                           chassis_f_str("route", route->message->name),
-                          chassis_f_str("why", route->words));
+                          chassis_f_str("why", route->reason));
     }
-    route->refused = true;
+    route->state = ROUTE_REFUSED;
 }
 
-/* Does it help to try again soon, or elsewhere? A token that is not there yet comes. */
+/* False if it may help to try again soon or elsewhere. A missing token comes with the registration. */
 static bool is_refusal(int code)
 {
     enum chassis_error_class c = chassis_status_class(code);
@@ -80,114 +66,113 @@ static void join_problems(const Core__ControlPlane__Networking__V1__AddRouteResp
 static void on_added(const struct chassis_reply *reply, void *data)
 {
     struct chassis_routing *r = data;
-    struct routing_route *route = &r->routes[r->at];
-    const Core__ControlPlane__Networking__V1__AddRouteResponse *res =
-        networking_add_route_response(reply);
-    char words[512];
-    r->calling = false;
-    if (reply->code == 0 && res != NULL) {
-        join_problems(res, words, sizeof words);
+    struct routing_route *route = &r->routes[r->at++];
+    const Core__ControlPlane__Networking__V1__AddRouteResponse *res = reply->message;
+    char problems[512];
+    r->adding = false;
+    if (r->withdrawing) {
+        routing_withdraw_begin(r);
+        return;
+    }
+    if (reply->code == 0) {
+        join_problems(res, problems, sizeof problems);
         if (res->code == CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK) {
-            route->told = true;
-            route->refused = false;
+            route->state = ROUTE_ADDED;
             chassis_log_info(r->log, "routed", chassis_f_str("route", route->message->name),
                              chassis_f_u64("version", res->version),
-                             chassis_f_str("warnings", words));
+                             chassis_f_str("warnings", problems));
         } else {
-            refused(r, route, words[0] != '\0' ? words : "it gives no reason");
+            refused(r, route, problems[0] != '\0' ? problems : "it gives no reason");
         }
-    } else if (reply->code != 0 && is_refusal(reply->code)) {
+    } else if (is_refusal(reply->code)) {
         refused(r, route, reply->text);
-    } else if (!is_over(r)) {
-        failed(r, "cannot tell Fuse a route", reply->code, reply->text);
-        return;
     } else {
+        session_fail(&r->session, reply->code, reply->text);
         return;
     }
-    if (!is_over(r)) {
-        r->at++;
-        next_route(r);
-    }
-}
-
-static void add(struct chassis_routing *r, struct chassis_client *client)
-{
-    Core__ControlPlane__Networking__V1__AddRouteRequest req =
-        CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
-    req.route = r->routes[r->at].message;
-    r->calling = true;
-    networking_add_route(client, &req, NULL, on_added, r);
-}
-
-static void on_seen(const struct chassis_reply *reply, void *data)
-{
-    struct chassis_routing *r = data;
-    struct chassis_error err = {0};
-    r->calling = false;
-    if (is_over(r)) {
-        return;
-    }
-    if (reply->code == CHASSIS_NOT_FOUND) {
-        r->routes[r->at].told = false;
-        chassis_log_info(r->log, "a route of this service is gone: telling it again",
-                         chassis_f_str("route", r->routes[r->at].message->name));
-        struct chassis_client *client = routing_fuse(r, &err);
-        if (client != NULL) {
-            add(r, client);
-            return;
-        }
-    }
-    if (reply->code != 0) {
-        failed(r, "cannot ask Fuse for a route", reply->code, reply->text);
-        return;
-    }
-    r->at++;
     next_route(r);
 }
 
-static void look(struct chassis_routing *r, struct chassis_client *client)
+static void on_looked(const struct chassis_reply *reply, void *data)
 {
-    Draft__Routing__V1__GetRouteRequest req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
-    struct chassis_call_options options = {.idempotent = true};
-    req.name = r->routes[r->at].message->name;
-    r->calling = true;
-    routing_get_route(client, &req, &options, on_seen, r);
+    struct chassis_routing *r = data;
+    struct routing_route *route = &r->routes[r->at];
+    if (reply->code != 0 && reply->code != CHASSIS_NOT_FOUND) {
+        session_fail(&r->session, reply->code, reply->text);
+        return;
+    }
+    if (reply->code != 0 && route->state == ROUTE_MISSING) {
+        chassis_log_info(r->log, "a route of this service is gone: adding it again",
+                         chassis_f_str("route", route->message->name));
+        route->state = ROUTE_NEW;
+    } else {
+        route->state = reply->code == 0 ? ROUTE_ADDED : ROUTE_MISSING;
+        r->at++;
+    }
+    next_route(r);
+}
+
+static void end_round(struct chassis_routing *r)
+{
+    uint64_t ms = r->options.interval_ms, random;
+    if (count(r, ROUTE_MISSING) != 0 && ms > SECOND_LOOK_MS) {
+        ms = SECOND_LOOK_MS;
+    }
+    chassis_base_random_bytes(&random, sizeof random);
+    session_succeeded(&r->session);
+    session_pause(&r->session, (ms / 2 + random % (ms + 1)) * CHASSIS_NS_PER_MS);
+    update_status(r);
 }
 
 static void next_route(struct chassis_routing *r)
 {
-    struct chassis_error err = {0};
+    const struct routing_route *route = &r->routes[r->at];
     if (r->at == r->n_routes) {
-        r->attempt = 0;
-        routing_count(r);
-        chassis_post_after(r->loop, &r->timer,
-                           jitter(r, r->options.interval_ms / 2, r->options.interval_ms * 3 / 2));
-        return;
-    }
-    struct chassis_client *client = routing_fuse(r, &err);
-    if (client == NULL) {
-        failed(r, "cannot reach Fuse", err.code, chassis_error_text(&err));
-    } else if (r->routes[r->at].told) {
-        look(r, client);
+        end_round(r);
+    } else if (route->state == ROUTE_ADDED || route->state == ROUTE_MISSING) {
+        Draft__Routing__V1__GetRouteRequest req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
+        req.name = route->message->name;
+        session_call(&r->session, &routing_get_route_method, &req, NULL, on_looked);
     } else {
-        add(r, client);
+        Core__ControlPlane__Networking__V1__AddRouteRequest req =
+            CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
+        req.route = route->message;
+        r->adding = true;
+        session_call(&r->session, &networking_add_route_method, &req, NULL, on_added);
     }
 }
 
-static void on_found(struct chassis_routing *r, int code, const char *text)
+static void begin_round(void *data)
 {
-    if (is_over(r)) {
-        return;
-    }
-    if (code != 0) {
-        failed(r, "cannot find Fuse", code, text);
-        return;
-    }
-    r->at = 0;
-    next_route(r);
+    struct chassis_routing *r = data;
+    routing_find(r, r->options.call_timeout_ms, next_route);
 }
 
-void routing_round(struct chassis_routing *r)
+static void on_lost(void *data, int code, const char *text)
 {
-    routing_find(r, r->options.call_timeout_ms, on_found);
+    struct chassis_routing *r = data;
+    unsigned attempt = r->session.backoff.attempts;
+    enum chassis_log_level level =
+        attempt == WARN_AT_ATTEMPT ? CHASSIS_LOG_WARN : CHASSIS_LOG_DEBUG;
+    const char *what = r->session.client == r->blueprint ? "cannot find Fuse" : "cannot reach Fuse";
+    chassis_log_at(r->log, level, what, chassis_f_code(code), chassis_f_str("text", text),
+                   chassis_f_u64("attempt", attempt));
+    chassis_counter_add(r->failures, 1);
+    r->choice++;
+    update_status(r);
+}
+
+static void start_on_loop(void *data)
+{
+    static const struct session_ops ops = {.connect = begin_round, .lost = on_lost};
+    struct chassis_routing *r = data;
+    if (r->n_routes != 0 && !r->withdrawing) {
+        r->session.ops = &ops;
+        session_start(&r->session);
+    }
+}
+
+void chassis_routing_start(struct chassis_routing *r)
+{
+    chassis_os_post_call(r->loop, start_on_loop, r);
 }

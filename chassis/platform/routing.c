@@ -1,170 +1,127 @@
-/* Opening and closing; where Fuse is. */
-#include "platform/routing.h"
-
-#include <stdio.h>
-
+/* Finding a Fuse; opening and closing its client. */
 #include "base/fault.h"
+#include "platform/blueprint.h"
 #include "platform/routing_impl.h"
 
-static char fuse_record[] = "fuse_address";
-static char plain_kind[] = "type.googleapis.com/core.registry.key_value.v1.Value";
-
-/* --- where Fuse is --- */
-
-/* With the mutex: nobody is told after their stop returned. */
-static void tell(struct chassis_routing *r)
+/* False: the attempt has failed. */
+static bool use_client(struct chassis_routing *r, const char *target,
+                       struct chassis_client **client)
 {
-    const char *address = r->status.fuse;
-    const struct chassis_endpoint endpoint = {address};
-    if (r->update != NULL) {
-        r->update(&endpoint, address[0] != '\0', "Blueprint has no record 'fuse_address'",
-                  r->update_data);
+    struct chassis_error err = {0};
+    struct chassis_client_options options = {
+        .target = target,
+        .tls = r->options.tls,
+        .executor = r->loop,
+        .timeout_ms = r->options.call_timeout_ms,
+        .keepalive_ms = CHASSIS_KEEPALIVE_MS,
+        .attempts_max = client == &r->fuse ? 1 : 0, /* the session tries again, at another Fuse */
+        .token_now = r->options.token_now,
+        .token_data = r->options.token_data,
+    };
+    if (*client == NULL) {
+        int rc = CHASSIS_FAULT("routing.client")
+                     ? chassis_error_set(&err, CHASSIS_INTERNAL, "fault injected")
+                     : chassis_client_new(&options, client, &err);
+        if (rc != 0) {
+            session_fail(&r->session, rc, chassis_error_text(&err));
+            return false;
+        }
     }
+    r->session.client = *client;
+    return true;
 }
 
-static int resolve(struct chassis_resolver *resolver, const char *name, chassis_endpoints_cb update,
-                   void *data, struct chassis_resolution **ret_resolution,
-                   struct chassis_error *err)
+/* All calls of a round go to one Fuse, so that each sees what the one before has done. */
+static void use_fuse(struct chassis_routing *r, const char *address)
 {
-    struct chassis_routing *r = (struct chassis_routing *)(void *)resolver;
-    pthread_mutex_lock(&r->mutex);
-    CHASSIS_ASSERT(r->update == NULL); /* we make one client */
-    r->update = update;
-    r->update_data = data;
-    tell(r);
-    pthread_mutex_unlock(&r->mutex);
-    *ret_resolution = (struct chassis_resolution *)(void *)r;
-    return 0;
-}
-
-static void unresolve(struct chassis_resolver *resolver, struct chassis_resolution *resolution)
-{
-    struct chassis_routing *r = (struct chassis_routing *)(void *)resolver;
-    pthread_mutex_lock(&r->mutex);
-    r->update = NULL;
-    pthread_mutex_unlock(&r->mutex);
-}
-
-void routing_set_fuse(struct chassis_routing *r, const char *address)
-{
-    pthread_mutex_lock(&r->mutex);
     if (strcmp(r->status.fuse, address) != 0) {
         chassis_log_info(r->log, "Fuse is there", chassis_f_str("address", address));
+        chassis_client_free(r->fuse);
+        r->fuse = NULL;
+        pthread_mutex_lock(&r->mutex);
         snprintf(r->status.fuse, sizeof r->status.fuse, "%s", address);
-        tell(r);
+        pthread_mutex_unlock(&r->mutex);
     }
-    pthread_mutex_unlock(&r->mutex);
-}
-
-bool routing_knows_fuse(struct chassis_routing *r)
-{
-    pthread_mutex_lock(&r->mutex);
-    bool known = r->status.fuse[0] != '\0';
-    pthread_mutex_unlock(&r->mutex);
-    return known;
-}
-
-static struct chassis_client *open_client(struct chassis_routing *r, const char *target,
-                                          struct chassis_client **client, struct chassis_error *err)
-{
-    if (*client == NULL) {
-        struct chassis_client_options options = {
-            .target = target,
-            .tls = r->options.tls,
-            .resolver = &r->resolver,
-            .executor = r->loop,
-            .timeout_ms = r->options.call_timeout_ms,
-            .keepalive_ms = CHASSIS_KEEPALIVE_MS,
-            .attempts_max = client == &r->fuse ? 1 : 0, /* trying again is done here */
-            .token_now = r->options.token_now,
-            .token_data = r->options.token_data,
-        };
-        if (CHASSIS_FAULT("routing.client")) {
-            chassis_error_set(err, CHASSIS_INTERNAL, "fault injected");
-            return NULL;
-        }
-        if (chassis_client_new(&options, client, err) != 0) {
-            return NULL;
-        }
+    if (use_client(r, address, &r->fuse)) {
+        r->at = 0;
+        r->found(r);
     }
-    return *client;
 }
 
-struct chassis_client *routing_fuse(struct chassis_routing *r, struct chassis_error *err)
+static bool address_of(const Google__Protobuf__Any *record, char ret_address[HOST_SIZE])
 {
-    return open_client(r, "draft:///fuse", &r->fuse, err);
-}
-
-struct finding {
-    struct chassis_routing *routing;
-    void (*done)(struct chassis_routing *r, int code, const char *text);
-};
-
-/* The record's address; "" without one. */
-static void address_of(const struct chassis_reply *reply, char out[ROUTING_ADDRESS_SIZE])
-{
-    const Core__Registry__KeyValue__V1__GetResponse *res = key_value_get_response(reply);
+    struct chassis_view bytes = chassis_view(record->value.data, record->value.len);
     struct chassis_arena arena;
-    struct chassis_buf text = {0};
-    Core__Registry__KeyValue__V1__Value *value;
+    KV(Value) *value = NULL;
     chassis_arena_init(&arena, NULL, 0, 1 << 20);
-    out[0] = '\0';
-    if (res != NULL && res->value != NULL &&
-        core__registry__key_value__v1__value__decode(
-            chassis_view(res->value->value.data, res->value->value.len), &arena, &value, NULL) ==
-            0 &&
-        routing_host_port(value->data, &text)) {
-        snprintf(out, ROUTING_ADDRESS_SIZE, "%.*s", CHASSIS_VIEW_ARG(chassis_buf_view(&text)));
-    }
-    chassis_buf_fini(&text);
+    bool valid = core__registry__key_value__v1__value__decode(bytes, &arena, &value, NULL) == 0 &&
+                 host_port_of_url(chassis_view_str(value->data), ret_address);
     chassis_arena_fini(&arena);
+    return valid;
 }
 
 static void on_record(const struct chassis_reply *reply, void *data)
 {
-    struct finding *f = data;
-    struct chassis_routing *r = f->routing;
-    char address[ROUTING_ADDRESS_SIZE];
-    int code = reply->code;
-    const char *text = reply->text;
-    if (code == 0) {
-        address_of(reply, address);
-        if (address[0] != '\0') {
-            routing_set_fuse(r, address);
-        } else {
-            code = CHASSIS_MALFORMED;
-            text = "Blueprint's record 'fuse_address' is no http://host:port";
-        }
+    struct chassis_routing *r = data;
+    const KV(GetResponse) *res = reply->message;
+    char address[HOST_SIZE];
+    if (reply->code != 0) {
+        session_fail(&r->session, reply->code, reply->text);
+    } else if (res->value == NULL || !address_of(res->value, address)) {
+        session_fail(&r->session, CHASSIS_MALFORMED,
+                     "Blueprint's record 'fuse_address' is no http://host:port");
+    } else {
+        use_fuse(r, address);
     }
-    void (*done)(struct chassis_routing *, int, const char *) = f->done;
-    free(f);
-    r->calling = false;
-    done(r, code, text);
+}
+
+static void read_record(struct chassis_routing *r, uint64_t timeout_ms)
+{
+    KV(GetRequest) req = KV_INIT(GET_REQUEST);
+    Google__Protobuf__Any kind = blueprint_any(BLUEPRINT_KIND_VALUE, chassis_view(NULL, 0));
+    struct chassis_call_options options = {.timeout_ms = timeout_ms, .idempotent = true};
+    req.key = (char *)(uintptr_t)BLUEPRINT_FUSE_ADDRESS;
+    req.value = &kind;
+    if (use_client(r, (const char *)r->blueprint_target.data, &r->blueprint)) {
+        session_call(&r->session, &key_value_get_method, &req, &options, on_record);
+    }
+}
+
+static void on_fuses(const struct chassis_endpoint *endpoints, size_t n, const char *why,
+                     void *data)
+{
+    struct chassis_routing *r = data;
+    CHASSIS_ASSERT(chassis_is_current(r->loop));
+    if (r->withdrawing && !r->resolving) {
+        return; /* the withdrawal is going through the list */
+    }
+    r->n_fuses = n < ROUTING_FUSES_MAX ? (unsigned)n : ROUTING_FUSES_MAX;
+    for (unsigned i = 0; i < r->n_fuses; i++) {
+        snprintf(r->fuses[i], sizeof r->fuses[i], "%s", endpoints[i].address);
+    }
+    if (r->resolving) {
+        session_pause(&r->session, 0); /* no call from here: the resolver holds its lock */
+    }
 }
 
 void routing_find(struct chassis_routing *r, uint64_t timeout_ms,
-                  void (*done)(struct chassis_routing *r, int code, const char *text))
+                  void (*found)(struct chassis_routing *r))
 {
-    struct chassis_error err = {0};
-    if (r->options.address != NULL) {
-        done(r, 0, "");
-        return;
+    struct chassis_resolver *resolver = r->options.resolver;
+    r->found = found;
+    /* The name is watched from its first use on. Without routes that is the withdrawal. */
+    r->resolving = r->n_fuses == 0 && resolver != NULL && r->resolution == NULL &&
+                   resolver->start(resolver, "fuse", on_fuses, r, &r->resolution, NULL) == 0;
+    if (r->resolving) {
+        session_pause(&r->session,
+                      timeout_ms / 2 * CHASSIS_NS_PER_MS); /* the rest is the record's */
+    } else if (r->n_fuses != 0) {
+        use_fuse(r, r->fuses[r->choice % r->n_fuses]);
+    } else if (r->withdrawing && r->fuse != NULL) {
+        use_fuse(r, r->status.fuse); /* Blueprint may be away, and time is short */
+    } else {
+        read_record(r, timeout_ms);
     }
-    struct chassis_client *client = open_client(r, r->blueprint_target, &r->blueprint, &err);
-    if (client == NULL) {
-        done(r, err.code, chassis_error_text(&err));
-        return;
-    }
-    Core__Registry__KeyValue__V1__GetRequest req = CORE__REGISTRY__KEY_VALUE__V1__GET_REQUEST__INIT;
-    Google__Protobuf__Any kind = GOOGLE__PROTOBUF__ANY__INIT;
-    struct chassis_call_options options = {.timeout_ms = timeout_ms, .idempotent = true};
-    struct finding *f = chassis_base_alloc(sizeof *f);
-    *f = (struct finding){r, done};
-    kind.type_url = plain_kind;
-    req.key = fuse_record;
-    req.value = &kind;
-    r->calling = true;
-    key_value_get(client, &req, &options, on_record, f);
 }
 
 /* --- life --- */
@@ -181,8 +138,8 @@ static void keep_options(struct chassis_routing *r, const struct chassis_routing
     r->options.domain = keep(r, o->domain);
     r->options.rpc_address = keep(r, o->rpc_address);
     r->options.http_address = keep(r, o->http_address);
-    r->options.backoff_min_ms = o->backoff_min_ms != 0 ? o->backoff_min_ms : 100;
-    r->options.backoff_max_ms = o->backoff_max_ms != 0 ? o->backoff_max_ms : 5000;
+    r->session.backoff.min_ms = o->backoff_min_ms != 0 ? o->backoff_min_ms : 100;
+    r->session.backoff.max_ms = o->backoff_max_ms != 0 ? o->backoff_max_ms : 5000;
     r->options.interval_ms = o->interval_ms != 0 ? o->interval_ms : 30000;
     r->options.call_timeout_ms = o->call_timeout_ms != 0 ? o->call_timeout_ms : 3000;
     if (o->tls != NULL) {
@@ -195,66 +152,32 @@ static void keep_options(struct chassis_routing *r, const struct chassis_routing
 static int keep_addresses(struct chassis_routing *r, const struct chassis_routing_options *o,
                           struct chassis_error *err)
 {
-    struct chassis_buf text = {0};
-    int rc = 0;
-    for (size_t i = 0; i < o->n_entrypoints; i++) {
-        if (!routing_host_port(o->entrypoints[i], &text)) {
-            rc = chassis_error_set(err, CHASSIS_CONFIG,
-                                   "service.entrypoint '%s': must be http://host:port",
-                                   o->entrypoints[i]);
-        }
+    CHASSIS_ASSERT(o->address != NULL || o->n_entrypoints != 0);
+    if (o->address != NULL && !host_port_of_url(chassis_view_str(o->address), r->fuses[0])) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "fuse.address '%s': must be http://host:port",
+                                 o->address);
     }
-    r->blueprint_target =
-        text.len != 0 ? chassis_arena_strndup(&r->arena, text.data, text.len) : NULL;
-    chassis_buf_clear(&text);
-    if (o->address != NULL && rc == 0) {
-        if (routing_host_port(o->address, &text)) {
-            r->options.address = chassis_arena_strndup(&r->arena, text.data, text.len);
-            snprintf(r->status.fuse, sizeof r->status.fuse, "%s", r->options.address);
-        } else {
-            rc = chassis_error_set(err, CHASSIS_CONFIG,
-                                   "fuse.address '%s': must be "
-                                   "http://host:port",
-                                   o->address);
-        }
-    }
-    chassis_buf_fini(&text);
-    CHASSIS_ASSERT(rc != 0 || o->address != NULL || r->blueprint_target != NULL);
-    return rc;
+    r->n_fuses = o->address != NULL;
+    return blueprint_target(o->entrypoints, o->n_entrypoints, &r->blueprint_target, err);
 }
 
 static void free_all(struct chassis_routing *r)
 {
     chassis_arena_fini(&r->arena);
-    pthread_cond_destroy(&r->changed);
+    chassis_buf_fini(&r->blueprint_target);
     pthread_mutex_destroy(&r->mutex);
     free(r);
-}
-
-static void on_timer(struct chassis_timer *timer)
-{
-    routing_round(chassis_container_of(timer, struct chassis_routing, timer));
 }
 
 int chassis_routing_open(const struct chassis_routing_options *options,
                          struct chassis_routing **ret_routing, struct chassis_error *err)
 {
     struct chassis_routing *r = chassis_base_zalloc(sizeof *r);
-    pthread_condattr_t attr;
-    uint64_t seed;
-    r->resolver.start = resolve;
-    r->resolver.stop = unresolve;
-    r->loop = options->loop;
+    r->loop = r->session.executor = options->loop;
+    r->session.data = r;
     r->log = chassis_log_module("routing");
-    r->timer.run = on_timer;
     chassis_arena_init(&r->arena, NULL, 0, 0);
-    chassis_base_random_bytes(&seed, sizeof seed);
-    chassis_prng_init(&r->prng, seed);
     pthread_mutex_init(&r->mutex, NULL);
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&r->changed, &attr);
-    pthread_condattr_destroy(&attr);
     r->gauge_told =
         chassis_gauge("chassis_routing_told", "Routes of this process that Fuse has.", NULL, 0);
     r->failures = chassis_counter("chassis_routing_failures_total",
@@ -289,21 +212,6 @@ int chassis_routing_add(struct chassis_routing *r, const struct chassis_route *r
     return rc;
 }
 
-void routing_count(struct chassis_routing *r)
-{
-    unsigned told = 0, refused = 0;
-    for (unsigned i = 0; i < r->n_routes; i++) {
-        told += r->routes[i].told;
-        refused += r->routes[i].refused;
-    }
-    chassis_gauge_set(r->gauge_told, told);
-    pthread_mutex_lock(&r->mutex);
-    r->status.told = told;
-    r->status.refused = refused;
-    r->status.attempts = r->attempt;
-    pthread_mutex_unlock(&r->mutex);
-}
-
 void chassis_routing_status(struct chassis_routing *r, struct chassis_routing_status *ret_status)
 {
     pthread_mutex_lock(&r->mutex);
@@ -311,104 +219,21 @@ void chassis_routing_status(struct chassis_routing *r, struct chassis_routing_st
     pthread_mutex_unlock(&r->mutex);
 }
 
-/* --- from other threads to the loop --- */
-
-struct loop_call {
-    struct chassis_task task;
-    struct chassis_routing *routing;
-    void (*fn)(struct chassis_routing *r);
-};
-
-static void run_loop_call(struct chassis_task *task)
+static void close_on_loop(void *data)
 {
-    struct loop_call *call = chassis_container_of(task, struct loop_call, task);
-    call->fn(call->routing);
-    free(call);
-}
-
-static void on_loop(struct chassis_routing *r, void (*fn)(struct chassis_routing *r))
-{
-    struct loop_call *call = chassis_base_zalloc(sizeof *call);
-    call->task.run = run_loop_call;
-    call->routing = r;
-    call->fn = fn;
-    chassis_post(r->loop, &call->task);
-}
-
-static void start_on_loop(struct chassis_routing *r)
-{
-    if (r->n_routes != 0 && !r->withdrawing && !r->closing) {
-        routing_round(r);
+    struct chassis_routing *r = data;
+    routing_stop(r);
+    if (r->resolution != NULL) {
+        r->options.resolver->stop(r->options.resolver, r->resolution);
     }
-}
-
-void chassis_routing_start(struct chassis_routing *r)
-{
-    on_loop(r, start_on_loop);
-}
-
-/* False when time was up. */
-static bool wait_for(struct chassis_routing *r, const bool *flag, uint64_t wait_ms)
-{
-    struct timespec until;
-    int rc = 0;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    uint64_t ns = (uint64_t)until.tv_nsec + wait_ms * CHASSIS_NS_PER_MS;
-    until.tv_sec += (time_t)(ns / CHASSIS_NS_PER_S);
-    until.tv_nsec = (long)(ns % CHASSIS_NS_PER_S);
-    pthread_mutex_lock(&r->mutex);
-    while (!*flag && rc == 0) {
-        rc = wait_ms != 0 ? pthread_cond_timedwait(&r->changed, &r->mutex, &until)
-                          : pthread_cond_wait(&r->changed, &r->mutex);
-    }
-    bool reached = *flag;
-    pthread_mutex_unlock(&r->mutex);
-    return reached;
-}
-
-bool chassis_routing_withdraw(struct chassis_routing *r, const char *pid, uint64_t wait_ms)
-{
-    CHASSIS_ASSERT(!chassis_is_current(r->loop) && wait_ms != 0);
-    snprintf(r->pid, sizeof r->pid, "%s", pid); /* the loop reads it after the post */
-    r->withdraw_by_ns = chassis_now_ns(r->loop) + wait_ms * CHASSIS_NS_PER_MS;
-    on_loop(r, routing_withdraw_begin);
-    bool over = wait_for(r, &r->withdraw_over, wait_ms);
-    pthread_mutex_lock(&r->mutex);
-    bool withdrawn = over && r->withdrawn;
-    pthread_mutex_unlock(&r->mutex);
-    return withdrawn;
-}
-
-static void close_on_loop(struct chassis_routing *r)
-{
-    r->closing = true;
-    chassis_cancel(r->loop, &r->timer);
-    pthread_mutex_lock(&r->mutex);
-    r->halted = true;
-    pthread_cond_broadcast(&r->changed);
-    pthread_mutex_unlock(&r->mutex);
-}
-
-static void quiet_on_loop(struct chassis_routing *r)
-{
-    pthread_mutex_lock(&r->mutex);
-    r->quiet = true;
-    pthread_cond_broadcast(&r->changed);
-    pthread_mutex_unlock(&r->mutex);
 }
 
 void chassis_routing_close(struct chassis_routing *r)
 {
-    if (r == NULL) {
-        return;
+    if (r != NULL) {
+        chassis_os_call(r->loop, close_on_loop, r);
+        chassis_client_free(r->blueprint);
+        chassis_client_free(r->fuse);
+        free_all(r);
     }
-    CHASSIS_ASSERT(!chassis_is_current(r->loop));
-    on_loop(r, close_on_loop);
-    wait_for(r, &r->halted, 0);
-    /* Freeing cancels what is under way; its last callbacks run on the loop before `quiet` does. */
-    chassis_client_free(r->blueprint);
-    chassis_client_free(r->fuse);
-    on_loop(r, quiet_on_loop);
-    wait_for(r, &r->quiet, 0);
-    free_all(r);
 }

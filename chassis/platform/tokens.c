@@ -1,14 +1,11 @@
 /* Tokens: our own for other threads, those of others against the keys of Blueprint's nodes. */
-#include <stdio.h>
 #include <time.h>
 
-#include "os/os.h"
 #include "platform/registry_impl.h"
 
 enum { ASK_KEYS_NS = 1000000000 }; /* between reports hurried for unknown keys */
 
-void registry_learn_keys(struct chassis_registry *r,
-                         Core__Registry__ServiceDiscovery__V1__NodeKey *const *keys, size_t n)
+void registry_learn_keys(struct chassis_registry *r, SD(NodeKey) *const *keys, size_t n)
 {
     if (n == 0) {
         return; /* an older node: what was known stays */
@@ -31,7 +28,7 @@ void registry_set_token(struct chassis_registry *r, const char *token)
 {
     pthread_mutex_lock(&r->mutex);
     chassis_buf_clear(&r->token);
-    chassis_buf_append(&r->token, token, strlen(token));
+    chassis_buf_printf(&r->token, "%s", token);
     pthread_mutex_unlock(&r->mutex);
 }
 
@@ -42,20 +39,15 @@ void chassis_registry_token(struct chassis_registry *r, struct chassis_buf *out)
     pthread_mutex_unlock(&r->mutex);
 }
 
-static void report_on_loop(struct chassis_registry *r, void *data)
-{
-    member_report_now(r);
-}
-
-/* The key may be a new node's: the next report tells, and need not wait for its turn. */
+/* The key may be a new node's. The answer to a report has all keys, so one is sent now. */
 static void ask_for_keys(struct chassis_registry *r)
 {
     uint64_t now = chassis_os_monotonic_ns();
     pthread_mutex_lock(&r->mutex);
-    bool ask = !r->halted && now - r->asked_keys_ns >= ASK_KEYS_NS;
+    bool ask = !r->closing && now - r->asked_keys_ns >= ASK_KEYS_NS;
     if (ask) {
         r->asked_keys_ns = now;
-        registry_on_loop(r, report_on_loop, NULL); /* under the lock: close waits for the loop */
+        chassis_os_post_call(r->loop, member_report_now, r); /* locked: it runs before the close */
     }
     pthread_mutex_unlock(&r->mutex);
 }

@@ -1,4 +1,4 @@
-/* The stage of routes: what Fuse is told, and that it is asked before listeners close. */
+/* The stage of routes: they are added at Fuse, and withdrawn before listeners close. */
 #include <poll.h>
 
 #include "runtime/internal.h"
@@ -42,6 +42,7 @@ int stage_routes(struct chassis *c, struct chassis_error *err)
         .rpc_address = c->rpc_address,
         .http_address = c->http_address,
         .address = address ? s->fuse_address : NULL,
+        .resolver = c->registry != NULL ? chassis_registry_resolver(c->registry) : NULL,
         .entrypoints = s->entrypoints.items,
         .n_entrypoints = s->entrypoints.n,
         .loop = chassis_loop(c),

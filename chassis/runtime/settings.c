@@ -83,7 +83,7 @@ const struct chassis_config_key chassis_settings_table[] = {
     SIZE("raft.reserve", reserve_bytes, "0", 0, 1024 * GIB, "Free disk space below which writes are refused; 0 = three journal files (raft.segment_size)."),
     SIZE("raft.store_size", store_bytes_max, "16GiB", 29 * MIB, 1024 * GIB, "Most that the replicated store may hold; from 90 % on only what frees space is accepted."),
 
-    STRING("fuse.address", fuse_address, NULL, "Fuse's URL; default: the record fuse_address of Blueprint."),
+    STRING("fuse.address", fuse_address, NULL, "Fuse's URL; default: a process registered as fuse, else the record fuse_address of Blueprint."),
     {.name = "repositories.*.path", .type = CHASSIS_CONFIG_STRING, .offset = AT(repository_paths), .help = "Directory of a repository; default: its name in the data directory."},
     {.name = "repositories.*.engine", .type = CHASSIS_CONFIG_STRING, .offset = AT(repository_engines), .help = "Engine of a repository, if another than the service's own choice: lmdb or memory."},
     {.name = "brokers.*.url", .type = CHASSIS_CONFIG_STRING, .offset = AT(broker_urls), .help = "A message broker: http://host:port, several by commas, or for catalyst a registered name."},

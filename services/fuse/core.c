@@ -85,7 +85,7 @@ static void synced(void *data)
 
 bool fuse_core_synced(const struct fuse_core *core)
 {
-    return core->link.told_synced;
+    return core->link.was_synced;
 }
 
 static bool ready(void *data)
@@ -129,14 +129,14 @@ static void on_measure(struct chassis_timer *timer)
     uint64_t newest = link->routes.revision;
     fuse_model_each_service(core->model, add_service, &sum);
     newest = link->quarantines.revision > newest ? link->quarantines.revision : newest;
-    newest = link->registry.revision > newest ? link->registry.revision : newest;
+    newest = link->processes.revision > newest ? link->processes.revision : newest;
     chassis_gauge_set(core->instances, sum.instances);
     chassis_gauge_set(core->usable, sum.usable);
     chassis_gauge_set(core->revision, (int64_t)newest);
     chassis_gauge_set(core->lag, (int64_t)(newest - link->routes.revision));
-    chassis_gauge_set(core->streams, (link->routes.stream != NULL) +
-                                         (link->quarantines.stream != NULL) +
-                                         (link->registry.stream != NULL));
+    chassis_gauge_set(core->streams, (link->routes.session.stream != NULL) +
+                                         (link->quarantines.session.stream != NULL) +
+                                         (link->processes.session.stream != NULL));
     chassis_post_after(core->options.loop, timer, MEASURE_MS * CHASSIS_NS_PER_MS);
 }
 

@@ -5,6 +5,7 @@
 #include "fuse/local_haproxy.h"
 #include "fuse/statics.h"
 #include "os/os.h"
+#include "platform/blueprint.h"
 #include "runtime/runtime.h"
 
 static struct {
@@ -34,24 +35,20 @@ static bool self(void *data, char ret_url[300], char ret_pid[64])
     return chassis_runtime_pid(data, ret_pid);
 }
 
-/* "a:1,b:2" of "http://a:1", "b:2". */
-static int target_of(const struct chassis_config_list *entrypoints, char *out, size_t size,
-                     struct chassis_error *err)
+static int open_blueprint(struct chassis *c, struct chassis_client **ret_client,
+                          struct chassis_error *err)
 {
-    size_t n = 0;
-    for (size_t i = 0; i < entrypoints->n; i++) {
-        const char *scheme = strstr(entrypoints->items[i], "://");
-        const char *host = scheme != NULL ? scheme + 3 : entrypoints->items[i];
-        n += (size_t)snprintf(out + n, n < size ? size - n : 0, "%s%.*s", i != 0 ? "," : "",
-                              (int)strcspn(host, "/"), host);
-        if (n >= size) {
-            return chassis_error_set(err, CHASSIS_CONFIG, "service.entrypoint: too many addresses");
-        }
+    const struct chassis_config_list *urls = &chassis_runtime_settings(c)->entrypoints;
+    struct chassis_buf target = {0};
+    if (urls->n == 0) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "service.entrypoint names no Blueprint, where routes are kept");
     }
-    return n != 0
-               ? 0
-               : chassis_error_set(err, CHASSIS_CONFIG,
-                                   "service.entrypoint names no Blueprint, where routes are kept");
+    int rc = blueprint_target(urls->items, urls->n, &target, err);
+    rc = rc == 0 ? chassis_runtime_client(c, (char *)target.data, chassis_loop(c), ret_client, err)
+                 : rc;
+    chassis_buf_fini(&target);
+    return rc;
 }
 
 static void on_synced(void *data)
@@ -72,11 +69,9 @@ static void on_statics_changed(void *data)
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
-    char target[4096];
     struct chassis_client *client = NULL;
-    int rc = target_of(&chassis_runtime_settings(c)->entrypoints, target, sizeof target, err);
+    int rc = open_blueprint(c, &client, err);
     rc = rc == 0 ? fuse_statics_open(&config.statics, &node.statics, err) : rc;
-    rc = rc == 0 ? chassis_runtime_client(c, target, chassis_loop(c), &client, err) : rc;
     if (rc != 0) {
         return rc;
     }

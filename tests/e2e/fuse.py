@@ -150,7 +150,8 @@ def own_names(fuse):
 
 def routes_have_a_life(running):
     cluster = running.cluster(1)
-    echo = running.echo(cluster)
+    # Echo is only a target here. It offers its own routes to Blueprint, which takes none.
+    echo = running.echo(cluster, [f"--fuse.address={cluster.addresses[0]}"])
     node = start_fuse(running, cluster)
     with client(cluster.addresses[0]) as blueprint:
         wait_for("Fuse's address in its record", lambda: status_of(

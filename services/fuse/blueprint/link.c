@@ -4,18 +4,14 @@
 
 #include "base/assert.h"
 #include "store.h"
-#include "wire.h"
-
-bool fuse_link_synced(const struct fuse_link *link)
-{
-    return link->routes.synced && link->quarantines.synced && link->registry.synced;
-}
+#include "platform/blueprint.h"
 
 static void may_be_synced(void *data)
 {
     struct fuse_link *link = data;
-    if (fuse_link_synced(link) && !link->told_synced) {
-        link->told_synced = true;
+    if (link->routes.synced && link->quarantines.synced && link->processes.synced &&
+        !link->was_synced) {
+        link->was_synced = true;
         chassis_log_info(link->log, "everything is known",
                          chassis_f_u64("routes", fuse_model_n_routes(link->model)),
                          chassis_f_u64("revision", link->routes.revision));
@@ -32,7 +28,7 @@ static void routes_begin(void *data)
 }
 
 static void route_put(void *data, const char *key, struct chassis_view value,
-                      const struct fuse_record_meta *meta)
+                      const struct informer_meta *meta)
 {
     struct fuse_link *link = data;
     link->events.route(link->events.data, key, value, meta->revision, meta->created_revision,
@@ -64,7 +60,7 @@ static struct fuse_link_mark *mark_of(struct fuse_link *link, const char *key)
     return NULL;
 }
 
-static void tell(struct fuse_link *link, const char *key, struct chassis_view record)
+static void deliver(struct fuse_link *link, const char *key, struct chassis_view record)
 {
     char group[FUSE_QUARANTINE_KEY_MAX + 1], route[FUSE_QUARANTINE_KEY_MAX + 1];
     if (fuse_quarantine_key_parse(key, group, route)) {
@@ -79,7 +75,7 @@ static void forget(struct fuse_link *link, struct fuse_link_mark *mark)
 {
     char *key = mark->key;
     *mark = link->marks[--link->n_marks];
-    tell(link, key, chassis_view(NULL, 0));
+    deliver(link, key, chassis_view(NULL, 0));
     free(key);
 }
 
@@ -92,7 +88,7 @@ static void quarantines_begin(void *data)
 }
 
 static void quarantine_put(void *data, const char *key, struct chassis_view value,
-                           const struct fuse_record_meta *meta)
+                           const struct informer_meta *meta)
 {
     struct fuse_link *link = data;
     struct fuse_link_mark *mark = mark_of(link, key);
@@ -105,7 +101,7 @@ static void quarantine_put(void *data, const char *key, struct chassis_view valu
         mark->key = chassis_base_strdup(key);
     }
     mark->seen = true;
-    tell(link, key, value);
+    deliver(link, key, value);
 }
 
 static void quarantine_deleted(void *data, const char *key, uint64_t revision)
@@ -128,46 +124,89 @@ static void quarantines_end(void *data, uint64_t revision)
     may_be_synced(link);
 }
 
+/* ---- processes ---- */
+
+static enum fuse_instance_state state_of(const SD(Process) * p)
+{
+    if (p->running_state == SD_RUNNING(PROCESS_DICONNECTED)) {
+        return FUSE_INSTANCE_DISCONNECTED;
+    }
+    if (p->running_state != SD_RUNNING(PROCESS_RUNNING)) {
+        return FUSE_INSTANCE_STARTING;
+    }
+    return p->health_state == SD_HEALTH(PROCESS_HEALTHY) ? FUSE_INSTANCE_USABLE
+                                                         : FUSE_INSTANCE_UNHEALTHY;
+}
+
+/* An instance has the revision of its registration. A new watch still knows that one. */
+static void process_put(void *data, const SD(Process) * p)
+{
+    struct fuse_instance instance = {
+        .pid = p->pid,
+        .service = p->name,
+        .group = p->group,
+        .rpc_address = p->ip_address,
+        .http_address = p->http_address,
+        .locality = p->local,
+        .state = state_of(p),
+    };
+    fuse_model_put_instance(((struct fuse_link *)data)->model, &instance, p->incarnation);
+}
+
+static void processes_begin(void *data)
+{
+    fuse_model_instances_begin(((struct fuse_link *)data)->model);
+}
+
+static void process_deleted(void *data, const char *pid, uint64_t revision)
+{
+    fuse_model_delete_instance(((struct fuse_link *)data)->model, pid, revision);
+}
+
+static void processes_end(void *data, uint64_t revision)
+{
+    fuse_model_instances_end(((struct fuse_link *)data)->model, revision);
+    may_be_synced(data);
+}
+
 /* ---- life ---- */
+
+static void follow(struct informer *informer, struct informer_options options, const char *kind,
+                   const struct informer_ops *ops)
+{
+    options.kind = kind;
+    options.ops = ops;
+    informer_start(informer, &options);
+}
 
 void fuse_link_start(struct fuse_link *link)
 {
-    static const struct fuse_records_handlers routes = {routes_begin, route_put, route_deleted,
-                                                        routes_end};
-    static const struct fuse_records_handlers quarantines = {quarantines_begin, quarantine_put,
-                                                             quarantine_deleted, quarantines_end};
-    const struct fuse_records records = {
-        .client = link->client, .loop = link->loop, .log = link->log, .prefix = "", .data = link};
-    link->routes = link->quarantines = records;
-    link->routes.kind = FUSE_KIND_ROUTE;
-    link->routes.handlers = &routes;
-    link->quarantines.kind = FUSE_KIND_QUARANTINE;
-    link->quarantines.handlers = &quarantines;
-    link->registry = (struct fuse_registry){.client = link->client,
-                                            .loop = link->loop,
-                                            .log = link->log,
-                                            .model = link->model,
-                                            .synced_first = may_be_synced,
-                                            .data = link};
-    fuse_records_start(&link->routes);
-    fuse_records_start(&link->quarantines);
-    fuse_registry_start(&link->registry);
+    static const struct informer_ops routes = {
+        .begin = routes_begin, .put = route_put, .deleted = route_deleted, .end = routes_end};
+    static const struct informer_ops quarantines = {.begin = quarantines_begin,
+                                                    .put = quarantine_put,
+                                                    .deleted = quarantine_deleted,
+                                                    .end = quarantines_end};
+    static const struct informer_ops processes = {.begin = processes_begin,
+                                                  .put_process = process_put,
+                                                  .deleted = process_deleted,
+                                                  .end = processes_end};
+    const struct informer_options options = {
+        .client = link->client, .executor = link->loop, .log = link->log, .data = link};
+    follow(&link->routes, options, FUSE_KIND_ROUTE, &routes);
+    follow(&link->quarantines, options, FUSE_KIND_QUARANTINE, &quarantines);
+    follow(&link->processes, options, NULL, &processes);
     if (link->address.self != NULL) {
-        link->address.client = link->client;
-        link->address.loop = link->loop;
-        link->address.log = link->log;
-        fuse_address_start(&link->address);
+        fuse_address_start(&link->address, options);
     }
 }
 
 void fuse_link_stop(struct fuse_link *link)
 {
-    fuse_records_stop(&link->routes);
-    fuse_records_stop(&link->quarantines);
-    fuse_registry_stop(&link->registry);
-    if (link->address.self != NULL) {
-        fuse_address_stop(&link->address);
-    }
+    informer_stop(&link->routes);
+    informer_stop(&link->quarantines);
+    informer_stop(&link->processes);
+    fuse_address_stop(&link->address);
     for (unsigned i = 0; i < link->n_marks; i++) {
         free(link->marks[i].key);
     }

@@ -1,19 +1,17 @@
-/* Blueprint as Fuse knows it: routes, quarantines and instances, kept in the model; and our address
- * in its records.
+/* Fuse's connection to Blueprint: informers for routes, quarantines and processes; Fuse's address.
  *
- * Invariants: synced once routes, quarantines and instances have been complete; what was known stays
- * while Blueprint is away.
- * Threads: `loop`, where the client's callbacks run, too.
- * Ownership: caller's memory, which must live until the client is freed after fuse_link_stop.
+ * Invariants: it is synced once all three lists have been complete. The model keeps its content
+ * while Blueprint cannot be reached.
+ * Threads: `loop`, which is also the client's executor. Ownership: the caller's memory.
  */
 #ifndef FUSE_BLUEPRINT_LINK_H
 #define FUSE_BLUEPRINT_LINK_H
 
 #include "address.h"
 #include "fuse/control_plane/store.h"
-#include "registry.h"
+#include "fuse/control_plane/model.h"
 
-/* A quarantine record we know of: told as removed when a list does not have it any more. */
+/* A known quarantine record. It counts as deleted when a new list lacks it. */
 struct fuse_link_mark {
     char *key;
     bool seen;
@@ -28,15 +26,13 @@ struct fuse_link {
     void *data;
     struct fuse_address address; /* `self` and `data` filled in; NULL = do not publish */
     /* link.c's own */
-    struct fuse_records routes, quarantines;
-    struct fuse_registry registry;
+    struct informer routes, quarantines, processes;
     struct fuse_link_mark *marks;
     unsigned n_marks, cap_marks;
-    bool told_synced;
+    bool was_synced;
 };
 /* What is above `own` is filled in. */
 void fuse_link_start(struct fuse_link *link);
 void fuse_link_stop(struct fuse_link *link);
-bool fuse_link_synced(const struct fuse_link *link);
 
 #endif

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "wire.h"
+#include "base/hex.h"
+#include "base/prng.h"
+#include "platform/blueprint.h"
 
 /* What one transaction takes: route and version stand beside those that go. */
 enum { PAGE = 1000, PRUNE_MAX = 100, OPS_MAX = PRUNE_MAX + 2 };
@@ -64,7 +66,7 @@ static void read_route(struct fuse_store *store, const char *name, fuse_store_ro
                        void *data)
 {
     struct reading *op = chassis_base_zalloc(sizeof *op);
-    Google__Protobuf__Any kind = fuse_any(FUSE_KIND_ROUTE, chassis_view(NULL, 0));
+    Google__Protobuf__Any kind = blueprint_any(FUSE_KIND_ROUTE, chassis_view(NULL, 0));
     KV(GetRequest) req = KV_INIT(GET_REQUEST);
     struct chassis_call_options options = {.timeout_ms = FUSE_CALL_MS, .idempotent = true};
     op->store = store_of(store);
@@ -127,18 +129,6 @@ static int newest_first(const void *a, const void *b)
                                       : strcmp(x->key, y->key);
 }
 
-static uint64_t revision_of(const KV(ListResponse) * res, size_t i)
-{
-    const char *key = res->values[i]->key;
-    for (size_t k = 0; k < res->n_metas; k++) {
-        const KV(ListResponse__MetasEntry) *e = res->metas[(i + k) % res->n_metas];
-        if (strcmp(e->key, key) == 0 && e->value != NULL) {
-            return e->value->revision;
-        }
-    }
-    return 0;
-}
-
 static void on_page(const struct chassis_reply *reply, void *data)
 {
     struct walk *w = data;
@@ -150,7 +140,8 @@ static void on_page(const struct chassis_reply *reply, void *data)
         return;
     }
     for (size_t i = 0; i < res->n_values; i++) {
-        walk_add(w, res->values[i]->key, revision_of(res, i), res->values[i]->value);
+        const KV(Meta) *meta = blueprint_list_meta(res, i);
+        walk_add(w, res->values[i]->key, meta != NULL ? meta->revision : 0, res->values[i]->value);
     }
     if (res->next_page_token[0] != '\0') {
         walk_page(w, res->next_page_token);
@@ -164,7 +155,7 @@ static void on_page(const struct chassis_reply *reply, void *data)
 
 static void walk_page(struct walk *w, const char *token)
 {
-    Google__Protobuf__Any kind = fuse_any(FUSE_KIND_VERSION, chassis_view(NULL, 0));
+    Google__Protobuf__Any kind = blueprint_any(FUSE_KIND_VERSION, chassis_view(NULL, 0));
     KV(ListRequest) req = KV_INIT(LIST_REQUEST);
     struct chassis_call_options options = {.timeout_ms = FUSE_CALL_MS, .idempotent = true};
     req.value = &kind;
@@ -306,9 +297,9 @@ static void commit(struct writing *op)
     chassis_uuid(id);
     snprintf(key, sizeof key, "%s%016llx-%08x", w->prefix,
              (unsigned long long)w->store->wall_ns(NULL), random);
-    Google__Protobuf__Any route = fuse_any(FUSE_KIND_ROUTE, chassis_buf_view(&op->route));
-    Google__Protobuf__Any record = fuse_any(FUSE_KIND_VERSION, chassis_buf_view(&op->record));
-    Google__Protobuf__Any versions = fuse_any(FUSE_KIND_VERSION, chassis_view(NULL, 0));
+    Google__Protobuf__Any route = blueprint_any(FUSE_KIND_ROUTE, chassis_buf_view(&op->route));
+    Google__Protobuf__Any record = blueprint_any(FUSE_KIND_VERSION, chassis_buf_view(&op->record));
+    Google__Protobuf__Any versions = blueprint_any(FUSE_KIND_VERSION, chassis_view(NULL, 0));
     KV(Compare) compare = KV_INIT(COMPARE), *compares[] = {&compare};
     KV(TxnRequest) req = KV_INIT(TXN_REQUEST);
     compare.kind = &route;
@@ -384,11 +375,6 @@ int fuse_quarantine_key(const char *group, const char *route,
     return 0;
 }
 
-static int hex_digit(char c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 bool fuse_quarantine_key_parse(const char *key, char ret_group[FUSE_QUARANTINE_KEY_MAX + 1],
                                char ret_route[FUSE_QUARANTINE_KEY_MAX + 1])
 {
@@ -399,11 +385,11 @@ bool fuse_quarantine_key_parse(const char *key, char ret_group[FUSE_QUARANTINE_K
     }
     for (const char *c = key; c < slash; c++) {
         if (*c == '%') {
-            int high = hex_digit(c[1]), low = high >= 0 ? hex_digit(c[2]) : -1;
-            if (low < 0 || (high == 0 && low == 0)) {
+            uint8_t byte;
+            if (!hex_decode(c + 1, 1, HEX_LOWER_CASE, &byte) || byte == 0) {
                 return false;
             }
-            ret_group[n++] = (char)(high * 16 + low);
+            ret_group[n++] = (char)byte;
             c += 2;
         } else {
             ret_group[n++] = *c;
@@ -453,7 +439,7 @@ static void quarantine(struct fuse_store *store, const char *group, const char *
     char key[FUSE_QUARANTINE_KEY_MAX + 1];
     struct chassis_error err = {0};
     struct chassis_call_options options = {.timeout_ms = FUSE_CALL_MS, .idempotent = true};
-    Google__Protobuf__Any value = fuse_any(FUSE_KIND_QUARANTINE, record);
+    Google__Protobuf__Any value = blueprint_any(FUSE_KIND_QUARANTINE, record);
     if (fuse_quarantine_key(group, route, key, &err) != 0) {
         done(err.code, &err, 0, data);
         return;

@@ -17,6 +17,12 @@
 
 #include "fuse/control_plane/store.h"
 
+#define FUSE_KIND_ROUTE      "type.googleapis.com/core.control_plane.networking.v1.Route"
+#define FUSE_KIND_VERSION    "type.googleapis.com/draft.routing.v1.RouteVersion"
+#define FUSE_KIND_QUARANTINE "type.googleapis.com/draft.routing.v1.Quarantine"
+
+enum { FUSE_CALL_MS = 5000 };
+
 struct fuse_blueprint_store {
     struct fuse_store store;
     struct chassis_client *client;

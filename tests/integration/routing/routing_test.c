@@ -2,11 +2,13 @@
 
 #include "lib/fake.h"
 #include "loop/loop.h"
+#include "platform/registry.h"
 #include "platform/routing.h"
 #include "core/control_plane/networking/v1/networking.chassis.h"
 
 static struct chassis_loop *loop;
-static struct fake *blueprint, *fuse;
+static struct fake *blueprint, *fuse, *other_fuse;
+static struct chassis_registry *registry;
 static struct chassis_routing *routing;
 
 #define OF_ANOTHER(name) "{'name':'" name "','endpoint':{'host':'10.9.9.9','port':9}}"
@@ -29,6 +31,10 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     chassis_routing_close(routing);
+    chassis_registry_close(registry, 0);
+    registry = NULL;
+    fake_free(other_fuse);
+    other_fuse = NULL;
     fake_free(fuse);
     fake_free(blueprint);
     chassis_loop_stop(loop);
@@ -43,6 +49,7 @@ static int open_with(const char *address, const char *entrypoint, struct chassis
         .rpc_address = "10.0.0.1:8090",
         .http_address = "[::1]:8091",
         .address = address,
+        .resolver = registry != NULL ? chassis_registry_resolver(registry) : NULL,
         .entrypoints = &entrypoint,
         .n_entrypoints = entrypoint != NULL,
         .loop = chassis_loop_executor(loop),
@@ -310,6 +317,79 @@ static void a_client_that_cannot_be_made_is_made_later(void **state)
     assert_int_equal(test_each_fault("routing.", told_despite_faults, NULL), 2);
 }
 
+/* --- by name --- */
+
+/* Two Fuses are registered under `name`. The resolver lists `other_fuse` first. */
+static void register_fuses(const char *name)
+{
+    const char *entrypoint = fake_address(blueprint);
+    struct chassis_registry_options options = {.entrypoints = &entrypoint,
+                                               .n_entrypoints = 1,
+                                               .loop = chassis_loop_executor(loop),
+                                               .interval_ms = 100};
+    assert_int_equal(chassis_registry_open(&options, &registry, NULL), 0);
+    other_fuse = fake_fuse_start();
+    fake_blueprint_process(blueprint, name, "a", fake_address(other_fuse), FAKE_HEALTHY);
+    fake_blueprint_process(blueprint, name, "b", fake_address(fuse), FAKE_HEALTHY);
+}
+
+static void add_and_wait(void)
+{
+    ADD(.name = "mine", .this_process = true);
+    chassis_routing_start(routing);
+    test_wait_until(status_now().told == 1);
+}
+
+static void fuse_is_found_by_name_and_the_next_one_takes_over(void **state)
+{
+    fake_blueprint_put(blueprint, "fuse_address", NULL);
+    register_fuses("fuse");
+    open_routing();
+    add_and_wait();
+    assert_string_equal(status_now().fuse, fake_address(other_fuse));
+    fake_stop(other_fuse); /* and stays registered */
+    test_wait_until(has("mine"));
+}
+
+static void a_fuse_of_another_name_is_found_by_the_record(void **state)
+{
+    register_fuses("edge");
+    open_routing();
+    add_and_wait();
+    assert_true(has("mine"));
+}
+
+static void a_configured_fuse_goes_before_the_registered_ones(void **state)
+{
+    register_fuses("fuse");
+    assert_int_equal(open_with(fake_address(fuse), fake_address(blueprint), NULL), 0);
+    add_and_wait();
+    assert_true(has("mine"));
+    assert_true(chassis_routing_withdraw(routing, "pid-6", 20000));
+    assert_int_equal(fake_calls(other_fuse, "AwaitWithdrawn"), 0);
+}
+
+static void a_route_that_is_missed_once_is_not_added_again(void **state)
+{
+    fake_script(fuse, "GetRoute", .code = CHASSIS_NOT_FOUND, .times = 1);
+    fake_script(fuse, "GetRoute", .code = CHASSIS_NOT_FOUND, .skip = 3, .times = 1);
+    open_routing();
+    add_and_wait();
+    test_wait_until(fake_calls(fuse, "GetRoute") > 6);
+    assert_int_equal(fake_calls(fuse, "AddRoute"), 1);
+}
+
+static void withdrawing_waits_at_every_fuse(void **state)
+{
+    register_fuses("fuse");
+    fake_script(other_fuse, "AwaitWithdrawn", .code = CHASSIS_UNAVAILABLE);
+    open_routing();
+    chassis_routing_start(routing);
+    assert_true(chassis_routing_withdraw(routing, "pid-7", 20000));
+    assert_int_equal(fake_calls(other_fuse, "AwaitWithdrawn"), 1);
+    assert_int_equal(fake_calls(fuse, "AwaitWithdrawn"), 1);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -328,6 +408,11 @@ int main(void)
         TEST(a_fuse_that_does_not_answer_is_not_waited_for_longer),
         TEST(a_mute_fuse_does_not_hold_up_closing),
         TEST(a_client_that_cannot_be_made_is_made_later),
+        TEST(fuse_is_found_by_name_and_the_next_one_takes_over),
+        TEST(a_fuse_of_another_name_is_found_by_the_record),
+        TEST(a_configured_fuse_goes_before_the_registered_ones),
+        TEST(a_route_that_is_missed_once_is_not_added_again),
+        TEST(withdrawing_waits_at_every_fuse),
     };
     return cmocka_run_group_tests_name("routing", tests, NULL, NULL);
 }

@@ -1,11 +1,12 @@
-/* Following a kind of records against a Blueprint that ends streams, falls behind, compacts and comes
+/* Informers against a Blueprint that ends streams, falls behind, compacts and comes
  * back as another one. */
-#include "fuse/blueprint/records.h"
+#include "platform/informer.h"
 
 #include <pthread.h>
 
 #include "os/os.h"
 #include "lib/fake.h"
+#include "platform/blueprint.h"
 #include "test.h"
 
 #define WATCH "KeyValueService/Watch"
@@ -16,7 +17,8 @@ struct rig {
     struct chassis_client *client;
     struct chassis_executor *loop;
     struct chassis_task start, stop;
-    struct fuse_records records;
+    struct informer informer;
+    bool processes;
     pthread_mutex_t mutex;
     char told[4096]; /* what the handlers heard */
     int stopped;     /* atomic */
@@ -59,7 +61,7 @@ static void on_begin(void *data)
     tell(data, "begin ");
 }
 static void on_put(void *data, const char *key, struct chassis_view value,
-                   const struct fuse_record_meta *meta)
+                   const struct informer_meta *meta)
 {
     tell(data, "%s=%llu ", key, (unsigned long long)meta->revision);
 }
@@ -94,25 +96,34 @@ static void hear(struct rig *rig, const char *expected)
     forget(rig);
 }
 
+static void on_process(void *data, const SD(Process) * p)
+{
+    tell(data, "%s%s ", p->pid,
+         p->running_state == SD_RUNNING(PROCESS_DICONNECTED) ? "(down)" : "");
+}
+
 static void run_start(struct chassis_task *task)
 {
-    static const struct fuse_records_handlers ours = {on_begin, on_put, on_deleted, on_end};
+    static const struct informer_ops ops = {.begin = on_begin,
+                                            .put = on_put,
+                                            .deleted = on_deleted,
+                                            .end = on_end,
+                                            .put_process = on_process};
     struct rig *rig = chassis_container_of(task, struct rig, start);
-    rig->records = (struct fuse_records){.client = rig->client,
-                                         .loop = rig->loop,
-                                         .log = chassis_log_module("test"),
-                                         .kind = FAKE_TEXT_KIND,
-                                         .prefix = "",
-                                         .handlers = &ours,
-                                         .data = rig,
-                                         .page_size = 2};
-    fuse_records_start(&rig->records);
+    struct informer_options options = {.client = rig->client,
+                                       .executor = rig->loop,
+                                       .log = chassis_log_module("test"),
+                                       .kind = rig->processes ? NULL : FAKE_TEXT_KIND,
+                                       .ops = &ops,
+                                       .data = rig,
+                                       .page_size = 2};
+    informer_start(&rig->informer, &options);
 }
 
 static void run_stop(struct chassis_task *task)
 {
     struct rig *rig = chassis_container_of(task, struct rig, stop);
-    fuse_records_stop(&rig->records);
+    informer_stop(&rig->informer);
     __atomic_store_n(&rig->stopped, 1, __ATOMIC_RELEASE);
 }
 
@@ -230,6 +241,36 @@ static void a_blueprint_with_other_data_is_believed(void **state)
     test_wait_until(watch_start() == 5);
 }
 
+#define PROCESSES        "ServiceDiscoveryService/Watch"
+#define EVENT(type, pid) "{'type':'" type "','process':{'pid':'" pid "'},'revision':7}\n"
+#define SYNCED           "{'type':'SYNCED','revision':9}"
+
+static void processes_come_as_a_list_and_then_as_changes(void **state)
+{
+    struct rig *rig = *state;
+    rig->processes = true;
+    fake_script(blueprint, PROCESSES, .reply = EVENT("JOINED", "a") EVENT("JOINED", "b") SYNCED);
+    chassis_post(rig->loop, &rig->start);
+    hear(rig, "begin a b end(9) ");
+    fake_send(blueprint, PROCESSES, EVENT("CHANGED", "a") EVENT("EXPIRED", "a") EVENT("LEFT", "b"));
+    hear(rig, "a a(down) -b=7 ");
+    fake_send(blueprint, PROCESSES, "{'type':'RESYNC'}\n" EVENT("JOINED", "c") SYNCED);
+    hear(rig, "begin c end(9) ");
+    fake_end(blueprint, PROCESSES, CHASSIS_UNAVAILABLE);
+    hear(rig, "begin a b end(9) ");
+}
+
+static void a_list_of_processes_that_breaks_off_has_no_end(void **state)
+{
+    struct rig *rig = *state;
+    rig->processes = true;
+    fake_script(blueprint, PROCESSES, .reply = SYNCED);
+    fake_script(blueprint, PROCESSES, .reply = EVENT("JOINED", "a"), .finish = true, .times = 1);
+    fake_script(blueprint, PROCESSES, .code = CHASSIS_UNAVAILABLE, .times = 2);
+    chassis_post(rig->loop, &rig->start);
+    hear(rig, "begin a begin end(9) ");
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 int main(void)
 {
@@ -240,6 +281,8 @@ int main(void)
         CASE(who_fell_behind_lists_again),
         CASE(who_was_away_for_too_long_lists_again),
         CASE(a_blueprint_with_other_data_is_believed),
+        CASE(processes_come_as_a_list_and_then_as_changes),
+        CASE(a_list_of_processes_that_breaks_off_has_no_end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,63 @@
+/* An informer follows Blueprint: the records of one kind, or the processes.
+ * It delivers a complete list and then every change, for ever.
+ *
+ *     begin ──▶ put … ──▶ end ──▶ put, deleted … ──changes were missed──▶ begin
+ *
+ * Invariants: what is not delivered between `begin` and `end` is gone. A list that breaks off gets
+ * no `end`; the next one starts with `begin`. Changes come once each, in the order of revisions.
+ * Nothing is delivered while Blueprint cannot be reached, so what the owner knows stays.
+ * Threads: `executor`, which must also be the client's.
+ * Ownership: the caller's memory. What the options point to is borrowed until informer_stop.
+ */
+#ifndef CHASSIS_PLATFORM_INFORMER_H
+#define CHASSIS_PLATFORM_INFORMER_H
+
+#include "core/registry/service_discovery/v1/service_discovery.pb-c.h"
+#include "rpc/session.h"
+
+struct informer_meta {
+    uint64_t revision, created_revision;
+    int64_t time_ns; /* Unix */
+    const char *actor;
+};
+
+/* Arguments live during the callback. A callback must not stop its informer. */
+struct informer_ops {
+    void (*begin)(void *data);
+    void (*put)(void *data, const char *key, struct chassis_view value,
+                const struct informer_meta *meta);
+    void (*deleted)(void *data, const char *key, uint64_t revision); /* of a process: its pid */
+    void (*end)(void *data, uint64_t revision);
+    /* Takes the place of `put` for processes. One that has expired comes as disconnected. */
+    void (*put_process)(void *data, const Core__Registry__ServiceDiscovery__V1__Process *process);
+    /* Optional: sets the client for an attempt. False: it has called session_fail instead. */
+    bool (*choose_node)(void *data, struct session *session);
+    void (*lost)(void *data, const char *why); /* optional: an attempt has failed */
+};
+
+struct informer_options {
+    struct chassis_client *client;
+    struct chassis_executor *executor;
+    struct chassis_logger *log;
+    const char *kind;   /* of the records; NULL = follow processes */
+    const char *prefix; /* of the records' keys; NULL = all */
+    const char *name;   /* of the processes; NULL = all */
+    unsigned page_size; /* 0 = 1,000 */
+    const struct informer_ops *ops;
+    void *data;
+};
+
+/* The owner may read it. */
+struct informer {
+    struct informer_options options;
+    struct session session;
+    uint64_t revision; /* everything up to here has been delivered */
+    bool synced;       /* a list has been complete at least once */
+    enum { INFORMER_NEEDS_LIST, INFORMER_LISTING, INFORMER_WATCHING } state;
+};
+
+void informer_start(struct informer *informer, const struct informer_options *options);
+/* No callback follows. The memory may be freed at once. */
+void informer_stop(struct informer *informer);
+
+#endif
