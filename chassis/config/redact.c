@@ -13,27 +13,32 @@ static size_t span(struct chassis_view text, const char *stops)
     return len;
 }
 
-static size_t last_at(struct chassis_view text, size_t len)
+static bool begins_with_scheme(struct chassis_view text)
 {
-    const uint8_t *at = len != 0 ? memrchr(text.data, '@', len) : NULL;
-    return at != NULL ? (size_t)(at - text.data) : 0;
+    size_t len = span(text, ":@/, \t\n");
+    return text.len - len >= 3 && memcmp(text.data + len, "://", 3) == 0;
 }
 
-/* Bytes of user information at the beginning of an authority: up to its last '@'. */
+/* Without a scheme only `name:password@` is hidden: `name@host:port` is a member of a cluster. */
+static bool begins_with_name_and_colon(struct chassis_view text)
+{
+    size_t len = span(text, ":@/, \t\n");
+    return len < text.len && text.data[len] == ':' && !begins_with_scheme(text);
+}
+
+/* Bytes up to the URL's last '@'. A password may hold any character unescaped, so it cannot be
+ * distinguished from a port or a path. The URL ends at white space or at the next URL of a list. */
 static size_t user_len(struct chassis_view text)
 {
-    size_t len = span(text, "/?#, \t\n"), colon = span(text, ":");
-    size_t user = last_at(text, len);
-    if (user != 0 || colon >= len) {
-        return user;
-    }
-    for (size_t i = colon + 1; i < len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9') {
-            /* No port: a password with one of these characters in it, unescaped. */
-            return last_at(text, span(text, " \t\n"));
+    size_t user = 0;
+    for (size_t i = 0, len = span(text, " \t\n"); i < len; i++) {
+        if (text.data[i] == ',' &&
+            begins_with_scheme(chassis_view(text.data + i + 1, len - i - 1))) {
+            break;
         }
+        user = text.data[i] == '@' ? i : user;
     }
-    return 0;
+    return user;
 }
 
 void chassis_config_redact(struct chassis_view text, struct chassis_buf *out)
@@ -42,9 +47,8 @@ void chassis_config_redact(struct chassis_view text, struct chassis_buf *out)
         struct chassis_view rest = chassis_view(text.data + i, text.len - i);
         bool scheme = i >= 3 && memcmp(rest.data - 3, "://", 3) == 0;
         bool word = i == 0 || strchr(" \t\n,=\"'", rest.data[-1]) != NULL;
-        size_t user = scheme || word ? user_len(rest) : 0;
-        /* Without a scheme only `name:password@`: `name@host:port` is a member of a cluster. */
-        if (user != 0 && (scheme || span(rest, ":") < user)) {
+        size_t user = scheme || (word && begins_with_name_and_colon(rest)) ? user_len(rest) : 0;
+        if (user != 0) {
             chassis_buf_append_str(out, "***");
             i += user;
         } else {

@@ -377,7 +377,12 @@ static void passwords_in_urls_are_shown_nowhere(void **state)
         {"nats://token@host", "nats://***@host"},
         {"me:secret@host:4222", "***@host:4222"},
         {"nats://a:secret@h1:1,nats://b:secret@h2:2", "nats://***@h1:1,nats://***@h2:2"},
-        {"http://h:1/~@me?a=b@c", "http://h:1/~@me?a=b@c"},
+        {"http://h:1/~@me?a=b@c", "http://***@c"}, /* "1/~@me?a=b" may be a password */
+        {"nats://u:12/secret@h", "nats://***@h"},
+        {"nats://u:a@b/secret@h", "nats://***@h"},
+        {"nats://u:#secret@h", "nats://***@h"},
+        {"nats://h:1,nats://tok/en@h", "nats://h:1,nats://***@h"},
+        {"u:12/secret@h", "***@h"},
         {"http://me:a/secret@host/x", "http://***@host/x"},
         {"http://me:a,secret@host/x", "http://***@host/x"},
         {"connect to 'tls://me:sec@ret@host:1': refused", "connect to 'tls://***@host:1': refused"},
