@@ -122,6 +122,17 @@ static const char *service_of(const struct chassis_yaml_node *root)
                              chassis_yaml_text(root, "service.name", NULL));
 }
 
+static bool has_section(const struct chassis_yaml_node *root, const char *name)
+{
+    for (const struct chassis_yaml_node *node = root->first; node != NULL; node = node->next) {
+        if (chassis_view_eq(chassis_view(node->key, strcspn(node->key, ".")),
+                            chassis_view_str(name))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void chassis_config_take_file(struct chassis_config *config, const char *path, const char *program)
 {
     struct chassis_error err = {0};
@@ -133,8 +144,11 @@ void chassis_config_take_file(struct chassis_config *config, const char *path, c
     const struct chassis_yaml_node *root = chassis_yaml_root(yaml);
     const char *service = program != NULL ? service_of(root) : NULL;
     config->file.path = chassis_arena_strdup(&config->arena, path);
-    if (service != NULL && strstr(service, program) == NULL) {
-        config->file.made_for = chassis_arena_strdup(&config->arena, service);
+    if (service != NULL && strcasestr(service, program) == NULL && !has_section(root, program)) {
+        chassis_config_problem(config,
+                               "%s: made for '%.128s', not for %s: --config %s takes it, "
+                               "--config /dev/null starts without it",
+                               path, service, program, path);
     } else if (root != NULL && root->kind == CHASSIS_YAML_MAP) {
         take_map(config, path, "", root);
     } else if (root != NULL && (root->kind != CHASSIS_YAML_SCALAR || root->text != NULL)) {

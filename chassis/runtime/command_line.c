@@ -165,11 +165,14 @@ int runtime_load(struct chassis *c)
                runtime_version());
         result = 0;
     } else {
+        /* People start these in the folder of a service of their own. */
+        bool platform = strcmp(c->name, "blueprint") == 0 || strcmp(c->name, "catalyst") == 0 ||
+                        strcmp(c->name, "fuse") == 0;
         struct chassis_config_source source = {.tables = c->tables,
                                                .structs = c->structs,
                                                .argc = argc,
                                                .argv = argv,
-                                               .name = c->name};
+                                               .name = platform ? c->name : NULL};
         int rc = chassis_config_load(&source, &c->config, &problems, &err);
         if (rc == 0) {
             c->settings.name = c->settings.name != NULL ? c->settings.name : c->name;
@@ -177,14 +180,6 @@ int runtime_load(struct chassis *c)
             if (rc != 0) {
                 add_places(c->config, &problems);
             }
-        }
-        struct chassis_config_file file = {0};
-        if (rc == 0 && (flags.print || flags.check)) {
-            file = chassis_config_file(c->config);
-        }
-        if (file.made_for != NULL) {
-            fprintf(stderr, "'%s' is left out: it is made for '%s'; --config takes it\n", file.path,
-                    file.made_for);
         }
         if (rc != 0) {
             complain(c, &problems, &err);

@@ -31,11 +31,7 @@ int stage_log(struct chassis *c, struct chassis_error *err)
         chassis_log_set_level(module, level);
     }
     struct chassis_config_file file = chassis_config_file(c->config);
-    if (file.made_for != NULL) {
-        chassis_log_warn(c->log,
-                         "configuration left out: it is another service's; --config takes it",
-                         chassis_f_str("file", file.path), chassis_f_str("service", file.made_for));
-    } else if (file.path != NULL) {
+    if (file.path != NULL) {
         chassis_log_info(c->log, "configuration read", chassis_f_str("file", file.path));
     }
     return 0;

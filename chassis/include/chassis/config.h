@@ -69,8 +69,8 @@ struct chassis_config_source {
     /* Flags known to the table are taken, --config FILE too; what is left over is an error. */
     int argc;
     char **argv;
-    /* The program: a ./config.yaml that nobody named is left out when its service.name does not contain
-     * this, for then it is another service's. NULL = take every file. */
+    /* A ./config.yaml that nobody named is refused if its service.name does not contain this name and
+     * it has no section of this name. NULL = take every file. */
     const char *name;
 };
 /* CHASSIS_CONFIG with every problem, one per line, in `ret_problems` (may be NULL). */
@@ -80,8 +80,7 @@ int chassis_config_load(const struct chassis_config_source *source,
 void chassis_config_free(struct chassis_config *config);
 
 struct chassis_config_file {
-    const char *path;     /* NULL = there was none */
-    const char *made_for; /* another service, so it was left out; NULL = it was read */
+    const char *path; /* NULL = there was none */
 };
 struct chassis_config_file chassis_config_file(const struct chassis_config *config);
 /* YAML of every key with its value and, as a comment, where it came from. Secrets as ***. */

@@ -114,20 +114,24 @@ def passwords_in_urls_are_not_shown(things):
         assert "hush" not in printed, printed
 
 
-def the_log_names_the_file_and_another_services_is_left_out(things):
+def the_log_names_the_file_and_another_services_is_refused(things):
     folder = Folder(things, "service:\n  name: greet\n  domain: shops\n")
-    for flags, wanted in (((), "left out"), (("--config", "config.yaml"), "read")):
+    for flags in ((), ("--config", "config.yaml")):  # a renamed service keeps its file
         service = p.service("echo", flags, directory=folder.path)
         things.append(service)
         service.start()
         with open(service.log, encoding="utf-8") as f:
             expect(f"lines about the file with {flags}",
-                   len(re.findall(rf"configuration {wanted}.*config\.yaml", f.read())), 1)
+                   len(re.findall(r"configuration read.*config\.yaml", f.read())), 1)
         service.stop()
     code, printed, told = ask("blueprint", "--print-config", cwd=folder.path)
-    expect("exit code", code, 0)
-    expect_in("standard error", "made for 'greet'", told)
-    assert "shops" not in printed, printed
+    expect("exit code", code, 2)
+    expect_in("standard error", "made for 'greet', not for blueprint: --config", told)
+    code, printed, _ = ask("blueprint", "--print-config", "--config", "/dev/null", cwd=folder.path)
+    assert code == 0 and "shops" not in printed, printed
+    for own in ("blueprint: {registry: {ttl: 20s}}", "blueprint.registry.ttl: 20s"):
+        folder = Folder(things, f"service: {{name: kv, domain: shops}}\n{own}\n")
+        expect_in(own, "shops", ask("blueprint", "--print-config", cwd=folder.path)[1])
 
 
 def offline_commands_read_the_same_configuration(things):
@@ -149,4 +153,4 @@ probe.run([the_version_is_the_service_s_own, every_mistake_is_told_at_once_with_
            what_is_printed_loads_again_as_the_same, help_is_grouped_and_lists_every_key,
            an_unknown_flag_is_told_the_nearest,
            offline_commands_read_the_same_configuration, passwords_in_urls_are_not_shown,
-           the_log_names_the_file_and_another_services_is_left_out])
+           the_log_names_the_file_and_another_services_is_refused])

@@ -446,13 +446,13 @@ static void words_may_be_written_in_any_case(void **state)
     }
 }
 
-static void a_config_yaml_of_another_service_is_left_out(void **state)
+static void a_config_yaml_of_another_service_is_refused(void **state)
 {
     char before[4096];
     assert_non_null(getcwd(before, sizeof before));
     assert_int_equal(chdir(dir), 0);
     for (int i = 0; i < 3; i++) {
-        const char *const names[] = {"greet", "blueprint", "eu-blueprint-1"};
+        const char *const names[] = {"greet", "Blueprint", "eu-blueprint-1"};
         FILE *f = fopen("config.yaml", "w");
         fprintf(f, "service: {port: 77, name: %s}\n", names[i]);
         fclose(f);
@@ -465,13 +465,12 @@ static void a_config_yaml_of_another_service_is_left_out(void **state)
                                                .argv = argv,
                                                .name = "blueprint"};
         chassis_config_free(config);
-        assert_int_equal(chassis_config_load(&source, &config, NULL, NULL), 0);
-        assert_int_equal(settings.port, i == 0 ? 8090 : 77);
-        assert_string_equal(chassis_config_file(config).path, "./config.yaml");
-        if (i == 0) {
-            assert_string_equal(chassis_config_file(config).made_for, "greet");
-        } else {
-            assert_null(chassis_config_file(config).made_for);
+        config = NULL;
+        assert_int_equal(chassis_config_load(&source, &config, NULL, NULL),
+                         i == 0 ? CHASSIS_CONFIG : 0);
+        if (i != 0) {
+            assert_int_equal(settings.port, 77);
+            assert_string_equal(chassis_config_file(config).path, "./config.yaml");
         }
     }
     assert_int_equal(unlink("config.yaml"), 0);
@@ -509,7 +508,7 @@ int main(void)
         cmocka_unit_test(passwords_in_urls_are_shown_nowhere),
         cmocka_unit_test(a_file_is_read_however_it_was_saved),
         cmocka_unit_test(words_may_be_written_in_any_case),
-        cmocka_unit_test(a_config_yaml_of_another_service_is_left_out),
+        cmocka_unit_test(a_config_yaml_of_another_service_is_refused),
         cmocka_unit_test(help_and_reference_come_from_the_table),
     };
     test_tmpdir(dir);
