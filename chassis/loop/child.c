@@ -7,7 +7,6 @@
 
 #include "base/fault.h"
 #include "loop/internal.h"
-#include "os/files.h"
 
 enum { PIPES_GRACE_MS = 500, READ_BYTES = 4096 };
 
@@ -197,9 +196,6 @@ static int spawn(struct chassis_child *child)
         .stdio_count = 3,
     };
     int rc = uv_spawn(&child->loop->uv, &child->process, &p);
-    if (rc == 0) {
-        chassis_os_files_restore(child->process.pid);
-    }
     for (int i = 0; rc == 0 && o->line != NULL && i < 2; i++) {
         child->pipes[i].open = true;
         rc = uv_read_start((uv_stream_t *)&child->pipes[i].handle, give_room, on_read);

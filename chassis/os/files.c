@@ -14,6 +14,12 @@ static struct rlimit at_start, usual, storage;
 static bool raised;
 static unsigned storing; /* under lock */
 
+/* Before exec, so that the program in the child can set its own limit. */
+static void restore_in_child(void)
+{
+    (void)setrlimit(RLIMIT_NOFILE, &at_start);
+}
+
 void chassis_os_files_raise(void)
 {
     if (raised || getrlimit(RLIMIT_NOFILE, &at_start) != 0) {
@@ -24,6 +30,7 @@ void chassis_os_files_raise(void)
     usual = (struct rlimit){all - kept, at_start.rlim_max};
     storage = (struct rlimit){all, at_start.rlim_max};
     raised = setrlimit(RLIMIT_NOFILE, &usual) == 0;
+    pthread_atfork(NULL, NULL, restore_in_child);
 }
 
 void chassis_os_files_storage_begin(void)
@@ -42,11 +49,4 @@ void chassis_os_files_storage_end(void)
         (void)setrlimit(RLIMIT_NOFILE, &usual);
     }
     pthread_mutex_unlock(&lock);
-}
-
-void chassis_os_files_restore(pid_t child)
-{
-    if (raised) {
-        (void)prlimit(child, RLIMIT_NOFILE, &at_start, NULL);
-    }
 }
