@@ -17,6 +17,7 @@ enum {
     PAUSE_MAX_MS = 30000,
     STABLE_MS = 30000, /* a service that ran this long is restarted without a growing pause */
     COMPLAIN_MS = 10000,
+    ONE_SIGNAL_MS = 1000, /* signals within this time count as one */
     GRACE_MS = 15000,
 };
 
@@ -54,6 +55,7 @@ struct supervisor {
     unsigned n;
     int name_width;
     bool announced, draining;
+    uint64_t signal_ns; /* of the first signal; 0 = none */
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     bool done;
@@ -342,6 +344,10 @@ static void step(struct supervisor *s)
 static void on_signal(int signal, void *data)
 {
     struct supervisor *s = data;
+    s->signal_ns = s->signal_ns != 0 ? s->signal_ns : chassis_now_ns(s->executor);
+    if (s->draining && ms_since(s, s->signal_ns) < ONE_SIGNAL_MS) {
+        return; /* timeout(1) signals both the process and its group */
+    }
     if (s->draining) {
         for (unsigned i = 0; i < s->n; i++) {
             if (s->members[i].child != NULL) {

@@ -150,9 +150,13 @@ services:
     command: [sh, -c, "trap '' TERM; echo up; while :; do tail -f /dev/null; done"]
 """) as run:
         run.wait(r"\| up")
-        run.process.send_signal(signal.SIGINT)
-        run.wait(r"-- stopping")
-        assert run.stop() == 0
+        began = time.monotonic()
+        while run.reader.is_alive() and not run.find(r"ended by signal"):
+            run.process.send_signal(signal.SIGINT)
+            run.reader.join(0.3)
+        assert time.monotonic() - began >= 1, "signals within a second are one"
+        assert run.process.wait(DEADLINE) == 0
+        assert run.find(r"-- stopping") and not run.find(r"does not end by itself")
         assert run.find(r"ended by signal 9")
 
 
