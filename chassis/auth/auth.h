@@ -4,7 +4,7 @@
  * public half in replicated state, so any node can verify what another one signed. A token is a JWT
  * (RFC 7519, alg EdDSA, RFC 8037) about one registered process.
  *
- * Threads: keys and secrets are constant after opening and may be used from any role.
+ * Threads: keys and secrets are constant after opening and may be used from any thread.
  * Ownership: `open` results are the caller's to close.
  */
 #ifndef CHASSIS_AUTH_AUTH_H
@@ -69,9 +69,5 @@ int chassis_auth_secret_open(const char *path, bool create, struct chassis_buf *
 void chassis_auth_mac(struct chassis_view secret, struct chassis_view message,
                       uint8_t ret_mac[CHASSIS_AUTH_MAC_LEN]);
 bool chassis_auth_equal(struct chassis_view a, struct chassis_view b);
-
-/* URL-safe base64 without padding (RFC 4648 §5), appended; and back. */
-void chassis_auth_base64url(struct chassis_view data, struct chassis_buf *out);
-int chassis_auth_base64url_decode(struct chassis_view text, struct chassis_buf *out);
 
 #endif

@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "auth/internal.h"
+#include "base/base64.h"
 
 enum { SKEW_S = 60 };
 
@@ -48,10 +49,9 @@ static bool number_of(const struct auth_member *members, const char *name, int64
 static int decode_json(struct chassis_view text, struct auth_member *ret_members)
 {
     struct chassis_buf json = {0};
-    int rc = chassis_auth_base64url_decode(text, &json);
-    if (rc == 0) {
-        rc = chassis_auth_json_read(chassis_buf_view(&json), ret_members);
-    }
+    int rc = base64_decode(text, BASE64_STRICT_URL, &json)
+                 ? chassis_auth_json_read(chassis_buf_view(&json), ret_members)
+                 : CHASSIS_MALFORMED;
     chassis_buf_fini(&json);
     return rc;
 }
@@ -96,7 +96,7 @@ static int read_signature(struct chassis_view text, uint8_t *signature, struct c
 {
     struct chassis_buf bytes = {0};
     bool good =
-        chassis_auth_base64url_decode(text, &bytes) == 0 && bytes.len == CHASSIS_AUTH_SIGNATURE_LEN;
+        base64_decode(text, BASE64_STRICT_URL, &bytes) && bytes.len == CHASSIS_AUTH_SIGNATURE_LEN;
     if (good) {
         memcpy(signature, bytes.data, CHASSIS_AUTH_SIGNATURE_LEN);
     }
@@ -192,12 +192,12 @@ int chassis_auth_token_sign(const struct chassis_auth_key *key,
         rc = chassis_error_set(err, rc, "process, name or key id of a token is not UTF-8");
     } else {
         uint8_t signature[CHASSIS_AUTH_SIGNATURE_LEN];
-        chassis_auth_base64url(chassis_buf_view(&header), &token);
+        base64_encode(chassis_buf_view(&header), BASE64_URL, &token);
         chassis_buf_append_byte(&token, '.');
-        chassis_auth_base64url(chassis_buf_view(&payload), &token);
+        base64_encode(chassis_buf_view(&payload), BASE64_URL, &token);
         chassis_auth_sign(key, chassis_buf_view(&token), signature);
         chassis_buf_append_byte(&token, '.');
-        chassis_auth_base64url(chassis_view(signature, sizeof signature), &token);
+        base64_encode(chassis_view(signature, sizeof signature), BASE64_URL, &token);
         if (token.len >= CHASSIS_AUTH_TOKEN_MAX) {
             rc = chassis_error_set(err, CHASSIS_TOO_LARGE, "a token would be %zu bytes, limit %d",
                                    token.len, CHASSIS_AUTH_TOKEN_MAX - 1);

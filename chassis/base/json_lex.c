@@ -39,6 +39,12 @@ char lex_peek(struct lexer *l)
     return *l->p >= '0' && *l->p <= '9' ? '-' : (char)*l->p;
 }
 
+bool lex_at_end(struct lexer *l)
+{
+    skip_space(l);
+    return l->p == l->end;
+}
+
 bool lex_take(struct lexer *l, char c)
 {
     skip_space(l);
@@ -66,30 +72,6 @@ static int hex4(const uint8_t *p, const uint8_t *end)
     return end - p >= 4 && hex_number(p, 4, HEX_ANY_CASE, &value) ? (int)value : -1;
 }
 
-static size_t put_utf8(uint8_t *out, uint32_t c)
-{
-    if (c < 0x80) {
-        out[0] = (uint8_t)c;
-        return 1;
-    }
-    if (c < 0x800) {
-        out[0] = (uint8_t)(0xc0 | c >> 6);
-        out[1] = (uint8_t)(0x80 | (c & 0x3f));
-        return 2;
-    }
-    if (c < 0x10000) {
-        out[0] = (uint8_t)(0xe0 | c >> 12);
-        out[1] = (uint8_t)(0x80 | (c >> 6 & 0x3f));
-        out[2] = (uint8_t)(0x80 | (c & 0x3f));
-        return 3;
-    }
-    out[0] = (uint8_t)(0xf0 | c >> 18);
-    out[1] = (uint8_t)(0x80 | (c >> 12 & 0x3f));
-    out[2] = (uint8_t)(0x80 | (c >> 6 & 0x3f));
-    out[3] = (uint8_t)(0x80 | (c & 0x3f));
-    return 4;
-}
-
 /* What follows a backslash at *p: never longer decoded than written. 0 = no such escape. */
 static size_t unescape(const uint8_t **p, const uint8_t *end, uint8_t *out)
 {
@@ -101,22 +83,23 @@ static size_t unescape(const uint8_t **p, const uint8_t *end, uint8_t *out)
         return 1;
     }
     int c = **p == 'u' ? hex4(*p + 1, end) : -1;
-    if (c <= 0 || (c >= 0xdc00 && c <= 0xdfff)) {
+    if (c < 0 || (c >= 0xdc00 && c <= 0xdfff)) {
         return 0;
     }
     *p += 5;
     if (c < 0xd800 || c > 0xdfff) {
-        return put_utf8(out, (uint32_t)c);
+        return chassis_utf8_put((uint32_t)c, out);
     }
     int low = end - *p >= 2 && (*p)[0] == '\\' && (*p)[1] == 'u' ? hex4(*p + 2, end) : -1;
     if (low < 0xdc00 || low > 0xdfff) {
         return 0;
     }
     *p += 6;
-    return put_utf8(out, 0x10000 + ((uint32_t)(c - 0xd800) << 10 | (uint32_t)(low - 0xdc00)));
+    return chassis_utf8_put(0x10000 + ((uint32_t)(c - 0xd800) << 10 | (uint32_t)(low - 0xdc00)),
+                            out);
 }
 
-static int decode_escapes(struct lexer *l, const uint8_t *from, const uint8_t *to,
+static int decode_escapes(struct lexer *l, const uint8_t *from, const uint8_t *to, bool nul,
                           struct chassis_view *ret_text)
 {
     uint8_t *out = chassis_arena_alloc(l->arena, (size_t)(to - from) + 1);
@@ -130,9 +113,10 @@ static int decode_escapes(struct lexer *l, const uint8_t *from, const uint8_t *t
             continue;
         }
         from++;
+        const uint8_t *escape = from;
         size_t n = unescape(&from, to, out + len);
-        if (n == 0) {
-            l->p = from;
+        if (n == 0 || (out[len] == 0 && !nul)) {
+            l->p = escape;
             return lex_fail(l, CHASSIS_MALFORMED,
                             "no such escape (\\u0000 and half a surrogate "
                             "pair are not allowed)");
@@ -143,7 +127,7 @@ static int decode_escapes(struct lexer *l, const uint8_t *from, const uint8_t *t
     return 0;
 }
 
-int lex_string(struct lexer *l, struct chassis_view *ret_text)
+static int read_string(struct lexer *l, bool nul, struct chassis_view *ret_text)
 {
     if (lex_peek(l) != '"') {
         return lex_fail(l, CHASSIS_MALFORMED, "a string is expected");
@@ -166,7 +150,7 @@ int lex_string(struct lexer *l, struct chassis_view *ret_text)
         return lex_fail(l, CHASSIS_MALFORMED, "a string that is not valid UTF-8");
     }
     if (escaped) {
-        int rc = decode_escapes(l, from, to, &text);
+        int rc = decode_escapes(l, from, to, nul, &text);
         if (rc != 0) {
             return rc;
         }
@@ -174,6 +158,16 @@ int lex_string(struct lexer *l, struct chassis_view *ret_text)
     l->p = to + 1;
     *ret_text = text;
     return 0;
+}
+
+int lex_string(struct lexer *l, struct chassis_view *ret_text)
+{
+    return read_string(l, false, ret_text);
+}
+
+int lex_string_with_nul(struct lexer *l, struct chassis_view *ret_text)
+{
+    return read_string(l, true, ret_text);
 }
 
 int lex_number(struct lexer *l, struct chassis_view *ret_text)

@@ -24,12 +24,15 @@ struct lexer {
 /* The first character of the next value after white space: '{' '[' '"' 't' 'f' 'n' '-' (any number),
  * another character as it is, 0 at the end. */
 char lex_peek(struct lexer *l);
+/* Only white space is left. */
+bool lex_at_end(struct lexer *l);
 /* The character `c` comes next (after white space): take it. */
 bool lex_take(struct lexer *l, char c);
 /* As lex_take, an error if it does not. */
 int lex_expect(struct lexer *l, char c);
 /* A string: well-formed UTF-8 without NUL. */
 int lex_string(struct lexer *l, struct chassis_view *ret_text);
+int lex_string_with_nul(struct lexer *l, struct chassis_view *ret_text); /* takes \u0000 too */
 int lex_number(struct lexer *l, struct chassis_view *ret_text);
 /* "true", "false" or "null". */
 int lex_word(struct lexer *l, const char *word);

@@ -65,14 +65,21 @@ bool chassis_utf8_valid(struct chassis_view text)
     return true;
 }
 
-void chassis_utf8_append(unsigned code, struct chassis_buf *out)
+size_t chassis_utf8_put(unsigned code, uint8_t *out)
 {
     static const uint8_t first[] = {0, 0, 0xc0, 0xe0, 0xf0};
     unsigned len = code < 0x80 ? 1 : code < 0x800 ? 2 : code < 0x10000 ? 3 : 4;
-    chassis_buf_append_byte(out, (uint8_t)(first[len] | code >> (6 * (len - 1))));
-    while (--len > 0) {
-        chassis_buf_append_byte(out, (uint8_t)(0x80 | (code >> (6 * (len - 1)) & 0x3f)));
+    for (unsigned i = len - 1; i > 0; i--, code >>= 6) {
+        out[i] = (uint8_t)(0x80 | (code & 0x3f));
     }
+    out[0] = (uint8_t)(first[len] | code);
+    return len;
+}
+
+void chassis_utf8_append(unsigned code, struct chassis_buf *out)
+{
+    uint8_t bytes[4];
+    chassis_buf_append(out, bytes, chassis_utf8_put(code, bytes));
 }
 
 /* Of the character at `p` if it can be shown as it is; else 0. */

@@ -22,5 +22,6 @@ void chassis_utf8_show(char *text, size_t size);
 
 /* `code` is a character: no surrogate, at most U+10FFFF. */
 void chassis_utf8_append(unsigned code, struct chassis_buf *out);
+size_t chassis_utf8_put(unsigned code, uint8_t *out); /* returns 1 to 4 */
 
 #endif

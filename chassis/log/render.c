@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/utf8.h"
+#include "base/hex.h"
 
 bool chassis_log_render_put(struct chassis_log_render *r, const void *text, size_t len)
 {
@@ -113,7 +114,6 @@ static void render_f64(struct chassis_log_render *r, double value)
 
 static void render_hex(struct chassis_log_render *r, struct chassis_view bytes)
 {
-    static const char digits[] = "0123456789abcdef";
     if (r->limit - r->len < 2) {
         r->cut = true;
         return;
@@ -124,8 +124,8 @@ static void render_hex(struct chassis_log_render *r, struct chassis_view bytes)
             r->cut = true;
             break;
         }
-        r->text[r->len++] = digits[bytes.data[i] >> 4];
-        r->text[r->len++] = digits[bytes.data[i] & 15];
+        hex_encode(&bytes.data[i], 1, r->text + r->len);
+        r->len += 2;
     }
     r->text[r->len++] = '"';
 }

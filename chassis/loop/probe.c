@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "loop/internal.h"
+#include "base/host_port.h"
 
 struct probe {
     struct chassis_list link;
@@ -59,23 +60,14 @@ static void on_timeout(uv_timer_t *timer)
 /* host:port into a socket address, numeric hosts and "localhost" only. */
 static int parse_address(const char *address, struct sockaddr_storage *ret_addr)
 {
-    char host[64];
-    const char *colon = strrchr(address, ':');
-    char *end = NULL;
-    long port = colon != NULL ? strtol(colon + 1, &end, 10) : 0;
-    if (colon == NULL || end == colon + 1 || *end != '\0' || port < 1 || port > 65535) {
+    struct host_port a;
+    if (!host_port_parse(address, &a)) {
         return CHASSIS_INVALID_ARGUMENT;
     }
-    size_t len = (size_t)(colon - address);
-    bool v6 = len > 2 && address[0] == '[' && colon[-1] == ']';
-    if (len - (v6 ? 2 : 0) >= sizeof host) {
-        return CHASSIS_INVALID_ARGUMENT;
+    if (a.bracketed) {
+        return uv_ip6_addr(a.host, a.port, (struct sockaddr_in6 *)(void *)ret_addr);
     }
-    snprintf(host, sizeof host, "%.*s", (int)(len - (v6 ? 2 : 0)), address + (v6 ? 1 : 0));
-    if (v6) {
-        return uv_ip6_addr(host, (int)port, (struct sockaddr_in6 *)(void *)ret_addr);
-    }
-    return uv_ip4_addr(strcmp(host, "localhost") == 0 ? "127.0.0.1" : host, (int)port,
+    return uv_ip4_addr(strcmp(a.host, "localhost") == 0 ? "127.0.0.1" : a.host, a.port,
                        (struct sockaddr_in *)(void *)ret_addr);
 }
 

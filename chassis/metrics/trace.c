@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/prng.h"
+#include "base/hex.h"
 
 static uint64_t next_random(void)
 {
@@ -34,26 +35,6 @@ void chassis_trace_child(const struct chassis_trace *parent, struct chassis_trac
     chassis_put_le64(ret_child->span_id, next_random());
 }
 
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1; /* the standard wants lower case */
-}
-
-static bool hex_decode(const uint8_t *text, uint8_t *out, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        int high = hex_digit(text[2 * i]), low = hex_digit(text[2 * i + 1]);
-        if (high < 0 || low < 0) {
-            return false;
-        }
-        out[i] = (uint8_t)(high << 4 | low);
-    }
-    return true;
-}
-
 static bool all_zero(const uint8_t *bytes, size_t n)
 {
     uint8_t any = 0;
@@ -68,33 +49,23 @@ int chassis_trace_parse(struct chassis_view header, struct chassis_trace *ret_tr
     const uint8_t *p = header.data;
     struct chassis_trace trace;
     uint8_t version, flags;
-    if (header.len < CHASSIS_TRACE_PARENT_LEN || !hex_decode(p, &version, 1) || version == 0xff ||
-        p[2] != '-' || p[35] != '-' || p[52] != '-') {
+    if (header.len < CHASSIS_TRACE_PARENT_LEN || !hex_decode(p, 1, HEX_LOWER_CASE, &version) ||
+        version == 0xff || p[2] != '-' || p[35] != '-' || p[52] != '-') {
         return CHASSIS_MALFORMED;
     }
     /* A later version may go on after a dash; what comes first means the same. */
     if (header.len > CHASSIS_TRACE_PARENT_LEN && (version == 0 || p[55] != '-')) {
         return CHASSIS_MALFORMED;
     }
-    if (!hex_decode(p + 3, trace.trace_id, 16) || !hex_decode(p + 36, trace.span_id, 8) ||
-        !hex_decode(p + 53, &flags, 1) || all_zero(trace.trace_id, 16) ||
+    if (!hex_decode(p + 3, 16, HEX_LOWER_CASE, trace.trace_id) ||
+        !hex_decode(p + 36, 8, HEX_LOWER_CASE, trace.span_id) ||
+        !hex_decode(p + 53, 1, HEX_LOWER_CASE, &flags) || all_zero(trace.trace_id, 16) ||
         all_zero(trace.span_id, 8)) {
         return CHASSIS_MALFORMED;
     }
     trace.flags = flags & CHASSIS_TRACE_SAMPLED; /* the other bits are not to be passed on */
     *ret_trace = trace;
     return 0;
-}
-
-static char *hex_encode(const uint8_t *bytes, size_t n, char *out)
-{
-    static const char digits[] = "0123456789abcdef";
-    for (size_t i = 0; i < n; i++) {
-        *out++ = digits[bytes[i] >> 4];
-        *out++ = digits[bytes[i] & 15];
-    }
-    *out = '\0';
-    return out;
 }
 
 void chassis_trace_format(const struct chassis_trace *trace,

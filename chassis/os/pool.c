@@ -160,14 +160,11 @@ static const struct chassis_executor_ops pool_ops = {
     .is_current = pool_is_current,
 };
 
-static struct timespec after_ms(unsigned ms)
+/* False if nothing woke this thread for IDLE_MS. */
+static bool wait_idle(struct chassis_pool *pool, pthread_cond_t *cond)
 {
-    struct timespec at;
-    clock_gettime(CLOCK_MONOTONIC, &at);
-    uint64_t ns = (uint64_t)at.tv_nsec + ms * CHASSIS_NS_PER_MS;
-    at.tv_sec += (time_t)(ns / CHASSIS_NS_PER_S);
-    at.tv_nsec = (long)(ns % CHASSIS_NS_PER_S);
-    return at;
+    return chassis_os_cond_wait_until(cond, &pool->lock,
+                                      chassis_os_monotonic_ns() + IDLE_MS * CHASSIS_NS_PER_MS);
 }
 
 static uint64_t processor_ns(void)
@@ -199,16 +196,14 @@ static bool thread_is_missing(struct chassis_pool *pool)
 /* True: this thread is to work. False: it is to end, there was no backlog for long. Under the lock. */
 static bool watch(struct chassis_pool *pool)
 {
-    bool missing = false;
-    int rc = 0;
-    while (!missing && rc != ETIMEDOUT && !pool->stopping) {
+    bool missing = false, woken = true;
+    while (!missing && woken && !pool->stopping) {
         if (pool->queue.n != 0) {
             missing = thread_is_missing(pool);
             continue;
         }
-        struct timespec until = after_ms(IDLE_MS);
         pool->watcher_sleeps = true;
-        rc = pthread_cond_timedwait(&pool->backlog, &pool->lock, &until);
+        woken = wait_idle(pool, &pool->backlog);
         pool->watcher_sleeps = false;
     }
     pool->watched = false;
@@ -223,16 +218,15 @@ static bool is_spare(const struct chassis_pool *pool)
 /* False: nothing came for so long that this thread may end. Under the lock. */
 static bool wait_for_task(struct chassis_pool *pool)
 {
-    struct timespec until = after_ms(IDLE_MS);
-    int rc = 0;
+    bool woken = true;
     pool->n_waiting++;
     if (is_spare(pool)) {
-        rc = pthread_cond_timedwait(&pool->wake, &pool->lock, &until);
+        woken = wait_idle(pool, &pool->wake);
     } else {
         pthread_cond_wait(&pool->wake, &pool->lock);
     }
     pool->n_waiting--;
-    return rc != ETIMEDOUT || pool->queue.n != 0 || !is_spare(pool);
+    return woken || pool->queue.n != 0 || !is_spare(pool);
 }
 
 static void *pool_main(void *data)
@@ -279,12 +273,8 @@ int chassis_os_pool_start_growing(const char *name, unsigned n_least, unsigned n
     pool->workers = chassis_base_zalloc(n_most * sizeof *pool->workers);
     chassis_queue_init(&pool->queue);
     pthread_mutex_init(&pool->lock, NULL);
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&pool->wake, &attr);
-    pthread_cond_init(&pool->backlog, &attr);
-    pthread_condattr_destroy(&attr);
+    pthread_cond_init(&pool->wake, NULL);
+    pthread_cond_init(&pool->backlog, NULL);
     int rc = 0;
     pthread_mutex_lock(&pool->lock);
     for (unsigned i = 0; i < n_most; i++) {

@@ -7,6 +7,7 @@
 
 #include "auth/internal.h"
 #include "tests/unit/auth/vectors_test.h"
+#include "base/base64.h"
 
 static char dir[256];
 static struct chassis_error err;
@@ -234,12 +235,12 @@ static int verify_made_of(const char *header, const char *payload)
     struct chassis_auth_key *key = test_key(public);
     struct chassis_buf token = {0};
     struct chassis_auth_claims claims;
-    chassis_auth_base64url(chassis_view_str(header), &token);
+    base64_encode(chassis_view_str(header), BASE64_URL, &token);
     chassis_buf_append_byte(&token, '.');
-    chassis_auth_base64url(chassis_view_str(payload), &token);
+    base64_encode(chassis_view_str(payload), BASE64_URL, &token);
     chassis_auth_sign(key, chassis_buf_view(&token), signature);
     chassis_buf_append_byte(&token, '.');
-    chassis_auth_base64url(chassis_view(signature, 64), &token);
+    base64_encode(chassis_view(signature, 64), BASE64_URL, &token);
     int rc = chassis_auth_token_verify((char *)token.data, public, NOW, &claims, &err);
     chassis_buf_fini(&token);
     chassis_auth_key_close(key);

@@ -3,6 +3,7 @@
 #include "tests/test.h"
 
 #include "auth/internal.h"
+#include "base/base64.h"
 
 static size_t from_hex(const char *hex, uint8_t *out)
 {
@@ -61,14 +62,12 @@ void a_signature_of_rfc_8037_is_accepted(void **state)
 {
     static const char signed_text[] = "eyJhbGciOiJFZERTQSJ9.RXhhbXBsZSBvZiBFZDI1NTE5IHNpZ25pbmc";
     struct chassis_buf public = {0}, signature = {0};
-    assert_int_equal(chassis_auth_base64url_decode(
-                         chassis_view_str("11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"), &public),
-                     0);
-    assert_int_equal(chassis_auth_base64url_decode(
-                         chassis_view_str("hgyY0il_MGCjP0JzlnLWG1PPOt7-09PGcvMg3AIbQR6dWbhijcNR4ki4"
-                                          "iylGjg5BhVsPt9g7sVvpAr_MuM0KAg"),
-                         &signature),
-                     0);
+    assert_true(base64_decode(chassis_view_str("11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"),
+                              BASE64_STRICT_URL, &public));
+    assert_true(
+        base64_decode(chassis_view_str("hgyY0il_MGCjP0JzlnLWG1PPOt7-09PGcvMg3AIbQR6dWbhijcNR4ki4"
+                                       "iylGjg5BhVsPt9g7sVvpAr_MuM0KAg"),
+                      BASE64_STRICT_URL, &signature));
     assert_int_equal(signature.len, 64);
     assert_true(chassis_auth_verify(public.data, chassis_view_str(signed_text), signature.data));
     chassis_buf_fini(&public);
@@ -117,16 +116,15 @@ void base64url_gives_the_texts_of_rfc_4648(void **state)
     struct chassis_buf out = {0};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         chassis_buf_clear(&out);
-        chassis_auth_base64url(chassis_view_str(cases[i][0]), &out);
+        base64_encode(chassis_view_str(cases[i][0]), BASE64_URL, &out);
         assert_string_equal((char *)out.data, cases[i][1]);
         chassis_buf_clear(&out);
-        assert_int_equal(chassis_auth_base64url_decode(chassis_view_str(cases[i][1]), &out), 0);
+        assert_true(base64_decode(chassis_view_str(cases[i][1]), BASE64_STRICT_URL, &out));
         assert_true(chassis_view_eq(chassis_buf_view(&out), chassis_view_str(cases[i][0])));
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         chassis_buf_clear(&out);
-        assert_int_equal(chassis_auth_base64url_decode(chassis_view_str(bad[i]), &out),
-                         CHASSIS_MALFORMED);
+        assert_false(base64_decode(chassis_view_str(bad[i]), BASE64_STRICT_URL, &out));
         assert_int_equal(out.len, 0);
     }
     chassis_buf_fini(&out);
