@@ -93,10 +93,7 @@ int dctl_cluster_status(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
     Draft__Cluster__V1__StatusResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
-    if (dctl_client(d, &err) == NULL ||
-        cluster_status_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_READ(d, cluster_status, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *map = dctl_map(&d->arena);
@@ -121,11 +118,7 @@ static int go_to_leader(struct dctl *d, struct chassis_error *err)
 {
     Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
     Draft__Cluster__V1__StatusResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    if (dctl_client(d, err) == NULL) {
-        return err->code;
-    }
-    int rc = cluster_status_sync(d->client, &req, &options, &d->arena, &res, err);
+    int rc = DCTL_WRITE(d, cluster_status, &req, &res, err);
     for (size_t i = 0; rc == 0 && i < res->n_nodes; i++) {
         if (res->nodes[i]->role == DRAFT__CLUSTER__V1__ROLE__ROLE_LEADER) {
             return dctl_client_at(d, res->nodes[i]->address, err);
@@ -139,12 +132,10 @@ int dctl_cluster_transfer(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Cluster__V1__TransferRequest req = DRAFT__CLUSTER__V1__TRANSFER_REQUEST__INIT;
     Draft__Cluster__V1__TransferResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     if (argc != 0) {
         req.name = argv[0];
     }
-    if (go_to_leader(d, &err) != 0 ||
-        cluster_transfer_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (go_to_leader(d, &err) != 0 || DCTL_WRITE(d, cluster_transfer, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *map = dctl_map(&d->arena);

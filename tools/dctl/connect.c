@@ -1,18 +1,17 @@
-/* The client of a run, and streams followed to their end. */
-#include <pthread.h>
+/* The client of a run. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "base/backoff.h"
 #include "base/text.h"
 #include "connect.h"
 #include "context.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "os/os.h"
 
-enum { TOKEN_BYTES_MAX = 4096, DEFAULT_TIMEOUT_MS = 10000, TRIES_MAX = 3 };
+enum { TOKEN_BYTES_MAX = 4096, DEFAULT_TIMEOUT_MS = 10000 };
 
 static struct chassis_executor *callbacks; /* one thread for all streams of the process */
 
@@ -189,12 +188,10 @@ static int routes_by_record(struct dctl *d, struct chassis_error *err)
     Core__Registry__KeyValue__V1__GetResponse *res;
     Core__Registry__KeyValue__V1__Value *value;
     Google__Protobuf__Any kind = GOOGLE__PROTOBUF__ANY__INIT;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
     kind.type_url = (char *)(uintptr_t) "type.googleapis.com/core.registry.key_value.v1.Value";
     req.key = (char *)(uintptr_t) "fuse_address";
     req.value = &kind;
-    int rc = key_value_get_sync(d->client, &req, &options, &d->arena, &res, err);
+    int rc = DCTL_READ(d, key_value_get, &req, &res, err);
     if (rc != 0) {
         return rc;
     }
@@ -231,34 +228,41 @@ static int routes_by_name(struct dctl *d, const struct dctl_context *context,
     return rc == 0 ? 0 : chassis_error_wrap(err, "find Fuse");
 }
 
-struct chassis_client *dctl_events_client(struct dctl *d, struct chassis_error *err)
+/* Of Catalyst or Fuse. */
+static struct chassis_client *service_client(struct dctl *d, bool events, struct chassis_error *err)
 {
     struct dctl_context context;
     if (d->client != NULL) {
         return d->client;
     }
-    const char *target = given_endpoint(d, "DRAFT_EVENTS_ENDPOINT");
+    const char *target =
+        given_endpoint(d, events ? "DRAFT_EVENTS_ENDPOINT" : "DRAFT_ROUTES_ENDPOINT");
     if (find_context(d, target != NULL || variable("DRAFT_ENDPOINT") != NULL, &context, err) != 0) {
         return NULL;
     }
-    target = target != NULL ? target : context.events_endpoint;
-    int rc = target != NULL ? dctl_client_at(d, target, err) : events_by_name(d, &context, err);
+    target = target != NULL ? target : events ? context.events_endpoint : context.routes_endpoint;
+    int rc = target != NULL ? dctl_client_at(d, target, err)
+             : events       ? events_by_name(d, &context, err)
+                            : routes_by_name(d, &context, err);
     return rc == 0 ? d->client : NULL;
+}
+
+struct chassis_client *dctl_events_client(struct dctl *d, struct chassis_error *err)
+{
+    return service_client(d, true, err);
 }
 
 struct chassis_client *dctl_routes_client(struct dctl *d, struct chassis_error *err)
 {
-    struct dctl_context context;
-    if (d->client != NULL) {
-        return d->client;
-    }
-    const char *target = given_endpoint(d, "DRAFT_ROUTES_ENDPOINT");
-    if (find_context(d, target != NULL || variable("DRAFT_ENDPOINT") != NULL, &context, err) != 0) {
-        return NULL;
-    }
-    target = target != NULL ? target : context.routes_endpoint;
-    int rc = target != NULL ? dctl_client_at(d, target, err) : routes_by_name(d, &context, err);
-    return rc == 0 ? d->client : NULL;
+    return service_client(d, false, err);
+}
+
+bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct chassis_error *err)
+{
+    bool events = strstr(method->service, ".events.") != NULL;
+    bool routes = strstr(method->service, ".routing.") != NULL ||
+                  strstr(method->service, ".networking.") != NULL;
+    return (events || routes ? service_client(d, events, err) : dctl_client(d, err)) != NULL;
 }
 
 bool dctl_worth_another_try(int code)
@@ -297,194 +301,9 @@ struct chassis_call_options dctl_call_options(const struct dctl *d, uint64_t oth
                                              dctl_duration_ms(d, "timeout", otherwise_ms)};
 }
 
-/* One stream being followed. The main thread waits for `done`; the rest belongs to the executor
- * thread until then. */
-struct following {
-    pthread_mutex_t mutex;
-    pthread_cond_t changed;
-    struct dctl_follower *follower;
-    struct chassis_error status;
-    bool stopped; /* by the follower */
-    bool let_go;  /* the main thread does not touch the stream any more */
-    bool done, writable;
-    bool not_run; /* by any server: the next instance may be asked */
-};
-
-static void on_message(struct chassis_client_stream *stream, const void *message,
-                       struct chassis_view encoded, void *data)
-{
-    struct following *f = data;
-    if (f->stopped) {
-        return;
-    }
-    f->follower->messages++;
-    if (!f->follower->message(f->follower, message, encoded)) {
-        pthread_mutex_lock(&f->mutex);
-        f->stopped = true;
-        if (f->let_go) { /* else it is the main thread's to cancel: it may be sending */
-            chassis_stream_cancel(stream);
-        }
-        pthread_mutex_unlock(&f->mutex);
-    }
-}
-
-static void on_writable(struct chassis_client_stream *stream, void *data)
-{
-    struct following *f = data;
-    pthread_mutex_lock(&f->mutex);
-    f->writable = true;
-    pthread_cond_signal(&f->changed);
-    pthread_mutex_unlock(&f->mutex);
-}
-
-static void on_closed(struct chassis_client_stream *stream, const struct chassis_reply *status,
-                      void *data)
-{
-    struct following *f = data;
-    pthread_mutex_lock(&f->mutex);
-    if (status->code != 0 && !f->stopped) {
-        chassis_error_set(&f->status, status->code, "%s",
-                          status->text[0] != '\0' ? status->text
-                                                  : chassis_status_text(status->code));
-    }
-    f->not_run = status->not_run;
-    f->done = true;
-    pthread_cond_signal(&f->changed);
-    pthread_mutex_unlock(&f->mutex);
-}
-
-static const struct chassis_stream_handlers stream_handlers = {
-    .message = on_message, .writable = on_writable, .closed = on_closed};
-
-static void following_init(struct following *f, struct dctl_follower *follower)
-{
-    *f = (struct following){.follower = follower};
-    pthread_mutex_init(&f->mutex, NULL);
-    pthread_cond_init(&f->changed, NULL);
-    follower->messages = 0;
-}
-
-/* All is sent. Under the mutex, which `closed` needs too, so the stream is there. */
-static void let_go(struct following *f, struct chassis_client_stream *stream)
-{
-    pthread_mutex_lock(&f->mutex);
-    f->let_go = true;
-    if (f->stopped) {
-        chassis_stream_cancel(stream);
-    } else {
-        chassis_stream_half_close(stream);
-    }
-    pthread_mutex_unlock(&f->mutex);
-}
-
-/* Wait for the end; afterwards nothing of `f` is used by the other thread. */
-static int following_end(struct following *f, int opened, struct chassis_error *err)
-{
-    if (opened == 0) {
-        pthread_mutex_lock(&f->mutex);
-        while (!f->done) {
-            pthread_cond_wait(&f->changed, &f->mutex);
-        }
-        pthread_mutex_unlock(&f->mutex);
-    }
-    pthread_cond_destroy(&f->changed);
-    pthread_mutex_destroy(&f->mutex);
-    if (opened != 0) {
-        return opened;
-    }
-    return f->status.code != 0 ? chassis_error_set(err, f->status.code, "%s", f->status.text) : 0;
-}
-
-/* The client leaves out an instance that did not answer: another try goes to the next one. */
-static bool try_next(const struct following *f, unsigned *tries, struct chassis_error *err)
-{
-    bool again = f->not_run && ++*tries < TRIES_MAX;
-    if (again) {
-        chassis_error_clear(err);
-    }
-    return again;
-}
-
-int dctl_follow(struct dctl *d, const struct chassis_method *method, const void *request,
-                const struct chassis_call_options *options, struct dctl_follower *follower,
-                struct chassis_error *err)
-{
-    struct following f;
-    struct chassis_client_stream *stream;
-    struct chassis_client *client = dctl_client(d, err);
-    unsigned tries = 0;
-    int rc;
-    if (client == NULL) {
-        return err->code;
-    }
-    do {
-        following_init(&f, follower);
-        rc = chassis_stream_open(client, method, options, &stream_handlers, &f, &stream, err);
-        if (rc == 0) {
-            /* The queue is empty, so it is refused only when the call is over: `closed` tells why. */
-            (void)chassis_stream_send(stream, request);
-            let_go(&f, stream);
-        }
-        rc = following_end(&f, rc, err);
-    } while (try_next(&f, &tries, err));
-    return rc;
-}
-
-/* Send, waiting for room in the queue; false when the stream is over. */
-static bool send_waiting(struct following *f, struct chassis_client_stream *stream,
-                         struct chassis_view message)
-{
-    for (;;) {
-        pthread_mutex_lock(&f->mutex);
-        bool done = f->done;
-        f->writable = false;
-        pthread_mutex_unlock(&f->mutex);
-        int rc = done ? CHASSIS_CANCELLED : chassis_stream_send_bytes(stream, message);
-        if (rc != CHASSIS_RESOURCE_EXHAUSTED) {
-            return rc == 0;
-        }
-        pthread_mutex_lock(&f->mutex);
-        while (!f->done && !f->writable) {
-            pthread_cond_wait(&f->changed, &f->mutex);
-        }
-        pthread_mutex_unlock(&f->mutex);
-    }
-}
-
-int dctl_follow_path(struct dctl *d, const char *path, const struct chassis_view *requests,
-                     size_t n_requests, const struct chassis_call_options *options,
-                     struct dctl_follower *follower, struct chassis_error *err)
-{
-    struct following f;
-    struct chassis_client_stream *stream;
-    struct chassis_client *client = dctl_client(d, err);
-    unsigned tries = 0;
-    int rc;
-    if (client == NULL) {
-        return err->code;
-    }
-    struct chassis_call_options held =
-        options != NULL ? *options : (struct chassis_call_options){0};
-    held.closed_after_half_close = true; /* sent here, received on the executor */
-    do {
-        following_init(&f, follower);
-        rc = chassis_stream_open_path(client, path, &held, &stream_handlers, &f, &stream, err);
-        for (size_t i = 0; i < n_requests && rc == 0; i++) {
-            if (!send_waiting(&f, stream, requests[i])) {
-                break;
-            }
-        }
-        if (rc == 0) {
-            let_go(&f, stream);
-        }
-        rc = following_end(&f, rc, err);
-    } while (try_next(&f, &tries, err));
-    return rc;
-}
-
 void dctl_pause(unsigned attempt)
 {
-    uint64_t ms = attempt > 5 ? 3000 : 100ULL << attempt;
+    uint64_t ms = backoff_ceiling(100, 3000, attempt);
     struct timespec pause = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
     nanosleep(&pause, NULL);
 }

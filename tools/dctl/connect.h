@@ -20,6 +20,25 @@ struct chassis_client *dctl_events_client(struct dctl *d, struct chassis_error *
 struct chassis_client *dctl_routes_client(struct dctl *d, struct chassis_error *err);
 /* The client for this run, made on first use; NULL after an error was written to `err`. */
 struct chassis_client *dctl_client(struct dctl *d, struct chassis_error *err);
+/* Makes the one of these three whose service has the method. False after an error. */
+bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct chassis_error *err);
+/* A unary call by its generated name, such as key_value_get, within --timeout. Connects first. The
+ * response lives in d->arena. A read may be sent again. */
+#define DCTL_READ(d, name, request, ret_response, err)                                             \
+    DCTL_CALL(d, name, true, request, ret_response, err)
+#define DCTL_WRITE(d, name, request, ret_response, err)                                            \
+    DCTL_CALL(d, name, false, request, ret_response, err)
+#define DCTL_CALL(d, name, reads, request, ret_response, err)                                      \
+    (dctl_connect(d, &name##_method, err)                                                          \
+         ? name##_sync((d)->client, request,                                                       \
+                       &(struct chassis_call_options){.idempotent = (reads)}, &(d)->arena,         \
+                       ret_response, err)                                                          \
+         : dctl_code_of(err))
+/* Never 0, which analysers cannot know of err->code. */
+static inline int dctl_code_of(const struct chassis_error *err)
+{
+    return err->code != 0 ? err->code : CHASSIS_UNKNOWN;
+}
 /* From here on talk to `target` ("host:port,…"). */
 int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err);
 /* From here on talk to the processes registered as `service` (services.c finds them). */
@@ -39,7 +58,7 @@ struct dctl_follower {
     struct dctl *d;
     void *data;
     uint64_t messages;          /* received on this stream */
-    struct dctl_duplex *duplex; /* the stream, if it is one */
+    struct dctl_duplex *duplex; /* the stream */
 };
 /* Open a server stream with `request`, hand every message over, wait for the end. 0 when the server
  * or the follower ended it, else the status. */

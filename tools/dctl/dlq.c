@@ -18,12 +18,8 @@ int dctl_dlq_list(struct dctl *d, int argc, char **argv)
     Draft__Events__V1__ListDeadLettersRequest req =
         DRAFT__EVENTS__V1__LIST_DEAD_LETTERS_REQUEST__INIT;
     Draft__Events__V1__ListDeadLettersResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
     req.stream = argc != 0 ? argv[0] : req.stream;
-    if (dctl_events_client(d, &err) == NULL ||
-        events_dead_letter_service_list_sync(d->client, &req, &options, &d->arena, &res, &err) !=
-            0) {
+    if (DCTL_READ(d, events_dead_letter_service_list, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *list = dctl_list(&d->arena);
@@ -61,8 +57,6 @@ int dctl_dlq_peek(struct dctl *d, int argc, char **argv)
     Draft__Events__V1__PeekDeadLettersRequest req =
         DRAFT__EVENTS__V1__PEEK_DEAD_LETTERS_REQUEST__INIT;
     Draft__Events__V1__PeekDeadLettersResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
     uint64_t limit = dctl_number(d, "limit", 100);
     if (limit == 0 || limit > 1000) {
         return dctl_usage(d, "--limit is 1 to 1000");
@@ -70,9 +64,7 @@ int dctl_dlq_peek(struct dctl *d, int argc, char **argv)
     dctl_group_name(d, argv[0], &req.stream, &req.group);
     req.limit = (uint32_t)limit;
     req.from_sequence = dctl_number(d, "from", 0);
-    if (dctl_events_client(d, &err) == NULL ||
-        events_dead_letter_service_peek_sync(d->client, &req, &options, &d->arena, &res, &err) !=
-            0) {
+    if (DCTL_READ(d, events_dead_letter_service_peek, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *list = dctl_list(&d->arena);
@@ -102,7 +94,6 @@ int dctl_dlq_replay(struct dctl *d, int argc, char **argv)
     Draft__Events__V1__ReplayDeadLettersRequest req =
         DRAFT__EVENTS__V1__REPLAY_DEAD_LETTERS_REQUEST__INIT;
     Draft__Events__V1__ReplayDeadLettersResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     dctl_group_name(d, argv[0], &req.stream, &req.group);
     req.sequences = chassis_arena_alloc(&d->arena, (size_t)argc * sizeof *req.sequences);
     for (int i = 1; i < argc; i++) {
@@ -110,9 +101,7 @@ int dctl_dlq_replay(struct dctl *d, int argc, char **argv)
             return dctl_usage(d, "SEQUENCE is a number, not '%s'", argv[i]);
         }
     }
-    if (dctl_events_client(d, &err) == NULL ||
-        events_dead_letter_service_replay_sync(d->client, &req, &options, &d->arena, &res, &err) !=
-            0) {
+    if (DCTL_WRITE(d, events_dead_letter_service_replay, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     return done(d, "replayed", res->replayed);
@@ -124,12 +113,9 @@ int dctl_dlq_purge(struct dctl *d, int argc, char **argv)
     Draft__Events__V1__PurgeDeadLettersRequest req =
         DRAFT__EVENTS__V1__PURGE_DEAD_LETTERS_REQUEST__INIT;
     Draft__Events__V1__PurgeDeadLettersResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     dctl_group_name(d, argv[0], &req.stream, &req.group);
     req.through_sequence = dctl_number(d, "through", 0);
-    if (dctl_events_client(d, &err) == NULL ||
-        events_dead_letter_service_purge_sync(d->client, &req, &options, &d->arena, &res, &err) !=
-            0) {
+    if (DCTL_WRITE(d, events_dead_letter_service_purge, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     return done(d, "purged", res->purged);

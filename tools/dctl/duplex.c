@@ -1,10 +1,13 @@
-/* Streams one sends on while answers arrive: see connect.h. */
+/* Streams of all kinds: see connect.h. */
 #include <pthread.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/assert.h"
 #include "connect.h"
+#include "os/os.h"
+#include "proto/message.h"
+
+enum { TRIES_MAX = 3 };
 
 /* Owner: the main thread. The executor thread works on what the mutex guards, and on the follower.
  * The stream is held open for the sender, so its end shows first as a `writable` nobody waits for. */
@@ -16,6 +19,7 @@ struct dctl_duplex {
     struct chassis_error status;
     bool done, poked;
     bool sending, writable; /* the main thread is in dctl_duplex_send */
+    bool not_run;           /* by any server: the next instance may be asked */
     bool over;              /* the server ended it */
     bool enough;            /* the follower wants no more */
 };
@@ -56,6 +60,7 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
                           status->text[0] != '\0' ? status->text
                                                   : chassis_status_text(status->code));
     }
+    x->not_run = status->not_run;
     x->done = true;
     pthread_cond_signal(&x->changed);
     pthread_mutex_unlock(&x->mutex);
@@ -68,26 +73,26 @@ static void duplex_free(struct dctl_duplex *x)
     free(x);
 }
 
-int dctl_duplex_open(struct dctl *d, const struct chassis_method *method,
-                     const struct chassis_call_options *options, struct dctl_follower *f,
-                     struct dctl_duplex **ret_duplex, struct chassis_error *err)
+/* By method, else by path. */
+static int open_stream(struct dctl *d, const struct chassis_method *method, const char *path,
+                       const struct chassis_call_options *options, struct dctl_follower *f,
+                       struct dctl_duplex **ret_duplex, struct chassis_error *err)
 {
     static const struct chassis_stream_handlers handlers = {
         .message = on_message, .writable = on_writable, .closed = on_closed};
-    struct chassis_call_options held = *options;
-    pthread_condattr_t monotonic;
+    struct chassis_call_options held =
+        options != NULL ? *options : (struct chassis_call_options){0};
     CHASSIS_ASSERT(d->client != NULL);
     struct dctl_duplex *x = chassis_base_zalloc(sizeof *x);
     x->follower = f;
     f->messages = 0;
     f->duplex = x;
     pthread_mutex_init(&x->mutex, NULL);
-    pthread_condattr_init(&monotonic);
-    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    pthread_cond_init(&x->changed, &monotonic);
-    pthread_condattr_destroy(&monotonic);
+    pthread_cond_init(&x->changed, NULL);
     held.closed_after_half_close = true; /* sent here, received on the executor */
-    int rc = chassis_stream_open(d->client, method, &held, &handlers, x, &x->stream, err);
+    int rc = method != NULL
+                 ? chassis_stream_open(d->client, method, &held, &handlers, x, &x->stream, err)
+                 : chassis_stream_open_path(d->client, path, &held, &handlers, x, &x->stream, err);
     if (rc != 0) {
         duplex_free(x);
         return rc;
@@ -96,14 +101,24 @@ int dctl_duplex_open(struct dctl *d, const struct chassis_method *method,
     return 0;
 }
 
-bool dctl_duplex_send(struct dctl_duplex *x, const void *message)
+int dctl_duplex_open(struct dctl *d, const struct chassis_method *method,
+                     const struct chassis_call_options *options, struct dctl_follower *f,
+                     struct dctl_duplex **ret_duplex, struct chassis_error *err)
+{
+    return open_stream(d, method, NULL, options, f, ret_duplex, err);
+}
+
+/* The message, else the bytes. */
+static bool send_waiting(struct dctl_duplex *x, const void *message, struct chassis_view bytes)
 {
     int rc;
     pthread_mutex_lock(&x->mutex);
     x->sending = true;
     x->writable = false;
     pthread_mutex_unlock(&x->mutex);
-    while ((rc = chassis_stream_send(x->stream, message)) == CHASSIS_RESOURCE_EXHAUSTED) {
+    while ((rc = message != NULL
+                     ? chassis_stream_send(x->stream, message)
+                     : chassis_stream_send_bytes(x->stream, bytes)) == CHASSIS_RESOURCE_EXHAUSTED) {
         pthread_mutex_lock(&x->mutex);
         while (!x->writable) {
             pthread_cond_wait(&x->changed, &x->mutex);
@@ -118,6 +133,11 @@ bool dctl_duplex_send(struct dctl_duplex *x, const void *message)
     return rc == 0;
 }
 
+bool dctl_duplex_send(struct dctl_duplex *x, const void *message)
+{
+    return send_waiting(x, message, chassis_view(NULL, 0));
+}
+
 void dctl_duplex_poke(struct dctl_duplex *x)
 {
     pthread_mutex_lock(&x->mutex);
@@ -128,14 +148,10 @@ void dctl_duplex_poke(struct dctl_duplex *x)
 
 bool dctl_duplex_wait(struct dctl_duplex *x, uint64_t ms)
 {
-    struct timespec until;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    uint64_t ns = (uint64_t)until.tv_nsec + ms * 1000000;
-    until.tv_sec += (time_t)(ns / 1000000000);
-    until.tv_nsec = (long)(ns % 1000000000);
+    uint64_t deadline_ns = chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
     pthread_mutex_lock(&x->mutex);
     while (!x->over && !x->enough && !x->poked &&
-           pthread_cond_timedwait(&x->changed, &x->mutex, &until) == 0) {
+           chassis_os_cond_wait_until(&x->changed, &x->mutex, deadline_ns)) {
     }
     x->poked = false;
     bool open = !x->over && !x->enough;
@@ -161,4 +177,65 @@ int dctl_duplex_close(struct dctl_duplex *x, bool cancel, struct chassis_error *
                  : 0;
     duplex_free(x);
     return rc;
+}
+
+/* Ends sending and waits for the end. Cancels as soon as the follower has enough. */
+static void follow_to_end(struct dctl_duplex *x)
+{
+    chassis_stream_half_close(x->stream);
+    pthread_mutex_lock(&x->mutex);
+    while (!x->done && !x->enough) {
+        pthread_cond_wait(&x->changed, &x->mutex);
+    }
+    if (!x->done) { /* on_closed needs the mutex, so the stream is still there */
+        chassis_stream_cancel(x->stream);
+    }
+    while (!x->done) {
+        pthread_cond_wait(&x->changed, &x->mutex);
+    }
+    pthread_mutex_unlock(&x->mutex);
+}
+
+static int follow(struct dctl *d, const struct chassis_method *method, const char *path,
+                  const struct chassis_view *requests, size_t n_requests,
+                  const struct chassis_call_options *options, struct dctl_follower *f,
+                  struct chassis_error *err)
+{
+    for (unsigned tries = 1;; tries++) {
+        struct dctl_duplex *x;
+        if (dctl_client(d, err) == NULL || open_stream(d, method, path, options, f, &x, err) != 0) {
+            return err->code;
+        }
+        for (size_t i = 0; i < n_requests && send_waiting(x, NULL, requests[i]); i++) {
+        }
+        follow_to_end(x);
+        /* The client leaves out an instance that did not answer: another try goes to the next. */
+        bool again = x->not_run && tries < TRIES_MAX;
+        int rc = again || x->enough || x->status.code == 0
+                     ? 0
+                     : chassis_error_set(err, x->status.code, "%s", x->status.text);
+        duplex_free(x);
+        if (!again) {
+            return rc;
+        }
+    }
+}
+
+int dctl_follow(struct dctl *d, const struct chassis_method *method, const void *request,
+                const struct chassis_call_options *options, struct dctl_follower *f,
+                struct chassis_error *err)
+{
+    struct chassis_buf bytes = {0};
+    chassis_message_encode(request, &bytes);
+    struct chassis_view encoded = chassis_buf_view(&bytes);
+    int rc = follow(d, method, NULL, &encoded, 1, options, f, err);
+    chassis_buf_fini(&bytes);
+    return rc;
+}
+
+int dctl_follow_path(struct dctl *d, const char *path, const struct chassis_view *requests,
+                     size_t n_requests, const struct chassis_call_options *options,
+                     struct dctl_follower *f, struct chassis_error *err)
+{
+    return follow(d, NULL, path, requests, n_requests, options, f, err);
 }

@@ -116,9 +116,7 @@ int dctl_groups_create(struct dctl *d, int argc, char **argv)
     if (code != 0) {
         return code;
     }
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    if (dctl_events_client(d, &err) == NULL ||
-        events_group_service_create_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, events_group_service_create, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     print_group(d, res->group);
@@ -130,13 +128,8 @@ static int get_group(struct dctl *d, const char *name, group_message **ret_group
 {
     Draft__Events__V1__GetGroupRequest req = DRAFT__EVENTS__V1__GET_GROUP_REQUEST__INIT;
     Draft__Events__V1__GetGroupResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
     dctl_group_name(d, name, &req.stream, &req.name);
-    if (dctl_events_client(d, err) == NULL) {
-        return err->code;
-    }
-    int rc = events_group_service_get_sync(d->client, &req, &options, &d->arena, &res, err);
+    int rc = DCTL_READ(d, events_group_service_get, &req, &res, err);
     if (rc == 0) {
         *ret_group = res->group;
     }
@@ -171,9 +164,7 @@ int dctl_groups_update(struct dctl *d, int argc, char **argv)
     if (code != 0) {
         return code;
     }
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    if (dctl_events_client(d, &err) == NULL ||
-        events_group_service_update_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, events_group_service_update, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     print_group(d, res->group);
@@ -210,16 +201,11 @@ int dctl_groups_list(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Events__V1__ListGroupsRequest req = DRAFT__EVENTS__V1__LIST_GROUPS_REQUEST__INIT;
     Draft__Events__V1__ListGroupsResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
     req.stream = argc != 0 ? argv[0] : req.stream;
     req.limit = PAGE;
-    if (dctl_events_client(d, &err) == NULL) {
-        return dctl_fail(d, &err);
-    }
     struct dctl_node *list = dctl_list(&d->arena);
     do {
-        if (events_group_service_list_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+        if (DCTL_READ(d, events_group_service_list, &req, &res, &err) != 0) {
             return dctl_fail(d, &err);
         }
         for (size_t i = 0; i < res->n_groups; i++) {
@@ -236,13 +222,11 @@ int dctl_groups_seek(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Events__V1__SeekGroupRequest req = DRAFT__EVENTS__V1__SEEK_GROUP_REQUEST__INIT;
     Draft__Events__V1__SeekGroupResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     dctl_group_name(d, argv[0], &req.stream, &req.name);
     if (dctl_start_parse(d, argv[1], &req.start, &err) != 0) {
         return dctl_usage(d, "%s", chassis_error_text(&err));
     }
-    if (dctl_events_client(d, &err) == NULL ||
-        events_group_service_seek_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, events_group_service_seek, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     print_group(d, res->group);
@@ -254,10 +238,8 @@ int dctl_groups_delete(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Events__V1__DeleteGroupRequest req = DRAFT__EVENTS__V1__DELETE_GROUP_REQUEST__INIT;
     Draft__Events__V1__DeleteGroupResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     dctl_group_name(d, argv[0], &req.stream, &req.name);
-    if (dctl_events_client(d, &err) == NULL ||
-        events_group_service_delete_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, events_group_service_delete, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (d->format == DCTL_TABLE) {

@@ -64,9 +64,7 @@ static int set(struct dctl *d, char *key, const char *argument, const uint64_t *
             CORE__REGISTRY__KEY_VALUE__V1__SET_REQUEST___EXPECTED_REVISION_EXPECTED_REVISION;
         req.expected_revision = *expected;
     }
-    struct chassis_client *client = dctl_client(d, &err);
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    if (client == NULL || key_value_set_sync(client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, key_value_set, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     return written(d, res->key, res->meta);
@@ -111,10 +109,7 @@ int dctl_kv_get(struct dctl *d, int argc, char **argv)
     req.key = argv[0];
     req.stale = dctl_flag(d, "stale");
     req.at_revision = dctl_number(d, "at", 0);
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
-    if (dctl_kind(d, &req.value, &err) != 0 || dctl_client(d, &err) == NULL ||
-        key_value_get_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (dctl_kind(d, &req.value, &err) != 0 || DCTL_READ(d, key_value_get, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (dctl_flag(d, "raw")) {
@@ -147,9 +142,8 @@ int dctl_kv_del(struct dctl *d, int argc, char **argv)
             CORE__REGISTRY__KEY_VALUE__V1__DELETE_REQUEST___EXPECTED_REVISION_EXPECTED_REVISION;
         req.expected_revision = dctl_number(d, "expect", 0);
     }
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    if (dctl_kind(d, &req.value, &err) != 0 || dctl_client(d, &err) == NULL ||
-        key_value_delete_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (dctl_kind(d, &req.value, &err) != 0 ||
+        DCTL_WRITE(d, key_value_delete, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     return written(d, res->key, res->meta);
@@ -203,15 +197,13 @@ int dctl_kv_list(struct dctl *d, int argc, char **argv)
     req.key_prefix = argc != 0 ? argv[0] : req.key_prefix;
     req.stale = dctl_flag(d, "stale");
     req.at_revision = dctl_number(d, "at", 0);
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
     if (dctl_kind(d, &req.value, &err) != 0 || dctl_client(d, &err) == NULL) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *list = dctl_list(&d->arena);
     while (left != 0) {
         req.limit = (uint32_t)(left < page ? left : page);
-        if (key_value_list_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+        if (DCTL_READ(d, key_value_list, &req, &res, &err) != 0) {
             return dctl_fail(d, &err);
         }
         add_page(d, list, res, dctl_type_name(req.value->type_url));

@@ -215,9 +215,7 @@ int dctl_kv_txn(struct dctl *d, int argc, char **argv)
         dctl_fail(d, &err);
         return DCTL_USAGE;
     }
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    if (dctl_client(d, &err) == NULL ||
-        key_value_txn_sync(d->client, req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, key_value_txn, req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *map = dctl_map(&d->arena);

@@ -366,3 +366,15 @@ void dctl_print_next(struct dctl *d, const struct dctl_node *node,
     }
     flush(d, &text);
 }
+
+int dctl_print_deleted(struct dctl *d, const char *name)
+{
+    if (d->format == DCTL_TABLE) {
+        dctl_printf(d->out, "%s  deleted\n", name);
+        return DCTL_OK;
+    }
+    struct dctl_node *map = dctl_map(&d->arena);
+    dctl_add_text(&d->arena, map, "deleted", name);
+    dctl_print(d, map, NULL);
+    return DCTL_OK;
+}

@@ -49,6 +49,7 @@ struct dctl_column {
 
 /* A list of maps as a table of `columns`, a map as lines of key and value; or JSON, or YAML. */
 void dctl_print(struct dctl *d, const struct dctl_node *node, const struct dctl_column *columns);
+int dctl_print_deleted(struct dctl *d, const char *name); /* returns DCTL_OK */
 /* One result of many that come over time: a line of the table, one line of JSON, a YAML document. */
 void dctl_print_next(struct dctl *d, const struct dctl_node *node,
                      const struct dctl_column *columns);
@@ -61,7 +62,7 @@ void dctl_write_yaml(const struct dctl_node *node, struct chassis_buf *out);
  * that no text gives orders to a terminal. With `lines` '\n' and '\t' stay. */
 void dctl_write_plain(struct chassis_view text, bool lines, struct chassis_buf *out);
 
-/* json.c: JSON text to a tree. Depth is limited to 64. CHASSIS_MALFORMED names the byte. */
+/* json.c: JSON text to a tree. Depth is limited to 64. CHASSIS_MALFORMED names line and column. */
 int dctl_json_parse(struct chassis_arena *a, struct chassis_view json, struct dctl_node **ret_node,
                     struct chassis_error *err);
 /* Cut the first JSON value off `*text`: up to where its brackets are closed, or to white space. Empty

@@ -15,6 +15,7 @@
 #include "grpc/health/v1/health.chassis.h"
 #include "os/os.h"
 #include "probe.h"
+#include "base/host_port.h"
 
 enum { PROBE_MS = 1000 };
 
@@ -96,12 +97,14 @@ static bool ready(int fd, short events)
 
 static int connect_to(const char *address)
 {
-    char host[256];
-    snprintf(host, sizeof host, "%s", address);
-    char *port = strrchr(host, ':');
-    *port++ = '\0';
+    struct host_port to;
+    char port[8];
+    if (!host_port_parse(address, &to)) {
+        return -1;
+    }
+    snprintf(port, sizeof port, "%u", to.port);
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
-    if (getaddrinfo(host, port, &hints, &list) != 0) {
+    if (getaddrinfo(to.host, port, &hints, &list) != 0) {
         return -1;
     }
     int fd = -1;

@@ -5,6 +5,7 @@
 
 #include "config/yaml.h"
 #include "project.h"
+#include "base/host_port.h"
 
 struct reading {
     struct chassis_arena *arena;
@@ -171,7 +172,7 @@ static int read_health(const struct reading *r, const struct chassis_yaml_node *
             s->health = schemes[i].health;
             s->health_address = chassis_arena_strndup(r->arena, url + n, len);
             s->health_path = slash != NULL ? slash : "/readyz";
-            if (strrchr(s->health_address, ':') == NULL) {
+            if (!host_port_parse(s->health_address, &(struct host_port){0})) {
                 break;
             }
             return 0;

@@ -8,13 +8,6 @@
 typedef Draft__Routing__V1__Proxy proxy_message;
 typedef Draft__Routing__V1__ProxyResources proxy_resources;
 
-static struct chassis_call_options read_options(const struct dctl *d)
-{
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
-    return options;
-}
-
 /* A version is "<revision>.<checksum>". */
 static uint64_t revision_of(const char *version)
 {
@@ -62,9 +55,7 @@ int dctl_proxies_list(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Routing__V1__ListProxiesRequest req = DRAFT__ROUTING__V1__LIST_PROXIES_REQUEST__INIT;
     Draft__Routing__V1__ListProxiesResponse *res;
-    struct chassis_call_options options = read_options(d);
-    if (dctl_routes_client(d, &err) == NULL ||
-        routing_list_proxies_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_READ(d, routing_list_proxies, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *list = dctl_list(&d->arena);
@@ -130,10 +121,8 @@ int dctl_proxies_get(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Routing__V1__GetProxyRequest req = DRAFT__ROUTING__V1__GET_PROXY_REQUEST__INIT;
     proxy_message *proxy;
-    struct chassis_call_options options = read_options(d);
     req.id = argv[0];
-    if (dctl_routes_client(d, &err) == NULL ||
-        routing_get_proxy_sync(d->client, &req, &options, &d->arena, &proxy, &err) != 0) {
+    if (DCTL_READ(d, routing_get_proxy, &req, &proxy, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (d->format == DCTL_TABLE) {

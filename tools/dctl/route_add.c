@@ -44,14 +44,13 @@ static int add_one(struct dctl *d, route_message *route, struct dctl_node *list)
     struct chassis_error err = {0};
     add_request req = CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
     add_response *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     req.route = route;
     if (dctl_string(d, "expect") != NULL) {
         req._expected_version_case =
             CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
         req.expected_version = dctl_number(d, "expect", 0);
     }
-    if (networking_add_route_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, networking_add_route, &req, &res, &err) != 0) {
         chassis_error_wrap(&err, "route '%s'", name_of(route));
         return dctl_fail(d, &err);
     }
@@ -70,14 +69,12 @@ static int try_one(struct dctl *d, route_message *route, bool diff, struct dctl_
     Draft__Routing__V1__GetRouteRequest get = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
     Draft__Routing__V1__ValidateResponse *res;
     route_state *present = NULL;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     struct dctl_node *changes = NULL;
-    options.idempotent = true;
     req.route = route;
     get.name = route->name;
-    int rc = routing_validate_sync(d->client, &req, &options, &d->arena, &res, &err);
+    int rc = DCTL_READ(d, routing_validate, &req, &res, &err);
     if (rc == 0 && diff && route->name[0] != '\0') {
-        rc = routing_get_route_sync(d->client, &get, &options, &d->arena, &present, &err);
+        rc = DCTL_READ(d, routing_get_route, &get, &present, &err);
         if (rc == CHASSIS_NOT_FOUND) {
             rc = 0;
             present = NULL;

@@ -3,6 +3,7 @@
 
 #include "connect.h"
 #include "routes.h"
+#include "base/host_port.h"
 
 enum { HEADERS_MAX = DCTL_GIVEN_MAX };
 
@@ -31,11 +32,10 @@ static int split_url(struct dctl *d, const char *url, explain_request *req)
             len -= (size_t)(at + 1 - host);
             host = at + 1;
         }
-        const char *bracket = host[0] == '[' ? memchr(host, ']', len) : NULL;
-        const char *colon = memchr(bracket != NULL ? bracket : host, ':',
-                                   len - (bracket != NULL ? (size_t)(bracket - host) : 0));
-        len = colon != NULL ? (size_t)(colon - host) : len;
-        req->host = chassis_arena_strndup(&d->arena, host, len);
+        struct host_port a; /* what is no address goes to Fuse as it is */
+        req->host = host_port_split(chassis_view(host, len), &a)
+                        ? chassis_arena_printf(&d->arena, a.bracketed ? "[%s]" : "%s", a.host)
+                        : chassis_arena_strndup(&d->arena, host, len);
     }
     size_t len = strcspn(path, "#");
     req->path =
@@ -86,9 +86,7 @@ int dctl_routes_explain(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     explain_request req = DRAFT__ROUTING__V1__EXPLAIN_REQUEST__INIT;
     explain_response *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     const char *group = dctl_string(d, "group"), *listener = dctl_string(d, "listener");
-    options.idempotent = true;
     req.method = argc == 2 ? argv[0] : req.method;
     req.group = group != NULL ? chassis_arena_strdup(&d->arena, group) : req.group;
     req.listener = listener != NULL ? chassis_arena_strdup(&d->arena, listener) : req.listener;
@@ -97,8 +95,7 @@ int dctl_routes_explain(struct dctl *d, int argc, char **argv)
     if (code != 0) {
         return code;
     }
-    if (dctl_routes_client(d, &err) == NULL ||
-        routing_explain_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_READ(d, routing_explain, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (d->format == DCTL_TABLE) {

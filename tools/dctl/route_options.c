@@ -5,6 +5,7 @@
 #include <google/protobuf/duration.pb-c.h>
 
 #include "routes.h"
+#include "base/host_port.h"
 
 typedef Draft__Routing__V1__Target target;
 
@@ -58,22 +59,14 @@ static int weight_of(struct dctl *d, const char *option, char *text, uint32_t *r
     return 0;
 }
 
-static int port_of(struct dctl *d, char *text, target *t)
+static int port_of(struct dctl *d, const char *text, target *t)
 {
-    char *colon = strrchr(text, ':');
-    uint64_t port;
-    if (colon == NULL || colon == text || dctl_parse_number(colon + 1, &port) != 0 ||
-        port > 65535) {
+    struct host_port a;
+    if (!host_port_split(chassis_view_str(text), &a) || !a.has_port || a.host[0] == '\0') {
         return dctl_usage(d, "--address is HOST:PORT or HOST:PORT=WEIGHT, not '%s'", text);
     }
-    *colon = '\0';
-    size_t len = strlen(text);
-    if (text[0] == '[' && text[len - 1] == ']') { /* an IPv6 address */
-        text[len - 1] = '\0';
-        text++;
-    }
-    t->host = text;
-    t->port = (uint32_t)port;
+    t->host = chassis_arena_strdup(&d->arena, a.host);
+    t->port = a.port;
     return 0;
 }
 

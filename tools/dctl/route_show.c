@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "routes.h"
+#include "base/host_port.h"
 
 struct dctl_node *dctl_route_state_node(struct dctl *d, const route_state *state, bool targets)
 {
@@ -66,15 +67,18 @@ const char *dctl_route_targets_text(struct dctl *d, const route_message *route)
 {
     struct chassis_arena *a = &d->arena;
     const char *text = "";
+    char *address = chassis_arena_alloc(a, HOST_PORT_SIZE);
     if (route->n_targets == 0) {
         return route->endpoint != NULL && route->endpoint->host[0] != '\0'
-                   ? chassis_arena_printf(a, "%s:%u", route->endpoint->host, route->endpoint->port)
+                   ? host_port_join(route->endpoint->host, route->endpoint->port, address,
+                                    HOST_PORT_SIZE)
                    : "-";
     }
     for (size_t i = 0; i < route->n_targets; i++) {
         const Draft__Routing__V1__Target *t = route->targets[i];
-        const char *one =
-            t->service[0] != '\0' ? t->service : chassis_arena_printf(a, "%s:%u", t->host, t->port);
+        const char *one = t->service[0] != '\0'
+                              ? t->service
+                              : host_port_join(t->host, t->port, address, HOST_PORT_SIZE);
         text = chassis_arena_printf(a, "%s%s%s", text, i != 0 ? ", " : "", one);
         if (route->n_targets > 1) {
             text = chassis_arena_printf(a, "%s %u", text, t->weight);

@@ -8,13 +8,6 @@
 
 enum { ATTEMPTS = 3 };
 
-static struct chassis_call_options read_options(const struct dctl *d)
-{
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
-    return options;
-}
-
 /* --- list --- */
 
 struct listing {
@@ -196,10 +189,8 @@ int dctl_routes_get(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Routing__V1__GetRouteRequest req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
     route_state *state;
-    struct chassis_call_options options = read_options(d);
     req.name = argv[0];
-    if (dctl_routes_client(d, &err) == NULL ||
-        routing_get_route_sync(d->client, &req, &options, &d->arena, &state, &err) != 0) {
+    if (DCTL_READ(d, routing_get_route, &req, &state, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (d->format == DCTL_TABLE && state->route != NULL) {
@@ -218,24 +209,15 @@ int dctl_routes_delete(struct dctl *d, int argc, char **argv)
     Core__ControlPlane__Networking__V1__DeleteRouteRequest req =
         CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_REQUEST__INIT;
     Core__ControlPlane__Networking__V1__DeleteRouteResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     req.name = argv[0];
-    if (dctl_routes_client(d, &err) == NULL ||
-        networking_delete_route_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, networking_delete_route, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (res->code != CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_CODE__DELETE_ROUTE_OK) {
         chassis_error_set(&err, CHASSIS_INTERNAL, "route '%s' was not deleted", argv[0]);
         return dctl_fail(d, &err);
     }
-    if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "%s  deleted\n", argv[0]);
-        return DCTL_OK;
-    }
-    struct dctl_node *map = dctl_map(&d->arena);
-    dctl_add_text(&d->arena, map, "deleted", argv[0]);
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print_deleted(d, argv[0]);
 }
 
 int dctl_routes_history(struct dctl *d, int argc, char **argv)
@@ -246,11 +228,9 @@ int dctl_routes_history(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Routing__V1__HistoryRequest req = DRAFT__ROUTING__V1__HISTORY_REQUEST__INIT;
     Draft__Routing__V1__HistoryResponse *res;
-    struct chassis_call_options options = read_options(d);
     req.name = argv[0];
     req.limit = (uint32_t)dctl_number(d, "limit", 0);
-    if (dctl_routes_client(d, &err) == NULL ||
-        routing_history_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_READ(d, routing_history, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *list = dctl_list(&d->arena);
@@ -290,15 +270,13 @@ int dctl_routes_diff(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Routing__V1__DiffRequest req = DRAFT__ROUTING__V1__DIFF_REQUEST__INIT;
     Draft__Routing__V1__DiffResponse *res;
-    struct chassis_call_options options = read_options(d);
     req.name = argv[0];
     int code = version_argument(d, argc, argv, 1, &req.from_version);
     code = code != 0 ? code : version_argument(d, argc, argv, 2, &req.to_version);
     if (code != 0) {
         return code;
     }
-    if (dctl_routes_client(d, &err) == NULL ||
-        routing_diff_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_READ(d, routing_diff, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     struct dctl_node *map = dctl_message_node(&d->arena, res);
@@ -321,14 +299,12 @@ int dctl_routes_rollback(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Routing__V1__RollbackRequest req = DRAFT__ROUTING__V1__ROLLBACK_REQUEST__INIT;
     Draft__Routing__V1__RollbackResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     req.name = argv[0];
     int code = version_argument(d, argc, argv, 1, &req.to_version);
     if (code != 0) {
         return code;
     }
-    if (dctl_routes_client(d, &err) == NULL ||
-        routing_rollback_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, routing_rollback, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (d->format != DCTL_TABLE) {

@@ -117,17 +117,12 @@ static int query(struct dctl *d, filter *f, struct dctl_node **ret_list, struct 
 {
     query_request req = CORE__REGISTRY__SERVICE_DISCOVERY__V1__QUERY_REQUEST__INIT;
     query_response *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     const Core__Registry__ServiceDiscovery__V1__QueryResponse__DataEntry **all = NULL;
     size_t n = 0;
-    options.idempotent = true;
     req.filter = f;
     req.page_size = PAGE_SIZE;
-    if (dctl_client(d, err) == NULL) {
-        return err->code;
-    }
     do {
-        int rc = service_discovery_query_sync(d->client, &req, &options, &d->arena, &res, err);
+        int rc = DCTL_READ(d, service_discovery_query, &req, &res, err);
         if (rc != 0) {
             free(all);
             return rc;

@@ -11,13 +11,6 @@ typedef Draft__Events__V1__Selection selection;
 
 enum { TAKES_MAX = 64, PAGE = 500 };
 
-static struct chassis_call_options read_options(const struct dctl *d)
-{
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    options.idempotent = true;
-    return options;
-}
-
 static void print_stream(struct dctl *d, const stream_message *stream)
 {
     dctl_print(d, dctl_message_node(&d->arena, stream), NULL);
@@ -132,9 +125,7 @@ int dctl_streams_create(struct dctl *d, int argc, char **argv)
         return code;
     }
     req.config = config;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    if (dctl_events_client(d, &err) == NULL ||
-        events_stream_service_create_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, events_stream_service_create, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     print_stream(d, res->stream);
@@ -145,12 +136,8 @@ static int get_stream(struct dctl *d, char *name, stream_message **ret, struct c
 {
     Draft__Events__V1__GetStreamRequest req = DRAFT__EVENTS__V1__GET_STREAM_REQUEST__INIT;
     Draft__Events__V1__GetStreamResponse *res;
-    struct chassis_call_options options = read_options(d);
     req.name = name;
-    if (dctl_events_client(d, err) == NULL) {
-        return err->code;
-    }
-    int rc = events_stream_service_get_sync(d->client, &req, &options, &d->arena, &res, err);
+    int rc = DCTL_READ(d, events_stream_service_get, &req, &res, err);
     if (rc == 0) {
         *ret = res->stream;
     }
@@ -188,9 +175,7 @@ int dctl_streams_update(struct dctl *d, int argc, char **argv)
         return code;
     }
     req.config = config;
-    struct chassis_call_options options = dctl_call_options(d, 0);
-    if (dctl_events_client(d, &err) == NULL ||
-        events_stream_service_update_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, events_stream_service_update, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     print_stream(d, res->stream);
@@ -219,16 +204,11 @@ int dctl_streams_list(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Events__V1__ListStreamsRequest req = DRAFT__EVENTS__V1__LIST_STREAMS_REQUEST__INIT;
     Draft__Events__V1__ListStreamsResponse *res;
-    struct chassis_call_options options = read_options(d);
     req.name_prefix = argc != 0 ? argv[0] : req.name_prefix;
     req.limit = PAGE;
-    if (dctl_events_client(d, &err) == NULL) {
-        return dctl_fail(d, &err);
-    }
     struct dctl_node *list = dctl_list(&d->arena);
     do {
-        if (events_stream_service_list_sync(d->client, &req, &options, &d->arena, &res, &err) !=
-            0) {
+        if (DCTL_READ(d, events_stream_service_list, &req, &res, &err) != 0) {
             return dctl_fail(d, &err);
         }
         for (size_t i = 0; i < res->n_streams; i++) {
@@ -245,12 +225,10 @@ int dctl_streams_purge(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Events__V1__PurgeStreamRequest req = DRAFT__EVENTS__V1__PURGE_STREAM_REQUEST__INIT;
     Draft__Events__V1__PurgeStreamResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     req.name = argv[0];
     req.keep_from_sequence = dctl_number(d, "before", 0);
     req.keep_events = dctl_number(d, "keep", 0);
-    if (dctl_events_client(d, &err) == NULL ||
-        events_stream_service_purge_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, events_stream_service_purge, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
     if (d->format == DCTL_TABLE) {
@@ -268,18 +246,9 @@ int dctl_streams_delete(struct dctl *d, int argc, char **argv)
     struct chassis_error err = {0};
     Draft__Events__V1__DeleteStreamRequest req = DRAFT__EVENTS__V1__DELETE_STREAM_REQUEST__INIT;
     Draft__Events__V1__DeleteStreamResponse *res;
-    struct chassis_call_options options = dctl_call_options(d, 0);
     req.name = argv[0];
-    if (dctl_events_client(d, &err) == NULL ||
-        events_stream_service_delete_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
+    if (DCTL_WRITE(d, events_stream_service_delete, &req, &res, &err) != 0) {
         return dctl_fail(d, &err);
     }
-    if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "%s  deleted\n", argv[0]);
-        return DCTL_OK;
-    }
-    struct dctl_node *map = dctl_map(&d->arena);
-    dctl_add_text(&d->arena, map, "deleted", argv[0]);
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print_deleted(d, argv[0]);
 }

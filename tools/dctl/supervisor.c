@@ -10,6 +10,7 @@
 #include "output.h"
 #include "probe.h"
 #include "supervisor.h"
+#include "base/backoff.h"
 
 enum {
     PROBE_EVERY_MS = 100,
@@ -235,8 +236,7 @@ static void pause_or_end(struct member *m, bool failed)
         return;
     }
     m->restarts = ms_since(m->s, m->started_ns) >= STABLE_MS ? 0 : m->restarts + 1;
-    uint64_t pause = m->restarts > 8 ? PAUSE_MAX_MS : (uint64_t)PAUSE_FIRST_MS << m->restarts;
-    pause = pause < PAUSE_MAX_MS ? pause : PAUSE_MAX_MS;
+    uint64_t pause = backoff_ceiling(PAUSE_FIRST_MS, PAUSE_MAX_MS, m->restarts);
     say(m, "starting it again in %.1f s", (double)pause / 1000);
     m->state = PAUSING;
     arm(m, on_pause_over, pause);

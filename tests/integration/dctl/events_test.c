@@ -142,7 +142,7 @@ static void data_that_was_meant_to_be_json_is_not_published_as_text(void **state
 {
     struct run r = ASK("events", "produce", "--type", "t", "{\"n\": 1,}");
     assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "JSON, byte 9: ");
+    assert_contains(r.err, "JSON line 1, column 9: ");
     assert_contains(r.err, "--content-type text/plain");
     r = produce("{\n  \"n\": 1\n}\n", 13, "t"); /* three lines, no three events */
     assert_int_equal(r.exit, DCTL_USAGE);
@@ -201,7 +201,7 @@ static void produce_says_what_is_wrong_with_an_event_before_it_is_sent(void **st
         {"{\"type\":\"t\",\"time\":\"soon\"}", "time must be"},
         {"{\"type\":\"t\",\"data\":1,\"data_base64\":\"\"}", "not both"},
         {"{\"type\":\"t\",\"data_base64\":\"*\"}", "not base64"},
-        {"{\"type\":", "JSON, byte"},
+        {"{\"type\":", "JSON line 1, column"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct run r = ASK("events", "produce", cases[i].input);

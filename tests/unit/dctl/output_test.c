@@ -91,6 +91,7 @@ static void json_read_back_is_the_same(void **state)
     static const char *const same[] = {
         "{\"a\":[1,-2.5e10,true,false,null],\"b\":{\"c\":\"x\\ny\"},\"empty\":{},\"none\":[]}",
         "\"\\u0001\\\"\\\\\"",
+        "\"a\\u0000b\"",
         "18446744073709551615",
     };
     for (size_t i = 0; i < sizeof same / sizeof same[0]; i++) {
@@ -114,14 +115,14 @@ static void json_escapes_become_utf8(void **state)
 static void bad_json_is_refused_and_the_place_named(void **state)
 {
     static const char *const bad[] = {
-        "",         "{",    "[1,",         "{\"a\" 1}", "\"x",     "tru",      "1 2",
-        "{\"a\":}", "[1]]", "\"\\ud800\"", "\"\\u12\"", "\"\\q\"", "\"a\nb\"", "{a:1}"};
+        "",     "{",           "[1,",       "{\"a\" 1}", "\"x",      "tru",   "1 2", "{\"a\":}",
+        "[1]]", "\"\\ud800\"", "\"\\u12\"", "\"\\q\"",   "\"a\nb\"", "{a:1}", "007", "12ab"};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct dctl_node *node = NULL;
         struct chassis_error err = {0};
         assert_int_equal(dctl_json_parse(&d.arena, chassis_view_str(bad[i]), &node, &err),
                          CHASSIS_MALFORMED);
-        assert_contains(err.text, "JSON, byte ");
+        assert_contains(err.text, "JSON line 1, column ");
         assert_null(node);
     }
 }
