@@ -203,7 +203,7 @@ static int list_methods(struct dctl *d, const char *service, struct calling *c,
     return 0;
 }
 
-int dctl_call(struct dctl *d, int argc, char **argv)
+static int cmd_call(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     bool list = dctl_flag(d, "list");
@@ -227,3 +227,26 @@ int dctl_call(struct dctl *d, int argc, char **argv)
     chassis_dynamic_free(c.dynamic);
     return rc != 0 ? dctl_fail(d, &err) : DCTL_OK;
 }
+
+/* clang-format off */
+static const struct dctl_option call_options[] = {
+    {"data", 'd', DCTL_STRING, "JSON",
+     "The request; several for a stream; @FILE, or - for standard input.", NULL, true},
+    {"service", 's', DCTL_STRING, "NAME",
+     "Call the processes registered under this name instead of the endpoint.", NULL, false},
+    {"through", 0, DCTL_STRING, "HOST:PORT",
+     "Send the call there, such as the entry port of a proxy; the method is described by the "
+     "service or the endpoint.", NULL, false},
+    {"header", 'H', DCTL_STRING, "KEY: VALUE", "Metadata to send.", NULL, true},
+    {"list", 'l', DCTL_FLAG, NULL, "List services, or the methods of SERVICE.", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_call_commands[] = {
+    {"call", "[SERVICE[/METHOD]]", "Call any method, described by the server itself.",
+     "dctl call examples.echo.v1.EchoService/Speak -d '{\"input\":\"hi\"}'\n"
+     "The service may be shortened as long as one name fits: echo/Speak is looked up by "
+     "reflection.", 0, 1, call_options, cmd_call},
+    {0},
+};
+/* clang-format on */

@@ -76,7 +76,7 @@ static void add_node(struct dctl *d, struct dctl_node *nodes, const node_status 
     dctl_add_u64(a, node, "cluster_level", n->cluster_level);
 }
 
-int dctl_cluster_status(struct dctl *d, int argc, char **argv)
+static int cmd_status(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {{"NODE", "id", 0},
                                                  {"ADDRESS", "address", 0},
@@ -127,7 +127,7 @@ static int go_to_leader(struct dctl *d, struct chassis_error *err)
     return rc;
 }
 
-int dctl_cluster_transfer(struct dctl *d, int argc, char **argv)
+static int cmd_transfer(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Cluster__V1__TransferRequest req = DRAFT__CLUSTER__V1__TRANSFER_REQUEST__INIT;
@@ -231,7 +231,7 @@ static int sync_and_rename(int fd, const char *part, const char *file, struct ch
     return rc == 0 ? 0 : chassis_error_code(err, rc, "sync '%s'", parent);
 }
 
-int dctl_cluster_backup(struct dctl *d, int argc, char **argv)
+static int cmd_backup(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Cluster__V1__BackupRequest req = DRAFT__CLUSTER__V1__BACKUP_REQUEST__INIT;
@@ -264,3 +264,15 @@ int dctl_cluster_backup(struct dctl *d, int argc, char **argv)
     dctl_print(d, map, NULL);
     return DCTL_OK;
 }
+
+/* clang-format off */
+const struct dctl_command dctl_cluster_commands[] = {
+    {"cluster status", "", "Nodes of the cluster and who leads.", NULL, 0, 0, NULL, cmd_status},
+    {"cluster transfer", "[NODE]", "Hand leadership to NODE, or to the most advanced follower.",
+     NULL, 0, 1, NULL, cmd_transfer},
+    {"cluster backup", "FILE", "Write the whole replicated state to FILE.",
+     "The file is complete and checked when it has its name. `blueprint --restore FILE` starts a\n"
+     "new cluster from it.", 1, 1, NULL, cmd_backup},
+    {0},
+};
+/* clang-format on */

@@ -6,7 +6,7 @@
 /* Call `each` for the commands' own options first seen, then the global ones. */
 static void each_option(void (*each)(FILE *out, const struct dctl_option *o), FILE *out)
 {
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         for (const struct dctl_option *o = c->options; o != NULL && o->name != NULL; o++) {
             each(out, o);
         }
@@ -39,7 +39,7 @@ static void next_words(FILE *out, const char *prefix)
     size_t n = strlen(prefix);
     const char *last = "";
     size_t last_len = 0;
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         const char *word = c->name;
         if (n != 0) {
             if (strncmp(c->name, prefix, n) != 0 || c->name[n] != ' ') {
@@ -79,7 +79,7 @@ static void argument_words(FILE *out, const char *args)
 static void cases(FILE *out)
 {
     fputs("    case $command in\n", out);
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         fprintf(out, "    '%s'|'%s '*) words='", c->name, c->name);
         argument_words(out, c->args);
         option_words(out, c->options);
@@ -88,7 +88,7 @@ static void cases(FILE *out)
     }
     const char *last = "";
     size_t last_len = 0;
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         size_t len = strcspn(c->name, " ");
         if (c->name[len] == ' ' && (len != last_len || strncmp(last, c->name, len) != 0)) {
             char group[64];
@@ -208,7 +208,7 @@ static void fish(FILE *out)
           "complete -c dctl -f\n",
           out);
     const char *last = "";
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         char group[64], condition[160];
         size_t len = strcspn(c->name, " ");
         snprintf(group, sizeof group, "%.*s", (int)len, c->name);
@@ -255,10 +255,18 @@ int dctl_completion(FILE *out, const char *shell)
     return CHASSIS_NOT_FOUND;
 }
 
-int dctl_completion_command(struct dctl *d, int argc, char **argv)
+static int cmd_completion(struct dctl *d, int argc, char **argv)
 {
     if (dctl_completion(d->out, argv[0]) != 0) {
         return dctl_usage(d, "no completion for '%s': bash, zsh or fish", argv[0]);
     }
     return DCTL_OK;
 }
+
+/* clang-format off */
+const struct dctl_command dctl_completion_commands[] = {
+    {"completion", "bash|zsh|fish", "Print a completion script for a shell.",
+     "bash: source <(dctl completion bash)", 1, 1, NULL, cmd_completion},
+    {0},
+};
+/* clang-format on */

@@ -182,7 +182,7 @@ static int remember(struct dctl *d, const char *folder)
     return DCTL_OK;
 }
 
-int dctl_context_import(struct dctl *d, int argc, char **argv)
+static int cmd_import(struct dctl *d, int argc, char **argv)
 {
     return remember(d, argc != 0 ? argv[0] : ".");
 }
@@ -202,7 +202,7 @@ static const char *const first_project =
     "#    health: http://127.0.0.1:8091/readyz\n"
     "#    environment: {DRAFT_SERVICE_LOGGING_LEVEL: debug}\n";
 
-int dctl_context_init(struct dctl *d, int argc, char **argv)
+static int cmd_init(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     const char *folder = argc != 0 ? argv[0] : ".";
@@ -228,7 +228,7 @@ int dctl_context_init(struct dctl *d, int argc, char **argv)
     return rc != 0 ? dctl_fail(d, &err) : remember(d, folder);
 }
 
-int dctl_context_set(struct dctl *d, int argc, char **argv)
+static int cmd_set(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     struct contexts c;
@@ -243,7 +243,7 @@ int dctl_context_set(struct dctl *d, int argc, char **argv)
     return rc != 0 ? dctl_fail(d, &err) : DCTL_OK;
 }
 
-int dctl_context_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {
         {"NAME", "name", 0}, {"DEFAULT", "default", 0}, {"ROOT", "root", 0}, {0}};
@@ -265,3 +265,20 @@ int dctl_context_list(struct dctl *d, int argc, char **argv)
     dctl_print(d, list, columns);
     return DCTL_OK;
 }
+
+/* clang-format off */
+static const struct dctl_option context_options[] = {
+    {"name", 0, DCTL_STRING, "NAME", "Name of the context (the folder's name).", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_context_commands[] = {
+    {"context init", "[DIRECTORY]", "Make a draft.yaml and remember its folder.", NULL, 0, 1,
+     context_options, cmd_init},
+    {"context import", "[DIRECTORY]", "Remember a folder that has a draft.yaml.", NULL, 0, 1,
+     context_options, cmd_import},
+    {"context set", "NAME", "Make a context the default.", NULL, 1, 1, NULL, cmd_set},
+    {"context list", "", "Contexts and the one in use.", NULL, 0, 0, NULL, cmd_list},
+    {0},
+};
+/* clang-format on */

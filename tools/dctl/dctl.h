@@ -1,7 +1,7 @@
 /* What the files of dctl share: the command table's types, the state of one run, exit codes.
  *
- * Invariants: every command, option and argument stands in one table (commands.c); parsing, help,
- * completion and the reference page come from it.
+ * Invariants: every command, option and argument is described once, in a table. Parsing, help,
+ * completion and the reference page come from the tables.
  * Threads: the main thread, except callbacks of streams and of the supervisor, which say so.
  * Ownership: everything of a run lives in dctl->arena until the program ends.
  */
@@ -87,7 +87,7 @@ struct dctl {
 };
 
 /* commands.c */
-extern const struct dctl_command dctl_commands[];
+const struct dctl_command *dctl_commands(void); /* all of them */
 extern const struct dctl_option dctl_global_options[];
 
 /* main.c: parse and run; `argv[0]` is the program. Testable without a process. */
@@ -131,59 +131,13 @@ int dctl_usage(struct dctl *d, const char *format, ...) CHASSIS_PRINTF(2, 3);
 int dctl_fail(struct dctl *d, const struct chassis_error *err);
 int dctl_exit_of(int code);
 
-/* The commands, one file per group. */
-int dctl_kv_set(struct dctl *d, int argc, char **argv);
-int dctl_kv_get(struct dctl *d, int argc, char **argv);
-int dctl_kv_del(struct dctl *d, int argc, char **argv);
-int dctl_kv_list(struct dctl *d, int argc, char **argv);
-int dctl_kv_watch(struct dctl *d, int argc, char **argv);
-int dctl_kv_cas(struct dctl *d, int argc, char **argv);
-int dctl_kv_txn(struct dctl *d, int argc, char **argv);
-int dctl_services_list(struct dctl *d, int argc, char **argv);
-int dctl_services_get(struct dctl *d, int argc, char **argv);
-int dctl_services_watch(struct dctl *d, int argc, char **argv);
-int dctl_cluster_status(struct dctl *d, int argc, char **argv);
-int dctl_cluster_transfer(struct dctl *d, int argc, char **argv);
-int dctl_cluster_backup(struct dctl *d, int argc, char **argv);
-int dctl_events_produce(struct dctl *d, int argc, char **argv);
-int dctl_events_consume(struct dctl *d, int argc, char **argv);
-int dctl_events_tail(struct dctl *d, int argc, char **argv);
-int dctl_streams_create(struct dctl *d, int argc, char **argv);
-int dctl_streams_list(struct dctl *d, int argc, char **argv);
-int dctl_streams_get(struct dctl *d, int argc, char **argv);
-int dctl_streams_update(struct dctl *d, int argc, char **argv);
-int dctl_streams_purge(struct dctl *d, int argc, char **argv);
-int dctl_streams_delete(struct dctl *d, int argc, char **argv);
-int dctl_groups_create(struct dctl *d, int argc, char **argv);
-int dctl_groups_update(struct dctl *d, int argc, char **argv);
-int dctl_groups_list(struct dctl *d, int argc, char **argv);
-int dctl_groups_get(struct dctl *d, int argc, char **argv);
-int dctl_groups_seek(struct dctl *d, int argc, char **argv);
-int dctl_groups_delete(struct dctl *d, int argc, char **argv);
-int dctl_dlq_list(struct dctl *d, int argc, char **argv);
-int dctl_dlq_peek(struct dctl *d, int argc, char **argv);
-int dctl_dlq_replay(struct dctl *d, int argc, char **argv);
-int dctl_dlq_purge(struct dctl *d, int argc, char **argv);
-int dctl_routes_add(struct dctl *d, int argc, char **argv);
-int dctl_routes_list(struct dctl *d, int argc, char **argv);
-int dctl_routes_get(struct dctl *d, int argc, char **argv);
-int dctl_routes_delete(struct dctl *d, int argc, char **argv);
-int dctl_routes_history(struct dctl *d, int argc, char **argv);
-int dctl_routes_diff(struct dctl *d, int argc, char **argv);
-int dctl_routes_rollback(struct dctl *d, int argc, char **argv);
-int dctl_routes_explain(struct dctl *d, int argc, char **argv);
-int dctl_routes_validate(struct dctl *d, int argc, char **argv);
-int dctl_proxies_list(struct dctl *d, int argc, char **argv);
-int dctl_proxies_get(struct dctl *d, int argc, char **argv);
-int dctl_call(struct dctl *d, int argc, char **argv);
-int dctl_context_init(struct dctl *d, int argc, char **argv);
-int dctl_context_import(struct dctl *d, int argc, char **argv);
-int dctl_context_set(struct dctl *d, int argc, char **argv);
-int dctl_context_list(struct dctl *d, int argc, char **argv);
-int dctl_run(struct dctl *d, int argc, char **argv);
-int dctl_completion_command(struct dctl *d, int argc, char **argv);
-int dctl_docs(struct dctl *d, int argc, char **argv);
-int dctl_version(struct dctl *d, int argc, char **argv);
-int dctl_help_command(struct dctl *d, int argc, char **argv);
+/* Each table stands at the end of the file that implements its commands. */
+extern const struct dctl_command dctl_kv_commands[], dctl_kv_watch_commands[],
+    dctl_kv_cas_commands[], dctl_kv_txn_commands[], dctl_services_commands[],
+    dctl_cluster_commands[], dctl_events_produce_commands[], dctl_events_consume_commands[],
+    dctl_streams_commands[], dctl_groups_commands[], dctl_dlq_commands[], dctl_route_add_commands[],
+    dctl_routes_commands[], dctl_route_explain_commands[], dctl_routes_validate_commands[],
+    dctl_proxies_commands[], dctl_call_commands[], dctl_context_commands[], dctl_run_commands[],
+    dctl_completion_commands[], dctl_help_commands[];
 
 #endif

@@ -5,7 +5,7 @@
 #include "connect.h"
 #include "event.h"
 
-int dctl_dlq_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {{"STREAM", "stream", 0},
                                                  {"GROUP", "group", 0},
@@ -44,7 +44,7 @@ static struct dctl_node *letter_of(struct dctl *d, const event_delivery *deliver
     return row;
 }
 
-int dctl_dlq_peek(struct dctl *d, int argc, char **argv)
+static int cmd_peek(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {{"SEQUENCE", "sequence", 0},
                                                  {"TIME", "time", 0},
@@ -88,7 +88,7 @@ static int done(struct dctl *d, const char *word, uint64_t n)
     return DCTL_OK;
 }
 
-int dctl_dlq_replay(struct dctl *d, int argc, char **argv)
+static int cmd_replay(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__ReplayDeadLettersRequest req =
@@ -107,7 +107,7 @@ int dctl_dlq_replay(struct dctl *d, int argc, char **argv)
     return done(d, "replayed", res->replayed);
 }
 
-int dctl_dlq_purge(struct dctl *d, int argc, char **argv)
+static int cmd_purge(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__PurgeDeadLettersRequest req =
@@ -120,3 +120,27 @@ int dctl_dlq_purge(struct dctl *d, int argc, char **argv)
     }
     return done(d, "purged", res->purged);
 }
+
+/* clang-format off */
+static const struct dctl_option dlq_peek_options[] = {
+    {"limit", 'n', DCTL_NUMBER, "COUNT", "At most this many, 1 to 1000 (100).", NULL, false},
+    {"from", 0, DCTL_NUMBER, "SEQUENCE", "Begin at this sequence of the dead letters.", NULL,
+     false},
+    {0},
+};
+static const struct dctl_option dlq_purge_options[] = {
+    {"through", 0, DCTL_NUMBER, "SEQUENCE", "Only those up to this sequence.", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_dlq_commands[] = {
+    {"dlq list", "[STREAM]", "List groups that have dead letters.", NULL, 0, 1, NULL, cmd_list},
+    {"dlq peek", "[STREAM/]GROUP", "Print dead letters of a group and why they are.", NULL, 1,
+     1, dlq_peek_options, cmd_peek},
+    {"dlq replay", "[STREAM/]GROUP [SEQUENCE…]", "Put dead letters before their group again.",
+     "Without a SEQUENCE: all of them.", 1, 10001, NULL, cmd_replay},
+    {"dlq purge", "[STREAM/]GROUP", "Remove dead letters.", NULL, 1, 1, dlq_purge_options,
+     cmd_purge},
+    {0},
+};
+/* clang-format on */

@@ -34,4 +34,26 @@ void dctl_filters(struct dctl *d, Draft__Events__V1__Filter ***ret_filters, size
 /* "STREAM/GROUP", or a group of "default". */
 void dctl_group_name(struct dctl *d, const char *text, char **ret_stream, char **ret_group);
 
+/* clang-format off */
+#define DCTL_FILTER_OPTIONS \
+    {"source", 0, DCTL_STRING, "TEXT", \
+     "Only events of this source; TEXT* = begins with, *TEXT = ends with; several: any.", NULL, \
+     true}, \
+    {"type", 't', DCTL_STRING, "TEXT", "The same for the type.", NULL, true}, \
+    {"subject", 0, DCTL_STRING, "TEXT", "The same for the subject.", NULL, true}, \
+    {"sql", 0, DCTL_STRING, "EXPRESSION", \
+     "CloudEvents SQL that must be true: \"subject = 'eu' AND type LIKE 'order.%'\".", NULL, \
+     false}
+#define DCTL_QUIET_OPTION {"quiet", 'q', DCTL_FLAG, NULL, "Do not print each of them.", NULL, false}
+#define DCTL_FROM_OPTION \
+    {"from", 0, DCTL_STRING, "PLACE", \
+     "new (default), earliest, a sequence, an RFC 3339 time, or how long ago (10m).", NULL, \
+     false}
+#define DCTL_DESCRIPTION_OPTION {"description", 0, DCTL_STRING, "TEXT", "For people.", NULL, false}
+#define DCTL_CONFIG_FILE_OPTION \
+    {"file", 'f', DCTL_FILE, "FILE", \
+     "A configuration as JSON, or what `get -o json` printed; options count before it; " \
+     "- = standard input.", NULL, false}
+/* clang-format on */
+
 #endif

@@ -290,7 +290,7 @@ static void group_of_options(struct dctl *d, const char *name, subscribe_request
     config->n_filters = sub->n_filters;
 }
 
-int dctl_events_consume(struct dctl *d, int argc, char **argv)
+static int cmd_consume(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     subscribe_request sub = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
@@ -318,7 +318,7 @@ int dctl_events_consume(struct dctl *d, int argc, char **argv)
     return consume(c, &sub, group != NULL ? &join : NULL);
 }
 
-int dctl_events_tail(struct dctl *d, int argc, char **argv)
+static int cmd_tail(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     subscribe_request sub = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
@@ -341,3 +341,43 @@ int dctl_events_tail(struct dctl *d, int argc, char **argv)
     c->next_sequence = c->next_sequence != 0 ? c->next_sequence : 1;
     return consume(c, &sub, NULL);
 }
+
+/* clang-format off */
+#define COUNT_EVENTS \
+    {"count", 'n', DCTL_NUMBER, "COUNT", "Stop after this many events.", NULL, false}
+static const char *const answers[] = {"ack", "nack", "term", "none", NULL};
+static const struct dctl_option consume_options[] = {
+    DCTL_FILTER_OPTIONS,
+    DCTL_FROM_OPTION,
+    {"group", 'g', DCTL_STRING, "GROUP",
+     "As a member of this group, made from the other options if it is not there.", NULL, false},
+    {"member", 0, DCTL_STRING, "NAME", "Name in the group (the address).", NULL, false},
+    {"answer", 0, DCTL_CHOICE, "ANSWER",
+     "Of a member, after an event was printed: ack (default), nack, term, none.", answers,
+     false},
+    {"delay", 0, DCTL_DURATION, "TIME", "With nack: until the next delivery.", NULL, false},
+    {"reason", 0, DCTL_STRING, "TEXT", "With nack and term: kept in the dead letter.", NULL,
+     false},
+    {"until-end", 0, DCTL_FLAG, NULL, "Stop at what is stored now.", NULL, false},
+    COUNT_EVENTS,
+    DCTL_QUIET_OPTION,
+    {0},
+};
+static const struct dctl_option tail_options[] = {
+    DCTL_FILTER_OPTIONS,
+    {"lines", 'l', DCTL_NUMBER, "COUNT", "Begin with those of the last COUNT events (10).",
+     NULL, false},
+    COUNT_EVENTS,
+    DCTL_QUIET_OPTION,
+    {0},
+};
+
+const struct dctl_command dctl_events_consume_commands[] = {
+    {"events consume", "[STREAM]", "Print events of a stream (default) as they are stored.",
+     "After a broken connection it goes on where it stood. With --group each event goes to one\n"
+     "member and is acknowledged after it was printed.", 0, 1, consume_options, cmd_consume},
+    {"events tail", "[STREAM]", "Print the last events of a stream and those that follow.",
+     NULL, 0, 1, tail_options, cmd_tail},
+    {0},
+};
+/* clang-format on */

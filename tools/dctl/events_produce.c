@@ -286,7 +286,7 @@ static int finish(struct producing *p, int rc, struct chassis_error *err)
     return 0;
 }
 
-int dctl_events_produce(struct dctl *d, int argc, char **argv)
+static int cmd_produce(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     uint64_t batch_max = dctl_number(d, "batch", 1);
@@ -324,3 +324,36 @@ int dctl_events_produce(struct dctl *d, int argc, char **argv)
     }
     return p->refused != 0 ? DCTL_FAILED : DCTL_OK;
 }
+
+/* clang-format off */
+static const struct dctl_option produce_options[] = {
+    {"type", 't', DCTL_STRING, "TYPE",
+     "Type of the events; the input is then their data instead of whole events.", NULL, false},
+    {"source", 0, DCTL_STRING, "SOURCE", "Source, where the input names none (/dctl).", NULL,
+     false},
+    {"subject", 0, DCTL_STRING, "SUBJECT", "Subject, where the input names none.", NULL, false},
+    {"id", 0, DCTL_STRING, "ID", "Id of the event (a UUID each).", NULL, false},
+    {"extension", 'x', DCTL_STRING, "NAME=VALUE", "A further attribute.", NULL, true},
+    {"content-type", 0, DCTL_STRING, "TYPE",
+     "Of the data (application/json if it is JSON, else text/plain).", NULL, false},
+    {"data", 'd', DCTL_STRING, "JSON", "As the argument; @FILE, or - for standard input.", NULL,
+     true},
+    {"stream", 's', DCTL_STRING, "NAME", "The stream (wherever the rules of streams say).",
+     NULL, false},
+    {"count", 'n', DCTL_NUMBER, "COUNT", "Send what was given this many times.", NULL, false},
+    {"batch", 0, DCTL_NUMBER, "COUNT", "Events sent and acknowledged together, 1 to 1000 (1).",
+     NULL, false},
+    DCTL_QUIET_OPTION,
+    {0},
+};
+
+const struct dctl_command dctl_events_produce_commands[] = {
+    {"events produce", "[EVENT]", "Publish events; each is acknowledged when it is durable.",
+     "EVENT is a CloudEvent as JSON (or a list of them), or with --type the data of one; @FILE\n"
+     "reads a file. Without any, standard input is read line by line.\n"
+     "dctl events produce --type order.placed --source /shop '{\"amount\":5}'\n"
+     "dctl events consume orders -o json --until-end | dctl events produce --stream copy", 0, 1,
+     produce_options, cmd_produce},
+    {0},
+};
+/* clang-format on */

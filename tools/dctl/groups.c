@@ -99,7 +99,7 @@ static int config_of_file(struct dctl *d, const char *name, group_config **ret_c
     return rc;
 }
 
-int dctl_groups_create(struct dctl *d, int argc, char **argv)
+static int cmd_create(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__CreateGroupRequest req = DRAFT__EVENTS__V1__CREATE_GROUP_REQUEST__INIT;
@@ -136,7 +136,7 @@ static int get_group(struct dctl *d, const char *name, group_message **ret_group
     return rc;
 }
 
-int dctl_groups_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     group_message *group;
@@ -147,7 +147,7 @@ int dctl_groups_get(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-int dctl_groups_update(struct dctl *d, int argc, char **argv)
+static int cmd_update(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__UpdateGroupRequest req = DRAFT__EVENTS__V1__UPDATE_GROUP_REQUEST__INIT;
@@ -186,7 +186,7 @@ static struct dctl_node *row_of(struct dctl *d, const group_message *g)
     return row;
 }
 
-int dctl_groups_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {{"GROUP", "name", 0},
                                                  {"LAG", "lag", 0},
@@ -217,7 +217,7 @@ int dctl_groups_list(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-int dctl_groups_seek(struct dctl *d, int argc, char **argv)
+static int cmd_seek(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__SeekGroupRequest req = DRAFT__EVENTS__V1__SEEK_GROUP_REQUEST__INIT;
@@ -233,7 +233,7 @@ int dctl_groups_seek(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-int dctl_groups_delete(struct dctl *d, int argc, char **argv)
+static int cmd_delete(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__DeleteGroupRequest req = DRAFT__EVENTS__V1__DELETE_GROUP_REQUEST__INIT;
@@ -252,3 +252,52 @@ int dctl_groups_delete(struct dctl *d, int argc, char **argv)
     dctl_print(d, map, NULL);
     return DCTL_OK;
 }
+
+/* clang-format off */
+#define GROUP_CONFIG \
+    {"ack-wait", 0, DCTL_DURATION, "TIME", "Deliver again what was not answered within (30s).", \
+     NULL, false}, \
+    {"deliveries", 0, DCTL_NUMBER, "COUNT", "Before an event becomes a dead letter (5).", NULL, \
+     false}, \
+    {"in-flight", 0, DCTL_NUMBER, "COUNT", "Deliveries not yet answered (1024).", NULL, false}, \
+    {"backoff", 0, DCTL_STRING, "TIME,…", "Waits before the second, third … delivery.", NULL, \
+     false}, \
+    {"ordered", 0, DCTL_FLAG, NULL, "One at a time per partitionkey, else per subject.", NULL, \
+     false}, \
+    {"dead-letters", 0, DCTL_STRING, "STREAM", "Where dead letters go (STREAM.GROUP.dead).", \
+     NULL, false}, \
+    {"push", 0, DCTL_STRING, "URL", "POST the events there instead of waiting for members.", \
+     NULL, false}, \
+    {"push-structured", 0, DCTL_FLAG, NULL, "Structured mode instead of binary.", NULL, false}, \
+    {"push-secret", 0, DCTL_STRING, "NAME", "Secret of the broker, sent as bearer token.", NULL, \
+     false}, \
+    {"push-timeout", 0, DCTL_DURATION, "TIME", "Of one request (10s).", NULL, false}, \
+    {"push-concurrency", 0, DCTL_NUMBER, "COUNT", "Requests at a time (16).", NULL, false}, \
+    {"push-rate", 0, DCTL_NUMBER, "COUNT", \
+     "Requests per minute (as many as the endpoint allows).", NULL, false}, \
+    DCTL_DESCRIPTION_OPTION, \
+    DCTL_CONFIG_FILE_OPTION
+static const struct dctl_option groups_create_options[] = {
+    DCTL_FILTER_OPTIONS,
+    DCTL_FROM_OPTION,
+    GROUP_CONFIG,
+    {0},
+};
+static const struct dctl_option groups_update_options[] = {DCTL_FILTER_OPTIONS, GROUP_CONFIG, {0}};
+
+const struct dctl_command dctl_groups_commands[] = {
+    {"groups list", "[STREAM]", "List groups and how far they are.", NULL, 0, 1, NULL, cmd_list},
+    {"groups get", "[STREAM/]GROUP", "Show a group and its members.", NULL, 1, 1, NULL, cmd_get},
+    {"groups create", "[STREAM/]GROUP", "Make a group: a durable place its members share.",
+     NULL, 1, 1, groups_create_options, cmd_create},
+    {"groups update", "[STREAM/]GROUP", "Change a group while it is used.",
+     "What is not given stays; filters replace all filters. A pushed group whose endpoint was "
+     "gone\n"
+     "is tried again.", 1, 1, groups_update_options, cmd_update},
+    {"groups seek", "[STREAM/]GROUP PLACE", "Move a group; what is in flight is forgotten.",
+     "PLACE is new, earliest, a sequence, an RFC 3339 time, or how long ago (10m).", 2, 2, NULL,
+     cmd_seek},
+    {"groups delete", "[STREAM/]GROUP", "Remove a group.", NULL, 1, 1, NULL, cmd_delete},
+    {0},
+};
+/* clang-format on */

@@ -3,6 +3,7 @@
 
 #include "config/entry.h"
 #include "dctl.h"
+#include "output.h"
 
 static const char *const exit_codes = "0 done, 1 failed, 2 wrong usage, 3 not found, 4 the "
                                       "platform cannot be reached, 5 the context or a "
@@ -60,7 +61,7 @@ static void print_command(FILE *out, const struct dctl_command *c)
 void dctl_help(FILE *out, const char *prefix)
 {
     size_t n = strlen(prefix);
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         if (strcmp(c->name, prefix) == 0) {
             print_command(out, c);
             return;
@@ -68,7 +69,7 @@ void dctl_help(FILE *out, const char *prefix)
     }
     fprintf(out, "dctl %s%sCOMMAND [options]: works with the Draft platform\n\n", prefix,
             n != 0 ? " " : "");
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         if (n == 0 || (strncmp(c->name, prefix, n) == 0 && c->name[n] == ' ')) {
             char text[96];
             snprintf(text, sizeof text, "%s %s", c->name, c->args);
@@ -97,12 +98,12 @@ static void markdown_options(FILE *out, const struct dctl_option *table)
 
 void dctl_markdown(FILE *out)
 {
-    fputs("# dctl\n\nMade by `dctl docs` from the table in `tools/dctl/commands.c`.\n\n"
+    fputs("# dctl\n\nMade by `dctl docs` from the tables of commands in `tools/dctl`.\n\n"
           "## Options of every command\n",
           out);
     markdown_options(out, dctl_global_options);
     fprintf(out, "\n%s Exit codes: %s.\n", dashes, exit_codes);
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         fprintf(out, "\n## dctl %s\n\n    dctl %s%s%s\n\n%s\n", c->name, c->name,
                 c->args[0] != '\0' ? " " : "", c->args, c->help);
         if (c->more != NULL) {
@@ -157,7 +158,7 @@ static const char *nearest_command(const char *given)
     const char *best = NULL;
     unsigned least = 4;
     sscanf(given, "%31s %31s", words[0], words[1]);
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         char ours[2][32] = {"", ""};
         sscanf(c->name, "%31s %31s", ours[0], ours[1]);
         unsigned first = word_distance(ours[0], words[0]);
@@ -178,13 +179,13 @@ int dctl_no_command(struct dctl *d, const char *given)
                         : dctl_usage(d, "no command '%s'", given);
 }
 
-int dctl_docs(struct dctl *d, int argc, char **argv)
+static int cmd_docs(struct dctl *d, int argc, char **argv)
 {
     dctl_markdown(d->out);
     return DCTL_OK;
 }
 
-int dctl_help_command(struct dctl *d, int argc, char **argv)
+static int cmd_help(struct dctl *d, int argc, char **argv)
 {
     char name[64] = "";
     if (argc != 0) {
@@ -192,7 +193,7 @@ int dctl_help_command(struct dctl *d, int argc, char **argv)
                  argc > 1 ? argv[1] : "");
     }
     size_t n = strlen(name);
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         if (n == 0 || (strncmp(c->name, name, n) == 0 && (c->name[n] == ' ' || c->name[n] == 0))) {
             dctl_help(d->out, name);
             return DCTL_OK;
@@ -200,3 +201,24 @@ int dctl_help_command(struct dctl *d, int argc, char **argv)
     }
     return dctl_no_command(d, name);
 }
+
+static int cmd_version(struct dctl *d, int argc, char **argv)
+{
+    struct dctl_node *map = dctl_map(&d->arena);
+    dctl_add_text(&d->arena, map, "version", DRAFT_VERSION);
+    if (d->format == DCTL_TABLE) {
+        fprintf(d->out, "dctl %s\n", DRAFT_VERSION);
+    } else {
+        dctl_print(d, map, NULL);
+    }
+    return DCTL_OK;
+}
+
+/* clang-format off */
+const struct dctl_command dctl_help_commands[] = {
+    {"docs", "", "Print the reference of all commands as Markdown.", NULL, 0, 0, NULL, cmd_docs},
+    {"version", "", "Print the version.", NULL, 0, 0, NULL, cmd_version},
+    {"help", "[COMMAND…]", "Help for a command or a group.", NULL, 0, 2, NULL, cmd_help},
+    {0},
+};
+/* clang-format on */

@@ -70,13 +70,13 @@ static int set(struct dctl *d, char *key, const char *argument, const uint64_t *
     return written(d, res->key, res->meta);
 }
 
-int dctl_kv_set(struct dctl *d, int argc, char **argv)
+static int cmd_set(struct dctl *d, int argc, char **argv)
 {
     uint64_t expected = dctl_number(d, "expect", 0);
     return set(d, argv[0], argv[1], dctl_string(d, "expect") != NULL ? &expected : NULL);
 }
 
-int dctl_kv_cas(struct dctl *d, int argc, char **argv)
+static int cmd_cas(struct dctl *d, int argc, char **argv)
 {
     uint64_t expected;
     if (dctl_parse_number(argv[1], &expected) != 0) {
@@ -101,7 +101,7 @@ static void print_value(struct dctl *d, const struct dctl_node *value)
     chassis_buf_fini(&text);
 }
 
-int dctl_kv_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     get_request req = CORE__REGISTRY__KEY_VALUE__V1__GET_REQUEST__INIT;
@@ -131,7 +131,7 @@ int dctl_kv_get(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-int dctl_kv_del(struct dctl *d, int argc, char **argv)
+static int cmd_del(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     delete_request req = CORE__REGISTRY__KEY_VALUE__V1__DELETE_REQUEST__INIT;
@@ -182,7 +182,7 @@ static void add_page(struct dctl *d, struct dctl_node *list, list_response *res,
     }
 }
 
-int dctl_kv_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {
         {"KEY", "key", 0}, {"REVISION", "revision", 0}, {"VALUE", "value", 0}, {0}};
@@ -216,3 +216,57 @@ int dctl_kv_list(struct dctl *d, int argc, char **argv)
     dctl_print(d, list, dctl_flag(d, "keys") ? only_keys : columns);
     return DCTL_OK;
 }
+
+/* clang-format off */
+#define STALE \
+    {"stale", 0, DCTL_FLAG, NULL, "Answer from the node asked, which may lag behind.", NULL, \
+     false}
+#define AT {"at", 0, DCTL_NUMBER, "REVISION", "As it was at this revision.", NULL, false}
+#define LEASE \
+    {"lease", 0, DCTL_STRING, "PID", "The record goes when this registered process does.", NULL, \
+     false}
+#define EXPECT \
+    {"expect", 0, DCTL_NUMBER, "REVISION", \
+     "Only if the record is at this revision; 0 = does not exist.", NULL, false}
+static const struct dctl_option kv_set_options[] = {DCTL_TYPE_OPTIONS, EXPECT, LEASE, {0}};
+static const struct dctl_option kv_get_options[] = {
+    DCTL_TYPE_OPTIONS,
+    STALE,
+    AT,
+    {"raw", 0, DCTL_FLAG, NULL, "Exactly what was stored, byte for byte.", NULL, false},
+    {0},
+};
+static const struct dctl_option kv_del_options[] = {DCTL_TYPE_OPTIONS, EXPECT, {0}};
+static const struct dctl_option kv_cas_options[] = {DCTL_TYPE_OPTIONS, LEASE, {0}};
+static const struct dctl_option kv_list_options[] = {
+    DCTL_TYPE_OPTIONS,
+    STALE,
+    AT,
+    {"limit", 'n', DCTL_NUMBER, "COUNT", "At most this many records (all).", NULL, false},
+    {"page", 0, DCTL_NUMBER, "COUNT", "Records asked for at a time (500).", NULL, false},
+    {"keys", 0, DCTL_FLAG, NULL, "Only the keys.", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_kv_commands[] = {
+    {"kv set", "KEY VALUE", "Store a value.",
+     "VALUE is text, or with --type the JSON of that message; @FILE reads a file, - standard "
+     "input.\n"
+     "dctl kv set logo @logo.png --bytes; dctl kv get logo --bytes --raw > logo.png", 2, 2,
+     kv_set_options, cmd_set},
+    {"kv get", "KEY", "Print a value.",
+     "A plain text value is printed alone; a message as JSON. -o json adds revision and time.",
+     1, 1, kv_get_options, cmd_get},
+    {"kv del", "KEY", "Delete a record.", NULL, 1, 1, kv_del_options, cmd_del},
+    {"kv list", "[PREFIX]", "List the records of one type.", NULL, 0, 1, kv_list_options,
+     cmd_list},
+    {0},
+};
+
+const struct dctl_command dctl_kv_cas_commands[] = {
+    {"kv cas", "KEY REVISION VALUE", "Store a value only if the record is at REVISION.",
+     "REVISION 0 means: must not exist. Exit code 1 when it is at another revision.", 3, 3,
+     kv_cas_options, cmd_cas},
+    {0},
+};
+/* clang-format on */

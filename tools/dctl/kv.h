@@ -10,4 +10,12 @@ typedef Core__Registry__KeyValue__V1__Meta kv_meta;
 /* Revision, versions, time and actor, as far as `meta` is there. */
 void dctl_kv_add_meta(struct dctl *d, struct dctl_node *record, const kv_meta *meta);
 
+/* clang-format off */
+#define DCTL_TYPE_OPTIONS \
+    {"type", 't', DCTL_STRING, "TYPE", \
+     "Message type of the value (core.registry.key_value.v1.Value).", NULL, false}, \
+    {"bytes", 0, DCTL_FLAG, NULL, \
+     "Values are bytes instead of text: google.protobuf.BytesValue.", NULL, false}
+/* clang-format on */
+
 #endif

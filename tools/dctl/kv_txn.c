@@ -197,7 +197,7 @@ static void add_result(struct dctl *d, struct dctl_node *list, const op_result *
     }
 }
 
-int dctl_kv_txn(struct dctl *d, int argc, char **argv)
+static int cmd_txn(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {{"OP", "op", 0},
                                                  {"KEY", "key", 0},
@@ -237,3 +237,27 @@ int dctl_kv_txn(struct dctl *d, int argc, char **argv)
     }
     return DCTL_OK;
 }
+
+/* clang-format off */
+static const struct dctl_option kv_txn_options[] = {
+    DCTL_TYPE_OPTIONS,
+    {"if", 0, DCTL_STRING, "CONDITION",
+     "'KEY exists', 'KEY missing', 'KEY revision N', 'KEY version N' or 'KEY value TEXT'.",
+     NULL, true},
+    {"then", 0, DCTL_STRING, "OPERATION", "'set KEY VALUE', 'del KEY' or 'get KEY'.", NULL,
+     true},
+    {"else", 0, DCTL_STRING, "OPERATION", "The same, done when a condition does not hold.",
+     NULL, true},
+    {"file", 'f', DCTL_FILE, "FILE", "A TxnRequest as JSON instead; - = standard input.", NULL,
+     false},
+    {0},
+};
+
+const struct dctl_command dctl_kv_txn_commands[] = {
+    {"kv txn", "", "Several operations at one revision, under conditions.",
+     "dctl kv txn --if 'a exists' --then 'set b 2' --then 'del a' --else 'get a'\n"
+     "The exit code is 0 whichever branch was taken; -o json tells which.", 0, 0,
+     kv_txn_options, cmd_txn},
+    {0},
+};
+/* clang-format on */

@@ -65,7 +65,7 @@ static bool on_response(struct dctl_follower *f, const void *message, struct cha
     return w->left != 0 && !ferror(f->d->out);
 }
 
-int dctl_kv_watch(struct dctl *d, int argc, char **argv)
+static int cmd_watch(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     watch_request req = CORE__REGISTRY__KEY_VALUE__V1__WATCH_REQUEST__INIT;
@@ -97,3 +97,20 @@ int dctl_kv_watch(struct dctl *d, int argc, char **argv)
     }
     return DCTL_OK;
 }
+
+/* clang-format off */
+static const struct dctl_option kv_watch_options[] = {
+    DCTL_TYPE_OPTIONS,
+    {"from", 0, DCTL_NUMBER, "REVISION", "Begin with changes at this revision.", NULL, false},
+    {"previous", 0, DCTL_FLAG, NULL, "Also show the value before each change.", NULL, false},
+    {"count", 'n', DCTL_NUMBER, "COUNT", "Stop after this many changes.", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_kv_watch_commands[] = {
+    {"kv watch", "[PREFIX]", "Print changes as they happen.",
+     "After a broken connection it goes on where it stood; nothing is left out or shown twice.",
+     0, 1, kv_watch_options, cmd_watch},
+    {0},
+};
+/* clang-format on */

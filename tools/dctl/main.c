@@ -6,7 +6,6 @@
 #include <chassis/client.h>
 
 #include "dctl.h"
-#include "output.h"
 
 int dctl_exit_of(int code)
 {
@@ -38,18 +37,6 @@ int dctl_fail(struct dctl *d, const struct chassis_error *err)
         dctl_printf(d->err, "dctl: of the context was left out: %s\n", d->left_out);
     }
     return exit_code;
-}
-
-int dctl_version(struct dctl *d, int argc, char **argv)
-{
-    struct dctl_node *map = dctl_map(&d->arena);
-    dctl_add_text(&d->arena, map, "version", DRAFT_VERSION);
-    if (d->format == DCTL_TABLE) {
-        fprintf(d->out, "dctl %s\n", DRAFT_VERSION);
-    } else {
-        dctl_print(d, map, NULL);
-    }
-    return DCTL_OK;
 }
 
 static enum dctl_format format_of(const char *name)

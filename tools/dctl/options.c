@@ -1,4 +1,4 @@
-/* From argv to a command, its options and its arguments, by the tables of commands.c. */
+/* From argv to a command, its options and its arguments, by the tables of commands. */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -243,7 +243,7 @@ static const struct dctl_command *find_command(int argc, char **argv, bool *used
     snprintf(both, sizeof both, "%s%s%s", argv[first], second != 0 ? " " : "",
              second != 0 ? argv[second] : "");
     const struct dctl_command *single = NULL;
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         if (strcmp(c->name, both) == 0) {
             used[first] = used[second] = true;
             return c;

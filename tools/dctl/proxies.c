@@ -39,7 +39,7 @@ static void add_sums(struct dctl *d, struct dctl_node *row, const proxy_message 
     dctl_add_text(&d->arena, row, "sync", p->in_sync ? "yes" : "no");
 }
 
-int dctl_proxies_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {{"ID", "id", 0},
                                                  {"KIND", "kind", 0},
@@ -116,7 +116,7 @@ static void print_proxy(struct dctl *d, const proxy_message *p)
     }
 }
 
-int dctl_proxies_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Routing__V1__GetProxyRequest req = DRAFT__ROUTING__V1__GET_PROXY_REQUEST__INIT;
@@ -132,3 +132,12 @@ int dctl_proxies_get(struct dctl *d, int argc, char **argv)
     }
     return DCTL_OK;
 }
+
+/* clang-format off */
+const struct dctl_command dctl_proxies_commands[] = {
+    {"proxies list", "", "List proxies and gRPC clients, and what they acknowledged.", NULL, 0,
+     0, NULL, cmd_list},
+    {"proxies get", "ID", "Show what a proxy has, type by type.", NULL, 1, 1, NULL, cmd_get},
+    {0},
+};
+/* clang-format on */

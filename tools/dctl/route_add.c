@@ -141,12 +141,59 @@ static int for_each(struct dctl *d, const char *name, bool validate)
     return code;
 }
 
-int dctl_routes_add(struct dctl *d, int argc, char **argv)
+static int cmd_add(struct dctl *d, int argc, char **argv)
 {
     return for_each(d, argc != 0 ? argv[0] : NULL, false);
 }
 
-int dctl_routes_validate(struct dctl *d, int argc, char **argv)
+static int cmd_validate(struct dctl *d, int argc, char **argv)
 {
     return for_each(d, argc != 0 ? argv[0] : NULL, true);
 }
+
+/* clang-format off */
+#define ROUTE \
+    {"file", 'f', DCTL_FILE, "FILE", \
+     "Routes as YAML (several documents) or JSON instead; - = standard input.", NULL, false}, \
+    {"host", 0, DCTL_STRING, "HOST", "Only requests for it: a name, *.suffix, or * (default).", \
+     NULL, false}, \
+    {"prefix", 0, DCTL_STRING, "PATH", "Paths that begin so.", NULL, false}, \
+    {"path", 0, DCTL_STRING, "PATH", "Exactly this path.", NULL, false}, \
+    {"regex", 0, DCTL_STRING, "REGEX", "Paths that match as a whole.", NULL, false}, \
+    {"grpc", 0, DCTL_STRING, "SERVICE[/METHOD]", "gRPC calls of it; sets --http2.", NULL, false}, \
+    {"method", 0, DCTL_STRING, "METHOD", "Only GET, POST, …; several: any.", NULL, true}, \
+    {"header", 'H', DCTL_STRING, "NAME[: VALUE]", "Only with this request header.", NULL, true}, \
+    {"service", 's', DCTL_STRING, "NAME[=WEIGHT]", \
+     "To the instances registered under this name; several share by weight (1).", NULL, true}, \
+    {"address", 0, DCTL_STRING, "HOST:PORT[=WEIGHT]", "To a fixed address.", NULL, true}, \
+    {"http2", 0, DCTL_FLAG, NULL, "Speak HTTP/2 to the targets (gRPC does).", NULL, false}, \
+    {"priority", 0, DCTL_STRING, "N", "Higher goes first: -1000 to 1000 (0).", NULL, false}, \
+    {"rewrite", 0, DCTL_STRING, "PATH", "Replaces the matched prefix or path.", NULL, false}, \
+    {"request-timeout", 0, DCTL_DURATION, "TIME", "Of a whole request (none).", NULL, false}, \
+    {"group", 0, DCTL_STRING, "GROUP", "Only for proxies of this node group.", NULL, true}, \
+    {"listener", 0, DCTL_STRING, "NAME", "Only on this listener.", NULL, true}
+static const struct dctl_option routes_add_options[] = {
+    ROUTE,
+    {"expect", 0, DCTL_NUMBER, "VERSION", "Only if the route is at this version; 0 = is new.",
+     NULL, false},
+    {"dry-run", 0, DCTL_FLAG, NULL,
+     "Change nothing: say what Fuse would, and what would differ.", NULL, false},
+    {0},
+};
+static const struct dctl_option routes_validate_options[] = {ROUTE, {0}};
+
+const struct dctl_command dctl_route_add_commands[] = {
+    {"routes add", "[NAME]", "Create or replace routes.",
+     "dctl routes add api --prefix /api/ --service shop=90 --service shop-next=10\n"
+     "dctl routes get api -o yaml > api.yaml; dctl routes add -f api.yaml\n"
+     "Warnings and what is wrong are told with the name of the field. Each route stands alone:\n"
+     "of a file, those that are accepted are in force.", 0, 1, routes_add_options, cmd_add},
+    {0},
+};
+
+const struct dctl_command dctl_routes_validate_commands[] = {
+    {"routes validate", "[NAME]", "What routes add would say; changes nothing.", NULL, 0, 1,
+     routes_validate_options, cmd_validate},
+    {0},
+};
+/* clang-format on */

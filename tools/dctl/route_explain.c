@@ -81,7 +81,7 @@ static void print_explained(struct dctl *d, const explain_request *req, explain_
     }
 }
 
-int dctl_routes_explain(struct dctl *d, int argc, char **argv)
+static int cmd_explain(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     explain_request req = DRAFT__ROUTING__V1__EXPLAIN_REQUEST__INIT;
@@ -105,3 +105,22 @@ int dctl_routes_explain(struct dctl *d, int argc, char **argv)
     }
     return res->winner[0] != '\0' ? DCTL_OK : DCTL_NOT_FOUND;
 }
+
+/* clang-format off */
+static const struct dctl_option routes_explain_options[] = {
+    {"header", 'H', DCTL_STRING, "NAME: VALUE", "A header of the request.", NULL, true},
+    {"group", 0, DCTL_STRING, "GROUP", "As proxies of this node group see it.", NULL, false},
+    {"listener", 0, DCTL_STRING, "NAME", "As it comes in on this listener (default).", NULL,
+     false},
+    {0},
+};
+
+const struct dctl_command dctl_route_explain_commands[] = {
+    {"routes explain", "[METHOD] URL",
+     "Which route a request takes, which not, why, and where to.",
+     "dctl routes explain GET https://shop.example.com/api/orders -H 'x-user: me'\n"
+     "Nothing is sent. Exit code 3 when no route takes it.", 1, 2, routes_explain_options,
+     cmd_explain},
+    {0},
+};
+/* clang-format on */

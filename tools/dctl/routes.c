@@ -90,7 +90,7 @@ static int by_name(const void *a, const void *b)
     return chassis_view_cmp(dctl_find(*x, "name")->text, dctl_find(*y, "name")->text);
 }
 
-int dctl_routes_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {
         {"NAME", "name", 0},       {"HOST", "host", 0},         {"MATCH", "match", 0},
@@ -184,7 +184,7 @@ static void print_state(struct dctl *d, const route_state *s)
     dctl_print_problems(d, route->name, s->problems, s->n_problems);
 }
 
-int dctl_routes_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Routing__V1__GetRouteRequest req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
@@ -203,7 +203,7 @@ int dctl_routes_get(struct dctl *d, int argc, char **argv)
 
 /* --- changes --- */
 
-int dctl_routes_delete(struct dctl *d, int argc, char **argv)
+static int cmd_delete(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Core__ControlPlane__Networking__V1__DeleteRouteRequest req =
@@ -220,7 +220,7 @@ int dctl_routes_delete(struct dctl *d, int argc, char **argv)
     return dctl_print_deleted(d, argv[0]);
 }
 
-int dctl_routes_history(struct dctl *d, int argc, char **argv)
+static int cmd_history(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {{"VERSION", "version", 0}, {"CHANGE", "change", 0},
                                                  {"TIME", "time", 0},       {"BY", "actor", 0},
@@ -265,7 +265,7 @@ static void mark_absent(const struct dctl_node *changes)
     }
 }
 
-int dctl_routes_diff(struct dctl *d, int argc, char **argv)
+static int cmd_diff(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Routing__V1__DiffRequest req = DRAFT__ROUTING__V1__DIFF_REQUEST__INIT;
@@ -294,7 +294,7 @@ int dctl_routes_diff(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-int dctl_routes_rollback(struct dctl *d, int argc, char **argv)
+static int cmd_rollback(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Routing__V1__RollbackRequest req = DRAFT__ROUTING__V1__ROLLBACK_REQUEST__INIT;
@@ -317,3 +317,26 @@ int dctl_routes_rollback(struct dctl *d, int argc, char **argv)
     }
     return refused ? DCTL_FAILED : DCTL_OK;
 }
+
+/* clang-format off */
+static const struct dctl_option routes_history_options[] = {
+    {"limit", 'n', DCTL_NUMBER, "COUNT", "At most this many (all that are kept).", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_routes_commands[] = {
+    {"routes list", "", "List routes.", NULL, 0, 0, NULL, cmd_list},
+    {"routes get", "NAME", "Show a route, its targets now, and where it is quarantined.", NULL,
+     1, 1, NULL, cmd_get},
+    {"routes delete", "NAME", "Delete a route; its versions stay.", NULL, 1, 1, NULL,
+     cmd_delete},
+    {"routes history", "NAME", "Versions of a route, newest first; of deleted ones, too.", NULL,
+     1, 1, routes_history_options, cmd_history},
+    {"routes diff", "NAME [FROM [TO]]", "What is different between two versions.",
+     "Without versions: the newest and the one before it.", 1, 3, NULL, cmd_diff},
+    {"routes rollback", "NAME [VERSION]", "Bring back an older version, as a new one.",
+     "Without VERSION: the one before the newest. A deleted route comes back.", 1, 2, NULL,
+     cmd_rollback},
+    {0},
+};
+/* clang-format on */

@@ -59,7 +59,7 @@ static const char *own_folder(struct dctl *d)
     return chassis_arena_strdup(&d->arena, path);
 }
 
-int dctl_run(struct dctl *d, int argc, char **argv)
+static int cmd_run(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     struct dctl_project *project = chassis_arena_alloc(&d->arena, sizeof *project);
@@ -86,3 +86,23 @@ int dctl_run(struct dctl *d, int argc, char **argv)
     };
     return dctl_supervise(d, &options);
 }
+
+/* clang-format off */
+static const struct dctl_option run_options[] = {
+    {"file", 'f', DCTL_FILE, "FILE", "What to run (the nearest draft.yaml upward).", NULL,
+     false},
+    {"services", 0, DCTL_STRING, "A,B", "Only these services.", NULL, false},
+    {"domains", 0, DCTL_STRING, "A,B", "Only the services of these domains.", NULL, false},
+    {"ready-file", 0, DCTL_FILE, "FILE",
+     "Made when every service is healthy, removed at the end.", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_run_commands[] = {
+    {"run", "", "Run the services of a draft.yaml and show their output.",
+     "Each starts when those before it (or named in its `after`) are healthy, is restarted with\n"
+     "growing pauses when it ends, and is stopped in reverse order by Ctrl-C.", 0, 0,
+     run_options, cmd_run},
+    {0},
+};
+/* clang-format on */

@@ -152,7 +152,7 @@ static const struct dctl_column columns[] = {{"NAME", "name", 16},
                                              {"PID", "pid", 0},
                                              {0}};
 
-int dctl_services_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     struct dctl_node *list;
@@ -199,7 +199,7 @@ static bool looks_like_pid(const char *text)
     return strlen(text) == 36 && strspn(text, "0123456789abcdefABCDEF-") == 36;
 }
 
-int dctl_services_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     struct dctl_node *list;
@@ -257,7 +257,7 @@ static bool on_event(struct dctl_follower *f, const void *message, struct chassi
     return *left != 0 && !ferror(d->out);
 }
 
-int dctl_services_watch(struct dctl *d, int argc, char **argv)
+static int cmd_watch(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     filter f = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__INIT;
@@ -289,3 +289,30 @@ int dctl_services_watch(struct dctl *d, int argc, char **argv)
     }
     return DCTL_OK;
 }
+
+/* clang-format off */
+#define BY_NAME {"name", 0, DCTL_STRING, "NAME", "Only processes of this service.", NULL, false}
+#define BY_GROUP {"group", 0, DCTL_STRING, "GROUP", "Only processes of this group.", NULL, false}
+#define BY_RPC \
+    {"rpc", 0, DCTL_STRING, "SERVICE", \
+     "Only processes that serve this RPC service, such as examples.echo.v1.EchoService.", NULL, \
+     false}
+static const struct dctl_option services_list_options[] = {BY_NAME, BY_GROUP, BY_RPC, {0}};
+static const struct dctl_option services_watch_options[] = {
+    BY_NAME,
+    BY_GROUP,
+    BY_RPC,
+    {"count", 'n', DCTL_NUMBER, "COUNT", "Stop after this many changes.", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_services_commands[] = {
+    {"services list", "", "List registered processes.", NULL, 0, 0, services_list_options,
+     cmd_list},
+    {"services get", "NAME|PID", "Show one process, or all of a service.", NULL, 1, 1, NULL,
+     cmd_get},
+    {"services watch", "", "Print processes as they come, change and go.", NULL, 0, 0,
+     services_watch_options, cmd_watch},
+    {0},
+};
+/* clang-format on */

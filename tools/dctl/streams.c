@@ -11,6 +11,9 @@ typedef Draft__Events__V1__Selection selection;
 
 enum { TAKES_MAX = 64, PAGE = 500 };
 
+static const char *const durabilities[] = {"fsync", "interval", "memory", NULL};
+static const char *const when_full[] = {"discard-old", "refuse-new", NULL};
+
 static void print_stream(struct dctl *d, const stream_message *stream)
 {
     dctl_print(d, dctl_message_node(&d->arena, stream), NULL);
@@ -71,8 +74,6 @@ static int choice(const struct dctl *d, const char *name, const char *const *wor
 /* Whatever was given over what `config` holds. 0 or the exit code. */
 static int apply_options(struct dctl *d, stream_config *config)
 {
-    static const char *const durabilities[] = {"fsync", "interval", "memory", NULL};
-    static const char *const when_full[] = {"discard-old", "refuse-new", NULL};
     const char *description = dctl_string(d, "description");
     config->durability = (Draft__Events__V1__Durability)choice(d, "durability", durabilities,
                                                                (int)config->durability);
@@ -108,7 +109,7 @@ static int config_of_file(struct dctl *d, stream_config **ret_config, struct cha
     return rc;
 }
 
-int dctl_streams_create(struct dctl *d, int argc, char **argv)
+static int cmd_create(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__CreateStreamRequest req = DRAFT__EVENTS__V1__CREATE_STREAM_REQUEST__INIT;
@@ -144,7 +145,7 @@ static int get_stream(struct dctl *d, char *name, stream_message **ret, struct c
     return rc;
 }
 
-int dctl_streams_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     stream_message *stream;
@@ -155,7 +156,7 @@ int dctl_streams_get(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-int dctl_streams_update(struct dctl *d, int argc, char **argv)
+static int cmd_update(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__UpdateStreamRequest req = DRAFT__EVENTS__V1__UPDATE_STREAM_REQUEST__INIT;
@@ -190,7 +191,7 @@ static struct dctl_node *row_of(struct dctl *d, const stream_message *s)
     return row;
 }
 
-int dctl_streams_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv)
 {
     static const struct dctl_column columns[] = {{"NAME", "name", 0},
                                                  {"EVENTS", "events", 0},
@@ -220,7 +221,7 @@ int dctl_streams_list(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-int dctl_streams_purge(struct dctl *d, int argc, char **argv)
+static int cmd_purge(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__PurgeStreamRequest req = DRAFT__EVENTS__V1__PURGE_STREAM_REQUEST__INIT;
@@ -241,7 +242,7 @@ int dctl_streams_purge(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-int dctl_streams_delete(struct dctl *d, int argc, char **argv)
+static int cmd_delete(struct dctl *d, int argc, char **argv)
 {
     struct chassis_error err = {0};
     Draft__Events__V1__DeleteStreamRequest req = DRAFT__EVENTS__V1__DELETE_STREAM_REQUEST__INIT;
@@ -252,3 +253,51 @@ int dctl_streams_delete(struct dctl *d, int argc, char **argv)
     }
     return dctl_print_deleted(d, argv[0]);
 }
+
+/* clang-format off */
+#define STREAM_CONFIG \
+    {"take", 0, DCTL_STRING, "RULE", \
+     "type=…,source=…,subject=…: events the stream takes; '*' one token, '>' the rest.", NULL, \
+     true}, \
+    {"durability", 0, DCTL_CHOICE, "HOW", \
+     "When an event is acknowledged: fsync (default), interval, memory.", durabilities, false}, \
+    {"interval", 0, DCTL_DURATION, "TIME", "Of --durability interval (100ms).", NULL, false}, \
+    {"max-age", 0, DCTL_DURATION, "TIME", "Older events go.", NULL, false}, \
+    {"max-bytes", 0, DCTL_SIZE, "SIZE", "Of all events.", NULL, false}, \
+    {"max-events", 0, DCTL_NUMBER, "COUNT", "Of all events.", NULL, false}, \
+    {"max-event", 0, DCTL_SIZE, "SIZE", "Of one event (1MiB).", NULL, false}, \
+    {"when-full", 0, DCTL_CHOICE, "WHAT", "discard-old (default) or refuse-new.", when_full, \
+     false}, \
+    {"dedupe", 0, DCTL_DURATION, "TIME", \
+     "How long the same source and id are stored once (2m; 0 = off).", NULL, false}, \
+    DCTL_DESCRIPTION_OPTION, \
+    DCTL_CONFIG_FILE_OPTION
+static const struct dctl_option streams_create_options[] = {
+    STREAM_CONFIG,
+    {"backend", 0, DCTL_STRING, "ENGINE", "journal (default), nats or kafka.", NULL, false},
+    {0},
+};
+static const struct dctl_option streams_update_options[] = {STREAM_CONFIG, {0}};
+static const struct dctl_option streams_purge_options[] = {
+    {"before", 0, DCTL_NUMBER, "SEQUENCE", "Only events before this sequence.", NULL, false},
+    {"keep", 0, DCTL_NUMBER, "COUNT", "Keep the newest COUNT events.", NULL, false},
+    {0},
+};
+
+const struct dctl_command dctl_streams_commands[] = {
+    {"streams create", "NAME", "Make a stream.",
+     "dctl streams create orders --take 'type=order.>' --max-age 7d\n"
+     "dctl streams get orders -o json | dctl streams create copy -f -\n"
+     "Making the same stream again is no error.", 1, 1, streams_create_options, cmd_create},
+    {"streams list", "[PREFIX]", "List streams.", NULL, 0, 1, NULL, cmd_list},
+    {"streams get", "NAME", "Show a stream.", NULL, 1, 1, NULL, cmd_get},
+    {"streams update", "NAME", "Change what a stream takes and keeps.",
+     "What is not given stays; --take replaces all rules.", 1, 1, streams_update_options,
+     cmd_update},
+    {"streams purge", "NAME", "Remove events from the front of a stream.",
+     "Without an option: all events.", 1, 1, streams_purge_options, cmd_purge},
+    {"streams delete", "NAME", "Remove a stream, its events and its groups.", NULL, 1, 1, NULL,
+     cmd_delete},
+    {0},
+};
+/* clang-format on */

@@ -8,7 +8,7 @@ static struct dctl d;
 
 static int make(void **state)
 {
-    d = (struct dctl){.command = &dctl_commands[0]};
+    d = (struct dctl){.command = dctl_commands()};
     chassis_arena_init(&d.arena, NULL, 0, 0);
     return 0;
 }

@@ -5,7 +5,7 @@
 
 static void every_command_is_complete_and_named_once(void **state)
 {
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         assert_non_null(c->run);
         assert_non_null(c->args);
         assert_true(strlen(c->help) > 10 && c->help[strlen(c->help) - 1] == '.');
@@ -27,7 +27,7 @@ static void help_of_all_groups_and_commands_comes_from_the_table(void **state)
 {
     struct run r = RUN("help");
     assert_int_equal(r.exit, DCTL_OK);
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         assert_contains(r.out, c->help);
     }
     run_fini(&r);
@@ -48,7 +48,7 @@ static void the_reference_page_names_every_command_and_option(void **state)
 {
     struct run r = RUN("docs");
     assert_int_equal(r.exit, DCTL_OK);
-    for (const struct dctl_command *c = dctl_commands; c->name != NULL; c++) {
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
         char heading[96];
         snprintf(heading, sizeof heading, "\n## dctl %s\n", c->name);
         assert_contains(r.out, heading);
