@@ -22,6 +22,13 @@ static int files_for_storage(const char *dir, rlim_t hard)
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur <= hard / 2) {
         return -1;
     }
+    int status;
+    if (fork() == 0) { /* it has its limit before it could exec */
+        _exit(getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur != hard / 2);
+    }
+    if (wait(&status) < 0 || status != 0) {
+        return -1;
+    }
     while (dup(0) >= 0) {
     }
     for (;; opened++) {
