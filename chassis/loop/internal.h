@@ -13,12 +13,9 @@
 #include "base/list.h"
 #include "loop/loop.h"
 #include "os/timers.h"
+#include "os/queue.h"
 
 enum { SIGNALS_MAX = 8 };
-
-struct task_queue {
-    struct chassis_task *first, **last;
-};
 
 struct watched_signal {
     uv_signal_t handle;
@@ -39,7 +36,7 @@ struct chassis_loop {
     pthread_t thread;
     struct watched_signal signals[SIGNALS_MAX];
     struct chassis_list children, probes;
-    struct task_queue deferred;
+    struct chassis_queue deferred;
     struct chassis_timers timers;
     uint64_t alarm_due_ns; /* what `alarm` was set for; UINT64_MAX = not set */
 
@@ -49,28 +46,9 @@ struct chassis_loop {
     uint64_t until_ms; /* how long the thread waits at most, in libuv's time */
 
     pthread_mutex_t mutex; /* guards the two below */
-    struct task_queue inbox;
+    struct chassis_queue inbox;
     bool stopping;
 };
-
-static inline void task_queue_init(struct task_queue *q)
-{
-    q->first = NULL;
-    q->last = &q->first;
-}
-static inline void task_queue_push(struct task_queue *q, struct chassis_task *task)
-{
-    task->next = NULL;
-    *q->last = task;
-    q->last = &task->next;
-}
-/* Take everything: the other side of h2o's inbox, one lock per turn. */
-static inline struct chassis_task *task_queue_take(struct task_queue *q)
-{
-    struct chassis_task *first = q->first;
-    task_queue_init(q);
-    return first;
-}
 
 /* timers.c */
 void loop_timer_arm(struct chassis_loop *loop, struct chassis_timer *timer, uint64_t delay_ns);

@@ -49,9 +49,8 @@ static void loop_post(struct chassis_executor *ex, struct chassis_task *task)
     struct chassis_loop *loop = of(ex);
     pthread_mutex_lock(&loop->mutex);
     CHASSIS_ASSERT(!task->queued);
-    task->queued = true;
-    bool was_empty = loop->inbox.first == NULL;
-    task_queue_push(&loop->inbox, task);
+    bool was_empty = loop->inbox.head == NULL;
+    chassis_queue_push(&loop->inbox, task);
     if (was_empty) {
         ring_announce(loop);
     }
@@ -83,8 +82,7 @@ static void loop_defer(struct chassis_executor *ex, struct chassis_task *task)
 {
     CHASSIS_ASSERT(loop_is_current(ex));
     if (!task->queued) {
-        task->queued = true;
-        task_queue_push(&of(ex)->deferred, task);
+        chassis_queue_push(&of(ex)->deferred, task);
     }
 }
 
@@ -93,35 +91,25 @@ static uint64_t loop_now_ns(struct chassis_executor *ex)
     return uv_hrtime();
 }
 
-/* `queued` is cleared before the task runs: it may post itself again, and after `run` its memory may
- * be gone. */
-static void run_tasks(struct chassis_task *task)
-{
-    while (task != NULL) {
-        struct chassis_task *next = task->next;
-        task->queued = false;
-        task->run(task);
-        task = next;
-    }
-}
-
 static bool run_inbox(struct chassis_loop *loop)
 {
+    struct chassis_queue tasks;
     pthread_mutex_lock(&loop->mutex);
-    struct chassis_task *first = task_queue_take(&loop->inbox);
+    chassis_queue_take_all(&tasks, &loop->inbox);
     pthread_mutex_unlock(&loop->mutex);
-    run_tasks(first);
-    return first != NULL;
+    bool any = tasks.head != NULL;
+    chassis_queue_run(&tasks);
+    return any;
 }
 
 /* What is deferred while deferring follows at once (the turn of consensus leaves work to the journal,
  * and so on): ringing oneself costs three system calls. Not for ever: others want the thread as well. */
 void loop_run_deferred(struct chassis_loop *loop)
 {
-    for (unsigned i = 0; i < DEFER_ROUNDS && loop->deferred.first != NULL; i++) {
-        run_tasks(task_queue_take(&loop->deferred));
+    for (unsigned i = 0; i < DEFER_ROUNDS && loop->deferred.head != NULL; i++) {
+        chassis_queue_run(&loop->deferred);
     }
-    if (loop->deferred.first != NULL) {
+    if (loop->deferred.head != NULL) {
         ring(loop);
     }
 }
@@ -172,7 +160,7 @@ static bool may_go_on(struct chassis_loop *loop)
 static bool inbox_empty(struct chassis_loop *loop)
 {
     pthread_mutex_lock(&loop->mutex);
-    bool empty = loop->inbox.first == NULL;
+    bool empty = loop->inbox.head == NULL;
     pthread_mutex_unlock(&loop->mutex);
     return empty;
 }
@@ -236,7 +224,7 @@ static void *loop_main(void *data)
     while (may_go_on(loop)) {
         turn(loop);
     }
-    while (run_inbox(loop) || loop->deferred.first != NULL) {
+    while (run_inbox(loop) || loop->deferred.head != NULL) {
         loop_run_deferred(loop);
     }
     chassis_timers_fini(&loop->timers);
@@ -305,8 +293,8 @@ int chassis_loop_start(const char *name, struct chassis_loop **ret_loop, struct 
     loop->executor.name = loop->name;
     loop->alarm_due_ns = UINT64_MAX;
     loop->bell = -1;
-    task_queue_init(&loop->inbox);
-    task_queue_init(&loop->deferred);
+    chassis_queue_init(&loop->inbox);
+    chassis_queue_init(&loop->deferred);
     chassis_list_init(&loop->children);
     chassis_list_init(&loop->probes);
     pthread_mutex_init(&loop->mutex, NULL);

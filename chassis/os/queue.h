@@ -55,5 +55,14 @@ static inline void chassis_queue_take_all(struct chassis_queue *to, struct chass
     *to = *from;
     chassis_queue_init(from);
 }
+/* Runs the tasks that are queued now. Those that they push stay in the queue. */
+static inline void chassis_queue_run(struct chassis_queue *queue)
+{
+    struct chassis_queue now;
+    chassis_queue_take_all(&now, queue);
+    for (struct chassis_task *task; (task = chassis_queue_pop(&now)) != NULL;) {
+        task->run(task);
+    }
+}
 
 #endif

@@ -174,14 +174,6 @@ static bool thread_next_turn(struct thread *t, struct chassis_queue *ret_tasks)
     return more;
 }
 
-static void run_all(struct chassis_queue *queue)
-{
-    struct chassis_task *task;
-    while ((task = chassis_queue_pop(queue)) != NULL) {
-        task->run(task);
-    }
-}
-
 static void run_due_timers(struct thread *t)
 {
     if (chassis_timers_first(&t->timers) == NULL) {
@@ -197,10 +189,8 @@ static void run_due_timers(struct thread *t)
 /* The inbox as it was, then what was deferred; what is deferred from there on belongs to the next turn. */
 static void run_turn(struct thread *t, struct chassis_queue *tasks)
 {
-    struct chassis_queue deferred;
-    run_all(tasks);
-    chassis_queue_take_all(&deferred, &t->deferred);
-    run_all(&deferred);
+    chassis_queue_run(tasks);
+    chassis_queue_run(&t->deferred);
 }
 
 static void *thread_main(void *data)
