@@ -114,7 +114,7 @@ static bool same_text(const struct chassis_buf *a, const struct chassis_buf *b)
     return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
 }
 
-/* ---- what is told ---- */
+/* ---- reporting ---- */
 
 static struct chassis_logger *logger(void)
 {

@@ -13,7 +13,7 @@
  *
  * Invariants: an identity has a good content from the moment it is opened; a content is constant; of
  * two contents the later has the larger generation, in the whole process.
- * Threads: any; a watch is told on `certs`, never after its stop has returned. Nobody stops a watch or
+ * Threads: any; a watch is called on `certs`, never after its stop has returned. Nobody stops a watch or
  * closes an identity in `changed`, or holding a lock that a `changed` wants.
  * Ownership: open and close are counted, as are ref and unref of a content.
  */

@@ -1,7 +1,7 @@
 /* Checksums and hashes.
  *
  * CRC-32C (Castagnoli, reflected polynomial 0x82f63b78, as in RFC 3720 appendix B.4), by the SSE4.2
- * instruction where the CPU has it. FNV-1a (Fowler, Noll, Vo) for hash tables that no stranger
+ * instruction where the CPU has it. FNV-1a (Fowler, Noll, Vo) for hash tables that no untrusted caller
  * can fill.
  * Threads: any.
  */

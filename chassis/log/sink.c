@@ -15,7 +15,7 @@ struct fd_sink {
     struct chassis_log_sink base;
     int fd;
     bool colour;
-    uint64_t lost; /* records the descriptor did not take, told as soon as it takes one again */
+    uint64_t lost;        /* records the descriptor did not take; logged when it takes one again */
     struct fd_sink *next; /* of all that were made: they live as long as the process */
     bool torn; /* the last of them is there in part and must not run into the next line */
 };

@@ -1,6 +1,6 @@
 /* Child processes: uv_spawn with two pipes cut into lines.
  *
- *   RUNNING --process ended--> ENDED --both pipes at their end, or half a second--> told, closing
+ *   RUNNING --process ended--> ENDED --both pipes at their end, or half a second--> notified, closing
  */
 #include <errno.h>
 #include <sys/wait.h>
@@ -27,7 +27,7 @@ struct chassis_child {
     uv_timer_t grace;
     struct child_pipe pipes[2];
     unsigned n_handles; /* open libuv handles; memory goes with the last */
-    bool ended, told, abandoned;
+    bool ended, notified, abandoned;
     int exit_code, signal;
 };
 
@@ -77,12 +77,12 @@ static void close_all(struct chassis_child *child)
     close_child_handle((uv_handle_t *)&child->process);
 }
 
-static void tell_exit(struct chassis_child *child)
+static void notify_exit(struct chassis_child *child)
 {
-    if (child->told) {
+    if (child->notified) {
         return;
     }
-    child->told = true;
+    child->notified = true;
     flush_line(&child->pipes[0]);
     flush_line(&child->pipes[1]);
     if (!child->abandoned && child->options.exited != NULL) {
@@ -91,16 +91,16 @@ static void tell_exit(struct chassis_child *child)
     close_all(child);
 }
 
-static void maybe_tell_exit(struct chassis_child *child)
+static void maybe_notify_exit(struct chassis_child *child)
 {
     if (child->ended && !child->pipes[0].open && !child->pipes[1].open) {
-        tell_exit(child);
+        notify_exit(child);
     }
 }
 
 static void on_grace_over(uv_timer_t *timer)
 {
-    tell_exit(timer->data);
+    notify_exit(timer->data);
 }
 
 static void on_process_exit(uv_process_t *process, int64_t exit_code, int signal)
@@ -110,7 +110,7 @@ static void on_process_exit(uv_process_t *process, int64_t exit_code, int signal
     child->exit_code = (int)exit_code;
     child->signal = signal;
     uv_timer_start(&child->grace, on_grace_over, PIPES_GRACE_MS, 0);
-    maybe_tell_exit(child);
+    maybe_notify_exit(child);
 }
 
 static void give_room(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_room)
@@ -150,7 +150,7 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *room)
         flush_line(pipe);
         pipe->open = false;
         uv_read_stop(stream);
-        maybe_tell_exit(pipe->child);
+        maybe_notify_exit(pipe->child);
     }
 }
 
@@ -217,7 +217,7 @@ int chassis_child_spawn(struct chassis_loop *loop, const struct chassis_child_op
     init_child_handles(child);
     int rc = spawn(child);
     if (rc != 0) {
-        child->told = child->abandoned = true;
+        child->notified = child->abandoned = true;
         close_all(child);
         return chassis_error_code(err, rc, "start '%s'", options->argv[0]);
     }
@@ -245,7 +245,7 @@ void loop_children_abandon(struct chassis_loop *loop)
 {
     chassis_list_foreach_safe (it, &loop->children) {
         struct chassis_child *child = chassis_list_entry(it, struct chassis_child, link);
-        child->abandoned = child->told = true;
+        child->abandoned = child->notified = true;
         if (!child->ended) {
             chassis_child_kill(child, SIGKILL);
             waitpid(child->process.pid, NULL, 0); /* the loop is over: nobody else reaps it */

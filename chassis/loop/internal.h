@@ -24,15 +24,15 @@ struct watched_signal {
     bool used;
 };
 
-/* Owner: who holds the role, but for what the mutex guards. */
+/* Guarded by run_lock, except what `mutex` guards. */
 struct chassis_loop {
     struct chassis_executor executor; /* first: the executor handed out is this struct */
     char name[16];
     uv_loop_t uv;
-    int bell;            /* an eventfd: what wakes the thread */
-    atomic_uint ringing; /* how many are about to ring: the bell stays for them */
-    uv_check_t end_of_turn;
-    uv_timer_t alarm; /* rings for the earliest of `timers` */
+    int wake_fd;        /* an eventfd: what wakes the thread */
+    atomic_uint wakers; /* threads about to write to wake_fd; it stays open for them */
+    uv_check_t iteration_end;
+    uv_timer_t alarm; /* fires for the earliest of `timers` */
     pthread_t thread;
     struct watched_signal signals[SIGNALS_MAX];
     struct chassis_list children, probes;
@@ -40,9 +40,8 @@ struct chassis_loop {
     struct chassis_timers timers;
     uint64_t alarm_due_ns; /* what `alarm` was set for; UINT64_MAX = not set */
 
-    /* Held by whoever is the loop: its thread but for its waits, or who dispatched to it meanwhile. It
-     * guards all but the three below. */
-    pthread_mutex_t role;
+    /* Held by the thread that runs the loop. The loop's own thread releases it only to wait. */
+    pthread_mutex_t run_lock;
     uint64_t until_ms; /* how long the thread waits at most, in libuv's time */
 
     pthread_mutex_t mutex; /* guards the two below */

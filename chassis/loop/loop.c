@@ -1,5 +1,5 @@
 /* The loop thread and its executor. The inbox is a list under a mutex that is swapped out whole, as
- * in h2o's lib/common/multithread.c; the waker is rung only when the inbox was empty. */
+ * in h2o's lib/common/multithread.c; the thread is woken only when the inbox was empty. */
 #include <errno.h>
 #include <poll.h>
 #include <sched.h>
@@ -20,28 +20,28 @@ static struct chassis_loop *of(struct chassis_executor *ex)
     return (struct chassis_loop *)(void *)ex;
 }
 
-/* Not uv_async_send: a loop that is woken before its waker is through with that function spins until it
- * is, which on a busy machine is a time slice. */
-static void ring(struct chassis_loop *loop)
+/* Not uv_async_send: the woken loop spins until the waker has left that function. On a busy
+ * machine that takes a time slice. */
+static void wake(struct chassis_loop *loop)
 {
     const uint64_t one = 1;
     ssize_t n;
     do {
-        n = write(loop->bell, &one, sizeof one);
-    } while (n < 0 && errno == EINTR); /* EAGAIN: it has been ringing for long */
+        n = write(loop->wake_fd, &one, sizeof one);
+    } while (n < 0 && errno == EINTR); /* EAGAIN: a wake-up is pending anyway */
 }
 
-/* Under the mutex; then ring_after, not under it: the woken loop needs it. */
-static void ring_announce(struct chassis_loop *loop)
+/* Under the mutex. wake_end follows outside of it, because the woken loop needs the mutex. */
+static void wake_begin(struct chassis_loop *loop)
 {
-    atomic_fetch_add(&loop->ringing, 1);
+    atomic_fetch_add(&loop->wakers, 1);
 }
 
-/* What was posted may have run by now and have led to a stop, which waits for us. */
-static void ring_after(struct chassis_loop *loop)
+/* The posted task may already have led to a stop; that waits for `wakers`. */
+static void wake_end(struct chassis_loop *loop)
 {
-    ring(loop);
-    atomic_fetch_sub(&loop->ringing, 1);
+    wake(loop);
+    atomic_fetch_sub(&loop->wakers, 1);
 }
 
 static void loop_post(struct chassis_executor *ex, struct chassis_task *task)
@@ -52,11 +52,11 @@ static void loop_post(struct chassis_executor *ex, struct chassis_task *task)
     bool was_empty = loop->inbox.head == NULL;
     chassis_queue_push(&loop->inbox, task);
     if (was_empty) {
-        ring_announce(loop);
+        wake_begin(loop);
     }
     pthread_mutex_unlock(&loop->mutex);
     if (was_empty) {
-        ring_after(loop);
+        wake_end(loop);
     }
 }
 
@@ -102,23 +102,23 @@ static bool run_inbox(struct chassis_loop *loop)
     return any;
 }
 
-/* What is deferred while deferring follows at once (the turn of consensus leaves work to the journal,
- * and so on): ringing oneself costs three system calls. Not for ever: others want the thread as well. */
+/* What a deferred task defers follows at once, because waking oneself costs three system calls.
+ * The rounds are limited, so that other work gets the thread too. */
 void loop_run_deferred(struct chassis_loop *loop)
 {
     for (unsigned i = 0; i < DEFER_ROUNDS && loop->deferred.head != NULL; i++) {
         chassis_queue_run(&loop->deferred);
     }
     if (loop->deferred.head != NULL) {
-        ring(loop);
+        wake(loop);
     }
 }
 
-static void on_bell(struct chassis_loop *loop)
+static void on_wake(struct chassis_loop *loop)
 {
-    uint64_t rings;
-    ssize_t n = read(loop->bell, &rings, sizeof rings); /* before the inbox: no ring is missed */
-    CHASSIS_ASSERT(n == (ssize_t)sizeof rings || errno == EAGAIN || errno == EINTR);
+    uint64_t count;
+    ssize_t n = read(loop->wake_fd, &count, sizeof count); /* first, so none is missed */
+    CHASSIS_ASSERT(n == (ssize_t)sizeof count || errno == EAGAIN || errno == EINTR);
     run_inbox(loop);
     loop_run_deferred(loop);
 }
@@ -132,17 +132,17 @@ static int idle_ms(struct chassis_loop *loop, uint64_t *ret_until_ms)
     return ms;
 }
 
-/* Waits here and not inside uv_run: only here others may be the loop. */
-static void turn(struct chassis_loop *loop)
+/* Waits outside of uv_run, so that other threads can run the loop meanwhile. */
+static void iterate(struct chassis_loop *loop)
 {
-    struct pollfd fds[] = {{.fd = loop->bell, .events = POLLIN},
+    struct pollfd fds[] = {{.fd = loop->wake_fd, .events = POLLIN},
                            {.fd = uv_backend_fd(&loop->uv), .events = POLLIN}};
     int ms = idle_ms(loop, &loop->until_ms);
-    pthread_mutex_unlock(&loop->role);
+    pthread_mutex_unlock(&loop->run_lock);
     int n = poll(fds, 2, ms);
-    pthread_mutex_lock(&loop->role);
+    pthread_mutex_lock(&loop->run_lock);
     if (n > 0 && fds[0].revents != 0) {
-        on_bell(loop);
+        on_wake(loop);
     }
     if (n <= 0 || ms == 0 || fds[1].revents != 0) {
         uv_run(&loop->uv, UV_RUN_NOWAIT);
@@ -165,19 +165,19 @@ static bool inbox_empty(struct chassis_loop *loop)
     return empty;
 }
 
-/* Be the loop for one turn. All of it under the role: afterwards the loop may be gone. What is posted
- * meanwhile rings for the thread, which then waits for the role. */
+/* Runs one iteration on the caller's thread. The loop may be gone as soon as run_lock is
+ * released. A post meanwhile wakes the loop's thread, which then waits for run_lock. */
 static void loop_dispatch(struct chassis_executor *ex, struct chassis_task *task)
 {
     struct chassis_loop *loop = of(ex), *before = current_loop;
     uint64_t until_ms;
-    if (pthread_mutex_trylock(&loop->role) != 0) {
+    if (pthread_mutex_trylock(&loop->run_lock) != 0) {
         loop_post(ex, task);
         return;
     }
-    if (!inbox_empty(loop)) { /* it has its place behind those */
+    if (!inbox_empty(loop)) { /* keep the order */
         loop_post(ex, task);
-        pthread_mutex_unlock(&loop->role);
+        pthread_mutex_unlock(&loop->run_lock);
         return;
     }
     current_loop = loop;
@@ -186,10 +186,10 @@ static void loop_dispatch(struct chassis_executor *ex, struct chassis_task *task
     loop_run_deferred(loop);
     (void)idle_ms(loop, &until_ms);
     if (until_ms < loop->until_ms) { /* the thread would sleep too long */
-        ring(loop);
+        wake(loop);
     }
     current_loop = before;
-    pthread_mutex_unlock(&loop->role);
+    pthread_mutex_unlock(&loop->run_lock);
 }
 
 static const struct chassis_executor_ops loop_ops = {
@@ -202,7 +202,7 @@ static const struct chassis_executor_ops loop_ops = {
     .is_current = loop_is_current,
 };
 
-static void on_end_of_turn(uv_check_t *check)
+static void on_iteration_end(uv_check_t *check)
 {
     loop_run_deferred(check->data);
 }
@@ -220,9 +220,9 @@ static void *loop_main(void *data)
     current_loop = loop;
     pthread_setname_np(pthread_self(), loop->name);
     chassis_os_low_latency();
-    pthread_mutex_lock(&loop->role);
+    pthread_mutex_lock(&loop->run_lock);
     while (may_go_on(loop)) {
-        turn(loop);
+        iterate(loop);
     }
     while (run_inbox(loop) || loop->deferred.head != NULL) {
         loop_run_deferred(loop);
@@ -234,7 +234,7 @@ static void *loop_main(void *data)
     uv_run(&loop->uv, UV_RUN_DEFAULT);
     int rc = uv_loop_close(&loop->uv);
     CHASSIS_ASSERT(rc == 0);
-    pthread_mutex_unlock(&loop->role);
+    pthread_mutex_unlock(&loop->run_lock);
     return NULL;
 }
 
@@ -244,15 +244,15 @@ static int init_handles(struct chassis_loop *loop)
     if (rc != 0) {
         return rc;
     }
-    loop->bell = CHASSIS_FAULT("loop.wake") ? -1 : eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (loop->bell < 0) {
+    loop->wake_fd = CHASSIS_FAULT("loop.wake") ? -1 : eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (loop->wake_fd < 0) {
         uv_loop_close(&loop->uv);
         return -EMFILE;
     }
-    uv_check_init(&loop->uv, &loop->end_of_turn);
-    uv_check_start(&loop->end_of_turn, on_end_of_turn);
+    uv_check_init(&loop->uv, &loop->iteration_end);
+    uv_check_start(&loop->iteration_end, on_iteration_end);
     uv_timer_init(&loop->uv, &loop->alarm);
-    loop->end_of_turn.data = loop->alarm.data = loop;
+    loop->iteration_end.data = loop->alarm.data = loop;
     return 0;
 }
 
@@ -274,14 +274,14 @@ static int start_thread(struct chassis_loop *loop)
 
 static void loop_free(struct chassis_loop *loop)
 {
-    while (atomic_load(&loop->ringing) != 0) {
+    while (atomic_load(&loop->wakers) != 0) {
         sched_yield();
     }
-    if (loop->bell >= 0) {
-        close(loop->bell);
+    if (loop->wake_fd >= 0) {
+        close(loop->wake_fd);
     }
     pthread_mutex_destroy(&loop->mutex);
-    pthread_mutex_destroy(&loop->role);
+    pthread_mutex_destroy(&loop->run_lock);
     free(loop);
 }
 
@@ -292,13 +292,13 @@ int chassis_loop_start(const char *name, struct chassis_loop **ret_loop, struct 
     loop->executor.ops = &loop_ops;
     loop->executor.name = loop->name;
     loop->alarm_due_ns = UINT64_MAX;
-    loop->bell = -1;
+    loop->wake_fd = -1;
     chassis_queue_init(&loop->inbox);
     chassis_queue_init(&loop->deferred);
     chassis_list_init(&loop->children);
     chassis_list_init(&loop->probes);
     pthread_mutex_init(&loop->mutex, NULL);
-    pthread_mutex_init(&loop->role, NULL);
+    pthread_mutex_init(&loop->run_lock, NULL);
     int rc = init_handles(loop);
     if (rc == 0) {
         rc = start_thread(loop);
@@ -319,9 +319,9 @@ void chassis_loop_stop(struct chassis_loop *loop)
     CHASSIS_ASSERT(current_loop != loop);
     pthread_mutex_lock(&loop->mutex);
     loop->stopping = true;
-    ring_announce(loop);
+    wake_begin(loop);
     pthread_mutex_unlock(&loop->mutex);
-    ring_after(loop);
+    wake_end(loop);
     pthread_join(loop->thread, NULL);
     loop_free(loop);
 }

@@ -12,7 +12,7 @@ static void on_alarm(uv_timer_t *alarm)
     loop_run_deferred(loop);
 }
 
-/* Let the libuv timer ring for the earliest due time, not before it: libuv rounds down. */
+/* Let the libuv timer fire for the earliest due time, not before it: libuv rounds down. */
 static void set_alarm(struct chassis_loop *loop)
 {
     const struct chassis_timer *first = chassis_timers_first(&loop->timers);
@@ -47,7 +47,7 @@ void loop_timer_cancel(struct chassis_loop *loop, struct chassis_timer *timer)
 
 void loop_timers_run(struct chassis_loop *loop)
 {
-    /* Timers armed by the ones that run here wait for the next turn, else two could keep it. */
+    /* Timers armed from here wait for the next iteration, or this one might never end. */
     uint64_t now = uv_hrtime(), end = loop->timers.next_sequence;
     const struct chassis_timer *first;
     while ((first = chassis_timers_first(&loop->timers)) != NULL && first->sequence < end) {

@@ -4,7 +4,7 @@
  * Invariants: nothing written is durable before file_sync returned 0; a created, renamed or removed
  * name of a file is durable only after dir_sync of its directory; a failed file_sync is final: the caller ends
  * the process and never retries.
- * Threads: a disk from any role; a file from one role at a time, except that file_read may run
+ * Threads: a disk from any thread; a file from one thread at a time, except that file_read may run
  * beside writes to other ranges.
  * Ownership: file_close frees the file (NULL is fine).
  */

@@ -137,7 +137,7 @@ static void pool_cancel(struct chassis_executor *ex, struct chassis_timer *timer
 static void pool_defer(struct chassis_executor *ex, struct chassis_task *task)
 {
     (void)task;
-    CHASSIS_PANIC("pool '%s' has no turns to defer to", ex->name);
+    CHASSIS_PANIC("pool '%s' has no iterations to defer to", ex->name);
 }
 
 static uint64_t pool_now_ns(struct chassis_executor *ex)

@@ -28,9 +28,9 @@ struct sim_executor {
     uint64_t delay_max_ns;
     uint64_t frozen_until_ns;
     struct chassis_queue queue, deferred;
-    size_t turn_left;    /* tasks of the present turn that have not run yet */
-    bool running;        /* perhaps below another one that dispatched to it */
-    uint32_t ready_slot; /* place in sim->ready + 1 */
+    size_t iteration_left; /* tasks of the present iteration that have not run yet */
+    bool running;          /* perhaps below another one that dispatched to it */
+    uint32_t ready_slot;   /* index in sim->ready + 1 */
     struct chassis_timers timers;
     struct chassis_timer alarm; /* in the world's heap while `timers` is not empty */
     struct chassis_timer wake;  /* in the world's heap while a start is delayed */
@@ -105,7 +105,7 @@ static void schedule(struct sim_executor *ex)
     }
 }
 
-/* A frozen executor gets its turn when it thaws; which of its tasks and timers is first is chance. */
+/* A frozen executor runs when it thaws. Chance decides whether a task or a timer is first. */
 static bool frozen(struct sim_executor *ex, struct chassis_timer *again)
 {
     if (ex->sim->now_ns >= ex->frozen_until_ns) {
@@ -124,9 +124,9 @@ static void on_wake(struct chassis_timer *timer)
     }
 }
 
-static void end_turn(struct sim_executor *ex)
+static void end_iteration(struct sim_executor *ex)
 {
-    struct chassis_queue deferred; /* deferred from here on: at the end of the next turn */
+    struct chassis_queue deferred; /* deferred from here on: at the end of the next iteration */
     chassis_queue_take_all(&deferred, &ex->deferred);
     struct chassis_task *task;
     while ((task = chassis_queue_pop(&deferred)) != NULL) {
@@ -146,8 +146,8 @@ static struct sim_executor *enter(struct sim_executor *ex)
 
 static void leave(struct sim_executor *ex, struct sim_executor *below)
 {
-    if (ex->turn_left == 0) {
-        end_turn(ex);
+    if (ex->iteration_left == 0) {
+        end_iteration(ex);
     }
     ex->running = false;
     ex->sim->current = below;
@@ -160,12 +160,12 @@ static void run_one(struct sim_executor *ex)
         return;
     }
     struct sim_executor *below = enter(ex);
-    if (ex->turn_left == 0) {
-        ex->turn_left = ex->queue.n;
+    if (ex->iteration_left == 0) {
+        ex->iteration_left = ex->queue.n;
     }
-    struct chassis_task *task = ex->turn_left != 0 ? chassis_queue_pop(&ex->queue) : NULL;
+    struct chassis_task *task = ex->iteration_left != 0 ? chassis_queue_pop(&ex->queue) : NULL;
     if (task != NULL) {
-        ex->turn_left--;
+        ex->iteration_left--;
         task->run(task);
     }
     leave(ex, below);
@@ -332,7 +332,7 @@ static void executor_kill(struct sim_executor *ex)
     if (ex->ready_slot != 0) {
         make_unready(ex);
     }
-    ex->turn_left = 0;
+    ex->iteration_left = 0;
     ex->host = NULL;
 }
 

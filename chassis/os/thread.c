@@ -1,9 +1,9 @@
 /* An executor that is a thread. Other threads push into `inbox` under the lock; the thread swaps the
- * whole inbox out, unlocks and runs it: one lock round per turn, not per task.
+ * whole inbox out, unlocks and runs it: one lock round per iteration, not per task.
  *
- *     turn:  due timers -> the inbox as it was -> what was deferred meanwhile
+ *     iteration:  due timers -> the inbox as it was -> what was deferred meanwhile
  *
- * While it waits another thread may run an errand of it: be it for a few turns (os.h).
+ * While it waits another thread may borrow it for a caller-runs task (os.h).
  */
 #include <errno.h>
 #include <pthread.h>
@@ -19,35 +19,35 @@
 #include "os/queue.h"
 #include "os/timers.h"
 
-/* Of an errand: what was dispatched, and what that posted. What is left is the thread's own. */
-enum { ERRAND_TURNS = 2 };
+/* A borrower runs the dispatched task and what that posted. The thread itself runs the rest. */
+enum { BORROWED_ITERATIONS = 2 };
 
 struct thread {
     struct chassis_executor base;
     pthread_t handle;
     char name[16];
-    bool prompt; /* a short slice */
+    bool low_latency;
 
     pthread_mutex_t lock;
     pthread_cond_t wake;
     struct chassis_queue inbox; /* under lock */
     bool waiting;               /* under lock: the thread sleeps and needs a signal */
-    bool errand;                /* under lock: another thread is this one, or is about to be */
+    bool borrowed;              /* under lock: another thread runs this executor, or will */
     atomic_uint signalling;     /* how many are about to signal: the struct stays for them */
     bool stopping;              /* under lock */
 
-    struct chassis_queue deferred; /* whose turn it is; as all below */
+    struct chassis_queue deferred; /* of the thread that runs the executor, as all below */
     struct chassis_timers timers;
 };
 
 static _Thread_local const struct thread *current_thread;
 
-/* What the calling thread has taken on. */
+/* The caller-runs task of the calling thread. */
 static _Thread_local struct {
-    bool taken;
+    bool allowed;
     struct thread *of; /* NULL: nothing */
     struct chassis_task *task;
-} errand;
+} caller;
 
 static struct thread *thread_of(struct chassis_executor *ex)
 {
@@ -59,9 +59,9 @@ static bool thread_is_current(struct chassis_executor *ex)
     return current_thread == thread_of(ex);
 }
 
-/* Unlock, and wake the thread if it sleeps and is wanted. Not under the lock, which the woken thread
- * needs: it would sleep again at once. What was posted may have run by then, and its run may have led
- * to a stop, which waits for us. */
+/* Unlocks, then wakes the thread if it sleeps and is wanted. Woken under the lock, it would
+ * block again at once. The posted task may already have led to a stop; that waits for
+ * `signalling`. */
 static void unlock_and_wake(struct thread *t, bool wanted)
 {
     bool wake = t->waiting && wanted;
@@ -82,15 +82,15 @@ static void thread_post(struct chassis_executor *ex, struct chassis_task *task)
     pthread_mutex_lock(&t->lock);
     CHASSIS_ASSERT(!task->queued);
     chassis_queue_push(&t->inbox, task);
-    unlock_and_wake(t, !t->errand); /* else whoever is the thread sees to it */
+    unlock_and_wake(t, !t->borrowed); /* else the borrower does it */
 }
 
-/* Be the thread, if it waits and has nothing to do. */
-static bool take_on(struct thread *t)
+/* Succeeds if the thread waits and has nothing to do. */
+static bool try_borrow(struct thread *t)
 {
     pthread_mutex_lock(&t->lock);
-    bool idle = t->waiting && t->inbox.head == NULL && !t->errand && !t->stopping;
-    t->errand = t->errand || idle;
+    bool idle = t->waiting && t->inbox.head == NULL && !t->borrowed && !t->stopping;
+    t->borrowed = t->borrowed || idle;
     pthread_mutex_unlock(&t->lock);
     return idle;
 }
@@ -98,14 +98,14 @@ static bool take_on(struct thread *t)
 static void thread_dispatch(struct chassis_executor *ex, struct chassis_task *task)
 {
     struct thread *t = thread_of(ex);
-    if (!errand.taken || errand.of != NULL || !take_on(t)) {
+    if (!caller.allowed || caller.of != NULL || !try_borrow(t)) {
         thread_post(ex, task);
         return;
     }
     CHASSIS_ASSERT(!task->queued);
     task->queued = true;
-    errand.of = t;
-    errand.task = task;
+    caller.of = t;
+    caller.task = task;
 }
 
 static void thread_post_after(struct chassis_executor *ex, struct chassis_timer *timer,
@@ -148,7 +148,7 @@ static const struct chassis_executor_ops thread_ops = {
 /* Sleep until something is posted, a timer is due or stop was called. Lock held. */
 static void thread_wait(struct thread *t)
 {
-    struct chassis_timer *first = t->errand ? NULL : chassis_timers_first(&t->timers);
+    struct chassis_timer *first = t->borrowed ? NULL : chassis_timers_first(&t->timers);
     t->waiting = true;
     chassis_os_cond_wait_until(&t->wake, &t->lock, first != NULL ? first->due_ns : UINT64_MAX);
     t->waiting = false;
@@ -160,12 +160,12 @@ static bool has_due_timer(struct thread *t)
     return first != NULL && first->due_ns <= chassis_os_monotonic_ns();
 }
 
-/* What to run this turn; false when the thread shall end. */
-static bool thread_next_turn(struct thread *t, struct chassis_queue *ret_tasks)
+/* What to run this iteration; false when the thread shall end. */
+static bool next_iteration(struct thread *t, struct chassis_queue *ret_tasks)
 {
     pthread_mutex_lock(&t->lock);
-    while (t->errand || (t->inbox.head == NULL && t->deferred.head == NULL && !t->stopping &&
-                         !has_due_timer(t))) {
+    while (t->borrowed || (t->inbox.head == NULL && t->deferred.head == NULL && !t->stopping &&
+                           !has_due_timer(t))) {
         thread_wait(t);
     }
     bool more = t->inbox.head != NULL || t->deferred.head != NULL || !t->stopping;
@@ -186,8 +186,8 @@ static void run_due_timers(struct thread *t)
     }
 }
 
-/* The inbox as it was, then what was deferred; what is deferred from there on belongs to the next turn. */
-static void run_turn(struct thread *t, struct chassis_queue *tasks)
+/* What a deferred task defers belongs to the next iteration. */
+static void run_iteration(struct thread *t, struct chassis_queue *tasks)
 {
     chassis_queue_run(tasks);
     chassis_queue_run(&t->deferred);
@@ -197,33 +197,33 @@ static void *thread_main(void *data)
 {
     struct thread *t = data;
     current_thread = t;
-    if (t->prompt) {
+    if (t->low_latency) {
         chassis_os_low_latency();
     }
     struct chassis_queue tasks;
-    while (thread_next_turn(t, &tasks)) {
+    while (next_iteration(t, &tasks)) {
         run_due_timers(t);
-        run_turn(t, &tasks);
+        run_iteration(t, &tasks);
     }
     chassis_timers_fini(&t->timers);
     return NULL;
 }
 
-/* ---- errands ---- */
+/* ---- caller-runs tasks ---- */
 
-void chassis_os_caller_runs_allow(bool take)
+void chassis_os_caller_runs_allow(bool allow)
 {
-    CHASSIS_ASSERT(errand.of == NULL);
-    errand.taken = take;
+    CHASSIS_ASSERT(caller.of == NULL);
+    caller.allowed = allow;
 }
 
 bool chassis_os_caller_task_pending(void)
 {
-    return errand.of != NULL;
+    return caller.of != NULL;
 }
 
-/* Back to the thread if it has no more to do or this one has done enough; what there is to wake it for
- * is more tasks, timers it does not know of, its end. */
+/* Gives the executor back when its inbox is empty or the borrower has done enough. The thread is
+ * woken if there are tasks or timers, or if it is to stop. */
 static bool give_back(struct thread *t, bool enough, struct chassis_queue *ret_tasks)
 {
     pthread_mutex_lock(&t->lock);
@@ -232,7 +232,7 @@ static bool give_back(struct thread *t, bool enough, struct chassis_queue *ret_t
         pthread_mutex_unlock(&t->lock);
         return false;
     }
-    t->errand = false;
+    t->borrowed = false;
     unlock_and_wake(t, t->inbox.head != NULL || t->deferred.head != NULL || t->stopping ||
                            chassis_timers_first(&t->timers) != NULL);
     return true;
@@ -240,29 +240,29 @@ static bool give_back(struct thread *t, bool enough, struct chassis_queue *ret_t
 
 void chassis_os_caller_task_run(void)
 {
-    struct thread *t = errand.of;
+    struct thread *t = caller.of;
     const struct thread *before = current_thread;
     struct chassis_queue tasks;
     CHASSIS_ASSERT(t != NULL);
     chassis_queue_init(&tasks);
-    chassis_queue_push(&tasks, errand.task);
-    errand.of = NULL;
+    chassis_queue_push(&tasks, caller.task);
+    caller.of = NULL;
     unsigned n = 0;
     do {
         current_thread = t;
-        run_turn(t, &tasks);
+        run_iteration(t, &tasks);
         current_thread = before;
-    } while (!give_back(t, ++n == ERRAND_TURNS, &tasks));
+    } while (!give_back(t, ++n == BORROWED_ITERATIONS, &tasks));
 }
 
-static int start(const char *name, bool prompt, struct chassis_executor **ret_executor)
+static int start(const char *name, bool low_latency, struct chassis_executor **ret_executor)
 {
     if (CHASSIS_FAULT("os.thread.start")) {
         return -EAGAIN;
     }
     struct thread *t = chassis_base_zalloc(sizeof *t);
     snprintf(t->name, sizeof t->name, "%s", name);
-    t->prompt = prompt;
+    t->low_latency = low_latency;
     t->base.ops = &thread_ops;
     t->base.name = t->name;
     chassis_queue_init(&t->inbox);
@@ -270,7 +270,7 @@ static int start(const char *name, bool prompt, struct chassis_executor **ret_ex
     pthread_mutex_init(&t->lock, NULL);
     pthread_cond_init(&t->wake, NULL);
 
-    /* Signals are for the loop: no role's thread may be the one the kernel picks for SIGTERM. */
+    /* Signals are for the loop: no executor's thread may be the one the kernel picks for SIGTERM. */
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);

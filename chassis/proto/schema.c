@@ -36,7 +36,7 @@ enum schema_form schema_form(const ProtobufCMessageDescriptor *type)
     }
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         if (strcmp(type->name + sizeof package - 1, rows[i].name) == 0) {
-            /* descriptors may come from a stranger: a type that only bears the name is plain */
+            /* descriptors may be untrusted: a type that only bears the name is plain */
             bool real = type->n_fields == rows[i].n_fields && type->fields[0].id == 1 &&
                         type->fields[0].type == rows[i].first;
             real &= rows[i].form != FORM_STRUCT || schema_map_entry(type, &type->fields[0]) != NULL;

@@ -1,5 +1,5 @@
 /* CloudEvents as people and scripts read and write them: the CloudEvents JSON format and the rows of
- * a table, to and from the protobuf format on the wire; places in a stream; filters.
+ * a table, to and from the protobuf format on the wire; positions in a stream; filters.
  *
  * Threads: one at a time. Ownership: results live in the arena given, or in dctl->arena.
  */

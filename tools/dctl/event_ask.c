@@ -1,4 +1,4 @@
-/* What the commands about events ask for in the same words: places, filters, names of groups. */
+/* What the commands about events ask for in the same words: positions, filters, names of groups. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* dctl groups list, get, create, update, seek, delete: durable places in streams. */
+/* dctl groups list, get, create, update, seek, delete: consumer groups. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 chassis_test(NAME os KIND unit SOURCES os_test.c DEPS os)
 chassis_test(NAME os-files KIND unit SOURCES files_test.c DEPS os)
 chassis_test(NAME sim KIND unit SOURCES sim_test.c DEPS os)
-chassis_test(NAME os-errand KIND unit SOURCES errand_test.c DEPS os)
+chassis_test(NAME os-caller-runs KIND unit SOURCES caller_runs_test.c DEPS os)
 chassis_test(NAME os-future KIND unit SOURCES future_test.c DEPS os)

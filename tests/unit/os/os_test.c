@@ -252,7 +252,7 @@ static void *ask_slice(void *data)
     return NULL;
 }
 
-static void on_prompt_thread(struct chassis_task *task)
+static void on_low_latency_thread(struct chassis_task *task)
 {
     pthread_t child;
     ask_slice(&slices.own);
@@ -260,15 +260,15 @@ static void on_prompt_thread(struct chassis_task *task)
     pthread_join(child, NULL);
 }
 
-static void a_prompt_thread_has_a_short_slice_and_what_it_starts_has_not(void **state)
+static void a_low_latency_thread_has_a_short_slice_and_what_it_starts_has_not(void **state)
 {
     struct attr usual;
     ask_slice(&usual);
     if (usual.policy != SCHED_OTHER || usual.nice < 0 || usual.slice_ns == 0) {
         skip(); /* a kernel before 6.12, or somebody chose otherwise */
     }
-    slices.task.run = on_prompt_thread;
-    assert_int_equal(chassis_os_thread_start_low_latency("prompt", &thread), 0);
+    slices.task.run = on_low_latency_thread;
+    assert_int_equal(chassis_os_thread_start_low_latency("low_latency", &thread), 0);
     chassis_post(thread, &slices.task);
     chassis_os_thread_stop(thread);
     assert_int_equal(slices.own.slice_ns, 100000);
@@ -427,7 +427,7 @@ int main(void)
         cmocka_unit_test(tasks_that_block_get_threads_of_their_own),
         cmocka_unit_test(a_thread_that_cannot_start_is_an_error_and_leaves_nothing),
         cmocka_unit_test(a_wait_ends_at_its_deadline_on_the_monotonic_clock),
-        cmocka_unit_test(a_prompt_thread_has_a_short_slice_and_what_it_starts_has_not),
+        cmocka_unit_test(a_low_latency_thread_has_a_short_slice_and_what_it_starts_has_not),
         cmocka_unit_test(timers_come_in_order_whatever_is_cancelled),
         cmocka_unit_test(files_keep_what_was_written),
         cmocka_unit_test(a_failed_replace_leaves_the_old_file),

@@ -1,4 +1,4 @@
-/* Errands: a thread that takes them runs what it dispatched to a thread executor that waits. */
+/* Caller-runs tasks: a thread that allows them runs what it dispatched to an idle executor. */
 #include "tests/test.h"
 
 #include <pthread.h>
@@ -61,7 +61,7 @@ static void wait_for_idle(struct chassis_executor *ex)
 static struct chassis_executor *start(void)
 {
     struct chassis_executor *ex;
-    assert_int_equal(chassis_os_thread_start("errand", &ex), 0);
+    assert_int_equal(chassis_os_thread_start("caller_task", &ex), 0);
     memset(order, 0, sizeof order);
     atomic_store(&n_order, 0);
     chassis_os_caller_runs_allow(true);
@@ -75,7 +75,7 @@ static void stop(struct chassis_executor *ex)
     chassis_os_thread_stop(ex);
 }
 
-static void an_errand_is_run_when_who_took_it_says_so(void **state)
+static void a_caller_task_is_run_when_who_took_it_says_so(void **state)
 {
     struct chassis_executor *ex = start();
     struct job job = job_of(ex, NULL);
@@ -89,7 +89,7 @@ static void an_errand_is_run_when_who_took_it_says_so(void **state)
     stop(ex);
 }
 
-static void without_taking_errands_a_dispatch_is_a_post(void **state)
+static void without_allowing_caller_tasks_a_dispatch_is_a_post(void **state)
 {
     struct chassis_executor *ex = start();
     chassis_os_caller_runs_allow(false);
@@ -111,7 +111,7 @@ static void a_second_one_is_posted(void **state)
     chassis_dispatch(other, &second.task);
     test_wait_until(atomic_load(&second.ran));
     assert_false(was_here(&second));
-    assert_false(atomic_load(&behind.ran)); /* it has its place behind the errand */
+    assert_false(atomic_load(&behind.ran)); /* it has its place behind the pending task */
     chassis_os_caller_task_run();
     test_wait_until(atomic_load(&behind.ran));
     assert_true(was_here(&first));
@@ -213,7 +213,7 @@ static void arm_and_defer(struct job *job)
     chassis_defer(job->ex, &later.deferred);
 }
 
-static void a_timer_set_by_an_errand_is_the_threads_own(void **state)
+static void a_timer_set_by_a_caller_task_is_the_threads_own(void **state)
 {
     struct chassis_executor *ex = start();
     struct job job = job_of(ex, arm_and_defer);
@@ -248,16 +248,16 @@ static void outlast_the_timer(struct job *job)
 static void a_timer_that_is_due_meanwhile_waits(void **state)
 {
     struct chassis_executor *ex = start();
-    for (bool errand = false; !errand;) {
+    for (bool caller_task = false; !caller_task;) {
         struct job arm = job_of(ex, arm_soon), job = job_of(ex, NULL);
         atomic_store(&later.ran, false);
         chassis_post(ex, &arm.task);
         test_wait_until(atomic_load(&arm.ran));
         let_pass(2); /* it waits for the timer now, unless the machine is very busy */
         chassis_dispatch(ex, &job.task);
-        errand = chassis_os_caller_task_pending() && !atomic_load(&later.ran);
+        caller_task = chassis_os_caller_task_pending() && !atomic_load(&later.ran);
         if (chassis_os_caller_task_pending()) {
-            job.work = errand ? outlast_the_timer : NULL;
+            job.work = caller_task ? outlast_the_timer : NULL;
             chassis_os_caller_task_run();
         }
         test_wait_until(atomic_load(&later.ran) && atomic_load(&job.ran));
@@ -271,7 +271,7 @@ static void *stop_it(void *data)
     return NULL;
 }
 
-static void an_executor_ends_after_the_errand_and_what_it_left(void **state)
+static void an_executor_ends_after_the_caller_task_and_what_it_left(void **state)
 {
     for (unsigned round = 0; round < 100; round++) {
         struct chassis_executor *ex = start();
@@ -291,7 +291,7 @@ static void an_executor_ends_after_the_errand_and_what_it_left(void **state)
 enum { RUNNERS = 3, JOBS = 2000 };
 static struct chassis_executor *shared;
 static unsigned counted; /* by one at a time */
-static atomic_uint errands_run;
+static atomic_uint caller_tasks_run;
 
 static void count(struct job *job)
 {
@@ -305,7 +305,7 @@ static void *run_many(void *data)
         struct job job = job_of(shared, count);
         chassis_dispatch(shared, &job.task);
         if (chassis_os_caller_task_pending()) {
-            atomic_fetch_add(&errands_run, 1);
+            atomic_fetch_add(&caller_tasks_run, 1);
             chassis_os_caller_task_run();
         }
         test_wait_until(atomic_load(&job.ran));
@@ -325,20 +325,20 @@ static void tasks_of_many_threads_run_one_at_a_time(void **state)
     }
     stop(shared);
     assert_int_equal(counted, RUNNERS * JOBS);
-    assert_int_not_equal(atomic_load(&errands_run), 0);
+    assert_int_not_equal(atomic_load(&caller_tasks_run), 0);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_errand_is_run_when_who_took_it_says_so),
-        cmocka_unit_test(without_taking_errands_a_dispatch_is_a_post),
+        cmocka_unit_test(a_caller_task_is_run_when_who_took_it_says_so),
+        cmocka_unit_test(without_allowing_caller_tasks_a_dispatch_is_a_post),
         cmocka_unit_test(a_second_one_is_posted),
         cmocka_unit_test(after_two_turns_the_rest_is_the_threads_own),
         cmocka_unit_test(what_others_post_meanwhile_waits_for_its_end),
-        cmocka_unit_test(a_timer_set_by_an_errand_is_the_threads_own),
+        cmocka_unit_test(a_timer_set_by_a_caller_task_is_the_threads_own),
         cmocka_unit_test(a_timer_that_is_due_meanwhile_waits),
-        cmocka_unit_test(an_executor_ends_after_the_errand_and_what_it_left),
+        cmocka_unit_test(an_executor_ends_after_the_caller_task_and_what_it_left),
         cmocka_unit_test(tasks_of_many_threads_run_one_at_a_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

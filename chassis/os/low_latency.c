@@ -16,9 +16,9 @@ struct scheduling {
 
 enum { SLICE_NS = 100 * 1000 };
 
-/* The kernel reads the slice from sched_runtime since 6.12; before, it takes no notice of it. Threads
- * and processes started from here do not inherit it; they would lose a negative nice value with it, so
- * who has one, or another policy, keeps what was chosen. */
+/* Linux reads the slice from sched_runtime since 6.12. New threads and processes do not inherit
+ * it. They would also lose a negative nice value, so a thread that has one, or another policy,
+ * is left alone. */
 void chassis_os_low_latency(void)
 {
     struct scheduling attr = {.size = sizeof attr};
