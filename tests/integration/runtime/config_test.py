@@ -124,6 +124,7 @@ def the_log_names_the_file_and_another_services_is_refused(things):
             expect(f"lines about the file with {flags}",
                    len(re.findall(r"configuration read.*config\.yaml", f.read())), 1)
         service.stop()
+        os.unlink(service.log)
     code, printed, told = ask("blueprint", "--print-config", cwd=folder.path)
     expect("exit code", code, 2)
     expect_in("standard error", "made for 'greet', not for blueprint: --config", told)
