@@ -10,6 +10,7 @@
 #include "base/fault.h"
 #include "loop/internal.h"
 #include "os/os.h"
+#include "os/future.h"
 
 enum { LOOP_STACK_BYTES = 256 * 1024, DEFER_ROUNDS = 4 };
 
@@ -332,24 +333,15 @@ struct chassis_executor *chassis_loop_executor(struct chassis_loop *loop)
 }
 
 struct sync_call {
-    struct chassis_task task;
     int (*fn)(void *data);
     void *data;
     int result;
-    bool done;
-    pthread_mutex_t mutex;
-    pthread_cond_t cond;
 };
 
-static void run_sync_call(struct chassis_task *task)
+static void run_sync_call(void *data)
 {
-    struct sync_call *call = chassis_container_of(task, struct sync_call, task);
-    int result = call->fn(call->data);
-    pthread_mutex_lock(&call->mutex);
-    call->result = result;
-    call->done = true;
-    pthread_cond_signal(&call->cond);
-    pthread_mutex_unlock(&call->mutex);
+    struct sync_call *call = data;
+    call->result = call->fn(call->data);
 }
 
 int chassis_loop_call(struct chassis_loop *loop, int (*fn)(void *data), void *data)
@@ -357,17 +349,8 @@ int chassis_loop_call(struct chassis_loop *loop, int (*fn)(void *data), void *da
     if (current_loop == loop) {
         return fn(data);
     }
-    struct sync_call call = {.task.run = run_sync_call, .fn = fn, .data = data};
-    pthread_mutex_init(&call.mutex, NULL);
-    pthread_cond_init(&call.cond, NULL);
-    chassis_post(&loop->executor, &call.task);
-    pthread_mutex_lock(&call.mutex);
-    while (!call.done) {
-        pthread_cond_wait(&call.cond, &call.mutex);
-    }
-    pthread_mutex_unlock(&call.mutex);
-    pthread_cond_destroy(&call.cond);
-    pthread_mutex_destroy(&call.mutex);
+    struct sync_call call = {.fn = fn, .data = data};
+    chassis_os_call(&loop->executor, run_sync_call, &call);
     return call.result;
 }
 
