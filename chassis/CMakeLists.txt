@@ -12,3 +12,4 @@ foreach(module log metrics os                        # L1
     endif()
 endforeach()
 chassis_umbrella()           # chassis::chassis: all of them
+add_subdirectory(device)     # no module: the library for firmware

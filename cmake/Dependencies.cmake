@@ -41,3 +41,20 @@ add_library(outside_raft STATIC IMPORTED GLOBAL)
 set_target_properties(outside_raft PROPERTIES IMPORTED_LOCATION ${RAFT_LIBRARY}
     INTERFACE_SYSTEM_INCLUDE_DIRECTORIES ${RAFT_INCLUDE} INTERFACE_INCLUDE_DIRECTORIES ${RAFT_INCLUDE})
 add_library(outside::raft ALIAS outside_raft)
+
+# nanopb and mbedTLS as sources, for the device library. Without them it is left out. The glob makes a
+# configured tree notice that ./dev has fetched them.
+set(DRAFT_NANOPB_ROOT "${PROJECT_SOURCE_DIR}/build/deps/nanopb" CACHE PATH "Sources of nanopb 0.4")
+set(DRAFT_MBEDTLS_ROOT "${PROJECT_SOURCE_DIR}/build/deps/mbedtls" CACHE PATH "Sources of mbedTLS 2.28")
+file(GLOB nanopb_sources CONFIGURE_DEPENDS "${DRAFT_NANOPB_ROOT}/pb_*.c")
+file(GLOB mbedtls_sources CONFIGURE_DEPENDS "${DRAFT_MBEDTLS_ROOT}/library/*.c")
+if(nanopb_sources AND mbedtls_sources)
+    add_library(outside_nanopb STATIC EXCLUDE_FROM_ALL ${nanopb_sources})
+    target_include_directories(outside_nanopb SYSTEM PUBLIC ${DRAFT_NANOPB_ROOT})
+    list(FILTER mbedtls_sources INCLUDE REGEX
+        "/(aes|ccm|cipher|constant_time|ctr_drbg|md|memory|platform|sha256|ssl)(_[a-z_]+)?\\.c$")
+    add_library(outside_mbedtls STATIC EXCLUDE_FROM_ALL ${mbedtls_sources})
+    target_include_directories(outside_mbedtls SYSTEM PUBLIC ${DRAFT_MBEDTLS_ROOT}/include)
+else()
+    message(STATUS "No sources of nanopb and mbedTLS (./dev deps): the device library is left out")
+endif()

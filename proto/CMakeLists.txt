@@ -36,6 +36,9 @@ chassis_proto(TARGET draft_proto_events SERVICES PREFIX events LIBS draft_proto_
     PROTOS draft/events/v1/events.proto)
 chassis_proto(TARGET draft_proto_routing SERVICES PREFIX routing LIBS draft_proto_networking
     PROTOS draft/routing/v1/routing.proto)
+chassis_proto(TARGET draft_proto_device SERVICES PREFIX device PROTOS draft/device/v1/device.proto)
+chassis_proto(TARGET draft_proto_device_admin SERVICES PREFIX device_admin
+    PROTOS draft/device/v1/admin.proto)
 chassis_proto(TARGET draft_proto_echo SERVICES PREFIX echo PROTOS examples/echo/v1/echo.proto)
 chassis_proto(TARGET draft_proto_crud SERVICES PREFIX crud PROTOS examples/crud/v1/crud.proto)
 chassis_proto(TARGET draft_proto_health SERVICES PREFIX health PROTOS grpc/health/v1/health.proto)

@@ -43,7 +43,7 @@ if [ -d /run/systemd/system ]; then
 fi
 '
 
-# deps_install GROUP…: packages of the groups, then libraft.
+# deps_install GROUP…: packages of the groups, then libraft; for tests the sources of firmware.
 deps_install() {
     local missing as_root=() log=$root/build/deps/install.log
     [ -f /etc/debian_version ] || die "this is not Debian: ./dev is made for Debian 12; install the" \
@@ -70,4 +70,5 @@ deps_install() {
         fi
     fi
     raft_install
+    case " $* " in *" test "* | *" fuzz "*) sources_install ;; esac
 }

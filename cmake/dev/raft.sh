@@ -20,27 +20,34 @@ raft_deb() {
         -print -quit 2>/dev/null
 }
 
-raft_download() {
+# private_apt deb|deb-src SUITE ADVICE ARGUMENT…: apt-get in build/deps, with that one source.
+private_apt() {
     local apt=$raft_dir/apt keyring=/usr/share/keyrings/debian-archive-keyring.gpg uri log
+    local kind=$1 suite=$2 advice=$3
+    shift 3
     uri=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Codename: bookworm' \
         'Component: main' | head -n 1)
     [ -n "$uri" ] || die "apt knows no source of Debian 12 (bookworm) main, so there is nowhere to" \
-        "fetch libraft $raft_version from: put libraft-dev_${raft_version}-*.deb into build/deps"
+        "fetch ${*: -1} from; $advice"
     [ -f "$keyring" ] || die "$keyring is missing: install debian-archive-keyring"
     mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$apt/etc"
-    echo "deb [signed-by=$keyring] $uri bookworm-backports main" >"$apt/etc/sources.list"
+    echo "$kind [signed-by=$keyring] $uri $suite main" >"$apt/etc/sources.list"
     log=$apt/log
     local options=(-o "Dir::Etc::sourcelist=$apt/etc/sources.list" -o Dir::Etc::sourceparts=-
         -o "Dir::Etc::preferences=$apt/etc/none" -o Dir::Etc::preferencesparts=-
         -o "Dir::State::lists=$apt/lists" -o "Dir::Cache=$apt/cache" -o APT::Sandbox::User=
         -o Acquire::Retries=3)
     if ! apt-get "${options[@]}" update >"$log" 2>&1 ||
-        ! (cd "$raft_dir" && apt-get "${options[@]}" download "libraft-dev=$raft_version*") \
-            >>"$log" 2>&1; then
+        ! (cd "$raft_dir" && apt-get "${options[@]}" "$@") >>"$log" 2>&1; then
         tail -n 5 "$log" >&2
-        die "could not fetch libraft $raft_version from bookworm-backports (whole log: $log);" \
-            "a libraft-dev_${raft_version}-*.deb put into build/deps is used instead"
+        die "could not fetch ${*: -1} from $suite (whole log: $log); $advice"
     fi
+}
+
+raft_download() {
+    private_apt deb bookworm-backports \
+        "a libraft-dev_${raft_version}-*.deb put into build/deps is used instead" \
+        download "libraft-dev=$raft_version*"
 }
 
 raft_install() {

@@ -33,6 +33,8 @@ OUTSIDE = {
     r"librdkafka/rdkafka\.h": r"services/catalyst/engines/kafka\w*\.[ch]",
     r"curl/": r"services/catalyst/push/curl\.c$",
     r"gnutls/": r"chassis/http/(socket|tls)\.c$",
+    r"pb(_\w+)?\.h": r"chassis/device/",
+    r"mbedtls/": r"chassis/device/ports/",
     r"pcre2\.h": r"services/fuse/control_plane/regex\.c$",
     r"protobuf-c/": r"chassis/(proto|codegen)/",
 }
