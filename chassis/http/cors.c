@@ -81,7 +81,7 @@ static bool is_trusted(const struct http_exchange *x)
 bool http_foreign_host(const struct http_exchange *x)
 {
     const char *authority = http_host(x);
-    bool tls = x->http->options.identity != NULL && !x->listener->admin; /* proves the name */
+    bool tls = x->listener->tls; /* proves the name */
     if (authority == NULL || tls) {
         return false;
     }

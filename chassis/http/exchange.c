@@ -81,7 +81,7 @@ void http_exchange_resume(struct http_exchange *x)
 static bool may_still_read(struct http_exchange *x)
 {
     static const char probe[] = "HTTP/1.1 100 Continue\r\n\r\n";
-    bool tls = x->http->options.identity != NULL && !x->listener->admin;
+    bool tls = x->listener->tls;
     pthread_mutex_lock(&x->mutex);
     bool answered = x->phase != HTTP_CALLING || x->begun;
     pthread_mutex_unlock(&x->mutex);
@@ -296,6 +296,11 @@ static enum MHD_Result on_head(struct http_exchange *x)
     unsigned status = refusal(x, &why);
     if (status != 0) {
         return http_answer_text(x, status, "%s", why);
+    }
+    const struct chassis_server_method *only = x->http->options.only;
+    if (only != NULL && !x->listener->admin) {
+        x->rpc = strcmp(x->path, only->method->path) == 0 ? only : NULL;
+        return x->rpc != NULL ? http_rpc_accept(x) : no_page(x);
     }
     if (http_foreign_host(x)) {
         return http_answer_text(

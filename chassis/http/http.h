@@ -33,7 +33,10 @@
 
 struct chassis_http;
 struct chassis_server;
+struct chassis_server_method;
 struct chassis_type_registry;
+
+enum { CHASSIS_HTTP_PSK_LEN = 32 };
 
 struct chassis_http_file {
     const char *path; /* "/index.html" */
@@ -58,6 +61,13 @@ struct chassis_http_options {
     size_t n_files;
     const char *const *origins; /* allowed for browsers (CORS), "*" = any; may be NULL */
     size_t n_origins;
+
+    /* Instead of `identity`: TLS 1.2 with pre-shared keys (RFC 4279, RFC 5489). Runs on the http thread.
+     * False = there is no such key. The client's identity becomes the name of the peer. */
+    bool (*psk)(void *data, const char *identity, uint8_t ret_key[CHASSIS_HTTP_PSK_LEN]);
+    void *psk_data;
+    /* Serve only this method of `server`, for any Host. It must authenticate its callers itself. */
+    const struct chassis_server_method *only;
 
     const char *name, *version;          /* of the service */
     const struct chassis_config *config; /* for /config; may be NULL */

@@ -35,7 +35,7 @@
 struct http_listener {
     struct chassis_http *http;
     struct MHD_Daemon *daemon; /* NULL = not listening */
-    bool admin, quiesced;
+    bool admin, tls, quiesced;
     uint16_t port;
     int fd, epoll_fd;
     unsigned n_admitted; /* connections within the limit */
@@ -211,10 +211,12 @@ void http_socket_whole(struct MHD_Connection *connection); /* its body too */
 void http_socket_idle(struct MHD_Connection *connection);  /* it is answered */
 /* False: there are too many connections. */
 bool http_socket_admitted(const struct http_exchange *x);
-/* The name is "" but for a good certificate; it lives as long as the connection. */
+/* The name is "" but for a good certificate or a pre-shared key; it lives as long as the connection. */
 enum http_identity http_socket_identity(const struct http_exchange *x, const char **ret_name);
 
 /* tls.c: on the http thread, or before and after it */
+enum { HTTP_PSK_OPTIONS = 4 };
+void http_tls_psk_options(struct chassis_http *http, struct MHD_OptionItem out[HTTP_PSK_OPTIONS]);
 int http_tls_open(struct chassis_http *http, struct chassis_error *err);
 void http_tls_close(struct chassis_http *http);
 /* The PEM that the daemon starts with, and that `http_tls_attach` replaces. */

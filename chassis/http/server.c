@@ -105,8 +105,7 @@ static int open_socket(struct chassis_http *http, struct http_listener *l, const
         return chassis_error_set(err, CHASSIS_CONFIG, "http address '%s': %s", address,
                                  gai_strerror(rc));
     }
-    bool plaintext = http->options.identity == NULL || l->admin;
-    if (!http_is_loopback(info->ai_addr) && plaintext && !http->options.plaintext_beyond_loopback) {
+    if (!http_is_loopback(info->ai_addr) && !l->tls && !http->options.plaintext_beyond_loopback) {
         freeaddrinfo(info);
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "listen for http on '%s': others can reach this address and there "
@@ -145,15 +144,17 @@ static int start_daemon(struct http_listener *l, struct chassis_error *err)
          tls ? pem->ca.data : NULL},
         {MHD_OPTION_END, 0, NULL},
     };
+    struct MHD_OptionItem psk[HTTP_PSK_OPTIONS];
+    http_tls_psk_options(http, psk);
     l->daemon = MHD_start_daemon(
         MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ITC | MHD_USE_ERROR_LOG |
-            (tls ? MHD_USE_TLS : 0),
+            (l->tls ? MHD_USE_TLS : 0),
         0, NULL, NULL, http_on_request, l, MHD_OPTION_EXTERNAL_LOGGER, on_mhd_log, http,
         MHD_OPTION_LISTEN_SOCKET, l->fd, MHD_OPTION_NOTIFY_COMPLETED, http_on_completed, l,
         MHD_OPTION_NOTIFY_CONNECTION, http_socket_event, l, MHD_OPTION_CONNECTION_LIMIT,
         (unsigned)o->connections_max + REFUSED_MAX, MHD_OPTION_CONNECTION_TIMEOUT,
         (unsigned)((o->idle_timeout_ms + 999) / 1000), MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-        o->header_bytes_max, MHD_OPTION_ARRAY, secure, MHD_OPTION_END);
+        o->header_bytes_max, MHD_OPTION_ARRAY, l->tls && !tls ? psk : secure, MHD_OPTION_END);
     if (l->daemon == NULL) {
         close(l->fd);
         return chassis_error_set(err, CHASSIS_INTERNAL, "start http listener on port %u%s", l->port,
@@ -387,6 +388,7 @@ static int open_listeners(struct chassis_http *http, struct chassis_error *err)
         struct http_listener *l = &http->listeners[i];
         l->http = http;
         l->admin = i == 1;
+        l->tls = !l->admin && (http->options.identity != NULL || http->options.psk != NULL);
         if (addresses[i] == NULL || addresses[i][0] == '\0') {
             continue;
         }

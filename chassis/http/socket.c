@@ -139,6 +139,10 @@ static void identify(struct http_socket *s, gnutls_session_t session)
     const gnutls_datum_t *chain = gnutls_certificate_get_peers(session, &n);
     gnutls_x509_crt_t certificate;
     s->identity = HTTP_NO_CERTIFICATE;
+    if (gnutls_auth_get_type(session) == GNUTLS_CRD_PSK) {
+        chassis_auth_caller_offer(&s->caller, false,
+                                  chassis_view_str(gnutls_psk_server_get_username(session)));
+    }
     if (chain == NULL || n == 0) {
         return;
     }
@@ -156,7 +160,8 @@ static void identify(struct http_socket *s, gnutls_session_t session)
 enum http_identity http_socket_identity(const struct http_exchange *x, const char **ret_name)
 {
     struct http_socket *s = socket_of(x->connection);
-    if (s->identity == HTTP_NOT_ASKED && x->http->asks_certificates && !x->listener->admin) {
+    if (s->identity == HTTP_NOT_ASKED &&
+        (x->http->asks_certificates || x->http->options.psk != NULL) && !x->listener->admin) {
         const union MHD_ConnectionInfo *info =
             MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
         if (info != NULL && info->tls_session != NULL) {

@@ -115,3 +115,32 @@ struct http_tls *http_tls_attach(struct chassis_http *http, struct MHD_Connectio
     http->tls->refs++;
     return http->tls;
 }
+
+/* ---- pre-shared keys ---- */
+
+/* libmicrohttpd frees the key. */
+static int find_key(void *data, const struct MHD_Connection *connection, const char *identity,
+                    void **ret_key, size_t *ret_len)
+{
+    const struct chassis_http *http = data;
+    uint8_t *key = chassis_base_alloc(CHASSIS_HTTP_PSK_LEN);
+    if (!http->options.psk(http->options.psk_data, identity, key)) {
+        free(key);
+        return -1;
+    }
+    *ret_key = key;
+    *ret_len = CHASSIS_HTTP_PSK_LEN;
+    return 0;
+}
+
+void http_tls_psk_options(struct chassis_http *http, struct MHD_OptionItem out[HTTP_PSK_OPTIONS])
+{
+    struct MHD_OptionItem psk[HTTP_PSK_OPTIONS] = {
+        {MHD_OPTION_HTTPS_CRED_TYPE, GNUTLS_CRD_PSK, NULL},
+        {MHD_OPTION_HTTPS_PRIORITIES, 0,
+         "NORMAL:-VERS-ALL:+VERS-TLS1.2:-KX-ALL:+ECDHE-PSK:+PSK:-MAC-ALL:+AEAD"},
+        {MHD_OPTION_GNUTLS_PSK_CRED_HANDLER, (intptr_t)find_key, http},
+        {MHD_OPTION_END, 0, NULL},
+    };
+    memcpy(out, psk, sizeof psk);
+}

@@ -378,7 +378,7 @@ static void copy_peer(struct http_exchange *x, struct chassis_arena *arena)
     char address[HTTP_PEER_ADDRESS_SIZE];
     peer_address(x, address);
     x->peer.address = chassis_arena_strdup(arena, address);
-    x->peer.encrypted = x->http->options.identity != NULL && !x->listener->admin;
+    x->peer.encrypted = x->listener->tls;
     const char *name;
     http_socket_identity(x, &name);
     x->peer.name = chassis_arena_strndup(arena, name, strlen(name));
