@@ -228,6 +228,7 @@ struct cat_fetch {
     uint64_t from;
     uint32_t events_max;
     size_t bytes_max;
+    bool past_retention; /* with `from`: also events that only the engine still has */
     void (*event)(struct cat_fetch *fetch, const struct cat_log_event *stored);
     void (*done)(struct cat_fetch *fetch, int status, uint64_t next,
                  const struct chassis_error *err);

@@ -51,6 +51,9 @@ struct cat_catalog {
     bool copying;
     void (*idle)(void *data);
     void *idle_data;
+    void (*save)(void *data);
+    void *save_data;
+    bool saving;
 };
 
 /* ---- rows ---- */
@@ -304,6 +307,24 @@ static bool makes_room(const struct cat_change *changes, size_t n)
     return true;
 }
 
+void cat_catalog_before_removal(struct cat_catalog *c, void (*save)(void *data), void *data)
+{
+    c->save = save;
+    c->save_data = data;
+}
+
+static void save_before_removal(struct cat_catalog *c, const struct cat_change *changes, size_t n)
+{
+    for (size_t i = 0; i < n && c->save != NULL; i++) {
+        if (changes[i].kind == CAT_ROW_FLOOR) {
+            c->saving = true;
+            c->save(c->save_data);
+            c->saving = false;
+            return;
+        }
+    }
+}
+
 int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, size_t n,
                        struct cat_commit *commit, struct chassis_error *err)
 {
@@ -314,6 +335,9 @@ int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, 
     for (size_t i = 0; i < n; i++) {
         CHASSIS_ASSERT(changes[i].key.len <= KEY_MAX && (unsigned)changes[i].kind <= KIND_MAX);
     }
+    if (commit != &c->copy) { /* copied rows would overwrite what is saved */
+        save_before_removal(c, changes, n);
+    }
     chassis_buf_init(&commit->payload);
     encode(changes, n, &commit->payload);
     struct chassis_journal_record record = {
@@ -323,7 +347,7 @@ int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, 
     };
     commit->catalog = c;
     commit->append = (struct chassis_journal_append){.stream = CAT_CATALOG_STREAM,
-                                                     .urgent = makes_room(changes, n),
+                                                     .urgent = c->saving || makes_room(changes, n),
                                                      .records = &record,
                                                      .n_records = 1,
                                                      .done = on_durable};

@@ -5,7 +5,8 @@
  * live rows are appended again in slices and the old part is trimmed, so it stays small.
  *
  * Kinds: 1 stream configuration (key: name), 2 stream floor (key: number), 3 group configuration
- * (key: stream number, name), 4 consumer state (key: group number), 5 counters.
+ * (key: stream number, name), 4 consumer state (key: group number), 5 counters, 6 device (key: name),
+ * 7 where a stream ended when the marks of devices were saved (key: number).
  *
  * Invariants: `done` runs in order, when the change is synced; memory shows a change only then; a row
  * of a newer format version is refused naming both versions.
@@ -25,6 +26,8 @@ enum cat_row_kind {
     CAT_ROW_GROUP = 3,
     CAT_ROW_STATE = 4,
     CAT_ROW_COUNTER = 5,
+    CAT_ROW_DEVICE = 6,
+    CAT_ROW_DEVICE_CHECKPOINT = 7,
 };
 
 struct cat_catalog;
@@ -51,6 +54,8 @@ void cat_catalog_close(struct cat_catalog *catalog);
 uint32_t cat_catalog_under_way(const struct cat_catalog *catalog);
 /* `idle` whenever nothing is under way any more. */
 void cat_catalog_on_idle(struct cat_catalog *catalog, void (*idle)(void *data), void *data);
+/* `save` runs before a commit that removes events. What it commits comes first, also on a full disk. */
+void cat_catalog_before_removal(struct cat_catalog *catalog, void (*save)(void *data), void *data);
 /* One record: all or none of the changes. CHASSIS_NO_SPACE, CHASSIS_BUSY: nothing was taken. */
 int cat_catalog_commit(struct cat_catalog *catalog, const struct cat_change *changes, size_t n,
                        struct cat_commit *commit, struct chassis_error *err);

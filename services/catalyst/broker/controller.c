@@ -373,12 +373,13 @@ void cat_stream_delete(struct cat_broker *b, struct chassis_view name, cat_done_
     }
     struct change *c = change_new(b, s, CHANGE_DELETE, done, data);
     struct cat_number_key key = cat_number_key(s->number);
-    struct cat_change changes[2] = {
+    struct cat_change changes[3] = {
         {CAT_ROW_STREAM, stream_name(s), chassis_view(NULL, 0)},
         {CAT_ROW_FLOOR, chassis_view(key.bytes, sizeof key), chassis_view(NULL, 0)},
+        {CAT_ROW_DEVICE_CHECKPOINT, chassis_view(key.bytes, sizeof key), chassis_view(NULL, 0)},
     };
     c->commit.done = on_change;
-    rc = cat_catalog_commit(b->catalog, changes, 2, &c->commit, &err);
+    rc = cat_catalog_commit(b->catalog, changes, 3, &c->commit, &err);
     if (rc < 0) {
         refuse(c, rc, &err);
     }

@@ -55,7 +55,7 @@ static uint32_t wanted(struct cat_fetch *fetch, const struct stream *s, uint64_t
         return 0;
     }
     if (fetch->sequences == NULL) {
-        *ret_from = fetch->next > s->first ? fetch->next : s->first;
+        *ret_from = fetch->next > s->first || fetch->past_retention ? fetch->next : s->first;
         return *ret_from <= s->readable ? fetch->events_max - fetch->position : 0;
     }
     while (fetch->position < fetch->n_sequences && fetch->sequences[fetch->position] < s->first) {
@@ -82,6 +82,7 @@ static void on_done(struct cat_read *read, int status, uint64_t next,
     struct stream *s = stream_of(fetch);
     if (status == CHASSIS_NOT_FOUND && next > read->from) {
         s->first = next > s->first ? next : s->first; /* another reader may have noticed first */
+        fetch->past_retention = false;
     } else if (status < 0 && fetch->busy) {
         fetch->status = status;
         fetch->err = *err;

@@ -182,6 +182,8 @@ struct cat_answer {
 };
 /* 0, or CHASSIS_NOT_FOUND: not in flight at this member (too late, or never was). */
 int cat_member_answer(struct cat_member *member, const struct cat_answer *answer);
+/* `done` runs when its answers so far are durable, or cannot be written. It must not have left. */
+void cat_member_save(struct cat_member *member, cat_done_cb done, void *data);
 
 /* ---- dead letters ---- */
 

@@ -259,3 +259,12 @@ int cat_member_answer(struct cat_member *m, const struct cat_answer *a)
     cat_group_touch(m->group);
     return 0;
 }
+
+void cat_member_save(struct cat_member *m, cat_done_cb done, void *data)
+{
+    if (m->group->state == CAT_GROUP_LIVE && m->group->version > m->group->saved_version) {
+        cat_group_save(m->group, done, data);
+    } else {
+        done(data, 0, NULL);
+    }
+}
