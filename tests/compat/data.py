@@ -3,6 +3,7 @@
 import glob
 import json
 import os
+import signal
 import subprocess
 import sys
 
@@ -98,4 +99,45 @@ def a_difference_is_seen(_):
         check(missing(old, new), f"{old} against {new}: {missing(old, new)}")
 
 
+def store_some_of_everything(services):
+    def do(service, line, *more):
+        done = dctl(services[service].address, *line.split(), *more)
+        check(done.code == 0, f"dctl {line} {done.err}")
+
+    for key, value in (("k001", "first"), ("k001", "second"), ("gone", "x"), ("ä/ö ü", 'a"\n\\€'),
+                       ("large", "v" * 100000)):
+        do("blueprint", "kv set", key, value)
+    do("blueprint", "cluster backup", f"{services['blueprint'].directory}/backup")  # a checkpoint
+    do("blueprint", "kv del gone")
+    do("fuse", "routes add api --prefix /api/ --service shop")
+    do("fuse", "routes add api --prefix /api/ --service shop=90 --service shop-next=10")
+    do("catalyst", "streams create orders --take type=order.>")
+    do("catalyst", "streams create small --take type=small.> --max-events 50")
+    do("catalyst", "groups create orders/billing --from earliest")
+    do("catalyst", 'events produce --type order.placed --source /shop -n 60 {"amount":5}')
+    do("catalyst", "events consume orders --group billing -n 60")
+    do("catalyst", 'events produce --type order.paid --source /shop -n 140 {"amount":5}')
+    do("catalyst", "events produce --type small.one --source /shop -n 80 {}")
+
+
+def make(running):
+    """A new set from today's programs, in the folder that DRAFT_COMPAT_NEW names."""
+    folder = f"{HERE}/{os.environ['DRAFT_COMPAT_NEW']}"
+    os.mkdir(folder)
+    for name, how in (("stopped", signal.SIGTERM), ("killed", signal.SIGKILL)):
+        directory = running.directory("compat")
+        services = start(running, directory)
+        store_some_of_everything(services)
+        os.mkdir(f"{directory}/expected")
+        for file, (service, words) in READS.items():
+            with open(f"{directory}/expected/{file}", "w", encoding="utf-8") as f:
+                f.write(dctl(services[service].address, *words, "-o", "json").out)
+        for service in reversed(services.values()):
+            service.stop(how)
+        subprocess.run(["tar", "-cJf", f"{folder}/{name}.tar.xz", "-C", directory, "blueprint",
+                        "catalyst", "expected"], check=True)
+
+
+if "DRAFT_COMPAT_NEW" in os.environ:
+    main(make)
 main(a_difference_is_seen, data_of_earlier_releases_opens_whole)
