@@ -3,6 +3,7 @@ set(dev_up_timeout 1200)
 set(kill_timeout 1500)
 set(catalyst_kill_timeout 1500)
 set(events_timeout 900)
+set(upgrade_timeout 1500)
 set(rolling_timeout 900)
 set(xds_clients_timeout 900)
 set(tests # one a line
@@ -22,6 +23,7 @@ set(tests # one a line
     store_full
     failed_sync
     old_copy
+    upgrade
     open_files
     catalyst_kill
     catalyst_engines

@@ -1,0 +1,247 @@
+#!/usr/bin/python3
+"""A Blueprint cluster of three is upgraded node by node under load: from the first release to this
+build, and on to `blueprint_next`, whose key-value record has one more field.
+
+The first release is built from the history, once, below build/releases."""
+import json
+import os
+import shutil
+import subprocess
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from e2e import (VALUE, Client, Failed, check, client, dctl, main, note, processes,  # noqa: E402
+                 run, status_of, wait_for)
+
+RELEASE = "6492e35"
+FLAGS = ["--raft.segment_size=1MiB", "--raft.checkpoint_size=1MiB"]
+
+
+def first_release():
+    """The path of its blueprint."""
+    home = f"{processes.SOURCE}/build/releases/{RELEASE}"
+    program, source = f"{home}/blueprint", f"{home}/source"
+    if os.path.exists(program):
+        return program
+    archive = subprocess.run(["git", "-C", processes.SOURCE, "archive", RELEASE],
+                             capture_output=True, check=False)
+    if archive.returncode != 0:
+        raise Failed(f"commit {RELEASE} is not in the history of {processes.SOURCE}: run `git fetch "
+                     f"--unshallow`, or put a build of it at {program} ({archive.stderr.decode()})")
+    note(f"building {RELEASE}")
+    os.makedirs(f"{source}/build", exist_ok=True)
+    subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
+    for step in (["--preset", "release", "-DDRAFT_TESTS=OFF",
+                  f"-DDRAFT_RAFT_ROOT={processes.SOURCE}/build/deps/raft/usr"],
+                 ["--build", "build/release", "--target", "blueprint", f"-j{os.cpu_count()}"]):
+        done = run(["cmake", *step], cwd=source, seconds=900)
+        if done.code != 0:
+            raise Failed(f"{RELEASE} does not build:\n{done.out[-2000:]}{done.err[-2000:]}")
+    os.rename(f"{source}/build/release/bin/blueprint", program)
+    processes.rmtree(source)
+    return program
+
+
+class Writer(threading.Thread):
+    """Puts and deletes at all nodes in turn. A put is repeated under its request id until it is
+    answered. It expects a new key, so it fails if it is applied twice."""
+
+    def __init__(self, cluster, name):
+        super().__init__(daemon=True, name=name)
+        self.clients = [Client(address) for address in cluster.addresses]
+        self.kept, self.done, self.failures = {}, 0, []
+        self.stopping = threading.Event()
+        self.start()
+
+    def insist(self, call, good=("OK",)):
+        def answered():
+            self.clients.append(self.clients.pop(0))
+            code, answer = status_of(lambda: call(self.clients[0]))
+            if code not in (*good, "UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED"):
+                raise Failed(f"{code}: {answer}")
+            return code in good
+        wait_for("an answer", answered, 60)
+
+    def write(self, key):
+        text = f"{key} " * 200
+        self.insist(lambda c: c.set(key, text, expected=0, metadata=[("draft-request-id", key)]))
+        if self.done % 5 == 0:
+            self.insist(lambda c: c.delete(key), ("OK", "NOT_FOUND"))
+        else:
+            self.kept[key] = text
+
+    def run(self):
+        try:
+            while not self.stopping.wait(0.005):
+                self.write(f"load/{self.name}/{self.done}")
+                self.done += 1
+        except Failed as error:
+            self.failures.append(f"{self.name}, put {self.done}: {error}")
+
+    def remove(self):
+        self.stopping.set()
+        self.join(90)
+
+
+def more_writes(writers):
+    goals = [w.done + 30 for w in writers]
+    wait_for("the load", lambda: all(w.failures or w.done >= n for w, n in zip(writers, goals)), 90)
+    for writer in writers:
+        if writer.failures:
+            raise Failed(writer.failures[0])
+
+
+def replace(cluster, node, program, writers):
+    check(node.stop() == 0, f"{node.name} ends cleanly, to run {program}")
+    more_writes(writers)
+    node.program = program
+    node.start()
+    more_writes(writers)
+    check(len(cluster.living()) == 3, "no node has stopped")
+
+
+def lead(cluster, node, writers):
+    def leads():
+        dctl(cluster.endpoint, "cluster", "transfer", node.name)
+        return cluster.leader() is node
+    wait_for(f"{node.name} as leader", leads, every=0.2)
+    more_writes(writers)
+
+
+def versions(cluster):
+    """(version, level) of the nodes; the first release reports zeros."""
+    return {(row["cluster_version"], row["cluster_level"])
+            for row in wait_for("the status", cluster.status)["nodes"]}
+
+
+def call(node, method, **fields):
+    request = {"key": "typed", "value": {"@type": VALUE}, **fields}
+    code, _, body = processes.http(node.url(f"/{Client.KV}/{method}"), json.dumps(request).encode(),
+                                   {"content-type": "application/json"}, 20)
+    return code, json.loads(body)
+
+
+def has_field(node):
+    return call(node, "Get")[1].get("meta", {}).get("contentType") == "text/plain"
+
+
+def logged(node, text):
+    with open(node.log, encoding="utf-8", errors="replace") as log:
+        return text in log.read()
+
+
+def does_not_start(node, program, text):
+    node.program = program
+    done = run(node.argv(), cwd=node.directory)
+    check(done.code > 0 and text in done.out + done.err,
+          f"{program} refuses newer data: {(done.out + done.err).strip()[-200:]}")
+
+
+def is_not_admitted(cluster, node, program, data, knows):
+    """An old build on a copy of the data that it had."""
+    newest, node.data, node.program = node.data, data, program
+    node.spawn().listening()
+    text = f"the build of node '{node.name}' is too old: it knows {knows}"
+    wait_for("the refusal", lambda: all(logged(n, text) for n in cluster.nodes))
+    check(not node.ready(), f"every node logs: {text}")
+    node.stop()
+    node.data = newest
+
+
+def copy_of(node, name):
+    node.stop()
+    copy = shutil.copytree(node.data, f"{node.data}-{name}")
+    node.start()
+    return copy
+
+
+def equal_backups(cluster):
+    """The file, if all nodes give the same bytes."""
+    path, files = f"{cluster.directory}/backup", set()
+    for node in cluster.nodes:
+        if os.path.exists(path):
+            os.unlink(path)
+        if dctl(node.address, "cluster", "backup", path).code != 0:
+            return None
+        with open(path, "rb") as f:
+            files.add(f.read())
+    return len(files) == 1 and path
+
+
+def to_this_build(cluster, writers):
+    a, b, c = cluster.nodes
+    for node in (a, b):
+        replace(cluster, node, "blueprint", writers)
+        lead(cluster, c, writers)
+        lead(cluster, node, writers)
+        check(versions(cluster) == {(0, 0), (1, 0)}, "either build leads, and nothing is raised")
+    replace(cluster, c, "blueprint", writers)
+    wait_for("level 1", lambda: versions(cluster) == {(1, 1)}, every=0.1)
+
+
+def to_the_next_build(cluster, writers):
+    a, b, c = cluster.nodes
+    replace(cluster, a, "blueprint_next", writers)
+    lead(cluster, a, writers)
+    replace(cluster, a, "blueprint", writers)  # the way back is still open
+    for node in (a, b):
+        replace(cluster, node, "blueprint_next", writers)
+        for leader in (c, node):
+            lead(cluster, leader, writers)
+            code, answer = call(node, "Set", contentType="text/plain")
+            check(code != 200 and "cluster version 2" in str(answer), f"too early: {answer}")
+    check(versions(cluster) == {(1, 1)}, "one old node holds the version")
+    replace(cluster, c, "blueprint_next", writers)
+    wait_for("version 2", lambda: versions(cluster) == {(2, 1)}, every=0.1)
+    check(b"chassis_consensus_cluster_version 2" in processes.http(
+        f"http://127.0.0.1:{a.ports['admin']}/metrics")[2], "status and metrics show version 2")
+    check(call(a, "Set", contentType="text/plain")[0] == 200, "now the field is taken")
+
+
+def restore(running, backup):
+    node = running.add(processes.Cluster(1, FLAGS, start=False)).nodes[0]
+    done = run(node.argv() + ["--restore", backup])
+    check(done.code > 0 and "is too old" in done.err, f"no restore by an older build: {done.err}")
+    node.program = "blueprint_next"
+    check(run(node.argv() + ["--restore", backup]).code == 0 and has_field(node.start()),
+          "the newer one restores the backup, with the field")
+
+
+def a_cluster_under_load_is_upgraded_twice(running):
+    old = first_release()
+    cluster = running.add(processes.Cluster(3, FLAGS, start=False))
+    for node in cluster.nodes:
+        node.program = old
+    cluster.start()
+    writers = [running.add(Writer(cluster, f"w{i}")) for i in range(3)]
+    more_writes(writers)
+    last = cluster.nodes[2]
+    first_data = copy_of(last, "first")
+    to_this_build(cluster, writers)
+    second_data = copy_of(last, "second")
+    to_the_next_build(cluster, writers)
+
+    last.kill()
+    does_not_start(last, old, "this program knows up to")
+    does_not_start(last, "blueprint", "is too old")
+    is_not_admitted(cluster, last, old, first_data, "version 1 (level 0)")
+    is_not_admitted(cluster, last, "blueprint", second_data, "version 1 (level 1)")
+    last.program = "blueprint_next"
+    last.start()
+    more_writes(writers)
+
+    for writer in writers:
+        writer.remove()
+    kept = {key: text for writer in writers for key, text in writer.kept.items()}
+    for node in cluster.nodes:
+        with client(node.address) as c:
+            found = {key: text for key, (text, _) in c.records("load/", page=200)[0].items()}
+        check(found == kept, f"{node.name} has exactly the {len(kept)} acknowledged records")
+        check(has_field(node), "and the field")
+    backup = wait_for("equal backups", lambda: equal_backups(cluster), every=0.5)
+    check(len(cluster.living()) == 3, "the stores are equal byte for byte")
+    restore(running, backup)
+
+
+main(a_cluster_under_load_is_upgraded_twice)
