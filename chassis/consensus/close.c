@@ -70,7 +70,7 @@ static void on_final(struct chassis_task *task)
         (void)store_state_mark(n, true, &err);
     } else {
         /* A later sync would succeed without writing what this one did not. */
-        chassis_consensus_distrust(n, chassis_error_text(&err));
+        chassis_consensus_mark_damaged(n, chassis_error_text(&err));
         chassis_store_close(n->store);
     }
     if (!n->met_peers) {

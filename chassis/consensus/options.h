@@ -101,7 +101,7 @@ void chassis_consensus_set_service_address(struct chassis_consensus *node, const
 /* A damaged record was met in the store: durable, so that the next start drops the store and fills
  * it from checkpoint and log. From any thread; blocks for a write. The caller sees to it that the
  * process ends soon. */
-void chassis_consensus_distrust(struct chassis_consensus *node, const char *why);
+void chassis_consensus_mark_damaged(struct chassis_consensus *node, const char *why);
 
 /* Have what is applied by now in a checkpoint, after the one that may be under way. `done` runs on
  * the loop with the index it covers, when status and path say so too; CHASSIS_ALREADY_EXISTS if

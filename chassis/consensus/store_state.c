@@ -35,7 +35,7 @@ int store_state_mark(struct chassis_consensus *n, bool clean, struct chassis_err
                        n->boot_id, err);
 }
 
-void chassis_consensus_distrust(struct chassis_consensus *n, const char *why)
+void chassis_consensus_mark_damaged(struct chassis_consensus *n, const char *why)
 {
     struct chassis_error err = {0};
     if (atomic_exchange(&n->store_damaged, true)) {

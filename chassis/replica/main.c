@@ -19,7 +19,7 @@ struct program {
 static void damaged(void *data, const char *text)
 {
     struct chassis *c = data;
-    chassis_consensus_distrust(chassis_consensus(c), text);
+    chassis_consensus_mark_damaged(chassis_consensus(c), text);
     chassis_runtime_fail(c, "a record of the store is damaged: start again to have it rebuilt");
 }
 
