@@ -34,6 +34,7 @@ enum chassis_consensus_injected {
     CHASSIS_INJECTED_STALE_READ = 4,      /* reads are confirmed without asking the others */
     CHASSIS_INJECTED_NO_GENERATION = 8,   /* completions of truncated writes count */
     CHASSIS_INJECTED_NO_DEDUPE = 16,      /* a resubmitted command is applied twice */
+    CHASSIS_INJECTED_EARLY_UPGRADE = 32,  /* the version rises without members that are away */
 };
 
 struct chassis_consensus_options {

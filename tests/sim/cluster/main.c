@@ -6,6 +6,7 @@ static const struct sim_planted planted[] = {
     {"forgetting term and vote", CHASSIS_INJECTED_FORGOTTEN_VOTE, 0, true, false},
     {"reading without asking a majority", CHASSIS_INJECTED_STALE_READ, 0, false, false},
     {"applying a command twice", CHASSIS_INJECTED_NO_DEDUPE, 0, false, false},
+    {"raising the version too early", CHASSIS_INJECTED_EARLY_UPGRADE, 0, false, false},
 };
 
 int main(int argc, char **argv)
