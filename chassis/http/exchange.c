@@ -257,7 +257,7 @@ static enum MHD_Result no_page(struct http_exchange *x)
 }
 
 /* A certificate that is shown must be good; one must be shown if the configuration says so. */
-static bool stranger(const struct http_exchange *x, const char **ret_why)
+static bool is_untrusted(const struct http_exchange *x, const char **ret_why)
 {
     const char *name;
     enum http_identity identity = http_socket_identity(x, &name);
@@ -282,7 +282,7 @@ static unsigned refusal(struct http_exchange *x, const char **ret_why)
         *ret_why = "too many connections (service.limits.connections): close some, or try again";
         return 503;
     }
-    if (stranger(x, ret_why)) {
+    if (is_untrusted(x, ret_why)) {
         return 403;
     }
     return 0;

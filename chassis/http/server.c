@@ -265,7 +265,7 @@ static void run_daemons(struct chassis_http *http)
     }
 }
 
-static void turn(struct chassis_http *http, bool *ret_stop)
+static void iterate(struct chassis_http *http, bool *ret_stop)
 {
     struct epoll_event events[EVENTS_MAX];
     int n = epoll_wait(http->epoll_fd, events, EVENTS_MAX, wait_ms(http));
@@ -287,7 +287,7 @@ static void *http_main(void *data)
     pthread_setname_np(pthread_self(), "http");
     bool stop = false;
     while (!stop) {
-        turn(http, &stop);
+        iterate(http, &stop);
     }
     /* No new requests; those under way have what is left of the grace time, then they are given up,
      * their calls cancelled and waited for. */
@@ -296,7 +296,7 @@ static void *http_main(void *data)
         quiesce_now(http, 0);
     }
     while (http->n_calls != 0 || (!http->gave_up && !chassis_list_empty(&http->exchanges))) {
-        turn(http, &stop);
+        iterate(http, &stop);
     }
     run_daemons(http); /* what was resumed last */
     for (unsigned i = 0; i < 2; i++) {
@@ -465,7 +465,7 @@ uint16_t chassis_http_admin_port(const struct chassis_http *http)
     return http->listeners[1].port;
 }
 
-static void tell_thread(struct chassis_http *http, bool stop, uint64_t grace_ms)
+static void notify_thread(struct chassis_http *http, bool stop, uint64_t grace_ms)
 {
     pthread_mutex_lock(&http->mutex);
     http->quiesce = http->quiesce || !stop;
@@ -477,7 +477,7 @@ static void tell_thread(struct chassis_http *http, bool stop, uint64_t grace_ms)
 
 void chassis_http_quiesce(struct chassis_http *http, uint64_t grace_ms)
 {
-    tell_thread(http, false, grace_ms);
+    notify_thread(http, false, grace_ms);
 }
 
 void chassis_http_stop(struct chassis_http *http)
@@ -485,7 +485,7 @@ void chassis_http_stop(struct chassis_http *http)
     if (http == NULL) {
         return;
     }
-    tell_thread(http, true, 0);
+    notify_thread(http, true, 0);
     pthread_join(http->thread, NULL);
     http_free(http);
 }

@@ -1,4 +1,4 @@
-/* What a call asks of its transport, on the handler's role: encode, queue, wake the http thread. */
+/* What a call asks of its transport, on the handler's thread: encode, queue, wake the http thread. */
 #include <arpa/inet.h>
 #include <ctype.h>
 #include <stdio.h>

@@ -47,7 +47,7 @@ struct chassis_call {
     struct chassis_server *server;
     pthread_mutex_t lock;
     pthread_cond_t changed; /* a callback is done, there is room, or the client is gone */
-    bool lean;              /* without room for messages in `first` */
+    bool small;             /* without room for messages in `first` */
 
     const struct chassis_server_method *method; /* first of what is zeroed in between */
     const struct chassis_transport_ops *ops;
@@ -62,11 +62,11 @@ struct chassis_call {
     atomic_bool cancelled, ended;
 
     /* guarded by lock */
-    bool busy;     /* a step is posted or running */
-    bool held;     /* the handler does not want to read on */
-    bool reading;  /* the transport was asked for the next message */
-    bool finished; /* the client sent its last message */
-    bool minded;   /* the handler asked to be told of a cancellation */
+    bool busy;               /* a step is posted or running */
+    bool held;               /* the handler does not want to read on */
+    bool reading;            /* the transport was asked for the next message */
+    bool finished;           /* the client sent its last message */
+    bool has_cancel_handler; /* the handler asked to be told of a cancellation */
     bool in_callback;
     pthread_t callback_thread;
     void (*on_cancel)(struct chassis_call *, void *);
@@ -117,7 +117,7 @@ struct chassis_call {
     struct chassis_arena arena;         /* of the call */
     struct chassis_arena message_arena; /* of one message of a stream from the client */
     struct chassis_arena answer_arena;  /* set up on first use */
-    _Alignas(16) uint8_t first[];       /* RPC_FIRST bytes; lean: RPC_FIRST_OWN */
+    _Alignas(16) uint8_t first[];       /* RPC_FIRST bytes; small: RPC_FIRST_OWN */
 };
 
 static inline bool rpc_client_streams(const struct chassis_call *call)
@@ -127,7 +127,7 @@ static inline bool rpc_client_streams(const struct chassis_call *call)
 }
 
 /* These streams keep no message in the call object. There are many of them, open for long. */
-static inline bool rpc_call_is_lean(const struct chassis_server_method *method)
+static inline bool rpc_call_is_small(const struct chassis_server_method *method)
 {
     enum chassis_method_kind kind = method->method->kind;
     return (method->encoded || method->runs_on == CHASSIS_ON_LOOP) &&

@@ -142,11 +142,11 @@ int rpc_client_pick(struct chassis_client *client, const struct rpc_endpoint *av
 }
 
 void rpc_client_report(struct chassis_client *client, struct rpc_endpoint *endpoint,
-                       const struct rpc_verdict *verdict)
+                       const struct rpc_result *result)
 {
-    int code = verdict->code;
+    int code = result->code;
     pthread_mutex_lock(&client->lock);
-    if (verdict->leaving) {
+    if (result->leaving) {
         endpoint->leaving_until_ns = chassis_os_monotonic_ns() + LEAVING_MS * CHASSIS_NS_PER_MS;
     } else if (code == CHASSIS_UNAVAILABLE) {
         endpoint->failures++;

@@ -218,21 +218,21 @@ static void attempt_over(struct unary *u)
     grpc_status_code here = ended_here(u);
     const struct rpc_ending ending = {u->error_words, u->status,    &u->details,
                                       &u->initial,    &u->trailing, here != GRPC_STATUS_OK};
-    struct rpc_verdict verdict;
+    struct rpc_result result;
     rpc_client_op_over(&u->op, false);
-    rpc_client_verdict(&ending, &verdict);
-    int code = verdict.code;
+    rpc_client_result(&ending, &result);
+    int code = result.code;
     uint64_t delay_ns;
     u->avoid = u->endpoint;
     u->reply.endpoint = chassis_arena_strdup(&u->arena, u->endpoint->address);
-    u->reply.not_run = verdict.never_run;
-    rpc_client_report(u->op.client, u->endpoint, &verdict);
+    u->reply.not_run = result.never_run;
+    rpc_client_report(u->op.client, u->endpoint, &result);
     u->endpoint = NULL;
     if (code == 0) {
         succeed(u);
         return;
     }
-    if (retry(u, code, verdict.never_run, &delay_ns)) {
+    if (retry(u, code, result.never_run, &delay_ns)) {
         attempt_fini(u);
         grpc_metadata_array_init(&u->initial);
         grpc_metadata_array_init(&u->trailing);
@@ -248,9 +248,9 @@ static void attempt_over(struct unary *u)
     const char *kept = chassis_arena_strndup(&u->arena, text.data, text.len);
     u->reply.details = rpc_metadata_view(&u->trailing, "grpc-status-details-bin");
     finish(u, code,
-           verdict.broken_off ? "the server broke the call off: it may be shutting down"
-           : kept != NULL     ? kept
-                              : "");
+           result.broken_off ? "the server broke the call off: it may be shutting down"
+           : kept != NULL    ? kept
+                             : "");
 }
 
 static void on_sent(struct rpc_tag *tag, bool ok)

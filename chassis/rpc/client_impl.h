@@ -110,13 +110,13 @@ struct rpc_ending {
     bool cancelled; /* by us */
 };
 /* What that means. */
-struct rpc_verdict {
+struct rpc_result {
     int code;        /* a chassis status */
     bool never_run;  /* may be sent again whatever the method */
     bool leaving;    /* the server is shutting down */
     bool broken_off; /* by the other side without a status of its own */
 };
-void rpc_client_verdict(const struct rpc_ending *ending, struct rpc_verdict *ret_verdict);
+void rpc_client_result(const struct rpc_ending *ending, struct rpc_result *ret_result);
 
 /* 0 and an endpoint with a reference; CHASSIS_BUSY: not resolved yet; CHASSIS_UNAVAILABLE. Under the
  * client's lock. `avoid` (may be NULL) is taken only if there is no other. */
@@ -124,7 +124,7 @@ int rpc_client_pick(struct chassis_client *client, const struct rpc_endpoint *av
                     struct rpc_endpoint **ret_endpoint, struct chassis_error *err);
 /* What came of a call on it, and give the reference back. */
 void rpc_client_report(struct chassis_client *client, struct rpc_endpoint *endpoint,
-                       const struct rpc_verdict *verdict);
+                       const struct rpc_result *result);
 
 /* Enter and leave `active`; false: the client is closed. `resume` runs on the queue's thread when the
  * timer is due. */

@@ -190,7 +190,7 @@ static bool never_sent(const char *error)
  * text decides. "GOAWAY received" is the end of streams beyond the last one that the server says it
  * has seen (RFC 9113, 6.8); the others go on. A gRPC server that is shutting down breaks off what
  * arrives late as cancelled, like any that gives a call up half-way: that may have been run. */
-void rpc_client_verdict(const struct rpc_ending *ending, struct rpc_verdict *ret)
+void rpc_client_result(const struct rpc_ending *ending, struct rpc_result *ret)
 {
     struct chassis_view text = rpc_slice_view(ending->details);
     bool bare = ending->initial->count == 0 && ending->trailing->count == 0;

@@ -30,7 +30,7 @@ static void stream_start(struct chassis_client_stream *s)
     ops[0].data.recv_initial_metadata.recv_initial_metadata = &s->initial;
     ops[1].op = GRPC_OP_RECV_MESSAGE;
     ops[1].data.recv_message.recv_message = &s->incoming;
-    bool apart = s->tell_headers != NULL; /* else they come with the first message */
+    bool apart = s->report_headers != NULL; /* else they come with the first message */
     if (apart) {
         rpc_tag_set(&s->headers_tag, rpc_stream_on_headers);
         rc = grpc_call_start_batch(s->call, ops, 1, &s->headers_tag, NULL);
@@ -134,8 +134,8 @@ static int stream_open(struct chassis_client *client, const struct chassis_metho
               (options != NULL && options->closed_after_half_close);
     s->sending = true; /* the headers */
     s->reading = true; /* nothing closes before both first batches are started */
-    s->tell_headers = options != NULL ? options->on_headers : NULL;
-    s->headers_wait = s->tell_headers != NULL;
+    s->report_headers = options != NULL ? options->on_headers : NULL;
+    s->headers_wait = s->report_headers != NULL;
     s->details = grpc_empty_slice();
     s->outgoing.type = GRPC_BB_RAW;
     s->outgoing.data.raw.compression = GRPC_COMPRESS_NONE;

@@ -81,12 +81,12 @@ static void event_closed(struct chassis_client_stream *s)
     s->reply.endpoint = "";
     if (s->endpoint != NULL) {
         s->reply.endpoint = chassis_arena_strdup(&s->arena, s->endpoint->address);
-        struct rpc_verdict verdict;
+        struct rpc_result result;
         const struct rpc_ending ending = {s->error_words, s->status,    &s->details,
                                           &s->initial,    &s->trailing, true};
-        rpc_client_verdict(&ending, &verdict);
-        s->reply.not_run = verdict.never_run;
-        rpc_client_report(s->op.client, s->endpoint, &verdict);
+        rpc_client_result(&ending, &result);
+        s->reply.not_run = result.never_run;
+        rpc_client_report(s->op.client, s->endpoint, &result);
     }
     if (s->handlers->closed != NULL) {
         s->handlers->closed(s, &s->reply, s->data);
@@ -127,7 +127,7 @@ static void event_headers(struct chassis_client_stream *s)
 {
     size_t n;
     const struct chassis_pair *headers = rpc_metadata_pairs(&s->initial, &s->arena, &n);
-    s->tell_headers(s, headers, n, s->data);
+    s->report_headers(s, headers, n, s->data);
 }
 
 /* Under the lock. */

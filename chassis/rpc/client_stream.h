@@ -19,8 +19,8 @@ struct chassis_client_stream {
     const struct chassis_method *method; /* NULL: by path */
     const struct chassis_stream_handlers *handlers;
     struct chassis_stream_handlers handlers_copy;
-    void (*tell_headers)(struct chassis_client_stream *stream, const struct chassis_pair *headers,
-                         size_t n, void *data); /* may be NULL */
+    void (*report_headers)(struct chassis_client_stream *stream, const struct chassis_pair *headers,
+                           size_t n, void *data); /* may be NULL */
     void *data;
     struct rpc_endpoint *endpoint;
     struct rpc_headers headers;

@@ -10,8 +10,8 @@
 
 static void message_arena_init(struct chassis_call *call)
 {
-    chassis_arena_init(&call->message_arena, call->lean ? NULL : call->first + RPC_FIRST_OWN,
-                       call->lean ? 0 : RPC_FIRST - RPC_FIRST_OWN,
+    chassis_arena_init(&call->message_arena, call->small ? NULL : call->first + RPC_FIRST_OWN,
+                       call->small ? 0 : RPC_FIRST - RPC_FIRST_OWN,
                        call->server->options.arena_bytes_max);
 }
 
@@ -28,8 +28,8 @@ static int no_memory(struct chassis_error *err)
 static bool is_orphan(const struct chassis_call *call)
 {
     return rpc_client_streams(call) &&
-           atomic_load_explicit(&call->cancelled, memory_order_relaxed) && !call->minded &&
-           !call->busy && !call->held && !call->finished;
+           atomic_load_explicit(&call->cancelled, memory_order_relaxed) &&
+           !call->has_cancel_handler && !call->busy && !call->held && !call->finished;
 }
 
 void rpc_deliver_end_cancelled(struct chassis_call *call)
@@ -291,7 +291,7 @@ void chassis_call_deliver_end(struct chassis_call *call)
 
 typedef void (*call_cb)(struct chassis_call *, void *);
 
-/* Run `*cb` so that an end from another role waits for it. */
+/* Run `*cb` so that an end from another thread waits for it. */
 static void run_callback(struct chassis_call *call, call_cb *cb, void *const *data, bool once)
 {
     pthread_mutex_lock(&call->lock);
@@ -350,7 +350,7 @@ void chassis_call_on_cancel(struct chassis_call *call, void (*cb)(struct chassis
 {
     pthread_mutex_lock(&call->lock);
     bool now = !rpc_on_loop(call) && atomic_load_explicit(&call->cancelled, memory_order_relaxed);
-    call->minded = call->minded || cb != NULL;
+    call->has_cancel_handler = call->has_cancel_handler || cb != NULL;
     if (!now) {
         call->on_cancel = cb;
         call->on_cancel_data = data;

@@ -66,7 +66,7 @@ static bool drain_is_due(const struct chassis_call *call)
 static bool cancel_is_due(const struct chassis_call *call)
 {
     return atomic_load(&call->cancelled) &&
-           (call->on_cancel != NULL || (!call->minded && may_end(call)));
+           (call->on_cancel != NULL || (!call->has_cancel_handler && may_end(call)));
 }
 
 /* What the client sent, in its order. */

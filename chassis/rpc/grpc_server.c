@@ -238,7 +238,7 @@ static struct rpc_grpc *grpc_new(struct chassis_server *server)
 int rpc_grpc_start(struct chassis_server *server, struct chassis_error *err)
 {
     /* The first queue is the one client calls complete on: gRPC has one poller per process, and two
-     * threads that wait for it hand the role, and each other's events, to and fro. */
+     * threads that wait for it hand the polling, and each other's events, to and fro. */
     int rc = rpc_client_env_ref(err);
     if (rc != 0) {
         return rc;

@@ -115,7 +115,7 @@ static void watch_cancelled(struct chassis_call *call, void *data)
 
 /* Under the lock: the list keeps the call from ending meanwhile. A watcher that reads too slowly
  * misses states between, never the last: it is told again by the next change or on writable. */
-static void watcher_tell(struct rpc_health *h, struct watcher *w)
+static void watcher_notify(struct rpc_health *h, struct watcher *w)
 {
     uint8_t room[2];
     int status = (int)status_of(h, w->service);
@@ -131,7 +131,7 @@ static void watch_writable(struct chassis_call *call, void *data)
     struct watcher *w = data;
     pthread_mutex_lock(&h->lock);
     if (!chassis_list_empty(&w->link)) {
-        watcher_tell(h, w);
+        watcher_notify(h, w);
     }
     pthread_mutex_unlock(&h->lock);
 }
@@ -157,14 +157,14 @@ static void watch(const void *handlers, struct chassis_call *call, const void *r
     bool closed = h->closed;
     if (!closed) {
         chassis_list_append(&h->watchers, &w->link);
-        watcher_tell(h, w);
+        watcher_notify(h, w);
     }
     pthread_mutex_unlock(&h->lock);
     if (closed) {
         chassis_call_fail(call, CHASSIS_SHUTTING_DOWN, "this server is shutting down");
         return;
     }
-    /* The call is still ours: this role is the only one that registers the callback. */
+    /* The call is still ours: this thread is the only one that registers the callback. */
     chassis_call_on_cancel(call, watch_cancelled, w);
 }
 
@@ -254,7 +254,7 @@ void rpc_health_set(struct rpc_health *h, const char *service, bool serving)
     }
     chassis_list_foreach_safe (it, &h->watchers) {
         struct watcher *w = chassis_list_entry(it, struct watcher, link);
-        watcher_tell(h, w);
+        watcher_notify(h, w);
         if (h->closed) {
             chassis_list_remove(&w->link); /* unlinked: on_cancel leaves the call to us */
             chassis_list_append(&gone, &w->link);

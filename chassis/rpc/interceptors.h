@@ -1,7 +1,7 @@
 /* What every call gets, whatever its transport: one const table in interceptors.c.
  *
- * Threads: begin and bytes on the transport's thread; end on the role that ends the call; release on
- * whichever role drops the call last.
+ * Threads: begin and bytes on the transport's thread; end on the thread that ends the call; release on
+ * whichever thread drops the call last.
  */
 #ifndef CHASSIS_RPC_INTERCEPTORS_H
 #define CHASSIS_RPC_INTERCEPTORS_H

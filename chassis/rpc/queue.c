@@ -68,7 +68,7 @@ static void run_chain(struct rpc_queue *queue, struct rpc_tag *tag, bool ok)
     }
 }
 
-/* A turn: what one completion led to, then what that deferred. */
+/* An iteration: what one completion led to, then what that deferred. */
 static void run_on(struct rpc_queue *queue, struct rpc_tag *tag, bool ok)
 {
     struct chassis_queue tasks;
@@ -112,13 +112,14 @@ struct rpc_queue *rpc_queue_current(void)
     return current;
 }
 
-/* ---- tasks of other roles ---- */
+/* ---- tasks of other threads ---- */
 
 static void ring_locked(struct rpc_queue *queue)
 {
-    if (!queue->rung) {
-        queue->rung = true;
-        grpc_call_error rc = grpc_call_start_batch(queue->bell, NULL, 0, &queue->bell_tag, NULL);
+    if (!queue->woken) {
+        queue->woken = true;
+        grpc_call_error rc =
+            grpc_call_start_batch(queue->wake_up, NULL, 0, &queue->wake_up_tag, NULL);
         CHASSIS_ASSERT(rc == GRPC_CALL_OK);
     }
 }
@@ -156,7 +157,7 @@ static bool inbox_empty(struct rpc_queue *queue)
     return empty;
 }
 
-/* Run what is due; when the next is. What that left for the queue has its turn by way of the bell: its
+/* Run what is due; when the next is. What that left for the queue has its turn by way of the wake-up: its
  * thread is about to wait, or is not this one. */
 static uint64_t run_timers(struct rpc_queue *queue)
 {
@@ -171,18 +172,18 @@ static uint64_t run_timers(struct rpc_queue *queue)
     return next_ns;
 }
 
-/* Run a turn of the queue here while its thread waits. Not on the thread of another one: gRPC's cache
+/* Run an iteration of the queue here while its thread waits. Not on the thread of another one: gRPC's cache
  * of a thread is for one queue. */
 static void queue_dispatch(struct chassis_executor *ex, struct chassis_task *task)
 {
     struct rpc_queue *queue = chassis_container_of(ex, struct rpc_queue, executor);
-    if (current != NULL || pthread_mutex_trylock(&queue->role) != 0) {
+    if (current != NULL || pthread_mutex_trylock(&queue->owner) != 0) {
         queue_post(ex, task);
         return;
     }
     if (!inbox_empty(queue)) { /* it has its place behind those */
         queue_post(ex, task);
-        pthread_mutex_unlock(&queue->role);
+        pthread_mutex_unlock(&queue->owner);
         return;
     }
     current = queue;
@@ -192,7 +193,7 @@ static void queue_dispatch(struct chassis_executor *ex, struct chassis_task *tas
         queue_ring(queue); /* its thread would wait too long */
     }
     current = NULL;
-    pthread_mutex_unlock(&queue->role);
+    pthread_mutex_unlock(&queue->owner);
 }
 
 static void queue_defer(struct chassis_executor *ex, struct chassis_task *task)
@@ -229,13 +230,13 @@ bool rpc_queue_start_batch(struct rpc_queue *queue, grpc_call *call, const grpc_
     return false;
 }
 
-static void on_bell(struct rpc_tag *tag, bool ok)
+static void on_wake_up(struct rpc_tag *tag, bool ok)
 {
-    struct rpc_queue *queue = chassis_container_of(tag, struct rpc_queue, bell_tag);
+    struct rpc_queue *queue = chassis_container_of(tag, struct rpc_queue, wake_up_tag);
     struct chassis_queue tasks;
     struct chassis_task *task;
     pthread_mutex_lock(&queue->inbox_lock);
-    queue->rung = false;
+    queue->woken = false;
     chassis_queue_take_all(&tasks, &queue->inbox);
     struct rpc_tag *handed = queue->handed, *next;
     queue->handed = NULL;
@@ -277,41 +278,41 @@ static const struct chassis_executor_ops queue_ops = {.post = queue_post,
                                                       .now_ns = queue_now_ns,
                                                       .is_current = queue_is_current};
 
-static void bell_open(struct rpc_queue *queue)
+static void wake_up_open(struct rpc_queue *queue)
 {
     queue->executor = (struct chassis_executor){&queue_ops, "cq"};
     pthread_mutex_init(&queue->inbox_lock, NULL);
     chassis_queue_init(&queue->inbox);
     chassis_queue_init(&queue->deferred);
-    queue->rung = false;
+    queue->woken = false;
     queue->handed = NULL;
     queue->handed_last = &queue->handed;
     queue->lame = grpc_lame_client_channel_create("bell", GRPC_STATUS_UNAVAILABLE, "bell");
-    queue->bell = grpc_channel_create_call(queue->lame, NULL, 0, queue->cq,
-                                           grpc_slice_from_static_string("/bell"), NULL,
-                                           gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
-    rpc_tag_set(&queue->bell_tag, on_bell);
+    queue->wake_up = grpc_channel_create_call(queue->lame, NULL, 0, queue->cq,
+                                              grpc_slice_from_static_string("/bell"), NULL,
+                                              gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+    rpc_tag_set(&queue->wake_up_tag, on_wake_up);
     rpc_tag_set(&queue->dispatch_tag, on_dispatch);
 }
 
 void rpc_queue_enter(struct rpc_queue *queue)
 {
     current = queue;
-    pthread_mutex_lock(&queue->role);
+    pthread_mutex_lock(&queue->owner);
 }
 
 void rpc_queue_leave(struct rpc_queue *queue)
 {
-    pthread_mutex_unlock(&queue->role);
+    pthread_mutex_unlock(&queue->owner);
     current = NULL;
 }
 
-/* One wait and the turn that it led to. */
-static bool wait_turn(struct rpc_queue *queue, uint64_t until_ns)
+/* One wait and the iteration that it led to. */
+static bool wait_and_run(struct rpc_queue *queue, uint64_t until_ns)
 {
-    pthread_mutex_unlock(&queue->role);
+    pthread_mutex_unlock(&queue->owner);
     grpc_event ev = grpc_completion_queue_next(queue->cq, rpc_deadline(until_ns), NULL);
-    pthread_mutex_lock(&queue->role);
+    pthread_mutex_lock(&queue->owner);
     if (ev.type == GRPC_OP_COMPLETE) {
         run_on(queue, ev.tag, ev.success != 0);
     }
@@ -321,17 +322,17 @@ static bool wait_turn(struct rpc_queue *queue, uint64_t until_ns)
 bool rpc_queue_step(struct rpc_queue *queue, uint64_t until_ns)
 {
     queue->until_ns = run_timers(queue);
-    return wait_turn(queue, queue->until_ns < until_ns ? queue->until_ns : until_ns);
+    return wait_and_run(queue, queue->until_ns < until_ns ? queue->until_ns : until_ns);
 }
 
-/* What the last turn left for a thread that may block. Out of the role: the errand's end may want it. */
-static void run_errand(struct rpc_queue *queue)
+/* What the last iteration left for a thread that may block. Without `owner`: the caller-runs task's end may want it. */
+static void run_caller_task(struct rpc_queue *queue)
 {
     rpc_queue_leave(queue);
-    bool stood_in = rpc_standin_begin(&queue->standin);
+    bool stood_in = rpc_backup_poller_begin(&queue->backup_poller);
     chassis_os_caller_task_run();
     if (stood_in) {
-        rpc_standin_end(&queue->standin);
+        rpc_backup_poller_end(&queue->backup_poller);
     } else {
         chassis_os_caller_runs_allow(false);
     }
@@ -345,9 +346,9 @@ static void *queue_main(void *arg)
     for (bool more = true; more;) {
         queue->until_ns = run_timers(queue);
         if (chassis_os_caller_task_pending()) {
-            run_errand(queue);
+            run_caller_task(queue);
         } else {
-            more = wait_turn(queue, queue->until_ns);
+            more = wait_and_run(queue, queue->until_ns);
         }
     }
     rpc_queue_leave(queue);
@@ -366,11 +367,11 @@ void rpc_queue_init(struct rpc_queue *queue)
     queue->cq = grpc_completion_queue_create_for_next(NULL);
     queue->running = false;
     queue->timers = NULL;
-    pthread_mutex_init(&queue->role, NULL);
+    pthread_mutex_init(&queue->owner, NULL);
     queue->aside = NULL;
     queue->aside_last = &queue->aside;
-    rpc_standin_init(&queue->standin, queue);
-    bell_open(queue);
+    rpc_backup_poller_init(&queue->backup_poller, queue);
+    wake_up_open(queue);
 }
 
 int rpc_queue_start(struct rpc_queue *queue, const char *name, struct chassis_error *err)
@@ -392,9 +393,9 @@ int rpc_queue_start(struct rpc_queue *queue, const char *name, struct chassis_er
 
 void rpc_queue_fini(struct rpc_queue *queue)
 {
-    pthread_mutex_lock(&queue->role); /* whose turn led here may still be about to ring */
-    pthread_mutex_unlock(&queue->role);
-    grpc_call_unref(queue->bell);
+    pthread_mutex_lock(&queue->owner); /* whose iteration led here may still be about to ring */
+    pthread_mutex_unlock(&queue->owner);
+    grpc_call_unref(queue->wake_up);
     grpc_channel_destroy(queue->lame);
     grpc_completion_queue_shutdown(queue->cq);
     if (queue->running) {
@@ -402,8 +403,8 @@ void rpc_queue_fini(struct rpc_queue *queue)
     } else {
         queue_main(queue);
     }
-    rpc_standin_fini(&queue->standin);
+    rpc_backup_poller_fini(&queue->backup_poller);
     grpc_completion_queue_destroy(queue->cq);
     pthread_mutex_destroy(&queue->inbox_lock);
-    pthread_mutex_destroy(&queue->role);
+    pthread_mutex_destroy(&queue->owner);
 }

@@ -1,8 +1,8 @@
 /* Completion queues, their tags and threads; a queue is an executor, too.
  *
  * Invariants: a tag is embedded in the object it is about and stands for one batch at a time.
- * Threads: a queue's tags run in its role: on its one thread, or, while that waits, on the thread of who
- * dispatched to it, or, while an errand keeps it, on the stand-in's.
+ * Threads: tags run on the thread that has the lock `owner`. Mostly that is the queue's own. While it
+ * waits it may be one that dispatches to the queue. During a caller-runs task it may be the backup poller.
  */
 #ifndef CHASSIS_RPC_QUEUE_H
 #define CHASSIS_RPC_QUEUE_H
@@ -16,7 +16,7 @@
 #include <chassis/executor.h>
 
 #include "os/queue.h"
-#include "rpc/standin.h"
+#include "rpc/backup_poller.h"
 
 struct rpc_tag;
 typedef void (*rpc_tag_fn)(struct rpc_tag *tag, bool ok);
@@ -38,24 +38,24 @@ static inline void rpc_tag_set(struct rpc_tag *tag, rpc_tag_fn run)
 struct rpc_queue {
     struct chassis_executor executor;
     /* Held by whoever is the queue: its thread but for its waits, or who dispatched to it meanwhile. */
-    pthread_mutex_t role;
+    pthread_mutex_t owner;
     uint64_t until_ns; /* how long its thread waits at most */
     struct chassis_task *dispatched;
     struct rpc_tag dispatch_tag;
     pthread_mutex_t inbox_lock; /* guards the two below */
     struct chassis_queue inbox;
-    bool rung;
+    bool woken;
     grpc_channel *lame;
-    grpc_call *bell; /* never started: an empty batch on it posts its tag at once */
-    struct rpc_tag bell_tag;
+    grpc_call *wake_up; /* never started: an empty batch on it posts its tag at once */
+    struct rpc_tag wake_up_tag;
     struct rpc_tag *handed, **handed_last; /* under inbox_lock: met by other threads, to be run */
     grpc_completion_queue *cq;
     pthread_t thread;
     bool running;
     uint64_t (*timers)(void);            /* runs what is due, says when to come back; NULL = none */
-    struct chassis_queue deferred;       /* to run when the turn is over; the role's */
-    struct rpc_tag *aside, **aside_last; /* completed tags to run next; the role's */
-    struct rpc_standin standin;
+    struct chassis_queue deferred;       /* to run when the iteration is over; under `owner` */
+    struct rpc_tag *aside, **aside_last; /* completed tags to run next; under `owner` */
+    struct rpc_backup_poller backup_poller;
 };
 
 void rpc_queue_init(struct rpc_queue *queue);
@@ -63,12 +63,12 @@ void rpc_queue_init(struct rpc_queue *queue);
 int rpc_queue_start(struct rpc_queue *queue, const char *name, struct chassis_error *err);
 /* Nothing may be started on the queue any more; waits until every tag has run. */
 void rpc_queue_fini(struct rpc_queue *queue);
-/* For who stands in for the queue's thread: be the queue, wait for one turn and run it, be it no more.
+/* For who stands in for the queue's thread: be the queue, wait for one iteration and run it, be it no more.
  * False: the queue has ended. */
 void rpc_queue_enter(struct rpc_queue *queue);
 bool rpc_queue_step(struct rpc_queue *queue, uint64_t until_ns);
 void rpc_queue_leave(struct rpc_queue *queue);
-/* The queue that this thread is, for good or for a turn; NULL on others. */
+/* The queue that this thread is, for good or for an iteration; NULL on others. */
 struct rpc_queue *rpc_queue_current(void);
 /* On the queue's thread, inside a tag: whether the batch of `tag`, started just now, is complete
  * already. Then its `run` will not be called. */

@@ -1,6 +1,6 @@
 /* Resolvers: from a target to its endpoints, now and whenever they change.
  *
- * Threads: `start` and `stop` from any; `update` may be called from any role until stop returned.
+ * Threads: `start` and `stop` from any; `update` may be called from any thread until stop returned.
  */
 #ifndef CHASSIS_RPC_RESOLVER_H
 #define CHASSIS_RPC_RESOLVER_H

@@ -393,15 +393,15 @@ struct chassis_recent *chassis_server_recent(struct chassis_server *server)
 
 /* ---- the pool of call objects ---- */
 
-static struct chassis_call *call_make(struct chassis_server *server, bool lean)
+static struct chassis_call *call_make(struct chassis_server *server, bool small)
 {
     struct chassis_call *call =
-        chassis_base_alloc(sizeof *call + (lean ? RPC_FIRST_OWN : RPC_FIRST));
+        chassis_base_alloc(sizeof *call + (small ? RPC_FIRST_OWN : RPC_FIRST));
     memset(call, 0, offsetof(struct chassis_call, first));
     pthread_mutex_init(&call->lock, NULL);
     pthread_cond_init(&call->changed, NULL);
     call->server = server;
-    call->lean = lean;
+    call->small = small;
     return call;
 }
 
@@ -409,15 +409,15 @@ struct chassis_call *rpc_server_call_get(struct chassis_server *server,
                                          const struct chassis_server_method *method,
                                          const struct chassis_transport_ops *ops, void *transport)
 {
-    bool lean = rpc_call_is_lean(method);
+    bool small = rpc_call_is_small(method);
     uint64_t now = chassis_os_monotonic_ns();
     pthread_mutex_lock(&server->pool_lock);
-    struct chassis_call *call = server->pool[lean];
+    struct chassis_call *call = server->pool[small];
     if (call != NULL) {
-        server->pool[lean] = call->next_free;
-        server->pool_n[lean]--;
+        server->pool[small] = call->next_free;
+        server->pool_n[small]--;
     } else {
-        call = call_make(server, lean);
+        call = call_make(server, small);
     }
     call->method = method;
     call->ops = ops;
@@ -444,11 +444,11 @@ void rpc_server_call_put(struct chassis_call *call)
     pthread_mutex_lock(&server->pool_lock);
     chassis_list_remove(&call->open);
     call_reset(call);
-    bool lean = call->lean, keep = server->pool_n[lean] < RPC_FREE_CALLS_MAX;
+    bool small = call->small, keep = server->pool_n[small] < RPC_FREE_CALLS_MAX;
     if (keep) {
-        call->next_free = server->pool[lean];
-        server->pool[lean] = call;
-        server->pool_n[lean]++;
+        call->next_free = server->pool[small];
+        server->pool[small] = call;
+        server->pool_n[small]++;
     }
     atomic_fetch_sub(&server->lasting, lasting ? 1 : 0);
     if (atomic_fetch_sub(&server->objects, 1) - 1 <= atomic_load(&server->lasting)) {

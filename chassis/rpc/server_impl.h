@@ -54,7 +54,7 @@ struct chassis_server {
 
     pthread_mutex_t pool_lock;    /* guards what follows */
     struct chassis_list open;     /* all calls not yet freed, oldest first */
-    struct chassis_call *pool[2]; /* [1]: lean ones */
+    struct chassis_call *pool[2]; /* [1]: small ones */
     unsigned pool_n[2];
     pthread_cond_t idle; /* signalled when the last call went; waits use pool_lock */
 };

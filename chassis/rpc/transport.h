@@ -9,7 +9,7 @@
  *     chassis_call_start(call)                       interceptors; may end the call at once
  *     chassis_call_deliver(call, bytes) or chassis_call_deliver_message(call, decoded)
  *     chassis_call_deliver_end(call)                 the client sent its last message
- *     …  ops->send, ops->end come from the handler's role, at any time after start
+ *     …  ops->send, ops->end come from the handler's thread, at any time after start
  *     chassis_call_release(call)                     after ops->end was called and all is written
  *
  * Invariants:
@@ -23,7 +23,7 @@
  *  - a method whose request type is NULL takes raw bytes: its handler is given a chassis_view; one
  *    with the option `encoded` is given NULL and finds the bytes with chassis_call_encoded.
  * Threads: deliver, deliver_end, cancel, writable and release from the transport's threads, not two
- * of them for one call at the same time. Operations come from any role, but never two of them for
+ * of them for one call at the same time. Operations come from any thread, but never two of them for
  * one call at the same time, except `send`, `queued` and `drop`, which may come beside others.
  * Ownership: what is delivered as bytes is copied, decoded or done with before the function returns;
  * a decoded message must live in chassis_call_arena() or until the call is released.
@@ -94,7 +94,7 @@ struct chassis_transport_ops {
     size_t (*queued)(const struct chassis_call *call); /* bytes waiting */
     void (*send_headers)(struct chassis_call *call);   /* of a stream, now */
     void (*end)(struct chassis_call *call, const struct chassis_outcome *outcome);
-    /* The role the call's own work is done on cheapest; NULL: any. May be NULL itself. */
+    /* The thread the call's own work is done on cheapest; NULL: any. May be NULL itself. */
     struct chassis_executor *(*executor)(const struct chassis_call *call);
     /* Hold sends back until they can leave in one write; only on `executor`. May be NULL. */
     void (*cork)(struct chassis_call *call, bool on);

@@ -72,7 +72,7 @@ const void *chassis_call_request(const struct chassis_call *call);
 /* What the handler keeps for this call. With the option `state_bytes` it is there from the start. */
 void chassis_call_set_state(struct chassis_call *call, void *state);
 void *chassis_call_state(const struct chassis_call *call);
-/* Memory that lives as long as the call; bounded by the server's per-call limit. Only from the role
+/* Memory that lives as long as the call; bounded by the server's per-call limit. Only from the thread
  * that has the call in hand. */
 struct chassis_arena *chassis_call_arena(struct chassis_call *call);
 /* Memory to build the answer in. It has no limit, so allocations never fail: the handler bounds the
@@ -81,7 +81,7 @@ struct chassis_arena *chassis_call_answer_arena(struct chassis_call *call);
 /* Where an answer is sent at the least cost: the thread of the call's completion queue, for tasks
  * that never block; handlers that never block and callbacks run there, too, so state that only they
  * touch needs no lock. Can post and defer: a deferred task runs when the messages at hand have been
- * handled. NULL: any role is as good. */
+ * handled. NULL: any thread is as good. */
 struct chassis_executor *chassis_call_executor(const struct chassis_call *call);
 /* Methods registered with `encoded`: the bytes of the request or message being handled, as they came;
  * of JSON as it would have come. They live as long as the decoded form would: of a unary call or a
@@ -155,7 +155,7 @@ void chassis_call_reply_bytes(struct chassis_call *call, struct chassis_view enc
 int chassis_call_send(struct chassis_call *call, const void *message);
 int chassis_call_send_bytes(struct chassis_call *call, struct chassis_view encoded);
 /* Around a burst of sends from a task on chassis_call_executor(): they leave in as few writes as
- * possible, none later than the uncork. Handlers and callbacks on that role are corked already.
+ * possible, none later than the uncork. Handlers and callbacks on that thread are corked already.
  * Elsewhere it does nothing. The call may be ended in between. */
 void chassis_call_cork(struct chassis_call *call);
 void chassis_call_uncork(struct chassis_call *call);

@@ -161,7 +161,7 @@ static void without_a_stand_in_there_are_no_more_errands(void **state)
     struct with w;
     struct slow slow;
     with_start(&w);
-    chassis_fault_arm("rpc.standin", 1);
+    chassis_fault_arm("rpc.backup_poller", 1);
     slow_start_as_errand(&slow, w.queue, w.ex); /* this one was taken on before */
     slow_end(&slow);
     assert_true(chassis_fault_disarm());

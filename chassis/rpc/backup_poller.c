@@ -1,4 +1,4 @@
-#include "rpc/standin.h"
+#include "rpc/backup_poller.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -9,39 +9,39 @@
 
 enum { LOOK_MS = 10 };
 
-void rpc_standin_init(struct rpc_standin *s, struct rpc_queue *queue)
+void rpc_backup_poller_init(struct rpc_backup_poller *s, struct rpc_queue *queue)
 {
     s->queue = queue;
     s->running = s->stopping = false;
-    atomic_init(&s->errands, 0);
+    atomic_init(&s->caller_tasks, 0);
     atomic_init(&s->watching, false);
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
 }
 
-/* Until the errand that was seen is over. */
-static void stand_in(struct rpc_standin *s, uint64_t seen)
+/* Until the caller-runs task that was seen is over. */
+static void poll_queue(struct rpc_backup_poller *s, uint64_t seen)
 {
     pthread_mutex_unlock(&s->lock);
     rpc_queue_enter(s->queue);
     bool more = true;
-    while (more && atomic_load(&s->errands) == seen) {
+    while (more && atomic_load(&s->caller_tasks) == seen) {
         more = rpc_queue_step(s->queue, chassis_os_monotonic_ns() + LOOK_MS * CHASSIS_NS_PER_MS);
     }
     rpc_queue_leave(s->queue);
     pthread_mutex_lock(&s->lock);
 }
 
-static void wait_for_look(struct rpc_standin *s)
+static void wait_for_look(struct rpc_backup_poller *s)
 {
     uint64_t until_ns = chassis_os_monotonic_ns() + LOOK_MS * CHASSIS_NS_PER_MS;
     while (!s->stopping && chassis_os_cond_wait_until(&s->changed, &s->lock, until_ns)) {
     }
 }
 
-static void *standin_main(void *data)
+static void *backup_poller_main(void *data)
 {
-    struct rpc_standin *s = data;
+    struct rpc_backup_poller *s = data;
     uint64_t last = 0;
     pthread_mutex_lock(&s->lock);
     while (!s->stopping) {
@@ -50,12 +50,12 @@ static void *standin_main(void *data)
             continue;
         }
         wait_for_look(s);
-        uint64_t seen = atomic_load(&s->errands);
+        uint64_t seen = atomic_load(&s->caller_tasks);
         if (seen == last && seen % 2 != 0) {
-            stand_in(s, seen);
+            poll_queue(s, seen);
         } else if (seen == last) {
             atomic_store(&s->watching, false);
-            if (atomic_load(&s->errands) != seen) { /* began meanwhile and took us for awake */
+            if (atomic_load(&s->caller_tasks) != seen) { /* began meanwhile and took us for awake */
                 atomic_store(&s->watching, true);
             }
         }
@@ -65,26 +65,27 @@ static void *standin_main(void *data)
     return NULL;
 }
 
-static bool start(struct rpc_standin *s)
+static bool start(struct rpc_backup_poller *s)
 {
     sigset_t all, old;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &old);
-    int rc =
-        CHASSIS_FAULT("rpc.standin") ? EAGAIN : pthread_create(&s->thread, NULL, standin_main, s);
+    int rc = CHASSIS_FAULT("rpc.backup_poller")
+                 ? EAGAIN
+                 : pthread_create(&s->thread, NULL, backup_poller_main, s);
     pthread_sigmask(SIG_SETMASK, &old, NULL);
     if (rc == 0) {
-        pthread_setname_np(s->thread, "standin");
+        pthread_setname_np(s->thread, "backup_poller");
     }
     return rc == 0;
 }
 
-bool rpc_standin_begin(struct rpc_standin *s)
+bool rpc_backup_poller_begin(struct rpc_backup_poller *s)
 {
     if (!s->running && !(s->running = start(s))) {
         return false;
     }
-    atomic_fetch_add(&s->errands, 1);
+    atomic_fetch_add(&s->caller_tasks, 1);
     if (!atomic_load(&s->watching)) {
         pthread_mutex_lock(&s->lock);
         atomic_store(&s->watching, true);
@@ -94,12 +95,12 @@ bool rpc_standin_begin(struct rpc_standin *s)
     return true;
 }
 
-void rpc_standin_end(struct rpc_standin *s)
+void rpc_backup_poller_end(struct rpc_backup_poller *s)
 {
-    atomic_fetch_add(&s->errands, 1);
+    atomic_fetch_add(&s->caller_tasks, 1);
 }
 
-void rpc_standin_fini(struct rpc_standin *s)
+void rpc_backup_poller_fini(struct rpc_backup_poller *s)
 {
     if (s->running) {
         pthread_mutex_lock(&s->lock);
