@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/hex.h"
+
 /* ---- problems ---- */
 
 static void add(struct fuse_problems *problems, bool is_error, const char *field, const char *route,
@@ -117,7 +119,7 @@ static bool in_class(unsigned classes, char c)
 }
 static bool is_hex(char c)
 {
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
+    return hex_value(c, HEX_ANY_CASE) >= 0;
 }
 
 static const char *check(enum kind kind, const char *text)
