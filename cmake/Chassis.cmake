@@ -21,11 +21,11 @@ set_property(GLOBAL PROPERTY CHASSIS_MODULES "")
 set(DRAFT_TEST_ENVIRONMENT
     "TSAN_OPTIONS=ignore_noninstrumented_modules=1 halt_on_error=1"
     "UBSAN_OPTIONS=print_stacktrace=1"
-    "DRAFT_BIN=${CMAKE_BINARY_DIR}/bin"
-    "DRAFT_SOURCE=${CMAKE_SOURCE_DIR}"
-    "DRAFT_BUILD=${CMAKE_BINARY_DIR}"
-    "DRAFT_TMP=${CMAKE_BINARY_DIR}/tmp")
-file(MAKE_DIRECTORY "${CMAKE_BINARY_DIR}/tmp")
+    "DRAFT_BIN=${PROJECT_BINARY_DIR}/bin"
+    "DRAFT_SOURCE=${PROJECT_SOURCE_DIR}"
+    "DRAFT_BUILD=${PROJECT_BINARY_DIR}"
+    "DRAFT_TMP=${PROJECT_BINARY_DIR}/tmp")
+file(MAKE_DIRECTORY "${PROJECT_BINARY_DIR}/tmp")
 
 function(chassis_module)
     cmake_parse_arguments(ARG "" "NAME;LAYER" "SOURCES;DEPS;LIBS" ${ARGN})
@@ -34,7 +34,7 @@ function(chassis_module)
     set_property(TARGET ${target} PROPERTY CHASSIS_LAYER ${ARG_LAYER})
     set_property(GLOBAL APPEND PROPERTY CHASSIS_MODULES ${ARG_NAME})
     target_include_directories(${target} PUBLIC
-        ${CMAKE_SOURCE_DIR}/chassis/include ${CMAKE_SOURCE_DIR}/chassis)
+        ${PROJECT_SOURCE_DIR}/chassis/include ${PROJECT_SOURCE_DIR}/chassis)
     target_link_libraries(${target} PRIVATE draft_options PUBLIC Threads::Threads)
     foreach(dep IN LISTS ARG_DEPS)
         if(NOT TARGET chassis_${dep})
@@ -72,8 +72,8 @@ function(chassis_umbrella)
     add_library(chassis::chassis ALIAS chassis)
     set_target_properties(chassis PROPERTIES LINKER_LANGUAGE C)
     target_include_directories(chassis PUBLIC
-        $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/chassis/include>
-        $<BUILD_INTERFACE:${CMAKE_SOURCE_DIR}/chassis>)
+        $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/chassis/include>
+        $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/chassis>)
     target_link_libraries(chassis PUBLIC Threads::Threads ${libs} outside::protobuf_c)
 endfunction()
 
@@ -84,7 +84,7 @@ function(chassis_test)
     set(target test_${ARG_KIND}_${ARG_NAME})
     string(REPLACE "-" "_" target ${target})
     add_executable(${target} ${ARG_SOURCES})
-    target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR}/tests ${CMAKE_SOURCE_DIR})
+    target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR})
     target_link_libraries(${target} PRIVATE draft_options ${ARG_LIBS})
     foreach(dep IN LISTS ARG_DEPS)
         target_link_libraries(${target} PRIVATE chassis_${dep})
@@ -121,9 +121,9 @@ function(chassis_fuzz)
         target_compile_options(${target} PRIVATE -fsanitize=fuzzer)
         target_link_options(${target} PRIVATE -fsanitize=fuzzer)
     else()
-        add_executable(${target} ${ARG_SOURCES} ${CMAKE_SOURCE_DIR}/tests/fuzz/replay.c)
+        add_executable(${target} ${ARG_SOURCES} ${PROJECT_SOURCE_DIR}/tests/fuzz/replay.c)
     endif()
-    target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR}/tests ${CMAKE_SOURCE_DIR})
+    target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR})
     target_link_libraries(${target} PRIVATE draft_options ${ARG_LIBS})
     foreach(dep IN LISTS ARG_DEPS)
         target_link_libraries(${target} PRIVATE chassis_${dep})

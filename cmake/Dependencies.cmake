@@ -28,14 +28,22 @@ if(DRAFT_TESTS)
     outside_library(jansson jansson) # reads JSON that our own code wrote
 endif()
 
-# libraft: exactly 0.22.1, from bookworm-backports, unpacked under build/deps by ./dev (its
+# libraft: exactly 0.22.1, from bookworm-backports, installed or unpacked by ./dev (its
 # ownership rules change between versions; Debian 12's own 0.15.0 loses data).
-set(DRAFT_RAFT_ROOT "${CMAKE_SOURCE_DIR}/build/deps/raft/usr" CACHE PATH "Where libraft is")
-find_path(RAFT_INCLUDE raft.h PATHS "${DRAFT_RAFT_ROOT}/include" NO_DEFAULT_PATH)
-find_library(RAFT_LIBRARY libraft.a PATHS "${DRAFT_RAFT_ROOT}/lib" PATH_SUFFIXES
-    ${CMAKE_LIBRARY_ARCHITECTURE} NO_DEFAULT_PATH)
-if(NOT RAFT_INCLUDE OR NOT RAFT_LIBRARY)
-    message(FATAL_ERROR "libraft 0.22.1 is not in ${DRAFT_RAFT_ROOT}: run ./dev deps")
+set(DRAFT_RAFT_ROOT "${PROJECT_SOURCE_DIR}/build/deps/raft/usr" CACHE PATH "Where libraft is")
+unset(RAFT_INCLUDE CACHE) # the right one may have come since
+unset(RAFT_LIBRARY CACHE)
+find_path(RAFT_INCLUDE raft.h HINTS "${DRAFT_RAFT_ROOT}/include")
+find_library(RAFT_LIBRARY libraft.a HINTS "${DRAFT_RAFT_ROOT}/lib"
+    PATH_SUFFIXES ${CMAKE_LIBRARY_ARCHITECTURE})
+if(RAFT_INCLUDE)
+    file(STRINGS "${RAFT_INCLUDE}/raft.h" raft_version REGEX "^#define RAFT_VERSION_[A-Z]+ +[0-9]")
+    string(REGEX MATCHALL "[0-9]+" raft_version "${raft_version}")
+endif()
+if(NOT RAFT_LIBRARY OR NOT raft_version STREQUAL "0;22;1")
+    message(FATAL_ERROR "libraft 0.22.1 is neither installed nor in DRAFT_RAFT_ROOT "
+        "(${DRAFT_RAFT_ROOT}). Run one of:\n"
+        "  apt-get install -t bookworm-backports libraft-dev\n  ${PROJECT_SOURCE_DIR}/dev deps")
 endif()
 add_library(outside_raft STATIC IMPORTED GLOBAL)
 set_target_properties(outside_raft PROPERTIES IMPORTED_LOCATION ${RAFT_LIBRARY}

@@ -27,7 +27,14 @@ configure_file(cmake/chassisConfig.cmake.in chassisConfig.cmake @ONLY)
 include(CMakePackageConfigHelpers)
 write_basic_package_version_file(chassisConfigVersion.cmake COMPATIBILITY ExactVersion)
 
-install(FILES $<TARGET_FILE:chassis> DESTINATION ${CMAKE_INSTALL_LIBDIR})
+get_property(modules GLOBAL PROPERTY CHASSIS_MODULES)
+list(TRANSFORM modules REPLACE ".+" "$<TARGET_FILE:chassis_\\0>")
+add_custom_command(OUTPUT libchassis.a
+    COMMAND ${PROJECT_SOURCE_DIR}/cmake/hide-symbols.sh ${CMAKE_NM} ${CMAKE_OBJCOPY}
+        $<TARGET_FILE:chassis> libchassis.a ${modules}
+    DEPENDS chassis cmake/hide-symbols.sh VERBATIM)
+add_custom_target(chassis_installed ALL DEPENDS libchassis.a)
+install(FILES ${PROJECT_BINARY_DIR}/libchassis.a DESTINATION ${CMAKE_INSTALL_LIBDIR})
 install(FILES ${RAFT_LIBRARY} DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
 install(DIRECTORY chassis/include/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/wkt.gen/google

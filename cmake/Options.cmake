@@ -1,9 +1,12 @@
 # Language level, warnings and sanitizers: the same for every target.
-option(DRAFT_TESTS "Build the tests" ON)
+option(DRAFT_TESTS "Build the tests; the presets do" OFF)
 option(DRAFT_FUZZ "Build the fuzz targets for libFuzzer (clang)" OFF)
-option(DRAFT_WERROR "Warnings are errors" ON)
+option(DRAFT_WERROR "Warnings are errors; in the presets they are" OFF)
 set(DRAFT_SANITIZE "" CACHE STRING "Value for -fsanitize, empty for none")
 
+if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE)
+    set(CMAKE_BUILD_TYPE RelWithDebInfo)
+endif()
 set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
@@ -11,7 +14,7 @@ set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g") # no NDEBUG: asserts stay on
 set(CMAKE_C_VISIBILITY_PRESET default)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
-set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin")
+set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${PROJECT_BINARY_DIR}/bin")
 find_package(Threads REQUIRED)
 
 add_library(draft_options INTERFACE)

@@ -24,7 +24,7 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
             LIBS ${ARG_LIBS})
         target_link_libraries(${ARG_NAME} PRIVATE ${ARG_NAME}_proto)
     endif()
-    if(TARGET draft_options)
+    if(DRAFT_TREE)
         target_link_libraries(${ARG_NAME} PRIVATE draft_options)
     endif()
     target_link_libraries(${ARG_NAME} PRIVATE ${ARG_LIBS} chassis::chassis)

@@ -5,7 +5,7 @@ add_library(blueprint_core STATIC
     key_value/records.c key_value/watch.c
     service_discovery/controller.c service_discovery/expiry.c service_discovery/lookup.c
     service_discovery/model.c service_discovery/records.c service_discovery/watch.c)
-target_include_directories(blueprint_core PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_include_directories(blueprint_core PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(blueprint_core PRIVATE draft_options PUBLIC chassis_replica chassis_auth)
 
 add_library(blueprint_rpc STATIC

@@ -7,10 +7,10 @@ endforeach()
 
 # All but configuration and listeners, so that tests link the very same objects.
 add_library(fuse_statics STATIC statics.c)
-target_include_directories(fuse_statics PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_include_directories(fuse_statics PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_statics PRIVATE draft_options PUBLIC fuse_resources chassis_auth)
 add_library(fuse_core STATIC core.c)
-target_include_directories(fuse_core PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_include_directories(fuse_core PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_core PRIVATE draft_options PUBLIC fuse_rpc fuse_blueprint fuse_xds_rpc)
 
 if(NOT TARGET chassis_runtime)

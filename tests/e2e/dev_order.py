@@ -53,7 +53,7 @@ def packages_without(directory, hidden):
 def benchmarks_are_built_once_their_packages_came(running):
     work = running.directory("packages")
     few = packages_without(f"{work}/pc", ("libnghttp2.pc",))
-    configured = run(["cmake", "-G", "Ninja", "-S", processes.SOURCE, "-B", f"{work}/build"],
+    configured = run(["cmake", "--preset", "release", "-S", processes.SOURCE, "-B", f"{work}/build"],
                      env={"PKG_CONFIG_LIBDIR": few}, seconds=250)
     check(configured.code == 0, "configured without the packages of benchmarks")
     ninja = ["ninja", "-C", f"{work}/build", "-n", "h2_load"]

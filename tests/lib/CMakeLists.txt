@@ -1,5 +1,5 @@
 add_library(test_fakes STATIC fake.c fake_blueprint.c fake_catalyst.c fake_fuse.c)
-target_include_directories(test_fakes PUBLIC ${CMAKE_SOURCE_DIR}/tests)
+target_include_directories(test_fakes PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(test_fakes PRIVATE draft_options
     PUBLIC chassis_rpc outside::cmocka draft_proto_key_value draft_proto_service_discovery
         draft_proto_cluster draft_proto_events draft_proto_routing)
@@ -8,5 +8,5 @@ add_executable(serve_fakes serve_fakes.c)
 target_link_libraries(serve_fakes PRIVATE draft_options test_fakes)
 
 add_library(test_http STATIC raw_http.c)
-target_include_directories(test_http PUBLIC ${CMAKE_SOURCE_DIR}/tests)
+target_include_directories(test_http PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(test_http PRIVATE draft_options PUBLIC chassis_base outside::cmocka)

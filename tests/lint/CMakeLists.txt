@@ -1,12 +1,12 @@
 foreach(check self outside layers order messages sources size words sleep format)
     chassis_script_test(NAME ${check} KIND lint TIMEOUT 120
-        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check.py ${check} ${CMAKE_SOURCE_DIR})
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check.py ${check} ${PROJECT_SOURCE_DIR})
 endforeach()
 chassis_script_test(NAME docs KIND lint TIMEOUT 120
-    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/docs.py all ${CMAKE_SOURCE_DIR})
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/docs.py all ${PROJECT_SOURCE_DIR})
 chassis_script_test(NAME docs-self KIND lint TIMEOUT 120
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/docs.py self)
 if(TARGET chassis_runtime)
     chassis_script_test(NAME docs-reference KIND lint TIMEOUT 120
-        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/docs.py reference ${CMAKE_SOURCE_DIR})
+        COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/docs.py reference ${PROJECT_SOURCE_DIR})
 endif()

@@ -1,7 +1,7 @@
 # The loader belongs to the service; each engine is a plugin beside it, lib/draft in the build
 # directory as after installation. A plugin takes what it needs of the chassis from the service.
 add_library(catalyst_engines STATIC engines.c load.c)
-target_include_directories(catalyst_engines PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_include_directories(catalyst_engines PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(catalyst_engines PRIVATE draft_options ${CMAKE_DL_LIBS}
     PUBLIC catalyst_broker chassis_base chassis_config chassis_log chassis_os)
 
@@ -13,9 +13,9 @@ function(catalyst_engine name pkg)
     endif()
     add_library(catalyst-engine-${name} MODULE ${ARGN} remote.c remote_append.c)
     set_target_properties(catalyst-engine-${name} PROPERTIES PREFIX ""
-        LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/lib/draft)
-    target_include_directories(catalyst-engine-${name} PRIVATE ${CMAKE_SOURCE_DIR}/services
-        ${CMAKE_SOURCE_DIR}/chassis ${CMAKE_SOURCE_DIR}/chassis/include)
+        LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
+    target_include_directories(catalyst-engine-${name} PRIVATE ${PROJECT_SOURCE_DIR}/services
+        ${PROJECT_SOURCE_DIR}/chassis ${PROJECT_SOURCE_DIR}/chassis/include)
     target_link_libraries(catalyst-engine-${name} PRIVATE draft_options
         PkgConfig::ENGINE_${name})
 endfunction()

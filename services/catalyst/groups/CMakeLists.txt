@@ -1,6 +1,6 @@
 # The consumer state of a group: pure.
 add_library(catalyst_groups_model STATIC heap.c keys.c model.c ranges.c)
-target_include_directories(catalyst_groups_model PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_include_directories(catalyst_groups_model PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(catalyst_groups_model PRIVATE draft_options PUBLIC chassis_base)
 
 # Rows and dead letters as bytes: pure too.

@@ -1,5 +1,5 @@
 # Blueprint's side: what Fuse keeps there and what it follows.
 add_library(fuse_blueprint STATIC address.c link.c store.c)
-target_include_directories(fuse_blueprint PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_include_directories(fuse_blueprint PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_blueprint PRIVATE draft_options
     PUBLIC fuse_control_plane chassis_platform draft_proto_key_value draft_proto_service_discovery)

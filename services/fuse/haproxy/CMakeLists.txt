@@ -1,6 +1,6 @@
 # The data plane where there is no Envoy: render is pure, the adapter lives on the loop.
 add_library(fuse_haproxy_render STATIC condition.c lookup.c backend.c render.c text.c)
-target_include_directories(fuse_haproxy_render PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_include_directories(fuse_haproxy_render PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_haproxy_render PRIVATE draft_options PUBLIC fuse_control_plane)
 
 add_library(fuse_haproxy STATIC
@@ -13,6 +13,6 @@ add_library(fuse_haproxy STATIC
     runtime.c
     servers.c
 )
-target_include_directories(fuse_haproxy PUBLIC ${CMAKE_SOURCE_DIR}/services)
+target_include_directories(fuse_haproxy PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_haproxy PRIVATE draft_options
     PUBLIC fuse_haproxy_render fuse_proxies chassis_log chassis_loop chassis_metrics chassis_os)

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Services outside the tree, built against an installed chassis: one with CMake's find_package and
 with nothing but pkg-config, protoc and cc; and the crud example, which proves that the examples need
-public headers only. All are run and called."""
+public headers only. With the argument `source`: built with Draft's sources from git, without ./dev.
+All are run and called."""
 import glob
 import json
 import os
@@ -66,6 +67,33 @@ def crud(prefix, work):
     return os.path.join(build, "crud")
 
 
+def from_source(work):
+    """FetchContent and plain cmake, from a repository that holds the files of this tree as they are."""
+    source, origin = os.environ["DRAFT_SOURCE"], f"{work}/draft.git"
+    raft = f"-DDRAFT_RAFT_ROOT={source}/build/deps/raft/usr"
+    run("git", "init", "--bare", "-b", "main", origin)
+    git = ("git", f"--git-dir={origin}", f"--work-tree={source}", "-c", "user.name=t", "-c", "user.email=t@t")
+    run(*git, "add", "-A", cwd=source)
+    run(*git, "commit", "-m", "all", cwd=source)
+    with open(f"{work}/service/CMakeLists.txt", "r+", encoding="utf-8") as f:
+        text = f.read().replace("find_package(chassis REQUIRED)", f"""include(FetchContent)
+FetchContent_Declare(draft GIT_REPOSITORY file://{origin} GIT_TAG main)
+FetchContent_MakeAvailable(draft)""")
+        f.seek(0)
+        f.write(text)
+    jobs = f"-j{os.cpu_count()}"
+    run("cmake", "-G", "Ninja", "-S", f"{work}/service", "-B", f"{work}/fetched", raft)
+    run("cmake", "--build", f"{work}/fetched", jobs)
+    call(f"{work}/fetched/hello", work, greet)
+    assert not glob.glob(f"{work}/fetched/_deps/draft-build/bin/blueprint"), "more was built than is used"
+
+    run("git", "clone", origin, f"{work}/draft")
+    run("cmake", "-S", f"{work}/draft", "-B", f"{work}/plain", raft, "-DCMAKE_BUILD_TYPE=None")
+    run("cmake", "--build", f"{work}/plain", jobs)
+    run("cmake", "--install", f"{work}/plain", "--prefix", f"{work}/prefix")
+    call(with_pkg_config(f"{work}/prefix", work), work, greet)
+
+
 def post(port, method, body):
     request = urllib.request.Request(f"http://127.0.0.1:{port}/{method}",
                                      json.dumps(body).encode(),
@@ -120,11 +148,16 @@ def call(program, work, talk):
 
 def main():
     with tempfile.TemporaryDirectory(dir=os.environ.get("DRAFT_TMP")) as work:
+        shutil.copytree(os.path.join(HERE, "service"), os.path.join(work, "service"))
+        if sys.argv[1:] == ["source"]:
+            from_source(work)
+            return
         prefix = os.path.join(work, "prefix")
         run("cmake", "--install", os.environ["DRAFT_BUILD"], "--prefix", prefix)
         for name in ("share/doc/draft/NOTICE", "share/doc/draft/LICENSE", "bin/dctl"):
             assert os.path.exists(os.path.join(prefix, name)), f"{name} is not installed"
-        shutil.copytree(os.path.join(HERE, "service"), os.path.join(work, "service"))
+        with open(f"{work}/service/main.c", "a", encoding="utf-8") as f:
+            f.write("int session_start = 1, record_encode = 1; /* also names inside the chassis */\n")
         for build, talk in ((with_cmake, greet), (with_pkg_config, greet),
                             (crud, create_and_read)):
             print(build.__name__, flush=True)

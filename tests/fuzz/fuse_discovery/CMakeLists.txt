@@ -2,6 +2,6 @@ if(NOT TARGET fuse_xds)
     return()
 endif()
 chassis_fuzz(NAME fuse_discovery
-    SOURCES fuse_discovery_fuzz.c ${CMAKE_SOURCE_DIR}/tests/unit/fuse_xds_server/rig.c
+    SOURCES fuse_discovery_fuzz.c ${PROJECT_SOURCE_DIR}/tests/unit/fuse_xds_server/rig.c
     LIBS fuse_xds chassis_os outside::cmocka
     CORPUS ${CMAKE_CURRENT_SOURCE_DIR}/corpus)

@@ -8,7 +8,7 @@ if(TARGET catalyst_rpc)
             SOURCES ${name}_test.c ${hook} rig.c
             LIBS catalyst_rpc catalyst_core catalyst_push test_http)
         target_compile_definitions(test_integration_catalyst_${name} PRIVATE
-            DRAFT_BUILD_DIR="${CMAKE_BINARY_DIR}")
+            DRAFT_BUILD_DIR="${PROJECT_BINARY_DIR}")
         if(TARGET catalyst-push)
             add_dependencies(test_integration_catalyst_${name} catalyst-push)
         endif()
@@ -17,6 +17,6 @@ if(TARGET catalyst_rpc)
         chassis_test(NAME catalyst_plugin KIND integration SOURCES plugin_test.c rig.c
             LIBS catalyst_rpc catalyst_core catalyst_push chassis_broker)
         target_compile_definitions(test_integration_catalyst_plugin PRIVATE
-            DRAFT_BUILD_DIR="${CMAKE_BINARY_DIR}")
+            DRAFT_BUILD_DIR="${PROJECT_BINARY_DIR}")
     endif()
 endif()

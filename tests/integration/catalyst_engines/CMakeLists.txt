@@ -7,6 +7,6 @@ if(TARGET catalyst-engine-nats AND TARGET catalyst-engine-kafka)
         LIBS catalyst_engines PkgConfig::ENGINE_kafka)
     set_target_properties(test_integration_catalyst_engines PROPERTIES ENABLE_EXPORTS TRUE)
     target_compile_definitions(test_integration_catalyst_engines PRIVATE
-        ENGINES_DIRECTORY="${CMAKE_BINARY_DIR}/lib/draft")
+        ENGINES_DIRECTORY="${PROJECT_BINARY_DIR}/lib/draft")
     add_dependencies(test_integration_catalyst_engines catalyst-engine-nats catalyst-engine-kafka)
 endif()

@@ -11,5 +11,5 @@ foreach(language python ruby)
     add_test(NAME interop/${language} COMMAND ${Python3_EXECUTABLE}
         ${CMAKE_CURRENT_SOURCE_DIR}/../foreign_clients.py ${language} $<TARGET_FILE:interop_server>)
     set_tests_properties(interop/${language} PROPERTIES LABELS e2e TIMEOUT 600
-        ENVIRONMENT "DRAFT_SOURCE=${CMAKE_SOURCE_DIR}")
+        ENVIRONMENT "DRAFT_SOURCE=${PROJECT_SOURCE_DIR}")
 endforeach()

@@ -2,4 +2,4 @@ if(NOT TARGET catalyst_groups)
     return()
 endif()
 chassis_test(NAME catalyst-groups KIND sim SOURCES main.c truth.c DEPS base LIBS catalyst_groups
-    ARGS --keep ${CMAKE_SOURCE_DIR}/tests/sim/seeds.txt)
+    ARGS --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)

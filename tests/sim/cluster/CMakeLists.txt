@@ -7,7 +7,7 @@ add_library(draft_sim STATIC client.c cluster.c copies.c faults.c history.c netw
 target_include_directories(draft_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(draft_sim PUBLIC chassis_consensus PRIVATE draft_options)
 chassis_test(NAME cluster KIND sim SOURCES main.c LIBS draft_sim DEPS consensus
-    ARGS --keep ${CMAKE_SOURCE_DIR}/tests/sim/seeds.txt)
+    ARGS --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 chassis_test(NAME sim-history KIND unit SOURCES history_test.c LIBS draft_sim DEPS consensus)
 add_test(NAME sim/planted COMMAND test_sim_cluster --planted 200)
 set_tests_properties(sim/planted PROPERTIES LABELS sim TIMEOUT 300
