@@ -74,6 +74,7 @@ void rpc_timer_stop(struct chassis_timer *timer)
     chassis_timers_cancel(&env.timers, timer);
     while (env.running == timer && !rpc_client_on_queue()) {
         pthread_cond_wait(&env.ran, &env.lock);
+        chassis_timers_cancel(&env.timers, timer); /* it may have started itself again */
     }
     pthread_mutex_unlock(&env.lock);
 }

@@ -182,6 +182,7 @@ static void release_if_done(struct rpc_grpc_call *g)
     if (!done) {
         return;
     }
+    rpc_inflow_stream_end(&g->inflow);
     if (g->core != NULL) {
         chassis_call_release(g->core);
     } else {
@@ -364,6 +365,8 @@ static void on_read(struct rpc_tag *tag, bool ok)
     pthread_mutex_unlock(&g->lock);
     /* The call may end meanwhile, but is released on this thread only. */
     if (buffer != NULL) {
+        bool unary = g->core->method->method->kind == CHASSIS_UNARY;
+        rpc_inflow_message(g->listener, g->call, unary ? NULL : &g->inflow);
         struct rpc_bytes bytes;
         rpc_bytes_init(&bytes, buffer);
         cork(g);

@@ -12,6 +12,7 @@
 #include <grpc/slice_buffer.h>
 
 #include "rpc/grpc_env.h"
+#include "rpc/inflow.h"
 #include "rpc/queue.h"
 #include "rpc/server_impl.h"
 
@@ -33,6 +34,7 @@ struct rpc_grpc {
     bool started;
     struct rpc_listener *listeners;
     unsigned n_listeners;
+    struct rpc_inflow *inflow;
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t changed;
     unsigned shut; /* listeners whose shutdown is complete */
@@ -69,6 +71,7 @@ struct rpc_grpc_call {
     struct chassis_call *core; /* NULL: an unknown method is being refused */
     struct rpc_tag send_tag, read_tag, close_tag;
     grpc_byte_buffer *incoming;
+    struct rpc_inflow_stream inflow;
     int cancelled; /* written by gRPC until the close tag */
 
     bool reading, sent_headers, headers_due, sending_batch, status_sent;

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/fault.h"
 #include "os/os.h"
+#include "rpc/accept.h"
 #include "rpc/channel.h"
 #include "rpc/grpc_call.h"
 #include "rpc/hang_up.h"
@@ -65,6 +66,7 @@ static void on_slot(struct rpc_tag *tag, bool ok)
     } else {
         grpc_byte_buffer *payload = slot->payload;
         slot->payload = NULL;
+        rpc_inflow_message(slot->listener, call, NULL);
         rpc_grpc_call_accept(slot, slot->method, call, rpc_deadline_from(slot->deadline), payload);
     }
     slot_arm(slot);
@@ -264,6 +266,8 @@ int rpc_grpc_start(struct chassis_server *server, struct chassis_error *err)
             return rc;
         }
     }
+    rpc_accept_init();
+    grpc->inflow = rpc_inflow_new(grpc);
     server->grpc = grpc;
     grpc->started = true;
     for (unsigned i = 0; i < grpc->n_listeners; i++) {
@@ -383,6 +387,7 @@ void rpc_grpc_free(struct rpc_grpc *grpc)
         pthread_cond_wait(&grpc->changed, &grpc->lock);
     }
     pthread_mutex_unlock(&grpc->lock);
+    rpc_inflow_free(grpc->inflow);
     for (unsigned q = 1; q < grpc->n_queues; q++) {
         rpc_queue_fini(grpc->queues[q]);
         free(grpc->queues[q]);

@@ -17,6 +17,7 @@
 #include <chassis/executor.h>
 
 #include "os/os.h"
+#include "rpc/accept.h"
 
 struct numbers {
     int *fds;
@@ -134,6 +135,12 @@ int rpc_hang_up_connections(struct rpc_hang_up *h, const char *address, int port
         int fd = duplicate(all.fds[i], address, port, false);
         if (fd >= 0) {
             shutdown(fd, SHUT_WR);
+            h->owned = chassis_base_realloc(h->owned, (h->n + 1) * sizeof *h->owned);
+            h->owned[h->n] = !rpc_accept_is_reserved(fd);
+            if (!h->owned[h->n]) {
+                close(fd);
+                fd = all.fds[i];
+            }
             h->sockets = chassis_base_realloc(h->sockets, (h->n + 1) * sizeof *h->sockets);
             h->sockets[h->n++] = (struct pollfd){.fd = fd}; /* POLLHUP: both sides have */
         }
@@ -152,18 +159,21 @@ void rpc_hang_up_fini(struct rpc_hang_up *h, uint64_t wait_ms)
         poll(h->sockets, h->n, (int)((until_ns - now_ns) / CHASSIS_NS_PER_MS) + 1);
         for (unsigned i = 0; i < h->n; i++) {
             struct pollfd *p = &h->sockets[i];
-            if (p->fd >= 0 && (p->revents & (POLLHUP | POLLERR)) != 0) {
-                close(p->fd);
+            if (p->fd >= 0 && (p->revents & (POLLHUP | POLLERR | POLLNVAL)) != 0) {
+                if (h->owned[i]) {
+                    close(p->fd);
+                }
                 p->fd = -1;
                 open--;
             }
         }
     }
     for (unsigned i = 0; i < h->n; i++) {
-        if (h->sockets[i].fd >= 0) {
+        if (h->sockets[i].fd >= 0 && h->owned[i]) {
             close(h->sockets[i].fd);
         }
     }
     free(h->sockets);
+    free(h->owned);
     *h = (struct rpc_hang_up){0};
 }

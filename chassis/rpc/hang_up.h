@@ -8,18 +8,20 @@
  * Sockets are found by their local address among the process's own (/proc/self/fd): gRPC tells
  * no numbers. A port belongs to one listener of the process.
  *
- * Threads: any. Ownership: the sockets stay gRPC's; what is kept are duplicates.
+ * Threads: any. Ownership: the sockets stay gRPC's; what is kept are duplicates, while there is room.
  */
 #ifndef CHASSIS_RPC_HANG_UP_H
 #define CHASSIS_RPC_HANG_UP_H
 
 #include <poll.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include <chassis/error.h>
 
 struct rpc_hang_up {
-    struct pollfd *sockets; /* duplicates */
+    struct pollfd *sockets;
+    bool *owned; /* a duplicate; else gRPC's own number, which is only watched */
     unsigned n;
 };
 

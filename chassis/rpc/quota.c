@@ -1,6 +1,6 @@
 /* The last defence of the process's memory: what gRPC may hold of requests that are not whole yet.
  *
- * Before a request is whole, gRPC says nothing of it, so that it counts nowhere (memory.c). Its quota ends
+ * It covers what inflow.c cannot count, such as connections with established streams. gRPC's quota ends
  * streams when it is exceeded: one of each connection in turn, those of the oldest connections first,
  * whatever they do. So it only steps in where the process would be killed otherwise. */
 #include "rpc/quota.h"

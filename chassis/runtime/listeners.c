@@ -63,6 +63,7 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
         .message_bytes_max = s->message_bytes_max,
         .calls_max = (uint32_t)s->calls_max,
         .call_bytes_max = s->call_bytes_max,
+        .partial_bytes_max = s->grpc_bytes_max,
         .verify_token = c->verify_token != NULL ? c->verify_token : verify_by_registry,
         .verify_token_data = c->verify_token != NULL ? c->verify_token_data : c,
         .cluster_secret = chassis_buf_view(&c->cluster_secret),

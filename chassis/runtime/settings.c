@@ -65,6 +65,7 @@ const struct chassis_config_key chassis_settings_table[] = {
 
     SIZE("service.limits.message", message_bytes_max, "4MiB", KIB, GIB, "Largest request, bytes."),
     SIZE("service.limits.call_bytes", call_bytes_max, "64MiB", MIB, 64 * GIB, "Memory that requests and unsent answers may take, all calls together."),
+    SIZE("service.limits.grpc_bytes", grpc_bytes_max, "0", 0, 64 * GIB, "Memory that a gRPC port may hold for connections and unread bytes before it resets streams, healthy ones too; 0 = a third of what the process may use."),
     INT("service.limits.calls", calls_max, "16384", 1, 10000000, "Calls in flight."),
     INT("service.limits.connections", connections_max, "1024", 1, 1000000, "HTTP connections of each listener; those beyond get 503."),
 

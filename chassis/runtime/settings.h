@@ -37,7 +37,7 @@ struct chassis_settings {
     const char *tls_ca, *tls_certificate, *tls_key;
     bool tls_client_required;
 
-    uint64_t message_bytes_max, call_bytes_max;
+    uint64_t message_bytes_max, call_bytes_max, grpc_bytes_max;
     int64_t calls_max, connections_max;
 
     const char *node_id, *raft_host, *raft_scheme, *raft_secret_file;

@@ -25,6 +25,7 @@ set(tests # one a line
     old_copy
     upgrade
     open_files
+    half_sent
     catalyst_kill
     catalyst_engines
     catalyst_engine_faults

@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """Connections that nobody uses take all files that a process may open. Storage still finds some: the log
-goes on in its next segments."""
+goes on in its next segments. So do peers and the drain, and every port recovers."""
 import os
+import resource
+import select
 import socket
 import sys
 
@@ -45,4 +47,62 @@ def the_log_goes_on_when_connections_took_all_files(running):
         check(node.alive() and code == "OK", "12 MB are written, over several segments")
 
 
-main(the_log_goes_on_when_connections_took_all_files)
+def start_limited(running, nodes):
+    cluster = running.add(processes.Cluster(nodes, FLAGS, start=False))
+    cluster.nodes[0].program = limited(cluster)
+    cluster.start()
+    return cluster.nodes
+
+
+def fill(node, port):
+    """Connections until one is turned away."""
+    idle = [socket.create_connection(("127.0.0.1", node.ports[port])) for _ in range(LIMIT)]
+    last = select.poll()
+    last.register(idle[-1], select.POLLRDHUP)
+    check(last.poll(8000), f"{port}: a surplus connection is closed")
+    return idle
+
+
+def writes(c):
+    return status_of(lambda: c.set("k", "v", seconds=2))[0] == "OK"
+
+
+def recovers(node, idle):
+    for s in idle:
+        s.close()
+    with client(node.address) as c:
+        wait_for("a write by a new client", lambda: writes(c))
+    check(wait_for("readiness", node.ready), "gRPC and HTTP accept again")
+
+
+def every_port_recovers(running):
+    node, = start_limited(running, 1)
+    idle = fill(node, "rpc")
+    check(node.ready(), "HTTP answers while the gRPC port is full")
+    check(node.tail(1000).count("turned away") == 1, "one line in the log")
+    recovers(node, idle)
+    recovers(node, fill(node, "http") + fill(node, "admin") + fill(node, "rpc"))
+
+
+def ports_recover_when_accept_itself_fails(running):
+    node, = start_limited(running, 1)
+    resource.prlimit(node.server.pid, resource.RLIMIT_NOFILE, (3, LIMIT))
+    recovers(node, fill(node, "rpc"))
+
+
+def peers_and_the_drain_find_descriptors(running):
+    node, second, third = start_limited(running, 3)
+    with client(node.address) as c:
+        wait_for("a write", lambda: writes(c))
+        second.stop()
+        third.stop()
+        idle = fill(node, "rpc")
+        second.spawn()
+        check(wait_for("a quorum", lambda: writes(c)), "a peer that comes back is reached")
+        idle += fill(node, "rpc") + fill(node, "http")
+        check(node.stop() == 0 and "as cancelled" not in node.tail(1000), "the drain hangs up in order")
+
+
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+main(the_log_goes_on_when_connections_took_all_files, every_port_recovers,
+     ports_recover_when_accept_itself_fails, peers_and_the_drain_find_descriptors)

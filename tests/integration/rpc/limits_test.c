@@ -1,4 +1,5 @@
 /* What the server refuses, drops and ends by itself. */
+#include "base/fault.h"
 #include "rig.h"
 
 #include <arpa/inet.h>
@@ -504,6 +505,18 @@ static void requests_that_never_become_whole_have_a_limit(void **state)
     rig_stop(&rig);
 }
 
+static void a_port_outlives_an_error_of_accept(void **state)
+{
+    struct rig rig;
+    rig_start(&rig, (struct chassis_server_options){0});
+    chassis_fault_arm("socket.accept", 1);
+    int fd = silent_client(chassis_server_port(rig.server, 0), "\x04\x02/x");
+    assert_int_equal(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 10000), 1);
+    assert_true(chassis_fault_disarm());
+    close(fd);
+    rig_stop(&rig);
+}
+
 static void those_who_do_not_read_share_memory_and_go_first(void **state)
 {
     enum {
@@ -690,6 +703,7 @@ int main(void)
         cmocka_unit_test(a_call_without_its_message_is_unimplemented),
         cmocka_unit_test(headers_leave_before_messages_and_those_are_compressed),
         cmocka_unit_test(requests_that_never_become_whole_have_a_limit),
+        cmocka_unit_test(a_port_outlives_an_error_of_accept),
         cmocka_unit_test(those_who_do_not_read_share_memory_and_go_first),
         cmocka_unit_test(a_client_that_stops_answering_is_dropped),
         cmocka_unit_test(an_answering_client_outlives_the_keepalive),
