@@ -308,7 +308,10 @@ void chassis_os_pool_stop(struct chassis_pool *pool)
     pthread_cond_broadcast(&pool->wake);
     pthread_cond_broadcast(&pool->backlog);
     for (unsigned i = 0; i < pool->n_most; i++) {
-        if (pool->workers[i].state != WORKER_NONE) {
+        pthread_mutex_lock(&pool->lock);
+        bool started = pool->workers[i].state != WORKER_NONE;
+        pthread_mutex_unlock(&pool->lock);
+        if (started) {
             pthread_join(pool->workers[i].thread, NULL);
         }
     }
