@@ -25,7 +25,7 @@ class H(http.server.BaseHTTPRequestHandler):
 print("web is up", flush=True)
 http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), H).serve_forever()
 """
-IDLE = "trap 'echo bye; exit 0' TERM; echo up; tail -f /dev/null & wait"
+IDLE = "trap 'echo bye; exit 0' TERM; echo up; tail --pid=$$ -f /dev/null & wait"
 
 
 class Run:
