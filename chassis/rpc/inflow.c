@@ -293,7 +293,8 @@ ssize_t recvmsg(int fd, struct msghdr *message, int flags)
         return -1;
     }
     ssize_t n = syscall(SYS_recvmsg, fd, message, flags);
-    if (state >= SMALL && n >= CONTROL_BYTES && (c->bytes += (size_t)n) >= SMALL_BYTES) {
+    if (state >= SMALL && n >= CONTROL_BYTES &&
+        atomic_fetch_add(&c->bytes, (size_t)n) + (size_t)n >= SMALL_BYTES) {
         pthread_mutex_lock(&lock);
         if (c->state >= SMALL && c->bytes >= SMALL_BYTES) {
             count(c);
