@@ -5,6 +5,7 @@
 
 #include "lib/fake.h"
 #include "loop/loop.h"
+#include "os/future.h"
 #include "os/os.h"
 #include "test.h"
 
@@ -129,19 +130,35 @@ static void a_publisher_gets_one_acknowledgement_across_a_change_of_node(void **
     }
 }
 
+static void resume_server(struct chassis_timer *timer)
+{
+    fake_unlock();
+}
+
+/* The server is busy for a while, so acknowledgements queue up on their way. */
+static void stall_server(void *data)
+{
+    static struct chassis_timer timer = {.run = resume_server};
+    fake_lock();
+    chassis_post_after(chassis_loop_executor(loop), &timer, 500 * CHASSIS_NS_PER_MS);
+}
+
 /* Every service ends in this order. */
 static void closing_right_after_unsubscribing_loses_no_acknowledgement(void **state)
 {
-    for (unsigned round = 0; round < 30; round++) {
-        add_events(first, 50);
-        allowed = begun;
-        struct chassis_subscription *s = join();
+#define EVENT(n) "{'sequence':" #n ",'event':{}}"
+    add_events(first, 4);
+    fake_script(first, "Join", .times = 1,
+                .reply = "{'deliveries':[" EVENT(1) "," EVENT(2) "," EVENT(3) "," EVENT(4) "]}");
+    struct chassis_subscription *s = join();
+    test_wait_until(begun == 1);
+    chassis_os_call(chassis_loop_executor(loop), stall_server, NULL);
+    while (++allowed < 4) {
         test_wait_until(begun > allowed);
-        allowed = UINT32_MAX;
-        chassis_unsubscribe(s);
-        close_broker();
-        assert_int_equal(acks(first), begun);
     }
+    chassis_unsubscribe(s);
+    close_broker();
+    assert_int_equal(acks(first), 4);
 }
 
 static void a_slow_member_reports_all_events_that_it_holds(void **state)
