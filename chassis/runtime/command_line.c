@@ -109,33 +109,33 @@ static void complain(struct chassis *c, const struct chassis_buf *problems,
     fprintf(stderr, "(%s --help lists every key)\n", c->name);
 }
 
-struct place {
+struct origin_search {
     const char *key;
     size_t len;
     const char *origin;
 };
 
-static void find_place(const char *name, const char *value, const char *origin, const char *help,
-                       void *data)
+static void find_origin(const char *name, const char *value, const char *origin, const char *help,
+                        void *data)
 {
-    struct place *place = data;
-    if (strlen(name) == place->len && memcmp(name, place->key, place->len) == 0) {
-        place->origin = origin;
+    struct origin_search *search = data;
+    if (strlen(name) == search->len && memcmp(name, search->key, search->len) == 0) {
+        search->origin = origin;
     }
 }
 
 /* Relations between keys know no places: each line begins with the key that is to be changed, and
- * gets the place where that was set. */
+ * gets the origin of its value. */
 static void add_places(const struct chassis_config *config, struct chassis_buf *problems)
 {
     struct chassis_buf out = {0};
     const char *line = problems->len != 0 ? (const char *)problems->data : "";
     while (*line != '\0') {
         size_t len = strcspn(line, "\n");
-        struct place place = {line, strcspn(line, ":"), NULL};
-        chassis_config_each(config, find_place, &place);
-        if (place.origin != NULL && strcmp(place.origin, "default") != 0) {
-            chassis_buf_printf(&out, "%s: ", place.origin);
+        struct origin_search search = {line, strcspn(line, ":"), NULL};
+        chassis_config_each(config, find_origin, &search);
+        if (search.origin != NULL && strcmp(search.origin, "default") != 0) {
+            chassis_buf_printf(&out, "%s: ", search.origin);
         }
         chassis_buf_append(&out, line, len);
         chassis_buf_append_byte(&out, '\n');

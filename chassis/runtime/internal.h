@@ -93,7 +93,7 @@ struct chassis {
     unsigned n_brokers;
     struct runtime_subscription subscriptions[RUNTIME_SUBSCRIPTIONS_MAX];
     unsigned n_subscriptions;
-    struct chassis_route edge_routes[RUNTIME_EDGE_ROUTES_MAX]; /* told to Fuse */
+    struct chassis_route edge_routes[RUNTIME_EDGE_ROUTES_MAX]; /* added at Fuse */
     unsigned n_edge_routes;
     struct chassis_runner runners[RUNTIME_RUNNERS_MAX];
     unsigned n_runners, n_runners_started;
@@ -189,7 +189,7 @@ void unstage_repositories(struct chassis *c);
 int stage_runners(struct chassis *c, struct chassis_error *err);
 void unstage_runners(struct chassis *c);
 
-/* reachable.c: the host that others are told. */
+/* reachable.c: the host that this process advertises. */
 int reachable_host(const struct chassis *c, char ret_host[256], struct chassis_error *err);
 
 /* listeners.c */

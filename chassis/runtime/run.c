@@ -156,15 +156,15 @@ static int serve(struct chassis *c)
     chassis_os_files_raise();
     int rc = runtime_boot(c, &err);
     if (rc != 0) {
-        bool told = rc == CHASSIS_CANCELLED;
-        if (told) {
+        bool stopped = rc == CHASSIS_CANCELLED;
+        if (stopped) {
             chassis_log_info(c->log, "stopped while booting");
         } else {
             chassis_log_fatal(c->log, "cannot start", chassis_f_err(&err), chassis_f_code(rc));
         }
         move_to(c, LIFE_CLOSING);
         move_to(c, LIFE_DONE);
-        return told ? 0 : rc == CHASSIS_CONFIG ? 2 : 1;
+        return stopped ? 0 : rc == CHASSIS_CONFIG ? 2 : 1;
     }
     move_to(c, LIFE_READY);
     notify_send("READY=1");

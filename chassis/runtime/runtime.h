@@ -34,12 +34,12 @@ void chassis_runtime_with_header_bytes(struct chassis *c, size_t bytes_max);
  * "2221"). Strings are borrowed. */
 void chassis_runtime_with_default(struct chassis *c, const char *key, const char *value);
 
-/* `drain` runs on the loop role when draining begins: end long-lived streams with
+/* `drain` runs on the loop when draining begins: end long-lived streams with
  * CHASSIS_SHUTTING_DOWN there, or they hold up the drain for the whole grace time. */
 void chassis_runtime_with_drain(struct chassis *c, void (*drain)(void *data), void *data);
 
-/* `close` runs on the loop role after the runners stopped: for what needs the loop to close, such as a
- * journal. It calls `closed` once, at once or later, from any role; everything else waits for that. */
+/* `close` runs on the loop after the runners stopped: for what needs the loop to close, such as a
+ * journal. It calls `closed` once, at once or later, from any thread; everything else waits for that. */
 void chassis_runtime_with_closer(struct chassis *c,
                                  void (*close)(void *data, void (*closed)(void *closed_data),
                                                void *closed_data),
