@@ -12,6 +12,7 @@
 #include "http/internal.h"
 
 enum { REFUSED_MS = 1000 }; /* for the request of a connection over the limit */
+enum { RECORD_BYTES_MIN = 512, RECORD_BYTES_MAX = 16384 }; /* of TLS */
 
 bool http_is_loopback(const struct sockaddr *addr)
 {
@@ -140,6 +141,9 @@ static void identify(struct http_socket *s, gnutls_session_t session)
     gnutls_x509_crt_t certificate;
     s->identity = HTTP_NO_CERTIFICATE;
     if (gnutls_auth_get_type(session) == GNUTLS_CRD_PSK) {
+        /* GnuTLS 3.7 agrees to a client's max_fragment_length (RFC 6066), but sends longer records. */
+        gnutls_record_set_max_size(session, RECORD_BYTES_MIN);
+        gnutls_record_set_max_recv_size(session, RECORD_BYTES_MAX);
         chassis_auth_caller_offer(&s->caller, false,
                                   chassis_view_str(gnutls_psk_server_get_username(session)));
     }

@@ -70,5 +70,5 @@ deps_install() {
         fi
     fi
     raft_install
-    case " $* " in *" test "* | *" fuzz "*) sources_install ;; esac
+    case " $* " in *" test "* | *" lint "* | *" fuzz "*) sources_install ;; esac
 }

@@ -67,7 +67,8 @@ up_write_project() {
                 "--raft.secret_file=$up_dir/cluster-secret" \
                 --brokers.catalyst.url=http://127.0.0.1:2220
         done
-        up_service catalyst "$names" 2220 2320 "--service.entrypoint=$entrypoints"
+        up_service catalyst "$names" 2220 2320 "--service.entrypoint=$entrypoints" \
+            --catalyst.devices.port=2520
         up_service fuse "$names" 18000 18001 "--service.entrypoint=$entrypoints" \
             --fuse.listener.port=$up_entry --fuse.haproxy.enabled --fuse.haproxy.stop \
             "--fuse.haproxy.directory=$(up_haproxy_directory "$up_dir")"

@@ -6,6 +6,7 @@
 #include "catalyst/engines/engines.h"
 #include "catalyst/groups/groups.h"
 #include "catalyst/push/push.h"
+#include "catalyst/rpc/devices.h"
 #include "catalyst/rpc/rpc.h"
 #include "os/disk.h"
 #include "os/os.h"
@@ -50,6 +51,7 @@ static struct {
     struct cat_groups *groups;
     struct cat_push *push;
     struct cat_service service;
+    struct cat_device_port devices;
     void (*closed)(void *data);
     void *closed_data;
 } node;
@@ -222,6 +224,7 @@ int main(int argc, char **argv)
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_runtime_with_closer(c, close_all, NULL);
     cat_service_add(c, &node.service);
+    cat_device_port_add(c, &node.service, &node.devices);
     chassis_register(c, "catalyst", NULL, 0);
     int code = chassis_run(c);
     stop_threads();

@@ -259,7 +259,8 @@ struct chassis_client *dctl_routes_client(struct dctl *d, struct chassis_error *
 
 bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct chassis_error *err)
 {
-    bool events = strstr(method->service, ".events.") != NULL;
+    bool events =
+        strstr(method->service, ".events.") != NULL || strstr(method->service, ".device.") != NULL;
     bool routes = strstr(method->service, ".routing.") != NULL ||
                   strstr(method->service, ".networking.") != NULL;
     return (events || routes ? service_client(d, events, err) : dctl_client(d, err)) != NULL;

@@ -128,6 +128,10 @@ static int check_value(struct dctl *d, const struct dctl_option *o, const char *
                 return 0;
             }
         }
+        if (strcmp(value, "c") == 0 && d->command != NULL &&
+            strcmp(d->command->name, "devices add") == 0) {
+            return 0; /* its own format: a header for firmware */
+        }
         return dctl_usage(d, "--%s cannot be '%s'", o->name, value);
     case DCTL_FLAG:
     case DCTL_STRING:

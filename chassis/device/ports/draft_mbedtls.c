@@ -82,7 +82,7 @@ int draft_tls_open(struct draft_tls *t, const struct draft_link *under, const ch
                  : mbedtls_ssl_conf_psk(&t->config, key, 32, (const uint8_t *)identity,
                                         strlen(identity));
 #ifdef MBEDTLS_SSL_MAX_FRAGMENT_LENGTH
-    mbedtls_ssl_conf_max_frag_len(&t->config, MBEDTLS_SSL_MAX_FRAG_LEN_1024);
+    rc = rc != 0 ? rc : mbedtls_ssl_conf_max_frag_len(&t->config, MBEDTLS_SSL_MAX_FRAG_LEN_512);
 #endif
     mbedtls_ssl_conf_ciphersuites(&t->config, suites);
     mbedtls_ssl_conf_rng(&t->config, mbedtls_ctr_drbg_random, &t->random);

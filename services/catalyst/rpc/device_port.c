@@ -1,0 +1,242 @@
+/* What devices need of the process: configuration, the secret, a listener, and Blueprint's records. */
+#include <errno.h>
+#include <stdio.h>
+
+#include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/devices.h"
+#include "core/registry/key_value/v1/key_value.chassis.h"
+#include "http/http.h"
+#include "os/disk.h"
+#include "platform/blueprint.h"
+#include "rpc/server.h"
+#include "runtime/runtime.h"
+
+enum { HEADER_BYTES_MAX = 8 << 10 }; /* each connection takes them */
+
+static const struct chassis_config_key keys[] = {
+    {"catalyst.devices.port", CHASSIS_CONFIG_INT, offsetof(struct cat_device_port, port), "0", 0,
+     65535, NULL,
+     "Port for devices, usually 2520; 0 = none. It serves only DeviceService/Exchange.", 0},
+    {"catalyst.devices.address", CHASSIS_CONFIG_STRING, offsetof(struct cat_device_port, address),
+     "", 0, 0, NULL, "Address of that port; empty = service.network.bind_address.", 0},
+    {"catalyst.devices.tls", CHASSIS_CONFIG_BOOL, offsetof(struct cat_device_port, tls), "true", 0,
+     0, NULL,
+     "Devices speak TLS with their keys. false = plain HTTP with tokens, which needs "
+     "service.network.plaintext.",
+     0},
+    {"catalyst.devices.secret", CHASSIS_CONFIG_STRING,
+     offsetof(struct cat_device_port, secret_file), "", 0, 0, NULL,
+     "File from which the keys of all devices are derived; empty = \"devices.secret\" in the data "
+     "directory. Created while there are no devices.",
+     0},
+    {0},
+};
+
+int cat_device_port_secret(struct cat_device_port *p, struct chassis_error *err)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    const char *directory = chassis_runtime_settings(p->chassis)->data_directory;
+    char own[600];
+    if (p->secret.len != 0) {
+        return 0;
+    }
+    snprintf(own, sizeof own, "%s/devices.secret", directory);
+    const char *path = p->secret_file[0] != '\0' ? p->secret_file : own;
+    if (path == own) {
+        disk->ops->mkdir(disk, directory); /* opening the file says what is wrong */
+    }
+    bool in_use = cat_device_first(p->devices, "", &(struct cat_device_info){0});
+    int rc = chassis_auth_secret_open(path, !in_use, &p->secret, err);
+    if (rc == -ENOENT && in_use) {
+        rc = chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "'%s' is missing, and the keys of all devices come from it: restore it, or write 64 "
+            "new hexadecimal digits there and add the devices again",
+            path);
+    }
+    if (rc != 0) {
+        chassis_error_wrap(err, "catalyst.devices.secret");
+    }
+    return rc;
+}
+
+/* Whether the key is still valid is decided at each call. */
+static bool key_of(void *data, const char *identity, uint8_t ret_key[CHASSIS_HTTP_PSK_LEN])
+{
+    const struct cat_device_port *p = data;
+    struct cat_identity id;
+    if (!cat_identity_parse(chassis_view_str(identity), &id)) {
+        return false;
+    }
+    cat_identity_key(chassis_buf_view(&p->secret), &id, ret_key);
+    return true;
+}
+
+static int start_listener(struct cat_device_port *p, struct chassis_error *err)
+{
+    const struct chassis_settings *s = chassis_runtime_settings(p->chassis);
+    struct chassis_server *server = chassis_runtime_server(p->chassis);
+    if (!p->tls && !s->plaintext) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "catalyst.devices.tls is false, so tokens can be read on their "
+                                 "way: set service.network.plaintext if a proxy ends TLS");
+    }
+    p->exchange = cat_device_service(p);
+    struct chassis_http_options options = {
+        .address = host_port_join(p->address[0] != '\0' ? p->address : s->bind_address,
+                                  (unsigned)p->port, p->listen_at, sizeof p->listen_at),
+        .psk = p->tls ? key_of : NULL,
+        .psk_data = p,
+        .plaintext_beyond_loopback = s->plaintext,
+        .server = server,
+        .only = chassis_server_add_private(server, &p->exchange, p->exchange.type->methods),
+        .connections_max = (uint32_t)s->connections_max,
+        .header_bytes_max = HEADER_BYTES_MAX,
+        .body_bytes_max = CAT_EXCHANGE_BYTES_MAX,
+    };
+    int rc = chassis_http_start(&options, &p->http, err);
+    if (rc != 0) {
+        chassis_error_wrap(err, "catalyst.devices.port");
+    }
+    return rc;
+}
+
+/* ---- settings ---- */
+
+static void on_begin(void *data)
+{
+    cat_settings_begin(data);
+}
+
+static void on_put(void *data, const char *key, struct chassis_view bytes,
+                   const struct informer_meta *meta)
+{
+    struct chassis_arena arena;
+    Core__Registry__KeyValue__V1__Value *value;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int rc = core__registry__key_value__v1__value__decode(bytes, &arena, &value, NULL);
+    cat_settings_put(data, key, rc == 0 ? value->data : NULL);
+    chassis_arena_fini(&arena);
+}
+
+static void on_deleted(void *data, const char *key, uint64_t revision)
+{
+    cat_settings_put(data, key, NULL);
+}
+
+static void on_end(void *data, uint64_t revision)
+{
+    cat_settings_end(data);
+}
+
+static int follow_settings(struct cat_device_port *p, struct chassis_logger *log,
+                           struct chassis_error *err)
+{
+    static const struct informer_ops ops = {
+        .begin = on_begin, .put = on_put, .deleted = on_deleted, .end = on_end};
+    struct informer_options options = {.executor = p->catalyst->loop,
+                                       .log = log,
+                                       .kind = BLUEPRINT_KIND_VALUE,
+                                       .prefix = "device",
+                                       .ops = &ops,
+                                       .data = p->devices};
+    const struct chassis_config_list *urls = &chassis_runtime_settings(p->chassis)->entrypoints;
+    struct chassis_buf target = {0};
+    if (urls->n == 0) {
+        chassis_log_info(log, "devices get no settings: service.entrypoint names no Blueprint");
+        return 0;
+    }
+    int rc = blueprint_target(urls->items, urls->n, &target, err);
+    rc = rc == 0 ? chassis_runtime_client(p->chassis, (char *)target.data, options.executor,
+                                          &options.client, err)
+                 : rc;
+    chassis_buf_fini(&target);
+    if (rc == 0) {
+        informer_start(&p->informer, &options);
+    }
+    return rc;
+}
+
+/* ---- start and close ---- */
+
+static void subject_filter(const char *subject, struct chassis_buf *out)
+{
+    EV(Filter__Attributes__ValuesEntry) entry = EV_INIT(FILTER__ATTRIBUTES__VALUES_ENTRY);
+    EV(Filter__Attributes__ValuesEntry) *entries = &entry;
+    EV(Filter__Attributes) exact = EV_INIT(FILTER__ATTRIBUTES);
+    EV(Filter) filter = EV_INIT(FILTER), *filters = &filter;
+    EV(GroupConfig) config = EV_INIT(GROUP_CONFIG);
+    entry.key = "subject";
+    entry.value = (char *)(uintptr_t)subject;
+    exact.values = &entries;
+    filter.dialect_case = DRAFT__EVENTS__V1__FILTER__DIALECT_EXACT;
+    filter.exact = &exact;
+    config.filters = &filters;
+    exact.n_values = config.n_filters = 1;
+    chassis_encode(&config, out);
+}
+
+static int start(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct cat_device_port *p = data;
+    struct cat_devices_options options = {.broker = p->catalyst->broker,
+                                          .groups = p->catalyst->groups,
+                                          .loop = p->catalyst->loop,
+                                          .log = chassis_log_module("catalyst.devices"),
+                                          .subject_filter = subject_filter};
+    int rc = cat_devices_open(&options, &p->devices, err);
+    if (rc != 0 || p->port == 0) {
+        return rc;
+    }
+    rc = cat_device_port_secret(p, err);
+    rc = rc == 0 ? follow_settings(p, options.log, err) : rc;
+    rc = rc == 0 ? start_listener(p, err) : rc;
+    if (rc == 0) {
+        chassis_log_info(options.log, "listening for devices",
+                         chassis_f_str("address", p->listen_at), chassis_f_bool("tls", p->tls));
+    }
+    return rc;
+}
+
+static void close_devices(struct chassis_task *task)
+{
+    struct cat_device_port *p = chassis_container_of(task, struct cat_device_port, closing);
+    chassis_buf_fini(&p->secret);
+    cat_devices_close(p->devices, p->closed, p->closed_data);
+}
+
+/* On a worker: it waits for calls that end on the loop. */
+static void stop_listener(struct chassis_task *task)
+{
+    struct cat_device_port *p = chassis_container_of(task, struct cat_device_port, closing);
+    chassis_http_stop(p->http);
+    task->run = close_devices;
+    chassis_post(p->catalyst->loop, task);
+}
+
+static void close_port(void *data, void (*closed)(void *closed_data), void *closed_data)
+{
+    struct cat_device_port *p = data;
+    if (p->devices == NULL) {
+        closed(closed_data);
+        return;
+    }
+    if (p->informer.options.ops != NULL) {
+        informer_stop(&p->informer);
+    }
+    p->closed = closed;
+    p->closed_data = closed_data;
+    p->closing.run = stop_listener;
+    chassis_post(chassis_workers(p->chassis), &p->closing);
+}
+
+void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
+                         struct cat_device_port *p)
+{
+    p->chassis = c;
+    p->catalyst = catalyst;
+    chassis_with_config(c, keys, p);
+    chassis_with_runner(c, &(struct chassis_runner){.start = start, .data = p});
+    chassis_runtime_with_closer(c, close_port, p);
+    chassis_with_rpc_handler(c, cat_device_admin_service(p));
+}

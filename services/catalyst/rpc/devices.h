@@ -1,0 +1,44 @@
+/* The port for devices, and the services of draft.device.v1.
+ *
+ * Threads: the loop. The port's thread reads the secret, which does not change once it is there.
+ * Ownership: struct cat_device_port is the caller's, zeroed at first, and outlives chassis_run.
+ */
+#ifndef CAT_RPC_DEVICES_H
+#define CAT_RPC_DEVICES_H
+
+#include "base/host_port.h"
+#include "catalyst/devices/devices.h"
+#include "catalyst/rpc/rpc.h"
+#include "platform/informer.h"
+
+enum { CAT_EXCHANGE_BYTES_MAX = 16 << 10 };
+
+struct cat_device_port {
+    /* From the configuration. */
+    int64_t port;
+    const char *address, *secret_file;
+    bool tls;
+
+    struct chassis *chassis;
+    const struct cat_service *catalyst;
+    struct cat_devices *devices;
+    struct chassis_buf secret;
+    struct chassis_service exchange;
+    struct chassis_http *http;
+    char listen_at[HOST_PORT_SIZE];
+    struct informer informer;
+    struct chassis_task closing;
+    void (*closed)(void *data);
+    void *closed_data;
+};
+
+/* After the runner and the closer of `catalyst` were added: this starts later and closes earlier. */
+void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
+                         struct cat_device_port *port);
+/* Reads or creates the secret, once. */
+int cat_device_port_secret(struct cat_device_port *port, struct chassis_error *err);
+
+struct chassis_service cat_device_service(struct cat_device_port *port);
+struct chassis_service cat_device_admin_service(struct cat_device_port *port);
+
+#endif
