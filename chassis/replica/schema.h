@@ -1,6 +1,7 @@
 /* What a replicated service is made of: tables, histories and commands.
  *
  * Invariants: numbers of tables and identifiers of records are never changed or reused.
+ * Nor is the `keep` of a history changed: all nodes must drop the same rows.
  * The identifiers 63, 128 and 129 are the kit's.
  * Threads: the transaction's. Nothing here knows a clock or the network.
  */

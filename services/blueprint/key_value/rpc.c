@@ -99,9 +99,6 @@ static int ops_of(struct chassis_arena *arena, KV(Op) *const *list, size_t n,
                                  n, BP_KV_OPS_MAX);
     }
     struct bp_kv_op *ops = chassis_arena_alloc(arena, (n + 1) * sizeof *ops);
-    if (ops == NULL) {
-        return chassis_error_code(err, CHASSIS_RESOURCE_EXHAUSTED, "memory of the call");
-    }
     for (size_t i = 0; i < n; i++) {
         int r = op_of(list[i], &ops[i], err);
         if (r != 0) {
@@ -143,7 +140,7 @@ static int compare_of(const KV(Compare) * c, struct bp_kv_compare *ret, struct c
 static int txn_of(struct chassis_call *call, const KV(TxnRequest) * req, struct bp_kv_txn *ret_txn,
                   struct chassis_error *err)
 {
-    struct chassis_arena *arena = chassis_call_arena(call);
+    struct chassis_arena *arena = chassis_call_answer_arena(call); /* BP_KV_OPS_MAX bounds it */
     if (req->n_compare > BP_KV_OPS_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "the transaction has %zu comparisons, the limit is %d",
@@ -151,9 +148,6 @@ static int txn_of(struct chassis_call *call, const KV(TxnRequest) * req, struct 
     }
     struct bp_kv_compare *compare =
         chassis_arena_alloc(arena, (req->n_compare + 1) * sizeof *compare);
-    if (compare == NULL) {
-        return chassis_error_code(err, CHASSIS_RESOURCE_EXHAUSTED, "memory of the call");
-    }
     int r = 0;
     for (size_t i = 0; i < req->n_compare && r == 0; i++) {
         r = compare_of(req->compare[i], &compare[i], err);

@@ -215,11 +215,14 @@ static void every_cut_and_every_flipped_version_is_refused(void **state)
         assert_int_equal(
             record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
             CHASSIS_MALFORMED);
-        bytes.data[0] = replica_schema_version(&bp_schema) + 1;
+        bytes.data[0] = (uint8_t)(record_version(goldens[i].layout) + 1);
+        char both[64];
+        snprintf(both, sizeof both, "version %d, this build knows up to %d", bytes.data[0],
+                 bytes.data[0] - 1);
         assert_int_equal(
             record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
             CHASSIS_BAD_VERSION);
-        assert_non_null(strstr(err.text, "version 2, this build knows up to 1"));
+        assert_non_null(strstr(err.text, both));
         bytes.data[0] = 0;
         assert_int_equal(
             record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
