@@ -39,6 +39,14 @@ void rpc_deliver_end_cancelled(struct chassis_call *call)
     rpc_call_fail_once(call, &err);
 }
 
+/* The last message is done with. A stream that idles must not keep its permit. */
+static void read_next(struct chassis_call *call)
+{
+    chassis_server_unreserve(call->server, call->permit_bytes);
+    call->permit_bytes = 0;
+    call->ops->read(call);
+}
+
 static void step_done(struct chassis_call *call, enum rpc_step step)
 {
     bool read = false, orphan = false;
@@ -58,7 +66,7 @@ static void step_done(struct chassis_call *call, enum rpc_step step)
     if (orphan) {
         rpc_deliver_end_cancelled(call);
     } else if (read) {
-        call->ops->read(call);
+        read_next(call);
     }
 }
 
@@ -404,7 +412,7 @@ void chassis_call_resume(struct chassis_call *call)
     if (orphan) {
         rpc_deliver_end_cancelled(call);
     } else if (read) {
-        call->ops->read(call);
+        read_next(call);
     }
 }
 

@@ -168,5 +168,22 @@ def the_last_limit_has_a_key(running):
     check(wait_for("a reset", lambda: sender.resets), "gRPC resets streams beyond service.limits.grpc_bytes")
 
 
+def idle_streams_hold_nothing_of_the_budget(running):
+    catalyst = running.service("catalyst", ["--service.limits.call_bytes=2MiB"])
+    over, streams = threading.Event(), []
+
+    def one_event(n):
+        yield actors_pb.ProduceRequest(message={"id": str(n), "source": "/e2e", "spec_version": "1.0",
+                                                "type": "t", "text_data": "x" * 500000})
+        over.wait(60)
+
+    with client(catalyst.address) as c:
+        for n in range(10):
+            streams.append(c.bidi("core.message_broker.actors.v1.Producer/Produce", one_event(n),
+                                  actors_pb.ProduceResponse))
+            check(not next(streams[-1]).HasField("refusal"), f"stored beside {n} idle streams")
+        over.set()
+
+
 main(on_many_connections, on_few_connections, under_tls, fast_clients_wait_and_lose_nothing,
-     the_last_limit_has_a_key)
+     the_last_limit_has_a_key, idle_streams_hold_nothing_of_the_budget)
