@@ -6,6 +6,6 @@ set -euo pipefail
 nm=$1 objcopy=$2 library=$3 output=$4
 shift 4
 "$nm" --defined-only --extern-only "$@" |
-    awk 'NF == 3 && $3 ~ /^[a-z]/ && $3 !~ /^(chassis_|(sendmsg|recvmsg|accept4)$)/ {
+    awk 'NF == 3 && $3 ~ /^[a-z]/ && $3 !~ /^(chassis_|(sendmsg|recvmsg|accept4|shutdown)$)/ {
         print $3, "chassis_private_" $3 }' | sort -u >"$output.names"
 "$objcopy" --redefine-syms="$output.names" "$library" "$output"
