@@ -6,6 +6,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "base/host_port.h"
 #include "http/internal.h"
 
 static bool origin_allowed(const struct chassis_http_options *o, const char *origin)
@@ -16,17 +17,6 @@ static bool origin_allowed(const struct chassis_http_options *o, const char *ori
         }
     }
     return false;
-}
-
-/* "host" of "host:port"; brackets of IPv6 taken off. */
-static void host_of(const char *authority, char ret_host[256])
-{
-    bool v6 = authority[0] == '[';
-    const char *begin = authority + v6;
-    size_t len = strcspn(begin, v6 ? "]" : ":");
-    len = len < 255 ? len : 255;
-    memcpy(ret_host, begin, len);
-    ret_host[len] = '\0';
 }
 
 /* An address, "localhost", or a name that no public DNS server can give an address: one without a dot. */
@@ -85,10 +75,10 @@ bool http_foreign_host(const struct http_exchange *x)
     if (authority == NULL || tls) {
         return false;
     }
-    char host[256];
-    host_of(authority, host);
-    return !is_local_name(host) && is_trusted(x) && !is_own_name(host) &&
-           !host_of_allowed_origin(x, authority);
+    struct host_port at;
+    bool valid = host_port_split(chassis_view_str(authority), &at);
+    return !(valid && is_local_name(at.host)) && is_trusted(x) &&
+           !(valid && is_own_name(at.host)) && !host_of_allowed_origin(x, authority);
 }
 
 enum MHD_Result http_preflight(struct http_exchange *x)

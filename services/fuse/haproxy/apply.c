@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "fuse/haproxy/internal.h"
+#include "base/backoff.h"
 #include "os/disk.h"
 
 /* Workers that are ending make the next reload wait: each new one keeps the old ones' memory alive. */
@@ -64,7 +65,8 @@ static void on_deaf(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
         kill(job->deaf, SIGUSR1);
         return;
     }
-    h->look_at_ns = chassis_now_ns(h->loop) + (DEAF_WAIT_MS << h->deaf_looks) * CHASSIS_NS_PER_MS;
+    h->look_at_ns = chassis_now_ns(h->loop) +
+                    backoff_ceiling(DEAF_WAIT_MS, UINT32_MAX, h->deaf_looks) * CHASSIS_NS_PER_MS;
 }
 
 static void on_looked(struct fuse_haproxy *h, struct fuse_haproxy_job *job)

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "base/host_port.h"
 #include "fuse/haproxy/backend.h"
 
 enum {
@@ -168,20 +169,11 @@ static bool is_host_name(const char *text)
 
 static bool place_of(const char *address, struct place *ret_place)
 {
-    const char *colon = strrchr(address, ':');
-    char host[256], *end;
-    if (colon == NULL || !isdigit((unsigned char)colon[1])) {
+    struct host_port at;
+    if (!host_port_parse(address, &at)) {
         return false;
     }
-    unsigned long port = strtoul(colon + 1, &end, 10);
-    size_t len = (size_t)(colon - address);
-    bool brackets = len > 2 && address[0] == '[' && address[len - 1] == ']';
-    len -= brackets ? 2 : 0;
-    if (*end != '\0' || port == 0 || port > 65535 || len == 0 || len >= sizeof host) {
-        return false;
-    }
-    memcpy(host, address + brackets, len);
-    host[len] = '\0';
+    char *host = at.host;
     if (strcmp(host, "localhost") == 0) {
         strcpy(host, "127.0.0.1"); /* needs no look-up, and so no new configuration */
     }
@@ -192,7 +184,7 @@ static bool place_of(const char *address, struct place *ret_place)
         return false;
     }
     ret_place->by_name = !is_v4 && !is_v6;
-    snprintf(ret_place->name, sizeof ret_place->name, "%s:%lu", host, port);
+    snprintf(ret_place->name, sizeof ret_place->name, "%s:%u", host, at.port);
     return true;
 }
 
