@@ -191,7 +191,9 @@ static uint8_t *before_writes(const struct sim_inode *inode)
         cap = was > cap ? was : cap;
     }
     uint8_t *bytes = chassis_base_zalloc(cap + PAGE);
-    memcpy(bytes, inode->data, size);
+    if (size != 0) {
+        memcpy(bytes, inode->data, size);
+    }
     for (size_t i = inode->n_undo; i-- != 0;) {
         const struct sim_undo *u = &inode->undo[i];
         if (u->size_before < size) {
