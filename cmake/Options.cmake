@@ -23,6 +23,11 @@ target_compile_options(draft_options INTERFACE
     -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wcast-qual
     -Wswitch-enum -Wvla -Wno-unused-parameter -fno-common -fno-omit-frame-pointer
     -fstack-protector-strong)
+if(CMAKE_SIZEOF_VOID_P EQUAL 4)
+    # Large files, and dates after 2038. The libraries of Debian 12 keep a time_t of 32 bits: never
+    # pass them one, nor a struct that holds one (ADR 034).
+    add_compile_definitions(_FILE_OFFSET_BITS=64 _TIME_BITS=64)
+endif()
 if(DRAFT_WERROR)
     target_compile_options(draft_options INTERFACE -Werror)
 endif()

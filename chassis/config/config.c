@@ -258,6 +258,7 @@ int chassis_config_load(const struct chassis_config_source *source,
     }
     chassis_config_take_environment(config, environment);
     chassis_config_take_flags(config, source->argc, source->argv);
+    chassis_config_take_profile(config);
     check_required(config);
     if (config->n_problems != 0) {
         int rc = report(config, err);

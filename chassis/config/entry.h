@@ -81,5 +81,7 @@ void chassis_config_assign(struct chassis_config *config, struct config_entry *e
 void chassis_config_take_file(struct chassis_config *config, const char *path, const char *program);
 void chassis_config_take_environment(struct chassis_config *config, char **environment);
 void chassis_config_take_flags(struct chassis_config *config, int argc, char **argv);
+/* Last: it changes only what no source has set. */
+void chassis_config_take_profile(struct chassis_config *config);
 
 #endif

@@ -48,6 +48,8 @@ static int open_store_or_rebuild(struct chassis_consensus *n, struct chassis_err
     if (why != NULL) {
         drop_store(n, why);
         n->crashes = 0;
+    } else if (n->o.repository == &chassis_repository_memory) {
+        store_drop(n); /* files of an earlier run: store.state will no longer describe them */
     }
     rc = store_state_mark(n, false, err);
     if (rc != 0) {
@@ -108,6 +110,19 @@ static int load_checkpoint(struct chassis_consensus *n, struct chassis_error *er
     return rc;
 }
 
+static uint64_t lesser(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Below the node's reserve by the segment that is being made: the node refuses first. */
+static uint64_t journal_reserve(const struct chassis_consensus_options *o)
+{
+    return o->reserve_bytes > o->segment_bytes
+               ? lesser(o->reserve_bytes - o->segment_bytes, 2 * o->segment_bytes)
+               : o->reserve_bytes;
+}
+
 static int open_pieces(struct chassis_consensus *n, struct chassis_error *err)
 {
     char journal[512];
@@ -118,7 +133,9 @@ static int open_pieces(struct chassis_consensus *n, struct chassis_error *err)
                                          .writer = n->o.writer,
                                          .preparer = n->o.preparer,
                                          .log = n->log,
-                                         .segment_bytes = n->o.segment_bytes};
+                                         .segment_bytes = n->o.segment_bytes,
+                                         .reserve_bytes = journal_reserve(&n->o),
+                                         .idle_mark_ms = n->o.idle_mark_ms};
     int rc = core_open(n, err);
     rc = rc != 0 ? rc : incarnations_open(n, err);
     rc = rc != 0 ? rc : open_checkpoint(n, err);
@@ -184,14 +201,15 @@ static void defaults(struct chassis_consensus_options *o)
     DEFAULT(checkpoint_entries, 100000);
     DEFAULT(checkpoint_bytes, 64ULL << 20);
     DEFAULT(trailing_entries, 8192);
-    DEFAULT(trailing_bytes, 16ULL << 20);
+    DEFAULT(disk_tenth_bytes, UINT64_MAX);
+    DEFAULT(trailing_bytes, lesser(16ULL << 20, o->disk_tenth_bytes / 2));
     DEFAULT(proposals_max, 16384);
     DEFAULT(proposals_bytes_max, 64ULL << 20);
     DEFAULT(command_bytes_max, 2U << 20);
     DEFAULT(store_bytes_max, CHASSIS_STORE_BYTES_DEFAULT);
     DEFAULT(chunk_bytes, 256U << 10);
     DEFAULT(segment_bytes, 64ULL << 20);
-    DEFAULT(reserve_bytes, 3 * o->segment_bytes); /* above the journal's own */
+    DEFAULT(reserve_bytes, lesser(3 * o->segment_bytes, o->disk_tenth_bytes));
 #undef DEFAULT
 }
 

@@ -62,7 +62,9 @@ struct chassis_consensus_options {
     uint64_t trailing_entries;   /* kept in the log behind a checkpoint; 0 = 8,192 */
     uint64_t trailing_bytes;     /* 0 = 16 MiB */
     uint64_t segment_bytes;      /* of the journal; 0 = its default */
-    uint64_t reserve_bytes;      /* free space below which proposals are refused; 0 = journal's */
+    uint64_t reserve_bytes;      /* free space below which proposals are refused; 0 = 3 segments */
+    uint64_t disk_tenth_bytes;   /* bounds the defaults of reserve and trailing log; 0 = no bound */
+    unsigned idle_mark_ms;       /* of the journal; 0 = its default */
 
     unsigned proposals_max;       /* outstanding; 0 = 16,384 */
     uint64_t proposals_bytes_max; /* 0 = 64 MiB */

@@ -71,8 +71,9 @@ static void check_disk(struct chassis_consensus *n)
         free_bytes = UINT64_MAX;
     }
     bool low = free_bytes < n->o.reserve_bytes;
-    /* The journal keeps two segments for itself. */
-    bool full = low && free_bytes < 2 * n->o.segment_bytes + DISK_MARGIN_BYTES;
+    /* The journal keeps two segments for itself. A small reserve has room for deletions too. */
+    bool full = free_bytes < n->o.reserve_bytes / 6 * 5 &&
+                free_bytes < 2 * n->o.segment_bytes + DISK_MARGIN_BYTES;
     n->space.disk = full || n->stalled != NULL ? CHASSIS_ROOM_FULL
                     : low                      ? CHASSIS_ROOM_LOW
                                                : CHASSIS_ROOM_ENOUGH;

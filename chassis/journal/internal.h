@@ -27,7 +27,6 @@ enum {
 };
 #define INDEX_VALUE_MAX   (1ULL << 62)
 #define INDEX_SPACING_MAX (1ULL << 40)
-#define IDLE_NS           (5 * CHASSIS_NS_PER_MS)
 #define SPACE_CHECK_NS    CHASSIS_NS_PER_S          /* while there is room */
 #define SPACE_RETRY_NS    (100 * CHASSIS_NS_PER_MS) /* while there is none */
 
@@ -183,7 +182,9 @@ struct chassis_journal {
     struct prepare_job prepare;
     struct chassis_task flush;
     struct chassis_timer idle, space, sync;
-    uint64_t sync_interval_ns;
+    uint64_t sync_interval_ns, idle_mark_ns;
+    uint64_t
+        sync_within_ns; /* the shortest interval of the appends since the last sync; 0 = none */
     uint64_t space_checked_ns;
     bool no_space;
     bool urgent; /* something was taken that may use the reserve */

@@ -305,6 +305,7 @@ static void start_job(struct chassis_journal *j)
         job->files = j->unsynced;
         j->unsynced = empty;
         j->sync_due = false;
+        j->sync_within_ns = j->pending != NULL ? j->sync_within_ns : 0;
         chassis_cancel(j->owner, &j->sync);
     }
     job->alone = j->pending_bytes <= ALONE_BYTES && !j->closing;
@@ -356,8 +357,9 @@ static void write_done(struct chassis_task *task)
         j->synced_sequence = j->written_sequence;
         files_clear(j, &job->files);
         journal_streams_synced(j);
-    } else if (j->sync.due_ns == 0) {
-        chassis_post_after(j->owner, &j->sync, j->sync_interval_ns);
+    } else if (j->sync.due_ns == 0 ||
+               j->sync.due_ns > chassis_now_ns(j->owner) + j->sync_within_ns) {
+        chassis_post_after(j->owner, &j->sync, j->sync_within_ns);
     }
     if (job->sync_high_water) {
         j->durable_first = (uint32_t)job->high_water.first_segment;
@@ -366,7 +368,7 @@ static void write_done(struct chassis_task *task)
     journal_flush_soon(j); /* before `done` is told: what it appends goes with the next batch */
     complete(j);
     if (j->pending == NULL && !j->closing && !j->last_is_marker) {
-        chassis_post_after(j->owner, &j->idle, IDLE_NS);
+        chassis_post_after(j->owner, &j->idle, j->idle_mark_ns);
     }
 }
 
@@ -457,6 +459,14 @@ void journal_waiting_free(struct chassis_journal *j)
     }
 }
 
+static void sync_within(struct chassis_journal *j, unsigned interval_ms)
+{
+    uint64_t ns = interval_ms != 0 ? interval_ms * CHASSIS_NS_PER_MS : j->sync_interval_ns;
+    if (j->sync_within_ns == 0 || ns < j->sync_within_ns) {
+        j->sync_within_ns = ns;
+    }
+}
+
 int chassis_journal_append(struct chassis_journal *j, struct chassis_journal_append *a,
                            struct chassis_error *err)
 {
@@ -489,6 +499,7 @@ int chassis_journal_append(struct chassis_journal *j, struct chassis_journal_app
     a->last_index = s->last;
     if (a->durability != CHASSIS_JOURNAL_SYNC) {
         j->sync_through = sync_through;
+        sync_within(j, a->sync_interval_ms);
     }
     wait(j, a);
     journal_flush_soon(j);

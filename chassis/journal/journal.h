@@ -37,6 +37,7 @@ struct chassis_journal_options {
     uint64_t segment_bytes;        /* 0 = 64 MiB */
     uint64_t reserve_bytes;        /* refuse appends when less is free; 0 = two segments */
     unsigned sync_interval_ms;     /* of appends that do not wait for a sync; 0 = 1,000 */
+    unsigned idle_mark_ms;         /* pause after which a marker says that all is synced; 0 = 5 */
     size_t pending_bytes_max;      /* accepted but not yet written; 0 = 64 MiB */
     size_t cache_bytes_per_stream; /* newest payloads kept in memory for read; 0 = 8 MiB */
     /* When less of the log than this is still needed (in percent, 50 is a good value), and it has more
@@ -65,6 +66,7 @@ enum chassis_journal_durability {
 struct chassis_journal_append {
     uint32_t stream;
     enum chassis_journal_durability durability;
+    unsigned sync_interval_ms; /* of this append; 0 = the journal's */
     bool urgent; /* taken when the disk is nearly full too: small ones that make room */
     const struct chassis_journal_record *records; /* only read during the call */
     size_t n_records;

@@ -251,6 +251,7 @@ static struct chassis_journal *journal_new(const struct chassis_journal_options 
     j->live_percent = o->live_percent;
     j->sync_interval_ns =
         (o->sync_interval_ms != 0 ? o->sync_interval_ms : 1000) * CHASSIS_NS_PER_MS;
+    j->idle_mark_ns = (o->idle_mark_ms != 0 ? o->idle_mark_ms : 5) * CHASSIS_NS_PER_MS;
     j->pending_bytes_max = o->pending_bytes_max != 0 ? o->pending_bytes_max : 64 << 20;
     j->cache_bytes_per_stream =
         o->cache_bytes_per_stream != 0 ? o->cache_bytes_per_stream : 8 << 20;

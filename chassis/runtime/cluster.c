@@ -6,6 +6,7 @@
 #include "base/prng.h"
 #include "consensus/restore.h"
 #include "consensus/transport_grpc.h"
+#include "runtime/fit.h"
 #include "runtime/internal.h"
 
 enum { HAND_OVER_MS = 2000 };
@@ -87,6 +88,21 @@ static int list_members(struct runtime_cluster *k, unsigned *ret_n, struct chass
     return 0;
 }
 
+static void set_sizes(struct chassis *c, struct chassis_consensus_options *o)
+{
+    const struct chassis_settings *s = &c->settings;
+    struct chassis_fit fit = chassis_runtime_fit(o->directory);
+    o->segment_bytes =
+        chassis_runtime_at_most(c, "raft.segment_size", s->segment_bytes, fit.segment);
+    o->checkpoint_bytes =
+        chassis_runtime_at_most(c, "raft.checkpoint_size", s->checkpoint_bytes, fit.tenth);
+    o->reserve_bytes = s->reserve_bytes;
+    o->disk_tenth_bytes = fit.tenth;
+    /* A command must fit into one segment, with its envelope. */
+    uint64_t fits = o->segment_bytes - (64 << 10);
+    o->command_bytes_max = fits < 2 << 20 ? (uint32_t)fits : 0;
+}
+
 static int open_node(struct runtime_cluster *k, struct chassis_error *err)
 {
     const struct chassis_settings *s = &k->c->settings;
@@ -114,17 +130,17 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         .preparer = k->preparer,
         .apply = k->apply,
         .worker = chassis_workers(k->c),
-        .repository = &chassis_repository_lmdb,
+        .repository = s->raft_store == SETTINGS_STORE_MEMORY ? &chassis_repository_memory
+                                                             : &chassis_repository_lmdb,
         .store_bytes_max = s->store_bytes_max,
         .machine = k->c->machine,
         .transport = k->transport,
         .election_ms = (unsigned)s->election_ms,
         .heartbeat_ms = (unsigned)s->heartbeat_ms,
         .checkpoint_entries = (uint64_t)s->checkpoint_entries,
-        .checkpoint_bytes = s->checkpoint_bytes,
-        .segment_bytes = s->segment_bytes,
-        .reserve_bytes = s->reserve_bytes,
+        .idle_mark_ms = (unsigned)s->idle_mark_ms,
     };
+    set_sizes(k->c, &options);
     return chassis_consensus_open(&options, &k->node, err);
 }
 

@@ -124,6 +124,13 @@ static void find_origin(const char *name, const char *value, const char *origin,
     }
 }
 
+const char *runtime_origin(const struct chassis_config *config, const char *key, size_t len)
+{
+    struct origin_search search = {key, len, "default"};
+    chassis_config_each(config, find_origin, &search);
+    return strcmp(search.origin, "default") != 0 ? search.origin : NULL;
+}
+
 /* Relations between keys know no places: each line begins with the key that is to be changed, and
  * gets the origin of its value. */
 static void add_places(const struct chassis_config *config, struct chassis_buf *problems)
@@ -132,10 +139,9 @@ static void add_places(const struct chassis_config *config, struct chassis_buf *
     const char *line = problems->len != 0 ? (const char *)problems->data : "";
     while (*line != '\0') {
         size_t len = strcspn(line, "\n");
-        struct origin_search search = {line, strcspn(line, ":"), NULL};
-        chassis_config_each(config, find_origin, &search);
-        if (search.origin != NULL && strcmp(search.origin, "default") != 0) {
-            chassis_buf_printf(&out, "%s: ", search.origin);
+        const char *origin = runtime_origin(config, line, strcspn(line, ":"));
+        if (origin != NULL) {
+            chassis_buf_printf(&out, "%s: ", origin);
         }
         chassis_buf_append(&out, line, len);
         chassis_buf_append_byte(&out, '\n');

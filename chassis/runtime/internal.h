@@ -162,6 +162,8 @@ extern const char chassis_service_version[] __attribute__((weak));
 
 /* command_line.c: -1 = go on, else the exit code. */
 int runtime_load(struct chassis *c);
+/* Where a key was set; NULL if it has the default of its table. */
+const char *runtime_origin(const struct chassis_config *config, const char *key, size_t len);
 const char *runtime_version(void); /* the service's own, else Draft's */
 
 /* run.c */

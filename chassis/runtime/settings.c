@@ -7,6 +7,8 @@
 static const char *const log_levels[] = {"trace", "debug", "info", "warn",
                                          "error", "fatal", "off",  NULL};
 static const char *const log_formats[] = {"auto", "console", "json", NULL};
+static const char *const profiles[] = {"standard", "small", NULL};
+static const char *const stores[] = {"lmdb", "memory", NULL};
 static const char *const whens[] = {"auto", "always", "never", NULL};
 
 /* clang-format off */
@@ -34,6 +36,7 @@ const struct chassis_config_key chassis_settings_table[] = {
     STRING("service.name", name, NULL, "Name of the service; default: that of the program."),
     STRING("service.domain", domain, "default", "Domain the service belongs to."),
     STRING("service.env", env, "local", "Environment: local, staging, production or a name of yours."),
+    ENUM("service.profile", profile, "standard", profiles, "Set of defaults; small: for boards with little memory and flash. Every key can still be set."),
     LIST("service.entrypoint", entrypoints, "Blueprint nodes to register with, as http://host:port."),
     STRING("service.data_directory", data_directory, "data", "Directory of everything the service keeps on disk."),
     TIME("service.drain_grace", drain_grace_ms, "5s", 0, 600000, "Time that calls have to finish on shutdown."),
@@ -79,9 +82,11 @@ const struct chassis_config_key chassis_settings_table[] = {
     TIME("raft.election_timeout", election_ms, "1s", 50, 60000, "Silence of the leader after which another one is elected."),
     TIME("raft.heartbeat", heartbeat_ms, "100ms", 10, 10000, "Time between signs of life of the leader."),
     INT("raft.checkpoint_entries", checkpoint_entries, "100000", 100, 1000000000, "Entries applied between two checkpoints."),
-    SIZE("raft.checkpoint_size", checkpoint_bytes, "64MiB", 64 * KIB, 64 * GIB, "Log written between two checkpoints, bytes."),
-    SIZE("raft.segment_size", segment_bytes, "64MiB", MIB, GIB, "Size of the journal's files; 1MiB suits small flash."),
-    SIZE("raft.reserve", reserve_bytes, "0", 0, 1024 * GIB, "Free disk space below which writes are refused; 0 = three journal files (raft.segment_size)."),
+    SIZE("raft.checkpoint_size", checkpoint_bytes, "64MiB", 64 * KIB, 64 * GIB, "Log written between two checkpoints, bytes. The default is lower on a small file system."),
+    SIZE("raft.segment_size", segment_bytes, "64MiB", MIB, GIB, "Size of the journal's files; 1MiB suits small flash. The default is lower on a small file system."),
+    SIZE("raft.reserve", reserve_bytes, "0", 0, 1024 * GIB, "Free disk space below which writes are refused; 0 = three journal files (raft.segment_size), at most a tenth of the file system."),
+    TIME("raft.idle_mark", idle_mark_ms, "5ms", 1, 3600000, "Pause in the writes after which the journal notes, with one more sync, that all is synced; 1m spares flash."),
+    ENUM("raft.store", raft_store, "lmdb", stores, "Where the replicated store is kept; memory spares flash, and is filled from checkpoint and journal at each start."),
     SIZE("raft.store_size", store_bytes_max, "16GiB", 29 * MIB, 1024 * GIB, "Most that the replicated store may hold; from 90 % on only what frees space is accepted."),
 
     STRING("fuse.address", fuse_address, NULL, "Fuse's URL; default: a process registered as fuse, else the record fuse_address of Blueprint."),

@@ -17,8 +17,13 @@ enum settings_when {
     SETTINGS_ALWAYS,
     SETTINGS_NEVER,
 };
+enum settings_store {
+    SETTINGS_STORE_LMDB,
+    SETTINGS_STORE_MEMORY,
+};
 
 struct chassis_settings {
+    int profile; /* applied by config/profile.c */
     const char *name, *domain, *env;
     struct chassis_config_list entrypoints;
     const char *data_directory;
@@ -44,7 +49,8 @@ struct chassis_settings {
     int64_t raft_port;
     bool raft_bootstrap;
     struct chassis_config_list raft_members;
-    uint64_t election_ms, heartbeat_ms;
+    uint64_t election_ms, heartbeat_ms, idle_mark_ms;
+    int raft_store; /* enum settings_store */
     int64_t checkpoint_entries;
     uint64_t checkpoint_bytes, segment_bytes, reserve_bytes, store_bytes_max;
 

@@ -10,6 +10,7 @@
 #include "catalyst/rpc/rpc.h"
 #include "os/disk.h"
 #include "os/os.h"
+#include "runtime/fit.h"
 #include "runtime/runtime.h"
 
 /* Events of 64 KB in binary mode, and what the HTTP server needs to keep some 2,000 headers. */
@@ -17,7 +18,7 @@ enum { HEADER_BYTES_MAX = 192 << 10 };
 
 struct journal_settings {
     const char *directory;
-    uint64_t segment_bytes, reserve_bytes, cache_bytes;
+    uint64_t segment_bytes, reserve_bytes, cache_bytes, idle_mark_ms;
 };
 static const struct chassis_config_key journal_keys[] = {
     {"catalyst.journal.directory", CHASSIS_CONFIG_STRING,
@@ -25,10 +26,17 @@ static const struct chassis_config_key journal_keys[] = {
      "Where the events are kept; empty = the folder \"journal\" of the data directory.", 0},
     {"catalyst.journal.segment-bytes", CHASSIS_CONFIG_SIZE,
      offsetof(struct journal_settings, segment_bytes), "64MiB", 4 << 20, 1 << 30, NULL,
-     "Size of one file of the journal, bytes; a multiple of 4096.", 0},
+     "Size of one file of the journal, bytes; a multiple of 4096. The default is lower on a "
+     "small file system.",
+     0},
     {"catalyst.journal.reserve-bytes", CHASSIS_CONFIG_SIZE,
      offsetof(struct journal_settings, reserve_bytes), "128MiB", 1 << 20, INT64_MAX, NULL,
-     "Free disk space below which events are refused, bytes.", 0},
+     "Free disk space below which events are refused, bytes. The default is at most a tenth "
+     "of the file system.",
+     0},
+    {"catalyst.journal.idle-mark", CHASSIS_CONFIG_DURATION,
+     offsetof(struct journal_settings, idle_mark_ms), "5ms", 1, 3600000, NULL,
+     "As raft.idle_mark, for the journal of the events.", 0},
     {"catalyst.journal.cache-bytes", CHASSIS_CONFIG_SIZE,
      offsetof(struct journal_settings, cache_bytes), "1MiB", 64 << 10, 1 << 30, NULL,
      "Newest events of one stream kept in memory, bytes; 64 MiB over all.", 0},
@@ -84,6 +92,7 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
     if (rc < 0) {
         return chassis_error_code(err, rc, "start the threads of the journal");
     }
+    struct chassis_fit fit = chassis_runtime_fit(path);
     struct chassis_journal_options options = {
         .disk = disk,
         .directory = path,
@@ -91,8 +100,11 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
         .writer = node.writer,
         .preparer = node.preparer,
         .log = chassis_log_module("journal"),
-        .segment_bytes = config.journal.segment_bytes,
-        .reserve_bytes = config.journal.reserve_bytes,
+        .segment_bytes = chassis_runtime_at_most(c, "catalyst.journal.segment-bytes",
+                                                 config.journal.segment_bytes, fit.segment),
+        .reserve_bytes = chassis_runtime_at_most(c, "catalyst.journal.reserve-bytes",
+                                                 config.journal.reserve_bytes, fit.tenth),
+        .idle_mark_ms = (unsigned)config.journal.idle_mark_ms,
         .pending_bytes_max = 2 * config.broker.publish_bytes_max, /* events are refused before */
         .cache_bytes_per_stream = config.journal.cache_bytes,
         .sync_interval_ms = CAT_JOURNAL_SYNC_MS,

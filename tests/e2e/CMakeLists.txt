@@ -20,6 +20,7 @@ set(tests # one a line
     backup
     counter
     disk_full
+    small
     store_full
     failed_sync
     old_copy

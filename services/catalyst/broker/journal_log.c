@@ -93,7 +93,7 @@ static struct put *put_take(struct journal_log *log, struct cat_append *of)
     return put;
 }
 
-/* The journal syncs at an interval of its own: who wants it sooner gets it at once. */
+/* A very short interval is served by a sync at once. */
 static enum chassis_journal_durability durability_of(const struct journal_log *log)
 {
     switch (log->durability) {
@@ -137,11 +137,13 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
         };
     }
     struct put *put = put_take(log, append);
-    put->append = (struct chassis_journal_append){.stream = log->number,
-                                                  .durability = durability_of(log),
-                                                  .records = records,
-                                                  .n_records = append->n_events,
-                                                  .done = put_done};
+    put->append = (struct chassis_journal_append){
+        .stream = log->number,
+        .durability = durability_of(log),
+        .sync_interval_ms = log->durability == CAT_INTERVAL ? log->interval_ms : 0,
+        .records = records,
+        .n_records = append->n_events,
+        .done = put_done};
     int rc = chassis_journal_append(engine->journal, &put->append, err);
     if (rc < 0) {
         put->next = engine->free_puts;

@@ -6,12 +6,40 @@ import os
 import shutil
 import struct
 import subprocess
+import sys
 
 from processes import Failed
 
 MIB = 1 << 20
 FIBMAP = 1  # linux/fs.h: where a block of a file stands
 PUNCH_HOLE, KEEP_SIZE = 2, 1  # linux/falloc.h
+
+
+def private_mounts():
+    """Start this program again in a mount namespace of its own: its mounts end with it."""
+    if "DRAFT_PRIVATE_MOUNTS" not in os.environ:
+        os.environ["DRAFT_PRIVATE_MOUNTS"] = "1"
+        os.execvp("unshare", ["unshare", "--mount", sys.executable, *sys.argv])
+
+
+class Partition:
+    """An ext4 in the file PATH.image, which is made if a size is given."""
+
+    def __init__(self, path, size=None, options="defaults"):
+        self.path, self.image = path, f"{path}.image"
+        os.makedirs(path)
+        if size:
+            run("mkfs.ext4", "-q", "-b4096", "-m0", "-Elazy_itable_init=0", self.image, f"{size // MIB}M")
+        run("mount", "-o", f"loop,{options}", self.image, path)
+
+    def written(self):
+        """Bytes that the device has been given."""
+        number = os.stat(self.path).st_dev
+        with open(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}/stat", encoding="ascii") as f:
+            return int(f.read().split()[6]) * 512
+
+    def remove(self):
+        subprocess.run(["umount", "-l", self.path], check=False)
 
 
 class Small:

@@ -258,6 +258,49 @@ static void under_load_syncs_come_at_the_interval(void **state)
     rig_fini(&r);
 }
 
+static void the_shortest_interval_of_the_appends_counts(void **state)
+{
+    static const struct {
+        unsigned interval_ms, run_ms, durable;
+    } steps[] = {
+        {10000, 5000, 0}, {1000, 500, 0}, {10000, 700, 3}, {10000, 9000, 3}, {10000, 1200, 5}};
+    static struct rig_append appends[5];
+    struct rig r;
+    rig_init(&r, 1, 1 << 20);
+    r.options.sync_interval_ms = 100;
+    assert_int_equal(rig_open(&r), 0);
+    for (unsigned i = 0; i < 5; i++) {
+        appends[i] = (struct rig_append){.base.stream = 1,
+                                         .base.durability = CHASSIS_JOURNAL_INTERVAL,
+                                         .base.sync_interval_ms = steps[i].interval_ms,
+                                         .rig = &r,
+                                         .index = i + 1,
+                                         .n = 1,
+                                         .payload = text("x")};
+        chassis_sim_call(r.options.owner, rig_append_now, &appends[i]);
+        rig_run(&r, steps[i].run_ms * CHASSIS_NS_PER_MS);
+        assert_int_equal(rig_read(&r, 1, i + 1, 1).info.durable_index, steps[i].durable);
+    }
+    rig_fini(&r);
+}
+
+static void a_late_idle_mark_saves_a_sync_and_loses_nothing(void **state)
+{
+    struct rig r;
+    rig_init(&r, 1, 1 << 20);
+    r.options.idle_mark_ms = 60000;
+    assert_int_equal(rig_open(&r), 0);
+    uint64_t before = chassis_sim_disk_syncs(r.host);
+    for (unsigned i = 1; i <= 5; i++) {
+        assert_int_equal(rig_put(&r, 1, i, 1, 0, text("x")), 0);
+        rig_run(&r, CHASSIS_NS_PER_S);
+    }
+    assert_int_equal(chassis_sim_disk_syncs(r.host) - before, 5);
+    assert_int_equal(rig_crash(&r, true), 0);
+    assert_int_equal(rig_read(&r, 1, 1, 1000).n, 5);
+    rig_fini(&r);
+}
+
 static void a_sync_covers_what_did_not_ask_for_it(void **state)
 {
     struct rig r;
@@ -646,6 +689,8 @@ int main(void)
         cmocka_unit_test(one_sync_carries_what_arrived_meanwhile),
         cmocka_unit_test(an_append_waits_for_no_more_than_it_asks_for),
         cmocka_unit_test(under_load_syncs_come_at_the_interval),
+        cmocka_unit_test(the_shortest_interval_of_the_appends_counts),
+        cmocka_unit_test(a_late_idle_mark_saves_a_sync_and_loses_nothing),
         cmocka_unit_test(a_sync_covers_what_did_not_ask_for_it),
         cmocka_unit_test(a_forgotten_stream_is_gone_and_its_number_may_begin_again),
         cmocka_unit_test(appends_under_way_do_not_count_for_a_stream_begun_again),

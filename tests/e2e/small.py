@@ -1,0 +1,79 @@
+#!/usr/bin/python3
+"""Small machines: the profile, a partition of 64 MiB, the store in memory. Needs the right to mount."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from e2e import check, client, dctl, main, processes, run, status_of, wait_for  # noqa: E402
+from small_disk import MIB, Partition, private_mounts  # noqa: E402
+
+SMALL = ["--service.profile=small"]
+VALUE = "v" * 50000
+
+
+def the_profile_changes_only_defaults(running):
+    out = run([f"{processes.BIN}/catalyst", "--service.workers=2", *SMALL, "--print-config"]).out
+    check("service.workers: 2  # --service.workers" in out, "a key that is set stays")
+    out += run([f"{processes.BIN}/blueprint", *SMALL, "--print-config"]).out
+    with open(f"{processes.SOURCE}/chassis/config/profile.c", encoding="utf-8") as f:
+        rows = [line.split('"')[1:4:2] for line in f if line.startswith('    {"')]
+    missing = [key for key, value in rows if f"{key}: {value}  # profile small" not in out]
+    check(rows and not missing, f"every key of the profile exists and is applied; missing: {missing}")
+
+
+def publish(catalyst, n):
+    return processes.http(catalyst.url("/events"), VALUE.encode(), {
+        "ce-specversion": "1.0", "ce-id": str(n), "ce-source": "/small", "ce-type": "t",
+        "content-type": "text/plain"}, seconds=30)[0] == 200
+
+
+def on_a_partition(running, flags):
+    disk = running.add(Partition(running.directory("small") + "/disk", 64 * MIB))
+    return [running.service(name, [*flags, f"--service.data_directory={disk.path}/{name}"])
+            for name in ("blueprint", "catalyst")]
+
+
+def the_defaults_work_on_a_small_partition(running):
+    blueprint, catalyst = on_a_partition(running, [])
+    with client(blueprint.address) as c:
+        check(all(status_of(lambda: c.set("k", VALUE))[0] == "OK" for _ in range(100)), "5 MB of puts")
+    check(all(publish(catalyst, n) for n in range(100)), "5 MB of events")
+
+
+def events_that_fill_the_partition_leave_room_for_blueprint(running):
+    blueprint, catalyst = on_a_partition(running, SMALL)
+    taken = next(n for n in range(2000) if not publish(catalyst, n))
+    check(taken > 600, f"{taken} events of 50 KB are taken")
+    check(dctl(blueprint.address, "kv", "set", "k", "v").code == 0, "Blueprint still takes a put")
+
+
+def the_store_may_change_between_disk_and_memory(running):
+    node, n = running.add(processes.service("blueprint", [*SMALL, "--raft.checkpoint_entries=100"])), 0
+    for store in ("lmdb", "memory", "memory", "lmdb"):
+        node.spawn([f"--raft.store={store}", "--raft.idle_mark=1m"]).listening().wait_ready()
+        with client(node.address) as c:
+            check(len(c.records("k/")[0]) == n, f"{store}: {n} records after kill -9")
+            for n in range(n + 1, n + 71):
+                c.set(f"k/{n}", "v")
+        check(os.path.exists(f"{node.data}/consensus/store/data.mdb") == (store == "lmdb"),
+              "only lmdb has a file")
+        node.kill()
+
+
+def a_small_node_catches_up(running):
+    cluster = running.cluster(3, [*SMALL, "--raft.store=memory"])
+    away = cluster.followers()[0]
+    away.kill()
+    with client(wait_for("a leader", cluster.leader).address) as c:
+        for n in range(120):
+            c.set(f"k/{n}", VALUE, seconds=20)
+        code, text = status_of(lambda: c.set("large", "v" * (MIB - 100)))
+        check(code != "OK" and len(cluster.living()) == 2, f"more than a segment is refused: {text}")
+    away.start()
+    check(wait_for("equal applied indexes", cluster.level, 60, every=0.2), "it has caught up")
+
+
+private_mounts()
+main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
+     events_that_fill_the_partition_leave_room_for_blueprint,
+     the_store_may_change_between_disk_and_memory, a_small_node_catches_up)
