@@ -25,11 +25,11 @@ class Stream:
             raise Failed(f"dctl {' '.join(words)}: {done.err}")
         return done
 
-    def publish(self, numbers, size=lambda n: 1000):
+    def publish(self, numbers, size=lambda n: 1000, attributes=None):
         """The answer to one batch. If the call fails, that is its one refusal."""
         request = events_pb.PublishRequest(stream=self.name, batch={"events": [
             actors_pb.CloudEvent(id=str(n), source="/e2e", spec_version="1.0", type="t",
-                                 text_data="x" * size(n)) for n in numbers]})
+                                 text_data="x" * size(n), attributes=attributes) for n in numbers]})
         with client(self.catalyst.address) as c:
             try:
                 return c.unary(f"{EVENTS}/Publish", request, events_pb.PublishResponse, 60)
@@ -188,22 +188,53 @@ def kafka_answers_strangely(running):
         check(far.numbers() == list(range(n + 1)), "sent again it stands once")
 
 
-def a_server_that_lost_events_is_not_written_over(running):
-    broker = running.add(kafka.Broker())
-    far = started(running, "kafka", broker.url)
-    far.store(range(3))
-    broker.topics["draft-far"] = kafka.Topic({})
-    check(all("has lost events" in far.publish([n]).refusals[0].text for n in range(3, 9)),
-          "no event is acknowledged under a sequence that readers have passed")
-    done = dctl(far.catalyst.address, "events", "consume", "far", "--from", "earliest", "--until-end",
-                "--timeout", "5s")
-    check(done.code != 0 and "it acknowledged 3" in done.err, f"readers are told: {done.err.strip()}")
+def a_window_that_could_not_be_set_is_set_later(running):
+    nats = running.add(Nats()).start()
+    far = started(running, "nats", nats.url)
+    far.store([0])
+    far.dctl("streams", "update", "far", "--dedupe", "1m")
+    nats.server.process.send_signal(signal.SIGSTOP)
+    answer = far.publish([1, 2])
+    nats.server.process.send_signal(signal.SIGCONT)
+    far.store([1, 2])
+    check(answer.accepted == 0 and far.numbers() == [0, 1, 2], "what is sent again stands once")
+
+
+def deleted_and_delayed_events_are_passed_over(running):
+    nats = running.add(Nats()).start()
+    far = started(running, "nats", nats.url)
+    far.store(range(5))
+    for sequence in (2, 5):
+        nats.api("STREAM.MSG.DELETE.draft-far", seq=sequence)
     far.restart()
-    check(far.publish([9]).accepted == 1, "after a restart it goes on")
+    far.store([9], attributes={"delayms": {"ce_integer": 3600000}})
+    check(far.publish([5]).accepted == 1 and far.numbers() == [0, 2, 3, 5], "the others are read")
+
+
+def groups_miss_nothing_after_a_server_lost_events(running):
+    for noticed_while_running in (True, False):
+        broker = running.add(kafka.Broker())
+        far = started(running, "kafka", broker.url)
+        far.store(range(5))
+        check(far.numbers("--group", "g", "--count", "5") == list(range(5)), "a group is at the end")
+        far.dctl("streams", "purge", "far")
+        wait_for("the purge", lambda: broker.topics["draft-far"].low == 5)
+        broker.topics["draft-far"] = kafka.Topic({})
+        if noticed_while_running:
+            for numbers in (range(10, 18), [18], [3]):
+                answer = far.publish(numbers)
+                check(answer.accepted == 0 and "has lost events" in answer.refusals[0].text,
+                      f"{numbers} is not acknowledged")
+        far.restart()
+        far.store(range(10, 18))
+        far.restart()
+        check(far.numbers() == list(range(10, 18)), "after a restart the stream goes on")
+        check(far.numbers("--group", "g", "--count", "8") == list(range(10, 18)), "and the group gets all")
 
 
 main(a_limit_on_bytes_holds, readers_go_on_behind_what_the_server_dropped,
      one_of_several_nats_servers_is_enough, nats_is_used_again_after_it_refused_the_login,
      what_nats_stored_after_the_timeout_stands_once, an_event_too_large_for_nats_is_refused_alone,
      kafka_keeps_events_for_as_long_as_catalyst_says, names_do_not_collide_in_kafka, kafka_answers_strangely,
-     a_server_that_lost_events_is_not_written_over)
+     a_window_that_could_not_be_set_is_set_later, deleted_and_delayed_events_are_passed_over,
+     groups_miss_nothing_after_a_server_lost_events)

@@ -164,8 +164,16 @@ static void stored_one_by_one(struct batch *batch)
         n += result->sequence >= first;
         bytes += result->sequence >= first ? batch->views[i].len : 0;
     }
-    if (s->phase == STREAM_OPEN) {
-        s->last = s->readable = s->log->ops->state(s->log).readable;
+    if (s->phase != STREAM_OPEN) {
+        return;
+    }
+    s->last = s->readable = s->log->ops->state(s->log).readable;
+    if (s->readable + 1 < first) {
+        struct chassis_error err = {0};
+        cat_readers_end(s->broker, s, chassis_error_set(&err, CHASSIS_DATA_LOSS, CAT_LOG_LOST),
+                        &err);
+        cat_retention_rewind(s);
+    } else {
         s->dedupe_stale |= s->readable + 1 - first > n; /* it does not know the others */
         count(s, batch->append.clock_ns, n, bytes);
         cat_readers_stored(s, NULL, first);

@@ -118,12 +118,16 @@ void cat_stream_purge(struct cat_broker *broker, struct chassis_view name, uint6
 /* CHASSIS_NOT_FOUND names the stream. */
 int cat_stream_get(struct cat_broker *broker, struct chassis_view name,
                    struct cat_stream_info *ret_info, struct chassis_error *err);
-/* A stream and its events are gone for good; what depends on it (groups) goes too. After `deleted`
- * the name may stand for a new stream with another number. One listener; NULL = none. */
-void cat_broker_on_stream_deleted(struct cat_broker *broker,
-                                  void (*deleted)(void *data, uint32_t number,
-                                                  struct chassis_view name),
-                                  void *data);
+struct cat_stream_listener {
+    /* A stream and its events are gone for good; what depends on it (groups) goes too. Afterwards the
+     * name may stand for a new stream with another number. */
+    void (*deleted)(void *data, uint32_t number, struct chassis_view name);
+    /* A stream on another server goes on at `next`, whatever was read of it before. */
+    void (*rewound)(void *data, struct chassis_view name, uint64_t next);
+    void *data;
+};
+/* One listener; zeroed = none. */
+void cat_broker_listen(struct cat_broker *broker, struct cat_stream_listener listener);
 /* In order of names after `after`; `each` returns non-zero to stop. */
 void cat_stream_list(struct cat_broker *broker, struct chassis_view prefix,
                      struct chassis_view after,

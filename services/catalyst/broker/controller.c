@@ -119,8 +119,8 @@ static void deleted(struct change *c)
     s->log->ops->destroy(s->log);
     s->log = NULL;
     chassis_log_info(b->log, "stream deleted", chassis_f_view("stream", stream_name(s)));
-    if (b->deleted != NULL) {
-        b->deleted(b->deleted_data, s->number, stream_name(s));
+    if (b->listener.deleted != NULL) {
+        b->listener.deleted(b->listener.data, s->number, stream_name(s));
     }
     s->changing = false;
     cat_stream_free_if_unused(s);
@@ -483,13 +483,9 @@ void cat_stream_list(struct cat_broker *b, struct chassis_view prefix, struct ch
     }
 }
 
-void cat_broker_on_stream_deleted(struct cat_broker *b,
-                                  void (*on_deleted)(void *data, uint32_t number,
-                                                     struct chassis_view name),
-                                  void *data)
+void cat_broker_listen(struct cat_broker *b, struct cat_stream_listener listener)
 {
-    b->deleted = on_deleted;
-    b->deleted_data = data;
+    b->listener = listener;
 }
 
 struct cat_clock *cat_broker_clock(struct cat_broker *b)

@@ -44,7 +44,9 @@ static int on_event(struct cat_read *read, const struct cat_log_event *stored)
     fetch->bytes_left -= len < fetch->bytes_left ? len : fetch->bytes_left;
     fetch->position++;
     fetch->next = stored->sequence + 1;
-    fetch->event(fetch, stored);
+    if (len != 0) {
+        fetch->event(fetch, stored);
+    }
     return 0;
 }
 

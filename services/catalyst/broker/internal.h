@@ -126,8 +126,7 @@ struct cat_broker {
     struct chassis_timer floors;
     struct chassis_list floor_commits;
 
-    void (*deleted)(void *data, uint32_t number, struct chassis_view name);
-    void *deleted_data;
+    struct cat_stream_listener listener;
     struct chassis_list changes;       /* of streams, under way */
     uint32_t n_unavailable, n_opening; /* unavailable.c */
     struct chassis_timer unavailable;
@@ -257,6 +256,8 @@ void cat_retention_fini(struct cat_broker *b);
 void cat_retention_abandon(struct cat_broker *b); /* its memory: the loop is gone */
 /* Look whether limits leave room for what is there. */
 void cat_retention_check(struct stream *s);
+/* The stream ends at `readable`, though its floor or its groups may be further. */
+void cat_retention_rewind(struct stream *s);
 /* A stream that refuses new events: the limit that leaves no room for one more of `bytes`; NULL. */
 const char *cat_retention_refuses(const struct stream *s, size_t bytes);
 /* Its limit on age is new, or the stream is. */

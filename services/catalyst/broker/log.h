@@ -47,7 +47,7 @@ struct cat_log_event { /* one stored event */
     uint64_t sequence;
     int64_t time_ns;           /* stored at, as the wall clock said */
     int64_t clock_ns;          /* the same on the broker's clock (clock.h); 0 = not known */
-    struct chassis_view bytes; /* CloudEvent in protobuf form */
+    struct chassis_view bytes; /* CloudEvent in protobuf form; empty: deleted at its server */
     uint16_t marks;            /* of enum cat_mark */
 };
 
@@ -97,6 +97,9 @@ struct cat_read {
     void *engine;
 };
 
+#define CAT_LOG_LOST                                                                               \
+    "the backend has lost events that it had acknowledged: restart Catalyst to go on without them"
+
 struct cat_log_ops {
     /* CHASSIS_NO_SPACE, CHASSIS_BUSY (too much is under way): nothing was taken. */
     int (*append)(struct cat_log *log, struct cat_append *append, struct chassis_error *err);
@@ -127,6 +130,8 @@ struct cat_log_ops {
 struct cat_log {
     const struct cat_log_ops *ops;
     size_t pending_events, pending_bytes; /* taken by `append`, but without sequences so far */
+    /* The server lost events that it had acknowledged. The state ends before them; no append is taken. */
+    bool lost;
 };
 
 struct cat_log_engine_ops {

@@ -245,6 +245,10 @@ static void put(struct stream *s, struct item item, uint16_t marks, int64_t now_
         cat_refuse_too_large(s, item);
         return;
     }
+    if (s->log->lost) { /* dedupe would take a lost event for stored */
+        cat_refuse_event(s->broker, item, CHASSIS_DATA_LOSS, CAT_LOG_LOST);
+        return;
+    }
     if (config->dedupe_ms != 0) {
         if (!past_known(s, now_ns)) {
             hold(s, item, marks);

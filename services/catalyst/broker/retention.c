@@ -108,6 +108,20 @@ void cat_retention_raise(struct stream *s, uint64_t first)
     }
 }
 
+void cat_retention_rewind(struct stream *s)
+{
+    struct cat_broker *b = s->broker;
+    uint64_t next = s->readable + 1;
+    if (s->first > next || s->floor_durable > next) {
+        s->first = s->floor_durable = 0;
+        cat_retention_raise(s, next);
+        cat_retention_flush(b);
+    }
+    if (b->listener.rewound != NULL) {
+        b->listener.rewound(b->listener.data, stream_name(s), next);
+    }
+}
+
 /* ---- limits ---- */
 
 void cat_retention_check(struct stream *s)

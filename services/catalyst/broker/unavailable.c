@@ -21,11 +21,15 @@ static void show(struct stream *s, struct cat_log *log)
         0) {
         cat_number_row_decode(row, &floor, NULL);
     }
-    if (s->phase == STREAM_UNAVAILABLE && --b->n_unavailable == 0) {
+    bool remote = s->phase == STREAM_UNAVAILABLE;
+    if (remote && --b->n_unavailable == 0) {
         chassis_log_info(b->log, "every stream is open");
     }
     cat_adopt_log(s, log, floor);
     cat_model_show(b, s);
+    if (remote) {
+        cat_retention_rewind(s);
+    }
     cat_retention_arm(s);
     cat_retention_check(s);
 }

@@ -255,6 +255,17 @@ static natsStatus next_event(natsSubscription *subscription, natsMsg **ret_messa
     return NATS_OK;
 }
 
+/* A subscription waits in vain for the last events if somebody deleted them. */
+static bool ends_before(struct cat_backend_stream *stream, uint64_t sequence, int64_t time_ns)
+{
+    natsMsg *last = NULL;
+    js_GetLastMsg(&last, stream->backend->managing.js, stream->name, stream->subject, NULL, NULL);
+    bool before =
+        last != NULL && (natsMsg_GetSequence(last) < sequence || natsMsg_GetTime(last) < time_ns);
+    natsMsg_Destroy(last);
+    return before;
+}
+
 static int backend_read(struct cat_backend_stream *stream, uint64_t from, uint64_t through,
                         int (*each)(void *data, const struct cat_log_event *event), void *data,
                         struct chassis_error *err)
@@ -275,6 +286,9 @@ static int backend_read(struct cat_backend_stream *stream, uint64_t from, uint64
     if (!more || status != NATS_OK) { /* one event was taken from it that the reader has not had */
         cursor_close(stream->backend, cursor);
     }
+    if (status == NATS_TIMEOUT && ends_before(stream, cursor->next, 0)) {
+        return 0;
+    }
     return status == NATS_OK ? 0 : cat_nats_failed(status, err, "read stream", stream->name);
 }
 
@@ -286,7 +300,8 @@ static int backend_at_time(struct cat_backend_stream *stream, int64_t time_ns,
     if (rc != 0) {
         return rc;
     }
-    if (state.first > state.last || time_ns > state.last_time_ns) {
+    if (state.first > state.last || time_ns > state.last_time_ns ||
+        ends_before(stream, 0, time_ns)) {
         *ret_sequence = state.last + 1;
         return 0;
     }
@@ -308,7 +323,6 @@ static int backend_at_time(struct cat_backend_stream *stream, int64_t time_ns,
 
 static const struct cat_backend_ops ops = {
     .name = "nats",
-    .deduplicates = true,
     .connect = backend_connect,
     .disconnect = backend_disconnect,
     .open = backend_open,

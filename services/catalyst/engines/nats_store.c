@@ -199,26 +199,37 @@ int cat_nats_ready(struct connection *c, struct chassis_error *err)
 /* ---- storing ---- */
 
 /* JetStream's duplicate window follows the stream's. If the servers refuse that, theirs stays. */
+static int set_window(struct cat_backend_stream *stream, uint64_t ms, struct chassis_error *err)
+{
+    struct connection *c = &stream->backend->storing;
+    jsStreamInfo *info = NULL;
+    if (now_ms() >= c->next_attempt_ms) {
+        natsStatus status = js_GetStreamInfo(&info, c->js, stream->name, NULL, NULL);
+        if (status == NATS_OK) {
+            uint64_t theirs_ms = (uint64_t)info->Config->Duplicates / 1000000;
+            info->Config->Duplicates = (int64_t)ms * 1000000;
+            status = js_UpdateStream(NULL, c->js, info->Config, NULL, NULL);
+            stream->window_ms = status == NATS_OK ? ms : theirs_ms;
+            stream->asked_ms = ms;
+            jsStreamInfo_Destroy(info);
+            return 0;
+        }
+        cat_nats_failed(status, &c->err, "ask for stream", stream->name);
+        c->next_attempt_ms = now_ms() + RECONNECT_MS;
+    }
+    *err = c->err;
+    return err->code;
+}
+
 int cat_nats_prepare(struct cat_backend_stream *stream, const struct cat_append *append,
                      struct chassis_error *err)
 {
-    struct connection *c = &stream->backend->storing;
-    uint64_t wanted_ms = append->dedupe_ms;
-    jsStreamInfo *info = NULL;
-    int rc = cat_nats_ready(c, err);
-    if (rc != 0 || wanted_ms == 0 || wanted_ms == stream->window_ms ||
-        wanted_ms == stream->asked_ms) {
-        return rc;
+    uint64_t ms = append->dedupe_ms;
+    int rc = cat_nats_ready(&stream->backend->storing, err);
+    if (rc == 0 && ms != 0 && ms != stream->window_ms && ms != stream->asked_ms) {
+        rc = set_window(stream, ms, err);
     }
-    stream->asked_ms = wanted_ms;
-    if (js_GetStreamInfo(&info, c->js, stream->name, NULL, NULL) == NATS_OK) {
-        info->Config->Duplicates = (int64_t)wanted_ms * 1000000;
-        if (js_UpdateStream(NULL, c->js, info->Config, NULL, NULL) == NATS_OK) {
-            stream->window_ms = wanted_ms;
-        }
-    }
-    jsStreamInfo_Destroy(info);
-    return 0;
+    return rc != 0 ? rc : ms == stream->window_ms;
 }
 
 void cat_nats_store(struct cat_backend_stream *stream, const struct cat_append *append, uint32_t i,

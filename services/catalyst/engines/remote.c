@@ -23,9 +23,9 @@ struct job {
     void (*opened)(void *data, struct cat_log *log, const struct chassis_error *err); /* open */
     void (*found)(void *data, int status, uint64_t sequence);                         /* at_time */
     void *data;
-    struct cat_read *read; /* read; NULL when cancelled */
-    uint64_t from, through;
-    struct cat_log_state bounds; /* read: as the servers said; `first` 0 = they did not */
+    struct cat_read *read;        /* read; NULL when cancelled */
+    uint64_t from, through, next; /* read; `next` is not in `events` yet */
+    struct cat_log_state bounds;  /* read: as the servers said; `first` 0 = they did not */
     size_t bytes_max;
     struct chassis_buf events; /* read: struct cat_log_event without bytes, then the bytes, each */
     int64_t time_ns;
@@ -55,15 +55,27 @@ static void job_start(struct job *job)
     chassis_post(job->engine->manager, &job->task);
 }
 
+/* Events before `end` that did not come were deleted at the server. */
+static void fill_holes(struct job *job, uint64_t end)
+{
+    for (; job->next < end && job->next <= job->through; job->next++) {
+        struct cat_log_event hole = {.sequence = job->next, .marks = CAT_MARK_UNKNOWN};
+        chassis_buf_append(&job->events, &hole, sizeof hole);
+    }
+}
+
 static int gather(void *data, const struct cat_log_event *event)
 {
     struct job *job = data;
+    fill_holes(job, event->sequence);
     if (event->sequence > job->through ||
         (job->events.len > 0 && job->events.len + event->bytes.len > job->bytes_max)) {
         return 1;
     }
     struct cat_log_event head = *event;
     head.bytes.data = NULL;
+    head.marks = CAT_MARK_UNKNOWN;
+    job->next = event->sequence + 1;
     chassis_buf_append(&job->events, &head, sizeof head);
     chassis_buf_append_view(&job->events, event->bytes);
     return 0;
@@ -81,6 +93,9 @@ static int manage_read(struct job *job)
             return rc;
         }
         rc = ops->read(job->log->stream, job->from, job->through, gather, job, &job->err);
+        if (rc == 0 && job->events.len == 0) {
+            fill_holes(job, UINT64_MAX);
+        }
         if (job->events.len > 0 || attempt == 1) {
             return job->events.len > 0 ? 0 : rc;
         }
@@ -158,20 +173,6 @@ static void drop_before(struct remote_log *log, uint64_t first)
     }
 }
 
-int cat_remote_lost(struct remote_log *log, struct chassis_error *err)
-{
-    chassis_error_clear(err);
-    int rc = chassis_error_set(err, CHASSIS_DATA_LOSS,
-                               "backend '%s' has lost events that it had acknowledged, up to %llu: "
-                               "restart Catalyst to go on with those that are there",
-                               log->engine->ops->name, (unsigned long long)log->state.last);
-    if (!log->lost) {
-        chassis_log_error(log->engine->log, "a stream takes no more events", chassis_f_err(err));
-    }
-    log->lost = true;
-    return rc;
-}
-
 /* Why a read has no events, and where it goes on. */
 static int explain_nothing(struct job *job, uint64_t *next)
 {
@@ -183,11 +184,6 @@ static int explain_nothing(struct job *job, uint64_t *next)
                                  "backend '%s' has events up to %llu only, it acknowledged %llu",
                                  job->engine->ops->name, (unsigned long long)job->bounds.last,
                                  (unsigned long long)job->log->state.last);
-    }
-    if (job->from >= job->bounds.first) {
-        return chassis_error_set(&job->err, CHASSIS_DATA_LOSS,
-                                 "event %llu was removed from the middle of the stream in '%s'",
-                                 (unsigned long long)job->from, job->engine->ops->name);
     }
     drop_before(job->log, job->bounds.first);
     *next = job->log->state.first;
@@ -225,7 +221,7 @@ static void log_read(struct cat_log *base, struct cat_read *read)
     struct remote_log *log = (struct remote_log *)base;
     struct job *job = job_new(JOB_READ, log->engine, log);
     job->read = read;
-    job->from = read->from;
+    job->from = job->next = read->from;
     job->through = read->from + read->events_max - 1;
     job->through = job->through < log->state.readable ? job->through : log->state.readable;
     job->bytes_max = read->bytes_max;

@@ -23,8 +23,7 @@ struct cat_backend_stream; /* one stream there */
 struct cat_stored;         /* an event on its way */
 
 struct cat_backend_ops {
-    const char *name;  /* "nats" */
-    bool deduplicates; /* the servers know an event that is sent again */
+    const char *name; /* "nats" */
     /* The manager's thread. All may block. A handle that the library gave up is made anew. */
     int (*connect)(const char *url, struct chassis_logger *log, struct cat_backend **ret_backend,
                    struct chassis_error *err);
@@ -45,7 +44,8 @@ struct cat_backend_ops {
     int (*at_time)(struct cat_backend_stream *stream, int64_t time_ns, uint64_t *ret_sequence,
                    struct chassis_error *err);
     int (*trim)(struct cat_backend_stream *stream, uint64_t through, struct chassis_error *err);
-    /* The storer's thread: `prepare`, then `store` for each event. The library copies it. */
+    /* The storer's thread: `prepare`, then `store` for each event. The library copies it.
+     * `prepare` returns 1 if the servers will know these events when they are sent again, else 0. */
     int (*prepare)(struct cat_backend_stream *stream, const struct cat_append *append,
                    struct chassis_error *err);
     void (*store)(struct cat_backend_stream *stream, const struct cat_append *append, uint32_t i,

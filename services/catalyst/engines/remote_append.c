@@ -33,6 +33,7 @@ struct remote_append {
     struct cat_append *append;
     size_t bytes;
     enum step step;
+    bool repeatable;       /* nothing was sent, or the servers will know its events again */
     uint64_t last;         /* of the stream, for the manager and from it */
     uint32_t located;      /* events before this one have a sequence or an error */
     _Atomic uint32_t left; /* events without an answer, and one for the storer itself */
@@ -106,7 +107,9 @@ static void store(struct chassis_task *task)
 {
     struct remote_append *ra = chassis_container_of(task, struct remote_append, task);
     const struct cat_backend_ops *ops = ra->log->engine->ops;
-    if (ops->prepare(ra->log->stream, ra->append, &ra->err) != 0) {
+    int rc = ops->prepare(ra->log->stream, ra->append, &ra->err);
+    ra->repeatable = rc != 0;
+    if (rc < 0) {
         chassis_config_redact_error(&ra->err); /* it may name the URL */
         fail_unlocated(ra);
         chassis_post(ra->log->engine->loop, &ra->back);
@@ -164,12 +167,27 @@ static void locate(struct chassis_task *task)
 /* The stream ends at `last` now. What comes on top counts `bytes` an event. */
 static void grow(struct remote_log *log, uint64_t last, size_t bytes, int64_t time_ns)
 {
-    for (; log->state.last < last; log->state.readable = ++log->state.last) {
+    for (; !log->log.lost && log->state.last < last; log->state.readable = ++log->state.last) {
         log->state.bytes += bytes;
         log->state.last_time_ns = time_ns;
         if (log->size_index.marks != NULL) {
             cat_size_index_add(&log->size_index, bytes);
         }
+    }
+}
+
+/* Of what the server acknowledged it has nothing after `last`. */
+static void lose(struct remote_log *log, uint64_t last, struct chassis_error *err)
+{
+    chassis_error_set(err, CHASSIS_DATA_LOSS, CAT_LOG_LOST);
+    if (!log->log.lost) {
+        chassis_log_error(log->engine->log, "a stream takes no more events",
+                          chassis_f_u64("lost_from", last + 1),
+                          chassis_f_u64("lost_through", log->state.last), chassis_f_err(err));
+        log->log.lost = true;
+        log->state.last = log->state.readable = last;
+        log->state.first = log->state.first <= last ? log->state.first : last + 1;
+        cat_size_index_fini(&log->size_index);
     }
 }
 
@@ -191,8 +209,8 @@ static void on_end(struct chassis_task *task)
     struct remote_log *log = first->log;
     struct chassis_error err = first->err;
     log->unsure = err.code != 0;
-    if (first->last < log->state.last) {
-        cat_remote_lost(log, &err);
+    if (log->log.lost || first->last < log->state.last) {
+        lose(log, first->last, &err);
     } else if (first->last > log->state.last && first->append->dedupe_ms != 0) {
         chassis_error_set(&err, CHASSIS_UNAVAILABLE,
                           "backend '%s' has stored events without an answer: send this one again",
@@ -223,8 +241,8 @@ static void finish(struct remote_append *ra)
     for (uint32_t i = 0; i < append->n_events; i++) {
         struct cat_append_result *result = &ra->results[i];
         if (result->err == NULL &&
-            (log->lost || (!result->duplicate && result->sequence <= log->state.last))) {
-            cat_remote_lost(log, &ra->err);
+            (log->log.lost || (!result->duplicate && result->sequence <= log->state.last))) {
+            lose(log, result->sequence - 1, &ra->err);
             *result = (struct cat_append_result){.err = &ra->err};
         }
         if (result->duplicate || result->sequence != append->first_sequence + i) {
@@ -233,7 +251,7 @@ static void finish(struct remote_append *ra)
         err = err != NULL ? err : result->err;
         grow(log, result->sequence, append->events[i].len, append->time_ns);
     }
-    log->unsure |= ra->err.code != 0 && !log->engine->ops->deduplicates;
+    log->unsure |= ra->err.code != 0 && !ra->repeatable;
     log->log.pending_events -= append->n_events;
     log->log.pending_bytes -= ra->bytes;
     chassis_list_remove(&ra->link);
@@ -271,8 +289,8 @@ int cat_remote_append(struct cat_log *base, struct cat_append *append, struct ch
     for (uint32_t i = 0; i < append->n_events; i++) {
         bytes += append->events[i].len;
     }
-    if (log->lost) {
-        return cat_remote_lost(log, err);
+    if (log->log.lost) {
+        return chassis_error_set(err, CHASSIS_DATA_LOSS, CAT_LOG_LOST);
     }
     if (base->pending_bytes > 0 && base->pending_bytes + bytes > CAT_REMOTE_PENDING_MAX) {
         return chassis_error_set(err, CHASSIS_BUSY,

@@ -27,14 +27,11 @@ struct remote_log {
     struct chassis_list appends; /* in their order */
     unsigned n_jobs;             /* with the storer or the manager */
     bool unsure;                 /* an append failed: the server may have more than `state` says */
-    bool lost;                   /* the server has lost events that it had acknowledged */
     bool closing, destroy;
 };
 
 int cat_remote_append(struct cat_log *base, struct cat_append *append, struct chassis_error *err);
 /* Closes the stream if that was asked for and nothing of it is under way. */
 void cat_remote_release(struct remote_log *log);
-/* The server's stream ends before `state.last`. From now on appends are refused with this error. */
-int cat_remote_lost(struct remote_log *log, struct chassis_error *err);
 
 #endif

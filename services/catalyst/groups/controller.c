@@ -246,17 +246,31 @@ struct loading {
     int rc;
 };
 
-/* What a stream that is not synced lost in a crash was never delivered: its sequences come again. */
-static void clamp(struct cat_group *g, const struct cat_stream_info *stream)
+/* The stream lost its tail, so those sequences come again with other events. The group has no members. */
+static void clamp(struct cat_group *g, uint64_t next)
 {
-    if (stream->config.durability != CAT_FSYNC && g->consumer.next > stream->log.last + 1) {
-        chassis_log_warn(
-            g->all->options.log, "stream ends before the group's place: going back",
-            chassis_f_view("stream", g->config.stream), chassis_f_view("group", g->config.name),
-            chassis_f_u64("place", g->consumer.next), chassis_f_u64("last", stream->log.last));
-        cat_state_cut(&g->consumer, stream->log.last + 1, cat_groups_now(g->all));
+    if (g->consumer.next > next) {
+        chassis_log_warn(g->all->options.log, "stream ends before the group's place: going back",
+                         chassis_f_view("stream", g->config.stream),
+                         chassis_f_view("group", g->config.name),
+                         chassis_f_u64("place", g->consumer.next), chassis_f_u64("last", next - 1));
+        g->generation++;
+        cat_state_cut(&g->consumer, next, cat_groups_now(g->all));
         cat_group_dirty(g);
     }
+}
+
+static void on_rewound(void *data, struct chassis_view name, uint64_t next)
+{
+    struct cat_groups *all = data;
+    for (size_t i = cat_groups_after(all, name, chassis_view(NULL, 0), chassis_view(NULL, 0));
+         i < all->n && chassis_view_eq(all->sorted[i]->config.stream, name); i++) {
+        if (all->sorted[i]->state == CAT_GROUP_LIVE) {
+            clamp(all->sorted[i], next);
+            cat_group_touch(all->sorted[i]);
+        }
+    }
+    cat_groups_save_now(all);
 }
 
 /* Letters that are not there were of a stream that was deleted. */
@@ -318,8 +332,9 @@ static int load_one(void *data, struct chassis_view key, struct chassis_view val
                            CHASSIS_VIEW_ARG(g->config.name), CHASSIS_VIEW_ARG(g->config.stream));
         return 1;
     }
-    if (!away) {
-        clamp(g, &stream);
+    if (!away && (stream.config.durability != CAT_FSYNC ||
+                  !chassis_view_eq(stream.config.backend, chassis_view_str("journal")))) {
+        clamp(g, stream.log.last + 1);
     }
     check_replayed(g);
     return 0;
@@ -380,7 +395,8 @@ int cat_groups_open(const struct cat_groups_options *options, struct cat_groups 
         groups_free(all);
         return l.rc;
     }
-    cat_broker_on_stream_deleted(options->broker, cat_groups_stream_deleted, all);
+    cat_broker_listen(options->broker,
+                      (struct cat_stream_listener){cat_groups_stream_deleted, on_rewound, all});
     *ret_groups = all;
     return 0;
 }
@@ -422,7 +438,7 @@ void cat_groups_close(struct cat_groups *all, void (*closed)(void *data), void *
 {
     struct chassis_error err = {0};
     CHASSIS_ASSERT(!all->closing);
-    cat_broker_on_stream_deleted(all->options.broker, NULL, NULL);
+    cat_broker_listen(all->options.broker, (struct cat_stream_listener){0});
     all->closing = true;
     all->closed = closed;
     all->closed_data = data;

@@ -40,8 +40,11 @@ static void on_pause(void *data, uint64_t next)
 static void on_gap(void *data, struct chassis_view stream, uint64_t from, uint64_t to)
 {
     struct page *page = data;
-    if (page->n == 0) { /* a later one: the next Read reports it */
+    if (page->n == 0) {
         cat_put_gap(&page->r.out, 3, from, to);
+    } else { /* the next Read reports it */
+        page->full = true;
+        on_pause(page, from);
     }
 }
 
