@@ -5,8 +5,9 @@
  *         RECORD(at, position, 1)      a nested `struct position`; its fields are stored in line
  *         LIST(steps, step, 1, 64)     a struct record_list of at most 64 `struct step`
  *         LOCAL(revision, uint64_t)    in the struct, but not stored
- *     RECORD_DECLARE(job, JOB);                    in a header: struct job, job_layout
- *     RECORD_DEFINE(job, 7, "job record", JOB);    in one source file; 7 is the identifier
+ *     RECORD_DEFINE(job, 7, "job record", JOB);    struct job and job_layout; 7 is the identifier
+ *
+ * Each source file that uses a layout has its own copy: do not compare their addresses.
  *
  * Format: a version byte, an identifier byte unless it is 0, then the fields in order.
  * The version byte is the greatest `since` of the fields written.
@@ -87,12 +88,6 @@ uint32_t record_version(const struct record_layout *layout);
 #define RECORD_MEMBER_NESTED(name, of, since)       struct of name;
 #define RECORD_MEMBER_LIST(name, of, since, max)    struct record_list name;
 #define RECORD_MEMBER_LOCAL(name, type)             type name;
-#define RECORD_DECLARE(tag, FIELDS) \
-    struct tag { \
-        FIELDS(RECORD_MEMBER_FIELD, RECORD_MEMBER_NESTED, RECORD_MEMBER_LIST, RECORD_MEMBER_LOCAL) \
-    }; \
-    extern const struct record_layout tag##_layout
-
 #define RECORD_ROW(name, type, since, max, of) {#name, type, since, offsetof(self, name), max, of},
 #define RECORD_ROW_FIELD(name, type, since, max) RECORD_ROW(name, RECORD_##type, since, max, NULL)
 #define RECORD_ROW_NESTED(name, of, since) RECORD_ROW(name, RECORD_NESTED, since, 0, &of##_layout)
@@ -100,7 +95,10 @@ uint32_t record_version(const struct record_layout *layout);
 #define RECORD_ROW_LOCAL(name, type)
 /* The table stands in a function, so that each record has its own `self`. */
 #define RECORD_DEFINE(tag, identifier, text, FIELDS) \
-    static const struct record_field *tag##_fields(void) \
+    struct tag { \
+        FIELDS(RECORD_MEMBER_FIELD, RECORD_MEMBER_NESTED, RECORD_MEMBER_LIST, RECORD_MEMBER_LOCAL) \
+    }; \
+    static inline const struct record_field *tag##_fields(void) \
     { \
         typedef struct tag self; \
         _Static_assert(sizeof(self) <= sizeof(union record_any), "the record is too large"); \
@@ -108,7 +106,8 @@ uint32_t record_version(const struct record_layout *layout);
             FIELDS(RECORD_ROW_FIELD, RECORD_ROW_NESTED, RECORD_ROW_LIST, RECORD_ROW_LOCAL) {0}}; \
         return fields; \
     } \
-    const struct record_layout tag##_layout = {text, identifier, sizeof(struct tag), tag##_fields}
+    __attribute__((unused)) static const struct record_layout tag##_layout = \
+        {text, identifier, sizeof(struct tag), tag##_fields}
 /* NOLINTEND(bugprone-macro-parentheses) */
 /* clang-format on */
 

@@ -80,7 +80,7 @@ void replica_write(struct chassis_call *call, const struct record_layout *layout
 {
     struct replica *r = chassis_call_data(call);
     const struct replica_command *c = replica_schema_command(r->schema, layout->id);
-    CHASSIS_ASSERT(c != NULL && c->layout == layout);
+    CHASSIS_ASSERT(c != NULL && strcmp(c->layout->name, layout->name) == 0);
     struct job *job = job_new(call);
     if (job == NULL) {
         return;

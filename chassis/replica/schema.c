@@ -2,8 +2,6 @@
 
 #include "base/assert.h"
 
-RECORD_DEFINE(replica_published, 63, "published command", REPLICA_COUNTER);
-
 static int apply_published(struct replica_change *change, const void *command)
 {
     const struct replica_published *published = command;

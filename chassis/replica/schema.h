@@ -57,7 +57,7 @@ struct replica_schema {
 };
 
 /* The kit's own command: it sets the counter of the last revision that was published. */
-RECORD_DECLARE(replica_published, REPLICA_COUNTER);
+RECORD_DEFINE(replica_published, 63, "published command", REPLICA_COUNTER);
 #define REPLICA_COUNTER_PUBLISHED "published"
 
 /* The newest cluster version that this build understands. Asserts that the schema is consistent. */

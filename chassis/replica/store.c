@@ -7,9 +7,6 @@
 #include "base/hash.h"
 #include "base/hex.h"
 
-RECORD_DEFINE(replica_counter, 128, "counter", REPLICA_COUNTER);
-RECORD_DEFINE(replica_text, 129, "text record", REPLICA_TEXT);
-RECORD_DEFINE(replica_position, 0, "position", REPLICA_POSITION);
 const struct replica_table replica_meta = {0, "meta", .layout = &replica_counter_layout};
 
 enum { CRC_LEN = 4, POSITION_LEN = 10, SCRATCH_LEN = 512 };

@@ -27,14 +27,14 @@ extern const struct replica_table replica_meta;
 #define REPLICA_COUNTER_REVISION "revision"
 
 #define REPLICA_COUNTER(FIELD, RECORD, LIST, LOCAL) FIELD(value, U64, 1, 0)
-RECORD_DECLARE(replica_counter, REPLICA_COUNTER);
+RECORD_DEFINE(replica_counter, 128, "counter", REPLICA_COUNTER);
 #define REPLICA_TEXT(FIELD, RECORD, LIST, LOCAL) FIELD(text, BYTES, 1, CHASSIS_STORE_KEY_MAX)
-RECORD_DECLARE(replica_text, REPLICA_TEXT);
+RECORD_DEFINE(replica_text, 129, "text record", REPLICA_TEXT);
 /* Where a row of a history stands: a revision, and its number within that revision. */
 #define REPLICA_POSITION(FIELD, RECORD, LIST, LOCAL)                                               \
     FIELD(revision, U64, 1, 0)                                                                     \
     FIELD(sub, U32, 1, UINT16_MAX)
-RECORD_DECLARE(replica_position, REPLICA_POSITION);
+RECORD_DEFINE(replica_position, 0, "position", REPLICA_POSITION);
 bool replica_position_before(struct replica_position a, struct replica_position b);
 struct replica_position replica_position_after(struct replica_position at);
 

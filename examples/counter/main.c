@@ -3,11 +3,9 @@
 #include <replica/service.h>
 
 #define ADD(FIELD, RECORD, LIST, LOCAL) FIELD(name, TEXT, 1, 255) FIELD(amount, I64, 1, 0)
-RECORD_DECLARE(add, ADD);
 RECORD_DEFINE(add, 1, "add command", ADD);
 #define COUNT(FIELD, RECORD, LIST, LOCAL)                                                          \
     FIELD(name, TEXT, 1, 255) FIELD(value, I64, 1, 0) FIELD(revision, U64, 1, 0)
-RECORD_DECLARE(count, COUNT);
 RECORD_DEFINE(count, 2, "counter", COUNT);
 
 static const struct replica_table counts = {1, "counts", .layout = &count_layout};

@@ -2,9 +2,9 @@
 add_library(blueprint_core STATIC
     machine.c offset.c schema.c
     key_value/controller.c key_value/history.c key_value/lease.c key_value/model.c key_value/read.c
-    key_value/records.c key_value/watch.c
+    key_value/watch.c
     service_discovery/controller.c service_discovery/expiry.c service_discovery/lookup.c
-    service_discovery/model.c service_discovery/records.c service_discovery/watch.c)
+    service_discovery/model.c service_discovery/watch.c)
 target_include_directories(blueprint_core PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(blueprint_core PRIVATE draft_options PUBLIC chassis_replica chassis_auth)
 

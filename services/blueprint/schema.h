@@ -1,4 +1,9 @@
-/* Blueprint's tables and the identifiers of its commands and records. These numbers are stored. */
+/* Blueprint's tables. Their numbers are stored.
+ *
+ * So is the identifier of each record in the two records.h. It is never reused.
+ * Commands are below 64, results from 64, questions to the leader from 80, stored records from 128.
+ * 63, 128 and 129 are the kit's.
+ */
 #ifndef BP_SCHEMA_H
 #define BP_SCHEMA_H
 
@@ -15,31 +20,6 @@ enum bp_table {
     BP_TABLE_NONCES, /* 'n' name, 0, nonce → registration; 't' be64 revision → the former key */
     BP_TABLE_KEYS,   /* key id → public half of a node's signing key */
     BP_TABLES,
-};
-
-/* Ids of every message, commands below 64. Never reused. 63, 128 and 129 are the kit's. */
-enum bp_message {
-    BP_KV_WRITE = 1,
-    BP_KV_TXN = 2,
-    BP_KV_COMPACT = 3,
-    BP_SD_REGISTER = 16,
-    BP_SD_REPORT = 17,
-    BP_SD_REMOVE = 18,
-    BP_SD_NODE_KEY = 19,
-    BP_SD_HEALTH = 20,
-    BP_KV_RESULT = 64,
-    BP_KV_TXN_RESULT = 65,
-    BP_SD_REGISTER_RESULT = 66,
-    BP_SD_CHANGE_RESULT = 67,
-    BP_SD_HEARTBEATS = 80, /* questions to the leader */
-    BP_SD_LAST_SEEN = 81,
-    BP_SD_LAST_SEEN_ANSWER = 82,
-    BP_RECORD_VERSION = 130,
-    BP_RECORD_INDEX = 131,
-    BP_RECORD_PROCESS = 132,
-    BP_RECORD_TRANSITION = 133,
-    BP_RECORD_NONCE = 134,
-    BP_RECORD_KEY = 135,
 };
 
 #define BP_COUNTER_FLOOR  "floor" /* everything below this revision may be compacted away */

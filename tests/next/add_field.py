@@ -13,7 +13,7 @@ FIELD = " FIELD(content_type, TEXT, 2, 256)"
 EDITS = {
     PROTO: [(r"message Meta \{[^}]*", "  string content_type = 1000;\n"),
             (r"message SetRequest \{[^}]*", "  string content_type = 1000;\n")],
-    f"{KV}/records.h": [(rf"(?=\nRECORD_DECLARE\(bp_kv_{record},)", FIELD)
+    f"{KV}/records.h": [(rf"(?=\nRECORD_DEFINE\(bp_kv_{record},)", FIELD)
                         for record in ("op", "result", "version")],
     f"{KV}/model.c": [(r"\.value = op->value,", " .content_type = op->content_type,"),
                       (r"\.value = v\.value,", " .content_type = v.content_type,"),

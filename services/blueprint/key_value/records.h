@@ -37,7 +37,7 @@ enum bp_kv_target {
     FIELD(lease, TEXT, 1, BP_KV_LEASE_MAX)                                                         \
     FIELD(has_expected, BOOL, 1, 0)                                                                \
     FIELD(expected, U64, 1, 0) /* revision the record must be at, 0 = must not exist */
-RECORD_DECLARE(bp_kv_op, BP_KV_OP_FIELDS);
+RECORD_DEFINE(bp_kv_op, 0, "operation", BP_KV_OP_FIELDS);
 
 #define BP_KV_COMPARE_FIELDS(FIELD, RECORD, LIST, LOCAL)                                           \
     FIELD(target, U32, 1, BP_KV_TARGETS - 1)                                                       \
@@ -45,23 +45,23 @@ RECORD_DECLARE(bp_kv_op, BP_KV_OP_FIELDS);
     FIELD(key, TEXT, 1, BP_KV_KEY_MAX)                                                             \
     FIELD(number, U64, 1, 0)                                                                       \
     FIELD(value, BYTES, 1, BP_KV_VALUE_MAX)
-RECORD_DECLARE(bp_kv_compare, BP_KV_COMPARE_FIELDS);
+RECORD_DEFINE(bp_kv_compare, 0, "comparison", BP_KV_COMPARE_FIELDS);
 
 /* Commands. */
 #define BP_KV_WRITE_FIELDS(FIELD, RECORD, LIST, LOCAL)                                             \
     FIELD(actor, TEXT, 1, BP_KV_ACTOR_MAX)                                                         \
     RECORD(op, bp_kv_op, 1) /* SET or DELETE */
-RECORD_DECLARE(bp_kv_write, BP_KV_WRITE_FIELDS);
+RECORD_DEFINE(bp_kv_write, 1, "write command", BP_KV_WRITE_FIELDS);
 
 #define BP_KV_TXN_FIELDS(FIELD, RECORD, LIST, LOCAL)                                               \
     FIELD(actor, TEXT, 1, BP_KV_ACTOR_MAX)                                                         \
     LIST(compare, bp_kv_compare, 1, BP_KV_OPS_MAX)                                                 \
     LIST(success, bp_kv_op, 1, BP_KV_OPS_MAX)                                                      \
     LIST(failure, bp_kv_op, 1, BP_KV_OPS_MAX)
-RECORD_DECLARE(bp_kv_txn, BP_KV_TXN_FIELDS);
+RECORD_DEFINE(bp_kv_txn, 2, "transaction command", BP_KV_TXN_FIELDS);
 
 #define BP_KV_COMPACT_FIELDS(FIELD, RECORD, LIST, LOCAL) FIELD(revision, U64, 1, 0)
-RECORD_DECLARE(bp_kv_compact, BP_KV_COMPACT_FIELDS);
+RECORD_DEFINE(bp_kv_compact, 3, "compact command", BP_KV_COMPACT_FIELDS);
 
 /* Results. */
 #define BP_KV_RESULT_FIELDS(FIELD, RECORD, LIST, LOCAL)                                            \
@@ -73,13 +73,13 @@ RECORD_DECLARE(bp_kv_compact, BP_KV_COMPACT_FIELDS);
     FIELD(time_ns, I64, 1, 0)                                                                      \
     FIELD(actor, TEXT, 1, BP_KV_ACTOR_MAX)                                                         \
     FIELD(value, BYTES, 1, BP_KV_VALUE_MAX) /* get */
-RECORD_DECLARE(bp_kv_result, BP_KV_RESULT_FIELDS);
+RECORD_DEFINE(bp_kv_result, 64, "write result", BP_KV_RESULT_FIELDS);
 
 #define BP_KV_TXN_RESULT_FIELDS(FIELD, RECORD, LIST, LOCAL)                                        \
     FIELD(succeeded, BOOL, 1, 0)                                                                   \
     FIELD(revision, U64, 1, 0)                                                                     \
     LIST(results, bp_kv_result, 1, BP_KV_OPS_MAX)
-RECORD_DECLARE(bp_kv_txn_result, BP_KV_TXN_RESULT_FIELDS);
+RECORD_DEFINE(bp_kv_txn_result, 65, "transaction result", BP_KV_TXN_RESULT_FIELDS);
 
 /* Records. One version of one key. The versions of a key form a chain towards the past.
  * Jump pointers find the version of a revision in logarithmic time
@@ -98,7 +98,7 @@ RECORD_DECLARE(bp_kv_txn_result, BP_KV_TXN_RESULT_FIELDS);
     RECORD(prev, replica_position, 1) /* revision 0 = none */                                      \
     RECORD(jump, replica_position, 1)                                                              \
     LOCAL(at, struct replica_position) /* the key of the row */
-RECORD_DECLARE(bp_kv_version, BP_KV_VERSION_FIELDS);
+RECORD_DEFINE(bp_kv_version, 130, "version record", BP_KV_VERSION_FIELDS);
 
 #define BP_KV_INDEX_FIELDS(FIELD, RECORD, LIST, LOCAL)                                             \
     RECORD(at, replica_position, 1) /* newest version */                                           \
@@ -107,6 +107,6 @@ RECORD_DECLARE(bp_kv_version, BP_KV_VERSION_FIELDS);
     FIELD(depth, U64, 1, 0)                                                                        \
     RECORD(jump, replica_position, 1)                                                              \
     FIELD(lease, U64, 1, 0) /* its number, 0 = none */
-RECORD_DECLARE(bp_kv_index, BP_KV_INDEX_FIELDS);
+RECORD_DEFINE(bp_kv_index, 131, "index record", BP_KV_INDEX_FIELDS);
 
 #endif

@@ -315,7 +315,7 @@ int bp_sd_ask(struct bp_sd *sd, struct chassis_view question, struct chassis_buf
     if (!sd->leader) {
         return CHASSIS_NOT_LEADER;
     }
-    bool beats = record_id(question) == BP_SD_HEARTBEATS;
+    bool beats = record_id(question) == bp_sd_heartbeats_layout.id;
     struct bp_sd_heartbeats of;
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 64 << 20);

@@ -58,10 +58,10 @@ enum bp_sd_event_type {
 #define BP_SD_METADATA_FIELDS(FIELD, RECORD, LIST, LOCAL)                                          \
     FIELD(key, TEXT, 1, BP_SD_METADATA_KEY_MAX)                                                    \
     FIELD(value, TEXT, 1, BP_SD_METADATA_VALUE_MAX)
-RECORD_DECLARE(bp_sd_metadata, BP_SD_METADATA_FIELDS);
+RECORD_DEFINE(bp_sd_metadata, 0, "metadata", BP_SD_METADATA_FIELDS);
 
 #define BP_SD_TEXT_FIELDS(FIELD, RECORD, LIST, LOCAL) FIELD(text, TEXT, 1, BP_SD_METADATA_VALUE_MAX)
-RECORD_DECLARE(bp_sd_text, BP_SD_TEXT_FIELDS);
+RECORD_DEFINE(bp_sd_text, 0, "text", BP_SD_TEXT_FIELDS);
 
 /* What a process says about itself. */
 #define BP_SD_DETAILS_FIELDS(FIELD, RECORD, LIST, LOCAL)                                           \
@@ -75,7 +75,7 @@ RECORD_DECLARE(bp_sd_text, BP_SD_TEXT_FIELDS);
     FIELD(http_address, TEXT, 1, BP_SD_METADATA_VALUE_MAX)                                         \
     LIST(metadata, bp_sd_metadata, 1, BP_SD_METADATA_MAX)                                          \
     LIST(services, bp_sd_text, 1, BP_SD_SERVICES_MAX) /* full RPC service names */
-RECORD_DECLARE(bp_sd_details, BP_SD_DETAILS_FIELDS);
+RECORD_DEFINE(bp_sd_details, 0, "details", BP_SD_DETAILS_FIELDS);
 
 /* Commands. */
 #define BP_SD_REGISTER_FIELDS(FIELD, RECORD, LIST, LOCAL)                                          \
@@ -84,7 +84,7 @@ RECORD_DECLARE(bp_sd_details, BP_SD_DETAILS_FIELDS);
     FIELD(name, TEXT, 1, BP_SD_NAME_MAX)                                                           \
     FIELD(nonce, TEXT, 1, BP_SD_NONCE_MAX)                                                         \
     FIELD(any_nonce, BOOL, 1, 0) /* the legacy constant, which identifies nothing */
-RECORD_DECLARE(bp_sd_register, BP_SD_REGISTER_FIELDS);
+RECORD_DEFINE(bp_sd_register, 16, "register command", BP_SD_REGISTER_FIELDS);
 
 #define BP_SD_REPORT_FIELDS(FIELD, RECORD, LIST, LOCAL)                                            \
     FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)                                                         \
@@ -92,7 +92,7 @@ RECORD_DECLARE(bp_sd_register, BP_SD_REGISTER_FIELDS);
     FIELD(reason, TEXT, 1, BP_SD_REASON_MAX)                                                       \
     FIELD(incarnation, U64, 1, 0) /* 0 = any */                                                    \
     RECORD(details, bp_sd_details, 1)
-RECORD_DECLARE(bp_sd_report, BP_SD_REPORT_FIELDS);
+RECORD_DEFINE(bp_sd_report, 17, "report command", BP_SD_REPORT_FIELDS);
 
 #define BP_SD_REMOVE_FIELDS(FIELD, RECORD, LIST, LOCAL)                                            \
     FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)                                                         \
@@ -100,13 +100,13 @@ RECORD_DECLARE(bp_sd_report, BP_SD_REPORT_FIELDS);
     FIELD(reason, TEXT, 1, BP_SD_REASON_MAX)                                                       \
     FIELD(incarnation, U64, 1, 0) /* 0 = any */                                                    \
     FIELD(removal, U32, 1, BP_SD_FORGOTTEN)
-RECORD_DECLARE(bp_sd_remove, BP_SD_REMOVE_FIELDS);
+RECORD_DEFINE(bp_sd_remove, 18, "remove command", BP_SD_REMOVE_FIELDS);
 
 #define BP_SD_NODE_KEY_FIELDS(FIELD, RECORD, LIST, LOCAL)                                          \
     FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)                                                         \
     FIELD(key_id, TEXT, 1, BP_SD_KEY_ID_MAX)                                                       \
     FIELD(public_key, BYTES, 1, BP_SD_PUBLIC_KEY_LEN)
-RECORD_DECLARE(bp_sd_node_key, BP_SD_NODE_KEY_FIELDS);
+RECORD_DEFINE(bp_sd_node_key, 19, "node key command", BP_SD_NODE_KEY_FIELDS);
 
 #define BP_SD_SET_HEALTH_FIELDS(FIELD, RECORD, LIST, LOCAL)                                        \
     FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)                                                         \
@@ -114,19 +114,19 @@ RECORD_DECLARE(bp_sd_node_key, BP_SD_NODE_KEY_FIELDS);
     FIELD(reason, TEXT, 1, BP_SD_REASON_MAX)                                                       \
     FIELD(incarnation, U64, 1, 0) /* 0 = any */                                                    \
     FIELD(health, U32, 1, BP_SD_UNHEALTHY)
-RECORD_DECLARE(bp_sd_set_health, BP_SD_SET_HEALTH_FIELDS);
+RECORD_DEFINE(bp_sd_set_health, 20, "health command", BP_SD_SET_HEALTH_FIELDS);
 
 /* Results. */
 #define BP_SD_REGISTER_RESULT_FIELDS(FIELD, RECORD, LIST, LOCAL)                                   \
     FIELD(pid, TEXT, 1, BP_SD_PID_MAX)                                                             \
     FIELD(incarnation, U64, 1, 0)
-RECORD_DECLARE(bp_sd_register_result, BP_SD_REGISTER_RESULT_FIELDS);
+RECORD_DEFINE(bp_sd_register_result, 66, "register result", BP_SD_REGISTER_RESULT_FIELDS);
 
 #define BP_SD_CHANGE_RESULT_FIELDS(FIELD, RECORD, LIST, LOCAL)                                     \
     FIELD(changed, BOOL, 1, 0)                                                                     \
     FIELD(revision, U64, 1, 0)                                                                     \
     FIELD(incarnation, U64, 1, 0)
-RECORD_DECLARE(bp_sd_change_result, BP_SD_CHANGE_RESULT_FIELDS);
+RECORD_DEFINE(bp_sd_change_result, 67, "change result", BP_SD_CHANGE_RESULT_FIELDS);
 
 /* Records. */
 #define BP_SD_PROCESS_FIELDS(FIELD, RECORD, LIST, LOCAL)                                           \
@@ -140,40 +140,40 @@ RECORD_DECLARE(bp_sd_change_result, BP_SD_CHANGE_RESULT_FIELDS);
     FIELD(reported, BOOL, 1, 0)              /* at least once */                                   \
     FIELD(reason, TEXT, 1, BP_SD_REASON_MAX) /* of the last transition */                          \
     FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)
-RECORD_DECLARE(bp_sd_process, BP_SD_PROCESS_FIELDS);
+RECORD_DEFINE(bp_sd_process, 132, "process record", BP_SD_PROCESS_FIELDS);
 
 #define BP_SD_TRANSITION_FIELDS(FIELD, RECORD, LIST, LOCAL)                                        \
     FIELD(type, U32, 1, BP_SD_EVENT_EXPIRED)                                                       \
     FIELD(time_ns, I64, 1, 0)                                                                      \
     RECORD(process, bp_sd_process, 1) /* after it */                                               \
     LOCAL(revision, uint64_t)         /* 0 = unknown */
-RECORD_DECLARE(bp_sd_transition, BP_SD_TRANSITION_FIELDS);
+RECORD_DEFINE(bp_sd_transition, 133, "transition record", BP_SD_TRANSITION_FIELDS);
 
 #define BP_SD_NONCE_FIELDS(FIELD, RECORD, LIST, LOCAL)                                             \
     FIELD(pid, TEXT, 1, BP_SD_PID_MAX)                                                             \
     FIELD(incarnation, U64, 1, 0)                                                                  \
     FIELD(time_ns, I64, 1, 0)
-RECORD_DECLARE(bp_sd_nonce, BP_SD_NONCE_FIELDS);
+RECORD_DEFINE(bp_sd_nonce, 134, "nonce record", BP_SD_NONCE_FIELDS);
 
 #define BP_SD_KEY_FIELDS(FIELD, RECORD, LIST, LOCAL)                                               \
     FIELD(public_key, BYTES, 1, BP_SD_PUBLIC_KEY_LEN)                                              \
     FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)                                                         \
     FIELD(time_ns, I64, 1, 0)
-RECORD_DECLARE(bp_sd_key, BP_SD_KEY_FIELDS);
+RECORD_DEFINE(bp_sd_key, 135, "key record", BP_SD_KEY_FIELDS);
 
 /* Questions to the leader, and the answer. They are never stored. */
 #define BP_SD_HEARTBEATS_FIELDS(FIELD, RECORD, LIST, LOCAL)                                        \
     LIST(pids, bp_sd_text, 1, BP_SD_HEARTBEATS_MAX)
-RECORD_DECLARE(bp_sd_heartbeats, BP_SD_HEARTBEATS_FIELDS);
-RECORD_DECLARE(bp_sd_ask_last_seen, BP_SD_HEARTBEATS_FIELDS);
+RECORD_DEFINE(bp_sd_heartbeats, 80, "heartbeats", BP_SD_HEARTBEATS_FIELDS);
+RECORD_DEFINE(bp_sd_ask_last_seen, 81, "question for last reports", BP_SD_HEARTBEATS_FIELDS);
 
 #define BP_SD_SEEN_FIELDS(FIELD, RECORD, LIST, LOCAL)                                              \
     FIELD(pid, TEXT, 1, BP_SD_PID_MAX)                                                             \
     FIELD(time_ns, I64, 1, 0) /* wall clock of the leader */
-RECORD_DECLARE(bp_sd_seen, BP_SD_SEEN_FIELDS);
+RECORD_DEFINE(bp_sd_seen, 0, "last report", BP_SD_SEEN_FIELDS);
 
 #define BP_SD_LAST_SEEN_FIELDS(FIELD, RECORD, LIST, LOCAL)                                         \
     LIST(seen, bp_sd_seen, 1, BP_SD_HEARTBEATS_MAX)
-RECORD_DECLARE(bp_sd_last_seen, BP_SD_LAST_SEEN_FIELDS);
+RECORD_DEFINE(bp_sd_last_seen, 82, "last reports", BP_SD_LAST_SEEN_FIELDS);
 
 #endif

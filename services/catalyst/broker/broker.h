@@ -43,7 +43,7 @@ enum cat_when_full { CAT_DISCARD_OLD = 1, CAT_REFUSE_NEW = 2 };
     FIELD(source, BYTES, 1, 0)                                                                     \
     FIELD(type, BYTES, 1, 0)                                                                       \
     FIELD(subject, BYTES, 1, 0)
-RECORD_DECLARE(cat_selection, CAT_SELECTION);
+RECORD_DEFINE(cat_selection, 0, "a subject rule", CAT_SELECTION);
 
 #define CAT_STREAM_CONFIG(FIELD, RECORD, LIST, LOCAL)                                              \
     FIELD(name, BYTES, 1, 0)                                                                       \
@@ -58,7 +58,7 @@ RECORD_DECLARE(cat_selection, CAT_SELECTION);
     FIELD(when_full, U32, 1, 0) /* enum cat_when_full */                                           \
     FIELD(backend, BYTES, 1, 0) /* "journal" */                                                    \
     FIELD(description, BYTES, 1, 0)
-RECORD_DECLARE(cat_stream_config, CAT_STREAM_CONFIG);
+RECORD_DEFINE(cat_stream_config, 0, "the configuration of a stream", CAT_STREAM_CONFIG);
 
 struct cat_stream_info { /* borrowed from the broker until the loop iteration ends */
     struct cat_stream_config config;
@@ -178,7 +178,7 @@ enum cat_start_kind { CAT_START_NEW, CAT_START_EARLIEST, CAT_START_SEQUENCE, CAT
     FIELD(kind, U32, 1, CAT_START_TIME)                                                            \
     FIELD(sequence, U64, 1, 0)                                                                     \
     FIELD(time_ns, I64, 1, 0)
-RECORD_DECLARE(cat_start, CAT_START);
+RECORD_DEFINE(cat_start, 0, "a start", CAT_START);
 
 struct cat_reader;
 struct cat_reader_ops {

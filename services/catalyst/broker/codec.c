@@ -4,11 +4,6 @@
 
 enum { NUMBER_VERSION = 1 };
 
-RECORD_DEFINE(cat_start, 0, "a start", CAT_START);
-RECORD_DEFINE(cat_selection, 0, "a subject rule", CAT_SELECTION);
-RECORD_DEFINE(cat_stream_config, 0, "the configuration of a stream", CAT_STREAM_CONFIG);
-RECORD_DEFINE(cat_stream_row, 0, "the row of a stream", CAT_STREAM_ROW);
-
 void cat_row_encode(const struct record_layout *layout, const void *row, struct chassis_buf *out)
 {
     record_encode(layout, UINT32_MAX, row, out);

@@ -14,7 +14,7 @@
     FIELD(number, U32, 1, 0)                                                                       \
     FIELD(created_ns, U64, 1, 0)                                                                   \
     RECORD(config, cat_stream_config, 1)
-RECORD_DECLARE(cat_stream_row, CAT_STREAM_ROW);
+RECORD_DEFINE(cat_stream_row, 0, "the row of a stream", CAT_STREAM_ROW);
 
 /* Appends the row in its newest version: no other node reads it. */
 void cat_row_encode(const struct record_layout *layout, const void *row, struct chassis_buf *out);

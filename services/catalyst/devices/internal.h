@@ -33,7 +33,7 @@ enum { CAT_DEVICE_MARKS = 4 };
     FIELD(silence_ms, U32, 1, 0)                                                                   \
     FIELD(silent, BOOL, 1, 0)                                                                      \
     FIELD(trouble, U32, 1, 0)
-RECORD_DECLARE(cat_device_row, CAT_DEVICE_ROW);
+RECORD_DEFINE(cat_device_row, 0, "the row of a device", CAT_DEVICE_ROW);
 
 struct cat_device {
     struct cat_devices *all;

@@ -15,7 +15,7 @@ enum { CAT_MARK_WINDOW = 64 };
     FIELD(store, U64, 1, 0)                                                                        \
     FIELD(sequence, U64, 1, 0) /* all up to here */                                                \
     FIELD(window, U64, 1, 0)   /* bit i: sequence + 1 + i */
-RECORD_DECLARE(cat_device_mark, CAT_DEVICE_MARK);
+RECORD_DEFINE(cat_device_mark, 0, "the mark of a device", CAT_DEVICE_MARK);
 
 static inline bool cat_mark_has(const struct cat_device_mark *m, uint64_t sequence)
 {

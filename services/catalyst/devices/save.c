@@ -8,9 +8,6 @@
 #include "catalyst/broker/codec.h"
 #include "catalyst/devices/internal.h"
 
-RECORD_DEFINE(cat_device_mark, 0, "the mark of a device", CAT_DEVICE_MARK);
-RECORD_DEFINE(cat_device_row, 0, "the row of a device", CAT_DEVICE_ROW);
-
 static struct cat_catalog *catalog_of(const struct cat_devices *all)
 {
     return cat_broker_catalog(all->options.broker);

@@ -19,11 +19,6 @@ static int64_t unzigzag(uint64_t v)
 
 /* ---- configuration ---- */
 
-RECORD_DEFINE(cat_backoff, 0, "a back-off", CAT_BACKOFF);
-RECORD_DEFINE(cat_push_config, 0, "the endpoint of a group", CAT_PUSH_CONFIG);
-RECORD_DEFINE(cat_group_config, 0, "the configuration of a group", CAT_GROUP_CONFIG);
-RECORD_DEFINE(cat_group_row, 0, "the row of a group", CAT_GROUP_ROW);
-
 void cat_group_row_encode(const struct cat_group_row *row, struct chassis_buf *out)
 {
     cat_row_encode(&cat_group_row_layout, row, out);

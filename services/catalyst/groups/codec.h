@@ -25,7 +25,7 @@
     FIELD(number, U32, 1, 0) /* of the group within this node */                                   \
     FIELD(created_ns, I64, 1, 0)                                                                   \
     RECORD(config, cat_group_config, 1)
-RECORD_DECLARE(cat_group_row, CAT_GROUP_ROW);
+RECORD_DEFINE(cat_group_row, 0, "the row of a group", CAT_GROUP_ROW);
 /* What the lists of a decoded row point to. */
 struct cat_group_lists {
     _Alignas(16) uint32_t backoff_ms[CAT_BACKOFF_MAX];

@@ -32,10 +32,10 @@ enum {
     FIELD(timeout_ms, U32, 1, 0)                                                                   \
     FIELD(concurrency, U32, 1, 0)                                                                  \
     FIELD(per_minute, U32, 2, 0) /* requests at most; 0 = as many as the endpoint allows */
-RECORD_DECLARE(cat_push_config, CAT_PUSH_CONFIG);
+RECORD_DEFINE(cat_push_config, 0, "the endpoint of a group", CAT_PUSH_CONFIG);
 
 #define CAT_BACKOFF(FIELD, RECORD, LIST, LOCAL) FIELD(ms, U32, 1, 0)
-RECORD_DECLARE(cat_backoff, CAT_BACKOFF);
+RECORD_DEFINE(cat_backoff, 0, "a back-off", CAT_BACKOFF);
 
 #define CAT_GROUP_CONFIG(FIELD, RECORD, LIST, LOCAL)                                               \
     FIELD(stream, BYTES, 1, CAT_NAME_MAX)                                                          \
@@ -50,7 +50,7 @@ RECORD_DECLARE(cat_backoff, CAT_BACKOFF);
     FIELD(ordered_by_key, BOOL, 1, 0)                                                              \
     FIELD(dead_letter_stream, BYTES, 1, 0)                                                         \
     RECORD(push, cat_push_config, 1)
-RECORD_DECLARE(cat_group_config, CAT_GROUP_CONFIG);
+RECORD_DEFINE(cat_group_config, 0, "the configuration of a group", CAT_GROUP_CONFIG);
 
 enum cat_push_state {
     CAT_PUSH_NONE,       /* no push URL */

@@ -236,7 +236,7 @@ static void assert_golden(const struct record_layout *layout)
 {
     bool found = layout == NULL;
     for (size_t i = 0; i < N_GOLDENS; i++) {
-        found = found || goldens[i].layout == layout;
+        found = found || strcmp(goldens[i].layout->name, layout->name) == 0;
     }
     if (!found) {
         fail_msg("'%s' has no golden bytes", layout->name);
@@ -255,6 +255,18 @@ static void everything_in_the_schema_has_golden_bytes(void **state)
             assert_golden(c->layout);
             assert_golden(c->result);
         }
+    }
+}
+
+static void no_two_records_share_an_identifier(void **state)
+{
+    const char *names[UINT8_MAX + 1] = {0};
+    for (size_t i = 0; i < N_GOLDENS; i++) {
+        const struct record_layout *layout = goldens[i].layout;
+        if (names[layout->id] != NULL) {
+            assert_string_equal(names[layout->id], layout->name);
+        }
+        names[layout->id] = layout->name;
     }
 }
 
@@ -287,6 +299,7 @@ int main(void)
         cmocka_unit_test(golden_files_of_every_version_decode),
         cmocka_unit_test(every_cut_and_every_flipped_version_is_refused),
         cmocka_unit_test(everything_in_the_schema_has_golden_bytes),
+        cmocka_unit_test(no_two_records_share_an_identifier),
         cmocka_unit_test(text_is_utf8),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,7 +4,6 @@
 #define POINT(FIELD, RECORD, LIST, LOCAL)                                                          \
     FIELD(x, I64, 1, 0)                                                                            \
     FIELD(label, TEXT, 3, 4)
-RECORD_DECLARE(point, POINT);
 RECORD_DEFINE(point, 0, "point", POINT);
 
 #define PATH(FIELD, RECORD, LIST, LOCAL)                                                           \
@@ -12,11 +11,9 @@ RECORD_DEFINE(point, 0, "point", POINT);
     LOCAL(note, int)                                                                               \
     LIST(points, point, 1, 2)                                                                      \
     RECORD(end, point, 4)
-RECORD_DECLARE(path, PATH);
 RECORD_DEFINE(path, 9, "path", PATH);
 
 #define LATE(FIELD, RECORD, LIST, LOCAL) FIELD(flag, BOOL, 2, 0)
-RECORD_DECLARE(late, LATE);
 RECORD_DEFINE(late, 10, "late", LATE);
 
 #define BYTES(text) chassis_view((text), sizeof(text) - 1)

@@ -6,7 +6,6 @@
 #include "test.h"
 
 #define NOTE(FIELD, RECORD, LIST, LOCAL) FIELD(number, U32, 1, 100) FIELD(colour, U32, 2, 0)
-RECORD_DECLARE(note, NOTE);
 RECORD_DEFINE(note, 1, "note", NOTE);
 
 static const struct replica_table notes = {1, "notes", .layout = &note_layout};
