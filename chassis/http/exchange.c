@@ -61,8 +61,8 @@ void http_exchange_suspend(struct http_exchange *x)
 {
     x->suspended = true;
     MHD_suspend_connection(x->connection);
-    uint32_t hang_up = x->half_closed ? 0 : EPOLLRDHUP; /* errors are always told */
-    struct epoll_event ev = {.events = hang_up | EPOLLONESHOT, .data.ptr = x};
+    uint32_t peer_closed = x->half_closed ? 0 : EPOLLRDHUP; /* errors are always told */
+    struct epoll_event ev = {.events = peer_closed | EPOLLONESHOT, .data.ptr = x};
     epoll_ctl(x->http->epoll_fd, EPOLL_CTL_ADD, x->fd, &ev);
 }
 

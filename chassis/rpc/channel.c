@@ -59,7 +59,7 @@ void rpc_timer_start(struct chassis_timer *timer, uint64_t due_ns)
     pthread_mutex_unlock(&env.lock);
 }
 
-void rpc_timer_hurry(struct chassis_timer *timer)
+void rpc_timer_expire(struct chassis_timer *timer)
 {
     pthread_mutex_lock(&env.lock);
     if (timer->slot != 0) {

@@ -36,10 +36,10 @@ struct rpc_queue *rpc_client_env_queue(void);
 bool rpc_client_on_queue(void);
 
 /* Timers run on the queue's thread, once per start. `due_ns`: monotonic; UINT64_MAX: when it is
- * hurried. */
+ * expired early. */
 void rpc_timer_start(struct chassis_timer *timer, uint64_t due_ns);
 /* Due now, if it is started; else nothing. */
-void rpc_timer_hurry(struct chassis_timer *timer);
+void rpc_timer_expire(struct chassis_timer *timer);
 /* It does not run any more. Waits while it runs on another thread: hold no lock that it takes. */
 void rpc_timer_stop(struct chassis_timer *timer);
 

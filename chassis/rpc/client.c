@@ -98,7 +98,7 @@ static void on_endpoints(const struct chassis_endpoint *endpoints, size_t n, con
             struct rpc_client_op *op = chassis_list_entry(it, struct rpc_client_op, link);
             if (op->unresolved) {
                 op->unresolved = false;
-                rpc_timer_hurry(&op->timer);
+                rpc_timer_expire(&op->timer);
             }
         }
     }

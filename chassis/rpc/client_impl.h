@@ -67,7 +67,7 @@ struct rpc_client_op {
     struct chassis_list link;
     struct chassis_client *client;
     uint64_t id;
-    /* The end of a wait (hurried when what it waits for comes) or of a call under way. */
+    /* The end of a wait (expired early when what it waits for comes) or of a call under way. */
     struct chassis_timer timer;
     grpc_call *call;         /* NULL while none is under way */
     grpc_channel *channel;   /* it goes by */

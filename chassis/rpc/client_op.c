@@ -80,7 +80,7 @@ static void end(struct rpc_client_op *op, grpc_status_code status)
     }
     op->ending = status;
     if (op->call == NULL) {
-        rpc_timer_hurry(&op->timer);
+        rpc_timer_expire(&op->timer);
     } else if (op->sent || !is_connected(op)) {
         end_now(op);
     } else {

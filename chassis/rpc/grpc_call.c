@@ -152,7 +152,7 @@ static bool send_next(struct rpc_grpc_call *g, struct batch *b)
 static void cork(struct rpc_grpc_call *g)
 {
     corked = g;
-    g->burst = 0;
+    g->corked_bytes = 0;
 }
 
 static void uncork(struct rpc_grpc_call *g)
@@ -276,13 +276,13 @@ static int op_send(struct chassis_call *call, const void *message, struct chassi
     size_t queued = g->queue.length + g->sending_len, max = chassis_call_queue_max(call);
     if (g->broken || g->close_done) {
         rc = CHASSIS_CANCELLED;
-    } else if ((queued != 0 && queued + len > max) || (corked == g && g->burst > max)) {
+    } else if ((queued != 0 && queued + len > max) || (corked == g && g->corked_bytes > max)) {
         g->want_writable = true;
         rc = CHASSIS_RESOURCE_EXHAUSTED;
     } else {
         grpc_slice_buffer_add_indexed(&g->queue, slice);
         if (corked == g) {
-            g->burst += len;
+            g->corked_bytes += len;
         }
         count_out(call, len);
         count_unsent(g);

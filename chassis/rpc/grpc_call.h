@@ -79,8 +79,8 @@ struct rpc_grpc_call {
     const struct chassis_outcome *outcome; /* set by end */
     size_t sending_len;                    /* counts as queued, too */
     /* The queue's thread only: */
-    size_t burst;   /* bytes sent since corked: bounded, others want the thread as well */
-    bool held_back; /* a message waits for uncork */
+    size_t corked_bytes; /* bytes sent since corked: bounded, others want the thread as well */
+    bool held_back;      /* a message waits for uncork */
 };
 
 /* `payload` of registered methods: the one message, NULL if there was none. */

@@ -11,7 +11,7 @@
 #include "rpc/accept.h"
 #include "rpc/channel.h"
 #include "rpc/grpc_call.h"
-#include "rpc/hang_up.h"
+#include "rpc/disconnect.h"
 #include "rpc/listen.h"
 
 /* ---- armed calls ---- */
@@ -338,25 +338,25 @@ static void queues_settle(struct rpc_grpc *grpc)
     }
 }
 
-static void hang_up(struct rpc_grpc *grpc, uint64_t wait_ms)
+static void disconnect(struct rpc_grpc *grpc, uint64_t wait_ms)
 {
     struct chassis_server *server = grpc->server;
-    struct rpc_hang_up h = {0};
+    struct rpc_disconnect closing = {0};
     struct chassis_error err = {0};
     int rc = 0;
     for (unsigned i = 0; i < grpc->n_listeners && rc == 0; i++) {
-        rc = rpc_hang_up_listening(server->listeners[i].address, grpc->listeners[i].port, &err);
+        rc = rpc_disconnect_listening(server->listeners[i].address, grpc->listeners[i].port, &err);
     }
     queues_settle(grpc);
     for (unsigned i = 0; i < grpc->n_listeners && rc == 0; i++) {
-        rc = rpc_hang_up_connections(&h, server->listeners[i].address, grpc->listeners[i].port,
-                                     &err);
+        rc = rpc_disconnect_connections(&closing, server->listeners[i].address,
+                                        grpc->listeners[i].port, &err);
     }
     if (rc != 0) {
         chassis_log_warn(server->log, "callers may see calls that come late as cancelled",
                          chassis_f_err(&err));
     }
-    rpc_hang_up_fini(&h, wait_ms);
+    rpc_disconnect_fini(&closing, wait_ms);
 }
 
 void rpc_grpc_drain(struct rpc_grpc *grpc, uint64_t grace_ms)
@@ -364,7 +364,7 @@ void rpc_grpc_drain(struct rpc_grpc *grpc, uint64_t grace_ms)
     if (grpc->n_listeners == 0 || !grpc->started) {
         return;
     }
-    hang_up(grpc, grace_ms);
+    disconnect(grpc, grace_ms);
     for (unsigned i = 0; i < grpc->n_listeners; i++) {
         struct rpc_listener *l = &grpc->listeners[i];
         rpc_grpc_hold(grpc);

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/fault.h"
 #include "os/os.h"
-#include "rpc/burst.h"
+#include "rpc/coalesce.h"
 #include "rpc/grpc_env.h"
 
 static void queue_ring(struct rpc_queue *queue);
@@ -248,9 +248,9 @@ static void on_wake_up(struct rpc_tag *tag, bool ok)
     }
     while ((task = chassis_queue_pop(&tasks)) != NULL) {
         if (tasks.n != 0) {
-            rpc_burst_begin();
+            rpc_coalesce_begin();
         } else {
-            rpc_burst_last();
+            rpc_coalesce_last();
         }
         task->run(task);
         struct rpc_tag *completed = cached(queue);
@@ -259,7 +259,7 @@ static void on_wake_up(struct rpc_tag *tag, bool ok)
         }
         grpc_completion_queue_thread_local_cache_init(queue->cq);
     }
-    rpc_burst_end();
+    rpc_coalesce_end();
 }
 
 static uint64_t queue_now_ns(struct chassis_executor *ex)
@@ -287,9 +287,9 @@ static void wake_up_open(struct rpc_queue *queue)
     queue->woken = false;
     queue->handed = NULL;
     queue->handed_last = &queue->handed;
-    queue->lame = grpc_lame_client_channel_create("bell", GRPC_STATUS_UNAVAILABLE, "bell");
+    queue->lame = grpc_lame_client_channel_create("wake-up", GRPC_STATUS_UNAVAILABLE, "wake-up");
     queue->wake_up = grpc_channel_create_call(queue->lame, NULL, 0, queue->cq,
-                                              grpc_slice_from_static_string("/bell"), NULL,
+                                              grpc_slice_from_static_string("/wake-up"), NULL,
                                               gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
     rpc_tag_set(&queue->wake_up_tag, on_wake_up);
     rpc_tag_set(&queue->dispatch_tag, on_dispatch);

@@ -312,7 +312,7 @@ void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms)
     rpc_health_set(server->health, NULL, false); /* ends the watchers */
     chassis_server_refuse(server);
     /* While calls finish, new ones are answered UNAVAILABLE by the interceptor: a gRPC server that
-     * is shutting down would break them off as CANCELLED (hang_up.h). */
+     * is shutting down would break them off as CANCELLED (disconnect.h). */
     wait_idle(server, grace_ms);
     if (atomic_load(&server->objects) > atomic_load(&server->lasting)) {
         rpc_open_calls_name(server, 0, "did not end within the grace time: it is cancelled");

@@ -139,7 +139,7 @@ struct chassis {
     char host[256]; /* at which others reach this process */
     char rpc_address[280], http_address[280];
     uint64_t booted_ns;
-    bool ignores_hang_up; /* SIGHUP, as nohup(1) has it */
+    bool ignores_sighup; /* SIGHUP, as nohup(1) has it */
 
     /* readiness; owner: loop, but for what the mutex guards */
     struct chassis_timer poll, watchdog, overdue;

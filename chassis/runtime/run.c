@@ -44,10 +44,10 @@ void chassis_runtime_fail(struct chassis *c, const char *text)
 /* Signals are the loop's: block them before any thread is made, so that all inherit it. */
 static void block_signals(struct chassis *c)
 {
-    struct sigaction hang_up;
+    struct sigaction sighup;
     sigset_t set;
-    sigaction(SIGHUP, NULL, &hang_up);
-    c->ignores_hang_up = hang_up.sa_handler == SIG_IGN;
+    sigaction(SIGHUP, NULL, &sighup);
+    c->ignores_sighup = sighup.sa_handler == SIG_IGN;
     sigemptyset(&set);
     sigaddset(&set, SIGINT);
     sigaddset(&set, SIGTERM);

@@ -61,7 +61,7 @@ int stage_loop(struct chassis *c, struct chassis_error *err)
     int rc = chassis_loop_start("loop", &c->loop, err);
     rc = rc == 0 ? chassis_loop_on_signal(c->loop, SIGTERM, on_stop_signal, c, err) : rc;
     rc = rc == 0 ? chassis_loop_on_signal(c->loop, SIGINT, on_stop_signal, c, err) : rc;
-    if (rc == 0 && !c->ignores_hang_up) {
+    if (rc == 0 && !c->ignores_sighup) {
         rc = chassis_loop_on_signal(c->loop, SIGHUP, on_stop_signal, c, err);
     }
     if (rc != 0) {

@@ -1,6 +1,6 @@
 /* LMDB as a repository: one environment, one named database per table.
  *
- * MDB_NOTLS lets a read transaction move between threads with its role; finished read transactions
+ * MDB_NOTLS lets a read transaction move between threads with its executor; finished read transactions
  * are reset and kept, since renewing one costs no lock on the reader table. Without `sync` a commit
  * survives kill -9 but not power loss: then a journal beside the store is what makes data durable.
  */

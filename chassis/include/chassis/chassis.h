@@ -73,7 +73,7 @@ void chassis_with_client_application(struct chassis *c, const struct chassis_web
                                      size_t n);
 /* HTTP of the service's own: <chassis/http_route.h>. Copied; its texts are borrowed. */
 void chassis_with_http_route(struct chassis *c, const struct chassis_http_route *route);
-/* `start` runs on the loop role once everything is open and before READY; non-zero ends the boot
+/* `start` runs on the loop once everything is open and before READY; non-zero ends the boot
  * with `err`. `stop` (may be NULL) runs there while draining, after the last call ended. */
 struct chassis_runner {
     int (*start)(struct chassis *c, void *data, struct chassis_error *err);
@@ -81,7 +81,7 @@ struct chassis_runner {
     void *data;
 };
 void chassis_with_runner(struct chassis *c, const struct chassis_runner *runner);
-/* Further readiness: READY only when all return true. Polled on the loop role. */
+/* Further readiness: READY only when all return true. Polled on the loop. */
 void chassis_with_readiness(struct chassis *c, const char *name, bool (*ready)(void *data),
                             void *data);
 

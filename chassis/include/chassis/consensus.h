@@ -9,8 +9,8 @@
  * Invariants: `done` of a proposal or read is called exactly once; after CHASSIS_OK the command is
  * durable on a majority and applied on the node it was proposed at; the state machine has no clock of its
  * own: time comes with the entry.
- * Threads: propose, read and status from any; `apply` and `committed` on the apply role;
- * `leadership` on the loop role; `done` on the executor named in the request.
+ * Threads: propose, read and status from any; `apply` and `committed` on the apply thread;
+ * `leadership` on the loop; `done` on the executor named in the request.
  * Ownership: a request is caller's memory until `done`; its command buffer is taken.
  */
 #ifndef CHASSIS_CONSENSUS_H
@@ -55,7 +55,7 @@ struct chassis_state_machine_ops {
                  struct chassis_buf *ret_result);
     /* The batch up to `applied` is committed and visible to new read transactions. May be NULL. */
     void (*committed)(void *data, uint64_t applied);
-    /* Somebody waits for `committed`: it comes within 1 to 5 ms then, else within 20. On the apply role.
+    /* Somebody waits for `committed`: it comes within 1 to 5 ms then, else within 20. On the apply thread.
      * NULL: nobody does. */
     bool (*watched)(void *data);
     /* The store was replaced by a checkpoint: forget everything derived from it. May be NULL. */
@@ -67,16 +67,16 @@ struct chassis_state_machine_ops {
     /* This node became or ceased to be leader of `term`. May be NULL. */
     void (*leadership)(void *data, bool leader, uint64_t term);
     /* A question of another node (or this one) to the leader, answered from memory without
-     * replication, on the leader's loop role. NULL: CHASSIS_UNIMPLEMENTED. */
+     * replication, on the leader's loop. NULL: CHASSIS_UNIMPLEMENTED. */
     int (*ask)(void *data, uint64_t from, struct chassis_view question,
                struct chassis_buf *ret_answer);
-    /* A question to this very node, whoever leads; on its loop role. NULL: CHASSIS_UNIMPLEMENTED. */
+    /* A question to this very node, whoever leads; on its loop. NULL: CHASSIS_UNIMPLEMENTED. */
     int (*ask_node)(void *data, uint64_t from, struct chassis_view question,
                     struct chassis_buf *ret_answer);
     /* The newest cluster version that this build knows, up to 65,535; 0 = 1. The build must read and
      * write every older one, too. */
     uint32_t version;
-    /* Whether `command` frees space; asked on the loop role while room is low. NULL: none does. */
+    /* Whether `command` frees space; asked on the loop while room is low. NULL: none does. */
     enum chassis_frees (*frees)(void *data, struct chassis_view command);
 };
 struct chassis_state_machine {
@@ -92,7 +92,7 @@ struct chassis_proposal {
     struct chassis_view request_id;    /* the client's draft-request-id, may be empty; borrowed
                                            until done; ≤ 64 bytes */
     uint64_t timeout_ns;               /* 0 = 10 s; then CHASSIS_OUTCOME_UNKNOWN or NO_QUORUM */
-    struct chassis_executor *executor; /* where done runs; NULL = the apply (or loop) role */
+    struct chassis_executor *executor; /* where done runs; NULL = the apply thread or loop */
     /* `done` may run before a read transaction begun on this node sees what was changed (20 ms
      * at most; a linearizable read waits for it). The result is final either way. */
     bool early;
@@ -146,7 +146,7 @@ void chassis_consensus_ask_leader(struct chassis_consensus *node, struct chassis
 void chassis_consensus_ask_node(struct chassis_consensus *node, uint64_t member,
                                 struct chassis_ask *ask);
 
-/* The store the state machine is applied to, for read transactions on any role. The pointer may
+/* The store the state machine is applied to, for read transactions on any thread. The pointer may
  * change when a checkpoint is installed: hold it (acquire) only while reading, then release. */
 struct chassis_store *chassis_consensus_store_acquire(struct chassis_consensus *node);
 void chassis_consensus_store_release(struct chassis_consensus *node, struct chassis_store *store);
@@ -187,7 +187,7 @@ void chassis_consensus_status(struct chassis_consensus *node,
                               struct chassis_consensus_status *ret_status);
 
 /* Hand leadership to `target` (0 = the most advanced follower). Only on the leader, else
- * CHASSIS_NOT_LEADER. `done` runs on the loop role when another leader is known or it failed. */
+ * CHASSIS_NOT_LEADER. `done` runs on the loop when another leader is known or it failed. */
 void chassis_consensus_transfer(struct chassis_consensus *node, uint64_t target,
                                 void (*done)(int status, const char *text, void *data), void *data);
 

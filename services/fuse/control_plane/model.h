@@ -5,7 +5,7 @@
  *
  * Invariants: equal sets of records give equal models, whatever the order they came in; routes of a
  * host are always in order.h's order; a service exists while it has an instance or a target names it.
- * Threads: one role at a time (the loop).
+ * Threads: one executor at a time (the loop).
  * Ownership: routes are referenced; what is returned lives until the next change of the model.
  */
 #ifndef FUSE_CONTROL_PLANE_MODEL_H

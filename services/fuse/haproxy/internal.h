@@ -4,7 +4,7 @@
  *   servers.c   servers through the runtime socket     nack.c    which route was refused
  *   describe.c  what other parts see of it
  *
- * Two lanes run beside each other, a job at a time in each: `main` (look, write, check, reload) and
+ * Two queues run beside each other, a job at a time in each: `main` (look, write, check, reload) and
  * `servers`. While the worker changes only `main` runs.
  */
 #ifndef FUSE_HAPROXY_INTERNAL_H
@@ -21,7 +21,7 @@ enum fuse_haproxy_phase {
     FUSE_HAPROXY_LOOKING,   /* is one running, and what has it? */
     FUSE_HAPROXY_CHECKING,  /* written, haproxy -c runs */
     FUSE_HAPROXY_BISECTING, /* refused: halves are tried */
-    FUSE_HAPROXY_CHECKED,   /* waits for the servers' lane */
+    FUSE_HAPROXY_CHECKED,   /* waits for the servers' queue */
     FUSE_HAPROXY_CHANGING,  /* renamed, reload or start under way */
 };
 

@@ -18,7 +18,7 @@ static const struct {
                                 "Changes that a proxy never saw because a newer one came before it "
                                 "acknowledged the last answer"},
     [FUSE_MEASURE_QUARANTINED] = {"fuse_xds_quarantined_total",
-                                  "Routes found guilty of a refused answer"},
+                                  "Routes found to be the cause of a refused answer"},
     [FUSE_MEASURE_ROUNDS] = {"fuse_xds_trial_rounds_total",
                              "Rounds of looking for the route a proxy refuses"},
     [FUSE_MEASURE_STALE_NONCES] = {"fuse_xds_stale_nonces_total",

@@ -16,36 +16,36 @@
 
 extern char **environ;
 
-/* ---- the loop, and one errand at a time on it ---- */
+/* ---- the loop, and one job at a time on it ---- */
 
 static struct chassis_executor *loop;
 
-struct errand {
+struct job {
     struct chassis_task task;
     void (*run)(void *data);
     void *data;
     sem_t done; /* posted by `run` or by what it started */
 };
 
-static void errand_run(struct chassis_task *task)
+static void job_run(struct chassis_task *task)
 {
-    struct errand *errand = (struct errand *)task;
-    errand->run(errand->data);
+    struct job *job = (struct job *)task;
+    job->run(job->data);
 }
 
-static struct errand errand;
+static struct job job;
 
 static void on_loop(void (*run)(void *data), void *data)
 {
-    errand = (struct errand){.task.run = errand_run, .run = run, .data = data};
-    sem_init(&errand.done, 0, 0);
-    chassis_post(loop, &errand.task);
-    sem_wait(&errand.done);
+    job = (struct job){.task.run = job_run, .run = run, .data = data};
+    sem_init(&job.done, 0, 0);
+    chassis_post(loop, &job.task);
+    sem_wait(&job.done);
 }
 
 static void finished(void)
 {
-    sem_post(&errand.done);
+    sem_post(&job.done);
 }
 
 /* ---- an engine and a stream of it ---- */

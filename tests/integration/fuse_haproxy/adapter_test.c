@@ -339,7 +339,7 @@ static void a_refused_route_is_found_and_left_out_and_the_rest_goes_on(void **st
     site_end(&s);
 }
 
-static void what_no_route_is_guilty_of_keeps_the_old_configuration(void **state)
+static void what_no_route_has_caused_keeps_the_old_configuration(void **state)
 {
     struct site s;
     struct fuse_master before, after;
@@ -486,7 +486,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_haproxy_that_dies_is_started_again),
         cmocka_unit_test(a_haproxy_that_cannot_be_reached_any_more_is_replaced),
         cmocka_unit_test(a_refused_route_is_found_and_left_out_and_the_rest_goes_on),
-        cmocka_unit_test(what_no_route_is_guilty_of_keeps_the_old_configuration),
+        cmocka_unit_test(what_no_route_has_caused_keeps_the_old_configuration),
         cmocka_unit_test(a_listener_whose_port_is_taken_leaves_the_old_one_at_work),
         cmocka_unit_test(whatever_connection_to_haproxy_fails_it_gets_its_servers),
         cmocka_unit_test(ten_thousand_routes_are_taken_like_ten),

@@ -1,5 +1,5 @@
 if(TARGET chassis_rpc)
-    foreach(name rpc rpc_dispatch rpc_errand rpc_limits rpc_resolver rpc_held rpc_tls rpc_certificates rpc_drain)
+    foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held rpc_tls rpc_certificates rpc_drain)
         string(REGEX REPLACE "^rpc_(.+)$" "\\1" file ${name})
         chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c rig.c DEPS rpc
             LIBS draft_proto_wkt)

@@ -13,7 +13,7 @@ enum { SIZE_MAX_BYTES = 16 << 20 };
 #define TRAILING "x-grpc-test-echo-trailing-bin"
 #define INITIAL  "x-grpc-test-echo-initial"
 
-/* Cancellation comes on another role than the handler: who is first ends the call. */
+/* Cancellation comes on another executor than the handler: who is first ends the call. */
 struct stream {
     atomic_bool ended;
     int64_t total;

@@ -112,7 +112,7 @@ static void open_keys(struct load *load)
     unlink(path);
 }
 
-struct sim_workload *sim_blueprint_new(unsigned planted)
+struct sim_workload *sim_blueprint_new(unsigned injected)
 {
     struct load *load = chassis_base_zalloc(sizeof *load);
     load->base = (struct sim_workload){.name = "blueprint",
@@ -128,8 +128,8 @@ struct sim_workload *sim_blueprint_new(unsigned planted)
                                        .wrong = wrong,
                                        .settled = settled,
                                        .check = check};
-    load->planted = planted;
-    load->truth.quiet = planted != 0;
+    load->injected = injected;
+    load->truth.quiet = injected != 0;
     for (unsigned i = 0; i < WATCHES; i++) {
         watch_init(&load->watches[i], &load->truth, i);
     }

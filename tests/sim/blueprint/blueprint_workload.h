@@ -12,7 +12,7 @@
 #include "cluster.h"
 #include "watches.h"
 
-enum load_planted {
+enum load_injected {
     LOAD_SKIP = 1,      /* the feed leaves out a revision now and then */
     LOAD_DUPLICATE = 2, /* it shows one twice */
     LOAD_REORDER = 4,   /* after somebody caught up from behind, it swaps neighbours */
@@ -35,7 +35,7 @@ struct process { /* what a client runs */
 };
 struct load {
     struct sim_workload base;
-    unsigned planted;
+    unsigned injected;
     uint64_t next_value, next_nonce, acknowledged; /* newest revision anybody was told */
     struct instance *replicas[SIM_NODES_MAX];      /* the present start of each node */
     struct truth truth;
@@ -67,7 +67,7 @@ enum load_flavour {
     FLAVOURS,
 };
 
-struct sim_workload *sim_blueprint_new(unsigned planted);
+struct sim_workload *sim_blueprint_new(unsigned injected);
 void sim_blueprint_free(struct sim_workload *w);
 void sim_blueprint_summary(void);
 

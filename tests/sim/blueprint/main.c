@@ -2,7 +2,7 @@
 #include "blueprint_workload.h"
 #include "program.h"
 
-static const struct sim_planted planted[] = {
+static const struct sim_injected injected[] = {
     {"a watch leaves out a revision", 0, LOAD_SKIP, false, false},
     {"a watch shows a revision twice", 0, LOAD_DUPLICATE, false, false},
     {"a watch swaps changes after a resync", 0, LOAD_REORDER, false, false},
@@ -15,8 +15,8 @@ int main(int argc, char **argv)
     static const struct sim_program program = {"blueprint",
                                                sim_blueprint_new,
                                                sim_blueprint_free,
-                                               planted,
-                                               sizeof planted / sizeof planted[0],
+                                               injected,
+                                               sizeof injected / sizeof injected[0],
                                                sim_blueprint_summary};
     return sim_program_main(&program, argc, argv);
 }

@@ -82,7 +82,7 @@ void load_machine_free(struct sim_workload *w, struct chassis_state_machine *mac
     free(r);
 }
 
-/* --- planted bugs of the feed --- */
+/* --- injected bugs of the feed --- */
 
 static int skip_event(struct replica_feed_group *group, struct replica_position at,
                       struct chassis_view key, struct chassis_view value,
@@ -123,19 +123,19 @@ static int swapped_event(struct replica_feed_group *group, struct replica_positi
     return r;
 }
 
-static void plant(struct instance *r)
+static void inject(struct instance *r)
 {
-    static struct replica_history planted;
-    planted = bp_kv_history;
-    if (r->load->planted & LOAD_SKIP) {
-        planted.event = skip_event;
-    } else if (r->load->planted & LOAD_DUPLICATE) {
-        planted.event = double_event;
-    } else if (r->load->planted & LOAD_REORDER) {
-        planted.event = swapped_event;
-        planted.snapshot = resync_then_swap;
+    static struct replica_history injected;
+    injected = bp_kv_history;
+    if (r->load->injected & LOAD_SKIP) {
+        injected.event = skip_event;
+    } else if (r->load->injected & LOAD_DUPLICATE) {
+        injected.event = double_event;
+    } else if (r->load->injected & LOAD_REORDER) {
+        injected.event = swapped_event;
+        injected.snapshot = resync_then_swap;
     }
-    r->blueprint.replica.feeds[0].history = &planted;
+    r->blueprint.replica.feeds[0].history = &injected;
 }
 
 /* --- life --- */
@@ -162,8 +162,8 @@ void load_started(struct sim_workload *w, const struct sim_replica *replica)
                                                .first_report_ms = 3000,
                                                .forget_ms = 3000});
     replica_start(&r->blueprint.replica, replica->consensus, replica->loop);
-    if (load->planted != 0) {
-        plant(r);
+    if (load->injected != 0) {
+        inject(r);
     }
 }
 

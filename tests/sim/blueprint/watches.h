@@ -20,7 +20,7 @@ struct watch {
 };
 
 void watch_init(struct watch *w, struct truth *truth, unsigned number);
-/* On the feed's role. False if it could not be. */
+/* On the feed's executor. False if it could not be. */
 bool watch_connect(struct watch *w, struct replica_feed *feed);
 void watch_disconnect(struct watch *w);
 void watch_make_room(struct watch *w, unsigned batches);

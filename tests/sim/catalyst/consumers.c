@@ -19,7 +19,7 @@ struct held {
     uint64_t sequence;
     uint64_t until_ns;
     bool unanswered; /* until it is too late */
-    bool lost;       /* planted: answered, but nobody saw it */
+    bool lost;       /* injected: answered, but nobody saw it */
 };
 struct member {
     unsigned group;
@@ -66,7 +66,7 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
         late_seen[stored->sequence] = true;
         return 0;
     }
-    if (w.planted == PLANT_SKIP && chance(0.0005)) {
+    if (w.injected == INJECT_SKIP && chance(0.0005)) {
         c->next++;
     }
     if (stored->sequence != c->next) {
@@ -75,7 +75,7 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     }
     learn(c->stream, stored->sequence, id_of(event->id));
     c->next = stored->sequence + 1;
-    if (w.planted == PLANT_DOUBLE && chance(0.0005)) {
+    if (w.injected == INJECT_DOUBLE && chance(0.0005)) {
         c->next--;
     }
     return 0;
@@ -176,7 +176,7 @@ static void on_deliver(void *data, const struct cat_log_event *stored, uint32_t 
     m->held[m->n_held++] =
         (struct held){stored->sequence,
                       now_ns() + chassis_prng_below(prng(), hungry ? 1 : 30 * CHASSIS_NS_PER_MS),
-                      !hungry && chance(0.02), w.planted == PLANT_GROUP_SKIP && chance(0.001)};
+                      !hungry && chance(0.02), w.injected == INJECT_GROUP_SKIP && chance(0.001)};
 }
 
 static void on_member_ended(void *data, int status, const struct chassis_error *err)

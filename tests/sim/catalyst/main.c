@@ -34,7 +34,7 @@ void __asan_on_error(void)
 }
 
 static struct {
-    uint64_t seeds, seed, first, seconds, planted, nodes;
+    uint64_t seeds, seed, first, seconds, injected, nodes;
     const char *kept;
     bool verbose;
 } settings;
@@ -42,7 +42,7 @@ static struct {
 static bool run_seed(uint64_t seed, struct report *total)
 {
     current_seed = seed;
-    bool ok = world_run(seed, PLANT_NOTHING, settings.seconds);
+    bool ok = world_run(seed, INJECT_NOTHING, settings.seconds);
     const uint64_t *from = (const uint64_t *)&w.report;
     uint64_t *to = (uint64_t *)total;
     for (size_t i = 0; i < sizeof w.report / sizeof *from; i++) {
@@ -103,22 +103,22 @@ static int run(void)
 
 static const struct {
     const char *name;
-    enum planted planted;
-} plants[] = {
-    {"an acknowledgement before the sync", PLANT_EARLY_ACK},
-    {"a reader leaves an event out", PLANT_SKIP},
-    {"a reader gets an event twice", PLANT_DOUBLE},
-    {"a group forgets an event", PLANT_GROUP_SKIP},
+    enum injected injected;
+} bugs[] = {
+    {"an acknowledgement before the sync", INJECT_EARLY_ACK},
+    {"a reader leaves an event out", INJECT_SKIP},
+    {"a reader gets an event twice", INJECT_DOUBLE},
+    {"a group forgets an event", INJECT_GROUP_SKIP},
 };
 
-static bool planted_found(enum planted planted, uint64_t *ret_seed)
+static bool injected_found(enum injected injected, uint64_t *ret_seed)
 {
-    for (uint64_t seed = settings.first; seed < settings.first + settings.planted; seed++) {
+    for (uint64_t seed = settings.first; seed < settings.first + settings.injected; seed++) {
         fflush(NULL);
         pid_t child = fork();
         if (child == 0) {
             signal(SIGABRT, SIG_DFL);
-            _exit(world_run(seed, planted, settings.seconds) ? 0 : 1);
+            _exit(world_run(seed, injected, settings.seconds) ? 0 : 1);
         }
         int status = 0;
         if (child < 0 || waitpid(child, &status, 0) != child) {
@@ -132,13 +132,13 @@ static bool planted_found(enum planted planted, uint64_t *ret_seed)
     return false;
 }
 
-static int run_planted(void)
+static int run_injected(void)
 {
     int failed = 0;
-    for (size_t i = 0; i < sizeof plants / sizeof plants[0]; i++) {
+    for (size_t i = 0; i < sizeof bugs / sizeof bugs[0]; i++) {
         uint64_t seed = 0;
-        bool found = planted_found(plants[i].planted, &seed);
-        printf("%s: planted bug \"%s\" %s\n", found ? "ok" : "FAILED", plants[i].name,
+        bool found = injected_found(bugs[i].injected, &seed);
+        printf("%s: injected bug \"%s\" %s\n", found ? "ok" : "FAILED", bugs[i].name,
                found ? "found" : "not found");
         failed += !found;
     }
@@ -158,7 +158,7 @@ int main(int argc, char **argv)
     } options[] = {
         {"--seeds", &settings.seeds}, {"--seed", &settings.seed},
         {"--first", &settings.first}, {"--seconds", &settings.seconds},
-        {"--nodes", &settings.nodes}, {"--planted", &settings.planted},
+        {"--nodes", &settings.nodes}, {"--planted", &settings.injected},
     };
     settings.first = 1;
     settings.seconds = 4;
@@ -185,5 +185,5 @@ int main(int argc, char **argv)
     chassis_log_set_level("", settings.verbose ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_FATAL);
     signal(SIGABRT, on_abort);
     signal(SIGSEGV, on_abort);
-    return settings.planted != 0 ? run_planted() : run();
+    return settings.injected != 0 ? run_injected() : run();
 }

@@ -107,8 +107,8 @@ static void create_now(void *data)
 {
     for (unsigned i = 0; i < STREAMS; i++) {
         struct cat_stream_config config = {.name = chassis_view_str(stream_names[i]),
-                                           .durability = w.planted == PLANT_EARLY_ACK ? CAT_MEMORY
-                                                                                      : CAT_FSYNC,
+                                           .durability = w.injected == INJECT_EARLY_ACK ? CAT_MEMORY
+                                                                                        : CAT_FSYNC,
                                            .dedupe_ms = 600000,
                                            .events_max = i == 1 ? SHORT_EVENTS_MAX : 0};
         cat_stream_create(w.broker, &config, on_created, NULL);
@@ -298,11 +298,11 @@ static void world_end(void)
     chassis_sim_free(w.sim);
 }
 
-bool world_run(uint64_t seed, enum planted planted, uint64_t seconds)
+bool world_run(uint64_t seed, enum injected injected, uint64_t seconds)
 {
     memset(&w, 0, sizeof w);
     w.seed = seed;
-    w.planted = planted;
+    w.injected = injected;
     w.sim = chassis_sim_new(seed);
     w.host = chassis_sim_host_new(w.sim, "a");
     producers_init();

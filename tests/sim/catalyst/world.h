@@ -23,7 +23,7 @@
 enum { STREAMS = 4, LATE = 3 /* a stream of delayed events */, DELAY_MS = 200 };
 enum { SEQUENCES = 40000, PRODUCERS = 4, CONSUMERS = 6, MEMBERS = 4, KEYS = 5 };
 
-enum planted { PLANT_NOTHING, PLANT_EARLY_ACK, PLANT_SKIP, PLANT_DOUBLE, PLANT_GROUP_SKIP };
+enum injected { INJECT_NOTHING, INJECT_EARLY_ACK, INJECT_SKIP, INJECT_DOUBLE, INJECT_GROUP_SKIP };
 
 struct event_id { /* of a producer's event; number 0 = none */
     uint32_t producer, number;
@@ -35,7 +35,7 @@ struct report {
 };
 struct world {
     uint64_t seed;
-    enum planted planted;
+    enum injected injected;
     struct chassis_sim *sim;
     struct chassis_sim_host *host;
     struct chassis_executor *loop, *writer, *preparer, *worker;
@@ -67,7 +67,7 @@ bool chance(double probability);
 void learn(unsigned stream, uint64_t sequence, struct event_id id);
 struct event_id id_of(struct chassis_view text);
 
-bool world_run(uint64_t seed, enum planted planted, uint64_t seconds);
+bool world_run(uint64_t seed, enum injected injected, uint64_t seconds);
 
 /* producers.c */
 void producers_init(void);

@@ -44,12 +44,12 @@ struct sim_config {
     uint64_t seed;
     unsigned n_nodes, n_clients;
     uint64_t fault_ns; /* virtual time with faults */
-    unsigned planted;  /* enum chassis_consensus_injected */
+    unsigned injected; /* enum chassis_consensus_injected */
     bool faults;
     bool storm;  /* crashes and short splits only, one upon the other: elections all the time */
     bool grind;  /* leaders cut off above slow disks, losses of power */
     bool copies; /* nodes come back with old copies of their data, nothing else */
-    bool quiet;  /* do not print what was found (planted bugs are expected) */
+    bool quiet;  /* do not print what was found (injected bugs are expected) */
     bool trace;  /* print every fault and operation */
     bool lmdb;   /* stores of real files under `directory` instead of memory */
     const char *directory;

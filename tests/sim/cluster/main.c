@@ -1,7 +1,7 @@
 /* Consensus alone, with registers. */
 #include "program.h"
 
-static const struct sim_planted planted[] = {
+static const struct sim_injected injected[] = {
     {"acknowledging before the sync", CHASSIS_INJECTED_ACK_BEFORE_SYNC, 0, false, false},
     {"forgetting term and vote", CHASSIS_INJECTED_FORGOTTEN_VOTE, 0, true, false},
     {"reading without asking a majority", CHASSIS_INJECTED_STALE_READ, 0, false, false},
@@ -11,8 +11,11 @@ static const struct sim_planted planted[] = {
 
 int main(int argc, char **argv)
 {
-    static const struct sim_program program = {
-        "cluster", sim_register_new, sim_register_free, planted, sizeof planted / sizeof planted[0],
-        NULL};
+    static const struct sim_program program = {"cluster",
+                                               sim_register_new,
+                                               sim_register_free,
+                                               injected,
+                                               sizeof injected / sizeof injected[0],
+                                               NULL};
     return sim_program_main(&program, argc, argv);
 }

@@ -244,7 +244,7 @@ static struct chassis_consensus_options options_of(struct node *node)
         .chunk_bytes = c->chunk_bytes,
         .seed = chassis_prng_next(&c->prng) | 1,
         .boot_id = node->boot_id,
-        .injected = c->config->planted,
+        .injected = c->config->injected,
     };
 }
 

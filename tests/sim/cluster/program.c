@@ -17,7 +17,7 @@
 #include "os/os.h"
 
 struct settings {
-    uint64_t seeds, seed, first, seconds, nodes, planted;
+    uint64_t seeds, seed, first, seconds, nodes, injected;
     const char *kept; /* file of seeds that failed once */
     bool verbose, trace;
 };
@@ -127,9 +127,9 @@ static uint64_t run_kept(struct sim_report *total, uint64_t *ret_failed)
     return n;
 }
 
-/* --- planted bugs --- */
+/* --- injected bugs --- */
 
-static int run_planted_seed(const struct sim_planted *p, uint64_t seed)
+static int run_injected_seed(const struct sim_injected *p, uint64_t seed)
 {
     struct sim_report report;
     struct sim_config config = {.seed = seed,
@@ -137,7 +137,7 @@ static int run_planted_seed(const struct sim_planted *p, uint64_t seed)
                                 .n_clients = 5,
                                 .fault_ns = settings.seconds * CHASSIS_NS_PER_S,
                                 .faults = true,
-                                .planted = p->consensus,
+                                .injected = p->consensus,
                                 .storm = p->storm,
                                 .grind = p->grind,
                                 .quiet = true};
@@ -149,14 +149,14 @@ static int run_planted_seed(const struct sim_planted *p, uint64_t seed)
     return sim_cluster_run(&config, w, &report) ? 0 : 1;
 }
 
-/* In a process of its own: a planted bug may well end in an assertion. */
-static bool planted_found(const struct sim_planted *p, uint64_t n_seeds, uint64_t *ret_seed)
+/* In a process of its own: an injected bug may well end in an assertion. */
+static bool injected_found(const struct sim_injected *p, uint64_t n_seeds, uint64_t *ret_seed)
 {
     for (uint64_t seed = settings.first; seed < settings.first + n_seeds; seed++) {
         fflush(NULL);
         pid_t child = fork();
         if (child == 0) {
-            _exit(run_planted_seed(p, seed));
+            _exit(run_injected_seed(p, seed));
         }
         int status = 0;
         if (child < 0 || waitpid(child, &status, 0) != child) {
@@ -175,15 +175,15 @@ static bool planted_found(const struct sim_planted *p, uint64_t n_seeds, uint64_
     return false;
 }
 
-static int run_planted(void)
+static int run_injected(void)
 {
     int failed = 0;
-    for (unsigned i = 0; i < self->n_planted; i++) {
+    for (unsigned i = 0; i < self->n_injected; i++) {
         uint64_t seed = 0;
-        bool found = planted_found(&self->planted[i], settings.planted, &seed);
-        printf("%s: planted bug \"%s\" ", found ? "ok" : "FAILED", self->planted[i].name);
+        bool found = injected_found(&self->injected[i], settings.injected, &seed);
+        printf("%s: injected bug \"%s\" ", found ? "ok" : "FAILED", self->injected[i].name);
         printf(found ? "found by seed %" PRIu64 "\n" : "not found in %" PRIu64 " seeds\n",
-               found ? seed : settings.planted);
+               found ? seed : settings.injected);
         failed += !found;
     }
     return failed != 0;
@@ -204,7 +204,7 @@ static bool parse(int argc, char **argv)
     } options[] = {
         {"--seeds", &settings.seeds}, {"--seed", &settings.seed},
         {"--first", &settings.first}, {"--seconds", &settings.seconds},
-        {"--nodes", &settings.nodes}, {"--planted", &settings.planted},
+        {"--nodes", &settings.nodes}, {"--planted", &settings.injected},
     };
     const char *trace = getenv("DRAFT_SIM_TRACE");
     settings = (struct settings){.seeds = number(getenv("DRAFT_SIM_SEEDS")),
@@ -304,7 +304,7 @@ int sim_program_main(const struct sim_program *program, int argc, char **argv)
     chassis_log_set_level("", settings.verbose ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_FATAL);
     signal(SIGABRT, on_abort);
     signal(SIGSEGV, on_abort);
-    int code = settings.planted != 0 ? run_planted() : run();
+    int code = settings.injected != 0 ? run_injected() : run();
     remove_directory();
     return code;
 }

@@ -149,7 +149,7 @@ static bool check(struct sim_workload *w, struct chassis_store *store, unsigned 
     return ok;
 }
 
-struct sim_workload *sim_register_new(unsigned planted)
+struct sim_workload *sim_register_new(unsigned injected)
 {
     struct registers *r = chassis_base_zalloc(sizeof *r);
     r->base = (struct sim_workload){.name = "registers",

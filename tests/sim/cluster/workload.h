@@ -35,10 +35,10 @@ struct sim_workload {
     /* A state machine for one start of one node, and its end (with the executors already gone). */
     struct chassis_state_machine *(*machine_new)(struct sim_workload *w, unsigned node);
     void (*machine_free)(struct sim_workload *w, struct chassis_state_machine *machine);
-    /* The node serves; it is about to be closed. On its loop role. NULL: nothing to do. */
+    /* The node serves; it is about to be closed. On its loop. NULL: nothing to do. */
     void (*started)(struct sim_workload *w, const struct sim_replica *replica);
     void (*stopped)(struct sim_workload *w, struct chassis_state_machine *machine);
-    /* Every 50 ms of virtual time, on no role (NULL: nothing to do). */
+    /* Every 50 ms of virtual time, on no executor (NULL: nothing to do). */
     void (*tick)(struct sim_workload *w, struct chassis_prng *prng);
     /* The next operation of a client: fill op->kind, key, value (unique per write), expected; for
      * what is proposed also the command. */
@@ -61,7 +61,7 @@ struct sim_workload {
 };
 
 /* One register per key, plus a record of every command that was applied. */
-struct sim_workload *sim_register_new(unsigned planted);
+struct sim_workload *sim_register_new(unsigned injected);
 void sim_register_free(struct sim_workload *w);
 
 #endif

@@ -12,7 +12,7 @@
  * thread to one stream are stored in that order. Without a group every subscription gets every event
  * stored while it stands; members of a group share them, and an event whose handler did not return 0
  * is delivered again.
- * Threads: any. `done` runs on the broker's own role and must not block; handlers run on workers,
+ * Threads: any. `done` runs on the broker's own executor and must not block; handlers run on workers,
  * `parallel` at a time per subscription.
  * Ownership: what is passed in is copied; an event given to a handler lives until it returns.
  */
@@ -87,7 +87,7 @@ struct chassis_broker_ops {
                      const struct chassis_subscribe_options *options, chassis_event_fn handler,
                      void *data, struct chassis_subscription **ret_subscription,
                      struct chassis_error *err);
-    /* When it returns, no handler runs or will run. Not from within a handler, nor on its role. */
+    /* When it returns, no handler runs or will run. Not from within a handler, nor on its executor. */
     void (*unsubscribe)(struct chassis_subscription *subscription);
     /* Waits up to `flush_ms` for what is in the outbox; subscriptions end. */
     void (*close)(struct chassis_broker *broker, uint64_t flush_ms);
@@ -105,7 +105,7 @@ struct chassis_subscription {
 struct chassis_broker_options {
     const char *url;
     const char *service;                     /* name of the service, for sources and members */
-    struct chassis_executor *loop;           /* the broker's role, with timers */
+    struct chassis_executor *loop;           /* the broker's executor, with timers */
     struct chassis_executor *workers;        /* handlers */
     const struct chassis_tls_files *tls;     /* NULL = plaintext */
     struct chassis_resolver *resolver;       /* for names; NULL: addresses only */

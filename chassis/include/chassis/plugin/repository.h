@@ -6,7 +6,7 @@
  * Invariants: keys are 1 … 511 bytes in memcmp order; one write transaction at a time; a read
  * transaction sees one moment (MVCC) and never blocks a writer; what a get or a cursor returns is
  * valid until the next change or the end of the transaction.
- * Threads: a store may be used from any role; a transaction and its cursors belong to the role that
+ * Threads: a store may be used from any executor; a transaction and its cursors belong to the executor that
  * began it.
  * Ownership: views are borrowed from the engine.
  * Errors: CHASSIS_NOT_FOUND, CHASSIS_NO_SPACE (checked before proposing, never met in apply),

@@ -1,4 +1,4 @@
-#include "rpc/hang_up.h"
+#include "rpc/disconnect.h"
 
 #include <arpa/inet.h>
 #include <dirent.h>
@@ -109,7 +109,7 @@ static int duplicate(int fd, const char *address, int port, bool listening)
     return own;
 }
 
-int rpc_hang_up_listening(const char *address, int port, struct chassis_error *err)
+int rpc_disconnect_listening(const char *address, int port, struct chassis_error *err)
 {
     struct numbers all;
     int rc = open_numbers(&all, err);
@@ -126,8 +126,8 @@ int rpc_hang_up_listening(const char *address, int port, struct chassis_error *e
     return rc;
 }
 
-int rpc_hang_up_connections(struct rpc_hang_up *h, const char *address, int port,
-                            struct chassis_error *err)
+int rpc_disconnect_connections(struct rpc_disconnect *closing, const char *address, int port,
+                               struct chassis_error *err)
 {
     struct numbers all;
     int rc = open_numbers(&all, err);
@@ -135,14 +135,17 @@ int rpc_hang_up_connections(struct rpc_hang_up *h, const char *address, int port
         int fd = duplicate(all.fds[i], address, port, false);
         if (fd >= 0) {
             shutdown(fd, SHUT_WR);
-            h->owned = chassis_base_realloc(h->owned, (h->n + 1) * sizeof *h->owned);
-            h->owned[h->n] = !rpc_accept_is_reserved(fd);
-            if (!h->owned[h->n]) {
+            closing->owned =
+                chassis_base_realloc(closing->owned, (closing->n + 1) * sizeof *closing->owned);
+            closing->owned[closing->n] = !rpc_accept_is_reserved(fd);
+            if (!closing->owned[closing->n]) {
                 close(fd);
                 fd = all.fds[i];
             }
-            h->sockets = chassis_base_realloc(h->sockets, (h->n + 1) * sizeof *h->sockets);
-            h->sockets[h->n++] = (struct pollfd){.fd = fd}; /* POLLHUP: both sides have */
+            closing->sockets =
+                chassis_base_realloc(closing->sockets, (closing->n + 1) * sizeof *closing->sockets);
+            closing->sockets[closing->n++] =
+                (struct pollfd){.fd = fd}; /* POLLHUP: both sides have */
         }
     }
     if (rc == 0) {
@@ -151,16 +154,16 @@ int rpc_hang_up_connections(struct rpc_hang_up *h, const char *address, int port
     return rc;
 }
 
-void rpc_hang_up_fini(struct rpc_hang_up *h, uint64_t wait_ms)
+void rpc_disconnect_fini(struct rpc_disconnect *closing, uint64_t wait_ms)
 {
     uint64_t until_ns = chassis_os_monotonic_ns() + wait_ms * CHASSIS_NS_PER_MS, now_ns;
-    unsigned open = h->n;
+    unsigned open = closing->n;
     while (open != 0 && (now_ns = chassis_os_monotonic_ns()) < until_ns) {
-        poll(h->sockets, h->n, (int)((until_ns - now_ns) / CHASSIS_NS_PER_MS) + 1);
-        for (unsigned i = 0; i < h->n; i++) {
-            struct pollfd *p = &h->sockets[i];
+        poll(closing->sockets, closing->n, (int)((until_ns - now_ns) / CHASSIS_NS_PER_MS) + 1);
+        for (unsigned i = 0; i < closing->n; i++) {
+            struct pollfd *p = &closing->sockets[i];
             if (p->fd >= 0 && (p->revents & (POLLHUP | POLLERR | POLLNVAL)) != 0) {
-                if (h->owned[i]) {
+                if (closing->owned[i]) {
                     close(p->fd);
                 }
                 p->fd = -1;
@@ -168,12 +171,12 @@ void rpc_hang_up_fini(struct rpc_hang_up *h, uint64_t wait_ms)
             }
         }
     }
-    for (unsigned i = 0; i < h->n; i++) {
-        if (h->sockets[i].fd >= 0 && h->owned[i]) {
-            close(h->sockets[i].fd);
+    for (unsigned i = 0; i < closing->n; i++) {
+        if (closing->sockets[i].fd >= 0 && closing->owned[i]) {
+            close(closing->sockets[i].fd);
         }
     }
-    free(h->sockets);
-    free(h->owned);
-    *h = (struct rpc_hang_up){0};
+    free(closing->sockets);
+    free(closing->owned);
+    *closing = (struct rpc_disconnect){0};
 }

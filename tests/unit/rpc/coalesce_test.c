@@ -8,7 +8,7 @@
 #include <linux/tcp.h>
 #include <sys/socket.h>
 
-#include "rpc/burst.h"
+#include "rpc/coalesce.h"
 
 struct line {
     int from, to;
@@ -69,12 +69,12 @@ static unsigned segments(int fd)
 static void what_is_written_in_a_turn_leaves_together_and_in_order(void **state)
 {
     struct line a = line_open(), b = line_open();
-    rpc_burst_begin();
+    rpc_coalesce_begin();
     for (unsigned i = 0; i < 20; i++) {
         assert_int_equal(send_text(a.from, &"abcdefghijklmnopqrst"[i], 1), 1);
         assert_int_equal(send_text(b.from, &"ABCDEFGHIJKLMNOPQRST"[i], 1), 1);
     }
-    rpc_burst_end();
+    rpc_coalesce_end();
     expect(a.to, "abcdefghijklmnopqrst");
     expect(b.to, "ABCDEFGHIJKLMNOPQRST");
     assert_in_range(segments(a.from), 1, 10); /* one, unless this thread stood still for long */
@@ -90,13 +90,13 @@ static void what_is_written_in_a_turn_leaves_together_and_in_order(void **state)
 static void the_last_write_takes_along_what_waits(void **state)
 {
     struct line a = line_open(), b = line_open();
-    rpc_burst_begin();
+    rpc_coalesce_begin();
     assert_int_equal(send_text(a.from, "first ", 6), 6);
     assert_int_equal(send_text(b.from, "other", 5), 5);
-    rpc_burst_last();
+    rpc_coalesce_last();
     assert_int_equal(send_text(a.from, "last", 4), 4);
     expect(a.to, "first last");
-    rpc_burst_end();
+    rpc_coalesce_end();
     expect(b.to, "other");
     line_close(&a);
     line_close(&b);
@@ -105,12 +105,12 @@ static void the_last_write_takes_along_what_waits(void **state)
 static void a_long_turn_lets_the_client_begin(void **state)
 {
     struct line a = line_open();
-    rpc_burst_begin();
+    rpc_coalesce_begin();
     for (unsigned i = 0; i < 100; i++) {
         assert_int_equal(send_text(a.from, "z", 1), 1);
     }
     expect(a.to, "zzzzzzzzzzzzzzzzzzzzzzzzzzzzzzzz");
-    rpc_burst_end();
+    rpc_coalesce_end();
     line_close(&a);
 }
 
@@ -121,11 +121,11 @@ static void more_sockets_than_are_remembered_lose_nothing(void **state)
     for (unsigned i = 0; i < LINES; i++) {
         lines[i] = line_open();
     }
-    rpc_burst_begin();
+    rpc_coalesce_begin();
     for (unsigned i = 0; i < LINES; i++) {
         assert_int_equal(send_text(lines[i].from, "hello", 5), 5);
     }
-    rpc_burst_end();
+    rpc_coalesce_end();
     for (unsigned i = 0; i < LINES; i++) {
         expect(lines[i].to, "hello");
         line_close(&lines[i]);
@@ -139,7 +139,7 @@ static void a_slow_reader_is_told_of_and_gets_every_byte(void **state)
     size_t sent = 0, received = 0, total = 20UL << 20;
     unsigned full = 0;
     while (received < total) {
-        rpc_burst_begin();
+        rpc_coalesce_begin();
         for (unsigned i = 0; i < 8 && sent < total; i++) {
             size_t len = total - sent < sizeof block ? total - sent : sizeof block;
             for (size_t k = 0; k < len; k++) {
@@ -150,7 +150,7 @@ static void a_slow_reader_is_told_of_and_gets_every_byte(void **state)
             assert_true(n > 0 || errno == EAGAIN);
             sent += n > 0 ? (size_t)n : 0;
         }
-        rpc_burst_end();
+        rpc_coalesce_end();
         if (sent < total && full == 0) {
             continue; /* until it is full once */
         }
@@ -169,11 +169,11 @@ static void a_socket_closed_in_the_turn_sends_what_it_has(void **state)
 {
     struct line a = line_open();
     char byte;
-    rpc_burst_begin();
+    rpc_coalesce_begin();
     assert_int_equal(send_text(a.from, "goodbye", 7), 7);
     int other = open("/dev/null", O_WRONLY | O_CLOEXEC); /* no socket at all */
     assert_int_equal(dup2(other, a.from), a.from);
-    rpc_burst_end();
+    rpc_coalesce_end();
     expect(a.to, "goodbye");
     assert_int_equal(read(a.to, &byte, 1), 0);
     assert_int_equal(write(a.from, "x", 1), 1);
@@ -185,13 +185,13 @@ static void a_number_used_again_sends_and_only_its_own(void **state)
 {
     struct line a = line_open(), b = line_open();
     char byte;
-    rpc_burst_begin();
+    rpc_coalesce_begin();
     assert_int_equal(send_text(a.from, "one", 3), 3);
     assert_int_equal(dup2(b.from, a.from), a.from); /* closes what had the number */
     close(b.from);
     b.from = a.from;
     assert_int_equal(send_text(b.from, "two", 3), 3);
-    rpc_burst_end();
+    rpc_coalesce_end();
     expect(a.to, "one");
     assert_int_equal(read(a.to, &byte, 1), 0);
     expect(b.to, "two");
@@ -203,9 +203,9 @@ static void other_kinds_of_sockets_are_left_alone(void **state)
 {
     int pair[2];
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair), 0);
-    rpc_burst_begin();
+    rpc_coalesce_begin();
     assert_int_equal(send_text(pair[0], "local", 5), 5);
-    rpc_burst_end();
+    rpc_coalesce_end();
     expect(pair[1], "local");
     close(pair[0]);
     close(pair[1]);

@@ -1,4 +1,4 @@
-#include "rpc/burst.h"
+#include "rpc/coalesce.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -19,38 +19,38 @@ static _Thread_local struct {
     unsigned writes;
     unsigned n;
     int sockets[SOCKETS_MAX]; /* with something that waits */
-} burst;
+} batch;
 
 static void send_waiting(void)
 {
-    for (unsigned i = 0; i < burst.n; i++) {
+    for (unsigned i = 0; i < batch.n; i++) {
         int on = 1; /* as it is already; setting it sends */
-        (void)setsockopt(burst.sockets[i], IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+        (void)setsockopt(batch.sockets[i], IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     }
-    burst.n = burst.writes = 0;
+    batch.n = batch.writes = 0;
 }
 
-void rpc_burst_begin(void)
+void rpc_coalesce_begin(void)
 {
-    burst.on = true;
+    batch.on = true;
 }
 
-void rpc_burst_last(void)
+void rpc_coalesce_last(void)
 {
-    burst.on = false;
+    batch.on = false;
 }
 
-void rpc_burst_end(void)
+void rpc_coalesce_end(void)
 {
-    burst.on = false;
+    batch.on = false;
     send_waiting();
 }
 
 static int *find(int fd)
 {
-    for (unsigned i = burst.n; i-- > 0;) {
-        if (burst.sockets[i] == fd) {
-            return &burst.sockets[i];
+    for (unsigned i = batch.n; i-- > 0;) {
+        if (batch.sockets[i] == fd) {
+            return &batch.sockets[i];
         }
     }
     return NULL;
@@ -60,27 +60,27 @@ static int *find(int fd)
 static bool may_wait(int fd)
 {
     if (find(fd) == NULL) {
-        if (burst.n == SOCKETS_MAX) {
+        if (batch.n == SOCKETS_MAX) {
             return false;
         }
-        burst.sockets[burst.n++] = fd;
+        batch.sockets[batch.n++] = fd;
     }
     return true;
 }
 
-/* In place of libc's, for the whole process: gRPC's calls come here as well. Outside of a turn it is
+/* In place of libc's, for the whole process: gRPC's calls come here as well. Outside of an iteration it is
  * the system call, but for window updates (window.h). */
 ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
 {
     int *waits;
     bool release = rpc_window_hold(fd, message);
-    if (burst.on && ++burst.writes >= WRITES_MAX) {
+    if (batch.on && ++batch.writes >= WRITES_MAX) {
         send_waiting();
     }
-    if (burst.on && may_wait(fd)) {
+    if (batch.on && may_wait(fd)) {
         flags |= MSG_MORE;
-    } else if (burst.n != 0 && (waits = find(fd)) != NULL) {
-        *waits = burst.sockets[--burst.n]; /* this one takes it along */
+    } else if (batch.n != 0 && (waits = find(fd)) != NULL) {
+        *waits = batch.sockets[--batch.n]; /* this one takes it along */
     }
     ssize_t n = syscall(SYS_sendmsg, fd, message, flags);
     if (release) {

@@ -8,7 +8,7 @@ struct slow {
     pthread_mutex_t lock;
     pthread_cond_t changed;
     bool dispatched, running, done, may_end;
-    bool errand;
+    bool caller_task;
 };
 
 static void run_slow(struct chassis_task *task)
@@ -30,7 +30,7 @@ static void run_start(struct chassis_task *task)
     struct slow *slow = chassis_container_of(task, struct slow, start);
     chassis_dispatch(slow->ex, &slow->task);
     pthread_mutex_lock(&slow->lock);
-    slow->errand = chassis_os_caller_task_pending();
+    slow->caller_task = chassis_os_caller_task_pending();
     slow->dispatched = true;
     pthread_cond_broadcast(&slow->changed);
     pthread_mutex_unlock(&slow->lock);
@@ -54,7 +54,7 @@ static void slow_end(struct slow *slow)
     wait_for(slow, &slow->done);
 }
 
-/* Something that blocks, dispatched by the queue's thread. Whether it was taken on as an errand. */
+/* Something that blocks, dispatched by the queue's thread. Whether it was taken on as a caller-runs task. */
 static bool slow_start(struct slow *slow, struct chassis_executor *queue,
                        struct chassis_executor *ex)
 {
@@ -67,12 +67,12 @@ static bool slow_start(struct slow *slow, struct chassis_executor *queue,
     chassis_post(queue, &slow->start);
     wait_for(slow, &slow->dispatched);
     wait_for(slow, &slow->running);
-    return slow->errand;
+    return slow->caller_task;
 }
 
 /* Repeated until the executor was idle, as it is but for the moment of its start. */
-static void slow_start_as_errand(struct slow *slow, struct chassis_executor *queue,
-                                 struct chassis_executor *ex)
+static void slow_start_as_caller_task(struct slow *slow, struct chassis_executor *queue,
+                                      struct chassis_executor *ex)
 {
     while (!slow_start(slow, queue, ex)) {
         slow_end(slow);
@@ -115,13 +115,13 @@ static void echo(struct with *w)
     assert_string_equal(r.first, "hello");
 }
 
-static void calls_are_answered_while_an_errand_keeps_the_thread(void **state)
+static void calls_are_answered_while_a_caller_task_keeps_the_thread(void **state)
 {
     struct with w;
     struct slow slow;
     with_start(&w);
     for (unsigned round = 0; round < 3; round++) {
-        slow_start_as_errand(&slow, w.queue, w.ex);
+        slow_start_as_caller_task(&slow, w.queue, w.ex);
         for (unsigned i = 0; i < 20; i++) {
             echo(&w); /* for ever, if nobody stood in: client and server share the queue */
         }
@@ -149,20 +149,20 @@ static void what_is_posted_to_the_queue_meanwhile_is_run(void **state)
     struct slow slow;
     struct releaser r = {.task.run = run_release};
     with_start(&w);
-    slow_start_as_errand(&slow, w.queue, w.ex);
+    slow_start_as_caller_task(&slow, w.queue, w.ex);
     chassis_post(w.queue, &r.task);
     WAIT_UNTIL(atomic_load(&r.ran));
     slow_end(&slow);
     with_stop(&w);
 }
 
-static void without_a_stand_in_there_are_no_more_errands(void **state)
+static void without_a_backup_poller_there_are_no_more_caller_tasks(void **state)
 {
     struct with w;
     struct slow slow;
     with_start(&w);
     chassis_fault_arm("rpc.backup_poller", 1);
-    slow_start_as_errand(&slow, w.queue, w.ex); /* this one was taken on before */
+    slow_start_as_caller_task(&slow, w.queue, w.ex); /* this one was taken on before */
     slow_end(&slow);
     assert_true(chassis_fault_disarm());
     for (unsigned i = 0; i < 20; i++) {
@@ -176,9 +176,9 @@ static void without_a_stand_in_there_are_no_more_errands(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(calls_are_answered_while_an_errand_keeps_the_thread),
+        cmocka_unit_test(calls_are_answered_while_a_caller_task_keeps_the_thread),
         cmocka_unit_test(what_is_posted_to_the_queue_meanwhile_is_run),
-        cmocka_unit_test(without_a_stand_in_there_are_no_more_errands),
+        cmocka_unit_test(without_a_backup_poller_there_are_no_more_caller_tasks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

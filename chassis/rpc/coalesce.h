@@ -1,4 +1,4 @@
-/* Answers of one turn leave in one segment a connection.
+/* Write coalescing: answers of one iteration leave in one segment a connection.
  *
  * gRPC writes to the socket at the end of every batch it is given: one system call, one packet and one
  * wake-up of the client for each answer. Between begin and end what this thread writes to a socket is
@@ -9,15 +9,15 @@
  * is told once more what gRPC told it (TCP_NODELAY) or refuses. A kernel that knows no such mark sends at
  * once.
  *
- * Invariants: every turn that begins ends before the thread waits for anything.
+ * Invariants: every iteration that begins ends before the thread waits for anything.
  * Threads: each has its own.
  */
-#ifndef CHASSIS_RPC_BURST_H
-#define CHASSIS_RPC_BURST_H
+#ifndef CHASSIS_RPC_COALESCE_H
+#define CHASSIS_RPC_COALESCE_H
 
-void rpc_burst_begin(void);
+void rpc_coalesce_begin(void);
 /* The next write is the last one: it takes along what waits on its connection. May be left out. */
-void rpc_burst_last(void);
-void rpc_burst_end(void);
+void rpc_coalesce_last(void);
+void rpc_coalesce_end(void);
 
 #endif

@@ -10,8 +10,8 @@
  *
  * Threads: any. Ownership: the sockets stay gRPC's; what is kept are duplicates, while there is room.
  */
-#ifndef CHASSIS_RPC_HANG_UP_H
-#define CHASSIS_RPC_HANG_UP_H
+#ifndef CHASSIS_RPC_DISCONNECT_H
+#define CHASSIS_RPC_DISCONNECT_H
 
 #include <poll.h>
 #include <stdbool.h>
@@ -19,19 +19,19 @@
 
 #include <chassis/error.h>
 
-struct rpc_hang_up {
+struct rpc_disconnect {
     struct pollfd *sockets;
     bool *owned; /* a duplicate; else gRPC's own number, which is only watched */
     unsigned n;
 };
 
 /* No more connections at the address, "host:…" with its port, or "unix:…". */
-int rpc_hang_up_listening(const char *address, int port, struct chassis_error *err);
-/* End what is sent on the connections to it, and add them to `h` (zeroed at first). Those that were
- * accepted before rpc_hang_up_listening are found if their numbers are given out by now. */
-int rpc_hang_up_connections(struct rpc_hang_up *h, const char *address, int port,
-                            struct chassis_error *err);
-/* Wait until the other sides have hung up as well, but not longer; then let go. */
-void rpc_hang_up_fini(struct rpc_hang_up *h, uint64_t wait_ms);
+int rpc_disconnect_listening(const char *address, int port, struct chassis_error *err);
+/* End what is sent on the connections to it, and add them to `closing` (zeroed at first). Those that were
+ * accepted before rpc_disconnect_listening are found if their numbers are given out by now. */
+int rpc_disconnect_connections(struct rpc_disconnect *closing, const char *address, int port,
+                               struct chassis_error *err);
+/* Wait until the other sides have closed as well, but not longer; then let go. */
+void rpc_disconnect_fini(struct rpc_disconnect *closing, uint64_t wait_ms);
 
 #endif
