@@ -11,26 +11,7 @@
 #include "base/utf8.h"
 #include "draft/routing/v1/routing.chassis.h"
 
-const struct chassis_config_key fuse_local_haproxy_keys[] = {
-    {"fuse.haproxy.enabled", CHASSIS_CONFIG_BOOL,
-     offsetof(struct fuse_local_haproxy_config, enabled), "false", 0, 0, NULL,
-     "Keep an HAProxy on this machine in step.", 0},
-    {"fuse.haproxy.program", CHASSIS_CONFIG_STRING,
-     offsetof(struct fuse_local_haproxy_config, program), "haproxy", 0, 0, NULL, "The program.", 0},
-    {"fuse.haproxy.directory", CHASSIS_CONFIG_STRING,
-     offsetof(struct fuse_local_haproxy_config, directory), NULL, 0, 0, NULL,
-     "Its files and sockets, at most 80 bytes; empty = the folder \"haproxy\" of the data "
-     "directory.",
-     0},
-    {"fuse.haproxy.group", CHASSIS_CONFIG_STRING, offsetof(struct fuse_local_haproxy_config, group),
-     "haproxy", 0, 0, NULL, "Its node group.", 0},
-    {"fuse.haproxy.max_connections", CHASSIS_CONFIG_INT,
-     offsetof(struct fuse_local_haproxy_config, max_connections), "50000", 1, 1000000, NULL,
-     "Connections of clients it takes at a time; fewer where fewer files may be open.", 0},
-    {"fuse.haproxy.stop", CHASSIS_CONFIG_BOOL, offsetof(struct fuse_local_haproxy_config, stop),
-     "false", 0, 0, NULL, "End it with Fuse; else it goes on and the next Fuse takes it over.", 0},
-    {0},
-};
+CONFIG_TABLE(fuse_local_haproxy_keys, fuse_local_haproxy_config, FUSE_LOCAL_HAPROXY_KEYS);
 
 enum { TEXT_MAX = 2048 }; /* of a proxy's words in a record */
 

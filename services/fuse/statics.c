@@ -11,24 +11,7 @@
 #include "base/assert.h"
 #include "base/host_port.h"
 
-const struct chassis_config_key fuse_statics_keys[] = {
-    {"fuse.listener.address", CHASSIS_CONFIG_STRING,
-     offsetof(struct fuse_statics_config, listener_address), "127.0.0.1", 0, 0, NULL,
-     "Address of the listener \"default\" of proxies.", 0},
-    {"fuse.listener.port", CHASSIS_CONFIG_INT, offsetof(struct fuse_statics_config, listener_port),
-     "18080", 0, 65535, NULL, "Its port; 0 = there is no such listener.", 0},
-    {"fuse.listeners.*", CHASSIS_CONFIG_STRING, offsetof(struct fuse_statics_config, listeners),
-     NULL, 0, 0, NULL,
-     "Further listeners of proxies: http://address:port?group=a,b (node groups that have it; none "
-     "= all) or https://address:port?secret=name.",
-     0},
-    {"fuse.secrets.*", CHASSIS_CONFIG_STRING, offsetof(struct fuse_statics_config, secrets), NULL,
-     0, 0, NULL,
-     "TLS files of listeners: certificate.pem,key.pem[,ca.pem]; with a ca clients must show a "
-     "certificate. Read again when they change.",
-     0},
-    {0},
-};
+CONFIG_TABLE(fuse_statics_keys, fuse_statics_config, FUSE_STATICS_KEYS);
 
 enum { PARTS = 3, LISTENERS_MAX = 64, SECRETS_MAX = 256 };
 

@@ -9,16 +9,25 @@
 #ifndef FUSE_STATICS_H
 #define FUSE_STATICS_H
 
-#include <chassis/config.h>
 #include <chassis/executor.h>
 
+#include "config/keys.h"
 #include "fuse/xds/resources/resources.h"
 
+#define FUSE_STATICS_KEYS(KEY)                                                                     \
+    KEY(listener_address, STRING, "fuse.listener.address", "127.0.0.1",                            \
+        "Address of the listener \"default\" of proxies.")                                         \
+    KEY(listener_port, INT, "fuse.listener.port", "18080",                                         \
+        "Its port; 0 = there is no such listener.", .min = 0, .max = 65535)                        \
+    KEY(listeners, PAIRS, "fuse.listeners.*", NULL,                                                \
+        "Further listeners of proxies: http://address:port?group=a,b (node groups that have "      \
+        "it; none = all) or https://address:port?secret=name.")                                    \
+    KEY(secrets, PAIRS, "fuse.secrets.*", NULL,                                                    \
+        "TLS files of listeners: certificate.pem,key.pem[,ca.pem]; with a ca clients must show"    \
+        " a certificate. Read again when they change.")
+
 struct fuse_statics_config {
-    const char *listener_address;
-    int64_t listener_port;
-    struct chassis_config_pairs listeners;
-    struct chassis_config_pairs secrets;
+    CONFIG_FIELDS(FUSE_STATICS_KEYS)
 };
 extern const struct chassis_config_key fuse_statics_keys[];
 

@@ -16,14 +16,7 @@ enum {
     LOOK_MS = 250,        /* until it is known what a compaction freed */
 };
 
-const struct chassis_config_key bp_kv_config[] = {
-    {"blueprint.history.revisions", CHASSIS_CONFIG_INT,
-     offsetof(struct bp_kv_options, keep_revisions), "10000", 1, INT64_MAX, NULL,
-     "Revisions that compaction leaves at least.", 0},
-    {"blueprint.history.time", CHASSIS_CONFIG_DURATION, offsetof(struct bp_kv_options, keep_ms),
-     "1h", 1, INT64_MAX, NULL, "Age up to which revisions are kept.", 0},
-    {0},
-};
+CONFIG_TABLE(bp_kv_config, bp_kv_options, BP_KV_KEYS);
 
 /* --- limits --- */
 
@@ -257,7 +250,7 @@ static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_e
     if (c->retain < revision && revision - c->retain <= RETAIN_MAX && target > c->retain) {
         target = c->retain;
     }
-    if (r != 0 || target + c->options->keep_revisions > revision || target <= floor) {
+    if (r != 0 || target + (uint64_t)c->options->keep_revisions > revision || target <= floor) {
         return r;
     }
     int64_t time_ns;

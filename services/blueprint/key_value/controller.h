@@ -6,20 +6,25 @@
 #ifndef BP_KEY_VALUE_CONTROLLER_H
 #define BP_KEY_VALUE_CONTROLLER_H
 
-#include <chassis/config.h>
 #include <chassis/log.h>
 
+#include "config/keys.h"
 #include "os/os.h"
 #include "watch.h"
+
+#define BP_KV_KEYS(KEY)                                                                            \
+    KEY(keep_revisions, INT, "blueprint.history.revisions", "10000",                               \
+        "Revisions that compaction leaves at least.", .min = 1, .max = INT64_MAX)                  \
+    KEY(keep_ms, DURATION, "blueprint.history.time", "1h", "Age up to which revisions are kept.",  \
+        .min = 1, .max = INT64_MAX)
 
 struct bp_kv_options {
     struct chassis_consensus *consensus;
     struct chassis_executor *loop;
     struct chassis_clock *clock; /* NULL = the machine's */
     const char *scheme;          /* of the leader record's URL; NULL = "http" */
-    uint64_t keep_revisions;     /* compaction leaves at least these */
-    uint64_t keep_ms;            /* and everything younger */
     uint64_t compact_step;       /* revisions of one compaction; 0 = 1,000 */
+    CONFIG_FIELDS(BP_KV_KEYS)
 };
 extern const struct chassis_config_key bp_kv_config[]; /* fills the options */
 

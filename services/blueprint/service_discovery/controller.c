@@ -19,29 +19,7 @@ enum {
     REMOVALS_MAX = 256, /* proposed at one time; the rest at the next scan */
 };
 
-const struct chassis_config_key bp_sd_config[] = {
-    {"blueprint.registry.ttl", CHASSIS_CONFIG_DURATION, offsetof(struct bp_sd_options, ttl_ms),
-     "15s", 100, 86400000, NULL, "Silence after which a process expires.", 0},
-    {"blueprint.registry.interval", CHASSIS_CONFIG_DURATION,
-     offsetof(struct bp_sd_options, interval_ms), "0", 0, 3600000, NULL,
-     "Time between the reports that processes are asked for, at most half of "
-     "blueprint.registry.ttl; "
-     "0 = a third of it, 5s at most.",
-     0},
-    {"blueprint.registry.first-report", CHASSIS_CONFIG_DURATION,
-     offsetof(struct bp_sd_options, first_report_ms), "2m", 100, 86400000, NULL,
-     "Time to the first report, after which a process is removed.", 0},
-    {"blueprint.registry.forget", CHASSIS_CONFIG_DURATION,
-     offsetof(struct bp_sd_options, forget_ms), "10m", 100, INT64_MAX, NULL,
-     "Time an expired process is still listed.", 0},
-    {"blueprint.registry.token-life", CHASSIS_CONFIG_DURATION,
-     offsetof(struct bp_sd_options, token_ms), "24h", 1000, 31536000000, NULL,
-     "Life of a process's token; one that has lived half of it is renewed.", 0},
-    {"blueprint.registry.legacy-nonce", CHASSIS_CONFIG_STRING,
-     offsetof(struct bp_sd_options, legacy_nonce), NULL, 0, 0, NULL,
-     "Constant nonce of original clients that is accepted again and again; empty = none.", 0},
-    {0},
-};
+CONFIG_TABLE(bp_sd_config, bp_sd_options, BP_SD_KEYS);
 
 int bp_sd_check_options(const struct bp_sd_options *options, struct chassis_error *err)
 {

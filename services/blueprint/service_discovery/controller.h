@@ -10,26 +10,39 @@
 #ifndef BP_SERVICE_DISCOVERY_CONTROLLER_H
 #define BP_SERVICE_DISCOVERY_CONTROLLER_H
 
-#include <chassis/config.h>
 #include <chassis/log.h>
 
+#include "config/keys.h"
 #include "auth/auth.h"
 #include "expiry.h"
 #include "lookup.h"
 #include "os/os.h"
 #include "watch.h"
 
+#define BP_SD_KEYS(KEY)                                                                            \
+    KEY(ttl_ms, DURATION, "blueprint.registry.ttl", "15s",                                         \
+        "Silence after which a process expires.", .min = 100, .max = 86400000)                     \
+    KEY(interval_ms, DURATION, "blueprint.registry.interval", "0",                                 \
+        "Time between the reports that processes are asked for, at most half of "                  \
+        "blueprint.registry.ttl; 0 = a third of it, 5s at most.",                                  \
+        .min = 0, .max = 3600000)                                                                  \
+    KEY(first_report_ms, DURATION, "blueprint.registry.first-report", "2m",                        \
+        "Time to the first report, after which a process is removed.", .min = 100,                 \
+        .max = 86400000)                                                                           \
+    KEY(forget_ms, DURATION, "blueprint.registry.forget", "10m",                                   \
+        "Time an expired process is still listed.", .min = 100, .max = INT64_MAX)                  \
+    KEY(token_ms, DURATION, "blueprint.registry.token-life", "24h",                                \
+        "Life of a process's token; one that has lived half of it is renewed.", .min = 1000,       \
+        .max = 31536000000)                                                                        \
+    KEY(legacy_nonce, STRING, "blueprint.registry.legacy-nonce", NULL,                             \
+        "Constant nonce of original clients that is accepted again and again; empty = none.")
+
 struct bp_sd_options {
     struct chassis_consensus *consensus;
     struct chassis_executor *loop;
     struct chassis_clock *clock;        /* NULL = the machine's */
     const struct chassis_auth_key *key; /* signs tokens */
-    const char *legacy_nonce;           /* accepted again and again; NULL = none */
-    uint64_t ttl_ms;
-    uint64_t interval_ms; /* asked of processes; 0 = ttl / 3, at most 5 s */
-    uint64_t first_report_ms;
-    uint64_t forget_ms;
-    uint64_t token_ms;
+    CONFIG_FIELDS(BP_SD_KEYS)
 };
 extern const struct chassis_config_key bp_sd_config[]; /* fills the options */
 

@@ -14,10 +14,10 @@
 #ifndef CAT_BROKER_BROKER_H
 #define CAT_BROKER_BROKER_H
 
-#include <chassis/config.h>
 #include <chassis/executor.h>
 #include <chassis/log.h>
 
+#include "config/keys.h"
 #include "base/list.h"
 #include "catalyst/broker/clock.h"
 #include "catalyst/broker/dedupe.h"
@@ -72,6 +72,15 @@ struct cat_stream_info { /* borrowed from the broker until the loop iteration en
 
 struct cat_broker;
 
+/* Beyond its limit a publish is CHASSIS_BUSY, and a stream forgets its oldest fingerprint. */
+#define CAT_BROKER_KEYS(KEY)                                                                       \
+    KEY(publish_bytes_max, SIZE, "catalyst.publish-bytes-max", "64MiB",                            \
+        "Events accepted and not yet stored, bytes; more wait at their producers.",                \
+        .min = 1 << 20, .max = 1 << 30)                                                            \
+    KEY(dedupe_events_max, INT, "catalyst.dedupe-events-max", "4194304",                           \
+        "Events remembered over all streams for their dedupe windows, some 40 bytes each.",        \
+        .min = 1000, .max = 1 << 28)
+
 struct cat_broker_options {
     struct chassis_journal *journal; /* of the node; recovered */
     struct chassis_executor *loop, *workers;
@@ -82,9 +91,7 @@ struct cat_broker_options {
     int (*engine)(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
                   struct chassis_error *err);
     void *engine_data;
-    /* From cat_broker_keys; 0 = no limit. */
-    uint64_t publish_bytes_max; /* beyond it a publish is CHASSIS_BUSY */
-    int64_t dedupe_events_max;  /* beyond it a stream that stores an event forgets its oldest */
+    CONFIG_FIELDS(CAT_BROKER_KEYS) /* 0 = no limit */
 };
 extern const struct chassis_config_key cat_broker_keys[];
 /* Reads the catalog; makes the stream "default" if it is not there. */

@@ -7,15 +7,7 @@
 #include "catalyst/broker/journal_log.h"
 #include "catalyst/broker/rebuild.h"
 
-const struct chassis_config_key cat_broker_keys[] = {
-    {"catalyst.publish-bytes-max", CHASSIS_CONFIG_SIZE,
-     offsetof(struct cat_broker_options, publish_bytes_max), "64MiB", 1 << 20, 1 << 30, NULL,
-     "Events accepted and not yet stored, bytes; more wait at their producers.", 0},
-    {"catalyst.dedupe-events-max", CHASSIS_CONFIG_INT,
-     offsetof(struct cat_broker_options, dedupe_events_max), "4194304", 1000, 1 << 28, NULL,
-     "Events remembered over all streams for their dedupe windows, some 40 bytes each.", 0},
-    {0},
-};
+CONFIG_TABLE(cat_broker_keys, cat_broker_options, CAT_BROKER_KEYS);
 
 /* ---- opening ---- */
 

@@ -6,20 +6,7 @@
 
 static const char *const names[CAT_ENGINES_MAX] = {"nats", "kafka"};
 
-const struct chassis_config_key cat_engines_keys[] = {
-    {"catalyst.engines.directory", CHASSIS_CONFIG_STRING,
-     offsetof(struct cat_engines_config, directory), NULL, 0, 0, NULL,
-     "Where engines and the HTTP client of push groups are loaded from; empty = lib/draft beside "
-     "the program's bin.",
-     0},
-    {"catalyst.engines.nats.url", CHASSIS_CONFIG_STRING,
-     offsetof(struct cat_engines_config, urls[0]), NULL, 0, 0, NULL,
-     "Servers of streams with backend nats (nats://host:port, several by commas).", 0},
-    {"catalyst.engines.kafka.url", CHASSIS_CONFIG_STRING,
-     offsetof(struct cat_engines_config, urls[1]), NULL, 0, 0, NULL,
-     "Brokers of streams with backend kafka (host:port, several by commas).", 0},
-    {0},
-};
+CONFIG_TABLE(cat_engines_keys, cat_engines_config, CAT_ENGINES_KEYS);
 
 void cat_engines_init(struct cat_engines *engines, const struct cat_engines_config *config,
                       struct chassis_executor *loop, struct chassis_logger *log)
@@ -53,7 +40,8 @@ static int open_engine(struct cat_engines *engines, unsigned i, struct chassis_e
 {
     char directory[PATH_MAX];
     const struct cat_engines_config *config = engines->config;
-    if (config->urls[i] == NULL || config->urls[i][0] == '\0') {
+    const char *const urls[CAT_ENGINES_MAX] = {config->nats_url, config->kafka_url};
+    if (urls[i] == NULL || urls[i][0] == '\0') {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "backend '%s' is not configured: set catalyst.engines.%s.url",
                                  names[i], names[i]);
@@ -63,7 +51,7 @@ static int open_engine(struct cat_engines *engines, unsigned i, struct chassis_e
         return rc;
     }
     const struct cat_engine_plugin_options options = {.version = CAT_ENGINE_PLUGIN_VERSION,
-                                                      .url = config->urls[i],
+                                                      .url = urls[i],
                                                       .loop = engines->loop,
                                                       .log = engines->log};
     return cat_engine_load(directory, chassis_view_str(names[i]), &options, &engines->open[i], err);

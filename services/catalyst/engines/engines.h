@@ -8,15 +8,22 @@
 
 #include <limits.h>
 
-#include <chassis/config.h>
-
+#include "config/keys.h"
 #include "catalyst/engines/plugin.h"
 
 enum { CAT_ENGINES_MAX = 2 };
 
+#define CAT_ENGINES_KEYS(KEY)                                                                      \
+    KEY(directory, STRING, "catalyst.engines.directory", NULL,                                     \
+        "Where engines and the HTTP client of push groups are loaded from; empty = lib/draft "     \
+        "beside the program's bin.")                                                               \
+    KEY(nats_url, STRING, "catalyst.engines.nats.url", NULL,                                       \
+        "Servers of streams with backend nats (nats://host:port, several by commas).")             \
+    KEY(kafka_url, STRING, "catalyst.engines.kafka.url", NULL,                                     \
+        "Brokers of streams with backend kafka (host:port, several by commas).")
+
 struct cat_engines_config {
-    const char *directory;             /* of the plugins; empty = lib/draft beside the program */
-    const char *urls[CAT_ENGINES_MAX]; /* of "nats" and "kafka"; empty = not to be used */
+    CONFIG_FIELDS(CAT_ENGINES_KEYS)
 };
 extern const struct chassis_config_key cat_engines_keys[];
 /* `configured`, or else lib/draft beside the program's bin. */

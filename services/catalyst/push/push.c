@@ -8,19 +8,7 @@
 
 #include "catalyst/engines/engines.h"
 
-const struct chassis_config_key cat_push_keys[] = {
-    {"catalyst.push.origin", CHASSIS_CONFIG_STRING, offsetof(struct cat_push_options, origin), NULL,
-     0, 0, NULL,
-     "Name of this broker to push URLs (WebHook-Request-Origin), the same on all its nodes; empty "
-     "= the host's name.",
-     0},
-    {"catalyst.push.unvalidated-hosts", CHASSIS_CONFIG_LIST,
-     offsetof(struct cat_push_options, unvalidated_hosts), NULL, 0, 0, NULL,
-     "Hosts of push URLs (host or host:port) that are posted to without asking for their "
-     "permission; * = all, which lets whoever makes groups aim this broker at strangers.",
-     0},
-    {0},
-};
+CONFIG_TABLE(cat_push_keys, cat_push_options, CAT_PUSH_KEYS);
 
 /* ---- the plugin ---- */
 

@@ -21,9 +21,18 @@
 #ifndef CAT_PUSH_PUSH_H
 #define CAT_PUSH_PUSH_H
 
+#include "config/keys.h"
 #include "catalyst/groups/groups.h"
 
 struct cat_push;
+
+#define CAT_PUSH_KEYS(KEY)                                                                         \
+    KEY(origin, STRING, "catalyst.push.origin", NULL,                                              \
+        "Name of this broker to push URLs (WebHook-Request-Origin), the same on all its nodes;"    \
+        " empty = the host's name.")                                                               \
+    KEY(unvalidated_hosts, LIST, "catalyst.push.unvalidated-hosts", NULL,                          \
+        "Hosts of push URLs (host or host:port) that are posted to without asking for their "      \
+        "permission; * = all, which lets whoever makes groups aim this broker at strangers.")
 
 struct cat_push_options {
     struct chassis_executor *loop;
@@ -33,9 +42,7 @@ struct cat_push_options {
     int (*secret)(void *data, const char *name, struct chassis_buf *ret_secret,
                   struct chassis_error *err);
     void *secret_data;
-    /* From cat_push_keys; borrowed. */
-    const char *origin;
-    struct chassis_config_list unvalidated_hosts;
+    CONFIG_FIELDS(CAT_PUSH_KEYS) /* borrowed */
 };
 extern const struct chassis_config_key cat_push_keys[];
 

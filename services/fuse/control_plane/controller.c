@@ -11,12 +11,7 @@
 #include "record.h"
 #include "shadow.h"
 
-const struct chassis_config_key fuse_controller_keys[] = {
-    {"fuse.history.versions", CHASSIS_CONFIG_INT,
-     offsetof(struct fuse_controller_config, versions_kept), "20", 1, 1000, NULL,
-     "Versions kept of each route.", 0},
-    {0},
-};
+CONFIG_TABLE(fuse_controller_keys, fuse_controller_config, FUSE_CONTROLLER_KEYS);
 
 enum {
     ROUTES_MAX = 100000,

@@ -15,18 +15,22 @@
 #ifndef FUSE_CONTROL_PLANE_CONTROLLER_H
 #define FUSE_CONTROL_PLANE_CONTROLLER_H
 
-#include <chassis/config.h>
 #include <chassis/executor.h>
 #include <chassis/log.h>
 
+#include "config/keys.h"
 #include "model.h"
 #include "store.h"
 #include "validate.h"
 
 struct fuse_controller;
 
+#define FUSE_CONTROLLER_KEYS(KEY)                                                                  \
+    KEY(versions_kept, INT, "fuse.history.versions", "20", "Versions kept of each route.",         \
+        .min = 1, .max = 1000)
+
 struct fuse_controller_config {
-    int64_t versions_kept;
+    CONFIG_FIELDS(FUSE_CONTROLLER_KEYS)
 };
 extern const struct chassis_config_key fuse_controller_keys[];
 
