@@ -493,9 +493,8 @@ static int open_reader(struct chassis_disk *disk, const char *path, struct reade
     return rc != 0 ? chassis_error_code(err, rc, "open '%s'", path) : 0;
 }
 
-static int load(struct chassis_disk *disk, const char *path, bool whole,
-                struct chassis_store *store, struct checkpoint_header *ret_header,
-                struct chassis_error *err)
+int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_store *store,
+                    struct checkpoint_header *ret_header, struct chassis_error *err)
 {
     struct reader r;
     struct checkpoint_header h;
@@ -507,7 +506,7 @@ static int load(struct chassis_disk *disk, const char *path, bool whole,
     r.store = store;
     rc = store != NULL ? read_header(&r, store->tables, store->n_tables, &h, err)
                        : read_header(&r, NULL, 0, &h, err);
-    if (rc == 0 && whole) {
+    if (rc == 0) {
         rc = read_blocks(&r, NULL, err);
     }
     if (rc == 0) {
@@ -525,18 +524,6 @@ static int load(struct chassis_disk *disk, const char *path, bool whole,
         checkpoint_header_fini(&h);
     }
     return rc;
-}
-
-int checkpoint_read_header(struct chassis_disk *disk, const char *path,
-                           struct checkpoint_header *ret_header, struct chassis_error *err)
-{
-    return load(disk, path, false, NULL, ret_header, err);
-}
-
-int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_store *store,
-                    struct checkpoint_header *ret_header, struct chassis_error *err)
-{
-    return load(disk, path, true, store, ret_header, err);
 }
 
 int checkpoint_copy(struct chassis_disk *disk, const char *from, const char *directory,

@@ -47,9 +47,6 @@ int checkpoint_write(struct chassis_disk *disk, const char *directory,
                      const struct checkpoint_header *header, struct chassis_txn *txn,
                      struct chassis_error *err);
 
-/* Only the header. */
-int checkpoint_read_header(struct chassis_disk *disk, const char *path,
-                           struct checkpoint_header *ret_header, struct chassis_error *err);
 /* Read and check every byte; with `store`, which is empty, put the records into it, in steps.
  * CHASSIS_CORRUPT with file and offset, CHASSIS_BAD_VERSION, CHASSIS_CONFIG if the tables are not those
  * of the store; the store is to be dropped then. */

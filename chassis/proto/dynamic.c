@@ -271,23 +271,6 @@ int chassis_dynamic_add_file(struct chassis_dynamic *d, struct chassis_view byte
     return rc != 0 ? rc : add_proto(d, (const file_proto *)(const void *)message, err);
 }
 
-int chassis_dynamic_add_set(struct chassis_dynamic *d, struct chassis_view bytes,
-                            struct chassis_error *err)
-{
-    ProtobufCMessage *message;
-    int rc = chassis_message_decode(&google__protobuf__file_descriptor_set__descriptor, bytes, NULL,
-                                    &d->arena, &message, err);
-    if (rc != 0) {
-        return rc;
-    }
-    const Google__Protobuf__FileDescriptorSet *set =
-        (const Google__Protobuf__FileDescriptorSet *)(const void *)message;
-    for (size_t i = 0; i < set->n_file && rc == 0; i++) {
-        rc = add_proto(d, set->file[i], err);
-    }
-    return rc;
-}
-
 int chassis_dynamic_add_embedded(struct chassis_dynamic *d,
                                  const struct chassis_file_descriptor *file,
                                  struct chassis_error *err)

@@ -30,9 +30,6 @@ void chassis_dynamic_free(struct chassis_dynamic *d); /* NULL is fine */
 /* A serialised FileDescriptorProto; copied. A file that is there already is passed over. */
 int chassis_dynamic_add_file(struct chassis_dynamic *d, struct chassis_view bytes,
                              struct chassis_error *err);
-/* A serialised FileDescriptorSet (protoc --descriptor_set_out). */
-int chassis_dynamic_add_set(struct chassis_dynamic *d, struct chassis_view bytes,
-                            struct chassis_error *err);
 /* An embedded descriptor with all it imports. */
 int chassis_dynamic_add_embedded(struct chassis_dynamic *d,
                                  const struct chassis_file_descriptor *file,

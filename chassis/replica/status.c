@@ -23,11 +23,6 @@ static uint64_t rss_bytes(void)
     return pages * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-static char *text(struct chassis_arena *arena, const char *s)
-{
-    return chassis_arena_strdup(arena, s);
-}
-
 /* One node that is asked. */
 struct asked {
     struct gather *gather;
@@ -97,7 +92,7 @@ static void finish(struct gather *g)
     char id[33];
     hex_encode(g->status.cluster_id, sizeof g->status.cluster_id, id);
     res.cluster_id = id;
-    res.leader = text(arena, leader != NULL ? leader->name : "");
+    res.leader = chassis_arena_strdup(arena, leader != NULL ? leader->name : "");
     res.nodes = nodes;
     for (unsigned i = 0; i < g->status.n_members; i++) {
         if (g->asked[i].node.id != 0) {
@@ -160,8 +155,8 @@ void replica_cluster_rpc_status(struct chassis_call *call, const CL(StatusReques
             continue;
         }
         asked->node.id = m->id;
-        asked->node.name = text(arena, m->name);
-        asked->node.address = text(arena, m->service);
+        asked->node.name = chassis_arena_strdup(arena, m->name);
+        asked->node.address = chassis_arena_strdup(arena, m->service);
         if (m->id == g->status.id) {
             own_status(replica, &g->status, &asked->node);
         }

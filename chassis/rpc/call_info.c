@@ -81,11 +81,6 @@ const void *chassis_call_request(const struct chassis_call *call)
     return call->request;
 }
 
-size_t chassis_call_request_max(const struct chassis_call *call)
-{
-    return call->method->request_bytes_max;
-}
-
 size_t chassis_call_queue_max(const struct chassis_call *call)
 {
     size_t max = call->server->options.queue_bytes_max;

@@ -134,8 +134,6 @@ void chassis_call_release(struct chassis_call *call);
 
 /* Response headers set so far. */
 const struct chassis_pair *chassis_call_headers(const struct chassis_call *call, size_t *ret_n);
-/* What the method may receive at most, in bytes (of the encoded message). */
-size_t chassis_call_request_max(const struct chassis_call *call);
 /* Send queue limit in bytes; lower while memory for calls is short. */
 size_t chassis_call_queue_max(const struct chassis_call *call);
 /* What waits to be sent, in bytes: say so whenever it has changed. */

@@ -125,22 +125,6 @@ void chassis_register(struct chassis *c, const char *group,
     }
 }
 
-void chassis_runtime_with_token_verifier(struct chassis *c,
-                                         int (*verify)(void *data, const char *token,
-                                                       struct chassis_auth_claims *ret_claims,
-                                                       struct chassis_error *err),
-                                         void *data)
-{
-    c->verify_token = verify;
-    c->verify_token_data = data;
-}
-
-void chassis_runtime_with_drain(struct chassis *c, void (*drain)(void *data), void *data)
-{
-    ROOM(c->n_drains, RUNTIME_DRAINS_MAX);
-    c->drains[c->n_drains++] = (struct runtime_drain){drain, data};
-}
-
 void chassis_runtime_with_closer(struct chassis *c,
                                  void (*close)(void *data, void (*closed)(void *closed_data),
                                                void *closed_data),
@@ -154,13 +138,6 @@ void chassis_runtime_with_type(struct chassis *c, const ProtobufCMessageDescript
 {
     ROOM(c->n_more_types, RUNTIME_TYPES_MAX);
     c->more_types[c->n_more_types++] = type;
-}
-
-void chassis_runtime_with_file(struct chassis *c, const struct chassis_file_descriptor *file)
-{
-    struct chassis_error err = {0};
-    int rc = chassis_dynamic_add_embedded(c->types, file, &err);
-    CHASSIS_ASSERT(rc == 0); /* our own generator wrote it */
 }
 
 void chassis_runtime_with_http_offset(struct chassis *c, unsigned offset)
@@ -192,11 +169,6 @@ const struct chassis_settings *chassis_runtime_settings(struct chassis *c)
 struct chassis_server *chassis_runtime_server(struct chassis *c)
 {
     return c->server;
-}
-
-struct chassis_view chassis_runtime_cluster_secret(struct chassis *c)
-{
-    return chassis_buf_view(&c->cluster_secret);
 }
 
 bool chassis_runtime_is_ready(struct chassis *c)

@@ -25,7 +25,6 @@ enum {
     RUNTIME_TABLES_MAX = 16,
     RUNTIME_RUNNERS_MAX = 32,
     RUNTIME_CHECKS_MAX = 32,
-    RUNTIME_DRAINS_MAX = 16,
     RUNTIME_CLOSERS_MAX = 8,
     RUNTIME_TYPES_MAX = 64,
     RUNTIME_REPOSITORIES_MAX = 8,
@@ -57,11 +56,6 @@ struct runtime_subscription {
 struct runtime_check {
     const char *name;
     bool (*ready)(void *data);
-    void *data;
-};
-
-struct runtime_drain {
-    void (*drain)(void *data);
     void *data;
 };
 
@@ -99,8 +93,6 @@ struct chassis {
     unsigned n_runners, n_runners_started;
     struct runtime_check checks[RUNTIME_CHECKS_MAX];
     unsigned n_checks;
-    struct runtime_drain drains[RUNTIME_DRAINS_MAX];
-    unsigned n_drains;
     struct runtime_closer closers[RUNTIME_CLOSERS_MAX];
     unsigned n_closers;
     struct chassis_secret_store *secret_store; /* the author's own */
@@ -111,8 +103,6 @@ struct chassis {
     size_t n_files;
     unsigned http_offset;
     size_t header_bytes_max; /* 0 = as http.h says */
-    int (*verify_token)(void *, const char *, struct chassis_auth_claims *, struct chassis_error *);
-    void *verify_token_data;
     bool wants_registration;
     char *group;
     struct chassis_metadata_pair *metadata;
@@ -144,7 +134,6 @@ struct chassis {
     /* readiness; owner: loop, but for what the mutex guards */
     struct chassis_timer poll, watchdog, overdue;
     uint64_t watchdog_ns; /* 0 = systemd does not watch */
-    bool polling;
 
     pthread_mutex_t mutex; /* guards what follows */
     pthread_cond_t changed;

@@ -65,15 +65,6 @@ static void wait_for_stop(struct chassis *c)
     pthread_mutex_unlock(&c->mutex);
 }
 
-static int run_drains(void *data)
-{
-    struct chassis *c = data;
-    for (unsigned i = 0; i < c->n_drains; i++) {
-        c->drains[i].drain(c->drains[i].data);
-    }
-    return 0;
-}
-
 /* A handler that does not look whether its call was cancelled could keep the process for ever. */
 static void on_overdue(struct chassis_timer *timer)
 {
@@ -122,7 +113,6 @@ static void drain(struct chassis *c)
     chassis_server_refuse(c->server);
     chassis_loop_call(c->loop, watch_overdue, c);
     chassis_http_quiesce(c->http, grace_ms);
-    chassis_loop_call(c->loop, run_drains, c);
     if (c->registry != NULL && c->wants_registration) {
         /* Calls that meet a closing connection are unavailable, and not all may be sent again; those
          * that are refused are sent elsewhere, and others after them. */

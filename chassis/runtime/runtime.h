@@ -15,17 +15,8 @@
 struct chassis_server;
 struct chassis_loop;
 
-/* How bearer tokens are verified: see rpc/server.h. */
-void chassis_runtime_with_token_verifier(struct chassis *c,
-                                         int (*verify)(void *data, const char *token,
-                                                       struct chassis_auth_claims *ret_claims,
-                                                       struct chassis_error *err),
-                                         void *data);
 /* A message type that may stand in an Any of JSON callers. */
 void chassis_runtime_with_type(struct chassis *c, const ProtobufCMessageDescriptor *type);
-/* Messages of `file` and what it imports may stand in an Any of JSON callers, beside those of the
- * files of the registered services, which are known anyway. */
-void chassis_runtime_with_file(struct chassis *c, const struct chassis_file_descriptor *file);
 /* HTTP on bind_port + `offset` instead of + 1, unless configured. */
 void chassis_runtime_with_http_offset(struct chassis *c, unsigned offset);
 /* HTTP requests may have so many bytes of headers, instead of 32 KiB. Each connection takes them. */
@@ -33,10 +24,6 @@ void chassis_runtime_with_header_bytes(struct chassis *c, size_t bytes_max);
 /* Before chassis_run: defaults of keys that this service sets otherwise ("service.network.bind_port",
  * "2221"). Strings are borrowed. */
 void chassis_runtime_with_default(struct chassis *c, const char *key, const char *value);
-
-/* `drain` runs on the loop when draining begins: end long-lived streams with
- * CHASSIS_SHUTTING_DOWN there, or they hold up the drain for the whole grace time. */
-void chassis_runtime_with_drain(struct chassis *c, void (*drain)(void *data), void *data);
 
 /* `close` runs on the loop after the runners stopped: for what needs the loop to close, such as a
  * journal. It calls `closed` once, at once or later, from any thread; everything else waits for that. */
@@ -70,8 +57,6 @@ int chassis_runtime_client(struct chassis *c, const char *target, struct chassis
 bool chassis_runtime_pid(struct chassis *c, char ret_pid[64]);
 /* Any thread: the process cannot go on. It drains and ends with 1. */
 void chassis_runtime_fail(struct chassis *c, const char *text);
-/* The cluster's secret; empty without consensus. */
-struct chassis_view chassis_runtime_cluster_secret(struct chassis *c);
 /* Ready as /readyz says. */
 bool chassis_runtime_is_ready(struct chassis *c);
 

@@ -59,7 +59,6 @@ struct stream {
     enum phase phase;
     bool changing;       /* a change of its row is on its way */
     bool failure_logged; /* it was logged */
-    bool floor_dirty;    /* stands in broker->dirty */
     struct config *config;
     struct cat_log *log;
     int64_t created_ns;

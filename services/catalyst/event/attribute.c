@@ -15,12 +15,6 @@ static const struct {
 #undef CAT_X
 };
 
-const char *cat_rule_name(enum cat_rule rule)
-{
-    CHASSIS_ASSERT(rule < sizeof rules / sizeof rules[0]);
-    return rules[rule].name;
-}
-
 int cat_refuse(struct chassis_error *err, enum cat_rule rule, const char *format, ...)
 {
     va_list args;

@@ -171,5 +171,4 @@ static inline int64_t cat_timestamp_ms(struct cat_timestamp t)
 int cat_batch_next(struct chassis_view *rest, struct chassis_view *ret_event,
                    struct chassis_error *err);
 
-const char *cat_rule_name(enum cat_rule rule);
 #endif

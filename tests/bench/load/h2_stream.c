@@ -185,15 +185,6 @@ struct h2_stream *h2_stream_open(const char *address, const char *path,
     return s;
 }
 
-void h2_stream_close(struct h2_stream *s)
-{
-    close(s->fd);
-    nghttp2_session_del(s->session);
-    free(s->in);
-    free(s->out);
-    free(s);
-}
-
 void h2_stream_send(struct h2_stream *s, const uint8_t *message, size_t len)
 {
     if (s->out_len + len + GRPC_PREFIX > s->out_cap) {
