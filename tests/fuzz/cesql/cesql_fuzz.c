@@ -2,14 +2,8 @@
  * compiles, evaluates and prints the same. */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "tests/unit/catalyst_filter/filter_fixture.h"
-
-#define CHECK(condition)                                                                           \
-    do {                                                                                           \
-        if (!(condition)) {                                                                        \
-            abort();                                                                               \
-        }                                                                                          \
-    } while (0)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -53,11 +47,11 @@ static void round_trip(const struct cat_sql *sql, struct filter_fixture *f)
     struct result first = evaluate(sql, f), second;
     cat_sql_print(sql, &once);
     if (once.len <= CAT_SQL_TEXT_MAX) {
-        CHECK(cat_sql_compile(chassis_buf_view(&once), &again, NULL) == 0);
+        CHASSIS_ASSERT(cat_sql_compile(chassis_buf_view(&once), &again, NULL) == 0);
         second = evaluate(again, f);
-        CHECK(same(&first, &second));
+        CHASSIS_ASSERT(same(&first, &second));
         cat_sql_print(again, &twice);
-        CHECK(chassis_view_eq(chassis_buf_view(&once), chassis_buf_view(&twice)));
+        CHASSIS_ASSERT(chassis_view_eq(chassis_buf_view(&once), chassis_buf_view(&twice)));
         chassis_buf_fini(&second.string);
         cat_sql_free(again);
     }

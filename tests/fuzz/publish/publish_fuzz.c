@@ -3,17 +3,11 @@
  * memory that was counted is given back. */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/producer_batch.h"
 #include "core/message_broker/actors/v1/actors.pb-c.h"
 #include "draft/events/v1/events.pb-c.h"
-
-#define CHECK(condition)                                                                           \
-    do {                                                                                           \
-        if (!(condition)) {                                                                        \
-            abort();                                                                               \
-        }                                                                                          \
-    } while (0)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -32,13 +26,13 @@ static void check_items(const struct cat_producer_batch *batch)
     for (uint32_t i = 0; i < batch->n_items; i++) {
         struct cat_producer_batch_result r;
         cat_producer_batch_result(batch, i, &r);
-        CHECK(r.code <= 0 && (r.code == 0 || r.text.len != 0));
+        CHASSIS_ASSERT(r.code <= 0 && (r.code == 0 || r.text.len != 0));
         if (batch->items[i].event >= 0) {
-            CHECK(batch->items[i].event == events && r.code == 0 && r.id.len != 0);
+            CHASSIS_ASSERT(batch->items[i].event == events && r.code == 0 && r.id.len != 0);
             events++;
         }
     }
-    CHECK((uint32_t)events == batch->publish.n_events);
+    CHASSIS_ASSERT((uint32_t)events == batch->publish.n_events);
 }
 
 static void check_response(const struct cat_producer_batch *batch, uint64_t request)
@@ -46,9 +40,10 @@ static void check_response(const struct cat_producer_batch *batch, uint64_t requ
     struct chassis_buf out = {0};
     cat_put_publish_response(&out, batch);
     EV(PublishResponse) *res = draft__events__v1__publish_response__unpack(NULL, out.len, out.data);
-    CHECK(res != NULL && res->request == request);
-    CHECK(res->accepted == batch->publish.n_events && res->duplicates == res->accepted / 2);
-    CHECK(res->accepted + res->n_refusals == batch->n_items);
+    CHASSIS_ASSERT(res != NULL && res->request == request);
+    CHASSIS_ASSERT(res->accepted == batch->publish.n_events &&
+                   res->duplicates == res->accepted / 2);
+    CHASSIS_ASSERT(res->accepted + res->n_refusals == batch->n_items);
     draft__events__v1__publish_response__free_unpacked(res, NULL);
     chassis_buf_fini(&out);
 }
@@ -61,14 +56,15 @@ static void protobuf_agrees(const struct cat_producer_batch *batch, struct chass
     if (req == NULL) {
         return;
     }
-    CHECK(chassis_view_eq(batch->publish.stream, chassis_view_str(req->stream)) ||
-          strlen(req->stream) != batch->publish.stream.len); /* a zero byte ends C's */
-    CHECK(req->request == batch->request);
-    CHECK(req->batch != NULL && req->batch->n_events == batch->n_items);
+    CHASSIS_ASSERT(chassis_view_eq(batch->publish.stream, chassis_view_str(req->stream)) ||
+                   strlen(req->stream) != batch->publish.stream.len); /* a zero byte ends C's */
+    CHASSIS_ASSERT(req->request == batch->request);
+    CHASSIS_ASSERT(req->batch != NULL && req->batch->n_events == batch->n_items);
     for (uint32_t i = 0; i < batch->n_items; i++) {
         const struct cat_producer_batch_item *item = &batch->items[i];
-        CHECK(item->event < 0 || chassis_view_eq(batch->publish.events[item->event].event.id,
-                                                 chassis_view_str(req->batch->events[i]->id)));
+        CHASSIS_ASSERT(item->event < 0 ||
+                       chassis_view_eq(batch->publish.events[item->event].event.id,
+                                       chassis_view_str(req->batch->events[i]->id)));
     }
     draft__events__v1__publish_request__free_unpacked(req, NULL);
 }
@@ -81,17 +77,17 @@ static void publish(struct chassis_view bytes)
     struct chassis_error err = {0};
     uint64_t request;
     if (cat_publish_request_of(&options, bytes, &batch, &request, &err) != 0) {
-        CHECK(err.code < 0 && err.text[0] != '\0' && atomic_load(&memory) == 0);
+        CHASSIS_ASSERT(err.code < 0 && err.text[0] != '\0' && atomic_load(&memory) == 0);
         return;
     }
-    CHECK(batch->n_items >= 1 && batch->n_items <= CAT_BATCH_EVENTS_MAX);
-    CHECK(batch->publish.stream.len <= CAT_NAME_MAX && request == batch->request);
+    CHASSIS_ASSERT(batch->n_items >= 1 && batch->n_items <= CAT_BATCH_EVENTS_MAX);
+    CHASSIS_ASSERT(batch->publish.stream.len <= CAT_NAME_MAX && request == batch->request);
     answer_all(batch);
     check_items(batch);
     check_response(batch, request);
     protobuf_agrees(batch, bytes);
     cat_producer_batch_free(batch);
-    CHECK(atomic_load(&memory) == 0);
+    CHASSIS_ASSERT(atomic_load(&memory) == 0);
 }
 
 static void produce(struct chassis_view bytes)
@@ -101,27 +97,28 @@ static void produce(struct chassis_view bytes)
     struct chassis_error err = {0};
     struct chassis_view event;
     if (cat_produce_request_of(bytes, &event, &err) != 0) {
-        CHECK(strncmp(err.text, "rule 'wire-format': ", 20) == 0);
+        CHASSIS_ASSERT(strncmp(err.text, "rule 'wire-format': ", 20) == 0);
         return;
     }
-    CHECK(event.len == 0 ||
-          (event.data >= bytes.data && event.data + event.len <= bytes.data + bytes.len));
+    CHASSIS_ASSERT(event.len == 0 ||
+                   (event.data >= bytes.data && event.data + event.len <= bytes.data + bytes.len));
     struct cat_producer_batch *batch = cat_producer_batch_new(&options, 1);
     cat_producer_batch_add(batch, event);
     cat_producer_batch_add(batch, event); /* makes room */
     answer_all(batch);
     check_items(batch);
-    CHECK(batch->n_items == 2);
+    CHASSIS_ASSERT(batch->n_items == 2);
     message *m =
         core__message_broker__actors__v1__produce_request__unpack(NULL, bytes.len, bytes.data);
-    CHECK(m == NULL || m->message != NULL);
-    CHECK(m == NULL || batch->publish.n_events == 0 ||
-          chassis_view_eq(batch->publish.events[0].event.id, chassis_view_str(m->message->id)));
+    CHASSIS_ASSERT(m == NULL || m->message != NULL);
+    CHASSIS_ASSERT(
+        m == NULL || batch->publish.n_events == 0 ||
+        chassis_view_eq(batch->publish.events[0].event.id, chassis_view_str(m->message->id)));
     if (m != NULL) {
         core__message_broker__actors__v1__produce_request__free_unpacked(m, NULL);
     }
     cat_producer_batch_reset(batch);
-    CHECK(batch->n_items == 0 && batch->publish.n_events == 0);
+    CHASSIS_ASSERT(batch->n_items == 0 && batch->publish.n_events == 0);
     cat_producer_batch_free(batch);
 }
 

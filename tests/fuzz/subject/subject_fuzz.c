@@ -2,15 +2,9 @@
  * matching. */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "catalyst/event/subject.h"
 #include "tests/unit/catalyst_event/naive_subject.h"
-
-#define CHECK(condition)                                                                           \
-    do {                                                                                           \
-        if (!(condition)) {                                                                        \
-            abort();                                                                               \
-        }                                                                                          \
-    } while (0)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -26,7 +20,7 @@ static struct chassis_view line(struct chassis_view *rest)
 
 static void found(void *data, uint32_t id)
 {
-    CHECK(id == 7);
+    CHASSIS_ASSERT(id == 7);
     *(bool *)data = true;
 }
 
@@ -38,21 +32,22 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct cat_subject_index *index = cat_subject_index_new();
     bool valid = cat_subject_valid(pattern, &err) == 0;
     if (valid) {
-        CHECK(cat_subject_index_add(index, 7, none, pattern, none, NULL) == 0);
+        CHASSIS_ASSERT(cat_subject_index_add(index, 7, none, pattern, none, NULL) == 0);
     } else {
-        CHECK(pattern.len == 0 || cat_subject_index_add(index, 7, none, pattern, none, NULL) < 0);
+        CHASSIS_ASSERT(pattern.len == 0 ||
+                       cat_subject_index_add(index, 7, none, pattern, none, NULL) < 0);
     }
     for (struct chassis_view name = first;; name = line(&rest)) {
         bool match = valid && cat_subject_match(pattern, name), told = false;
-        CHECK(!valid || match == naive_match(pattern, name));
+        CHASSIS_ASSERT(!valid || match == naive_match(pattern, name));
         cat_subject_index_match(index, none, name, none, found, &told);
-        CHECK(told == match);
+        CHASSIS_ASSERT(told == match);
         if (rest.len == 0) {
             break;
         }
     }
     cat_subject_index_remove(index, 7);
-    CHECK(cat_subject_index_count(index) == 0);
+    CHASSIS_ASSERT(cat_subject_index_count(index) == 0);
     cat_subject_index_free(index);
     return 0;
 }
