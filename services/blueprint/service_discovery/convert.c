@@ -1,22 +1,11 @@
 #include "convert.h"
 
 #include "base/utf8.h"
+#include "proto/timestamp.h"
 
 static char *text_of(struct chassis_arena *arena, struct chassis_view text)
 {
     return chassis_arena_strndup(arena, text.data, text.len);
-}
-
-static Google__Protobuf__Timestamp *time_of(struct chassis_arena *arena, int64_t time_ns)
-{
-    if (time_ns == 0) {
-        return NULL;
-    }
-    Google__Protobuf__Timestamp *t = chassis_arena_alloc(arena, sizeof *t);
-    google__protobuf__timestamp__init(t);
-    t->seconds = time_ns / 1000000000;
-    t->nanos = (int32_t)(time_ns % 1000000000);
-    return t;
 }
 
 static void add_lists(SD(Process) * m, struct chassis_arena *arena, const struct bp_sd_process *p)
@@ -61,9 +50,9 @@ SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp
         m->location->lat = p->details.lat;
         m->location->lng = p->details.lng;
     }
-    m->joined_time = time_of(arena, p->joined_ns);
-    m->left_time = time_of(arena, p->left_ns);
-    m->last_status_time = time_of(arena, last_seen_ns);
+    m->joined_time = chassis_timestamp(arena, p->joined_ns);
+    m->left_time = chassis_timestamp(arena, p->left_ns);
+    m->last_status_time = chassis_timestamp(arena, last_seen_ns);
     m->incarnation = p->incarnation;
     m->reason = text_of(arena, p->reason);
     add_lists(m, arena, p);
@@ -256,7 +245,7 @@ const void *bp_sd_event_message(struct chassis_arena *arena, const void *transit
     SD(ProcessEvent) *event = chassis_arena_alloc(arena, sizeof *event);
     core__registry__service_discovery__v1__process_event__init(event);
     event->type = (SD(ProcessEvent__Type))t->type;
-    event->time = time_of(arena, t->time_ns);
+    event->time = chassis_timestamp(arena, t->time_ns);
     event->revision = t->revision;
     if (t->process.pid.len != 0) {
         event->process = bp_sd_process_message(arena, &t->process, 0);

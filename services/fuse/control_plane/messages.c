@@ -2,22 +2,11 @@
 #include "base/host_port.h"
 #include "rpc_parts.h"
 #include "shadow.h"
+#include "proto/timestamp.h"
 
 static char *text_of(const char *text)
 {
     return (char *)(uintptr_t)text;
-}
-
-Google__Protobuf__Timestamp *fuse_message_time(struct chassis_arena *arena, int64_t time_ns)
-{
-    if (time_ns == 0) {
-        return NULL;
-    }
-    Google__Protobuf__Timestamp *t = chassis_arena_alloc(arena, sizeof *t);
-    google__protobuf__timestamp__init(t);
-    t->seconds = time_ns / 1000000000;
-    t->nanos = (int32_t)(time_ns % 1000000000);
-    return t;
 }
 
 ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
@@ -153,7 +142,7 @@ ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, const stru
     }
     s->version = entry->version;
     s->created_version = entry->created_version;
-    s->time = fuse_message_time(arena, entry->time_ns);
+    s->time = chassis_timestamp(arena, entry->time_ns);
     rpc->each_quarantine(rpc->data, entry->route->name, add_quarantine, &quarantines);
     s->quarantines = quarantines.items;
     s->n_quarantines = quarantines.n;

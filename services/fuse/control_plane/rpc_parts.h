@@ -52,7 +52,6 @@ struct fuse_withdrawal {
 
 /* --- messages (messages.c); all live in the arena, which has no limit --- */
 
-Google__Protobuf__Timestamp *fuse_message_time(struct chassis_arena *arena, int64_t time_ns);
 ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
                                           const struct fuse_problems *problems, size_t *ret_n);
 ROUTING(TargetState) * *fuse_message_targets(struct chassis_arena *arena,

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "fuse/haproxy/internal.h"
+#include "proto/timestamp.h"
 
 void haproxy_track_sent(struct fuse_haproxy *h, struct fuse_haproxy_track *track, uint64_t revision,
                         uint64_t structure)
@@ -31,18 +32,6 @@ void haproxy_track_refused(struct fuse_haproxy *h, struct fuse_haproxy_track *tr
     snprintf(track->words, sizeof track->words, "%s", words);
 }
 
-static Google__Protobuf__Timestamp *time_of(struct chassis_arena *arena, int64_t ns)
-{
-    if (ns == 0) {
-        return NULL;
-    }
-    Google__Protobuf__Timestamp *time = chassis_arena_alloc(arena, sizeof *time);
-    google__protobuf__timestamp__init(time);
-    time->seconds = ns / (int64_t)CHASSIS_NS_PER_S;
-    time->nanos = (int32_t)(ns % (int64_t)CHASSIS_NS_PER_S);
-    return time;
-}
-
 static Draft__Routing__V1__ProxyResources *
 resources_of(const struct fuse_haproxy_track *track, const char *type, struct chassis_arena *arena)
 {
@@ -52,12 +41,12 @@ resources_of(const struct fuse_haproxy_track *track, const char *type, struct ch
     r->wildcard = true;
     r->sent_version = chassis_arena_strdup(arena, track->sent);
     r->acked_version = chassis_arena_strdup(arena, track->acked);
-    r->sent_time = time_of(arena, track->sent_ns);
-    r->acked_time = time_of(arena, track->acked_ns);
+    r->sent_time = chassis_timestamp(arena, track->sent_ns);
+    r->acked_time = chassis_timestamp(arena, track->acked_ns);
     r->ack_lag_us = track->lag_us;
     r->nacks = track->refusals;
     r->last_nack = chassis_arena_strdup(arena, track->words);
-    r->last_nack_time = time_of(arena, track->refused_ns);
+    r->last_nack_time = chassis_timestamp(arena, track->refused_ns);
     return r;
 }
 
@@ -79,7 +68,7 @@ static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
     out->group = chassis_arena_strdup(arena, fuse_snapshot_group(h->options.snapshot));
     out->user_agent = chassis_arena_printf(arena, "HAProxy %s", h->master.version);
     out->address = chassis_arena_printf(arena, "%s/%s", h->directory, FUSE_PLAN_RUNTIME_SOCKET);
-    out->connected_time = time_of(arena, h->master.pid != 0 ? h->connected_ns : 0);
+    out->connected_time = chassis_timestamp(arena, h->master.pid != 0 ? h->connected_ns : 0);
     out->in_sync = h->master.pid != 0 && settled(proxy) && h->n_rejected == 0;
     out->n_resources = 2;
     out->resources = chassis_arena_alloc(arena, 2 * sizeof *out->resources);

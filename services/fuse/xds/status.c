@@ -3,20 +3,7 @@
 #include <string.h>
 
 #include "fuse/xds/state.h"
-
-static Google__Protobuf__Timestamp *timestamp(int64_t time_ns, struct chassis_arena *arena)
-{
-    if (time_ns == 0) {
-        return NULL;
-    }
-    Google__Protobuf__Timestamp *time = chassis_arena_alloc(arena, sizeof *time);
-    if (time != NULL) {
-        google__protobuf__timestamp__init(time);
-        time->seconds = time_ns / 1000000000;
-        time->nanos = (int32_t)(time_ns % 1000000000);
-    }
-    return time;
-}
+#include "proto/timestamp.h"
 
 static char *text(struct chassis_arena *arena, const char *words)
 {
@@ -49,12 +36,12 @@ describe_subscription(const struct fuse_subscription *sub, struct chassis_arena 
     out->wildcard = sub->wildcard;
     out->sent_version = version(arena, sub, &sub->sent, sub->nonce != 0);
     out->acked_version = version(arena, sub, &sub->accepted, sub->accepted_time_ns != 0);
-    out->sent_time = timestamp(sub->sent_time_ns, arena);
-    out->acked_time = timestamp(sub->accepted_time_ns, arena);
+    out->sent_time = chassis_timestamp(arena, sub->sent_time_ns);
+    out->acked_time = chassis_timestamp(arena, sub->accepted_time_ns);
     out->ack_lag_us = sub->lag_us;
     out->nacks = sub->nacks;
     out->last_nack = text(arena, sub->words);
-    out->last_nack_time = timestamp(sub->refused_time_ns, arena);
+    out->last_nack_time = chassis_timestamp(arena, sub->refused_time_ns);
     return out;
 }
 
@@ -80,7 +67,7 @@ static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
     out->user_agent = text(arena, session->user_agent);
     out->address = text(arena, session->address);
     out->protocol = text(arena, session->protocol->name);
-    out->connected_time = timestamp(session->connected_ns, arena);
+    out->connected_time = chassis_timestamp(arena, session->connected_ns);
     out->in_sync = settled(proxy);
     out->resources = chassis_arena_alloc(arena, FUSE_N_TYPES * sizeof *out->resources);
     for (unsigned type = 0; type < FUSE_N_TYPES && out->resources != NULL; type++) {
