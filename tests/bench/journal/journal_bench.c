@@ -4,7 +4,6 @@
  *     bench_journal [DIRECTORY] [SECONDS]
  */
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,7 @@
 #include "base/assert.h"
 #include "journal/journal.h"
 #include "os/os.h"
+#include "os/future.h"
 
 enum { PAYLOAD = 256, OUTSTANDING_MAX = 1024 };
 
@@ -23,19 +23,14 @@ struct bench {
     struct chassis_journal_append appends[OUTSTANDING_MAX];
     unsigned outstanding, running;
     uint64_t next, done, begin_ns, end_ns;
-    pthread_mutex_t lock;
-    pthread_cond_t cond;
-    bool finished;
+    struct chassis_future *finished;
 };
 static char payload[PAYLOAD];
 
 static void finish(void *data)
 {
     struct bench *b = data;
-    pthread_mutex_lock(&b->lock);
-    b->finished = true;
-    pthread_cond_signal(&b->cond);
-    pthread_mutex_unlock(&b->lock);
+    chassis_future_done(b->finished);
 }
 
 static struct bench bench;
@@ -83,8 +78,6 @@ static double run(const char *directory, unsigned outstanding, double seconds)
     char path[4200];
     snprintf(path, sizeof path, "%s/journal-%u", directory, outstanding);
     memset(&bench, 0, sizeof bench);
-    pthread_mutex_init(&bench.lock, NULL);
-    pthread_cond_init(&bench.cond, NULL);
     bench.outstanding = outstanding;
     bench.options.disk = chassis_disk_posix();
     bench.options.directory = path;
@@ -99,12 +92,9 @@ static double run(const char *directory, unsigned outstanding, double seconds)
     bench.begin_ns = chassis_os_monotonic_ns();
     bench.end_ns = bench.begin_ns + (uint64_t)(seconds * 1e9);
     bench.start.run = on_start;
+    bench.finished = chassis_future_new();
     chassis_post(bench.options.owner, &bench.start);
-    pthread_mutex_lock(&bench.lock);
-    while (!bench.finished) {
-        pthread_cond_wait(&bench.cond, &bench.lock);
-    }
-    pthread_mutex_unlock(&bench.lock);
+    chassis_future_wait(bench.finished);
     chassis_os_thread_stop(bench.options.owner);
     chassis_os_thread_stop(bench.options.writer);
     chassis_os_thread_stop(bench.options.preparer);

@@ -3,7 +3,6 @@
  *
  *     bench_journal_replay [DIRECTORY] [RECORDS]
  */
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,7 @@
 #include "base/assert.h"
 #include "journal/journal.h"
 #include "os/os.h"
+#include "os/future.h"
 
 enum { PAYLOAD = 128, BATCH = 100, STREAMS = 8, ROUNDS = 5 };
 
@@ -22,28 +22,19 @@ static struct chassis_journal_append appends[BATCH];
 static struct chassis_task task;
 static struct chassis_error err;
 static uint64_t next[STREAMS + 1], written, records, sum;
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t cond = PTHREAD_COND_INITIALIZER;
-static bool finished;
+static struct chassis_future *finished;
 
 static void finish(void *data)
 {
-    pthread_mutex_lock(&lock);
-    finished = true;
-    pthread_cond_signal(&cond);
-    pthread_mutex_unlock(&lock);
+    chassis_future_done(finished);
 }
 
 static void on_owner(void (*run)(struct chassis_task *))
 {
     task.run = run;
+    finished = chassis_future_new();
     chassis_post(options.owner, &task);
-    pthread_mutex_lock(&lock);
-    while (!finished) {
-        pthread_cond_wait(&cond, &lock);
-    }
-    finished = false;
-    pthread_mutex_unlock(&lock);
+    chassis_future_wait(finished);
 }
 
 static void write_some(struct chassis_journal_append *a);

@@ -4,7 +4,6 @@
  *     bench_journal_streams [DIRECTORY] [STREAMS] [RECORDS_EACH]
  */
 #include <malloc.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,7 @@
 #include "base/prng.h"
 #include "journal/journal.h"
 #include "os/os.h"
+#include "os/future.h"
 
 enum { PAYLOAD = 128, BATCH = 1000 };
 
@@ -24,29 +24,20 @@ static struct chassis_error err;
 static uint32_t n_streams;
 static uint64_t each_stream, *next;
 static struct chassis_prng prng;
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t cond = PTHREAD_COND_INITIALIZER;
-static bool finished;
+static struct chassis_future *finished;
 static uint64_t spent_ns, written, goal, seen;
 
 static void finish(void *data)
 {
-    pthread_mutex_lock(&lock);
-    finished = true;
-    pthread_cond_signal(&cond);
-    pthread_mutex_unlock(&lock);
+    chassis_future_done(finished);
 }
 
 static void on_owner(void (*run)(struct chassis_task *))
 {
     task.run = run;
+    finished = chassis_future_new();
     chassis_post(options.owner, &task);
-    pthread_mutex_lock(&lock);
-    while (!finished) {
-        pthread_cond_wait(&cond, &lock);
-    }
-    finished = false;
-    pthread_mutex_unlock(&lock);
+    chassis_future_wait(finished);
 }
 
 static double anonymous_mib(void)

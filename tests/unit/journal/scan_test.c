@@ -1,10 +1,10 @@
 /* Reading away from the owner. */
 #include "tests/unit/journal/rig.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 
 #include "os/os.h"
+#include "os/future.h"
 
 struct walk { /* one scan and what it gave */
     struct rig *rig;
@@ -335,17 +335,12 @@ static struct {
     struct chassis_journal_append append;
     uint64_t written, next_read, rounds;
     struct chassis_error err;
-    pthread_mutex_t lock;
-    pthread_cond_t cond;
-    bool finished;
-} real = {.lock = PTHREAD_MUTEX_INITIALIZER, .cond = PTHREAD_COND_INITIALIZER};
+    struct chassis_future *finished;
+} real;
 
 static void real_finish(void *data)
 {
-    pthread_mutex_lock(&real.lock);
-    real.finished = true;
-    pthread_cond_signal(&real.cond);
-    pthread_mutex_unlock(&real.lock);
+    chassis_future_done(real.finished);
 }
 static void real_append(struct chassis_journal_append *a)
 {
@@ -418,12 +413,9 @@ static void it_works_beside_an_owner_that_appends_and_trims(void **state)
     real.start.run = real_start;
     real.read.run = real_read;
     real.refresh.run = real_refresh;
+    real.finished = chassis_future_new();
     chassis_post(real.options.owner, &real.start);
-    pthread_mutex_lock(&real.lock);
-    while (!real.finished) {
-        pthread_cond_wait(&real.cond, &real.lock);
-    }
-    pthread_mutex_unlock(&real.lock);
+    chassis_future_wait(real.finished);
     assert_true(real.rounds > 10);
     chassis_os_thread_stop(real.worker);
     chassis_os_thread_stop(real.options.owner);
