@@ -1,11 +1,11 @@
-/* The keys every service has, as one table and one struct: docs/reference is printed from it.
+/* The keys every service has, as one list: docs/reference is printed from it.
  *
  * Threads: filled at boot, constant afterwards. Ownership: strings belong to the configuration.
  */
 #ifndef CHASSIS_RUNTIME_SETTINGS_H
 #define CHASSIS_RUNTIME_SETTINGS_H
 
-#include <chassis/config.h>
+#include "config/keys.h"
 
 enum settings_log_format {
     SETTINGS_LOG_AUTO, /* console on a terminal, else JSON */
@@ -22,42 +22,74 @@ enum settings_store {
     SETTINGS_STORE_MEMORY,
 };
 
+/* clang-format off */
+#define SETTINGS_KEYS(KEY) \
+    KEY(name, STRING, "service.name", NULL, "Name of the service; default: that of the program.") \
+    KEY(domain, STRING, "service.domain", "default", "Domain the service belongs to.") \
+    KEY(env, STRING, "service.env", "local", "Environment: local, staging, production or a name of yours.") \
+    KEY(profile, ENUM, "service.profile", "standard", "Set of defaults; small: for boards with little memory and flash. Every key can still be set.", .choices = CONFIG_CHOICES("standard", "small")) /* applied by config/profile.c */ \
+    KEY(entrypoints, LIST, "service.entrypoint", NULL, "Blueprint nodes to register with, as http://host:port.") \
+    KEY(data_directory, STRING, "service.data_directory", "data", "Directory of everything the service keeps on disk.") \
+    KEY(drain_grace_ms, DURATION, "service.drain_grace", "5s", "Time that calls have to finish on shutdown.", .min = 0, .max = 600000) \
+    KEY(report_interval_ms, DURATION, "service.report_interval", "5s", "Time between reports to Blueprint.", .min = 100, .max = 60000) \
+    KEY(workers, INT, "service.workers", "2", "Threads that run handlers which may block, at least.", .min = 1, .max = 256) \
+    KEY(workers_max, INT, "service.workers_max", "64", "Most such threads: they are added while calls wait and processors are idle.", .min = 1, .max = 1024) \
+    \
+    KEY(log_level, ENUM, "service.logging.level", "info", "Records below this level are not written.", .choices = CONFIG_CHOICES("trace", "debug", "info", "warn", "error", "fatal", "off")) /* enum chassis_log_level */ \
+    KEY(log_format, ENUM, "service.logging.format", "auto", "How records are written; auto: console on a terminal, else json.", .choices = CONFIG_CHOICES("auto", "console", "json")) /* enum settings_log_format */ \
+    KEY(log_modules, LIST, "service.logging.modules", NULL, "Levels of single modules, as module=level.") \
+    \
+    KEY(bind_address, STRING, "service.network.bind_address", "127.0.0.1", "Address that gRPC and HTTP listen on.") \
+    KEY(bind_port, INT, "service.network.bind_port", "8090", "gRPC port; 0 = any free one.", .min = 0, .max = 65535) \
+    KEY(http_port, INT, "service.network.http_port", "-1", "HTTP port; 0 = any free one, -1 = bind_port + 1.", .min = -1, .max = 65535) \
+    KEY(admin_address, STRING, "service.network.admin_address", "127.0.0.1", "Address of the admin pages; empty = none.") \
+    KEY(admin_port, INT, "service.network.admin_port", "-1", "Port of the admin pages; 0 = any free one, -1 = HTTP port + 100.", .min = -1, .max = 65535) \
+    KEY(internal_host, STRING, "service.network.internal.host", NULL, "Host at which other services reach this one; default: bind_address, or if that is all addresses, the one towards the entrypoint.") \
+    KEY(internal_port, INT, "service.network.internal.port", "0", "Port at which other services reach this one; 0 = the gRPC port.", .min = 0, .max = 65535) \
+    KEY(port_file, STRING, "service.network.port_file", NULL, "File to write the bound ports to, as JSON, once ready.") \
+    KEY(plaintext, BOOL, "service.network.plaintext", "false", "Allow listening without TLS beyond this machine.") \
+    KEY(origins, LIST, "service.network.origins", NULL, "Web origins whose pages may call (CORS), and whose hosts are names of this machine; * = any.") \
+    KEY(operator_loopback, ENUM, "service.network.operator_loopback", "auto", "Callers from this machine are operators; auto: if service.env is local.", .choices = CONFIG_CHOICES("auto", "always", "never")) /* enum settings_when */ \
+    KEY(operators, LIST, "service.network.operators", NULL, "Certificate names that are operators (mTLS).") \
+    KEY(peers, LIST, "service.network.peers", NULL, "Certificate names of the other nodes of the cluster (mTLS).") \
+    KEY(tls_ca, STRING, "service.network.tls.ca", NULL, "PEM file of the authorities that callers and servers are checked against. Read again when it changes, as the next two.") \
+    KEY(tls_certificate, STRING, "service.network.tls.certificate", NULL, "PEM file of the service's certificate.") \
+    KEY(tls_key, STRING, "service.network.tls.key", NULL, "PEM file of its private key, mode 0600.") \
+    KEY(tls_client_required, BOOL, "service.network.tls.client_required", "false", "Refuse clients without a certificate.") \
+    \
+    KEY(message_bytes_max, SIZE, "service.limits.message", "4MiB", "Largest request, bytes.", .min = 1LL << 10, .max = 1LL << 30) \
+    KEY(call_bytes_max, SIZE, "service.limits.call_bytes", "64MiB", "Memory that requests and unsent answers may take, all calls together.", .min = 1LL << 20, .max = 64LL << 30) \
+    KEY(grpc_bytes_max, SIZE, "service.limits.grpc_bytes", "0", "Memory that a gRPC port may hold for connections and unread bytes before it resets streams, healthy ones too; 0 = a third of what the process may use.", .min = 0, .max = 64LL << 30) \
+    KEY(calls_max, INT, "service.limits.calls", "16384", "Calls in flight.", .min = 1, .max = 10000000) \
+    KEY(connections_max, INT, "service.limits.connections", "1024", "HTTP connections of each listener; those beyond get 503.", .min = 1, .max = 1000000) \
+    \
+    KEY(node_id, STRING, "raft.node-id", NULL, "Name of this node in its cluster.") \
+    KEY(raft_host, STRING, "raft.host", "localhost", "Host that the other nodes dial.") \
+    KEY(raft_port, INT, "raft.port", "0", "Port that the other nodes dial; 0 = the gRPC port.", .min = 0, .max = 65535) \
+    KEY(raft_scheme, STRING, "raft.scheme", "http", "http or https, as the other nodes write this node's address.") \
+    KEY(raft_bootstrap, BOOL, "raft.bootstrap", "false", "This node makes the cluster's secret at its first start.") \
+    KEY(raft_members, LIST, "raft.members", NULL, "Nodes of the cluster, as name@host:port, the same on all; default: this one alone.") \
+    KEY(raft_secret_file, STRING, "raft.secret_file", NULL, "File of the cluster's secret, mode 0600; default of a node: cluster-secret in the data directory. Other services check proofs with it.") \
+    KEY(election_ms, DURATION, "raft.election_timeout", "1s", "Silence of the leader after which another one is elected.", .min = 50, .max = 60000) \
+    KEY(heartbeat_ms, DURATION, "raft.heartbeat", "100ms", "Time between signs of life of the leader.", .min = 10, .max = 10000) \
+    KEY(checkpoint_entries, INT, "raft.checkpoint_entries", "100000", "Entries applied between two checkpoints.", .min = 100, .max = 1000000000) \
+    KEY(checkpoint_bytes, SIZE, "raft.checkpoint_size", "64MiB", "Log written between two checkpoints, bytes. The default is lower on a small file system.", .min = 64LL << 10, .max = 64LL << 30) \
+    KEY(segment_bytes, SIZE, "raft.segment_size", "64MiB", "Size of the journal's files; 1MiB suits small flash. The default is lower on a small file system.", .min = 1LL << 20, .max = 1LL << 30) \
+    KEY(reserve_bytes, SIZE, "raft.reserve", "0", "Free disk space below which writes are refused; 0 = three journal files (raft.segment_size), at most a tenth of the file system.", .min = 0, .max = 1024LL << 30) \
+    KEY(idle_mark_ms, DURATION, "raft.idle_mark", "5ms", "Pause in the writes after which the journal notes, with one more sync, that all is synced; 1m spares flash.", .min = 1, .max = 3600000) \
+    KEY(raft_store, ENUM, "raft.store", "lmdb", "Where the replicated store is kept; memory spares flash, and is filled from checkpoint and journal at each start.", .choices = CONFIG_CHOICES("lmdb", "memory")) /* enum settings_store */ \
+    KEY(store_bytes_max, SIZE, "raft.store_size", "16GiB", "Most that the replicated store may hold; from 90 % on only what frees space is accepted.", .min = 29LL << 20, .max = 1024LL << 30) \
+    \
+    KEY(fuse_address, STRING, "fuse.address", NULL, "Fuse's URL; default: a process registered as fuse, else the record fuse_address of Blueprint.") \
+    KEY(repository_paths, PAIRS, "repositories.*.path", NULL, "Directory of a repository; default: its name in the data directory.") \
+    KEY(repository_engines, PAIRS, "repositories.*.engine", NULL, "Engine of a repository, if another than the service's own choice: lmdb or memory.") \
+    KEY(broker_urls, PAIRS, "brokers.*.url", NULL, "A message broker: http://host:port, several by commas, or for catalyst a registered name.") \
+    KEY(secret_urls, PAIRS, "secrets.*.url", NULL, "A secret store: file:///directory or env:PREFIX_.")
+/* clang-format on */
+
 struct chassis_settings {
-    int profile; /* applied by config/profile.c */
-    const char *name, *domain, *env;
-    struct chassis_config_list entrypoints;
-    const char *data_directory;
-    uint64_t drain_grace_ms, report_interval_ms;
-    int64_t workers, workers_max;
-
-    int log_level;  /* enum chassis_log_level */
-    int log_format; /* enum settings_log_format */
-    struct chassis_config_list log_modules;
-
-    const char *bind_address, *admin_address, *internal_host, *port_file;
-    int64_t bind_port, http_port, admin_port, internal_port;
-    bool plaintext;
-    int operator_loopback; /* enum settings_when */
-    struct chassis_config_list origins, operators, peers;
-    const char *tls_ca, *tls_certificate, *tls_key;
-    bool tls_client_required;
-
-    uint64_t message_bytes_max, call_bytes_max, grpc_bytes_max;
-    int64_t calls_max, connections_max;
-
-    const char *node_id, *raft_host, *raft_scheme, *raft_secret_file;
-    int64_t raft_port;
-    bool raft_bootstrap;
-    struct chassis_config_list raft_members;
-    uint64_t election_ms, heartbeat_ms, idle_mark_ms;
-    int raft_store; /* enum settings_store */
-    int64_t checkpoint_entries;
-    uint64_t checkpoint_bytes, segment_bytes, reserve_bytes, store_bytes_max;
-
-    const char *fuse_address;
-    struct chassis_config_pairs repository_paths, repository_engines, broker_urls, secret_urls;
+    CONFIG_FIELDS(SETTINGS_KEYS)
 };
-
 extern const struct chassis_config_key chassis_settings_table[];
 
 /* What one key alone cannot say: relations between keys, formats of list items. Appends one line for
