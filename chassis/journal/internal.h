@@ -177,7 +177,7 @@ struct chassis_journal {
     struct part *pending, **pending_tail, *newest;
     size_t pending_bytes; /* accepted and not durable */
     struct chassis_journal_append *waiting, **waiting_tail;
-    struct chassis_journal_append *accepted, **accepted_tail; /* wait for the end of the turn */
+    struct chassis_journal_append *accepted, **accepted_tail; /* until the iteration ends */
     struct write_job write;
     struct prepare_job prepare;
     struct chassis_task flush;

@@ -271,7 +271,7 @@ static bool close_if_idle(struct chassis_journal *j)
     return true;
 }
 
-/* Tell those that only waited for the end of the turn. */
+/* Tell those that only waited for the end of the iteration. */
 static void complete_accepted(struct chassis_journal *j)
 {
     struct chassis_journal_append *a = j->accepted;
