@@ -56,7 +56,7 @@ def benchmarks_are_built_once_their_packages_came(running):
     configured = run(["cmake", "--preset", "release", "-S", processes.SOURCE, "-B", f"{work}/build"],
                      env={"PKG_CONFIG_LIBDIR": few}, seconds=250)
     check(configured.code == 0, "configured without the packages of benchmarks")
-    ninja = ["ninja", "-C", f"{work}/build", "-n", "h2_load"]
+    ninja = ["ninja", "-C", f"{work}/build", "-t", "query", "h2_load"]
     check("unknown target" in run(ninja, seconds=250).err, "the load generator is not built")
     with open(f"{work}/build/build.ninja", encoding="utf-8") as f:
         check("/var/lib/dpkg/status" in f.read(), "packages that come or go configure again")
