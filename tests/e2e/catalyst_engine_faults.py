@@ -8,7 +8,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 import kafka_broker as kafka  # noqa: E402
 from e2e import (Failed, actors_pb, check, client, dctl, events_pb, grpc, main,  # noqa: E402
-                 processes, wait_for)
+                 processes, status_of, wait_for)
 from nats_server import Nats  # noqa: E402
 
 EVENTS = "draft.events.v1.EventService"
@@ -200,6 +200,20 @@ def a_window_that_could_not_be_set_is_set_later(running):
     check(answer.accepted == 0 and far.numbers() == [0, 1, 2], "what is sent again stands once")
 
 
+def a_silent_server_does_not_hold_up_the_end(running):
+    nats = running.add(Nats()).start()
+    far = started(running, "nats", nats.url)
+    far.store([0])
+    nats.server.process.send_signal(signal.SIGSTOP)
+    with client(far.catalyst.address) as c:
+        request = events_pb.ReadRequest(stream="far", start={"time_ns": 5})
+        for _ in range(10):
+            status_of(lambda: c.unary(f"{EVENTS}/Read", request, events_pb.ReadResponse, 0.1))
+    code = far.catalyst.server.stop()
+    nats.server.process.send_signal(signal.SIGCONT)
+    check(code == 0, "reads that wait for it time out together")
+
+
 def deleted_and_delayed_events_are_passed_over(running):
     nats = running.add(Nats()).start()
     far = started(running, "nats", nats.url)
@@ -207,7 +221,8 @@ def deleted_and_delayed_events_are_passed_over(running):
     for sequence in (2, 5):
         nats.api("STREAM.MSG.DELETE.draft-far", seq=sequence)
     far.restart()
-    far.store([9], attributes={"delayms": {"ce_integer": 3600000}})
+    delayed = {"delayms": actors_pb.CloudEvent.CloudEventAttributeValue(ce_integer=3600000)}
+    far.store([9], attributes=delayed)
     check(far.publish([5]).accepted == 1 and far.numbers() == [0, 2, 3, 5], "the others are read")
 
 
@@ -237,4 +252,4 @@ main(a_limit_on_bytes_holds, readers_go_on_behind_what_the_server_dropped,
      what_nats_stored_after_the_timeout_stands_once, an_event_too_large_for_nats_is_refused_alone,
      kafka_keeps_events_for_as_long_as_catalyst_says, names_do_not_collide_in_kafka, kafka_answers_strangely,
      a_window_that_could_not_be_set_is_set_later, deleted_and_delayed_events_are_passed_over,
-     groups_miss_nothing_after_a_server_lost_events)
+     groups_miss_nothing_after_a_server_lost_events, a_silent_server_does_not_hold_up_the_end)

@@ -256,14 +256,13 @@ static natsStatus next_event(natsSubscription *subscription, natsMsg **ret_messa
 }
 
 /* A subscription waits in vain for the last events if somebody deleted them. */
-static bool ends_before(struct cat_backend_stream *stream, uint64_t sequence, int64_t time_ns)
+static bool has_nothing(natsSubscription *subscription)
 {
-    natsMsg *last = NULL;
-    js_GetLastMsg(&last, stream->backend->managing.js, stream->name, stream->subject, NULL, NULL);
-    bool before =
-        last != NULL && (natsMsg_GetSequence(last) < sequence || natsMsg_GetTime(last) < time_ns);
-    natsMsg_Destroy(last);
-    return before;
+    jsConsumerInfo *info = NULL;
+    natsSubscription_GetConsumerInfo(&info, subscription, NULL, NULL);
+    bool nothing = info != NULL && info->NumPending == 0 && info->Delivered.Consumer == 0;
+    jsConsumerInfo_Destroy(info);
+    return nothing;
 }
 
 static int backend_read(struct cat_backend_stream *stream, uint64_t from, uint64_t through,
@@ -283,11 +282,11 @@ static int backend_read(struct cat_backend_stream *stream, uint64_t from, uint64
             natsMsg_Destroy(message);
         }
     }
+    if (status == NATS_TIMEOUT && has_nothing(cursor->subscription)) {
+        status = NATS_OK;
+    }
     if (!more || status != NATS_OK) { /* one event was taken from it that the reader has not had */
         cursor_close(stream->backend, cursor);
-    }
-    if (status == NATS_TIMEOUT && ends_before(stream, cursor->next, 0)) {
-        return 0;
     }
     return status == NATS_OK ? 0 : cat_nats_failed(status, err, "read stream", stream->name);
 }
@@ -300,8 +299,7 @@ static int backend_at_time(struct cat_backend_stream *stream, int64_t time_ns,
     if (rc != 0) {
         return rc;
     }
-    if (state.first > state.last || time_ns > state.last_time_ns ||
-        ends_before(stream, 0, time_ns)) {
+    if (state.first > state.last || time_ns > state.last_time_ns) {
         *ret_sequence = state.last + 1;
         return 0;
     }
@@ -315,6 +313,9 @@ static int backend_at_time(struct cat_backend_stream *stream, int64_t time_ns,
     if (status == NATS_OK) {
         *ret_sequence = event.sequence;
         natsMsg_Destroy(message);
+    } else if (status == NATS_TIMEOUT && has_nothing(subscription)) {
+        *ret_sequence = state.last + 1;
+        status = NATS_OK;
     }
     subscription_end(stream->backend, subscription);
     return status == NATS_OK ? 0

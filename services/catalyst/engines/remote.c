@@ -15,6 +15,7 @@ enum job_kind { JOB_OPEN, JOB_READ, JOB_AT_TIME, JOB_TRIM, JOB_CLOSE };
 struct job {
     struct chassis_task task, back;
     enum job_kind kind;
+    uint64_t number;
     struct engine *engine;
     struct remote_log *log;
     int status;
@@ -52,6 +53,7 @@ static struct job *job_new(enum job_kind kind, struct engine *engine, struct rem
 
 static void job_start(struct job *job)
 {
+    job->number = ++job->engine->n_started;
     chassis_post(job->engine->manager, &job->task);
 }
 
@@ -133,6 +135,12 @@ static void job_run(struct chassis_task *task)
     struct job *job = (struct job *)task;
     const struct cat_backend_ops *ops = job->engine->ops;
     struct cat_backend_stream *stream = job->log->stream;
+    if (job->number <= job->engine->timed_out && job->kind != JOB_CLOSE) { /* it has waited, too */
+        job->status = chassis_error_set(&job->err, CHASSIS_UNAVAILABLE,
+                                        "backend '%s' does not answer", ops->name);
+        chassis_post(job->engine->loop, &job->back);
+        return;
+    }
     switch (job->kind) {
     case JOB_OPEN:
         job->status = manage_open(job);
@@ -149,6 +157,9 @@ static void job_run(struct chassis_task *task)
     case JOB_CLOSE:
         job->status = manage_close(job);
         break;
+    }
+    if (job->status == CHASSIS_DEADLINE_EXCEEDED) {
+        job->engine->timed_out = job->engine->n_started;
     }
     if (job->status != 0) {
         chassis_config_redact_error(&job->err); /* it may name the URL */
@@ -371,7 +382,7 @@ static void job_back(struct chassis_task *task)
         warn(job, "events could not be removed");
         break;
     case JOB_CLOSE:
-        warn(job, "stream could not be removed");
+        warn(job, "stream could not be removed at its server: create and delete it once more");
         break;
     }
     bool gone = job->kind == JOB_CLOSE;

@@ -13,6 +13,8 @@ struct engine {
     struct chassis_logger *log;
     char *url;
     struct cat_backend *backend; /* made by the manager when the first stream is opened */
+    _Atomic uint64_t n_started;  /* jobs */
+    uint64_t timed_out;          /* the manager's: so many jobs were started when one timed out */
     unsigned n_logs;
     void (*closed)(void *data);
     void *closed_data;
