@@ -15,7 +15,13 @@ enum { CHUNK_MIN = 64, CHUNK_MAX = 65536, READ_MAX = 1000, CALL_MS = 10000 };
 /* So that what a leader who was silenced for long had under way is not stored a second time. */
 #define DEDUPE_MS (3600ULL * 1000)
 
-enum { TAG_STREAM = 0x0a, TAG_BATCH = 0x12, TAG_REQUEST = 0x18, TAG_EVENT = 0x0a };
+enum {
+    TAG_STREAM = 0x0a,
+    TAG_BATCH = 0x12,
+    TAG_REQUEST = 0x18,
+    TAG_STOP_AT_REFUSAL = 0x20,
+    TAG_EVENT = 0x0a
+};
 
 static const struct chassis_call_options call_options = {.timeout_ms = CALL_MS, .idempotent = true};
 
@@ -219,6 +225,7 @@ static int send_batch(struct replica_sink *sink)
     }
     chassis_buf_append_byte(&req, TAG_REQUEST);
     chassis_buf_append_varint(&req, c->request + 1);
+    chassis_buf_append(&req, (uint8_t[]){TAG_STOP_AT_REFUSAL, 1}, 2);
     chassis_buf_append_byte(&req, TAG_STREAM);
     chassis_buf_append_block(&req, chassis_view_str(c->stream));
     chassis_buf_append_byte(&req, TAG_BATCH);

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/hex.h"
+#include "base/utf8.h"
 #include "proto/message.h"
 #include "replica/replica.h"
 
@@ -199,6 +200,45 @@ static struct chassis_event event_of(const struct replica_publisher *e, const ch
                                   .content_type = chassis_view_str("application/json")};
 }
 
+/* CloudEvents allows no control characters and no noncharacters in an attribute. */
+static bool is_allowed(const uint8_t *p, size_t len)
+{
+    uint32_t c = len > 1 ? p[0] & 0x7fU >> len : p[0];
+    for (size_t i = 1; i < len; i++) {
+        c = c << 6 | (p[i] & 0x3f);
+    }
+    return len != 0 && c >= 0x20 && (c < 0x7f || c > 0x9f) && (c < 0xfdd0 || c > 0xfdef) &&
+           (c & 0xfffe) != 0xfffe;
+}
+
+/* Their bytes become "%0A" and the like. */
+static struct chassis_view escape(struct chassis_arena *arena, struct chassis_view text)
+{
+    char *out = chassis_arena_alloc(arena, 3 * text.len + 1), *at = out;
+    for (size_t i = 0; i < text.len;) {
+        size_t len = chassis_utf8_len(text.data + i, text.len - i);
+        if (is_allowed(text.data + i, len)) {
+            at = mempcpy(at, text.data + i, len);
+            i += len;
+        } else {
+            at += snprintf(at, 4, "%%%02X", text.data[i++]);
+        }
+    }
+    return chassis_view(out, (size_t)(at - out));
+}
+
+static void escape_attributes(struct chassis_arena *arena, struct chassis_event *event)
+{
+    struct chassis_event_attribute *a =
+        chassis_arena_alloc(arena, (event->n_attributes + 1) * sizeof *a);
+    for (size_t i = 0; i < event->n_attributes; i++) {
+        a[i] = event->attributes[i];
+        a[i].value = escape(arena, a[i].value);
+    }
+    event->attributes = a;
+    event->subject = escape(arena, event->subject);
+}
+
 static int add_row(const struct replica_row *row, void *data)
 {
     struct making *m = data;
@@ -211,6 +251,7 @@ static int add_row(const struct replica_row *row, void *data)
     struct chassis_event event = event_of(e, id);
     int r = e->replica->events->describe(m->txn, row, &m->arena, &event, m->err);
     if (r == 0) {
+        escape_attributes(&m->arena, &event);
         m->bytes = e->sink->ops->add(e->sink, &event);
         m->batch.n++;
         m->batch.own += e->offset->wrote != NULL && e->offset->wrote(m->txn, row);

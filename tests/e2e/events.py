@@ -186,6 +186,24 @@ def a_stream_that_was_deleted_is_made_again(running):
     client.close()
 
 
+def no_change_is_lost_to_a_full_stream_or_an_odd_key(running):
+    catalyst = running.service("catalyst")
+    dctl(catalyst.address, "streams", "create", STREAM, "--max-bytes", "20KiB", "--when-full", "refuse-new")
+    catalyst.stop()
+    cluster = running.cluster(1, [f"--brokers.catalyst.url=http://{catalyst.address}"])
+    client = Client(cluster.addresses[0])
+    for key, size in (("a", 12000), ("b", 12000), ("c\nd", 1), ("\xe9\x85\uffff", 1)):
+        last = client.set(key, "v" * size).meta.revision
+    catalyst.start()
+    wait_for("the first change", lambda: last_place(catalyst) >= last - 3, 30, every=0.05)
+    dctl(catalyst.address, "streams", "update", STREAM, "--max-bytes", "1MiB")
+    wait_for("the last change", lambda: last_place(catalyst) >= last, 30, every=0.05)
+    subjects = [d.event.attributes["subject"].ce_string for d in stored(Client(catalyst.address), STREAM)
+                if last - 3 <= place(d.event.id)[0] <= last]
+    check(subjects == ["a", "b", "c%0Ad", "\xe9%C2%85%EF%BF%BF"], f"all are there, in order: {subjects}")
+    client.close()
+
+
 def what_echo_is_told_arrives_at_audit_whoever_is_killed(running):
     catalyst = running.service("catalyst")
     url = f"--brokers.catalyst.url=http://{catalyst.address}"
@@ -278,5 +296,5 @@ def dctl_speaks_with_the_real_broker(running):
 
 
 main(every_change_of_blueprint_is_stored_once_and_in_order,
-     a_stream_that_was_deleted_is_made_again,
+     a_stream_that_was_deleted_is_made_again, no_change_is_lost_to_a_full_stream_or_an_odd_key,
      what_echo_is_told_arrives_at_audit_whoever_is_killed, dctl_speaks_with_the_real_broker)

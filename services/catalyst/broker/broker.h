@@ -153,6 +153,7 @@ struct cat_publish_event {
 /* Publishes of one order are done in the order they were made. Zeroed = ready; must outlive them. */
 struct cat_publish_order {
     struct cat_publish *first, *last;
+    bool stopped; /* by a refusal in a publish with `stop_at_refusal` */
 };
 /* Caller's memory until `done`; what is not set is zero. */
 struct cat_publish {
@@ -161,6 +162,7 @@ struct cat_publish {
     uint32_t n_events;
     struct cat_publish_order *order; /* of the caller, so that it waits for nobody else; NULL = an
                                         order it shares with all who give none */
+    bool stop_at_refusal;            /* no later event of its own `order` is stored then */
     bool copy; /* readers of all streams have seen these events: dead letters */
     /* Before `done`: why an event was not stored everywhere it should be. May be NULL. */
     void (*refused)(struct cat_publish *publish, uint32_t event, const char *text);

@@ -241,6 +241,11 @@ static void put(struct stream *s, struct item item, uint16_t marks, int64_t now_
     const struct cat_stream_config *config = &s->config->is;
     size_t len = item.publish->events[item.event].event.bytes.len;
     uint64_t entry = 0;
+    if (item.publish->stop_at_refusal && item.publish->order->stopped) {
+        cat_refuse_event(s->broker, item, CHASSIS_ABORTED,
+                         "an earlier event of this call was refused");
+        return;
+    }
     if (len > config->event_bytes_max) {
         cat_refuse_too_large(s, item);
         return;

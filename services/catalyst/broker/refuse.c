@@ -10,6 +10,9 @@ void cat_refuse_event(struct cat_broker *b, struct item item, int status, const 
     struct cat_publish *p = item.publish;
     struct cat_publish_event *e = &p->events[item.event];
     e->status = status;
+    if (p->stop_at_refusal) {
+        p->order->stopped = true;
+    }
     chassis_counter_add(b->refused, 1);
     if (p->refused != NULL) {
         p->refused(p, item.event, text);
@@ -35,6 +38,9 @@ void cat_fail_event(struct cat_broker *b, struct item item, int status,
 void cat_refuse_whole(struct cat_publish *p, int status)
 {
     p->status = status;
+    if (p->stop_at_refusal && status != CHASSIS_BUSY) { /* that one is tried again, in order */
+        p->order->stopped = true;
+    }
     for (uint32_t i = 0; i < p->n_events; i++) {
         p->events[i].status = status;
     }

@@ -197,6 +197,7 @@ static void publish_again(struct cat_producer_batch *batch)
     *publish = (struct cat_publish){.stream = publish->stream,
                                     .events = publish->events,
                                     .n_events = publish->n_events,
+                                    .stop_at_refusal = batch->publish.stop_at_refusal,
                                     .order = queue != NULL ? &queue->order : &batch->order,
                                     .refused = event_refused,
                                     .done = publish_done};

@@ -7,6 +7,7 @@
 struct fields {
     struct chassis_view stream, batch;
     uint64_t request;
+    bool stop_at_refusal;
 };
 
 static int fields_of(struct chassis_view encoded, struct fields *ret_fields,
@@ -28,6 +29,8 @@ static int fields_of(struct chassis_view encoded, struct fields *ret_fields,
             batches++;
         } else if (field.number == 3 && field.wire == CAT_WIRE_VARINT) {
             ret_fields->request = field.value;
+        } else if (field.number == 4 && field.wire == CAT_WIRE_VARINT) {
+            ret_fields->stop_at_refusal = field.value != 0;
         }
     }
     if (batches > 1) { /* a legal way to write one, which nobody uses */
@@ -57,6 +60,7 @@ int cat_publish_request_of(const struct cat_producer_batch_options *options,
     }
     batch->request = fields.request;
     batch->publish.stream = chassis_arena_copy(&batch->arena, fields.stream);
+    batch->publish.stop_at_refusal = fields.stop_at_refusal;
     *ret_batch = batch;
     return 0;
 }
