@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "config/entry.h"
+#include "config/man.h"
 
 /* The value as written, the zero of its type where nothing was; *** for a secret. */
 static const char *shown(const struct config_entry *entry)
@@ -144,6 +145,35 @@ static void put_group(const char *name, const char *before, struct chassis_buf *
     }
 }
 
+static void put_flag(const struct chassis_config_key *key, struct chassis_buf *out)
+{
+    chassis_buf_printf(out, "--%s <", key->name);
+    if (key->type == CHASSIS_CONFIG_ENUM) {
+        put_choices(key, "|", out);
+    } else {
+        chassis_buf_append_str(out, type_text(key));
+    }
+    chassis_buf_append_str(out, ">");
+}
+
+/* The variable, the default and the range. */
+static void put_details(const struct chassis_config_key *key, struct chassis_buf *out)
+{
+    char range[128], variable[512];
+    chassis_config_value_range(key, range);
+    chassis_config_env_name(key->name, variable, sizeof variable);
+    chassis_buf_append_str(out, variable);
+    if (key->initial != NULL && key->initial[0] != '\0') {
+        chassis_buf_printf(out, "; default %s", key->initial);
+    }
+    if (range[0] != '\0') {
+        chassis_buf_printf(out, "; %s", range);
+    }
+    if ((key->flags & CHASSIS_CONFIG_REQUIRED) != 0) {
+        chassis_buf_append_str(out, "; required");
+    }
+}
+
 void chassis_config_help(const struct chassis_config_key *const *tables, struct chassis_buf *out)
 {
     chassis_buf_append_str(out, "  --config <file>\n        The configuration file; else "
@@ -151,28 +181,28 @@ void chassis_config_help(const struct chassis_config_key *const *tables, struct 
     const char *before = NULL;
     for (; *tables != NULL; tables++) {
         for (const struct chassis_config_key *key = *tables; key->name != NULL; key++) {
-            char range[128], variable[512];
             put_group(key->name, before, out);
             before = key->name;
-            chassis_config_value_range(key, range);
-            chassis_config_env_name(key->name, variable, sizeof variable);
-            chassis_buf_printf(out, "  --%s <", key->name);
-            if (key->type == CHASSIS_CONFIG_ENUM) {
-                put_choices(key, "|", out);
-            } else {
-                chassis_buf_append_str(out, type_text(key));
-            }
-            chassis_buf_printf(out, ">\n        %s\n        %s", key->help, variable);
-            if (key->initial != NULL && key->initial[0] != '\0') {
-                chassis_buf_printf(out, "; default %s", key->initial);
-            }
-            if (range[0] != '\0') {
-                chassis_buf_printf(out, "; %s", range);
-            }
-            if ((key->flags & CHASSIS_CONFIG_REQUIRED) != 0) {
-                chassis_buf_append_str(out, "; required");
-            }
+            chassis_buf_append_str(out, "  ");
+            put_flag(key, out);
+            chassis_buf_printf(out, "\n        %s\n        ", key->help);
+            put_details(key, out);
             chassis_buf_append_byte(out, '\n');
+        }
+    }
+}
+
+void chassis_config_man(const struct chassis_config_key *const *tables, struct chassis_buf *out)
+{
+    for (; *tables != NULL; tables++) {
+        for (const struct chassis_config_key *key = *tables; key->name != NULL; key++) {
+            struct chassis_buf flag = {0}, details = {0};
+            put_flag(key, &flag);
+            put_details(key, &details);
+            chassis_man_item(out, (const char *)flag.data, key->help);
+            chassis_man_text(out, ".br", (const char *)details.data);
+            chassis_buf_fini(&flag);
+            chassis_buf_fini(&details);
         }
     }
 }

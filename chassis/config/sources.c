@@ -25,8 +25,8 @@ static void unknown(struct chassis_config *config, const char *where, const char
 /* A flag that is no key may be meant to be one of those every program answers by itself. */
 static void unknown_flag(struct chassis_config *config, const char *name)
 {
-    static const char *const asked[] = {"help",         "version",          "check-config",
-                                        "print-config", "config-reference", "config"};
+    static const char *const asked[] = {
+        "help", "version", "check-config", "print-config", "config-reference", "man", "config"};
     for (size_t i = 0; i < sizeof asked / sizeof asked[0]; i++) {
         if (chassis_config_distance(name, asked[i]) <= 2) {
             chassis_config_problem(config,

@@ -1,7 +1,8 @@
 /* Configuration, and the flags that only ask: --help, --version, --check-config, --print-config,
- * --config-reference. */
+ * --config-reference, --man. */
 #include <stdio.h>
 
+#include "config/man.h"
 #include "runtime/internal.h"
 
 #ifndef DRAFT_VERSION
@@ -13,18 +14,21 @@ const char *runtime_version(void)
     return chassis_service_version != NULL ? chassis_service_version : DRAFT_VERSION;
 }
 
-static const char *const usage =
-    "  --help                     this text\n"
-    "  --version                  the version of the service\n"
-    "  --check-config             read the configuration, report every mistake, end\n"
-    "  --print-config             print every key with its value and where it came from, end\n"
-    "  --config-reference         print the table of all keys as Markdown, end\n"
-    "  --config FILE              instead of $DRAFT_CONFIG or ./config.yaml\n"
-    "  --KEY=VALUE                any key below; also as environment variable: service.name is\n"
-    "                             DRAFT_SERVICE_NAME\n\n";
+static const struct {
+    const char *flag, *help;
+} usage[] = {
+    {"--help", "list the flags and keys, end"},
+    {"--version", "the version of the service"},
+    {"--check-config", "read the configuration, report every mistake, end"},
+    {"--print-config", "print every key with its value and where it came from, end"},
+    {"--config-reference", "print the table of all keys as Markdown, end"},
+    {"--man", "print the manual page, end"},
+    {"--config FILE", "instead of $DRAFT_CONFIG or ./config.yaml"},
+    {"--KEY=VALUE", "any key below; also as variable: service.name is DRAFT_SERVICE_NAME"},
+};
 
 struct flags {
-    bool help, version, check, print, reference;
+    bool help, version, check, print, reference, man;
 };
 
 /* Take our own flags out of the arguments; the rest is the configuration's. */
@@ -35,9 +39,13 @@ static struct flags take_flags(int argc, char **argv, char **ret_argv, int *ret_
         const char *text;
         bool *flag;
     } known[] = {
-        {"--help", &flags.help},          {"-h", &flags.help},
-        {"--version", &flags.version},    {"--check-config", &flags.check},
-        {"--print-config", &flags.print}, {"--config-reference", &flags.reference},
+        {"--help", &flags.help},
+        {"-h", &flags.help},
+        {"--version", &flags.version},
+        {"--check-config", &flags.check},
+        {"--print-config", &flags.print},
+        {"--config-reference", &flags.reference},
+        {"--man", &flags.man},
     };
     int n = 0;
     for (int i = 0; i < argc; i++) {
@@ -82,8 +90,35 @@ static void print_help(struct chassis *c)
 {
     struct chassis_buf help = {0};
     chassis_config_help(c->tables, &help);
-    printf("usage: %s [flags]\n\n%s%.*s", c->name, usage, (int)help.len, (const char *)help.data);
+    printf("usage: %s [flags]\n\n", c->name);
+    for (size_t i = 0; i < sizeof usage / sizeof usage[0]; i++) {
+        printf("  %-26s %s\n", usage[i].flag, usage[i].help);
+    }
+    printf("\n%.*s", (int)help.len, (const char *)help.data);
     chassis_buf_fini(&help);
+}
+
+/* The page has the name that the program was called by: a package may install it under another. */
+static void print_man(struct chassis *c)
+{
+    struct chassis_buf out = {0};
+    const char *slash = strrchr(c->argv[0], '/');
+    chassis_man_begin(&out, slash != NULL ? slash + 1 : c->argv[0], 8, runtime_version(),
+                      "service on the Draft platform", "[--config FILE] [--KEY=VALUE]...");
+    chassis_man_text(
+        &out, ".SH DESCRIPTION",
+        "Runs in the foreground. On SIGTERM or SIGINT it finishes its calls and ends.");
+    chassis_buf_append_str(&out, ".SH OPTIONS\n");
+    for (size_t i = 0; i < sizeof usage / sizeof usage[0]; i++) {
+        chassis_man_item(&out, usage[i].flag, usage[i].help);
+    }
+    chassis_man_text(&out, ".SH CONFIGURATION",
+                     "A flag overrides the environment, which overrides the YAML file.");
+    chassis_config_man(c->tables, &out);
+    chassis_man_text(&out, ".SH EXIT STATUS", "0 stopped, 1 failed, 2 bad configuration");
+    chassis_man_text(&out, ".SH SEE ALSO", "dctl(1)");
+    fwrite(out.data, 1, out.len, stdout);
+    chassis_buf_fini(&out);
 }
 
 static void print_reference(struct chassis *c)
@@ -162,6 +197,9 @@ int runtime_load(struct chassis *c)
     struct chassis_error err = {0};
     if (flags.help) {
         print_help(c);
+        result = 0;
+    } else if (flags.man) {
+        print_man(c);
         result = 0;
     } else if (flags.reference) {
         print_reference(c);

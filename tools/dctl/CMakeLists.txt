@@ -2,8 +2,8 @@
 add_library(dctl_core STATIC
     call.c cluster.c commands.c completion.c connect.c context.c devices.c dlq.c duplex.c event.c event_ask.c
     events_consume.c events_produce.c groups.c help.c json.c kv.c kv_txn.c kv_watch.c main.c message.c message_file.c meter.c
-    options.c output.c probe.c project.c proxies.c reflect.c
-    route_add.c route_explain.c route_file.c route_options.c route_show.c routes.c run.c services.c streams.c supervisor.c value.c)
+    options.c output.c probe.c probe_command.c project.c proxies.c reflect.c
+    route_add.c route_explain.c route_file.c route_options.c route_show.c routes.c run.c services.c streams.c supervisor.c systemd.c value.c)
 target_compile_definitions(dctl_core PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 target_include_directories(dctl_core PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(dctl_core PRIVATE draft_options)

@@ -52,6 +52,7 @@ static const struct dctl_command *const tables[] = {dctl_kv_commands,
                                                     dctl_call_commands,
                                                     dctl_context_commands,
                                                     dctl_run_commands,
+                                                    dctl_probe_commands,
                                                     dctl_completion_commands,
                                                     dctl_help_commands};
 

@@ -163,7 +163,8 @@ static void zsh(FILE *out)
     fputs("'?') _files; return ;;\n    esac\n", out);
     cases(out);
     fputs("    compadd -- ${=words}\n}\n"
-          "compdef _dctl dctl\n",
+          /* From $fpath the file is itself the function, and runs at the first Tab. */
+          "if [[ ${funcstack[1]} == _dctl ]]; then _dctl; else compdef _dctl dctl; fi\n",
           out);
 }
 

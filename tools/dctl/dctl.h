@@ -138,6 +138,7 @@ extern const struct dctl_command dctl_kv_commands[], dctl_kv_watch_commands[],
     dctl_streams_commands[], dctl_groups_commands[], dctl_dlq_commands[], dctl_devices_commands[],
     dctl_route_add_commands[], dctl_routes_commands[], dctl_route_explain_commands[],
     dctl_routes_validate_commands[], dctl_proxies_commands[], dctl_call_commands[],
-    dctl_context_commands[], dctl_run_commands[], dctl_completion_commands[], dctl_help_commands[];
+    dctl_context_commands[], dctl_run_commands[], dctl_probe_commands[], dctl_completion_commands[],
+    dctl_help_commands[];
 
 #endif

@@ -1,7 +1,8 @@
-/* Help and the reference page, from the table. */
+/* Help, the reference and the manual page, from the table. */
 #include <string.h>
 
 #include "config/entry.h"
+#include "config/man.h"
 #include "dctl.h"
 #include "output.h"
 
@@ -121,6 +122,49 @@ void dctl_markdown(FILE *out)
     }
 }
 
+static void man_options(struct chassis_buf *page, const struct dctl_option *table)
+{
+    for (; table != NULL && table->name != NULL; table++) {
+        char text[96];
+        option_text(table, text);
+        chassis_man_item(page, text, table->help);
+    }
+}
+
+static void man_command(struct dctl *d, struct chassis_buf *page, const struct dctl_command *c)
+{
+    chassis_man_text(page, ".SS", chassis_arena_printf(&d->arena, "dctl %s %s", c->name, c->args));
+    chassis_man_text(page, ".PP", c->help);
+    bool after_example = false;
+    for (const char *line = c->more; line != NULL && *line != '\0';) {
+        size_t len = strcspn(line, "\n");
+        bool example = strncmp(line, "dctl ", 5) == 0;
+        const char *prose = after_example ? ".PP" : "."; /* "." does nothing */
+        chassis_man_text(page, example ? ".IP" : prose,
+                         chassis_arena_strndup(&d->arena, line, len));
+        after_example = example;
+        line += len + (line[len] == '\n');
+    }
+    man_options(page, c->options);
+}
+
+static void print_man(struct dctl *d)
+{
+    struct chassis_buf page = {0};
+    chassis_man_begin(&page, "dctl", 1, DRAFT_VERSION, "works with the Draft platform",
+                      "COMMAND [ARGUMENT]... [OPTION]...");
+    chassis_man_text(&page, ".SH OPTIONS", dashes);
+    man_options(&page, dctl_global_options);
+    chassis_buf_append_str(&page, ".SH COMMANDS\n");
+    for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
+        man_command(d, &page, c);
+    }
+    chassis_man_text(&page, ".SH EXIT STATUS", exit_codes);
+    chassis_man_text(&page, ".SH SEE ALSO", "draft-blueprint(8), draft-catalyst(8), draft-fuse(8)");
+    fwrite(page.data, 1, page.len, d->out);
+    chassis_buf_fini(&page);
+}
+
 /* What other tools call our verbs; ours stand first. */
 static const char *const verbs[] = {
     " set put store write add ",
@@ -181,7 +225,11 @@ int dctl_no_command(struct dctl *d, const char *given)
 
 static int cmd_docs(struct dctl *d, int argc, char **argv)
 {
-    dctl_markdown(d->out);
+    if (dctl_flag(d, "man")) {
+        print_man(d);
+    } else {
+        dctl_markdown(d->out);
+    }
     return DCTL_OK;
 }
 
@@ -215,8 +263,14 @@ static int cmd_version(struct dctl *d, int argc, char **argv)
 }
 
 /* clang-format off */
+static const struct dctl_option docs_options[] = {
+    {"man", 0, DCTL_FLAG, NULL, "As a manual page.", NULL, false},
+    {0},
+};
+
 const struct dctl_command dctl_help_commands[] = {
-    {"docs", "", "Print the reference of all commands as Markdown.", NULL, 0, 0, NULL, cmd_docs},
+    {"docs", "", "Print the reference of all commands as Markdown.", NULL, 0, 0, docs_options,
+     cmd_docs},
     {"version", "", "Print the version.", NULL, 0, 0, NULL, cmd_version},
     {"help", "[COMMAND…]", "Help for a command or a group.", NULL, 0, 2, NULL, cmd_help},
     {0},

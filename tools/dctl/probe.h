@@ -9,6 +9,8 @@
 #include "loop/loop.h"
 #include "project.h"
 
+enum { DCTL_PROBE_EVERY_MS = 100 };
+
 struct dctl_probe;
 
 /* `done(NULL)` = healthy, else why not. */

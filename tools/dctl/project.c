@@ -152,31 +152,34 @@ static int read_environment(const struct reading *r, const struct chassis_yaml_n
     return 0;
 }
 
-static int read_health(const struct reading *r, const struct chassis_yaml_node *service,
-                       struct dctl_service *s)
+bool dctl_health_parse(struct chassis_arena *arena, const char *url, struct dctl_service *s)
 {
     static const struct {
         const char *scheme;
         enum dctl_health health;
     } schemes[] = {
         {"grpc://", DCTL_HEALTH_GRPC}, {"http://", DCTL_HEALTH_HTTP}, {"tcp://", DCTL_HEALTH_TCP}};
-    const char *url = text(r, service, "health", NULL);
-    if (url == NULL || strcmp(url, "none") == 0) {
-        return 0;
-    }
     for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
         size_t n = strlen(schemes[i].scheme);
         if (strncmp(url, schemes[i].scheme, n) == 0) {
             const char *slash = strchr(url + n, '/');
             size_t len = slash != NULL ? (size_t)(slash - url) - n : strlen(url + n);
             s->health = schemes[i].health;
-            s->health_address = chassis_arena_strndup(r->arena, url + n, len);
+            s->health_url = url;
+            s->health_address = chassis_arena_strndup(arena, url + n, len);
             s->health_path = slash != NULL ? slash : "/readyz";
-            if (!host_port_parse(s->health_address, &(struct host_port){0})) {
-                break;
-            }
-            return 0;
+            return host_port_parse(s->health_address, &(struct host_port){0});
         }
+    }
+    return false;
+}
+
+static int read_health(const struct reading *r, const struct chassis_yaml_node *service,
+                       struct dctl_service *s)
+{
+    const char *url = text(r, service, "health", NULL);
+    if (url == NULL || strcmp(url, "none") == 0 || dctl_health_parse(r->arena, url, s)) {
+        return 0;
     }
     return wrong(r, chassis_yaml_get(service, "health"),
                  "not grpc://host:port, http://host:port/path, tcp://host:port or none:", url);

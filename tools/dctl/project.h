@@ -30,6 +30,7 @@ struct dctl_service {
     const char *const *environment; /* "A=b" beyond that of dctl; ends with NULL */
     enum dctl_restart restart;
     enum dctl_health health;
+    const char *health_url;
     const char *health_address; /* "host:port" */
     const char *health_path;    /* HTTP: "/readyz" */
     uint64_t after;             /* bit i: service i must be healthy first */
@@ -41,6 +42,8 @@ struct dctl_project {
     unsigned n_services;
 };
 
+/* Sets the fields about health, which borrow `url`. False if it is no URL of a health check. */
+bool dctl_health_parse(struct chassis_arena *arena, const char *url, struct dctl_service *s);
 /* CHASSIS_CONFIG with file and line. */
 int dctl_project_load(struct chassis_arena *arena, const char *file, struct dctl_project *ret,
                       struct chassis_error *err);

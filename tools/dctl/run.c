@@ -1,9 +1,13 @@
-/* dctl run: the services of a draft.yaml under the supervisor. */
+/* dctl run: the services of a draft.yaml under the supervisor, or as systemd units. */
 #include <limits.h>
+#include <pwd.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "supervisor.h"
+#include "systemd.h"
 
 /* Is `word` one of the comma-separated words of `list`? */
 static bool listed(const char *list, const char *word)
@@ -46,17 +50,46 @@ static void select_services(struct dctl *d, struct dctl_project *p)
     p->n_services = n;
 }
 
-/* The folder dctl itself is in: its sister programs are found without a path. */
-static const char *own_folder(struct dctl *d)
+static const char *own_program(struct dctl *d)
 {
     char path[PATH_MAX];
-    ssize_t n = readlink("/proc/self/exe", path, sizeof path - 1);
-    if (n <= 0) {
-        return NULL;
+    ssize_t n = readlink("/proc/self/exe", path, sizeof path);
+    return n > 0 ? chassis_arena_strndup(&d->arena, path, (size_t)n) : "/usr/bin/dctl";
+}
+
+/* Where the platform's programs are found without a path: in lib/draft/bin if packages have put their
+ * short names there, else beside dctl. */
+static const char *platform_folder(struct dctl *d)
+{
+    char path[PATH_MAX];
+    char *folder = chassis_arena_strdup(&d->arena, own_program(d));
+    *strrchr(folder, '/') = '\0';
+    const char *packaged =
+        realpath(chassis_arena_printf(&d->arena, "%s/../lib/draft/bin", folder), path);
+    return packaged != NULL ? chassis_arena_strdup(&d->arena, packaged) : folder;
+}
+
+/* The name of the file's owner; empty if there is none. */
+static const char *owner_of(struct dctl *d, const char *file)
+{
+    struct stat st;
+    const struct passwd *user = stat(file, &st) == 0 ? getpwuid(st.st_uid) : NULL;
+    return user != NULL ? chassis_arena_strdup(&d->arena, user->pw_name) : "";
+}
+
+static int emit_units(struct dctl *d, const struct dctl_project *project, const char *file)
+{
+    const char *user = dctl_string(d, "user");
+    struct dctl_systemd_options options = {
+        .directory = dctl_string(d, "to"),
+        .user = user != NULL ? user : owner_of(d, file),
+        .dctl = own_program(d),
+        .path = platform_folder(d),
+    };
+    if (options.directory == NULL || dctl_string(d, "ready-file") != NULL) {
+        return dctl_usage(d, "--emit needs --to DIRECTORY and takes no --ready-file");
     }
-    path[n] = '\0';
-    *strrchr(path, '/') = '\0';
-    return chassis_arena_strdup(&d->arena, path);
+    return dctl_systemd_emit(d, project, &options);
 }
 
 static int cmd_run(struct dctl *d, int argc, char **argv)
@@ -78,14 +111,22 @@ static int cmd_run(struct dctl *d, int argc, char **argv)
     if (project->n_services == 0) {
         return dctl_usage(d, "'%s' has no such services", file);
     }
+    if (dctl_string(d, "emit") != NULL) {
+        return emit_units(d, project, file);
+    }
+    if (dctl_string(d, "to") != NULL || dctl_string(d, "user") != NULL) {
+        return dctl_usage(d, "--to and --user need --emit systemd");
+    }
     struct dctl_supervisor_options options = {
         .services = project->services,
         .n_services = project->n_services,
         .ready_file = dctl_string(d, "ready-file"),
-        .path = own_folder(d),
+        .path = platform_folder(d),
     };
     return dctl_supervise(d, &options);
 }
+
+static const char *const emit_formats[] = {"systemd", NULL};
 
 /* clang-format off */
 static const struct dctl_option run_options[] = {
@@ -95,6 +136,11 @@ static const struct dctl_option run_options[] = {
     {"domains", 0, DCTL_STRING, "A,B", "Only the services of these domains.", NULL, false},
     {"ready-file", 0, DCTL_FILE, "FILE",
      "Made when every service is healthy, removed at the end.", NULL, false},
+    {"emit", 0, DCTL_CHOICE, "systemd",
+     "Run nothing: write a unit for each service and a target for all.", emit_formats, false},
+    {"to", 0, DCTL_FILE, "DIRECTORY", "Where --emit writes.", NULL, false},
+    {"user", 0, DCTL_STRING, "NAME", "Whom the units run as (the owner of the draft.yaml).", NULL,
+     false},
     {0},
 };
 

@@ -13,13 +13,11 @@
 #include "base/backoff.h"
 
 enum {
-    PROBE_EVERY_MS = 100,
     PAUSE_FIRST_MS = 250,
     PAUSE_MAX_MS = 30000,
     STABLE_MS = 30000, /* a service that ran this long is restarted without a growing pause */
     COMPLAIN_MS = 10000,
     ONE_SIGNAL_MS = 1000, /* signals within this time count as one */
-    GRACE_MS = 15000,
 };
 
 enum state {
@@ -204,7 +202,7 @@ static void on_probed(const char *problem, void *data)
         m->complained_ns = chassis_now_ns(m->s->executor);
         say(m, "not healthy yet: %s", problem);
     }
-    arm(m, on_probe_time, PROBE_EVERY_MS);
+    arm(m, on_probe_time, DCTL_PROBE_EVERY_MS);
 }
 
 static void on_probe_time(struct chassis_timer *timer)
@@ -214,7 +212,7 @@ static void on_probe_time(struct chassis_timer *timer)
         m->probing = true;
         dctl_probe_start(m->probe, on_probed, m);
     } else if (m->state == STARTING) {
-        arm(m, on_probe_time, PROBE_EVERY_MS);
+        arm(m, on_probe_time, DCTL_PROBE_EVERY_MS);
     }
 }
 
@@ -307,7 +305,7 @@ static void drain_step(struct supervisor *s)
         if (m->timer.run != on_grace_over || m->timer.due_ns == 0) {
             say(m, "stopping");
             chassis_child_kill(m->child, SIGTERM);
-            arm(m, on_grace_over, s->options->grace_ms != 0 ? s->options->grace_ms : GRACE_MS);
+            arm(m, on_grace_over, s->options->grace_ms != 0 ? s->options->grace_ms : DCTL_GRACE_MS);
         }
         return;
     }

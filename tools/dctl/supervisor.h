@@ -14,12 +14,14 @@
 
 #include "project.h"
 
+enum { DCTL_GRACE_MS = 15000 };
+
 struct dctl_supervisor_options {
     const struct dctl_service *services;
     unsigned n_services;
     const char *ready_file; /* made when all are healthy; NULL = none */
     const char *path;       /* put before PATH of the services; NULL = none */
-    uint64_t grace_ms;      /* between SIGTERM and SIGKILL; 0 = 15,000 */
+    uint64_t grace_ms;      /* between SIGTERM and SIGKILL; 0 = DCTL_GRACE_MS */
 };
 /* Until SIGINT, SIGTERM or SIGHUP (unless that is ignored, as nohup has it) and every service is
  * stopped, or until all ended for good. Returns the exit code: 1 when a service that is not restarted

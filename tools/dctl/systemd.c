@@ -1,0 +1,326 @@
+/* Units from a draft.yaml: see systemd.h. The rules of quoting are those of systemd.syntax(7). */
+#include <ctype.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/utf8.h"
+#include "supervisor.h"
+#include "systemd.h"
+
+#define HEADER      "# Made by dctl run --emit systemd. Change the draft.yaml, or use systemctl edit.\n"
+#define SYSTEM_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+struct unit {
+    const char *name, *file;
+    struct chassis_buf text;
+};
+
+struct emitter {
+    struct chassis_arena *arena;
+    const struct dctl_project *project;
+    const struct dctl_systemd_options *options;
+    struct unit units[DCTL_SERVICES_MAX + 1]; /* the services, then the target */
+    struct chassis_error err;
+};
+
+/* The length of the leading letters, digits and characters of `others`. */
+static size_t plain_len(const char *text, const char *others)
+{
+    size_t n = 0;
+    while (text[n] != '\0' && (isalnum((uint8_t)text[n]) || strchr(others, text[n]) != NULL)) {
+        n++;
+    }
+    return n;
+}
+
+static bool is_plain(const char *text, const char *others)
+{
+    return text[0] != '\0' && text[plain_len(text, others)] == '\0';
+}
+
+static bool has_control(const char *text)
+{
+    while (*text != '\0' && !iscntrl((uint8_t)*text)) {
+        text++;
+    }
+    return *text != '\0';
+}
+
+/* A part of a unit's name. What it cannot have is written as systemd-escape(1) does. */
+static const char *escaped_name(struct emitter *e, const char *name)
+{
+    char *escaped = chassis_arena_zalloc(e->arena, 4 * strlen(name) + 1), *end = escaped;
+    for (const char *p = name; *p != '\0'; p++) {
+        bool plain = plain_len(p, p == name ? "_" : "_-.") != 0;
+        end += snprintf(end, 5, plain ? "%c" : "\\x%02x", (uint8_t)*p);
+    }
+    return escaped;
+}
+
+/* One word. `doubled` has the characters that begin a substitution in this setting. */
+static void put_word(struct chassis_buf *out, const char *word, const char *doubled)
+{
+    const char *quote = is_plain(word, "_-./:=,") ? "" : "\"";
+    chassis_buf_append_str(out, quote);
+    for (const char *p = word; *p != '\0'; p++) {
+        if (iscntrl((uint8_t)*p)) {
+            chassis_buf_printf(out, "\\x%02x", (uint8_t)*p);
+        } else if (*p == '"' || *p == '\\') {
+            chassis_buf_printf(out, "\\%c", *p);
+        } else if (strchr(doubled, *p) != NULL) {
+            chassis_buf_printf(out, "%c%c", *p, *p);
+        } else {
+            chassis_buf_append_byte(out, (uint8_t)*p);
+        }
+    }
+    chassis_buf_append_str(out, quote);
+}
+
+static void put_command(struct chassis_buf *out, const char *setting, const char *program,
+                        const char *const *arguments)
+{
+    chassis_buf_printf(out, "\n%s=", setting);
+    if (strpbrk(program, "\"'\\$") != NULL || has_control(program)) {
+        /* systemd takes these in an argument, but not in the path of the program. */
+        chassis_buf_append_str(out, "/bin/sh -c 'exec \"$$0\" \"$$@\"' ");
+    }
+    put_word(out, program, "%$");
+    for (; *arguments != NULL; arguments++) {
+        chassis_buf_append_byte(out, ' ');
+        put_word(out, *arguments, "%$");
+    }
+}
+
+static void put_probe(struct emitter *e, struct chassis_buf *out, const char *setting,
+                      const struct dctl_service *s)
+{
+    put_command(out, setting, e->options->dctl,
+                (const char *const[]){"probe", "--wait", "60s", s->health_url, NULL});
+}
+
+/* systemd also starts a unit when the one before it failed. So the unit asks those before it itself. */
+static void put_probes_before(struct emitter *e, struct chassis_buf *out, unsigned at)
+{
+    uint64_t after = e->project->services[at].after;
+    for (unsigned i = at; i-- > 0;) {
+        const struct dctl_service *s = &e->project->services[i];
+        if ((after >> i & 1) == 0) {
+            continue;
+        }
+        if (s->health != DCTL_HEALTH_NONE && s->restart != DCTL_RESTART_NEVER) {
+            put_probe(e, out, "ExecStartPre", s);
+        } else {
+            after |= s->after;
+        }
+    }
+}
+
+/* This setting has no quotes and no escapes, and takes no "..". */
+static int put_directory(struct emitter *e, struct chassis_buf *out, const struct dctl_service *s)
+{
+    char real[PATH_MAX];
+    const char *path =
+        strstr(s->directory, "/..") != NULL ? realpath(s->directory, real) : s->directory;
+    if (path == NULL || has_control(path)) {
+        return chassis_error_set(&e->err, CHASSIS_CONFIG, "service '%s': the directory '%s' %s",
+                                 s->name, s->directory,
+                                 path == NULL ? "is not there: make it first"
+                                              : "has a control character: rename it for systemd");
+    }
+    chassis_buf_append_str(out, "\nWorkingDirectory=");
+    for (const char *p = path; *p != '\0'; p++) {
+        chassis_buf_append_str(out, *p == '%' ? "%%" : (char[]){*p, '\0'});
+    }
+    chassis_buf_append_byte(out, '/'); /* protects a space or a backslash at the end */
+    return 0;
+}
+
+static int put_environment(struct emitter *e, struct chassis_buf *out, const struct dctl_service *s)
+{
+    chassis_buf_append_str(out, "\nEnvironment=");
+    put_word(out, chassis_arena_printf(e->arena, "PATH=%s:" SYSTEM_PATH, e->options->path), "%");
+    for (const char *const *variable = s->environment; *variable != NULL; variable++) {
+        size_t len = strcspn(*variable, "=");
+        if (len == 0 || isdigit((uint8_t) * *variable) || plain_len(*variable, "_") != len) {
+            return chassis_error_set(&e->err, CHASSIS_CONFIG,
+                                     "service '%s': systemd takes no variable called '%.*s': use "
+                                     "letters, digits and _",
+                                     s->name, (int)len, *variable);
+        }
+        chassis_buf_append_str(out, "\nEnvironment=");
+        put_word(out, *variable, "%");
+    }
+    return 0;
+}
+
+static const char *absolute(struct emitter *e, const struct dctl_service *s, const char *path)
+{
+    return path[0] == '/' ? path : chassis_arena_printf(e->arena, "%s/%s", s->directory, path);
+}
+
+/* The program that dctl run would start; NULL if there is none. */
+static const char *find_program(struct emitter *e, const struct dctl_service *s)
+{
+    if (strchr(s->argv[0], '/') != NULL) {
+        return absolute(e, s, s->argv[0]);
+    }
+    const char *inherited = getenv("PATH");
+    char *folders = chassis_arena_printf(e->arena, "%s:%s", e->options->path,
+                                         inherited != NULL ? inherited : SYSTEM_PATH);
+    for (const char *folder; (folder = strsep(&folders, ":")) != NULL;) {
+        struct stat st;
+        const char *file = absolute(
+            e, s,
+            chassis_arena_printf(e->arena, "%s/%s", folder[0] != '\0' ? folder : ".", s->argv[0]));
+        if (stat(file, &st) == 0 && S_ISREG(st.st_mode) && access(file, X_OK) == 0) {
+            return file;
+        }
+    }
+    return NULL;
+}
+
+static void put_dependencies(struct emitter *e, struct chassis_buf *out, uint64_t services)
+{
+    for (unsigned i = 0; i < e->project->n_services; i++) {
+        if ((services >> i & 1) != 0) {
+            chassis_buf_printf(out, "Wants=%s\nAfter=%s\n", e->units[i].name, e->units[i].name);
+        }
+    }
+}
+
+static int make_service(struct emitter *e, unsigned at)
+{
+    static const char *const restarts[] = {[DCTL_RESTART_ALWAYS] = "always",
+                                           [DCTL_RESTART_ON_FAILURE] = "on-failure",
+                                           [DCTL_RESTART_NEVER] = "no"};
+    const struct dctl_service *s = &e->project->services[at];
+    const char *project = escaped_name(e, e->project->context.name);
+    const char *name = escaped_name(e, s->name), *program = find_program(e, s);
+    struct chassis_buf *out = &e->units[at].text;
+    if (program == NULL) {
+        return chassis_error_set(
+            &e->err, CHASSIS_CONFIG,
+            "service '%s': no program '%s' is in PATH: install it, or write its path", s->name,
+            s->argv[0]);
+    }
+    e->units[at].name = chassis_arena_printf(e->arena, "%s-%s.service", project, name);
+    chassis_buf_printf(
+        out, HEADER "[Unit]\nDescription=%s of %s\nPartOf=%s.target\nAfter=network.target\n", name,
+        project, project);
+    put_dependencies(e, out, s->after);
+    chassis_buf_printf(out, "StartLimitIntervalSec=0\n\n[Service]\nType=exec\nUser=%s",
+                       e->options->user);
+    if (put_directory(e, out, s) != 0 || put_environment(e, out, s) != 0) {
+        return e->err.code;
+    }
+    put_probes_before(e, out, at);
+    put_command(out, "ExecStart", program, s->argv + 1);
+    if (s->health != DCTL_HEALTH_NONE) {
+        put_probe(e, out, "ExecStartPost", s);
+        chassis_buf_append_str(out, " --pid ${MAINPID}");
+    }
+    chassis_buf_printf(out, "\nRestart=%s\nRestartSec=1\nTimeoutStopSec=%d\n", restarts[s->restart],
+                       DCTL_GRACE_MS / 1000);
+    return 0;
+}
+
+static void make_target(struct emitter *e, struct unit *unit)
+{
+    const char *project = escaped_name(e, e->project->context.name);
+    unit->name = chassis_arena_printf(e->arena, "%s.target", project);
+    chassis_buf_printf(&unit->text, HEADER "[Unit]\nDescription=services of %s\n", project);
+    put_dependencies(e, &unit->text, UINT64_MAX);
+    chassis_buf_append_str(&unit->text, "\n[Install]\nWantedBy=multi-user.target\n");
+}
+
+/* Is there a file that was not made here? */
+static bool is_foreign(const char *file)
+{
+    char line[sizeof HEADER];
+    FILE *f = fopen(file, "re");
+    if (f == NULL) {
+        return false;
+    }
+    bool ours = fgets(line, sizeof line, f) != NULL && strcmp(line, HEADER) == 0;
+    fclose(f);
+    return !ours;
+}
+
+static int check_unit(struct emitter *e, const struct unit *unit)
+{
+    const char *problem = NULL;
+    if (e->project->context.name[0] == '\0' || strlen(unit->name) > NAME_MAX) {
+        problem = "the name is empty or too long for systemd: rename the project or the service";
+    } else if (!chassis_utf8_valid(chassis_buf_view(&unit->text))) {
+        problem = "a path is not UTF-8: rename it for systemd";
+    } else if (is_foreign(chassis_arena_printf(e->arena, "/lib/systemd/system/%s", unit->name))) {
+        problem = "it would hide a unit of the system: give the project another name";
+    } else if (is_foreign(unit->file)) {
+        problem = "a file of this name was not made by dctl: remove it, or rename the project";
+    }
+    return problem == NULL
+               ? 0
+               : chassis_error_set(&e->err, CHASSIS_CONFIG, "%.80s: %s", unit->name, problem);
+}
+
+/* By way of a neighbour, so that a full disk leaves no half unit. */
+static int write_unit(struct emitter *e, const struct unit *unit)
+{
+    const char *neighbour =
+        chassis_arena_printf(e->arena, "%s/.dctl-%d", e->options->directory, (int)getpid());
+    FILE *f = fopen(neighbour, "wxe");
+    bool written = f != NULL && fwrite(unit->text.data, unit->text.len, 1, f) == 1 &&
+                   fflush(f) == 0 && fsync(fileno(f)) == 0 && rename(neighbour, unit->file) == 0;
+    int rc = written ? 0 : chassis_error_code(&e->err, -errno, "write '%s'", unit->file);
+    if (f != NULL) {
+        fclose(f);
+        unlink(neighbour);
+    }
+    return rc;
+}
+
+static int emit(struct emitter *e, FILE *out)
+{
+    const char *directory = e->options->directory;
+    unsigned n = e->project->n_services;
+    for (unsigned i = 0; i < n; i++) {
+        if (make_service(e, i) != 0) {
+            return e->err.code;
+        }
+    }
+    make_target(e, &e->units[n]);
+    for (unsigned i = 0; i <= n; i++) {
+        e->units[i].file = chassis_arena_printf(e->arena, "%s/%s", directory, e->units[i].name);
+        if (check_unit(e, &e->units[i]) != 0) {
+            return e->err.code;
+        }
+    }
+    if (mkdir(directory, 0755) != 0 && errno != EEXIST) {
+        return chassis_error_code(&e->err, -errno, "make the directory '%s'", directory);
+    }
+    for (unsigned i = 0; i <= n; i++) {
+        if (write_unit(e, &e->units[i]) != 0) {
+            return e->err.code;
+        }
+        dctl_printf(out, "%s\n", e->units[i].file);
+    }
+    return 0;
+}
+
+int dctl_systemd_emit(struct dctl *d, const struct dctl_project *project,
+                      const struct dctl_systemd_options *options)
+{
+    struct emitter e = {.arena = &d->arena, .project = project, .options = options};
+    if (!is_plain(options->user, "_-.@")) {
+        return dctl_usage(d, "'%s' is no name of a user: give one with --user", options->user);
+    }
+    int rc = emit(&e, d->out);
+    for (unsigned i = 0; i <= project->n_services; i++) {
+        chassis_buf_fini(&e.units[i].text);
+    }
+    return rc != 0 ? dctl_fail(d, &e.err) : DCTL_OK;
+}
