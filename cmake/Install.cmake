@@ -4,9 +4,11 @@
 #   include/        chassis/…, and chassis/wkt/google/protobuf/….pb-c.h
 #   lib/draft/      plugins of the services
 #   lib/            libchassis.a, chassis/libraft.a, pkgconfig/chassis.pc, cmake/chassis/
-#   share/chassis/  proto/: the contracts
+#   share/chassis/  proto/: the contracts; device/: the sources of the device library
+#   share/          man pages, and the completions of dctl
 #   share/doc/draft LICENSE, NOTICE
 include(GNUInstallDirs)
+set(DRAFT_SERVICE_PREFIX "" CACHE STRING "In front of the installed names of blueprint, catalyst and fuse")
 
 get_property(CHASSIS_OUTSIDE GLOBAL PROPERTY CHASSIS_LIBS)
 list(FILTER CHASSIS_OUTSIDE INCLUDE REGEX "^outside::")
@@ -39,20 +41,49 @@ install(FILES ${RAFT_LIBRARY} DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
 install(DIRECTORY chassis/include/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/wkt.gen/google
     DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis/wkt FILES_MATCHING PATTERN "*.pb-c.h")
-install(DIRECTORY proto/ DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis/proto
+file(REAL_PATH proto contracts) # in a package build it is a link
+install(DIRECTORY ${contracts}/ DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis/proto
     FILES_MATCHING PATTERN "*.proto")
 install(FILES ${PROJECT_BINARY_DIR}/chassis.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 install(FILES ${PROJECT_BINARY_DIR}/chassisConfig.cmake
     ${PROJECT_BINARY_DIR}/chassisConfigVersion.cmake cmake/Proto.cmake cmake/Service.cmake
     DESTINATION ${package})
 install(FILES LICENSE NOTICE DESTINATION ${CMAKE_INSTALL_DOCDIR})
-foreach(program protoc-gen-chassis dctl blueprint catalyst fuse)
+install(DIRECTORY chassis/device DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis
+    FILES_MATCHING PATTERN "*.[ch]")
+install(FILES chassis/codegen/protoc-gen-chassis.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
+foreach(program protoc-gen-chassis dctl)
     if(TARGET ${program})
         install(TARGETS ${program} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
     endif()
 endforeach()
+
+# Installs what a program prints when it is called by NAME. A program for another processor cannot be asked.
+function(install_printed file target name arguments)
+    if(CMAKE_CROSSCOMPILING)
+        return()
+    endif()
+    get_filename_component(folder ${file} DIRECTORY)
+    get_filename_component(made ${file} NAME)
+    set(made ${PROJECT_BINARY_DIR}/printed/${made})
+    file(MAKE_DIRECTORY ${PROJECT_BINARY_DIR}/printed)
+    install(CODE "execute_process(COMMAND bash -c [[exec -a ${name} \"$0\" ${arguments}]]
+        \"$<TARGET_FILE:${target}>\" OUTPUT_FILE \"${made}\" COMMAND_ERROR_IS_FATAL ANY)")
+    install(FILES ${made} DESTINATION ${folder})
+endfunction()
+
+install_printed(${CMAKE_INSTALL_MANDIR}/man1/dctl.1 dctl dctl "docs --man")
+install_printed(${CMAKE_INSTALL_DATADIR}/bash-completion/completions/dctl dctl dctl "completion bash")
+install_printed(${CMAKE_INSTALL_DATADIR}/zsh/site-functions/_dctl dctl dctl "completion zsh")
+install_printed(${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d/dctl.fish dctl dctl "completion fish")
+foreach(service blueprint catalyst fuse)
+    set(name ${DRAFT_SERVICE_PREFIX}${service})
+    install(PROGRAMS $<TARGET_FILE:${service}> DESTINATION ${CMAKE_INSTALL_BINDIR} RENAME ${name})
+    install_printed(${CMAKE_INSTALL_MANDIR}/man8/${name}.8 ${service} ${name} --man)
+endforeach()
+# Catalyst looks in lib/draft, whatever the system calls its folder of libraries.
 foreach(plugin catalyst-engine-nats catalyst-engine-kafka catalyst-push)
     if(TARGET ${plugin})
-        install(TARGETS ${plugin} LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR}/draft)
+        install(TARGETS ${plugin} LIBRARY DESTINATION lib/draft)
     endif()
 endforeach()

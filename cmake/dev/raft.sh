@@ -20,13 +20,17 @@ raft_deb() {
         -print -quit 2>/dev/null
 }
 
+debian_mirror() {
+    apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Codename: bookworm' \
+        'Component: main' | sed -n 1p
+}
+
 # private_apt deb|deb-src SUITE ADVICE ARGUMENT…: apt-get in build/deps, with that one source.
 private_apt() {
     local apt=$raft_dir/apt keyring=/usr/share/keyrings/debian-archive-keyring.gpg uri log
     local kind=$1 suite=$2 advice=$3
     shift 3
-    uri=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Codename: bookworm' \
-        'Component: main' | head -n 1)
+    uri=$(debian_mirror)
     [ -n "$uri" ] || die "apt knows no source of Debian 12 (bookworm) main, so there is nowhere to" \
         "fetch ${*: -1} from; $advice"
     [ -f "$keyring" ] || die "$keyring is missing: install debian-archive-keyring"

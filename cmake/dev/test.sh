@@ -59,10 +59,15 @@ cmd_test() {
     local preset=release pattern='' all_labels='.' sanitized='^(unit|fuzz|integration|sim)$'
     local threaded='^(unit|integration)$'
     test_all=0
+    if [ "$*" = --packages ]; then
+        test_packages
+        return
+    fi
     while [ $# -gt 0 ]; do
         case $1 in
         --asan | --tsan) preset=${1#--} ;;
         --all) preset=all ;;
+        --packages) usage_error "test: --packages goes alone" ;;
         --ci) preset=ci ;;
         -*) usage_error "test: unknown option '$1'" ;;
         *) [ -z "$pattern" ] || usage_error "test: one pattern only"

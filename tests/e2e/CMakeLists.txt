@@ -15,6 +15,7 @@ set(tests # one a line
     damage
     dctl
     dctl_events
+    man_and_units
     catch_up
     service
     backup

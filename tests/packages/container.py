@@ -1,0 +1,95 @@
+"""A Debian 12 in a folder, booted with systemd.
+
+Its mounts, processes and network are in namespaces that end with this program. Nothing is mounted
+in the caller's namespace. It has only a loopback interface, so packages are downloaded beforehand."""
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+import signal
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+from processes import Failed, wait_for, workdir
+
+ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "LANG": "C.UTF-8",
+               "DEBIAN_FRONTEND": "noninteractive"}
+
+
+def host(*argv: str | Path, env: dict[str, str] | None = None) -> str:
+    done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, env=env,
+                          timeout=1200, check=False)
+    if done.returncode != 0:
+        raise Failed(f"{argv[-1]}: exit code {done.returncode}\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
+    return done.stdout.strip()
+
+
+class Container:
+    def __init__(self, root: Path) -> None:
+        self.root = root
+        self.pid = 0  # of its systemd
+
+    def download(self, cache: Path, packages: list[str]) -> None:
+        """Put what the packages depend on into apt's cache, by the host's apt."""
+        (cache / "partial").mkdir(parents=True, exist_ok=True)
+        apt = ["apt-get", "-qy", f"-oDir={self.root}",
+               f"-oDir::State::status={self.root}/var/lib/dpkg/status",
+               f"-oDir::Cache::archives={cache}", "-oAPT::Sandbox::User=root"]
+        host(*apt, "update")
+        host(*apt, "install", "--download-only", "--no-install-recommends", *packages)
+        host("cp", *glob.glob(f"{cache}/*.deb"), self.root / "var/cache/apt/archives")
+
+    def sh(self, script: str) -> str:
+        """What a script prints inside. It must succeed."""
+        return host("nsenter", f"--target={self.pid}", "--mount", "--pid", "--net", "--uts", "--ipc",
+                    "sh", "-ec", script, env=ENVIRONMENT)
+
+    def succeeds(self, script: str) -> bool:
+        try:
+            self.sh(script)
+        except Failed:
+            return False
+        return True
+
+    @contextlib.contextmanager
+    def booted(self) -> Iterator[None]:
+        """It ends with SIGKILL to all its processes."""
+        hierarchy = host("findmnt", "--first-only", "-n", "-t", "cgroup2", "-o", "TARGET")
+        own = Path("/proc/self/cgroup").read_text().split("0::")[1].strip()
+        cgroup = Path(f"{hierarchy}{own}/draft-{self.root.name}")
+        cgroup.mkdir()
+        unshare = subprocess.Popen(
+            ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"', str(cgroup), "setpriv", "--pdeathsig=KILL",
+             "unshare", "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--kill-child",
+             str(Path(__file__).with_name("boot.sh")), str(self.root)],
+            stdin=subprocess.DEVNULL, start_new_session=True)
+        try:
+            self.pid = int(wait_for("systemd", lambda: subprocess.run(
+                ["pgrep", "-P", str(unshare.pid), "-x", "systemd"], capture_output=True).stdout, every=0.2))
+            wait_for("the end of the boot", lambda: self.succeeds("systemctl is-active multi-user.target"),
+                     180, 0.5)
+            yield
+        finally:
+            if self.pid != 0 and unshare.poll() is None:
+                os.kill(self.pid, signal.SIGKILL)
+            unshare.kill()
+            unshare.wait()
+            self.pid = 0
+            wait_for("the last process to end",
+                     lambda: "populated 0" in (cgroup / "cgroup.events").read_text())
+            for folder, _, _ in os.walk(cgroup, topdown=False):
+                os.rmdir(folder)
+
+
+@contextlib.contextmanager
+def unpacked(tar: Path) -> Iterator[Container]:
+    root = Path(workdir("debian"))
+    try:
+        host("tar", "--numeric-owner", "-C", root, "-xf", tar)
+        yield Container(root)
+    finally:
+        if root.name in Path("/proc/self/mountinfo").read_text():
+            raise Failed(f"something is mounted below {root}: it is not removed")
+        host("rm", "-rf", "--one-file-system", root)
