@@ -23,12 +23,15 @@ int draft_open(struct draft_device *d, const struct draft_setup *setup)
     memset(d, 0, sizeof *d);
     d->setup = *setup;
     d->random = setup->seed;
-    return draft_memory_open(d);
+    int rc = draft_memory_open(d);
+    d->fresh = d->next.sequence;
+    return rc;
 }
 
 uint64_t draft_time_ms(const struct draft_device *d)
 {
-    return d->clock_ms != 0 ? d->clock_ms + d->setup.uptime_ms() : 0;
+    uint64_t now_ms = d->setup.uptime_ms();
+    return d->clock_ms != 0 && now_ms >= d->heard_ms ? d->clock_ms + now_ms : 0;
 }
 
 void draft_set_trouble(struct draft_device *d, uint32_t trouble)
@@ -80,6 +83,23 @@ int draft_publish_binary(struct draft_device *d, const char *type, const void *d
     return publish(d, type, data, len, true);
 }
 
+/* The memory has forgotten events that Catalyst has. Those since the start were never sent, so they
+ * are stored again if their sequences are taken. Of two values of a field the last one counts. */
+static void renumber(struct draft_device *d)
+{
+    for (uint64_t old = d->fresh - 1;
+         (old = draft_memory_seek(d, old, &d->unsent)) != 0 && old <= d->stored;) {
+        uint32_t len = draft_memory_next(d, &d->unsent);
+        pb_ostream_t out =
+            pb_ostream_from_buffer(d->record + DRAFT_HEAD + len, DRAFT_RECORD - DRAFT_HEAD - len);
+        if (d->unsent.sequence == old + 1 && len != 0 &&
+            pb_encode_tag(&out, PB_WT_VARINT, draft_device_v1_Event_sequence_tag) &&
+            pb_encode_varint(&out, d->next.sequence)) {
+            draft_memory_put_event(d, len + (uint32_t)out.bytes_written);
+        }
+    }
+}
+
 /* ---- the request ---- */
 
 static bool write_events(pb_ostream_t *out, const pb_field_t *field, void *const *arg)
@@ -114,6 +134,7 @@ static bool send_request(struct draft_device *d, uint64_t first, uint32_t wait_m
         request.answers[i].sequence = d->answered[i];
         request.answers[i].result = d->results[i];
     }
+    memcpy(request.done, d->done, sizeof request.done);
     request.events.funcs.encode = first != 0 ? write_events : NULL;
     request.events.arg = d;
     return draft_http_send(d, &request);
@@ -190,13 +211,17 @@ static int read_answer(struct draft_device *d, uint32_t wait_ms)
         response.stored > INT64_MAX) {
         return DRAFT_OFFLINE;
     }
-    d->met = true;
+    d->heard_ms = came_ms;
     d->clock_ms = response.time_ms != 0 ? response.time_ms - came_ms : 0;
     d->revision = response.settings_revision;
     d->stored = response.stored;
     if (d->stored >= d->next.sequence) { /* the memory is an older copy of itself */
         draft_memory_skip_to(d, d->stored + 1);
     }
+    if (!d->met) {
+        renumber(d);
+    }
+    d->met = true;
     if (last) {
         disconnect(d);
     }
@@ -230,7 +255,8 @@ static void back_off(struct draft_device *d)
 
 int draft_exchange(struct draft_device *d, uint32_t wait_ms)
 {
-    if (d->setup.uptime_ms() < d->resume_ms) {
+    uint64_t left_ms = d->resume_ms - d->setup.uptime_ms();
+    if (left_ms != 0 && left_ms <= d->pause_ms) { /* more: it is over, or the uptime has wrapped */
         return DRAFT_OFFLINE;
     }
     /* The first request only asks what is stored already. */

@@ -65,11 +65,11 @@ struct draft_command {
 struct draft_setup {
     const struct draft_link *link;
     const struct draft_memory *memory;
-    const char *host;    /* for the HTTP header "Host" */
-    const char *token;   /* NULL if the link authenticates the device (TLS with its key) */
-    uint32_t seed;       /* a random number, different for each device and each start */
-    uint32_t silence_ms; /* the device promises to call at least this often */
-    uint64_t (*uptime_ms)(void);
+    const char *host;            /* for the HTTP header "Host" */
+    const char *token;           /* NULL if the link authenticates the device (TLS with its key) */
+    uint32_t seed;               /* a random number, different for each device and each start */
+    uint32_t silence_ms;         /* the device promises to call at least this often */
+    uint64_t (*uptime_ms)(void); /* counts during sleep, too; extend a counter of 32 bits */
     /* Return 0 when the command is done, or a negative number if it can never be done. */
     int (*command)(void *data, const struct draft_command *command);
     void (*setting)(void *data, const char *key, const char *value); /* value NULL = removed */

@@ -21,6 +21,8 @@ struct draft_device {
     struct draft_place unsent;
     uint64_t stored, revision; /* from the last answer */
     uint64_t clock_ms;         /* Unix time at uptime 0; 0 = not known */
+    uint64_t heard_ms;         /* uptime of the last answer */
+    uint64_t fresh;            /* sequence of the first event since the start */
     uint64_t resume_ms;
     uint32_t random, pause_ms, trouble;
     int32_t results[DRAFT_COMMANDS];

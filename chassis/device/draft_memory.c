@@ -271,7 +271,7 @@ static void find_end(struct draft_device *d)
     /* So may those of a newer sector that cannot be read. */
     for (uint32_t i = 1; i < m->sectors && !read_at(d, d->next.turn + 1, 0, d->record, HEADER);
          i++) {
-        d->next.turn++;
+        d->next.turn += i + 1 < m->sectors; /* the only readable one must not be erased next */
         draft_memory_skip_to(d, d->next.sequence + events_max);
     }
 }

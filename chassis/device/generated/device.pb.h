@@ -58,6 +58,8 @@ typedef struct _draft_device_v1_ExchangeRequest {
     draft_device_v1_Answer answers[4];
     /* In order. Catalyst takes at most 64 of one request. */
     pb_callback_t events;
+    /* Fingerprints of the last commands that it has done, at most 4; 0 = none. They count as answered. */
+    uint32_t done[4];
 } draft_device_v1_ExchangeRequest;
 
 typedef struct _draft_device_v1_ExchangeResponse {
@@ -97,13 +99,13 @@ extern "C" {
 #endif
 
 /* Initializer values for message structs */
-#define draft_device_v1_ExchangeRequest_init_default {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, {draft_device_v1_Answer_init_default, draft_device_v1_Answer_init_default, draft_device_v1_Answer_init_default, draft_device_v1_Answer_init_default}, {{NULL}, NULL}}
+#define draft_device_v1_ExchangeRequest_init_default {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, {draft_device_v1_Answer_init_default, draft_device_v1_Answer_init_default, draft_device_v1_Answer_init_default, draft_device_v1_Answer_init_default}, {{NULL}, NULL}, {0, 0, 0, 0}}
 #define draft_device_v1_Event_init_default       {0, "", 0, 0, 0, {0, {0}}, 0}
 #define draft_device_v1_Answer_init_default      {0, 0}
 #define draft_device_v1_ExchangeResponse_init_default {0, 0, {{NULL}, NULL}, {{NULL}, NULL}, 0}
 #define draft_device_v1_Command_init_default     {0, "", {0, {0}}, 0}
 #define draft_device_v1_Setting_init_default     {"", "", 0}
-#define draft_device_v1_ExchangeRequest_init_zero {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, {draft_device_v1_Answer_init_zero, draft_device_v1_Answer_init_zero, draft_device_v1_Answer_init_zero, draft_device_v1_Answer_init_zero}, {{NULL}, NULL}}
+#define draft_device_v1_ExchangeRequest_init_zero {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, {draft_device_v1_Answer_init_zero, draft_device_v1_Answer_init_zero, draft_device_v1_Answer_init_zero, draft_device_v1_Answer_init_zero}, {{NULL}, NULL}, {0, 0, 0, 0}}
 #define draft_device_v1_Event_init_zero          {0, "", 0, 0, 0, {0, {0}}, 0}
 #define draft_device_v1_Answer_init_zero         {0, 0}
 #define draft_device_v1_ExchangeResponse_init_zero {0, 0, {{NULL}, NULL}, {{NULL}, NULL}, 0}
@@ -131,6 +133,7 @@ extern "C" {
 #define draft_device_v1_ExchangeRequest_trouble_tag 9
 #define draft_device_v1_ExchangeRequest_answers_tag 10
 #define draft_device_v1_ExchangeRequest_events_tag 11
+#define draft_device_v1_ExchangeRequest_done_tag 12
 #define draft_device_v1_ExchangeResponse_time_ms_tag 1
 #define draft_device_v1_ExchangeResponse_stored_tag 2
 #define draft_device_v1_ExchangeResponse_commands_tag 3
@@ -156,7 +159,8 @@ X(a, STATIC,   SINGULAR, UINT32,   commands_max,      7) \
 X(a, STATIC,   SINGULAR, UINT64,   settings_revision,   8) \
 X(a, STATIC,   SINGULAR, UINT32,   trouble,           9) \
 X(a, STATIC,   REPEATED, MESSAGE,  answers,          10) \
-X(a, CALLBACK, REPEATED, MESSAGE,  events,           11)
+X(a, CALLBACK, REPEATED, MESSAGE,  events,           11) \
+X(a, STATIC,   FIXARRAY, FIXED32,  done,             12)
 #define draft_device_v1_ExchangeRequest_CALLBACK pb_default_field_callback
 #define draft_device_v1_ExchangeRequest_DEFAULT NULL
 #define draft_device_v1_ExchangeRequest_answers_MSGTYPE draft_device_v1_Answer

@@ -23,7 +23,11 @@ enum { SECTOR = 4096, SEND_TIMEOUT_S = 10 };
 uint64_t draft_posix_uptime_ms(void)
 {
     struct timespec now;
+#ifdef CLOCK_BOOTTIME /* counts during a suspend */
+    clock_gettime(CLOCK_BOOTTIME, &now);
+#else
     clock_gettime(CLOCK_MONOTONIC, &now);
+#endif
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 

@@ -49,7 +49,9 @@ __attribute__((section(".vectors"), used)) static void (*const vectors[])(void) 
 
 static uint64_t uptime_ms(void)
 {
-    return (uint64_t)ticks * TICK_MS;
+    static uint64_t all; /* `ticks` wraps after 497 days */
+    all += ticks - (uint32_t)all;
+    return all * TICK_MS;
 }
 
 static void put_byte(uint8_t byte)

@@ -2,6 +2,7 @@
 """examples/sensor against Catalyst and Blueprint: on Linux, and on a Cortex-M3 in QEMU."""
 import os
 import re
+import shutil
 import signal
 
 from fleet import Site
@@ -91,6 +92,18 @@ def killed_on_linux_with_a_token(running):
     survives_kills(site, on_linux(running, site, token=site.add()["token"]))
 
 
+def a_flash_that_is_put_back_loses_no_new_event(running):
+    site = Site(running)
+    sensor = on_linux(running, site, token=site.add()["token"])
+    memory = f"{sensor.directory}/memory.bin"
+    for n, paths in enumerate(((memory, memory + ".copy"), (memory + ".copy", memory)), 1):
+        wait_for("its event", lambda: site.row()["stored"] >= n, every=0.1)
+        sensor.stop(signal.SIGKILL)
+        shutil.copy(*paths)
+        sensor.spawn()
+    wait_for("the event of the start, not the next", lambda: site.row()["stored"] >= 3, 8, every=0.1)
+
+
 def the_largest_answer_fits_through_tls(running):
     site = Site(running, [], blueprint=True)
     added = site.add()
@@ -103,6 +116,21 @@ def the_largest_answer_fits_through_tls(running):
     sensor = on_linux(running, site, identity=added["identity"], key=added["key"])
     wait_for("an event at the new interval", lambda: site.row()["stored"] > 1, 8, every=0.1)
     check(sensor.tail().count("lamp on") == 4, "32 settings and four commands, in several TLS records")
+
+
+def the_longest_name_fits_into_the_pool_of_tls(running):
+    site = Site(running, [])
+    for tls in ("ccm", "ecdhe"):
+        name, sensor = tls.ljust(64, "x"), in_qemu(running, site)
+        with open(f"{sensor.directory}/identity.h", "w", encoding="utf-8") as f:
+            f.write(site.ask("devices", "add", name, "-o", "c").out)
+        make(sensor.directory, "sensor.elf", tls)
+        site.command("1", name=name)
+        sensor.spawn().says("lamp on")
+        site.crash()
+        site.command("0", name=name)
+        sensor.says("lamp off")
+        sensor.stop(signal.SIGKILL)
 
 
 def only_the_present_key_opens_tls(running):
@@ -122,4 +150,5 @@ def only_the_present_key_opens_tls(running):
 
 
 main(the_guide_as_typed, killed_on_a_cortex_m3_with_forward_secrecy, killed_on_linux_with_a_token,
-     the_largest_answer_fits_through_tls, only_the_present_key_opens_tls)
+     the_largest_answer_fits_through_tls, only_the_present_key_opens_tls,
+     the_longest_name_fits_into_the_pool_of_tls, a_flash_that_is_put_back_loses_no_new_event)

@@ -11,6 +11,7 @@ static struct {
     struct draft_memory memory;
     uint8_t flash[SECTORS * SECTOR];
     int writes_left, unreadable, unwritable; /* until the cut; sectors */
+    bool erasing_heals;                      /* an unreadable sector */
     bool write_lies;                         /* it fails, but has written */
     uint64_t now_ms;
     /* the link */
@@ -38,6 +39,8 @@ static int flash_write(void *data, uint32_t offset, const void *bytes, uint32_t 
         return -1;
     }
     if (offset % SECTOR == 0) {
+        w.unreadable =
+            w.erasing_heals && (int)offset / SECTOR == w.unreadable ? NONE : w.unreadable;
         int from = cut && rand() % 2 ? rand() % SECTOR : 0;
         memset(w.flash + offset + from, 0xff, (size_t)(SECTOR - from));
         if (from != 0) {
@@ -75,6 +78,8 @@ static void take_request(void)
     Draft__Device__V1__ExchangeRequest *req =
         draft__device__v1__exchange_request__unpack(NULL, len, (const uint8_t *)body);
     assert_non_null(req);
+    assert_int_equal(req->n_done, DRAFT_COMMANDS);
+    assert_memory_equal(req->done, device.done, sizeof device.done);
     if (req->oldest > w.mark + 1) {
         w.lost += req->oldest - 1 - w.mark;
         w.mark = req->oldest - 1;
@@ -310,6 +315,53 @@ static void an_older_copy_of_the_flash_goes_on_behind_the_mark(void **state)
     assert_int_equal(missing(0), 0);
 }
 
+static void events_whose_sequences_were_used_before_get_new_ones(void **state)
+{
+    static uint8_t copy[sizeof w.flash];
+    for (unsigned i = 0; i < 3 * 40; i++) {
+        begin(SECTORS);
+        publish(20);
+        memcpy(copy, w.flash, sizeof copy);
+        publish(20);
+        missing(0);
+        uint8_t *newest = w.flash + (size_t)device.next.turn * SECTOR;
+        if (i % 3 == 0) {
+            memcpy(w.flash, copy, sizeof copy);
+        } else { /* a weak bit in the newest header, or in the last record */
+            newest[i % 3 == 1 ? 0 : device.next.at - DRAFT_UNIT] ^= 1;
+        }
+        boot();
+        publish(1 + i / 3);
+        assert_int_equal(missing(0), 0);
+        assert_int_equal(w.lost, 0);
+    }
+}
+
+/* Flash with ECC cannot be read after an erasure that was cut. */
+static void a_cut_erasure_does_not_cost_the_only_other_sector(void **state)
+{
+    begin(2);
+    publish(5);
+    w.unreadable = 0;
+    w.erasing_heals = true;
+    boot();
+    assert_int_equal(publish(1), 1);
+    assert_int_equal(missing(0), 0);
+}
+
+static void an_uptime_that_wraps_gives_no_long_pause_and_no_wrong_time(void **state)
+{
+    begin(2);
+    w.now_ms = UINT32_MAX - 1000000;
+    w.offline = true;
+    exchange();
+    w.offline = false;
+    exchange();
+    w.now_ms = 10;
+    assert_int_equal(draft_time_ms(&device), 0);
+    assert_int_equal(exchange(), 0);
+}
+
 static void a_command_runs_once_in_any_order_and_across_restarts(void **state)
 {
     begin(2);
@@ -415,6 +467,9 @@ int main(void)
         cmocka_unit_test(an_unreadable_sector_costs_only_its_own_events),
         cmocka_unit_test(after_a_failed_write_the_next_event_is_kept),
         cmocka_unit_test(an_older_copy_of_the_flash_goes_on_behind_the_mark),
+        cmocka_unit_test(events_whose_sequences_were_used_before_get_new_ones),
+        cmocka_unit_test(a_cut_erasure_does_not_cost_the_only_other_sector),
+        cmocka_unit_test(an_uptime_that_wraps_gives_no_long_pause_and_no_wrong_time),
         cmocka_unit_test(a_command_runs_once_in_any_order_and_across_restarts),
         cmocka_unit_test(an_answer_cut_after_any_byte_is_asked_for_again),
         cmocka_unit_test(garbled_answers_lose_no_event),
