@@ -135,6 +135,9 @@ struct cat_stream_listener {
 };
 /* One listener; zeroed = none. */
 void cat_broker_listen(struct cat_broker *broker, struct cat_stream_listener listener);
+/* A stream of another engine has opened, later than the broker. One listener; NULL = none. */
+void cat_broker_on_stream_opened(struct cat_broker *broker,
+                                 void (*opened)(void *data, struct chassis_view name), void *data);
 /* In order of names after `after`; `each` returns non-zero to stop. */
 void cat_stream_list(struct cat_broker *broker, struct chassis_view prefix,
                      struct chassis_view after,

@@ -126,6 +126,8 @@ struct cat_broker {
     struct chassis_list floor_commits;
 
     struct cat_stream_listener listener;
+    void (*opened)(void *data, struct chassis_view name);
+    void *opened_data;
     struct chassis_list changes;       /* of streams, under way */
     uint32_t n_unavailable, n_opening; /* unavailable.c */
     struct chassis_timer unavailable;

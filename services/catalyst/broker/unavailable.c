@@ -32,6 +32,16 @@ static void show(struct stream *s, struct cat_log *log)
     }
     cat_retention_arm(s);
     cat_retention_check(s);
+    if (b->opened != NULL) {
+        b->opened(b->opened_data, stream_name(s));
+    }
+}
+
+void cat_broker_on_stream_opened(struct cat_broker *b,
+                                 void (*opened)(void *data, struct chassis_view name), void *data)
+{
+    b->opened = opened;
+    b->opened_data = data;
 }
 
 static void on_opened(void *data, struct cat_log *log, const struct chassis_error *err)

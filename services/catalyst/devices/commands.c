@@ -81,6 +81,7 @@ static void on_ended(void *data, int status, const struct chassis_error *err)
 {
     struct cat_device *d = data;
     d->member = NULL;
+    d->answers_unsaved = false;
     chassis_list_foreach_safe (link, &d->commands) {
         free(chassis_list_entry(link, struct command, link));
     }
@@ -95,11 +96,22 @@ void cat_commands_leave(struct cat_device *d)
     }
 }
 
+static bool is_removed(const struct cat_device *d, const struct command *c)
+{
+    struct cat_stream_info stream;
+    return cat_stream_get(d->all->options.broker, STREAM, &stream, NULL) == 0 &&
+           c->is.sequence < stream.log.first;
+}
+
 void cat_commands_renew(struct cat_device *d)
 {
     chassis_list_foreach_safe (link, &d->commands) {
         struct command *c = chassis_list_entry(link, struct command, link);
-        if (!c->fits) {
+        if (is_removed(d, c)) {
+            cat_device_warn(d, "a command is withdrawn",
+                            "a purge or a limit of the stream 'commands' has removed it");
+            settle(d, c, NULL);
+        } else if (!c->fits) {
             settle(d, c, "too large for a device: a type may have 31 bytes and data 64");
         } else if (c->expiry_ns <= cat_clock_wall(cat_broker_clock(d->all->options.broker)) ||
                    answer(d, c, CAT_IN_PROGRESS, NULL) != 0) {
@@ -112,7 +124,8 @@ void cat_commands_fill(struct cat_device *d, uint32_t max, struct cat_device_rep
 {
     chassis_list_foreach (link, &d->commands) {
         struct command *c = chassis_list_entry(link, struct command, link);
-        if (reply->n_commands < max && reply->n_commands < CAT_DEVICE_COMMANDS) {
+        if (!d->answers_unsaved && reply->n_commands < max &&
+            reply->n_commands < CAT_DEVICE_COMMANDS) {
             c->sent = true;
             reply->commands[reply->n_commands++] = &c->is;
         }
@@ -130,8 +143,21 @@ static void on_group_written(void *data, int status, const struct chassis_error 
     cat_devices_release(d->all, d);
 }
 
-/* A device remembers only its last commands. So it gets new ones when the answers are durable.
- * An answer to what this process has not sent is ignored: the command is sent and answered again. */
+static void on_answers_saved(void *data, int status, const struct chassis_error *err)
+{
+    struct cat_device *d = data;
+    d->answers_unsaved = status != 0 && d->member != NULL;
+    on_group_written(d, status, err);
+}
+
+/* A device remembers only its last commands. So it gets new ones when the answers are durable. */
+static void save_answers(struct cat_device *d)
+{
+    cat_devices_hold(d->all, d);
+    cat_member_save(d->member, on_answers_saved, d);
+}
+
+/* An answer to what this process has not sent is ignored: the command is sent and answered again. */
 void cat_commands_answer(struct cat_device *d, const struct cat_exchange *x)
 {
     bool any = false;
@@ -145,9 +171,28 @@ void cat_commands_answer(struct cat_device *d, const struct cat_exchange *x)
             any = true;
         }
     }
+    if (any || d->answers_unsaved) {
+        save_answers(d);
+    }
+}
+
+/* After a start they come in another order: a new one would make the device forget those behind it. */
+void cat_commands_skip_done(struct cat_device *d, const struct cat_exchange *x)
+{
+    bool any = false;
+    chassis_list_foreach_safe (link, &d->commands) {
+        struct command *c = chassis_list_entry(link, struct command, link);
+        for (size_t i = 0; i < CAT_DEVICE_COMMANDS; i++) {
+            if (x->fingerprints[i] == c->is.fingerprint) {
+                chassis_counter_add(d->all->metrics.done, 1);
+                settle(d, c, NULL);
+                any = true;
+                break;
+            }
+        }
+    }
     if (any) {
-        cat_devices_hold(d->all, d);
-        cat_member_save(d->member, on_group_written, d);
+        save_answers(d);
     }
 }
 

@@ -102,6 +102,7 @@ static void advance(struct cat_device *d)
 static void devices_free(struct cat_devices *all)
 {
     cat_catalog_before_removal(cat_broker_catalog(all->options.broker), NULL, NULL);
+    cat_broker_on_stream_opened(all->options.broker, NULL, NULL);
     for (size_t i = 0; i < all->n; i++) {
         chassis_buf_fini(&all->sorted[i]->keys);
         free(all->sorted[i]);
@@ -350,6 +351,7 @@ int cat_devices_open(const struct cat_devices_options *options, struct cat_devic
         return rc;
     }
     cat_catalog_before_removal(cat_broker_catalog(options->broker), cat_devices_checkpoint, all);
+    cat_broker_on_stream_opened(options->broker, cat_devices_scan, all);
     if (all->n != 0) {
         chassis_post_after(options->loop, &all->timer, 0);
     }

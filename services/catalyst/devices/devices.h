@@ -95,6 +95,7 @@ struct cat_exchange {
     uint32_t boot, silence_ms, wait_ms, commands_max, trouble;
     size_t n_answers, n_events;
     struct cat_device_answer answers[CAT_DEVICE_COMMANDS];
+    uint32_t fingerprints[CAT_DEVICE_COMMANDS]; /* of the commands it did last; 0 = none */
     struct cat_device_event *events;
     /* Runs once, with a reply or an error. */
     void (*done)(struct cat_exchange *x, const struct cat_device_reply *reply,

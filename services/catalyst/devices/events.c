@@ -28,11 +28,26 @@ struct cat_device_mark *cat_device_mark(struct cat_device *d, uint64_t store)
     return NULL;
 }
 
+uint64_t cat_device_stored_so_far(const struct cat_device *d, struct cat_device_mark *marks)
+{
+    uint64_t n = 0;
+    for (uint32_t i = 0; d->publishing != NULL && i < d->publishing->n_events; i++) {
+        const struct batch *b = chassis_container_of(d->publishing, struct batch, publish);
+        if (b->events[i].status == 0 && b->events[i].sequence != 0) {
+            n += cat_mark_add(&marks[b->mark - d->marks], b->sequences[i]);
+        }
+    }
+    return n;
+}
+
 static void on_published(struct cat_publish *publish)
 {
     struct batch *b = chassis_container_of(publish, struct batch, publish);
     struct cat_device *d = b->device;
     uint64_t stored = 0, lost = 0;
+    if (d->publishing == publish) {
+        d->publishing = NULL;
+    }
     for (uint32_t i = 0; i < publish->n_events; i++) {
         if (b->mark != NULL && b->events[i].status == 0) {
             stored += cat_mark_add(b->mark, b->sequences[i]);
@@ -142,6 +157,7 @@ void cat_device_publish(struct cat_device *d, const struct cat_exchange *x)
         expected += e.sequence == expected;
     }
     cat_device_lose(d, lost);
+    d->publishing = &b->publish;
     cat_publish(d->all->options.broker, &b->publish);
 }
 

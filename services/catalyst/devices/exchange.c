@@ -107,6 +107,7 @@ static void reply_if_due(struct cat_device *d, struct cat_exchange *x)
     const struct cat_device_mark *mark = cat_device_mark(d, x->store);
     struct cat_device_reply reply = {.time_ms = known_time_ms(d->all),
                                      .stored = mark != NULL ? mark->sequence : 0};
+    cat_commands_skip_done(d, x);
     cat_settings_fill(d, x->settings_revision, &reply);
     if (d->holds != 0) {
         return;
@@ -125,7 +126,7 @@ void cat_exchanges_advance(struct cat_device *d)
             x->stage = CAT_EXCHANGE_REPORTED;
             report(d, x);
         }
-        if (d->holds == 0 && x->stage == CAT_EXCHANGE_REPORTED) {
+        if (d->holds == 0 && x->stage == CAT_EXCHANGE_REPORTED && d->all->scans == 0) {
             x->stage = CAT_EXCHANGE_PUBLISHED;
             if (x->n_events != 0 && !d->must_save) {
                 cat_device_publish(d, x);

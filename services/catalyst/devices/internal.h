@@ -45,6 +45,8 @@ struct cat_device {
     bool dirty;              /* the row has changed */
     bool must_save;          /* in a way that stored events cannot tell after a crash */
     bool check_group;
+    bool answers_unsaved;
+    struct cat_publish *publishing; /* its events that are under way, or NULL */
     uint32_t holds;
     uint64_t heard_ns, warn_again_ns; /* monotonic */
     struct chassis_list woken, exchanges, commands;
@@ -89,6 +91,8 @@ void cat_device_warn(struct cat_device *d, const char *what, const char *why);
 /* save.c */
 /* Reads the rows, and begins to raise the marks from the events stored since. */
 int cat_devices_load(struct cat_devices *all, struct chassis_error *err);
+/* Raises them from a stream that opens later. */
+void cat_devices_scan(void *devices, struct chassis_view stream);
 /* Holds the device until its row is durable. */
 int cat_device_save(struct cat_device *d, struct chassis_error *err);
 /* All dirty rows, then up to where in each stream they account for the events. */
@@ -97,6 +101,8 @@ void cat_devices_checkpoint(void *devices);
 /* events.c */
 struct cat_device_mark *cat_device_mark(struct cat_device *d, uint64_t store); /* or NULL */
 void cat_device_publish(struct cat_device *d, const struct cat_exchange *x);
+/* Adds to a copy of the marks what d->publishing has stored so far. Returns how many that are. */
+uint64_t cat_device_stored_so_far(const struct cat_device *d, struct cat_device_mark *marks);
 /* Counts a stored event, if it is a device's. */
 void cat_devices_recover(struct cat_devices *all, const struct cat_log_event *stored);
 /* Publishes draft.device.WHAT with the data {"WHAT": value}. */
@@ -114,9 +120,11 @@ int cat_commands_admit(struct cat_devices *all, const char *name, uint32_t *ret_
                        struct chassis_error *err);
 /* Creates, joins or deletes its consumer group, as needed. */
 void cat_commands_reconcile(struct cat_device *d);
-/* Drops what has expired or is too large, and keeps the rest from being delivered again. */
+/* Drops what has expired, was removed or is too large. The rest is not delivered again. */
 void cat_commands_renew(struct cat_device *d);
 void cat_commands_answer(struct cat_device *d, const struct cat_exchange *x);
+/* Acknowledges what the device has done already. May hold the device. */
+void cat_commands_skip_done(struct cat_device *d, const struct cat_exchange *x);
 void cat_commands_fill(struct cat_device *d, uint32_t max, struct cat_device_reply *reply);
 uint32_t cat_commands_count(const struct cat_device *d);
 void cat_commands_leave(struct cat_device *d);

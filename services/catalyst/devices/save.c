@@ -44,8 +44,11 @@ int cat_device_save(struct cat_device *d, struct chassis_error *err)
 {
     struct chassis_buf bytes = {0};
     struct cat_device_row row = d->row;
+    struct cat_device_mark marks[CAT_DEVICE_MARKS];
+    memcpy(marks, d->marks, sizeof marks);
+    row.stored += cat_device_stored_so_far(d, marks); /* one stream may be ahead of another */
     row.class_name = chassis_view_str(d->class_name);
-    row.marks = (struct record_list){d->marks, d->n_marks};
+    row.marks = (struct record_list){marks, d->n_marks};
     row.keys = chassis_buf_view(&d->keys);
     cat_row_encode(&cat_device_row_layout, &row, &bytes);
     int rc = write_row(
@@ -88,7 +91,8 @@ void cat_devices_checkpoint(void *devices)
 {
     struct cat_devices *all = devices;
     for (size_t i = 0; i < all->n; i++) {
-        if (all->sorted[i]->dirty && cat_device_save(all->sorted[i], NULL) != 0) {
+        struct cat_device *d = all->sorted[i];
+        if ((d->dirty || d->publishing != NULL) && cat_device_save(d, NULL) != 0) {
             return; /* the last checkpoint stays valid */
         }
     }
@@ -153,6 +157,17 @@ static int begin_scan(void *data, const struct cat_stream_info *stream)
         cat_fetch(all->options.broker, &scan->fetch);
     }
     return 0;
+}
+
+void cat_devices_scan(void *devices, struct chassis_view stream)
+{
+    struct cat_devices *all = devices;
+    struct cat_stream_info info;
+    if (all->n != 0 && cat_stream_get(all->options.broker, stream, &info, NULL) == 0) {
+        all->scans++;
+        begin_scan(all, &info);
+        end_scan(all);
+    }
 }
 
 struct loading {

@@ -106,6 +106,9 @@ static void exchange(struct chassis_call *call, const DEV(ExchangeRequest) * req
         x->answers[i] =
             (struct cat_device_answer){req->answers[i]->sequence, req->answers[i]->result};
     }
+    for (size_t i = 0; i < req->n_done && i < CAT_DEVICE_COMMANDS; i++) {
+        x->fingerprints[i] = req->done[i];
+    }
     if (req->n_events != 0) {
         x->events =
             chassis_arena_alloc(chassis_call_answer_arena(call), req->n_events * sizeof *x->events);

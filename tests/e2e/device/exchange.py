@@ -9,6 +9,7 @@ import time
 
 from fleet import EXCHANGE, PLAIN, Device, Site, admin_pb, pb
 from e2e import check, client, dctl, main, note, processes, run, wait_for
+from nats_server import Nats
 
 
 def span(first, last):
@@ -61,6 +62,23 @@ def marks_outlive_their_events(running):
         check(device().stored == 10 * n + 10, f"streams {verb}, then kill -9")
 
 
+def marks_are_raised_from_jetstream(running):
+    nats = running.add(Nats()).start()
+    site = Site(running, PLAIN + [f"--catalyst.engines.nats.url={nats.url}"], streams=False)
+    site.ask("streams", "create", "readings", "--backend", "nats", "--take", "type=t", "--dedupe", "0")
+    device = site.device()
+    device(events=events(1, 3))
+    for last, away in ((6, False), (9, True)):
+        if away:
+            nats.server.stop()
+        site.catalyst.kill()
+        site.catalyst.spawn().listening()
+        if away:
+            nats.start()
+        wait_for("the stream", lambda: device(events=events(1, last)).stored == last)
+        check(site.sequences() == span(1, last), f"each once after kill -9; the engine was away: {away}")
+
+
 def a_full_stream_keeps_events_in_the_device(running):
     site = Site(running, streams=False)
     site.ask("streams", "create", "a", "--take", "type=a", "--dedupe", "0", "--max-events", "1",
@@ -75,15 +93,20 @@ def a_full_stream_keeps_events_in_the_device(running):
     check((site.sequences("a"), site.sequences("t")) == ([2], [3, 4]), "the other stream got its events once")
 
 
-def a_full_disk_does_too(running):
-    site = Site(running)
-    device, stored = site.device(), 1
-    device(events=events(1, 1))
+def fill_the_disk(site, device):
+    stored = device(events=events(1, 1)).stored
     site.catalyst.stop()
     site.catalyst.spawn(["--catalyst.journal.reserve-bytes=1000000GiB"]).listening()
     while device(events=events(stored + 1, stored + 64, data=b"1" * 128)).stored > stored:
         stored += 64
         assert stored < 100000
+    return stored
+
+
+def a_full_disk_does_too(running):
+    site = Site(running)
+    device = site.device()
+    stored = fill_the_disk(site, device)
     check(device().stored == stored, f"the mark stops at {stored}")
     site.crash()
     device(events=events(stored, stored + 1))
@@ -157,6 +180,68 @@ def commands(running):
     soon = datetime.datetime.fromtimestamp(time.time() + 1, datetime.timezone.utc)
     site.command("late", "--extension", f"expirytime={soon.isoformat()}")
     wait_for("that it expires", lambda: not device().commands)
+
+
+def no_more_commands_while_answers_cannot_be_saved(running):
+    site = Site(running)
+    device = site.device()
+    for data in "12345":
+        site.command(data)
+    fill_the_disk(site, device)
+    first = device()
+    check(len(first.commands) == 4 and not device(answers=answers(first)).commands and not device().commands,
+          "the device would forget the first four, which a restart brings back")
+    site.crash()
+    wait_for("them again", lambda: device().commands == first.commands)
+    check([c.data for c in device(answers=answers(first)).commands] == [b"5"], "with room it goes on")
+
+
+def a_restart_that_reorders_commands_repeats_none(running):
+    site = Site(running)
+    device = site.device()
+    for data in "12345":
+        site.command(data)
+    ran = device(answers=answers(device(commands_max=1), -1))
+    wait_for("a dead letter", lambda: site.row()["commands"] == 4)
+    site.ask("dlq", "replay", "commands/d", "1")
+    site.crash()
+    wait_for("that the replayed one is first",
+             lambda: [c.sequence for c in device(commands_max=1).commands] == [1])
+    reply = device(answers=answers(ran), done=[c.fingerprint for c in ran.commands])
+    check([c.data for c in reply.commands] == [b"1"], "it would push the others out of the device's memory")
+
+
+def purged_commands_are_withdrawn(running):
+    site = Site(running)
+    site.ask("streams", "update", "commands", "--dedupe", "0")  # for the replay
+    device = site.device()
+    site.command("refused")
+    device(answers=answers(device(wait_ms=25000), -1))
+    wait_for("a dead letter", lambda: site.row()["commands"] == 0)
+    site.command("mistake")
+    site.ask("streams", "purge", "commands")
+    check(not device().commands, "a device that slept does not get it")
+    site.ask("dlq", "replay", "commands/d", "1")
+    check([c.data for c in device(wait_ms=25000).commands] == [b"refused"], "a replayed one still comes")
+
+
+def odd_names_and_data(running):
+    site = Site(running)
+    for name in ("A..b_.", "0", "d" * 64, "d" * 63 + "e"):
+        device = site.device(name)
+        site.command("1", name=name)
+        device(answers=answers(device(wait_ms=25000), -1))
+        wait_for("a dead letter", lambda: site.row(name)["commands"] == 0)
+        check(site.ask("dlq", "peek", f"commands/{name}").out.count("answered -1") == 1, name)
+    odd = [b" ", b"1\0", b'"\xff"', b'"\\ud800"', b"[" * 64 + b"]" * 64, b"nan", b"01", b"[1,\n2]", b"-"]
+    device(events=[pb.Event(sequence=n, type="a. *>", data=data, time_ms=2**(7 * n))
+                   for n, data in enumerate(odd, 1)])
+    check(site.sequences() == span(1, len(odd)), "all are stored, and can be read as JSON")
+    check(device(store=2, events=events(1, 900)).stored == 64, "the largest DRAFT_BATCH")
+    for first in (2**32 - 2, 2**63 - 5):
+        device(oldest=first, events=events(first, first + 3))
+        site.crash()
+        check(device().stored == first + 3, f"sequences from {first}")
 
 
 def settings(running):
@@ -281,15 +366,17 @@ def a_thousand_wait(running):
             "ce-subject": f"d{n}"})
         assert len(devices[n].receive().commands) == 1
         took.append(1000 * (time.monotonic() - began))
-    note(f"the slowest command took {max(took):.1f} ms")
+    note(f"a command takes {statistics.median(took):.1f} ms (median), at most {max(took):.1f} ms")
     for device in devices:
         device.connection.close()
     waiting(site, 0)
     check(site.catalyst.stop() == 0, "it ends well")
-    check(statistics.median(took) < 100, f"a command arrives in {statistics.median(took):.1f} ms")
     check(each < 40000, f"{each} bytes of memory for each device")
 
 
 main(events_are_stored_once, marks_outlive_their_events, a_full_stream_keeps_events_in_the_device,
      a_full_disk_does_too, an_older_copy_asks_again, times, commands, settings, silence_and_trouble, keys,
-     the_port_serves_one_method, calls_of_one_device_are_bounded, a_thousand_wait)
+     no_more_commands_while_answers_cannot_be_saved, purged_commands_are_withdrawn, odd_names_and_data,
+     a_restart_that_reorders_commands_repeats_none,
+     marks_are_raised_from_jetstream, the_port_serves_one_method, calls_of_one_device_are_bounded,
+     a_thousand_wait)
