@@ -13,24 +13,7 @@
 
 enum { HEADER_BYTES_MAX = 8 << 10 }; /* each connection takes them */
 
-static const struct chassis_config_key keys[] = {
-    {"catalyst.devices.port", CHASSIS_CONFIG_INT, offsetof(struct cat_device_port, port), "0", 0,
-     65535, NULL,
-     "Port for devices, usually 2520; 0 = none. It serves only DeviceService/Exchange.", 0},
-    {"catalyst.devices.address", CHASSIS_CONFIG_STRING, offsetof(struct cat_device_port, address),
-     "", 0, 0, NULL, "Address of that port; empty = service.network.bind_address.", 0},
-    {"catalyst.devices.tls", CHASSIS_CONFIG_BOOL, offsetof(struct cat_device_port, tls), "true", 0,
-     0, NULL,
-     "Devices speak TLS with their keys. false = plain HTTP with tokens, which needs "
-     "service.network.plaintext.",
-     0},
-    {"catalyst.devices.secret", CHASSIS_CONFIG_STRING,
-     offsetof(struct cat_device_port, secret_file), "", 0, 0, NULL,
-     "File from which the keys of all devices are derived; empty = \"devices.secret\" in the data "
-     "directory. Created while there are no devices.",
-     0},
-    {0},
-};
+CONFIG_TABLE(cat_device_keys, cat_device_port, CAT_DEVICE_KEYS);
 
 int cat_device_port_secret(struct cat_device_port *p, struct chassis_error *err)
 {
@@ -235,7 +218,7 @@ void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
 {
     p->chassis = c;
     p->catalyst = catalyst;
-    chassis_with_config(c, keys, p);
+    chassis_with_config(c, cat_device_keys, p);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .data = p});
     chassis_runtime_with_closer(c, close_port, p);
     chassis_with_rpc_handler(c, cat_device_admin_service(p));

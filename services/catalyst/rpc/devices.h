@@ -9,15 +9,27 @@
 #include "base/host_port.h"
 #include "catalyst/devices/devices.h"
 #include "catalyst/rpc/rpc.h"
+#include "config/keys.h"
 #include "platform/informer.h"
 
 enum { CAT_EXCHANGE_BYTES_MAX = 16 << 10 };
 
+#define CAT_DEVICE_KEYS(KEY)                                                                       \
+    KEY(port, INT, "catalyst.devices.port", "0",                                                   \
+        "Port for devices, usually 2520; 0 = none. It serves only DeviceService/Exchange.",        \
+        .min = 0, .max = 65535)                                                                    \
+    KEY(address, STRING, "catalyst.devices.address", "",                                           \
+        "Address of that port; empty = service.network.bind_address.")                             \
+    KEY(tls, BOOL, "catalyst.devices.tls", "true",                                                 \
+        "Devices speak TLS with their keys. false = plain HTTP with tokens, which needs "          \
+        "service.network.plaintext.")                                                              \
+    KEY(secret_file, STRING, "catalyst.devices.secret", "",                                        \
+        "File from which the keys of all devices are derived; empty = \"devices.secret\" in the "  \
+        "data directory. Created while there are no devices.")
+extern const struct chassis_config_key cat_device_keys[];
+
 struct cat_device_port {
-    /* From the configuration. */
-    int64_t port;
-    const char *address, *secret_file;
-    bool tls;
+    CONFIG_FIELDS(CAT_DEVICE_KEYS)
 
     struct chassis *chassis;
     const struct cat_service *catalyst;
