@@ -201,7 +201,8 @@ static void make_filters(struct subscription *s, const char *type,
                          const struct chassis_subscribe_options *o)
 {
     size_t len = type != NULL ? strlen(type) : 0;
-    bool prefix = len != 0 && type[len - 1] == '*';
+    bool prefix =
+        (len != 0 && type[len - 1] == '*') || (len > 1 && strcmp(type + len - 2, ".>") == 0);
     s->filters = chassis_arena_alloc(&s->arena, (o->n_tags + 1) * sizeof *s->filters);
     if (!o->ignore_type && len > (size_t)prefix) {
         s->filters[s->n_filters++] =

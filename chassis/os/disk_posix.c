@@ -176,7 +176,16 @@ static int posix_mkdir(struct chassis_disk *disk, const char *path)
     if (CHASSIS_FAULT("disk.mkdir")) {
         return -EIO;
     }
-    return mkdir(path, 0700) == 0 || errno == EEXIST ? sync_parent(path) : -errno;
+    /* Parents are made for a relative path only. Else a volume may be missing that has the data. */
+    char *parent = chassis_base_strdup(path);
+    int rc = 0;
+    for (char *slash = parent; rc == 0 && path[0] != '/' && (slash = strchr(slash, '/')) != NULL;
+         *slash++ = '/') {
+        *slash = '\0';
+        rc = mkdir(parent, 0700) == 0 ? sync_parent(parent) : 0;
+    }
+    free(parent);
+    return rc != 0 ? rc : mkdir(path, 0700) == 0 || errno == EEXIST ? sync_parent(path) : -errno;
 }
 
 static int posix_dir_sync(struct chassis_disk *disk, const char *path)

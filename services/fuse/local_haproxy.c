@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/utf8.h"
 #include "draft/routing/v1/routing.chassis.h"
+#include "os/disk.h"
 
 CONFIG_TABLE(fuse_local_haproxy_keys, fuse_local_haproxy_config, FUSE_LOCAL_HAPROXY_KEYS);
 
@@ -82,11 +83,12 @@ static int directory_of(const struct fuse_local_haproxy_config *config, const ch
                         char ret_path[PATH_MAX], struct chassis_error *err)
 {
     char text[PATH_MAX], base[PATH_MAX];
+    struct chassis_disk *disk = chassis_disk_posix();
     bool own = config->directory != NULL && config->directory[0] != '\0';
     int n = snprintf(text, sizeof text, "%s%s", own ? config->directory : data_directory,
                      own ? "" : "/haproxy");
     if (n < 0 || n >= (int)sizeof text ||
-        (!own && mkdir(data_directory, 0700) != 0 && errno != EEXIST) ||
+        (!own && (errno = -disk->ops->mkdir(disk, data_directory)) != 0) ||
         (text[0] != '/' && getcwd(base, sizeof base) == NULL)) {
         return chassis_error_code(err, errno != 0 ? -errno : -ENAMETOOLONG,
                                   "fuse.haproxy.directory '%.200s'", text);

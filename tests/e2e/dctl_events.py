@@ -236,5 +236,19 @@ def a_terminal_shows_the_rate(running):
     check("received" not in quiet.err, "nothing of it where there is no terminal")
 
 
-main(every_verb_speaks_every_format, what_is_printed_can_be_read_back, places_and_filters_select,
+def forms_that_the_guides_use(running):
+    catalyst = running.service("catalyst", ["--service.data_directory=data/of/catalyst"])
+    check(os.path.isdir(f"{catalyst.directory}/data/of/catalyst"), "a relative data directory is made whole")
+    dctl(catalyst.address, "events", "produce", "--type", "order.eu.placed", "{}")
+    consume = ("events", "consume", "default", "--from", "earliest", "--group", "g", "--count", "1",
+               "--timeout", "10s", "--type")
+    check("order.eu.placed" in dctl(catalyst.address, *consume, "order.>").out, "'>' is the rest of a type")
+    check("another filter" not in catalyst.tail(50), "the group has its first member's filter")
+    dctl(catalyst.address, "events", "produce", "--type", "order.paid", "{}")
+    dctl(catalyst.address, *consume, "order.paid")
+    wait_for("a warning", lambda: "another filter" in catalyst.tail(50))
+
+
+main(forms_that_the_guides_use,
+     every_verb_speaks_every_format, what_is_printed_can_be_read_back, places_and_filters_select,
      a_terminal_shows_the_rate)

@@ -77,7 +77,7 @@ static filter *attribute_filter(struct dctl *d, const char *name, const char *te
     a->n_values = 1;
     v->key = chassis_arena_strdup(&d->arena, name);
     f->exact = a; /* one member of the union */
-    if (len > 1 && text[len - 1] == '*') {
+    if (len > 1 && (text[len - 1] == '*' || strcmp(text + len - 2, ".>") == 0)) {
         f->dialect_case = DRAFT__EVENTS__V1__FILTER__DIALECT_PREFIX;
         v->value = chassis_arena_strndup(&d->arena, text, len - 1);
     } else if (len > 1 && text[0] == '*') {

@@ -45,7 +45,8 @@ static int status_from_nats(natsStatus status)
 int cat_nats_failed(natsStatus status, struct chassis_error *err, const char *what,
                     const char *name)
 {
-    const char *last = nats_GetLastError(NULL);
+    const char *last = status == NATS_NO_RESPONDERS ? "is JetStream on (nats-server -js)?"
+                                                    : nats_GetLastError(NULL);
     return chassis_error_set(err, status_from_nats(status), "%s '%s': %s%s%s", what, name,
                              natsStatus_GetText(status), last != NULL ? ": " : "",
                              last != NULL ? last : "");

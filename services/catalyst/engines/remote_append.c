@@ -95,8 +95,9 @@ void cat_remote_failed(struct cat_stored *stored, int status, const char *text)
     struct chassis_error *err = refused ? &ra->too_large : &ra->err;
     pthread_mutex_lock(&ra->lock);
     if (err->code == 0) {
-        chassis_error_set(err, status, "backend '%s': %s%s", ra->log->engine->ops->name, text,
-                          refused ? "" : "; the event may have been stored: send it again");
+        chassis_error_set(
+            err, status, "backend '%s': %s%s", ra->log->engine->ops->name, text,
+            refused ? "" : "; the event may have been stored: send it again with the same id");
     }
     pthread_mutex_unlock(&ra->lock);
     ra->results[stored - ra->stored].err = err;

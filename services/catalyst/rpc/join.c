@@ -307,6 +307,13 @@ static int first_message(struct chassis_call *call, struct member *m, const EV(J
     config.name = chassis_view_str(req->group);
     if (req->create == NULL ||
         cat_group_get(groups, config.stream, config.name, &info, NULL) == 0) {
+        if (req->create != NULL && config.filter.len != 0 &&
+            !chassis_view_eq(config.filter, info.config.filter)) {
+            chassis_log_warn(
+                chassis_call_logger(call),
+                "a member asks for another filter than its group has: the group's holds",
+                chassis_f_view("stream", config.stream), chassis_f_view("group", config.name));
+        }
         join(call);
     } else {
         chassis_call_hold(call);
