@@ -124,7 +124,7 @@ const struct record_field *record_encode(const struct record_layout *layout, uin
     size_t start = out->len;
     chassis_buf_append(out, (uint8_t[]){0, layout->id}, layout->id != 0 ? 2 : 1);
     encode_fields(&e, layout, record);
-    out->data[start] = e.written;
+    out->data[start] = e.written != 0 ? e.written : 1;
     return e.lost;
 }
 
@@ -133,8 +133,14 @@ struct decode {
     struct chassis_arena *arena;
     const struct record_layout *top;
     uint8_t version;
+    bool trusted;
     struct chassis_error *err;
 };
+
+static bool too_large(const struct decode *d, const struct record_field *f, uint64_t n)
+{
+    return !d->trusted && f->max != 0 && n > f->max;
+}
 
 static int malformed(struct decode *d, const struct record_field *f, const char *what)
 {
@@ -147,15 +153,18 @@ static int decode_fields(struct decode *d, const struct record_layout *layout, u
 static int decode_list(struct decode *d, const struct record_field *f, struct record_list *ret_list)
 {
     uint64_t n = chassis_read_varint(&d->reader);
-    /* An element takes at least one byte for each of its fields. */
-    if (n > chassis_reader_left(&d->reader) || (f->max != 0 && n > f->max)) {
+    /* An element takes at least one byte, unless all its fields were left out. */
+    if (n > (d->trusted ? SIZE_MAX / 2 / f->of->size : chassis_reader_left(&d->reader)) ||
+        too_large(d, f, n)) {
         return malformed(d, f, "too many elements");
     }
     uint8_t *items = NULL;
     if (n != 0) {
         items = chassis_arena_zalloc(d->arena, (size_t)n * f->of->size);
         if (items == NULL) {
-            return malformed(d, f, "passes the memory limit");
+            return chassis_error_set(
+                d->err, d->trusted ? CHASSIS_RESOURCE_EXHAUSTED : CHASSIS_MALFORMED,
+                "%s: field '%s': passes the memory limit", d->top->name, f->name);
         }
     }
     for (size_t i = 0; i < n; i++) {
@@ -171,7 +180,7 @@ static int decode_list(struct decode *d, const struct record_field *f, struct re
 static int decode_number(struct decode *d, const struct record_field *f, void *at)
 {
     uint64_t v = chassis_read_varint(&d->reader);
-    if ((f->max != 0 && v > f->max) || (f->type == RECORD_U32 && v > UINT32_MAX)) {
+    if (too_large(d, f, v) || (f->type == RECORD_U32 && v > UINT32_MAX)) {
         return malformed(d, f, "number out of range");
     }
     if (f->type == RECORD_U32) {
@@ -207,10 +216,10 @@ static int decode_field(struct decode *d, const struct record_field *f, void *at
     case RECORD_BYTES:
     case RECORD_TEXT: {
         struct chassis_view v = chassis_read_block(&d->reader);
-        if (f->max != 0 && v.len > f->max) {
+        if (too_large(d, f, v.len)) {
             return malformed(d, f, "too long");
         }
-        if (f->type == RECORD_TEXT && !chassis_utf8_valid(v)) {
+        if (f->type == RECORD_TEXT && !d->trusted && !chassis_utf8_valid(v)) {
             return malformed(d, f, "not valid UTF-8");
         }
         *(struct chassis_view *)at = v;
@@ -241,10 +250,10 @@ static int decode_fields(struct decode *d, const struct record_layout *layout, u
     return 0;
 }
 
-int record_decode(const struct record_layout *layout, struct chassis_view encoded,
+static int decode(const struct record_layout *layout, bool trusted, struct chassis_view encoded,
                   struct chassis_arena *arena, void *ret_record, struct chassis_error *err)
 {
-    struct decode d = {chassis_reader(encoded), arena, layout, 0, err};
+    struct decode d = {chassis_reader(encoded), arena, layout, 0, trusted, err};
     d.version = chassis_read_byte(&d.reader);
     uint8_t id = layout->id != 0 ? chassis_read_byte(&d.reader) : 0;
     if (d.reader.bad || d.version == 0) {
@@ -271,4 +280,16 @@ int record_decode(const struct record_layout *layout, struct chassis_view encode
         memcpy(ret_record, &record, layout->size);
     }
     return r;
+}
+
+int record_decode(const struct record_layout *layout, struct chassis_view encoded,
+                  struct chassis_arena *arena, void *ret_record, struct chassis_error *err)
+{
+    return decode(layout, false, encoded, arena, ret_record, err);
+}
+
+int record_decode_trusted(const struct record_layout *layout, struct chassis_view encoded,
+                          struct chassis_arena *arena, void *ret_record, struct chassis_error *err)
+{
+    return decode(layout, true, encoded, arena, ret_record, err);
 }

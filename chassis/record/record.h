@@ -10,7 +10,7 @@
  * Each source file that uses a layout has its own copy: do not compare their addresses.
  *
  * Format: a version byte, an identifier byte unless it is 0, then the fields in order.
- * The version byte is the greatest `since` of the fields written.
+ * The version byte is the greatest `since` of the fields written, and at least 1.
  * So a record keeps its bytes until its own list grows.
  *
  * Invariants: a released field is never changed, moved or removed. New fields go to the end.
@@ -77,6 +77,10 @@ const struct record_field *record_encode(const struct record_layout *layout, uin
 /* CHASSIS_MALFORMED; CHASSIS_BAD_VERSION if a newer build wrote it. Only lists need `arena`. */
 int record_decode(const struct record_layout *layout, struct chassis_view encoded,
                   struct chassis_arena *arena, void *ret_record, struct chassis_error *err);
+/* For bytes known to come from record_encode: it reads all of them, so bounds and UTF-8 are not
+ * checked. A full arena is CHASSIS_RESOURCE_EXHAUSTED. */
+int record_decode_trusted(const struct record_layout *layout, struct chassis_view encoded,
+                          struct chassis_arena *arena, void *ret_record, struct chassis_error *err);
 /* The identifier of an encoded record; 0 if it is too short. */
 uint8_t record_id(struct chassis_view encoded);
 /* The greatest `since` in a layout, nested records and lists included. */

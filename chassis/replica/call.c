@@ -1,6 +1,7 @@
 /* Unary calls that write and read. */
 #include "base/assert.h"
 #include "replica/service.h"
+#include "rpc/deliver.h"
 
 enum { REQUEST_ID_MAX = 64, MARGIN_MAX_MS = 250 };
 
@@ -65,13 +66,24 @@ static void written(struct chassis_proposal *p)
     union record_any result;
     if (job->result == NULL) {
         job->reply(job->call, NULL);
-    } else if (record_decode(job->result, chassis_buf_view(&encoded), chassis_call_arena(job->call),
-                             &result, &p->error) == 0) {
+    } else if (record_decode_trusted(job->result, chassis_buf_view(&encoded),
+                                     chassis_call_arena(job->call), &result, &p->error) == 0) {
         job->reply(job->call, &result);
     } else {
         chassis_call_fail_error(job->call, &p->error);
     }
     chassis_buf_fini(&encoded);
+}
+
+/* A call on the loop can be ended while it waits, so its job has a reference. */
+static void written_on_loop(struct chassis_proposal *p)
+{
+    struct chassis_call *call = chassis_container_of(p, struct job, proposal)->call;
+    if (!chassis_call_ended(call)) {
+        written(p);
+    }
+    chassis_buf_fini(&p->result);
+    chassis_call_unref(call);
 }
 
 void replica_write(struct chassis_call *call, const struct record_layout *layout,
@@ -106,6 +118,11 @@ void replica_write(struct chassis_call *call, const struct record_layout *layout
     p->early = !c->reply_on_worker;
     p->executor = c->reply_on_worker ? chassis_workers(r->chassis) : chassis_call_executor(call);
     p->done = written;
+    if (rpc_on_loop(call)) {
+        chassis_call_ref(call);
+        p->executor = r->loop;
+        p->done = written_on_loop;
+    }
     chassis_consensus_propose(r->consensus, p);
 }
 
@@ -132,6 +149,15 @@ static void passed(struct chassis_read *barrier)
     }
 }
 
+static void passed_on_loop(struct chassis_read *barrier)
+{
+    struct chassis_call *call = chassis_container_of(barrier, struct job, barrier)->call;
+    if (!chassis_call_ended(call)) {
+        passed(barrier);
+    }
+    chassis_call_unref(call);
+}
+
 static void start(struct chassis_call *call, bool stale, void (*then)(struct chassis_call *call),
                   replica_read_fn read)
 {
@@ -149,6 +175,11 @@ static void start(struct chassis_call *call, bool stale, void (*then)(struct cha
     job->barrier.timeout_ns = timeout_ns(call);
     job->barrier.executor = chassis_workers(r->chassis);
     job->barrier.done = passed;
+    if (rpc_on_loop(call)) {
+        chassis_call_ref(call);
+        job->barrier.executor = r->loop;
+        job->barrier.done = passed_on_loop;
+    }
     chassis_consensus_read(r->consensus, &job->barrier);
 }
 

@@ -70,8 +70,10 @@ int replica_apply(const struct replica_schema *schema, struct chassis_txn *txn,
     int r;
     replica_change_begin(&change, txn, schema->meta, entry, ret_result);
     if (c == NULL) {
-        r = replica_change_refuse(&change, CHASSIS_MALFORMED, "no command of %s has number %u",
-                                  schema->name, id);
+        /* Only nodes encode commands, so a newer build applies this one. No build has number 0. */
+        r = replica_change_refuse(&change, id != 0 ? CHASSIS_BAD_VERSION : CHASSIS_MALFORMED,
+                                  "this build of %s has no command %u: upgrade it", schema->name,
+                                  id);
     } else if (record_decode(c->layout, entry->command, &change.arena, &command, &err) != 0) {
         r = replica_change_refuse(&change, err.code, "%s", err.text);
     } else {
@@ -98,7 +100,7 @@ int replica_verify(const struct replica_schema *schema, struct chassis_store *st
             union record_any record;
             struct chassis_arena arena;
             struct chassis_error why = {0};
-            chassis_arena_init(&arena, NULL, 0, 16 << 20);
+            chassis_arena_init(&arena, NULL, 0, 0);
             if (replica_store_decode(s.table, s.key, s.value, &arena, &record, &why) != 0) {
                 chassis_error_wrap(&why, "%s", name);
                 fault(chassis_error_text(&why), data);

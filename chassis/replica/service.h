@@ -3,7 +3,9 @@
  *
  * Invariants: RPC services are registered with the struct replica as their data.
  * A function below that fails ends the call with the reason.
- * Threads: as marked. Ownership: commands and options are copied.
+ * Threads: as marked. For a method on the loop every callback runs on the loop and must not block.
+ * It is left out if that call has ended meanwhile.
+ * Ownership: commands and options are copied.
  */
 #ifndef CHASSIS_REPLICA_SERVICE_H
 #define CHASSIS_REPLICA_SERVICE_H
@@ -18,11 +20,11 @@ int replica_main(struct replica *replica, int argc, char **argv,
                  void (*setup)(struct chassis *c, struct replica *replica));
 
 /* Propose a command for a unary call. A request id that was seen before gets the first result.
- * `reply` ends the call and must not block. Not for methods on the loop. */
+ * `reply` ends the call and must not block. */
 void replica_write(struct chassis_call *call, const struct record_layout *layout,
                    const void *command,
                    void (*reply)(struct chassis_call *call, const void *result));
-/* Run `then` on a worker when this node has all writes acknowledged so far. Not for methods on the loop. */
+/* Run `then` on a worker when this node has all writes acknowledged so far. */
 void replica_barrier(struct chassis_call *call, void (*then)(struct chassis_call *call));
 /* Run `read` after such a barrier, or at once if `stale`. It replies, or returns an error. */
 typedef int (*replica_read_fn)(struct chassis_call *call, struct chassis_txn *txn,

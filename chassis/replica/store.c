@@ -61,8 +61,9 @@ int replica_store_decode(const struct replica_table *table, struct chassis_view 
                           text, table->name);
         return replica_store_damaged(err);
     }
-    int r = record_decode(layout_of(table, key), chassis_view(value.data, value.len - CRC_LEN),
-                          arena, ret_record, err);
+    int r =
+        record_decode_trusted(layout_of(table, key), chassis_view(value.data, value.len - CRC_LEN),
+                              arena, ret_record, err);
     if (r != CHASSIS_MALFORMED) {
         return r;
     }

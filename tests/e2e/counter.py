@@ -151,6 +151,17 @@ def bad_requests_change_nothing(running):
     check(add(node, -1).revision == 2, "none of them took a revision")
 
 
+def methods_on_the_loop_write_and_read(running):
+    cluster = counters(running, 1)
+    node = cluster.nodes[0]
+    node.program = "counter_on_loop"
+    cluster.start()
+    check(add(node, 7).value == 7 and get(node).value == 7, "both are answered")
+    refused(lambda: add(node, 1, ""), "INVALID_ARGUMENT", "name", "a refused write")
+    refused(lambda: get(node, "other"), "NOT_FOUND", "counter", "a failed read")
+    check(node.stop() == 0, "no call is left over")
+
+
 def the_example_is_short(_):
     lines = pathlib.Path(processes.SOURCE, "examples/counter/main.c").read_bytes().count(b"\n")
     check(lines <= 120, f"{lines} lines")
@@ -158,4 +169,4 @@ def the_example_is_short(_):
 
 main(watches_and_history_outlive_the_leader, every_change_is_published_once,
      a_backup_restores_values_and_history, verification_finds_damage_and_repairs_it,
-     bad_requests_change_nothing, the_example_is_short)
+     bad_requests_change_nothing, methods_on_the_loop_write_and_read, the_example_is_short)

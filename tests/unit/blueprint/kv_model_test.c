@@ -53,6 +53,7 @@ static void refused_commands_change_nothing(void **state)
     assert_int_equal(kv_op(&kv, &op), CHASSIS_MALFORMED);
     assert_int_equal(kv_apply(&kv, V("\x01\x01")), CHASSIS_MALFORMED);
     assert_int_equal(kv_apply(&kv, V("")), CHASSIS_MALFORMED);
+    assert_int_equal(kv_apply(&kv, V("\x01\x3e")), CHASSIS_BAD_VERSION); /* no such command */
     assert_int_equal(kv_apply(&kv, V("\x02\x01")), CHASSIS_BAD_VERSION);
     assert_non_null(strstr(kv_refusal(&kv), "format version 2, this build knows up to 1"));
     array_store_dump(kv.store, &after);

@@ -48,7 +48,7 @@ static void a_lost_value_is_reported(void **state)
     expect(&path_layout, 2, &(struct path){.end = labelled}, BYTES("\1\11\0\0"), "end");
     expect(&point_layout, 3, &(struct point){.label = BYTES("xxxxx")}, BYTES("\3\0\5xxxxx"),
            "label");
-    expect(&late_layout, 1, &(struct late){0}, BYTES("\0\12"), "flag");
+    expect(&late_layout, 1, &(struct late){0}, BYTES("\1\12"), "flag");
 }
 
 static void older_bytes_decode_and_bad_ones_change_nothing(void **state)

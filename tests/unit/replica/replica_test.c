@@ -157,6 +157,36 @@ static void a_new_field_waits_for_the_cluster_version(void **state)
     assert_int_equal(replica_store_read(&w.node, compare_stored, NULL, NULL), 0);
 }
 
+#define LABEL(FIELD, RECORD, LIST, LOCAL) FIELD(text, TEXT, 3, 2) FIELD(size, U32, 3, 9)
+RECORD_DEFINE(label, 0, "label", LABEL);
+#define SHEET(FIELD, RECORD, LIST, LOCAL) LIST(labels, label, 2, 1)
+RECORD_DEFINE(sheet, 2, "sheet", SHEET);
+
+static void whatever_was_stored_is_readable(void **state)
+{
+    const struct replica_table sheets = {1, "sheets", .layout = &sheet_layout};
+    const struct label labels[] = {{chassis_view_str("long"), 10}, {chassis_view_str("\xff"), 0}};
+    struct chassis_view key = chassis_view_str("key");
+    struct chassis_txn *txn;
+    assert_int_equal(chassis_store_begin(w.node.store, true, &txn, NULL), 0);
+    for (uint32_t version = 1; version <= 3; version++) {
+        struct replica_change c;
+        struct sheet got;
+        replica_change_begin(&c, txn, &replica_meta, &(struct chassis_entry){.version = version},
+                             NULL);
+        replica_change_put(&c, &sheets, key, &(struct sheet){{labels, 2}});
+        assert_int_equal(replica_store_get(txn, &sheets, key, &c.arena, &got, NULL), 0);
+        assert_int_equal(got.labels.n, version >= 2 ? 2 : 0);
+        assert_true(version < 3 || ((const struct label *)got.labels.items)->size == 10);
+        replica_change_end(&c);
+    }
+    struct chassis_arena small;
+    chassis_arena_init(&small, NULL, 0, 1);
+    assert_int_equal(replica_store_get(txn, &sheets, key, &small, &(struct sheet){0}, NULL),
+                     CHASSIS_RESOURCE_EXHAUSTED);
+    assert_int_equal(chassis_txn_commit(txn, NULL), 0);
+}
+
 static int refuse_batch(struct replica_watcher *watcher, struct replica_feed_batch *batch)
 {
     return CHASSIS_RESOURCE_EXHAUSTED;
@@ -217,6 +247,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_new_field_waits_for_the_cluster_version),
+        TEST(whatever_was_stored_is_readable),
         TEST(a_watcher_that_cannot_resynchronise_is_ended_below_the_floor),
         TEST(publishing_goes_on_behind_the_saved_revision_and_names_a_gap),
     };
