@@ -64,6 +64,7 @@ struct chassis_routing {
     struct chassis_future *withdrawal; /* NULL once it is completed */
     bool withdrawing, withdrawn;
     unsigned n_asked; /* Fuses */
+    uint64_t round_by_ns;
 
     pthread_mutex_t mutex; /* guards the status; the loop reads it without the lock */
     struct chassis_routing_status status;

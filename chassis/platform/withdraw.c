@@ -9,7 +9,7 @@ static void next_route(struct chassis_routing *r);
 static uint64_t left_ms(struct chassis_routing *r)
 {
     uint64_t now = chassis_now_ns(r->loop);
-    return now < r->withdraw_by_ns ? (r->withdraw_by_ns - now) / CHASSIS_NS_PER_MS + 1 : 1;
+    return now < r->round_by_ns ? (r->round_by_ns - now) / CHASSIS_NS_PER_MS + 1 : 1;
 }
 
 static void call(struct chassis_routing *r, const struct chassis_method *method,
@@ -112,9 +112,14 @@ static void next_route(struct chassis_routing *r)
     }
 }
 
+/* The Fuses still to be asked share the time left, so one that hangs does not take it all. */
 static void begin_round(void *data)
 {
-    routing_find(data, left_ms(data), next_route);
+    struct chassis_routing *r = data;
+    uint64_t now = chassis_now_ns(r->loop);
+    unsigned shares = r->n_fuses > r->n_asked ? r->n_fuses - r->n_asked : 1;
+    r->round_by_ns = now + (now < r->withdraw_by_ns ? (r->withdraw_by_ns - now) / shares : 0);
+    routing_find(r, left_ms(r), next_route);
 }
 
 static void on_lost(void *data, int code, const char *text)
@@ -127,7 +132,8 @@ void routing_withdraw_begin(void *routing)
     static const struct session_ops ops = {.connect = begin_round, .lost = on_lost};
     struct chassis_routing *r = routing;
     r->withdrawing = true;
-    if (!r->adding) { /* else its reply comes back here: the deletion must not overtake it */
+    /* A deletion must not overtake the AddRoute of its route. That reply comes back here. */
+    if (!r->adding || !r->routes[r->at].own) {
         r->session.ops = &ops;
         session_start(&r->session);
     }

@@ -390,6 +390,19 @@ static void withdrawing_waits_at_every_fuse(void **state)
     assert_int_equal(fake_calls(fuse, "AwaitWithdrawn"), 1);
 }
 
+static void a_hung_fuse_leaves_time_for_the_next(void **state)
+{
+    register_fuses("fuse");
+    fake_mute(other_fuse, "AddRoute");
+    fake_mute(other_fuse, "AwaitWithdrawn");
+    open_routing();
+    ADD(.prefix = "/api/");
+    chassis_routing_start(routing);
+    test_wait_until(fake_calls(other_fuse, "AddRoute") != 0);
+    assert_true(chassis_routing_withdraw(routing, "pid-8", 2500));
+    assert_int_equal(fake_calls(fuse, "AwaitWithdrawn"), 1);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -413,6 +426,7 @@ int main(void)
         TEST(a_configured_fuse_goes_before_the_registered_ones),
         TEST(a_route_that_is_missed_once_is_not_added_again),
         TEST(withdrawing_waits_at_every_fuse),
+        TEST(a_hung_fuse_leaves_time_for_the_next),
     };
     return cmocka_run_group_tests_name("routing", tests, NULL, NULL);
 }
