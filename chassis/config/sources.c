@@ -115,11 +115,16 @@ static void take_map(struct chassis_config *config, const char *file, const char
     }
 }
 
-/* The service that a file names as its own; NULL without. */
-static const char *service_of(const struct chassis_yaml_node *root)
+/* The text of a key, nested or dotted; NULL without. */
+static const char *text_of(const struct chassis_yaml_node *map, const char *name)
 {
-    return chassis_yaml_text(chassis_yaml_get(root, "service"), "name",
-                             chassis_yaml_text(root, "service.name", NULL));
+    const char *text = chassis_yaml_text(map, name, NULL);
+    for (const char *dot = name; text == NULL && (dot = strchr(dot + 1, '.')) != NULL;) {
+        char section[64];
+        snprintf(section, sizeof section, "%.*s", (int)(dot - name), name);
+        text = text_of(chassis_yaml_get(map, section), dot + 1);
+    }
+    return text;
 }
 
 static bool has_section(const struct chassis_yaml_node *root, const char *name)
@@ -133,6 +138,16 @@ static bool has_section(const struct chassis_yaml_node *root, const char *name)
     return false;
 }
 
+/* Whether a file with another service.name is the program's all the same. */
+static bool is_own(struct chassis_config *config, const struct chassis_yaml_node *root,
+                   const char *program)
+{
+    const struct config_entry *own = chassis_config_find(config, "service.network.bind_port");
+    const char *port = own != NULL && own->text != NULL ? text_of(root, own->name) : NULL;
+    return has_section(root, program) || (port != NULL && strcmp(port, own->text) == 0) ||
+           (strcmp(program, "blueprint") == 0 && has_section(root, "raft"));
+}
+
 void chassis_config_take_file(struct chassis_config *config, const char *path, const char *program)
 {
     struct chassis_error err = {0};
@@ -142,9 +157,9 @@ void chassis_config_take_file(struct chassis_config *config, const char *path, c
         return;
     }
     const struct chassis_yaml_node *root = chassis_yaml_root(yaml);
-    const char *service = program != NULL ? service_of(root) : NULL;
+    const char *service = program != NULL ? text_of(root, "service.name") : NULL;
     config->file.path = chassis_arena_strdup(&config->arena, path);
-    if (service != NULL && strcasestr(service, program) == NULL && !has_section(root, program)) {
+    if (service != NULL && strcasestr(service, program) == NULL && !is_own(config, root, program)) {
         chassis_config_problem(config,
                                "%s: made for '%.128s', not for %s: --config %s takes it, "
                                "--config /dev/null starts without it",

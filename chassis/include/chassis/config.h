@@ -70,7 +70,8 @@ struct chassis_config_source {
     int argc;
     char **argv;
     /* A ./config.yaml that nobody named is refused if its service.name does not contain this name and
-     * it has no section of this name. NULL = take every file. */
+     * it has neither a section of this name (Blueprint: or `raft`) nor the default bind_port.
+     * NULL = take every file. */
     const char *name;
 };
 /* CHASSIS_CONFIG with every problem, one per line, in `ret_problems` (may be NULL). */

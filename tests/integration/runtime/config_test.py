@@ -130,9 +130,13 @@ def the_log_names_the_file_and_another_services_is_refused(things):
     expect_in("standard error", "made for 'greet', not for blueprint: --config", told)
     code, printed, _ = ask("blueprint", "--print-config", "--config", "/dev/null", cwd=folder.path)
     assert code == 0 and "shops" not in printed, printed
-    for own in ("blueprint: {registry: {ttl: 20s}}", "blueprint.registry.ttl: 20s"):
+    for own in ("blueprint: {registry: {ttl: 20s}}", "blueprint.registry.ttl: 20s",
+                "raft: {node-id: a}", "service.network: {bind_port: 2221}"):
         folder = Folder(things, f"service: {{name: kv, domain: shops}}\n{own}\n")
         expect_in(own, "shops", ask("blueprint", "--print-config", cwd=folder.path)[1])
+    for port, code in ((2220, 0), (2221, 2)):
+        folder = Folder(things, f"service: {{name: bus, network: {{bind_port: {port}}}}}\nraft: {{}}\n")
+        expect(f"Catalyst with port {port}", ask("catalyst", "--print-config", cwd=folder.path)[0], code)
 
 
 def offline_commands_read_the_same_configuration(things):
