@@ -127,7 +127,8 @@ static void call_fail_text(struct chassis_call *call, int code, const char *text
 {
     if (code == CHASSIS_SHUTTING_DOWN && (call->loop.started || call->drained) &&
         rpc_is_stream(call)) {
-        rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1"));
+        rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER,
+                      chassis_view_str(CHASSIS_TRAILER_LEAVING));
     }
     const char *kept = chassis_arena_strdup(&call->arena, text);
     call->outcome.code = code != 0 ? code : CHASSIS_UNKNOWN;

@@ -194,14 +194,15 @@ void rpc_client_result(const struct rpc_ending *ending, struct rpc_result *ret)
 {
     struct chassis_view text = rpc_slice_view(ending->details);
     bool bare = ending->initial->count == 0 && ending->trailing->count == 0;
-    bool not_run = rpc_metadata_view(ending->trailing, CHASSIS_NOT_RUN_TRAILER).data != NULL;
+    struct chassis_view trailer = rpc_metadata_view(ending->trailing, CHASSIS_NOT_RUN_TRAILER);
     ret->code =
         ending->status == GRPC_STATUS_OK ? 0 : chassis_status_from_grpc((int)ending->status);
     ret->leaving = ret->never_run = ret->broken_off = false;
     if (ret->code == CHASSIS_UNAVAILABLE) {
-        ret->leaving =
-            not_run || (bare && chassis_view_eq(text, chassis_view_str("GOAWAY received")));
-        ret->never_run = ret->leaving || never_sent(ending->error);
+        ret->leaving = trailer.data != NULL ||
+                       (bare && chassis_view_eq(text, chassis_view_str("GOAWAY received")));
+        ret->never_run = !chassis_view_eq(trailer, chassis_view_str(CHASSIS_TRAILER_LEAVING)) &&
+                         (ret->leaving || never_sent(ending->error));
     } else if (ret->code == CHASSIS_CANCELLED && !ending->cancelled && bare &&
                chassis_view_eq(text, chassis_view_str("CANCELLED"))) {
         ret->code = CHASSIS_UNAVAILABLE;

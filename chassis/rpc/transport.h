@@ -38,6 +38,8 @@
 
 /* Trailer of a call that was refused before anything ran: it may be sent again, idempotent or not. */
 #define CHASSIS_NOT_RUN_TRAILER "draft-not-run"
+/* With this value it says only that the server is shutting down: the stream may have run. */
+#define CHASSIS_TRAILER_LEAVING "leaving"
 
 struct chassis_server;
 struct chassis_server_method; /* a method as registered; see rpc/server.h */

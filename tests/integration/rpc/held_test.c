@@ -248,6 +248,15 @@ static void what_was_run_is_not_reported_as_not_run(void **state)
     assert_int_equal(r.code, CHASSIS_UNAVAILABLE);
     assert_true(r.not_run);
     chassis_client_free(nowhere);
+    struct chassis_client_stream *chat = open_path(&rig, "/draft.test.Probe/Chat", NULL, &r);
+    assert_int_equal(chassis_stream_send_bytes(chat, chassis_view_str("until drain")), 0);
+    result_wait_messages(&r, 1);
+    chassis_server_refuse(rig.server);
+    result_wait(&r);
+    assert_string_equal(r.text, "draining");
+    assert_false(r.not_run);
+    probe(rig.client, "Echo", "", NULL, &r);
+    assert_true(r.not_run);
     rig_stop(&rig);
 }
 

@@ -232,8 +232,15 @@ static void tell(const void *handlers, struct chassis_call *call, const void *re
     chassis_buf_fini(&out);
 }
 
+static void end_at_drain(struct chassis_call *call, void *data)
+{
+    chassis_call_fail(call, CHASSIS_SHUTTING_DOWN, "draining");
+}
 static void chat_message(const void *handlers, struct chassis_call *call, const void *request)
 {
+    if (chassis_view_eq(*(const struct chassis_view *)request, chassis_view_str("until drain"))) {
+        chassis_call_on_drain(call, end_at_drain, NULL);
+    }
     chassis_call_send_bytes(call, *(const struct chassis_view *)request);
 }
 static void chat_end(const void *handlers, struct chassis_call *call, const void *request)
