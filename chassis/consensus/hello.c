@@ -47,7 +47,8 @@ int hello_decode(struct chassis_view data, const struct hello *expected, struct 
         memcmp(p + 8, expected->cluster_id, 16) != 0) {
         return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
                                  "the peer belongs to another cluster: member lists or cluster "
-                                 "secrets differ");
+                                 "secrets differ, or the nodes were not restored from the same "
+                                 "backup with the same --restore-id");
     }
     if (chassis_get_le64(p + 32) != expected->to) {
         return chassis_error_set(

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "auth/auth.h"
 #include "base/assert.h"
 #include "base/fault.h"
 #include "consensus/core.h"
@@ -70,6 +71,29 @@ static int check_fits(const struct chassis_consensus_restore *o, uint64_t bytes,
                      (unsigned long long)needed, (unsigned long long)(limit >> 20));
 }
 
+/* A digest of the given origin and the file: nodes made from different backups refuse each other. */
+static int derive_origin(const struct chassis_consensus_restore *o,
+                         uint8_t ret_origin[IDENTITY_ORIGIN_LEN], struct chassis_error *err)
+{
+    uint8_t piece[8192], mac[CHASSIS_AUTH_MAC_LEN];
+    struct chassis_file *file;
+    size_t got = sizeof piece;
+    memcpy(ret_origin, o->origin, IDENTITY_ORIGIN_LEN);
+    int rc = o->disk->ops->open(o->disk, o->file, CHASSIS_DISK_READ, &file);
+    if (rc != 0) {
+        return chassis_error_code(err, rc, "open '%s'", o->file);
+    }
+    for (uint64_t at = 0; got == sizeof piece; at += got) {
+        rc = o->disk->ops->read(file, at, piece, sizeof piece, &got);
+        got = rc == 0 ? got : 0;
+        chassis_auth_mac(chassis_view(ret_origin, IDENTITY_ORIGIN_LEN), chassis_view(piece, got),
+                         mac);
+        memcpy(ret_origin, mac, IDENTITY_ORIGIN_LEN);
+    }
+    o->disk->ops->close(file);
+    return rc != 0 ? chassis_error_code(err, rc, "read '%s'", o->file) : 0;
+}
+
 static int write_pieces(const struct chassis_consensus_restore *o, const char *directory,
                         struct chassis_consensus_restored *ret, struct chassis_error *err)
 {
@@ -86,7 +110,9 @@ static int write_pieces(const struct chassis_consensus_restore *o, const char *d
     tables[n_tables++] = CHASSIS_CONSENSUS_TABLE;
     memset(&given, 0, sizeof given);
     memset(&copied, 0, sizeof copied);
-    int rc = identity_create(o->disk, directory, &io, o->origin, id, err);
+    uint8_t origin[IDENTITY_ORIGIN_LEN];
+    int rc = derive_origin(o, origin, err);
+    rc = rc != 0 ? rc : identity_create(o->disk, directory, &io, origin, id, err);
     if (rc == 0) {
         memcpy(given.cluster_id, id->cluster_id, sizeof given.cluster_id);
         core_encode_members(id, &given.configuration);

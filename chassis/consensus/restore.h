@@ -1,7 +1,7 @@
 /* The data directory of a new cluster's node, made from a backup.
  *
  * The new cluster is another one than the one that was backed up, even with the same member list and
- * secret: its id also comes from an origin drawn at random, which all nodes of it are given. Each
+ * secret: its id also comes from the file and from an origin, which all its nodes are given. Each
  * node is made from the same file, so no node has to trust an empty one.
  *
  * Invariants: what the file holds is checked completely before the directory gets its name; after a

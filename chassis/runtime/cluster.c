@@ -58,7 +58,11 @@ static int open_secret(struct runtime_cluster *k, struct chassis_error *err)
         snprintf(k->secret_file, sizeof k->secret_file, "%s/cluster-secret", s->data_directory);
     }
     bool create = s->raft_bootstrap || s->raft_members.n <= 1;
-    return chassis_auth_secret_open(k->secret_file, create, &k->c->cluster_secret, err);
+    int rc = chassis_auth_secret_open(k->secret_file, create, &k->c->cluster_secret, err);
+    if (rc != 0) {
+        chassis_error_wrap(err, "raft.secret_file must name the cluster's secret");
+    }
+    return rc;
 }
 
 static const char *node_name(const struct chassis_settings *s)

@@ -119,6 +119,29 @@ def a_cluster_of_three_from_a_backup(running):
         check(state(node)[0] == before, f"node {node.name} has all {len(before)} records")
 
 
+def a_node_from_another_backup_is_refused(running):
+    cluster = running.cluster(1)
+    old, new = (f"{cluster.directory}/{name}.draft" for name in ("old", "new"))
+    for file in (old, new):
+        with client(cluster.addresses[0]) as c:
+            c.set("k", file)
+        dctl(cluster.endpoint, "cluster", "backup", file)
+    fresh = running.add(processes.Cluster(3, start=False))
+    ids = [re.search(r"cluster: (\w+)", restore(node, file, "--restore-id", "12" * 16).out).group(1)
+           for node, file in zip(fresh.nodes, (old, old, new))]
+    check(ids[0] == ids[1] != ids[2], "the cluster id depends on the backup")
+    for node in fresh.nodes:
+        node.spawn()
+        node.listening()
+    wait_for("the reason", lambda: any("--restore-id" in node.tail(100) for node in fresh.nodes))
+    wait_for("readiness of two", lambda: fresh.nodes[0].ready() and fresh.nodes[1].ready(), 20)
+    check(not fresh.nodes[2].ready(), "the third stays outside")
+    done = run([f"{processes.BIN}/blueprint", "--restore", old, "--raft.node-id=a",
+                "--raft.members=a@127.0.0.1:1,b@127.0.0.1:2,c@127.0.0.1:3",
+                f"--service.data_directory={fresh.directory}/bare"])
+    check("raft.secret_file" in done.err, f"without the secret: {done.err.strip()}")
+
+
 def flip(path, at):
     with open(path, "r+b") as f:
         f.seek(at)
@@ -128,4 +151,4 @@ def flip(path, at):
 
 
 main(a_new_cluster_starts_from_a_backup, damaged_or_foreign_files_are_refused,
-     a_cluster_of_three_from_a_backup)
+     a_cluster_of_three_from_a_backup, a_node_from_another_backup_is_refused)
