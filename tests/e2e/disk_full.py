@@ -47,8 +47,10 @@ def one_node_refuses_writes_and_recovers(running):
         check(node.alive(), "the node lives")
         check(text_of(c.get("first").value) == "x", "linearizable reads go on")
         check(len(c.records("k/", page=10)[0]) == len(written), "all that was acknowledged is there")
-        code, _ = status_of(lambda: c.set("k/small", "x"))
-        check(code == "RESOURCE_EXHAUSTED", "small writes are refused as well")
+        # A checkpoint that was under way may have freed some room since.
+        check(any(write_until_refused(c, written) and
+                  status_of(lambda: c.set("small", "x"))[0] == "RESOURCE_EXHAUSTED" for _ in range(5)),
+              "small writes are refused as well")
         small.free()
         note("100 MB are free again")
         wait_for("a write", lambda: status_of(lambda: c.set("back", "x"))[0] == "OK", 30, every=0.1)
