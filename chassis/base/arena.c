@@ -6,11 +6,11 @@
 
 #include "base/assert.h"
 
-enum { ALIGNMENT = 16, BLOCK_MIN = 4096 };
+enum { ALIGNMENT = _Alignof(max_align_t) /* as malloc */, BLOCK_MIN = 4096 };
 
 struct chassis_arena_block {
     struct chassis_arena_block *next;
-    size_t pad; /* keeps what follows aligned to 16 */
+    size_t pad; /* keeps what follows aligned */
 };
 
 void chassis_arena_init(struct chassis_arena *arena, void *first, size_t first_len, size_t limit)

@@ -9,5 +9,3 @@ chassis_module(NAME rpc LAYER 3
             retry.c server.c session.c backup_poller.c window.c
     DEPS base log metrics os proto auth
     LIBS outside::grpc draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)
-# These replace sendmsg and recvmsg for gRPC. With _TIME_BITS the C library's header renames both.
-set_source_files_properties(burst.c inflow.c PROPERTIES COMPILE_OPTIONS -U_TIME_BITS)

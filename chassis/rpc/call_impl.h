@@ -114,10 +114,10 @@ struct chassis_call {
     size_t n_details, details_cap;
     struct chassis_outcome outcome;
 
-    struct chassis_arena arena;         /* of the call */
-    struct chassis_arena message_arena; /* of one message of a stream from the client */
-    struct chassis_arena answer_arena;  /* set up on first use */
-    _Alignas(16) uint8_t first[];       /* RPC_FIRST bytes; small: RPC_FIRST_OWN */
+    struct chassis_arena arena;            /* of the call */
+    struct chassis_arena message_arena;    /* of one message of a stream from the client */
+    struct chassis_arena answer_arena;     /* set up on first use */
+    _Alignas(max_align_t) uint8_t first[]; /* RPC_FIRST bytes; small: RPC_FIRST_OWN */
 };
 
 static inline bool rpc_client_streams(const struct chassis_call *call)

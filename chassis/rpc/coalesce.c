@@ -1,3 +1,4 @@
+#undef _TIME_BITS /* it would rename sendmsg, and gRPC would not call ours */
 #include "rpc/coalesce.h"
 
 #include <netinet/in.h>

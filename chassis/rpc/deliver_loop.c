@@ -21,7 +21,7 @@ struct rpc_message {
     struct chassis_view bytes;
     size_t permit_bytes;
     struct chassis_arena arena;
-    _Alignas(16) uint8_t room[MESSAGE_ROOM];
+    _Alignas(max_align_t) uint8_t room[MESSAGE_ROOM];
 };
 
 enum step { NONE, OPEN, PREPARE, MESSAGE, FREE_MESSAGE, END, REJECT, WRITABLE, CANCEL, DRAIN };

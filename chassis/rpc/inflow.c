@@ -1,3 +1,4 @@
+#undef _TIME_BITS /* it would rename recvmsg, and gRPC would not call ours */
 #include "rpc/inflow.h"
 
 #include <arpa/inet.h>

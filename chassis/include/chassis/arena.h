@@ -1,6 +1,6 @@
 /* A bump allocator: the memory of one request, freed in one go.
  *
- * Invariants: every allocation is aligned to 16 bytes; the sum of all allocations never passes
+ * Invariants: every allocation is aligned as by malloc; the sum of all allocations never passes
  * `limit`, beyond it chassis_arena_alloc returns NULL, which is how decoding of a hostile message
  * ends cleanly (a peer must not make us allocate without bound).
  * Threads: none of its own; it moves with the request it belongs to.

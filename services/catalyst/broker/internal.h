@@ -16,7 +16,7 @@ enum { READ_BYTES = 64 << 10, READ_EVENTS = 1024 };
 
 struct config { /* a configuration that owns its texts */
     struct cat_stream_config is;
-    _Alignas(16) uint8_t bytes[];
+    _Alignas(max_align_t) uint8_t bytes[];
 };
 
 enum phase {

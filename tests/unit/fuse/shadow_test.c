@@ -140,7 +140,9 @@ static void all_values(char out[VALUES][8])
     for (unsigned len = 1; len <= 4; len++) {
         for (unsigned i = from; i < to; i++) {
             for (char c = 'a'; c <= 'c'; c++) {
-                snprintf(out[n++], 8, "%.5s%c", out[i], c);
+                memcpy(out[n], out[i], len - 1);
+                out[n][len - 1] = c;
+                out[n++][len] = 0;
             }
         }
         from = to;

@@ -1,3 +1,4 @@
+#undef _TIME_BITS /* sendmsg as gRPC calls it */
 /* What a thread writes between begin and end, over real sockets. */
 #include "test.h"
 
