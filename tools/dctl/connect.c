@@ -302,9 +302,49 @@ struct chassis_call_options dctl_call_options(const struct dctl *d, uint64_t oth
                                              dctl_duration_ms(d, "timeout", otherwise_ms)};
 }
 
-void dctl_pause(unsigned attempt)
+static void sleep_ms(uint64_t ms)
 {
-    uint64_t ms = backoff_ceiling(100, 3000, attempt);
     struct timespec pause = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
     nanosleep(&pause, NULL);
+}
+
+static uint64_t pause_ms(unsigned attempt)
+{
+    return backoff_ceiling(100, 3000, attempt);
+}
+
+void dctl_pause(unsigned attempt)
+{
+    sleep_ms(pause_ms(attempt));
+}
+
+struct dctl_reconnect dctl_reconnect_begin(const struct dctl *d, const char *note)
+{
+    return (struct dctl_reconnect){
+        .options = dctl_call_options(d, 0), .began_ns = chassis_os_monotonic_ns(), .note = note};
+}
+
+bool dctl_reconnect(struct dctl *d, struct dctl_reconnect *r, bool answered, int rc,
+                    struct chassis_error *err)
+{
+    r->resumable = r->resumable || answered;
+    r->failures = answered ? 1 : r->failures + 1;
+    if (rc == 0) {
+        chassis_error_set(err, CHASSIS_UNAVAILABLE, "the server ended the stream");
+    } else if (!r->resumable || !dctl_worth_another_try(rc)) {
+        return false;
+    }
+    if (r->failures == 1) {
+        dctl_printf(d->err, "dctl: %s; trying again%s\n", chassis_error_text(err), r->note);
+    }
+    uint64_t limit = dctl_duration_ms(d, "timeout", 0), pause = pause_ms(r->failures);
+    uint64_t spent = (chassis_os_monotonic_ns() - r->began_ns) / CHASSIS_NS_PER_MS;
+    if (limit != 0 && spent + pause >= limit) {
+        sleep_ms(limit > spent ? limit - spent : 0);
+        return false;
+    }
+    r->options.timeout_ms = limit != 0 ? limit - spent - pause : 0;
+    chassis_error_clear(err);
+    sleep_ms(pause);
+    return true;
 }

@@ -88,4 +88,17 @@ int dctl_duplex_close(struct dctl_duplex *x, bool cancel, struct chassis_error *
 /* Wait before the `attempt`-th try (from 1): 100 ms growing to 3 s. */
 void dctl_pause(unsigned attempt);
 
+/* A stream that is opened again after every break. --timeout counts for all attempts together. */
+struct dctl_reconnect {
+    struct chassis_call_options options; /* of the next attempt */
+    uint64_t began_ns;
+    unsigned failures; /* in a row */
+    bool resumable;    /* a server has answered once, or the caller knows where to go on */
+    const char *note;  /* follows "trying again" */
+};
+struct dctl_reconnect dctl_reconnect_begin(const struct dctl *d, const char *note);
+/* An attempt has ended with `rc`. True: try again, the pause is over. False: `err` says why not. */
+bool dctl_reconnect(struct dctl *d, struct dctl_reconnect *r, bool answered, int rc,
+                    struct chassis_error *err);
+
 #endif

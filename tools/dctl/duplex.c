@@ -210,7 +210,7 @@ static int follow(struct dctl *d, const struct chassis_method *method, const cha
         }
         follow_to_end(x);
         /* The client leaves out an instance that did not answer: another try goes to the next. */
-        bool again = x->not_run && tries < TRIES_MAX;
+        bool again = x->not_run && f->messages == 0 && tries < TRIES_MAX;
         int rc = again || x->enough || x->status.code == 0
                      ? 0
                      : chassis_error_set(err, x->status.code, "%s", x->status.text);

@@ -20,6 +20,7 @@ enum { CREDIT = 1000, WAIT_MS = 200, ANSWERS_MAX = 1000, TAIL_EVENTS = 10, PROGR
 struct consuming {
     struct dctl *d;
     struct dctl_meter meter;
+    struct dctl_reconnect again;
     uint64_t left;          /* events still to be shown */
     uint64_t next_sequence; /* where to go on; 0 = not known yet */
     uint64_t credit;        /* events the server may still send */
@@ -122,10 +123,9 @@ static int subscribe_once(struct consuming *c, const subscribe_request *first,
                           struct chassis_error *err)
 {
     struct dctl_follower follower = {.message = on_subscribed, .d = c->d, .data = c};
-    struct chassis_call_options options = dctl_call_options(c->d, 0);
     struct dctl_duplex *stream;
-    int rc = dctl_duplex_open(c->d, &events_event_service_subscribe_method, &options, &follower,
-                              &stream, err);
+    int rc = dctl_duplex_open(c->d, &events_event_service_subscribe_method, &c->again.options,
+                              &follower, &stream, err);
     if (rc != 0) {
         return rc;
     }
@@ -192,11 +192,10 @@ static bool answer_shown(struct consuming *c, struct dctl_duplex *stream)
 static int join_once(struct consuming *c, const join_request *first, struct chassis_error *err)
 {
     struct dctl_follower follower = {.message = on_joined, .d = c->d, .data = c};
-    struct chassis_call_options options = dctl_call_options(c->d, 0);
     struct dctl_duplex *stream;
     c->n_answers = 0; /* of a stream that is gone: they come again */
-    int rc = dctl_duplex_open(c->d, &events_group_service_join_method, &options, &follower, &stream,
-                              err);
+    int rc = dctl_duplex_open(c->d, &events_group_service_join_method, &c->again.options, &follower,
+                              &stream, err);
     if (rc != 0) {
         return rc;
     }
@@ -237,7 +236,9 @@ static int consume(struct consuming *c, subscribe_request *sub, join_request *jo
     struct dctl *d = c->d;
     start_at *from = sub->start;
     int result = DCTL_OK;
-    for (unsigned attempt = 1; c->left != 0; attempt++) {
+    c->again = dctl_reconnect_begin(d, "");
+    c->again.resumable = c->next_sequence != 0;
+    while (c->left != 0) {
         c->opened = false;
         c->credit = 0;
         sub->start = from;
@@ -245,20 +246,11 @@ static int consume(struct consuming *c, subscribe_request *sub, join_request *jo
         if (c->left == 0 || ferror(d->out) || (rc == 0 && sub->until_end)) {
             break;
         }
-        attempt = c->opened ? 1 : attempt;
-        bool ever = c->meter.events != 0 || c->next_sequence != 0 || c->opened;
-        if (rc != 0 && (!ever || !dctl_worth_another_try(rc))) {
-            result = rc == CHASSIS_DEADLINE_EXCEEDED && dctl_string(d, "timeout") != NULL && ever
-                         ? DCTL_OK
-                         : dctl_fail(d, &err);
+        if (!dctl_reconnect(d, &c->again, c->opened, rc, &err)) {
+            bool time_is_up = rc == CHASSIS_DEADLINE_EXCEEDED && dctl_string(d, "timeout") != NULL;
+            result = time_is_up && c->again.resumable ? DCTL_OK : dctl_fail(d, &err);
             break;
         }
-        if (attempt == 1) {
-            dctl_printf(d->err, "dctl: %s; trying again\n",
-                        rc != 0 ? chassis_error_text(&err) : "the server ended the stream");
-        }
-        chassis_error_clear(&err);
-        dctl_pause(attempt);
     }
     dctl_meter_fini(&c->meter);
     return result;

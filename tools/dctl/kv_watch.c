@@ -71,29 +71,23 @@ static int cmd_watch(struct dctl *d, int argc, char **argv)
     watch_request req = CORE__REGISTRY__KEY_VALUE__V1__WATCH_REQUEST__INIT;
     struct watching w = {dctl_number(d, "from", 0), dctl_number(d, "count", UINT64_MAX)};
     struct dctl_follower follower = {.message = on_response, .d = d, .data = &w};
-    struct chassis_call_options options = dctl_call_options(d, 0);
+    struct dctl_reconnect again = dctl_reconnect_begin(d, "");
     if (dctl_kind(d, &req.kind, &err) != 0) {
         return dctl_fail(d, &err);
     }
     req.key_prefix = argc != 0 ? argv[0] : req.key_prefix;
     req.prev_value = dctl_flag(d, "previous");
     req.progress_ms = 1000;
-    for (unsigned attempt = 1; w.left != 0; attempt++) {
+    again.resumable = w.next_revision != 0;
+    while (w.left != 0) {
         req.start_revision = w.next_revision;
-        int rc = dctl_follow(d, &key_value_watch_method, &req, &options, &follower, &err);
+        int rc = dctl_follow(d, &key_value_watch_method, &req, &again.options, &follower, &err);
         if (w.left == 0 || ferror(d->out)) {
             break;
         }
-        attempt = follower.messages != 0 ? 1 : attempt;
-        if (rc != 0 && (w.next_revision == 0 || !dctl_worth_another_try(rc))) {
+        if (!dctl_reconnect(d, &again, follower.messages != 0, rc, &err)) {
             return dctl_fail(d, &err);
         }
-        if (attempt == 1) {
-            dctl_printf(d->err, "dctl: %s; trying again\n",
-                        rc != 0 ? chassis_error_text(&err) : "the server ended the stream");
-        }
-        chassis_error_clear(&err);
-        dctl_pause(attempt);
     }
     return DCTL_OK;
 }

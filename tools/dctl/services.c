@@ -264,28 +264,20 @@ static int cmd_watch(struct dctl *d, int argc, char **argv)
     watch_request req = CORE__REGISTRY__SERVICE_DISCOVERY__V1__WATCH_REQUEST__INIT;
     uint64_t left = dctl_number(d, "count", UINT64_MAX);
     struct dctl_follower follower = {.message = on_event, .d = d, .data = &left};
-    struct chassis_call_options options = dctl_call_options(d, 0);
+    struct dctl_reconnect again = dctl_reconnect_begin(d, " (what is registered is listed anew)");
     if (filter_of_options(d, &f, &err) != 0) {
         return dctl_usage(d, "%s", chassis_error_text(&err));
     }
     req.filter = &f;
-    for (unsigned attempt = 1; left != 0; attempt++) {
-        bool before = follower.messages != 0;
-        int rc = dctl_follow(d, &service_discovery_watch_method, &req, &options, &follower, &err);
+    while (left != 0) {
+        int rc =
+            dctl_follow(d, &service_discovery_watch_method, &req, &again.options, &follower, &err);
         if (left == 0 || ferror(d->out)) {
             break;
         }
-        attempt = follower.messages != 0 ? 1 : attempt;
-        if (rc != 0 && dctl_exit_of(rc) != DCTL_UNAVAILABLE) {
+        if (!dctl_reconnect(d, &again, follower.messages != 0, rc, &err)) {
             return dctl_fail(d, &err);
         }
-        if ((rc == CHASSIS_DEADLINE_EXCEEDED) || (!before && follower.messages == 0)) {
-            return rc != 0 ? dctl_fail(d, &err) : DCTL_OK;
-        }
-        dctl_printf(d->err, "dctl: %s; trying again (what is registered is listed anew)\n",
-                    rc != 0 ? chassis_error_text(&err) : "the server ended the stream");
-        chassis_error_clear(&err);
-        dctl_pause(attempt);
     }
     return DCTL_OK;
 }
