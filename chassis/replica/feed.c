@@ -9,6 +9,8 @@ enum {
     BATCH_BYTES = 256 << 10, /* a batch is closed at the next revision beyond this */
     PASS_ROWS = 4096,        /* looked at for one watcher or for all groups in one pass */
     PROGRESS_TICK_MS = 50,
+    LEADER_TICK_MS = 250,
+    LEADERLESS_MS = 5000, /* longer than an election with a split vote */
 };
 
 static void batch_init(struct replica_feed_batch *b, struct chassis_txn *txn, uint64_t floor)
@@ -361,11 +363,32 @@ static void run(struct chassis_task *task)
     }
 }
 
+/* A node that is cut off learns of no change. Its watchers must not take that for quiet. */
+static int check_leader(struct replica_feed *feed, struct chassis_error *err)
+{
+    struct chassis_consensus_status status;
+    uint64_t now = chassis_now_ns(feed->executor);
+    chassis_consensus_status(feed->replica->consensus, &status);
+    if (status.leader_id != 0) {
+        feed->leaderless_ns = 0;
+    } else if (feed->leaderless_ns == 0) {
+        feed->leaderless_ns = now;
+    } else if (now - feed->leaderless_ns >= LEADERLESS_MS * CHASSIS_NS_PER_MS) {
+        return chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                 "the node has no leader and may miss changes: watch at another");
+    }
+    return 0;
+}
+
 static void tick(struct chassis_timer *timer)
 {
     struct replica_feed *feed = chassis_container_of(timer, struct replica_feed, timer);
     uint64_t now = chassis_now_ns(feed->executor);
     bool wanted = false;
+    struct chassis_error err = {0};
+    if (check_leader(feed, &err) != 0) {
+        end_all(feed, &err);
+    }
     chassis_list_foreach (it, &feed->groups) {
         struct replica_feed_group *g = chassis_list_entry(it, struct replica_feed_group, link);
         chassis_list_foreach_safe (wit, &g->watchers) {
@@ -388,8 +411,9 @@ static void tick(struct chassis_timer *timer)
     chassis_list_foreach (it, &feed->lagging) {
         wanted |= chassis_list_entry(it, struct replica_watcher, link)->progress_ns != 0;
     }
-    if (wanted && !feed->closed) {
-        chassis_post_after(feed->executor, &feed->timer, PROGRESS_TICK_MS * CHASSIS_NS_PER_MS);
+    if ((feed->watchers != 0 || feed->leaderless_ns != 0) && !feed->closed) {
+        chassis_post_after(feed->executor, &feed->timer,
+                           (wanted ? PROGRESS_TICK_MS : LEADER_TICK_MS) * CHASSIS_NS_PER_MS);
     }
 }
 
@@ -439,6 +463,9 @@ int replica_feed_add(struct replica_feed *feed, struct replica_watcher *w,
     if (w->next != 0 && w->next <= t.floor) {
         return compacted(&t, w->next, err);
     }
+    if (check_leader(feed, err) != 0) {
+        return CHASSIS_UNAVAILABLE;
+    }
     if (feed->watchers == 0) {
         feed->seen = t.revision;
     }
@@ -450,7 +477,7 @@ int replica_feed_add(struct replica_feed *feed, struct replica_watcher *w,
     chassis_list_init(&w->link);
     chassis_list_append(&feed->lagging, &w->link);
     __atomic_add_fetch(&feed->watchers, 1, __ATOMIC_SEQ_CST);
-    if (w->progress_ns != 0 && feed->timer.slot == 0) {
+    if (feed->timer.slot == 0) {
         chassis_post_after(feed->executor, &feed->timer, PROGRESS_TICK_MS * CHASSIS_NS_PER_MS);
     }
     replica_feed_notify(feed);

@@ -48,7 +48,7 @@ struct replica_watcher_ops {
     /* 0, CHASSIS_RESOURCE_EXHAUSTED (nothing was taken: replica_feed_writable will be called) or
      * CHASSIS_CANCELLED (replica_feed_remove will be called). */
     int (*send)(struct replica_watcher *watcher, struct replica_feed_batch *batch);
-    /* The feed gave up (damage in the store); the watcher is out. */
+    /* The feed gave up (damage in the store, no leader for long); the watcher is out. */
     void (*ended)(struct replica_watcher *watcher, const struct chassis_error *err);
 };
 struct replica_feed_group;
@@ -83,7 +83,8 @@ struct replica_feed {
     struct chassis_timer timer;
     bool notified; /* atomic: the task stands in the queue */
     bool closed;
-    uint64_t seen; /* groups have everything up to this revision */
+    uint64_t leaderless_ns; /* since when this node knows no leader; 0 = it knows one */
+    uint64_t seen;          /* groups have everything up to this revision */
     struct chassis_list groups, lagging;
     unsigned watchers; /* written on the executor, read by notify: atomic */
 };
@@ -94,7 +95,8 @@ void replica_feed_init(struct replica_feed *feed, struct replica *replica,
 bool replica_feed_watched(const struct replica_feed *feed);
 /* The store may have changed. From any thread. */
 void replica_feed_notify(struct replica_feed *feed);
-/* The first delivery happens in a later loop iteration. CHASSIS_OUT_OF_RANGE when the start is not kept. */
+/* The first delivery happens in a later loop iteration. CHASSIS_OUT_OF_RANGE when the start is not kept.
+ * CHASSIS_UNAVAILABLE when the node has had no leader for long. */
 int replica_feed_add(struct replica_feed *feed, struct replica_watcher *watcher,
                      struct chassis_view filter, struct chassis_error *err);
 void replica_feed_remove(struct replica_feed *feed, struct replica_watcher *watcher);

@@ -91,6 +91,7 @@ static int setup(void **state)
     w.replica = (struct replica){&schema, &events, .sink = &w.sink, .leader = true};
     w.machine = replica_machine(&w.replica);
     w.node.machine = &w.machine;
+    w.node.leader = true;
     w.node.store = array_store_of(&schema);
     w.node.executor = chassis_sim_executor(chassis_sim_host_new(w.sim, "one"), "loop", 0);
     on_loop(start, NULL);
