@@ -15,6 +15,7 @@
 enum {
     ENDPOINTS_MAX = 256,
     EJECT_AFTER = 3,
+    SILENT_MS = 10000,
     LEAVING_MS = 5000, /* one that said that it is shutting down is left alone this long */
     FOREIGN_KEEPALIVE_MS = 330000, /* gRPC servers take a ping every five minutes by default */
 };
@@ -107,7 +108,19 @@ static void on_endpoints(const struct chassis_endpoint *endpoints, size_t n, con
 
 static uint64_t out_until_ns(const struct rpc_endpoint *e)
 {
-    return e->ejected_until_ns > e->leaving_until_ns ? e->ejected_until_ns : e->leaving_until_ns;
+    uint64_t ns =
+        e->ejected_until_ns > e->leaving_until_ns ? e->ejected_until_ns : e->leaving_until_ns;
+    return ns > e->silent_until_ns ? ns : e->silent_until_ns;
+}
+
+void rpc_endpoint_silent(struct rpc_endpoint *endpoint)
+{
+    endpoint->silent_until_ns = chassis_os_monotonic_ns() + SILENT_MS * CHASSIS_NS_PER_MS;
+}
+
+void rpc_client_set_attempt_timeout(struct chassis_client *client, uint32_t ms)
+{
+    client->attempt_ms = ms;
 }
 
 int rpc_client_pick(struct chassis_client *client, const struct rpc_endpoint *avoid,
@@ -159,7 +172,7 @@ void rpc_client_report(struct chassis_client *client, struct rpc_endpoint *endpo
         }
     } else if (code != CHASSIS_CANCELLED && code != CHASSIS_DEADLINE_EXCEEDED) {
         endpoint->failures = 0;
-        endpoint->ejected_until_ns = 0;
+        endpoint->ejected_until_ns = endpoint->silent_until_ns = 0;
     }
     endpoint_unref(endpoint);
     pthread_mutex_unlock(&client->lock);

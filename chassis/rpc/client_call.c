@@ -24,6 +24,7 @@ struct unary {
     unsigned attempts;
     bool idempotent, failed; /* failed: with `error`, before anything could be started */
     bool direct;             /* direct: the callback runs on the queue whatever the executor */
+    bool timed, given_up;    /* the attempt has a timeout of its own; that has ended it */
     chassis_reply_cb done;
     void *data;
     struct chassis_arena arena;
@@ -133,13 +134,34 @@ static void fail_later(struct unary *u)
     rpc_timer_start(&u->op.timer, 0);
 }
 
+/* True if the timer was the attempt's own. Without budget for a retry the attempt goes on. */
+static bool attempt_timed_out(struct unary *u)
+{
+    struct chassis_client *client = u->op.client;
+    pthread_mutex_lock(&client->lock);
+    bool due = u->timed && u->op.call != NULL && u->op.ending == GRPC_STATUS_OK;
+    u->timed = false;
+    if (due) {
+        rpc_endpoint_silent(u->endpoint);
+        rpc_timer_start(&u->op.timer, u->deadline_ns);
+        u->given_up = rpc_client_op_may_reset(&u->op) &&
+                      rpc_budget_take(&client->budget, chassis_os_monotonic_ns());
+        if (u->given_up) {
+            grpc_call_cancel_with_status(u->call, GRPC_STATUS_UNAVAILABLE,
+                                         "the server does not answer", NULL);
+        }
+    }
+    pthread_mutex_unlock(&client->lock);
+    return due;
+}
+
 /* The attempt's time is up, or a wait is over: before the next one, for the resolver, or for nothing. */
 static void on_timer(struct chassis_timer *timer)
 {
     struct unary *u = chassis_container_of(timer, struct unary, op.timer);
     if (u->failed) {
         finish(u, u->error.code, u->error.text);
-    } else if (!rpc_client_op_due(&u->op)) {
+    } else if (!attempt_timed_out(u) && !rpc_client_op_due(&u->op)) {
         rpc_client_headers_renew(u->op.client, u->path, u->deadline_ns, &u->headers);
         attempt(u);
     }
@@ -189,7 +211,8 @@ static bool retry(struct unary *u, int code, bool never_run, uint64_t *ret_delay
     }
     uint64_t now_ns = chassis_os_monotonic_ns();
     pthread_mutex_lock(&client->lock);
-    bool go = u->op.ending == GRPC_STATUS_OK && rpc_budget_take(&client->budget, now_ns);
+    bool go =
+        u->op.ending == GRPC_STATUS_OK && (u->given_up || rpc_budget_take(&client->budget, now_ns));
     uint64_t delay_ns = rpc_retry_delay_ns(u->attempts + 1, chassis_prng_unit(&client->prng));
     if (CHASSIS_FAULT("rpc.client.retry.late")) {
         delay_ns = 3600 * CHASSIS_NS_PER_S;
@@ -225,7 +248,7 @@ static void attempt_over(struct unary *u)
     uint64_t delay_ns;
     u->avoid = u->endpoint;
     u->reply.endpoint = chassis_arena_strdup(&u->arena, u->endpoint->address);
-    u->reply.not_run = result.never_run;
+    u->reply.not_run = result.never_run && !u->given_up;
     rpc_client_report(u->op.client, u->endpoint, &result);
     u->endpoint = NULL;
     if (code == 0) {
@@ -320,6 +343,20 @@ static int attempt_check(struct unary *u)
     return 0;
 }
 
+/* Under the client's lock. */
+static uint64_t attempt_deadline(struct unary *u)
+{
+    const struct chassis_client *c = u->op.client;
+    uint64_t ns = UINT64_MAX;
+    if (c->attempt_ms != 0 && u->idempotent && c->n_endpoints > 1 &&
+        u->attempts < c->attempts_max) {
+        ns = chassis_os_monotonic_ns() + c->attempt_ms * CHASSIS_NS_PER_MS;
+    }
+    u->timed = ns < u->deadline_ns;
+    u->given_up = false;
+    return u->timed ? ns : u->deadline_ns;
+}
+
 /* One try: pick, then start. What cannot be started fails through the queue. */
 static void attempt(struct unary *u)
 {
@@ -330,7 +367,7 @@ static void attempt(struct unary *u)
     if (rc == 0) {
         u->attempts++;
         u->call =
-            rpc_client_op_call(&u->op, u->endpoint->channel->channel, u->path, u->deadline_ns);
+            rpc_client_op_call(&u->op, u->endpoint->channel->channel, u->path, attempt_deadline(u));
     }
     bool wait = rc == CHASSIS_BUSY;
     if (wait) {

@@ -17,6 +17,7 @@
 #include "base/list.h"
 #include "base/prng.h"
 #include "rpc/channel.h"
+#include "rpc/failover.h"
 #include "rpc/resolver.h"
 #include "rpc/retry.h"
 
@@ -27,6 +28,7 @@ struct rpc_endpoint {
     bool listed;       /* false: removed, drains */
     unsigned failures; /* in a row */
     uint64_t ejected_until_ns;
+    uint64_t silent_until_ns;  /* it did not answer in time */
     uint64_t leaving_until_ns; /* it said that it is shutting down */
 };
 
@@ -36,6 +38,7 @@ struct chassis_client {
     struct chassis_executor *executor;
     uint64_t timeout_ms;
     uint32_t attempts_max;
+    uint32_t attempt_ms; /* 0 = until the deadline */
     size_t response_bytes_max;
     uint32_t keepalive_ms;
     char *authorization; /* "Bearer …"; NULL = none */
@@ -122,6 +125,8 @@ void rpc_client_result(const struct rpc_ending *ending, struct rpc_result *ret_r
  * client's lock. `avoid` (may be NULL) is taken only if there is no other. */
 int rpc_client_pick(struct chassis_client *client, const struct rpc_endpoint *avoid,
                     struct rpc_endpoint **ret_endpoint, struct chassis_error *err);
+/* Under the client's lock. */
+void rpc_endpoint_silent(struct rpc_endpoint *endpoint);
 /* What came of a call on it, and give the reference back. */
 void rpc_client_report(struct chassis_client *client, struct rpc_endpoint *endpoint,
                        const struct rpc_result *result);
@@ -141,6 +146,8 @@ grpc_call *rpc_client_op_call(struct rpc_client_op *op, grpc_channel *channel, c
                               uint64_t deadline_ns);
 /* Its headers went out. */
 void rpc_client_op_sent(struct rpc_client_op *op);
+/* Whether gRPC may reset the call under way now. Under the client's lock. */
+bool rpc_client_op_may_reset(const struct rpc_client_op *op);
 /* End what is under way, or the wait for it. */
 void rpc_client_op_cancel(struct rpc_client_op *op);
 /* The client is being freed. Under its lock. */

@@ -67,10 +67,10 @@ static void end_now(struct rpc_client_op *op)
         op->ending == GRPC_STATUS_DEADLINE_EXCEEDED ? "Deadline Exceeded" : "CANCELLED", NULL);
 }
 
-/* Else the headers are not on their way: the call waits for a connection. */
-static bool is_connected(const struct rpc_client_op *op)
+/* Without a connection the headers are not on their way. */
+bool rpc_client_op_may_reset(const struct rpc_client_op *op)
 {
-    return grpc_channel_check_connectivity_state(op->channel, 0) == GRPC_CHANNEL_READY;
+    return op->sent || grpc_channel_check_connectivity_state(op->channel, 0) != GRPC_CHANNEL_READY;
 }
 
 static void end(struct rpc_client_op *op, grpc_status_code status)
@@ -81,7 +81,7 @@ static void end(struct rpc_client_op *op, grpc_status_code status)
     op->ending = status;
     if (op->call == NULL) {
         rpc_timer_expire(&op->timer);
-    } else if (op->sent || !is_connected(op)) {
+    } else if (rpc_client_op_may_reset(op)) {
         end_now(op);
     } else {
         rpc_timer_start(&op->timer, after_ms(HEADERS_MS));

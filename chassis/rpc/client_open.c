@@ -70,6 +70,15 @@ static int stream_connect(struct chassis_client_stream *s, bool *ret_wait,
     return rc;
 }
 
+void rpc_stream_avoid_endpoint(struct chassis_client_stream *s)
+{
+    pthread_mutex_lock(&s->op.client->lock);
+    if (s->endpoint != NULL) {
+        rpc_endpoint_silent(s->endpoint);
+    }
+    pthread_mutex_unlock(&s->op.client->lock);
+}
+
 /* The end of a stream that never had a call. */
 static void stream_fail(struct chassis_client_stream *s)
 {

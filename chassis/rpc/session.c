@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "rpc/failover.h"
 
 /* What the client's callbacks get. It lives until the last of them, which may outlast the session. */
 struct session_handle {
@@ -20,8 +21,16 @@ static struct session_handle *handle_new(struct session *s)
     return handle;
 }
 
+static void expect_nothing(struct session *s)
+{
+    if (s->silence.due_ns != 0) {
+        chassis_cancel(s->executor, &s->silence);
+    }
+}
+
 void session_stop(struct session *s)
 {
+    expect_nothing(s);
     if (session_is_paused(s)) {
         chassis_cancel(s->executor, &s->timer);
     }
@@ -78,6 +87,29 @@ void session_fail(struct session *s, int code, const char *text)
     }
 }
 
+/* In two halves, so that one stall of this process is not taken for the server's silence. */
+static void on_silence(struct chassis_timer *timer)
+{
+    struct session *s = chassis_container_of(timer, struct session, silence);
+    if (s->second_half_ns != 0) {
+        chassis_post_after(s->executor, timer, s->second_half_ns);
+        s->second_half_ns = 0;
+        return;
+    }
+    rpc_stream_avoid_endpoint(s->stream);
+    session_fail(s, CHASSIS_DEADLINE_EXCEEDED, "the server does not answer");
+}
+
+void session_expect(struct session *s, uint64_t ms)
+{
+    CHASSIS_ASSERT(s->stream != NULL);
+    if (s->silence.due_ns == 0) {
+        s->silence.run = on_silence;
+        s->second_half_ns = ms * CHASSIS_NS_PER_MS / 2;
+        chassis_post_after(s->executor, &s->silence, s->second_half_ns);
+    }
+}
+
 void session_succeeded(struct session *s)
 {
     if (s->log != NULL && s->logged_code != 0) {
@@ -114,6 +146,7 @@ static void on_message(struct chassis_client_stream *stream, const void *message
 {
     struct session *s = ((struct session_handle *)data)->session;
     if (s != NULL) {
+        expect_nothing(s);
         s->ops->message(s->data, message);
     }
 }

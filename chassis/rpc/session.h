@@ -47,7 +47,8 @@ struct session {
 
     /* Private. */
     struct session_handle *call_handle, *stream_handle;
-    struct chassis_timer timer;
+    struct chassis_timer timer, silence;
+    uint64_t second_half_ns; /* of the silence; 0 = it has begun */
     struct chassis_prng prng;
     int logged_code;
 };
@@ -62,6 +63,9 @@ void session_call(struct session *s, const struct chassis_method *method, const 
                   const struct chassis_call_options *options, chassis_reply_cb done);
 /* Opens the stream and sends `first` unless it is NULL. False: `lost` has been called. */
 bool session_open(struct session *s, const struct chassis_method *method, const void *first);
+/* The stream's next message is due within `ms`. Else the attempt fails, and the client avoids that
+ * endpoint for a while. An earlier expectation stands. */
+void session_expect(struct session *s, uint64_t ms);
 /* The service has done useful work: the outage is over, and the back-off begins anew. */
 void session_succeeded(struct session *s);
 /* Ends the attempt and calls `lost` before it returns. Code 0: the server ended the stream. */

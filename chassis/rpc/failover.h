@@ -1,0 +1,18 @@
+/* Leaving an endpoint that is connected but silent. The client avoids it for ten seconds.
+ *
+ * Threads: as marked. Ownership: nothing changes hands.
+ */
+#ifndef CHASSIS_RPC_FAILOVER_H
+#define CHASSIS_RPC_FAILOVER_H
+
+#include <chassis/client.h>
+
+enum { RPC_KEEPALIVE_SHORT_MS = 6000 }; /* servers of the chassis take a ping every 5 s */
+
+/* An idempotent call without an answer after `ms` is retried at another endpoint. Its last attempt
+ * waits until the deadline. Before the first call. */
+void rpc_client_set_attempt_timeout(struct chassis_client *client, uint32_t ms);
+/* On the client's executor, before the stream's `closed`. */
+void rpc_stream_avoid_endpoint(struct chassis_client_stream *stream);
+
+#endif
