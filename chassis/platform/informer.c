@@ -4,7 +4,8 @@
 
 #define EVENT(name) CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_EVENT__TYPE__##name
 
-enum { PAGE = 1000, PROGRESS_MS = 5000, CALL_MS = 5000, PAUSE_MIN_MS = 50, PAUSE_MAX_MS = 5000 };
+enum { PAGE = 1000, CALL_MS = 8000, PAUSE_MIN_MS = 50, PAUSE_MAX_MS = 5000 };
+enum { SILENCE_MS = 2000, PROGRESS_MS = SILENCE_MS / 4 };
 
 static void begin_list(struct informer *in)
 {
@@ -17,7 +18,6 @@ static void end_list(struct informer *in, uint64_t revision)
     in->state = INFORMER_WATCHING;
     in->synced = true;
     in->revision = revision;
-    session_succeeded(&in->session);
     in->options.ops->end(in->options.data, revision);
 }
 
@@ -69,6 +69,7 @@ static void on_changes(void *data, const void *message)
     }
     in->revision = res->revision > in->revision ? res->revision : in->revision;
     session_succeeded(&in->session);
+    session_expect(&in->session, in->options.silence_ms);
 }
 
 static void watch_records(struct informer *in)
@@ -79,17 +80,19 @@ static void watch_records(struct informer *in)
     req.key_prefix = (char *)(uintptr_t)in->options.prefix;
     req.start_revision = in->revision + 1;
     req.progress_ms = PROGRESS_MS;
-    session_open(&in->session, &key_value_watch_method, &req);
+    if (session_open(&in->session, &key_value_watch_method, &req)) {
+        session_expect(&in->session, in->options.silence_ms);
+    }
 }
 
-static void list(struct informer *in, uint32_t limit, const char *token, chassis_reply_cb done)
+static void list(struct informer *in, const char *token, chassis_reply_cb done)
 {
     Google__Protobuf__Any kind = blueprint_any(in->options.kind, chassis_view(NULL, 0));
     KV(ListRequest) req = KV_INIT(LIST_REQUEST);
     struct chassis_call_options options = {.timeout_ms = CALL_MS, .idempotent = true};
     req.value = &kind;
     req.key_prefix = (char *)(uintptr_t)in->options.prefix;
-    req.limit = limit;
+    req.limit = in->options.page_size;
     req.page_token = (char *)(uintptr_t)token;
     session_call(&in->session, &key_value_list_method, &req, &options, done);
 }
@@ -104,7 +107,7 @@ static void on_page(const struct chassis_reply *reply, void *data)
     }
     bool last = res->next_page_token[0] == '\0';
     if (!last) { /* Blueprint reads the next page while this one is delivered */
-        list(in, in->options.page_size, res->next_page_token, on_page);
+        list(in, res->next_page_token, on_page);
     }
     if (in->state == INFORMER_NEEDS_LIST) {
         begin_list(in);
@@ -114,25 +117,6 @@ static void on_page(const struct chassis_reply *reply, void *data)
     }
     if (last) {
         end_list(in, res->revision);
-        watch_records(in);
-    }
-}
-
-/* A Blueprint whose revision went back was restored from a backup, or is another one. */
-static void on_revision(const struct chassis_reply *reply, void *data)
-{
-    struct informer *in = data;
-    const KV(ListResponse) *res = reply->message;
-    if (reply->code != 0) {
-        session_fail(&in->session, reply->code, reply->text);
-    } else if (res->revision < in->revision) {
-        chassis_log_warn(in->options.log, "Blueprint's revision went back: listing its data anew",
-                         chassis_f_str("kind", in->options.kind),
-                         chassis_f_u64("revision", res->revision),
-                         chassis_f_u64("before", in->revision));
-        in->state = INFORMER_NEEDS_LIST;
-        list(in, in->options.page_size, "", on_page);
-    } else {
         watch_records(in);
     }
 }
@@ -148,6 +132,7 @@ static void on_process_event(void *data, const void *message)
         begin_list(in);
     }
     if (event->type == EVENT(SYNCED) && in->state == INFORMER_LISTING) {
+        session_succeeded(&in->session);
         end_list(in, event->revision);
     }
     if (event->process == NULL) {
@@ -171,7 +156,6 @@ static void watch_processes(struct informer *in)
     filter.attribute_case = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__ATTRIBUTE_NAME;
     filter.name = (char *)(uintptr_t)in->options.name;
     req.filter = in->options.name != NULL ? &filter : NULL;
-    in->state = INFORMER_NEEDS_LIST;
     session_open(&in->session, &service_discovery_watch_method, &req);
 }
 
@@ -186,20 +170,16 @@ static void on_connect(void *data)
     }
     if (o->kind == NULL) {
         watch_processes(in);
-    } else if (in->state == INFORMER_WATCHING) {
-        list(in, 1, "", on_revision);
     } else {
-        list(in, o->page_size, "", on_page);
+        list(in, "", on_page);
     }
 }
 
 static void on_lost(void *data, int code, const char *text)
 {
     struct informer *in = data;
-    bool changes_missed = code == CHASSIS_OUT_OF_RANGE || code == CHASSIS_COMPACTED;
-    if (changes_missed || in->state == INFORMER_LISTING) {
-        in->state = INFORMER_NEEDS_LIST;
-    }
+    /* A revision is no place to resume at: a restored Blueprint uses it for other changes. */
+    in->state = INFORMER_NEEDS_LIST;
     if (in->options.ops->lost != NULL) {
         in->options.ops->lost(in->options.data, text);
     }
@@ -213,6 +193,7 @@ void informer_start(struct informer *informer, const struct informer_options *op
     *informer = (struct informer){.options = *options};
     informer->options.prefix = options->prefix != NULL ? options->prefix : "";
     informer->options.page_size = options->page_size != 0 ? options->page_size : PAGE;
+    informer->options.silence_ms = options->silence_ms != 0 ? options->silence_ms : SILENCE_MS;
     informer->session = (struct session){
         .client = options->client,
         .executor = options->executor,

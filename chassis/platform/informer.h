@@ -1,7 +1,7 @@
 /* An informer follows Blueprint: the records of one kind, or the processes.
  * It delivers a complete list and then every change, for ever.
  *
- *     begin ──▶ put … ──▶ end ──▶ put, deleted … ──changes were missed──▶ begin
+ *     begin ──▶ put … ──▶ end ──▶ put, deleted … ──the watch ended──▶ begin
  *
  * Invariants: what is not delivered between `begin` and `end` is gone. A list that breaks off gets
  * no `end`; the next one starts with `begin`. Changes come once each, in the order of revisions.
@@ -39,10 +39,11 @@ struct informer_options {
     struct chassis_client *client;
     struct chassis_executor *executor;
     struct chassis_logger *log;
-    const char *kind;   /* of the records; NULL = follow processes */
-    const char *prefix; /* of the records' keys; NULL = all */
-    const char *name;   /* of the processes; NULL = all */
-    unsigned page_size; /* 0 = 1,000 */
+    const char *kind;    /* of the records; NULL = follow processes */
+    const char *prefix;  /* of the records' keys; NULL = all */
+    const char *name;    /* of the processes; NULL = all */
+    unsigned page_size;  /* 0 = 1,000 */
+    unsigned silence_ms; /* after which a watch of records leaves its node; 0 = 2,000 */
     const struct informer_ops *ops;
     void *data;
 };

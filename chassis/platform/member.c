@@ -17,7 +17,9 @@
  * | INITIALIZING | failed otherwise                   | next node, WAITING                       |
  * | OPENING      | first answer                       | MEMBER, back-off reset                   |
  * | MEMBER       | answer                             | learn nodes, token, interval             |
- * | MEMBER       | interval over                      | report; silent for 3: cancel the stream  |
+ * | MEMBER       | answer that names no leader        | next node, WAITING                       |
+ * | MEMBER       | interval over                      | report                                   |
+ * | both         | no answer for half an interval     | next node, WAITING                       |
  * | both         | closed: UNAUTHENTICATED, NOT_FOUND | forget identity, WAITING (same node)     |
  * | both         | closed otherwise                   | next node, WAITING                       |
  * | WAITING      | delay over                         | OPENING with an identity, else INITIALIZING |
@@ -25,7 +27,7 @@
 #include "base/hex.h"
 #include "platform/registry_impl.h"
 
-enum { NONCE_LIFE_S = 90, SILENT_REPORTS = 3, INTERVAL_MIN_MS = 100, INTERVAL_MAX_MS = 60000 };
+enum { NONCE_LIFE_S = 90, ANSWER_MIN_MS = 1000, INTERVAL_MIN_MS = 100, INTERVAL_MAX_MS = 60000 };
 enum { FINALIZE_MS = 1000, FINALIZE_PAUSE_MS = 100 }; /* of one attempt, and between two */
 
 static const char *node_address(const struct chassis_registry *r)
@@ -150,28 +152,21 @@ void member_report_now(void *registry)
         /* A full queue means that the node does not read. Its silence will end the stream. */
         chassis_log_debug(r->log, "report not sent", chassis_f_code(rc));
     }
+    /* The ttl is two intervals or more, so half of one is left to reach the next node. */
+    uint64_t half_ms = r->options.interval_ms / 2;
+    session_expect(&m->reporting, half_ms > ANSWER_MIN_MS ? half_ms : ANSWER_MIN_MS);
     chassis_post_after(r->loop, &m->next_report, r->options.interval_ms * CHASSIS_NS_PER_MS);
 }
 
 static void on_report_due(struct chassis_timer *timer)
 {
-    struct chassis_registry *r =
-        chassis_container_of(timer, struct chassis_registry, member.next_report);
-    uint64_t silent_ms = (chassis_now_ns(r->loop) - r->member.answered_ns) / CHASSIS_NS_PER_MS;
-    if (silent_ms < r->options.interval_ms * SILENT_REPORTS + 1000) {
-        member_report_now(r);
-        return;
-    }
-    chassis_log_warn(r->log, "Blueprint does not answer", chassis_f_str("node", node_address(r)),
-                     chassis_f_u64("silent_ms", silent_ms));
-    session_fail(&r->member.reporting, CHASSIS_DEADLINE_EXCEEDED, "reports are not answered");
+    member_report_now(chassis_container_of(timer, struct chassis_registry, member.next_report));
 }
 
 static void on_answer(void *data, const void *message)
 {
     struct chassis_registry *r = data;
     const SD(ClusterDetails) *details = message;
-    r->member.answered_ns = chassis_now_ns(r->loop);
     nodes_learn(r, details->nodes, details->n_nodes);
     registry_learn_keys(r, details->node_keys, details->n_node_keys);
     if (details->token != NULL && details->token->jwt[0] != '\0') {
@@ -185,13 +180,15 @@ static void on_answer(void *data, const void *message)
     if (r->status.state == REGISTRY_OPENING) {
         session_succeeded(&r->member.reporting);
         enter(r, REGISTRY_MEMBER);
+    } else if (details->n_nodes > 1 && details->nodes[0]->leadership_status == 0) {
+        /* It may be cut off. Then our reports do not reach the leader of the others. */
+        session_fail(&r->member.reporting, CHASSIS_UNAVAILABLE, "the node knows no leader");
     }
 }
 
 static void open_stream(struct chassis_registry *r)
 {
     if (session_open(&r->member.reporting, &service_discovery_synchronize_method, NULL)) {
-        r->member.answered_ns = chassis_now_ns(r->loop);
         enter(r, REGISTRY_OPENING);
         member_report_now(r);
     }

@@ -1,5 +1,6 @@
 /* The nodes of Blueprint: the entrypoints, and those that Blueprint named last. */
 #include "platform/registry_impl.h"
+#include "rpc/failover.h"
 
 static int parse_entrypoint(const char *url, char ret_address[HOST_SIZE], struct chassis_error *err)
 {
@@ -99,7 +100,7 @@ bool nodes_connect(struct chassis_registry *r, unsigned node, struct session *se
         .executor = r->loop,
         .timeout_ms = o->call_timeout_ms,
         .attempts_max = 1, /* the session tries again, at another node */
-        .keepalive_ms = CHASSIS_KEEPALIVE_MS,
+        .keepalive_ms = RPC_KEEPALIVE_SHORT_MS,
     };
     /* No pause is longer than the interval, so a node that is back gets our report in time. */
     session->backoff.min_ms = o->backoff_min_ms;

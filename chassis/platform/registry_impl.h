@@ -31,7 +31,6 @@ struct registry_member {
     char nonce[33];
     uint64_t nonce_ns; /* when it was made; 0 = none */
     char pid[64];
-    uint64_t answered_ns; /* the node's last sign of life */
     bool healthy_at_first;
     bool healthy, health_set; /* by chassis_registry_set_healthy */
     bool leave_asked;

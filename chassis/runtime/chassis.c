@@ -2,6 +2,7 @@
 #include <malloc.h>
 #include <stdio.h>
 
+#include "rpc/failover.h"
 #include "runtime/internal.h"
 
 /* The interface says "never NULL" and has no error result: too many of something is a bug of the
@@ -249,8 +250,9 @@ int chassis_client(struct chassis *c, const char *target, struct chassis_client 
     return chassis_runtime_client(c, target, NULL, ret_client, err);
 }
 
-int chassis_runtime_client(struct chassis *c, const char *target, struct chassis_executor *executor,
-                           struct chassis_client **ret_client, struct chassis_error *err)
+static int add_client(struct chassis *c, const char *target, uint32_t keepalive_ms,
+                      struct chassis_executor *executor, struct chassis_client **ret_client,
+                      struct chassis_error *err)
 {
     char name[300];
     snprintf(name, sizeof name, "%s%s", is_name(target) ? "draft:///" : "", target);
@@ -258,6 +260,7 @@ int chassis_runtime_client(struct chassis *c, const char *target, struct chassis
                                     c->settings.tls_key, NULL};
     struct chassis_client_options options = {
         .target = name,
+        .keepalive_ms = keepalive_ms,
         .tls = c->identity != NULL ? &tls : NULL,
         .resolver = c->registry != NULL ? chassis_registry_resolver(c->registry) : NULL,
         .executor = executor,
@@ -284,6 +287,24 @@ int chassis_runtime_client(struct chassis *c, const char *target, struct chassis
     }
     *ret_client = client;
     return 0;
+}
+
+int chassis_runtime_client(struct chassis *c, const char *target, struct chassis_executor *executor,
+                           struct chassis_client **ret_client, struct chassis_error *err)
+{
+    return add_client(c, target, 0, executor, ret_client, err);
+}
+
+int chassis_runtime_blueprint_client(struct chassis *c, const char *target,
+                                     struct chassis_executor *executor,
+                                     struct chassis_client **ret_client, struct chassis_error *err)
+{
+    enum { ATTEMPT_MS = 1500 };
+    int rc = add_client(c, target, RPC_KEEPALIVE_SHORT_MS, executor, ret_client, err);
+    if (rc == 0) {
+        rpc_client_set_attempt_timeout(*ret_client, ATTEMPT_MS);
+    }
+    return rc;
 }
 
 struct chassis_loop *chassis_runtime_loop(struct chassis *c)

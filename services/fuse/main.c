@@ -45,7 +45,8 @@ static int open_blueprint(struct chassis *c, struct chassis_client **ret_client,
                                  "service.entrypoint names no Blueprint, where routes are kept");
     }
     int rc = blueprint_target(urls->items, urls->n, &target, err);
-    rc = rc == 0 ? chassis_runtime_client(c, (char *)target.data, chassis_loop(c), ret_client, err)
+    rc = rc == 0 ? chassis_runtime_blueprint_client(c, (char *)target.data, chassis_loop(c),
+                                                    ret_client, err)
                  : rc;
     chassis_buf_fini(&target);
     return rc;

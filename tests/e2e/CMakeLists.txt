@@ -38,6 +38,7 @@ set(tests # one a line
     events
     contract
     registry
+    outages
     routes
     rolling
     fuse

@@ -130,8 +130,8 @@ static int follow_settings(struct cat_device_port *p, struct chassis_logger *log
         return 0;
     }
     int rc = blueprint_target(urls->items, urls->n, &target, err);
-    rc = rc == 0 ? chassis_runtime_client(p->chassis, (char *)target.data, options.executor,
-                                          &options.client, err)
+    rc = rc == 0 ? chassis_runtime_blueprint_client(p->chassis, (char *)target.data,
+                                                    options.executor, &options.client, err)
                  : rc;
     chassis_buf_fini(&target);
     if (rc == 0) {

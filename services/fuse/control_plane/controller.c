@@ -18,7 +18,7 @@ enum {
     CHANGES_MAX = 1000,
     RETRIES_MIN = 15, /* after a faster writer; more while the caller waits */
     PAUSE_MAX_MS = 100,
-    MODEL_WAIT_MS = 1000, /* for what was committed to come back */
+    MODEL_WAIT_MS = 4000, /* for what was committed to come back, also from another node */
 };
 
 struct fuse_controller {
@@ -44,6 +44,7 @@ struct change {
     struct chassis_timer again;   /* after a faster writer */
     struct chassis_timer give_up; /* waiting for the model */
     uint64_t version;
+    bool unchanged; /* the store had it already */
     struct fuse_problems problems;
     fuse_result_cb done;
     void *data;
@@ -59,8 +60,7 @@ static void change_free(struct change *ch)
     free(ch);
 }
 
-static void log_change(const struct change *ch, int code, const struct chassis_error *err,
-                       bool unchanged)
+static void log_change(const struct change *ch, int code, const struct chassis_error *err)
 {
     struct fuse_controller *c = ch->controller;
     if (code != 0) {
@@ -69,7 +69,7 @@ static void log_change(const struct change *ch, int code, const struct chassis_e
                          chassis_f_str("change", fuse_record_kind_name(ch->kind)),
                          chassis_f_str("actor", ch->actor), chassis_f_code(code),
                          chassis_f_err(err));
-    } else if (unchanged) {
+    } else if (ch->unchanged) {
         chassis_counter_add(c->unchanged, 1);
         chassis_log_debug(c->options.log, "route is as it was", chassis_f_str("route", ch->name),
                           chassis_f_u64("version", ch->version), chassis_f_str("actor", ch->actor));
@@ -81,16 +81,16 @@ static void log_change(const struct change *ch, int code, const struct chassis_e
     }
 }
 
-static void finish(struct change *ch, int code, const struct chassis_error *err, bool unchanged)
+static void finish(struct change *ch, int code, const struct chassis_error *err)
 {
     struct chassis_error none = {0};
     err = err != NULL ? err : &none;
-    log_change(ch, code, err, unchanged);
+    log_change(ch, code, err);
     struct fuse_result result = {
         .code = code,
         .err = err,
         .version = ch->version,
-        .unchanged = unchanged,
+        .unchanged = ch->unchanged,
         .problems = &ch->problems,
     };
     ch->done(&result, ch->data);
@@ -105,7 +105,7 @@ static void fail(struct change *ch, int code, const char *format, ...)
     va_start(args, format);
     chassis_error_setv(&err, code, format, args);
     va_end(args);
-    finish(ch, code, &err, false);
+    finish(ch, code, &err);
 }
 
 static void refuse(struct change *ch)
@@ -123,7 +123,7 @@ static void refuse(struct change *ch)
 
 static void on_give_up(struct chassis_timer *timer)
 {
-    finish(chassis_container_of(timer, struct change, give_up), 0, NULL, false);
+    finish(chassis_container_of(timer, struct change, give_up), 0, NULL);
 }
 
 /* The model has this change, or a later one. */
@@ -145,7 +145,7 @@ static void on_model_changed(void *data, const struct fuse_change *what)
         struct change *ch = chassis_list_entry(it, struct change, link);
         if (strcmp(ch->name, entry->route->name) == 0 && is_known(ch)) {
             chassis_cancel(c->options.loop, &ch->give_up);
-            finish(ch, 0, NULL, false);
+            finish(ch, 0, NULL);
         }
     }
 }
@@ -155,7 +155,7 @@ static void committed(struct change *ch, uint64_t version)
     struct fuse_controller *c = ch->controller;
     ch->version = version;
     if (is_known(ch)) {
-        finish(ch, 0, NULL, false);
+        finish(ch, 0, NULL);
         return;
     }
     chassis_list_remove(&ch->link);
@@ -175,7 +175,7 @@ static void on_read(int code, const struct chassis_error *err, uint64_t version,
     if (code == 0 || code == CHASSIS_NOT_FOUND) {
         attempt(ch, code == 0 ? version : 0, encoded, true);
     } else {
-        finish(ch, code, err, false);
+        finish(ch, code, err);
     }
 }
 
@@ -207,7 +207,7 @@ static void on_written(int code, const struct chassis_error *err, uint64_t versi
         ch->again.run = on_again;
         chassis_post_after(c->options.loop, &ch->again, backoff_next_ns(&ch->backoff, &c->prng));
     } else {
-        finish(ch, code, err, false);
+        finish(ch, code, err);
     }
 }
 
@@ -236,12 +236,6 @@ static void write_change(struct change *ch, uint64_t present, struct chassis_vie
     chassis_buf_fini(&encoded);
 }
 
-static void as_it_was(struct change *ch, uint64_t present)
-{
-    ch->version = present;
-    finish(ch, 0, NULL, true);
-}
-
 /* `present` 0: there is none. Not `certain`: as the model has it, which may be behind. */
 static void attempt(struct change *ch, uint64_t present, struct chassis_view content, bool certain)
 {
@@ -258,7 +252,8 @@ static void attempt(struct change *ch, uint64_t present, struct chassis_view con
     } else if (writes_nothing && deletion) {
         fail(ch, CHASSIS_NOT_FOUND, "there is no route '%s'", ch->name);
     } else if (writes_nothing) {
-        as_it_was(ch, present);
+        ch->unchanged = true;
+        committed(ch, present);
     } else if (present == 0 && fuse_model_n_routes(c->options.model) >= c->options.routes_max) {
         fail(ch, CHASSIS_RESOURCE_EXHAUSTED, "there are %u routes, the limit",
              c->options.routes_max);
@@ -355,7 +350,7 @@ static void on_versions(int code, const struct chassis_error *err,
     struct fuse_record record;
     struct chassis_error own = {0};
     if (code != 0) {
-        finish(ch, code, err, false);
+        finish(ch, code, err);
         return;
     }
     const struct fuse_stored_version *v = ch->rolled_back_to != 0
@@ -375,7 +370,7 @@ static void on_versions(int code, const struct chassis_error *err,
     if (fuse_record_decode(v->encoded, &record, &own) != 0) {
         chassis_error_wrap(&own, "version %llu of route '%s'", (unsigned long long)v->version,
                            ch->name);
-        finish(ch, CHASSIS_DATA_LOSS, &own, false);
+        finish(ch, CHASSIS_DATA_LOSS, &own);
         return;
     }
     ch->rolled_back_to = v->version;
@@ -431,7 +426,7 @@ void fuse_controller_free(struct fuse_controller *controller)
     chassis_list_foreach_safe (it, &controller->written) {
         struct change *ch = chassis_list_entry(it, struct change, link);
         chassis_cancel(controller->options.loop, &ch->give_up);
-        finish(ch, 0, NULL, false);
+        finish(ch, 0, NULL);
     }
     CHASSIS_ASSERT(chassis_list_empty(&controller->changes));
     free(controller);

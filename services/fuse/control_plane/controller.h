@@ -6,7 +6,7 @@
  *          store: one transaction ──ABORTED, a concurrent writer──▶ read again while the caller waits
  *             │ committed
  *             ▼
- *          wait until the model has it (a second at most) ─▶ answer
+ *          wait until the model has it (4 s at most) ─▶ answer
  *
  * Invariants: a change is answered once, when it is committed or refused; what has not changed is not
  * written; a change is of the version it was decided on, never of a newer one.

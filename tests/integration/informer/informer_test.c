@@ -116,6 +116,7 @@ static void run_start(struct chassis_task *task)
                                        .kind = rig->processes ? NULL : FAKE_TEXT_KIND,
                                        .ops = &ops,
                                        .data = rig,
+                                       .silence_ms = 600000, /* the fake sends no progress */
                                        .page_size = 2};
     informer_start(&rig->informer, &options);
 }
@@ -199,16 +200,19 @@ static void a_page_that_fails_begins_the_list_anew(void **state)
     hear(rig, "begin a=3 b=5 begin a=3 b=5 c=7 d=8 e=9 end(11) ");
 }
 
-static void a_stream_that_ends_goes_on_where_it_was(void **state)
+static void a_restored_blueprint_that_passed_our_revision_is_believed(void **state)
 {
     struct rig *rig = *state;
     follow(rig);
     fake_blueprint_put(blueprint, "f", "v");
     hear(rig, "f=11 ");
+    put_at(2, "z"); /* and all later changes are gone */
+    fake_blueprint_set_revision(blueprint, 20);
     fake_end(blueprint, WATCH, CHASSIS_UNAVAILABLE);
-    test_wait_until(watch_start() == 12);
+    hear(rig, "begin z=2 end(20) ");
+    test_wait_until(watch_start() == 21);
     fake_blueprint_put(blueprint, "g", "v");
-    hear(rig, "g=12 ");
+    hear(rig, "g=21 ");
 }
 
 static void who_fell_behind_lists_again(void **state)
@@ -277,7 +281,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(all_pages_then_every_change),
         CASE(a_page_that_fails_begins_the_list_anew),
-        CASE(a_stream_that_ends_goes_on_where_it_was),
+        CASE(a_restored_blueprint_that_passed_our_revision_is_believed),
         CASE(who_fell_behind_lists_again),
         CASE(who_was_away_for_too_long_lists_again),
         CASE(a_blueprint_with_other_data_is_believed),

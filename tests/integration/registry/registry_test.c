@@ -163,8 +163,9 @@ static void a_lost_answer_is_asked_for_with_the_same_nonce(void **state)
 static void when_its_node_dies_it_goes_on_at_another_of_the_cluster_with_its_identity(void **state)
 {
     struct fake *other = fake_blueprint_start();
-    const char *view = fake_printf(blueprint, "{'nodes':[{'address':'%s'},{'address':'%s'}]}",
-                                   fake_address(blueprint), fake_address(other));
+    const char *view =
+        fake_printf(blueprint, "{'nodes':[{'address':'%s','leadershipStatus':1},{'address':'%s'}]}",
+                    fake_address(blueprint), fake_address(other));
     fake_script(blueprint, "Synchronize", .reply = view);
     fake_script(other, "Synchronize", .reply = view);
     open_registry(); /* the other one is only known from the view */
@@ -195,7 +196,7 @@ static void a_node_that_hears_but_does_not_answer_is_left(void **state)
     open_registry();
     do_register();
     struct chassis_registry_status status = {0};
-    while (status.reconnects == 0) { /* 1.3 s of silence */
+    while (status.reconnects == 0) { /* 1 s of silence */
         chassis_registry_status(registry, &status);
         sched_yield();
     }

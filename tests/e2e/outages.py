@@ -1,0 +1,96 @@
+#!/usr/bin/python3
+"""Clients of a node that is frozen, has no quorum, restarts or is gone."""
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+from e2e import Client, check, client, dctl, main, processes, refused, sd_pb, wait_for  # noqa: E402
+
+
+@contextlib.contextmanager
+def frozen(node):
+    node.server.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.server.process.send_signal(signal.SIGCONT)
+
+
+def logged(service, text):
+    with open(service.log) as log:
+        return [json.loads(line) for line in log if f'"{text}"' in line]
+
+
+def member_and_its_node(running, cluster):
+    echo = running.echo(cluster)
+    wait_for("it reports", lambda: "running" in dctl(cluster.addresses[0], "services", "list").out)
+    address = logged(echo, "registered")[-1]["node"]
+    return echo, next(n for n in cluster.nodes if n.address == address)
+
+
+def a_member_leaves_a_frozen_node_within_the_ttl(running):
+    echo, node = member_and_its_node(running, running.cluster(3))
+    with frozen(node):
+        wait_for("it moves", lambda: logged(echo, "lost Blueprint"), 11)
+
+
+def routes_are_written_and_listed_whichever_node_is_frozen(running):
+    cluster = running.cluster(3)
+    entry = ",".join(f"http://{a}" for a in cluster.addresses)
+    fuse = running.service("fuse", [f"--service.entrypoint={entry}", "--fuse.listener.port=0"])
+    for i, node in enumerate(cluster.nodes):
+        with frozen(node):
+            for name in (f"first{i}", f"second{i}"):
+                done = dctl(fuse.address, "routes", "add", name, "--prefix", f"/{name}", "--service", "echo")
+                check(done.code == 0, f"{name} is written {done.err}")
+                check(name in dctl(fuse.address, "routes", "list").out, "and listed")
+
+
+def watches_outlive_an_election_but_not_the_quorum(running):
+    cluster = running.cluster(3)
+    node, other = cluster.followers()
+    with client(node.address) as c:
+        c.set("a", "1")
+        records = c.watch(start=1, seconds=40)
+        members = c.server_stream(f"{Client.SD}/Watch", sd_pb.WatchRequest(), sd_pb.ProcessEvent, 40)
+        next(records)
+        next(n for n in cluster.nodes if n not in (node, other)).kill()
+        wait_for("a write", lambda: dctl(node.address, "kv", "set", "b", "2").code == 0)
+        check(any(e.key == "b" for r in records for e in r.events), "the watch goes on after the election")
+        other.kill()
+        refused(lambda: list(records), "UNAVAILABLE", ["no leader"], "the watch of records ends")
+        refused(lambda: list(members), "UNAVAILABLE", ["no leader"], "that of processes too")
+        refused(lambda: list(c.watch(seconds=3)), "UNAVAILABLE", ["no leader"], "a new one is refused")
+
+
+def a_member_leaves_a_node_without_a_quorum(running):
+    cluster = running.cluster(3)
+    echo, node = member_and_its_node(running, cluster)
+    for other in cluster.nodes:
+        if other is not node:
+            other.kill()
+    wait_for("it moves", lambda: logged(echo, "the node knows no leader"), 12)
+
+
+def dctl_tries_again_until_its_timeout(running):
+    for server, commands in ((running.cluster(1).nodes[0], ["kv watch --from 1", "services watch"]),
+                             (running.service("catalyst"), ["events consume --group g", "events tail"])):
+        with contextlib.ExitStack() as stack:
+            runs = [subprocess.Popen([f"{processes.BIN}/dctl", *words.split(), "--timeout", "8s",
+                                      "--endpoint", server.address]) for words in commands]
+            for run in runs:
+                stack.callback(run.kill)
+            processes.pause(3)  # an idle consumer prints nothing to wait for
+            server.stop()
+            processes.pause(2)  # the outage
+            check([run.poll() for run in runs] == [None, None], f"{commands} try again")
+            check([run.wait(10) for run in runs] == [4, 4], "and give up at the timeout")
+
+
+main(a_member_leaves_a_frozen_node_within_the_ttl, routes_are_written_and_listed_whichever_node_is_frozen,
+     watches_outlive_an_election_but_not_the_quorum, a_member_leaves_a_node_without_a_quorum,
+     dctl_tries_again_until_its_timeout)
