@@ -330,10 +330,11 @@ static int header_fields(struct reader *r, const char *const *tables, unsigned w
         return corrupt(r, PREFIX_LEN, "malformed header", err);
     }
     if (!same) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "'%s' holds other tables than this service has: it was written by "
-                                 "another service or a newer version",
-                                 r->path);
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "'%s' holds other tables than this service has: it was written by "
+            "another service or version. If a table was added, removed or renamed, take that back",
+            r->path);
     }
     return 0;
 }
@@ -491,6 +492,21 @@ static int open_reader(struct chassis_disk *disk, const char *path, struct reade
     r->advice = "see \"a node that refuses to start\" in docs/guide/backup-restore.md";
     int rc = disk->ops->open(disk, path, CHASSIS_DISK_READ, &r->file);
     return rc != 0 ? chassis_error_code(err, rc, "open '%s'", path) : 0;
+}
+
+int checkpoint_check_tables(struct chassis_disk *disk, const char *path, const char *const *tables,
+                            unsigned n_tables, struct chassis_error *err)
+{
+    struct reader r;
+    struct checkpoint_header h = {0};
+    if (open_reader(disk, path, &r, NULL) != 0) {
+        return 0;
+    }
+    int rc = read_header(&r, tables, n_tables, &h, err);
+    disk->ops->close(r.file);
+    chassis_buf_fini(&r.data);
+    checkpoint_header_fini(&h);
+    return rc;
 }
 
 int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_store *store,

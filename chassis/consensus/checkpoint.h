@@ -53,6 +53,10 @@ int checkpoint_write(struct chassis_disk *disk, const char *directory,
 int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_store *store,
                     struct checkpoint_header *ret_header, struct chassis_error *err);
 
+/* CHASSIS_CONFIG if there is such a file and its tables are not `tables`. Reads the header only. */
+int checkpoint_check_tables(struct chassis_disk *disk, const char *path, const char *const *tables,
+                            unsigned n_tables, struct chassis_error *err);
+
 /* Write the state of the file `from`, every byte of it checked, to `directory` as the checkpoint of
  * another cluster: cluster id and configuration are those of `identity`, index and term stay.
  * CHASSIS_CONFIG if its tables are not `tables`. */

@@ -95,6 +95,13 @@ static int open_checkpoint(struct chassis_consensus *n, struct chassis_error *er
     return node_check_version(n, h.version, err);
 }
 
+int chassis_consensus_check_tables(struct chassis_consensus *n, struct chassis_error *err)
+{
+    char path[512];
+    checkpoint_path(n->directory, n->checkpoint_index, path);
+    return checkpoint_check_tables(n->disk, path, n->tables, n->n_tables, err);
+}
+
 static int load_checkpoint(struct chassis_consensus *n, struct chassis_error *err)
 {
     char path[512];

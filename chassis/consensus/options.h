@@ -101,6 +101,9 @@ void chassis_consensus_set_address(struct chassis_consensus *node, const char *a
  * told when they connect. */
 void chassis_consensus_set_service_address(struct chassis_consensus *node, const char *address);
 
+/* CHASSIS_CONFIG if the newest checkpoint has other tables than the machine: the store could not be
+ * rebuilt. At the start; blocks for a read. */
+int chassis_consensus_check_tables(struct chassis_consensus *node, struct chassis_error *err);
 /* A damaged record was met in the store: durable, so that the next start drops the store and fills
  * it from checkpoint and log. From any thread; blocks for a write. The caller sees to it that the
  * process ends soon. */

@@ -1,9 +1,26 @@
 /* Unary calls that write and read. */
 #include "base/assert.h"
-#include "replica/service.h"
+#include "replica/internal.h"
 #include "rpc/deliver.h"
 
 enum { REQUEST_ID_MAX = 64, MARGIN_MAX_MS = 250 };
+
+static struct replica *serving;
+
+void replica_set_serving(struct replica *replica)
+{
+    serving = replica;
+}
+
+struct replica *replica_of(struct chassis_call *call)
+{
+    if (chassis_call_data(call) != serving) {
+        chassis_call_fail(call, CHASSIS_INTERNAL,
+                          "register this service with the replica as its data");
+        return NULL;
+    }
+    return serving;
+}
 
 /* A little less than the caller waits, so that it hears the reason of a failure. 0: the default. */
 static uint64_t timeout_ns(struct chassis_call *call)
@@ -90,7 +107,10 @@ void replica_write(struct chassis_call *call, const struct record_layout *layout
                    const void *command,
                    void (*reply)(struct chassis_call *call, const void *result))
 {
-    struct replica *r = chassis_call_data(call);
+    struct replica *r = replica_of(call);
+    if (r == NULL) {
+        return;
+    }
     const struct replica_command *c = replica_schema_command(r->schema, layout->id);
     CHASSIS_ASSERT(c != NULL && strcmp(c->layout->name, layout->name) == 0);
     struct job *job = job_new(call);
@@ -161,7 +181,10 @@ static void passed_on_loop(struct chassis_read *barrier)
 static void start(struct chassis_call *call, bool stale, void (*then)(struct chassis_call *call),
                   replica_read_fn read)
 {
-    struct replica *r = chassis_call_data(call);
+    struct replica *r = replica_of(call);
+    if (r == NULL) {
+        return;
+    }
     struct job *job = job_new(call);
     if (job == NULL) {
         return;

@@ -8,6 +8,11 @@
 #define CL(name)      Draft__Cluster__V1__##name
 #define CL_INIT(name) DRAFT__CLUSTER__V1__##name##__INIT
 
+/* The replica of this process. It is set before any call. */
+void replica_set_serving(struct replica *replica);
+/* The call's data. NULL if that is not the replica: the call has failed then. */
+struct replica *replica_of(struct chassis_call *call);
+
 /* Status, Transfer and Backup. The method Peer belongs to consensus. */
 struct chassis_service replica_cluster_service(struct replica *replica);
 void replica_cluster_rpc_status(struct chassis_call *call, const CL(StatusRequest) * req);

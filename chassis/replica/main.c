@@ -49,7 +49,8 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct program *p = data;
     replica_store_on_damage(damaged, c);
-    int r = open_sink(p, c, err);
+    int r = chassis_consensus_check_tables(chassis_consensus(c), err);
+    r = r == 0 ? open_sink(p, c, err) : r;
     if (r == 0) {
         replica_start(p->replica, chassis_consensus(c), chassis_loop(c));
     }
@@ -78,6 +79,7 @@ int replica_main(struct replica *replica, int argc, char **argv,
     replica->chassis = c;
     replica->describe = replica_cluster_describe;
     replica->booted_ns = chassis_os_monotonic_ns();
+    replica_set_serving(replica);
     setup(c, replica);
     struct chassis_state_machine machine = replica_machine(replica);
     if (replica->events != NULL) {

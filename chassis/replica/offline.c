@@ -137,6 +137,12 @@ static int verify(const struct chassis_settings *settings, void *data)
     struct job job = {.disk = chassis_disk_posix()};
     struct chassis_file *lock = NULL;
     snprintf(job.directory, sizeof job.directory, "%s/consensus", settings->data_directory);
+    if (access(job.directory, F_OK) != 0 && errno == ENOENT) {
+        fprintf(stderr,
+                "no data in '%s': name the node's directory with --service.data_directory\n",
+                settings->data_directory);
+        return 1;
+    }
     int rc = job.disk->ops->lock(job.disk, job.directory, &lock);
     if (rc != 0) {
         fprintf(stderr, "cannot lock '%s': %s (is the node running? stop it first)\n",

@@ -1,6 +1,26 @@
 #include "replica/replica.h"
 
+#include <chassis/log.h>
+
 #include "base/assert.h"
+
+/* A value beyond its bound is refused by all nodes alike. A command with other fields was applied
+ * by the build that wrote it: to refuse it would lose its data. */
+static void check_readable(const struct replica_schema *schema, const struct chassis_entry *entry)
+{
+    const struct replica_command *c = replica_schema_command(schema, record_id(entry->command));
+    struct chassis_error err = {0};
+    union record_any command;
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    if (c != NULL && c->layout->fields()->name != NULL &&
+        record_decode_trusted(c->layout, entry->command, &arena, &command, &err) != 0) {
+        CHASSIS_PANIC("cannot read entry %llu of the log: %s. Start the build that wrote it; a new "
+                      "field needs a new `since`",
+                      (unsigned long long)entry->index, err.text);
+    }
+    chassis_arena_fini(&arena);
+}
 
 static int apply(void *data, struct chassis_txn *txn, const struct chassis_entry *entry,
                  struct chassis_buf *ret_result)
@@ -10,6 +30,13 @@ static int apply(void *data, struct chassis_txn *txn, const struct chassis_entry
     if (status == CHASSIS_BAD_VERSION) { /* this build is older than it announced */
         CHASSIS_PANIC("cannot apply entry %llu: %.*s", (unsigned long long)entry->index,
                       CHASSIS_VIEW_ARG(chassis_buf_view(ret_result)));
+    }
+    if (status == CHASSIS_MALFORMED) {
+        check_readable(r->schema, entry);
+    } else if (status == CHASSIS_INTERNAL && ret_result->len != 0) {
+        chassis_log_error(chassis_log_module(r->schema->name), "a command failed",
+                          chassis_f_u64("index", entry->index),
+                          chassis_f_str("why", (const char *)ret_result->data));
     }
     return status;
 }

@@ -34,11 +34,15 @@ static uint32_t newer(uint32_t version, const struct record_layout *layout)
 uint32_t replica_schema_version(const struct replica_schema *schema)
 {
     uint32_t version = schema->version;
-    CHASSIS_ASSERT(schema->meta != NULL && schema->tables[schema->meta->number] == schema->meta);
     for (unsigned i = 0; schema->tables[i] != NULL; i++) {
-        CHASSIS_ASSERT(schema->tables[i]->number == i);
+        if (schema->tables[i]->number != i) {
+            CHASSIS_PANIC("table '%s' has number %u but place %u in the schema: list the tables by "
+                          "number, from 0 and without gaps",
+                          schema->tables[i]->name, schema->tables[i]->number, i);
+        }
         version = newer(newer(version, schema->tables[i]->layout), schema->tables[i]->prefixed);
     }
+    CHASSIS_ASSERT(schema->meta != NULL && schema->tables[schema->meta->number] == schema->meta);
     for (unsigned i = 0; schema->commands[i] != NULL; i++) {
         for (const struct replica_command *c = schema->commands[i]; c->layout != NULL; c++) {
             CHASSIS_ASSERT(c->layout->id != 0 &&
@@ -80,7 +84,19 @@ int replica_apply(const struct replica_schema *schema, struct chassis_txn *txn,
         change.result_layout = c->result;
         r = c->apply(&change, &command);
     }
-    CHASSIS_ASSERT(r == 0 || !change.changed);
+    if (change.bad_key != NULL) {
+        r = replica_change_refuse(&change, CHASSIS_INVALID_ARGUMENT,
+                                  "a key of table '%s' must have 1 to %d bytes",
+                                  change.bad_key->name, CHASSIS_STORE_KEY_MAX);
+        change.bad_key = NULL; /* the revision may have to be stored */
+    }
+    if (r != 0 && change.written) { /* the same on all nodes, so they go on */
+        chassis_buf_printf(ret_result, "; but the command had written already, and that stays: its "
+                                       "apply function must check before it writes");
+        r = CHASSIS_INTERNAL;
+    } else if (r != 0) {
+        change.changed = false;
+    }
     replica_change_end(&change);
     return r;
 }

@@ -67,17 +67,23 @@ int replica_store_decode(const struct replica_table *table, struct chassis_view 
     if (r != CHASSIS_MALFORMED) {
         return r;
     }
-    chassis_error_set(err, CHASSIS_CORRUPT, "record of table '%s' does not decode as %s",
-                      table->name, layout_of(table, key)->name);
+    chassis_error_set(
+        err, CHASSIS_CORRUPT,
+        "record of table '%s' does not decode as %s (was a field added without a new `since`?)",
+        table->name, layout_of(table, key)->name);
     return replica_store_damaged(err);
+}
+
+static bool fits(struct chassis_view key)
+{
+    return key.len != 0 && key.len <= CHASSIS_STORE_KEY_MAX;
 }
 
 /* A key that cannot be stored is not there. */
 static int find(struct chassis_txn *txn, const struct replica_table *table, struct chassis_view key,
                 struct chassis_view *ret_value)
 {
-    bool fits = key.len != 0 && key.len <= CHASSIS_STORE_KEY_MAX;
-    return fits ? chassis_txn_get(txn, table->number, key, ret_value) : CHASSIS_NOT_FOUND;
+    return fits(key) ? chassis_txn_get(txn, table->number, key, ret_value) : CHASSIS_NOT_FOUND;
 }
 
 int replica_store_get(struct chassis_txn *txn, const struct replica_table *table,
@@ -135,7 +141,12 @@ struct replica_scan replica_scan_begin(struct chassis_txn *txn, const struct rep
     s.status = chassis_cursor_open(txn, table->number, &s.cursor);
     if (s.status == 0) {
         from = from.len != 0 ? from : chassis_view("\0", 1);
-        s.status = chassis_cursor_seek(s.cursor, from, &s.key, &s.value);
+        struct chassis_view cut =
+            chassis_view(from.data, fits(from) ? from.len : CHASSIS_STORE_KEY_MAX);
+        s.status = chassis_cursor_seek(s.cursor, cut, &s.key, &s.value);
+        if (s.status == 0 && !fits(from) && chassis_view_eq(s.key, cut)) {
+            replica_scan_next(&s);
+        }
     }
     s.more = s.status == 0;
     return s;
@@ -180,7 +191,8 @@ struct replica_position replica_position_after(struct replica_position at)
 
 void replica_key_append(struct replica_key *key, const void *data, size_t len)
 {
-    CHASSIS_ASSERT(key->len + len <= sizeof key->data);
+    size_t room = sizeof key->data - key->len;
+    len = len < room ? len : room;
     if (len != 0) {
         memcpy(key->data + key->len, data, len);
         key->len += len;
@@ -258,7 +270,7 @@ int replica_change_reply(struct replica_change *change, const void *result)
 
 int replica_change_refuse(struct replica_change *change, int code, const char *format, ...)
 {
-    CHASSIS_ASSERT(!change->changed && code < 0);
+    CHASSIS_ASSERT(code < 0);
     chassis_buf_clear(change->result);
     va_list args;
     va_start(args, format);
@@ -317,7 +329,7 @@ bool replica_change_seek(struct replica_change *change, const struct replica_tab
     if (replica_scan_end(&s, 0, NULL) != 0) {
         replica_change_damaged("walk table '%s': %s", table->name, chassis_status_text(s.status));
     }
-    return s.more;
+    return s.more && change->bad_key == NULL;
 }
 
 static struct chassis_view encode(struct replica_change *change, const struct replica_table *table,
@@ -340,28 +352,45 @@ static void must(int r, const char *what, const struct replica_table *table)
     }
 }
 
+static bool admit(struct replica_change *change, const struct replica_table *table,
+                  struct chassis_view key)
+{
+    if (change->bad_key == NULL && !fits(key)) {
+        change->bad_key = table;
+    }
+    change->written |= change->bad_key == NULL;
+    return change->bad_key == NULL;
+}
+
 void replica_change_put(struct replica_change *change, const struct replica_table *table,
                         struct chassis_view key, const void *record)
 {
-    must(chassis_txn_put(change->txn, table->number, key, encode(change, table, key, record)),
-         "write", table);
+    if (admit(change, table, key)) {
+        must(chassis_txn_put(change->txn, table->number, key, encode(change, table, key, record)),
+             "write", table);
+    }
 }
 
 void replica_change_append(struct replica_change *change, const struct replica_table *table,
                            struct chassis_view key, const void *record)
 {
-    must(chassis_txn_append(change->txn, table->number, key, encode(change, table, key, record)),
-         "append to", table);
+    if (admit(change, table, key)) {
+        must(
+            chassis_txn_append(change->txn, table->number, key, encode(change, table, key, record)),
+            "append to", table);
+    }
 }
 
 bool replica_change_del(struct replica_change *change, const struct replica_table *table,
                         struct chassis_view key)
 {
-    int r = chassis_txn_del(change->txn, table->number, key);
+    int r = fits(key) && change->bad_key == NULL ? chassis_txn_del(change->txn, table->number, key)
+                                                 : CHASSIS_NOT_FOUND;
     if (r == CHASSIS_NOT_FOUND) {
         return false;
     }
     must(r, "delete from", table);
+    change->written = true;
     return true;
 }
 

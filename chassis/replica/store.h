@@ -4,7 +4,7 @@
  * A flipped bit is CHASSIS_CORRUPT when the record is read, never an answer.
  * A change takes at most one revision. Revisions are the same on all nodes.
  *
- * Invariants: a failure inside a change ends the process, for this node would differ from the others.
+ * Invariants: a failure of the store inside a change ends the process, or this node would differ.
  * Threads: the transaction's.
  * Ownership: views point into the store until the next write. Only lists need an arena.
  */
@@ -39,7 +39,7 @@ bool replica_position_before(struct replica_position a, struct replica_position 
 struct replica_position replica_position_after(struct replica_position at);
 
 struct replica_key {
-    uint8_t data[CHASSIS_STORE_KEY_MAX];
+    uint8_t data[CHASSIS_STORE_KEY_MAX + 1]; /* a longer key is cut, and is still too long */
     size_t len;
 };
 static inline struct chassis_view replica_key_view(const struct replica_key *key)
@@ -108,6 +108,8 @@ struct replica_change {
     uint64_t revision; /* the present one; the new one once `changed` */
     bool changed;
     /* the kit's own */
+    bool written;
+    const struct replica_table *bad_key; /* the table that was given one; NULL: none */
     uint32_t next_sub;
     const struct replica_table *meta;
     const struct record_layout *result_layout;
@@ -134,7 +136,8 @@ bool replica_change_get(struct replica_change *change, const struct replica_tabl
 /* The first key at or after `from`. False if there is none. */
 bool replica_change_seek(struct replica_change *change, const struct replica_table *table,
                          struct chassis_view from, struct replica_key *ret_key);
-/* A key has 1 to CHASSIS_STORE_KEY_MAX bytes. */
+/* A key has 1 to CHASSIS_STORE_KEY_MAX bytes. Any other one refuses the command:
+ * from then on nothing is written or deleted, and a seek finds nothing. */
 void replica_change_put(struct replica_change *change, const struct replica_table *table,
                         struct chassis_view key, const void *record);
 /* A faster put, for a key greater than all others. */

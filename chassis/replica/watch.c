@@ -4,7 +4,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "proto/message.h"
-#include "replica/service.h"
+#include "replica/internal.h"
 
 struct watch_call {
     struct replica_watcher watcher;
@@ -93,10 +93,17 @@ static void on_end(struct chassis_call *call, void *data)
 void replica_watch(struct chassis_call *call, const struct replica_watch_options *o)
 {
     static const struct replica_watcher_ops ops = {send_batch, ended};
-    struct replica *r = chassis_call_data(call);
+    struct replica *r = replica_of(call);
+    if (r == NULL) {
+        return;
+    }
+    if (!chassis_is_current(r->loop)) {
+        chassis_call_fail(call, CHASSIS_INTERNAL,
+                          "a method that watches needs the option .runs_on = CHASSIS_ON_LOOP");
+        return;
+    }
     struct watch_call *w = chassis_base_alloc(sizeof *w);
     struct chassis_error err = {0};
-    CHASSIS_ASSERT(chassis_is_current(r->loop));
     *w = (struct watch_call){.call = call, .feed = r->feeds, .options = *o};
     for (; w->feed->history != o->history; w->feed++) {
         CHASSIS_ASSERT(w->feed + 1 < r->feeds + REPLICA_HISTORIES_MAX);

@@ -59,3 +59,5 @@ foreach(list IN LISTS lists)
     get_filename_component(folder ${list} DIRECTORY)
     add_subdirectory(${folder})
 endforeach()
+
+chassis_service(NAME counter_mistakes SOURCES counter_mistakes.c LIBS counter_proto)

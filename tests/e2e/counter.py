@@ -4,6 +4,7 @@ import itertools
 import json
 import os
 import pathlib
+import shutil
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
@@ -162,6 +163,60 @@ def methods_on_the_loop_write_and_read(running):
     check(node.stop() == 0, "no call is left over")
 
 
+def mistaken(running, mistake):
+    os.environ["MISTAKE"] = mistake
+    node = counters(running, 1).nodes[0]
+    node.program = "counter_mistakes"
+    return node.start()
+
+
+def does_not_start(node, mistake, text):
+    done = run(node.argv(), env={"MISTAKE": mistake})
+    said = (done.out + done.err).strip()
+    check(done.code != 0 and text in said, f"{mistake}: {said[-400:]}")
+
+
+def unchecked_requests_do_not_stop_a_node(running):
+    node = mistaken(running, "unchecked")
+    for name in ("", "x" * 200):
+        refused(lambda: add(node, 0, name), "INVALID_ARGUMENT", "511", "a key that does not fit")
+    check(add(node, 0).revision == 1, "none of them took a revision")
+    refused(lambda: add(node, 2, ""), "INTERNAL", ["511", "had written"], "a bad second write")
+    refused(lambda: add(node, 3), "INTERNAL", ["too late", "had written"], "a late refusal")
+    check(add(node, 0).revision == 3, "the node goes on")
+
+
+def an_unreadable_command_stops_the_node(running):
+    node = mistaken(running, "bound")
+    add(node, 5, "a")
+    refused(lambda: add(node, 1), "INVALID_ARGUMENT", "too long", "a logged value beyond its bound")
+    node.stop()
+    shutil.rmtree(f"{node.data}/consensus/store")
+    does_not_start(node, "since", "`since`")
+    check(get(node.start(), "a").value == 5, "the earlier build finds its data")
+
+
+def wrong_tables_are_named_at_the_start(running):
+    node = mistaken(running, "none")
+    add(node, 1)
+    dctl(node.address, "cluster", "backup", f"{node.data}/backup")
+    node.stop()
+    does_not_start(node, "order", "table 'changes' has number 2")
+    does_not_start(node, "table", "table was added")
+    check(get(node.start()).value == 1, "the earlier build finds its data")
+    node.stop()
+    shutil.rmtree(f"{node.data}/consensus")
+    check("--service.data_directory" in run([*node.argv(), "--verify"]).err, "nothing to verify")
+
+
+def wrong_registrations_are_named(running):
+    node = mistaken(running, "data")
+    for use in (lambda: add(node, 1), lambda: get(node)):
+        refused(use, "INTERNAL", "replica as its data", "a service without the replica")
+    with client(mistaken(running, "loop").address) as c:
+        refused(lambda: list(watch(c, 1)), "INTERNAL", "CHASSIS_ON_LOOP", "a watch on a worker")
+
+
 def the_example_is_short(_):
     lines = pathlib.Path(processes.SOURCE, "examples/counter/main.c").read_bytes().count(b"\n")
     check(lines <= 120, f"{lines} lines")
@@ -169,4 +224,6 @@ def the_example_is_short(_):
 
 main(watches_and_history_outlive_the_leader, every_change_is_published_once,
      a_backup_restores_values_and_history, verification_finds_damage_and_repairs_it,
-     bad_requests_change_nothing, methods_on_the_loop_write_and_read, the_example_is_short)
+     bad_requests_change_nothing, methods_on_the_loop_write_and_read, unchecked_requests_do_not_stop_a_node,
+     an_unreadable_command_stops_the_node, wrong_tables_are_named_at_the_start,
+     wrong_registrations_are_named, the_example_is_short)

@@ -106,7 +106,7 @@ static struct chassis_view term_key(struct replica_key *key, enum bp_sd_filter_t
                                     struct chassis_view text)
 {
     uint8_t first = (uint8_t)type;
-    size_t most = sizeof key->data - 1; /* longer ones that begin the same share a term */
+    size_t most = CHASSIS_STORE_KEY_MAX - 1; /* longer ones that begin the same share a term */
     key->len = 0;
     replica_key_append(key, &first, 1);
     replica_key_append(key, text.data, text.len < most ? text.len : most);

@@ -62,8 +62,9 @@ static void apply(struct chassis_view input)
     for (int i = 0; i < 2; i++) { /* twice: the second meets what the first left */
         struct chassis_entry entry = {.time_ns = 1000 + i, .command = input, .version = 1};
         chassis_buf_clear(&result);
-        replica_apply(&bp_schema, txn, &entry,
-                      &result); /* asserts that a refusal changes nothing */
+        if (replica_apply(&bp_schema, txn, &entry, &result) == CHASSIS_INTERNAL) {
+            abort(); /* a refusal after a write */
+        }
     }
     chassis_txn_commit(txn, NULL);
     chassis_buf_fini(&result);
