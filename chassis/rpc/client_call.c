@@ -174,7 +174,7 @@ static void attempt_after(struct unary *u, uint64_t delay_ns)
 {
     struct chassis_client *client = u->op.client;
     pthread_mutex_lock(&client->lock);
-    grpc_status_code ending = u->op.ending;
+    bool ending = u->op.ending != GRPC_STATUS_OK;
     rpc_timer_start(&u->op.timer, ending ? 0 : chassis_os_monotonic_ns() + delay_ns);
     pthread_mutex_unlock(&client->lock);
 }
@@ -230,7 +230,7 @@ static bool retry(struct unary *u, int code, bool never_run, uint64_t *ret_delay
 static grpc_status_code ended_here(struct unary *u)
 {
     pthread_mutex_lock(&u->op.client->lock);
-    bool ending = u->op.ending != GRPC_STATUS_OK;
+    grpc_status_code ending = u->op.ending;
     pthread_mutex_unlock(&u->op.client->lock);
     return ending;
 }
