@@ -65,6 +65,7 @@ class Consumer:
 async def crowd(catalyst, client, stuck):
     """Publish while all but the stuck one read; their channels."""
     channels = [grpc.aio.insecure_channel(catalyst.address, CHANNEL) for _ in range(CONNECTIONS)]
+    await asyncio.wait_for(asyncio.gather(*(c.channel_ready() for c in [stuck, *channels])), 60)
     consumers = [Consumer(channels[i % CONNECTIONS]) for i in range(CONSUMERS)]
     tasks = [asyncio.create_task(c.run(SMALL)) for c in consumers]
     await asyncio.gather(*(asyncio.wait_for(c.ready.wait(), 60) for c in consumers))
