@@ -102,8 +102,8 @@ static int open_socket(struct chassis_http *http, struct http_listener *l, const
     struct addrinfo *info = NULL;
     int rc = getaddrinfo(parts.host[0] != '\0' ? parts.host : NULL, port, &hints, &info);
     if (rc != 0) {
-        return chassis_error_set(err, CHASSIS_CONFIG, "http address '%s': %s", address,
-                                 gai_strerror(rc));
+        return chassis_error_set(err, rc == EAI_AGAIN ? CHASSIS_UNAVAILABLE : CHASSIS_CONFIG,
+                                 "http address '%s': %s", address, gai_strerror(rc));
     }
     if (!http_is_loopback(info->ai_addr) && !l->tls && !http->options.plaintext_beyond_loopback) {
         freeaddrinfo(info);
