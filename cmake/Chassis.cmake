@@ -99,6 +99,9 @@ function(chassis_test_properties kind name timeout)
     if(NOT timeout)
         set(timeout 300)
     endif()
+    if(CMAKE_CROSSCOMPILING)
+        math(EXPR timeout "${timeout} * 6") # under emulation
+    endif()
     set_tests_properties(${kind}/${name} PROPERTIES LABELS ${kind} TIMEOUT ${timeout}
         ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
     if(NOT kind MATCHES "^(unit|fuzz|lint|sim)$")

@@ -3,7 +3,9 @@ include(CheckLanguage)
 if(NOT CMAKE_CXX_COMPILER)
     unset(CMAKE_CXX_COMPILER CACHE) # it may have been installed since the last time
 endif()
-check_language(CXX)
+if(NOT CMAKE_CROSSCOMPILING)
+    check_language(CXX)
+endif()
 
 file(GLOB lists RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/*/CMakeLists.txt)
 foreach(list IN LISTS lists)

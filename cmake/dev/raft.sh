@@ -26,25 +26,31 @@ debian_mirror() {
 }
 
 # private_apt deb|deb-src SUITE ADVICE ARGUMENT…: apt-get in build/deps, with that one source.
+# SUITE may be several. With apt_arch set, for that architecture and as if nothing were installed.
 private_apt() {
     local apt=$raft_dir/apt keyring=/usr/share/keyrings/debian-archive-keyring.gpg uri log
-    local kind=$1 suite=$2 advice=$3
+    local kind=$1 suites=$2 advice=$3 suite
     shift 3
     uri=$(debian_mirror)
     [ -n "$uri" ] || die "apt knows no source of Debian 12 (bookworm) main, so there is nowhere to" \
         "fetch ${*: -1} from; $advice"
     [ -f "$keyring" ] || die "$keyring is missing: install debian-archive-keyring"
     mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$apt/etc"
-    echo "$kind [signed-by=$keyring] $uri $suite main" >"$apt/etc/sources.list"
+    for suite in $suites; do
+        echo "$kind [signed-by=$keyring] $uri $suite main"
+    done >"$apt/etc/sources.list"
     log=$apt/log
     local options=(-o "Dir::Etc::sourcelist=$apt/etc/sources.list" -o Dir::Etc::sourceparts=-
         -o "Dir::Etc::preferences=$apt/etc/none" -o Dir::Etc::preferencesparts=-
         -o "Dir::State::lists=$apt/lists" -o "Dir::Cache=$apt/cache" -o APT::Sandbox::User=
         -o Acquire::Retries=3)
+    [ -z "${apt_arch:-}" ] || options+=(-o "APT::Architecture=$apt_arch"
+        -o "APT::Architectures=$apt_arch" -o Dir::State::status=/dev/null -o Debug::NoLocking=1
+        -o "Dir::State::extended_states=$apt/extended_states" -o Acquire::Languages=none)
     if ! apt-get "${options[@]}" update >"$log" 2>&1 ||
         ! (cd "$raft_dir" && apt-get "${options[@]}" "$@") >>"$log" 2>&1; then
         tail -n 5 "$log" >&2
-        die "could not fetch ${*: -1} from $suite (whole log: $log); $advice"
+        die "could not fetch ${*: -1} from $suites (whole log: $log); $advice"
     fi
 }
 

@@ -69,6 +69,10 @@ cmd_test() {
         --all) preset=all ;;
         --packages) usage_error "test: --packages goes alone" ;;
         --ci) preset=ci ;;
+        --arch)
+            preset=arch
+            [ -z "$(arch_triplet "${2:-}")" ] || { architectures=("$2") && shift; }
+            ;;
         -*) usage_error "test: unknown option '$1'" ;;
         *) [ -z "$pattern" ] || usage_error "test: one pattern only"
            pattern=$1 ;;
@@ -80,6 +84,7 @@ cmd_test() {
     release) test_in release "$all_labels" "$pattern" ;;
     asan) test_in asan "$sanitized" "$pattern" ;;
     tsan) test_in tsan "$threaded" "$pattern" ;;
+    arch) arch_test "$pattern" ;;
     ci)
         test_in release "$all_labels" "$pattern"
         test_in asan "$sanitized" "$pattern"

@@ -1,0 +1,77 @@
+# shellcheck shell=bash disable=SC2154,SC2034
+# Other processors: cross builds in build/ARCH, and their tests under qemu-user.
+#
+# The foreign libraries are unpacked in build/deps/ARCH/root. The machine gets no further
+# architecture of dpkg and no entry of binfmt.
+
+architectures=(armhf s390x arm64)
+arch_libraries=(libc6-dev libgrpc-dev libprotobuf-c-dev libprotoc-dev liblmdb-dev libuv1-dev
+    libmicrohttpd-dev libyaml-dev libjansson-dev libssl-dev libpcre2-dev libcmocka-dev
+    libcurl4-openssl-dev)
+# codegen and dctl_completion start foreign programs, which needs binfmt. rpc_coalesce counts packets
+# by TCP_INFO, of which qemu-user passes on only the first bytes.
+arch_left_out='^unit/(codegen|dctl_completion|rpc_coalesce)$'
+
+arch_triplet() {
+    case $1 in
+    arm64) echo aarch64-linux-gnu ;;
+    armhf) echo arm-linux-gnueabihf ;;
+    s390x) echo s390x-linux-gnu ;;
+    esac
+}
+
+arch_sysroot() {
+    local apt_arch=$1 raft_dir=$root/build/deps/$1 deb link
+    [ ! -d "$raft_dir/root" ] || return 0
+    [ "$no_install" = 0 ] || die "the libraries for $1 are not in build/deps/$1"
+    say "fetching the libraries for $1"
+    private_apt deb "bookworm bookworm-backports" "the mirror must have $1" \
+        install --download-only -y --no-install-recommends "${arch_libraries[@]}" \
+        -t bookworm "libraft-dev/bookworm-backports"
+    rm -rf "$raft_dir/new"
+    for deb in "$raft_dir"/apt/cache/archives/*.deb; do dpkg -x "$deb" "$raft_dir/new"; done
+    find "$raft_dir/new" -lname '/*' | while read -r link; do
+        ln -sfnr "$raft_dir/new$(readlink "$link")" "$link"
+    done
+    : >"$raft_dir/new/etc/ld.so.cache" # else the loader reads this machine's, in another byte order
+    mv "$raft_dir/new" "$raft_dir/root"
+}
+
+# arch_build ARCH [TARGET…]. DRAFT_ARCH_CFLAGS counts when build/ARCH is first configured.
+arch_build() {
+    local arch=${1:-} sysroot=$root/build/deps/${1:-}/root
+    [ -n "$(arch_triplet "$arch")" ] || usage_error "--arch: one of ${architectures[*]}"
+    shift
+    [ $# != 0 ] || set -- blueprint catalyst fuse dctl
+    deps_install build "$arch"
+    arch_sysroot "$arch"
+    build release protoc-gen-chassis
+    local configure=(--preset release -B "build/$arch" --toolchain "$root/cmake/Cross.cmake"
+        "-DDRAFT_TRIPLET=$(arch_triplet "$arch")" "-DDRAFT_SYSROOT=$sysroot"
+        "-DDRAFT_RAFT_ROOT=$sysroot/usr" -DCMAKE_BUILD_TYPE=None
+        "-DCMAKE_C_FLAGS=${DRAFT_ARCH_CFLAGS:--O1}"
+        "-DCHASSIS_PROTOC_GEN=$root/build/release/bin/protoc-gen-chassis")
+    build "$arch" "$@"
+    say "built: build/$arch/bin"
+}
+
+# arch_test PATTERN
+arch_test() {
+    local arch
+    for arch in "${architectures[@]}"; do
+        arch_build "$arch" blueprint catalyst fuse dctl tests/unit/all test_unit_sim_history
+        run_ctest "$arch" -L '^unit$' -R "${1:-.}" -E "$arch_left_out"
+    done
+    [ -z "$1" ] || return 0
+    build release blueprint catalyst dctl
+    run_script tests/board/moved.py "${architectures[@]}"
+}
+
+# A test that ctest does not list, because it is too slow for every run.
+run_script() {
+    if DRAFT_BIN=$root/build/release/bin DRAFT_SOURCE=$root DRAFT_TMP=$root/build/tmp "$@"; then
+        tests_passed=$((tests_passed + 1))
+    else
+        tests_failed=$((tests_failed + 1))
+    fi
+}
