@@ -409,6 +409,7 @@ static bool is_to_be_ignored(int signal)
 static int begin(void *data)
 {
     struct supervisor *s = data;
+    signal(SIGPIPE, SIG_IGN); /* to die of a closed output would leave the services behind */
     struct chassis_error err = {0};
     for (unsigned i = 0; i < s->n; i++) {
         if (dctl_probe_new(s->loop, s->members[i].service, &s->members[i].probe, &err) != 0) {

@@ -196,6 +196,17 @@ def it_outlives_its_terminal_under_nohup_and_drains_without(folder):
         assert run.find(r"a \| bye")
 
 
+def a_closed_output_leaves_no_service_behind(folder):
+    path = os.path.join(folder, "draft.yaml")
+    with open(path, "w", encoding="utf-8") as f:
+        f.write(f"services:\n  - {{name: a, command: [sh, -c, \"{IDLE}\"]}}\n")
+    with subprocess.Popen([DCTL, "run", "-f", path], stdout=subprocess.PIPE, text=True) as process:
+        assert any("| up" in line for line in process.stdout)
+        process.stdout.close()
+        process.terminate()
+        assert process.wait(DEADLINE) >= 0
+
+
 def services_give_no_orders_to_the_terminal(folder):
     path = os.path.join(folder, "draft.yaml")
     with open(path, "w", encoding="utf-8") as f:
@@ -224,7 +235,7 @@ def main():
              restart_policies_are_kept, one_that_ignores_sigterm_is_killed_by_a_second_ctrl_c,
              a_program_that_is_missing_is_named, only_what_was_asked_for_runs,
              it_outlives_its_terminal_under_nohup_and_drains_without,
-             services_give_no_orders_to_the_terminal]
+             a_closed_output_leaves_no_service_behind, services_give_no_orders_to_the_terminal]
     for test in tests:
         with tempfile.TemporaryDirectory(dir=os.environ.get("DRAFT_TMP")) as folder:
             print(test.__name__, flush=True)
