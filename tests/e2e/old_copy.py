@@ -6,7 +6,7 @@ import shutil
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, client, main, processes, status_of, wait_for  # noqa: E402
+from e2e import check, client, main, status_of, wait_for  # noqa: E402
 
 WRITES = 500
 

@@ -12,8 +12,8 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (VALUE, Client, Failed, check, client, dctl, echo_pb, kv_pb, main, processes, refused,  # noqa: E402
-                 sd_pb, status_of, text_of, wait_for)
+from e2e import (VALUE, Client, Failed, check, client, dctl, echo_pb, kv_pb, main,  # noqa: E402
+                 processes, refused, sd_pb, status_of, text_of, wait_for)
 from processes import pause  # noqa: E402
 
 SD = Client.SD
@@ -350,8 +350,8 @@ def the_living_stay_and_the_dead_go_when_blueprint_was_away(running):
     wait_for("both", lambda: len(states(cluster) or {}) == 2)
     for what, away, stop, start in (("restarted", 12, node.kill, node.start),
                                     ("stopped for a while", 4,
-                               lambda: node.server.process.send_signal(signal.SIGSTOP),
-                               lambda: node.server.process.send_signal(signal.SIGCONT))):
+                                     lambda: node.server.process.send_signal(signal.SIGSTOP),
+                                     lambda: node.server.process.send_signal(signal.SIGCONT))):
         stop()
         if dead.alive():
             dead.kill()

@@ -53,7 +53,7 @@ static void set_sends_text_lease_and_expectation(void **state)
     assert_string_equal(fake_last(blueprint, "Set", "value"), TEXT("blue"));
     assert_string_equal(fake_last(blueprint, "Set", "lease"), "pid-1");
     assert_string_equal(fake_last(blueprint, "Set", "expectedRevision"), "7");
-    r = ASK("kv", "set", "color", "blue");
+    ASK("kv", "set", "color", "blue");
     assert_string_equal(fake_last(blueprint, "Set", "expectedRevision"), "");
 }
 

@@ -273,9 +273,9 @@ static void consume_knows_places_by_word_number_and_time(void **state)
         assert_int_equal(r.exit, DCTL_OK);
         assert_sent("Subscribe", "start", starts[i][1]);
     }
-    struct run r = ASK("events", "consume", "--until-end", "--from", "10m", "-q");
+    ASK("events", "consume", "--until-end", "--from", "10m", "-q");
     assert_contains(fake_field(catalyst, "Subscribe", -1, "start"), "timeNs");
-    r = ASK("events", "consume", "--from", "yesterday");
+    struct run r = ASK("events", "consume", "--from", "yesterday");
     assert_int_equal(r.exit, DCTL_USAGE);
     assert_contains(r.err, "not 'yesterday'");
 }
@@ -308,7 +308,7 @@ static void tail_begins_with_the_last_events(void **state)
     struct run r = ASK("events", "tail", "orders", "-n", "3", "--lines", "20");
     assert_int_equal(r.exit, DCTL_OK);
     assert_string_equal(fake_field(catalyst, "Subscribe", 0, "start.sequence"), "21");
-    r = ASK("events", "tail", "orders", "-n", "3", "--lines", "1000");
+    ASK("events", "tail", "orders", "-n", "3", "--lines", "1000");
     assert_string_equal(fake_field(catalyst, "Subscribe", 1, "start.sequence"), "3");
     r = ASK("events", "tail", "absent");
     assert_int_equal(r.exit, DCTL_NOT_FOUND);
@@ -332,7 +332,7 @@ static void streams_are_made_changed_listed_and_emptied(void **state)
                 "{'name':'orders','takes':[{'source':'/shop','type':'order.>'},{'subject':'eu'}],"
                 "'durability':'DURABILITY_INTERVAL','ageMaxMs':'604800000',"
                 "'bytesMax':'2147483648','dedupeMs':'0','whenFull':'WHEN_FULL_REFUSE_NEW'}");
-    r = ASK("streams", "update", "orders", "--max-bytes", "5"); /* the rest stays */
+    ASK("streams", "update", "orders", "--max-bytes", "5"); /* the rest stays */
     assert_sent("StreamService/Update", "config",
                 "{'name':'orders','durability':'DURABILITY_FSYNC','ageMaxMs':'5000',"
                 "'bytesMax':'5','whenFull':'WHEN_FULL_REFUSE_NEW'}");

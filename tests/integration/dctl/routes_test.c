@@ -207,7 +207,7 @@ static void a_dry_run_tells_what_would_change_and_changes_nothing(void **state)
     assert_contains(r.out, "a  would be new (dry run)");
     assert_contains(r.err, "warning: targets[0].service: nobody");
     assert_int_equal(fake_calls(fuse, "AddRoute"), 0);
-    r = ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo");
+    ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo");
     r = ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo", "--dry-run");
     assert_contains(r.out, "would stay as it is");
     r = ASK("routes", "add", "a", "--prefix", "/y", "--service", "echo", "--http2", "--dry-run");
@@ -219,10 +219,10 @@ static void a_dry_run_tells_what_would_change_and_changes_nothing(void **state)
 
 static void get_shows_targets_and_the_words_of_the_proxy_that_refused(void **state)
 {
-    struct run r = ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo");
+    ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo");
     give_status("a",
                 "{'group':'edge','version':1,'proxy':'envoy-1','text':'no such regex engine'}");
-    r = ASK("routes", "get", "a");
+    struct run r = ASK("routes", "get", "a");
     assert_int_equal(r.exit, DCTL_OK);
     assert_contains(r.out, "prefix /x");
     assert_contains(r.out, "target  service echo  90.5%");
@@ -282,7 +282,7 @@ static void explain_takes_a_request_apart(void **state)
     assert_contains(r.out, "winner  api\nhost    *.example.com\npath    /v2\n");
     assert_contains(r.out, "127.0.0.1:8091         usable");
     assert_contains(r.out, "no_match  0        header 'x-user' is absent");
-    r = ASK("routes", "explain", "http://[::1]:80");
+    ASK("routes", "explain", "http://[::1]:80");
     assert_string_equal(fake_last(fuse, "Explain", "host"), "[::1]");
     assert_string_equal(fake_last(fuse, "Explain", "path"), "/");
     r = ASK("routes", "explain", "/nowhere");

@@ -49,6 +49,7 @@ def a_second_signal_ends_at_once(things):
     in_flight(service, "wait:a", service.json)
     service.server.process.send_signal(signal.SIGTERM)
     p.wait_for("503 of /readyz", lambda: p.http(service.url("/readyz"))[0] == 503, 2)
+
     def ended():  # those of the first second count as one with the first
         service.server.process.send_signal(signal.SIGINT)
         return not service.alive()

@@ -14,6 +14,7 @@ static uint64_t current_seed;
 
 static void print_failed(FILE *out)
 {
+    /* NOLINTNEXTLINE(bugprone-signal-handler): the process is ending, and the seed must be seen */
     fprintf(out,
             "FAILED: catalyst, seed %" PRIu64 "\n  again:  ./dev sim catalyst --seed %" PRIu64
             "\n  for ever: add the line \"catalyst %" PRIu64 " 1\" to tests/sim/seeds.txt\n",

@@ -29,6 +29,7 @@ static unsigned current_nodes;
 
 static void print_failed(FILE *out)
 {
+    /* NOLINTNEXTLINE(bugprone-signal-handler): the process is ending, and the seed must be seen */
     fprintf(out,
             "FAILED: %s, seed %" PRIu64 ", %u nodes\n"
             "  again:  ./dev sim %s --seed %" PRIu64 " --nodes %u   (DRAFT_SIM_TRACE=1: what "

@@ -206,7 +206,6 @@ static void events_of_one_key_come_one_after_the_other(void **state)
     world_run(50);
     assert_int_equal(saw(&a, 2) + saw(&b, 2), 0); /* 1 is not done */
     world_run(100);
-    who = saw(&a, 1) > saw(&b, 1) || saw(&a, 1) == 2 ? &a : &b;
     assert_int_equal(saw(&a, 1) + saw(&b, 1), 2);
     if (answer(&a, 1, CAT_ACK, 0, NULL) != 0) {
         assert_int_equal(answer(&b, 1, CAT_ACK, 0, NULL), 0);

@@ -74,7 +74,7 @@ static char order[16];
 
 static void one(struct chassis_call *call, const Draft__Golden__V1__Ask *req)
 {
-    Draft__Golden__V1__Ask__Detail res = DRAFT__GOLDEN__V1__ASK__DETAIL__INIT;
+    static Draft__Golden__V1__Ask__Detail res = DRAFT__GOLDEN__V1__ASK__DETAIL__INIT;
     assert_int_equal(req->number, 7);
     golden_one_reply(call, &res);
     strcat(order, "1");
@@ -86,7 +86,7 @@ static void chat_open(struct chassis_call *call)
 }
 static void chat_message(struct chassis_call *call, const Draft__Golden__V1__Ask *req)
 {
-    Draft__Golden__V1__Ask__Detail res = DRAFT__GOLDEN__V1__ASK__DETAIL__INIT;
+    static Draft__Golden__V1__Ask__Detail res = DRAFT__GOLDEN__V1__ASK__DETAIL__INIT;
     (void)req;
     assert_int_equal(golden_chat_http_send(call, &res), 0);
     strcat(order, "m");
@@ -102,7 +102,7 @@ static void handlers_are_called_through_their_types(void **state)
     (void)state;
     int data;
     struct chassis_service service = golden_service(&handlers, &data);
-    Draft__Golden__V1__Ask ask = DRAFT__GOLDEN__V1__ASK__INIT;
+    static Draft__Golden__V1__Ask ask = DRAFT__GOLDEN__V1__ASK__INIT;
     ask._number_case = DRAFT__GOLDEN__V1__ASK___NUMBER_NUMBER;
     ask.number = 7;
     assert_ptr_equal(service.data, &data);
@@ -139,7 +139,7 @@ static void on_one(const struct chassis_reply *reply, void *data)
 static void clients_pass_method_and_message(void **state)
 {
     (void)state;
-    Draft__Golden__V1__Ask ask = DRAFT__GOLDEN__V1__ASK__INIT;
+    static Draft__Golden__V1__Ask ask = DRAFT__GOLDEN__V1__ASK__INIT;
     const Draft__Golden__V1__Ask__Detail *got = NULL;
     Draft__Golden__V1__Ask__Detail *answer = NULL;
     struct chassis_client_stream *stream = NULL;

@@ -140,10 +140,10 @@ static void on_start(struct chassis_task *task)
     turn.late.run = on_late;
     turn.early.run = on_early;
     turn.never.run = on_never;
-    chassis_post_after(thread, &turn.late, 3 * CHASSIS_NS_PER_MS);
-    chassis_post_after(thread, &turn.never, 2 * CHASSIS_NS_PER_MS);
+    chassis_post_after(thread, &turn.late, 300 * CHASSIS_NS_PER_MS);
+    chassis_post_after(thread, &turn.never, 200 * CHASSIS_NS_PER_MS);
     chassis_post_after(thread, &turn.early, 10 * CHASSIS_NS_PER_S);
-    chassis_post_after(thread, &turn.early, CHASSIS_NS_PER_MS); /* re-armed */
+    chassis_post_after(thread, &turn.early, 100 * CHASSIS_NS_PER_MS); /* re-armed */
     note('s');
 }
 
