@@ -403,6 +403,7 @@ struct start_scan {
     struct raft_entry *entries;
     unsigned n, cap;
     uint64_t next;
+    uint64_t checkpoint_index, log_bytes; /* of the entries after it */
     int64_t last_time_ns;
     uint32_t version; /* the highest that an entry raises to */
 };
@@ -425,6 +426,7 @@ static int see_record(const struct chassis_journal_record *record, void *data)
         s->last_time_ns = e.time_ns > s->last_time_ns ? e.time_ns : s->last_time_ns;
         s->version = version_max(s->version, envelope_version(&e));
     }
+    s->log_bytes += record->index > s->checkpoint_index ? record->payload.len + 64 : 0;
     s->next = record->index + 1;
     return 0;
 }
@@ -456,7 +458,7 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err)
     struct raft_snapshot_metadata metadata;
     struct raft_event event = {.type = RAFT_START};
     struct chassis_journal_stream stream = chassis_journal_stream(n->journal, NODE_STREAM);
-    struct start_scan scan = {0};
+    struct start_scan scan = {.checkpoint_index = n->checkpoint_index};
     uint64_t first = stream.last_index != 0 && stream.first_index <= stream.last_index
                          ? stream.first_index
                          : n->checkpoint_index + 1;
@@ -486,6 +488,7 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err)
     event.start.start_index = first;
     event.start.entries = scan.entries;
     event.start.n_entries = scan.n;
+    n->log_bytes = scan.log_bytes;
     n->last_time_ns = scan.last_time_ns;
     n->raft.current_term = n->raft.voted_for = 0;
     int rc = core_step(n, &event);

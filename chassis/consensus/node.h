@@ -186,6 +186,7 @@ struct chassis_consensus {
 
     struct {
         uint64_t checked_ns;
+        uint64_t free_bytes;     /* of the disk then */
         uint64_t log_bytes;      /* appended since then */
         enum chassis_room disk;  /* low: only what frees space; full: nothing */
         enum chassis_room store; /* as measured last */
@@ -276,9 +277,10 @@ struct chassis_consensus {
     /* checkpoints */
     uint64_t checkpoint_index, checkpoint_term, checkpoint_conf_index;
     struct chassis_buf checkpoint_conf;
-    uint64_t conf_index;       /* of the newest committed configuration */
-    uint64_t checkpoint_retry; /* applied index when one failed */
-    struct snapshot_job *job;  /* one at a time: writing or installing */
+    uint64_t conf_index;        /* of the newest committed configuration */
+    uint64_t checkpoint_low_ns; /* a low disk causes none before */
+    uint64_t checkpoint_retry;  /* applied index when one failed */
+    struct snapshot_job *job;   /* one at a time: writing or installing */
     struct chassis_list checkpoint_requests;
     struct raft_snapshot_metadata installing; /* index != 0 while the core waits for it */
     struct fetch fetch;

@@ -9,7 +9,10 @@
 #include "consensus/log.h"
 #include "consensus/propose.h"
 #include "consensus/read.h"
+#include "consensus/space.h"
 #include "consensus/status.h"
+
+enum { LOW_PAUSE_S = 5 }; /* between checkpoints that a low disk causes */
 
 struct snapshot_job {
     struct chassis_task task;
@@ -70,6 +73,10 @@ void snapshot_fini(struct chassis_consensus *n)
 
 static uint64_t trailing(const struct chassis_consensus *n)
 {
+    if (space_small_disk(n->o.disk_tenth_bytes) &&
+        (node_alone(n) || n->space.disk != CHASSIS_ROOM_ENOUGH)) {
+        return 1;
+    }
     uint64_t by_bytes = n->o.trailing_bytes / (n->average_bytes != 0 ? n->average_bytes : 64);
     return by_bytes < n->o.trailing_entries ? by_bytes : n->o.trailing_entries;
 }
@@ -191,9 +198,20 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
 
 static void requests_turn(struct chassis_consensus *n);
 
+/* While writes are refused the log reaches no limit, yet only a checkpoint frees it. */
+static void make_room(struct chassis_consensus *n)
+{
+    if (n->space.disk != CHASSIS_ROOM_ENOUGH && space_small_disk(n->o.disk_tenth_bytes) &&
+        !n->closing && n->space.free_bytes >= n->space.used_bytes + n->o.reserve_bytes / 2 &&
+        node_now(n) >= n->checkpoint_low_ns && snapshot_begin(n, NULL, NULL) == 0) {
+        n->checkpoint_low_ns = node_now(n) + LOW_PAUSE_S * CHASSIS_NS_PER_S;
+    }
+}
+
 void snapshot_turn(struct chassis_consensus *n)
 {
     requests_turn(n);
+    make_room(n);
     uint64_t since =
         n->checkpoint_retry > n->checkpoint_index ? n->checkpoint_retry : n->checkpoint_index;
     if (!n->closing && n->job == NULL && n->applied > since &&

@@ -10,6 +10,11 @@ enum {
     DISK_MARGIN_BYTES = 32 << 20, /* for the pages that deletions and compaction copy */
 };
 
+bool space_small_disk(uint64_t tenth_bytes)
+{
+    return tenth_bytes < 192 << 20;
+}
+
 /* One command of the largest size must fit between two limits, so that deletions still do behind it. */
 uint64_t space_store_least(const struct chassis_consensus *n)
 {
@@ -70,6 +75,7 @@ static void check_disk(struct chassis_consensus *n)
     if (n->disk->ops->space(n->disk, n->directory, &free_bytes) != 0) {
         free_bytes = UINT64_MAX;
     }
+    n->space.free_bytes = free_bytes;
     bool low = free_bytes < n->o.reserve_bytes;
     /* The journal keeps two segments for itself. A small reserve has room for deletions too. */
     bool full = free_bytes < n->o.reserve_bytes / 6 * 5 &&

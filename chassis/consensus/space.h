@@ -11,6 +11,8 @@
 #include "consensus/node.h"
 
 enum space_result { SPACE_ADMITTED, SPACE_WAITS, SPACE_REFUSED };
+/* Whether the file system is too small for the standard reserve. */
+bool space_small_disk(uint64_t tenth_bytes);
 void space_tick(struct chassis_consensus *n, uint64_t now);
 void space_appended(struct chassis_consensus *n, size_t len);
 /* On the leader: whether a command may get into the log; its room is added to that of the batch

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Small machines: the profile, a partition of 64 MiB, the store in memory. Needs the right to mount."""
+import glob
 import os
 import sys
 
@@ -73,7 +74,51 @@ def a_small_node_catches_up(running):
     check(wait_for("equal applied indexes", cluster.level, 60, every=0.2), "it has caught up")
 
 
+def put(node, times, value=VALUE):
+    """Overwrites one key. A put may be refused until history is compacted."""
+    with client(node.address) as c:
+        for n in range(times):
+            wait_for(f"put {n}", lambda: status_of(lambda: c.set("k", value))[0] == "OK", 20, every=0.1)
+
+
+def checkpoints(node):
+    return glob.glob(f"{node.data}/consensus/*checkpoint*")
+
+
+def the_log_of_earlier_runs_counts(running):
+    node = running.service("blueprint", SMALL)
+    put(node, 50)
+    node.kill()
+    check(not checkpoints(node), "no checkpoint after 2.5 MB")
+    node.spawn().listening().wait_ready()
+    put(node, 50)
+    wait_for("a checkpoint", lambda: checkpoints(node), 10)
+
+
+def alone_on_a_partition(running, flags=()):
+    disk = running.add(Partition(running.directory("small") + "/disk", 64 * MIB))
+    node = running.add(processes.service("blueprint", [*SMALL, *flags]))
+    node.data = f"{disk.path}/blueprint"
+    node.spawn().listening().wait_ready()
+    return node
+
+
+def leave_free(node, size):
+    vfs = os.statvfs(node.data)
+    with open(f"{node.data}/filler", "wb") as f:
+        os.posix_fallocate(f.fileno(), 0, vfs.f_bavail * vfs.f_frsize - size)
+
+
+def a_low_disk_causes_a_checkpoint(running):
+    node = alone_on_a_partition(running, ["--raft.reserve=16MiB"])
+    put(node, 50)
+    leave_free(node, 15 * MIB)
+    wait_for("a checkpoint", lambda: checkpoints(node), 10)
+
+
 private_mounts()
 main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      events_that_fill_the_partition_leave_room_for_blueprint,
-     the_store_may_change_between_disk_and_memory, a_small_node_catches_up)
+     the_store_may_change_between_disk_and_memory, a_small_node_catches_up,
+     the_log_of_earlier_runs_counts,
+     a_low_disk_causes_a_checkpoint)
