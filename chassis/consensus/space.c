@@ -1,5 +1,7 @@
 #include "consensus/space.h"
 
+#include "consensus/node.h"
+
 enum {
     CHECK_MS = 200,
     LOW_PERCENT = 90,     /* from here on only what frees space is accepted */
@@ -20,6 +22,11 @@ uint64_t space_store_least(const struct chassis_consensus *n)
 {
     uint64_t bytes = n->o.command_bytes_max * UINT64_C(100) / (FULL_PERCENT - LOW_PERCENT);
     return (bytes + (1 << 20) - 1) >> 20 << 20;
+}
+
+uint64_t space_command_most(uint64_t store_bytes)
+{
+    return store_bytes / 100 * (FULL_PERCENT - LOW_PERCENT);
 }
 
 static uint64_t percent(const struct chassis_consensus *n, unsigned of_100)

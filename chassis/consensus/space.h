@@ -8,7 +8,7 @@
 #ifndef CHASSIS_CONSENSUS_SPACE_H
 #define CHASSIS_CONSENSUS_SPACE_H
 
-#include "consensus/node.h"
+#include <chassis/consensus.h>
 
 enum space_result { SPACE_ADMITTED, SPACE_WAITS, SPACE_REFUSED };
 /* Whether the file system is too small for the standard reserve. */
@@ -26,5 +26,7 @@ enum chassis_room space_reported(const struct chassis_consensus *n);
 enum chassis_room space_everywhere(const struct chassis_consensus *n);
 /* Of raft.store_size: the least that the limits need. */
 uint64_t space_store_least(const struct chassis_consensus *n);
+/* The reverse: the largest command for a store of whole MiB. */
+uint64_t space_command_most(uint64_t store_bytes);
 
 #endif

@@ -5,11 +5,16 @@
 #include "base/hex.h"
 #include "base/prng.h"
 #include "consensus/restore.h"
+#include "consensus/space.h"
 #include "consensus/transport_grpc.h"
 #include "runtime/fit.h"
 #include "runtime/internal.h"
 
-enum { HAND_OVER_MS = 2000 };
+enum {
+    HAND_OVER_MS = 2000,
+    STORE_SMALL_MEMORY = 12 << 20,
+    STORE_32_BITS = 192 << 20, /* its map is then 1 GiB, the most there is */
+};
 
 struct runtime_cluster {
     struct chassis *c;
@@ -92,6 +97,29 @@ static int list_members(struct runtime_cluster *k, unsigned *ret_n, struct chass
     return 0;
 }
 
+/* A small disk must hold the store, two checkpoints of it, the log and the reserve. */
+static uint64_t store_size(struct chassis *c, const char *directory)
+{
+    static const char key[] = "raft.store_size";
+    const char *origin = runtime_origin(c->config, key, strlen(key));
+    bool profile = origin != NULL && strcmp(origin, "profile small") == 0;
+    uint64_t tenth = chassis_runtime_fit(directory).tenth;
+    uint64_t most = SIZE_MAX == UINT32_MAX ? STORE_32_BITS : UINT64_MAX;
+    if (profile && c->settings.raft_store == SETTINGS_STORE_MEMORY) {
+        most = STORE_SMALL_MEMORY;
+    }
+    if ((profile || origin == NULL) && space_small_disk(tenth)) {
+        uint64_t eighth = ((tenth * 10 / 8 >> 20) + 1) << 20;
+        most = eighth < most ? eighth : most;
+    }
+    if (c->settings.store_bytes_max <= most) {
+        return c->settings.store_bytes_max;
+    }
+    chassis_log_info(chassis_log_module("consensus"), "a limit is lowered for this small machine",
+                     chassis_f_str("key", key), chassis_f_u64("bytes", most));
+    return most;
+}
+
 static void set_sizes(struct chassis *c, struct chassis_consensus_options *o)
 {
     const struct chassis_settings *s = &c->settings;
@@ -104,6 +132,9 @@ static void set_sizes(struct chassis *c, struct chassis_consensus_options *o)
     o->disk_tenth_bytes = fit.tenth;
     /* A command must fit into one segment, with its envelope. */
     uint64_t fits = o->segment_bytes - (64 << 10);
+    o->store_bytes_max = store_size(c, o->directory);
+    uint64_t stored = space_command_most(o->store_bytes_max);
+    fits = stored < fits ? stored : fits;
     o->command_bytes_max = fits < 2 << 20 ? (uint32_t)fits : 0;
 }
 
@@ -136,7 +167,6 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         .worker = chassis_workers(k->c),
         .repository = s->raft_store == SETTINGS_STORE_MEMORY ? &chassis_repository_memory
                                                              : &chassis_repository_lmdb,
-        .store_bytes_max = s->store_bytes_max,
         .machine = k->c->machine,
         .transport = k->transport,
         .election_ms = (unsigned)s->election_ms,
@@ -368,11 +398,11 @@ static int restore(struct runtime_cluster *k, const char *file, const char *orig
         .directory = k->directory,
         .disk = chassis_disk_posix(),
         .machine = k->c->machine,
-        .store_bytes_max = k->c->settings.store_bytes_max,
     };
     int rc = read_origin(origin, o.origin, err);
     rc = rc == 0 ? list_members(k, &o.n_members, err) : rc;
     rc = rc == 0 ? open_directory(k, err) : rc;
+    o.store_bytes_max = store_size(k->c, k->directory);
     o.secret = chassis_buf_view(&k->c->cluster_secret);
     rc = rc == 0 ? chassis_consensus_restore(&o, &restored, err) : rc;
     if (rc != 0) {

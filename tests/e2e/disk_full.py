@@ -9,7 +9,8 @@ from e2e import (Failed, check, client, grpc, main, note, processes, status_of, 
                  text_of, wait_for)
 from small_disk import MIB, Small  # noqa: E402
 
-FLAGS = ["--raft.segment_size=1MiB", "--raft.reserve=16MiB", "--raft.checkpoint_size=4MiB"]
+FLAGS = ["--raft.segment_size=1MiB", "--raft.reserve=16MiB", "--raft.checkpoint_size=4MiB",
+         "--raft.store_size=16GiB"]  # not fitted: the disk shall fill first
 VALUE = "v" * 200000
 
 

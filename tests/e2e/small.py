@@ -69,7 +69,7 @@ def a_small_node_catches_up(running):
         for n in range(120):
             c.set(f"k/{n}", VALUE, seconds=20)
         code, text = status_of(lambda: c.set("large", "v" * (MIB - 100)))
-        check(code != "OK" and len(cluster.living()) == 2, f"more than a segment is refused: {text}")
+        check(code != "OK" and len(cluster.living()) == 2, f"too large a command is refused: {text}")
     away.start()
     check(wait_for("equal applied indexes", cluster.level, 60, every=0.2), "it has caught up")
 
@@ -116,9 +116,21 @@ def a_low_disk_causes_a_checkpoint(running):
     wait_for("a checkpoint", lambda: checkpoints(node), 10)
 
 
+def overwrites_do_not_fill_the_partition(running):
+    put(alone_on_a_partition(running), 700)
+
+
+def the_store_in_memory_is_small(running):
+    with client(running.service("blueprint", [*SMALL, "--raft.store=memory"]).address) as c:
+        taken = sum(status_of(lambda: c.set(f"k/{n}", VALUE))[0] == "OK" for n in range(300))
+    check(150 < taken < 260, f"{taken} values of 50 KB are taken")
+
+
 private_mounts()
 main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      events_that_fill_the_partition_leave_room_for_blueprint,
      the_store_may_change_between_disk_and_memory, a_small_node_catches_up,
      the_log_of_earlier_runs_counts,
-     a_low_disk_causes_a_checkpoint)
+     a_low_disk_causes_a_checkpoint,
+     overwrites_do_not_fill_the_partition,
+     the_store_in_memory_is_small)

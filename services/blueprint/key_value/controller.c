@@ -9,7 +9,8 @@
 #include "base/utf8.h"
 
 enum {
-    COMPACT_STEP = 1000, /* revisions of one compaction command: bounded work in apply */
+    COMPACT_STEP = 1000,     /* revisions of one compaction command: bounded work in apply */
+    FITTED_STORE = 29 << 20, /* only a small machine has a store below this */
     LEADER_TICK_MS = 1000,
     RETAIN_MAX = 1000000, /* revisions that compaction waits for the publisher */
     KEEP_LOW = 1000,      /* revisions kept while the store is nearly full */
@@ -323,7 +324,9 @@ static bool nearly_full(struct bp_kv *kv)
 {
     struct chassis_consensus_status status;
     chassis_consensus_status(kv->options.consensus, &status);
-    return status.room_everywhere != CHASSIS_ROOM_ENOUGH;
+    /* On a small disk, history may be why no checkpoint fits. */
+    return status.room_everywhere != CHASSIS_ROOM_ENOUGH ||
+           (status.disk_room == CHASSIS_ROOM_LOW && status.store_limit_bytes < FITTED_STORE);
 }
 
 static void compact(struct bp_kv *kv, bool low)
