@@ -85,7 +85,8 @@ static void check_disk(struct chassis_consensus *n)
     n->space.free_bytes = free_bytes;
     bool low = free_bytes < n->o.reserve_bytes;
     /* The journal keeps two segments for itself. A small reserve has room for deletions too. */
-    bool full = free_bytes < n->o.reserve_bytes / 6 * 5 &&
+    unsigned sixths = space_small_disk(n->o.disk_tenth_bytes) ? 3 : 5;
+    bool full = free_bytes < n->o.reserve_bytes / 6 * sixths &&
                 free_bytes < 2 * n->o.segment_bytes + DISK_MARGIN_BYTES;
     n->space.disk = full || n->stalled != NULL ? CHASSIS_ROOM_FULL
                     : low                      ? CHASSIS_ROOM_LOW
@@ -148,9 +149,33 @@ const char *space_refuses_disk(const struct chassis_consensus *n, struct chassis
                : NULL;
 }
 
+/* A burst may be larger than a small reserve. It passes in parts, and each sees the disk anew. */
+static enum space_result admit_to_small_disk(struct chassis_consensus *n,
+                                             struct chassis_view command, uint64_t batch_takes,
+                                             const char **ret_why)
+{
+    uint64_t part = n->o.reserve_bytes / 8;
+    if (n->space.coming_bytes + n->space.later_bytes + batch_takes > part ||
+        n->space.log_bytes > part) {
+        if (batch_takes != 0 || n->applied < n->last_index) {
+            return SPACE_WAITS;
+        }
+        n->space.checked_ns = 0;
+        space_tick(n, node_now(n));
+    }
+    *ret_why = space_refuses_disk(n, command);
+    return *ret_why != NULL ? SPACE_REFUSED : SPACE_ADMITTED;
+}
+
 enum space_result space_admit(struct chassis_consensus *n, struct chassis_view command,
                               uint64_t *batch_takes, const char **ret_why)
 {
+    if (space_small_disk(n->o.disk_tenth_bytes)) {
+        enum space_result result = admit_to_small_disk(n, command, *batch_takes, ret_why);
+        if (result != SPACE_ADMITTED) {
+            return result;
+        }
+    }
     /* What was in the log at the start has not been counted. */
     bool counted = n->applied >= (n->space.start < n->last_index ? n->space.start : n->last_index);
     if (n->applied == n->last_index && expected(n) >= percent(n, LOW_PERCENT)) {

@@ -3,6 +3,7 @@
 import glob
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from e2e import check, client, dctl, main, processes, run, status_of, wait_for  # noqa: E402
@@ -126,6 +127,16 @@ def the_store_in_memory_is_small(running):
     check(150 < taken < 260, f"{taken} values of 50 KB are taken")
 
 
+def a_burst_leaves_room_for_deletions(running):
+    node = alone_on_a_partition(running)
+    put(node, 1)
+    leave_free(node, 7 * MIB)
+    with client(node.address) as c, ThreadPoolExecutor(16) as pool:
+        codes = set(pool.map(lambda n: status_of(lambda: c.set(f"k/{n}", VALUE * 5))[0], range(48)))
+        check(codes == {"OK", "RESOURCE_EXHAUSTED"} and node.alive(), f"taken or refused: {codes}")
+        wait_for("a deletion", lambda: status_of(lambda: c.delete("k"))[0] == "OK", 10, every=0.1)
+
+
 private_mounts()
 main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      events_that_fill_the_partition_leave_room_for_blueprint,
@@ -133,4 +144,5 @@ main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      the_log_of_earlier_runs_counts,
      a_low_disk_causes_a_checkpoint,
      overwrites_do_not_fill_the_partition,
-     the_store_in_memory_is_small)
+     the_store_in_memory_is_small,
+     a_burst_leaves_room_for_deletions)
