@@ -31,7 +31,7 @@ static const struct chassis_config_key journal_keys[] = {
      0},
     {"catalyst.journal.reserve-bytes", CHASSIS_CONFIG_SIZE,
      offsetof(struct journal_settings, reserve_bytes), "128MiB", 1 << 20, INT64_MAX, NULL,
-     "Free disk space below which events are refused, bytes. The default is at most a tenth "
+     "Free disk space below which events are refused, bytes. The default is at most 30 % "
      "of the file system.",
      0},
     {"catalyst.journal.idle-mark", CHASSIS_CONFIG_DURATION,
@@ -93,6 +93,8 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
         return chassis_error_code(err, rc, "start the threads of the journal");
     }
     struct chassis_fit fit = chassis_runtime_fit(path);
+    /* More than the reserve of a Blueprint on the same partition, which must go on. */
+    uint64_t reserve = fit.tenth != UINT64_MAX ? fit.tenth * 3 : UINT64_MAX;
     struct chassis_journal_options options = {
         .disk = disk,
         .directory = path,
@@ -103,7 +105,7 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
         .segment_bytes = chassis_runtime_at_most(c, "catalyst.journal.segment-bytes",
                                                  config.journal.segment_bytes, fit.segment),
         .reserve_bytes = chassis_runtime_at_most(c, "catalyst.journal.reserve-bytes",
-                                                 config.journal.reserve_bytes, fit.tenth),
+                                                 config.journal.reserve_bytes, reserve),
         .idle_mark_ms = (unsigned)config.journal.idle_mark_ms,
         .pending_bytes_max = 2 * config.broker.publish_bytes_max, /* events are refused before */
         .cache_bytes_per_stream = config.journal.cache_bytes,

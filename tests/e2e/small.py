@@ -47,6 +47,13 @@ def events_that_fill_the_partition_leave_room_for_blueprint(running):
     taken = next(n for n in range(2000) if not publish(catalyst, n))
     check(taken > 600, f"{taken} events of 50 KB are taken")
     check(dctl(blueprint.address, "kv", "set", "k", "v").code == 0, "Blueprint still takes a put")
+    put(blueprint, 420)  # 20 MiB
+    with client(blueprint.address) as c:
+        keys = [k for k in map(str, range(300)) if status_of(lambda: c.set(k, VALUE))[0] == "OK"]
+        check(len(keys) < 300, f"Blueprint is full too after {len(keys)} more keys")
+        for k in keys:
+            wait_for("a deletion", lambda: status_of(lambda: c.delete(k))[0] == "OK", 20, every=0.1)
+    put(blueprint, 20)
 
 
 def the_store_may_change_between_disk_and_memory(running):
