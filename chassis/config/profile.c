@@ -8,7 +8,6 @@ static const struct chassis_config_pair small[] = {
     {"service.workers_max", "8"},
     {"service.limits.calls", "256"},
     {"service.limits.connections", "64"},
-    {"raft.segment_size", "1MiB"},
     {"raft.store_size", "64MiB"},
     {"raft.checkpoint_size", "4MiB"},
     {"blueprint.history.revisions", "1000"},
@@ -20,10 +19,14 @@ static const struct chassis_config_pair small[] = {
 };
 /* Not for the nodes of a cluster: what they send one another is larger. */
 static const struct chassis_config_pair small_alone[] = {
+    {"raft.segment_size", "1MiB"},
     {"service.limits.message", "256KiB"},
     {"service.limits.call_bytes", "4MiB"},
     {NULL, NULL},
 };
+/* A segment holds the largest command that another node may admit. */
+static const struct chassis_config_pair small_member[] = {{"raft.segment_size", "4MiB"},
+                                                          {NULL, NULL}};
 
 static void take(struct chassis_config *config, const struct chassis_config_pair *pair)
 {
@@ -45,5 +48,7 @@ void chassis_config_take_profile(struct chassis_config *config)
     const struct config_entry *members = chassis_config_find(config, "raft.members");
     if (members == NULL || members->value.is.list.n <= 1) {
         take(config, small_alone);
+    } else {
+        take(config, small_member);
     }
 }

@@ -144,6 +144,17 @@ def a_burst_leaves_room_for_deletions(running):
         wait_for("a deletion", lambda: status_of(lambda: c.delete("k"))[0] == "OK", 10, every=0.1)
 
 
+def a_small_member_takes_the_commands_of_large_ones(running):
+    cluster = running.add(processes.Cluster(3, [], start=False))
+    small = cluster.nodes[2]
+    small.flags = [*small.flags, *SMALL]
+    cluster.start()
+    small.kill()
+    put(wait_for("a leader", cluster.leader), 1, "v" * (MIB - 100))
+    small.start()
+    check(wait_for("equal applied indexes", cluster.level, 20, every=0.2) and small.alive(), "it lives")
+
+
 private_mounts()
 main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      events_that_fill_the_partition_leave_room_for_blueprint,
@@ -152,4 +163,5 @@ main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      a_low_disk_causes_a_checkpoint,
      overwrites_do_not_fill_the_partition,
      the_store_in_memory_is_small,
-     a_burst_leaves_room_for_deletions)
+     a_burst_leaves_room_for_deletions,
+     a_small_member_takes_the_commands_of_large_ones)
