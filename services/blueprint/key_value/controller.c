@@ -1,5 +1,7 @@
 #include "controller.h"
 
+#include <stdlib.h>
+
 #include <inttypes.h>
 
 #include "base/assert.h"
@@ -259,7 +261,8 @@ static int plan_compaction(struct chassis_txn *txn, void *data, struct chassis_e
     if (r == CHASSIS_NOT_FOUND) {
         return 0;
     }
-    if (r == 0 && c->now_ns - time_ns > (int64_t)(c->options->keep_ms * CHASSIS_NS_PER_MS)) {
+    /* A clock that began again in 1970 would never reach the stamps of earlier runs. */
+    if (r == 0 && llabs(c->now_ns - time_ns) > (int64_t)(c->options->keep_ms * CHASSIS_NS_PER_MS)) {
         c->target = target;
     }
     return r;

@@ -436,6 +436,23 @@ static void the_leader_writes_its_record_and_compacts_what_is_old(void **state)
     stop(&w);
 }
 
+static void history_from_the_far_future_is_old(void **state)
+{
+    struct world w;
+    struct bp_kv_options kv = {.keep_revisions = 500, .keep_ms = 60000};
+    start(&w, 1, &kv, NULL);
+    for (unsigned i = 0; i < 3000; i++) {
+        w.node.wall_ns = chassis_wall_ns(chassis_sim_clock(w.host)) +
+                         (i < 1500 ? 86400 : 30) * (int64_t)CHASSIS_NS_PER_S;
+        set(&w, "a", "1");
+    }
+    w.node.leader = true;
+    on_loop(&w, do_lead, &w.blueprint);
+    run_ms(&w, 3000);
+    assert_int_equal(counter(&w, BP_COUNTER_FLOOR), 1000); /* a small skew does not count */
+    stop(&w);
+}
+
 static void a_nearly_full_store_keeps_no_history_until_it_has_room(void **state)
 {
     struct world w;
@@ -633,6 +650,7 @@ int main(void)
         cmocka_unit_test(damage_ends_watchers_instead_of_being_served),
         cmocka_unit_test(random_watchers_miss_nothing),
         cmocka_unit_test(the_leader_writes_its_record_and_compacts_what_is_old),
+        cmocka_unit_test(history_from_the_far_future_is_old),
         cmocka_unit_test(a_nearly_full_store_keeps_no_history_until_it_has_room),
         cmocka_unit_test(only_what_deletes_or_leaves_frees_space),
         cmocka_unit_test(tokens_are_checked_against_published_keys_and_expire),
