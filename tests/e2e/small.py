@@ -155,6 +155,20 @@ def a_small_member_takes_the_commands_of_large_ones(running):
     check(wait_for("equal applied indexes", cluster.level, 20, every=0.2) and small.alive(), "it lives")
 
 
+def keys_are_revoked_on_a_full_disk(running):
+    disk = running.add(Partition(running.directory("small") + "/disk", 32 * MIB))
+    catalyst = running.service("catalyst", [
+        *SMALL, f"--service.data_directory={disk.path}/catalyst", "--service.network.plaintext",
+        f"--catalyst.devices.port={processes.free_port()}", "--catalyst.devices.tls=false"])
+    dctl(catalyst.address, "streams", "create", "commands")
+    check(dctl(catalyst.address, "devices", "add", "d").code == 0, "a device is added")
+    check(not all(publish(catalyst, n) for n in range(2000)), "the disk is full")
+    check(dctl(catalyst.address, "devices", "add", "e").code != 0, "a new device is refused")
+    for verb in ("add", "remove"):
+        done = dctl(catalyst.address, "devices", verb, "d")
+        check(done.code == 0, f"{verb} of the known one is taken {done.err}")
+
+
 private_mounts()
 main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      events_that_fill_the_partition_leave_room_for_blueprint,
@@ -164,4 +178,5 @@ main(the_profile_changes_only_defaults, the_defaults_work_on_a_small_partition,
      overwrites_do_not_fill_the_partition,
      the_store_in_memory_is_small,
      a_burst_leaves_room_for_deletions,
-     a_small_member_takes_the_commands_of_large_ones)
+     a_small_member_takes_the_commands_of_large_ones,
+     keys_are_revoked_on_a_full_disk)

@@ -53,7 +53,7 @@ struct cat_catalog {
     void *idle_data;
     void (*save)(void *data);
     void *save_data;
-    bool saving;
+    bool urgent;
 };
 
 /* ---- rows ---- */
@@ -313,13 +313,18 @@ void cat_catalog_before_removal(struct cat_catalog *c, void (*save)(void *data),
     c->save_data = data;
 }
 
+void cat_catalog_set_urgent(struct cat_catalog *c, bool urgent)
+{
+    c->urgent = urgent;
+}
+
 static void save_before_removal(struct cat_catalog *c, const struct cat_change *changes, size_t n)
 {
     for (size_t i = 0; i < n && c->save != NULL; i++) {
         if (changes[i].kind == CAT_ROW_FLOOR) {
-            c->saving = true;
+            c->urgent = true;
             c->save(c->save_data);
-            c->saving = false;
+            c->urgent = false;
             return;
         }
     }
@@ -347,7 +352,7 @@ int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, 
     };
     commit->catalog = c;
     commit->append = (struct chassis_journal_append){.stream = CAT_CATALOG_STREAM,
-                                                     .urgent = c->saving || makes_room(changes, n),
+                                                     .urgent = c->urgent || makes_room(changes, n),
                                                      .records = &record,
                                                      .n_records = 1,
                                                      .done = on_durable};

@@ -59,6 +59,8 @@ void cat_catalog_before_removal(struct cat_catalog *catalog, void (*save)(void *
 /* One record: all or none of the changes. CHASSIS_NO_SPACE, CHASSIS_BUSY: nothing was taken. */
 int cat_catalog_commit(struct cat_catalog *catalog, const struct cat_change *changes, size_t n,
                        struct cat_commit *commit, struct chassis_error *err);
+/* While set, commits are taken on a nearly full disk too. */
+void cat_catalog_set_urgent(struct cat_catalog *catalog, bool urgent);
 /* Durable rows. CHASSIS_NOT_FOUND. The value is borrowed until the next change of the row. */
 int cat_catalog_get(struct cat_catalog *catalog, enum cat_row_kind kind, struct chassis_view key,
                     struct chassis_view *ret_value);

@@ -219,7 +219,7 @@ static int next_generation(struct cat_device *d, const char *class_name, uint32_
                                          .command_stream = command_stream};
     }
     d->row.generation++;
-    int rc = cat_device_save(d, err);
+    int rc = before.row.removed ? cat_device_save(d, err) : cat_device_save_urgent(d, err);
     if (rc != 0) {
         *d = before;
     }
@@ -276,7 +276,7 @@ void cat_device_remove(struct cat_devices *all, const char *name, cat_done_cb do
         rc = chassis_error_set(&err, CHASSIS_NOT_FOUND, "no device '%.80s'", name);
     } else if (rc == 0) {
         d->row.removed = d->dirty = true;
-        rc = cat_device_save(d, &err);
+        rc = cat_device_save_urgent(d, &err);
         if (rc != 0) {
             chassis_error_wrap(&err, "device '%s' is blocked, but a restart may undo that", name);
         }

@@ -95,6 +95,8 @@ int cat_devices_load(struct cat_devices *all, struct chassis_error *err);
 void cat_devices_scan(void *devices, struct chassis_view stream);
 /* Holds the device until its row is durable. */
 int cat_device_save(struct cat_device *d, struct chassis_error *err);
+/* On a nearly full disk too: for changes that revoke a key. */
+int cat_device_save_urgent(struct cat_device *d, struct chassis_error *err);
 /* All dirty rows, then up to where in each stream they account for the events. */
 void cat_devices_checkpoint(void *devices);
 

@@ -62,6 +62,14 @@ int cat_device_save(struct cat_device *d, struct chassis_error *err)
     return rc;
 }
 
+int cat_device_save_urgent(struct cat_device *d, struct chassis_error *err)
+{
+    cat_catalog_set_urgent(catalog_of(d->all), true);
+    int rc = cat_device_save(d, err);
+    cat_catalog_set_urgent(catalog_of(d->all), false);
+    return rc;
+}
+
 /* Where the stream ended at the last checkpoint. Also notes the time of its newest event. */
 static uint64_t visit(struct cat_devices *all, const struct cat_stream_info *stream)
 {
