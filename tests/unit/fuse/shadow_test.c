@@ -139,7 +139,7 @@ static void all_values(char out[VALUES][8])
     out[n++][0] = '\0';
     for (unsigned len = 1; len <= 4; len++) {
         for (unsigned i = from; i < to; i++) {
-            for (char c = 'a'; c <= 'c'; c++) {
+            for (char c = 'a'; c != 'd'; c++) {
                 memcpy(out[n], out[i], len - 1);
                 out[n][len - 1] = c;
                 out[n++][len] = 0;

@@ -104,8 +104,9 @@ static void check_unrepeated(struct world *w, struct naive *naive, const struct 
         const struct answer_item *item = &answer->items[i];
         struct thing *thing = thing_of(side, item->name);
         bool same = is_same(thing, item);
-        bool may = thing->may_repeat || (thing->old && (naive->client.protocol == FUSE_XDS_SOTW ||
-                                                        strcmp(thing->version, item->version)));
+        bool may =
+            thing->may_repeat || (thing->old && (naive->client.protocol == FUSE_XDS_SOTW ||
+                                                 strcmp(thing->version, item->version) != 0));
         /* That there are no endpoints may be said of no service, then of one without instances. */
         may = may || item->bytes.len == strlen(item->name) + 2;
         news = news || !same || may;

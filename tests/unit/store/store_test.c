@@ -211,7 +211,7 @@ static void a_cursor_goes_on_from_its_key_when_the_table_changes(void **state)
     struct chassis_view key = {0}, value = {0};
     struct chassis_cursor *c;
     struct chassis_txn *txn = begin(true);
-    for (char k = 'a'; k <= 'j'; k++) {
+    for (char k = 'a'; k != 'k'; k++) {
         char text[2] = {k, 0};
         put(txn, 0, text, text);
     }
