@@ -185,7 +185,7 @@ void sim_inode_synced(struct sim_inode *inode)
 /* The file as it was when it was synced last, as long as it is now. */
 static uint8_t *before_writes(const struct sim_inode *inode)
 {
-    uint64_t cap = inode->size, size = inode->size;
+    uint64_t cap = inode->size, size = cap;
     for (size_t i = 0; i < inode->n_undo; i++) {
         uint64_t was = inode->undo[i].size_before;
         cap = was > cap ? was : cap;

@@ -543,7 +543,7 @@ bool cat_event_attribute(const struct cat_event *event, struct chassis_view name
     }
     uint32_t at = event->slots_end;
     for (uint32_t i = 0; i < event->attribute_count; i++) {
-        struct cat_slot further;
+        struct cat_slot further = {0};
         const struct cat_slot *slot = i < CAT_EVENT_SLOTS ? &event->slots[i] : &further;
         if (slot == &further) {
             further = find_slot(event, &at);
