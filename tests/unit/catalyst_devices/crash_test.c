@@ -27,6 +27,7 @@ static void open_and_add(void *data)
 
 static void free_after_a_crash(void)
 {
+    chassis_buf_fini(&all->sorted[0]->keys);
     free(all->sorted[0]);
     free(all->sorted);
     free(all);
