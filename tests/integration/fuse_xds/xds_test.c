@@ -404,7 +404,8 @@ static void one_answer_can_be_fetched(void **state)
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-int main(void)
+/* An argument names the cases to run. */
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         T(a_client_follows_instances),
@@ -415,5 +416,6 @@ int main(void)
         T(draining_sends_proxies_elsewhere),
         T(one_answer_can_be_fetched),
     };
+    cmocka_set_test_filter(argc > 1 ? argv[1] : NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
