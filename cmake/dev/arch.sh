@@ -67,6 +67,19 @@ arch_test() {
     run_script tests/board/moved.py "${architectures[@]}"
 }
 
+board_test() {
+    [ "$(id -u)" = 0 ] || die "test --board needs root, to make its image: run it with sudo"
+    deps_install board
+    debian_root
+    package_build
+    build release blueprint catalyst dctl
+    say "making the image of the board"
+    mkdir -p build/board
+    tests/board/image.sh "$debian_root_tar" "$package_dir" build/board >build/board/image.log 2>&1 ||
+        die "the image could not be made (log: build/board/image.log)"
+    DRAFT_BOARD=$root/build/board run_script tests/board/board.py
+}
+
 # A test that ctest does not list, because it is too slow for every run.
 run_script() {
     if DRAFT_BIN=$root/build/release/bin DRAFT_SOURCE=$root DRAFT_TMP=$root/build/tmp "$@"; then

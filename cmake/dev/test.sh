@@ -65,7 +65,7 @@ cmd_test() {
     fi
     while [ $# -gt 0 ]; do
         case $1 in
-        --asan | --tsan) preset=${1#--} ;;
+        --asan | --tsan | --board) preset=${1#--} ;;
         --all) preset=all ;;
         --packages) usage_error "test: --packages goes alone" ;;
         --ci) preset=ci ;;
@@ -84,6 +84,7 @@ cmd_test() {
     release) test_in release "$all_labels" "$pattern" ;;
     asan) test_in asan "$sanitized" "$pattern" ;;
     tsan) test_in tsan "$threaded" "$pattern" ;;
+    board) board_test ;;
     arch) arch_test "$pattern" ;;
     ci)
         test_in release "$all_labels" "$pattern"
