@@ -33,9 +33,18 @@ class Frozen:
             for i in range(0, WRITES, 7):
                 c.delete(f"k/{i}")
                 del self.written[f"k/{i}"]
+        wait_for("the journal at rest", self.at_rest)
         self.node.stop(how)
         self.copy = f"{self.cluster.directory}/frozen"
         shutil.copytree(self.node.data, self.copy)
+
+    def at_rest(self):
+        """The idle mark is written and synced. Killed in between, it would rightly be a torn tail."""
+        folder = self.path("consensus/journal")
+        segments = sorted(n for n in os.listdir(folder) if n.endswith(".seg"))
+        at, length = [r for n in segments for r in journal_records(f"{folder}/{n}")][-1]
+        with open(f"{folder}/high-water", "rb") as f:
+            return length == 0 and struct.pack("<Q", at + 64) in f.read()
 
     def thaw(self):
         self.node.kill()

@@ -46,6 +46,13 @@ def fill_and_recover(running, nodes):
     check(20 <= len(taken) <= 36, f"{len(taken)} of 96 large values were taken, the rest refused")
     for n in cluster.nodes:
         check(n.alive(), f"node {n.name} lives")
+    with client(node.address) as c:  # a follower that is behind refuses a little early
+        def top_up():
+            key = f"more-{len(taken)}"
+            if status_of(lambda: c.set(key, VALUE, seconds=30))[0] == "OK":
+                taken.append(key)
+            return all("store" in checks(n) for n in cluster.nodes)
+        wait_for("full stores", top_up, 30, every=0.3)
     wait_for("the state in dctl cluster status", lambda: room(cluster, node) == "low", 10)
     wait_for("the state in /readyz", lambda: "nearly full" in str(checks(node).get("store")), 10)
     check(node.ready(), "dctl and /readyz say that the store is nearly full; reads go on")
