@@ -267,7 +267,7 @@ int rpc_grpc_start(struct chassis_server *server, struct chassis_error *err)
         }
     }
     rpc_accept_init();
-    grpc->inflow = rpc_inflow_new(grpc);
+    rpc_inflow_start(grpc);
     server->grpc = grpc;
     grpc->started = true;
     for (unsigned i = 0; i < grpc->n_listeners; i++) {

@@ -382,7 +382,7 @@ static void on_tick(struct chassis_timer *timer)
     rpc_timer_start(timer, chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS);
 }
 
-struct rpc_inflow *rpc_inflow_new(const struct rpc_grpc *grpc)
+void rpc_inflow_start(struct rpc_grpc *grpc)
 {
     struct rpc_inflow *in = chassis_base_zalloc(sizeof *in);
     in->grpc = grpc;
@@ -395,11 +395,10 @@ struct rpc_inflow *rpc_inflow_new(const struct rpc_grpc *grpc)
     }
     pthread_mutex_lock(&lock);
     in->next = inflows;
-    inflows = in;
+    inflows = grpc->inflow = in;
     pthread_mutex_unlock(&lock);
     in->timer.run = on_tick;
     rpc_timer_start(&in->timer, 0);
-    return in;
 }
 
 void rpc_inflow_free(struct rpc_inflow *inflow)

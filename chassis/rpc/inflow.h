@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 struct rpc_grpc;
+struct rpc_inflow;
 struct rpc_listener;
 
 /* The connection of a stream that has had a whole message. Zeroed at first. */
@@ -25,7 +26,7 @@ struct rpc_inflow_stream {
 };
 
 /* After the listeners have their ports, before they accept. */
-struct rpc_inflow *rpc_inflow_new(const struct rpc_grpc *grpc);
+void rpc_inflow_start(struct rpc_grpc *grpc);
 void rpc_inflow_free(struct rpc_inflow *inflow); /* may be NULL */
 
 void rpc_inflow_accepted(int fd);
