@@ -308,7 +308,6 @@ static void attempt_batches(struct unary *u)
     ops[2].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
     atomic_store(&u->parts, 2);
     rpc_tag_set(&u->send_tag, on_sent);
-    rpc_tag_set(&u->tag, on_received);
     if (rpc_queue_start_batch(rpc_client_env_queue(), u->call, ops, 3, &u->send_tag, &ok)) {
         rpc_client_op_sent(&u->op);
         atomic_fetch_sub(&u->parts, 1);
@@ -323,7 +322,9 @@ static void attempt_batches(struct unary *u)
     ops[2].data.recv_status_on_client.status = &u->status;
     ops[2].data.recv_status_on_client.status_details = &u->details;
     ops[2].data.recv_status_on_client.error_string = &u->error_words;
-    grpc_call_error rc = grpc_call_start_batch(u->call, ops, 3, &u->tag, NULL);
+    grpc_call *call = u->call;
+    rpc_tag_set(&u->tag, on_received); /* hands `u` over */
+    grpc_call_error rc = grpc_call_start_batch(call, ops, 3, &u->tag, NULL);
     CHASSIS_ASSERT(rc == GRPC_CALL_OK);
     grpc_byte_buffer_destroy(message);
 }

@@ -28,6 +28,7 @@ static struct rpc_tag *cached(struct rpc_queue *queue)
         return NULL;
     }
     struct rpc_tag *tag = got;
+    (void)atomic_load_explicit(&tag->run, memory_order_acquire); /* it may be another thread's */
     tag->ok = success != 0;
     return tag;
 }

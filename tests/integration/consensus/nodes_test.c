@@ -613,6 +613,13 @@ static void on_moved(int status, const char *text, void *data)
 {
 }
 
+/* Behind the node's back, on purpose. */
+__attribute__((no_sanitize("thread"), noinline)) static void
+downgrade(struct chassis_consensus *node)
+{
+    node->version.build--;
+}
+
 /* A node whose announcement is out of date: it has said 4 and knows 3. */
 static void a_node_downgraded_before_the_commit_ends_with_a_text(void **state)
 {
@@ -628,7 +635,7 @@ static void a_node_downgraded_before_the_commit_ends_with_a_text(void **state)
         start_all();
         restart_with(0, 4);
         restart_with(1, 4);
-        rig.nodes[1].node->version.build--;
+        downgrade(rig.nodes[1].node);
         restart_with(2, 4);
         for (unsigned i = 0; i < 2000 && version_of_a_command(1) == 3; i++) {
             chassis_consensus_transfer(rig.nodes[1].node, 1, on_moved, NULL); /* it must not lead */
