@@ -380,7 +380,7 @@ static void add_text_data(struct chassis_arena *a, struct dctl_node *map, const 
 {
     const char *type = text_attribute(e, "datacontenttype");
     struct dctl_node *json;
-    struct chassis_error ignored;
+    struct chassis_error ignored = {0};
     if ((type == NULL || is_json_type(type)) &&
         dctl_json_parse(a, chassis_view_str(e->text_data), &json, &ignored) == 0) {
         dctl_add(map, "data", json);
@@ -393,7 +393,7 @@ static void add_data(struct chassis_arena *a, struct dctl_node *map, const cloud
 {
     struct chassis_buf text = {0};
     struct dctl_node *json;
-    struct chassis_error ignored;
+    struct chassis_error ignored = {0};
     switch ((int)e->data_case) {
     case DATA(TEXT_DATA):
         add_text_data(a, map, e);
