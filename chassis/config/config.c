@@ -190,26 +190,6 @@ static struct chassis_config_pairs collect(struct chassis_config *config,
     return (struct chassis_config_pairs){.items = pairs, .n = n};
 }
 
-static size_t value_size(const struct config_entry *entry)
-{
-    switch (entry->key->type) {
-    case CHASSIS_CONFIG_STRING:
-        return strchr(entry->name, '*') != NULL ? sizeof(struct chassis_config_pairs)
-                                                : sizeof(const char *);
-    case CHASSIS_CONFIG_BOOL:
-        return sizeof(bool);
-    case CHASSIS_CONFIG_INT:
-    case CHASSIS_CONFIG_SIZE:
-    case CHASSIS_CONFIG_DURATION:
-        return sizeof(uint64_t);
-    case CHASSIS_CONFIG_ENUM:
-        return sizeof(int);
-    case CHASSIS_CONFIG_LIST:
-        return sizeof(struct chassis_config_list);
-    }
-    CHASSIS_PANIC("configuration key '%s' of unknown type", entry->name);
-}
-
 static void fill(struct chassis_config *config, void *const *structs)
 {
     for (size_t i = 0; i < config->n; i++) {
@@ -220,8 +200,7 @@ static void fill(struct chassis_config *config, void *const *structs)
         if (strchr(entry->name, '*') != NULL) {
             entry->value.is.pairs = collect(config, entry->key);
         }
-        memcpy((uint8_t *)structs[entry->table] + entry->key->offset, &entry->value.is,
-               value_size(entry));
+        chassis_config_value_store(entry->key, &entry->value, structs[entry->table]);
     }
 }
 

@@ -49,6 +49,9 @@ struct chassis_config {
 bool chassis_config_value_parse(struct chassis_arena *arena, const struct chassis_config_key *key,
                                 const char *text, struct config_value *ret_value,
                                 char ret_why[256]);
+/* Copies the value into the key's field of the caller's struct. */
+void chassis_config_value_store(const struct chassis_config_key *key,
+                                const struct config_value *value, void *values);
 /* "64KiB" from 65536, "5s" from 5000. */
 void chassis_config_value_bound(enum chassis_config_type type, int64_t value, char out[48]);
 /* "1…65535", "at least 1s"; empty without bounds. */

@@ -232,3 +232,29 @@ bool chassis_config_value_parse(struct chassis_arena *arena, const struct chassi
     }
     CHASSIS_PANIC("configuration key '%s' of unknown type %d", key->name, (int)key->type);
 }
+
+static size_t value_size(const struct chassis_config_key *key)
+{
+    switch (key->type) {
+    case CHASSIS_CONFIG_STRING:
+        return strchr(key->name, '*') != NULL ? sizeof(struct chassis_config_pairs)
+                                              : sizeof(const char *);
+    case CHASSIS_CONFIG_BOOL:
+        return sizeof(bool);
+    case CHASSIS_CONFIG_INT:
+    case CHASSIS_CONFIG_SIZE:
+    case CHASSIS_CONFIG_DURATION:
+        return sizeof(uint64_t);
+    case CHASSIS_CONFIG_ENUM:
+        return sizeof(int);
+    case CHASSIS_CONFIG_LIST:
+        return sizeof(struct chassis_config_list);
+    }
+    CHASSIS_PANIC("configuration key '%s' of unknown type", key->name);
+}
+
+void chassis_config_value_store(const struct chassis_config_key *key,
+                                const struct config_value *value, void *values)
+{
+    memcpy((uint8_t *)values + key->offset, &value->is, value_size(key));
+}

@@ -197,6 +197,9 @@ int runtime_load(struct chassis *c)
     int argc;
     struct flags flags = take_flags(c->argc, c->argv, argv, &argc);
     apply_defaults(c);
+    for (const struct config_declared *d = config_declared(); d != NULL; d = d->next) {
+        chassis_with_config(c, d->table, d->values);
+    }
     int result = -1;
     struct chassis_buf problems = {0};
     struct chassis_error err = {0};

@@ -16,38 +16,27 @@
 /* Room for an event of 64 KB in binary mode, plus the server's overhead for about 2,000 headers. */
 enum { HEADER_BYTES_MAX = 192 << 10 };
 
-struct journal_settings {
-    const char *directory;
-    uint64_t segment_bytes, reserve_bytes, cache_bytes, idle_mark_ms;
-};
-static const struct chassis_config_key journal_keys[] = {
-    {"catalyst.journal.directory", CHASSIS_CONFIG_STRING,
-     offsetof(struct journal_settings, directory), NULL, 0, 0, NULL,
-     "Where the events are kept; empty = the folder \"journal\" of the data directory.", 0},
-    {"catalyst.journal.segment-bytes", CHASSIS_CONFIG_SIZE,
-     offsetof(struct journal_settings, segment_bytes), "64MiB", 4 << 20, 1 << 30, NULL,
-     "Size of one file of the journal, bytes; a multiple of 4096. The default is lower on a "
-     "small file system.",
-     0},
-    {"catalyst.journal.reserve-bytes", CHASSIS_CONFIG_SIZE,
-     offsetof(struct journal_settings, reserve_bytes), "128MiB", 1 << 20, INT64_MAX, NULL,
-     "Free disk space below which events are refused, bytes. The default is at most 30 % "
-     "of the file system.",
-     0},
-    {"catalyst.journal.idle-mark", CHASSIS_CONFIG_DURATION,
-     offsetof(struct journal_settings, idle_mark_ms), "5ms", 1, 3600000, NULL,
-     "As raft.idle_mark, for the journal of the events.", 0},
-    {"catalyst.journal.cache-bytes", CHASSIS_CONFIG_SIZE,
-     offsetof(struct journal_settings, cache_bytes), "1MiB", 64 << 10, 1 << 30, NULL,
-     "Newest events of one stream kept in memory, bytes; 64 MiB over all.", 0},
-    {0},
-};
+#define KEYS(KEY)                                                                                  \
+    KEY(directory, STRING, "catalyst.journal.directory", NULL,                                     \
+        "Where the events are kept; empty = the folder \"journal\" of the data directory.")        \
+    KEY(segment_bytes, SIZE, "catalyst.journal.segment-bytes", "64MiB",                            \
+        "Size of one file of the journal, bytes; a multiple of 4096. The default is lower on a "   \
+        "small file system.",                                                                      \
+        .min = 4 << 20, .max = 1 << 30)                                                            \
+    KEY(reserve_bytes, SIZE, "catalyst.journal.reserve-bytes", "128MiB",                           \
+        "Free disk space below which events are refused, bytes. The default is at most 30 % "      \
+        "of the file system.",                                                                     \
+        .min = 1 << 20, .max = INT64_MAX)                                                          \
+    KEY(idle_mark_ms, DURATION, "catalyst.journal.idle-mark", "5ms",                               \
+        "As raft.idle_mark, for the journal of the events.", .min = 1, .max = 3600000)             \
+    KEY(cache_bytes, SIZE, "catalyst.journal.cache-bytes", "1MiB",                                 \
+        "Newest events of one stream kept in memory, bytes; 64 MiB over all.", .min = 64 << 10,    \
+        .max = 1 << 30)
+CONFIG_KEYS(journal, KEYS);
 
 /* Filled in by the tables of keys. */
 static struct {
-    struct journal_settings journal;
     struct cat_broker_options broker;
-    struct cat_engines_config engines;
     struct cat_push_options push;
 } config;
 
@@ -74,8 +63,8 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
     const struct chassis_settings *own = chassis_runtime_settings(c);
     struct chassis_disk *disk = chassis_disk_posix();
     char path[600];
-    if (config.journal.directory != NULL && config.journal.directory[0] != '\0') {
-        snprintf(path, sizeof path, "%s", config.journal.directory);
+    if (journal.directory != NULL && journal.directory[0] != '\0') {
+        snprintf(path, sizeof path, "%s", journal.directory);
     } else {
         int rc = disk->ops->mkdir(disk, own->data_directory);
         if (rc < 0) {
@@ -83,7 +72,7 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
         }
         snprintf(path, sizeof path, "%s/journal", own->data_directory);
     }
-    if (config.journal.segment_bytes % 4096 != 0) {
+    if (journal.segment_bytes % 4096 != 0) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "catalyst.journal.segment-bytes: not a multiple of 4096");
     }
@@ -103,12 +92,12 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
         .preparer = node.preparer,
         .log = chassis_log_module("journal"),
         .segment_bytes = chassis_runtime_at_most(c, "catalyst.journal.segment-bytes",
-                                                 config.journal.segment_bytes, fit.segment),
+                                                 journal.segment_bytes, fit.segment),
         .reserve_bytes = chassis_runtime_at_most(c, "catalyst.journal.reserve-bytes",
-                                                 config.journal.reserve_bytes, reserve),
-        .idle_mark_ms = (unsigned)config.journal.idle_mark_ms,
+                                                 journal.reserve_bytes, reserve),
+        .idle_mark_ms = (unsigned)journal.idle_mark_ms,
         .pending_bytes_max = 2 * config.broker.publish_bytes_max, /* the broker refuses first */
-        .cache_bytes_per_stream = config.journal.cache_bytes,
+        .cache_bytes_per_stream = journal.cache_bytes,
         .sync_interval_ms = CAT_JOURNAL_SYNC_MS,
         .live_percent = 50,
     };
@@ -128,8 +117,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     if (rc < 0) {
         return rc;
     }
-    cat_engines_init(&node.engines, &config.engines, chassis_loop(c),
-                     chassis_log_module("catalyst.engines"));
+    cat_engines_init(&node.engines, chassis_loop(c), chassis_log_module("catalyst.engines"));
     config.broker.journal = node.journal;
     config.broker.loop = chassis_loop(c);
     config.broker.workers = chassis_workers(c);
@@ -230,9 +218,7 @@ int main(int argc, char **argv)
     chassis_runtime_with_default(c, "service.network.bind_port", "2220");
     chassis_runtime_with_http_offset(c, 100);
     chassis_runtime_with_header_bytes(c, HEADER_BYTES_MAX);
-    chassis_with_config(c, journal_keys, &config.journal);
     chassis_with_config(c, cat_broker_keys, &config.broker);
-    chassis_with_config(c, cat_engines_keys, &config.engines);
     chassis_with_config(c, cat_push_keys, &config.push);
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_runtime_with_closer(c, close_all, NULL);

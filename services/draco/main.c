@@ -18,10 +18,7 @@ enum { BOOT_MS = 20, UPKEEP_MS = 1000 };
 #define KEYS(KEY)                                                                                  \
     KEY(public_url, STRING, "draco.public-url", NULL,                                              \
         "Base of the URLs in answers, for clients behind a proxy.")
-static struct options {
-    CONFIG_FIELDS(KEYS)
-} options;
-CONFIG_TABLE(draco_config, options, KEYS);
+CONFIG_KEYS(options, KEYS);
 
 static struct draco draco;
 static struct chassis_timer upkeep;
@@ -160,7 +157,6 @@ static void setup(struct chassis *c, struct replica *replica)
     static const struct draco_objects_store store = {read_state, read_first_seen};
     chassis_runtime_with_default(c, "service.network.bind_port", "2230");
     chassis_runtime_with_http_offset(c, 100);
-    chassis_with_config(c, draco_config, &options);
     draco_identity_setup(c, replica);
     draco_catalog_setup(c, replica);
     draco_rest_setup(c, replica);

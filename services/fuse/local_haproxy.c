@@ -7,12 +7,26 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "config/keys.h"
 #include "base/assert.h"
 #include "base/utf8.h"
 #include "draft/routing/v1/routing.chassis.h"
 #include "os/disk.h"
 
-CONFIG_TABLE(fuse_local_haproxy_keys, fuse_local_haproxy_config, FUSE_LOCAL_HAPROXY_KEYS);
+#define KEYS(KEY)                                                                                  \
+    KEY(enabled, BOOL, "fuse.haproxy.enabled", "false",                                            \
+        "Keep an HAProxy on this machine in step.")                                                \
+    KEY(program, STRING, "fuse.haproxy.program", "haproxy", "The program.")                        \
+    KEY(directory, STRING, "fuse.haproxy.directory", NULL,                                         \
+        "Its files and sockets, at most 80 bytes; empty = the folder \"haproxy\" of the data "     \
+        "directory.")                                                                              \
+    KEY(group, STRING, "fuse.haproxy.group", "haproxy", "Its node group.")                         \
+    KEY(max_connections, INT, "fuse.haproxy.max_connections", "50000",                             \
+        "Connections of clients it takes at a time; fewer where fewer files may be open.",         \
+        .min = 1, .max = 1000000)                                                                  \
+    KEY(stop, BOOL, "fuse.haproxy.stop", "false",                                                  \
+        "End it with Fuse; else it goes on and the next Fuse takes it over.")
+CONFIG_KEYS(config, KEYS);
 
 enum { TEXT_MAX = 2048 }; /* bytes of a proxy's error text in a record */
 
@@ -53,7 +67,7 @@ static void on_refused(const struct fuse_entry *entry, const char *text, void *d
     chassis_arena_init(&arena, NULL, 0, 0);
     time.seconds = now_ns / 1000000000;
     time.nanos = (int32_t)(now_ns % 1000000000);
-    q.group = (char *)(uintptr_t)local->config->group;
+    q.group = (char *)(uintptr_t)config.group;
     q.route = (char *)(uintptr_t)entry->route->name;
     q.version = entry->version;
     q.proxy = (char *)(uintptr_t) "haproxy";
@@ -79,13 +93,13 @@ static void on_model_changed(void *data, const struct fuse_change *change)
 }
 
 /* Returns the absolute path of HAProxy's directory. Creates it if it is missing. */
-static int directory_of(const struct fuse_local_haproxy_config *config, const char *data_directory,
-                        char ret_path[PATH_MAX], struct chassis_error *err)
+static int directory_of(const char *data_directory, char ret_path[PATH_MAX],
+                        struct chassis_error *err)
 {
     char text[PATH_MAX], base[PATH_MAX];
     struct chassis_disk *disk = chassis_disk_posix();
-    bool own = config->directory != NULL && config->directory[0] != '\0';
-    int n = snprintf(text, sizeof text, "%s%s", own ? config->directory : data_directory,
+    bool own = config.directory != NULL && config.directory[0] != '\0';
+    int n = snprintf(text, sizeof text, "%s%s", own ? config.directory : data_directory,
                      own ? "" : "/haproxy");
     if (n < 0 || n >= (int)sizeof text ||
         (!own && (errno = -disk->ops->mkdir(disk, data_directory)) != 0) ||
@@ -100,33 +114,31 @@ static int directory_of(const struct fuse_local_haproxy_config *config, const ch
                                             "fuse.haproxy.directory '%.200s': too long", text);
 }
 
-int fuse_local_haproxy_open(struct fuse_local_haproxy *local,
-                            const struct fuse_local_haproxy_config *config, struct fuse_core *core,
+int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *core,
                             struct chassis_loop *loop, struct chassis_executor *workers,
                             const char *data_directory, struct chassis_error *err)
 {
     char directory[PATH_MAX];
-    *local = (struct fuse_local_haproxy){
-        .config = config, .core = core, .log = chassis_log_module("fuse.haproxy")};
-    if (!config->enabled) {
+    *local = (struct fuse_local_haproxy){.core = core, .log = chassis_log_module("fuse.haproxy")};
+    if (!config.enabled) {
         return 0;
     }
-    int rc = directory_of(config, data_directory, directory, err);
+    int rc = directory_of(data_directory, directory, err);
     if (rc != 0) {
         return rc;
     }
     struct fuse_haproxy_options options = {
-        .snapshot = fuse_xds_snapshot(core->xds, config->group),
+        .snapshot = fuse_xds_snapshot(core->xds, config.group),
         .statics = core->options.statics,
         .proxies = &core->proxies,
         .loop = loop,
         .workers = workers,
         .log = local->log,
         .wall_ns = core->options.wall_ns,
-        .program = config->program,
+        .program = config.program,
         .directory = directory,
-        .max_connections = (unsigned)config->max_connections,
-        .stop_with_us = config->stop,
+        .max_connections = (unsigned)config.max_connections,
+        .stop_with_us = config.stop,
         .quarantine = on_refused,
         .data = local,
     };
@@ -146,7 +158,7 @@ void fuse_local_haproxy_synced(struct fuse_local_haproxy *local)
 
 void fuse_local_haproxy_changed(struct fuse_local_haproxy *local, const char *group)
 {
-    if (local->haproxy != NULL && (group == NULL || strcmp(group, local->config->group) == 0)) {
+    if (local->haproxy != NULL && (group == NULL || strcmp(group, config.group) == 0)) {
         fuse_haproxy_changed(local->haproxy, NULL);
     }
 }

@@ -11,7 +11,6 @@
 static struct {
     struct fuse_statics_config statics;
     struct fuse_controller_config controller;
-    struct fuse_local_haproxy_config local;
 } config;
 
 static struct {
@@ -93,7 +92,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
                                          .loop = chassis_loop(c),
                                          .changed = on_statics_changed,
                                      });
-    return fuse_local_haproxy_open(&node.local, &config.local, &node.core, chassis_runtime_loop(c),
+    return fuse_local_haproxy_open(&node.local, &node.core, chassis_runtime_loop(c),
                                    chassis_workers(c), chassis_runtime_settings(c)->data_directory,
                                    err);
 }
@@ -144,7 +143,6 @@ int main(int argc, char **argv)
     chassis_runtime_with_http_offset(c, 1);
     chassis_with_config(c, fuse_statics_keys, &config.statics);
     chassis_with_config(c, fuse_controller_keys, &config.controller);
-    chassis_with_config(c, fuse_local_haproxy_keys, &config.local);
     chassis_with_runner(c, &(struct chassis_runner){start, NULL, NULL});
     chassis_with_readiness(c, "blueprint", synced, NULL);
     chassis_runtime_with_closer(c, close_all, NULL);

@@ -3,30 +3,38 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "config/keys.h"
 #include "os/plugins.h"
 
 static const char *const names[CAT_ENGINES_MAX] = {"nats", "kafka"};
 
-CONFIG_TABLE(cat_engines_keys, cat_engines_config, CAT_ENGINES_KEYS);
+#define KEYS(KEY)                                                                                  \
+    KEY(directory, STRING, "catalyst.engines.directory", NULL,                                     \
+        "Where engines are loaded from; empty = lib/draft "                                        \
+        "beside the program's bin.")                                                               \
+    KEY(nats_url, STRING, "catalyst.engines.nats.url", NULL,                                       \
+        "Servers of streams with backend nats (nats://host:port, several by commas).")             \
+    KEY(kafka_url, STRING, "catalyst.engines.kafka.url", NULL,                                     \
+        "Brokers of streams with backend kafka (host:port, several by commas).")
+CONFIG_KEYS(config, KEYS);
 
-void cat_engines_init(struct cat_engines *engines, const struct cat_engines_config *config,
-                      struct chassis_executor *loop, struct chassis_logger *log)
+void cat_engines_init(struct cat_engines *engines, struct chassis_executor *loop,
+                      struct chassis_logger *log)
 {
-    *engines = (struct cat_engines){.config = config, .loop = loop, .log = log};
+    *engines = (struct cat_engines){.loop = loop, .log = log};
 }
 
 static int open_engine(struct cat_engines *engines, unsigned i, struct chassis_error *err)
 {
     char directory[PATH_MAX];
-    const struct cat_engines_config *config = engines->config;
-    const char *const urls[CAT_ENGINES_MAX] = {config->nats_url, config->kafka_url};
+    const char *const urls[CAT_ENGINES_MAX] = {config.nats_url, config.kafka_url};
     if (urls[i] == NULL || urls[i][0] == '\0') {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "backend '%s' is not configured: set catalyst.engines.%s.url",
                                  names[i], names[i]);
     }
-    int rc = chassis_os_plugin_directory(config->directory, "catalyst.engines.directory", directory,
-                                         err);
+    int rc =
+        chassis_os_plugin_directory(config.directory, "catalyst.engines.directory", directory, err);
     if (rc != 0) {
         return rc;
     }

@@ -20,10 +20,7 @@ enum {
 #define KEYS(KEY) \
     KEY(hosts, LIST, "draco.http.hosts", NULL, "Hosts that http-json extensions may have, as host, *.domain or *, with or without :port; default: this machine while no issuer is set, else none.")
 /* clang-format on */
-static struct options {
-    CONFIG_FIELDS(KEYS)
-} options;
-CONFIG_TABLE(draco_http_json_config, options, KEYS);
+CONFIG_KEYS(options, KEYS);
 
 struct draco_http_json_call {
     struct draco_io io;
@@ -264,6 +261,5 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
 
 void draco_http_json_setup(struct chassis *c)
 {
-    chassis_with_config(c, draco_http_json_config, &options);
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
 }

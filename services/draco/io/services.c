@@ -12,10 +12,7 @@ enum { SERVICES_MAX = 256, TARGET_SIZE = 160, JSON_BYTES_MAX = 256 * 1024, JSON_
 #define KEYS(KEY) \
     KEY(timeout_ms, DURATION, "draco.hooks.timeout", "5s", "Deadline of a hook, and of a call to a provider of objects.", .min = 10, .max = 60000)
 /* clang-format on */
-static struct options {
-    CONFIG_FIELDS(KEYS)
-} options;
-CONFIG_TABLE(draco_services_config, options, KEYS);
+CONFIG_KEYS(options, KEYS);
 
 struct draco_service {
     char target[TARGET_SIZE];
@@ -30,7 +27,6 @@ static struct draco_service services[SERVICES_MAX];
 void draco_services_init(struct chassis *c)
 {
     chassis = c;
-    chassis_with_config(c, draco_services_config, &options);
 }
 
 void draco_services_close(void)

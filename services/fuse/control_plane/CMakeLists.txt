@@ -22,7 +22,7 @@ add_library(fuse_control_plane STATIC
 )
 target_include_directories(fuse_control_plane PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_control_plane PRIVATE draft_options outside::pcre2
-    PUBLIC chassis_base chassis_proto draft_proto_networking)
+    PUBLIC chassis_config chassis_proto draft_proto_networking)
 
 add_library(fuse_proxies STATIC proxies.c)
 target_include_directories(fuse_proxies PUBLIC ${PROJECT_SOURCE_DIR}/services)
