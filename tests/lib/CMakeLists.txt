@@ -1,12 +1,14 @@
+add_library(test_support STATIC support.c)
+target_include_directories(test_support PUBLIC ${PROJECT_SOURCE_DIR}/tests)
+target_link_libraries(test_support PRIVATE draft_options PUBLIC chassis_base outside::cmocka)
+
 add_library(test_fakes STATIC fake.c fake_blueprint.c fake_catalyst.c fake_fuse.c)
-target_include_directories(test_fakes PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(test_fakes PRIVATE draft_options
-    PUBLIC chassis_rpc outside::cmocka draft_proto_key_value draft_proto_service_discovery
+    PUBLIC chassis_rpc test_support draft_proto_key_value draft_proto_service_discovery
         draft_proto_cluster draft_proto_events draft_proto_routing)
 
 add_executable(serve_fakes serve_fakes.c)
 target_link_libraries(serve_fakes PRIVATE draft_options test_fakes)
 
 add_library(test_http STATIC raw_http.c)
-target_include_directories(test_http PUBLIC ${PROJECT_SOURCE_DIR}/tests)
-target_link_libraries(test_http PRIVATE draft_options PUBLIC chassis_base outside::cmocka)
+target_link_libraries(test_http PRIVATE draft_options PUBLIC test_support)

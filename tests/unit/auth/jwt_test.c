@@ -3,7 +3,6 @@
 
 #include "unit/auth/jwt_fixture.h"
 
-#define V      chassis_view_str
 #define HEADER "{\"alg\":\"EdDSA\",\"kid\":\"a\"}"
 #define CLAIMS "{\"exp\":2000}"
 

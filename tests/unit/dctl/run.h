@@ -54,11 +54,4 @@ static inline unsigned lines_of(const char *text)
     return n;
 }
 
-#define assert_contains(text, part)                                                                \
-    do {                                                                                           \
-        if (strstr((text), (part)) == NULL) {                                                      \
-            fail_msg("'%s' does not contain '%s'", (text), (part));                                \
-        }                                                                                          \
-    } while (0)
-
 #endif

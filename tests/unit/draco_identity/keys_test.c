@@ -4,7 +4,6 @@
 #include "base/hex.h"
 #include "draco/identity/keys.h"
 
-#define V          chassis_view_str
 #define MAC        "cW8Emoo0XKVkKkGlPsTVDrzh13lAW5EwCDtFligbYn4"
 #define REPORT_KEY "k1.siYTnzuA1BXrkgxGlEILF_9T22akR46OKArgmytRxdI"
 #define STATUS_URL "http://h/execution/E_V_T_X/status"

@@ -3,7 +3,7 @@ target_include_directories(drasi_rig PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(drasi_rig PRIVATE draft_options PUBLIC drasi_machine)
 
 add_library(drasi_script STATIC script.c)
-target_link_libraries(drasi_script PRIVATE draft_options PUBLIC drasi_rig outside::cmocka)
+target_link_libraries(drasi_script PRIVATE draft_options PUBLIC drasi_rig test_support)
 foreach(name scenarios operators machine)
     chassis_test(NAME drasi_${name} KIND unit SOURCES ${name}_test.c LIBS drasi_script)
 endforeach()

@@ -6,7 +6,7 @@
 static void keys_that_come_in_falling_order_are_found(void **state)
 {
     struct tree_node *root = NULL;
-    uint8_t bytes[4];
+    uint8_t bytes[4] = {0};
     struct chassis_view key = chassis_view(bytes, sizeof bytes);
     for (uint32_t i = 10000; i != 0; i--) {
         chassis_put_be32(bytes, i);
