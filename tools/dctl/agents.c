@@ -1,6 +1,5 @@
 /* dctl agents run, list, token. */
 #include <limits.h>
-#include <signal.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -15,6 +14,7 @@
 #include "os/files.h"
 #include "os/future.h"
 #include "rpc/failover.h"
+#include "supervisor.h"
 
 /* ---- run ---- */
 
@@ -71,19 +71,6 @@ static void start(void *data)
     }
 }
 
-static int watch_signals(struct running *r, struct chassis_error *err)
-{
-    static const int signals[] = {SIGINT, SIGTERM, SIGHUP};
-    int rc = 0;
-    signal(SIGPIPE, SIG_IGN);
-    for (size_t i = 0; rc == 0 && i < sizeof signals / sizeof signals[0]; i++) {
-        if (signals[i] != SIGHUP || signal(SIGHUP, SIG_IGN) != SIG_IGN) { /* nohup(1) is obeyed */
-            rc = chassis_loop_on_signal(r->command.loop, signals[i], on_signal, r, err);
-        }
-    }
-    return rc;
-}
-
 /* The absolute path, since jobs run in other directories. NULL: there is no such program. */
 static char *find_program(struct dctl *d, const char *name)
 {
@@ -106,9 +93,8 @@ static char *find_program(struct dctl *d, const char *name)
     }
 }
 
-static int cmd_run(struct dctl *d, int argc, char **argv)
+static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct running r = {.command = {.d = d, .argv = argv + 1},
                         .grace_ms = dctl_duration_ms(d, "grace", 30000)};
     uint64_t concurrency = dctl_number(d, "concurrency", 1);
@@ -122,10 +108,10 @@ static int cmd_run(struct dctl *d, int argc, char **argv)
     argv[1] = program;
     d->keepalive_ms = RPC_KEEPALIVE_SHORT_MS; /* a silent instance is left within a lease */
     chassis_os_files_raise();
-    if (dctl_guard_start(&err) != 0 ||
-        !dctl_connect(d, &extensions_agent_service_take_method, &err) ||
-        chassis_loop_start("commands", &r.command.loop, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (dctl_guard_start(err) != 0 ||
+        !dctl_connect(d, &extensions_agent_service_take_method, err) ||
+        chassis_loop_start("commands", &r.command.loop, err) != 0) {
+        return err->code;
     }
     r.options = (struct chassis_agent_options){
         .extension = {argv[0], dctl_agent_command_run, &r, (unsigned)concurrency},
@@ -140,7 +126,7 @@ static int cmd_run(struct dctl *d, int argc, char **argv)
         d->format == DCTL_JSON
             ? chassis_log_sink_json(STDERR_FILENO)
             : chassis_log_sink_console(STDERR_FILENO, d->colour && isatty(STDERR_FILENO)));
-    if (watch_signals(&r, &r.error) == 0) {
+    if (dctl_on_stop(r.command.loop, on_signal, &r, &r.error) == 0) {
         r.ended = chassis_future_new();
         chassis_os_call(r.options.executor, start, &r);
         chassis_future_wait(r.ended);
@@ -152,29 +138,21 @@ static int cmd_run(struct dctl *d, int argc, char **argv)
 
 /* ---- list, token ---- */
 
-/* An answer whose only member is a list. */
-static int print_list(struct dctl *d, const void *res, const struct dctl_column *columns)
+static struct dctl_node *row_of(struct dctl *d, const void *item)
 {
-    const struct dctl_node *list = dctl_draco_node(&d->arena, res)->first;
-    dctl_print(d, list != NULL ? list : dctl_list(&d->arena), columns);
-    return DCTL_OK;
+    return dctl_draco_node(&d->arena, item);
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {
-        {"NAME", "name", 0}, {"RUNNING", "running", 0}, {"LAST HEARTBEAT", "lastBeat", 0}, {0}};
-    struct chassis_error err = {0};
+    static const char columns[] = "NAME,RUNNING,LAST HEARTBEAT=lastBeat";
     EXT(ListAgentsRequest) req = EXT_INIT(LIST_AGENTS_REQUEST);
-    EXT(ListAgentsResponse) *res;
-    return DCTL_READ(d, extensions_agent_service_list, &req, &res, &err) != 0
-               ? dctl_fail(d, &err)
-               : print_list(d, res, columns);
+    return dctl_print_all(d, &extensions_agent_service_list_method, &req, "agents", row_of, columns,
+                          err);
 }
 
-static int token_create(struct dctl *d)
+static int token_create(struct dctl *d, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     EXT(AgentToken) req = EXT_INIT(AGENT_TOKEN), *res;
     Google__Protobuf__Timestamp expires = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
     expires.seconds = (int64_t)time(NULL) + (int64_t)(dctl_duration_ms(d, "expires", 0) / 1000);
@@ -184,44 +162,29 @@ static int token_create(struct dctl *d)
     if (req.n_extensions == 0) {
         return dctl_usage(d, "agents token create needs --extension NAME");
     }
-    if (DCTL_WRITE(d, extensions_agent_service_create_token, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "%s\n", res->text);
-    } else {
-        dctl_print(d, dctl_draco_node(&d->arena, res), NULL);
-    }
-    return DCTL_OK;
+    int rc = DCTL_WRITE(d, extensions_agent_service_create_token, &req, &res, err);
+    return rc != 0 ? rc : dctl_print_or(d, dctl_draco_node(&d->arena, res), "%s\n", res->text);
 }
 
-static int cmd_token(struct dctl *d, int argc, char **argv)
+static int cmd_token(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"ID", "id", 0},
-                                                 {"NAME", "name", 0},
-                                                 {"EXPIRES", "expires", 0},
-                                                 {"EXTENSIONS", "extensions", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
+    static const char columns[] = "ID,NAME,EXPIRES,EXTENSIONS";
     if (argc == 1 && strcmp(argv[0], "create") == 0) {
-        return token_create(d);
+        return token_create(d, err);
     }
     if (dctl_flag(d, "extension") || dctl_flag(d, "name") || dctl_flag(d, "expires")) {
         return dctl_usage(d, "--extension, --name and --expires are for agents token create");
     }
     if (argc == 1 && strcmp(argv[0], "list") == 0) {
         EXT(ListTokensRequest) req = EXT_INIT(LIST_TOKENS_REQUEST);
-        EXT(ListTokensResponse) *res;
-        return DCTL_READ(d, extensions_agent_service_list_tokens, &req, &res, &err) != 0
-                   ? dctl_fail(d, &err)
-                   : print_list(d, res, columns);
+        return dctl_print_all(d, &extensions_agent_service_list_tokens_method, &req, "tokens",
+                              row_of, columns, err);
     }
     if (argc == 2 && strcmp(argv[0], "revoke") == 0) {
         EXT(AgentToken) req = EXT_INIT(AGENT_TOKEN), *res;
         req.id = argv[1];
-        return DCTL_WRITE(d, extensions_agent_service_revoke_token, &req, &res, &err) != 0
-                   ? dctl_fail(d, &err)
-                   : dctl_print_deleted(d, req.id);
+        int rc = DCTL_WRITE(d, extensions_agent_service_revoke_token, &req, &res, err);
+        return rc != 0 ? rc : dctl_print_deleted(d, req.id);
     }
     return dctl_usage(d, "agents token takes create, list, or revoke ID");
 }

@@ -45,15 +45,11 @@ static int read_requests(struct dctl *d, struct calling *c, struct chassis_error
     c->requests = chassis_arena_alloc(&d->arena, REQUESTS_MAX * sizeof *c->requests);
     for (unsigned i = 0; rc == 0 && (data = dctl_repeated(d, "data", i)) != NULL; i++) {
         rc = dctl_read_text(d, data, &text, err);
-        while (rc == 0) {
-            struct chassis_view value = dctl_json_next(&text);
-            if (value.len == 0) {
-                break;
-            }
+        for (struct chassis_view value; rc == 0 && (value = dctl_json_next(&text)).len != 0;) {
             rc = add_request(d, c, value, err);
         }
     }
-    if (rc == 0 && c->n_requests == 0 && !many && dctl_string(d, "data") != NULL) {
+    if (rc == 0 && c->n_requests == 0 && !many && dctl_flag(d, "data")) {
         rc = chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                "--data holds no request: an empty message is {}");
     } else if (rc == 0 && c->n_requests == 0 && !many) {
@@ -79,10 +75,8 @@ static int read_headers(struct dctl *d, struct chassis_call_options *options,
                                      HEADERS_MAX, header);
         }
         char *key = chassis_arena_strndup(&d->arena, header, (size_t)(colon - header));
-        for (char *p = key; *p != '\0'; p++) {
-            *p = *p >= 'A' && *p <= 'Z' ? (char)(*p | 0x20) : *p;
-        }
-        list[i] = (struct chassis_metadata){key, colon + 1 + strspn(colon + 1, " ")};
+        list[i] = (struct chassis_metadata){dctl_lower(&d->arena, key),
+                                            colon + 1 + strspn(colon + 1, " ")};
         options->n_metadata = i + 1;
     }
     options->metadata = list;
@@ -96,28 +90,16 @@ static bool on_answer(struct dctl_follower *f, const void *message, struct chass
     struct dctl *d = f->d;
     struct chassis_buf json = {0};
     struct dctl_node *tree;
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
     int rc = chassis_json_print_bytes(c->method.response, encoded,
                                       chassis_dynamic_types(c->dynamic), &json, &c->err);
-    if (rc == 0) {
-        rc = dctl_json_parse(&arena, chassis_buf_view(&json), &tree, &c->err);
-    }
-    if (rc == 0) {
-        bool stream =
-            c->method.kind == CHASSIS_SERVER_STREAM || c->method.kind == CHASSIS_BIDI_STREAM;
-        enum dctl_format format = d->format;
-        d->format = format == DCTL_TABLE ? DCTL_JSON : format;
-        if (stream) {
-            dctl_print_next(d, tree, NULL);
-        } else {
-            dctl_print(d, tree, NULL);
-        }
-        d->format = format;
-    } else {
+    rc = rc != 0 ? rc : dctl_json_parse(&d->arena, chassis_buf_view(&json), &tree, &c->err);
+    if (rc != 0) {
         chassis_error_wrap(&c->err, "answer %llu", (unsigned long long)f->messages);
+    } else if (c->method.kind == CHASSIS_SERVER_STREAM || c->method.kind == CHASSIS_BIDI_STREAM) {
+        dctl_print_next(d, tree);
+    } else {
+        dctl_print(d, tree, NULL);
     }
-    chassis_arena_fini(&arena);
     chassis_buf_fini(&json);
     return rc == 0 && !ferror(d->out);
 }
@@ -126,7 +108,8 @@ static int call_method(struct dctl *d, const char *service, const char *method, 
                        struct chassis_error *err)
 {
     const char *full;
-    struct dctl_follower follower = {.message = on_answer, .d = d, .data = c};
+    struct dctl_follower follower = {.message = on_answer, .d = d, .data = c, .transient = true};
+    d->format = d->format == DCTL_TABLE ? DCTL_JSON : d->format;
     int rc = dctl_reflect_find(d, service, &full, err);
     rc = rc != 0 ? rc : dctl_reflect_load(d, full, c->dynamic, err);
     rc = rc != 0 ? rc : chassis_dynamic_method(c->dynamic, full, method, &c->method, err);
@@ -135,26 +118,21 @@ static int call_method(struct dctl *d, const char *service, const char *method, 
     if (rc == 0 && through != NULL) {
         rc = dctl_client_at(d, through, err); /* the call goes to another server than reflection */
     }
-    if (rc != 0) {
-        return rc;
-    }
     struct chassis_call_options options =
         dctl_call_options(d, c->method.kind == CHASSIS_UNARY ? 10000 : 0);
-    rc = read_headers(d, &options, err);
+    rc = rc != 0 ? rc : read_headers(d, &options, err);
     if (rc != 0) {
         return rc;
     }
     rc = dctl_follow_path(d, c->method.path, c->requests, c->n_requests, &options, &follower, err);
     if (rc != 0) {
-        chassis_error_wrap(err, "%s: %s", c->method.path + 1, chassis_status_name(rc));
-        return rc;
+        return chassis_error_wrap(err, "%s: %s", c->method.path + 1, chassis_status_name(rc));
     }
     return c->err.code != 0 ? chassis_error_set(err, c->err.code, "%s", c->err.text) : 0;
 }
 
 static int list_services(struct dctl *d, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"SERVICE", "service", 0}, {0}};
     const char *const *names;
     int rc = dctl_reflect_services(d, &names, err);
     if (rc != 0) {
@@ -164,18 +142,12 @@ static int list_services(struct dctl *d, struct chassis_error *err)
     for (; *names != NULL; names++) {
         dctl_add_text(&d->arena, dctl_add(list, NULL, dctl_map(&d->arena)), "service", *names);
     }
-    dctl_print(d, list, columns);
-    return 0;
+    return dctl_print_table(d, list, "SERVICE");
 }
 
 static int list_methods(struct dctl *d, const char *service, struct calling *c,
                         struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"METHOD", "method", 0},
-                                                 {"KIND", "kind", 0},
-                                                 {"REQUEST", "request", 0},
-                                                 {"RESPONSE", "response", 0},
-                                                 {0}};
     static const char *const kinds[] = {"unary", "server stream", "client stream", "bidi stream"};
     const char *full, *name;
     int rc = dctl_reflect_find(d, service, &full, err);
@@ -199,13 +171,11 @@ static int list_methods(struct dctl *d, const char *service, struct calling *c,
             dctl_add_text(&d->arena, row, "response", c->method.response->name);
         }
     }
-    dctl_print(d, list, columns);
-    return 0;
+    return dctl_print_table(d, list, "METHOD,KIND,REQUEST,RESPONSE");
 }
 
-static int cmd_call(struct dctl *d, int argc, char **argv)
+static int cmd_call(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     bool list = dctl_flag(d, "list");
     /* A leading slash is allowed, as in an HTTP/2 path. */
     char *name = argc != 0 ? chassis_arena_strdup(&d->arena, argv[0] + (argv[0][0] == '/')) : NULL;
@@ -217,15 +187,15 @@ static int cmd_call(struct dctl *d, int argc, char **argv)
         *slash = '\0';
     }
     const char *service = dctl_string(d, "service");
-    if (service != NULL && dctl_client_switch(d, service, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (service != NULL && dctl_client_switch(d, service, err) != 0) {
+        return err->code;
     }
     struct calling c = {.dynamic = chassis_dynamic_new()};
-    int rc = !list          ? call_method(d, name, slash + 1, &c, &err)
-             : name != NULL ? list_methods(d, name, &c, &err)
-                            : list_services(d, &err);
+    int rc = !list          ? call_method(d, name, slash + 1, &c, err)
+             : name != NULL ? list_methods(d, name, &c, err)
+                            : list_services(d, err);
     chassis_dynamic_free(c.dynamic);
-    return rc != 0 ? dctl_fail(d, &err) : DCTL_OK;
+    return rc;
 }
 
 /* clang-format off */

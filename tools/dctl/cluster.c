@@ -2,9 +2,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <string.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "connect.h"
 #include "draft/cluster/v1/cluster.chassis.h"
@@ -14,40 +14,9 @@
 typedef Draft__Cluster__V1__NodeStatus node_status;
 typedef Draft__Cluster__V1__BackupChunk backup_chunk;
 
-static const char *role_of(const node_status *n)
-{
-    if (!n->connected) {
-        return "unreachable";
-    }
-    switch (n->role) {
-    case DRAFT__CLUSTER__V1__ROLE__ROLE_STARTING:
-        return "starting";
-    case DRAFT__CLUSTER__V1__ROLE__ROLE_FOLLOWER:
-        return "follower";
-    case DRAFT__CLUSTER__V1__ROLE__ROLE_CANDIDATE:
-        return "candidate";
-    case DRAFT__CLUSTER__V1__ROLE__ROLE_LEADER:
-        return "leader";
-    case DRAFT__CLUSTER__V1__ROLE__ROLE_UNSPECIFIED:
-    default:
-        return "unknown";
-    }
-}
-
-static const char *room_of(const node_status *n)
-{
-    switch (n->room) {
-    case DRAFT__CLUSTER__V1__ROOM__ROOM_ENOUGH:
-        return "enough";
-    case DRAFT__CLUSTER__V1__ROOM__ROOM_LOW:
-        return "low";
-    case DRAFT__CLUSTER__V1__ROOM__ROOM_FULL:
-        return "full";
-    case DRAFT__CLUSTER__V1__ROOM__ROOM_UNSPECIFIED:
-    default:
-        return "";
-    }
-}
+/* By the numbers of Role and Room. The first also stands for those of a newer server. */
+static const char *const roles[] = {"unknown", "starting", "follower", "candidate", "leader"};
+static const char *const rooms[] = {"", "enough", "low", "full"};
 
 static void add_node(struct dctl *d, struct dctl_node *nodes, const node_status *n)
 {
@@ -56,7 +25,8 @@ static void add_node(struct dctl *d, struct dctl_node *nodes, const node_status 
     dctl_add_text(a, node, "id",
                   n->name[0] != '\0' ? n->name : chassis_arena_printf(a, "%" PRIu64, n->id));
     dctl_add_text(a, node, "address", n->address);
-    dctl_add_text(a, node, "role", role_of(n));
+    const char *role = roles[(size_t)n->role < ARRAY_LEN(roles) ? n->role : 0];
+    dctl_add_text(a, node, "role", n->connected ? role : "unreachable");
     dctl_add_u64(a, node, "pid", n->pid);
     dctl_add_u64(a, node, "applied", n->applied);
     dctl_add_u64(a, node, "rss_bytes", n->rss_bytes);
@@ -70,31 +40,20 @@ static void add_node(struct dctl *d, struct dctl_node *nodes, const node_status 
     dctl_add_u64(a, node, "uptime_ms", n->uptime_ms);
     dctl_add_u64(a, node, "store_used_bytes", n->store_used_bytes);
     dctl_add_u64(a, node, "store_limit_bytes", n->store_limit_bytes);
-    dctl_add_text(a, node, "room", room_of(n));
+    dctl_add_text(a, node, "room", rooms[(size_t)n->room < ARRAY_LEN(rooms) ? n->room : 0]);
     dctl_add_u64(a, node, "cluster_version", n->cluster_version);
     dctl_add_u64(a, node, "cluster_version_max", n->cluster_version_max);
     dctl_add_u64(a, node, "cluster_level", n->cluster_level);
 }
 
-static int cmd_status(struct dctl *d, int argc, char **argv)
+static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"NODE", "id", 0},
-                                                 {"ADDRESS", "address", 0},
-                                                 {"ROLE", "role", 0},
-                                                 {"PID", "pid", 0},
-                                                 {"TERM", "term", 0},
-                                                 {"APPLIED", "applied", 0},
-                                                 {"RSS", "rss_bytes", 0},
-                                                 {"STORE", "store_used_bytes", 0},
-                                                 {"ROOM", "room", 0},
-                                                 {"VERSION", "version", 0},
-                                                 {"CLUSTER", "cluster_version", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
+    static const char columns[] = "NODE=id,ADDRESS,ROLE,PID,TERM,APPLIED,RSS=rss_bytes,"
+                                  "STORE=store_used_bytes,ROOM,VERSION,CLUSTER=cluster_version";
     Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
     Draft__Cluster__V1__StatusResponse *res;
-    if (DCTL_READ(d, cluster_status, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_READ(d, cluster_status, &req, &res, err) != 0) {
+        return err->code;
     }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "leader", res->leader);
@@ -104,13 +63,11 @@ static int cmd_status(struct dctl *d, int argc, char **argv)
         add_node(d, nodes, res->nodes[i]);
     }
     if (d->format != DCTL_TABLE) {
-        dctl_print(d, map, NULL);
-        return DCTL_OK;
+        return dctl_print(d, map, NULL);
     }
     dctl_printf(d->out, "cluster %s, leader %s\n", res->cluster_id,
                 res->leader[0] != '\0' ? res->leader : "unknown");
-    dctl_print(d, nodes, columns);
-    return DCTL_OK;
+    return dctl_print_table(d, nodes, columns);
 }
 
 /* Only the leader can transfer leadership. Any node can name the leader. */
@@ -127,26 +84,20 @@ static int go_to_leader(struct dctl *d, struct chassis_error *err)
     return rc;
 }
 
-static int cmd_transfer(struct dctl *d, int argc, char **argv)
+static int cmd_transfer(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Cluster__V1__TransferRequest req = DRAFT__CLUSTER__V1__TRANSFER_REQUEST__INIT;
     Draft__Cluster__V1__TransferResponse *res;
     if (argc != 0) {
         req.name = argv[0];
     }
-    if (go_to_leader(d, &err) != 0 || DCTL_WRITE(d, cluster_transfer, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (go_to_leader(d, err) != 0 || DCTL_WRITE(d, cluster_transfer, &req, &res, err) != 0) {
+        return err->code;
     }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "leader", res->leader);
-    if (d->format == DCTL_TABLE) {
-        bool known = res->leader[0] != '\0';
-        dctl_printf(d->out, "%s%s\n", res->leader, known ? " leads" : "leadership was handed over");
-    } else {
-        dctl_print(d, map, NULL);
-    }
-    return DCTL_OK;
+    const char *outcome = res->leader[0] != '\0' ? " leads" : "leadership was handed over";
+    return dctl_print_or(d, map, "%s%s\n", res->leader, outcome);
 }
 
 /* A backup being received. Owner: the executor thread while the stream runs, then the main one. */
@@ -231,38 +182,34 @@ static int sync_and_rename(int fd, const char *part, const char *file, struct ch
     return rc == 0 ? 0 : chassis_error_code(err, rc, "sync '%s'", parent);
 }
 
-static int cmd_backup(struct dctl *d, int argc, char **argv)
+static int cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Cluster__V1__BackupRequest req = DRAFT__CLUSTER__V1__BACKUP_REQUEST__INIT;
     struct backup b = {0};
     struct dctl_follower follower = {.message = on_chunk, .d = d, .data = &b};
     struct chassis_call_options options = dctl_call_options(d, 0);
     const char *part = chassis_arena_printf(&d->arena, "%s.part.%d", argv[0], (int)getpid());
     if (access(argv[0], F_OK) == 0) {
-        chassis_error_set(&err, CHASSIS_ALREADY_EXISTS, "'%s' exists: name a new file", argv[0]);
-        return dctl_fail(d, &err);
+        return chassis_error_set(err, CHASSIS_ALREADY_EXISTS, "'%s' exists: name a new file",
+                                 argv[0]);
     }
     b.fd = open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (b.fd < 0) {
-        chassis_error_code(&err, -errno, "create '%s'", part);
-        return dctl_fail(d, &err);
+        return chassis_error_code(err, -errno, "create '%s'", part);
     }
-    int rc = dctl_follow(d, &cluster_backup_method, &req, &options, &follower, &err);
-    rc = rc != 0 ? rc : check_backup(&b, &err);
-    rc = rc != 0 ? rc : sync_and_rename(b.fd, part, argv[0], &err);
+    int rc = dctl_follow(d, &cluster_backup_method, &req, &options, &follower, err);
+    rc = rc != 0 ? rc : check_backup(&b, err);
+    rc = rc != 0 ? rc : sync_and_rename(b.fd, part, argv[0], err);
     close(b.fd);
     unlink(part);
     if (rc != 0) {
-        chassis_error_wrap(&err, "back up to '%s'", argv[0]);
-        return dctl_fail(d, &err);
+        return chassis_error_wrap(err, "back up to '%s'", argv[0]);
     }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "file", argv[0]);
     dctl_add_u64(&d->arena, map, "bytes", b.size);
     dctl_add_u64(&d->arena, map, "index", b.index);
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print(d, map, NULL);
 }
 
 /* clang-format off */

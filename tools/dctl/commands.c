@@ -1,9 +1,10 @@
 /* The global options, and the tables of all commands joined into one. */
+#include "base/array.h"
 #include "dctl.h"
 
 #include "base/assert.h"
 
-static const char *const formats[] = {"table", "json", "yaml", NULL};
+static const char *const formats[] = {"table", "json", "yaml", NULL}; /* as in enum dctl_format */
 
 const struct dctl_option dctl_global_options[] = {
     {"output", 'o', DCTL_CHOICE, "FORMAT", "How results are printed: table (default), json, yaml.",
@@ -71,7 +72,7 @@ const struct dctl_command *dctl_commands(void)
     enum { COMMANDS_MAX = 256 };
     static struct dctl_command all[COMMANDS_MAX + 1];
     static size_t n_tables, n; /* joined so far */
-    for (; n_tables < sizeof tables / sizeof tables[0]; n_tables++) {
+    for (; n_tables < ARRAY_LEN(tables); n_tables++) {
         for (const struct dctl_command *c = tables[n_tables]; c->name != NULL; c++) {
             CHASSIS_ASSERT(n < COMMANDS_MAX);
             all[n++] = *c;

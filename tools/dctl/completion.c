@@ -1,36 +1,29 @@
 /* Completion scripts for bash, zsh and fish, from the table. */
 #include <string.h>
 
+#include "base/array.h"
 #include "dctl.h"
 
 /* Calls `each` for the options of all commands, then for the global options. */
-static void each_option(void (*each)(FILE *out, const struct dctl_option *o), FILE *out)
+static void table_patterns(FILE *out, const struct dctl_option *o, bool only_files)
+{
+    for (; o != NULL && o->name != NULL; o++) {
+        if (only_files ? o->value == DCTL_FILE : o->value != DCTL_FLAG) {
+            fprintf(out, "--%s|", o->name);
+            if (o->letter != 0) {
+                fprintf(out, "-%c|", o->letter);
+            }
+        }
+    }
+}
+
+/* "--name|-n|" for every option that takes a value. */
+static void patterns(FILE *out, bool only_files)
 {
     for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
-        for (const struct dctl_option *o = c->options; o != NULL && o->name != NULL; o++) {
-            each(out, o);
-        }
+        table_patterns(out, c->options, only_files);
     }
-    for (const struct dctl_option *o = dctl_global_options; o->name != NULL; o++) {
-        each(out, o);
-    }
-}
-
-static void pattern_with_value(FILE *out, const struct dctl_option *o)
-{
-    if (o->value != DCTL_FLAG) {
-        fprintf(out, "--%s|", o->name);
-        if (o->letter != 0) {
-            fprintf(out, "-%c|", o->letter);
-        }
-    }
-}
-
-static void pattern_of_file(FILE *out, const struct dctl_option *o)
-{
-    if (o->value == DCTL_FILE) {
-        pattern_with_value(out, o);
-    }
+    table_patterns(out, dctl_global_options, only_files);
 }
 
 /* The words that may follow `prefix` in a command's name, each once. */
@@ -115,7 +108,7 @@ static void walk(FILE *out, const char *words, const char *first, const char *en
             "        case $previous in\n"
             "        ",
             first, end, words);
-    each_option(pattern_with_value, out);
+    patterns(out, false);
     fputs("'?') previous=; continue ;;\n"
           "        esac\n"
           "        previous=$word\n"
@@ -138,7 +131,7 @@ static void bash(FILE *out)
         "    --output|-o) mapfile -t COMPREPLY < <(compgen -W 'table json yaml' -- \"$current\")\n"
         "        return ;;\n    ",
         out);
-    each_option(pattern_of_file, out);
+    patterns(out, true);
     fputs(
         "'?') mapfile -t COMPREPLY < <(compgen -f -- \"$current\")\n        return ;;\n    esac\n",
         out);
@@ -159,7 +152,7 @@ static void zsh(FILE *out)
     fputs("    case $before in\n"
           "    --output|-o) compadd table json yaml; return ;;\n    ",
           out);
-    each_option(pattern_of_file, out);
+    patterns(out, true);
     fputs("'?') _files; return ;;\n    esac\n", out);
     cases(out);
     fputs("    compadd -- ${=words}\n}\n"
@@ -241,27 +234,19 @@ static void fish(FILE *out)
     fputs("complete -c dctl -n '__fish_seen_subcommand_from completion' -a 'bash zsh fish'\n", out);
 }
 
-int dctl_completion(FILE *out, const char *shell)
+static int cmd_completion(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     static const struct {
         const char *name;
         void (*print)(FILE *out);
     } shells[] = {{"bash", bash}, {"zsh", zsh}, {"fish", fish}};
-    for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++) {
-        if (strcmp(shells[i].name, shell) == 0) {
-            shells[i].print(out);
-            return 0;
+    for (size_t i = 0; i < ARRAY_LEN(shells); i++) {
+        if (strcmp(shells[i].name, argv[0]) == 0) {
+            shells[i].print(d->out);
+            return DCTL_OK;
         }
     }
-    return CHASSIS_NOT_FOUND;
-}
-
-static int cmd_completion(struct dctl *d, int argc, char **argv)
-{
-    if (dctl_completion(d->out, argv[0]) != 0) {
-        return dctl_usage(d, "no completion for '%s': bash, zsh or fish", argv[0]);
-    }
-    return DCTL_OK;
+    return dctl_usage(d, "no completion for '%s': bash, zsh or fish", argv[0]);
 }
 
 /* clang-format off */

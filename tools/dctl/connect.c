@@ -4,6 +4,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/backoff.h"
 #include "base/text.h"
 #include "connect.h"
@@ -47,7 +48,7 @@ static int find_context(struct dctl *d, bool known, struct dctl_context *ret_con
                         struct chassis_error *err)
 {
     int rc = dctl_context_find(d, ret_context, err);
-    if (rc != 0 && known && dctl_string(d, "context") == NULL) {
+    if (rc != 0 && known && !dctl_flag(d, "context")) {
         d->left_out = chassis_arena_strdup(&d->arena, chassis_error_text(err));
         *ret_context = (struct dctl_context){0};
         *err = (struct chassis_error){0};
@@ -90,34 +91,27 @@ static int plain_target(struct dctl *d, const char *target, bool secure, const c
     return 0;
 }
 
-/* The option, else what the context says, else NULL. */
-static const char *first_of(const struct dctl *d, const char *option, const char *from_context)
+int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err)
 {
-    const char *given = dctl_string(d, option);
-    return given != NULL ? given : from_context;
-}
-
-static struct chassis_client *client_open(struct dctl *d, const struct dctl_context *context,
-                                          const char *target, struct chassis_error *err)
-{
+    struct dctl_context context;
+    if (find_context(d, true, &context, err) != 0) {
+        return err->code;
+    }
     tls = (struct chassis_tls_files){
-        .ca = first_of(d, "ca", context->ca),
-        .certificate = first_of(d, "cert", context->certificate),
-        .key = first_of(d, "key", context->key),
-        .server_name = first_of(d, "server-name", context->server_name),
+        .ca = dctl_field_or(d, "ca", context.ca),
+        .certificate = dctl_field_or(d, "cert", context.certificate),
+        .key = dctl_field_or(d, "key", context.key),
+        .server_name = dctl_field_or(d, "server-name", context.server_name),
     };
     const char *token;
     bool secure = tls.ca != NULL || tls.certificate != NULL;
     if (plain_target(d, target, secure, &target, err) != 0 ||
         read_token(d, dctl_string(d, "token-file"), &token, err) != 0) {
-        return NULL;
+        return err->code;
     }
-    if (callbacks == NULL) {
-        int rc = chassis_os_thread_start("dctl", &callbacks);
-        if (rc != 0) {
-            chassis_error_code(err, rc, "start a thread");
-            return NULL;
-        }
+    int rc = callbacks == NULL ? chassis_os_thread_start("dctl", &callbacks) : 0;
+    if (rc != 0) {
+        return chassis_error_code(err, rc, "start a thread");
     }
     struct chassis_client_options options = {
         .target = target,
@@ -126,15 +120,17 @@ static struct chassis_client *client_open(struct dctl *d, const struct dctl_cont
         .timeout_ms = dctl_duration_ms(d, "timeout", DEFAULT_TIMEOUT_MS),
         .response_bytes_max = 64 << 20,
         .token = token,
-        .cluster_secret_file = first_of(d, "cluster-secret", context->cluster_secret),
+        .cluster_secret_file = dctl_field_or(d, "cluster-secret", context.cluster_secret),
         .keepalive_ms = d->keepalive_ms != 0 ? d->keepalive_ms : CHASSIS_KEEPALIVE_MS,
     };
     struct chassis_client *client;
     if (chassis_client_new(&options, &client, err) != 0) {
         err->code = err->code == CHASSIS_CONFIG ? CHASSIS_INVALID_ARGUMENT : err->code;
-        return NULL;
+        return err->code;
     }
-    return client;
+    chassis_client_free(d->client);
+    d->client = client;
+    return 0;
 }
 
 /* An environment variable; NULL if it is unset or empty. */
@@ -142,36 +138,6 @@ static const char *variable(const char *name)
 {
     const char *value = getenv(name);
     return value != NULL && value[0] != '\0' ? value : NULL;
-}
-
-static const char *given_endpoint(const struct dctl *d, const char *name)
-{
-    const char *target = dctl_string(d, "endpoint");
-    return target != NULL ? target : variable(name);
-}
-
-struct chassis_client *dctl_client(struct dctl *d, struct chassis_error *err)
-{
-    struct dctl_context context;
-    if (d->client != NULL) {
-        return d->client;
-    }
-    const char *target = given_endpoint(d, "DRAFT_ENDPOINT");
-    if (find_context(d, target != NULL, &context, err) != 0) {
-        return NULL;
-    }
-    if (target == NULL) {
-        target = context.endpoint != NULL ? context.endpoint : "127.0.0.1:2221";
-    }
-    d->client = client_open(d, &context, target, err);
-    return d->client;
-}
-
-/* Blueprint's endpoint from the environment or the context; NULL if neither has it. */
-static const char *platform_of(const struct dctl_context *context)
-{
-    const char *platform = variable("DRAFT_ENDPOINT");
-    return platform != NULL ? platform : context->endpoint;
 }
 
 /* Finds an unregistered Fuse by its record `fuse_address`. */
@@ -200,39 +166,34 @@ static int routes_by_record(struct dctl *d, struct chassis_error *err)
     return dctl_client_at(d, chassis_arena_strndup(&d->arena, host, strcspn(host, "/")), err);
 }
 
-/* The services other than Blueprint. */
-enum { CATALYST, FUSE };
+enum { BLUEPRINT, CATALYST, FUSE, DRACO, DRASI };
 static const struct service {
     const char *name, *title; /* in the registry, in errors */
-    const char *packages[2];  /* parts of the names of its gRPC services */
     const char *variable, *address;
-    size_t context_offset;
 } services[] = {
-    {"catalyst",
-     "the broker by its registered name",
-     {".events.", ".device."},
-     "DRAFT_EVENTS_ENDPOINT",
-     "127.0.0.1:2220",
-     offsetof(struct dctl_context, events_endpoint)},
-    {"fuse",
-     "Fuse",
-     {".routing.", ".networking."},
-     "DRAFT_ROUTES_ENDPOINT",
-     "127.0.0.1:18000",
-     offsetof(struct dctl_context, routes_endpoint)},
-    {"draco",
-     "Draco",
-     {".extensions."},
-     "DRAFT_EXTENSIONS_ENDPOINT",
-     "127.0.0.1:2230",
-     offsetof(struct dctl_context, extensions_endpoint)},
-    {"drasi",
-     "Drasi",
-     {".queries."},
-     "DRAFT_QUERIES_ENDPOINT",
-     "127.0.0.1:2240",
-     offsetof(struct dctl_context, queries_endpoint)},
+    {"blueprint", "Blueprint", "DRAFT_ENDPOINT", "127.0.0.1:2221"},
+    {"catalyst", "the broker by its registered name", "DRAFT_EVENTS_ENDPOINT", "127.0.0.1:2220"},
+    {"fuse", "Fuse", "DRAFT_ROUTES_ENDPOINT", "127.0.0.1:18000"},
+    {"draco", "Draco", "DRAFT_EXTENSIONS_ENDPOINT", "127.0.0.1:2230"},
+    {"drasi", "Drasi", "DRAFT_QUERIES_ENDPOINT", "127.0.0.1:2240"},
 };
+
+/* Which of them has this gRPC service. */
+static size_t service_of(const struct dctl *d, const char *rpc)
+{
+    /* Every replicated service has the methods of a cluster. */
+    const char *named = strstr(rpc, ".cluster.") != NULL ? dctl_string(d, "service") : NULL;
+    for (size_t i = 0; named != NULL && i < ARRAY_LEN(services); i++) {
+        if (strcmp(named, services[i].name) == 0) {
+            return i;
+        }
+    }
+    return strstr(rpc, ".events.") != NULL || strstr(rpc, ".device.") != NULL        ? CATALYST
+           : strstr(rpc, ".routing.") != NULL || strstr(rpc, ".networking.") != NULL ? FUSE
+           : strstr(rpc, ".extensions.") != NULL                                     ? DRACO
+           : strstr(rpc, ".queries.") != NULL                                        ? DRASI
+                                                                                     : BLUEPRINT;
+}
 
 static int service_by_name(struct dctl *d, const struct service *s, const char *platform,
                            struct chassis_error *err)
@@ -240,64 +201,36 @@ static int service_by_name(struct dctl *d, const struct service *s, const char *
     int rc = dctl_client_at(d, platform, err);
     rc = rc == 0 ? dctl_client_switch(d, s->name, err) : rc;
     if (rc == CHASSIS_NOT_FOUND && s == &services[FUSE]) {
-        struct chassis_error why = {0};
-        rc = routes_by_record(d, &why);
-        rc = rc == CHASSIS_NOT_FOUND ? chassis_error_set(err, CHASSIS_UNAVAILABLE,
-                                                         "no process of 'fuse' is registered, and "
-                                                         "there is no record 'fuse_address'")
-             : rc != 0               ? chassis_error_set(err, rc, "%s", chassis_error_text(&why))
-                                     : 0;
+        rc = routes_by_record(d, err);
+        if (rc == CHASSIS_NOT_FOUND) {
+            rc = chassis_error_set(
+                err, CHASSIS_UNAVAILABLE,
+                "no process of 'fuse' is registered, and there is no record 'fuse_address'");
+        }
     }
     return rc == 0 ? 0 : chassis_error_wrap(err, "find %s", s->title);
 }
 
-static struct chassis_client *service_client(struct dctl *d, const struct service *s,
-                                             struct chassis_error *err)
-{
-    struct dctl_context context;
-    if (d->client != NULL) {
-        return d->client;
-    }
-    const char *target = given_endpoint(d, s->variable);
-    if (find_context(d, target != NULL || variable("DRAFT_ENDPOINT") != NULL, &context, err) != 0) {
-        return NULL;
-    }
-    if (target == NULL) {
-        memcpy(&target, (const char *)&context + s->context_offset, sizeof target);
-    }
-    const char *platform = platform_of(&context);
-    int rc = target == NULL && platform != NULL
-                 ? service_by_name(d, s, platform, err)
-                 : dctl_client_at(d, target != NULL ? target : s->address, err);
-    return rc == 0 ? d->client : NULL;
-}
-
-struct chassis_client *dctl_events_client(struct dctl *d, struct chassis_error *err)
-{
-    return service_client(d, &services[CATALYST], err);
-}
-
-struct chassis_client *dctl_routes_client(struct dctl *d, struct chassis_error *err)
-{
-    return service_client(d, &services[FUSE], err);
-}
-
 bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct chassis_error *err)
 {
-    /* Every replicated service has the methods of a cluster. */
-    const char *named =
-        strstr(method->service, ".cluster.") != NULL ? dctl_string(d, "service") : NULL;
-    for (size_t i = 0; i < sizeof services / sizeof services[0]; i++) {
-        if (named != NULL && strcmp(named, services[i].name) == 0) {
-            return service_client(d, &services[i], err) != NULL;
-        }
-        for (size_t k = 0; k < 2 && services[i].packages[k] != NULL; k++) {
-            if (strstr(method->service, services[i].packages[k]) != NULL) {
-                return service_client(d, &services[i], err) != NULL;
-            }
-        }
+    struct dctl_context c;
+    if (d->client != NULL) {
+        return true;
     }
-    return dctl_client(d, err) != NULL;
+    size_t i = method != NULL ? service_of(d, method->service) : BLUEPRINT;
+    const char *target = dctl_field_or(d, "endpoint", variable(services[i].variable));
+    const char *platform = variable(services[BLUEPRINT].variable);
+    if (find_context(d, target != NULL || platform != NULL, &c, err) != 0) {
+        return false;
+    }
+    const char *const of_context[] = {c.endpoint, c.events_endpoint, c.routes_endpoint,
+                                      c.extensions_endpoint, c.queries_endpoint};
+    target = target != NULL ? target : of_context[i];
+    platform = platform != NULL ? platform : c.endpoint;
+    if (target == NULL && platform != NULL) {
+        return service_by_name(d, &services[i], platform, err) == 0;
+    }
+    return dctl_client_at(d, target != NULL ? target : services[i].address, err) == 0;
 }
 
 bool dctl_worth_another_try(int code)
@@ -305,29 +238,6 @@ bool dctl_worth_another_try(int code)
     enum chassis_error_class c = chassis_status_class(code);
     return (c == CHASSIS_CLASS_RETRY || c == CHASSIS_CLASS_REDIRECT) &&
            code != CHASSIS_DEADLINE_EXCEEDED && code != CHASSIS_RESOURCE_EXHAUSTED;
-}
-
-int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err)
-{
-    struct dctl_context context;
-    int rc = find_context(d, true, &context, err);
-    if (rc != 0) {
-        return rc;
-    }
-    struct chassis_client *client = client_open(d, &context, target, err);
-    if (client == NULL) {
-        return err->code;
-    }
-    chassis_client_free(d->client);
-    d->client = client;
-    return 0;
-}
-
-int dctl_client_switch(struct dctl *d, const char *service, struct chassis_error *err)
-{
-    const char *target;
-    int rc = dctl_resolve(d, service, &target, err);
-    return rc != 0 ? rc : dctl_client_at(d, target, err);
 }
 
 struct chassis_call_options dctl_call_options(const struct dctl *d, uint64_t otherwise_ms)
@@ -381,4 +291,15 @@ bool dctl_reconnect(struct dctl *d, struct dctl_reconnect *r, bool answered, int
     chassis_error_clear(err);
     sleep_ms(pause);
     return true;
+}
+
+int dctl_watch(struct dctl *d, const struct chassis_method *method, const void *request,
+               struct dctl_reconnect *r, struct dctl_follower *f, struct chassis_error *err)
+{
+    int rc;
+    f->transient = true;
+    do {
+        rc = dctl_follow(d, method, request, &r->options, f, err);
+    } while (!f->enough && dctl_reconnect(d, r, f->messages != 0, rc, err));
+    return f->enough ? 0 : dctl_code_of(err);
 }

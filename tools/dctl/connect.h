@@ -7,19 +7,10 @@
 
 #include <chassis/client.h>
 
-#include "dctl.h"
+#include "output.h"
 
-/* The client of Catalyst. Uses the first of: --endpoint, DRAFT_EVENTS_ENDPOINT, the context's
- * `events_endpoint`, the processes registered as "catalyst" if a Blueprint is configured,
- * 127.0.0.1:2220. On failure returns NULL and sets `err`. */
-struct chassis_client *dctl_events_client(struct dctl *d, struct chassis_error *err);
-/* The client of Fuse. Uses the first of: --endpoint, DRAFT_ROUTES_ENDPOINT, the context's
- * `routes_endpoint`, the processes registered as "fuse" if a Blueprint is configured, its record
- * `fuse_address`, 127.0.0.1:18000. On failure returns NULL and sets `err`. */
-struct chassis_client *dctl_routes_client(struct dctl *d, struct chassis_error *err);
-/* The client for this run, made on first use; NULL after an error was written to `err`. */
-struct chassis_client *dctl_client(struct dctl *d, struct chassis_error *err);
-/* Makes the client of the service that has the method. False after an error. */
+/* Makes d->client, unless there is one: of the service that has the method, or of Blueprint if
+ * `method` is NULL. README.md says how a service is found. False after an error. */
 bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct chassis_error *err);
 /* A unary call by its generated name, such as key_value_get, within --timeout. Connects first. The
  * response lives in d->arena. A read may be sent again. */
@@ -38,6 +29,16 @@ static inline int dctl_code_of(const struct chassis_error *err)
 {
     return err->code != 0 ? err->code : CHASSIS_UNKNOWN;
 }
+
+/* Reads all pages of a listing. `field` names the repeated messages of the response. Changes the
+ * request's page_token, if it has one. Everything lives in d->arena. */
+int dctl_read_all(struct dctl *d, const struct chassis_method *method, void *request,
+                  const char *field, void ***ret_items, size_t *ret_n, struct chassis_error *err);
+/* The same, printed with a row for each of the messages. */
+int dctl_print_all(struct dctl *d, const struct chassis_method *method, void *request,
+                   const char *field, struct dctl_node *(*row_of)(struct dctl *d, const void *item),
+                   const char *columns, struct chassis_error *err);
+
 /* The executor of the client's callbacks, and its TLS files. Valid once the client exists. */
 struct chassis_executor *dctl_executor(void);
 struct chassis_tls_files dctl_tls(void);
@@ -45,9 +46,6 @@ struct chassis_tls_files dctl_tls(void);
 int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err);
 /* From here on talk to the processes registered as `service` (services.c finds them). */
 int dctl_client_switch(struct dctl *d, const char *service, struct chassis_error *err);
-/* The addresses ("host:port,…") of the running processes of a service; CHASSIS_NOT_FOUND. */
-int dctl_resolve(struct dctl *d, const char *service, const char **ret_target,
-                 struct chassis_error *err);
 /* True if a call that failed with `code` is worth retrying. */
 bool dctl_worth_another_try(int code);
 /* --timeout, else `otherwise` (milliseconds; 0 = none for a stream, the client's for a call). */
@@ -60,6 +58,8 @@ struct dctl_follower {
     struct dctl *d;
     void *data;
     uint64_t messages;          /* received on this stream */
+    bool enough;                /* `message` returned false */
+    bool transient;             /* what `message` takes from d->arena is freed after each call */
     struct dctl_duplex *duplex; /* the stream */
 };
 /* Open a server stream with `request`, hand every message over, wait for the end. 0 when the server
@@ -72,12 +72,12 @@ int dctl_follow_path(struct dctl *d, const char *path, const struct chassis_view
                      size_t n_requests, const struct chassis_call_options *options,
                      struct dctl_follower *f, struct chassis_error *err);
 
-/* Opens a bidirectional stream. The main thread opens, sends, waits and closes. The follower's
+/* Opens f->duplex, for both ways. The main thread opens, sends, waits and closes. The follower's
  * `message` runs on the executor thread. If it returns false, delivery stops and dctl_duplex_wait
  * returns, but the stream stays open. */
 int dctl_duplex_open(struct dctl *d, const struct chassis_method *method,
                      const struct chassis_call_options *options, struct dctl_follower *f,
-                     struct dctl_duplex **ret_duplex, struct chassis_error *err);
+                     struct chassis_error *err);
 /* Waits for room; false when the stream is over. */
 bool dctl_duplex_send(struct dctl_duplex *x, const void *message);
 /* Call from `message` to wake the main thread in dctl_duplex_wait. */
@@ -102,5 +102,9 @@ struct dctl_reconnect dctl_reconnect_begin(const struct dctl *d, const char *not
 /* Call when an attempt ended with `rc`. Pauses and returns true to retry; else `err` says why. */
 bool dctl_reconnect(struct dctl *d, struct dctl_reconnect *r, bool answered, int rc,
                     struct chassis_error *err);
+/* dctl_follow again and again, until the follower has enough. It is made transient. It may change
+ * the request to say where the next attempt resumes. */
+int dctl_watch(struct dctl *d, const struct chassis_method *method, const void *request,
+               struct dctl_reconnect *r, struct dctl_follower *f, struct chassis_error *err);
 
 #endif

@@ -33,11 +33,8 @@ static int contexts_load(struct dctl *d, struct contexts *c, struct chassis_erro
     c->file = list_file(d);
     if (access(c->file, F_OK) != 0) {
         c->yaml = chassis_yaml_new();
-    } else {
-        int rc = chassis_yaml_load(c->file, &c->yaml, err);
-        if (rc != 0) {
-            return rc;
-        }
+    } else if (chassis_yaml_load(c->file, &c->yaml, err) != 0) {
+        return err->code;
     }
     c->root = chassis_yaml_root(c->yaml);
     if (c->root == NULL || c->root->kind != CHASSIS_YAML_MAP) {
@@ -159,32 +156,29 @@ int dctl_context_find(struct dctl *d, struct dctl_context *ret_context, struct c
 }
 
 /* Remember the project in `folder`; the first one becomes the default. */
-static int remember(struct dctl *d, const char *folder)
+static int remember(struct dctl *d, const char *folder, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct contexts c;
     struct dctl_project *project = chassis_arena_alloc(&d->arena, sizeof *project);
     const char *file = chassis_arena_printf(&d->arena, "%s/draft.yaml", folder);
-    if (dctl_project_load(&d->arena, file, project, &err) != 0 || contexts_load(d, &c, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (dctl_project_load(&d->arena, file, project, err) != 0 || contexts_load(d, &c, err) != 0) {
+        return err->code;
     }
-    const char *name = dctl_string(d, "name");
-    name = name != NULL ? name : project->context.name;
-    int rc = contexts_save(&c, name, project->context.root, NULL, &err);
+    const char *name = dctl_field_or(d, "name", project->context.name);
+    int rc = contexts_save(&c, name, project->context.root, NULL, err);
     chassis_yaml_free(c.yaml);
     if (rc != 0) {
-        return dctl_fail(d, &err);
+        return rc;
     }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "context", name);
     dctl_add_text(&d->arena, map, "root", project->context.root);
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print(d, map, NULL);
 }
 
-static int cmd_import(struct dctl *d, int argc, char **argv)
+static int cmd_import(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    return remember(d, argc != 0 ? argv[0] : ".");
+    return remember(d, argc != 0 ? argv[0] : ".", err);
 }
 
 /* What follows the name in a new draft.yaml. */
@@ -202,55 +196,47 @@ static const char *const first_project =
     "#    health: http://127.0.0.1:8091/readyz\n"
     "#    environment: {DRAFT_SERVICE_LOGGING_LEVEL: debug}\n";
 
-static int cmd_init(struct dctl *d, int argc, char **argv)
+static int cmd_init(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     const char *folder = argc != 0 ? argv[0] : ".";
     const char *file = chassis_arena_printf(&d->arena, "%s/draft.yaml", folder);
     if (access(file, F_OK) == 0) {
-        chassis_error_set(&err, CHASSIS_ALREADY_EXISTS,
-                          "'%s' exists: dctl context import remembers it", file);
-        return dctl_fail(d, &err);
+        return chassis_error_set(err, CHASSIS_ALREADY_EXISTS,
+                                 "'%s' exists: dctl context import remembers it", file);
     }
     char *full = argc != 0 && make_folders(file) != 0 ? NULL : realpath(folder, NULL);
     if (full == NULL) {
-        chassis_error_code(&err, -errno, "open '%s'", folder);
-        return dctl_fail(d, &err);
+        return chassis_error_code(err, -errno, "open '%s'", folder);
     }
-    const char *name = dctl_string(d, "name");
     struct chassis_buf text = {0};
     chassis_buf_append_str(&text, "name: ");
-    chassis_yaml_emit_text(name != NULL ? name : strrchr(full, '/') + 1, &text);
+    chassis_yaml_emit_text(dctl_field_or(d, "name", strrchr(full, '/') + 1), &text);
     chassis_buf_append_str(&text, first_project);
     free(full);
-    int rc = replace_file(file, &text, &err);
+    int rc = replace_file(file, &text, err);
     chassis_buf_fini(&text);
-    return rc != 0 ? dctl_fail(d, &err) : remember(d, folder);
+    return rc != 0 ? rc : remember(d, folder, err);
 }
 
-static int cmd_set(struct dctl *d, int argc, char **argv)
+static int cmd_set(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct contexts c;
-    if (contexts_load(d, &c, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (contexts_load(d, &c, err) != 0) {
+        return err->code;
     }
     int rc = chassis_yaml_text(c.map, argv[0], NULL) != NULL
-                 ? contexts_save(&c, NULL, NULL, argv[0], &err)
-                 : chassis_error_set(&err, CHASSIS_NOT_FOUND,
+                 ? contexts_save(&c, NULL, NULL, argv[0], err)
+                 : chassis_error_set(err, CHASSIS_NOT_FOUND,
                                      "no context '%s': see dctl context list", argv[0]);
     chassis_yaml_free(c.yaml);
-    return rc != 0 ? dctl_fail(d, &err) : DCTL_OK;
+    return rc;
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {
-        {"NAME", "name", 0}, {"DEFAULT", "default", 0}, {"ROOT", "root", 0}, {0}};
-    struct chassis_error err = {0};
     struct contexts c;
-    if (contexts_load(d, &c, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (contexts_load(d, &c, err) != 0) {
+        return err->code;
     }
     const char *initial = chassis_yaml_text(c.root, "default", "");
     struct dctl_node *list = dctl_list(&d->arena);
@@ -262,8 +248,7 @@ static int cmd_list(struct dctl *d, int argc, char **argv)
         dctl_add_text(&d->arena, row, "root", n->text);
     }
     chassis_yaml_free(c.yaml);
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_table(d, list, "NAME,DEFAULT,ROOT");
 }
 
 /* clang-format off */

@@ -55,8 +55,9 @@ struct dctl_command {
     const char *help; /* one line */
     const char *more; /* further help; may be NULL */
     unsigned args_min, args_max;
-    const struct dctl_option *options;                 /* may be NULL */
-    int (*run)(struct dctl *d, int argc, char **argv); /* the exit code */
+    const struct dctl_option *options; /* may be NULL */
+    /* Returns the exit code, or a negative code with `err`, which dctl_main reports. */
+    int (*run)(struct dctl *d, int argc, char **argv, struct chassis_error *err);
 };
 
 enum dctl_format {
@@ -81,8 +82,9 @@ struct dctl {
     bool terminal; /* `out` is a terminal */
     bool colour;
     FILE *out, *err;
-    unsigned documents;    /* written so far, for separators */
-    uint32_t keepalive_ms; /* of clients that are opened from now on; 0 = the default */
+    const struct dctl_column *columns; /* of a streamed table */
+    unsigned documents;                /* written so far, for separators */
+    uint32_t keepalive_ms;             /* of clients that are opened from now on; 0 = the default */
     struct chassis_client *client;
     const char *left_out; /* which part of the context was ignored, and why; NULL = none */
 };
@@ -95,16 +97,18 @@ extern const struct dctl_option dctl_global_options[];
 int dctl_main(int argc, char **argv, FILE *out, FILE *err);
 
 /* options.c */
-struct dctl_parsed {
-    const struct dctl_command *command; /* NULL: help, or an error was printed */
-    int argc;
-    char **argv;
-    int exit; /* when command is NULL */
-};
-struct dctl_parsed dctl_parse(struct dctl *d, int argc, char **argv);
+/* Parses and runs the command; the result is that of its `run`. */
+int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *err);
 /* The value given last for an option of the command or a global one; NULL without. */
 const char *dctl_string(const struct dctl *d, const char *name);
+/* True if the option was given, with or without a value. */
 bool dctl_flag(const struct dctl *d, const char *name);
+/* Copies for the fields of a request. Without the option: "", `otherwise`, an empty array. */
+char *dctl_field(struct dctl *d, const char *name);
+char *dctl_field_or(struct dctl *d, const char *name, const char *otherwise);
+char **dctl_fields(struct dctl *d, const char *name, size_t *ret_n);
+/* The index of the value among the option's choices, plus `first`. */
+int dctl_choice(const struct dctl *d, const char *name, int first, int otherwise);
 /* Checked while parsing; `otherwise` when it was not given. */
 uint64_t dctl_number(const struct dctl *d, const char *name, uint64_t otherwise);
 uint64_t dctl_duration_ms(const struct dctl *d, const char *name, uint64_t otherwise);
@@ -113,15 +117,11 @@ uint64_t dctl_size(const struct dctl *d, const char *name, uint64_t otherwise);
 const char *dctl_repeated(const struct dctl *d, const char *name, unsigned nth);
 int dctl_parse_number(const char *text, uint64_t *ret_number);
 int dctl_parse_duration_ms(const char *text, uint64_t *ret_ms);
-int dctl_parse_size(const char *text, uint64_t *ret_bytes);
 
 /* help.c */
 void dctl_help(FILE *out, const char *prefix); /* "" = all; "kv" = a group; "kv get" = one */
-void dctl_markdown(FILE *out);
 /* Reports an unknown command and suggests a similar one. Returns the exit code. */
 int dctl_no_command(struct dctl *d, const char *given);
-/* completion.c: 0, or CHASSIS_NOT_FOUND for a shell that is not known. */
-int dctl_completion(FILE *out, const char *shell);
 
 /* output.c: fprintf for untrusted text. Escapes terminal control characters. */
 void dctl_printf(FILE *to, const char *format, ...) CHASSIS_PRINTF(2, 3);

@@ -21,16 +21,14 @@ static void print_header(struct dctl *d, const Draft__Device__V1__AddResponse *r
     fputs("\")\n", d->out);
 }
 
-static int cmd_add(struct dctl *d, int argc, char **argv)
+static int cmd_add(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Device__V1__AddRequest req = DRAFT__DEVICE__V1__ADD_REQUEST__INIT;
     Draft__Device__V1__AddResponse *res;
-    const char *class_name = dctl_string(d, "class"), *format = dctl_string(d, "output");
     req.name = argv[0];
-    req.class_ = chassis_arena_strdup(&d->arena, class_name != NULL ? class_name : "");
-    if (DCTL_WRITE(d, device_admin_add, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    req.class_ = dctl_field(d, "class");
+    if (DCTL_WRITE(d, device_admin_add, &req, &res, err) != 0) {
+        return err->code;
     }
     if (res->port == 0) {
         fputs("dctl: no device can connect yet: start Catalyst with catalyst.devices.port\n",
@@ -39,7 +37,7 @@ static int cmd_add(struct dctl *d, int argc, char **argv)
     if (res->device != NULL && res->device->generation > 1) {
         dctl_printf(d->err, "dctl: earlier keys of '%s' are void now\n", req.name);
     }
-    if (format != NULL && strcmp(format, "c") == 0) {
+    if (strcmp(dctl_field(d, "output"), "c") == 0) {
         print_header(d, res);
         return DCTL_OK;
     }
@@ -49,8 +47,7 @@ static int cmd_add(struct dctl *d, int argc, char **argv)
     dctl_add_text(&d->arena, map, "identity", res->identity);
     dctl_add_text(&d->arena, map, "key", key);
     dctl_add_text(&d->arena, map, "token", res->token);
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print(d, map, NULL);
 }
 
 static const char *ago(struct chassis_arena *a, uint64_t then_ms)
@@ -63,8 +60,9 @@ static const char *ago(struct chassis_arena *a, uint64_t then_ms)
                            : chassis_arena_printf(a, "%" PRId64 " d ago", s / 86400);
 }
 
-static struct dctl_node *row_of(struct dctl *d, const Draft__Device__V1__Device *device)
+static struct dctl_node *row_of(struct dctl *d, const void *item)
 {
+    const Draft__Device__V1__Device *device = item;
     struct chassis_arena *a = &d->arena;
     struct dctl_node *row = dctl_map(a);
     dctl_add_text(a, row, "name", device->name);
@@ -88,38 +86,20 @@ static struct dctl_node *row_of(struct dctl *d, const Draft__Device__V1__Device 
     return row;
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {
-        {"NAME", "name", 0},         {"CLASS", "class", 0},
-        {"SEEN", "seen", 0},         {"HEALTH", "health", 0},
-        {"STORED", "stored", 0},     {"LOST", "lost", 0},
-        {"COMMANDS", "commands", 0}, {0}};
-    struct chassis_error err = {0};
+    static const char columns[] = "NAME,CLASS,SEEN,HEALTH,STORED,LOST,COMMANDS";
     Draft__Device__V1__ListRequest req = DRAFT__DEVICE__V1__LIST_REQUEST__INIT;
-    Draft__Device__V1__ListResponse *res;
-    struct dctl_node *list = dctl_list(&d->arena);
     req.name_prefix = argc != 0 ? argv[0] : req.name_prefix;
-    do {
-        if (DCTL_READ(d, device_admin_list, &req, &res, &err) != 0) {
-            return dctl_fail(d, &err);
-        }
-        for (size_t i = 0; i < res->n_devices; i++) {
-            dctl_add(list, NULL, row_of(d, res->devices[i]));
-        }
-        req.page_token = res->next_page_token;
-    } while (req.page_token[0] != '\0');
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_all(d, &device_admin_list_method, &req, "devices", row_of, columns, err);
 }
 
-static int cmd_remove(struct dctl *d, int argc, char **argv)
+static int cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Device__V1__RemoveRequest req = DRAFT__DEVICE__V1__REMOVE_REQUEST__INIT;
     Draft__Device__V1__RemoveResponse *res;
     req.name = argv[0];
-    return DCTL_WRITE(d, device_admin_remove, &req, &res, &err) != 0 ? dctl_fail(d, &err) : DCTL_OK;
+    return DCTL_WRITE(d, device_admin_remove, &req, &res, err);
 }
 
 /* clang-format off */

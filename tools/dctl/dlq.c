@@ -1,38 +1,27 @@
 /* dctl dlq list, peek, replay, purge: events a group could not handle. */
-#include <stdlib.h>
-#include <string.h>
-
 #include "connect.h"
 #include "event.h"
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static struct dctl_node *row_of(struct dctl *d, const void *item)
 {
-    static const struct dctl_column columns[] = {{"STREAM", "stream", 0},
-                                                 {"GROUP", "group", 0},
-                                                 {"EVENTS", "events", 0},
-                                                 {"FIRST", "first_time", 0},
-                                                 {"LAST", "last_time", 0},
-                                                 {"KEPT IN", "dead_letter_stream", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
+    return dctl_message_node(&d->arena, item);
+}
+
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    static const char columns[] =
+        "STREAM,GROUP,EVENTS,FIRST=first_time,LAST=last_time,KEPT IN=dead_letter_stream";
     Draft__Events__V1__ListDeadLettersRequest req =
         DRAFT__EVENTS__V1__LIST_DEAD_LETTERS_REQUEST__INIT;
-    Draft__Events__V1__ListDeadLettersResponse *res;
     req.stream = argc != 0 ? argv[0] : req.stream;
-    if (DCTL_READ(d, events_dead_letter_service_list, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    struct dctl_node *list = dctl_list(&d->arena);
-    for (size_t i = 0; i < res->n_dead_letters; i++) {
-        dctl_add(list, NULL, dctl_message_node(&d->arena, res->dead_letters[i]));
-    }
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_all(d, &events_dead_letter_service_list_method, &req, "dead_letters", row_of,
+                          columns, err);
 }
 
 /* A dead letter as a node. A table row also gets the reason. */
-static struct dctl_node *letter_of(struct dctl *d, const event_delivery *delivery)
+static struct dctl_node *letter_of(struct dctl *d, const void *item)
 {
+    const event_delivery *delivery = item;
     struct dctl_node *row = dctl_delivery_node(d, &d->arena, delivery);
     if (d->format == DCTL_TABLE && delivery->event != NULL) {
         const struct dctl_node *reason =
@@ -44,19 +33,11 @@ static struct dctl_node *letter_of(struct dctl *d, const event_delivery *deliver
     return row;
 }
 
-static int cmd_peek(struct dctl *d, int argc, char **argv)
+static int cmd_peek(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"SEQUENCE", "sequence", 0},
-                                                 {"TIME", "time", 0},
-                                                 {"ID", "id", 0},
-                                                 {"TYPE", "type", 0},
-                                                 {"REASON", "reason", 0},
-                                                 {"DATA", "data", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
+    static const char columns[] = "SEQUENCE,TIME,ID,TYPE,REASON,DATA";
     Draft__Events__V1__PeekDeadLettersRequest req =
         DRAFT__EVENTS__V1__PEEK_DEAD_LETTERS_REQUEST__INIT;
-    Draft__Events__V1__PeekDeadLettersResponse *res;
     uint64_t limit = dctl_number(d, "limit", 100);
     if (limit == 0 || limit > 1000) {
         return dctl_usage(d, "--limit is 1 to 1000");
@@ -64,33 +45,20 @@ static int cmd_peek(struct dctl *d, int argc, char **argv)
     dctl_group_name(d, argv[0], &req.stream, &req.group);
     req.limit = (uint32_t)limit;
     req.from_sequence = dctl_number(d, "from", 0);
-    if (DCTL_READ(d, events_dead_letter_service_peek, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    struct dctl_node *list = dctl_list(&d->arena);
-    for (size_t i = 0; i < res->n_deliveries; i++) {
-        dctl_add(list, NULL, letter_of(d, res->deliveries[i]));
-    }
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_all(d, &events_dead_letter_service_peek_method, &req, "deliveries", letter_of,
+                          columns, err);
 }
 
 /* Prints the count, as a sentence or as a map. */
 static int done(struct dctl *d, const char *word, uint64_t n)
 {
-    if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "%llu dead letters %s\n", (unsigned long long)n, word);
-        return DCTL_OK;
-    }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_u64(&d->arena, map, word, n);
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print_or(d, map, "%llu dead letters %s\n", (unsigned long long)n, word);
 }
 
-static int cmd_replay(struct dctl *d, int argc, char **argv)
+static int cmd_replay(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Events__V1__ReplayDeadLettersRequest req =
         DRAFT__EVENTS__V1__REPLAY_DEAD_LETTERS_REQUEST__INIT;
     Draft__Events__V1__ReplayDeadLettersResponse *res;
@@ -101,24 +69,19 @@ static int cmd_replay(struct dctl *d, int argc, char **argv)
             return dctl_usage(d, "SEQUENCE is a number, not '%s'", argv[i]);
         }
     }
-    if (DCTL_WRITE(d, events_dead_letter_service_replay, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    return done(d, "replayed", res->replayed);
+    int rc = DCTL_WRITE(d, events_dead_letter_service_replay, &req, &res, err);
+    return rc != 0 ? rc : done(d, "replayed", res->replayed);
 }
 
-static int cmd_purge(struct dctl *d, int argc, char **argv)
+static int cmd_purge(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Events__V1__PurgeDeadLettersRequest req =
         DRAFT__EVENTS__V1__PURGE_DEAD_LETTERS_REQUEST__INIT;
     Draft__Events__V1__PurgeDeadLettersResponse *res;
     dctl_group_name(d, argv[0], &req.stream, &req.group);
     req.through_sequence = dctl_number(d, "through", 0);
-    if (DCTL_WRITE(d, events_dead_letter_service_purge, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    return done(d, "purged", res->purged);
+    int rc = DCTL_WRITE(d, events_dead_letter_service_purge, &req, &res, err);
+    return rc != 0 ? rc : done(d, "purged", res->purged);
 }
 
 /* clang-format off */

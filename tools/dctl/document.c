@@ -1,5 +1,4 @@
 /* Files of YAML or JSON: text -> trees -> checked against a type -> messages. See value.h. */
-#include <stdlib.h>
 #include <string.h>
 
 #include <google/protobuf/duration.pb-c.h>
@@ -42,15 +41,17 @@ static struct dctl_node *node_of_yaml(struct chassis_arena *a, const struct chas
     return node;
 }
 
+/* "FILE:LINE", or "FILE" if the line is not known. */
+static const char *place_of(const struct reading *r, const struct dctl_node *at)
+{
+    return at->line != 0 ? chassis_arena_printf(&r->d->arena, "%s:%u", r->name, at->line) : r->name;
+}
+
 static int wrong(const struct reading *r, const struct dctl_node *at, const char *what,
                  const char *quoted)
 {
-    if (at->line == 0) {
-        return chassis_error_set(r->err, CHASSIS_INVALID_ARGUMENT, "%s: %s '%s'", r->name, what,
-                                 quoted);
-    }
-    return chassis_error_set(r->err, CHASSIS_INVALID_ARGUMENT, "%s:%u: %s '%s'", r->name, at->line,
-                             what, quoted);
+    return chassis_error_set(r->err, CHASSIS_INVALID_ARGUMENT, "%s: %s '%s'", place_of(r, at), what,
+                             quoted);
 }
 
 /* --- trees to messages --- */
@@ -101,20 +102,12 @@ static int fit_list(const struct reading *r, const ProtobufCFieldDescriptor *f,
                     struct dctl_node *list, const char *path)
 {
     unsigned i = 0;
-    if (list->kind == DCTL_NULL) {
-        return 0;
+    bool fits = list->kind == DCTL_LIST || list->kind == DCTL_NULL;
+    int rc = fits ? 0 : wrong(r, list, "a list is expected at", path);
+    for (struct dctl_node *n = list->first; rc == 0 && n != NULL; n = n->next) {
+        rc = fit_value(r, f, n, chassis_arena_printf(&r->d->arena, "%s[%u]", path, i++));
     }
-    if (list->kind != DCTL_LIST) {
-        return wrong(r, list, "a list is expected at", path);
-    }
-    for (struct dctl_node *n = list->first; n != NULL; n = n->next) {
-        const char *item = chassis_arena_printf(&r->d->arena, "%s[%u]", path, i++);
-        int rc = fit_value(r, f, n, item);
-        if (rc != 0) {
-            return rc;
-        }
-    }
-    return 0;
+    return rc;
 }
 
 static int fit_map(const struct reading *r, const ProtobufCMessageDescriptor *entry,
@@ -131,15 +124,10 @@ static int fit_map(const struct reading *r, const ProtobufCMessageDescriptor *en
 }
 
 static int parse(const struct reading *r, const ProtobufCMessageDescriptor *type,
-                 const struct dctl_node *map, ProtobufCMessage **ret_message,
-                 struct chassis_error *err)
+                 const struct dctl_node *map, void **ret_message, struct chassis_error *err)
 {
-    struct chassis_buf json = {0};
-    dctl_write_json(map, -1, &json);
-    int rc = chassis_json_parse(type, chassis_buf_view(&json), dctl_types(), false, &r->d->arena,
-                                ret_message, err);
-    chassis_buf_fini(&json);
-    return rc;
+    struct chassis_view json = chassis_view_str(dctl_json_text(&r->d->arena, map));
+    return dctl_message_parse(r->d, type, json, ret_message, err);
 }
 
 /* Is it this value that the parser does not take? */
@@ -148,20 +136,15 @@ static int blame_value(const struct reading *r, const ProtobufCMessageDescriptor
 {
     struct chassis_error err = {0};
     struct dctl_node *map = dctl_map(&r->d->arena);
-    struct dctl_node *alone = chassis_arena_alloc(&r->d->arena, sizeof *alone);
-    ProtobufCMessage *message;
-    *alone = *node;
-    alone->next = NULL;
-    dctl_add(map, node->key, alone);
+    void *message;
+    dctl_add_copy(&r->d->arena, map, node->key, node);
     if (parse(r, type, map, &message, &err) == 0) {
         return 0;
     }
     const char *place = strstr(err.text, "column ");
     const char *why = place != NULL ? strstr(place, ": ") : NULL;
-    return node->line != 0 ? chassis_error_set(r->err, err.code, "%s:%u: %s: %s", r->name,
-                                               node->line, path, why != NULL ? why + 2 : err.text)
-                           : chassis_error_set(r->err, err.code, "%s: %s: %s", r->name, path,
-                                               why != NULL ? why + 2 : err.text);
+    return chassis_error_set(r->err, err.code, "%s: %s: %s", place_of(r, node), path,
+                             why != NULL ? why + 2 : err.text);
 }
 
 static bool is_value(const ProtobufCFieldDescriptor *f)
@@ -203,7 +186,6 @@ int dctl_document_message(struct dctl *d, const char *file, struct dctl_node *ma
 {
     struct reading r = {.d = d, .name = dctl_file_name(file), .err = err};
     struct chassis_error why = {0};
-    ProtobufCMessage *message;
     if (map->kind != DCTL_MAP) {
         return wrong(&r, map,
                      chassis_arena_printf(&d->arena, "%s %s is a map of fields, not",
@@ -213,12 +195,8 @@ int dctl_document_message(struct dctl *d, const char *file, struct dctl_node *ma
                                               : "a single value");
     }
     int rc = fit(&r, type, map, "");
-    if (rc != 0) {
+    if (rc != 0 || parse(&r, type, map, ret_message, &why) == 0) {
         return rc;
-    }
-    if (parse(&r, type, map, &message, &why) == 0) {
-        *ret_message = message;
-        return 0;
     }
     r.blame = true;
     rc = fit(&r, type, map, "");
@@ -299,20 +277,15 @@ static int read_yaml(const struct reading *r, struct chassis_view text)
 int dctl_documents_read(struct dctl *d, const char *file, struct dctl_node **ret_list,
                         struct chassis_error *err)
 {
-    bool standard = strcmp(file, "-") == 0;
     struct reading r = {
         .d = d, .name = dctl_file_name(file), .documents = dctl_list(&d->arena), .err = err};
     struct chassis_view text;
-    int rc = dctl_read_text(d, standard ? "-" : chassis_arena_printf(&d->arena, "@%s", file), &text,
-                            err);
+    int rc = dctl_read_text(d, dctl_file_input(d, file), &text, err);
     if (rc != 0) {
         return rc;
     }
-    size_t skip = 0;
-    while (skip < text.len && strchr(" \t\r\n", text.data[skip]) != NULL && text.data[skip] != 0) {
-        skip++;
-    }
-    bool json = skip < text.len && (text.data[skip] == '{' || text.data[skip] == '[');
+    struct chassis_view rest = text, first = dctl_json_next(&rest);
+    bool json = first.len != 0 && (first.data[0] == '{' || first.data[0] == '[');
     rc = json ? read_json(&r, text) : read_yaml(&r, text);
     if (rc == 0) {
         *ret_list = r.documents;

@@ -9,10 +9,6 @@
 /* extensions.c */
 /* A message with the member names of Draco's JSON. Any thread. */
 struct dctl_node *dctl_draco_node(struct chassis_arena *arena, const void *message);
-/* The value of an option for a field of a request; "" without. */
-char *dctl_field(struct dctl *d, const char *option);
-/* All values of a repeated option. */
-char **dctl_fields(struct dctl *d, const char *option, size_t *ret_n);
 int dctl_extension_get(struct dctl *d, char *name, EXT(Extension) **ret_extension,
                        struct chassis_error *err);
 /* By number or id; "" = the newest active one. NULL after an error. */

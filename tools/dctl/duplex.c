@@ -24,6 +24,20 @@ struct dctl_duplex {
     bool enough;            /* the follower wants no more */
 };
 
+/* A watch runs for long. The main thread only waits meanwhile, so its arena can be swapped. */
+static bool deliver(struct dctl_follower *f, const void *message, struct chassis_view encoded)
+{
+    if (!f->transient) {
+        return f->message(f, message, encoded);
+    }
+    struct chassis_arena kept = f->d->arena;
+    chassis_arena_init(&f->d->arena, NULL, 0, 0);
+    bool more = f->message(f, message, encoded);
+    chassis_arena_fini(&f->d->arena);
+    f->d->arena = kept;
+    return more;
+}
+
 static void on_message(struct chassis_client_stream *stream, const void *message,
                        struct chassis_view encoded, void *data)
 {
@@ -32,7 +46,7 @@ static void on_message(struct chassis_client_stream *stream, const void *message
         return; /* set by this thread only */
     }
     x->follower->messages++;
-    if (!x->follower->message(x->follower, message, encoded)) {
+    if (!deliver(x->follower, message, encoded)) {
         pthread_mutex_lock(&x->mutex);
         x->enough = true;
         pthread_cond_signal(&x->changed);
@@ -76,13 +90,14 @@ static void duplex_free(struct dctl_duplex *x)
 /* Opens by `method`, or by `path` if `method` is NULL. */
 static int open_stream(struct dctl *d, const struct chassis_method *method, const char *path,
                        const struct chassis_call_options *options, struct dctl_follower *f,
-                       struct dctl_duplex **ret_duplex, struct chassis_error *err)
+                       struct chassis_error *err)
 {
     static const struct chassis_stream_handlers handlers = {
         .message = on_message, .writable = on_writable, .closed = on_closed};
-    struct chassis_call_options held =
-        options != NULL ? *options : (struct chassis_call_options){0};
-    CHASSIS_ASSERT(d->client != NULL);
+    struct chassis_call_options held = *options;
+    if (!dctl_connect(d, method, err)) {
+        return dctl_code_of(err);
+    }
     struct dctl_duplex *x = chassis_base_zalloc(sizeof *x);
     x->follower = f;
     f->messages = 0;
@@ -95,17 +110,15 @@ static int open_stream(struct dctl *d, const struct chassis_method *method, cons
                  : chassis_stream_open_path(d->client, path, &held, &handlers, x, &x->stream, err);
     if (rc != 0) {
         duplex_free(x);
-        return rc;
     }
-    *ret_duplex = x;
-    return 0;
+    return rc;
 }
 
 int dctl_duplex_open(struct dctl *d, const struct chassis_method *method,
                      const struct chassis_call_options *options, struct dctl_follower *f,
-                     struct dctl_duplex **ret_duplex, struct chassis_error *err)
+                     struct chassis_error *err)
 {
-    return open_stream(d, method, NULL, options, f, ret_duplex, err);
+    return open_stream(d, method, NULL, options, f, err);
 }
 
 /* Sends `message`, or `bytes` if `message` is NULL. Waits for room. */
@@ -202,13 +215,14 @@ static int follow(struct dctl *d, const struct chassis_method *method, const cha
                   struct chassis_error *err)
 {
     for (unsigned tries = 1;; tries++) {
-        struct dctl_duplex *x;
-        if (dctl_client(d, err) == NULL || open_stream(d, method, path, options, f, &x, err) != 0) {
+        if (open_stream(d, method, path, options, f, err) != 0) {
             return err->code;
         }
+        struct dctl_duplex *x = f->duplex;
         for (size_t i = 0; i < n_requests && send_waiting(x, NULL, requests[i]); i++) {
         }
         follow_to_end(x);
+        f->enough = x->enough;
         /* The client skips an instance that did not answer, so a retry goes to the next. */
         bool again = x->not_run && f->messages == 0 && tries < TRIES_MAX;
         int rc = again || x->enough || x->status.code == 0
@@ -226,9 +240,6 @@ int dctl_follow(struct dctl *d, const struct chassis_method *method, const void 
                 struct chassis_error *err)
 {
     struct chassis_buf bytes = {0};
-    if (!dctl_connect(d, method, err)) {
-        return dctl_code_of(err);
-    }
     chassis_message_encode(request, &bytes);
     struct chassis_view encoded = chassis_buf_view(&bytes);
     int rc = follow(d, method, NULL, &encoded, 1, options, f, err);

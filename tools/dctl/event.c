@@ -1,5 +1,4 @@
 /* Events to and from the CloudEvents JSON format: see event.h. */
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -10,6 +9,7 @@
 #include "event.h"
 #include "base/json_text.h"
 #include "base/base64.h"
+#include "base/view.h"
 
 typedef Core__MessageBroker__Actors__V1__CloudEvent__AttributesEntry attribute_entry;
 typedef Core__MessageBroker__Actors__V1__CloudEvent__CloudEventAttributeValue attribute_value;
@@ -19,19 +19,6 @@ typedef Core__MessageBroker__Actors__V1__CloudEvent__CloudEventAttributeValue at
 #define DATA(kind) CORE__MESSAGE_BROKER__ACTORS__V1__CLOUD_EVENT__DATA_##kind
 
 enum { ATTRIBUTES_MAX = 256 };
-
-const struct dctl_column dctl_delivery_columns[] = {{"SEQUENCE", "sequence", 10},
-                                                    {"TIME", "time", 24},
-                                                    {"TYPE", "type", 28},
-                                                    {"SOURCE", "source", 24},
-                                                    {"SUBJECT", "subject", 16},
-                                                    {"DATA", "data", 0},
-                                                    {0}};
-
-static const char *string_of(struct chassis_arena *a, const struct dctl_node *n)
-{
-    return chassis_arena_strndup(a, n->text.data, n->text.len);
-}
 
 /* "application/json", "text/json", "application/x+json; charset=utf-8". */
 static bool is_json_type(const char *type)
@@ -121,7 +108,7 @@ static int parse_attribute(struct chassis_arena *a, cloud_event *e, const struct
     if (n->kind == DCTL_TEXT) {
         bool uri = strcmp(n->key, "dataschema") == 0;
         v->attr_case = uri ? ATTR(URI) : ATTR(STRING);
-        v->ce_string = (char *)(uintptr_t)string_of(a, n); /* ce_uri shares this union member */
+        v->ce_string = chassis_arena_text(a, n->text); /* ce_uri shares this union member */
         return 0;
     }
     if (n->kind == DCTL_BOOL) {
@@ -159,13 +146,10 @@ static void set_data(struct chassis_arena *a, cloud_event *e, const struct dctl_
     const char *type = text_attribute(e, "datacontenttype");
     e->data_case = DATA(TEXT_DATA);
     if (n->kind == DCTL_TEXT && type != NULL && !is_json_type(type)) {
-        e->text_data = (char *)(uintptr_t)string_of(a, n);
+        e->text_data = chassis_arena_text(a, n->text);
         return;
     }
-    struct chassis_buf json = {0};
-    dctl_write_json(n, -1, &json);
-    e->text_data = chassis_arena_strndup(a, json.data, json.len);
-    chassis_buf_fini(&json);
+    e->text_data = dctl_json_text(a, n);
     if (type == NULL) {
         set_text(a, e, "datacontenttype", "application/json");
     }
@@ -238,7 +222,7 @@ static int parse_members(struct chassis_arena *a, const struct dctl_node *map, c
             return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s must be a text", n->key);
         }
         if (i < 4) {
-            *required[i].to = (char *)(uintptr_t)string_of(a, n);
+            *required[i].to = chassis_arena_text(a, n->text);
         } else if (n != data && n != base64) {
             int rc = parse_attribute(a, e, n, err);
             if (rc != 0) {
@@ -342,6 +326,15 @@ int dctl_event_of_data(struct dctl *d, struct chassis_arena *arena, struct chass
 
 /* --- printing --- */
 
+static void add_base64(struct chassis_arena *a, struct dctl_node *map, const char *key,
+                       ProtobufCBinaryData bytes)
+{
+    struct chassis_buf text = {0};
+    base64_encode(chassis_view(bytes.data, bytes.len), BASE64_PADDED, &text);
+    dctl_add_view(a, map, key, chassis_buf_view(&text));
+    chassis_buf_fini(&text);
+}
+
 static void add_attribute_node(struct chassis_arena *a, struct dctl_node *map, const char *key,
                                const attribute_value *v)
 {
@@ -350,69 +343,46 @@ static void add_attribute_node(struct chassis_arena *a, struct dctl_node *map, c
     case ATTR(BOOLEAN):
         dctl_add_bool(a, map, key, v->ce_boolean);
         break;
-    case ATTR(INTEGER): {
-        struct dctl_node *n =
-            dctl_add_text(a, map, key, chassis_arena_printf(a, "%d", v->ce_integer));
-        n->kind = DCTL_LITERAL;
+    case ATTR(INTEGER):
+        dctl_add_text(a, map, key, chassis_arena_printf(a, "%d", v->ce_integer))->kind =
+            DCTL_LITERAL;
         break;
-    }
     case ATTR(STRING):
     case ATTR(URI):
     case ATTR(URI_REF):
         dctl_add_text(a, map, key, v->ce_string); /* the union's strings share this member */
         break;
     case ATTR(BYTES):
-        text_print_base64(chassis_view(v->ce_bytes.data, v->ce_bytes.len), &text);
-        dctl_add_view(a, map, key, chassis_view(text.data + 1, text.len - 2)); /* without quotes */
+        add_base64(a, map, key, v->ce_bytes);
         break;
     case ATTR(TIMESTAMP):
         if (text_print_timestamp(v->ce_timestamp->seconds, v->ce_timestamp->nanos, &text)) {
-            dctl_add_view(a, map, key, chassis_view(text.data + 1, text.len - 2));
+            dctl_add_view(a, map, key, chassis_view(text.data + 1, text.len - 2)); /* no quotes */
         }
         break;
     default:
         break;
     }
     chassis_buf_fini(&text);
-}
-
-static void add_text_data(struct chassis_arena *a, struct dctl_node *map, const cloud_event *e)
-{
-    const char *type = text_attribute(e, "datacontenttype");
-    struct dctl_node *json;
-    struct chassis_error ignored = {0};
-    if ((type == NULL || is_json_type(type)) &&
-        dctl_json_parse(a, chassis_view_str(e->text_data), &json, &ignored) == 0) {
-        dctl_add(map, "data", json);
-    } else {
-        dctl_add_text(a, map, "data", e->text_data);
-    }
 }
 
 static void add_data(struct chassis_arena *a, struct dctl_node *map, const cloud_event *e)
 {
-    struct chassis_buf text = {0};
-    struct dctl_node *json;
+    const char *type = text_attribute(e, "datacontenttype");
+    struct dctl_node *json = NULL;
     struct chassis_error ignored = {0};
-    switch ((int)e->data_case) {
-    case DATA(TEXT_DATA):
-        add_text_data(a, map, e);
-        break;
-    case DATA(BINARY_DATA):
-        text_print_base64(chassis_view(e->binary_data.data, e->binary_data.len), &text);
-        dctl_add_view(a, map, "data_base64", chassis_view(text.data + 1, text.len - 2));
-        break;
-    case DATA(PROTO_DATA):
-        if (e->proto_data != NULL &&
-            chassis_json_print(&e->proto_data->base, dctl_types(), &text, &ignored) == 0 &&
-            dctl_json_parse(a, chassis_buf_view(&text), &json, &ignored) == 0) {
-            dctl_add(map, "data", json);
-        }
-        break;
-    default:
-        break;
+    if (e->data_case == DATA(TEXT_DATA) && (type == NULL || is_json_type(type))) {
+        dctl_json_parse(a, chassis_view_str(e->text_data), &json, &ignored);
+    } else if (e->data_case == DATA(PROTO_DATA) && e->proto_data != NULL) {
+        json = dctl_message_json(a, e->proto_data, dctl_types(), &ignored);
     }
-    chassis_buf_fini(&text);
+    if (json != NULL) {
+        dctl_add(map, "data", json);
+    } else if (e->data_case == DATA(TEXT_DATA)) {
+        dctl_add_text(a, map, "data", e->text_data);
+    } else if (e->data_case == DATA(BINARY_DATA)) {
+        add_base64(a, map, "data_base64", e->binary_data);
+    }
 }
 
 struct dctl_node *dctl_event_node(struct chassis_arena *a, const cloud_event *e)
@@ -455,10 +425,7 @@ struct dctl_node *dctl_delivery_node(struct dctl *d, struct chassis_arena *a,
     data = dctl_find(event, "data");
     data = data != NULL ? data : dctl_find(event, "data_base64");
     if (data != NULL) {
-        struct dctl_node *shown = chassis_arena_alloc(a, sizeof *shown);
-        *shown = *data;
-        shown->next = NULL;
-        dctl_add(row, "data", shown);
+        dctl_add_copy(a, row, "data", data);
     }
     return row;
 }

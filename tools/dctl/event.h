@@ -24,7 +24,6 @@ struct dctl_node *dctl_event_node(struct chassis_arena *arena, const cloud_event
 /* {"sequence", "time", "attempt", "event"}; for tables also type, source, subject and data. */
 struct dctl_node *dctl_delivery_node(struct dctl *d, struct chassis_arena *arena,
                                      const event_delivery *delivery);
-extern const struct dctl_column dctl_delivery_columns[];
 
 /* "new", "earliest", a sequence, an RFC 3339 time, or a duration ago ("10m"). NULL without a text. */
 int dctl_start_parse(struct dctl *d, const char *text, Draft__Events__V1__Start **ret_start,

@@ -1,8 +1,7 @@
 /* dctl events consume and tail: events as they are stored, or as a member of a group. */
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "connect.h"
 #include "event.h"
 #include "meter.h"
@@ -26,8 +25,11 @@ struct consuming {
     uint64_t credit;        /* events the server may still send */
     bool quiet, opened;
     bool group;
+    answer answer;                /* to every event, but for its sequence */
+    bool silent;                  /* --answer none */
     uint64_t answers[2 * CREDIT]; /* sequences not answered yet */
     size_t n_answers;
+    answer batch[ANSWERS_MAX], *pointers[ANSWERS_MAX]; /* of one request; main thread only */
 };
 
 static void show(struct consuming *c, const event_delivery *delivery)
@@ -37,7 +39,7 @@ static void show(struct consuming *c, const event_delivery *delivery)
         return;
     }
     chassis_arena_init(&arena, NULL, 0, 0); /* per event, because the command may run for long */
-    dctl_print_next(c->d, dctl_delivery_node(c->d, &arena, delivery), dctl_delivery_columns);
+    dctl_print_next(c->d, dctl_delivery_node(c->d, &arena, delivery));
     chassis_arena_fini(&arena);
 }
 
@@ -48,7 +50,7 @@ static uint64_t show_all(struct consuming *c, event_delivery *const *deliveries,
         show(c, deliveries[shown]);
         c->next_sequence = deliveries[shown]->sequence + 1;
         c->credit -= c->credit != 0;
-        if (c->group && c->n_answers < sizeof c->answers / sizeof c->answers[0]) {
+        if (c->group && c->n_answers < ARRAY_LEN(c->answers)) {
             c->answers[c->n_answers++] = deliveries[shown]->sequence;
         }
     }
@@ -119,114 +121,75 @@ static uint64_t take_credit(struct consuming *c)
     return n;
 }
 
-static int subscribe_once(struct consuming *c, const subscribe_request *first,
-                          struct chassis_error *err)
-{
-    struct dctl_follower follower = {.message = on_subscribed, .d = c->d, .data = c};
-    struct dctl_duplex *stream;
-    int rc = dctl_duplex_open(c->d, &events_event_service_subscribe_method, &c->again.options,
-                              &follower, &stream, err);
-    if (rc != 0) {
-        return rc;
-    }
-    bool open = dctl_duplex_send(stream, first);
-    while (open && dctl_duplex_wait(stream, WAIT_MS)) {
-        subscribe_request more = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
-        more.credit = take_credit(c);
-        open = more.credit == 0 || dctl_duplex_send(stream, &more);
-        dctl_meter_show(&c->meter);
-    }
-    /* Cancel once enough events were shown. If the server ended the stream, wait for its status. */
-    return dctl_duplex_close(stream, c->left == 0 || ferror(c->d->out), err);
-}
-
-static answer *answers_of(struct consuming *c, const uint64_t *sequences, size_t n, answer ***ret)
-{
-    static const char *const words[] = {"ack", "nack", "term"};
-    const char *kind = dctl_string(c->d, "answer"), *reason = dctl_string(c->d, "reason");
-    answer *list = chassis_base_alloc((n + 1) * sizeof *list);
-    *ret = chassis_base_alloc((n + 1) * sizeof **ret);
-    for (size_t i = 0; i < n; i++) {
-        draft__events__v1__answer__init(&list[i]);
-        list[i].sequence = sequences[i];
-        for (unsigned k = 0; kind != NULL && k < 3; k++) {
-            if (strcmp(kind, words[k]) == 0) {
-                list[i].kind = (Draft__Events__V1__Answer__Kind)k;
-            }
-        }
-        list[i].delay_ms = (uint32_t)dctl_duration_ms(c->d, "delay", 0);
-        list[i].reason = reason != NULL ? (char *)(uintptr_t)reason : list[i].reason;
-        (*ret)[i] = &list[i];
-    }
-    return list;
-}
-
 /* Answer what was shown, and give credit. False when the stream is over. */
 static bool answer_shown(struct consuming *c, struct dctl_duplex *stream)
 {
     join_request req = DRAFT__EVENTS__V1__JOIN_REQUEST__INIT;
-    uint64_t sequences[ANSWERS_MAX];
-    const char *kind = dctl_string(c->d, "answer");
-    for (;;) {
+    req.answers = c->pointers;
+    do {
         pthread_mutex_lock(&c->meter.mutex);
         size_t n = c->n_answers < ANSWERS_MAX ? c->n_answers : ANSWERS_MAX;
-        memcpy(sequences, c->answers, n * sizeof sequences[0]);
-        memmove(c->answers, c->answers + n, (c->n_answers - n) * sizeof sequences[0]);
+        for (size_t i = 0; i < n; i++) {
+            c->batch[i] = c->answer;
+            c->batch[i].sequence = c->answers[i];
+            c->pointers[i] = &c->batch[i];
+        }
         c->n_answers -= n;
+        memmove(c->answers, c->answers + n, c->n_answers * sizeof c->answers[0]);
         pthread_mutex_unlock(&c->meter.mutex);
         req.credit = (uint32_t)take_credit(c);
+        req.n_answers = c->silent ? 0 : n;
         if (n == 0 && req.credit == 0) {
             return true;
         }
-        answer *list = answers_of(c, sequences, n, &req.answers);
-        req.n_answers = kind != NULL && strcmp(kind, "none") == 0 ? 0 : n;
-        bool sent = dctl_duplex_send(stream, &req);
-        free(list);
-        free((void *)req.answers);
-        if (!sent) {
-            return false;
-        }
-    }
+    } while (dctl_duplex_send(stream, &req));
+    return false;
 }
 
-static int join_once(struct consuming *c, const join_request *first, struct chassis_error *err)
+static int join_once(struct consuming *c, join_request *first, struct chassis_error *err)
 {
-    struct dctl_follower follower = {.message = on_joined, .d = c->d, .data = c};
-    struct dctl_duplex *stream;
+    struct dctl_follower f = {.message = on_joined, .d = c->d, .data = c};
+    first->credit = (uint32_t)take_credit(c);
     c->n_answers = 0; /* the broken stream's events are delivered again */
-    int rc = dctl_duplex_open(c->d, &events_group_service_join_method, &c->again.options, &follower,
-                              &stream, err);
+    int rc = dctl_duplex_open(c->d, &events_group_service_join_method, &c->again.options, &f, err);
     if (rc != 0) {
         return rc;
     }
-    bool open = dctl_duplex_send(stream, first);
-    while (open && dctl_duplex_wait(stream, WAIT_MS)) {
-        open = answer_shown(c, stream);
+    bool open = dctl_duplex_send(f.duplex, first);
+    while (open && dctl_duplex_wait(f.duplex, WAIT_MS)) {
+        open = answer_shown(c, f.duplex);
         dctl_meter_show(&c->meter);
     }
     if (open) {
-        answer_shown(c, stream);
+        answer_shown(c, f.duplex);
     }
-    return dctl_duplex_close(stream, false, err); /* a cancel could lose the last answers */
+    return dctl_duplex_close(f.duplex, false, err); /* a cancel could lose the last answers */
 }
 
-static int attempt_once(struct consuming *c, subscribe_request *sub, join_request *join,
-                        struct chassis_error *err)
+static int subscribe_once(struct consuming *c, const subscribe_request *sub,
+                          struct chassis_error *err)
 {
-    if (join != NULL) {
-        join->credit = (uint32_t)take_credit(c);
-        return join_once(c, join, err);
+    struct dctl_follower f = {.message = on_subscribed, .d = c->d, .data = c};
+    subscribe_request first = *sub;
+    start_at resume = DRAFT__EVENTS__V1__START__INIT;
+    resume.at_case = DRAFT__EVENTS__V1__START__AT_SEQUENCE;
+    resume.sequence = c->next_sequence;
+    first.start = c->next_sequence != 0 ? &resume : sub->start;
+    first.credit = take_credit(c);
+    int rc =
+        dctl_duplex_open(c->d, &events_event_service_subscribe_method, &c->again.options, &f, err);
+    if (rc != 0) {
+        return rc;
     }
-    start_at start = DRAFT__EVENTS__V1__START__INIT;
-    if (c->next_sequence != 0) {
-        start.at_case = DRAFT__EVENTS__V1__START__AT_SEQUENCE;
-        start.sequence = c->next_sequence;
-        sub->start = &start;
+    bool open = dctl_duplex_send(f.duplex, &first);
+    while (open && dctl_duplex_wait(f.duplex, WAIT_MS)) {
+        subscribe_request more = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
+        more.credit = take_credit(c);
+        open = more.credit == 0 || dctl_duplex_send(f.duplex, &more);
+        dctl_meter_show(&c->meter);
     }
-    sub->credit = take_credit(c);
-    int rc = subscribe_once(c, sub, err);
-    sub->start = NULL;
-    return rc;
+    /* Cancel once enough events were shown. If the server ended the stream, wait for its status. */
+    return dctl_duplex_close(f.duplex, c->left == 0 || ferror(c->d->out), err);
 }
 
 /* Consumes until enough events were shown. Reconnects after a broken connection. */
@@ -234,20 +197,18 @@ static int consume(struct consuming *c, subscribe_request *sub, join_request *jo
 {
     struct chassis_error err = {0};
     struct dctl *d = c->d;
-    start_at *from = sub->start;
     int result = DCTL_OK;
     c->again = dctl_reconnect_begin(d, "");
     c->again.resumable = c->next_sequence != 0;
     while (c->left != 0) {
         c->opened = false;
         c->credit = 0;
-        sub->start = from;
-        int rc = attempt_once(c, sub, join, &err);
+        int rc = join != NULL ? join_once(c, join, &err) : subscribe_once(c, sub, &err);
         if (c->left == 0 || ferror(d->out) || (rc == 0 && sub->until_end)) {
             break;
         }
         if (!dctl_reconnect(d, &c->again, c->opened, rc, &err)) {
-            bool time_is_up = rc == CHASSIS_DEADLINE_EXCEEDED && dctl_string(d, "timeout") != NULL;
+            bool time_is_up = rc == CHASSIS_DEADLINE_EXCEEDED && dctl_flag(d, "timeout");
             result = time_is_up && c->again.resumable ? DCTL_OK : dctl_fail(d, &err);
             break;
         }
@@ -263,31 +224,35 @@ static struct consuming *consuming_new(struct dctl *d)
     c->left = dctl_number(d, "count", UINT64_MAX);
     c->quiet = dctl_flag(d, "quiet");
     dctl_meter_init(&c->meter, d, "received");
+    dctl_print_begin(d, "SEQUENCE:10,TIME:24,TYPE:28,SOURCE:24,SUBJECT:16,DATA");
     return c;
 }
 
-/* Fills in the join request, with the configuration for a group that does not exist yet. */
-static void group_of_options(struct dctl *d, const char *name, subscribe_request *sub,
-                             join_request *join, Draft__Events__V1__GroupConfig *config)
+/* Consumes as a member. The request has the configuration for a group that does not exist yet. */
+static int consume_in_group(struct dctl *d, subscribe_request *sub)
 {
-    const char *member = dctl_string(d, "member");
-    join->stream = sub->stream;
-    join->group = chassis_arena_strdup(&d->arena, name);
-    join->member = member != NULL ? chassis_arena_strdup(&d->arena, member) : join->member;
-    join->create = config;
-    config->name = join->group;
-    config->stream = sub->stream;
-    config->start = sub->start;
-    config->filters = sub->filters;
-    config->n_filters = sub->n_filters;
-}
-
-static int cmd_consume(struct dctl *d, int argc, char **argv)
-{
-    struct chassis_error err = {0};
-    subscribe_request sub = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
     join_request join = DRAFT__EVENTS__V1__JOIN_REQUEST__INIT;
     Draft__Events__V1__GroupConfig config = DRAFT__EVENTS__V1__GROUP_CONFIG__INIT;
+    join.stream = config.stream = sub->stream;
+    join.group = config.name = dctl_field(d, "group");
+    join.member = dctl_field(d, "member");
+    join.create = &config;
+    config.start = sub->start;
+    config.filters = sub->filters;
+    config.n_filters = sub->n_filters;
+    struct consuming *c = consuming_new(d);
+    c->group = true;
+    c->silent = strcmp(dctl_field(d, "answer"), "none") == 0;
+    draft__events__v1__answer__init(&c->answer);
+    c->answer.kind = dctl_choice(d, "answer", 0, 0); /* the choices are in the enum's order */
+    c->answer.delay_ms = (uint32_t)dctl_duration_ms(d, "delay", 0);
+    c->answer.reason = dctl_field(d, "reason");
+    return consume(c, sub, &join);
+}
+
+static int cmd_consume(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    subscribe_request sub = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
     const char *group = dctl_string(d, "group");
     sub.stream = chassis_arena_strdup(&d->arena, argc != 0 ? argv[0] : "default");
     sub.until_end = dctl_flag(d, "until-end");
@@ -295,24 +260,18 @@ static int cmd_consume(struct dctl *d, int argc, char **argv)
     if (group != NULL && sub.until_end) {
         return dctl_usage(d, "--until-end is not for groups, whose end others move too");
     }
-    if (dctl_start_parse(d, dctl_string(d, "from"), &sub.start, &err) != 0) {
-        return dctl_usage(d, "%s", chassis_error_text(&err));
+    if (dctl_start_parse(d, dctl_string(d, "from"), &sub.start, err) != 0) {
+        return dctl_usage(d, "%s", chassis_error_text(err));
     }
     dctl_filters(d, &sub.filters, &sub.n_filters);
-    if (group != NULL) {
-        group_of_options(d, group, &sub, &join, &config);
+    if (!dctl_connect(d, &events_event_service_subscribe_method, err)) {
+        return err->code;
     }
-    if (dctl_events_client(d, &err) == NULL) {
-        return dctl_fail(d, &err);
-    }
-    struct consuming *c = consuming_new(d);
-    c->group = group != NULL;
-    return consume(c, &sub, group != NULL ? &join : NULL);
+    return group != NULL ? consume_in_group(d, &sub) : consume(consuming_new(d), &sub, NULL);
 }
 
-static int cmd_tail(struct dctl *d, int argc, char **argv)
+static int cmd_tail(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     subscribe_request sub = DRAFT__EVENTS__V1__SUBSCRIBE_REQUEST__INIT;
     Draft__Events__V1__GetStreamRequest get = DRAFT__EVENTS__V1__GET_STREAM_REQUEST__INIT;
     Draft__Events__V1__GetStreamResponse *stream;
@@ -321,11 +280,8 @@ static int cmd_tail(struct dctl *d, int argc, char **argv)
     sub.progress_ms = PROGRESS_MS;
     dctl_filters(d, &sub.filters, &sub.n_filters);
     get.name = sub.stream;
-    struct chassis_call_options options = dctl_call_options(d, 10000);
-    options.idempotent = true;
-    if (dctl_events_client(d, &err) == NULL ||
-        events_stream_service_get_sync(d->client, &get, &options, &d->arena, &stream, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_READ(d, events_stream_service_get, &get, &stream, err) != 0) {
+        return err->code;
     }
     struct consuming *c = consuming_new(d);
     uint64_t first = stream->stream->first_sequence, next = stream->stream->last_sequence + 1;

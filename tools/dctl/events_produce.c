@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "base/utf8.h"
+#include "base/view.h"
 #include "connect.h"
 #include "event.h"
 #include "meter.h"
@@ -13,13 +14,6 @@ typedef Draft__Events__V1__PublishRequest publish_request;
 typedef Draft__Events__V1__PublishResponse publish_response;
 
 enum { BATCH_MAX = 1000, OUTSTANDING_MAX = 1024, WAIT_MS = 200, ID_MAX = 256 };
-
-static const struct dctl_column columns[] = {{"ID", "id", 36},
-                                             {"SEQUENCE", "sequence", 10},
-                                             {"ACCEPTED", "accepted", 8},
-                                             {"DUPLICATES", "duplicates", 10},
-                                             {"REFUSED", "refused", 0},
-                                             {0}};
 
 /* The main thread owns the batch being filled. The meter's mutex guards the shared fields. */
 struct producing {
@@ -30,6 +24,7 @@ struct producing {
     size_t n_events, batch_max;
     char *stream_name;
     uint64_t sent; /* batches */
+    bool whole;    /* the input holds whole events, not their data */
     bool broken, given;
     struct dctl_meter meter; /* its mutex guards what follows */
     uint64_t answered;
@@ -64,7 +59,7 @@ static bool on_answer(struct dctl_follower *f, const void *message, struct chass
         dctl_add_u64(&arena, row, "accepted", res->accepted);
         dctl_add_u64(&arena, row, "duplicates", res->duplicates);
         dctl_add_u64(&arena, row, "refused", res->n_refusals);
-        dctl_print_next(p->d, row, columns);
+        dctl_print_next(p->d, row);
     }
     p->answered++;
     dctl_meter_end(&p->meter, res->accepted, p->bytes[slot]);
@@ -96,7 +91,7 @@ static bool flush(struct producing *p)
     }
     batch.events = p->events;
     batch.n_events = p->n_events;
-    req.stream = p->stream_name != NULL ? p->stream_name : req.stream;
+    req.stream = p->stream_name;
     req.batch = &batch;
     req.request = p->sent + 1;
     pthread_mutex_lock(&p->meter.mutex);
@@ -115,9 +110,8 @@ static bool flush(struct producing *p)
 static int add_event(struct producing *p, struct chassis_view input, struct chassis_error *err)
 {
     cloud_event *e;
-    bool whole = dctl_string(p->d, "type") == NULL;
-    int rc = whole ? dctl_event_parse(p->d, &p->arena, input, &e, err)
-                   : dctl_event_of_data(p->d, &p->arena, input, &e, err);
+    int rc = p->whole ? dctl_event_parse(p->d, &p->arena, input, &e, err)
+                      : dctl_event_of_data(p->d, &p->arena, input, &e, err);
     if (rc != 0) {
         return rc;
     }
@@ -132,36 +126,25 @@ static int add_event(struct producing *p, struct chassis_view input, struct chas
 static int add_all(struct producing *p, struct chassis_view text, struct chassis_error *err)
 {
     size_t n = 0;
-    for (;;) {
-        struct chassis_view value = dctl_json_next(&text);
-        if (value.len == 0) {
-            return n != 0 ? 0 : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "no event");
-        }
-        n++;
+    int rc = 0;
+    for (struct chassis_view value; rc == 0 && (value = dctl_json_next(&text)).len != 0; n++) {
         if (value.data[0] == '[' && value.len >= 2) {
             struct chassis_view list = chassis_view(value.data + 1, value.len - 2);
-            int rc = 0;
             while (rc == 0 && (value = dctl_json_next(&list)).len != 0) {
-                rc = value.len == 1 && value.data[0] == ',' ? 0 : add_event(p, value, err);
+                rc = chassis_view_is(value, ",") ? 0 : add_event(p, value, err);
             }
-            if (rc != 0) {
-                return rc;
-            }
-        } else {
-            int rc = add_event(p, value, err);
-            if (rc != 0) {
-                return chassis_error_wrap(err, "event %zu", n);
-            }
+        } else if (add_event(p, value, err) != 0) {
+            return chassis_error_wrap(err, "event %zu", n + 1);
         }
     }
+    return n != 0 ? rc : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "no event");
 }
 
 static int produce_argument(struct producing *p, const char *argument, struct chassis_error *err)
 {
     struct chassis_view text;
-    bool whole = dctl_string(p->d, "type") == NULL;
-    int rc = whole ? dctl_read_text(p->d, argument, &text, err)
-                   : dctl_read_input(p->d, argument, &text, err);
+    int rc = p->whole ? dctl_read_text(p->d, argument, &text, err)
+                      : dctl_read_input(p->d, argument, &text, err);
     if (rc != 0) {
         return rc;
     }
@@ -169,7 +152,7 @@ static int produce_argument(struct producing *p, const char *argument, struct ch
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "'%s' is empty; -d '' publishes an event without data", argument);
     }
-    return whole ? add_all(p, text, err) : add_event(p, text, err);
+    return p->whole ? add_all(p, text, err) : add_event(p, text, err);
 }
 
 /* Each line of a piece of the input. */
@@ -198,7 +181,7 @@ static bool is_wide(const struct producing *p, const struct chassis_buf *line)
 {
     return line->len > 1 &&
            ((chassis_text_is_marked(chassis_buf_view(line)) && line->data[0] != 0xef) ||
-            (dctl_string(p->d, "type") == NULL && (line->data[0] == 0 || line->data[1] == 0)));
+            (p->whole && (line->data[0] == 0 || line->data[1] == 0)));
 }
 
 /* Sends each line of standard input as it is read. UTF-16 is read to its end first, because its
@@ -229,11 +212,11 @@ static int produce_lines(struct producing *p, struct chassis_error *err)
             "no event: standard input is empty; --type TYPE -d '' publishes one "
             "without data");
     }
-    bool whole = dctl_string(p->d, "type") == NULL;
     return rc == 0 || err->code == 0
                ? rc
                : chassis_error_wrap(err, "line %llu%s", (unsigned long long)number,
-                                    whole ? " (each holds one event; -d - reads all at once)" : "");
+                                    p->whole ? " (each holds one event; -d - reads all at once)"
+                                             : "");
 }
 
 /* Everything that was asked for, --count times. */
@@ -241,8 +224,8 @@ static int produce_all(struct producing *p, int argc, char **argv, struct chassi
 {
     const char *data;
     uint64_t times = dctl_number(p->d, "count", 1);
-    bool given = argc != 0 || dctl_string(p->d, "data") != NULL;
-    if (!given && (dctl_string(p->d, "count") == NULL || !isatty(STDIN_FILENO))) {
+    bool given = argc != 0 || dctl_flag(p->d, "data");
+    if (!given && (!dctl_flag(p->d, "count") || !isatty(STDIN_FILENO))) {
         return produce_lines(p, err);
     }
     int rc = 0;
@@ -286,40 +269,41 @@ static int finish(struct producing *p, int rc, struct chassis_error *err)
     return 0;
 }
 
-static int cmd_produce(struct dctl *d, int argc, char **argv)
+static int cmd_produce(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     uint64_t batch_max = dctl_number(d, "batch", 1);
-    const char *stream = dctl_string(d, "stream");
     if (batch_max == 0 || batch_max > BATCH_MAX) {
         return dctl_usage(d, "--batch is 1 to %d", BATCH_MAX);
     }
-    if (dctl_string(d, "id") != NULL && dctl_number(d, "count", 1) != 1) {
+    if (dctl_flag(d, "id") && dctl_number(d, "count", 1) != 1) {
         return dctl_usage(d, "--id is of one event, and --count makes several");
     }
-    if (dctl_events_client(d, &err) == NULL) {
-        return dctl_fail(d, &err);
+    if (!dctl_connect(d, &events_event_service_publish_stream_method, err)) {
+        return err->code;
     }
     struct producing *p = chassis_arena_zalloc(&d->arena, sizeof *p);
     p->d = d;
     p->batch_max = (size_t)batch_max;
     p->events = chassis_arena_alloc(&d->arena, (size_t)batch_max * sizeof *p->events);
-    p->stream_name = stream != NULL ? chassis_arena_strdup(&d->arena, stream) : NULL;
+    p->stream_name = dctl_field(d, "stream");
+    p->whole = !dctl_flag(d, "type");
     p->quiet = dctl_flag(d, "quiet");
     chassis_arena_init(&p->arena, NULL, 0, 0);
     dctl_meter_init(&p->meter, d, "produced");
+    dctl_print_begin(d, "ID:36,SEQUENCE:10,ACCEPTED:8,DUPLICATES:10,REFUSED");
     struct dctl_follower follower = {.message = on_answer, .d = d, .data = p};
     struct chassis_call_options options = dctl_call_options(d, 0);
-    int rc = dctl_duplex_open(d, &events_event_service_publish_stream_method, &options, &follower,
-                              &p->stream, &err);
+    int rc =
+        dctl_duplex_open(d, &events_event_service_publish_stream_method, &options, &follower, err);
     if (rc != 0) {
-        return dctl_fail(d, &err);
+        return rc;
     }
-    rc = produce_all(p, argc, argv, &err);
-    rc = finish(p, rc, &err);
+    p->stream = follower.duplex;
+    rc = produce_all(p, argc, argv, err);
+    rc = finish(p, rc, err);
     chassis_arena_fini(&p->arena);
     if (rc != 0) {
-        int code = dctl_fail(d, &err);
+        int code = dctl_fail(d, err);
         return rc == CHASSIS_INVALID_ARGUMENT || rc == CHASSIS_MALFORMED ? DCTL_USAGE : code;
     }
     return p->refused != 0 ? DCTL_FAILED : DCTL_OK;

@@ -106,9 +106,9 @@ struct order {
 };
 
 /* Mistakes are found before anything is created. A name that is both is first the input. */
-static int read_files(struct dctl *d, const EXT(Version) *v, char **words, struct order *o)
+static int read_files(struct dctl *d, const EXT(Version) *v, char **words, struct order *o,
+                      struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     for (; *words != NULL; words++) {
         const char *name = name_of(d, *words), *path = *words + strlen(name);
         bool input =
@@ -123,8 +123,7 @@ static int read_files(struct dctl *d, const EXT(Version) *v, char **words, struc
                                     v->version, o->wait ? "input or output" : "input", name);
         }
         if (input && access(path, R_OK) != 0) {
-            chassis_error_code(&err, -errno, "read '%s'", path);
-            return dctl_fail(d, &err);
+            return chassis_error_code(err, -errno, "read '%s'", path);
         }
         struct stat file;
         if (input && stat(path, &file) == 0 && !S_ISREG(file.st_mode)) {
@@ -141,9 +140,8 @@ static int read_files(struct dctl *d, const EXT(Version) *v, char **words, struc
     return DCTL_OK;
 }
 
-static int read_options(struct dctl *d, EXT(Request) *req)
+static int read_options(struct dctl *d, EXT(Request) *req, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct chassis_view data;
     char **properties = dctl_fields(d, "property", &req->n_properties);
     req->properties = chassis_arena_alloc(&d->arena, DCTL_GIVEN_MAX * sizeof(void *));
@@ -159,8 +157,8 @@ static int read_options(struct dctl *d, EXT(Request) *req)
         req->properties[i] = entry;
     }
     if (dctl_flag(d, "data")) {
-        if (dctl_read_text(d, dctl_string(d, "data"), &data, &err) != 0) {
-            return dctl_fail(d, &err);
+        if (dctl_read_text(d, dctl_string(d, "data"), &data, err) != 0) {
+            return err->code;
         }
         if (data.len == 0) {
             return dctl_usage(d, "--data '%s' is empty", dctl_string(d, "data"));
@@ -178,22 +176,21 @@ static int read_options(struct dctl *d, EXT(Request) *req)
     return DCTL_OK;
 }
 
-static int read_order(struct dctl *d, char **argv, struct order *o)
+static int read_order(struct dctl *d, char **argv, struct order *o, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     EXT(Extension) *extension;
-    const EXT(Version) *version;
-    int exit_code = read_options(d, &o->request);
-    if (exit_code != DCTL_OK) {
-        return exit_code;
+    int rc = read_options(d, &o->request, err);
+    rc = rc != 0 ? rc : dctl_extension_get(d, argv[0], &extension, err);
+    if (rc != 0) {
+        return rc;
     }
-    if (dctl_extension_get(d, argv[0], &extension, &err) != 0 ||
-        (version = dctl_extension_version(extension, dctl_field(d, "version"), &err)) == NULL) {
-        return dctl_fail(d, &err);
+    const EXT(Version) *version = dctl_extension_version(extension, dctl_field(d, "version"), err);
+    if (version == NULL) {
+        return err->code;
     }
     o->request.extension_id = extension->id;
     o->request.extension_version_id = version->id;
-    return read_files(d, version, argv + 1, o);
+    return read_files(d, version, argv + 1, o, err);
 }
 
 static int finish(struct dctl *d, EXT(Execution) *e, const struct order *o,
@@ -219,33 +216,23 @@ static int finish(struct dctl *d, EXT(Execution) *e, const struct order *o,
     return rc != 0 || o->request.validate_only ? rc : transfer(e, &o->outputs, false, err);
 }
 
-static int cmd_create_or_run(struct dctl *d, int argc, char **argv)
+static int cmd_create_or_run(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct order o = {.request = EXT_INIT(REQUEST),
                       .wait = strcmp(d->command->name, "executions run") == 0};
     EXT(Execution) *e;
-    int exit_code = read_order(d, argv, &o);
-    if (exit_code != DCTL_OK) {
-        return exit_code;
-    }
-    if (DCTL_CALL(d, extensions_execution_service_create, true, &o.request, &e, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    if (o.wait || o.inputs.n != 0) {
+    int rc = read_order(d, argv, &o, err);
+    rc =
+        rc != 0 ? rc : DCTL_CALL(d, extensions_execution_service_create, true, &o.request, &e, err);
+    if (rc == 0 && (o.wait || o.inputs.n != 0)) {
         dctl_printf(d->err, "execution %s\n", e->execution_id);
-        if (strcmp(e->status, "PendingInputObjects") == 0 && provide(d, &e, &o.inputs, &err) != 0) {
-            return dctl_fail(d, &err);
-        }
+        rc = strcmp(e->status, "PendingInputObjects") == 0 ? provide(d, &e, &o.inputs, err) : 0;
     }
-    return !o.wait                       ? dctl_execution_print(d, e)
-           : finish(d, e, &o, &err) != 0 ? dctl_fail(d, &err)
-                                         : DCTL_OK;
+    return rc != 0 ? rc : o.wait ? finish(d, e, &o, err) : dctl_execution_print(d, e);
 }
 
-static int cmd_continue_or_get(struct dctl *d, int argc, char **argv)
+static int cmd_continue_or_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct files files = {0};
     bool get = strcmp(d->command->name, "executions get") == 0;
     EXT(Execution) *e;
@@ -255,9 +242,9 @@ static int cmd_continue_or_get(struct dctl *d, int argc, char **argv)
         }
         files_add(d, &files, argv[i]);
     }
-    int rc = dctl_execution_get(d, argv[0], &e, &err);
-    rc = rc != 0 ? rc : get ? transfer(e, &files, false, &err) : provide(d, &e, &files, &err);
-    return rc != 0 ? dctl_fail(d, &err) : dctl_execution_print(d, e);
+    int rc = dctl_execution_get(d, argv[0], &e, err);
+    rc = rc != 0 ? rc : get ? transfer(e, &files, false, err) : provide(d, &e, &files, err);
+    return rc != 0 ? rc : dctl_execution_print(d, e);
 }
 
 /* clang-format off */

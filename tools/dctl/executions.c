@@ -1,13 +1,11 @@
 /* dctl executions list, watch, cancel, retry. */
+#include "base/array.h"
 #include "draco.h"
 
-static const struct dctl_column columns[] = {{"UPDATED", "lastUpdatedUtc", 24},
-                                             {"STATUS", "status", 19},
-                                             {"ATTEMPT", "attempt", 7},
-                                             {"PERCENT", "percentComplete", 7},
-                                             {"MESSAGE", "statusMessage", 24},
-                                             {"ID", "executionId", 0},
-                                             {0}};
+#define COLUMNS                                                                                    \
+    "UPDATED=lastUpdatedUtc:24,STATUS:19,ATTEMPT:7,PERCENT=percentComplete:7,"                     \
+    "MESSAGE=statusMessage:24"
+#define COLUMNS_AND_ID COLUMNS ",ID=executionId"
 
 /* A member that holds JSON as text becomes that JSON. */
 static void embed(struct chassis_arena *arena, struct dctl_node *map, const char *key)
@@ -29,7 +27,7 @@ static struct dctl_node *node_of(struct chassis_arena *arena, const EXT(Executio
                                            {"validationErrors", "errorData"}};
     struct dctl_node *map = dctl_draco_node(arena, execution);
     embed(arena, map, "resultData");
-    for (size_t i = 0; i < sizeof inner / sizeof inner[0]; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(inner); i++) {
         const struct dctl_node *all = dctl_find(map, inner[i][0]);
         for (struct dctl_node *n = all != NULL ? all->first : NULL; n != NULL; n = n->next) {
             embed(arena, n, inner[i][1]);
@@ -55,8 +53,7 @@ int dctl_execution_print(struct dctl *d, const EXT(Execution) *execution)
     for (size_t i = shown.n_output_objects; i < execution->n_output_objects; i++) {
         dctl_add_text(&d->arena, map, "output", execution->output_objects[i]->key);
     }
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print(d, map, NULL);
 }
 
 int dctl_execution_get(struct dctl *d, char *id, EXT(Execution) **ret_execution,
@@ -88,57 +85,44 @@ static bool has_ended(const char *status)
 struct watch {
     EXT(ListRequest) request;
     bool aside; /* changes are notes on standard error */
-    bool ended;
     struct chassis_error outcome;
 };
 
 static void show_change(struct dctl *d, const struct watch *w, const EXT(Execution) *e)
 {
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
     if (!w->aside) {
-        struct dctl_column shown[sizeof columns / sizeof columns[0]];
-        memcpy(shown, columns, sizeof columns);
-        if (w->request.execution_id[0] != '\0') {
-            shown[sizeof columns / sizeof columns[0] - 2].title = NULL; /* the id is known */
-        }
-        dctl_print_next(d, node_of(&arena, e), shown);
+        dctl_print_next(d, node_of(&d->arena, e));
     } else if (!has_ended(e->status)) {
         dctl_printf(d->err, "%s%s  %s\n", e->status,
                     e->_percent_complete_case != 0
-                        ? chassis_arena_printf(&arena, "  %.0f %%", e->percent_complete)
+                        ? chassis_arena_printf(&d->arena, "  %.0f %%", e->percent_complete)
                         : "",
                     e->status_message);
     }
-    chassis_arena_fini(&arena);
 }
 
 static bool on_changes(struct dctl_follower *f, const void *message, struct chassis_view encoded)
 {
     const EXT(ListResponse) *res = message;
     struct watch *w = f->data;
-    for (size_t i = 0; i < res->n_executions && !w->ended; i++) {
+    for (size_t i = 0; i < res->n_executions; i++) {
         show_change(f->d, w, res->executions[i]);
         if (w->request.execution_id[0] != '\0' && has_ended(res->executions[i]->status)) {
             dctl_execution_outcome(res->executions[i], &w->outcome);
-            w->ended = true;
+            return false;
         }
     }
-    w->ended = w->ended || ferror(f->d->out);
-    return !w->ended;
+    return !ferror(f->d->out);
 }
 
 static int follow(struct dctl *d, struct watch *w, struct chassis_error *err)
 {
     struct dctl_follower follower = {.message = on_changes, .d = d, .data = w};
     struct dctl_reconnect again = dctl_reconnect_begin(d, "");
-    int rc;
     again.resumable = w->request.execution_id[0] != '\0';
-    do {
-        rc = dctl_follow(d, &extensions_execution_service_watch_method, &w->request, &again.options,
-                         &follower, err);
-    } while (!w->ended && dctl_reconnect(d, &again, follower.messages != 0, rc, err));
-    return w->ended ? 0 : dctl_code_of(err);
+    dctl_print_begin(d, w->request.execution_id[0] != '\0' ? COLUMNS : COLUMNS_AND_ID);
+    return dctl_watch(d, &extensions_execution_service_watch_method, &w->request, &again, &follower,
+                      err);
 }
 
 int dctl_execution_wait(struct dctl *d, char *id, struct chassis_error *err)
@@ -162,61 +146,58 @@ static int read_filter(struct dctl *d, EXT(ListRequest) *req, struct chassis_err
     return rc;
 }
 
-static int cmd_watch(struct dctl *d, int argc, char **argv)
+static int cmd_watch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct watch w = {.request = EXT_INIT(LIST_REQUEST)};
     EXT(Execution) *execution;
     if (argc != 0 &&
         (dctl_flag(d, "status") || dctl_flag(d, "dead") || dctl_flag(d, "extension"))) {
         return dctl_usage(d, "give an ID or filters, not both");
     }
-    int rc = argc != 0 ? dctl_execution_get(d, argv[0], &execution, &err)
-                       : read_filter(d, &w.request, &err);
+    int rc = argc != 0 ? dctl_execution_get(d, argv[0], &execution, err)
+                       : read_filter(d, &w.request, err);
     w.request.execution_id = argc != 0 ? argv[0] : w.request.execution_id;
-    if (rc != 0 || follow(d, &w, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (rc != 0 || follow(d, &w, err) != 0) {
+        return err->code;
     }
     return w.outcome.code != 0 ? dctl_fail(d, &w.outcome) : DCTL_OK;
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     EXT(ListRequest) req = EXT_INIT(LIST_REQUEST);
     EXT(ListResponse) *res;
     struct dctl_node *list = dctl_list(&d->arena);
     uint64_t limit = dctl_number(d, "limit", 100), n = 0;
     limit = limit != 0 ? limit : UINT64_MAX;
-    if (read_filter(d, &req, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (read_filter(d, &req, err) != 0) {
+        return err->code;
     }
     do {
-        if (DCTL_READ(d, extensions_execution_service_list, &req, &res, &err) != 0) {
-            return dctl_fail(d, &err);
+        if (DCTL_READ(d, extensions_execution_service_list, &req, &res, err) != 0) {
+            return err->code;
         }
         for (size_t i = 0; i < res->n_executions && n++ < limit; i++) {
             dctl_add(list, NULL, node_of(&d->arena, res->executions[i]));
         }
         req.page_token = res->next_page_token;
     } while (n <= limit && req.page_token[0] != '\0');
-    dctl_print(d, list, columns);
+    dctl_print_table(d, list, COLUMNS_AND_ID);
     if (n > limit) {
         fputs("dctl: there are older ones; --limit 0 lists all\n", d->err);
     }
     return DCTL_OK;
 }
 
-static int cmd_cancel_or_retry(struct dctl *d, int argc, char **argv)
+static int cmd_cancel_or_retry(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     EXT(ExecutionId) req = EXT_INIT(EXECUTION_ID);
     EXT(Execution) *res = NULL;
     req.execution_id = argv[0];
     int rc = strcmp(d->command->name, "executions cancel") == 0
-                 ? DCTL_WRITE(d, extensions_execution_service_cancel, &req, &res, &err)
-                 : DCTL_WRITE(d, extensions_execution_service_retry, &req, &res, &err);
-    return rc != 0 ? dctl_fail(d, &err) : dctl_execution_print(d, res);
+                 ? DCTL_WRITE(d, extensions_execution_service_cancel, &req, &res, err)
+                 : DCTL_WRITE(d, extensions_execution_service_retry, &req, &res, err);
+    return rc != 0 ? rc : dctl_execution_print(d, res);
 }
 
 /* clang-format off */

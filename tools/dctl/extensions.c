@@ -6,32 +6,12 @@ enum { PAGE_SIZE = 100, PUBLISH_TRIES = 6 };
 struct dctl_node *dctl_draco_node(struct chassis_arena *arena, const void *message)
 {
     struct chassis_error err = {0};
-    struct chassis_buf json = {0};
-    struct dctl_node *node;
-    if (chassis_json_print(message, NULL, &json, &err) != 0 ||
-        dctl_json_parse(arena, chassis_buf_view(&json), &node, &err) != 0) {
+    struct dctl_node *node = dctl_message_json(arena, message, NULL, &err);
+    if (node == NULL) {
         node = dctl_map(arena);
         dctl_add_text(arena, node, "error", err.text);
     }
-    chassis_buf_fini(&json);
     return node;
-}
-
-char *dctl_field(struct dctl *d, const char *option)
-{
-    const char *value = dctl_string(d, option);
-    return chassis_arena_strdup(&d->arena, value != NULL ? value : "");
-}
-
-char **dctl_fields(struct dctl *d, const char *option, size_t *ret_n)
-{
-    char **values = chassis_arena_alloc(&d->arena, DCTL_GIVEN_MAX * sizeof *values);
-    unsigned n = 0;
-    for (const char *value; (value = dctl_repeated(d, option, n)) != NULL; n++) {
-        values[n] = chassis_arena_strdup(&d->arena, value);
-    }
-    *ret_n = n;
-    return values;
 }
 
 int dctl_extension_get(struct dctl *d, char *name, EXT(Extension) **ret_extension,
@@ -68,13 +48,6 @@ static struct dctl_node *names_of(struct chassis_arena *a, EXT(Object) **objects
 
 static int print_extension(struct dctl *d, const EXT(Extension) *extension)
 {
-    static const struct dctl_column columns[] = {{"VERSION", "version", 0},
-                                                 {"ID", "id", 0},
-                                                 {"ACTIVE", "active", 0},
-                                                 {"INPUTS", "inputs", 0},
-                                                 {"OUTPUTS", "outputs", 0},
-                                                 {"PROFILES", "profiles", 0},
-                                                 {0}};
     struct chassis_arena *a = &d->arena;
     struct dctl_node *rows = dctl_list(a);
     EXT(Extension) shown = *extension;
@@ -95,7 +68,7 @@ static int print_extension(struct dctl *d, const EXT(Extension) *extension)
     }
     if (rows->first != NULL) {
         fputc('\n', d->out);
-        dctl_print(d, rows, columns);
+        dctl_print_table(d, rows, "VERSION,ID,ACTIVE,INPUTS,OUTPUTS,PROFILES");
     }
     return DCTL_OK;
 }
@@ -115,9 +88,8 @@ static int publish(struct dctl *d, const EXT(Extension) *req, EXT(Extension) **r
     }
 }
 
-static int cmd_publish(struct dctl *d, int argc, char **argv)
+static int cmd_publish(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     const char *file = dctl_string(d, "file");
     struct dctl_node *documents;
     EXT(Extension) *res = NULL;
@@ -125,29 +97,20 @@ static int cmd_publish(struct dctl *d, int argc, char **argv)
     if (file == NULL) {
         return dctl_usage(d, "extensions publish needs --file FILE");
     }
-    int rc = dctl_documents_read(d, file, &documents, &err);
+    int rc = dctl_documents_read(d, file, &documents, err);
     if (rc == 0 && (documents->first == NULL || documents->first != documents->last)) {
-        chassis_error_set(&err, CHASSIS_INVALID_ARGUMENT,
-                          "%s: one extension is expected, but it holds %s", dctl_file_name(file),
-                          documents->first == NULL ? "none" : "several");
-        return dctl_fail(d, &err);
+        return chassis_error_set(
+            err, CHASSIS_INVALID_ARGUMENT, "%s: one extension is expected, but it holds %s",
+            dctl_file_name(file), documents->first == NULL ? "none" : "several");
     }
     rc = rc != 0 ? rc
                  : dctl_document_message(d, file, documents->first, "extension",
-                                         &draft__extensions__v1__extension__descriptor, &req, &err);
-    return rc != 0 || publish(d, req, &res, &err) != 0 ? dctl_fail(d, &err)
-                                                       : print_extension(d, res);
+                                         &draft__extensions__v1__extension__descriptor, &req, err);
+    return rc != 0 || publish(d, req, &res, err) != 0 ? err->code : print_extension(d, res);
 }
 
-static int cmd_search(struct dctl *d, int argc, char **argv)
+static int cmd_search(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"NAME", "name", 0},
-                                                 {"ID", "id", 0},
-                                                 {"ACTIVE", "isActive", 0},
-                                                 {"CATEGORY", "category", 0},
-                                                 {"PUBLISHER", "publisherName", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
     EXT(SearchRequest) req = EXT_INIT(SEARCH_REQUEST);
     EXT(SearchResponse) *res;
     struct dctl_node *list = dctl_list(&d->arena);
@@ -159,43 +122,39 @@ static int cmd_search(struct dctl *d, int argc, char **argv)
     req.all = dctl_flag(d, "all");
     req.page_size = PAGE_SIZE;
     do {
-        if (DCTL_READ(d, extensions_extension_service_search, &req, &res, &err) != 0) {
-            return dctl_fail(d, &err);
+        if (DCTL_READ(d, extensions_extension_service_search, &req, &res, err) != 0) {
+            return err->code;
         }
         for (size_t i = 0; i < res->n_results; i++) {
             dctl_add(list, NULL, dctl_draco_node(&d->arena, res->results[i]));
         }
     } while (++req.page_index * PAGE_SIZE < res->total_results);
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_table(d, list, "NAME,ID,ACTIVE=isActive,CATEGORY,PUBLISHER=publisherName");
 }
 
-static int cmd_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     EXT(Extension) *extension;
-    return dctl_extension_get(d, argv[0], &extension, &err) != 0 ? dctl_fail(d, &err)
-                                                                 : print_extension(d, extension);
+    int rc = dctl_extension_get(d, argv[0], &extension, err);
+    return rc != 0 ? rc : print_extension(d, extension);
 }
 
-static int cmd_remove(struct dctl *d, int argc, char **argv)
+static int cmd_remove(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     EXT(ExtensionId) req = EXT_INIT(EXTENSION_ID);
     EXT(Extension) *extension;
     const EXT(Version) *version = NULL;
     if (argc == 2 && argv[1][0] == '\0') {
         return dctl_usage(d, "VERSION is empty");
     }
-    if (dctl_extension_get(d, argv[0], &extension, &err) != 0 ||
-        (argc == 2 && (version = dctl_extension_version(extension, argv[1], &err)) == NULL)) {
-        return dctl_fail(d, &err);
+    if (dctl_extension_get(d, argv[0], &extension, err) != 0 ||
+        (argc == 2 && (version = dctl_extension_version(extension, argv[1], err)) == NULL)) {
+        return err->code;
     }
     req.id = extension->id;
     req.version_id = version != NULL ? version->id : req.version_id;
-    return DCTL_WRITE(d, extensions_extension_service_remove, &req, &extension, &err) != 0
-               ? dctl_fail(d, &err)
-               : print_extension(d, extension);
+    int rc = DCTL_WRITE(d, extensions_extension_service_remove, &req, &extension, err);
+    return rc != 0 ? rc : print_extension(d, extension);
 }
 
 /* clang-format off */

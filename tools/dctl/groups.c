@@ -1,5 +1,4 @@
 /* dctl groups list, get, create, update, seek, delete: consumer groups. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "connect.h"
@@ -9,11 +8,6 @@ typedef Draft__Events__V1__Group group_message;
 typedef Draft__Events__V1__GroupConfig group_config;
 
 enum { PAGE = 500, BACKOFF_MAX = 16 };
-
-static void print_group(struct dctl *d, const group_message *group)
-{
-    dctl_print(d, dctl_message_node(&d->arena, group), NULL);
-}
 
 /* "1s,5s,1m" */
 static int parse_backoff(struct dctl *d, const char *text, group_config *config)
@@ -35,37 +29,27 @@ static int parse_backoff(struct dctl *d, const char *text, group_config *config)
     return 0;
 }
 
-static char *text_option(struct dctl *d, const char *name, char *otherwise)
-{
-    const char *text = dctl_string(d, name);
-    return text != NULL ? chassis_arena_strdup(&d->arena, text) : otherwise;
-}
-
 static void push_of_options(struct dctl *d, group_config *config)
 {
-    if (dctl_string(d, "push") == NULL) {
+    if (!dctl_flag(d, "push")) {
         return;
     }
     config->push = chassis_arena_alloc(&d->arena, sizeof *config->push);
     draft__events__v1__push__init(config->push);
-    config->push->url = text_option(d, "push", NULL);
+    config->push->url = dctl_field_or(d, "push", NULL);
     config->push->structured = dctl_flag(d, "push-structured");
-    config->push->token_secret = text_option(d, "push-secret", config->push->token_secret);
+    config->push->token_secret = dctl_field_or(d, "push-secret", config->push->token_secret);
     config->push->timeout_ms = (uint32_t)dctl_duration_ms(d, "push-timeout", 0);
     config->push->concurrency = (uint32_t)dctl_number(d, "push-concurrency", 0);
     config->push->requests_per_minute = (uint32_t)dctl_number(d, "push-rate", 0);
 }
 
 /* Overrides `config` with the given options. Returns 0 or the exit code. */
-static int apply_options(struct dctl *d, group_config *config)
+static int apply_options(struct dctl *d, const char *name, group_config *config)
 {
-    const char *backoff = dctl_string(d, "backoff");
-    int code = backoff != NULL ? parse_backoff(d, backoff, config) : 0;
-    if (code != 0) {
-        return code;
-    }
     Draft__Events__V1__Filter **filters;
     size_t n_filters;
+    dctl_group_name(d, name, &config->stream, &config->name);
     dctl_filters(d, &filters, &n_filters);
     if (n_filters != 0) {
         config->filters = filters;
@@ -75,52 +59,27 @@ static int apply_options(struct dctl *d, group_config *config)
     config->deliveries_max = (uint32_t)dctl_number(d, "deliveries", config->deliveries_max);
     config->in_flight_max = (uint32_t)dctl_number(d, "in-flight", config->in_flight_max);
     config->ordered_by_key = config->ordered_by_key || dctl_flag(d, "ordered");
-    config->dead_letter_stream = text_option(d, "dead-letters", config->dead_letter_stream);
-    config->description = text_option(d, "description", config->description);
+    config->dead_letter_stream = dctl_field_or(d, "dead-letters", config->dead_letter_stream);
+    config->description = dctl_field_or(d, "description", config->description);
     push_of_options(d, config);
-    return 0;
+    return dctl_flag(d, "backoff") ? parse_backoff(d, dctl_string(d, "backoff"), config) : 0;
 }
 
-/* Reads --file, with the name from the command line. Without --file *ret_config is unchanged. */
-static int config_of_file(struct dctl *d, const char *name, group_config **ret_config,
-                          struct chassis_error *err)
+static int cmd_create(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    const char *file = dctl_string(d, "file");
-    ProtobufCMessage *message;
-    if (file == NULL) {
-        return 0;
-    }
-    int rc = dctl_message_read(d, file, "config", &draft__events__v1__group_config__descriptor,
-                               &message, err);
-    if (rc == 0) {
-        *ret_config = (group_config *)(void *)message;
-        dctl_group_name(d, name, &(*ret_config)->stream, &(*ret_config)->name);
-    }
-    return rc;
-}
-
-static int cmd_create(struct dctl *d, int argc, char **argv)
-{
-    struct chassis_error err = {0};
     Draft__Events__V1__CreateGroupRequest req = DRAFT__EVENTS__V1__CREATE_GROUP_REQUEST__INIT;
     Draft__Events__V1__CreateGroupResponse *res;
-    group_config config = DRAFT__EVENTS__V1__GROUP_CONFIG__INIT;
+    group_config none = DRAFT__EVENTS__V1__GROUP_CONFIG__INIT;
     const char *from = dctl_string(d, "from");
-    dctl_group_name(d, argv[0], &config.stream, &config.name);
-    req.config = &config;
-    if (config_of_file(d, argv[0], &req.config, &err) != 0 ||
-        (from != NULL && dctl_start_parse(d, from, &req.config->start, &err) != 0)) {
-        return dctl_usage(d, "%s", chassis_error_text(&err));
+    void *config = &none;
+    int rc = dctl_config_read(d, &draft__events__v1__group_config__descriptor, &config);
+    req.config = config;
+    if (rc == 0 && from != NULL && dctl_start_parse(d, from, &req.config->start, err) != 0) {
+        return dctl_usage(d, "%s", chassis_error_text(err));
     }
-    int code = apply_options(d, req.config);
-    if (code != 0) {
-        return code;
-    }
-    if (DCTL_WRITE(d, events_group_service_create, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    print_group(d, res->group);
-    return DCTL_OK;
+    rc = rc != 0 ? rc : apply_options(d, argv[0], config);
+    rc = rc != 0 ? rc : DCTL_WRITE(d, events_group_service_create, &req, &res, err);
+    return rc != 0 ? rc : dctl_print_message(d, res->group);
 }
 
 static int get_group(struct dctl *d, const char *name, group_message **ret_group,
@@ -136,43 +95,33 @@ static int get_group(struct dctl *d, const char *name, group_message **ret_group
     return rc;
 }
 
-static int cmd_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     group_message *group;
-    if (get_group(d, argv[0], &group, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    print_group(d, group);
-    return DCTL_OK;
+    int rc = get_group(d, argv[0], &group, err);
+    return rc != 0 ? rc : dctl_print_message(d, group);
 }
 
-static int cmd_update(struct dctl *d, int argc, char **argv)
+static int cmd_update(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Events__V1__UpdateGroupRequest req = DRAFT__EVENTS__V1__UPDATE_GROUP_REQUEST__INIT;
     Draft__Events__V1__UpdateGroupResponse *res;
-    group_message *group;
-    if (config_of_file(d, argv[0], &req.config, &err) != 0) {
-        return dctl_usage(d, "%s", chassis_error_text(&err));
+    void *config = NULL;
+    int rc = dctl_config_read(d, &draft__events__v1__group_config__descriptor, &config);
+    if (rc == 0 && config == NULL) {
+        group_message *group;
+        rc = get_group(d, argv[0], &group, err);
+        config = rc == 0 ? group->config : NULL;
     }
-    if (req.config == NULL && get_group(d, argv[0], &group, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    req.config = req.config != NULL ? req.config : group->config;
-    int code = apply_options(d, req.config);
-    if (code != 0) {
-        return code;
-    }
-    if (DCTL_WRITE(d, events_group_service_update, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    print_group(d, res->group);
-    return DCTL_OK;
+    req.config = config;
+    rc = rc != 0 ? rc : apply_options(d, argv[0], config);
+    rc = rc != 0 ? rc : DCTL_WRITE(d, events_group_service_update, &req, &res, err);
+    return rc != 0 ? rc : dctl_print_message(d, res->group);
 }
 
-static struct dctl_node *row_of(struct dctl *d, const group_message *g)
+static struct dctl_node *row_of(struct dctl *d, const void *item)
 {
+    const group_message *g = item;
     struct dctl_node *row = dctl_message_node(&d->arena, g);
     dctl_add_text(&d->arena, row, "name",
                   chassis_arena_printf(&d->arena, "%s/%s", g->config->stream, g->config->name));
@@ -186,71 +135,42 @@ static struct dctl_node *row_of(struct dctl *d, const group_message *g)
     return row;
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"GROUP", "name", 0},
-                                                 {"LAG", "lag", 0},
-                                                 {"ACKED BELOW", "ack_floor", 0},
-                                                 {"IN FLIGHT", "in_flight", 0},
-                                                 {"WAITING", "waiting", 0},
-                                                 {"MEMBERS", "n_members", 0},
-                                                 {"PUSH", "push_state", 0},
-                                                 {"REDELIVERED", "redelivered", 0},
-                                                 {"DEAD", "dead_lettered", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
+    static const char columns[] = "GROUP=name,LAG,ACKED BELOW=ack_floor,IN FLIGHT=in_flight,"
+                                  "WAITING,MEMBERS=n_members,PUSH=push_state,REDELIVERED,"
+                                  "DEAD=dead_lettered";
     Draft__Events__V1__ListGroupsRequest req = DRAFT__EVENTS__V1__LIST_GROUPS_REQUEST__INIT;
-    Draft__Events__V1__ListGroupsResponse *res;
     req.stream = argc != 0 ? argv[0] : req.stream;
     req.limit = PAGE;
-    struct dctl_node *list = dctl_list(&d->arena);
-    do {
-        if (DCTL_READ(d, events_group_service_list, &req, &res, &err) != 0) {
-            return dctl_fail(d, &err);
-        }
-        for (size_t i = 0; i < res->n_groups; i++) {
-            dctl_add(list, NULL, row_of(d, res->groups[i]));
-        }
-        req.page_token = res->next_page_token;
-    } while (req.page_token[0] != '\0');
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_all(d, &events_group_service_list_method, &req, "groups", row_of, columns,
+                          err);
 }
 
-static int cmd_seek(struct dctl *d, int argc, char **argv)
+static int cmd_seek(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Events__V1__SeekGroupRequest req = DRAFT__EVENTS__V1__SEEK_GROUP_REQUEST__INIT;
     Draft__Events__V1__SeekGroupResponse *res;
     dctl_group_name(d, argv[0], &req.stream, &req.name);
-    if (dctl_start_parse(d, argv[1], &req.start, &err) != 0) {
-        return dctl_usage(d, "%s", chassis_error_text(&err));
+    if (dctl_start_parse(d, argv[1], &req.start, err) != 0) {
+        return dctl_usage(d, "%s", chassis_error_text(err));
     }
-    if (DCTL_WRITE(d, events_group_service_seek, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    print_group(d, res->group);
-    return DCTL_OK;
+    int rc = DCTL_WRITE(d, events_group_service_seek, &req, &res, err);
+    return rc != 0 ? rc : dctl_print_message(d, res->group);
 }
 
-static int cmd_delete(struct dctl *d, int argc, char **argv)
+static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Events__V1__DeleteGroupRequest req = DRAFT__EVENTS__V1__DELETE_GROUP_REQUEST__INIT;
     Draft__Events__V1__DeleteGroupResponse *res;
     dctl_group_name(d, argv[0], &req.stream, &req.name);
-    if (DCTL_WRITE(d, events_group_service_delete, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "%s/%s  deleted\n", req.stream, req.name);
-        return DCTL_OK;
+    if (DCTL_WRITE(d, events_group_service_delete, &req, &res, err) != 0) {
+        return err->code;
     }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "deleted", req.name);
     dctl_add_text(&d->arena, map, "stream", req.stream);
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print_or(d, map, "%s/%s  deleted\n", req.stream, req.name);
 }
 
 /* clang-format off */

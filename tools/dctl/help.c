@@ -1,6 +1,8 @@
 /* Help, the reference and the manual page, from the table. */
 #include <string.h>
 
+#include "base/array.h"
+#include "base/characters.h"
 #include "config/entry.h"
 #include "config/man.h"
 #include "dctl.h"
@@ -22,19 +24,9 @@ static void option_text(const struct dctl_option *o, char out[96])
 
 static const char *const dashes = "Words behind -- are arguments, also where they begin with '-'.";
 
-/* Cells a terminal needs for UTF-8 text (no wide characters in our tables). */
-static int width(const char *text)
-{
-    int n = 0;
-    for (; *text != '\0'; text++) {
-        n += ((unsigned char)*text & 0xc0) != 0x80;
-    }
-    return n;
-}
-
 static void print_entry(FILE *out, const char *text, const char *help)
 {
-    int padding = 26 - width(text);
+    int padding = 26 - (int)chassis_characters_count(chassis_view_str(text));
     fprintf(out, "  %s%*s  %s\n", text, padding > 0 ? padding : 0, "", help);
 }
 
@@ -103,7 +95,7 @@ static void markdown_options(FILE *out, const struct dctl_option *table)
     }
 }
 
-void dctl_markdown(FILE *out)
+static void print_markdown(FILE *out)
 {
     fputs("# dctl\n\nMade by `dctl docs` from the tables of commands in `tools/dctl`.\n\n"
           "## Options of every command\n",
@@ -193,7 +185,7 @@ static unsigned word_distance(const char *ours, const char *given)
     char first[64], word[64];
     snprintf(first, sizeof first, " %s ", ours);
     snprintf(word, sizeof word, " %s ", given);
-    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(verbs); i++) {
         if (strncmp(verbs[i], first, strlen(first)) == 0 && strcmp(ours, given) != 0 &&
             strstr(verbs[i], word) != NULL) {
             return 1;
@@ -214,7 +206,7 @@ static const char *nearest_command(const char *given)
     char words[2][32] = {"", ""};
     const char *best = NULL;
     unsigned least = 4;
-    for (size_t i = 0; i < sizeof guesses / sizeof guesses[0]; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(guesses); i++) {
         if (strcmp(given, guesses[i][0]) == 0) {
             return guesses[i][1];
         }
@@ -241,17 +233,17 @@ int dctl_no_command(struct dctl *d, const char *given)
                         : dctl_usage(d, "no command '%s'", given);
 }
 
-static int cmd_docs(struct dctl *d, int argc, char **argv)
+static int cmd_docs(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     if (dctl_flag(d, "man")) {
         print_man(d);
     } else {
-        dctl_markdown(d->out);
+        print_markdown(d->out);
     }
     return DCTL_OK;
 }
 
-static int cmd_help(struct dctl *d, int argc, char **argv)
+static int cmd_help(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     char name[64] = "";
     if (argc != 0) {
@@ -268,16 +260,11 @@ static int cmd_help(struct dctl *d, int argc, char **argv)
     return dctl_no_command(d, name);
 }
 
-static int cmd_version(struct dctl *d, int argc, char **argv)
+static int cmd_version(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "version", DRAFT_VERSION);
-    if (d->format == DCTL_TABLE) {
-        fprintf(d->out, "dctl %s\n", DRAFT_VERSION);
-    } else {
-        dctl_print(d, map, NULL);
-    }
-    return DCTL_OK;
+    return dctl_print_or(d, map, "dctl %s\n", DRAFT_VERSION);
 }
 
 /* clang-format off */

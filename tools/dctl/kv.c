@@ -31,58 +31,48 @@ void dctl_kv_add_meta(struct dctl *d, struct dctl_node *record, const kv_meta *m
 /* Prints the result of a write: in full as JSON or YAML, only key and revision as a table. */
 static int written(struct dctl *d, const char *key, const kv_meta *meta)
 {
-    if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "%s  revision %llu\n", key,
-                    meta != NULL ? (unsigned long long)meta->revision : 0ULL);
-        return DCTL_OK;
-    }
     struct dctl_node *record = dctl_map(&d->arena);
     dctl_add_text(&d->arena, record, "key", key);
     dctl_kv_add_meta(d, record, meta);
-    dctl_print(d, record, NULL);
-    return DCTL_OK;
+    return dctl_print_or(d, record, "%s  revision %llu\n", key,
+                         meta != NULL ? (unsigned long long)meta->revision : 0ULL);
 }
 
-static int set(struct dctl *d, char *key, const char *argument, const uint64_t *expected)
+static int set(struct dctl *d, char *key, const char *argument, const uint64_t *expected,
+               struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct chassis_view text;
     set_request req = CORE__REGISTRY__KEY_VALUE__V1__SET_REQUEST__INIT;
     set_response *res;
-    if (dctl_read_input(d, argument, &text, &err) != 0 ||
-        dctl_value_parse(d, text, &req.value, &err) != 0) {
-        dctl_fail(d, &err);
+    if (dctl_read_input(d, argument, &text, err) != 0 ||
+        dctl_value_parse(d, text, &req.value, err) != 0) {
+        dctl_fail(d, err);
         return DCTL_USAGE;
     }
     req.key = key;
-    const char *lease = dctl_string(d, "lease");
-    if (lease != NULL) {
-        req.lease = chassis_arena_strdup(&d->arena, lease);
-    }
+    req.lease = dctl_field(d, "lease");
     if (expected != NULL) {
         req._expected_revision_case =
             CORE__REGISTRY__KEY_VALUE__V1__SET_REQUEST___EXPECTED_REVISION_EXPECTED_REVISION;
         req.expected_revision = *expected;
     }
-    if (DCTL_WRITE(d, key_value_set, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    return written(d, res->key, res->meta);
+    int rc = DCTL_WRITE(d, key_value_set, &req, &res, err);
+    return rc != 0 ? rc : written(d, res->key, res->meta);
 }
 
-static int cmd_set(struct dctl *d, int argc, char **argv)
+static int cmd_set(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     uint64_t expected = dctl_number(d, "expect", 0);
-    return set(d, argv[0], argv[1], dctl_string(d, "expect") != NULL ? &expected : NULL);
+    return set(d, argv[0], argv[1], dctl_flag(d, "expect") ? &expected : NULL, err);
 }
 
-static int cmd_cas(struct dctl *d, int argc, char **argv)
+static int cmd_cas(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     uint64_t expected;
     if (dctl_parse_number(argv[1], &expected) != 0) {
         return dctl_usage(d, "REVISION is a number, not '%s'", argv[1]);
     }
-    return set(d, argv[0], argv[2], &expected);
+    return set(d, argv[0], argv[2], &expected, err);
 }
 
 /* Prints only the value: a message as JSON, a text unchanged or escaped for a terminal. */
@@ -101,16 +91,15 @@ static void print_value(struct dctl *d, const struct dctl_node *value)
     chassis_buf_fini(&text);
 }
 
-static int cmd_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     get_request req = CORE__REGISTRY__KEY_VALUE__V1__GET_REQUEST__INIT;
     get_response *res;
     req.key = argv[0];
     req.stale = dctl_flag(d, "stale");
     req.at_revision = dctl_number(d, "at", 0);
-    if (dctl_kind(d, &req.value, &err) != 0 || DCTL_READ(d, key_value_get, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (dctl_kind(d, &req.value, err) != 0 || DCTL_READ(d, key_value_get, &req, &res, err) != 0) {
+        return err->code;
     }
     if (dctl_flag(d, "raw")) {
         struct chassis_view content =
@@ -131,20 +120,19 @@ static int cmd_get(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-static int cmd_del(struct dctl *d, int argc, char **argv)
+static int cmd_del(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     delete_request req = CORE__REGISTRY__KEY_VALUE__V1__DELETE_REQUEST__INIT;
     delete_response *res;
     req.key = argv[0];
-    if (dctl_string(d, "expect") != NULL) {
+    if (dctl_flag(d, "expect")) {
         req._expected_revision_case =
             CORE__REGISTRY__KEY_VALUE__V1__DELETE_REQUEST___EXPECTED_REVISION_EXPECTED_REVISION;
         req.expected_revision = dctl_number(d, "expect", 0);
     }
-    if (dctl_kind(d, &req.value, &err) != 0 ||
-        DCTL_WRITE(d, key_value_delete, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (dctl_kind(d, &req.value, err) != 0 ||
+        DCTL_WRITE(d, key_value_delete, &req, &res, err) != 0) {
+        return err->code;
     }
     return written(d, res->key, res->meta);
 }
@@ -182,12 +170,8 @@ static void add_page(struct dctl *d, struct dctl_node *list, list_response *res,
     }
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {
-        {"KEY", "key", 0}, {"REVISION", "revision", 0}, {"VALUE", "value", 0}, {0}};
-    static const struct dctl_column only_keys[] = {{"KEY", "key", 0}, {0}};
-    struct chassis_error err = {0};
     list_request req = CORE__REGISTRY__KEY_VALUE__V1__LIST_REQUEST__INIT;
     list_response *res;
     uint64_t left = dctl_number(d, "limit", UINT64_MAX), page = dctl_number(d, "page", LIST_PAGE);
@@ -197,14 +181,14 @@ static int cmd_list(struct dctl *d, int argc, char **argv)
     req.key_prefix = argc != 0 ? argv[0] : req.key_prefix;
     req.stale = dctl_flag(d, "stale");
     req.at_revision = dctl_number(d, "at", 0);
-    if (dctl_kind(d, &req.value, &err) != 0 || dctl_client(d, &err) == NULL) {
-        return dctl_fail(d, &err);
+    if (dctl_kind(d, &req.value, err) != 0 || !dctl_connect(d, &key_value_list_method, err)) {
+        return err->code;
     }
     struct dctl_node *list = dctl_list(&d->arena);
     while (left != 0) {
         req.limit = (uint32_t)(left < page ? left : page);
-        if (DCTL_READ(d, key_value_list, &req, &res, &err) != 0) {
-            return dctl_fail(d, &err);
+        if (DCTL_READ(d, key_value_list, &req, &res, err) != 0) {
+            return err->code;
         }
         add_page(d, list, res, dctl_type_name(req.value->type_url));
         left -= res->n_values < left ? res->n_values : left;
@@ -213,8 +197,7 @@ static int cmd_list(struct dctl *d, int argc, char **argv)
         }
         req.page_token = res->next_page_token;
     }
-    dctl_print(d, list, dctl_flag(d, "keys") ? only_keys : columns);
-    return DCTL_OK;
+    return dctl_print_table(d, list, dctl_flag(d, "keys") ? "KEY" : "KEY,REVISION,VALUE");
 }
 
 /* clang-format off */

@@ -3,6 +3,7 @@
 
 #include "connect.h"
 #include "kv.h"
+#include "proto/new.h"
 
 typedef Core__Registry__KeyValue__V1__TxnRequest txn_request;
 typedef Core__Registry__KeyValue__V1__TxnResponse txn_response;
@@ -11,13 +12,6 @@ typedef Core__Registry__KeyValue__V1__Op op;
 typedef Core__Registry__KeyValue__V1__OpResult op_result;
 
 enum { OPS_MAX = 128 };
-
-static void *make(struct dctl *d, size_t size, void (*init)(void *))
-{
-    void *m = chassis_arena_zalloc(&d->arena, size);
-    init(m);
-    return m;
-}
 
 /* Cut the next word off `*text`; the empty string at the end. */
 static char *next_word(char **text)
@@ -69,43 +63,31 @@ static int parse_condition(struct dctl *d, const char *text, compare **ret_compa
     return rc;
 }
 
-static void init_set(void *m)
-{
-    core__registry__key_value__v1__set_request__init(m);
-}
-static void init_delete(void *m)
-{
-    core__registry__key_value__v1__delete_request__init(m);
-}
-static void init_get(void *m)
-{
-    core__registry__key_value__v1__get_request__init(m);
-}
-
 static int parse_operation(struct dctl *d, const char *text, op **ret_op, struct chassis_error *err)
 {
     char *rest = chassis_arena_strdup(&d->arena, text);
     char *verb = next_word(&rest), *key = next_word(&rest);
-    op *o = chassis_arena_zalloc(&d->arena, sizeof *o);
-    core__registry__key_value__v1__op__init(o);
+    struct chassis_arena *a = &d->arena;
+    op *o = chassis_message_new(a, &core__registry__key_value__v1__op__descriptor);
     *ret_op = o;
     if (strcmp(verb, "set") == 0 && key[0] != '\0') {
         struct chassis_view value;
         o->op_case = CORE__REGISTRY__KEY_VALUE__V1__OP__OP_SET;
-        o->set = make(d, sizeof *o->set, init_set);
+        o->set = chassis_message_new(a, &core__registry__key_value__v1__set_request__descriptor);
         o->set->key = key;
         int rc = dctl_read_input(d, rest, &value, err);
         return rc != 0 ? rc : dctl_value_parse(d, value, &o->set->value, err);
     }
     if (strcmp(verb, "del") == 0 && key[0] != '\0' && rest[0] == '\0') {
         o->op_case = CORE__REGISTRY__KEY_VALUE__V1__OP__OP_DELETE;
-        o->delete_ = make(d, sizeof *o->delete_, init_delete);
+        o->delete_ =
+            chassis_message_new(a, &core__registry__key_value__v1__delete_request__descriptor);
         o->delete_->key = key;
         return dctl_kind(d, &o->delete_->value, err);
     }
     if (strcmp(verb, "get") == 0 && key[0] != '\0' && rest[0] == '\0') {
         o->op_case = CORE__REGISTRY__KEY_VALUE__V1__OP__OP_GET;
-        o->get = make(d, sizeof *o->get, init_get);
+        o->get = chassis_message_new(a, &core__registry__key_value__v1__get_request__descriptor);
         o->get->key = key;
         return dctl_kind(d, &o->get->value, err);
     }
@@ -113,20 +95,16 @@ static int parse_operation(struct dctl *d, const char *text, op **ret_op, struct
                              "'%s' is no operation: set KEY VALUE, del KEY or get KEY", text);
 }
 
-static int parse_operations(struct dctl *d, const char *option, op ***ret_ops, size_t *ret_n,
+static int parse_operations(struct dctl *d, const char *option, op ***ops, size_t *n,
                             struct chassis_error *err)
 {
-    op **ops = chassis_arena_alloc(&d->arena, OPS_MAX * sizeof(op *));
-    size_t n = 0;
-    for (const char *text; (text = dctl_repeated(d, option, (unsigned)n)) != NULL; n++) {
-        int rc = parse_operation(d, text, &ops[n], err);
-        if (rc != 0) {
-            return rc;
-        }
+    char **texts = dctl_fields(d, option, n);
+    int rc = 0;
+    *ops = chassis_arena_alloc(&d->arena, OPS_MAX * sizeof(op *));
+    for (size_t i = 0; rc == 0 && i < *n; i++) {
+        rc = parse_operation(d, texts[i], &(*ops)[i], err);
     }
-    *ret_ops = ops;
-    *ret_n = n;
-    return 0;
+    return rc;
 }
 
 /* From --if, --then, --else (at most DCTL_GIVEN_MAX of them, below the limit of 128). */
@@ -134,14 +112,12 @@ static int request_of_options(struct dctl *d, txn_request *req, struct chassis_e
 {
     _Static_assert((int)DCTL_GIVEN_MAX <= (int)OPS_MAX, "the arrays hold every option");
     req->compare = chassis_arena_alloc(&d->arena, OPS_MAX * sizeof(compare *));
-    for (const char *text; (text = dctl_repeated(d, "if", (unsigned)req->n_compare)) != NULL;) {
-        int rc = parse_condition(d, text, &req->compare[req->n_compare], err);
-        if (rc != 0) {
-            return rc;
-        }
-        req->n_compare++;
+    char **conditions = dctl_fields(d, "if", &req->n_compare);
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < req->n_compare; i++) {
+        rc = parse_condition(d, conditions[i], &req->compare[i], err);
     }
-    int rc = parse_operations(d, "then", &req->success, &req->n_success, err);
+    rc = rc != 0 ? rc : parse_operations(d, "then", &req->success, &req->n_success, err);
     rc = rc != 0 ? rc : parse_operations(d, "else", &req->failure, &req->n_failure, err);
     if (rc == 0 && req->n_success + req->n_failure == 0) {
         rc = chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
@@ -150,25 +126,16 @@ static int request_of_options(struct dctl *d, txn_request *req, struct chassis_e
     return rc;
 }
 
-static int request_of_file(struct dctl *d, const char *file, const txn_request **ret_req,
+static int request_of_file(struct dctl *d, const char *file, void **ret_req,
                            struct chassis_error *err)
 {
     struct chassis_view json;
-    ProtobufCMessage *message;
-    const char *input =
-        strcmp(file, "-") == 0 ? file : chassis_arena_printf(&d->arena, "@%s", file);
-    int rc = dctl_read_text(d, input, &json, err);
-    if (rc != 0) {
-        return rc;
+    int rc = dctl_read_text(d, dctl_file_input(d, file), &json, err);
+    if (rc == 0 && dctl_message_parse(d, &core__registry__key_value__v1__txn_request__descriptor,
+                                      json, ret_req, err) != 0) {
+        return chassis_error_wrap(err, "%s", file);
     }
-    rc = chassis_json_parse(&core__registry__key_value__v1__txn_request__descriptor, json,
-                            dctl_types(), false, &d->arena, &message, err);
-    if (rc != 0) {
-        chassis_error_wrap(err, "%s", file);
-        return rc;
-    }
-    *ret_req = (const txn_request *)(const void *)message;
-    return 0;
+    return rc;
 }
 
 static void add_result(struct dctl *d, struct dctl_node *list, const op_result *result)
@@ -197,26 +164,20 @@ static void add_result(struct dctl *d, struct dctl_node *list, const op_result *
     }
 }
 
-static int cmd_txn(struct dctl *d, int argc, char **argv)
+static int cmd_txn(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"OP", "op", 0},
-                                                 {"KEY", "key", 0},
-                                                 {"REVISION", "revision", 0},
-                                                 {"VALUE", "value", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
     txn_request built = CORE__REGISTRY__KEY_VALUE__V1__TXN_REQUEST__INIT;
-    const txn_request *req = &built;
+    void *req = &built;
     txn_response *res;
     const char *file = dctl_string(d, "file");
     int rc =
-        file != NULL ? request_of_file(d, file, &req, &err) : request_of_options(d, &built, &err);
+        file != NULL ? request_of_file(d, file, &req, err) : request_of_options(d, &built, err);
     if (rc != 0) {
-        dctl_fail(d, &err);
+        dctl_fail(d, err);
         return DCTL_USAGE;
     }
-    if (DCTL_WRITE(d, key_value_txn, req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_WRITE(d, key_value_txn, req, &res, err) != 0) {
+        return err->code;
     }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_bool(&d->arena, map, "succeeded", res->succeeded);
@@ -226,14 +187,13 @@ static int cmd_txn(struct dctl *d, int argc, char **argv)
         add_result(d, results, res->results[i]);
     }
     if (d->format != DCTL_TABLE) {
-        dctl_print(d, map, NULL);
-        return DCTL_OK;
+        return dctl_print(d, map, NULL);
     }
     dctl_printf(d->out, "%s, revision %llu\n",
                 res->succeeded ? "conditions held" : "conditions did not hold",
                 (unsigned long long)res->revision);
     if (results->first != NULL) {
-        dctl_print(d, results, columns);
+        dctl_print_table(d, results, "OP,KEY,REVISION,VALUE");
     }
     return DCTL_OK;
 }

@@ -1,6 +1,4 @@
 /* dctl kv watch: prints changes as they happen, and resumes after a broken connection. */
-#include <string.h>
-
 #include "connect.h"
 #include "kv.h"
 
@@ -10,20 +8,12 @@ typedef Core__Registry__KeyValue__V1__Event event;
 
 /* Owner: the executor thread while a stream runs, the main thread between streams. */
 struct watching {
-    uint64_t next_revision; /* where to resume; 0 = not known yet */
-    uint64_t left;          /* changes still to be shown */
+    watch_request request; /* its start_revision is where to resume; 0 = not known yet */
+    uint64_t left;         /* changes still to be shown */
 };
-
-static const struct dctl_column columns[] = {{"REVISION", "revision", 10},
-                                             {"TYPE", "type", 6},
-                                             {"KEY", "key", 24},
-                                             {"VALUE", "value", 0},
-                                             {0}};
 
 static void show_event(struct dctl *d, const event *e)
 {
-    struct chassis_arena arena = d->arena;
-    chassis_arena_init(&d->arena, NULL, 0, 0); /* of this change only: a watch runs for long */
     struct dctl_node *row = dctl_map(&d->arena);
     bool put = e->type == CORE__REGISTRY__KEY_VALUE__V1__EVENT__TYPE__PUT;
     dctl_add_text(&d->arena, row, "type", put ? "PUT" : "DELETE");
@@ -33,9 +23,7 @@ static void show_event(struct dctl *d, const event *e)
         dctl_add_any(d, row, "previous", e->prev_value);
     }
     dctl_kv_add_meta(d, row, e->meta);
-    dctl_print_next(d, row, columns);
-    chassis_arena_fini(&d->arena);
-    d->arena = arena;
+    dctl_print_next(d, row);
 }
 
 /* The server says that changes are missing between what was shown and what follows. */
@@ -59,37 +47,29 @@ static bool on_response(struct dctl_follower *f, const void *message, struct cha
         show_event(f->d, res->events[i]);
         w->left--;
     }
-    if (res->revision >= w->next_revision) {
-        w->next_revision = res->revision + 1;
+    if (res->revision >= w->request.start_revision) {
+        w->request.start_revision = res->revision + 1;
     }
     return w->left != 0 && !ferror(f->d->out);
 }
 
-static int cmd_watch(struct dctl *d, int argc, char **argv)
+static int cmd_watch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
-    watch_request req = CORE__REGISTRY__KEY_VALUE__V1__WATCH_REQUEST__INIT;
-    struct watching w = {dctl_number(d, "from", 0), dctl_number(d, "count", UINT64_MAX)};
+    struct watching w = {.request = CORE__REGISTRY__KEY_VALUE__V1__WATCH_REQUEST__INIT,
+                         .left = dctl_number(d, "count", UINT64_MAX)};
     struct dctl_follower follower = {.message = on_response, .d = d, .data = &w};
     struct dctl_reconnect again = dctl_reconnect_begin(d, "");
-    if (dctl_kind(d, &req.kind, &err) != 0) {
-        return dctl_fail(d, &err);
+    int rc = dctl_kind(d, &w.request.kind, err);
+    if (rc != 0 || w.left == 0) {
+        return rc;
     }
-    req.key_prefix = argc != 0 ? argv[0] : req.key_prefix;
-    req.prev_value = dctl_flag(d, "previous");
-    req.progress_ms = 1000;
-    again.resumable = w.next_revision != 0;
-    while (w.left != 0) {
-        req.start_revision = w.next_revision;
-        int rc = dctl_follow(d, &key_value_watch_method, &req, &again.options, &follower, &err);
-        if (w.left == 0 || ferror(d->out)) {
-            break;
-        }
-        if (!dctl_reconnect(d, &again, follower.messages != 0, rc, &err)) {
-            return dctl_fail(d, &err);
-        }
-    }
-    return DCTL_OK;
+    w.request.key_prefix = argc != 0 ? argv[0] : w.request.key_prefix;
+    w.request.start_revision = dctl_number(d, "from", 0);
+    w.request.prev_value = dctl_flag(d, "previous");
+    w.request.progress_ms = 1000;
+    again.resumable = w.request.start_revision != 0;
+    dctl_print_begin(d, "REVISION:10,TYPE:6,KEY:24,VALUE");
+    return dctl_watch(d, &key_value_watch_method, &w.request, &again, &follower, err);
 }
 
 /* clang-format off */

@@ -1,6 +1,5 @@
 /* dctl: the tool for people and scripts who work with the platform. */
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include <chassis/client.h>
@@ -39,26 +38,15 @@ int dctl_fail(struct dctl *d, const struct chassis_error *err)
     return exit_code;
 }
 
-static enum dctl_format format_of(const char *name)
-{
-    return name == NULL                ? DCTL_TABLE
-           : strcmp(name, "json") == 0 ? DCTL_JSON
-           : strcmp(name, "yaml") == 0 ? DCTL_YAML
-                                       : DCTL_TABLE;
-}
-
 int dctl_main(int argc, char **argv, FILE *out, FILE *err)
 {
     struct dctl d = {.out = out, .err = err, .terminal = isatty(fileno(out))};
     chassis_arena_init(&d.arena, NULL, 0, 0);
     const char *no_color = getenv("NO_COLOR");
     d.colour = d.terminal && (no_color == NULL || no_color[0] == '\0');
-    struct dctl_parsed parsed = dctl_parse(&d, argc, argv);
-    int exit_code = parsed.exit;
-    if (parsed.command != NULL) {
-        d.format = format_of(dctl_string(&d, "output"));
-        exit_code = parsed.command->run(&d, parsed.argc, parsed.argv);
-    }
+    struct chassis_error error = {0};
+    int rc = dctl_dispatch(&d, argc, argv, &error);
+    int exit_code = rc < 0 ? dctl_fail(&d, &error) : rc;
     chassis_client_free(d.client);
     chassis_arena_fini(&d.arena);
     if (fflush(out) != 0 || ferror(out)) {

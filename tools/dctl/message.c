@@ -1,5 +1,4 @@
 /* Messages printed field by field: see value.h. */
-#include <stdlib.h>
 #include <string.h>
 
 #include <google/protobuf/duration.pb-c.h>
@@ -29,11 +28,7 @@ const char *dctl_enum_word(struct chassis_arena *a, const ProtobufCEnumDescripto
         skip++;
     }
     name += skip != 0 && name[skip] == '_' ? skip + 1 : 0;
-    char *text = chassis_arena_strdup(a, name);
-    for (char *c = text; *c != '\0'; c++) {
-        *c = *c >= 'A' && *c <= 'Z' ? (char)(*c | 0x20) : *c;
-    }
-    return text;
+    return dctl_lower(a, name);
 }
 
 static void add_enum(const struct printing *p, struct dctl_node *to, const char *key,
@@ -197,6 +192,35 @@ struct dctl_node *dctl_message_node(struct chassis_arena *a, const void *message
 struct dctl_node *dctl_message_input(struct chassis_arena *a, const void *message)
 {
     return message_node(&(struct printing){a, true}, message);
+}
+
+int dctl_print_message(struct dctl *d, const void *message)
+{
+    return dctl_print(d, dctl_message_node(&d->arena, message), NULL);
+}
+
+struct dctl_node *dctl_message_json(struct chassis_arena *a, const void *message,
+                                    const struct chassis_type_registry *types,
+                                    struct chassis_error *err)
+{
+    struct chassis_buf json = {0};
+    struct dctl_node *node = NULL;
+    if (chassis_json_print(message, types, &json, err) == 0) {
+        dctl_json_parse(a, chassis_buf_view(&json), &node, err);
+    }
+    chassis_buf_fini(&json);
+    return node;
+}
+
+int dctl_message_parse(struct dctl *d, const ProtobufCMessageDescriptor *type,
+                       struct chassis_view json, void **ret_message, struct chassis_error *err)
+{
+    ProtobufCMessage *message;
+    int rc = chassis_json_parse(type, json, dctl_types(), false, &d->arena, &message, err);
+    if (rc == 0) {
+        *ret_message = message;
+    }
+    return rc;
 }
 
 const ProtobufCFieldDescriptor *dctl_field_of(const ProtobufCMessageDescriptor *type,

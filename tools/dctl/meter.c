@@ -1,25 +1,18 @@
 /* The rate line: see meter.h. */
 #include <inttypes.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "meter.h"
+#include "os/os.h"
 
-enum { WINDOW_MS = 1000, SHOW_MS = 200 };
-
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
-}
+enum { WINDOW_MS = 1000 };
 
 void dctl_meter_init(struct dctl_meter *m, struct dctl *d, const char *verb)
 {
     *m = (struct dctl_meter){.d = d, .verb = verb};
     pthread_mutex_init(&m->mutex, NULL);
     m->terminal = isatty(fileno(d->err));
-    m->started_ns = m->window_ns = now_ns();
+    m->started_ns = m->window_ns = chassis_os_monotonic_ns();
 }
 
 /* With the mutex held. */
@@ -51,7 +44,7 @@ void dctl_meter_show(struct dctl_meter *m)
         return;
     }
     pthread_mutex_lock(&m->mutex);
-    uint64_t now = now_ns(), passed = now - m->window_ns;
+    uint64_t now = chassis_os_monotonic_ns(), passed = now - m->window_ns;
     if (passed >= WINDOW_MS * 1000000ULL) {
         m->rate = (double)(m->events - m->window_events) * 1e9 / (double)passed;
         m->bytes_rate = (double)(m->bytes - m->window_bytes) * 1e9 / (double)passed;
@@ -68,7 +61,7 @@ void dctl_meter_show(struct dctl_meter *m)
 
 void dctl_meter_fini(struct dctl_meter *m)
 {
-    double seconds = (double)(now_ns() - m->started_ns) / 1e9;
+    double seconds = (double)(chassis_os_monotonic_ns() - m->started_ns) / 1e9;
     take_away(m);
     if (m->terminal && m->events > 1 && seconds > 0) {
         fprintf(m->d->err, "%s %" PRIu64 " events in %.1f s: %.0f/s, %.2f MB/s\n", m->verb,

@@ -1,10 +1,11 @@
 /* From argv to a command, its options and its arguments, by the tables of commands. */
-#include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/assert.h"
+#include "base/view.h"
 #include "config/entry.h"
 #include "dctl.h"
 
@@ -25,17 +26,11 @@ int dctl_usage(struct dctl *d, const char *format, ...)
 
 int dctl_parse_number(const char *text, uint64_t *ret_number)
 {
-    char *end;
-    errno = 0;
-    unsigned long long n = strtoull(text, &end, 10);
-    if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0) {
-        return CHASSIS_INVALID_ARGUMENT;
-    }
-    *ret_number = n;
-    return 0;
+    bool valid = chassis_view_decimal(chassis_view_str(text), UINT64_MAX, ret_number);
+    return valid ? 0 : CHASSIS_INVALID_ARGUMENT;
 }
 
-int dctl_parse_size(const char *text, uint64_t *ret_bytes)
+static int parse_size(const char *text, uint64_t *ret_bytes)
 {
     static const struct {
         const char *unit;
@@ -46,7 +41,7 @@ int dctl_parse_size(const char *text, uint64_t *ret_bytes)
         return CHASSIS_INVALID_ARGUMENT;
     }
     uint64_t n = strtoull(text, NULL, 10);
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(units); i++) {
         if (strcmp(text + digits, units[i].unit) == 0 && n <= UINT64_MAX >> units[i].shift) {
             *ret_bytes = n << units[i].shift;
             return 0;
@@ -65,7 +60,7 @@ int dctl_parse_duration_ms(const char *text, uint64_t *ret_ms)
     if (digits == 0 || digits > 12) {
         return CHASSIS_INVALID_ARGUMENT;
     }
-    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(units); i++) {
         if (strcmp(text + digits, units[i].unit) == 0) {
             *ret_ms = strtoull(text, NULL, 10) * units[i].ms;
             return 0;
@@ -101,42 +96,35 @@ static const struct dctl_option *find_option(const struct dctl_command *command,
     return o != NULL ? o : find_in(dctl_global_options, name, len, letter);
 }
 
+/* -1 if `value` is none of the option's choices. */
+static int index_of_choice(const struct dctl_option *o, const char *value)
+{
+    for (int i = 0; o->choices[i] != NULL; i++) {
+        if (strcmp(o->choices[i], value) == 0) {
+            return i;
+        }
+    }
+    return -1;
+}
+
 static int check_value(struct dctl *d, const struct dctl_option *o, const char *value)
 {
     uint64_t n;
-    switch (o->value) {
-    case DCTL_NUMBER:
-        if (dctl_parse_number(value, &n) != 0) {
-            return dctl_usage(d, "--%s takes a number, not '%s'", o->name, value);
-        }
-        break;
-    case DCTL_DURATION:
-        if (dctl_parse_duration_ms(value, &n) != 0) {
-            return dctl_usage(d, "--%s takes a time such as 500ms, 5s or 2m, not '%s'", o->name,
-                              value);
-        }
-        break;
-    case DCTL_SIZE:
-        if (dctl_parse_size(value, &n) != 0) {
-            return dctl_usage(d, "--%s takes bytes or a size such as 64MiB or 2GiB, not '%s'",
-                              o->name, value);
-        }
-        break;
-    case DCTL_CHOICE:
-        for (const char *const *c = o->choices; *c != NULL; c++) {
-            if (strcmp(*c, value) == 0) {
-                return 0;
-            }
-        }
-        if (strcmp(value, "c") == 0 && d->command != NULL &&
-            strcmp(d->command->name, "devices add") == 0) {
-            return 0; /* its own format: a header for firmware */
-        }
+    if (o->value == DCTL_NUMBER && dctl_parse_number(value, &n) != 0) {
+        return dctl_usage(d, "--%s takes a number, not '%s'", o->name, value);
+    }
+    if (o->value == DCTL_DURATION && dctl_parse_duration_ms(value, &n) != 0) {
+        return dctl_usage(d, "--%s takes a time such as 500ms, 5s or 2m, not '%s'", o->name, value);
+    }
+    if (o->value == DCTL_SIZE && parse_size(value, &n) != 0) {
+        return dctl_usage(d, "--%s takes bytes or a size such as 64MiB or 2GiB, not '%s'", o->name,
+                          value);
+    }
+    /* One command has a format of its own: a header for firmware. */
+    bool header = strcmp(value, "c") == 0 && d->command != NULL &&
+                  strcmp(d->command->name, "devices add") == 0;
+    if (o->value == DCTL_CHOICE && index_of_choice(o, value) < 0 && !header) {
         return dctl_usage(d, "--%s cannot be '%s'", o->name, value);
-    case DCTL_FLAG:
-    case DCTL_STRING:
-    case DCTL_FILE:
-        break;
     }
     return 0;
 }
@@ -266,23 +254,18 @@ static const struct dctl_command *find_command(int argc, char **argv, bool *used
     return single;
 }
 
-static struct dctl_parsed stop(int exit_code)
-{
-    return (struct dctl_parsed){NULL, 0, NULL, exit_code};
-}
-
 /* No command was named: prints the help if it was requested, else a usage error. */
-static struct dctl_parsed without_command(struct dctl *d, const char *group)
+static int without_command(struct dctl *d, const char *group)
 {
     if (group[0] == '?') {
-        return stop(dctl_no_command(d, group + 1));
+        return dctl_no_command(d, group + 1);
     }
     bool help = dctl_flag(d, "help");
     dctl_help(help ? d->out : d->err, group);
-    return stop(help ? DCTL_OK : DCTL_USAGE);
+    return help ? DCTL_OK : DCTL_USAGE;
 }
 
-struct dctl_parsed dctl_parse(struct dctl *d, int argc, char **argv)
+int dctl_dispatch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     char group[64];
     bool *used = chassis_arena_zalloc(&d->arena, (size_t)argc * sizeof *used);
@@ -302,7 +285,7 @@ struct dctl_parsed dctl_parse(struct dctl *d, int argc, char **argv)
             }
             int rc = parse_option(d, argc, argv, &i);
             if (rc != 0) {
-                return stop(rc);
+                return rc;
             }
         } else {
             rest[n++] = argv[i];
@@ -313,14 +296,15 @@ struct dctl_parsed dctl_parse(struct dctl *d, int argc, char **argv)
     }
     if (dctl_flag(d, "help")) {
         dctl_help(d->out, d->command->name);
-        return stop(DCTL_OK);
+        return DCTL_OK;
     }
     if (n < (int)d->command->args_min || n > (int)d->command->args_max) {
-        return stop(dctl_usage(
-            d, n < (int)d->command->args_min ? "%s needs %s" : "%s takes only %s", d->command->name,
-            d->command->args[0] != '\0' ? d->command->args : "options"));
+        return dctl_usage(d, n < (int)d->command->args_min ? "%s needs %s" : "%s takes only %s",
+                          d->command->name,
+                          d->command->args[0] != '\0' ? d->command->args : "options");
     }
-    return (struct dctl_parsed){d->command, n, rest, 0};
+    d->format = dctl_choice(d, "output", DCTL_TABLE, DCTL_TABLE);
+    return d->command->run(d, n, rest, err);
 }
 
 static const struct dctl_given *find_given(const struct dctl *d, const char *name, unsigned nth)
@@ -357,30 +341,48 @@ bool dctl_flag(const struct dctl *d, const char *name)
 
 uint64_t dctl_number(const struct dctl *d, const char *name, uint64_t otherwise)
 {
-    const char *text = dctl_string(d, name);
-    uint64_t n = otherwise;
-    if (text != NULL) {
-        dctl_parse_number(text, &n);
-    }
-    return n;
+    uint64_t n;
+    return dctl_flag(d, name) && dctl_parse_number(dctl_string(d, name), &n) == 0 ? n : otherwise;
 }
 
 uint64_t dctl_size(const struct dctl *d, const char *name, uint64_t otherwise)
 {
-    const char *text = dctl_string(d, name);
-    uint64_t bytes = otherwise;
-    if (text != NULL) {
-        dctl_parse_size(text, &bytes);
-    }
-    return bytes;
+    uint64_t n;
+    return dctl_flag(d, name) && parse_size(dctl_string(d, name), &n) == 0 ? n : otherwise;
 }
 
 uint64_t dctl_duration_ms(const struct dctl *d, const char *name, uint64_t otherwise)
 {
-    const char *text = dctl_string(d, name);
-    uint64_t ms = otherwise;
-    if (text != NULL) {
-        dctl_parse_duration_ms(text, &ms);
+    uint64_t n;
+    return dctl_flag(d, name) && dctl_parse_duration_ms(dctl_string(d, name), &n) == 0 ? n
+                                                                                       : otherwise;
+}
+
+int dctl_choice(const struct dctl *d, const char *name, int first, int otherwise)
+{
+    const struct dctl_given *g = find_given(d, name, 0);
+    int index = g != NULL ? index_of_choice(g->option, dctl_string(d, name)) : -1;
+    return index >= 0 ? first + index : otherwise;
+}
+
+char *dctl_field_or(struct dctl *d, const char *name, const char *otherwise)
+{
+    const char *value = dctl_flag(d, name) ? dctl_string(d, name) : otherwise;
+    return value != NULL ? chassis_arena_strdup(&d->arena, value) : NULL;
+}
+
+char *dctl_field(struct dctl *d, const char *name)
+{
+    return dctl_field_or(d, name, "");
+}
+
+char **dctl_fields(struct dctl *d, const char *name, size_t *ret_n)
+{
+    char **values = chassis_arena_alloc(&d->arena, DCTL_GIVEN_MAX * sizeof *values);
+    unsigned n = 0;
+    for (const char *value; (value = dctl_repeated(d, name, n)) != NULL; n++) {
+        values[n] = chassis_arena_strdup(&d->arena, value);
     }
-    return ms;
+    *ret_n = n;
+    return values;
 }

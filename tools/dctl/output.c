@@ -1,8 +1,10 @@
 /* Printing results: see output.h. */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/characters.h"
 #include "base/utf8.h"
 #include "config/yaml.h"
 #include "output.h"
@@ -66,6 +68,29 @@ struct dctl_node *dctl_add_bool(struct chassis_arena *a, struct dctl_node *paren
     struct dctl_node *n = node_new(a, DCTL_BOOL);
     n->boolean = value;
     return dctl_add(parent, key, n);
+}
+
+void dctl_add_copy(struct chassis_arena *a, struct dctl_node *parent, const char *key,
+                   const struct dctl_node *node)
+{
+    struct dctl_node *copy = chassis_arena_alloc(a, sizeof *copy);
+    *copy = *node;
+    copy->next = NULL;
+    dctl_add(parent, key, copy);
+}
+
+struct dctl_node *dctl_remove(struct dctl_node *map, const char *key)
+{
+    map->last = NULL;
+    for (struct dctl_node **link = &map->first; *link != NULL;) {
+        if (strcmp((*link)->key, key) == 0) {
+            *link = (*link)->next;
+        } else {
+            map->last = *link;
+            link = &map->last->next;
+        }
+    }
+    return map;
 }
 
 const struct dctl_node *dctl_find(const struct dctl_node *map, const char *key)
@@ -145,6 +170,24 @@ void dctl_write_json(const struct dctl_node *node, int indent, struct chassis_bu
         chassis_buf_append_byte(out, map ? '}' : ']');
         break;
     }
+}
+
+char *dctl_json_text(struct chassis_arena *a, const struct dctl_node *node)
+{
+    struct chassis_buf json = {0};
+    dctl_write_json(node, -1, &json);
+    char *text = chassis_arena_strndup(a, json.data, json.len);
+    chassis_buf_fini(&json);
+    return text;
+}
+
+char *dctl_lower(struct chassis_arena *a, const char *text)
+{
+    char *lower = chassis_arena_strdup(a, text);
+    for (char *c = lower; *c != '\0'; c++) {
+        *c = *c >= 'A' && *c <= 'Z' ? (char)(*c | 0x20) : *c;
+    }
+    return lower;
 }
 
 static struct chassis_yaml_node *to_yaml(struct chassis_yaml *yaml, const struct dctl_node *node)
@@ -231,37 +274,21 @@ static void write_cell(const struct dctl_node *node, struct chassis_buf *out)
     }
 }
 
-/* Columns of a terminal: UTF-8 characters, counted one each. */
-static int cells(struct chassis_view text)
-{
-    int n = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        n += (text.data[i] & 0xc0) != 0x80;
-    }
-    return n;
-}
-
-static void cell_of(const struct dctl_node *row, const struct dctl_column *c,
-                    struct chassis_buf *cell)
-{
-    chassis_buf_clear(cell);
-    write_cell(dctl_find(row, c->key), cell);
-}
-
+/* Writes the titles if `row` is NULL. Every character counts as one cell of the terminal. */
 static void write_row(const struct dctl_node *row, const struct dctl_column *columns,
-                      const int *widths, struct chassis_buf *out)
+                      struct chassis_buf *out)
 {
     struct chassis_buf cell = {0};
-    for (unsigned i = 0; columns[i].title != NULL; i++) {
+    for (const struct dctl_column *c = columns; c->title != NULL; c++) {
+        chassis_buf_clear(&cell);
         if (row != NULL) {
-            cell_of(row, &columns[i], &cell);
+            write_cell(dctl_find(row, c->key), &cell);
         } else {
-            chassis_buf_clear(&cell);
-            dctl_write_plain(chassis_view_str(columns[i].title), false, &cell);
+            dctl_write_plain(chassis_view_str(c->title), false, &cell);
         }
         chassis_buf_append_view(out, chassis_buf_view(&cell));
-        int pad = widths[i] - cells(chassis_buf_view(&cell));
-        if (columns[i + 1].title != NULL) {
+        int pad = c->width - (int)chassis_characters_count(chassis_buf_view(&cell));
+        if (c[1].title != NULL) {
             chassis_buf_printf(out, "%*s", pad > 0 ? pad + 2 : 2, "");
         }
     }
@@ -274,22 +301,38 @@ enum { COLUMNS_MAX = 256 }; /* a query has at most 255 */
 static void write_table(const struct dctl_node *list, const struct dctl_column *columns,
                         struct chassis_buf *out)
 {
-    int widths[COLUMNS_MAX] = {0};
+    struct dctl_column fitted[COLUMNS_MAX + 1] = {0};
     struct chassis_buf cell = {0};
     for (unsigned i = 0; columns[i].title != NULL; i++) {
         CHASSIS_ASSERT(i < COLUMNS_MAX);
-        widths[i] = cells(chassis_view_str(columns[i].title));
+        size_t width = chassis_characters_count(chassis_view_str(columns[i].title));
         for (const struct dctl_node *row = list->first; row != NULL; row = row->next) {
-            cell_of(row, &columns[i], &cell);
-            int n = cells(chassis_buf_view(&cell));
-            widths[i] = n > widths[i] ? n : widths[i];
+            chassis_buf_clear(&cell);
+            write_cell(dctl_find(row, columns[i].key), &cell);
+            size_t n = chassis_characters_count(chassis_buf_view(&cell));
+            width = n > width ? n : width;
         }
+        fitted[i] = (struct dctl_column){columns[i].title, columns[i].key, (int)width};
     }
     chassis_buf_fini(&cell);
-    write_row(NULL, columns, widths, out);
+    write_row(NULL, fitted, out);
     for (const struct dctl_node *row = list->first; row != NULL; row = row->next) {
-        write_row(row, columns, widths, out);
+        write_row(row, fitted, out);
     }
+}
+
+static const struct dctl_column *parse_columns(struct chassis_arena *a, const char *text)
+{
+    struct dctl_column *columns = chassis_arena_zalloc(a, (strlen(text) + 2) * sizeof *columns);
+    char *rest = chassis_arena_strdup(a, text);
+    for (struct dctl_column *c = columns; rest != NULL; c++) {
+        char *width = strsep(&rest, ","); /* each strsep cuts off what stands before */
+        char *key = strsep(&width, ":");
+        c->title = strsep(&key, "=");
+        c->key = key != NULL ? key : dctl_lower(a, c->title);
+        c->width = width != NULL ? (int)strtol(width, NULL, 10) : 0;
+    }
+    return columns;
 }
 
 static void write_lines(const struct dctl_node *map, struct chassis_buf *out)
@@ -314,7 +357,7 @@ static void flush(struct dctl *d, struct chassis_buf *text)
     d->documents++;
 }
 
-void dctl_print(struct dctl *d, const struct dctl_node *node, const struct dctl_column *columns)
+int dctl_print(struct dctl *d, const struct dctl_node *node, const struct dctl_column *columns)
 {
     struct chassis_buf text = {0};
     switch (d->format) {
@@ -337,13 +380,22 @@ void dctl_print(struct dctl *d, const struct dctl_node *node, const struct dctl_
         break;
     }
     flush(d, &text);
+    return DCTL_OK;
 }
 
-void dctl_print_next(struct dctl *d, const struct dctl_node *node,
-                     const struct dctl_column *columns)
+int dctl_print_table(struct dctl *d, const struct dctl_node *list, const char *columns)
+{
+    return dctl_print(d, list, parse_columns(&d->arena, columns));
+}
+
+void dctl_print_begin(struct dctl *d, const char *columns)
+{
+    d->columns = parse_columns(&d->arena, columns);
+}
+
+void dctl_print_next(struct dctl *d, const struct dctl_node *node)
 {
     struct chassis_buf text = {0};
-    int widths[COLUMNS_MAX] = {0};
     switch (d->format) {
     case DCTL_JSON:
         dctl_write_json(node, -1, &text);
@@ -354,27 +406,30 @@ void dctl_print_next(struct dctl *d, const struct dctl_node *node,
         dctl_write_yaml(node, &text);
         break;
     case DCTL_TABLE:
-        for (unsigned i = 0; columns[i].title != NULL; i++) {
-            CHASSIS_ASSERT(i < COLUMNS_MAX);
-            widths[i] = columns[i].width;
-        }
         if (d->documents == 0) {
-            write_row(NULL, columns, widths, &text);
+            write_row(NULL, d->columns, &text);
         }
-        write_row(node, columns, widths, &text);
+        write_row(node, d->columns, &text);
         break;
     }
     flush(d, &text);
 }
 
+int dctl_print_or(struct dctl *d, const struct dctl_node *node, const char *format, ...)
+{
+    if (d->format != DCTL_TABLE) {
+        return dctl_print(d, node, NULL);
+    }
+    va_list args;
+    va_start(args, format);
+    dctl_vprintf(d->out, format, args);
+    va_end(args);
+    return DCTL_OK;
+}
+
 int dctl_print_deleted(struct dctl *d, const char *name)
 {
-    if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "%s  deleted\n", name);
-        return DCTL_OK;
-    }
     struct dctl_node *map = dctl_map(&d->arena);
     dctl_add_text(&d->arena, map, "deleted", name);
-    dctl_print(d, map, NULL);
-    return DCTL_OK;
+    return dctl_print_or(d, map, "%s  deleted\n", name);
 }

@@ -38,7 +38,12 @@ struct dctl_node *dctl_add_u64(struct chassis_arena *a, struct dctl_node *parent
                                uint64_t value);
 struct dctl_node *dctl_add_bool(struct chassis_arena *a, struct dctl_node *parent, const char *key,
                                 bool value);
+/* Adds a node that has another parent. The two share their children. */
+void dctl_add_copy(struct chassis_arena *a, struct dctl_node *parent, const char *key,
+                   const struct dctl_node *node);
 const struct dctl_node *dctl_find(const struct dctl_node *map, const char *key);
+/* Removes the members with this key. Returns `map`. */
+struct dctl_node *dctl_remove(struct dctl_node *map, const char *key);
 
 /* A column of a table: the value at `key` of each row. */
 struct dctl_column {
@@ -47,12 +52,22 @@ struct dctl_column {
     int width; /* of streamed tables, whose rows are not known ahead */
 };
 
-/* A list of maps as a table of `columns`, a map as lines of key and value; or JSON, or YAML. */
-void dctl_print(struct dctl *d, const struct dctl_node *node, const struct dctl_column *columns);
-int dctl_print_deleted(struct dctl *d, const char *name); /* returns DCTL_OK */
+/* A list of maps as a table of `columns`, a map as lines of key and value; or JSON, or YAML.
+ * The printing functions return DCTL_OK, so that a command can end with one. */
+int dctl_print(struct dctl *d, const struct dctl_node *node, const struct dctl_column *columns);
+/* The same with columns as text, each TITLE[=key][:width]: "NAME,KEPT IN=stream,STATE:12".
+ * The default key is the title in lower case. */
+int dctl_print_table(struct dctl *d, const struct dctl_node *list, const char *columns);
+/* The node as JSON or YAML, or the formatted text in place of a table. */
+int dctl_print_or(struct dctl *d, const struct dctl_node *node, const char *format, ...)
+    CHASSIS_PRINTF(3, 4);
+int dctl_print_deleted(struct dctl *d, const char *name);
+/* Sets the columns for dctl_print_next. */
+void dctl_print_begin(struct dctl *d, const char *columns);
 /* Prints the next result of a stream: a table row, a line of JSON or a YAML document. */
-void dctl_print_next(struct dctl *d, const struct dctl_node *node,
-                     const struct dctl_column *columns);
+void dctl_print_next(struct dctl *d, const struct dctl_node *node);
+char *dctl_json_text(struct chassis_arena *a, const struct dctl_node *node); /* on one line */
+char *dctl_lower(struct chassis_arena *a, const char *text); /* a copy; changes ASCII only */
 /* Append; `indent` < 0: on one line. */
 void dctl_write_json(const struct dctl_node *node, int indent, struct chassis_buf *out);
 /* Append, with a newline at the end. */

@@ -43,9 +43,8 @@ static void begin(void *data)
     on_probe_time(&w->timer);
 }
 
-static int cmd_probe(struct dctl *d, int argc, char **argv)
+static int cmd_probe(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct dctl_service service = {0};
     struct chassis_loop *loop;
     uint64_t pid = dctl_number(d, "pid", 0);
@@ -56,23 +55,23 @@ static int cmd_probe(struct dctl *d, int argc, char **argv)
     if (pid > INT_MAX) {
         return dctl_usage(d, "--pid: %s is no process id", dctl_string(d, "pid"));
     }
-    if (chassis_loop_start("probe", &loop, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (chassis_loop_start("probe", &loop, err) != 0) {
+        return err->code;
     }
     struct waiting w = {.executor = chassis_loop_executor(loop),
                         .timer.run = on_probe_time,
                         .wait_ms = dctl_duration_ms(d, "wait", 0),
                         .pid = (pid_t)pid};
-    int rc = dctl_probe_new(loop, &service, &w.probe, &err);
+    int rc = dctl_probe_new(loop, &service, &w.probe, err);
     if (rc == 0) {
         w.result = chassis_future_new();
         chassis_os_post_call(w.executor, begin, &w);
-        rc = chassis_future_wait_for(w.result, UINT64_MAX, "", &err);
+        rc = chassis_future_wait_for(w.result, UINT64_MAX, "", err);
     }
     dctl_probe_free(w.probe);
     chassis_loop_stop(loop);
     if (rc != 0) {
-        dctl_printf(d->err, "dctl: %s is not healthy: %s\n", argv[0], chassis_error_text(&err));
+        dctl_printf(d->err, "dctl: %s is not healthy: %s\n", argv[0], chassis_error_text(err));
     }
     return rc != 0 ? DCTL_FAILED : DCTL_OK;
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/array.h"
 #include "config/yaml.h"
 #include "project.h"
 #include "base/host_port.h"
@@ -159,7 +160,7 @@ bool dctl_health_parse(struct chassis_arena *arena, const char *url, struct dctl
         enum dctl_health health;
     } schemes[] = {
         {"grpc://", DCTL_HEALTH_GRPC}, {"http://", DCTL_HEALTH_HTTP}, {"tcp://", DCTL_HEALTH_TCP}};
-    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(schemes); i++) {
         size_t n = strlen(schemes[i].scheme);
         if (strncmp(url, schemes[i].scheme, n) == 0) {
             const char *slash = strchr(url + n, '/');

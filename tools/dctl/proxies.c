@@ -20,9 +20,14 @@ static const char *lag_text(struct dctl *d, uint64_t us)
                      : chassis_arena_printf(&d->arena, "%.1fms", (double)us / 1000.0);
 }
 
-/* Sums over the types of resources, for the table. */
-static void add_sums(struct dctl *d, struct dctl_node *row, const proxy_message *p)
+/* A table also gets sums over the types of resources. */
+static struct dctl_node *row_of(struct dctl *d, const void *item)
 {
+    const proxy_message *p = item;
+    struct dctl_node *row = dctl_message_node(&d->arena, p);
+    if (d->format != DCTL_TABLE) {
+        return row;
+    }
     uint64_t sent = 0, acked = 0, lag_us = 0, nacks = 0;
     for (size_t i = 0; i < p->n_resources; i++) {
         const proxy_resources *r = p->resources[i];
@@ -37,36 +42,15 @@ static void add_sums(struct dctl *d, struct dctl_node *row, const proxy_message 
     dctl_add_text(&d->arena, row, "lag", lag_text(d, lag_us));
     dctl_add_u64(&d->arena, row, "nacks", nacks);
     dctl_add_text(&d->arena, row, "sync", p->in_sync ? "yes" : "no");
+    return row;
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"ID", "id", 0},
-                                                 {"KIND", "kind", 0},
-                                                 {"GROUP", "group", 0},
-                                                 {"PROTOCOL", "protocol", 0},
-                                                 {"IN SYNC", "sync", 0},
-                                                 {"SENT", "sent", 0},
-                                                 {"ACKED", "acked", 0},
-                                                 {"ACK LAG", "lag", 0},
-                                                 {"NACKS", "nacks", 0},
-                                                 {"SINCE", "connected_time", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
+    static const char columns[] =
+        "ID,KIND,GROUP,PROTOCOL,IN SYNC=sync,SENT,ACKED,ACK LAG=lag,NACKS,SINCE=connected_time";
     Draft__Routing__V1__ListProxiesRequest req = DRAFT__ROUTING__V1__LIST_PROXIES_REQUEST__INIT;
-    Draft__Routing__V1__ListProxiesResponse *res;
-    if (DCTL_READ(d, routing_list_proxies, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    struct dctl_node *list = dctl_list(&d->arena);
-    for (size_t i = 0; i < res->n_proxies; i++) {
-        struct dctl_node *row = dctl_add(list, NULL, dctl_message_node(&d->arena, res->proxies[i]));
-        if (d->format == DCTL_TABLE) {
-            add_sums(d, row, res->proxies[i]);
-        }
-    }
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_all(d, &routing_list_proxies_method, &req, "proxies", row_of, columns, err);
 }
 
 /* "envoy.config.route.v3.RouteConfiguration" -> "RouteConfiguration" */
@@ -78,22 +62,11 @@ static const char *short_type(const char *type)
 
 static void print_proxy(struct dctl *d, const proxy_message *p)
 {
-    static const struct dctl_column columns[] = {
-        {"TYPE", "short", 0},          {"SUBSCRIBED", "names", 0},
-        {"SENT", "sent_version", 0},   {"ACKED", "acked_version", 0},
-        {"ACK LAG", "lag", 0},         {"NACKS", "nacks", 0},
-        {"ACKED AT", "acked_time", 0}, {0}};
+    static const char columns[] = "TYPE=short,SUBSCRIBED=names,SENT=sent_version,"
+                                  "ACKED=acked_version,ACK LAG=lag,NACKS,ACKED AT=acked_time";
     struct chassis_arena *a = &d->arena;
-    struct dctl_node *map = dctl_map(a), *list = dctl_list(a);
-    struct dctl_node *whole = dctl_message_node(a, p);
-    for (struct dctl_node *n = whole->first, *next; n != NULL; n = next) {
-        next = n->next;
-        n->next = NULL;
-        if (strcmp(n->key, "resources") != 0) {
-            dctl_add(map, n->key, n);
-        }
-    }
-    dctl_print(d, map, NULL);
+    struct dctl_node *list = dctl_list(a);
+    dctl_print(d, dctl_remove(dctl_message_node(a, p), "resources"), NULL);
     for (size_t i = 0; i < p->n_resources; i++) {
         const proxy_resources *r = p->resources[i];
         struct dctl_node *row = dctl_add(list, NULL, dctl_message_node(a, r));
@@ -106,7 +79,7 @@ static void print_proxy(struct dctl *d, const proxy_message *p)
     }
     if (list->first != NULL) {
         fputc('\n', d->out);
-        dctl_print(d, list, columns);
+        dctl_print_table(d, list, columns);
     }
     for (size_t i = 0; i < p->n_resources; i++) {
         if (p->resources[i]->last_nack[0] != '\0') {
@@ -116,19 +89,18 @@ static void print_proxy(struct dctl *d, const proxy_message *p)
     }
 }
 
-static int cmd_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Routing__V1__GetProxyRequest req = DRAFT__ROUTING__V1__GET_PROXY_REQUEST__INIT;
     proxy_message *proxy;
     req.id = argv[0];
-    if (DCTL_READ(d, routing_get_proxy, &req, &proxy, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_READ(d, routing_get_proxy, &req, &proxy, err) != 0) {
+        return err->code;
     }
     if (d->format == DCTL_TABLE) {
         print_proxy(d, proxy);
     } else {
-        dctl_print(d, dctl_message_node(&d->arena, proxy), NULL);
+        dctl_print_message(d, proxy);
     }
     return DCTL_OK;
 }

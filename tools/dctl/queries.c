@@ -5,17 +5,6 @@
 
 enum { WAIT_MS = 60000, WAIT_MARGIN_MS = 10000 };
 
-static const struct dctl_column source_columns[] = {
-    {"NAME", "name", 0},       {"KIND", "type", 0},   {"STATE", "state", 0},
-    {"CHANGES", "changes", 0}, {"ERROR", "error", 0}, {0}};
-static const struct dctl_column query_columns[] = {
-    {"NAME", "name", 0},         {"STATE", "state", 0}, {"ROWS", "rows", 0},
-    {"SEQUENCE", "sequence", 0}, {"ERROR", "error", 0}, {0}};
-static const struct dctl_column reaction_columns[] = {
-    {"NAME", "name", 0},   {"KIND", "type", 0},
-    {"STATE", "state", 0}, {"BEHIND", "behind_events", 0},
-    {"ERROR", "error", 0}, {0}};
-
 /* By the numbers of Resource.spec. */
 enum kind { SOURCE = 1, CONTAINER, QUERY, REACTION };
 static const char *const kinds[] = {"", "Source", "QueryContainer", "ContinuousQuery", "Reaction"};
@@ -34,14 +23,10 @@ static char *kind_text(struct dctl *d)
 
 struct dctl_node *dctl_queries_node(struct chassis_arena *arena, const void *message)
 {
-    struct dctl_node *node = dctl_map(arena);
-    struct chassis_error err = {0};
-    struct chassis_buf json = {0};
-    if (message != NULL && chassis_json_print(message, NULL, &json, &err) == 0) {
-        dctl_json_parse(arena, chassis_buf_view(&json), &node, &err);
-    }
-    chassis_buf_fini(&json);
-    return node;
+    struct chassis_error ignored = {0};
+    struct dctl_node *node =
+        message != NULL ? dctl_message_json(arena, message, NULL, &ignored) : NULL;
+    return node != NULL ? node : dctl_map(arena);
 }
 
 void dctl_queries_warn(struct dctl *d, const char *subject, char *const *warnings, size_t n)
@@ -52,21 +37,13 @@ void dctl_queries_warn(struct dctl *d, const char *subject, char *const *warning
     }
 }
 
-const char *dctl_queries_input(struct dctl *d)
-{
-    const char *path = dctl_string(d, "file");
-    return path == NULL || strcmp(path, "-") == 0 ? path
-                                                  : chassis_arena_printf(&d->arena, "@%s", path);
-}
-
 int dctl_queries_file(struct dctl *d, DQ(File) * file, struct chassis_error *err)
 {
-    const char *input = dctl_queries_input(d);
+    const char *path = dctl_string(d, "file");
     struct chassis_view text;
-    int rc = dctl_read_text(d, input, &text, err);
+    int rc = dctl_read_text(d, dctl_file_input(d, path), &text, err);
     if (rc == 0) {
-        file->name =
-            chassis_arena_strdup(&d->arena, input[0] == '@' ? input + 1 : "standard input");
+        file->name = chassis_arena_strdup(&d->arena, dctl_file_name(path));
         file->text = chassis_arena_strndup(&d->arena, text.data, text.len);
         chassis_utf8_show(file->name, strlen(file->name) + 1);
     }
@@ -100,84 +77,75 @@ static struct dctl_node *node_of(struct dctl *d, const DQ(Resource) * resource, 
     return node;
 }
 
-static int print_all(struct dctl *d, DQ(Resource) *const *resources, size_t n,
-                     const struct dctl_column *columns)
+static int print_all(struct dctl *d, DQ(Resource) *const *resources, size_t n, const char *columns)
 {
     struct dctl_node *list = dctl_list(&d->arena);
     for (size_t i = 0; i < n; i++) {
         dctl_add(list, NULL, node_of(d, resources[i], d->format == DCTL_TABLE));
     }
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_table(d, list, columns);
 }
 
-static int cmd_apply(struct dctl *d, int argc, char **argv)
+static int cmd_apply(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {
-        {"KIND", "kind", 0}, {"NAME", "name", 0}, {"STATE", "state", 0}, {0}};
-    struct chassis_error err = {0};
     DQ(ApplyRequest) req = DQ_INIT(APPLY_REQUEST);
     DQ(File) file = DQ_INIT(FILE);
     DQ(ApplyResponse) * res;
-    if (dctl_queries_input(d) == NULL) {
+    if (!dctl_flag(d, "file")) {
         return dctl_usage(d, "give -f FILE");
     }
     req.file = &file;
     req.upgrade = dctl_flag(d, "upgrade");
-    if (dctl_queries_file(d, &file, &err) != 0 ||
-        DCTL_WRITE(d, queries_resource_service_apply, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (dctl_queries_file(d, &file, err) != 0 ||
+        DCTL_WRITE(d, queries_resource_service_apply, &req, &res, err) != 0) {
+        return err->code;
     }
-    return print_all(d, res->resources, res->n_resources, columns);
+    return print_all(d, res->resources, res->n_resources, "KIND,NAME,STATE");
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column *const columns[] = {
-        [SOURCE] = source_columns, [QUERY] = query_columns, [REACTION] = reaction_columns};
-    struct chassis_error err = {0};
+    static const char *const columns[] = {
+        [SOURCE] = "NAME,KIND=type,STATE,CHANGES,ERROR",
+        [QUERY] = "NAME,STATE,ROWS,SEQUENCE,ERROR",
+        [REACTION] = "NAME,KIND=type,STATE,BEHIND=behind_events,ERROR",
+    };
     DQ(ListRequest) req = DQ_INIT(LIST_REQUEST);
     DQ(ListResponse) * res;
     req.kind = kind_text(d);
-    if (DCTL_READ(d, queries_resource_service_list, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    return print_all(d, res->resources, res->n_resources, columns[kind_of(d)]);
+    int rc = DCTL_READ(d, queries_resource_service_list, &req, &res, err);
+    return rc != 0 ? rc : print_all(d, res->resources, res->n_resources, columns[kind_of(d)]);
 }
 
-static int cmd_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     DQ(GetRequest) req = DQ_INIT(GET_REQUEST);
     DQ(Resource) * res;
     req.kind = kind_text(d);
     req.name = argv[0];
-    if (DCTL_READ(d, queries_resource_service_get, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_READ(d, queries_resource_service_get, &req, &res, err) != 0) {
+        return err->code;
     }
     d->format = d->format == DCTL_TABLE ? DCTL_YAML : d->format;
-    dctl_print(d, node_of(d, res, false), NULL);
-    return DCTL_OK;
+    return dctl_print(d, node_of(d, res, false), NULL);
 }
 
-static int cmd_delete(struct dctl *d, int argc, char **argv)
+static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     DQ(DeleteRequest) req = DQ_INIT(DELETE_REQUEST);
     DQ(DeleteResponse) * res;
     req.kind = kind_text(d);
     req.name = argv[0];
     req.force = dctl_flag(d, "force");
-    if (DCTL_WRITE(d, queries_resource_service_delete, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_WRITE(d, queries_resource_service_delete, &req, &res, err) != 0) {
+        return err->code;
     }
     dctl_queries_warn(d, req.name, res->warnings, res->n_warnings);
     return res->pending ? DCTL_FAILED : dctl_print_deleted(d, req.name);
 }
 
-static int cmd_wait(struct dctl *d, int argc, char **argv)
+static int cmd_wait(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     DQ(WaitRequest) req = DQ_INIT(WAIT_REQUEST);
     DQ(Resource) * res;
     uint64_t ms = dctl_duration_ms(d, "timeout", WAIT_MS);
@@ -186,9 +154,9 @@ static int cmd_wait(struct dctl *d, int argc, char **argv)
     req.timeout_ms = ms == 0 ? WAIT_MS : ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
     struct chassis_call_options options = {.timeout_ms = (uint64_t)req.timeout_ms + WAIT_MARGIN_MS,
                                            .idempotent = true};
-    if (!dctl_connect(d, &queries_resource_service_wait_method, &err) ||
-        queries_resource_service_wait_sync(d->client, &req, &options, &d->arena, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (!dctl_connect(d, &queries_resource_service_wait_method, err) ||
+        queries_resource_service_wait_sync(d->client, &req, &options, &d->arena, &res, err) != 0) {
+        return err->code;
     }
     if (res->status != NULL && strcmp(res->status->state, "Running") != 0) {
         dctl_printf(d->err, "dctl: '%s' is in the state %s: %s\n", req.name, res->status->state,
@@ -198,14 +166,12 @@ static int cmd_wait(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-static int cmd_load(struct dctl *d, int argc, char **argv)
+static int cmd_load(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     DQ(LoadRequest) req = DQ_INIT(LOAD_REQUEST);
     DQ(LoadResponse) * res;
     req.source = argv[0];
-    return DCTL_WRITE(d, queries_resource_service_load, &req, &res, &err) != 0 ? dctl_fail(d, &err)
-                                                                               : DCTL_OK;
+    return DCTL_WRITE(d, queries_resource_service_load, &req, &res, err);
 }
 
 /* clang-format off */

@@ -16,8 +16,7 @@
 struct dctl_node *dctl_queries_node(struct chassis_arena *arena, const void *message);
 /* To standard error. `subject` may be NULL. */
 void dctl_queries_warn(struct dctl *d, const char *subject, char *const *warnings, size_t n);
-/* The argument of dctl_read_text for --file; NULL without that option. */
-const char *dctl_queries_input(struct dctl *d);
+/* Reads --file. */
 int dctl_queries_file(struct dctl *d, DQ(File) * file, struct chassis_error *err);
 
 struct dctl_changes {

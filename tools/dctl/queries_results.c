@@ -5,7 +5,6 @@
 struct watching {
     struct dctl *d;
     char cluster_id[33];
-    struct chassis_arena arena;  /* of one message */
     uint64_t sequence, left;     /* the last event seen; lines still to be shown */
     uint64_t pages, pages_shown; /* of an unfinished event: in this stream, and in any */
     bool shown, complete, deleted;
@@ -78,7 +77,7 @@ static void print_line(struct dctl *d, char sign, const struct dctl_node *before
 static void show(struct watching *w, char sign, uint64_t signature,
                  const Google__Protobuf__Struct *before, const Google__Protobuf__Struct *row)
 {
-    struct chassis_arena *a = &w->arena;
+    struct chassis_arena *a = &w->d->arena;
     if (w->left == 0) {
         return;
     }
@@ -96,7 +95,7 @@ static void show(struct watching *w, char sign, uint64_t signature,
     if (before != NULL) {
         dctl_add(node, "before", row_node(a, before));
     }
-    dctl_print_next(w->d, node, NULL);
+    dctl_print_next(w->d, node);
 }
 
 static void show_event(struct watching *w, const DQ(Event) * e)
@@ -128,7 +127,6 @@ static bool on_response(struct dctl_follower *f, const void *message, struct cha
 {
     const DQ(WatchResponse) *res = message;
     struct watching *w = f->data;
-    chassis_arena_init(&w->arena, NULL, 0, 0);
     dctl_queries_warn(f->d, NULL, res->warnings, res->n_warnings);
     for (size_t i = 0; i < res->n_rows && i < res->n_signatures; i++) {
         show(w, '+', res->signatures[i], NULL, res->rows[i]);
@@ -141,22 +139,20 @@ static bool on_response(struct dctl_follower *f, const void *message, struct cha
     for (size_t i = 0; i < res->n_events; i++) {
         show_event(w, res->events[i]);
     }
-    chassis_arena_fini(&w->arena);
     return fflush(f->d->out) == 0 && w->left != 0;
 }
 
 /* ---- commands ---- */
 
-static int cmd_watch(struct dctl *d, int argc, char **argv)
+static int cmd_watch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct watching w = {.d = d,
                          .sequence = dctl_number(d, "after", 0),
                          .left = dctl_number(d, "count", UINT64_MAX),
-                         .complete = dctl_string(d, "after") != NULL};
-    struct dctl_follower follower = {.message = on_response, .d = d, .data = &w};
+                         .complete = dctl_flag(d, "after")};
+    struct dctl_follower follower = {.message = on_response, .d = d, .data = &w, .transient = true};
     struct dctl_reconnect again = dctl_reconnect_begin(d, "");
     DQ(WatchRequest) req = DQ_INIT(WATCH_REQUEST);
-    struct chassis_error err = {0};
     req.query = argv[0];
     req.cluster_id = w.cluster_id;
     again.resumable = w.complete;
@@ -166,46 +162,39 @@ static int cmd_watch(struct dctl *d, int argc, char **argv)
         req.after_sequence = w.sequence - (w.pages_shown != 0);
         w.pages = 0;
         int rc = dctl_follow(d, &queries_result_service_watch_method, &req, &again.options,
-                             &follower, &err);
+                             &follower, err);
         if (w.left == 0 || w.deleted || ferror(d->out)) {
             return w.left != 0 && w.deleted ? DCTL_NOT_FOUND : DCTL_OK;
         }
         /* Amid the first rows there is no place to go on from. */
         if ((w.shown && !w.complete) ||
-            !dctl_reconnect(d, &again, follower.messages != 0, rc, &err)) {
-            return dctl_fail(d, &err);
+            !dctl_reconnect(d, &again, follower.messages != 0, rc, err)) {
+            return err->code;
         }
     }
 }
 
-static int cmd_rows(struct dctl *d, int argc, char **argv)
+static int cmd_rows(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct dctl_node *list = dctl_list(&d->arena);
     DQ(ReadRequest) req = DQ_INIT(READ_REQUEST);
-    struct dctl_column *columns = NULL;
-    struct chassis_error err = {0};
-    DQ(ReadResponse) * res;
+    void **rows;
+    size_t n;
     req.query = argv[0];
-    do {
-        if (DCTL_READ(d, queries_result_service_read, &req, &res, &err) != 0) {
-            return dctl_fail(d, &err);
-        }
-        for (size_t i = 0; i < res->n_rows; i++) {
-            dctl_add(list, NULL, row_node(&d->arena, res->rows[i]));
-        }
-        if (columns == NULL && res->n_rows != 0) {
-            columns =
-                chassis_arena_zalloc(&d->arena, (res->rows[0]->n_fields + 1) * sizeof *columns);
-            for (size_t i = 0; i < res->rows[0]->n_fields; i++) {
-                columns[i].title = columns[i].key = res->rows[0]->fields[i]->key;
-            }
-        }
-        req.page_token = res->next_page_token;
-    } while (req.page_token[0] != '\0');
-    if (columns != NULL || d->format != DCTL_TABLE) {
-        dctl_print(d, list, columns);
+    int rc = dctl_read_all(d, &queries_result_service_read_method, &req, "rows", &rows, &n, err);
+    if (rc != 0 || n == 0) {
+        return rc != 0 || d->format == DCTL_TABLE ? rc : dctl_print(d, list, NULL);
     }
-    return DCTL_OK;
+    for (size_t i = 0; i < n; i++) {
+        dctl_add(list, NULL, row_node(&d->arena, rows[i]));
+    }
+    const Google__Protobuf__Struct *first = rows[0];
+    struct dctl_column *columns =
+        chassis_arena_zalloc(&d->arena, (first->n_fields + 1) * sizeof *columns);
+    for (size_t i = 0; i < first->n_fields; i++) {
+        columns[i].title = columns[i].key = first->fields[i]->key;
+    }
+    return dctl_print(d, list, columns);
 }
 
 struct typed_query {
@@ -230,48 +219,46 @@ static DQ(ContinuousQuery) * query_of(struct dctl *d, char *text)
     return &t->query;
 }
 
-static int cmd_try(struct dctl *d, int argc, char **argv)
+static int cmd_try(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct watching w = {.d = d, .left = dctl_number(d, "count", UINT64_MAX)};
-    struct dctl_follower follower = {.message = on_response, .d = d, .data = &w};
+    struct dctl_follower follower = {.message = on_response, .d = d, .data = &w, .transient = true};
     struct chassis_call_options options = dctl_call_options(d, 0);
-    const char *input = dctl_queries_input(d);
+    const char *input = dctl_file_input(d, dctl_string(d, "file"));
     DQ(TryRequest) req = DQ_INIT(TRY_REQUEST);
-    struct chassis_error err = {0};
     req.query = query_of(d, argv[0]);
     struct dctl_changes graph = {0};
-    if (input != NULL && dctl_queries_changes(d, input, &graph, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (input != NULL && dctl_queries_changes(d, input, &graph, err) != 0) {
+        return err->code;
     }
     req.graph = graph.items;
     req.n_graph = graph.n;
-    if (dctl_follow(d, &queries_result_service_try_method, &req, &options, &follower, &err) != 0) {
-        dctl_queries_locate(&graph, 0, &err);
-        return dctl_fail(d, &err);
+    if (dctl_follow(d, &queries_result_service_try_method, &req, &options, &follower, err) != 0) {
+        dctl_queries_locate(&graph, 0, err);
+        return err->code;
     }
     return DCTL_OK;
 }
 
-static int cmd_explain(struct dctl *d, int argc, char **argv)
+static int cmd_explain(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     DQ(TryRequest) req = DQ_INIT(TRY_REQUEST);
     DQ(File) file = DQ_INIT(FILE);
-    struct chassis_error err = {0};
     DQ(ExplainResponse) * res;
-    if ((argc == 0) == (dctl_queries_input(d) == NULL)) {
+    if ((argc != 0) == dctl_flag(d, "file")) {
         return dctl_usage(d, "give either -f FILE or a query");
     }
     req.query = argc != 0 ? query_of(d, argv[0]) : NULL;
     req.file = argc == 0 ? &file : NULL;
-    if ((argc == 0 && dctl_queries_file(d, &file, &err) != 0) ||
-        DCTL_READ(d, queries_result_service_explain, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if ((argc == 0 && dctl_queries_file(d, &file, err) != 0) ||
+        DCTL_READ(d, queries_result_service_explain, &req, &res, err) != 0) {
+        return err->code;
     }
     if (d->format == DCTL_TABLE) {
         dctl_printf(d->out, "%s", res->plan);
         dctl_queries_warn(d, NULL, res->warnings, res->n_warnings);
     } else {
-        dctl_print(d, dctl_message_node(&d->arena, res), NULL);
+        dctl_print_message(d, res);
     }
     return DCTL_OK;
 }

@@ -9,6 +9,9 @@
 typedef Grpc__Reflection__V1__ServerReflectionRequest request;
 typedef Grpc__Reflection__V1__ServerReflectionResponse response;
 
+#define REQUEST(kind)  GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_##kind
+#define RESPONSE(kind) GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_##kind
+
 enum { FILES_MAX = 1000 }; /* asked for, one after the other */
 
 struct question {
@@ -19,11 +22,8 @@ struct question {
 static bool on_answer(struct dctl_follower *f, const void *message, struct chassis_view encoded)
 {
     struct question *q = f->data;
-    ProtobufCMessage *answer;
-    if (chassis_message_decode(&grpc__reflection__v1__server_reflection_response__descriptor,
-                               encoded, NULL, &f->d->arena, &answer, &q->err) == 0) {
-        q->answer = (response *)(void *)answer;
-    }
+    grpc__reflection__v1__server_reflection_response__decode(encoded, &f->d->arena, &q->answer,
+                                                             &q->err);
     return false;
 }
 
@@ -49,11 +49,9 @@ static int ask(struct dctl *d, const request *req, response **ret_answer, struct
                                q.err.code != 0 ? q.err.text : "no answer");
     }
     if (rc != 0) {
-        chassis_error_wrap(err, "server reflection");
-        return rc;
+        return chassis_error_wrap(err, "server reflection");
     }
-    if (q.answer->message_response_case ==
-        GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_ERROR_RESPONSE) {
+    if (q.answer->message_response_case == RESPONSE(ERROR_RESPONSE)) {
         return chassis_error_set(err,
                                  chassis_status_from_grpc(q.answer->error_response->error_code),
                                  "server reflection: %s", q.answer->error_response->error_message);
@@ -66,15 +64,13 @@ int dctl_reflect_services(struct dctl *d, const char *const **ret_names, struct 
 {
     request req = GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__INIT;
     response *res;
-    req.message_request_case =
-        GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_LIST_SERVICES;
+    req.message_request_case = REQUEST(LIST_SERVICES);
     req.list_services = (char *)(uintptr_t) "*";
     int rc = ask(d, &req, &res, err);
     if (rc != 0) {
         return rc;
     }
-    if (res->message_response_case !=
-        GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_LIST_SERVICES_RESPONSE) {
+    if (res->message_response_case != RESPONSE(LIST_SERVICES_RESPONSE)) {
         return chassis_error_set(err, CHASSIS_MALFORMED,
                                  "server reflection: the answer lists no services");
     }
@@ -141,8 +137,7 @@ static int add_files(struct dctl *d, const request *req, struct chassis_dynamic 
     if (rc != 0) {
         return rc;
     }
-    if (res->message_response_case !=
-        GRPC__REFLECTION__V1__SERVER_REFLECTION_RESPONSE__MESSAGE_RESPONSE_FILE_DESCRIPTOR_RESPONSE) {
+    if (res->message_response_case != RESPONSE(FILE_DESCRIPTOR_RESPONSE)) {
         return chassis_error_set(err, CHASSIS_MALFORMED,
                                  "server reflection: the answer holds no files");
     }
@@ -162,8 +157,7 @@ int dctl_reflect_load(struct dctl *d, const char *symbol, struct chassis_dynamic
     request req = GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__INIT;
     const char *name;
     unsigned asked = 0;
-    req.message_request_case =
-        GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_FILE_CONTAINING_SYMBOL;
+    req.message_request_case = REQUEST(FILE_CONTAINING_SYMBOL);
     req.file_containing_symbol = chassis_arena_strdup(&d->arena, symbol);
     int rc = add_files(d, &req, dynamic, err);
     while (rc == 0 && (name = chassis_dynamic_missing(dynamic)) != NULL) {
@@ -171,8 +165,7 @@ int dctl_reflect_load(struct dctl *d, const char *symbol, struct chassis_dynamic
             return chassis_error_set(err, CHASSIS_TOO_LARGE,
                                      "server reflection: more than %d files", FILES_MAX);
         }
-        req.message_request_case =
-            GRPC__REFLECTION__V1__SERVER_REFLECTION_REQUEST__MESSAGE_REQUEST_FILE_BY_FILENAME;
+        req.message_request_case = REQUEST(FILE_BY_FILENAME);
         req.file_by_filename = chassis_arena_strdup(&d->arena, name);
         rc = add_files(d, &req, dynamic, err);
         if (rc == 0 && chassis_dynamic_missing(dynamic) != NULL &&

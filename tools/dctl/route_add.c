@@ -1,17 +1,9 @@
 /* dctl routes add, validate: from files and options to Fuse. */
-#include <stdlib.h>
-#include <string.h>
-
 #include "connect.h"
 #include "routes.h"
 
 typedef Core__ControlPlane__Networking__V1__AddRouteRequest add_request;
 typedef Core__ControlPlane__Networking__V1__AddRouteResponse add_response;
-
-static int worse(int a, int b)
-{
-    return a > b ? a : b;
-}
 
 static const char *name_of(const route_message *route)
 {
@@ -45,7 +37,7 @@ static int add_one(struct dctl *d, route_message *route, struct dctl_node *list)
     add_request req = CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
     add_response *res;
     req.route = route;
-    if (dctl_string(d, "expect") != NULL) {
+    if (dctl_flag(d, "expect")) {
         req._expected_version_case =
             CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
         req.expected_version = dctl_number(d, "expect", 0);
@@ -75,10 +67,7 @@ static int try_one(struct dctl *d, route_message *route, bool diff, struct dctl_
     int rc = DCTL_READ(d, routing_validate, &req, &res, &err);
     if (rc == 0 && diff && route->name[0] != '\0') {
         rc = DCTL_READ(d, routing_get_route, &get, &present, &err);
-        if (rc == CHASSIS_NOT_FOUND) {
-            rc = 0;
-            present = NULL;
-        }
+        rc = rc == CHASSIS_NOT_FOUND ? 0 : rc;
     }
     if (rc == 0 && diff) {
         const struct dctl_node *was = present != NULL && present->route != NULL
@@ -108,29 +97,28 @@ static int try_one(struct dctl *d, route_message *route, bool diff, struct dctl_
                                              : "would change",
                     diff && !refused ? " (dry run)" : "");
         if (diff && changes->first != NULL) {
-            dctl_print(d, changes, dctl_diff_columns);
+            dctl_print_table(d, changes, DCTL_DIFF_COLUMNS);
         }
     }
     return refused ? DCTL_FAILED : DCTL_OK;
 }
 
-static int for_each(struct dctl *d, const char *name, bool validate)
+static int for_each(struct dctl *d, const char *name, bool validate, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct dctl_routes routes = {0};
     bool diff = !validate && dctl_flag(d, "dry-run");
-    int code = dctl_routes_given(d, name, &routes);
+    int code = dctl_routes_given(d, name, &routes, err);
     if (code != 0) {
         return code;
     }
-    if (dctl_routes_client(d, &err) == NULL) {
-        return dctl_fail(d, &err);
+    if (!dctl_connect(d, &networking_add_route_method, err)) {
+        return err->code;
     }
     struct dctl_node *list = dctl_list(&d->arena);
     for (size_t i = 0; i < routes.n; i++) {
         int one = validate || diff ? try_one(d, routes.items[i], diff, list)
                                    : add_one(d, routes.items[i], list);
-        code = worse(code, one);
+        code = one > code ? one : code;
         if (one == DCTL_UNAVAILABLE) {
             break; /* the remaining routes would fail too */
         }
@@ -141,14 +129,14 @@ static int for_each(struct dctl *d, const char *name, bool validate)
     return code;
 }
 
-static int cmd_add(struct dctl *d, int argc, char **argv)
+static int cmd_add(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    return for_each(d, argc != 0 ? argv[0] : NULL, false);
+    return for_each(d, argc != 0 ? argv[0] : NULL, false, err);
 }
 
-static int cmd_validate(struct dctl *d, int argc, char **argv)
+static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    return for_each(d, argc != 0 ? argv[0] : NULL, true);
+    return for_each(d, argc != 0 ? argv[0] : NULL, true, err);
 }
 
 /* clang-format off */

@@ -61,11 +61,6 @@ static int headers_of(struct dctl *d, explain_request *req)
 
 static void print_explained(struct dctl *d, const explain_request *req, explain_response *res)
 {
-    static const struct dctl_column columns[] = {{"ROUTE", "route", 0},
-                                                 {"OUTCOME", "outcome", 0},
-                                                 {"VERSION", "version", 0},
-                                                 {"REASON", "reason", 0},
-                                                 {0}};
     bool found = res->winner[0] != '\0';
     dctl_printf(d->out, "winner  %s\n", found ? res->winner : "none: the answer is 404");
     dctl_printf(d->out, "host    %s\n",
@@ -77,31 +72,27 @@ static void print_explained(struct dctl *d, const explain_request *req, explain_
     const struct dctl_node *verdicts = dctl_find(dctl_message_node(&d->arena, res), "verdicts");
     if (verdicts->first != NULL) {
         fputc('\n', d->out);
-        dctl_print(d, verdicts, columns);
+        dctl_print_table(d, verdicts, "ROUTE,OUTCOME,VERSION,REASON");
     }
 }
 
-static int cmd_explain(struct dctl *d, int argc, char **argv)
+static int cmd_explain(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     explain_request req = DRAFT__ROUTING__V1__EXPLAIN_REQUEST__INIT;
     explain_response *res;
-    const char *group = dctl_string(d, "group"), *listener = dctl_string(d, "listener");
     req.method = argc == 2 ? argv[0] : req.method;
-    req.group = group != NULL ? chassis_arena_strdup(&d->arena, group) : req.group;
-    req.listener = listener != NULL ? chassis_arena_strdup(&d->arena, listener) : req.listener;
-    int code = split_url(d, argv[argc - 1], &req);
-    code = code != 0 ? code : headers_of(d, &req);
-    if (code != 0) {
-        return code;
-    }
-    if (DCTL_READ(d, routing_explain, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    req.group = dctl_field(d, "group");
+    req.listener = dctl_field(d, "listener");
+    int rc = split_url(d, argv[argc - 1], &req);
+    rc = rc != 0 ? rc : headers_of(d, &req);
+    rc = rc != 0 ? rc : DCTL_READ(d, routing_explain, &req, &res, err);
+    if (rc != 0) {
+        return rc;
     }
     if (d->format == DCTL_TABLE) {
         print_explained(d, &req, res);
     } else {
-        dctl_print(d, dctl_message_node(&d->arena, res), NULL);
+        dctl_print_message(d, res);
     }
     return res->winner[0] != '\0' ? DCTL_OK : DCTL_NOT_FOUND;
 }

@@ -1,9 +1,9 @@
 /* The input of `routes add` and `routes validate`: a file, or one route built from options. */
-#include <stdlib.h>
 #include <string.h>
 
 #include <google/protobuf/duration.pb-c.h>
 
+#include "base/array.h"
 #include "routes.h"
 #include "base/host_port.h"
 
@@ -17,31 +17,9 @@ bool dctl_split(struct dctl *d, const char *text, char at, char **ret_left, char
     if (found == NULL) {
         return false;
     }
-    const char *right = found + 1;
-    while (*right == ' ') {
-        right++;
-    }
     *ret_left = chassis_arena_strndup(&d->arena, text, (size_t)(found - text));
-    *ret_right = chassis_arena_strdup(&d->arena, right);
+    *ret_right = chassis_arena_strdup(&d->arena, found + 1 + strspn(found + 1, " "));
     return true;
-}
-
-static char *text_of(struct dctl *d, const char *option)
-{
-    const char *text = dctl_string(d, option);
-    return chassis_arena_strdup(&d->arena, text != NULL ? text : "");
-}
-
-static char **texts_of(struct dctl *d, const char *option, size_t *ret_n)
-{
-    char **list = chassis_arena_alloc(&d->arena, DCTL_GIVEN_MAX * sizeof *list);
-    const char *text;
-    size_t n = 0;
-    while ((text = dctl_repeated(d, option, (unsigned)n)) != NULL) {
-        list[n++] = chassis_arena_strdup(&d->arena, text);
-    }
-    *ret_n = n;
-    return list;
 }
 
 /* "NAME", "NAME=WEIGHT". */
@@ -73,8 +51,8 @@ static int port_of(struct dctl *d, const char *text, target *t)
 static int targets_of(struct dctl *d, route_message *route)
 {
     size_t n_services, n_addresses;
-    char **services = texts_of(d, "service", &n_services);
-    char **addresses = texts_of(d, "address", &n_addresses);
+    char **services = dctl_fields(d, "service", &n_services);
+    char **addresses = dctl_fields(d, "address", &n_addresses);
     size_t n = n_services + n_addresses;
     if (n == 0 || n > TARGETS_MAX) {
         return dctl_usage(d, n == 0 ? "where to? --service NAME or --address HOST:PORT (or -f FILE)"
@@ -104,7 +82,7 @@ static int targets_of(struct dctl *d, route_message *route)
 static void headers_of(struct dctl *d, route_match *m)
 {
     size_t n;
-    char **texts = texts_of(d, "header", &n);
+    char **texts = dctl_fields(d, "header", &n);
     m->header_matches = chassis_arena_alloc(&d->arena, (n + 1) * sizeof *m->header_matches);
     for (size_t i = 0; i < n; i++) {
         Draft__Routing__V1__HeaderMatch *h = m->header_matches[i] =
@@ -129,11 +107,11 @@ static void match_of(struct dctl *d, route_match *m)
 {
     const char *grpc = dctl_string(d, "grpc");
     core__control_plane__networking__v1__route_match__init(m);
-    m->host = text_of(d, "host");
-    m->prefix = text_of(d, "prefix");
-    m->path = text_of(d, "path");
-    m->regex = text_of(d, "regex");
-    m->methods = texts_of(d, "method", &m->n_methods);
+    m->host = dctl_field(d, "host");
+    m->prefix = dctl_field(d, "prefix");
+    m->path = dctl_field(d, "path");
+    m->regex = dctl_field(d, "regex");
+    m->methods = dctl_fields(d, "method", &m->n_methods);
     headers_of(d, m);
     if (grpc != NULL) {
         Core__ControlPlane__Networking__V1__GrpcMatchOptions *g =
@@ -143,7 +121,7 @@ static void match_of(struct dctl *d, route_match *m)
             CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE_MATCH___GRPC_MATCH_OPTIONS_GRPC_MATCH_OPTIONS;
         m->grpc_match_options = g;
         if (!dctl_split(d, grpc, '/', &g->service, &g->method)) {
-            g->service = text_of(d, "grpc");
+            g->service = dctl_field(d, "grpc");
         }
     }
 }
@@ -169,10 +147,10 @@ static int route_of_options(struct dctl *d, const char *name, route_message *rou
     route->name = chassis_arena_strdup(&d->arena, name);
     route->match = chassis_arena_alloc(&d->arena, sizeof *route->match);
     match_of(d, route->match);
-    route->enable_http2 = dctl_flag(d, "http2") || dctl_string(d, "grpc") != NULL;
-    route->prefix_rewrite = text_of(d, "rewrite");
-    route->listeners = texts_of(d, "listener", &route->n_listeners);
-    route->groups = texts_of(d, "group", &route->n_groups);
+    route->enable_http2 = dctl_flag(d, "http2") || dctl_flag(d, "grpc");
+    route->prefix_rewrite = dctl_field(d, "rewrite");
+    route->listeners = dctl_fields(d, "listener", &route->n_listeners);
+    route->groups = dctl_fields(d, "group", &route->n_groups);
     uint64_t ms = dctl_duration_ms(d, "request-timeout", 0);
     if (ms != 0) {
         route->timeout = chassis_arena_alloc(&d->arena, sizeof *route->timeout);
@@ -191,26 +169,24 @@ static const char *option_given(const struct dctl *d)
                                         "grpc",    "method",   "header",         "service",
                                         "address", "http2",    "priority",       "rewrite",
                                         "group",   "listener", "request-timeout"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        for (unsigned g = 0; g < d->n_given; g++) {
-            if (strcmp(d->given[g].option->name, names[i]) == 0) {
-                return names[i];
-            }
+    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+        if (dctl_flag(d, names[i])) {
+            return names[i];
         }
     }
     return NULL;
 }
 
-int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_routes)
+int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_routes,
+                      struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     const char *file = dctl_string(d, "file"), *option = option_given(d);
     if (file != NULL && (name != NULL || option != NULL)) {
         return dctl_usage(d, "--file says it all: %s%s does not go with it",
                           name != NULL ? "" : "--", name != NULL ? name : option);
     }
     if (file != NULL) {
-        return dctl_routes_read(d, file, ret_routes, &err) != 0 ? dctl_fail(d, &err) : 0;
+        return dctl_routes_read(d, file, ret_routes, err);
     }
     if (name == NULL) {
         return dctl_usage(d, "a NAME is needed, or --file");

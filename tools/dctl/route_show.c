@@ -9,15 +9,8 @@ struct dctl_node *dctl_route_state_node(struct dctl *d, const route_state *state
     struct chassis_arena *a = &d->arena;
     struct dctl_node *map =
         state->route != NULL ? dctl_message_input(a, state->route) : dctl_map(a);
-    struct dctl_node *status = dctl_map(a), *whole = dctl_message_node(a, state);
-    for (struct dctl_node *n = whole->first, *next; n != NULL; n = next) {
-        next = n->next;
-        n->next = NULL;
-        if (strcmp(n->key, "route") != 0 && (targets || strcmp(n->key, "targets") != 0)) {
-            dctl_add(status, n->key, n);
-        }
-    }
-    dctl_add(map, "status", status);
+    struct dctl_node *status = dctl_remove(dctl_message_node(a, state), "route");
+    dctl_add(map, "status", targets ? status : dctl_remove(status, "targets"));
     return map;
 }
 
@@ -42,7 +35,7 @@ static const char *matcher(struct dctl *d, const route_match *m)
                                  : "gRPC";
 }
 
-const char *dctl_route_match_text(struct dctl *d, const route_message *route)
+static const char *match_text(struct dctl *d, const route_message *route)
 {
     const route_match *m = route->match;
     if (m == NULL) {
@@ -63,7 +56,7 @@ const char *dctl_route_match_text(struct dctl *d, const route_message *route)
     return text;
 }
 
-const char *dctl_route_targets_text(struct dctl *d, const route_message *route)
+static const char *targets_text(struct dctl *d, const route_message *route)
 {
     struct chassis_arena *a = &d->arena;
     const char *text = "";
@@ -87,7 +80,22 @@ const char *dctl_route_targets_text(struct dctl *d, const route_message *route)
     return text;
 }
 
-const char *dctl_share_text(struct dctl *d, uint32_t share)
+struct dctl_node *dctl_route_summary(struct dctl *d, const route_message *route)
+{
+    struct chassis_arena *a = &d->arena;
+    struct dctl_node *map = dctl_map(a);
+    const char *host = route->match != NULL ? route->match->host : "";
+    dctl_add_text(a, map, "name", route->name);
+    dctl_add_text(a, map, "host", host[0] != '\0' ? host : "*");
+    dctl_add_text(a, map, "match", match_text(d, route));
+    dctl_add_text(a, map, "targets", targets_text(d, route));
+    dctl_add_text(a, map, "protocol", route->enable_http2 ? "HTTP/2" : "HTTP/1.1");
+    dctl_add_text(a, map, "priority", chassis_arena_printf(a, "%d", route->priority));
+    return map;
+}
+
+/* Formats a share in per mille as "90%" or "33.3%". */
+static const char *share_text(struct dctl *d, uint32_t share)
 {
     return share % 10 == 0 ? chassis_arena_printf(&d->arena, "%u%%", share / 10)
                            : chassis_arena_printf(&d->arena, "%u.%u%%", share / 10, share % 10);
@@ -97,7 +105,7 @@ void dctl_print_targets(struct dctl *d, target_state *const *targets, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         const target_state *t = targets[i];
-        dctl_printf(d->out, "target  %s  %s%s\n", t->target, dctl_share_text(d, t->share),
+        dctl_printf(d->out, "target  %s  %s%s\n", t->target, share_text(d, t->share),
                     t->n_endpoints == 0 ? "  no endpoint" : "");
         for (size_t e = 0; e < t->n_endpoints; e++) {
             const Draft__Routing__V1__EndpointState *at = t->endpoints[e];
@@ -125,18 +133,6 @@ bool dctl_print_problems(struct dctl *d, const char *route, route_problem *const
 }
 
 /* --- differences --- */
-
-const struct dctl_column dctl_diff_columns[] = {
-    {"FIELD", "field", 0}, {"FROM", "from", 0}, {"TO", "to", 0}, {0}};
-
-static const char *json_of(struct dctl *d, const struct dctl_node *node)
-{
-    struct chassis_buf json = {0};
-    dctl_write_json(node, -1, &json);
-    const char *text = chassis_arena_strndup(&d->arena, json.data, json.len);
-    chassis_buf_fini(&json);
-    return text;
-}
 
 static void diff_values(struct dctl *d, struct dctl_node *list, const char *field,
                         const struct dctl_node *from, const struct dctl_node *to);
@@ -186,8 +182,8 @@ static void diff_values(struct dctl *d, struct dctl_node *list, const char *fiel
         diff_lists(d, list, field, from, to);
         return;
     }
-    const char *was = from != NULL ? json_of(d, from) : NULL;
-    const char *is = to != NULL ? json_of(d, to) : NULL;
+    const char *was = from != NULL ? dctl_json_text(&d->arena, from) : NULL;
+    const char *is = to != NULL ? dctl_json_text(&d->arena, to) : NULL;
     if (was != NULL && is != NULL && strcmp(was, is) == 0) {
         return;
     }

@@ -2,8 +2,8 @@
 #include "routes.h"
 
 #include <stdlib.h>
-#include <string.h>
 
+#include "base/array.h"
 #include "connect.h"
 
 enum { ATTEMPTS = 3 };
@@ -13,7 +13,6 @@ enum { ATTEMPTS = 3 };
 struct listing {
     struct dctl_node **rows;
     size_t n, cap;
-    bool synced;
 };
 
 static const char *state_text(struct dctl *d, const route_state *s)
@@ -38,15 +37,7 @@ static struct dctl_node *row_of(struct dctl *d, const route_state *s)
     if (d->format != DCTL_TABLE) {
         return dctl_route_state_node(d, s, false);
     }
-    struct dctl_node *row = dctl_map(&d->arena);
-    const char *host = route->match != NULL ? route->match->host : "";
-    dctl_add_text(&d->arena, row, "name", route->name);
-    dctl_add_text(&d->arena, row, "host", host[0] != '\0' ? host : "*");
-    dctl_add_text(&d->arena, row, "match", dctl_route_match_text(d, route));
-    dctl_add_text(&d->arena, row, "targets", dctl_route_targets_text(d, route));
-    dctl_add_text(&d->arena, row, "protocol", route->enable_http2 ? "HTTP/2" : "HTTP/1.1");
-    dctl_add_text(&d->arena, row, "priority",
-                  chassis_arena_printf(&d->arena, "%d", route->priority));
+    struct dctl_node *row = dctl_route_summary(d, route);
     dctl_add_u64(&d->arena, row, "version", s->version);
     dctl_add_text(&d->arena, row, "state", state_text(d, s));
     return row;
@@ -56,32 +47,14 @@ static bool on_event(struct dctl_follower *f, const void *message, struct chassi
 {
     const Draft__Routing__V1__RouteEvent *e = message;
     struct listing *l = f->data;
-    switch ((int)e->type) { /* a newer Fuse may send other types */
-    case DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__SYNCED:
-        l->synced = true;
-        return false;
-    case DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__RESYNC:
+    /* A newer Fuse may send other types. */
+    if (e->type == DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__RESYNC) {
         l->n = 0;
-        return true;
-    case DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED:
-        break;
-    default:
-        return true;
-    }
-    if (l->n == l->cap) {
-        size_t cap = l->cap != 0 ? l->cap * 2 : 64;
-        struct dctl_node **more =
-            chassis_arena_alloc(&f->d->arena, cap * sizeof(struct dctl_node *));
-        if (l->n != 0) {
-            memcpy(more, l->rows, l->n * sizeof *more);
-        }
-        l->rows = more;
-        l->cap = cap;
-    }
-    if (e->state != NULL) {
+    } else if (e->type == DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED && e->state != NULL) {
+        l->rows = array_grow(l->rows, &l->cap, l->n + 1, sizeof(struct dctl_node *));
         l->rows[l->n++] = row_of(f->d, e->state);
     }
-    return true;
+    return e->type != DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__SYNCED;
 }
 
 static int by_name(const void *a, const void *b)
@@ -90,35 +63,27 @@ static int by_name(const void *a, const void *b)
     return chassis_view_cmp(dctl_find(*x, "name")->text, dctl_find(*y, "name")->text);
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {
-        {"NAME", "name", 0},       {"HOST", "host", 0},         {"MATCH", "match", 0},
-        {"TARGETS", "targets", 0}, {"PROTOCOL", "protocol", 0}, {"PRIORITY", "priority", 0},
-        {"VERSION", "version", 0}, {"STATE", "state", 0},       {0}};
-    struct chassis_error err = {0};
     struct listing l = {0};
     struct dctl_follower follower = {.message = on_event, .d = d, .data = &l};
     Draft__Routing__V1__WatchRequest req = DRAFT__ROUTING__V1__WATCH_REQUEST__INIT;
     struct chassis_call_options options = dctl_call_options(d, 10000);
-    if (dctl_routes_client(d, &err) == NULL) {
-        return dctl_fail(d, &err);
+    if (!dctl_connect(d, &routing_watch_method, err)) {
+        return err->code;
     }
     int rc;
     for (unsigned attempt = 1;; attempt++) { /* a Fuse that died is still registered for a while */
         l.n = 0;
-        rc = dctl_follow(d, &routing_watch_method, &req, &options, &follower, &err);
-        if (rc == 0 && !l.synced) {
-            rc = chassis_error_set(&err, CHASSIS_UNAVAILABLE, "Fuse ended the list before its end");
+        rc = dctl_follow(d, &routing_watch_method, &req, &options, &follower, err);
+        if (rc == 0 && !follower.enough) {
+            rc = chassis_error_set(err, CHASSIS_UNAVAILABLE, "Fuse ended the list before its end");
         }
         if (rc == 0 || attempt == ATTEMPTS || !dctl_worth_another_try(rc)) {
             break;
         }
-        chassis_error_clear(&err);
+        chassis_error_clear(err);
         dctl_pause(attempt);
-    }
-    if (rc != 0) {
-        return dctl_fail(d, &err);
     }
     struct dctl_node *list = dctl_list(&d->arena);
     if (l.n != 0) {
@@ -127,8 +92,10 @@ static int cmd_list(struct dctl *d, int argc, char **argv)
     for (size_t i = 0; i < l.n; i++) {
         dctl_add(list, NULL, l.rows[i]);
     }
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    free(l.rows);
+    return rc != 0 ? rc
+                   : dctl_print_table(d, list,
+                                      "NAME,HOST,MATCH,TARGETS,PROTOCOL,PRIORITY,VERSION,STATE");
 }
 
 /* --- get --- */
@@ -152,27 +119,12 @@ static void print_state(struct dctl *d, const route_state *s)
 {
     struct chassis_arena *a = &d->arena;
     const route_message *route = s->route;
-    struct dctl_node *map = dctl_map(a);
-    const char *host = route->match != NULL ? route->match->host : "";
-    dctl_add_text(a, map, "name", route->name);
-    dctl_add_text(a, map, "host", host[0] != '\0' ? host : "*");
-    dctl_add_text(a, map, "match", dctl_route_match_text(d, route));
-    dctl_add_text(a, map, "targets", dctl_route_targets_text(d, route));
-    dctl_add_text(a, map, "protocol", route->enable_http2 ? "HTTP/2" : "HTTP/1.1");
-    dctl_add_text(a, map, "priority", chassis_arena_printf(a, "%d", route->priority));
-    const struct dctl_node *said = dctl_message_input(a, route);
-    for (const struct dctl_node *n = said->first; n != NULL; n = n->next) {
-        static const char *const shown[] = {"name",         "match",    "endpoint",
-                                            "enable_http2", "priority", "targets"};
-        bool known = false;
-        for (size_t i = 0; i < sizeof shown / sizeof shown[0]; i++) {
-            known = known || strcmp(shown[i], n->key) == 0;
-        }
-        if (!known) {
-            struct dctl_node *copy = chassis_arena_alloc(a, sizeof *copy);
-            *copy = *n;
-            copy->next = NULL;
-            dctl_add(map, n->key, copy);
+    struct dctl_node *map = dctl_route_summary(d, route), *rest = dctl_message_input(a, route);
+    dctl_remove(rest, "endpoint");     /* shown as targets */
+    dctl_remove(rest, "enable_http2"); /* shown as protocol */
+    for (const struct dctl_node *n = rest->first; n != NULL; n = n->next) {
+        if (dctl_find(map, n->key) == NULL) {
+            dctl_add_copy(a, map, n->key, n);
         }
     }
     dctl_add_u64(a, map, "version", s->version);
@@ -184,14 +136,13 @@ static void print_state(struct dctl *d, const route_state *s)
     dctl_print_problems(d, route->name, s->problems, s->n_problems);
 }
 
-static int cmd_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Routing__V1__GetRouteRequest req = DRAFT__ROUTING__V1__GET_ROUTE_REQUEST__INIT;
     route_state *state;
     req.name = argv[0];
-    if (DCTL_READ(d, routing_get_route, &req, &state, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_READ(d, routing_get_route, &req, &state, err) != 0) {
+        return err->code;
     }
     if (d->format == DCTL_TABLE && state->route != NULL) {
         print_state(d, state);
@@ -203,46 +154,38 @@ static int cmd_get(struct dctl *d, int argc, char **argv)
 
 /* --- changes --- */
 
-static int cmd_delete(struct dctl *d, int argc, char **argv)
+static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Core__ControlPlane__Networking__V1__DeleteRouteRequest req =
         CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_REQUEST__INIT;
     Core__ControlPlane__Networking__V1__DeleteRouteResponse *res;
     req.name = argv[0];
-    if (DCTL_WRITE(d, networking_delete_route, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_WRITE(d, networking_delete_route, &req, &res, err) != 0) {
+        return err->code;
     }
     if (res->code != CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_CODE__DELETE_ROUTE_OK) {
-        chassis_error_set(&err, CHASSIS_INTERNAL, "route '%s' was not deleted", argv[0]);
-        return dctl_fail(d, &err);
+        return chassis_error_set(err, CHASSIS_INTERNAL, "route '%s' was not deleted", argv[0]);
     }
     return dctl_print_deleted(d, argv[0]);
 }
 
-static int cmd_history(struct dctl *d, int argc, char **argv)
+static struct dctl_node *version_row(struct dctl *d, const void *item)
 {
-    static const struct dctl_column columns[] = {{"VERSION", "version", 0}, {"CHANGE", "change", 0},
-                                                 {"TIME", "time", 0},       {"BY", "actor", 0},
-                                                 {"AS OF", "as_of", 0},     {0}};
-    struct chassis_error err = {0};
+    const Draft__Routing__V1__RouteVersion *v = item;
+    struct dctl_node *row = dctl_message_node(&d->arena, v);
+    if (d->format == DCTL_TABLE && v->rolled_back_to != 0) {
+        dctl_add_u64(&d->arena, row, "as_of", v->rolled_back_to);
+    }
+    return row;
+}
+
+static int cmd_history(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    static const char columns[] = "VERSION,CHANGE,TIME,BY=actor,AS OF=as_of";
     Draft__Routing__V1__HistoryRequest req = DRAFT__ROUTING__V1__HISTORY_REQUEST__INIT;
-    Draft__Routing__V1__HistoryResponse *res;
     req.name = argv[0];
     req.limit = (uint32_t)dctl_number(d, "limit", 0);
-    if (DCTL_READ(d, routing_history, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    struct dctl_node *list = dctl_list(&d->arena);
-    for (size_t i = 0; i < res->n_versions; i++) {
-        const Draft__Routing__V1__RouteVersion *v = res->versions[i];
-        struct dctl_node *row = dctl_add(list, NULL, dctl_message_node(&d->arena, v));
-        if (d->format == DCTL_TABLE && v->rolled_back_to != 0) {
-            dctl_add_u64(&d->arena, row, "as_of", v->rolled_back_to);
-        }
-    }
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_all(d, &routing_history_method, &req, "versions", version_row, columns, err);
 }
 
 static int version_argument(struct dctl *d, int argc, char **argv, int nth, uint64_t *ret_version)
@@ -265,51 +208,43 @@ static void mark_absent(const struct dctl_node *changes)
     }
 }
 
-static int cmd_diff(struct dctl *d, int argc, char **argv)
+static int cmd_diff(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Routing__V1__DiffRequest req = DRAFT__ROUTING__V1__DIFF_REQUEST__INIT;
     Draft__Routing__V1__DiffResponse *res;
     req.name = argv[0];
-    int code = version_argument(d, argc, argv, 1, &req.from_version);
-    code = code != 0 ? code : version_argument(d, argc, argv, 2, &req.to_version);
-    if (code != 0) {
-        return code;
-    }
-    if (DCTL_READ(d, routing_diff, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    int rc = version_argument(d, argc, argv, 1, &req.from_version);
+    rc = rc != 0 ? rc : version_argument(d, argc, argv, 2, &req.to_version);
+    rc = rc != 0 ? rc : DCTL_READ(d, routing_diff, &req, &res, err);
+    if (rc != 0) {
+        return rc;
     }
     struct dctl_node *map = dctl_message_node(&d->arena, res);
     mark_absent(dctl_find(map, "changes"));
     if (d->format != DCTL_TABLE) {
-        dctl_print(d, map, NULL);
-        return DCTL_OK;
+        return dctl_print(d, map, NULL);
     }
     dctl_printf(d->out, "%s  version %llu -> %llu%s\n", argv[0],
                 (unsigned long long)res->from_version, (unsigned long long)res->to_version,
                 res->n_changes == 0 ? ": no difference" : "");
     if (res->n_changes != 0) {
-        dctl_print(d, dctl_find(map, "changes"), dctl_diff_columns);
+        dctl_print_table(d, dctl_find(map, "changes"), DCTL_DIFF_COLUMNS);
     }
     return DCTL_OK;
 }
 
-static int cmd_rollback(struct dctl *d, int argc, char **argv)
+static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Routing__V1__RollbackRequest req = DRAFT__ROUTING__V1__ROLLBACK_REQUEST__INIT;
     Draft__Routing__V1__RollbackResponse *res;
     req.name = argv[0];
-    int code = version_argument(d, argc, argv, 1, &req.to_version);
-    if (code != 0) {
-        return code;
-    }
-    if (DCTL_WRITE(d, routing_rollback, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    int rc = version_argument(d, argc, argv, 1, &req.to_version);
+    rc = rc != 0 ? rc : DCTL_WRITE(d, routing_rollback, &req, &res, err);
+    if (rc != 0) {
+        return rc;
     }
     if (d->format != DCTL_TABLE) {
-        dctl_print(d, dctl_message_node(&d->arena, res), NULL);
-        return DCTL_OK;
+        return dctl_print_message(d, res);
     }
     bool refused = dctl_print_problems(d, argv[0], res->problems, res->n_problems);
     if (!refused) {

@@ -15,11 +15,9 @@ typedef Draft__Routing__V1__Problem route_problem;
 typedef Draft__Routing__V1__RouteState route_state;
 typedef Draft__Routing__V1__TargetState target_state;
 
-enum { DCTL_ROUTES_MAX = 100000 };
-
 struct dctl_routes {
     route_message **items;
-    size_t n, cap;
+    size_t n;
 };
 
 /* route_file.c: every route of a file ("-" = standard input): documents of YAML, values of JSON, lists
@@ -27,19 +25,17 @@ struct dctl_routes {
 int dctl_routes_read(struct dctl *d, const char *file, struct dctl_routes *ret_routes,
                      struct chassis_error *err);
 
-/* route_options.c: what --file says, or the one route of the other options. 0 or the exit code. */
-int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_routes);
+/* route_options.c: what --file says, or the one route of the other options. Returns as a command. */
+int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_routes,
+                      struct chassis_error *err);
 /* Splits an argument such as 'k: v' at `at`. False if the separator is missing. */
 bool dctl_split(struct dctl *d, const char *text, char at, char **ret_left, char **ret_right);
 
 /* route_show.c */
 /* The route in file form, with Fuse's state under `status`. Listings omit the `targets`. */
 struct dctl_node *dctl_route_state_node(struct dctl *d, const route_state *state, bool targets);
-/* For tables: "prefix /api, GET", "echo 90, echo-next 10". */
-const char *dctl_route_match_text(struct dctl *d, const route_message *route);
-const char *dctl_route_targets_text(struct dctl *d, const route_message *route);
-/* Formats a share in per mille as "90%" or "33.3%". */
-const char *dctl_share_text(struct dctl *d, uint32_t share);
+/* For tables: name, host, match ("prefix /api, GET"), targets ("echo 90, next 10") and so on. */
+struct dctl_node *dctl_route_summary(struct dctl *d, const route_message *route);
 /* Lines of each target and its endpoints. */
 void dctl_print_targets(struct dctl *d, target_state *const *targets, size_t n);
 /* Lines on standard error: "route 'a': warning: match.prefix: …". True if any is an error. */
@@ -48,6 +44,6 @@ bool dctl_print_problems(struct dctl *d, const char *route, route_problem *const
 /* The differences between `from` (NULL = empty) and `to`, as a list of {field, from, to}. */
 struct dctl_node *dctl_node_diff(struct dctl *d, const struct dctl_node *from,
                                  const struct dctl_node *to);
-extern const struct dctl_column dctl_diff_columns[];
+#define DCTL_DIFF_COLUMNS "FIELD,FROM,TO"
 
 #endif

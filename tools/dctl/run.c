@@ -79,42 +79,37 @@ static const char *owner_of(struct dctl *d, const char *file)
 
 static int emit_units(struct dctl *d, const struct dctl_project *project, const char *file)
 {
-    const char *user = dctl_string(d, "user");
     struct dctl_systemd_options options = {
         .directory = dctl_string(d, "to"),
-        .user = user != NULL ? user : owner_of(d, file),
+        .user = dctl_field_or(d, "user", owner_of(d, file)),
         .dctl = own_program(d),
         .path = platform_folder(d),
     };
-    if (options.directory == NULL || dctl_string(d, "ready-file") != NULL) {
+    if (options.directory == NULL || dctl_flag(d, "ready-file")) {
         return dctl_usage(d, "--emit needs --to DIRECTORY and takes no --ready-file");
     }
     return dctl_systemd_emit(d, project, &options);
 }
 
-static int cmd_run(struct dctl *d, int argc, char **argv)
+static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct dctl_project *project = chassis_arena_alloc(&d->arena, sizeof *project);
-    const char *file = dctl_string(d, "file");
-    if (file == NULL) {
-        file = dctl_context_upward(d);
-    }
+    const char *file = dctl_field_or(d, "file", dctl_context_upward(d));
     if (file == NULL) {
         return dctl_usage(d, "no draft.yaml here or above: make one with dctl context init, or "
                              "name one with --file");
     }
-    if (dctl_project_load(&d->arena, file, project, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (dctl_project_load(&d->arena, file, project, err) != 0) {
+        return err->code;
     }
     select_services(d, project);
     if (project->n_services == 0) {
         return dctl_usage(d, "'%s' has no such services", file);
     }
-    if (dctl_string(d, "emit") != NULL) {
+    if (dctl_flag(d, "emit")) {
         return emit_units(d, project, file);
     }
-    if (dctl_string(d, "to") != NULL || dctl_string(d, "user") != NULL) {
+    if (dctl_flag(d, "to") || dctl_flag(d, "user")) {
         return dctl_usage(d, "--to and --user need --emit systemd");
     }
     struct dctl_supervisor_options options = {

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "connect.h"
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
 #include "value.h"
@@ -10,7 +10,7 @@
 typedef Core__Registry__ServiceDiscovery__V1__Process process;
 typedef Core__Registry__ServiceDiscovery__V1__Filter filter;
 typedef Core__Registry__ServiceDiscovery__V1__QueryRequest query_request;
-typedef Core__Registry__ServiceDiscovery__V1__QueryResponse query_response;
+typedef Core__Registry__ServiceDiscovery__V1__QueryResponse__DataEntry query_entry;
 typedef Core__Registry__ServiceDiscovery__V1__WatchRequest watch_request;
 typedef Core__Registry__ServiceDiscovery__V1__ProcessEvent process_event;
 
@@ -28,11 +28,7 @@ static const char *word_of(struct dctl *d, const ProtobufCEnumDescriptor *type, 
         return "unknown";
     }
     const char *underscore = strchr(v->name, '_');
-    char *word = chassis_arena_strdup(&d->arena, underscore != NULL ? underscore + 1 : v->name);
-    for (char *p = word; *p != '\0'; p++) {
-        *p = *p >= 'A' && *p <= 'Z' ? (char)(*p | 0x20) : *p;
-    }
-    return word;
+    return dctl_lower(&d->arena, underscore != NULL ? underscore + 1 : v->name);
 }
 
 static struct dctl_node *process_node(struct dctl *d, const process *p)
@@ -75,8 +71,8 @@ static void filter_by(filter *f, int which, const char *value)
     f->all = (char *)(uintptr_t)value; /* all members of the union are strings */
 }
 
-/* At most one of --name, --group, --rpc. */
-static int filter_of_options(struct dctl *d, filter *f, struct chassis_error *err)
+/* At most one of --name, --group, --rpc. Returns 0 or the exit code. */
+static int filter_of_options(struct dctl *d, filter *f)
 {
     static const struct {
         const char *option;
@@ -88,11 +84,10 @@ static int filter_of_options(struct dctl *d, filter *f, struct chassis_error *er
     };
     bool chosen = false;
     filter_by(f, CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__ATTRIBUTE_ALL, "all");
-    for (size_t i = 0; i < sizeof filters / sizeof filters[0]; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(filters); i++) {
         const char *value = dctl_string(d, filters[i].option);
         if (value != NULL && chosen) {
-            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                     "--name, --group and --rpc cannot be combined");
+            return dctl_usage(d, "--name, --group and --rpc cannot be combined");
         }
         if (value != NULL) {
             filter_by(f, filters[i].which, value);
@@ -106,69 +101,47 @@ enum { PAGE_SIZE = 10000 };
 
 static int by_name(const void *a, const void *b)
 {
-    const Core__Registry__ServiceDiscovery__V1__QueryResponse__DataEntry *const *x = a, *const *y =
-                                                                                            b;
-    int order = strcmp((*x)->value->name, (*y)->value->name);
-    return order != 0 ? order : strcmp((*x)->value->pid, (*y)->value->pid);
+    const process *x = *(void *const *)a, *y = *(void *const *)b;
+    int order = strcmp(x->name, y->name);
+    return order != 0 ? order : strcmp(x->pid, y->pid);
 }
 
 /* All processes that fit, sorted by name. */
 static int query(struct dctl *d, filter *f, struct dctl_node **ret_list, struct chassis_error *err)
 {
     query_request req = CORE__REGISTRY__SERVICE_DISCOVERY__V1__QUERY_REQUEST__INIT;
-    query_response *res;
-    const Core__Registry__ServiceDiscovery__V1__QueryResponse__DataEntry **all = NULL;
-    size_t n = 0;
+    void **all;
+    size_t n_entries, n = 0;
     req.filter = f;
     req.page_size = PAGE_SIZE;
-    do {
-        int rc = DCTL_READ(d, service_discovery_query, &req, &res, err);
-        if (rc != 0) {
-            free(all);
-            return rc;
+    int rc = dctl_read_all(d, &service_discovery_query_method, &req, "data", &all, &n_entries, err);
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < n_entries; i++) { /* the entries give way to their processes */
+        const query_entry *entry = all[i];
+        if (entry->value != NULL) {
+            all[n++] = entry->value;
         }
-        all = chassis_base_realloc(all, (n + res->n_data + 1) * sizeof *all);
-        for (size_t i = 0; i < res->n_data; i++) {
-            if (res->data[i]->value != NULL) {
-                all[n++] = res->data[i];
-            }
-        }
-        req.page_token = res->next_page_token;
-    } while (req.page_token[0] != '\0');
+    }
     qsort(all, n, sizeof *all, by_name);
     *ret_list = dctl_list(&d->arena);
     for (size_t i = 0; i < n; i++) {
-        dctl_add(*ret_list, NULL, process_node(d, all[i]->value));
+        dctl_add(*ret_list, NULL, process_node(d, all[i]));
     }
-    free(all);
     return 0;
 }
 
-static const struct dctl_column columns[] = {{"NAME", "name", 16},
-                                             {"STATE", "state", 12},
-                                             {"HEALTH", "health", 9},
-                                             {"ADDRESS", "address", 21},
-                                             {"GROUP", "group", 12},
-                                             {"PID", "pid", 0},
-                                             {0}};
-
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct dctl_node *list;
     filter f = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__INIT;
-    if (filter_of_options(d, &f, &err) != 0) {
-        return dctl_usage(d, "%s", chassis_error_text(&err));
-    }
-    if (query(d, &f, &list, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    int rc = filter_of_options(d, &f);
+    rc = rc != 0 ? rc : query(d, &f, &list, err);
+    return rc != 0 ? rc : dctl_print_table(d, list, "NAME,STATE,HEALTH,ADDRESS,GROUP,PID");
 }
 
-int dctl_resolve(struct dctl *d, const char *service, const char **ret_target,
-                 struct chassis_error *err)
+int dctl_client_switch(struct dctl *d, const char *service, struct chassis_error *err)
 {
     struct dctl_node *list;
     const char *target = NULL;
@@ -190,8 +163,7 @@ int dctl_resolve(struct dctl *d, const char *service, const char **ret_target,
                                  "no running process of '%s' is registered%s", service,
                                  list->first != NULL ? ": dctl services get shows why" : "");
     }
-    *ret_target = target;
-    return 0;
+    return dctl_client_at(d, target, err);
 }
 
 static bool looks_like_pid(const char *text)
@@ -199,9 +171,8 @@ static bool looks_like_pid(const char *text)
     return strlen(text) == 36 && strspn(text, "0123456789abcdefABCDEF-") == 36;
 }
 
-static int cmd_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     struct dctl_node *list;
     filter f = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__INIT;
     filter_by(&f,
@@ -209,18 +180,16 @@ static int cmd_get(struct dctl *d, int argc, char **argv)
                   ? CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__ATTRIBUTE_ID
                   : CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__ATTRIBUTE_NAME,
               argv[0]);
-    if (query(d, &f, &list, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (query(d, &f, &list, err) != 0) {
+        return err->code;
     }
     if (list->first == NULL) {
-        chassis_error_set(&err, CHASSIS_NOT_FOUND, "no process or service '%s' is registered",
-                          argv[0]);
-        return dctl_fail(d, &err);
+        return chassis_error_set(err, CHASSIS_NOT_FOUND, "no process or service '%s' is registered",
+                                 argv[0]);
     }
     bool one = list->first == list->last;
     if (one || d->format != DCTL_TABLE) {
-        dctl_print(d, one ? list->first : list, NULL);
-        return DCTL_OK;
+        return dctl_print(d, one ? list->first : list, NULL);
     }
     for (const struct dctl_node *p = list->first; p != NULL; p = p->next) {
         dctl_print(d, p, NULL);
@@ -229,12 +198,6 @@ static int cmd_get(struct dctl *d, int argc, char **argv)
     return DCTL_OK;
 }
 
-static const struct dctl_column watch_columns[] = {
-    {"TIME", "time", 24},          {"TYPE", "type", 8},
-    {"NAME", "name", 16},          {"STATE", "state", 12},
-    {"HEALTH", "health", 9},       {"ADDRESS", "address", 21},
-    {"REASON", "event_reason", 0}, {0}};
-
 static bool on_event(struct dctl_follower *f, const void *message, struct chassis_view encoded)
 {
     const process_event *e = message;
@@ -242,44 +205,31 @@ static bool on_event(struct dctl_follower *f, const void *message, struct chassi
     uint64_t *left = f->data;
     const ProtobufCEnumValue *type = protobuf_c_enum_descriptor_get_value(
         &core__registry__service_discovery__v1__process_event__type__descriptor, (int)e->type);
-    struct chassis_arena arena = d->arena;
-    chassis_arena_init(&d->arena, NULL, 0, 0); /* of this change only: a watch runs for long */
     struct dctl_node *row = e->process != NULL ? process_node(d, e->process) : dctl_map(&d->arena);
     dctl_add_text(&d->arena, row, "type", type != NULL ? type->name : "UNKNOWN");
     dctl_add_time(d, row, "time", e->time);
     dctl_add_text(&d->arena, row, "event_reason", e->reason);
-    dctl_print_next(d, row, watch_columns);
-    chassis_arena_fini(&d->arena);
-    d->arena = arena;
+    dctl_print_next(d, row);
     if (e->process != NULL) {
         --*left;
     }
     return *left != 0 && !ferror(d->out);
 }
 
-static int cmd_watch(struct dctl *d, int argc, char **argv)
+static int cmd_watch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     filter f = CORE__REGISTRY__SERVICE_DISCOVERY__V1__FILTER__INIT;
     watch_request req = CORE__REGISTRY__SERVICE_DISCOVERY__V1__WATCH_REQUEST__INIT;
     uint64_t left = dctl_number(d, "count", UINT64_MAX);
     struct dctl_follower follower = {.message = on_event, .d = d, .data = &left};
     struct dctl_reconnect again = dctl_reconnect_begin(d, " (what is registered is listed anew)");
-    if (filter_of_options(d, &f, &err) != 0) {
-        return dctl_usage(d, "%s", chassis_error_text(&err));
+    int rc = filter_of_options(d, &f);
+    if (rc != 0 || left == 0) {
+        return rc;
     }
     req.filter = &f;
-    while (left != 0) {
-        int rc =
-            dctl_follow(d, &service_discovery_watch_method, &req, &again.options, &follower, &err);
-        if (left == 0 || ferror(d->out)) {
-            break;
-        }
-        if (!dctl_reconnect(d, &again, follower.messages != 0, rc, &err)) {
-            return dctl_fail(d, &err);
-        }
-    }
-    return DCTL_OK;
+    dctl_print_begin(d, "TIME:24,TYPE:8,NAME:16,STATE:12,HEALTH:9,ADDRESS:21,REASON=event_reason");
+    return dctl_watch(d, &service_discovery_watch_method, &req, &again, &follower, err);
 }
 
 /* clang-format off */

@@ -106,21 +106,17 @@ static bool on_answer(struct dctl_follower *f, const void *message, struct chass
     return true;
 }
 
-static int cmd_push(struct dctl *d, int argc, char **argv)
+static int cmd_push(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct chassis_call_options options = dctl_call_options(d, PUSH_TIMEOUT_MS);
-    struct chassis_error err = {0};
     uint64_t applied = 0;
     struct dctl_follower follower = {.message = on_answer, .d = d, .data = &applied};
     DQ(PushRequest) req = DQ_INIT(PUSH_REQUEST);
-    struct dctl_duplex *stream;
     struct dctl_changes changes = {0};
     size_t at = 0;
-    if (dctl_queries_changes(d, argv[1], &changes, &err) != 0 ||
-        !dctl_connect(d, &queries_push_service_push_method, &err) ||
-        dctl_duplex_open(d, &queries_push_service_push_method, &options, &follower, &stream,
-                         &err) != 0) {
-        return dctl_fail(d, &err);
+    if (dctl_queries_changes(d, argv[1], &changes, err) != 0 ||
+        dctl_duplex_open(d, &queries_push_service_push_method, &options, &follower, err) != 0) {
+        return err->code;
     }
     req.source = argv[0];
     req.atomic = dctl_flag(d, "atomic");
@@ -134,15 +130,15 @@ static int cmd_push(struct dctl *d, int argc, char **argv)
             req.n_changes++;
         }
         req.request = at;
-    } while (dctl_duplex_send(stream, &req) && at < changes.n);
-    if (dctl_duplex_close(stream, false, &err) == 0) {
+    } while (dctl_duplex_send(follower.duplex, &req) && at < changes.n);
+    if (dctl_duplex_close(follower.duplex, false, err) == 0) {
         return DCTL_OK;
     }
-    dctl_queries_locate(&changes, applied, &err);
+    dctl_queries_locate(&changes, applied, err);
     if (applied != 0) {
-        chassis_error_wrap(&err, "after %llu changes", (unsigned long long)applied);
+        chassis_error_wrap(err, "after %llu changes", (unsigned long long)applied);
     }
-    return dctl_fail(d, &err);
+    return err->code;
 }
 
 /* clang-format off */

@@ -1,5 +1,4 @@
 /* dctl streams create, list, get, update, purge, delete: what the broker keeps. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "connect.h"
@@ -13,11 +12,6 @@ enum { TAKES_MAX = 64, PAGE = 500 };
 
 static const char *const durabilities[] = {"fsync", "interval", "memory", NULL};
 static const char *const when_full[] = {"discard-old", "refuse-new", NULL};
-
-static void print_stream(struct dctl *d, const stream_message *stream)
-{
-    dctl_print(d, dctl_message_node(&d->arena, stream), NULL);
-}
 
 /* "type=order.*,source=/shop": a rule, or CHASSIS_INVALID_ARGUMENT. */
 static int parse_rule(struct dctl *d, const char *text, selection *rule)
@@ -60,77 +54,38 @@ static int take_rules(struct dctl *d, stream_config *config)
     return 0;
 }
 
-static int choice(const struct dctl *d, const char *name, const char *const *words, int otherwise)
-{
-    const char *text = dctl_string(d, name);
-    for (int i = 0; text != NULL && words[i] != NULL; i++) {
-        if (strcmp(words[i], text) == 0) {
-            return i + 1; /* of these enums, 0 is "unspecified" */
-        }
-    }
-    return otherwise;
-}
-
 /* Overrides `config` with the given options. Returns 0 or the exit code. */
-static int apply_options(struct dctl *d, stream_config *config)
+static int apply_options(struct dctl *d, char *name, stream_config *config)
 {
-    const char *description = dctl_string(d, "description");
-    config->durability = (Draft__Events__V1__Durability)choice(d, "durability", durabilities,
-                                                               (int)config->durability);
-    config->when_full =
-        (Draft__Events__V1__WhenFull)choice(d, "when-full", when_full, (int)config->when_full);
+    config->name = name;
+    /* Of these enums, 0 is "unspecified". */
+    config->durability = dctl_choice(d, "durability", 1, config->durability);
+    config->when_full = dctl_choice(d, "when-full", 1, config->when_full);
     config->interval_ms = (uint32_t)dctl_duration_ms(d, "interval", config->interval_ms);
     config->age_max_ms = dctl_duration_ms(d, "max-age", config->age_max_ms);
     config->bytes_max = dctl_size(d, "max-bytes", config->bytes_max);
     config->events_max = dctl_number(d, "max-events", config->events_max);
     config->event_bytes_max = (uint32_t)dctl_size(d, "max-event", config->event_bytes_max);
-    if (dctl_string(d, "dedupe") != NULL) {
+    if (dctl_flag(d, "dedupe")) {
         config->_dedupe_ms_case = DRAFT__EVENTS__V1__STREAM_CONFIG___DEDUPE_MS_DEDUPE_MS;
         config->dedupe_ms = dctl_duration_ms(d, "dedupe", 0);
     }
-    if (description != NULL) {
-        config->description = chassis_arena_strdup(&d->arena, description);
-    }
+    config->description = dctl_field_or(d, "description", config->description);
     return take_rules(d, config);
 }
 
-/* Reads --file. Without --file *ret_config is unchanged. */
-static int config_of_file(struct dctl *d, stream_config **ret_config, struct chassis_error *err)
+static int cmd_create(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    const char *file = dctl_string(d, "file");
-    ProtobufCMessage *message;
-    int rc = file != NULL
-                 ? dctl_message_read(d, file, "config",
-                                     &draft__events__v1__stream_config__descriptor, &message, err)
-                 : 0;
-    if (file != NULL && rc == 0) {
-        *ret_config = (stream_config *)(void *)message;
-    }
-    return rc;
-}
-
-static int cmd_create(struct dctl *d, int argc, char **argv)
-{
-    struct chassis_error err = {0};
     Draft__Events__V1__CreateStreamRequest req = DRAFT__EVENTS__V1__CREATE_STREAM_REQUEST__INIT;
     Draft__Events__V1__CreateStreamResponse *res;
-    stream_config none = DRAFT__EVENTS__V1__STREAM_CONFIG__INIT, *config = &none;
-    const char *backend = dctl_string(d, "backend");
-    if (config_of_file(d, &config, &err) != 0) {
-        return dctl_usage(d, "%s", chassis_error_text(&err));
-    }
-    config->name = argv[0];
-    config->backend = backend != NULL ? chassis_arena_strdup(&d->arena, backend) : config->backend;
-    int code = apply_options(d, config);
-    if (code != 0) {
-        return code;
-    }
+    stream_config none = DRAFT__EVENTS__V1__STREAM_CONFIG__INIT;
+    void *config = &none;
+    int rc = dctl_config_read(d, &draft__events__v1__stream_config__descriptor, &config);
     req.config = config;
-    if (DCTL_WRITE(d, events_stream_service_create, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    print_stream(d, res->stream);
-    return DCTL_OK;
+    req.config->backend = dctl_field_or(d, "backend", req.config->backend);
+    rc = rc != 0 ? rc : apply_options(d, argv[0], config);
+    rc = rc != 0 ? rc : DCTL_WRITE(d, events_stream_service_create, &req, &res, err);
+    return rc != 0 ? rc : dctl_print_message(d, res->stream);
 }
 
 static int get_stream(struct dctl *d, char *name, stream_message **ret, struct chassis_error *err)
@@ -145,113 +100,72 @@ static int get_stream(struct dctl *d, char *name, stream_message **ret, struct c
     return rc;
 }
 
-static int cmd_get(struct dctl *d, int argc, char **argv)
+static int cmd_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     stream_message *stream;
-    if (get_stream(d, argv[0], &stream, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    print_stream(d, stream);
-    return DCTL_OK;
+    int rc = get_stream(d, argv[0], &stream, err);
+    return rc != 0 ? rc : dctl_print_message(d, stream);
 }
 
-static int cmd_update(struct dctl *d, int argc, char **argv)
+static int cmd_update(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Events__V1__UpdateStreamRequest req = DRAFT__EVENTS__V1__UPDATE_STREAM_REQUEST__INIT;
     Draft__Events__V1__UpdateStreamResponse *res;
-    stream_message *stream;
-    stream_config *config = NULL;
-    if (config_of_file(d, &config, &err) != 0) {
-        return dctl_usage(d, "%s", chassis_error_text(&err));
-    }
-    if (config == NULL && get_stream(d, argv[0], &stream, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    config = config != NULL ? config : stream->config;
-    config->name = argv[0];
-    int code = apply_options(d, config);
-    if (code != 0) {
-        return code;
+    void *config = NULL;
+    int rc = dctl_config_read(d, &draft__events__v1__stream_config__descriptor, &config);
+    if (rc == 0 && config == NULL) {
+        stream_message *stream;
+        rc = get_stream(d, argv[0], &stream, err);
+        config = rc == 0 ? stream->config : NULL;
     }
     req.config = config;
-    if (DCTL_WRITE(d, events_stream_service_update, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    print_stream(d, res->stream);
-    return DCTL_OK;
+    rc = rc != 0 ? rc : apply_options(d, argv[0], config);
+    rc = rc != 0 ? rc : DCTL_WRITE(d, events_stream_service_update, &req, &res, err);
+    return rc != 0 ? rc : dctl_print_message(d, res->stream);
 }
 
 /* A table row: the stream, with its name copied to the top level. */
-static struct dctl_node *row_of(struct dctl *d, const stream_message *s)
+static struct dctl_node *row_of(struct dctl *d, const void *item)
 {
+    const stream_message *s = item;
     struct dctl_node *row = dctl_message_node(&d->arena, s);
     dctl_add_text(&d->arena, row, "name", s->config->name);
     return row;
 }
 
-static int cmd_list(struct dctl *d, int argc, char **argv)
+static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    static const struct dctl_column columns[] = {{"NAME", "name", 0},
-                                                 {"EVENTS", "events", 0},
-                                                 {"BYTES", "bytes", 0},
-                                                 {"FIRST", "first_sequence", 0},
-                                                 {"LAST", "last_sequence", 0},
-                                                 {"RATE/S", "rate", 0},
-                                                 {"GROUPS", "groups", 0},
-                                                 {"CONSUMERS", "consumers", 0},
-                                                 {0}};
-    struct chassis_error err = {0};
+    static const char columns[] =
+        "NAME,EVENTS,BYTES,FIRST=first_sequence,LAST=last_sequence,RATE/S=rate,GROUPS,CONSUMERS";
     Draft__Events__V1__ListStreamsRequest req = DRAFT__EVENTS__V1__LIST_STREAMS_REQUEST__INIT;
-    Draft__Events__V1__ListStreamsResponse *res;
     req.name_prefix = argc != 0 ? argv[0] : req.name_prefix;
     req.limit = PAGE;
-    struct dctl_node *list = dctl_list(&d->arena);
-    do {
-        if (DCTL_READ(d, events_stream_service_list, &req, &res, &err) != 0) {
-            return dctl_fail(d, &err);
-        }
-        for (size_t i = 0; i < res->n_streams; i++) {
-            dctl_add(list, NULL, row_of(d, res->streams[i]));
-        }
-        req.page_token = res->next_page_token;
-    } while (req.page_token[0] != '\0');
-    dctl_print(d, list, columns);
-    return DCTL_OK;
+    return dctl_print_all(d, &events_stream_service_list_method, &req, "streams", row_of, columns,
+                          err);
 }
 
-static int cmd_purge(struct dctl *d, int argc, char **argv)
+static int cmd_purge(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Events__V1__PurgeStreamRequest req = DRAFT__EVENTS__V1__PURGE_STREAM_REQUEST__INIT;
     Draft__Events__V1__PurgeStreamResponse *res;
     req.name = argv[0];
     req.keep_from_sequence = dctl_number(d, "before", 0);
     req.keep_events = dctl_number(d, "keep", 0);
-    if (DCTL_WRITE(d, events_stream_service_purge, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
+    if (DCTL_WRITE(d, events_stream_service_purge, &req, &res, err) != 0) {
+        return err->code;
     }
-    if (d->format == DCTL_TABLE) {
-        dctl_printf(d->out, "%s  %llu events removed, %llu kept\n", argv[0],
-                    (unsigned long long)res->purged,
-                    res->stream != NULL ? (unsigned long long)res->stream->events : 0ULL);
-        return DCTL_OK;
-    }
-    dctl_print(d, dctl_message_node(&d->arena, res), NULL);
-    return DCTL_OK;
+    unsigned long long purged = res->purged, kept = res->stream != NULL ? res->stream->events : 0;
+    return dctl_print_or(d, dctl_message_node(&d->arena, res),
+                         "%s  %llu events removed, %llu kept\n", argv[0], purged, kept);
 }
 
-static int cmd_delete(struct dctl *d, int argc, char **argv)
+static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
-    struct chassis_error err = {0};
     Draft__Events__V1__DeleteStreamRequest req = DRAFT__EVENTS__V1__DELETE_STREAM_REQUEST__INIT;
     Draft__Events__V1__DeleteStreamResponse *res;
     req.name = argv[0];
-    if (DCTL_WRITE(d, events_stream_service_delete, &req, &res, &err) != 0) {
-        return dctl_fail(d, &err);
-    }
-    return dctl_print_deleted(d, argv[0]);
+    int rc = DCTL_WRITE(d, events_stream_service_delete, &req, &res, err);
+    return rc != 0 ? rc : dctl_print_deleted(d, argv[0]);
 }
 
 /* clang-format off */

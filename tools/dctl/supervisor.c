@@ -6,7 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "base/array.h"
+#include "os/future.h"
 #include "output.h"
 #include "probe.h"
 #include "supervisor.h"
@@ -44,7 +45,7 @@ struct member {
     uint64_t started_ns, complained_ns;
 };
 
-/* Owner: the loop. The exception is `done`, which the mutex guards. */
+/* Owner: the loop. */
 struct supervisor {
     struct dctl *d;
     const struct dctl_supervisor_options *options;
@@ -54,10 +55,9 @@ struct supervisor {
     unsigned n;
     int name_width;
     bool announced, draining;
-    uint64_t signal_ns; /* of the first signal; 0 = none */
-    pthread_mutex_t mutex;
-    pthread_cond_t changed;
-    bool done;
+    uint64_t signal_ns;           /* of the first signal; 0 = none */
+    struct chassis_future *ended; /* the main thread waits for it */
+    bool done;                    /* `ended` is completed */
 };
 
 static void step(struct supervisor *s);
@@ -105,9 +105,8 @@ static void print_line(const struct member *m, bool ours, struct chassis_view te
     unsigned at = (unsigned)(m - s->members);
     struct chassis_buf line = {0};
     if (s->d->colour) {
-        chassis_buf_printf(&line, "\033[%dm%-*s |\033[0m %s",
-                           colours[at % (sizeof colours / sizeof colours[0])], s->name_width,
-                           m->service->name, ours ? "\033[1m" : "");
+        chassis_buf_printf(&line, "\033[%dm%-*s |\033[0m %s", colours[at % ARRAY_LEN(colours)],
+                           s->name_width, m->service->name, ours ? "\033[1m" : "");
     } else {
         chassis_buf_printf(&line, "%-*s | %s", s->name_width, m->service->name, ours ? "-- " : "");
     }
@@ -138,14 +137,6 @@ static void on_line(struct chassis_child *child, enum chassis_child_stream strea
                     struct chassis_view line, void *data)
 {
     print_line(data, false, line);
-}
-
-static void finish(struct supervisor *s)
-{
-    pthread_mutex_lock(&s->mutex);
-    s->done = true;
-    pthread_cond_signal(&s->changed);
-    pthread_mutex_unlock(&s->mutex);
 }
 
 static void announce_if_ready(struct supervisor *s)
@@ -305,12 +296,13 @@ static void drain_step(struct supervisor *s)
         if (m->timer.run != on_grace_over || m->timer.due_ns == 0) {
             say(m, "stopping");
             chassis_child_kill(m->child, SIGTERM);
-            arm(m, on_grace_over, s->options->grace_ms != 0 ? s->options->grace_ms : DCTL_GRACE_MS);
+            arm(m, on_grace_over, DCTL_GRACE_MS);
         }
         return;
     }
-    if (!probing) {
-        finish(s);
+    if (!probing && !s->done) {
+        s->done = true;
+        chassis_future_done(s->ended);
     }
 }
 
@@ -365,7 +357,6 @@ static void on_signal(int signal, void *data)
 static const char *const *environment_of(struct dctl *d, const struct dctl_service *service,
                                          const char *path)
 {
-    extern char **environ;
     unsigned n = 0, more = 0;
     const char *old = getenv("PATH");
     while (environ[n] != NULL) {
@@ -378,7 +369,7 @@ static const char *const *environment_of(struct dctl *d, const struct dctl_servi
     unsigned count = 0;
     for (unsigned i = 0; i < n; i++) {
         size_t len = strcspn(environ[i], "=") + 1;
-        bool replaced = path != NULL && strncmp(environ[i], "PATH=", 5) == 0;
+        bool replaced = strncmp(environ[i], "PATH=", 5) == 0;
         for (unsigned k = 0; k < more && !replaced; k++) {
             replaced = strncmp(environ[i], service->environment[k], len) == 0;
         }
@@ -386,10 +377,8 @@ static const char *const *environment_of(struct dctl *d, const struct dctl_servi
             list[count++] = environ[i];
         }
     }
-    if (path != NULL) {
-        list[count++] = chassis_arena_printf(&d->arena, "PATH=%s:%s", path,
-                                             old != NULL ? old : "/usr/local/bin:/usr/bin:/bin");
-    }
+    list[count++] = chassis_arena_printf(&d->arena, "PATH=%s:%s", path,
+                                         old != NULL ? old : "/usr/local/bin:/usr/bin:/bin");
     for (unsigned k = 0; k < more; k++) {
         list[count++] = service->environment[k];
     }
@@ -405,23 +394,33 @@ static bool is_to_be_ignored(int signal)
     return signal == SIGHUP && sigaction(signal, NULL, &now) == 0 && now.sa_handler == SIG_IGN;
 }
 
+int dctl_on_stop(struct chassis_loop *loop, void (*stop)(int signal, void *data), void *data,
+                 struct chassis_error *err)
+{
+    int rc = 0;
+    signal(SIGPIPE, SIG_IGN); /* dying of a closed output would orphan the children */
+    for (size_t i = 0; rc == 0 && i < ARRAY_LEN(stop_signals); i++) {
+        if (!is_to_be_ignored(stop_signals[i])) {
+            rc = chassis_loop_on_signal(loop, stop_signals[i], stop, data, err);
+        }
+    }
+    return rc;
+}
+
 /* On the loop. */
 static int begin(void *data)
 {
     struct supervisor *s = data;
-    signal(SIGPIPE, SIG_IGN); /* dying of a closed output would orphan the services */
     struct chassis_error err = {0};
     for (unsigned i = 0; i < s->n; i++) {
         if (dctl_probe_new(s->loop, s->members[i].service, &s->members[i].probe, &err) != 0) {
             return dctl_fail(s->d, &err);
         }
     }
-    for (size_t i = 0; i < sizeof stop_signals / sizeof stop_signals[0]; i++) {
-        if (!is_to_be_ignored(stop_signals[i]) &&
-            chassis_loop_on_signal(s->loop, stop_signals[i], on_signal, s, &err) != 0) {
-            return dctl_fail(s->d, &err);
-        }
+    if (dctl_on_stop(s->loop, on_signal, s, &err) != 0) {
+        return dctl_fail(s->d, &err);
     }
+    s->ended = chassis_future_new();
     step(s);
     return 0;
 }
@@ -430,8 +429,6 @@ static void supervisor_init(struct supervisor *s, struct dctl *d,
                             const struct dctl_supervisor_options *options)
 {
     *s = (struct supervisor){.d = d, .options = options, .n = options->n_services};
-    pthread_mutex_init(&s->mutex, NULL);
-    pthread_cond_init(&s->changed, NULL);
     for (unsigned i = 0; i < s->n; i++) {
         struct member *m = &s->members[i];
         m->s = s;
@@ -442,46 +439,32 @@ static void supervisor_init(struct supervisor *s, struct dctl *d,
     }
 }
 
-static void wait_until_done(struct supervisor *s)
-{
-    pthread_mutex_lock(&s->mutex);
-    while (!s->done) {
-        pthread_cond_wait(&s->changed, &s->mutex);
-    }
-    pthread_mutex_unlock(&s->mutex);
-}
-
 int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options)
 {
     struct chassis_error err = {0};
-    struct supervisor *s = chassis_base_alloc(sizeof *s);
+    struct supervisor *s = chassis_arena_alloc(&d->arena, sizeof *s);
     supervisor_init(s, d, options);
     sigset_t ours;
     sigemptyset(&ours);
-    for (size_t i = 0; i < sizeof stop_signals / sizeof stop_signals[0]; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(stop_signals); i++) {
         sigaddset(&ours, stop_signals[i]);
     }
     pthread_sigmask(SIG_BLOCK, &ours, NULL);
-    int exit_code = DCTL_FAILED;
     if (chassis_loop_start("supervisor", &s->loop, &err) != 0) {
-        exit_code = dctl_fail(d, &err);
-    } else {
-        s->executor = chassis_loop_executor(s->loop);
-        exit_code = chassis_loop_call(s->loop, begin, s);
-        if (exit_code == DCTL_OK) {
-            wait_until_done(s);
-        }
-        for (unsigned i = 0; i < s->n; i++) {
-            exit_code = s->members[i].failed ? DCTL_FAILED : exit_code;
-            dctl_probe_free(s->members[i].probe);
-        }
-        chassis_loop_stop(s->loop);
+        return dctl_fail(d, &err);
     }
+    s->executor = chassis_loop_executor(s->loop);
+    int exit_code = chassis_loop_call(s->loop, begin, s);
+    if (exit_code == DCTL_OK) {
+        chassis_future_wait(s->ended);
+    }
+    for (unsigned i = 0; i < s->n; i++) {
+        exit_code = s->members[i].failed ? DCTL_FAILED : exit_code;
+        dctl_probe_free(s->members[i].probe);
+    }
+    chassis_loop_stop(s->loop);
     if (s->announced && options->ready_file != NULL) {
         unlink(options->ready_file);
     }
-    pthread_cond_destroy(&s->changed);
-    pthread_mutex_destroy(&s->mutex);
-    free(s);
     return exit_code;
 }

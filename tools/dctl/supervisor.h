@@ -12,20 +12,23 @@
 #ifndef DCTL_SUPERVISOR_H
 #define DCTL_SUPERVISOR_H
 
+#include "loop/loop.h"
 #include "project.h"
 
-enum { DCTL_GRACE_MS = 15000 };
+enum { DCTL_GRACE_MS = 15000 }; /* between SIGTERM and SIGKILL */
 
 struct dctl_supervisor_options {
     const struct dctl_service *services;
     unsigned n_services;
     const char *ready_file; /* made when all are healthy; NULL = none */
-    const char *path;       /* put before PATH of the services; NULL = none */
-    uint64_t grace_ms;      /* between SIGTERM and SIGKILL; 0 = DCTL_GRACE_MS */
+    const char *path;       /* put before PATH of the services */
 };
 /* Runs until all services have ended for good, or SIGINT, SIGTERM or SIGHUP has stopped them. An
  * ignored SIGHUP (nohup) stays ignored. Returns the exit code: 1 if a service failed and was not
  * restarted. */
 int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options);
+/* Calls `stop` on the loop for each of those signals. Ignores SIGPIPE. */
+int dctl_on_stop(struct chassis_loop *loop, void (*stop)(int signal, void *data), void *data,
+                 struct chassis_error *err);
 
 #endif

@@ -7,6 +7,7 @@
 #include <google/protobuf/struct.pb-c.h>
 #include <google/protobuf/wrappers.pb-c.h>
 
+#include "base/array.h"
 #include "base/text.h"
 #include "base/utf8.h"
 #include "core/control_plane/networking/v1/networking.pb-c.h"
@@ -15,6 +16,7 @@
 #include "draft/routing/v1/routing.pb-c.h"
 #include "examples/crud/v1/crud.pb-c.h"
 #include "value.h"
+#include "proto/new.h"
 
 static const char prefix[] = "type.googleapis.com/";
 static const char plain[] = "core.registry.key_value.v1.Value";
@@ -88,6 +90,12 @@ int dctl_read_text(struct dctl *d, const char *argument, struct chassis_view *re
     return rc;
 }
 
+const char *dctl_file_input(struct dctl *d, const char *file)
+{
+    bool named = file != NULL && strcmp(file, "-") != 0;
+    return named ? chassis_arena_printf(&d->arena, "@%s", file) : file;
+}
+
 const struct chassis_type_registry *dctl_types(void)
 {
     static const ProtobufCMessageDescriptor *const known[] = {
@@ -118,7 +126,7 @@ const struct chassis_type_registry *dctl_types(void)
     static struct chassis_type_registry *types;
     if (types == NULL) {
         types = chassis_type_registry_new();
-        for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
+        for (size_t i = 0; i < ARRAY_LEN(known); i++) {
             chassis_type_registry_add(types, known[i]);
         }
     }
@@ -129,16 +137,6 @@ const char *dctl_type_name(const char *type_url)
 {
     const char *slash = strrchr(type_url, '/');
     return slash != NULL ? slash + 1 : type_url;
-}
-
-static Google__Protobuf__Any *any_new(struct dctl *d, const char *type)
-{
-    Google__Protobuf__Any *any = chassis_arena_alloc(&d->arena, sizeof *any);
-    google__protobuf__any__init(any);
-    any->type_url = strchr(type, '/') != NULL
-                        ? chassis_arena_strdup(&d->arena, type)
-                        : chassis_arena_printf(&d->arena, "%s%s", prefix, type);
-    return any;
 }
 
 static const char *type_option(const struct dctl *d)
@@ -155,7 +153,9 @@ int dctl_kind(struct dctl *d, Google__Protobuf__Any **ret_kind, struct chassis_e
     if (dctl_type_name(type)[0] == '\0') {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "'%s' names no message type", type);
     }
-    *ret_kind = any_new(d, type);
+    *ret_kind = chassis_message_new(&d->arena, &google__protobuf__any__descriptor);
+    (*ret_kind)->type_url =
+        chassis_arena_printf(&d->arena, "%s%s", strchr(type, '/') != NULL ? "" : prefix, type);
     return 0;
 }
 
@@ -198,7 +198,7 @@ static int parse_json(struct dctl *d, const char *name, struct chassis_view text
     const ProtobufCMessageDescriptor *type =
         chassis_type_registry_find(dctl_types(), chassis_view_str(name));
     struct chassis_buf json = {0};
-    ProtobufCMessage *message;
+    void *message;
     if (type == NULL) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "--type '%s' is not known to dctl: use dctl call %s", name,
@@ -208,8 +208,7 @@ static int parse_json(struct dctl *d, const char *name, struct chassis_view text
     int rc = chassis_text_decode("the value", &json, err);
     text = chassis_arena_copy(&d->arena, chassis_buf_view(&json));
     chassis_buf_fini(&json);
-    rc = rc == 0 ? chassis_json_parse(type, text, dctl_types(), false, &d->arena, &message, err)
-                 : rc;
+    rc = rc == 0 ? dctl_message_parse(d, type, text, &message, err) : rc;
     if (rc == 0) {
         pack(d, message, any);
     }
@@ -280,16 +279,10 @@ void dctl_add_any(struct dctl *d, struct dctl_node *parent, const char *key,
                       ((const Core__Registry__KeyValue__V1__Value *)value)->data);
         return;
     }
-    struct chassis_buf json = {0};
-    struct dctl_node *tree;
-    const ProtobufCMessage *shown = message != NULL ? message : &any->base;
     struct chassis_error err = {0};
-    int rc = chassis_json_print(shown, dctl_types(), &json, &err);
-    if (rc == 0) {
-        rc = dctl_json_parse(&d->arena, chassis_buf_view(&json), &tree, &err);
-    }
-    chassis_buf_fini(&json);
-    if (rc == 0) {
+    const ProtobufCMessage *shown = message != NULL ? message : &any->base;
+    struct dctl_node *tree = dctl_message_json(&d->arena, shown, dctl_types(), &err);
+    if (tree != NULL) {
         dctl_add(parent, key, tree);
     } else {
         dctl_add_text(
@@ -298,32 +291,31 @@ void dctl_add_any(struct dctl *d, struct dctl_node *parent, const char *key,
     }
 }
 
-void dctl_add_time(struct dctl *d, struct dctl_node *parent, const char *key,
-                   const Google__Protobuf__Timestamp *time)
+static void add_time(struct chassis_arena *a, struct dctl_node *parent, const char *key,
+                     const Google__Protobuf__Timestamp *time)
 {
     char text[48];
     struct tm tm;
     time_t seconds = time != NULL ? (time_t)time->seconds : 0;
     if (time == NULL || gmtime_r(&seconds, &tm) == NULL) {
-        dctl_add_text(&d->arena, parent, key, NULL);
+        dctl_add_text(a, parent, key, NULL);
         return;
     }
     size_t n = strftime(text, sizeof text - 8, "%Y-%m-%dT%H:%M:%S", &tm);
     snprintf(text + n, sizeof text - n, ".%03dZ", (int)(time->nanos / 1000000) % 1000);
-    dctl_add_text(&d->arena, parent, key, text);
+    dctl_add_text(a, parent, key, text);
+}
+
+void dctl_add_time(struct dctl *d, struct dctl_node *parent, const char *key,
+                   const Google__Protobuf__Timestamp *time)
+{
+    add_time(&d->arena, parent, key, time);
 }
 
 void dctl_add_time_ns(struct chassis_arena *a, struct dctl_node *map, const char *key,
                       uint64_t time_ns)
 {
-    char text[48];
-    struct tm tm;
-    time_t seconds = (time_t)(time_ns / 1000000000);
-    if (time_ns == 0 || gmtime_r(&seconds, &tm) == NULL) {
-        dctl_add_text(a, map, key, NULL);
-        return;
-    }
-    size_t n = strftime(text, sizeof text - 8, "%Y-%m-%dT%H:%M:%S", &tm);
-    snprintf(text + n, sizeof text - n, ".%03uZ", (unsigned)(time_ns / 1000000 % 1000));
-    dctl_add_text(a, map, key, text);
+    const Google__Protobuf__Timestamp time = {.seconds = (int64_t)(time_ns / 1000000000),
+                                              .nanos = (int32_t)(time_ns % 1000000000)};
+    add_time(a, map, key, time_ns != 0 ? &time : NULL);
 }

@@ -21,6 +21,8 @@ int dctl_read_input(struct dctl *d, const char *argument, struct chassis_view *r
 /* The same for text: gives UTF-8 without a byte order mark, with LF line ends. */
 int dctl_read_text(struct dctl *d, const char *argument, struct chassis_view *ret_text,
                    struct chassis_error *err);
+/* The argument that means a file: "@FILE", or "-". NULL for NULL. */
+const char *dctl_file_input(struct dctl *d, const char *file);
 /* The kind a command acts on (--type, --bytes): an Any without a value. */
 int dctl_kind(struct dctl *d, Google__Protobuf__Any **ret_kind, struct chassis_error *err);
 /* A value of that kind: text for the plain Value, anything with --bytes, else JSON of the message. */
@@ -43,6 +45,14 @@ void dctl_add_time_ns(struct chassis_arena *arena, struct dctl_node *map, const 
 /* All fields of a message under their names: numbers as such, enums in plain words, …_time_ns as
  * "…_time". */
 struct dctl_node *dctl_message_node(struct chassis_arena *arena, const void *message);
+int dctl_print_message(struct dctl *d, const void *message); /* that node */
+/* A message in protobuf's JSON form. NULL after an error. */
+struct dctl_node *dctl_message_json(struct chassis_arena *arena, const void *message,
+                                    const struct chassis_type_registry *types,
+                                    struct chassis_error *err);
+/* A message from that form, as text. */
+int dctl_message_parse(struct dctl *d, const ProtobufCMessageDescriptor *type,
+                       struct chassis_view json, void **ret_message, struct chassis_error *err);
 /* A message in file form: unset fields are left out, and enums have their wire names. */
 struct dctl_node *dctl_message_input(struct chassis_arena *arena, const void *message);
 /* "WHEN_FULL_REFUSE_NEW" of WhenFull -> "refuse_new": without the words of the type's name. */
@@ -51,11 +61,9 @@ const char *dctl_enum_word(struct chassis_arena *arena, const ProtobufCEnumDescr
 /* The field of this name, or of the same name in lowerCamelCase; NULL. */
 const ProtobufCFieldDescriptor *dctl_field_of(const ProtobufCMessageDescriptor *type,
                                               const char *key);
-/* Reads a message from a JSON file ("-" = standard input), as clients write it or dctl prints it.
- * If the object has an object under `member`, reads that one instead. */
-int dctl_message_read(struct dctl *d, const char *file, const char *member,
-                      const ProtobufCMessageDescriptor *type, ProtobufCMessage **ret_message,
-                      struct chassis_error *err);
+/* Reads the JSON of --file, as clients write it or dctl prints it. If it has an object under
+ * "config", reads that one. Without --file *ret_config is unchanged. 0 or the exit code. */
+int dctl_config_read(struct dctl *d, const ProtobufCMessageDescriptor *type, void **ret_config);
 /* The YAML documents or JSON values of a file ("-" = standard input), as a list. */
 int dctl_documents_read(struct dctl *d, const char *file, struct dctl_node **ret_list,
                         struct chassis_error *err);
