@@ -6,6 +6,7 @@
 
 #include "event.h"
 #include "base/json_text.h"
+#include "broker/start.h"
 
 typedef Draft__Events__V1__Filter filter;
 typedef Draft__Events__V1__Filter__Attributes filter_attributes;
@@ -28,17 +29,11 @@ int dctl_start_parse(struct dctl *d, const char *text, Draft__Events__V1__Start 
     int32_t nanos;
     uint64_t ms;
     draft__events__v1__start__init(start);
-    if (text == NULL) {
-        *ret_start = NULL;
+    if (text == NULL || broker_start_parse(start, text)) {
+        *ret_start = text != NULL ? start : NULL;
         return 0;
     }
-    if (strcmp(text, "new") == 0) {
-        start->at_case = DRAFT__EVENTS__V1__START__AT_NEW;
-        start->new_ = 1;
-    } else if (strcmp(text, "earliest") == 0) {
-        start->at_case = DRAFT__EVENTS__V1__START__AT_EARLIEST;
-        start->earliest = 1;
-    } else if (dctl_parse_number(text, &start->sequence) == 0) {
+    if (dctl_parse_number(text, &start->sequence) == 0) {
         start->at_case = DRAFT__EVENTS__V1__START__AT_SEQUENCE;
     } else if (text_parse_timestamp(chassis_view_str(text), &seconds, &nanos) && seconds >= 0) {
         start->at_case = DRAFT__EVENTS__V1__START__AT_TIME_NS;

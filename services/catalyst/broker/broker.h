@@ -182,11 +182,18 @@ void cat_publish(struct cat_broker *broker, struct cat_publish *publish);
 
 /* ---- reading ---- */
 
-/* Where a consumer starts. The numbers are stored. */
-enum cat_start_kind { CAT_START_NEW, CAT_START_EARLIEST, CAT_START_SEQUENCE, CAT_START_TIME };
+/* Where a consumer starts. A kind is the number of its field in the message Start, less one.
+ * The numbers are stored. cat_resolve gives each its meaning. */
+enum cat_start_kind {
+    CAT_START_NEW,
+    CAT_START_EARLIEST,
+    CAT_START_SEQUENCE,
+    CAT_START_TIME,
+    CAT_START_MAX = CAT_START_TIME,
+};
 #define CAT_START(FIELD, RECORD, LIST, LOCAL)                                                      \
-    FIELD(kind, U32, 1, CAT_START_TIME)                                                            \
-    FIELD(sequence, U64, 1, 0)                                                                     \
+    FIELD(kind, U32, 1, CAT_START_MAX)                                                             \
+    FIELD(sequence, U64, 1, 0) /* the number of any kind but CAT_START_TIME */                     \
     FIELD(time_ns, I64, 1, 0)
 RECORD_DEFINE(cat_start, 0, "a start", CAT_START);
 

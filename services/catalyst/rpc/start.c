@@ -4,86 +4,63 @@
 
 #include <chassis/http_route.h>
 
+#include "broker/start.h"
+#include "proto/new.h"
+
 /* ---- as a message ---- */
 
 int cat_start_of(const EV(Start) * start, struct cat_start *ret_start, struct chassis_error *err)
 {
     *ret_start = (struct cat_start){.kind = CAT_START_NEW};
-    if (start == NULL) {
+    if (start == NULL || start->at_case == DRAFT__EVENTS__V1__START__AT__NOT_SET) {
         return 0;
     }
-    switch (start->at_case) {
-    case DRAFT__EVENTS__V1__START__AT_NEW:
-    case DRAFT__EVENTS__V1__START__AT__NOT_SET:
-        return 0;
-    case DRAFT__EVENTS__V1__START__AT_EARLIEST:
-        ret_start->kind = CAT_START_EARLIEST;
-        return 0;
-    case DRAFT__EVENTS__V1__START__AT_SEQUENCE:
-        ret_start->kind = CAT_START_SEQUENCE;
-        ret_start->sequence = start->sequence;
-        return start->sequence != 0 ? 0
-                                    : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                                        "field 'start.sequence' is 0, sequences "
-                                                        "begin at 1");
-    case DRAFT__EVENTS__V1__START__AT_TIME_NS:
-        ret_start->kind = CAT_START_TIME;
-        ret_start->time_ns = (int64_t)start->time_ns;
-        return ret_start->time_ns >= 0 ? 0
-                                       : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                                           "field 'start.time_ns' is beyond the "
-                                                           "year 2262");
-    default:
+    ret_start->kind = (uint32_t)start->at_case - 1;
+    if (ret_start->kind > CAT_START_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "field 'start' is of no known kind");
     }
+    if (ret_start->kind == CAT_START_TIME) {
+        ret_start->time_ns = (int64_t)start->time_ns;
+    } else if (broker_start_has_number(start->at_case)) {
+        ret_start->sequence = start->sequence;
+    }
+    if (ret_start->time_ns < 0) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "field 'start.time_ns' is beyond the year 2262");
+    }
+    if (ret_start->kind == CAT_START_SEQUENCE && ret_start->sequence == 0) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "field 'start.sequence' is 0, sequences begin at 1");
+    }
+    return 0;
 }
 
 EV(Start) * cat_start_message(struct chassis_arena *arena, const struct cat_start *start)
 {
-    EV(Start) *m = chassis_arena_alloc(arena, sizeof *m);
-    draft__events__v1__start__init(m);
-    switch ((enum cat_start_kind)start->kind) {
-    case CAT_START_NEW:
-        m->at_case = DRAFT__EVENTS__V1__START__AT_NEW;
-        m->new_ = true;
-        break;
-    case CAT_START_EARLIEST:
-        m->at_case = DRAFT__EVENTS__V1__START__AT_EARLIEST;
-        m->earliest = true;
-        break;
-    case CAT_START_SEQUENCE:
-        m->at_case = DRAFT__EVENTS__V1__START__AT_SEQUENCE;
-        m->sequence = start->sequence;
-        break;
-    case CAT_START_TIME:
-        m->at_case = DRAFT__EVENTS__V1__START__AT_TIME_NS;
-        m->time_ns = (uint64_t)start->time_ns;
-        break;
-    }
+    EV(Start) *m = chassis_message_new(arena, &draft__events__v1__start__descriptor);
+    broker_start_set(m, start->kind + 1,
+                     start->kind == CAT_START_TIME ? (uint64_t)start->time_ns : start->sequence);
     return m;
 }
 
 /* ---- as text ---- */
 
-int cat_start_of_text(struct chassis_view text, struct cat_start *ret_start,
-                      struct chassis_error *err)
+int cat_start_of_text(const char *text, struct cat_start *ret_start, struct chassis_error *err)
 {
+    EV(Start) named = EV_INIT(START);
     struct cat_value time;
-    if (chassis_view_eq(text, chassis_view_str("new"))) {
-        *ret_start = (struct cat_start){.kind = CAT_START_NEW};
-    } else if (chassis_view_eq(text, chassis_view_str("earliest"))) {
-        *ret_start = (struct cat_start){.kind = CAT_START_EARLIEST};
-    } else if (cat_value_parse(text, CAT_TIMESTAMP, &time) && time.time.seconds >= 0 &&
-               time.time.seconds < INT64_MAX / 1000000000) {
-        *ret_start = (struct cat_start){
-            .kind = CAT_START_TIME, .time_ns = time.time.seconds * 1000000000 + time.time.nanos};
-    } else {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "attribute 'start' of the template is '%.*s', must be new, "
-                                 "earliest or an RFC 3339 time",
-                                 CHASSIS_VIEW_ARG(text));
+    if (broker_start_parse(&named, text)) {
+        return cat_start_of(&named, ret_start, err);
     }
+    if (!cat_value_parse(chassis_view_str(text), CAT_TIMESTAMP, &time) || time.time.seconds < 0 ||
+        time.time.seconds >= INT64_MAX / 1000000000) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "attribute 'start' of the template is '%s', must be new, "
+                                 "earliest or an RFC 3339 time",
+                                 text);
+    }
+    *ret_start = (struct cat_start){.kind = CAT_START_TIME, .time_ns = cat_timestamp_ns(time.time)};
     return 0;
 }
 
@@ -120,7 +97,7 @@ int cat_start_of_query(struct chassis_call *call, struct cat_start *ret_start,
     }
     text = text != NULL ? text : "new";
     int rc = is_number(text) ? cat_start_of_sequence(strtoull(text, NULL, 10), ret_start, NULL)
-                             : cat_start_of_text(chassis_view_str(text), ret_start, NULL);
+                             : cat_start_of_text(text, ret_start, NULL);
     if (rc != 0) {
         chassis_error_set(err, rc,
                           "parameter 'start' is '%.64s', must be new, earliest, a sequence "

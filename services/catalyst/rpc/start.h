@@ -1,5 +1,5 @@
 /* Where a consumer starts, in every form that a client can use: message, text and query.
- * broker/broker.h has the kinds, and cat_resolve turns them into a sequence.
+ * The fields of the message Start are the list of kinds, so a new one needs nothing here.
  *
  * Errors are CHASSIS_INVALID_ARGUMENT. Threads: any.
  */
@@ -13,8 +13,7 @@ int cat_start_of(const EV(Start) * start, struct cat_start *ret_start, struct ch
 EV(Start) * cat_start_message(struct chassis_arena *arena, const struct cat_start *start);
 
 /* The attributes `start` and `startsequence` of a Consume template. */
-int cat_start_of_text(struct chassis_view text, struct cat_start *ret_start,
-                      struct chassis_error *err);
+int cat_start_of_text(const char *text, struct cat_start *ret_start, struct chassis_error *err);
 int cat_start_of_sequence(uint64_t sequence, struct cat_start *ret_start,
                           struct chassis_error *err);
 

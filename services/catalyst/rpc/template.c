@@ -66,7 +66,7 @@ static int attribute_of(const char *name, const value_t *value, struct cat_templ
     if (strcmp(name, "start") == 0) {
         struct chassis_view text;
         int rc = string_of(name, value, &text, err);
-        return rc != 0 ? rc : cat_start_of_text(text, &t->start, err);
+        return rc != 0 ? rc : cat_start_of_text(value->ce_string, &t->start, err);
     }
     if (strcmp(name, "startsequence") == 0) {
         return sequence_of(value, t, err);
