@@ -108,6 +108,8 @@ void cat_broker_abandon(struct cat_broker *broker);
 /* ---- streams ---- */
 
 typedef void (*cat_done_cb)(void *data, int status, const struct chassis_error *err);
+typedef void (*cat_count_cb)(void *data, int status, uint64_t count,
+                             const struct chassis_error *err);
 
 /* Errors name the field and its limit. `done` runs when durable or refused, possibly at once. */
 void cat_stream_create(struct cat_broker *broker, const struct cat_stream_config *config,
@@ -118,10 +120,7 @@ void cat_stream_delete(struct cat_broker *broker, struct chassis_view name, cat_
                        void *data);
 /* Keep from `keep_from` on (0 = none), and at most the newest `keep_events` (0 = not used). */
 void cat_stream_purge(struct cat_broker *broker, struct chassis_view name, uint64_t keep_from,
-                      uint64_t keep_events,
-                      void (*done)(void *data, int status, uint64_t purged,
-                                   const struct chassis_error *err),
-                      void *data);
+                      uint64_t keep_events, cat_count_cb done, void *data);
 /* CHASSIS_NOT_FOUND names the stream. */
 int cat_stream_get(struct cat_broker *broker, struct chassis_view name,
                    struct cat_stream_info *ret_info, struct chassis_error *err);

@@ -9,24 +9,8 @@
 #include <math.h>
 #include <stdlib.h>
 
-#include "catalyst/broker/codec.h"
-#include "catalyst/broker/internal.h"
+#include "catalyst/broker/change.h"
 #include "catalyst/broker/rebuild.h"
-
-enum change_kind { CHANGE_CREATE, CHANGE_UPDATE, CHANGE_DELETE, CHANGE_PURGE };
-
-struct change {
-    struct cat_commit commit;
-    struct chassis_list link;
-    struct cat_broker *broker;
-    struct stream *stream;
-    enum change_kind kind;
-    struct config *config; /* of an update */
-    uint64_t floor;        /* of a purge */
-    cat_done_cb done;
-    void (*purged)(void *data, int status, uint64_t purged, const struct chassis_error *err);
-    void *data;
-};
 
 int cat_stream_not_found(struct chassis_view name, struct chassis_error *err)
 {
@@ -48,13 +32,12 @@ void cat_stream_free_if_unused(struct stream *s)
     free(s);
 }
 
-static struct change *change_new(struct cat_broker *b, struct stream *s, enum change_kind kind,
-                                 cat_done_cb done, void *data)
+static struct cat_stream_change *change_new(struct cat_broker *b, struct stream *s,
+                                            cat_done_cb done, void *data)
 {
-    struct change *c = chassis_base_zalloc(sizeof *c);
+    struct cat_stream_change *c = chassis_base_zalloc(sizeof *c);
     c->broker = b;
     c->stream = s;
-    c->kind = kind;
     c->done = done;
     c->data = data;
     s->changing = true;
@@ -62,11 +45,13 @@ static struct change *change_new(struct cat_broker *b, struct stream *s, enum ch
     return c;
 }
 
-static void change_end(struct change *c, int status, const struct chassis_error *err)
+static void change_end(struct cat_stream_change *c, int status, const struct chassis_error *err)
 {
     struct cat_broker *b = c->broker;
     chassis_list_remove(&c->link);
-    if (c->done != NULL) {
+    if (c->counted != NULL) {
+        c->counted(c->data, status, c->count, err);
+    } else {
         c->done(c->data, status, err);
     }
     free(c->config);
@@ -76,7 +61,7 @@ static void change_end(struct change *c, int status, const struct chassis_error 
 
 /* ---- what a durable change does ---- */
 
-static void created(struct change *c)
+static void created(struct cat_stream_change *c)
 {
     if (c->stream->phase == STREAM_MAKING) {
         cat_model_show(c->broker, c->stream);
@@ -84,7 +69,7 @@ static void created(struct change *c)
     }
 }
 
-static void updated(struct change *c)
+static void updated(struct cat_stream_change *c)
 {
     struct stream *s = c->stream;
     uint64_t dedupe_ms = s->config->is.dedupe_ms;
@@ -101,11 +86,12 @@ static void updated(struct change *c)
     cat_retention_check(s);
 }
 
-static void deleted(struct change *c)
+static void deleted(struct cat_stream_change *c)
 {
     struct stream *s = c->stream;
     struct cat_broker *b = c->broker;
     struct chassis_error err = {0};
+    s->changing = true; /* until the deletion is complete */
     cat_stream_not_found(stream_name(s), &err);
     cat_model_hide(b, s);
     cat_model_forget(b, s);
@@ -126,40 +112,27 @@ static void deleted(struct change *c)
     cat_stream_free_if_unused(s);
 }
 
-static void purged(struct change *c)
+static void purged(struct cat_stream_change *c)
 {
     struct stream *s = c->stream;
     uint64_t before = s->first;
-    s->floor_durable = c->floor > s->floor_durable ? c->floor : s->floor_durable;
-    cat_retention_raise(s, c->floor);
+    s->floor_durable = c->sequence > s->floor_durable ? c->sequence : s->floor_durable;
+    cat_retention_raise(s, c->sequence);
     s->log->ops->trim(s->log, s->floor_durable - 1);
-    c->purged(c->data, 0, s->first > before ? s->first - before : 0, NULL);
+    c->count = s->first - before;
 }
 
 static void on_change(struct cat_commit *commit)
 {
-    struct change *c = chassis_container_of(commit, struct change, commit);
-    c->stream->changing = c->kind == CHANGE_DELETE; /* until the deletion is complete */
-    switch (c->kind) {
-    case CHANGE_CREATE:
-        created(c);
-        break;
-    case CHANGE_UPDATE:
-        updated(c);
-        break;
-    case CHANGE_DELETE:
-        deleted(c);
-        break;
-    case CHANGE_PURGE:
-        purged(c);
-        break;
-    }
+    struct cat_stream_change *c = chassis_container_of(commit, struct cat_stream_change, commit);
+    c->stream->changing = false;
+    c->apply(c);
     change_end(c, 0, NULL);
 }
 
 /* ---- commits ---- */
 
-static int commit_config(struct change *c, const struct cat_stream_config *config,
+static int commit_config(struct cat_stream_change *c, const struct cat_stream_config *config,
                          struct chassis_error *err)
 {
     struct chassis_buf row = {0};
@@ -172,20 +145,32 @@ static int commit_config(struct change *c, const struct cat_stream_config *confi
         {CAT_ROW_COUNTER, chassis_view(key.bytes, sizeof key), chassis_view(&next, sizeof next)},
     };
     c->commit.done = on_change;
-    int rc = cat_catalog_commit(c->broker->catalog, changes, c->kind == CHANGE_CREATE ? 2 : 1,
+    int rc = cat_catalog_commit(c->broker->catalog, changes, c->apply == created ? 2 : 1,
                                 &c->commit, err);
     chassis_buf_fini(&row);
     return rc;
 }
 
-/* A change that was refused: nothing happened. */
-static void refuse(struct change *c, int status, const struct chassis_error *err)
+void cat_stream_change_abort(struct cat_stream_change *c, int status,
+                             const struct chassis_error *err)
 {
     c->stream->changing = false;
     change_end(c, status, err);
 }
 
-static void create_failed(struct change *c, int status, const struct chassis_error *err)
+void cat_stream_change_commit(struct cat_stream_change *c, const struct cat_change *rows, size_t n,
+                              void (*apply)(struct cat_stream_change *c))
+{
+    struct chassis_error err = {0};
+    c->apply = apply;
+    c->commit.done = on_change;
+    int rc = cat_catalog_commit(c->broker->catalog, rows, n, &c->commit, &err);
+    if (rc < 0) {
+        cat_stream_change_abort(c, rc, &err);
+    }
+}
+
+static void create_failed(struct cat_stream_change *c, int status, const struct chassis_error *err)
 {
     struct stream *s = c->stream;
     cat_model_forget(c->broker, s);
@@ -214,13 +199,14 @@ void cat_adopt_log(struct stream *s, struct cat_log *log, uint64_t floor)
 
 static void on_log_of_new(void *data, struct cat_log *log, const struct chassis_error *err)
 {
-    struct change *c = data;
+    struct cat_stream_change *c = data;
     struct chassis_error own = {0};
     if (log == NULL) {
         create_failed(c, err->code, err);
         return;
     }
     cat_adopt_log(c->stream, log, 1);
+    c->apply = created;
     int rc = commit_config(c, &c->stream->config->is, &own);
     if (rc < 0) {
         create_failed(c, rc, &own);
@@ -302,7 +288,7 @@ void cat_stream_create(struct cat_broker *b, const struct cat_stream_config *wan
     struct config *copy = cat_config_copy(&config);
     struct stream *s = cat_model_add(b, &copy, b->next_number++);
     s->created_ns = cat_clock_wall(&b->clock);
-    cat_open_log(s, engine, on_log_of_new, change_new(b, s, CHANGE_CREATE, done, data));
+    cat_open_log(s, engine, on_log_of_new, change_new(b, s, done, data));
 }
 
 /* Finds an open stream by name, and fails unless it may be changed now. */
@@ -322,6 +308,18 @@ static int changeable(struct cat_broker *b, struct chassis_view name, struct str
     }
     *ret_stream = s;
     return 0;
+}
+
+struct cat_stream_change *cat_stream_change_begin(struct cat_broker *b, struct chassis_view name,
+                                                  cat_done_cb done, void *data)
+{
+    struct chassis_error err = {0};
+    struct stream *s = NULL;
+    if (changeable(b, name, &s, &err) != 0) {
+        done(data, err.code, &err);
+        return NULL;
+    }
+    return change_new(b, s, done, data);
 }
 
 static int check_update(const struct stream *s, const struct cat_stream_config *config,
@@ -350,48 +348,41 @@ void cat_stream_update(struct cat_broker *b, const struct cat_stream_config *wan
         done(data, rc, &err);
         return;
     }
-    struct change *c = change_new(b, s, CHANGE_UPDATE, done, data);
+    struct cat_stream_change *c = change_new(b, s, done, data);
     c->config = cat_config_copy(&config);
+    c->apply = updated;
     cat_catalog_set_urgent(b->catalog, true); /* a lower limit makes room on a full disk */
     rc = commit_config(c, &config, &err);
     cat_catalog_set_urgent(b->catalog, false);
     if (rc < 0) {
-        refuse(c, rc, &err);
+        cat_stream_change_abort(c, rc, &err);
     }
 }
 
 void cat_stream_delete(struct cat_broker *b, struct chassis_view name, cat_done_cb done, void *data)
 {
-    struct chassis_error err = {0};
-    struct stream *s = NULL;
-    int rc = changeable(b, name, &s, &err);
-    if (rc == 0 && s == b->catch_all) {
-        rc = chassis_error_set(&err, CHASSIS_FAILED_PRECONDITION,
-                               "stream 'default' takes what no other does: purge it instead");
-    }
-    if (rc < 0) {
-        done(data, rc, &err);
+    struct cat_stream_change *c = cat_stream_change_begin(b, name, done, data);
+    if (c == NULL) {
         return;
     }
-    struct change *c = change_new(b, s, CHANGE_DELETE, done, data);
-    struct cat_number_key key = cat_number_key(s->number);
-    struct cat_change changes[3] = {
-        {CAT_ROW_STREAM, stream_name(s), chassis_view(NULL, 0)},
-        {CAT_ROW_FLOOR, chassis_view(key.bytes, sizeof key), chassis_view(NULL, 0)},
-        {CAT_ROW_DEVICE_CHECKPOINT, chassis_view(key.bytes, sizeof key), chassis_view(NULL, 0)},
-    };
-    c->commit.done = on_change;
-    rc = cat_catalog_commit(b->catalog, changes, 3, &c->commit, &err);
-    if (rc < 0) {
-        refuse(c, rc, &err);
+    if (c->stream == b->catch_all) {
+        struct chassis_error err = {0};
+        chassis_error_set(&err, CHASSIS_FAILED_PRECONDITION,
+                          "stream 'default' takes what no other does: purge it instead");
+        cat_stream_change_abort(c, err.code, &err);
+        return;
     }
+    struct cat_number_key key = cat_number_key(c->stream->number);
+    struct cat_change rows[] = {
+        {.kind = CAT_ROW_STREAM, .key = name},
+        {.kind = CAT_ROW_FLOOR, .key = chassis_view(&key, sizeof key)},
+        {.kind = CAT_ROW_DEVICE_CHECKPOINT, .key = chassis_view(&key, sizeof key)},
+    };
+    cat_stream_change_commit(c, rows, 3, deleted);
 }
 
 void cat_stream_purge(struct cat_broker *b, struct chassis_view name, uint64_t keep_from,
-                      uint64_t keep_events,
-                      void (*done)(void *data, int status, uint64_t purged,
-                                   const struct chassis_error *err),
-                      void *data)
+                      uint64_t keep_events, cat_count_cb done, void *data)
 {
     struct chassis_error err = {0};
     struct stream *s = NULL;
@@ -410,19 +401,14 @@ void cat_stream_purge(struct cat_broker *b, struct chassis_view name, uint64_t k
         done(data, 0, 0, NULL);
         return;
     }
-    struct change *c = change_new(b, s, CHANGE_PURGE, NULL, data);
-    c->purged = done;
-    c->floor = floor;
+    struct cat_stream_change *c = change_new(b, s, NULL, data);
+    c->counted = done;
+    c->sequence = floor;
     struct cat_number_key key = cat_number_key(s->number);
     struct cat_number_row row = cat_number_row(floor);
     struct cat_change change = {CAT_ROW_FLOOR, chassis_view(key.bytes, sizeof key),
                                 chassis_view(row.bytes, sizeof row)};
-    c->commit.done = on_change;
-    rc = cat_catalog_commit(b->catalog, &change, 1, &c->commit, &err);
-    if (rc < 0) {
-        done(data, rc, 0, &err);
-        refuse(c, rc, &err);
-    }
+    cat_stream_change_commit(c, &change, 1, purged);
 }
 
 /* ---- get and list ---- */
@@ -503,7 +489,7 @@ struct cat_catalog *cat_broker_catalog(struct cat_broker *b)
 void cat_changes_abandon(struct cat_broker *b)
 {
     chassis_list_foreach_safe (link, &b->changes) {
-        struct change *c = chassis_list_entry(link, struct change, link);
+        struct cat_stream_change *c = chassis_list_entry(link, struct cat_stream_change, link);
         chassis_buf_fini(&c->commit.payload);
         free(c->config);
         free(c);

@@ -2,25 +2,103 @@
 #include <stdlib.h>
 
 #include "catalyst/broker/codec.h"
-#include "catalyst/groups/internal.h"
+#include "catalyst/groups/change.h"
+
+/* ---- the steps of a change ---- */
+
+static void change_abandon(struct cat_work *work)
+{
+    struct cat_group_change *ch = chassis_container_of(work, struct cat_group_change, work);
+    chassis_buf_fini(&ch->commit.payload);
+    chassis_buf_fini(&ch->row);
+    free(ch);
+}
+
+void cat_group_change_end(struct cat_group_change *ch, int status, const struct chassis_error *err)
+{
+    struct cat_groups *all = ch->work.group->all;
+    ch->work.group->changing = false;
+    ch->done(ch->data, status, err);
+    cat_work_end(&ch->work, all);
+    chassis_buf_fini(&ch->row);
+    free(ch);
+}
+
+static struct cat_group_change *change_new(struct cat_group *g, cat_done_cb done, void *data)
+{
+    struct cat_group_change *ch = chassis_base_zalloc(sizeof *ch);
+    *ch = (struct cat_group_change){.done = done, .data = data};
+    g->changing = true;
+    cat_work_begin(&ch->work, g->all, g, change_abandon);
+    return ch;
+}
+
+static int may_change(const struct cat_group *g, struct chassis_error *err)
+{
+    return g->changing ? chassis_error_set(err, CHASSIS_BUSY, "group '%.*s' is being changed",
+                                           CHASSIS_VIEW_ARG(g->config.name))
+                       : 0;
+}
+
+struct cat_group_change *cat_group_change_begin(struct cat_groups *all, struct chassis_view stream,
+                                                struct chassis_view name, cat_done_cb done,
+                                                void *data)
+{
+    struct chassis_error err = {0};
+    struct cat_group *g = cat_groups_live(all, stream, name, &err);
+    if (g == NULL || may_change(g, &err) != 0) {
+        done(data, err.code, &err);
+        return NULL;
+    }
+    return change_new(g, done, data);
+}
+
+static void state_saved(void *data, int status, const struct chassis_error *err)
+{
+    cat_group_change_end(data, status, err);
+}
+
+void cat_group_change_commit(struct cat_group_change *ch)
+{
+    struct cat_group *g = ch->work.group;
+    struct chassis_error err = {0};
+    cat_group_reload(g);
+    cat_group_dirty(g);
+    if (cat_group_attend(g, &err) != 0) {
+        cat_group_end_members(g, err.code, &err);
+    }
+    cat_group_touch(g);
+    cat_group_save(g, state_saved, ch);
+}
+
+/* Commits the first `n` of a group's rows: configuration and state. A row without data is deleted.
+ * False if the catalog refuses: the change has ended. */
+static bool commit_rows(struct cat_group_change *ch, const struct chassis_view rows[2], size_t n,
+                        void (*committed)(struct cat_commit *commit))
+{
+    struct cat_group *g = ch->work.group;
+    struct chassis_error err = {0};
+    struct chassis_buf key = {0};
+    struct cat_number_key number = cat_number_key(g->number);
+    cat_group_key(g->stream_number, g->config.name, &key);
+    struct cat_change changes[] = {
+        {CAT_ROW_GROUP, chassis_buf_view(&key), rows[0]},
+        {CAT_ROW_STATE, chassis_view(&number, sizeof number), rows[1]},
+    };
+    ch->commit.done = committed;
+    int rc = cat_catalog_commit(g->all->catalog, changes, n, &ch->commit, &err);
+    chassis_buf_fini(&key);
+    if (rc != 0) {
+        cat_group_change_end(ch, rc, &err);
+    }
+    return rc == 0;
+}
 
 /* ---- create ---- */
 
-struct making {
-    struct cat_work work;
-    struct cat_commit commit;
-};
-
-static void making_abandon(struct cat_work *work)
+static void made(void *data, int status, const struct chassis_error *err)
 {
-    struct making *m = chassis_container_of(work, struct making, work);
-    chassis_buf_fini(&m->commit.payload);
-    free(m);
-}
-
-static void made(struct making *m, int status, const struct chassis_error *err)
-{
-    struct cat_group *g = m->work.group;
+    struct cat_group *g = data;
     struct cat_group_wait *w = g->makers, *next;
     g->makers = NULL;
     if (status == 0) {
@@ -37,58 +115,40 @@ static void made(struct making *m, int status, const struct chassis_error *err)
         w->done(w->data, status, err);
         free(w);
     }
-    cat_work_end(&m->work, g->all);
-    free(m);
 }
 
 static void make_committed(struct cat_commit *commit)
 {
-    struct making *m = chassis_container_of(commit, struct making, commit);
-    struct cat_group *g = m->work.group;
-    if (g->state == CAT_GROUP_MAKING) {
-        made(m, 0, NULL);
-        return;
+    struct cat_group_change *ch = chassis_container_of(commit, struct cat_group_change, commit);
+    struct cat_group *g = ch->work.group;
+    struct chassis_error err = {0};
+    if (g->state != CAT_GROUP_MAKING) {
+        cat_group_remove_rows(g);
+        chassis_error_set(&err, CHASSIS_NOT_FOUND, "stream '%.*s' was deleted meanwhile",
+                          CHASSIS_VIEW_ARG(g->config.stream));
     }
-    struct chassis_error err;
-    cat_group_remove_rows(g);
-    made(m,
-         chassis_error_set(&err, CHASSIS_NOT_FOUND, "stream '%.*s' was deleted meanwhile",
-                           CHASSIS_VIEW_ARG(g->config.stream)),
-         &err);
+    cat_group_change_end(ch, err.code, err.code != 0 ? &err : NULL);
 }
 
 static void make_resolved(void *data, int status, uint64_t sequence,
                           const struct chassis_error *cause)
 {
-    struct making *m = data;
-    struct cat_group *g = m->work.group;
+    struct cat_group_change *ch = data;
+    struct cat_group *g = ch->work.group;
     struct cat_groups *all = g->all;
     struct chassis_error err = {0};
     if (status != 0 || g->state != CAT_GROUP_MAKING) {
         status = status != 0 ? status : CHASSIS_NOT_FOUND;
         chassis_error_set(&err, status, "%s",
                           cause != NULL ? chassis_error_text(cause) : "its stream was deleted");
-        made(m, status, &err);
+        cat_group_change_end(ch, status, &err);
         return;
     }
     g->consumer.next = sequence != 0 ? sequence : 1;
-    struct chassis_buf key = {0}, consumer = {0};
-    struct cat_number_key number = cat_number_key(g->number);
-    cat_group_key(g->stream_number, g->config.name, &key);
     cat_state_row_encode(&g->consumer, &g->replayed, cat_groups_now(all), cat_groups_wall_ms(all),
-                         &consumer);
-    struct cat_change changes[] = {
-        {CAT_ROW_GROUP, chassis_buf_view(&key), chassis_buf_view(&g->row)},
-        {CAT_ROW_STATE, chassis_view(number.bytes, sizeof number.bytes),
-         chassis_buf_view(&consumer)},
-    };
-    m->commit.done = make_committed;
-    int rc = cat_catalog_commit(all->catalog, changes, 2, &m->commit, &err);
-    chassis_buf_fini(&key);
-    chassis_buf_fini(&consumer);
-    if (rc != 0) {
-        made(m, rc, &err);
-    }
+                         &ch->row);
+    struct chassis_view rows[2] = {chassis_buf_view(&g->row), chassis_buf_view(&ch->row)};
+    commit_rows(ch, rows, 2, make_committed);
 }
 
 /* Compares configurations, ignoring the group's number and creation time. */
@@ -147,9 +207,8 @@ static int create(struct cat_groups *all, const struct cat_group_config *config,
     g = cat_group_new(all, &row, stream.number, CAT_GROUP_MAKING);
     cat_groups_insert(all, g);
     wait_for_making(g, done, data);
-    struct making *m = chassis_base_zalloc(sizeof *m);
-    cat_work_begin(&m->work, all, g, making_abandon);
-    cat_resolve(all->options.broker, g->config.stream, g->config.start, make_resolved, m);
+    cat_resolve(all->options.broker, g->config.stream, g->config.start, make_resolved,
+                change_new(g, made, g));
     return 0;
 }
 
@@ -165,48 +224,6 @@ void cat_group_create(struct cat_groups *all, const struct cat_group_config *con
 }
 
 /* ---- update, delete ---- */
-
-struct change {
-    struct cat_work work;
-    struct cat_commit commit;
-    struct chassis_buf row;
-    cat_done_cb done;
-    void *data;
-};
-
-static void change_abandon(struct cat_work *work)
-{
-    struct change *ch = chassis_container_of(work, struct change, work);
-    chassis_buf_fini(&ch->commit.payload);
-    chassis_buf_fini(&ch->row);
-    free(ch);
-}
-
-static void change_finish(struct change *ch, int status, const struct chassis_error *err)
-{
-    struct cat_groups *all = ch->work.group->all;
-    ch->work.group->changing = false;
-    ch->done(ch->data, status, err);
-    cat_work_end(&ch->work, all);
-    chassis_buf_fini(&ch->row);
-    free(ch);
-}
-
-static struct change *change_new(struct cat_group *g, cat_done_cb done, void *data)
-{
-    struct change *ch = chassis_base_zalloc(sizeof *ch);
-    *ch = (struct change){.done = done, .data = data};
-    g->changing = true;
-    cat_work_begin(&ch->work, g->all, g, change_abandon);
-    return ch;
-}
-
-static int may_change(const struct cat_group *g, struct chassis_error *err)
-{
-    return g->changing ? chassis_error_set(err, CHASSIS_BUSY, "group '%.*s' is being changed",
-                                           CHASSIS_VIEW_ARG(g->config.name))
-                       : 0;
-}
 
 /* Applies a new configuration once it is durable. */
 static void apply(struct cat_group *g, struct chassis_buf *row)
@@ -249,11 +266,11 @@ static void apply(struct cat_group *g, struct chassis_buf *row)
 
 static void update_committed(struct cat_commit *commit)
 {
-    struct change *ch = chassis_container_of(commit, struct change, commit);
+    struct cat_group_change *ch = chassis_container_of(commit, struct cat_group_change, commit);
     if (ch->work.group->state == CAT_GROUP_LIVE) {
         apply(ch->work.group, &ch->row);
     }
-    change_finish(ch, 0, NULL);
+    cat_group_change_end(ch, 0, NULL);
 }
 
 static int update(struct cat_groups *all, const struct cat_group_config *config, cat_done_cb done,
@@ -262,25 +279,15 @@ static int update(struct cat_groups *all, const struct cat_group_config *config,
     struct cat_group_config c = *config;
     int rc = cat_group_validate(all, &c, err);
     struct cat_group *g = rc == 0 ? cat_groups_live(all, c.stream, c.name, err) : NULL;
-    if (g == NULL) {
+    if (g == NULL || may_change(g, err) != 0) {
         return rc != 0 ? rc : err->code;
     }
-    if ((rc = may_change(g, err)) != 0) {
-        return rc;
-    }
     c.start = g->config.start;
-    struct change *ch = change_new(g, done, data);
+    struct cat_group_change *ch = change_new(g, done, data);
     struct cat_group_row as = {g->number, g->created_ns, c};
-    struct chassis_buf key = {0};
     cat_group_row_encode(&as, &ch->row);
-    cat_group_key(g->stream_number, c.name, &key);
-    struct cat_change change = {CAT_ROW_GROUP, chassis_buf_view(&key), chassis_buf_view(&ch->row)};
-    ch->commit.done = update_committed;
-    rc = cat_catalog_commit(all->catalog, &change, 1, &ch->commit, err);
-    chassis_buf_fini(&key);
-    if (rc != 0) {
-        change_finish(ch, rc, err);
-    }
+    struct chassis_view rows[2] = {chassis_buf_view(&ch->row)};
+    commit_rows(ch, rows, 1, update_committed);
     return 0;
 }
 
@@ -295,43 +302,23 @@ void cat_group_update(struct cat_groups *all, const struct cat_group_config *con
     }
 }
 
-static int commit_removal(struct cat_group *g, struct cat_commit *commit, struct chassis_error *err)
-{
-    struct chassis_buf key = {0};
-    struct cat_number_key number = cat_number_key(g->number);
-    cat_group_key(g->stream_number, g->config.name, &key);
-    struct cat_change changes[] = {
-        {.kind = CAT_ROW_GROUP, .key = chassis_buf_view(&key)},
-        {.kind = CAT_ROW_STATE, .key = chassis_view(number.bytes, sizeof number.bytes)},
-    };
-    int rc = cat_catalog_commit(g->all->catalog, changes, 2, commit, err);
-    chassis_buf_fini(&key);
-    return rc;
-}
+static const struct chassis_view no_rows[2];
 
 static void removal_committed(struct cat_commit *commit)
 {
-    change_finish(chassis_container_of(commit, struct change, commit), 0, NULL);
+    cat_group_change_end(chassis_container_of(commit, struct cat_group_change, commit), 0, NULL);
 }
 
 void cat_group_delete(struct cat_groups *all, struct chassis_view stream, struct chassis_view name,
                       cat_done_cb done, void *data)
 {
     struct chassis_error err = {0};
-    struct cat_group *g = cat_groups_live(all, stream, name, &err);
-    if (g == NULL || may_change(g, &err) != 0) {
-        done(data, err.code, &err);
-        return;
+    struct cat_group_change *ch = cat_group_change_begin(all, stream, name, done, data);
+    if (ch != NULL && commit_rows(ch, no_rows, 2, removal_committed)) {
+        chassis_error_set(&err, CHASSIS_NOT_FOUND, "group '%.*s' was deleted",
+                          CHASSIS_VIEW_ARG(name));
+        cat_group_gone(ch->work.group, err.code, &err);
     }
-    struct change *ch = change_new(g, done, data);
-    ch->commit.done = removal_committed;
-    int rc = commit_removal(g, &ch->commit, &err);
-    if (rc != 0) {
-        change_finish(ch, rc, &err);
-        return;
-    }
-    chassis_error_set(&err, CHASSIS_NOT_FOUND, "group '%.*s' was deleted", CHASSIS_VIEW_ARG(name));
-    cat_group_gone(g, err.code, &err);
 }
 
 static void nobody(void *data, int status, const struct chassis_error *err)
@@ -340,13 +327,7 @@ static void nobody(void *data, int status, const struct chassis_error *err)
 
 void cat_group_remove_rows(struct cat_group *g)
 {
-    struct change *ch = change_new(g, nobody, NULL);
-    ch->commit.done = removal_committed;
-    struct chassis_error err = {0};
-    int rc = commit_removal(g, &ch->commit, &err);
-    if (rc != 0) {
-        change_finish(ch, rc, &err);
-    }
+    commit_rows(change_new(g, nobody, NULL), no_rows, 2, removal_committed);
 }
 
 /* Forgets the replayed sequences of a deleted dead-letter stream: a new one starts at 1 again. */
@@ -392,45 +373,30 @@ void cat_groups_stream_deleted(void *data, uint32_t number, struct chassis_view 
 
 /* ---- seek ---- */
 
-static void seek_saved(void *data, int status, const struct chassis_error *err)
-{
-    change_finish(data, status, err);
-}
-
 static void seek_resolved(void *data, int status, uint64_t sequence,
                           const struct chassis_error *cause)
 {
-    struct change *ch = data;
+    struct cat_group_change *ch = data;
     struct cat_group *g = ch->work.group;
     struct chassis_error err = {0};
     if (status != 0 || g->state != CAT_GROUP_LIVE) {
         status = status != 0 ? status : CHASSIS_NOT_FOUND;
         chassis_error_set(&err, status, "%s",
                           cause != NULL ? chassis_error_text(cause) : "the group was deleted");
-        change_finish(ch, status, &err);
+        cat_group_change_end(ch, status, &err);
         return;
     }
     cat_group_detach(g);
     g->generation++;
     cat_state_seek(&g->consumer, sequence != 0 ? sequence : 1);
-    cat_group_reload(g);
-    cat_group_dirty(g);
-    if (cat_group_attend(g, &err) != 0) {
-        cat_group_end_members(g, err.code, &err);
-    }
-    cat_group_touch(g);
-    cat_group_save(g, seek_saved, ch);
+    cat_group_change_commit(ch);
 }
 
 void cat_group_seek(struct cat_groups *all, struct chassis_view stream, struct chassis_view name,
                     struct cat_start start, cat_done_cb done, void *data)
 {
-    struct chassis_error err = {0};
-    struct cat_group *g = cat_groups_live(all, stream, name, &err);
-    if (g == NULL || may_change(g, &err) != 0) {
-        done(data, err.code, &err);
-        return;
+    struct cat_group_change *ch = cat_group_change_begin(all, stream, name, done, data);
+    if (ch != NULL) {
+        cat_resolve(all->options.broker, stream, start, seek_resolved, ch);
     }
-    cat_resolve(all->options.broker, g->config.stream, start, seek_resolved,
-                change_new(g, done, data));
 }

@@ -208,9 +208,6 @@ void cat_dead_letter_peek(struct cat_groups *groups, struct chassis_view stream,
                                        const struct chassis_error *err),
                           void *data);
 
-typedef void (*cat_count_cb)(void *data, int status, uint64_t count,
-                             const struct chassis_error *err);
-
 /* Replays dead letters to the group, then removes them. `sequences` are of the dead-letter stream,
  * rising; NULL = all. An event still in its stream is delivered as if new, after those of its key
  * in flight. Any other is published again with deadreplay = the group's name; other groups skip it.

@@ -132,9 +132,13 @@ static void replay(struct chassis_call *call, const EV(ReplayDeadLettersRequest)
 
 static void purged(void *call, int status, uint64_t count, const struct chassis_error *err)
 {
+    if (status != 0) {
+        chassis_call_fail_error(call, err);
+        return;
+    }
     EV(PurgeDeadLettersResponse) res = EV_INIT(PURGE_DEAD_LETTERS_RESPONSE);
     res.purged = count;
-    cat_answer(call, status, err, &res);
+    events_dead_letter_service_purge_reply(call, &res);
 }
 
 static void purge(struct chassis_call *call, const EV(PurgeDeadLettersRequest) * req)
@@ -146,15 +150,8 @@ static void purge(struct chassis_call *call, const EV(PurgeDeadLettersRequest) *
 static const struct events_dead_letter_service_handlers handlers = {
     .list = list, .peek = peek, .replay = replay, .purge = purge};
 static const struct chassis_method_options options[] = {
-    {.method = "List",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .runs_on = CHASSIS_ON_LOOP,
-     .idempotent = true},
-    {.method = "Peek",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .runs_on = CHASSIS_ON_LOOP,
-     .idempotent = true,
-     .state_bytes = sizeof(struct page)},
+    {.method = "List", CAT_READ_ONLY},
+    {.method = "Peek", CAT_READ_ONLY, .state_bytes = sizeof(struct page)},
     {.method = "*", .access = CHASSIS_ACCESS_OPERATOR, .runs_on = CHASSIS_ON_LOOP},
     {.method = NULL},
 };

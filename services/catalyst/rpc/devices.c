@@ -3,7 +3,7 @@
 
 #include <strings.h>
 
-#include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/reply.h"
 #include "draft/device/v1/admin.chassis.h"
 #include "draft/device/v1/device.chassis.h"
 
@@ -196,19 +196,10 @@ static void add(struct chassis_call *call, const DEV(AddRequest) * req)
     cat_device_add(p->devices, req->name, req->class_, on_added, call);
 }
 
-static void on_removed(void *call, int status, const struct chassis_error *err)
-{
-    if (status != 0) {
-        chassis_call_fail_error(call, err);
-    } else {
-        device_admin_remove_reply(call, &(DEV(RemoveResponse))DEV_INIT(REMOVE_RESPONSE));
-    }
-}
-
 static void remove_device(struct chassis_call *call, const DEV(RemoveRequest) * req)
 {
     const struct cat_device_port *p = chassis_call_data(call);
-    cat_device_remove(p->devices, req->name, on_removed, call);
+    cat_device_remove(p->devices, req->name, cat_reply_empty, call);
 }
 
 /* The page token is the name with which the page begins. */

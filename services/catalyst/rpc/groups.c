@@ -1,73 +1,63 @@
 /* GroupService. Join is in join.c. */
-#include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/reply.h"
 #include "catalyst/rpc/start.h"
-#include "proto/message.h"
 
-enum { LIST_DEFAULT = 100, LIST_MAX = 1000, LIST_BYTES = 3000000 };
+/* The group that a call is about. It is the call's state. */
+struct target {
+    struct cat_groups *groups;
+    struct chassis_view stream, name;
+};
 
-/* Unless there is a `failure`, answers with `res`. Its `field` gets the group as it is now. */
-static void reply(struct chassis_call *call, const char *stream, const char *name, void *res,
-                  EV(Group) * *field, const struct chassis_error *failure)
+static const struct target *set_target(struct chassis_call *call, const char *stream,
+                                       const char *name)
 {
-    struct cat_group_info info;
-    struct chassis_error err = {0};
-    if (failure != NULL ||
-        cat_group_get(cat_service_of(call)->groups, cat_stream_or_default(stream),
-                      chassis_view_str(name), &info, &err) != 0) {
-        chassis_call_fail_error(call, failure != NULL ? failure : &err);
-        return;
-    }
-    *field = cat_group_message(chassis_call_answer_arena(call), &info);
-    chassis_call_reply(call, res);
+    struct target *t = chassis_arena_alloc(chassis_call_answer_arena(call), sizeof *t);
+    *t = (struct target){cat_service_of(call)->groups, cat_stream_or_default(stream),
+                         chassis_view_str(name)};
+    chassis_call_set_state(call, t);
+    return t;
 }
 
-static void created(void *call, int status, const struct chassis_error *err)
+/* A cat_done_cb: answers with the target as it is now. */
+static void reply_group(void *call, int status, const struct chassis_error *failure)
 {
-    const EV(CreateGroupRequest) *req = chassis_call_request(call);
-    EV(CreateGroupResponse) res = EV_INIT(CREATE_GROUP_RESPONSE);
-    reply(call, req->config->stream, req->config->name, &res, &res.group, status != 0 ? err : NULL);
+    const struct target *t = chassis_call_state(call);
+    struct cat_group_info info;
+    struct chassis_error err = {0};
+    if (status != 0 || cat_group_get(t->groups, t->stream, t->name, &info, &err) != 0) {
+        chassis_call_fail_error(call, status != 0 ? failure : &err);
+        return;
+    }
+    cat_reply_with(call, cat_group_message(chassis_call_answer_arena(call), &info));
+}
+
+static void configure(struct chassis_call *call, const EV(GroupConfig) * wanted,
+                      void (*change)(struct cat_groups *, const struct cat_group_config *,
+                                     cat_done_cb, void *))
+{
+    struct chassis_error err = {0};
+    struct cat_group_config config;
+    if (cat_group_config_of(chassis_call_answer_arena(call), wanted, &config, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    change(set_target(call, wanted->stream, wanted->name)->groups, &config, reply_group, call);
 }
 
 static void create(struct chassis_call *call, const EV(CreateGroupRequest) * req)
 {
-    struct chassis_error err = {0};
-    struct cat_group_config config;
-    if (cat_group_config_of(chassis_call_answer_arena(call), req->config, &config, &err) != 0) {
-        chassis_call_fail_error(call, &err);
-        return;
-    }
-    cat_group_create(cat_service_of(call)->groups, &config, created, call);
-}
-
-static void updated(void *call, int status, const struct chassis_error *err)
-{
-    const EV(UpdateGroupRequest) *req = chassis_call_request(call);
-    EV(UpdateGroupResponse) res = EV_INIT(UPDATE_GROUP_RESPONSE);
-    reply(call, req->config->stream, req->config->name, &res, &res.group, status != 0 ? err : NULL);
+    configure(call, req->config, cat_group_create);
 }
 
 static void update(struct chassis_call *call, const EV(UpdateGroupRequest) * req)
 {
-    struct chassis_error err = {0};
-    struct cat_group_config config;
-    if (cat_group_config_of(chassis_call_answer_arena(call), req->config, &config, &err) != 0) {
-        chassis_call_fail_error(call, &err);
-        return;
-    }
-    cat_group_update(cat_service_of(call)->groups, &config, updated, call);
+    configure(call, req->config, cat_group_update);
 }
 
 static void get(struct chassis_call *call, const EV(GetGroupRequest) * req)
 {
-    EV(GetGroupResponse) res = EV_INIT(GET_GROUP_RESPONSE);
-    reply(call, req->stream, req->name, &res, &res.group, NULL);
-}
-
-static void moved(void *call, int status, const struct chassis_error *err)
-{
-    const EV(SeekGroupRequest) *req = chassis_call_request(call);
-    EV(SeekGroupResponse) res = EV_INIT(SEEK_GROUP_RESPONSE);
-    reply(call, req->stream, req->name, &res, &res.group, status != 0 ? err : NULL);
+    set_target(call, req->stream, req->name);
+    reply_group(call, 0, NULL);
 }
 
 static void seek(struct chassis_call *call, const EV(SeekGroupRequest) * req)
@@ -78,55 +68,31 @@ static void seek(struct chassis_call *call, const EV(SeekGroupRequest) * req)
         chassis_call_fail_error(call, &err);
         return;
     }
-    cat_group_seek(cat_service_of(call)->groups, cat_stream_or_default(req->stream),
-                   chassis_view_str(req->name), start, moved, call);
-}
-
-static void deleted(void *call, int status, const struct chassis_error *err)
-{
-    EV(DeleteGroupResponse) res = EV_INIT(DELETE_GROUP_RESPONSE);
-    cat_answer(call, status, err, &res);
+    const struct target *t = set_target(call, req->stream, req->name);
+    cat_group_seek(t->groups, t->stream, t->name, start, reply_group, call);
 }
 
 static void delete (struct chassis_call *call, const EV(DeleteGroupRequest) * req)
 {
-    cat_group_delete(cat_service_of(call)->groups, cat_stream_or_default(req->stream),
-                     chassis_view_str(req->name), deleted, call);
+    const struct target *t = set_target(call, req->stream, req->name);
+    cat_group_delete(t->groups, t->stream, t->name, cat_reply_empty, call);
 }
-
-/* ---- list ---- */
-
-struct page {
-    struct chassis_call *call;
-    EV(ListGroupsResponse) res;
-    uint32_t limit;
-    size_t bytes; /* encoded */
-    bool more;
-};
 
 static int list_one(void *data, const struct cat_group_info *info)
 {
-    struct page *page = data;
-    page->more = page->res.n_groups == page->limit || page->bytes > LIST_BYTES;
-    if (page->more) {
-        return 1;
-    }
-    EV(Group) *group = cat_group_message(chassis_call_answer_arena(page->call), info);
-    page->bytes += chassis_message_size((const ProtobufCMessage *)group);
-    page->res.groups[page->res.n_groups++] = group;
-    return 0;
+    struct cat_page *page = data;
+    struct chassis_arena *arena = chassis_call_answer_arena(page->call);
+    EV(Group) *group = cat_group_message(arena, info);
+    char *token = chassis_arena_printf(arena, "%s/%s", group->config->stream, group->config->name);
+    return cat_page_add(page, group, token);
 }
 
 static void list(struct chassis_call *call, const EV(ListGroupsRequest) * req)
 {
-    struct chassis_error err = {0};
-    struct chassis_arena *arena = chassis_call_answer_arena(call);
-    struct page page = {.call = call, .res = EV_INIT(LIST_GROUPS_RESPONSE)};
-    if (cat_limit_of("limit", req->limit, LIST_DEFAULT, LIST_MAX, &page.limit, &err) != 0) {
-        chassis_call_fail_error(call, &err);
+    struct cat_page page;
+    if (!cat_page_begin(&page, call, req->limit)) {
         return;
     }
-    page.res.groups = chassis_arena_alloc(arena, page.limit * sizeof(void *));
     const char *slash = strchr(req->page_token, '/'); /* "stream/name": neither has a slash */
     if (slash == NULL && req->page_token[0] != '\0') {
         chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT,
@@ -136,11 +102,7 @@ static void list(struct chassis_call *call, const EV(ListGroupsRequest) * req)
     cat_group_list(cat_service_of(call)->groups, chassis_view_str(req->stream),
                    chassis_view(req->page_token, strcspn(req->page_token, "/")),
                    chassis_view_str(slash != NULL ? slash + 1 : ""), list_one, &page);
-    if (page.more) {
-        const EV(GroupConfig) *last = page.res.groups[page.res.n_groups - 1]->config;
-        page.res.next_page_token = chassis_arena_printf(arena, "%s/%s", last->stream, last->name);
-    }
-    events_group_service_list_reply(call, &page.res);
+    cat_page_reply(&page);
 }
 
 static const struct events_group_service_handlers handlers = {
@@ -154,14 +116,8 @@ static const struct events_group_service_handlers handlers = {
 };
 static struct chassis_method_options options[] = {
     {.method = "Join"}, /* filled in below */
-    {.method = "Get",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .runs_on = CHASSIS_ON_LOOP,
-     .idempotent = true},
-    {.method = "List",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .runs_on = CHASSIS_ON_LOOP,
-     .idempotent = true},
+    {.method = "Get", CAT_READ_ONLY},
+    {.method = "List", CAT_READ_ONLY},
     {.method = "*", .access = CHASSIS_ACCESS_OPERATOR, .runs_on = CHASSIS_ON_LOOP},
     {.method = NULL},
 };

@@ -4,16 +4,6 @@
 
 #include "catalyst/rpc/http.h"
 
-void cat_answer(struct chassis_call *call, int status, const struct chassis_error *err,
-                const void *res)
-{
-    if (status != 0) {
-        chassis_call_fail_error(call, err);
-    } else {
-        chassis_call_reply(call, res);
-    }
-}
-
 void cat_service_add(struct chassis *c, struct cat_service *service)
 {
     struct chassis_http_route routes[CAT_HTTP_ROUTES];

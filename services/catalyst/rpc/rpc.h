@@ -28,9 +28,9 @@ static inline struct cat_service *cat_service_of(const struct chassis_call *call
     return chassis_call_data(call);
 }
 
-/* Ends the call with `res` if `status` is 0, else with `err`. */
-void cat_answer(struct chassis_call *call, int status, const struct chassis_error *err,
-                const void *res);
+/* The options of a method that only reads. */
+#define CAT_READ_ONLY                                                                              \
+    .access = CHASSIS_ACCESS_SERVICE, .runs_on = CHASSIS_ON_LOOP, .idempotent = true
 
 /* Adds all of the services below, and the routes of http.h. */
 void cat_service_add(struct chassis *c, struct cat_service *service);

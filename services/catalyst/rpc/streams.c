@@ -1,69 +1,52 @@
 /* StreamService. */
-#include "catalyst/rpc/convert.h"
-#include "proto/message.h"
-
-enum { LIST_DEFAULT = 100, LIST_MAX = 1000, LIST_BYTES = 3000000 };
+#include "catalyst/rpc/reply.h"
 
 static EV(Stream) * message_of(struct chassis_call *call, const struct cat_stream_info *info)
 {
     return cat_stream_message(chassis_call_answer_arena(call), info, cat_service_of(call)->groups);
 }
 
-/* Unless there is a `failure`, answers with `res`. Its `field` gets the stream as it is now. */
-static void reply(struct chassis_call *call, const char *name, void *res, EV(Stream) * *field,
-                  const struct chassis_error *failure)
+/* A cat_done_cb: answers with the stream as it is now. Its name is the call's state. */
+static void reply_stream(void *call, int status, const struct chassis_error *failure)
 {
+    struct chassis_view name = chassis_view_str(chassis_call_state(call));
     struct cat_stream_info info;
     struct chassis_error err = {0};
-    if (failure != NULL ||
-        cat_stream_get(cat_service_of(call)->broker, chassis_view_str(name), &info, &err) != 0) {
-        chassis_call_fail_error(call, failure != NULL ? failure : &err);
+    if (status != 0 || cat_stream_get(cat_service_of(call)->broker, name, &info, &err) != 0) {
+        chassis_call_fail_error(call, status != 0 ? failure : &err);
         return;
     }
-    *field = message_of(call, &info);
-    chassis_call_reply(call, res);
+    cat_reply_with(call, message_of(call, &info));
 }
 
-static void created(void *call, int status, const struct chassis_error *err)
+static void configure(struct chassis_call *call, const EV(StreamConfig) * wanted,
+                      void (*change)(struct cat_broker *, const struct cat_stream_config *,
+                                     cat_done_cb, void *))
 {
-    const EV(CreateStreamRequest) *req = chassis_call_request(call);
-    EV(CreateStreamResponse) res = EV_INIT(CREATE_STREAM_RESPONSE);
-    reply(call, req->config->name, &res, &res.stream, status != 0 ? err : NULL);
+    struct chassis_error err = {0};
+    struct cat_stream_config config;
+    if (cat_stream_config_of(chassis_call_answer_arena(call), wanted, &config, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    chassis_call_set_state(call, wanted->name);
+    change(cat_service_of(call)->broker, &config, reply_stream, call);
 }
 
 static void create(struct chassis_call *call, const EV(CreateStreamRequest) * req)
 {
-    struct chassis_error err = {0};
-    struct cat_stream_config config;
-    if (cat_stream_config_of(chassis_call_answer_arena(call), req->config, &config, &err) != 0) {
-        chassis_call_fail_error(call, &err);
-        return;
-    }
-    cat_stream_create(cat_service_of(call)->broker, &config, created, call);
-}
-
-static void updated(void *call, int status, const struct chassis_error *err)
-{
-    const EV(UpdateStreamRequest) *req = chassis_call_request(call);
-    EV(UpdateStreamResponse) res = EV_INIT(UPDATE_STREAM_RESPONSE);
-    reply(call, req->config->name, &res, &res.stream, status != 0 ? err : NULL);
+    configure(call, req->config, cat_stream_create);
 }
 
 static void update(struct chassis_call *call, const EV(UpdateStreamRequest) * req)
 {
-    struct chassis_error err = {0};
-    struct cat_stream_config config;
-    if (cat_stream_config_of(chassis_call_answer_arena(call), req->config, &config, &err) != 0) {
-        chassis_call_fail_error(call, &err);
-        return;
-    }
-    cat_stream_update(cat_service_of(call)->broker, &config, updated, call);
+    configure(call, req->config, cat_stream_update);
 }
 
 static void get(struct chassis_call *call, const EV(GetStreamRequest) * req)
 {
-    EV(GetStreamResponse) res = EV_INIT(GET_STREAM_RESPONSE);
-    reply(call, req->name, &res, &res.stream, NULL);
+    chassis_call_set_state(call, req->name);
+    reply_stream(call, 0, NULL);
 }
 
 static void purged(void *call, int status, uint64_t n, const struct chassis_error *err)
@@ -89,69 +72,34 @@ static void purge(struct chassis_call *call, const EV(PurgeStreamRequest) * req)
                      req->keep_from_sequence, req->keep_events, purged, call);
 }
 
-static void deleted(void *call, int status, const struct chassis_error *err)
-{
-    EV(DeleteStreamResponse) res = EV_INIT(DELETE_STREAM_RESPONSE);
-    cat_answer(call, status, err, &res);
-}
-
 static void delete (struct chassis_call *call, const EV(DeleteStreamRequest) * req)
 {
-    cat_stream_delete(cat_service_of(call)->broker, chassis_view_str(req->name), deleted, call);
+    cat_stream_delete(cat_service_of(call)->broker, chassis_view_str(req->name), cat_reply_empty,
+                      call);
 }
-
-/* ---- list ---- */
-
-struct page {
-    struct chassis_call *call;
-    EV(ListStreamsResponse) res;
-    uint32_t limit;
-    size_t bytes; /* encoded */
-    bool more;
-};
 
 static int list_one(void *data, const struct cat_stream_info *info)
 {
-    struct page *page = data;
-    page->more = page->res.n_streams == page->limit || page->bytes > LIST_BYTES;
-    if (page->more) {
-        return 1;
-    }
+    struct cat_page *page = data;
     EV(Stream) *stream = message_of(page->call, info);
-    page->bytes += chassis_message_size((const ProtobufCMessage *)stream);
-    page->res.streams[page->res.n_streams++] = stream;
-    return 0;
+    return cat_page_add(page, stream, stream->config->name);
 }
 
 static void list(struct chassis_call *call, const EV(ListStreamsRequest) * req)
 {
-    struct chassis_error err = {0};
-    struct chassis_arena *arena = chassis_call_answer_arena(call);
-    struct page page = {.call = call, .res = EV_INIT(LIST_STREAMS_RESPONSE)};
-    if (cat_limit_of("limit", req->limit, LIST_DEFAULT, LIST_MAX, &page.limit, &err) != 0) {
-        chassis_call_fail_error(call, &err);
-        return;
+    struct cat_page page;
+    if (cat_page_begin(&page, call, req->limit)) {
+        cat_stream_list(cat_service_of(call)->broker, chassis_view_str(req->name_prefix),
+                        chassis_view_str(req->page_token), list_one, &page);
+        cat_page_reply(&page);
     }
-    page.res.streams = chassis_arena_alloc(arena, page.limit * sizeof(void *));
-    cat_stream_list(cat_service_of(call)->broker, chassis_view_str(req->name_prefix),
-                    chassis_view_str(req->page_token), list_one, &page);
-    if (page.more) {
-        page.res.next_page_token = page.res.streams[page.res.n_streams - 1]->config->name;
-    }
-    events_stream_service_list_reply(call, &page.res);
 }
 
 static const struct events_stream_service_handlers handlers = {
     .create = create, .update = update, .get = get, .list = list, .purge = purge, .delete = delete};
 static const struct chassis_method_options options[] = {
-    {.method = "Get",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .runs_on = CHASSIS_ON_LOOP,
-     .idempotent = true},
-    {.method = "List",
-     .access = CHASSIS_ACCESS_SERVICE,
-     .runs_on = CHASSIS_ON_LOOP,
-     .idempotent = true},
+    {.method = "Get", CAT_READ_ONLY},
+    {.method = "List", CAT_READ_ONLY},
     {.method = "*", .access = CHASSIS_ACCESS_OPERATOR, .runs_on = CHASSIS_ON_LOOP},
     {.method = NULL},
 };
