@@ -18,7 +18,7 @@ struct cat_filter {
     uint8_t *text; /* of the pairs */
 };
 
-static const char *dialect_name(enum cat_dialect dialect)
+const char *cat_dialect_name(enum cat_dialect dialect)
 {
     static const char *const names[] = {
         [CAT_DIALECT_EXACT] = "exact",   [CAT_DIALECT_PREFIX] = "prefix",
@@ -137,9 +137,7 @@ static int compile_children(struct compiler *c, const struct cat_filter_spec *sp
     for (size_t i = 0; i < spec->child_count; i++) {
         int rc = compile(c, &spec->children[i], &filter->children[i]);
         if (rc != 0) {
-            if (c->err != NULL) {
-                chassis_error_wrap(c->err, "[%zu]", i);
-            }
+            chassis_error_wrap(c->err, "[%zu]", i);
             return rc;
         }
     }
@@ -191,8 +189,8 @@ static int compile(struct compiler *c, const struct cat_filter_spec *spec,
                                (int)spec->dialect);
     }
     c->depth--;
-    if (rc != 0 && c->err != NULL && dialect_name(spec->dialect) != NULL) {
-        chassis_error_wrap(c->err, "filter %s", dialect_name(spec->dialect));
+    if (rc != 0 && cat_dialect_name(spec->dialect) != NULL) {
+        chassis_error_wrap(c->err, "filter %s", cat_dialect_name(spec->dialect));
     }
     return rc;
 }

@@ -26,6 +26,8 @@ enum cat_dialect {
     CAT_DIALECT_NOT = 6,
     CAT_DIALECT_SQL = 7,
 };
+/* NULL if it is none. */
+const char *cat_dialect_name(enum cat_dialect dialect);
 
 struct cat_filter_pair {
     struct chassis_view attribute, value; /* neither may be empty */

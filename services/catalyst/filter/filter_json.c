@@ -1,8 +1,9 @@
 /* Filters as the Subscriptions API writes them in JSON, §3.2.4. */
 #include "base/assert.h"
+#include "base/json_lex.h"
+#include "base/view.h"
 #include "catalyst/event/check.h"
 #include "catalyst/filter/filter.h"
-#include "base/json_lex.h"
 
 /* A growing list. Outgrown arrays are left in the arena. */
 struct list {
@@ -10,14 +11,13 @@ struct list {
     size_t count, cap;
 };
 
-static void *list_add(struct lexer *l, struct list *list, size_t size, size_t max)
+static int list_add(struct lexer *l, struct list *list, const void *item, size_t size, size_t max)
 {
     if (list->count == list->cap) {
         size_t cap = list->cap == 0 ? 4 : 2 * list->cap;
         void *items = list->count < max ? chassis_arena_alloc(l->arena, cap * size) : NULL;
         if (items == NULL) {
-            lex_fail(l, CHASSIS_TOO_LARGE, "more than %zu in one list", max);
-            return NULL;
+            return lex_fail(l, CHASSIS_TOO_LARGE, "more than %zu in one list", max);
         }
         if (list->count != 0) {
             memcpy(items, list->items, list->count * size);
@@ -25,7 +25,8 @@ static void *list_add(struct lexer *l, struct list *list, size_t size, size_t ma
         list->items = items;
         list->cap = cap;
     }
-    return (uint8_t *)list->items + size * list->count++;
+    memcpy((uint8_t *)list->items + size * list->count++, item, size);
+    return 0;
 }
 
 static int read_filter(struct lexer *l, struct cat_filter_spec *ret_spec, unsigned depth);
@@ -39,16 +40,12 @@ static int read_pairs(struct lexer *l, struct cat_filter_spec *spec)
         return rc;
     }
     do {
-        struct cat_filter_pair pair, *to;
+        struct cat_filter_pair pair;
         if ((rc = lex_string(l, &pair.attribute)) != 0 || (rc = lex_expect(l, ':')) != 0 ||
-            (rc = lex_string(l, &pair.value)) != 0) {
+            (rc = lex_string(l, &pair.value)) != 0 ||
+            (rc = list_add(l, &list, &pair, sizeof pair, CAT_FILTER_PAIRS_MAX)) != 0) {
             return rc;
         }
-        to = list_add(l, &list, sizeof pair, CAT_FILTER_PAIRS_MAX);
-        if (to == NULL) {
-            return CHASSIS_TOO_LARGE;
-        }
-        *to = pair;
     } while (lex_take(l, ','));
     spec->pairs = list.items;
     spec->pair_count = list.count;
@@ -64,15 +61,11 @@ static int read_filters(struct lexer *l, struct cat_filter_spec *spec, unsigned 
         return rc;
     }
     do {
-        struct cat_filter_spec child, *to;
-        if ((rc = read_filter(l, &child, depth + 1)) != 0) {
+        struct cat_filter_spec child;
+        if ((rc = read_filter(l, &child, depth + 1)) != 0 ||
+            (rc = list_add(l, &list, &child, sizeof child, CAT_FILTER_COUNT_MAX)) != 0) {
             return rc;
         }
-        to = list_add(l, &list, sizeof child, CAT_FILTER_COUNT_MAX);
-        if (to == NULL) {
-            return CHASSIS_TOO_LARGE;
-        }
-        *to = child;
     } while (lex_take(l, ','));
     spec->children = list.items;
     spec->child_count = list.count;
@@ -94,13 +87,6 @@ static int read_not(struct lexer *l, struct cat_filter_spec *spec, unsigned dept
 /* {"dialect": …} */
 static int read_filter(struct lexer *l, struct cat_filter_spec *ret_spec, unsigned depth)
 {
-    static const struct {
-        const char *name;
-        enum cat_dialect dialect;
-    } dialects[] = {{"exact", CAT_DIALECT_EXACT},   {"prefix", CAT_DIALECT_PREFIX},
-                    {"suffix", CAT_DIALECT_SUFFIX}, {"all", CAT_DIALECT_ALL},
-                    {"any", CAT_DIALECT_ANY},       {"not", CAT_DIALECT_NOT},
-                    {"sql", CAT_DIALECT_SQL}};
     struct chassis_view name;
     struct cat_filter_spec spec = {0};
     int rc = depth <= CAT_FILTER_DEPTH_MAX
@@ -109,9 +95,9 @@ static int read_filter(struct lexer *l, struct cat_filter_spec *ret_spec, unsign
     if (rc != 0 || (rc = lex_string(l, &name)) != 0 || (rc = lex_expect(l, ':')) != 0) {
         return rc;
     }
-    for (size_t i = 0; i < sizeof dialects / sizeof dialects[0]; i++) {
-        if (chassis_view_eq(name, chassis_view_str(dialects[i].name))) {
-            spec.dialect = dialects[i].dialect;
+    for (enum cat_dialect d = CAT_DIALECT_EXACT; d <= CAT_DIALECT_SQL; d++) {
+        if (chassis_view_is(name, cat_dialect_name(d))) {
+            spec.dialect = d;
         }
     }
     switch ((int)spec.dialect) {

@@ -2,6 +2,7 @@
  * the zero value of its type. */
 #include "base/assert.h"
 #include "base/utf8.h"
+#include "base/view.h"
 #include "catalyst/filter/scratch.h"
 #include "catalyst/filter/sql_node.h"
 
@@ -29,130 +30,66 @@ struct cat_sql_value sql_zero(enum cat_sql_type type)
     return sql_string(chassis_view("", 0));
 }
 
-/* An attribute's value as one of the three types. */
-static enum cat_sql_error from_attribute(struct sql_run *run, const struct cat_value *value,
-                                         struct cat_sql_value *ret_value)
-{
-    struct chassis_view text;
-    if (value->type == CAT_BOOLEAN) {
-        *ret_value = sql_boolean(value->boolean);
-    } else if (value->type == CAT_INTEGER) {
-        *ret_value = sql_integer(value->integer);
-    } else if (scratch_text(run->scratch, value, &text)) {
-        *ret_value = sql_string(text);
-    } else {
-        *ret_value = sql_zero(CAT_SQL_STRING);
-        return CAT_SQL_GENERIC;
-    }
-    return CAT_SQL_OK;
-}
-
-static bool string_to_integer(struct chassis_view text, int32_t *ret_integer)
+static int32_t string_to_integer(struct sql_run *run, struct chassis_view text)
 {
     bool negative = text.len != 0 && text.data[0] == '-';
-    size_t i = negative || (text.len != 0 && text.data[0] == '+') ? 1 : 0;
-    int64_t value = 0;
-    if (i == text.len) {
-        return false;
+    uint64_t n = 0;
+    if (negative || (text.len != 0 && text.data[0] == '+')) {
+        text = chassis_view(text.data + 1, text.len - 1);
     }
-    for (; i < text.len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9') {
-            return false;
-        }
-        value = value * 10 + (text.data[i] - '0');
-        if (value > (int64_t)INT32_MAX + negative) {
-            return false;
-        }
-    }
-    *ret_integer = (int32_t)(negative ? -value : value);
-    return true;
+    sql_check(run, chassis_view_decimal(text, (uint64_t)INT32_MAX + negative, &n), CAT_SQL_CAST);
+    return (int32_t)(negative ? -(int64_t)n : (int64_t)n);
 }
 
-static bool is_word(struct chassis_view text, const char *word)
+static bool string_to_boolean(struct sql_run *run, struct chassis_view text)
 {
-    if (text.len != strlen(word)) {
-        return false;
-    }
-    for (size_t i = 0; i < text.len; i++) {
-        if ((text.data[i] | 0x20) != (uint8_t)word[i]) { /* `word` has only letters */
-            return false;
-        }
-    }
-    return true;
+    bool yes = chassis_view_is_nocase(text, "true");
+    sql_check(run, yes || chassis_view_is_nocase(text, "false"), CAT_SQL_CAST);
+    return yes;
 }
 
-static enum cat_sql_error to_boolean(struct cat_sql_value *value)
+static struct chassis_view integer_to_string(struct sql_run *run, int32_t integer)
 {
-    bool boolean = false;
-    enum cat_sql_error error = CAT_SQL_OK;
-    if (value->type == CAT_SQL_INTEGER) {
-        boolean = value->integer != 0;
-    } else {
-        boolean = is_word(value->string, "true");
-        error = boolean || is_word(value->string, "false") ? CAT_SQL_OK : CAT_SQL_CAST;
+    enum { ROOM = 16 };
+    char *text = scratch_alloc(run->scratch, ROOM);
+    if (!sql_check(run, text != NULL, CAT_SQL_GENERIC)) {
+        return chassis_view("", 0);
     }
-    *value = sql_boolean(boolean);
-    return error;
-}
-
-static enum cat_sql_error to_integer(struct cat_sql_value *value)
-{
-    int32_t integer = 0;
-    enum cat_sql_error error = CAT_SQL_OK;
-    if (value->type == CAT_SQL_BOOLEAN) {
-        integer = value->boolean;
-    } else if (!string_to_integer(value->string, &integer)) {
-        integer = 0;
-        error = CAT_SQL_CAST;
-    }
-    *value = sql_integer(integer);
-    return error;
-}
-
-static enum cat_sql_error to_string(struct sql_run *run, struct cat_sql_value *value)
-{
-    if (value->type == CAT_SQL_BOOLEAN) {
-        *value = sql_string(chassis_view_str(value->boolean ? "true" : "false"));
-        return CAT_SQL_OK;
-    }
-    char digits[16], *p = digits + sizeof digits;
-    int64_t n = value->integer < 0 ? -(int64_t)value->integer : value->integer;
+    size_t at = ROOM;
+    int64_t n = integer < 0 ? -(int64_t)integer : integer;
     do {
-        *--p = (char)('0' + n % 10);
+        text[--at] = (char)('0' + n % 10);
         n /= 10;
     } while (n != 0);
-    if (value->integer < 0) {
-        *--p = '-';
+    if (integer < 0) {
+        text[--at] = '-';
     }
-    size_t len = (size_t)(digits + sizeof digits - p);
-    char *text = scratch_alloc(run->scratch, len);
-    if (text == NULL) {
-        *value = sql_zero(CAT_SQL_STRING);
-        return CAT_SQL_GENERIC;
-    }
-    memcpy(text, p, len);
-    *value = sql_string(chassis_view(text, len));
-    return CAT_SQL_OK;
+    return chassis_view(text + at, ROOM - at);
 }
 
-enum cat_sql_error sql_cast(struct sql_run *run, struct cat_sql_value *value,
-                            enum cat_sql_type type)
+struct cat_sql_value sql_cast(struct sql_run *run, struct cat_sql_value x, enum cat_sql_type type)
 {
-    if (value->type == type) {
-        return CAT_SQL_OK;
+    if (!sql_ok(run)) {
+        return sql_zero(type);
+    }
+    if (x.type == type) {
+        return x;
     }
     switch (type) {
     case CAT_SQL_BOOLEAN:
-        return to_boolean(value);
+        return sql_boolean(x.type == CAT_SQL_INTEGER ? x.integer != 0
+                                                     : string_to_boolean(run, x.string));
     case CAT_SQL_INTEGER:
-        return to_integer(value);
+        return sql_integer(x.type == CAT_SQL_BOOLEAN ? x.boolean
+                                                     : string_to_integer(run, x.string));
     case CAT_SQL_STRING:
         break;
     }
-    return to_string(run, value);
+    return sql_string(x.type == CAT_SQL_BOOLEAN ? chassis_view_str(x.boolean ? "true" : "false")
+                                                : integer_to_string(run, x.integer));
 }
 
-bool sql_value_eq(const struct cat_sql_value *a, const struct cat_sql_value *b)
+static bool equal(struct sql_run *run, const struct cat_sql_value *a, const struct cat_sql_value *b)
 {
     switch (a->type) {
     case CAT_SQL_BOOLEAN:
@@ -162,7 +99,7 @@ bool sql_value_eq(const struct cat_sql_value *a, const struct cat_sql_value *b)
     case CAT_SQL_STRING:
         break;
     }
-    return chassis_view_eq(a->string, b->string);
+    return sql_work(run, a->string.len) && chassis_view_eq(a->string, b->string);
 }
 
 /* Reads one literal character of a pattern at *p, skipping its escape. */
@@ -175,22 +112,19 @@ static uint8_t pattern_byte(const uint8_t **p, const uint8_t *end)
 }
 
 /* Greedy matching with one backtracking point: the part before the last '%' is never retried. */
-enum cat_sql_error sql_like(struct sql_run *run, struct chassis_view text,
-                            struct chassis_view pattern, bool *ret_match)
+static bool like(struct sql_run *run, struct chassis_view text, struct chassis_view pattern)
 {
     const uint8_t *t = text.data, *t_end = t + text.len, *p = pattern.data;
     const uint8_t *p_end = p + pattern.len, *back_p = NULL, *back_t = NULL;
-    *ret_match = false;
     while (t < t_end) {
         if (!sql_work(run, 0)) {
-            return CAT_SQL_GENERIC;
+            return false;
         }
         if (p < p_end && *p == '%') {
             back_p = ++p;
             back_t = t;
             if (p == p_end) {
-                *ret_match = true;
-                return CAT_SQL_OK;
+                return true;
             }
             continue;
         }
@@ -209,7 +143,7 @@ enum cat_sql_error sql_like(struct sql_run *run, struct chassis_view text,
             }
         }
         if (back_p == NULL) {
-            return CAT_SQL_OK;
+            return false;
         }
         p = back_p;
         size_t len = chassis_utf8_len(back_t, (size_t)(t_end - back_t));
@@ -218,182 +152,116 @@ enum cat_sql_error sql_like(struct sql_run *run, struct chassis_view text,
     while (p < p_end && *p == '%') {
         p++;
     }
-    *ret_match = p == p_end;
-    return CAT_SQL_OK;
+    return p == p_end;
 }
 
-static enum cat_sql_error eval(struct sql_run *run, uint16_t at, struct cat_sql_value *ret_value);
+static struct cat_sql_value eval(struct sql_run *run, uint16_t at);
 
 /* Evaluate and cast one operand. */
-static enum cat_sql_error operand(struct sql_run *run, uint16_t at, enum cat_sql_type type,
-                                  struct cat_sql_value *ret_value)
+static struct cat_sql_value operand(struct sql_run *run, uint16_t at, enum cat_sql_type type)
 {
-    enum cat_sql_error error = eval(run, at, ret_value);
-    return error != CAT_SQL_OK ? error : sql_cast(run, ret_value, type);
+    return sql_cast(run, eval(run, at), type);
 }
 
-static enum cat_sql_error eval_attribute(struct sql_run *run, const struct sql_node *node,
-                                         struct cat_sql_value *ret_value)
+static uint16_t next(const struct sql_run *run, uint16_t at)
+{
+    return run->sql->nodes[at].next;
+}
+
+/* The result of an operator: false after an error. */
+static struct cat_sql_value truth(const struct sql_run *run, bool holds)
+{
+    return sql_boolean(sql_ok(run) && holds);
+}
+
+/* The result of an operator: 0 after an error or an overflow. */
+static struct cat_sql_value number(struct sql_run *run, int64_t n)
+{
+    bool ok = sql_check(run, n >= INT32_MIN && n <= INT32_MAX, CAT_SQL_MATH);
+    return sql_integer(ok ? (int32_t)n : 0);
+}
+
+static struct cat_sql_value eval_attribute(struct sql_run *run, const struct sql_node *node)
 {
     struct cat_value value;
-    if (cat_event_attribute(run->event, node->name, &value)) {
-        return from_attribute(run, &value, ret_value);
+    struct chassis_view text = chassis_view("", 0);
+    if (!sql_check(run, cat_event_attribute(run->event, node->name, &value),
+                   CAT_SQL_MISSING_ATTRIBUTE)) {
+        return sql_boolean(false);
     }
-    *ret_value = sql_boolean(false);
-    return CAT_SQL_MISSING_ATTRIBUTE;
+    if (value.type == CAT_BOOLEAN) {
+        return sql_boolean(value.boolean);
+    }
+    if (value.type == CAT_INTEGER) {
+        return sql_integer(value.integer);
+    }
+    sql_check(run, scratch_text(run->scratch, &value, &text), CAT_SQL_GENERIC);
+    return sql_string(text);
 }
 
-static enum cat_sql_error eval_logic(struct sql_run *run, const struct sql_node *node,
-                                     struct cat_sql_value *ret_value)
+static struct cat_sql_value eval_logic(struct sql_run *run, const struct sql_node *node)
 {
-    struct cat_sql_value left, right;
-    *ret_value = sql_boolean(false);
-    enum cat_sql_error error = operand(run, node->child, CAT_SQL_BOOLEAN, &left);
-    if (error != CAT_SQL_OK) {
-        return error;
+    bool left = operand(run, node->child, CAT_SQL_BOOLEAN).boolean;
+    if (node->op != SQL_XOR && left == (node->op == SQL_OR)) {
+        return truth(run, left); /* true OR …, false AND … */
     }
-    if (node->op != SQL_XOR && left.boolean == (node->op == SQL_OR)) {
-        *ret_value = left; /* true OR …, false AND … */
-        return CAT_SQL_OK;
-    }
-    error = operand(run, run->sql->nodes[node->child].next, CAT_SQL_BOOLEAN, &right);
-    if (error == CAT_SQL_OK) {
-        *ret_value =
-            sql_boolean(node->op == SQL_XOR ? left.boolean != right.boolean : right.boolean);
-    }
-    return error;
+    bool right = operand(run, next(run, node->child), CAT_SQL_BOOLEAN).boolean;
+    return truth(run, node->op == SQL_XOR ? left != right : right);
 }
 
 /* `=` and `!=`: the right operand's type counts (§3.7). */
-static enum cat_sql_error eval_equality(struct sql_run *run, const struct sql_node *node,
-                                        struct cat_sql_value *ret_value)
+static struct cat_sql_value eval_equality(struct sql_run *run, const struct sql_node *node)
 {
-    struct cat_sql_value left, right;
-    *ret_value = sql_boolean(false);
-    enum cat_sql_error error = eval(run, node->child, &left);
-    if (error == CAT_SQL_OK) {
-        error = eval(run, run->sql->nodes[node->child].next, &right);
-    }
-    if (error == CAT_SQL_OK) {
-        error = sql_cast(run, &left, right.type);
-    }
-    if (error == CAT_SQL_OK && right.type == CAT_SQL_STRING && !sql_work(run, right.string.len)) {
-        error = CAT_SQL_GENERIC;
-    }
-    if (error == CAT_SQL_OK) {
-        *ret_value = sql_boolean(sql_value_eq(&left, &right) == (node->op == SQL_EQUAL));
-    }
-    return error;
+    struct cat_sql_value left = eval(run, node->child);
+    struct cat_sql_value right = eval(run, next(run, node->child));
+    left = sql_cast(run, left, right.type);
+    return truth(run, equal(run, &right, &left) == (node->op == SQL_EQUAL));
 }
 
-static enum cat_sql_error integers(struct sql_run *run, const struct sql_node *node, int64_t *ret_x,
-                                   int64_t *ret_y)
+static struct cat_sql_value eval_integers(struct sql_run *run, const struct sql_node *node)
 {
-    struct cat_sql_value x, y;
-    enum cat_sql_error error = eval(run, node->child, &x);
-    if (error == CAT_SQL_OK) {
-        error = eval(run, run->sql->nodes[node->child].next, &y);
+    struct cat_sql_value left = eval(run, node->child);
+    struct cat_sql_value right = eval(run, next(run, node->child));
+    int64_t x = sql_cast(run, left, CAT_SQL_INTEGER).integer;
+    int64_t y = sql_cast(run, right, CAT_SQL_INTEGER).integer;
+    switch (node->op) {
+    case SQL_LESS:
+        return truth(run, x < y);
+    case SQL_LESS_EQUAL:
+        return truth(run, x <= y);
+    case SQL_GREATER:
+        return truth(run, x > y);
+    case SQL_GREATER_EQUAL:
+        return truth(run, x >= y);
+    case SQL_ADD:
+        return number(run, x + y);
+    case SQL_SUBTRACT:
+        return number(run, x - y);
+    case SQL_MULTIPLY:
+        return number(run, x * y);
+    default:
+        sql_check(run, y != 0, CAT_SQL_MATH);
+        return number(run, y == 0 ? 0 : node->op == SQL_DIVIDE ? x / y : x % y);
     }
-    if (error == CAT_SQL_OK) {
-        error = sql_cast(run, &x, CAT_SQL_INTEGER);
-    }
-    if (error == CAT_SQL_OK) {
-        error = sql_cast(run, &y, CAT_SQL_INTEGER);
-    }
-    if (error == CAT_SQL_OK) {
-        *ret_x = x.integer;
-        *ret_y = y.integer;
-    }
-    return error;
 }
 
-static enum cat_sql_error eval_order(struct sql_run *run, const struct sql_node *node,
-                                     struct cat_sql_value *ret_value)
+static struct cat_sql_value eval_like(struct sql_run *run, const struct sql_node *node)
 {
-    int64_t x, y;
-    enum cat_sql_error error = integers(run, node, &x, &y);
-    bool holds = false;
-    if (error == CAT_SQL_OK) {
-        holds = node->op == SQL_LESS         ? x < y
-                : node->op == SQL_LESS_EQUAL ? x <= y
-                : node->op == SQL_GREATER    ? x > y
-                                             : x >= y;
-    }
-    *ret_value = sql_boolean(holds);
-    return error;
-}
-
-static enum cat_sql_error eval_arithmetic(struct sql_run *run, const struct sql_node *node,
-                                          struct cat_sql_value *ret_value)
-{
-    int64_t x, y, z;
-    enum cat_sql_error error = integers(run, node, &x, &y);
-    *ret_value = sql_integer(0);
-    if (error != CAT_SQL_OK) {
-        return error;
-    }
-    if ((node->op == SQL_DIVIDE || node->op == SQL_MODULO) && y == 0) {
-        return CAT_SQL_MATH;
-    }
-    z = node->op == SQL_MULTIPLY ? x * y
-        : node->op == SQL_DIVIDE ? x / y
-        : node->op == SQL_MODULO ? x % y
-        : node->op == SQL_ADD    ? x + y
-                                 : x - y;
-    if (z < INT32_MIN || z > INT32_MAX) {
-        return CAT_SQL_MATH;
-    }
-    *ret_value = sql_integer((int32_t)z);
-    return CAT_SQL_OK;
-}
-
-static enum cat_sql_error eval_unary(struct sql_run *run, const struct sql_node *node,
-                                     struct cat_sql_value *ret_value)
-{
-    bool negate = node->op == SQL_NEGATE;
-    enum cat_sql_type type = negate ? CAT_SQL_INTEGER : CAT_SQL_BOOLEAN;
-    struct cat_sql_value x;
-    enum cat_sql_error error = operand(run, node->child, type, &x);
-    *ret_value = sql_zero(type);
-    if (error == CAT_SQL_OK && negate && x.integer == INT32_MIN) {
-        return CAT_SQL_MATH;
-    }
-    if (error == CAT_SQL_OK) {
-        *ret_value = negate ? sql_integer(-x.integer) : sql_boolean(!x.boolean);
-    }
-    return error;
-}
-
-static enum cat_sql_error eval_like(struct sql_run *run, const struct sql_node *node,
-                                    struct cat_sql_value *ret_value)
-{
-    struct cat_sql_value text;
-    bool match = false;
-    enum cat_sql_error error = operand(run, node->child, CAT_SQL_STRING, &text);
-    if (error == CAT_SQL_OK) {
-        error = sql_like(run, text.string, node->name, &match);
-    }
-    *ret_value = sql_boolean(error == CAT_SQL_OK && match != node->negated);
-    return error;
+    struct chassis_view text = operand(run, node->child, CAT_SQL_STRING).string;
+    return truth(run, like(run, text, node->name) != node->negated);
 }
 
 /* Elements are cast to the type of the left operand. */
-static enum cat_sql_error eval_in(struct sql_run *run, const struct sql_node *node,
-                                  struct cat_sql_value *ret_value)
+static struct cat_sql_value eval_in(struct sql_run *run, const struct sql_node *node)
 {
-    struct cat_sql_value x, element;
+    struct cat_sql_value x = eval(run, node->child);
     bool found = false;
-    enum cat_sql_error error = eval(run, node->child, &x);
-    uint16_t at = run->sql->nodes[node->child].next;
-    for (; error == CAT_SQL_OK && !found && at != SQL_NO_NODE; at = run->sql->nodes[at].next) {
-        error = operand(run, at, x.type, &element);
-        if (error == CAT_SQL_OK && x.type == CAT_SQL_STRING && !sql_work(run, x.string.len)) {
-            error = CAT_SQL_GENERIC;
-        }
-        found = error == CAT_SQL_OK && sql_value_eq(&x, &element);
+    for (uint16_t at = next(run, node->child); sql_ok(run) && !found && at != SQL_NO_NODE;
+         at = next(run, at)) {
+        struct cat_sql_value element = operand(run, at, x.type);
+        found = equal(run, &x, &element);
     }
-    *ret_value = sql_boolean(error == CAT_SQL_OK && found != node->negated);
-    return error;
+    return truth(run, found != node->negated);
 }
 
 struct piece {
@@ -402,28 +270,21 @@ struct piece {
 };
 
 /* CONCAT and CONCAT_WS: all operands as strings, then one string of them. */
-static enum cat_sql_error eval_join(struct sql_run *run, const struct sql_node *node,
-                                    struct cat_sql_value *ret_value)
+static struct cat_sql_value eval_join(struct sql_run *run, const struct sql_node *node)
 {
     struct piece *first = NULL, **link = &first;
     struct chassis_view delimiter = chassis_view("", 0);
     size_t len = 0, count = 0;
     uint16_t at = node->child;
-    *ret_value = sql_zero(CAT_SQL_STRING);
-    for (bool skip = node->function->args_min == 1; at != SQL_NO_NODE;
-         at = run->sql->nodes[at].next, skip = false) {
-        struct cat_sql_value value;
-        enum cat_sql_error error = operand(run, at, CAT_SQL_STRING, &value);
-        if (error != CAT_SQL_OK) {
-            return error;
-        }
-        if (skip) {
-            delimiter = value.string;
-            continue;
-        }
+    if (node->function->args_min == 1) {
+        delimiter = operand(run, at, CAT_SQL_STRING).string;
+        at = next(run, at);
+    }
+    for (; at != SQL_NO_NODE; at = next(run, at)) {
+        struct cat_sql_value value = operand(run, at, CAT_SQL_STRING);
         struct piece *piece = scratch_alloc(run->scratch, sizeof *piece);
-        if (piece == NULL) {
-            return CAT_SQL_GENERIC;
+        if (!sql_check(run, piece != NULL, CAT_SQL_GENERIC)) {
+            return sql_zero(CAT_SQL_STRING);
         }
         *piece = (struct piece){NULL, value.string};
         *link = piece;
@@ -431,8 +292,8 @@ static enum cat_sql_error eval_join(struct sql_run *run, const struct sql_node *
         len += value.string.len + (count++ != 0 ? delimiter.len : 0);
     }
     uint8_t *text = scratch_alloc(run->scratch, len), *to = text;
-    if (text == NULL || !sql_work(run, len)) {
-        return CAT_SQL_GENERIC;
+    if (!sql_check(run, text != NULL, CAT_SQL_GENERIC) || !sql_work(run, len)) {
+        return sql_zero(CAT_SQL_STRING);
     }
     for (const struct piece *piece = first; piece != NULL; piece = piece->next) {
         if (piece != first) {
@@ -442,76 +303,69 @@ static enum cat_sql_error eval_join(struct sql_run *run, const struct sql_node *
         memcpy(to, piece->text.data, piece->text.len);
         to += piece->text.len;
     }
-    *ret_value = sql_string(chassis_view(text, len));
-    return CAT_SQL_OK;
+    return sql_string(chassis_view(text, len));
 }
 
-static enum cat_sql_error eval_call(struct sql_run *run, const struct sql_node *node,
-                                    struct cat_sql_value *ret_value)
+static struct cat_sql_value eval_call(struct sql_run *run, const struct sql_node *node)
 {
     const struct sql_function *function = node->function;
-    if (function == NULL) {
-        *ret_value = sql_boolean(false);
-        return CAT_SQL_MISSING_FUNCTION;
+    if (!sql_check(run, function != NULL, CAT_SQL_MISSING_FUNCTION)) {
+        return sql_boolean(false);
     }
     if (function->joins) {
-        return eval_join(run, node, ret_value);
+        return eval_join(run, node);
     }
     struct cat_sql_value args[SQL_ARGS_MAX];
     unsigned count = 0;
-    *ret_value = sql_zero((enum cat_sql_type)function->returns);
-    for (uint16_t at = node->child; at != SQL_NO_NODE; at = run->sql->nodes[at].next, count++) {
-        enum cat_sql_error error = eval(run, at, &args[count]);
-        if (error == CAT_SQL_OK && function->params[count] != SQL_ANY) {
-            error = sql_cast(run, &args[count], (enum cat_sql_type)function->params[count]);
-        }
-        if (error != CAT_SQL_OK) {
-            return error;
-        }
+    for (uint16_t at = node->child; at != SQL_NO_NODE; at = next(run, at)) {
+        uint8_t type = function->params[count];
+        args[count++] = type == SQL_ANY ? eval(run, at) : operand(run, at, (enum cat_sql_type)type);
     }
-    return function->call(run, args, count, ret_value);
+    return sql_ok(run) ? function->call(run, args, count)
+                       : sql_zero((enum cat_sql_type)function->returns);
 }
 
-static enum cat_sql_error eval(struct sql_run *run, uint16_t at, struct cat_sql_value *ret_value)
+static struct cat_sql_value eval(struct sql_run *run, uint16_t at)
 {
     const struct sql_node *node = &run->sql->nodes[at];
     struct cat_value value;
+    if (!sql_ok(run)) {
+        return sql_boolean(false);
+    }
     switch ((enum sql_op)node->op) {
     case SQL_LITERAL:
-        *ret_value = node->value;
-        return CAT_SQL_OK;
+        return node->value;
     case SQL_ATTRIBUTE:
-        return eval_attribute(run, node, ret_value);
+        return eval_attribute(run, node);
     case SQL_EXISTS:
-        *ret_value = sql_boolean(cat_event_attribute(run->event, node->name, &value));
-        return CAT_SQL_OK;
+        return sql_boolean(cat_event_attribute(run->event, node->name, &value));
     case SQL_CALL:
-        return eval_call(run, node, ret_value);
+        return eval_call(run, node);
     case SQL_NOT:
+        return truth(run, !operand(run, node->child, CAT_SQL_BOOLEAN).boolean);
     case SQL_NEGATE:
-        return eval_unary(run, node, ret_value);
+        return number(run, -(int64_t)operand(run, node->child, CAT_SQL_INTEGER).integer);
     case SQL_LIKE:
-        return eval_like(run, node, ret_value);
+        return eval_like(run, node);
     case SQL_IN:
-        return eval_in(run, node, ret_value);
+        return eval_in(run, node);
     case SQL_MULTIPLY:
     case SQL_DIVIDE:
     case SQL_MODULO:
     case SQL_ADD:
     case SQL_SUBTRACT:
-        return eval_arithmetic(run, node, ret_value);
-    case SQL_EQUAL:
-    case SQL_UNEQUAL:
-        return eval_equality(run, node, ret_value);
     case SQL_LESS:
     case SQL_LESS_EQUAL:
     case SQL_GREATER:
     case SQL_GREATER_EQUAL:
-        return eval_order(run, node, ret_value);
+        return eval_integers(run, node);
+    case SQL_EQUAL:
+    case SQL_UNEQUAL:
+        return eval_equality(run, node);
     case SQL_AND:
     case SQL_OR:
     case SQL_XOR:
-        return eval_logic(run, node, ret_value);
+        return eval_logic(run, node);
     }
     CHASSIS_PANIC("no such node: %d", (int)node->op);
 }
@@ -520,9 +374,10 @@ enum cat_sql_error sql_evaluate_within(const struct cat_sql *sql, const struct c
                                        struct cat_filter_scratch *scratch,
                                        struct cat_sql_value *ret_value)
 {
-    struct sql_run run = {sql, event, scratch};
+    struct sql_run run = {sql, event, scratch, CAT_SQL_OK};
     scratch_reset(scratch);
-    return eval(&run, sql->root, ret_value);
+    *ret_value = eval(&run, sql->root);
+    return run.error;
 }
 
 enum cat_sql_error cat_sql_evaluate(const struct cat_sql *sql, const struct cat_event *event,

@@ -1,145 +1,120 @@
 /* The built-in functions (§3.5) and the casts. Characters are code points. */
-#include <strings.h>
+#include <stdlib.h>
 
 #include "base/characters.h"
+#include "base/view.h"
 #include "catalyst/filter/scratch.h"
 #include "catalyst/filter/sql_node.h"
 
-static enum cat_sql_error call_identity(struct sql_run *run, const struct cat_sql_value *args,
-                                        unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_identity(struct sql_run *run, const struct cat_sql_value *args,
+                                          unsigned count)
 {
-    *ret_value = args[0]; /* cast to the parameter's type */
-    return CAT_SQL_OK;
+    return args[0]; /* cast to the parameter's type */
 }
 
-static enum cat_sql_error is_type(struct sql_run *run, struct cat_sql_value x,
-                                  enum cat_sql_type type, struct cat_sql_value *ret_value)
+static struct cat_sql_value is_type(struct sql_run *run, struct cat_sql_value x,
+                                    enum cat_sql_type type)
 {
-    *ret_value = sql_boolean(sql_cast(run, &x, type) == CAT_SQL_OK);
-    return CAT_SQL_OK;
+    struct sql_run trial = *run;
+    sql_cast(&trial, x, type);
+    return sql_boolean(sql_ok(&trial));
 }
 
-static enum cat_sql_error call_is_int(struct sql_run *run, const struct cat_sql_value *args,
-                                      unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_is_int(struct sql_run *run, const struct cat_sql_value *args,
+                                        unsigned count)
 {
-    return is_type(run, args[0], CAT_SQL_INTEGER, ret_value);
+    return is_type(run, args[0], CAT_SQL_INTEGER);
 }
 
-static enum cat_sql_error call_is_bool(struct sql_run *run, const struct cat_sql_value *args,
-                                       unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_is_bool(struct sql_run *run, const struct cat_sql_value *args,
+                                         unsigned count)
 {
-    return is_type(run, args[0], CAT_SQL_BOOLEAN, ret_value);
+    return is_type(run, args[0], CAT_SQL_BOOLEAN);
 }
 
-static enum cat_sql_error call_abs(struct sql_run *run, const struct cat_sql_value *args,
-                                   unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_abs(struct sql_run *run, const struct cat_sql_value *args,
+                                     unsigned count)
 {
     int32_t x = args[0].integer;
-    if (x == INT32_MIN) {
-        *ret_value = sql_integer(INT32_MAX);
-        return CAT_SQL_MATH;
-    }
-    *ret_value = sql_integer(x < 0 ? -x : x);
-    return CAT_SQL_OK;
+    return sql_integer(sql_check(run, x != INT32_MIN, CAT_SQL_MATH) ? abs(x) : INT32_MAX);
 }
 
-static enum cat_sql_error call_length(struct sql_run *run, const struct cat_sql_value *args,
-                                      unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_length(struct sql_run *run, const struct cat_sql_value *args,
+                                        unsigned count)
 {
-    if (!sql_work(run, args[0].string.len)) {
-        return CAT_SQL_GENERIC;
-    }
-    *ret_value = sql_integer((int32_t)chassis_characters_count(args[0].string));
-    return CAT_SQL_OK;
+    struct chassis_view x = args[0].string;
+    return sql_integer(sql_work(run, x.len) ? (int32_t)chassis_characters_count(x) : 0);
 }
 
-static enum cat_sql_error change_case(struct sql_run *run, struct chassis_view text, bool upper,
-                                      struct cat_sql_value *ret_value)
+static struct cat_sql_value change_case(struct sql_run *run, struct chassis_view text, bool upper)
 {
     /* a character of two bytes may become one of three */
     uint8_t *room = scratch_alloc(run->scratch, 2 * text.len + 4);
-    if (room == NULL || !sql_work(run, text.len)) {
-        return CAT_SQL_GENERIC;
+    if (!sql_check(run, room != NULL, CAT_SQL_GENERIC) || !sql_work(run, text.len)) {
+        return sql_zero(CAT_SQL_STRING);
     }
-    *ret_value = sql_string(chassis_view(room, chassis_characters_case(text, upper, room)));
-    return CAT_SQL_OK;
+    return sql_string(chassis_view(room, chassis_characters_case(text, upper, room)));
 }
 
-static enum cat_sql_error call_lower(struct sql_run *run, const struct cat_sql_value *args,
-                                     unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_lower(struct sql_run *run, const struct cat_sql_value *args,
+                                       unsigned count)
 {
-    return change_case(run, args[0].string, false, ret_value);
+    return change_case(run, args[0].string, false);
 }
 
-static enum cat_sql_error call_upper(struct sql_run *run, const struct cat_sql_value *args,
-                                     unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_upper(struct sql_run *run, const struct cat_sql_value *args,
+                                       unsigned count)
 {
-    return change_case(run, args[0].string, true, ret_value);
+    return change_case(run, args[0].string, true);
 }
 
-static enum cat_sql_error call_trim(struct sql_run *run, const struct cat_sql_value *args,
-                                    unsigned count, struct cat_sql_value *ret_value)
-{
-    struct chassis_view text = args[0].string;
-    if (!sql_work(run, text.len)) {
-        return CAT_SQL_GENERIC;
-    }
-    *ret_value = sql_string(chassis_characters_trim(text));
-    return CAT_SQL_OK;
-}
-
-static enum cat_sql_error call_left(struct sql_run *run, const struct cat_sql_value *args,
-                                    unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_trim(struct sql_run *run, const struct cat_sql_value *args,
+                                      unsigned count)
 {
     struct chassis_view x = args[0].string;
-    *ret_value = sql_string(x);
-    if (args[1].integer < 0) {
-        return CAT_SQL_FUNCTION_EVALUATION;
-    }
-    if (!sql_work(run, x.len)) {
-        return CAT_SQL_GENERIC;
-    }
-    ret_value->string.len = chassis_characters_offset(x, (size_t)args[1].integer);
-    return CAT_SQL_OK;
+    return sql_work(run, x.len) ? sql_string(chassis_characters_trim(x)) : sql_zero(CAT_SQL_STRING);
 }
 
-static enum cat_sql_error call_right(struct sql_run *run, const struct cat_sql_value *args,
-                                     unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_left(struct sql_run *run, const struct cat_sql_value *args,
+                                      unsigned count)
 {
     struct chassis_view x = args[0].string;
-    *ret_value = sql_string(x);
-    if (args[1].integer < 0) {
-        return CAT_SQL_FUNCTION_EVALUATION;
+    if (sql_check(run, args[1].integer >= 0, CAT_SQL_FUNCTION_EVALUATION) && sql_work(run, x.len)) {
+        x.len = chassis_characters_offset(x, (size_t)args[1].integer);
     }
-    if (!sql_work(run, 2 * x.len)) {
-        return CAT_SQL_GENERIC;
+    return sql_string(x);
+}
+
+static struct cat_sql_value call_right(struct sql_run *run, const struct cat_sql_value *args,
+                                       unsigned count)
+{
+    struct chassis_view x = args[0].string;
+    if (!sql_check(run, args[1].integer >= 0, CAT_SQL_FUNCTION_EVALUATION) ||
+        !sql_work(run, 2 * x.len)) {
+        return args[0];
     }
     size_t n = chassis_characters_count(x), y = (size_t)args[1].integer;
     size_t from = n > y ? chassis_characters_offset(x, n - y) : 0;
-    *ret_value = sql_string(chassis_view(x.data + from, x.len - from));
-    return CAT_SQL_OK;
+    return sql_string(chassis_view(x.data + from, x.len - from));
 }
 
-static enum cat_sql_error call_substring(struct sql_run *run, const struct cat_sql_value *args,
-                                         unsigned count, struct cat_sql_value *ret_value)
+static struct cat_sql_value call_substring(struct sql_run *run, const struct cat_sql_value *args,
+                                           unsigned count)
 {
     struct chassis_view x = args[0].string;
     if (!sql_work(run, 3 * x.len)) {
-        return CAT_SQL_GENERIC;
+        return sql_zero(CAT_SQL_STRING);
     }
     int64_t n = (int64_t)chassis_characters_count(x), pos = args[1].integer,
             len = count == 3 ? args[2].integer : n;
-    if (pos > n || pos < -n || len < 0) {
-        return CAT_SQL_FUNCTION_EVALUATION;
-    }
-    if (pos == 0) {
-        return CAT_SQL_OK;
+    if (!sql_check(run, pos <= n && pos >= -n && len >= 0, CAT_SQL_FUNCTION_EVALUATION) ||
+        pos == 0) {
+        return sql_zero(CAT_SQL_STRING);
     }
     size_t from = chassis_characters_offset(x, (size_t)(pos > 0 ? pos - 1 : n + pos));
     struct chassis_view rest = chassis_view(x.data + from, x.len - from);
     rest.len = chassis_characters_offset(rest, (size_t)len);
-    *ret_value = sql_string(rest);
-    return CAT_SQL_OK;
+    return sql_string(rest);
 }
 
 enum { B = CAT_SQL_BOOLEAN, I = CAT_SQL_INTEGER, S = CAT_SQL_STRING };
@@ -167,8 +142,7 @@ const struct sql_function *sql_function_find(struct chassis_view name, unsigned 
 {
     for (size_t i = 0; i < sizeof functions / sizeof functions[0]; i++) {
         const struct sql_function *f = &functions[i];
-        if (name.len == strlen(f->name) &&
-            strncasecmp((const char *)name.data, f->name, name.len) == 0) {
+        if (chassis_view_is_nocase(name, f->name)) {
             bool fits = args >= f->args_min && (f->joins || args <= f->args_max);
             return fits ? f : NULL;
         }

@@ -40,9 +40,9 @@ enum sql_op {
 };
 
 struct sql_run;
-/* Arguments are cast already; *ret_value is set whatever is returned. */
-typedef enum cat_sql_error (*sql_function_fn)(struct sql_run *run, const struct cat_sql_value *args,
-                                              unsigned count, struct cat_sql_value *ret_value);
+/* Arguments are cast already. */
+typedef struct cat_sql_value (*sql_function_fn)(struct sql_run *run,
+                                                const struct cat_sql_value *args, unsigned count);
 
 enum { SQL_ARGS_MAX = 3, SQL_ANY = 3 }; /* SQL_ANY: a parameter that is not cast */
 
@@ -77,29 +77,39 @@ struct cat_sql {
     uint8_t *text; /* names and strings of the nodes */
 };
 
-/* An evaluation under way. */
+/* An evaluation under way. After its first error nothing more is evaluated. */
 struct sql_run {
     const struct cat_sql *sql;
     const struct cat_event *event;
     struct cat_filter_scratch *scratch;
+    enum cat_sql_error error;
 };
-/* Account for looking at `n` characters; false when that is too much. */
+static inline bool sql_ok(const struct sql_run *run)
+{
+    return run->error == CAT_SQL_OK;
+}
+/* Fails with `error` unless the condition holds. False if there is any error. */
+static inline bool sql_check(struct sql_run *run, bool condition, enum cat_sql_error error)
+{
+    if (!condition && sql_ok(run)) {
+        run->error = error;
+    }
+    return sql_ok(run);
+}
+/* Accounts for looking at `n` characters. False if that is too much, or after an error. */
 static inline bool sql_work(struct sql_run *run, size_t n)
 {
-    run->scratch->work -= (int64_t)n + 1;
-    return run->scratch->work >= 0;
+    return sql_ok(run) &&
+           sql_check(run, (run->scratch->work -= (int64_t)n + 1) >= 0, CAT_SQL_GENERIC);
 }
 /* Like cat_sql_evaluate, but with the scratch's remaining work budget. All expressions of a filter
  * share one budget. */
 enum cat_sql_error sql_evaluate_within(const struct cat_sql *sql, const struct cat_event *event,
                                        struct cat_filter_scratch *scratch,
                                        struct cat_sql_value *ret_value);
-/* Cast in place; on an error the value is the zero of `type`. */
-enum cat_sql_error sql_cast(struct sql_run *run, struct cat_sql_value *value,
-                            enum cat_sql_type type);
-enum cat_sql_error sql_like(struct sql_run *run, struct chassis_view text,
-                            struct chassis_view pattern, bool *ret_match);
-bool sql_value_eq(const struct cat_sql_value *a, const struct cat_sql_value *b);
+/* Gives the zero of `type` if there is an error. */
+struct cat_sql_value sql_cast(struct sql_run *run, struct cat_sql_value value,
+                              enum cat_sql_type type);
 struct cat_sql_value sql_zero(enum cat_sql_type type);
 static inline struct cat_sql_value sql_boolean(bool boolean)
 {

@@ -1,9 +1,9 @@
 /* Lexer and parser: precedence climbing over the levels of §3.6. */
 #include <stdlib.h>
-#include <strings.h>
 
 #include "base/assert.h"
 #include "base/utf8.h"
+#include "base/view.h"
 #include "catalyst/event/check.h"
 #include "catalyst/filter/sql_node.h"
 
@@ -19,7 +19,7 @@ struct parser {
     struct token token; /* the next, not taken yet */
     uint8_t *text;      /* room for names and strings: never more than the expression */
     size_t text_len;
-    struct sql_node nodes[CAT_SQL_NODES_MAX];
+    struct sql_node nodes[CAT_SQL_NODES_MAX + 1]; /* the last stands in for any further ones */
     uint16_t count;
     unsigned depth;
     const char *missing_function;
@@ -27,7 +27,12 @@ struct parser {
     int rc;
 };
 
-/* Every function below returns a node or SQL_NO_NODE after parse_error. */
+static struct chassis_view text_of(const struct token *t)
+{
+    return chassis_view(t->begin, (size_t)(t->end - t->begin));
+}
+
+/* An error ends the text, so all functions below return soon. Their nodes are not used then. */
 static uint16_t parse_error(struct parser *p, const uint8_t *at, int code, const char *format, ...)
     CHASSIS_PRINTF(4, 5);
 static uint16_t parse_error(struct parser *p, const uint8_t *at, int code, const char *format, ...)
@@ -37,24 +42,21 @@ static uint16_t parse_error(struct parser *p, const uint8_t *at, int code, const
         va_start(args, format);
         chassis_error_setv(p->err, code, format, args);
         va_end(args);
-        if (p->err != NULL) {
-            chassis_error_wrap(p->err, "ParseError at %zu", (size_t)(at - p->start) + 1);
-        }
+        chassis_error_wrap(p->err, "ParseError at %zu", (size_t)(at - p->start) + 1);
         p->rc = code;
     }
+    p->token = (struct token){T_END, p->end, p->end, 0};
     return SQL_NO_NODE;
 }
 
 static uint16_t unexpected(struct parser *p, const char *expected)
 {
-    struct chassis_view token =
-        chassis_view(p->token.begin, (size_t)(p->token.end - p->token.begin));
     if (p->token.kind == T_END) {
         return parse_error(p, p->token.begin, CHASSIS_INVALID_ARGUMENT,
                            "%s expected, but the expression ends", expected);
     }
     return parse_error(p, p->token.begin, CHASSIS_INVALID_ARGUMENT, "%s expected, not '%s'",
-                       expected, cat_quote(token).text);
+                       expected, cat_quote(text_of(&p->token)).text);
 }
 
 static bool is_word(uint8_t c)
@@ -85,7 +87,7 @@ static const uint8_t *string_end(const uint8_t *p, const uint8_t *end)
     return NULL;
 }
 
-static int read_token(struct parser *p)
+static void read_token(struct parser *p)
 {
     const uint8_t *at = p->token.end;
     while (at < p->end && (*at == ' ' || *at == '\t' || *at == '\r' || *at == '\n')) {
@@ -94,7 +96,7 @@ static int read_token(struct parser *p)
     struct token t = {T_END, at, at, 0};
     if (at == p->end) {
         p->token = t;
-        return 0;
+        return;
     }
     if (is_word(*at)) {
         t.kind = T_INTEGER;
@@ -109,7 +111,7 @@ static int read_token(struct parser *p)
         t.end = string_end(at, p->end);
         if (t.end == NULL) {
             parse_error(p, at, CHASSIS_INVALID_ARGUMENT, "a string without end");
-            return p->rc;
+            return;
         }
     } else {
         static const char *const signs[] = {"!=", "<>", "<=", ">="};
@@ -121,30 +123,29 @@ static int read_token(struct parser *p)
         if (strchr("()+-*/%=<>,!", *at) == NULL || (*at == '!' && t.end - at == 1) || *at == 0) {
             parse_error(p, at, CHASSIS_INVALID_ARGUMENT, "no such character: '%s'",
                         cat_quote(chassis_view(at, 1)).text);
-            return p->rc;
+            return;
         }
     }
     p->token = t;
-    return 0;
 }
 
 static bool word_is(const struct token *t, const char *word)
 {
-    size_t len = strlen(word);
-    return t->kind == T_WORD && (size_t)(t->end - t->begin) == len &&
-           strncasecmp((const char *)t->begin, word, len) == 0;
+    return t->kind == T_WORD && chassis_view_is_nocase(text_of(t), word);
 }
 
 static bool sign_is(const struct token *t, const char *sign)
 {
-    size_t len = strlen(sign);
-    return t->kind == T_SIGN && (size_t)(t->end - t->begin) == len &&
-           memcmp(t->begin, sign, len) == 0;
+    return t->kind == T_SIGN && chassis_view_is(text_of(t), sign);
 }
 
 static bool take_sign(struct parser *p, const char *sign)
 {
-    return p->rc == 0 && sign_is(&p->token, sign) && read_token(p) == 0;
+    bool there = sign_is(&p->token, sign);
+    if (there) {
+        read_token(p);
+    }
+    return there;
 }
 
 static bool is_keyword(const struct token *t)
@@ -162,9 +163,9 @@ static bool is_keyword(const struct token *t)
 static uint16_t new_node(struct parser *p, enum sql_op op)
 {
     if (p->count == CAT_SQL_NODES_MAX) {
-        return parse_error(p, p->token.begin, CHASSIS_TOO_LARGE,
-                           "the expression has more than %d operators and operands",
-                           CAT_SQL_NODES_MAX);
+        parse_error(p, p->token.begin, CHASSIS_TOO_LARGE,
+                    "the expression has more than %d operators and operands", CAT_SQL_NODES_MAX);
+        return CAT_SQL_NODES_MAX;
     }
     p->nodes[p->count] =
         (struct sql_node){.op = (uint8_t)op, .child = SQL_NO_NODE, .next = SQL_NO_NODE};
@@ -174,6 +175,9 @@ static uint16_t new_node(struct parser *p, enum sql_op op)
 /* Make `child` the last operand of `node`. */
 static void add_operand(struct parser *p, uint16_t node, uint16_t child)
 {
+    if (p->rc != 0) {
+        return;
+    }
     uint16_t *link = &p->nodes[node].child;
     while (*link != SQL_NO_NODE) {
         link = &p->nodes[*link].next;
@@ -211,51 +215,46 @@ static uint16_t parse_expression(struct parser *p, int level);
 static uint16_t parse_string(struct parser *p)
 {
     uint16_t node = new_node(p, SQL_LITERAL);
-    if (node != SQL_NO_NODE) {
-        p->nodes[node].quote = p->token.quote;
-        p->nodes[node].value = sql_string(keep(p, &p->token));
-        read_token(p);
-    }
-    return p->rc == 0 ? node : SQL_NO_NODE;
+    p->nodes[node].quote = p->token.quote;
+    p->nodes[node].value = sql_string(keep(p, &p->token));
+    read_token(p);
+    return node;
 }
 
 static uint16_t parse_integer(struct parser *p, bool negative)
 {
-    int64_t value = 0;
-    for (const uint8_t *c = p->token.begin; c < p->token.end; c++) {
-        value = value * 10 + (*c - '0');
-        if (value > (int64_t)INT32_MAX + negative) {
-            return parse_error(p, p->token.begin, CHASSIS_INVALID_ARGUMENT,
-                               "the integer does not fit into 32 bits");
-        }
+    uint64_t n;
+    if (!chassis_view_decimal(text_of(&p->token), (uint64_t)INT32_MAX + negative, &n)) {
+        return parse_error(p, p->token.begin, CHASSIS_INVALID_ARGUMENT,
+                           "the integer does not fit into 32 bits");
     }
     uint16_t node = new_node(p, SQL_LITERAL);
-    if (node != SQL_NO_NODE) {
-        p->nodes[node].value = sql_integer((int32_t)(negative ? -value : value));
-        read_token(p);
-    }
-    return p->rc == 0 ? node : SQL_NO_NODE;
+    p->nodes[node].value = sql_integer((int32_t)(negative ? -(int64_t)n : (int64_t)n));
+    read_token(p);
+    return node;
 }
 
 /* Parses ( expression , … ) as the operands of `node`. */
-static uint16_t parse_list(struct parser *p, uint16_t node, bool may_be_empty)
+static void parse_list(struct parser *p, uint16_t node, bool may_be_empty)
 {
     if (!take_sign(p, "(")) {
-        return p->rc == 0 ? unexpected(p, "'('") : SQL_NO_NODE;
+        unexpected(p, "'('");
     }
     if (may_be_empty && take_sign(p, ")")) {
-        return p->rc == 0 ? node : SQL_NO_NODE;
+        return;
     }
     do {
-        uint16_t element = parse_expression(p, 0);
-        if (element == SQL_NO_NODE) {
-            return element;
-        }
-        add_operand(p, node, element);
+        add_operand(p, node, parse_expression(p, 0));
     } while (take_sign(p, ","));
     if (!take_sign(p, ")")) {
-        return p->rc == 0 ? unexpected(p, "',' or ')'") : SQL_NO_NODE;
+        unexpected(p, "',' or ')'");
     }
+}
+
+static uint16_t parse_named(struct parser *p, enum sql_op op, const struct token *name)
+{
+    uint16_t node = new_node(p, op);
+    p->nodes[node].name = keep(p, name);
     return node;
 }
 
@@ -267,18 +266,12 @@ static uint16_t parse_call(struct parser *p, const struct token *name)
                                "a function's name holds letters and '_' only");
         }
     }
-    uint16_t node = new_node(p, SQL_CALL);
-    if (node == SQL_NO_NODE) {
-        return node;
-    }
-    p->nodes[node].name = keep(p, name);
-    node = parse_list(p, node, true);
-    if (node != SQL_NO_NODE) {
-        struct sql_node *call = &p->nodes[node];
-        call->function = sql_function_find(call->name, call->operands);
-        if (call->function == NULL && p->missing_function == NULL) {
-            p->missing_function = (const char *)call->name.data;
-        }
+    uint16_t node = parse_named(p, SQL_CALL, name);
+    parse_list(p, node, true);
+    struct sql_node *call = &p->nodes[node];
+    call->function = sql_function_find(call->name, call->operands);
+    if (call->function == NULL && p->missing_function == NULL) {
+        p->missing_function = (const char *)call->name.data;
     }
     return node;
 }
@@ -289,15 +282,6 @@ static bool is_attribute(const struct token *t)
            memchr(t->begin, '_', (size_t)(t->end - t->begin)) == NULL;
 }
 
-static uint16_t parse_named(struct parser *p, enum sql_op op, const struct token *name)
-{
-    uint16_t node = new_node(p, op);
-    if (node != SQL_NO_NODE) {
-        p->nodes[node].name = keep(p, name);
-    }
-    return node;
-}
-
 /* A word: TRUE, FALSE, EXISTS attribute, a call, an attribute. */
 static uint16_t parse_word(struct parser *p)
 {
@@ -306,21 +290,18 @@ static uint16_t parse_word(struct parser *p)
         !word_is(&word, "EXISTS")) {
         return unexpected(p, "an operand");
     }
-    if (read_token(p) != 0) {
-        return SQL_NO_NODE;
-    }
+    read_token(p);
     if (word_is(&word, "EXISTS")) {
         struct token name = p->token;
         if (!is_attribute(&name)) {
             return unexpected(p, "the name of an attribute");
         }
-        return read_token(p) == 0 ? parse_named(p, SQL_EXISTS, &name) : SQL_NO_NODE;
+        read_token(p);
+        return parse_named(p, SQL_EXISTS, &name);
     }
     if (is_keyword(&word)) {
         uint16_t node = new_node(p, SQL_LITERAL);
-        if (node != SQL_NO_NODE) {
-            p->nodes[node].value = sql_boolean(word_is(&word, "TRUE"));
-        }
+        p->nodes[node].value = sql_boolean(word_is(&word, "TRUE"));
         return node;
     }
     if (sign_is(&p->token, "(")) {
@@ -338,50 +319,40 @@ static uint16_t parse_operand(struct parser *p);
 static uint16_t parse_unary(struct parser *p, enum sql_op op)
 {
     uint16_t node = new_node(p, op);
-    uint16_t operand = node != SQL_NO_NODE ? parse_operand(p) : SQL_NO_NODE;
-    if (operand == SQL_NO_NODE) {
-        return operand;
-    }
-    add_operand(p, node, operand);
+    add_operand(p, node, parse_operand(p));
     return node;
 }
 
 /* A sign: '-' or '+' of a literal (nothing between), '-' as operator, parentheses. */
 static uint16_t parse_signed(struct parser *p)
 {
-    struct token sign = p->token;
-    bool minus = sign_is(&sign, "-"), plus = sign_is(&sign, "+");
-    if ((!minus && !plus && !sign_is(&sign, "(")) || read_token(p) != 0) {
-        return p->rc == 0 ? unexpected(p, "an operand") : SQL_NO_NODE;
+    const uint8_t *after = p->token.end;
+    if (take_sign(p, "(")) {
+        uint16_t node = parse_expression(p, 0);
+        return take_sign(p, ")") ? node : unexpected(p, "')'");
     }
-    if (minus || plus) {
-        if (p->token.kind == T_INTEGER && p->token.begin == sign.end) {
-            return parse_integer(p, minus);
-        }
-        return minus ? parse_unary(p, SQL_NEGATE) : unexpected(p, "an integer after '+'");
+    bool minus = take_sign(p, "-");
+    if (!minus && !take_sign(p, "+")) {
+        return unexpected(p, "an operand");
     }
-    uint16_t node = parse_expression(p, 0);
-    if (node != SQL_NO_NODE && !take_sign(p, ")")) {
-        return p->rc == 0 ? unexpected(p, "')'") : SQL_NO_NODE;
+    if (p->token.kind == T_INTEGER && p->token.begin == after) {
+        return parse_integer(p, minus);
     }
-    return p->rc == 0 ? node : SQL_NO_NODE;
+    return minus ? parse_unary(p, SQL_NEGATE) : unexpected(p, "an integer after '+'");
 }
 
-static bool nest(struct parser *p)
+static void nest(struct parser *p)
 {
     if (++p->depth > CAT_SQL_DEPTH_MAX) {
         parse_error(p, p->token.begin, CHASSIS_TOO_LARGE, "nested deeper than %d",
                     CAT_SQL_DEPTH_MAX);
     }
-    return p->rc == 0;
 }
 
 static uint16_t parse_operand(struct parser *p)
 {
     uint16_t node = SQL_NO_NODE;
-    if (!nest(p)) {
-        return node;
-    }
+    nest(p);
     switch (p->token.kind) {
     case T_END:
         node = unexpected(p, "an operand");
@@ -395,7 +366,8 @@ static uint16_t parse_operand(struct parser *p)
     case T_WORD:
         if (!word_is(&p->token, "NOT")) {
             node = parse_word(p);
-        } else if (read_token(p) == 0) {
+        } else {
+            read_token(p);
             node = parse_unary(p, SQL_NOT);
         }
         break;
@@ -433,40 +405,34 @@ static uint16_t parse_right(struct parser *p, uint16_t left, const struct infix 
                             bool negated)
 {
     uint16_t node = new_node(p, (enum sql_op)infix->op);
-    if (node == SQL_NO_NODE) {
-        return node;
-    }
     p->nodes[node].negated = negated;
     add_operand(p, node, left);
     if (infix->op == SQL_IN) {
-        node = nest(p) ? parse_list(p, node, false) : SQL_NO_NODE;
+        nest(p);
+        parse_list(p, node, false);
         p->depth--;
-        return node;
-    }
-    if (infix->op == SQL_LIKE) {
+    } else if (infix->op == SQL_LIKE) {
         if (p->token.kind != T_STRING) {
             return unexpected(p, "a string literal, the pattern,");
         }
         p->nodes[node].quote = p->token.quote;
         p->nodes[node].name = keep(p, &p->token);
-        return read_token(p) == 0 ? node : SQL_NO_NODE;
+        read_token(p);
+    } else {
+        add_operand(p, node, parse_expression(p, infix->level + 1));
     }
-    uint16_t right = parse_expression(p, infix->level + 1);
-    if (right != SQL_NO_NODE) {
-        add_operand(p, node, right);
-    }
-    return right != SQL_NO_NODE ? node : SQL_NO_NODE;
+    return node;
 }
 
 /* Parses an operand and the following operators of precedence `level` or higher. */
 static uint16_t parse_expression(struct parser *p, int level)
 {
     uint16_t left = parse_operand(p);
-    while (left != SQL_NO_NODE) {
+    while (p->rc == 0) {
         struct token at = p->token;
         bool negated = word_is(&at, "NOT");
-        if (negated && read_token(p) != 0) {
-            return SQL_NO_NODE;
+        if (negated) {
+            read_token(p);
         }
         const struct infix *infix = find_infix(&p->token);
         if (negated && (infix == NULL || (infix->op != SQL_LIKE && infix->op != SQL_IN))) {
@@ -476,7 +442,8 @@ static uint16_t parse_expression(struct parser *p, int level)
             p->token = at; /* puts the NOT back too */
             return left;
         }
-        left = read_token(p) == 0 ? parse_right(p, left, infix, negated) : SQL_NO_NODE;
+        read_token(p);
+        left = parse_right(p, left, infix, negated);
     }
     return left;
 }
@@ -485,11 +452,9 @@ static int parse(struct parser *p, struct chassis_view text)
 {
     p->token.end = p->start = text.data;
     p->end = text.data + text.len;
-    if (read_token(p) != 0) {
-        return p->rc;
-    }
+    read_token(p);
     uint16_t root = parse_expression(p, 0);
-    if (root != SQL_NO_NODE && p->token.kind != T_END) {
+    if (p->token.kind != T_END) {
         unexpected(p, "an operator or the end");
     }
     return p->rc != 0 ? p->rc : root;
