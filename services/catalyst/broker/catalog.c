@@ -14,6 +14,7 @@
 #include "base/fault.h"
 #include "base/hash.h"
 #include "base/list.h"
+#include "catalyst/event/table.h"
 
 enum {
     CATALOG_VERSION = 1,
@@ -27,10 +28,10 @@ enum {
 };
 
 struct row {
-    struct chassis_list link; /* of live rows, in the order of their positions in the log */
-    struct row *chain;        /* of its bucket */
-    uint64_t index, at;       /* record of its value, and bytes written before it */
-    uint32_t hash, value_len, pending;
+    struct cat_table_link chain; /* first */
+    struct chassis_list link;    /* of live rows, in the order of their positions in the log */
+    uint64_t index, at;          /* record of its value, and bytes written before it */
+    uint32_t value_len, pending;
     uint16_t key_len;
     uint8_t kind;
     bool live;
@@ -40,8 +41,7 @@ struct row {
 struct cat_catalog {
     struct chassis_journal *journal;
     struct chassis_logger *log;
-    struct row **buckets;
-    uint32_t n_rows, n_buckets; /* n_rows includes rows that are only pending */
+    struct cat_table by_key; /* includes rows that are only pending */
     struct chassis_list rows;
     uint64_t written, live_bytes, applied_index;
     uint64_t trimmed_at; /* bytes written when the log was last trimmed */
@@ -63,31 +63,15 @@ static uint32_t row_hash(enum cat_row_kind kind, struct chassis_view key)
     return (uint32_t)((h * 0x9e3779b97f4a7c15ULL) >> 32);
 }
 
-static struct row **row_find(struct cat_catalog *c, enum cat_row_kind kind, struct chassis_view key,
-                             uint32_t hash)
+static struct row *row_find(struct cat_catalog *c, enum cat_row_kind kind, struct chassis_view key)
 {
-    struct row **at = &c->buckets[hash & (c->n_buckets - 1)];
-    while (*at != NULL && !((*at)->hash == hash && (*at)->kind == (uint8_t)kind &&
-                            chassis_view_eq(chassis_view((*at)->bytes, (*at)->key_len), key))) {
-        at = &(*at)->chain;
+    uint32_t hash = row_hash(kind, key);
+    struct row *r = cat_table_chain(&c->by_key, hash);
+    while (r != NULL && !(r->chain.hash == hash && r->kind == (uint8_t)kind &&
+                          chassis_view_eq(chassis_view(r->bytes, r->key_len), key))) {
+        r = r->chain.next;
     }
-    return at;
-}
-
-static void grow(struct cat_catalog *c)
-{
-    uint32_t n = c->n_buckets != 0 ? c->n_buckets * 2 : 64;
-    struct row **buckets = chassis_base_zalloc(n * sizeof(struct row *));
-    for (uint32_t i = 0; i < c->n_buckets; i++) {
-        for (struct row *r = c->buckets[i], *next; r != NULL; r = next) {
-            next = r->chain;
-            r->chain = buckets[r->hash & (n - 1)];
-            buckets[r->hash & (n - 1)] = r;
-        }
-    }
-    free(c->buckets);
-    c->buckets = buckets;
-    c->n_buckets = n;
+    return r;
 }
 
 static uint64_t row_size(const struct row *r)
@@ -96,46 +80,28 @@ static uint64_t row_size(const struct row *r)
 }
 
 /* The row of a key, made if it is not there. */
-static struct row **row_make(struct cat_catalog *c, const struct cat_change *change)
+static struct row *row_make(struct cat_catalog *c, const struct cat_change *change)
 {
-    uint32_t hash = row_hash(change->kind, change->key);
-    struct row **at = row_find(c, change->kind, change->key, hash);
-    if (*at != NULL) {
-        return at;
+    struct row *r = row_find(c, change->kind, change->key);
+    if (r != NULL) {
+        return r;
     }
-    if (c->n_rows >= c->n_buckets) {
-        grow(c);
-        at = row_find(c, change->kind, change->key, hash);
-    }
-    struct row *r = chassis_base_zalloc(sizeof *r + change->key.len);
+    r = chassis_base_zalloc(sizeof *r + change->key.len);
     chassis_list_init(&r->link);
-    r->hash = hash;
     r->kind = (uint8_t)change->kind;
     r->key_len = (uint16_t)change->key.len;
     if (change->key.len != 0) {
         memcpy(r->bytes, change->key.data, change->key.len);
     }
-    c->n_rows++;
-    *at = r;
-    return at;
-}
-
-static void row_drop_if_unused(struct cat_catalog *c, struct row **at)
-{
-    struct row *r = *at;
-    if (!r->live && r->pending == 0) {
-        *at = r->chain;
-        c->n_rows--;
-        free(r);
-    }
+    cat_table_add(&c->by_key, &r->chain, row_hash(change->kind, change->key));
+    return r;
 }
 
 /* One change becomes visible. */
 static void apply(struct cat_catalog *c, const struct cat_change *change, uint64_t index,
                   uint64_t at, bool awaited)
 {
-    struct row **position = row_make(c, change);
-    struct row *r = *position;
+    struct row *r = row_make(c, change);
     if (r->live) {
         c->live_bytes -= row_size(r);
     }
@@ -144,9 +110,9 @@ static void apply(struct cat_catalog *c, const struct cat_change *change, uint64
     r->live = change->value.data != NULL;
     if (r->live) {
         if (r->value_len != change->value.len) {
-            *position = r =
-                chassis_base_realloc(r, sizeof *r + (size_t)r->key_len + change->value.len);
-            chassis_list_init(&r->link);
+            cat_table_remove(&c->by_key, &r->chain); /* the row may move */
+            r = chassis_base_realloc(r, sizeof *r + (size_t)r->key_len + change->value.len);
+            cat_table_add(&c->by_key, &r->chain, r->chain.hash);
             r->value_len = (uint32_t)change->value.len;
         }
         if (change->value.len != 0) {
@@ -156,8 +122,10 @@ static void apply(struct cat_catalog *c, const struct cat_change *change, uint64
         r->at = at;
         chassis_list_append(&c->rows, &r->link);
         c->live_bytes += row_size(r);
+    } else if (r->pending == 0) {
+        cat_table_remove(&c->by_key, &r->chain);
+        free(r);
     }
-    row_drop_if_unused(c, position);
 }
 
 /* ---- records ---- */
@@ -363,7 +331,7 @@ int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, 
         return rc;
     }
     for (size_t i = 0; i < n; i++) {
-        (*row_make(c, &changes[i]))->pending++;
+        row_make(c, &changes[i])->pending++;
     }
     c->under_way++;
     return 0;
@@ -383,7 +351,7 @@ uint32_t cat_catalog_under_way(const struct cat_catalog *c)
 int cat_catalog_get(struct cat_catalog *c, enum cat_row_kind kind, struct chassis_view key,
                     struct chassis_view *ret_value)
 {
-    const struct row *r = *row_find(c, kind, key, row_hash(kind, key));
+    const struct row *r = row_find(c, kind, key);
     if (r == NULL || !r->live) {
         return CHASSIS_NOT_FOUND;
     }
@@ -430,7 +398,7 @@ int cat_catalog_open(struct chassis_journal *journal, struct chassis_logger *log
     c->journal = journal;
     c->log = log;
     chassis_list_init(&c->rows);
-    grow(c);
+    cat_table_init(&c->by_key);
     struct chassis_journal_stream s = chassis_journal_stream(journal, CAT_CATALOG_STREAM);
     struct replay replay = {.catalog = c, .err = err, .next = s.first_index};
     int rc = 0;
@@ -454,13 +422,7 @@ void cat_catalog_close(struct cat_catalog *c)
     if (c == NULL) {
         return;
     }
-    for (uint32_t i = 0; i < c->n_buckets; i++) {
-        for (struct row *r = c->buckets[i], *next; r != NULL; r = next) {
-            next = r->chain;
-            free(r);
-        }
-    }
-    free(c->buckets);
+    cat_table_fini(&c->by_key, free);
     chassis_buf_fini(&c->copy.payload);
     free(c);
 }

@@ -267,9 +267,9 @@ static int check_create(struct cat_broker *b, struct cat_stream_config *config,
     int rc = b->closing ? chassis_error_set(err, CHASSIS_SHUTTING_DOWN, "the broker is closing")
                         : cat_stream_validate(config, err);
     rc = rc == 0 ? check_existing(b, config, err) : rc;
-    if (rc == 0 && (b->n_names >= CAT_STREAMS_MAX || b->next_number == UINT32_MAX)) {
+    if (rc == 0 && (b->by_name.n >= CAT_STREAMS_MAX || b->next_number == UINT32_MAX)) {
         rc = chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED, "%u streams, at most %d",
-                               b->n_names, CAT_STREAMS_MAX);
+                               b->by_name.n, CAT_STREAMS_MAX);
     }
     return rc == 0 ? cat_engine_for(b, config->backend, ret_engine, err) : rc;
 }

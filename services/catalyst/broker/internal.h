@@ -11,6 +11,7 @@
 #include "catalyst/broker/clock.h"
 #include "catalyst/broker/dedupe.h"
 #include "catalyst/event/subject.h"
+#include "catalyst/event/table.h"
 
 enum { READ_BYTES = 64 << 10, READ_EVENTS = 1024 };
 
@@ -51,8 +52,8 @@ struct batch {
 };
 
 struct stream {
-    struct stream *chain; /* of its bucket */
-    uint32_t hash, number;
+    struct cat_table_link chain; /* first */
+    uint32_t number;
     uint32_t n_asked;    /* pending at_time calls that refer to the stream */
     uint32_t n_rebuilds; /* of them, for rebuilds: the last one counts */
     uint32_t n_failures; /* appends that were not stored whole */
@@ -90,10 +91,11 @@ struct cat_broker {
     struct cat_catalog *catalog;
 
     /* model.c */
-    struct stream **buckets, **sorted;
+    struct cat_table by_name; /* those that are being made included */
+    struct stream **sorted;
     struct stream **by_number; /* numbers are dense enough: index number - CAT_FIRST_STREAM */
-    uint32_t n_buckets, n_streams, cap_sorted, cap_numbers;
-    uint32_t n_names; /* those that are being made included */
+    uint32_t n_streams;
+    size_t cap_sorted, cap_numbers;
     uint32_t next_number;
     struct cat_subject_index *rules;
     struct stream *catch_all;

@@ -150,8 +150,9 @@ static void init_metrics(struct cat_broker *b)
                           sizeof bounds / sizeof bounds[0], NULL, 0);
 }
 
-static void stream_free_now(struct stream *s)
+static void stream_free_now(void *stream)
 {
+    struct stream *s = stream;
     cat_retention_free(s);
     cat_readers_abandon(&s->readers);
     s->phase = STREAM_DELETED;
@@ -167,12 +168,7 @@ static void broker_free(struct cat_broker *b)
 {
     cat_changes_abandon(b);
     cat_retention_abandon(b);
-    for (uint32_t i = 0; i < b->n_buckets; i++) {
-        for (struct stream *s = b->buckets[i], *next; s != NULL; s = next) {
-            next = s->chain;
-            stream_free_now(s);
-        }
-    }
+    cat_table_fini(&b->by_name, stream_free_now);
     chassis_list_foreach_safe (link, &b->deleting) {
         stream_free_now(chassis_list_entry(link, struct stream, dirty));
     }
@@ -199,6 +195,7 @@ int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_
     b->publish_bytes_max = o->publish_bytes_max != 0 ? o->publish_bytes_max : SIZE_MAX;
     b->dedupe_pool.max = o->dedupe_events_max != 0 ? (uint64_t)o->dedupe_events_max : UINT64_MAX;
     b->journal_engine = cat_journal_engine_new(o->journal, o->loop, o->workers, b->clock.begun_ns);
+    cat_table_init(&b->by_name);
     b->rules = cat_subject_index_new();
     b->close_task.run = on_close_task;
     chassis_base_random_bytes(b->dedupe_key, sizeof b->dedupe_key);

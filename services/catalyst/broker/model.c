@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "catalyst/broker/codec.h"
 #include "catalyst/broker/internal.h"
@@ -41,41 +42,20 @@ static uint32_t name_hash(struct chassis_view name)
     return (uint32_t)(chassis_fnv1a(name.data, name.len) * 0x9e3779b97f4a7c15ULL >> 32);
 }
 
-static struct stream **find(struct cat_broker *b, struct chassis_view name, uint32_t hash)
-{
-    struct stream **at = &b->buckets[hash & (b->n_buckets - 1)];
-    while (*at != NULL && !((*at)->hash == hash && chassis_view_eq(stream_name(*at), name))) {
-        at = &(*at)->chain;
-    }
-    return at;
-}
-
 struct stream *cat_model_find(struct cat_broker *b, struct chassis_view name)
 {
-    return b->n_buckets != 0 ? *find(b, name, name_hash(name)) : NULL;
+    uint32_t hash = name_hash(name);
+    struct stream *s = cat_table_chain(&b->by_name, hash);
+    while (s != NULL && !(s->chain.hash == hash && chassis_view_eq(stream_name(s), name))) {
+        s = s->chain.next;
+    }
+    return s;
 }
 
 struct stream *cat_model_open_stream(struct cat_broker *b, struct chassis_view name)
 {
     struct stream *s = cat_model_find(b, name);
     return s != NULL && s->phase == STREAM_OPEN ? s : NULL;
-}
-
-static void grow(struct cat_broker *b)
-{
-    struct stream **before = b->buckets;
-    uint32_t n = b->n_buckets;
-    b->n_buckets = n != 0 ? n * 2 : 64;
-    b->buckets = chassis_base_zalloc(b->n_buckets * sizeof(struct stream *));
-    for (uint32_t i = 0; i < n; i++) {
-        for (struct stream *s = before[i], *next; s != NULL; s = next) {
-            next = s->chain;
-            struct stream **at = &b->buckets[s->hash & (b->n_buckets - 1)];
-            s->chain = *at;
-            *at = s;
-        }
-    }
-    free(before);
 }
 
 /* ---- by number ---- */
@@ -89,15 +69,9 @@ struct stream *cat_model_by_number(const struct cat_broker *b, uint32_t number)
 static void set_number(struct cat_broker *b, uint32_t number, struct stream *s)
 {
     uint32_t i = number - CAT_FIRST_STREAM;
-    if (i >= b->cap_numbers) {
-        uint32_t cap = b->cap_numbers != 0 ? b->cap_numbers : 64;
-        while (cap <= i) {
-            cap *= 2;
-        }
-        b->by_number = chassis_base_realloc(b->by_number, cap * sizeof(struct stream *));
-        memset(b->by_number + b->cap_numbers, 0, (cap - b->cap_numbers) * sizeof(struct stream *));
-        b->cap_numbers = cap;
-    }
+    size_t had = b->cap_numbers;
+    b->by_number = array_grow(b->by_number, &b->cap_numbers, (size_t)i + 1, sizeof *b->by_number);
+    memset(b->by_number + had, 0, (b->cap_numbers - had) * sizeof *b->by_number);
     b->by_number[i] = s;
 }
 
@@ -105,24 +79,18 @@ static void set_number(struct cat_broker *b, uint32_t number, struct stream *s)
 
 struct stream *cat_model_add(struct cat_broker *b, struct config **config, uint32_t number)
 {
-    if (b->n_names >= b->n_buckets) {
-        grow(b);
-    }
     struct stream *s = chassis_base_zalloc(sizeof *s);
     s->config = *config;
     *config = NULL;
     s->number = number;
-    s->hash = name_hash(stream_name(s));
     s->phase = STREAM_MAKING;
     s->broker = b;
     s->first = 1;
     chassis_list_init(&s->readers);
     chassis_list_init(&s->fetches);
     chassis_list_init(&s->dirty);
-    struct stream **at = find(b, stream_name(s), s->hash);
-    CHASSIS_ASSERT(*at == NULL);
-    *at = s;
-    b->n_names++;
+    CHASSIS_ASSERT(cat_model_find(b, stream_name(s)) == NULL);
+    cat_table_add(&b->by_name, &s->chain, name_hash(stream_name(s)));
     return s;
 }
 
@@ -191,15 +159,11 @@ void cat_model_hide(struct cat_broker *b, struct stream *s)
 
 void cat_model_forget(struct cat_broker *b, struct stream *s)
 {
-    struct stream **at = find(b, stream_name(s), s->hash);
-    CHASSIS_ASSERT(*at == s);
-    *at = s->chain;
-    b->n_names--;
+    cat_table_remove(&b->by_name, &s->chain);
 }
 
 void cat_model_fini(struct cat_broker *b)
 {
-    free(b->buckets);
     free(b->sorted);
     free(b->by_number);
     cat_subject_index_free(b->rules);

@@ -6,19 +6,19 @@
 
 #include "base/assert.h"
 #include "catalyst/event/subject.h"
+#include "catalyst/event/table.h"
 
 enum { SOURCE, TYPE, SUBJECT, FIELDS };
 
 struct bucket {
-    struct bucket *next; /* of the same slot of the table */
+    struct cat_table_link chain; /* first */
     struct rule *rules;
-    uint64_t hash;
     size_t count;
     uint8_t field, exact, len;
     uint8_t text[];
 };
 struct owner {
-    struct owner *next;
+    struct cat_table_link chain; /* first */
     struct rule *rules;
     uint64_t stamp; /* of the last match that reported this id */
     uint32_t id;
@@ -32,10 +32,8 @@ struct rule {
     uint8_t text[];      /* the patterns, concatenated */
 };
 struct cat_subject_index {
-    struct bucket **buckets;
-    struct owner **owners;
-    size_t bucket_slots, owner_slots; /* powers of two */
-    size_t bucket_count, owner_count, rule_count;
+    struct cat_table buckets, owners;
+    size_t rule_count;
     uint64_t stamp;
     uint32_t lengths[FIELDS][CAT_SUBJECT_PATTERN_MAX + 1]; /* bucket count per prefix length */
 };
@@ -46,88 +44,48 @@ static uint64_t hash_step(uint64_t hash, uint8_t byte)
 {
     return (hash ^ byte) * 0x100000001b3;
 }
-static uint64_t hash_end(uint64_t hash, unsigned field, bool exact)
+static uint32_t hash_end(uint64_t hash, unsigned field, bool exact)
 {
     hash = hash_step(hash, (uint8_t)(field << 1 | exact));
-    return hash ^ hash >> 29; /* the table takes the low bits */
+    return (uint32_t)(hash ^ hash >> 29); /* the table takes the low bits */
 }
-static uint64_t hash_id(uint32_t id)
+static uint32_t hash_id(uint32_t id)
 {
     uint64_t hash = id * 0x9e3779b97f4a7c15;
-    return hash ^ hash >> 32;
+    return (uint32_t)(hash ^ hash >> 32);
 }
 
 struct cat_subject_index *cat_subject_index_new(void)
 {
     struct cat_subject_index *index = chassis_base_zalloc(sizeof *index);
-    index->bucket_slots = index->owner_slots = 16;
-    index->buckets = chassis_base_zalloc(index->bucket_slots * sizeof(struct bucket *));
-    index->owners = chassis_base_zalloc(index->owner_slots * sizeof(struct owner *));
+    cat_table_init(&index->buckets);
+    cat_table_init(&index->owners);
     return index;
+}
+
+static void bucket_free(void *item)
+{
+    struct bucket *b = item;
+    for (struct rule *r = b->rules, *next; r != NULL; r = next) {
+        next = r->next;
+        free(r);
+    }
+    free(b);
 }
 
 void cat_subject_index_free(struct cat_subject_index *index)
 {
-    if (index == NULL) {
-        return;
+    if (index != NULL) {
+        cat_table_fini(&index->buckets, bucket_free);
+        cat_table_fini(&index->owners, free);
+        free(index);
     }
-    for (size_t i = 0; i < index->bucket_slots; i++) {
-        for (struct bucket *b = index->buckets[i], *next; b != NULL; b = next) {
-            for (struct rule *r = b->rules, *after; r != NULL; r = after) {
-                after = r->next;
-                free(r);
-            }
-            next = b->next;
-            free(b);
-        }
-    }
-    for (size_t i = 0; i < index->owner_slots; i++) {
-        for (struct owner *o = index->owners[i], *next; o != NULL; o = next) {
-            next = o->next;
-            free(o);
-        }
-    }
-    free(index->buckets);
-    free(index->owners);
-    free(index);
-}
-
-static void grow_buckets(struct cat_subject_index *index)
-{
-    size_t slots = index->bucket_slots * 2;
-    struct bucket **table = chassis_base_zalloc(slots * sizeof *table);
-    for (size_t i = 0; i < index->bucket_slots; i++) {
-        for (struct bucket *b = index->buckets[i], *next; b != NULL; b = next) {
-            next = b->next;
-            b->next = table[b->hash & (slots - 1)];
-            table[b->hash & (slots - 1)] = b;
-        }
-    }
-    free(index->buckets);
-    index->buckets = table;
-    index->bucket_slots = slots;
-}
-
-static void grow_owners(struct cat_subject_index *index)
-{
-    size_t slots = index->owner_slots * 2;
-    struct owner **table = chassis_base_zalloc(slots * sizeof *table);
-    for (size_t i = 0; i < index->owner_slots; i++) {
-        for (struct owner *o = index->owners[i], *next; o != NULL; o = next) {
-            next = o->next;
-            o->next = table[hash_id(o->id) & (slots - 1)];
-            table[hash_id(o->id) & (slots - 1)] = o;
-        }
-    }
-    free(index->owners);
-    index->owners = table;
-    index->owner_slots = slots;
 }
 
 /* The bucket key of a rule for one field. */
 struct anchor {
     struct chassis_view text;
-    uint64_t hash;
+    uint32_t hash;
     uint8_t field;
     bool exact;
 };
@@ -135,29 +93,23 @@ struct anchor {
 static struct bucket *find_bucket(const struct cat_subject_index *index,
                                   const struct anchor *anchor)
 {
-    struct bucket *b = index->buckets[anchor->hash & (index->bucket_slots - 1)];
-    while (b != NULL &&
-           (b->hash != anchor->hash || b->field != anchor->field || b->exact != anchor->exact ||
-            b->len != anchor->text.len || memcmp(b->text, anchor->text.data, b->len) != 0)) {
-        b = b->next;
+    struct bucket *b = cat_table_chain(&index->buckets, anchor->hash);
+    while (b != NULL && (b->chain.hash != anchor->hash || b->field != anchor->field ||
+                         b->exact != anchor->exact || b->len != anchor->text.len ||
+                         memcmp(b->text, anchor->text.data, b->len) != 0)) {
+        b = b->chain.next;
     }
     return b;
 }
 
 static struct bucket *make_bucket(struct cat_subject_index *index, const struct anchor *anchor)
 {
-    if (index->bucket_count == index->bucket_slots) {
-        grow_buckets(index);
-    }
     struct bucket *b = chassis_base_zalloc(sizeof *b + anchor->text.len);
-    b->hash = anchor->hash;
     b->field = anchor->field;
     b->exact = anchor->exact;
     b->len = (uint8_t)anchor->text.len;
     memcpy(b->text, anchor->text.data, b->len);
-    b->next = index->buckets[b->hash & (index->bucket_slots - 1)];
-    index->buckets[b->hash & (index->bucket_slots - 1)] = b;
-    index->bucket_count++;
+    cat_table_add(&index->buckets, &b->chain, anchor->hash);
     index->lengths[b->field][b->len] += !b->exact;
     return b;
 }
@@ -212,26 +164,22 @@ static struct bucket *choose_bucket(struct cat_subject_index *index,
     return b != NULL ? b : make_bucket(index, &best);
 }
 
-static struct owner **find_owner(const struct cat_subject_index *index, uint32_t id)
+static struct owner *find_owner(const struct cat_subject_index *index, uint32_t id)
 {
-    struct owner **o = &index->owners[hash_id(id) & (index->owner_slots - 1)];
-    while (*o != NULL && (*o)->id != id) {
-        o = &(*o)->next;
+    struct owner *o = cat_table_chain(&index->owners, hash_id(id));
+    while (o != NULL && o->id != id) {
+        o = o->chain.next;
     }
     return o;
 }
 
 static struct owner *get_owner(struct cat_subject_index *index, uint32_t id)
 {
-    struct owner *o = *find_owner(index, id);
+    struct owner *o = find_owner(index, id);
     if (o == NULL) {
-        if (index->owner_count == index->owner_slots) {
-            grow_owners(index);
-        }
         o = chassis_base_zalloc(sizeof *o);
         o->id = id;
-        *find_owner(index, id) = o;
-        index->owner_count++;
+        cat_table_add(&index->owners, &o->chain, hash_id(id));
     }
     return o;
 }
@@ -275,19 +223,14 @@ int cat_subject_index_add(struct cat_subject_index *index, uint32_t id, struct c
 
 static void drop_bucket(struct cat_subject_index *index, struct bucket *bucket)
 {
-    struct bucket **b = &index->buckets[bucket->hash & (index->bucket_slots - 1)];
-    while (*b != bucket) {
-        b = &(*b)->next;
-    }
-    *b = bucket->next;
-    index->bucket_count--;
+    cat_table_remove(&index->buckets, &bucket->chain);
     index->lengths[bucket->field][bucket->len] -= !bucket->exact;
     free(bucket);
 }
 
 void cat_subject_index_remove(struct cat_subject_index *index, uint32_t id)
 {
-    struct owner **place = find_owner(index, id), *owner = *place;
+    struct owner *owner = find_owner(index, id);
     if (owner == NULL) {
         return;
     }
@@ -303,8 +246,7 @@ void cat_subject_index_remove(struct cat_subject_index *index, uint32_t id)
         index->rule_count--;
         free(r);
     }
-    *place = owner->next;
-    index->owner_count--;
+    cat_table_remove(&index->owners, &owner->chain);
     free(owner);
 }
 
