@@ -5,11 +5,12 @@
 
 #include <chassis/uuid.h>
 
+#include "base/json_text.h"
 #include "base/utf8.h"
+#include "base/view.h"
 #include "broker/broker.h"
 #include "broker/internal.h"
 #include "os/os.h"
-#include "base/json_text.h"
 
 typedef Core__MessageBroker__Actors__V1__CloudEvent cloud_event;
 typedef Core__MessageBroker__Actors__V1__CloudEvent__AttributesEntry attribute_entry;
@@ -29,11 +30,6 @@ struct encoding {
     attribute_entry *entries[ATTRIBUTES_MAX + 3];
 };
 
-static char *text_of(struct encoding *e, struct chassis_view v)
-{
-    return chassis_arena_strndup(&e->arena, v.data, v.len);
-}
-
 static attribute_value *add_attribute(struct encoding *e, char *name)
 {
     attribute_entry *entry = chassis_arena_alloc(&e->arena, sizeof *entry);
@@ -50,7 +46,7 @@ static void add_text(struct encoding *e, const char *name, struct chassis_view v
     if (value.len != 0) {
         attribute_value *v = add_attribute(e, (char *)(uintptr_t)name);
         v->attr_case = ATTR(STRING);
-        v->ce_string = text_of(e, value);
+        v->ce_string = chassis_arena_text(&e->arena, value);
     }
 }
 
@@ -83,7 +79,7 @@ static void set_data(struct encoding *e, const struct chassis_event *event)
     }
     if (is_text(event->data, event->content_type)) {
         e->event.data_case = DATA(TEXT_DATA);
-        e->event.text_data = text_of(e, event->data);
+        e->event.text_data = chassis_arena_text(&e->arena, event->data);
     } else {
         e->event.data_case = DATA(BINARY_DATA);
         e->event.binary_data.data = (uint8_t *)(uintptr_t)event->data.data;
@@ -129,15 +125,16 @@ int broker_encode(const struct chassis_event *event, const char *source, struct 
     if (event->id.len == 0) {
         chassis_uuid(uuid);
     }
-    e.event.id = event->id.len != 0 ? text_of(&e, event->id) : uuid;
-    e.event.source =
-        event->source.len != 0 ? text_of(&e, event->source) : (char *)(uintptr_t)source;
-    e.event.type = text_of(&e, event->type);
+    e.event.id = event->id.len != 0 ? chassis_arena_text(&e.arena, event->id) : uuid;
+    e.event.source = event->source.len != 0 ? chassis_arena_text(&e.arena, event->source)
+                                            : (char *)(uintptr_t)source;
+    e.event.type = chassis_arena_text(&e.arena, event->type);
     add_text(&e, "subject", event->subject);
     add_text(&e, "datacontenttype", event->content_type);
     add_time(&e, event->time_ns != 0 ? event->time_ns : chassis_wall_ns(chassis_clock_posix()));
     for (size_t i = 0; i < event->n_attributes; i++) {
-        add_text(&e, text_of(&e, event->attributes[i].name), event->attributes[i].value);
+        add_text(&e, chassis_arena_text(&e.arena, event->attributes[i].name),
+                 event->attributes[i].value);
     }
     set_data(&e, event);
     chassis_encode(&e.event, out);
@@ -154,8 +151,7 @@ int broker_encode(const struct chassis_event *event, const char *source, struct 
 
 static struct chassis_view copy_text(struct chassis_arena *a, const char *text)
 {
-    size_t len = strlen(text);
-    return chassis_view(chassis_arena_strndup(a, text, len), len); /* a NUL follows */
+    return chassis_arena_copy(a, chassis_view_str(text)); /* a NUL follows */
 }
 
 /* Attributes are text here, whatever they are on the wire. */
@@ -182,7 +178,7 @@ static struct chassis_view attribute_text(struct chassis_arena *a, const attribu
         break;
     }
     if (text.len > 2) { /* printed in quotes */
-        copy = chassis_view(chassis_arena_strndup(a, text.data + 1, text.len - 2), text.len - 2);
+        copy = chassis_arena_copy(a, chassis_view(text.data + 1, text.len - 2));
     }
     chassis_buf_fini(&text);
     return copy;
@@ -196,13 +192,11 @@ static void take_data(const cloud_event *from, struct chassis_arena *a, struct c
         break;
     case DATA(BINARY_DATA):
         to->data =
-            chassis_view(chassis_arena_strndup(a, from->binary_data.data, from->binary_data.len),
-                         from->binary_data.len);
+            chassis_arena_copy(a, chassis_view(from->binary_data.data, from->binary_data.len));
         break;
     case DATA(PROTO_DATA):
-        to->data = chassis_view(
-            chassis_arena_strndup(a, from->proto_data->value.data, from->proto_data->value.len),
-            from->proto_data->value.len);
+        to->data = chassis_arena_copy(
+            a, chassis_view(from->proto_data->value.data, from->proto_data->value.len));
         break;
     default:
         break;

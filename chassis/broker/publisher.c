@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "base/bytes.h"
 #include "broker/broker.h"
 #include "broker/internal.h"
 
@@ -52,14 +53,6 @@ static void batch_fail(struct catalyst_broker *b, struct broker_batch *batch, in
 
 /* --- sending --- */
 
-static void append_varint(struct chassis_buf *out, uint64_t value)
-{
-    for (; value >= 0x80; value >>= 7) {
-        chassis_buf_append_byte(out, (uint8_t)(value | 0x80));
-    }
-    chassis_buf_append_byte(out, (uint8_t)value);
-}
-
 /* A PublishRequest around events that are encoded already. */
 static void encode_batch(const struct broker_batch *batch, struct chassis_buf *out)
 {
@@ -70,19 +63,16 @@ static void encode_batch(const struct broker_batch *batch, struct chassis_buf *o
     chassis_list_foreach (it, &batch->events) {
         const struct broker_outgoing *o = chassis_list_entry(it, struct broker_outgoing, link);
         chassis_buf_append_byte(&events, EVENTS);
-        append_varint(&events, o->encoded.len);
-        chassis_buf_append_view(&events, chassis_buf_view(&o->encoded));
+        chassis_buf_append_block(&events, chassis_buf_view(&o->encoded));
     }
     if (stream != NULL) {
         chassis_buf_append_byte(out, STREAM);
-        append_varint(out, strlen(stream));
-        chassis_buf_append_str(out, stream);
+        chassis_buf_append_block(out, chassis_view_str(stream));
     }
     chassis_buf_append_byte(out, BATCH);
-    append_varint(out, events.len);
-    chassis_buf_append_view(out, chassis_buf_view(&events));
+    chassis_buf_append_block(out, chassis_buf_view(&events));
     chassis_buf_append_byte(out, REQUEST);
-    append_varint(out, batch->request);
+    chassis_buf_append_varint(out, batch->request);
     chassis_buf_fini(&events);
 }
 

@@ -126,15 +126,13 @@ void received_take(struct subscription *s, Draft__Events__V1__Delivery *const *d
 /* --- answers and credit --- */
 
 /* Moves up to ANSWERS_MAX answered events to `taken`. */
-static size_t take_answers(struct subscription *s, answer *list, unsigned *ret_credit,
-                           struct chassis_list *taken)
+static unsigned take_answers(struct subscription *s, answer *list, struct chassis_list *taken)
 {
-    size_t n = 0;
-    *ret_credit = 0;
+    unsigned n = 0;
     pthread_mutex_lock(&s->broker->mutex);
     chassis_list_foreach_safe (it, &s->answered) {
         struct received *r = chassis_list_entry(it, struct received, link);
-        if (*ret_credit == ANSWERS_MAX) {
+        if (n == ANSWERS_MAX) {
             break;
         }
         chassis_list_remove(it);
@@ -142,7 +140,6 @@ static size_t take_answers(struct subscription *s, answer *list, unsigned *ret_c
         if (r->generation != s->session.generation || s->session.stream == NULL) {
             continue; /* its connection is gone: the consumer group redelivers it */
         }
-        ++*ret_credit;
         draft__events__v1__answer__init(&list[n]);
         list[n].sequence = r->event.sequence;
         list[n].kind = r->result == 0 ? DRAFT__EVENTS__V1__ANSWER__KIND__ACK
@@ -193,16 +190,15 @@ void received_answer(struct subscription *s)
     answer list[ANSWERS_MAX];
     for (;;) {
         struct chassis_list taken;
-        unsigned credit;
         int rc = 0;
         chassis_list_init(&taken);
-        size_t n = take_answers(s, list, &credit, &taken);
+        unsigned credit = take_answers(s, list, &taken); /* one for each answer */
         if (chassis_list_empty(&taken)) {
             return;
         }
         s->credit_due += credit;
         if (credit != 0 && s->group != NULL) {
-            rc = send_join(s, list, n, credit);
+            rc = send_join(s, list, credit, credit);
         } else if (s->session.stream != NULL && s->group == NULL &&
                    s->credit_due * 2 >= s->in_flight) {
             rc = send_credit(s, s->credit_due);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "broker/subscription.h"
+#include "proto/new.h"
 
 typedef Draft__Events__V1__Filter filter;
 typedef Draft__Events__V1__Filter__Attributes filter_attributes;
@@ -180,12 +181,11 @@ static void begin_on_loop(void *data)
 static filter *attribute_filter(struct chassis_arena *a, const char *name,
                                 struct chassis_view value, bool prefix)
 {
-    filter *f = chassis_arena_alloc(a, sizeof *f);
-    filter_attributes *attributes = chassis_arena_alloc(a, sizeof *attributes);
-    filter_value *entry = chassis_arena_alloc(a, sizeof *entry);
-    draft__events__v1__filter__init(f);
-    draft__events__v1__filter__attributes__init(attributes);
-    draft__events__v1__filter__attributes__values_entry__init(entry);
+    filter *f = chassis_message_new(a, &draft__events__v1__filter__descriptor);
+    filter_attributes *attributes =
+        chassis_message_new(a, &draft__events__v1__filter__attributes__descriptor);
+    filter_value *entry =
+        chassis_message_new(a, &draft__events__v1__filter__attributes__values_entry__descriptor);
     entry->key = chassis_arena_strdup(a, name);
     entry->value = chassis_arena_strndup(a, value.data, value.len);
     attributes->values = chassis_arena_alloc(a, sizeof(filter_value *));

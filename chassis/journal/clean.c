@@ -14,6 +14,7 @@
  */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/fault.h"
 #include "journal/internal.h"
 
@@ -67,10 +68,7 @@ static void put_copy(struct chassis_journal *j, const struct record_header *head
                      const uint8_t *bytes, struct position from)
 {
     struct copy_job *job = &j->copy;
-    if (job->n_moves == job->cap_moves) {
-        job->cap_moves = job->cap_moves != 0 ? job->cap_moves * 2 : 64;
-        job->moves = chassis_base_realloc(job->moves, job->cap_moves * sizeof *job->moves);
-    }
+    job->moves = array_grow(job->moves, &job->cap_moves, job->n_moves + 1, sizeof *job->moves);
     struct move *m = &job->moves[job->n_moves++];
     m->header = *header;
     m->header.kind = RECORD_COPY;

@@ -92,7 +92,7 @@ struct part { /* bytes for one segment */
 /* Segments written since they were last synced, held open. */
 struct files {
     struct segment **list;
-    uint32_t n, cap;
+    size_t n, cap;
 };
 
 struct write_job {
@@ -142,7 +142,7 @@ struct copy_job {
     size_t want;
     int rc;
     struct move *moves; /* appended, not yet written */
-    uint32_t n_moves, cap_moves;
+    size_t n_moves, cap_moves;
 };
 
 struct chassis_journal {

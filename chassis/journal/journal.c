@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/fault.h"
 #include "journal/internal.h"
 #include "os/os.h"
@@ -164,10 +165,7 @@ static void files_add(struct files *files, struct segment *seg)
     if (files->n != 0 && files->list[files->n - 1] == seg) {
         return; /* segments are written in order */
     }
-    if (files->n == files->cap) {
-        files->cap = files->cap != 0 ? files->cap * 2 : 4;
-        files->list = chassis_base_realloc(files->list, files->cap * sizeof(struct segment *));
-    }
+    files->list = array_grow(files->list, &files->cap, files->n + 1, sizeof *files->list);
     seg->refs++;
     files->list[files->n++] = seg;
 }

@@ -311,11 +311,6 @@ int chassis_journal_open(const struct chassis_journal_options *options,
 
 /* ---- verify ---- */
 
-struct verify {
-    void (*fault)(const char *text, void *data);
-    void *data;
-};
-
 static int only_look(struct journal_walk *walk, const struct record_header *h, uint32_t segment,
                      uint32_t offset, struct chassis_error *err)
 {

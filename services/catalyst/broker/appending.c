@@ -3,7 +3,6 @@
 #include <math.h>
 
 #include "catalyst/broker/internal.h"
-#include "catalyst/broker/rebuild.h"
 
 static void on_appended(struct cat_append *append, int status, const struct chassis_error *err);
 
@@ -51,16 +50,14 @@ static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
     struct chassis_error err = {0};
     int rc = s->phase == STREAM_OPEN ? 0 : cat_stream_not_found(stream_name(s), &err);
     s->gathering = NULL;
-    batch->append.events = batch->views;
-    batch->append.marks = batch->marks;
-    batch->append.n_events = batch->n;
-    batch->append.time_ns = wall_ns;
-    batch->append.clock_ns = now_ns;
-    batch->append.first_sequence = 0;
-    batch->append.dedupe_ms = s->config->is.dedupe_ms;
-    batch->append.identify = identify;
-    batch->append.results = NULL;
-    batch->append.appended = on_appended;
+    batch->append = (struct cat_append){.events = batch->views,
+                                        .marks = batch->marks,
+                                        .n_events = batch->n,
+                                        .time_ns = wall_ns,
+                                        .clock_ns = now_ns,
+                                        .dedupe_ms = s->config->is.dedupe_ms,
+                                        .identify = identify,
+                                        .appended = on_appended};
     rc = rc == 0 ? s->log->ops->append(s->log, &batch->append, &err) : rc;
     if (rc < 0) {
         batch_failed(batch, rc, &err);

@@ -29,7 +29,6 @@
 
 enum {
     CAT_NAME_MAX = 128,
-    CAT_PATTERN_MAX = 255,
     CAT_SELECTIONS_MAX = 64,
     CAT_STREAMS_MAX = 1 << 20,
     CAT_EVENT_BYTES_MAX = 1 << 20,
@@ -108,9 +107,12 @@ void cat_broker_abandon(struct cat_broker *broker);
 /* ---- streams ---- */
 
 typedef void (*cat_done_cb)(void *data, int status, const struct chassis_error *err);
+/* The same with a count or a sequence. */
 typedef void (*cat_count_cb)(void *data, int status, uint64_t count,
                              const struct chassis_error *err);
 
+/* The rule for the names of streams and consumer groups. The error names `field`. */
+int cat_name_check(const char *field, struct chassis_view name, struct chassis_error *err);
 /* Errors name the field and its limit. `done` runs when durable or refused, possibly at once. */
 void cat_stream_create(struct cat_broker *broker, const struct cat_stream_config *config,
                        cat_done_cb done, void *data);
@@ -172,7 +174,6 @@ struct cat_publish {
                  CHASSIS_NO_SPACE, CHASSIS_BUSY; stored events still have status 0 */
     struct chassis_error err; /* text of `status`, or of the first refused event */
     struct cat_publish *next; /* private to the broker from here on */
-    struct cat_publish *waiting;
     uint32_t under_way;
     size_t bytes;
 };
@@ -251,7 +252,7 @@ struct cat_fetch {
     void (*done)(struct cat_fetch *fetch, int status, uint64_t next,
                  const struct chassis_error *err);
     struct cat_read read; /* private to the broker from here on; starts zeroed */
-    void *broker;
+    struct stream *source;
     uint32_t position;
     struct chassis_list link;
     uint64_t next;
@@ -264,8 +265,6 @@ void cat_fetch(struct cat_broker *broker, struct cat_fetch *fetch);
 
 /* Turn a start into a sequence of the stream. */
 void cat_resolve(struct cat_broker *broker, struct chassis_view stream, struct cat_start start,
-                 void (*resolved)(void *data, int status, uint64_t sequence,
-                                  const struct chassis_error *err),
-                 void *data);
+                 cat_count_cb resolved, void *data);
 
 #endif

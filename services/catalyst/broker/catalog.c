@@ -14,6 +14,7 @@
 #include "base/fault.h"
 #include "base/hash.h"
 #include "base/list.h"
+#include "catalyst/broker/codec.h"
 #include "catalyst/event/table.h"
 
 enum {
@@ -357,6 +358,15 @@ int cat_catalog_get(struct cat_catalog *c, enum cat_row_kind kind, struct chassi
     }
     *ret_value = chassis_view(r->bytes + r->key_len, r->value_len);
     return 0;
+}
+
+int cat_catalog_number(struct cat_catalog *c, enum cat_row_kind kind, uint32_t number,
+                       uint64_t *value, struct chassis_error *err)
+{
+    struct cat_number_key key = cat_number_key(number);
+    struct chassis_view row;
+    bool there = cat_catalog_get(c, kind, chassis_view(&key, sizeof key), &row) == 0;
+    return there ? cat_number_row_decode(row, value, err) : 0;
 }
 
 void cat_catalog_each(struct cat_catalog *c, enum cat_row_kind kind,

@@ -64,6 +64,9 @@ void cat_catalog_set_urgent(struct cat_catalog *catalog, bool urgent);
 /* Durable rows. CHASSIS_NOT_FOUND. The value is borrowed until the next change of the row. */
 int cat_catalog_get(struct cat_catalog *catalog, enum cat_row_kind kind, struct chassis_view key,
                     struct chassis_view *ret_value);
+/* Reads a row that holds one number (codec.h). Without such a row *value stays as it is. */
+int cat_catalog_number(struct cat_catalog *catalog, enum cat_row_kind kind, uint32_t number,
+                       uint64_t *value, struct chassis_error *err);
 /* Visits rows in the order they were written. `each` returns non-zero to stop; it must not
  * commit. */
 void cat_catalog_each(struct cat_catalog *catalog, enum cat_row_kind kind,

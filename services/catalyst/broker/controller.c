@@ -10,7 +10,6 @@
 #include <stdlib.h>
 
 #include "catalyst/broker/change.h"
-#include "catalyst/broker/rebuild.h"
 
 int cat_stream_not_found(struct chassis_view name, struct chassis_error *err)
 {
@@ -285,8 +284,7 @@ void cat_stream_create(struct cat_broker *b, const struct cat_stream_config *wan
         done(data, rc > 0 ? 0 : rc, rc > 0 ? NULL : &err);
         return;
     }
-    struct config *copy = cat_config_copy(&config);
-    struct stream *s = cat_model_add(b, &copy, b->next_number++);
+    struct stream *s = cat_model_add(b, &config, b->next_number++);
     s->created_ns = cat_clock_wall(&b->clock);
     cat_open_log(s, engine, on_log_of_new, change_new(b, s, done, data));
 }

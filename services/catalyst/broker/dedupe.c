@@ -137,31 +137,24 @@ static void index_remove(struct dedupe *d, uint32_t position)
 
 static void resize(struct dedupe *d, uint32_t cap)
 {
-    struct entry *ring = cap != 0 ? chassis_base_alloc(cap * sizeof *ring) : NULL;
-    uint8_t *gone = chassis_base_zalloc(d->cap != 0 ? d->cap : 1);
-    struct slot *before = d->index;
-    uint32_t n_before = d->cap * 2;
-    memset(gone, 1, d->cap);
-    for (uint32_t i = 0; i < n_before; i++) {
-        if (before[i].position != 0) {
-            gone[before[i].position - 1] = 0;
-        }
-    }
-    struct entry *old = d->ring;
-    uint32_t old_cap = d->cap;
-    d->ring = ring;
+    struct dedupe old = *d;
     d->cap = cap;
-    d->index = cap != 0 ? chassis_base_zalloc((size_t)cap * 2 * sizeof *d->index) : NULL;
+    d->ring = chassis_base_alloc(cap * sizeof *d->ring);
+    d->index = chassis_base_zalloc((size_t)cap * 2 * sizeof *d->index);
+    bool *indexed = chassis_base_zalloc(old.cap + 1); /* by the position that a slot holds */
+    for (uint32_t i = 0; i < old.cap * 2; i++) {
+        indexed[old.index[i].position] = true;
+    }
     for (uint64_t n = d->first; n < d->end; n++) {
-        uint32_t from = (uint32_t)n & (old_cap - 1), to = (uint32_t)n & (cap - 1);
-        ring[to] = old[from];
-        if (!gone[from]) {
+        uint32_t from = (uint32_t)n & (old.cap - 1), to = (uint32_t)n & (cap - 1);
+        d->ring[to] = old.ring[from];
+        if (indexed[from + 1]) {
             index_put(d, to);
         }
     }
-    free(gone);
-    free(old);
-    free(before);
+    free(indexed);
+    free(old.ring);
+    free(old.index);
 }
 
 static void drop_first(struct dedupe *d)

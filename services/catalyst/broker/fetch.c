@@ -5,21 +5,16 @@
 
 enum { FETCH_BYTES = 256 << 10 };
 
-static struct stream *stream_of(const struct cat_fetch *fetch)
-{
-    return fetch->broker;
-}
-
 static void finish(struct cat_fetch *fetch, int status, const struct chassis_error *err)
 {
-    struct stream *s = stream_of(fetch);
+    struct stream *s = fetch->source;
     if (s != NULL) {
         chassis_list_remove(&fetch->link);
         s->log->ops->cancel(s->log, &fetch->read);
         s->broker->n_reading--;
         cat_broker_close_if_idle(s->broker);
     }
-    fetch->broker = NULL;
+    fetch->source = NULL;
     fetch->done(fetch, status, fetch->next, err);
 }
 
@@ -81,7 +76,7 @@ static void on_done(struct cat_read *read, int status, uint64_t next,
                     const struct chassis_error *err)
 {
     struct cat_fetch *fetch = chassis_container_of(read, struct cat_fetch, read);
-    struct stream *s = stream_of(fetch);
+    struct stream *s = fetch->source;
     if (status == CHASSIS_NOT_FOUND && next > read->from) {
         s->first = next > s->first ? next : s->first; /* another reader may have noticed first */
         fetch->past_retention = false;
@@ -101,7 +96,7 @@ static void on_done(struct cat_read *read, int status, uint64_t next,
 /* Reads that complete at once continue in this loop, which avoids recursion. */
 static void go_on(struct cat_fetch *fetch)
 {
-    struct stream *s = stream_of(fetch);
+    struct stream *s = fetch->source;
     fetch->busy = true;
     do {
         uint64_t from = 0;
@@ -132,7 +127,7 @@ void cat_fetch(struct cat_broker *b, struct cat_fetch *fetch)
     fetch->bytes_left = fetch->bytes_max != 0 ? fetch->bytes_max : SIZE_MAX;
     fetch->busy = fetch->again = false;
     fetch->status = 0;
-    fetch->broker = NULL;
+    fetch->source = NULL;
     if (s == NULL || b->closing) {
         int rc = s == NULL
                      ? cat_stream_missing(b, fetch->stream, &err)
@@ -140,7 +135,7 @@ void cat_fetch(struct cat_broker *b, struct cat_fetch *fetch)
         fetch->done(fetch, rc, fetch->next, &err);
         return;
     }
-    fetch->broker = s;
+    fetch->source = s;
     b->n_reading++;
     chassis_list_init(&fetch->link);
     chassis_list_append(&s->fetches, &fetch->link);
@@ -160,7 +155,7 @@ void cat_fetches_end(struct stream *s, int status, const struct chassis_error *e
 struct resolving {
     struct cat_broker *broker;
     uint32_t number;
-    void (*resolved)(void *data, int status, uint64_t sequence, const struct chassis_error *err);
+    cat_count_cb resolved;
     void *data;
 };
 
@@ -205,9 +200,7 @@ void cat_stream_since(struct stream *s, int64_t clock_ns,
 }
 
 void cat_resolve(struct cat_broker *b, struct chassis_view stream, struct cat_start start,
-                 void (*resolved)(void *data, int status, uint64_t sequence,
-                                  const struct chassis_error *err),
-                 void *data)
+                 cat_count_cb resolved, void *data)
 {
     struct chassis_error err = {0};
     struct stream *s = cat_model_open_stream(b, stream);

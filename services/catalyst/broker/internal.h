@@ -47,8 +47,8 @@ struct batch {
     struct item *items;
     uint64_t *entries; /* of dedupe, one per event */
     struct pending_duplicate *duplicates;
-    uint32_t n, cap, n_duplicates, cap_duplicates;
-    size_t bytes;
+    uint32_t n, cap, n_duplicates;
+    size_t bytes, cap_duplicates;
 };
 
 struct stream {
@@ -66,7 +66,8 @@ struct stream {
     uint64_t first, last, readable; /* first: readers see nothing before it */
     uint64_t floor_durable;
     struct batch *gathering, *newest; /* newest: the last under way */
-    uint32_t n_batches, n_held, cap_held, n_readers;
+    uint32_t n_batches, n_held, n_readers;
+    size_t cap_held;
     struct held *held; /* events that wait for the dedupe rebuild */
     struct dedupe *dedupe;
     struct rebuild *rebuild;
@@ -174,8 +175,9 @@ struct stream *cat_model_find(struct cat_broker *b, struct chassis_view name);
 /* Finds a stream only if it is open. */
 struct stream *cat_model_open_stream(struct cat_broker *b, struct chassis_view name);
 struct stream *cat_model_by_number(const struct cat_broker *b, uint32_t number);
-/* Adds a stream that only the controller sees. Takes ownership of the configuration. */
-struct stream *cat_model_add(struct cat_broker *b, struct config **config, uint32_t number);
+/* Adds a stream that only the controller sees. The configuration is copied. */
+struct stream *cat_model_add(struct cat_broker *b, const struct cat_stream_config *config,
+                             uint32_t number);
 /* Makes the stream visible and activates its subject rules. */
 void cat_model_show(struct cat_broker *b, struct stream *s);
 /* Activates the subject rules of an unavailable stream, which stays invisible. */
@@ -226,6 +228,13 @@ void cat_publish_fini(struct cat_broker *b);
 void cat_publish_run_ready(struct cat_broker *b);
 /* Ends the wait for the dedupe rebuild: held events continue, or are refused with `status`. */
 void cat_publish_release(struct stream *s, int status, const struct chassis_error *err);
+
+/* rebuild.c */
+/* True if there is nothing to read. Otherwise s->rebuild is set until cat_publish_release. */
+bool cat_rebuild_start(struct stream *s, int64_t now_ns);
+/* The stream has no pending appends any more: reading may begin. */
+void cat_rebuild_go_on(struct stream *s);
+void cat_rebuild_cancel(struct stream *s);
 
 /* refuse.c */
 void cat_refuse_event(struct cat_broker *b, struct item item, int status, const char *text);

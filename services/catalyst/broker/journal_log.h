@@ -44,7 +44,7 @@ struct span {
     struct span *next;
     struct chassis_buf bytes;
     struct span_event *events;
-    uint32_t n, cap, at; /* at: the next event to deliver */
+    size_t n, cap, at; /* at: the next event to deliver */
 };
 struct put { /* a pending append */
     struct chassis_journal_append append;

@@ -7,6 +7,7 @@
  * consumed span. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/fault.h"
 #include "catalyst/broker/journal_log.h"
@@ -68,10 +69,7 @@ static void span_give_back(struct journal_engine *engine, struct span *span)
 
 static void span_add(struct span *span, const struct chassis_journal_record *record)
 {
-    if (span->n == span->cap) {
-        span->cap = span->cap != 0 ? span->cap * 2 : 64;
-        span->events = chassis_base_realloc(span->events, span->cap * sizeof *span->events);
-    }
+    span->events = array_grow(span->events, &span->cap, span->n + 1, sizeof *span->events);
     span->events[span->n++] = (struct span_event){
         .sequence = record->index,
         .time_ns = record->time_ns,

@@ -1,11 +1,11 @@
 /* Opens the broker from the journal's contents, and closes it. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/prng.h"
 #include "catalyst/broker/codec.h"
 #include "catalyst/broker/internal.h"
 #include "catalyst/broker/journal_log.h"
-#include "catalyst/broker/rebuild.h"
 
 CONFIG_TABLE(cat_broker_keys, cat_broker_options, CAT_BROKER_KEYS);
 
@@ -28,8 +28,7 @@ static int load_stream(void *data, struct chassis_view key, struct chassis_view 
         chassis_error_wrap(l->err, "stream '%.*s'", CHASSIS_VIEW_ARG(key));
         return 1;
     }
-    struct config *copy = cat_config_copy(&row.config);
-    struct stream *s = cat_model_add(b, &copy, row.number);
+    struct stream *s = cat_model_add(b, &row.config, row.number);
     s->created_ns = (int64_t)row.created_ns;
     cat_unavailable_open(s);
     return 0;
@@ -39,7 +38,7 @@ static int load_stream(void *data, struct chassis_view key, struct chassis_view 
 struct leftovers {
     const struct cat_broker *broker;
     uint32_t *numbers;
-    uint32_t n, cap;
+    size_t n, cap;
 };
 
 static void find_leftover(uint32_t number, void *data)
@@ -48,10 +47,7 @@ static void find_leftover(uint32_t number, void *data)
     if (number < CAT_FIRST_STREAM || cat_model_by_number(l->broker, number) != NULL) {
         return;
     }
-    if (l->n == l->cap) {
-        l->cap = l->cap != 0 ? l->cap * 2 : 16;
-        l->numbers = chassis_base_realloc(l->numbers, l->cap * sizeof *l->numbers);
-    }
+    l->numbers = array_grow(l->numbers, &l->cap, l->n + 1, sizeof *l->numbers);
     l->numbers[l->n++] = number;
 }
 
@@ -72,35 +68,22 @@ static void on_catalog_idle(void *data)
 
 static int load(struct cat_broker *b, struct chassis_error *err)
 {
-    struct cat_number_key key = cat_number_key(STREAM_COUNTER);
-    struct chassis_view row;
     uint64_t next = CAT_FIRST_STREAM;
     int rc = cat_catalog_open(b->journal, b->log, &b->catalog, err);
-    if (rc == 0 && cat_catalog_get(b->catalog, CAT_ROW_COUNTER, chassis_view(key.bytes, sizeof key),
-                                   &row) == 0) {
-        rc = cat_number_row_decode(row, &next, err);
-    }
+    rc = rc == 0 ? cat_catalog_number(b->catalog, CAT_ROW_COUNTER, STREAM_COUNTER, &next, err) : rc;
     if (rc < 0) {
         return rc;
     }
     b->next_number = (uint32_t)next;
     cat_catalog_on_idle(b->catalog, on_catalog_idle, b);
-    struct loading *l = chassis_base_zalloc(sizeof *l);
-    l->broker = b;
-    l->err = err;
-    cat_catalog_each(b->catalog, CAT_ROW_STREAM, load_stream, l);
-    rc = l->rc;
-    free(l);
+    struct loading l = {.broker = b, .err = err};
+    cat_catalog_each(b->catalog, CAT_ROW_STREAM, load_stream, &l);
     drop_leftovers(b);
-    return rc;
+    return l.rc;
 }
 
 static void on_default_made(void *data, int status, const struct chassis_error *err)
 {
-    int *ret_status = data;
-    if (ret_status != NULL) {
-        *ret_status = status;
-    }
 }
 
 /* The default stream is visible before its row is durable. That is safe because its events follow

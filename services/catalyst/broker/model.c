@@ -77,11 +77,11 @@ static void set_number(struct cat_broker *b, uint32_t number, struct stream *s)
 
 /* ---- life of a stream ---- */
 
-struct stream *cat_model_add(struct cat_broker *b, struct config **config, uint32_t number)
+struct stream *cat_model_add(struct cat_broker *b, const struct cat_stream_config *config,
+                             uint32_t number)
 {
     struct stream *s = chassis_base_zalloc(sizeof *s);
-    s->config = *config;
-    *config = NULL;
+    s->config = cat_config_copy(config);
     s->number = number;
     s->phase = STREAM_MAKING;
     s->broker = b;
@@ -129,10 +129,7 @@ void cat_model_await(struct cat_broker *b, struct stream *s)
 
 void cat_model_show(struct cat_broker *b, struct stream *s)
 {
-    if (b->n_streams == b->cap_sorted) {
-        b->cap_sorted = b->cap_sorted != 0 ? b->cap_sorted * 2 : 64;
-        b->sorted = chassis_base_realloc(b->sorted, b->cap_sorted * sizeof(struct stream *));
-    }
+    b->sorted = array_grow(b->sorted, &b->cap_sorted, b->n_streams + 1, sizeof *b->sorted);
     uint32_t at = cat_model_after(b, stream_name(s));
     memmove(b->sorted + at + 1, b->sorted + at, (b->n_streams - at) * sizeof(struct stream *));
     b->sorted[at] = s;

@@ -9,8 +9,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "catalyst/broker/internal.h"
-#include "catalyst/broker/rebuild.h"
 
 enum {
     BATCHES_KEPT_MAX = 16,
@@ -146,11 +146,8 @@ static void batch_add(struct stream *s, struct item item, uint16_t marks, uint64
 static void batch_ride(struct stream *s, struct item item, uint64_t entry)
 {
     struct batch *batch = s->gathering != NULL ? s->gathering : s->newest;
-    if (batch->n_duplicates == batch->cap_duplicates) {
-        batch->cap_duplicates = batch->cap_duplicates != 0 ? batch->cap_duplicates * 2 : 16;
-        batch->duplicates = chassis_base_realloc(batch->duplicates,
-                                                 batch->cap_duplicates * sizeof *batch->duplicates);
-    }
+    batch->duplicates = array_grow(batch->duplicates, &batch->cap_duplicates,
+                                   batch->n_duplicates + 1, sizeof *batch->duplicates);
     batch->duplicates[batch->n_duplicates++] =
         (struct pending_duplicate){item, entry, s->n_failures};
     item.publish->under_way++;
@@ -228,10 +225,7 @@ static void hold(struct stream *s, struct item item, uint16_t marks)
                          "the stream is still being read after a start");
         return;
     }
-    if (s->n_held == s->cap_held) {
-        s->cap_held = s->cap_held != 0 ? s->cap_held * 2 : 16;
-        s->held = chassis_base_realloc(s->held, s->cap_held * sizeof *s->held);
-    }
+    s->held = array_grow(s->held, &s->cap_held, s->n_held + 1, sizeof *s->held);
     s->held[s->n_held++] = (struct held){item, marks};
     item.publish->under_way++;
 }
@@ -282,7 +276,7 @@ void cat_publish_release(struct stream *s, int status, const struct chassis_erro
     uint32_t n = s->n_held;
     int64_t now_ns = broker_now(s->broker);
     s->held = NULL;
-    s->n_held = s->cap_held = 0;
+    s->cap_held = s->n_held = 0;
     for (uint32_t i = 0; i < n; i++) {
         if (status == 0) {
             put(s, held[i].item, held[i].marks, now_ns);

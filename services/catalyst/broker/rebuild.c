@@ -1,6 +1,7 @@
-#include "catalyst/broker/rebuild.h"
-
+/* Rebuilds the dedupe window from the stream's events, at the first publish after a start. */
 #include <stdlib.h>
+
+#include "catalyst/broker/internal.h"
 
 enum { REBUILD_EVENTS = 1024, REBUILD_BYTES = 256 << 10 };
 

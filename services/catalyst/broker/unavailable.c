@@ -1,5 +1,4 @@
 /* Unavailable streams: their engine cannot be reached. Opening is tried again until it can. */
-#include "catalyst/broker/codec.h"
 #include "catalyst/broker/internal.h"
 
 #define AGAIN_NS (2 * CHASSIS_NS_PER_S)
@@ -14,13 +13,8 @@ static void arm(struct cat_broker *b)
 static void show(struct stream *s, struct cat_log *log)
 {
     struct cat_broker *b = s->broker;
-    struct cat_number_key key = cat_number_key(s->number);
-    struct chassis_view row;
     uint64_t floor = 1;
-    if (cat_catalog_get(b->catalog, CAT_ROW_FLOOR, chassis_view(key.bytes, sizeof key), &row) ==
-        0) {
-        cat_number_row_decode(row, &floor, NULL);
-    }
+    cat_catalog_number(b->catalog, CAT_ROW_FLOOR, s->number, &floor, NULL);
     bool remote = s->phase == STREAM_UNAVAILABLE;
     if (remote && --b->n_unavailable == 0) {
         chassis_log_info(b->log, "every stream is open");

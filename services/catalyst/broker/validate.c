@@ -9,7 +9,7 @@ static bool is_alnum(uint8_t c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
 }
 
-static int check_name(struct chassis_view name, struct chassis_error *err)
+int cat_name_check(const char *field, struct chassis_view name, struct chassis_error *err)
 {
     bool ok = name.len >= 1 && name.len <= CAT_NAME_MAX && is_alnum(name.data[0]);
     for (size_t i = 0; ok && i < name.len; i++) {
@@ -18,9 +18,9 @@ static int check_name(struct chassis_view name, struct chassis_error *err)
     }
     return ok ? 0
               : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                  "name: 1 to %d letters, digits, '.', '_' and '-', beginning with "
+                                  "%s: 1 to %d letters, digits, '.', '_' and '-', beginning with "
                                   "a letter or digit",
-                                  CAT_NAME_MAX);
+                                  field, CAT_NAME_MAX);
 }
 
 static int check_pattern(const char *what, struct chassis_view pattern, uint32_t position,
@@ -86,7 +86,7 @@ int cat_stream_validate(struct cat_stream_config *c, struct chassis_error *err)
     if (c->backend.len == 0) {
         c->backend = chassis_view_str("journal");
     }
-    int rc = check_name(c->name, err);
+    int rc = cat_name_check("name", c->name, err);
     rc = rc == 0 ? check_choices(c, err) : rc;
     rc = rc == 0 ? check_takes(c, err) : rc;
     rc = rc == 0 ? check_limit("interval_ms", c->interval_ms, INTERVAL_MS_MAX, err) : rc;

@@ -73,16 +73,11 @@ int cat_device_save_urgent(struct cat_device *d, struct chassis_error *err)
 /* Where the stream ended at the last checkpoint. Also notes the time of its newest event. */
 static uint64_t visit(struct cat_devices *all, const struct cat_stream_info *stream)
 {
-    struct cat_number_key key = cat_number_key(stream->number);
-    struct chassis_view row;
-    uint64_t end = 0;
+    uint64_t end = 0; /* without a valid row the whole stream is read */
     if (stream->log.last_time_ns > all->newest_ns) {
         all->newest_ns = stream->log.last_time_ns;
     }
-    if (cat_catalog_get(catalog_of(all), CAT_ROW_DEVICE_CHECKPOINT, chassis_view(&key, sizeof key),
-                        &row) == 0) {
-        cat_number_row_decode(row, &end, NULL); /* otherwise the whole stream is read */
-    }
+    cat_catalog_number(catalog_of(all), CAT_ROW_DEVICE_CHECKPOINT, stream->number, &end, NULL);
     return end;
 }
 

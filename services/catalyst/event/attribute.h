@@ -36,6 +36,9 @@ enum cat_known {
 };
 enum cat_known cat_attribute_known(struct chassis_view name);
 
+/* True if a media type is longer than `suffix` and ends with it, ignoring parameters and case. */
+bool cat_media_type_ends(struct chassis_view media_type, const char *suffix);
+
 /* What was appended to a buffer since it had `begin` bytes. */
 static inline struct chassis_view cat_appended(const struct chassis_buf *buf, size_t begin)
 {

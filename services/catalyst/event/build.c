@@ -1,6 +1,7 @@
 #include "catalyst/event/build.h"
 
 #include "base/bytes.h"
+#include "base/view.h"
 #include "catalyst/event/attribute.h"
 #include "catalyst/event/wire.h"
 
@@ -16,37 +17,39 @@ static void put_varint(struct chassis_buf *out, uint32_t number, uint64_t value)
     chassis_buf_append_varint(out, value);
 }
 
-static size_t varint_size(uint64_t value)
+static const char *const required[] = {[CAT_FIELD_ID] = "id",
+                                       [CAT_FIELD_SOURCE] = "source",
+                                       [CAT_FIELD_SPEC_VERSION] = "specversion",
+                                       [CAT_FIELD_TYPE] = "type"};
+
+/* 0 if the attribute has no field of its own. */
+static uint32_t field_of(struct chassis_view name)
 {
-    size_t n = 1;
-    for (; value >= 0x80; value >>= 7) {
-        n++;
+    uint32_t number = CAT_FIELD_TYPE;
+    while (number != 0 && !chassis_view_is(name, required[number])) {
+        number--;
     }
-    return n;
+    return number;
+}
+
+const char *cat_required_name(struct chassis_view name)
+{
+    return required[field_of(name)];
 }
 
 void cat_build_required(struct chassis_buf *out, const char *name, struct chassis_view text)
 {
-    static const struct {
-        const char *name;
-        uint32_t number;
-    } fields[] = {{"id", CAT_FIELD_ID},
-                  {"source", CAT_FIELD_SOURCE},
-                  {"specversion", CAT_FIELD_SPEC_VERSION},
-                  {"type", CAT_FIELD_TYPE}};
-    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
-        if (strcmp(fields[i].name, name) == 0) {
-            put_block(out, fields[i].number, text);
-            return;
-        }
+    uint32_t number = field_of(chassis_view_str(name));
+    if (number == 0) {
+        CHASSIS_PANIC("'%s' is no required attribute", name);
     }
-    CHASSIS_PANIC("'%s' is no required attribute", name);
+    put_block(out, number, text);
 }
 
 static size_t timestamp_size(struct cat_timestamp t)
 {
-    return (t.seconds != 0 ? 1 + varint_size((uint64_t)t.seconds) : 0) +
-           (t.nanos != 0 ? 1 + varint_size((uint64_t)t.nanos) : 0);
+    return (t.seconds != 0 ? 1 + cat_varint_size((uint64_t)t.seconds) : 0) +
+           (t.nanos != 0 ? 1 + cat_varint_size((uint64_t)t.nanos) : 0);
 }
 
 /* The encoded size of the CloudEventAttributeValue. */
@@ -59,7 +62,7 @@ static size_t value_size(const struct cat_value *value)
     case CAT_BOOLEAN:
         return 2;
     case CAT_INTEGER:
-        return 1 + varint_size((uint64_t)(int64_t)value->integer);
+        return 1 + cat_varint_size((uint64_t)(int64_t)value->integer);
     case CAT_STRING:
     case CAT_BYTES:
     case CAT_URI:
@@ -70,7 +73,7 @@ static size_t value_size(const struct cat_value *value)
         len = timestamp_size(value->time);
         break;
     }
-    return 1 + varint_size(len) + len;
+    return 1 + cat_varint_size(len) + len;
 }
 
 static void put_value(struct chassis_buf *out, const struct cat_value *value)
@@ -111,7 +114,8 @@ void cat_build_attribute(struct chassis_buf *out, struct chassis_view name,
     }
     CHASSIS_ASSERT(cat_attribute_known(name) != CAT_KNOWN_RESERVED);
     size_t message = value_size(value);
-    size_t entry = 1 + varint_size(name.len) + name.len + 1 + varint_size(message) + message;
+    size_t entry =
+        1 + cat_varint_size(name.len) + name.len + 1 + cat_varint_size(message) + message;
     chassis_buf_append_byte(out, CAT_FIELD_ATTRIBUTES << 3 | CAT_WIRE_BYTES);
     chassis_buf_append_varint(out, entry);
     put_block(out, CAT_ENTRY_KEY, name);

@@ -18,6 +18,8 @@ struct cat_event_parts {
 };
 void cat_event_build(const struct cat_event_parts *parts, struct chassis_buf *out);
 
+/* The name of a required attribute as a constant; NULL for any other name. */
+const char *cat_required_name(struct chassis_view name);
 /* One field at a time. `name` of a required attribute: id, source, type or specversion; asserted. */
 void cat_build_required(struct chassis_buf *out, const char *name, struct chassis_view text);
 /* A value of CAT_NONE appends nothing. */
@@ -36,23 +38,19 @@ void cat_batch_append(struct chassis_buf *batch, struct chassis_view event);
 
 static inline struct cat_value cat_value_string(struct chassis_view text)
 {
-    struct cat_value value = {.type = CAT_STRING, .text = text};
-    return value;
+    return (struct cat_value){.type = CAT_STRING, .text = text};
 }
 static inline struct cat_value cat_value_integer(int32_t integer)
 {
-    struct cat_value value = {.type = CAT_INTEGER, .integer = integer};
-    return value;
+    return (struct cat_value){.type = CAT_INTEGER, .integer = integer};
 }
 static inline struct cat_value cat_value_boolean(bool boolean)
 {
-    struct cat_value value = {.type = CAT_BOOLEAN, .boolean = boolean};
-    return value;
+    return (struct cat_value){.type = CAT_BOOLEAN, .boolean = boolean};
 }
 static inline struct cat_value cat_value_timestamp(int64_t seconds, int32_t nanos)
 {
-    struct cat_value value = {.type = CAT_TIMESTAMP, .time = {seconds, nanos}};
-    return value;
+    return (struct cat_value){.type = CAT_TIMESTAMP, .time = {seconds, nanos}};
 }
 
 #endif

@@ -2,6 +2,7 @@
 
 #include "base/hex.h"
 #include "base/utf8.h"
+#include "base/view.h"
 #include "catalyst/event/attribute.h"
 #include "catalyst/event/build.h"
 #include "catalyst/event/check.h"
@@ -24,12 +25,7 @@ static uint8_t lower(uint8_t c)
 static bool begins_with(struct chassis_view text, const char *prefix)
 {
     size_t n = strlen(prefix);
-    for (size_t i = 0; i < n && text.len >= n; i++) {
-        if (lower(text.data[i]) != (uint8_t)prefix[i]) {
-            return false;
-        }
-    }
-    return text.len >= n;
+    return text.len >= n && chassis_view_is_nocase(chassis_view(text.data, n), prefix);
 }
 
 enum cat_http_mode cat_http_mode(struct chassis_view content_type)
@@ -122,7 +118,6 @@ static int read_attribute(struct chassis_view name, struct chassis_view value,
                           struct chassis_buf *out, struct chassis_buf *text,
                           struct chassis_error *err)
 {
-    static const char *const required[] = {"id", "source", "type", "specversion"};
     chassis_buf_clear(text);
     for (size_t i = 0; i < name.len; i++) {
         chassis_buf_append_byte(text, lower(name.data[i]));
@@ -134,11 +129,10 @@ static int read_attribute(struct chassis_view name, struct chassis_view value,
         chassis_error_wrap(err, "header 'ce-%s'", cat_quote(name).text);
         return rc;
     }
-    for (size_t i = 0; i < sizeof required / sizeof required[0]; i++) {
-        if (chassis_view_eq(name, chassis_view_str(required[i]))) {
-            cat_build_required(out, required[i], decoded);
-            return 0;
-        }
+    const char *required = cat_required_name(name);
+    if (required != NULL) {
+        cat_build_required(out, required, decoded);
+        return 0;
     }
     if ((rc = cat_attribute_name_check(name, err)) != 0) {
         return rc;
@@ -174,15 +168,8 @@ static bool is_utf8_charset(struct chassis_view type)
 
 static bool is_text(struct chassis_view type, struct chassis_view body)
 {
-    struct chassis_view bare = type;
-    for (size_t i = 0; i < type.len && bare.len == type.len; i++) {
-        if (type.data[i] == ';') {
-            bare = trim(chassis_view(type.data, i));
-        }
-    }
     bool text = begins_with(type, "text/") || cat_media_type_is_json(type) ||
-                cat_media_type_is(type, "application/xml") ||
-                (bare.len > 4 && begins_with(chassis_view(bare.data + bare.len - 4, 4), "+xml"));
+                cat_media_type_is(type, "application/xml") || cat_media_type_ends(type, "+xml");
     return text && is_utf8_charset(type) && chassis_utf8_valid(body);
 }
 
@@ -199,7 +186,7 @@ int cat_http_read(const struct cat_http_header *headers, size_t count, struct ch
         if (begins_with(name, "ce-")) {
             rc = read_attribute(chassis_view(name.data + 3, name.len - 3), headers[i].value, out,
                                 &text, err);
-        } else if (name.len == 12 && begins_with(name, "content-type")) {
+        } else if (chassis_view_is_nocase(name, "content-type")) {
             type = trim(headers[i].value);
         }
     }

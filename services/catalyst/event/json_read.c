@@ -16,18 +16,6 @@ struct reader {
     struct chassis_view datacontenttype;
 };
 
-static bool is_required(struct chassis_view name, const char **ret_name)
-{
-    static const char *const names[] = {"specversion", "id", "source", "type"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (chassis_view_eq(name, chassis_view_str(names[i]))) {
-            *ret_name = names[i];
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Only the integer component of a JSON number is an Integer. */
 static int read_integer(struct reader *r, struct chassis_view name, struct cat_value *ret_value)
 {
@@ -114,12 +102,12 @@ static int read_data(struct reader *r)
 static int read_member(struct reader *r)
 {
     struct chassis_view name, text = {NULL, 0};
-    const char *required;
     int rc = lex_string(&r->l, &name);
     if (rc != 0 || (rc = lex_expect(&r->l, ':')) != 0) {
         return rc;
     }
-    if (is_required(name, &required)) {
+    const char *required = cat_required_name(name);
+    if (required != NULL) {
         rc = read_nullable(r, &text);
         if (rc == 0 && text.data != NULL) {
             cat_build_required(r->out, required, text);
@@ -153,14 +141,13 @@ static int put_base64(struct reader *r)
 /* Stores a string's content as data. Content with a NUL cannot be text_data. */
 static int put_content(struct reader *r)
 {
-    struct chassis_buf content = {0};
-    int rc = cat_json_content(&r->l, &content);
+    struct lexer l = {r->data.data, r->data.data, r->data.data + r->data.len, r->l.arena, r->l.err};
+    struct chassis_view text;
+    int rc = lex_string_with_nul(&l, &text);
     if (rc == 0) {
-        struct chassis_view text = chassis_buf_view(&content);
         bool nul = text.len != 0 && memchr(text.data, 0, text.len) != NULL;
         cat_build_data(r->out, nul ? CAT_DATA_BINARY : CAT_DATA_TEXT, text);
     }
-    chassis_buf_fini(&content);
     return rc;
 }
 
@@ -282,15 +269,13 @@ int cat_json_read_batch(struct chassis_view text,
                         void (*each)(void *data, const struct cat_json_item *item), void *data,
                         struct chassis_error *err)
 {
-    struct chassis_arena arena;
     struct chassis_buf bytes = {0};
     struct chassis_error item_err;
     struct cat_json_item item = {0};
     if (text.len == 0) {
         return chassis_error_set(err, CHASSIS_MALFORMED, "JSON expected, but there is nothing");
     }
-    chassis_arena_init(&arena, NULL, 0, 0);
-    struct lexer l = {text.data, text.data, text.data + text.len, &arena, err};
+    struct lexer l = {text.data, text.data, text.data + text.len, NULL, err};
     int rc = lex_expect(&l, '[');
     if (rc == 0 && !lex_take(&l, ']')) {
         do {
@@ -299,8 +284,6 @@ int cat_json_read_batch(struct chassis_view text,
                 each(data, &item);
                 item.index++;
             }
-            chassis_arena_fini(&arena); /* frees the memory used to skip the element */
-            chassis_arena_init(&arena, NULL, 0, 0);
         } while (rc == 0 && lex_take(&l, ','));
         if (rc == 0) {
             rc = lex_expect(&l, ']');
@@ -309,7 +292,6 @@ int cat_json_read_batch(struct chassis_view text,
     if (rc == 0 && lex_peek(&l) != 0) {
         rc = lex_fail(&l, CHASSIS_MALFORMED, "something follows the batch");
     }
-    chassis_arena_fini(&arena);
     chassis_buf_fini(&bytes);
     return rc;
 }

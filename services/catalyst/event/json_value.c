@@ -101,39 +101,3 @@ int cat_json_pass(struct lexer *l)
     chassis_buf_fini(&open);
     return rc;
 }
-
-/* Each \u0000 ends a piece, which is read as a string of its own. */
-int cat_json_content(struct lexer *l, struct chassis_buf *out)
-{
-    int rc = lex_peek(l) == '"' ? 0 : lex_fail(l, CHASSIS_MALFORMED, "a string is expected");
-    const uint8_t *begin = l->p;
-    rc = rc == 0 ? pass_string(l) : rc;
-    if (rc != 0) {
-        return rc;
-    }
-    struct chassis_buf text = {0};
-    chassis_buf_append(&text, begin, (size_t)(l->p - begin));
-    uint8_t *p = text.data, *end = p + text.len;
-    struct lexer pieces = {p, p, end, l->arena, l->err};
-    while (rc == 0 && pieces.p < end) {
-        struct chassis_view piece;
-        for (p = text.data + (pieces.p - text.data) + 1; *p != '"';) {
-            size_t len = *p == '\\' ? escape_len(p, end) : 1;
-            if (len == 6 && memcmp(p, "\\u0000", 6) == 0) {
-                p[0] = p[5] = '"';
-                break;
-            }
-            p += len;
-        }
-        rc = lex_string(&pieces, &piece);
-        if (rc == 0) {
-            chassis_buf_append_view(out, piece);
-        }
-        if (rc == 0 && pieces.p < end) {
-            chassis_buf_append_byte(out, 0);
-            pieces.p += 4;
-        }
-    }
-    chassis_buf_fini(&text);
-    return rc;
-}

@@ -7,9 +7,7 @@
 
 #include "base/json_lex.h"
 
-/* Skips one value. */
+/* Skips one value. The lexer needs no arena. */
 int cat_json_pass(struct lexer *lexer);
-/* The content of a string, appended. */
-int cat_json_content(struct lexer *lexer, struct chassis_buf *out);
 
 #endif

@@ -24,12 +24,8 @@ static void put_text(struct chassis_buf *out, const char *name, struct chassis_v
 
 static bool is_json(struct chassis_view text)
 {
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    struct lexer l = {text.data, text.data, text.data + text.len, &arena, NULL};
-    bool ok = text.len != 0 && cat_json_pass(&l) == 0 && lex_peek(&l) == 0;
-    chassis_arena_fini(&arena);
-    return ok;
+    struct lexer l = {text.data, text.data, text.data + text.len, NULL, NULL};
+    return text.len != 0 && cat_json_pass(&l) == 0 && lex_peek(&l) == 0;
 }
 
 /* JSON without the white space between its tokens, so that an event is one line. */

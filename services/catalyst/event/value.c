@@ -1,7 +1,8 @@
 /* Values of attributes as text and back. */
 #include "base/assert.h"
-#include "catalyst/event/event.h"
 #include "base/json_text.h"
+#include "base/view.h"
+#include "catalyst/event/attribute.h"
 
 void cat_value_print(const struct cat_value *value, struct chassis_buf *out)
 {
@@ -58,29 +59,18 @@ bool cat_value_eq(const struct cat_value *a, const struct cat_value *b)
     return false;
 }
 
-static bool is_word(struct chassis_view text, const char *word)
-{
-    return chassis_view_eq(text, chassis_view_str(word));
-}
-
 /* "-"? digits, as CloudEvents writes an Integer: no sign '+', no leading zero. */
 static bool parse_integer(struct chassis_view text, int32_t *ret_integer)
 {
     bool negative = text.len != 0 && text.data[0] == '-';
-    size_t i = negative ? 1 : 0, digits = text.len - i;
-    int64_t value = 0;
-    if (digits == 0 || digits > 10 || (digits > 1 && text.data[i] == '0')) {
+    struct chassis_view digits = negative ? chassis_view(text.data + 1, text.len - 1) : text;
+    uint64_t n;
+    if ((digits.len > 1 && digits.data[0] == '0') ||
+        !chassis_view_decimal(digits, (uint64_t)INT32_MAX + negative, &n)) {
         return false;
     }
-    for (; i < text.len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9') {
-            return false;
-        }
-        value = value * 10 + (text.data[i] - '0');
-    }
-    value = negative ? -value : value;
-    *ret_integer = (int32_t)value;
-    return value == *ret_integer;
+    *ret_integer = (int32_t)(negative ? -(int64_t)n : (int64_t)n);
+    return true;
 }
 
 bool cat_value_parse(struct chassis_view text, enum cat_type type, struct cat_value *ret_value)
@@ -88,8 +78,8 @@ bool cat_value_parse(struct chassis_view text, enum cat_type type, struct cat_va
     struct cat_value value = {.type = type};
     switch (type) {
     case CAT_BOOLEAN:
-        value.boolean = is_word(text, "true");
-        if (!value.boolean && !is_word(text, "false")) {
+        value.boolean = chassis_view_is(text, "true");
+        if (!value.boolean && !chassis_view_is(text, "false")) {
             return false;
         }
         break;
@@ -129,34 +119,20 @@ static struct chassis_view bare(struct chassis_view media_type)
     return chassis_view(media_type.data, n);
 }
 
-static bool same_ignoring_case(struct chassis_view text, const char *word)
-{
-    if (text.len != strlen(word)) {
-        return false;
-    }
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.data[i];
-        if ((c >= 'A' && c <= 'Z' ? c + ('a' - 'A') : c) != (uint8_t)word[i]) {
-            return false;
-        }
-    }
-    return true;
-}
-
 bool cat_media_type_is(struct chassis_view media_type, const char *name)
 {
-    return same_ignoring_case(bare(media_type), name);
+    return chassis_view_is_nocase(bare(media_type), name);
+}
+
+bool cat_media_type_ends(struct chassis_view media_type, const char *suffix)
+{
+    struct chassis_view type = bare(media_type);
+    size_t n = strlen(suffix);
+    return type.len > n &&
+           chassis_view_is_nocase(chassis_view(type.data + type.len - n, n), suffix);
 }
 
 bool cat_media_type_is_json(struct chassis_view media_type)
 {
-    struct chassis_view type = bare(media_type);
-    static const char *const ends[] = {"/json", "+json"};
-    for (size_t i = 0; i < 2; i++) {
-        if (type.len > 5 &&
-            same_ignoring_case(chassis_view(type.data + type.len - 5, 5), ends[i])) {
-            return true;
-        }
-    }
-    return false;
+    return cat_media_type_ends(media_type, "/json") || cat_media_type_ends(media_type, "+json");
 }

@@ -93,4 +93,9 @@ static inline const uint8_t *cat_wire_end(struct chassis_view view)
     return view.len != 0 ? view.data + view.len : view.data;
 }
 
+static inline size_t cat_varint_size(uint64_t value)
+{
+    return (size_t)(63 - __builtin_clzll(value | 1)) / 7 + 1;
+}
+
 #endif

@@ -113,18 +113,15 @@ struct cat_sql_value sql_cast(struct sql_run *run, struct cat_sql_value value,
 struct cat_sql_value sql_zero(enum cat_sql_type type);
 static inline struct cat_sql_value sql_boolean(bool boolean)
 {
-    struct cat_sql_value value = {.type = CAT_SQL_BOOLEAN, .boolean = boolean};
-    return value;
+    return (struct cat_sql_value){.type = CAT_SQL_BOOLEAN, .boolean = boolean};
 }
 static inline struct cat_sql_value sql_integer(int32_t integer)
 {
-    struct cat_sql_value value = {.type = CAT_SQL_INTEGER, .integer = integer};
-    return value;
+    return (struct cat_sql_value){.type = CAT_SQL_INTEGER, .integer = integer};
 }
 static inline struct cat_sql_value sql_string(struct chassis_view string)
 {
-    struct cat_sql_value value = {.type = CAT_SQL_STRING, .string = string};
-    return value;
+    return (struct cat_sql_value){.type = CAT_SQL_STRING, .string = string};
 }
 
 #endif

@@ -236,7 +236,6 @@ static void apply(struct cat_group *g, struct chassis_buf *row)
     cat_group_detach(g);
     cat_filter_free(g->filter);
     g->filter = NULL;
-    g->filter_made = false;
     if (!chassis_view_eq(g->config.dead_letter_stream, decoded.config.dead_letter_stream)) {
         cat_ranges_fini(&g->replayed); /* they refer to the old dead-letter stream */
     }

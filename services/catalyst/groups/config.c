@@ -5,26 +5,6 @@
 
 enum { FILTER_MAX = 64 << 10, URL_MAX = 2048, DESCRIPTION_MAX = 255, PER_MINUTE_MAX = 6000000 };
 
-static bool name_valid(struct chassis_view name)
-{
-    for (size_t i = 0; i < name.len; i++) {
-        uint8_t c = name.data[i];
-        bool alnum = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-        if (!alnum && (i == 0 || (c != '.' && c != '_' && c != '-'))) {
-            return false;
-        }
-    }
-    return name.len != 0 && name.len <= CAT_NAME_MAX;
-}
-
-static int refuse_name(struct chassis_error *err, const char *field)
-{
-    return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                             "%s: 1 to %d letters, digits, '.', '_' and '-', beginning with a "
-                             "letter or digit",
-                             field, CAT_NAME_MAX);
-}
-
 /* 0 becomes the default. */
 static int number(uint32_t *value, uint32_t normally, uint32_t min, uint32_t max, const char *field,
                   struct chassis_error *err)
@@ -107,14 +87,11 @@ int cat_group_validate(const struct cat_groups *all, struct cat_group_config *c,
         return chassis_error_set(err, CHASSIS_SHUTTING_DOWN, "the service is shutting down");
     }
     c->stream = c->stream.len != 0 ? c->stream : chassis_view_str("default");
-    if (!name_valid(c->name)) {
-        return refuse_name(err, "name");
-    }
-    if (!name_valid(c->stream)) {
-        return refuse_name(err, "stream");
-    }
-    if (c->dead_letter_stream.len != 0 && !name_valid(c->dead_letter_stream)) {
-        return refuse_name(err, "dead_letter_stream");
+    if (cat_name_check("name", c->name, err) != 0 ||
+        cat_name_check("stream", c->stream, err) != 0 ||
+        (c->dead_letter_stream.len != 0 &&
+         cat_name_check("dead_letter_stream", c->dead_letter_stream, err) != 0)) {
+        return CHASSIS_INVALID_ARGUMENT;
     }
     if (chassis_view_eq(c->dead_letter_stream, c->stream)) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,

@@ -1,6 +1,7 @@
 /* Groups by name, their memory, opening and closing. */
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "catalyst/broker/codec.h"
 #include "catalyst/groups/internal.h"
@@ -69,10 +70,7 @@ size_t cat_groups_after(const struct cat_groups *all, struct chassis_view stream
 
 void cat_groups_insert(struct cat_groups *all, struct cat_group *g)
 {
-    if (all->n == all->cap) {
-        all->cap = all->cap != 0 ? 2 * all->cap : 16;
-        all->sorted = chassis_base_realloc(all->sorted, all->cap * sizeof(struct cat_group *));
-    }
+    all->sorted = array_grow(all->sorted, &all->cap, all->n + 1, sizeof *all->sorted);
     size_t i = lower_bound(all, g->config.stream, g->config.name);
     memmove(&all->sorted[i + 1], &all->sorted[i], (all->n - i) * sizeof(struct cat_group *));
     all->sorted[i] = g;
@@ -446,7 +444,5 @@ void cat_groups_close(struct cat_groups *all, void (*closed)(void *data), void *
         cat_group_detach(all->sorted[i]);
     }
     cat_groups_save_now(all);
-    if (!all->iteration.queued) {
-        chassis_defer(all->options.loop, &all->iteration);
-    }
+    chassis_defer(all->options.loop, &all->iteration);
 }

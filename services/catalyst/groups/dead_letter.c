@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/utf8.h"
+#include "base/view.h"
 #include "catalyst/event/build.h"
 #include "catalyst/event/check.h"
 
@@ -159,15 +160,9 @@ bool cat_dead_letter_read(const struct cat_event *event, struct cat_dead_letter 
     struct chassis_view sequence;
     struct cat_value attempts;
     if (!text_of(event, "deadstream", &l.stream) || !text_of(event, "deadgroup", &l.group) ||
-        !text_of(event, "deadsequence", &sequence)) {
+        !text_of(event, "deadsequence", &sequence) ||
+        !chassis_view_decimal(sequence, UINT64_MAX, &l.sequence)) {
         return false;
-    }
-    for (size_t i = 0; i < sequence.len; i++) {
-        uint8_t c = sequence.data[i];
-        if (c < '0' || c > '9' || l.sequence > (UINT64_MAX - 9) / 10) {
-            return false;
-        }
-        l.sequence = l.sequence * 10 + (c - '0');
     }
     text_of(event, "deadreason", &l.reason);
     if (cat_event_attribute(event, chassis_view_str("deadattempts"), &attempts) &&

@@ -203,8 +203,6 @@ static void make_stream(struct cat_dead_lettering *b)
         .name = chassis_buf_view(&b->stream),
         .durability = CAT_FSYNC,
         .dedupe_ms = LETTERS_DEDUPE_MS,
-        .event_bytes_max = CAT_EVENT_BYTES_MAX,
-        .when_full = CAT_DISCARD_OLD,
         .description = chassis_view_str("dead letters"),
     };
     b->made = true;

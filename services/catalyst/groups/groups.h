@@ -52,6 +52,7 @@ RECORD_DEFINE(cat_backoff, 0, "a back-off", CAT_BACKOFF);
     RECORD(push, cat_push_config, 1)
 RECORD_DEFINE(cat_group_config, 0, "the configuration of a group", CAT_GROUP_CONFIG);
 
+/* Numbered as PushState of the contract. */
 enum cat_push_state {
     CAT_PUSH_NONE,       /* no push URL */
     CAT_PUSH_UNVERIFIED, /* the endpoint has not allowed it: nothing is posted */
@@ -59,7 +60,6 @@ enum cat_push_state {
     CAT_PUSH_EXEMPT, /* the endpoint needs no handshake */
     CAT_PUSH_PAUSED, /* the endpoint asked to wait */
     CAT_PUSH_GONE,   /* nothing is posted until the group is updated */
-    CAT_PUSH_STATES,
 };
 struct cat_push_info {
     enum cat_push_state state;
@@ -166,6 +166,7 @@ void cat_member_withdraw(struct cat_member *member);
 /* The member's events in flight are delivered to other members at once. */
 void cat_member_leave(struct cat_member *member);
 
+/* Numbered as Answer.Kind of the contract, which ends at CAT_IN_PROGRESS. */
 enum cat_answer_kind {
     CAT_ACK = 0,
     CAT_NACK = 1,
@@ -204,9 +205,7 @@ int cat_dead_letter_state(struct cat_groups *groups, struct chassis_view stream,
 void cat_dead_letter_peek(struct cat_groups *groups, struct chassis_view stream,
                           struct chassis_view group, uint64_t from, uint32_t limit,
                           void (*each)(void *data, const struct cat_log_event *stored),
-                          void (*done)(void *data, int status, uint64_t next,
-                                       const struct chassis_error *err),
-                          void *data);
+                          cat_count_cb done, void *data);
 
 /* Replays dead letters to the group, then removes them. `sequences` are of the dead-letter stream,
  * rising; NULL = all. An event still in its stream is delivered as if new, after those of its key

@@ -71,7 +71,7 @@ struct cat_group {
     uint32_t counted;    /* its share of all->entries */
     uint64_t generation; /* a seek raises it, which invalidates pending work */
     struct cat_ranges replayed;
-    uint64_t delivered, redelivered, dead_lettered, acked, nacked, lost;
+    uint64_t delivered, redelivered, dead_lettered, lost;
 
     struct chassis_list members; /* struct cat_member, link */
     uint32_t n_members;
@@ -80,7 +80,6 @@ struct cat_group {
     struct chassis_list unflushed; /* struct cat_member, flush_link */
 
     struct cat_filter *filter;
-    bool filter_made;
     struct cat_reader *reader;
     bool reader_waits; /* the reader's last event was refused, or it has not started */
     bool reader_holds; /* that event must wait for its time or key */
@@ -203,8 +202,8 @@ void cat_group_touch(struct cat_group *group);
 /* Keeps a reader open exactly while the group has members. */
 int cat_group_attend(struct cat_group *group, struct chassis_error *err);
 void cat_group_detach(struct cat_group *group);
-/* True if a new event may be delivered now. */
-bool cat_group_may_deliver(const struct cat_group *group);
+/* The key by which the group orders an event; 0 = none. */
+uint32_t cat_group_event_key(const struct cat_group *group, const struct cat_event *event);
 void cat_groups_iteration(struct chassis_task *task);
 void cat_groups_due(struct chassis_timer *timer);
 /* Adjusts the waits for absolute times after the wall clock was set. */

@@ -104,9 +104,7 @@ static void part(struct cat_member *m)
         cat_group_detach(g);
         cat_heap_fini(&g->able);
     }
-    if (!g->all->iteration.queued) {
-        chassis_defer(g->all->options.loop, &g->all->iteration);
-    }
+    chassis_defer(g->all->options.loop, &g->all->iteration);
     cat_group_touch(g);
 }
 
@@ -223,12 +221,10 @@ static uint32_t answer(struct cat_member *m, const struct cat_answer *a)
     case CAT_ACK:
         n = a->through ? cat_state_ack_through(&g->consumer, &m->holder, a->sequence, now)
                        : cat_state_ack(&g->consumer, &m->holder, a->sequence, now);
-        g->acked += n;
         cat_group_measure(g, CAT_MEASURE_ACKS, n);
         break;
     case CAT_NACK:
         n = cat_state_nack(&g->consumer, &m->holder, a->sequence, now, delay_ns, reason);
-        g->nacked += n;
         cat_group_measure(g, CAT_MEASURE_NACKS, n);
         break;
     case CAT_DEFER:

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 
 void cat_ranges_fini(struct cat_ranges *ranges)
 {
@@ -44,10 +44,7 @@ bool cat_ranges_add(struct cat_ranges *ranges, uint64_t from, uint64_t to)
     if (after == first && ranges->n == CAT_RANGES_MAX) {
         return false;
     }
-    if (after == first && ranges->n == ranges->cap) {
-        ranges->cap = ranges->cap != 0 ? 2 * ranges->cap : 4;
-        ranges->items = chassis_base_realloc(ranges->items, ranges->cap * sizeof *ranges->items);
-    }
+    ranges->items = array_grow(ranges->items, &ranges->cap, ranges->n + 1, sizeof *ranges->items);
     memmove(&ranges->items[first + 1], &ranges->items[after],
             (ranges->n - after) * sizeof *ranges->items);
     ranges->n -= after - first;

@@ -31,7 +31,6 @@ struct walk {
     struct cat_publish_order order;
     struct cat_publish_event *events;
     void (*each)(void *data, const struct cat_log_event *stored);
-    void (*peeked)(void *data, int status, uint64_t next, const struct chassis_error *err);
     cat_count_cb done;
     void *data;
     struct chassis_error err; /* the first error */
@@ -67,13 +66,11 @@ static void finish(struct walk *w)
 {
     struct cat_group *g = w->work.group;
     const struct chassis_error *err = w->err.code != 0 ? &w->err : NULL;
-    if (w->kind == PEEK) {
-        w->peeked(w->data, w->err.code, w->from, err);
-    } else {
+    if (w->kind != PEEK) {
         g->walking = false;
         cat_group_touch(g); /* dead-lettering waited for this walk */
-        w->done(w->data, w->err.code, w->count, err);
     }
+    w->done(w->data, w->err.code, w->kind == PEEK ? w->from : w->count, err);
     cat_work_end(&w->work, g->all);
     walk_free(w);
 }
@@ -144,12 +141,6 @@ static void walked(struct walk *w)
 
 /* ---- one dead letter ---- */
 
-static uint32_t key_of(const struct cat_group *g, const struct cat_event *event)
-{
-    struct chassis_view key = event->partitionkey.len != 0 ? event->partitionkey : event->subject;
-    return g->config.ordered_by_key && key.len != 0 ? cat_state_key(key) : 0;
-}
-
 static bool still_kept(const struct cat_group *g, uint64_t sequence)
 {
     struct cat_stream_info stream;
@@ -185,8 +176,8 @@ static void replay_one(struct walk *w, uint64_t sequence, const struct cat_event
         struct again *again = &w->again[w->n_again++];
         *again = (struct again){.sequence = sequence};
         cat_dead_letter_restore(event, g->config.name, &again->bytes);
-    } else if (!cat_state_reopen(&g->consumer, letter->sequence, key_of(g, event), sequence,
-                                 &full) &&
+    } else if (!cat_state_reopen(&g->consumer, letter->sequence, cat_group_event_key(g, event),
+                                 sequence, &full) &&
                full) {
         chassis_error_set(&w->err, CHASSIS_RESOURCE_EXHAUSTED,
                           "group '%.*s' has no room for more now: go on when some are done",
@@ -339,22 +330,26 @@ static void slice(struct walk *w)
 
 /* ---- starting ---- */
 
+/* NULL: `done` has run with the error. */
 static struct walk *begin(struct cat_groups *all, enum walk_kind kind, struct chassis_view stream,
-                          struct chassis_view group, struct chassis_error *err)
+                          struct chassis_view group, cat_count_cb done, void *data)
 {
-    struct cat_group *g = cat_groups_live(all, stream, group, err);
+    struct chassis_error err = {0};
+    struct cat_group *g = cat_groups_live(all, stream, group, &err);
     struct cat_stream_info info;
-    if (g == NULL) {
-        return NULL;
-    }
-    if (kind != PEEK && g->walking) {
-        chassis_error_set(err, CHASSIS_BUSY,
+    if (g != NULL && kind != PEEK && g->walking) {
+        chassis_error_set(&err, CHASSIS_BUSY,
                           "dead letters of group '%.*s' are being replayed or purged",
                           CHASSIS_VIEW_ARG(group));
+    }
+    if (g == NULL || err.code != 0) {
+        done(data, err.code, 0, &err);
         return NULL;
     }
     struct walk *w = chassis_base_zalloc(sizeof *w);
     w->kind = kind;
+    w->done = done;
+    w->data = data;
     w->limit = UINT64_MAX;
     w->from = 1;
     cat_dead_letter_stream(&g->config, &w->dead_stream);
@@ -369,21 +364,15 @@ static struct walk *begin(struct cat_groups *all, enum walk_kind kind, struct ch
 void cat_dead_letter_peek(struct cat_groups *all, struct chassis_view stream,
                           struct chassis_view group, uint64_t from, uint32_t limit,
                           void (*each)(void *data, const struct cat_log_event *stored),
-                          void (*done)(void *data, int status, uint64_t next,
-                                       const struct chassis_error *err),
-                          void *data)
+                          cat_count_cb done, void *data)
 {
-    struct chassis_error err = {0};
-    struct walk *w = begin(all, PEEK, stream, group, &err);
+    struct walk *w = begin(all, PEEK, stream, group, done, data);
     if (w == NULL) {
-        done(data, err.code, 0, &err);
         return;
     }
     w->from = from != 0 ? from : 1;
     w->limit = limit;
     w->each = each;
-    w->peeked = done;
-    w->data = data;
     slice(w);
 }
 
@@ -396,11 +385,12 @@ void cat_dead_letter_replay(struct cat_groups *all, struct chassis_view stream,
         if (sequences[i] == 0 || (i != 0 && sequences[i] <= sequences[i - 1])) {
             chassis_error_set(&err, CHASSIS_INVALID_ARGUMENT,
                               "sequences: they begin at 1, rise and are given once");
+            done(data, err.code, 0, &err);
+            return;
         }
     }
-    struct walk *w = err.code == 0 ? begin(all, REPLAY, stream, group, &err) : NULL;
+    struct walk *w = begin(all, REPLAY, stream, group, done, data);
     if (w == NULL) {
-        done(data, err.code, 0, &err);
         return;
     }
     if (sequences != NULL) {
@@ -408,8 +398,6 @@ void cat_dead_letter_replay(struct cat_groups *all, struct chassis_view stream,
         memcpy(w->sequences, sequences, n * sizeof *sequences);
         w->n = n;
     }
-    w->done = done;
-    w->data = data;
     slice(w);
 }
 
@@ -417,15 +405,11 @@ void cat_dead_letter_purge(struct cat_groups *all, struct chassis_view stream,
                            struct chassis_view group, uint64_t through, cat_count_cb done,
                            void *data)
 {
-    struct chassis_error err = {0};
-    struct walk *w = begin(all, PURGE, stream, group, &err);
+    struct walk *w = begin(all, PURGE, stream, group, done, data);
     if (w == NULL) {
-        done(data, err.code, 0, &err);
         return;
     }
     w->last = through != 0 && through < w->last ? through : w->last;
-    w->done = done;
-    w->data = data;
     slice(w);
 }
 

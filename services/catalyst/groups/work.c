@@ -17,13 +17,11 @@ void cat_group_touch(struct cat_group *g)
     }
     g->touched = true;
     chassis_list_append(&all->touched, &g->touched_link);
-    if (!all->iteration.queued) {
-        chassis_defer(all->options.loop, &all->iteration);
-    }
+    chassis_defer(all->options.loop, &all->iteration);
 }
 
 /* Redeliveries use the credit first. New events get only the remainder. */
-bool cat_group_may_deliver(const struct cat_group *g)
+static bool may_deliver(const struct cat_group *g)
 {
     return g->credit > (uint64_t)g->consumer.n_fetching + g->consumer.ready.n &&
            cat_state_may_deliver(&g->consumer);
@@ -56,7 +54,7 @@ static void count_entries(struct cat_group *g)
 
 /* ---- the reader ---- */
 
-static uint32_t key_of(const struct cat_group *g, const struct cat_event *event)
+uint32_t cat_group_event_key(const struct cat_group *g, const struct cat_event *event)
 {
     if (!g->config.ordered_by_key) {
         return 0;
@@ -97,10 +95,10 @@ static int reader_event(void *data, struct chassis_view stream, const struct cat
         return 0;
     }
     uint64_t now = cat_groups_now(g->all);
-    uint32_t key = event != NULL ? key_of(g, event) : 0;
+    uint32_t key = event != NULL ? cat_group_event_key(g, event) : 0;
     uint64_t due = event != NULL ? not_before(g, stored, event) : 0;
     bool waits = due > now || cat_state_key_busy(&g->consumer, key);
-    if (waits ? !may_hold(g) : !may_take(g) || !cat_group_may_deliver(g)) {
+    if (waits ? !may_hold(g) : !may_take(g) || !may_deliver(g)) {
         g->reader_waits = true;
         g->reader_holds = waits;
         return 1;
@@ -153,22 +151,13 @@ static void reader_ended(void *data, int status, const struct chassis_error *err
 static const struct cat_reader_ops reader_ops = {reader_event, reader_pause, reader_gap,
                                                  reader_ended};
 
-static int make_filter(struct cat_group *g, struct chassis_error *err)
-{
-    if (g->filter_made || g->config.filter.len == 0) {
-        return 0;
-    }
-    int rc = g->all->options.filter(g->config.filter, &g->filter, err);
-    g->filter_made = rc == 0;
-    return rc;
-}
-
 int cat_group_attend(struct cat_group *g, struct chassis_error *err)
 {
     if (g->reader != NULL || g->n_members == 0) {
         return 0;
     }
-    int rc = make_filter(g, err);
+    bool compiled = g->filter != NULL || g->config.filter.len == 0;
+    int rc = compiled ? 0 : g->all->options.filter(g->config.filter, &g->filter, err);
     if (rc != 0) {
         return rc;
     }
@@ -367,7 +356,7 @@ static void group_iteration(struct cat_group *g)
     count_entries(g);
     cat_group_store_dead(g);
     redeliver(g);
-    bool room = g->reader_holds ? may_hold(g) : cat_group_may_deliver(g) && may_take(g);
+    bool room = g->reader_holds ? may_hold(g) : may_deliver(g) && may_take(g);
     if (g->reader_waits && g->reader != NULL && room) {
         g->reader_waits = false;
         g->reader_holds = false;

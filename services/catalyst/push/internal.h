@@ -70,7 +70,7 @@ struct cat_pusher *cat_pusher_new(struct cat_push *push, char *stream, char *nam
 /* The target is new or needs a new permission: does the handshake, then joins. */
 void cat_pusher_begin(struct cat_pusher *pusher);
 /* The target is unchanged: joins with the current configuration. */
-void cat_pusher_go_on(struct cat_pusher *pusher);
+void cat_pusher_join(struct cat_pusher *pusher);
 void cat_pusher_leave(struct cat_pusher *pusher);
 /* The group is gone: frees the pusher as soon as it has no pending request. */
 void cat_pusher_let_go(struct cat_pusher *pusher);

@@ -92,7 +92,7 @@ void cat_push_group(void *data, struct chassis_view stream, struct chassis_view 
     cat_pusher_leave(p); /* rejoins with the new configuration */
     configure(p, config);
     if (known) {
-        cat_pusher_go_on(p);
+        cat_pusher_join(p);
     } else if (push->groups != NULL) {
         cat_pusher_begin(p);
     }

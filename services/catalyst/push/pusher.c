@@ -319,7 +319,7 @@ static void ended(void *data, int status, const struct chassis_error *err)
 
 static const struct cat_member_ops member_ops = {deliver, flush, ended, NULL};
 
-static void join(struct cat_pusher *p)
+void cat_pusher_join(struct cat_pusher *p)
 {
     struct chassis_error err = {0};
     uint64_t next;
@@ -350,7 +350,7 @@ static void permit(struct cat_pusher *p, enum cat_push_state state, uint32_t all
     p->allowed = own != 0 && (allowed == 0 || own < allowed) ? own : allowed;
     p->state = p->permitted = state;
     cat_rate_init(&p->rate, p->allowed);
-    join(p);
+    cat_pusher_join(p);
 }
 
 static void judge(struct cat_pusher *p, const struct chassis_fetch_request *r)
@@ -489,11 +489,6 @@ void cat_pusher_begin(struct cat_pusher *p)
     }
     report(p, "the endpoint is being asked", 0);
     try(p);
-}
-
-void cat_pusher_go_on(struct cat_pusher *p)
-{
-    join(p);
 }
 
 void cat_pusher_leave(struct cat_pusher *p)

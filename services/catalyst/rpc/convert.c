@@ -2,49 +2,22 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "catalyst/event/wire.h"
 
 enum { FILTERS_MAX = 64 };
 
-char *cat_text(struct chassis_arena *arena, struct chassis_view text)
-{
-    return chassis_arena_strndup(arena, text.len != 0 ? (const void *)text.data : "", text.len);
-}
-
 /* ---- streams ---- */
 
-static int durability_of(EV(Durability) from, uint32_t *ret_to, struct chassis_error *err)
+/* The broker's enums are numbered as those of the contract, from 1 to `max`. The default is 1. */
+static int choice_of(const char *field, int value, int max, uint32_t *ret_value,
+                     struct chassis_error *err)
 {
-    switch (from) {
-    case DRAFT__EVENTS__V1__DURABILITY__DURABILITY_UNSPECIFIED:
-    case DRAFT__EVENTS__V1__DURABILITY__DURABILITY_FSYNC:
-        *ret_to = CAT_FSYNC;
-        return 0;
-    case DRAFT__EVENTS__V1__DURABILITY__DURABILITY_INTERVAL:
-        *ret_to = CAT_INTERVAL;
-        return 0;
-    case DRAFT__EVENTS__V1__DURABILITY__DURABILITY_MEMORY:
-        *ret_to = CAT_MEMORY;
-        return 0;
-    default:
+    if (value < 0 || value > max) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "field 'durability' is %d, which is none of this version's", from);
+                                 "field '%s' is %d, which is none of this version's", field, value);
     }
-}
-
-static int when_full_of(EV(WhenFull) from, uint32_t *ret_to, struct chassis_error *err)
-{
-    switch (from) {
-    case DRAFT__EVENTS__V1__WHEN_FULL__WHEN_FULL_UNSPECIFIED:
-    case DRAFT__EVENTS__V1__WHEN_FULL__WHEN_FULL_DISCARD_OLD:
-        *ret_to = CAT_DISCARD_OLD;
-        return 0;
-    case DRAFT__EVENTS__V1__WHEN_FULL__WHEN_FULL_REFUSE_NEW:
-        *ret_to = CAT_REFUSE_NEW;
-        return 0;
-    default:
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "field 'when_full' is %d, which is none of this version's", from);
-    }
+    *ret_value = value != 0 ? (uint32_t)value : 1;
+    return 0;
 }
 
 static int takes_of(struct chassis_arena *arena, const EV(StreamConfig) * config,
@@ -71,25 +44,22 @@ int cat_stream_config_of(struct chassis_arena *arena, const EV(StreamConfig) * c
     if (config == NULL) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "field 'config' is not set");
     }
-    const char *backend = config->backend[0] != '\0' ? config->backend : "journal";
     struct cat_stream_config c = {
         .name = chassis_view_str(config->name),
+        .interval_ms = config->interval_ms,
         .age_max_ms = config->age_max_ms,
         .bytes_max = config->bytes_max,
         .events_max = config->events_max,
         .dedupe_ms = config->_dedupe_ms_case != 0 ? config->dedupe_ms : 120000,
-        .event_bytes_max =
-            config->event_bytes_max != 0 ? config->event_bytes_max : CAT_EVENT_BYTES_MAX,
-        .backend = chassis_view_str(backend),
+        .event_bytes_max = config->event_bytes_max,
+        .backend = chassis_view_str(config->backend),
         .description = chassis_view_str(config->description),
     };
-    int rc = durability_of(config->durability, &c.durability, err);
-    rc = rc == 0 ? when_full_of(config->when_full, &c.when_full, err) : rc;
+    int rc = choice_of("durability", (int)config->durability, CAT_MEMORY, &c.durability, err);
+    rc = rc == 0 ? choice_of("when_full", (int)config->when_full, CAT_REFUSE_NEW, &c.when_full, err)
+                 : rc;
     rc = rc == 0 ? takes_of(arena, config, &c, err) : rc;
     if (rc == 0) {
-        c.interval_ms = config->interval_ms != 0       ? config->interval_ms
-                        : c.durability == CAT_INTERVAL ? 100
-                                                       : 0;
         *ret_config = c;
     }
     return rc;
@@ -98,18 +68,16 @@ int cat_stream_config_of(struct chassis_arena *arena, const EV(StreamConfig) * c
 static EV(StreamConfig) *
     config_message(struct chassis_arena *arena, const struct cat_stream_config *c)
 {
-    EV(StreamConfig) *m = chassis_arena_alloc(arena, sizeof *m);
-    draft__events__v1__stream_config__init(m);
-    m->name = cat_text(arena, c->name);
+    EV(StreamConfig) *m = chassis_message_new(arena, &draft__events__v1__stream_config__descriptor);
+    m->name = chassis_arena_text(arena, c->name);
     m->n_takes = c->takes.n;
     m->takes = chassis_arena_alloc(arena, (c->takes.n + 1) * sizeof *m->takes);
     const struct cat_selection *rules = c->takes.items;
     for (uint32_t i = 0; i < c->takes.n; i++) {
-        m->takes[i] = chassis_arena_alloc(arena, sizeof *m->takes[i]);
-        draft__events__v1__selection__init(m->takes[i]);
-        m->takes[i]->source = cat_text(arena, rules[i].source);
-        m->takes[i]->type = cat_text(arena, rules[i].type);
-        m->takes[i]->subject = cat_text(arena, rules[i].subject);
+        m->takes[i] = chassis_message_new(arena, &draft__events__v1__selection__descriptor);
+        m->takes[i]->source = chassis_arena_text(arena, rules[i].source);
+        m->takes[i]->type = chassis_arena_text(arena, rules[i].type);
+        m->takes[i]->subject = chassis_arena_text(arena, rules[i].subject);
     }
     m->durability = (EV(Durability))c->durability;
     m->interval_ms = c->interval_ms;
@@ -120,8 +88,8 @@ static EV(StreamConfig) *
     m->dedupe_ms = c->dedupe_ms;
     m->event_bytes_max = c->event_bytes_max;
     m->when_full = (EV(WhenFull))c->when_full;
-    m->backend = cat_text(arena, c->backend);
-    m->description = cat_text(arena, c->description);
+    m->backend = chassis_arena_text(arena, c->backend);
+    m->description = chassis_arena_text(arena, c->description);
     return m;
 }
 
@@ -137,8 +105,7 @@ static void count_consumers(const struct cat_stream_info *info, struct cat_group
 EV(Stream) * cat_stream_message(struct chassis_arena *arena, const struct cat_stream_info *info,
                                 struct cat_groups *groups)
 {
-    EV(Stream) *m = chassis_arena_alloc(arena, sizeof *m);
-    draft__events__v1__stream__init(m);
+    EV(Stream) *m = chassis_message_new(arena, &draft__events__v1__stream__descriptor);
     m->config = config_message(arena, &info->config);
     m->created_time_ns = (uint64_t)info->created_ns;
     m->first_sequence = info->log.first;
@@ -158,8 +125,7 @@ static int spec_of(struct chassis_arena *arena, const EV(Filter) * filter, unsig
                    struct cat_filter_spec *ret_spec, struct chassis_error *err);
 
 static int list_of(struct chassis_arena *arena, EV(Filter) *const *filters, size_t n,
-                   unsigned depth, const struct cat_filter_spec **ret_specs,
-                   struct chassis_error *err)
+                   unsigned depth, struct cat_filter_spec *ret_spec, struct chassis_error *err)
 {
     if (n > FILTERS_MAX) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
@@ -171,18 +137,18 @@ static int list_of(struct chassis_arena *arena, EV(Filter) *const *filters, size
         return chassis_error_code(err, CHASSIS_RESOURCE_EXHAUSTED, "memory of the call");
     }
     for (size_t i = 0; i < n; i++) {
-        int rc = spec_of(arena, filters[i], depth, &specs[i], err);
+        int rc = spec_of(arena, filters[i], depth + 1, &specs[i], err);
         if (rc != 0) {
             return rc;
         }
     }
-    *ret_specs = specs;
+    ret_spec->children = specs;
+    ret_spec->child_count = n;
     return 0;
 }
 
 static int pairs_of(struct chassis_arena *arena, const EV(Filter__Attributes) * attributes,
-                    enum cat_dialect dialect, struct cat_filter_spec *ret_spec,
-                    struct chassis_error *err)
+                    struct cat_filter_spec *ret_spec, struct chassis_error *err)
 {
     size_t n = attributes->n_values;
     struct cat_filter_pair *pairs = chassis_arena_alloc(arena, (n + 1) * sizeof *pairs);
@@ -193,17 +159,9 @@ static int pairs_of(struct chassis_arena *arena, const EV(Filter__Attributes) * 
         pairs[i].attribute = chassis_view_str(attributes->values[i]->key);
         pairs[i].value = chassis_view_str(attributes->values[i]->value);
     }
-    *ret_spec = (struct cat_filter_spec){.dialect = dialect, .pairs = pairs, .pair_count = n};
+    ret_spec->pairs = pairs;
+    ret_spec->pair_count = n;
     return 0;
-}
-
-static int children_of(struct chassis_arena *arena, EV(Filter) *const *filters, size_t n,
-                       enum cat_dialect dialect, unsigned depth, struct cat_filter_spec *ret_spec,
-                       struct chassis_error *err)
-{
-    ret_spec->dialect = dialect;
-    ret_spec->child_count = n;
-    return list_of(arena, filters, n, depth + 1, &ret_spec->children, err);
 }
 
 static int spec_of(struct chassis_arena *arena, const EV(Filter) * filter, unsigned depth,
@@ -214,23 +172,21 @@ static int spec_of(struct chassis_arena *arena, const EV(Filter) * filter, unsig
                                  "field 'filters' has filters %u deep, the limit is %d", depth,
                                  CAT_FILTER_DEPTH_MAX);
     }
+    ret_spec->dialect = (enum cat_dialect)filter->dialect_case;
     switch (filter->dialect_case) {
     case DRAFT__EVENTS__V1__FILTER__DIALECT_EXACT:
-        return pairs_of(arena, filter->exact, CAT_DIALECT_EXACT, ret_spec, err);
+        return pairs_of(arena, filter->exact, ret_spec, err);
     case DRAFT__EVENTS__V1__FILTER__DIALECT_PREFIX:
-        return pairs_of(arena, filter->prefix, CAT_DIALECT_PREFIX, ret_spec, err);
+        return pairs_of(arena, filter->prefix, ret_spec, err);
     case DRAFT__EVENTS__V1__FILTER__DIALECT_SUFFIX:
-        return pairs_of(arena, filter->suffix, CAT_DIALECT_SUFFIX, ret_spec, err);
+        return pairs_of(arena, filter->suffix, ret_spec, err);
     case DRAFT__EVENTS__V1__FILTER__DIALECT_ALL:
-        return children_of(arena, filter->all->filters, filter->all->n_filters, CAT_DIALECT_ALL,
-                           depth, ret_spec, err);
+        return list_of(arena, filter->all->filters, filter->all->n_filters, depth, ret_spec, err);
     case DRAFT__EVENTS__V1__FILTER__DIALECT_ANY:
-        return children_of(arena, filter->any->filters, filter->any->n_filters, CAT_DIALECT_ANY,
-                           depth, ret_spec, err);
+        return list_of(arena, filter->any->filters, filter->any->n_filters, depth, ret_spec, err);
     case DRAFT__EVENTS__V1__FILTER__DIALECT_NOT:
-        return children_of(arena, &filter->not_, 1, CAT_DIALECT_NOT, depth, ret_spec, err);
+        return list_of(arena, &filter->not_, 1, depth, ret_spec, err);
     case DRAFT__EVENTS__V1__FILTER__DIALECT_SQL:
-        ret_spec->dialect = CAT_DIALECT_SQL;
         ret_spec->sql = chassis_view_str(filter->sql);
         return 0;
     case DRAFT__EVENTS__V1__FILTER__DIALECT__NOT_SET:
@@ -243,9 +199,9 @@ static int spec_of(struct chassis_arena *arena, const EV(Filter) * filter, unsig
 int cat_filter_of(struct chassis_arena *arena, EV(Filter) *const *filters, size_t n,
                   struct cat_filter **ret_filter, struct chassis_error *err)
 {
-    const struct cat_filter_spec *specs;
-    int rc = list_of(arena, filters, n, 1, &specs, err);
-    if (rc == 0 && cat_filter_compile_list(specs, n, ret_filter, err) != 0) {
+    struct cat_filter_spec all = {0};
+    int rc = list_of(arena, filters, n, 0, &all, err);
+    if (rc == 0 && cat_filter_compile_list(all.children, n, ret_filter, err) != 0) {
         rc = chassis_error_wrap(err, "field 'filters'");
     }
     return rc;
@@ -265,11 +221,6 @@ int cat_limit_of(const char *field, uint64_t value, uint64_t preset, uint64_t ma
 
 /* ---- hand-written encoding ---- */
 
-static size_t varint_size(uint64_t value)
-{
-    return (size_t)(63 - __builtin_clzll(value | 1)) / 7 + 1;
-}
-
 static uint8_t *write_varint(uint8_t *p, uint64_t value)
 {
     for (; value >= 0x80; value >>= 7) {
@@ -282,9 +233,9 @@ static uint8_t *write_varint(uint8_t *p, uint64_t value)
 void cat_put_delivery(struct chassis_buf *out, const struct cat_log_event *stored, uint32_t attempt)
 {
     uint64_t time = (uint64_t)stored->time_ns;
-    size_t len = 1 + varint_size(stored->sequence) + 1 + varint_size(time) + 1 +
-                 varint_size(stored->bytes.len) + stored->bytes.len +
-                 (attempt != 0 ? 1 + varint_size(attempt) : 0);
+    size_t len = 1 + cat_varint_size(stored->sequence) + 1 + cat_varint_size(time) + 1 +
+                 cat_varint_size(stored->bytes.len) + stored->bytes.len +
+                 (attempt != 0 ? 1 + cat_varint_size(attempt) : 0);
     chassis_buf_reserve(out, len + 12);
     uint8_t *p = out->data + out->len;
     *p++ = 1 << 3 | 2;
@@ -320,7 +271,8 @@ void cat_put_block(struct chassis_buf *out, uint32_t field, struct chassis_view 
 
 void cat_put_gap(struct chassis_buf *out, uint32_t field, uint64_t from, uint64_t to)
 {
-    size_t len = (from != 0 ? 1 + varint_size(from) : 0) + (to != 0 ? 1 + varint_size(to) : 0);
+    size_t len =
+        (from != 0 ? 1 + cat_varint_size(from) : 0) + (to != 0 ? 1 + cat_varint_size(to) : 0);
     chassis_buf_append_varint(out, field << 3 | 2);
     chassis_buf_append_varint(out, len);
     cat_put_varint(out, 1, from);

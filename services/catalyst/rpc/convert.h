@@ -6,8 +6,10 @@
 #ifndef CAT_RPC_CONVERT_H
 #define CAT_RPC_CONVERT_H
 
+#include "base/view.h"
 #include "catalyst/rpc/rpc.h"
 #include "draft/events/v1/events.chassis.h"
+#include "proto/new.h"
 
 #define EV(name)      Draft__Events__V1__##name
 #define EV_INIT(name) DRAFT__EVENTS__V1__##name##__INIT
@@ -19,11 +21,9 @@ static inline struct chassis_view cat_stream_or_default(const char *name)
 {
     return chassis_view_str(name[0] != '\0' ? name : "default");
 }
-/* `text` as a C string. */
-char *cat_text(struct chassis_arena *arena, struct chassis_view text);
 
-/* Fills in defaults; the broker checks ranges. CHASSIS_INVALID_ARGUMENT if `config` is NULL or has
- * an unknown enum value. */
+/* The broker checks ranges and fills in defaults. CHASSIS_INVALID_ARGUMENT if `config` is NULL or
+ * has an unknown enum value. */
 int cat_stream_config_of(struct chassis_arena *arena, const EV(StreamConfig) * config,
                          struct cat_stream_config *ret_config, struct chassis_error *err);
 EV(Stream) * cat_stream_message(struct chassis_arena *arena, const struct cat_stream_info *info,

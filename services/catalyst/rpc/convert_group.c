@@ -78,14 +78,13 @@ static EV(Push) * push_message(struct chassis_arena *arena, const struct cat_pus
     if (push->url.len == 0) {
         return NULL;
     }
-    EV(Push) *m = chassis_arena_alloc(arena, sizeof *m);
-    draft__events__v1__push__init(m);
+    EV(Push) *m = chassis_message_new(arena, &draft__events__v1__push__descriptor);
     struct chassis_buf url = {0};
     chassis_config_redact(push->url, &url);
-    m->url = cat_text(arena, chassis_buf_view(&url));
+    m->url = chassis_arena_text(arena, chassis_buf_view(&url));
     chassis_buf_fini(&url);
     m->structured = push->structured;
-    m->token_secret = cat_text(arena, push->token_secret);
+    m->token_secret = chassis_arena_text(arena, push->token_secret);
     m->timeout_ms = push->timeout_ms;
     m->concurrency = push->concurrency;
     m->requests_per_minute = push->per_minute;
@@ -94,21 +93,12 @@ static EV(Push) * push_message(struct chassis_arena *arena, const struct cat_pus
 
 static EV(PushStatus) * push_status(struct chassis_arena *arena, const struct cat_push_info *info)
 {
-    static const Draft__Events__V1__PushState states[CAT_PUSH_STATES] = {
-        [CAT_PUSH_NONE] = DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_UNSPECIFIED,
-        [CAT_PUSH_UNVERIFIED] = DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_UNVERIFIED,
-        [CAT_PUSH_VERIFIED] = DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_VERIFIED,
-        [CAT_PUSH_EXEMPT] = DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_EXEMPT,
-        [CAT_PUSH_PAUSED] = DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_PAUSED,
-        [CAT_PUSH_GONE] = DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_GONE,
-    };
     if (info == NULL) {
         return NULL;
     }
-    EV(PushStatus) *m = chassis_arena_alloc(arena, sizeof *m);
-    draft__events__v1__push_status__init(m);
-    m->state = states[info->state];
-    m->reason = cat_text(arena, chassis_view_str(info->reason));
+    EV(PushStatus) *m = chassis_message_new(arena, &draft__events__v1__push_status__descriptor);
+    m->state = (EV(PushState))info->state;
+    m->reason = chassis_arena_strdup(arena, info->reason);
     m->requests_per_minute = info->per_minute;
     m->next_time_ns = (uint64_t)info->next_ns;
     return m;
@@ -117,11 +107,10 @@ static EV(PushStatus) * push_status(struct chassis_arena *arena, const struct ca
 static EV(GroupConfig) *
     config_message(struct chassis_arena *arena, const struct cat_group_config *c)
 {
-    EV(GroupConfig) *m = chassis_arena_alloc(arena, sizeof *m);
+    EV(GroupConfig) *m = chassis_message_new(arena, &draft__events__v1__group_config__descriptor);
     EV(GroupConfig) * stored;
-    draft__events__v1__group_config__init(m);
-    m->name = cat_text(arena, c->name);
-    m->stream = cat_text(arena, c->stream);
+    m->name = chassis_arena_text(arena, c->name);
+    m->stream = chassis_arena_text(arena, c->stream);
     m->start = cat_start_message(arena, &c->start);
     if (c->filter.len != 0 &&
         draft__events__v1__group_config__decode(c->filter, arena, &stored, NULL) == 0) {
@@ -137,16 +126,15 @@ static EV(GroupConfig) *
         memcpy(m->backoff_ms, c->backoff_ms.items, m->n_backoff_ms * sizeof *m->backoff_ms);
     }
     m->ordered_by_key = c->ordered_by_key;
-    m->dead_letter_stream = cat_text(arena, c->dead_letter_stream);
+    m->dead_letter_stream = chassis_arena_text(arena, c->dead_letter_stream);
     m->push = push_message(arena, &c->push);
-    m->description = cat_text(arena, c->description);
+    m->description = chassis_arena_text(arena, c->description);
     return m;
 }
 
 EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_group_info *info)
 {
-    EV(Group) *m = chassis_arena_alloc(arena, sizeof *m);
-    draft__events__v1__group__init(m);
+    EV(Group) *m = chassis_message_new(arena, &draft__events__v1__group__descriptor);
     m->config = config_message(arena, &info->config);
     m->created_time_ns = (uint64_t)info->created_ns;
     m->ack_floor = info->ack_floor;
@@ -162,10 +150,9 @@ EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_grou
     m->n_members = info->n_members;
     m->members = chassis_arena_alloc(arena, (info->n_members + 1) * sizeof(void *));
     for (uint32_t i = 0; i < info->n_members; i++) {
-        EV(Member) *member = chassis_arena_alloc(arena, sizeof *member);
-        draft__events__v1__member__init(member);
-        member->name = cat_text(arena, info->members[i].name);
-        member->address = cat_text(arena, info->members[i].address);
+        EV(Member) *member = chassis_message_new(arena, &draft__events__v1__member__descriptor);
+        member->name = chassis_arena_text(arena, info->members[i].name);
+        member->address = chassis_arena_text(arena, info->members[i].address);
         member->joined_time_ns = (uint64_t)info->members[i].joined_ns;
         member->in_flight = info->members[i].in_flight;
         m->members[i] = member;

@@ -91,8 +91,9 @@ static void give(struct member *m)
     cat_member_credit(m->member, (uint32_t)more);
 }
 
-static void send_all(struct member *m)
+static void send_all(void *member)
 {
+    struct member *m = member;
     close_out(m);
     send_waiting(m);
     give(m);
@@ -116,11 +117,6 @@ static void deliver(void *data, const struct cat_log_event *stored, uint32_t att
     m->average = m->average != 0 ? m->average : 1;
 }
 
-static void flush(void *data)
-{
-    send_all(data);
-}
-
 static void ended(void *data, int status, const struct chassis_error *err)
 {
     struct member *m = data;
@@ -138,20 +134,14 @@ static void gap(void *data, uint64_t from, uint64_t to)
     send_all(m);
 }
 
-static const struct cat_member_ops member_ops = {deliver, flush, ended, gap};
+static const struct cat_member_ops member_ops = {deliver, send_all, ended, gap};
 
 /* ---- answers ---- */
 
 static int answer_of(const EV(Answer) * from, struct cat_answer *ret_to, struct chassis_error *err)
 {
-    static const struct {
-        EV(Answer__Kind) from;
-        enum cat_answer_kind to;
-    } kinds[] = {{DRAFT__EVENTS__V1__ANSWER__KIND__ACK, CAT_ACK},
-                 {DRAFT__EVENTS__V1__ANSWER__KIND__NACK, CAT_NACK},
-                 {DRAFT__EVENTS__V1__ANSWER__KIND__TERM, CAT_TERM},
-                 {DRAFT__EVENTS__V1__ANSWER__KIND__IN_PROGRESS, CAT_IN_PROGRESS}};
     *ret_to = (struct cat_answer){.sequence = from->sequence,
+                                  .kind = (enum cat_answer_kind)from->kind,
                                   .delay_ms = from->delay_ms,
                                   .reason = chassis_view_str(from->reason),
                                   .through = from->through};
@@ -165,18 +155,16 @@ static int answer_of(const EV(Answer) * from, struct cat_answer *ret_to, struct 
                                  "field 'answers.reason' has %zu bytes, the limit is %d",
                                  ret_to->reason.len, CAT_REASON_MAX);
     }
-    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        if (kinds[i].from == from->kind) {
-            ret_to->kind = kinds[i].to;
-            return from->through && ret_to->kind != CAT_ACK
-                       ? chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                           "field 'answers.through' goes with ACK only")
-                       : 0;
-        }
+    if ((unsigned)from->kind > CAT_IN_PROGRESS) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "field 'answers.kind' is %d, which is none of this version's",
+                                 from->kind);
     }
-    return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                             "field 'answers.kind' is %d, which is none of this version's",
-                             from->kind);
+    if (from->through && ret_to->kind != CAT_ACK) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "field 'answers.through' goes with ACK only");
+    }
+    return 0;
 }
 
 static int validate_answers(const EV(JoinRequest) * req, struct chassis_error *err)

@@ -94,7 +94,6 @@ static void published(struct cat_producer_batch *batch)
 
 struct reading {
     struct cat_producer_batch *batch;
-    struct chassis_error *err;
     bool too_many;
 };
 

@@ -86,21 +86,15 @@ static void make_room(struct cat_producer_batch *batch)
     }
 }
 
-static struct cat_producer_batch_item *item_add(struct cat_producer_batch *batch)
-{
-    struct cat_producer_batch_item *item = &batch->items[batch->n_items++];
-    *item = (struct cat_producer_batch_item){.event = -1};
-    return item;
-}
-
 void cat_producer_batch_refuse(struct cat_producer_batch *batch, struct chassis_view id,
                                const struct chassis_error *err)
 {
     make_room(batch);
-    struct cat_producer_batch_item *item = item_add(batch);
-    item->code = err->code;
-    item->id = chassis_arena_copy(&batch->arena, id);
-    item->text = chassis_arena_copy(&batch->arena, chassis_view_str(chassis_error_text(err)));
+    batch->items[batch->n_items++] = (struct cat_producer_batch_item){
+        .event = -1,
+        .code = err->code,
+        .id = chassis_arena_copy(&batch->arena, id),
+        .text = chassis_arena_copy(&batch->arena, chassis_view_str(chassis_error_text(err)))};
 }
 
 void cat_producer_batch_add(struct cat_producer_batch *batch, struct chassis_view event)
@@ -117,8 +111,8 @@ void cat_producer_batch_add(struct cat_producer_batch *batch, struct chassis_vie
     e->status = 0;
     e->duplicate = false;
     e->sequence = 0;
-    struct cat_producer_batch_item *item = item_add(batch);
-    item->event = (int32_t)batch->publish.n_events++;
+    batch->items[batch->n_items++] =
+        (struct cat_producer_batch_item){.event = (int32_t)batch->publish.n_events++};
 }
 
 int cat_producer_batch_of(const struct cat_producer_batch_options *options,
