@@ -170,7 +170,8 @@ def places_and_filters_select(running):
     broker.fill()
     whole = broker.ask("events", "consume", "orders", "--from", "earliest", "--until-end", "-o", "json")
     times = [json.loads(x)["time"] for x in whole.out.splitlines()]
-    for place, first in (("earliest", 0), ("6", 5), (times[9], times.index(times[9])), ("1h", 0)):
+    for place, first in (("earliest", 0), ("6", 5), (times[9], times.index(times[9])), ("1h", 0),
+                         ("sequence=7", 6), ("time_ns=1", 0)):
         check(broker.numbers("consume", "orders", "--from", place, "--until-end")[0] == first,
               f"--from {place} begins with event {first}")
     check(broker.numbers("consume", "orders", "--from", "new", "--until-end") == [],
