@@ -34,20 +34,17 @@ struct fuse_controller {
 struct change {
     struct chassis_list link;
     struct fuse_controller *controller;
-    enum fuse_record_kind kind;     /* ADDED stands for an upsert */
-    const struct fuse_route *route; /* NULL for a deletion, or until a rollback has read it */
+    struct fuse_write write; /* points to the three copies below */
     char *name, *actor;
-    uint64_t rolled_back_to;
-    bool has_expected;
     uint64_t expected;
+    enum fuse_record_kind kind;     /* ADDED stands for an upsert */
+    const struct fuse_route *route; /* NULL for a deletion, or until it is read or edited */
     struct backoff backoff;
     struct chassis_timer again;   /* retry after a write conflict */
     struct chassis_timer give_up; /* waiting for the model */
     uint64_t version;
     bool unchanged; /* the store had it already */
     struct fuse_problems problems;
-    fuse_result_cb done;
-    void *data;
 };
 
 static void change_free(struct change *ch)
@@ -93,7 +90,7 @@ static void finish(struct change *ch, int code, const struct chassis_error *err)
         .unchanged = ch->unchanged,
         .problems = &ch->problems,
     };
-    ch->done(&result, ch->data);
+    ch->write.done(&result, ch->write.data);
     change_free(ch);
 }
 
@@ -117,6 +114,21 @@ static void refuse(struct change *ch)
     fail(ch, CHASSIS_INVALID_ARGUMENT, "route '%s': %s%s%s", ch->name,
          first != NULL ? first->field : "", first != NULL && first->field[0] != '\0' ? ": " : "",
          first != NULL ? first->text : "refused");
+}
+
+/* Takes over the route to be written; NULL is an invalid one. False: the change was refused. */
+static bool take_route(struct change *ch, const struct fuse_route *route)
+{
+    fuse_route_unref(ch->route);
+    ch->route = route;
+    if (route != NULL) {
+        fuse_shadow_check(ch->controller->options.model, route, &ch->problems);
+    }
+    if (route == NULL || ch->problems.n_errors != 0) {
+        refuse(ch);
+        return false;
+    }
+    return true;
 }
 
 /* ---- committed: wait until the model has it ---- */
@@ -168,14 +180,31 @@ static void committed(struct change *ch, uint64_t version)
 
 static void attempt(struct change *ch, uint64_t present, struct chassis_view content, bool certain);
 
+static struct fuse_route *edited(struct change *ch, struct chassis_view encoded)
+{
+    struct fuse_route *present = ch->controller->options.parse(encoded, &ch->problems);
+    if (present == NULL) {
+        return NULL;
+    }
+    memset(&ch->problems, 0, sizeof ch->problems); /* only those of the result are reported */
+    struct fuse_route *route = ch->write.edit(present, &ch->problems, ch->write.data);
+    CHASSIS_ASSERT(route == NULL || strcmp(route->name, present->name) == 0);
+    fuse_route_unref(present);
+    return route;
+}
+
 static void on_read(int code, const struct chassis_error *err, uint64_t version,
                     struct chassis_view encoded, void *data)
 {
     struct change *ch = data;
-    if (code == 0 || code == CHASSIS_NOT_FOUND) {
-        attempt(ch, code == 0 ? version : 0, encoded, true);
-    } else {
+    if (code != 0 && code != CHASSIS_NOT_FOUND) {
         finish(ch, code, err);
+    } else if (ch->write.op != FUSE_WRITE_EDIT) {
+        attempt(ch, code == 0 ? version : 0, encoded, true);
+    } else if (code != 0) {
+        fail(ch, code, "there is no route '%s'", ch->name);
+    } else if (take_route(ch, edited(ch, encoded))) {
+        attempt(ch, version, encoded, true);
     }
 }
 
@@ -192,8 +221,8 @@ static void on_again(struct chassis_timer *timer)
 
 static bool may_retry(const struct change *ch)
 {
-    return !ch->has_expected &&
-           (ch->backoff.attempts < RETRIES_MIN || ch->controller->options.caller_waits(ch->data));
+    return ch->write.expected == NULL && (ch->backoff.attempts < RETRIES_MIN ||
+                                          ch->controller->options.caller_waits(ch->write.data));
 }
 
 static void on_written(int code, const struct chassis_error *err, uint64_t version, void *data)
@@ -226,7 +255,7 @@ static void write_change(struct change *ch, uint64_t present, struct chassis_vie
         .kind = ch->kind,
         .actor = chassis_view_str(ch->actor),
         .time_ns = c->options.wall_ns(NULL),
-        .rolled_back_to = ch->rolled_back_to,
+        .rolled_back_to = ch->write.to_version,
     };
     fuse_record_encode(&record, &encoded);
     c->options.store->ops->write(c->options.store, ch->name,
@@ -244,7 +273,7 @@ static void attempt(struct change *ch, uint64_t present, struct chassis_view con
     bool deletion = ch->kind == FUSE_RECORD_DELETED;
     bool writes_nothing =
         deletion ? present == 0 : present != 0 && chassis_view_eq(content, ch->route->encoded);
-    bool unexpected = ch->has_expected && present != ch->expected;
+    bool unexpected = ch->write.expected != NULL && present != ch->expected;
     if (!certain && (writes_nothing || unexpected)) {
         ask_store(ch);
     } else if (unexpected) {
@@ -265,83 +294,11 @@ static void attempt(struct change *ch, uint64_t present, struct chassis_view con
 
 /* ---- the changes ---- */
 
-/* NULL when it was refused. */
-static struct change *begin(struct fuse_controller *c, enum fuse_record_kind kind, const char *name,
-                            const uint64_t *expected, const char *actor, fuse_result_cb done,
-                            void *data)
-{
-    if (c->n_changes >= c->options.changes_max) {
-        struct chassis_error err = {0};
-        chassis_error_set(&err, CHASSIS_RESOURCE_EXHAUSTED,
-                          "%u changes of routes are under way, the limit: try again",
-                          c->options.changes_max);
-        static const struct fuse_problems none;
-        done(&(struct fuse_result){.code = err.code, .err = &err, .problems = &none}, data);
-        return NULL;
-    }
-    struct change *ch = chassis_base_zalloc(sizeof *ch);
-    ch->controller = c;
-    ch->kind = kind;
-    ch->name = chassis_base_strdup(name);
-    ch->actor = chassis_base_strdup(actor);
-    ch->has_expected = expected != NULL;
-    ch->expected = expected != NULL ? *expected : 0;
-    ch->backoff = (struct backoff){.min_ms = 1, .max_ms = PAUSE_MAX_MS};
-    ch->done = done;
-    ch->data = data;
-    chassis_list_append(&c->changes, &ch->link);
-    c->n_changes++;
-    return ch;
-}
-
 static void first_attempt(struct change *ch)
 {
     const struct fuse_entry *entry = fuse_model_route(ch->controller->options.model, ch->name);
     attempt(ch, entry != NULL ? entry->version : 0,
             entry != NULL ? entry->route->encoded : chassis_view(NULL, 0), false);
-}
-
-static void check_and_attempt(struct change *ch)
-{
-    fuse_shadow_check(ch->controller->options.model, ch->route, &ch->problems);
-    if (ch->problems.n_errors != 0) {
-        refuse(ch);
-    } else {
-        first_attempt(ch);
-    }
-}
-
-void fuse_controller_add(struct fuse_controller *controller, const struct fuse_route *route,
-                         const uint64_t *expected, const char *actor, fuse_result_cb done,
-                         void *data)
-{
-    struct change *ch =
-        begin(controller, FUSE_RECORD_ADDED, route->name, expected, actor, done, data);
-    if (ch != NULL) {
-        ch->route = fuse_route_ref(route);
-        check_and_attempt(ch);
-    }
-}
-
-void fuse_controller_delete(struct fuse_controller *controller, const char *name,
-                            const uint64_t *expected, const char *actor, fuse_result_cb done,
-                            void *data)
-{
-    struct change *ch = begin(controller, FUSE_RECORD_DELETED, name, expected, actor, done, data);
-    if (ch != NULL) {
-        first_attempt(ch);
-    }
-}
-
-static const struct fuse_stored_version *version_of(const struct fuse_stored_version *versions,
-                                                    unsigned n, uint64_t number)
-{
-    for (unsigned i = 0; i < n; i++) {
-        if (versions[i].version == number) {
-            return &versions[i];
-        }
-    }
-    return NULL;
 }
 
 static void on_versions(int code, const struct chassis_error *err,
@@ -354,18 +311,17 @@ static void on_versions(int code, const struct chassis_error *err,
         finish(ch, code, err);
         return;
     }
-    const struct fuse_stored_version *v = ch->rolled_back_to != 0
-                                              ? version_of(versions, n, ch->rolled_back_to)
-                                          : n > 1 ? &versions[1]
-                                                  : NULL;
-    if (v == NULL && ch->rolled_back_to == 0) {
+    unsigned i =
+        ch->write.to_version != 0 ? fuse_version_index(versions, n, ch->write.to_version) : 1;
+    const struct fuse_stored_version *v = i < n ? &versions[i] : NULL;
+    if (v == NULL && ch->write.to_version == 0) {
         fail(ch, CHASSIS_NOT_FOUND, "route '%s' has %s", ch->name,
              n == 0 ? "no version that is kept" : "only one version that is kept");
         return;
     }
     if (v == NULL) {
         fail(ch, CHASSIS_NOT_FOUND, "version %llu of route '%s' is not among the %u that are kept",
-             (unsigned long long)ch->rolled_back_to, ch->name, n);
+             (unsigned long long)ch->write.to_version, ch->name, n);
         return;
     }
     if (fuse_record_decode(v->encoded, &record, &own) != 0) {
@@ -374,24 +330,55 @@ static void on_versions(int code, const struct chassis_error *err,
         finish(ch, CHASSIS_DATA_LOSS, &own);
         return;
     }
-    ch->rolled_back_to = v->version;
-    ch->route = ch->controller->options.parse(record.route, &ch->problems);
-    if (ch->route == NULL) {
-        refuse(ch);
-    } else {
-        check_and_attempt(ch);
+    ch->write.to_version = v->version;
+    if (take_route(ch, ch->controller->options.parse(record.route, &ch->problems))) {
+        first_attempt(ch);
     }
 }
 
-void fuse_controller_rollback(struct fuse_controller *controller, const char *name,
-                              uint64_t to_version, const char *actor, fuse_result_cb done,
-                              void *data)
+void fuse_controller_write(struct fuse_controller *c, const struct fuse_write *write)
 {
-    struct change *ch = begin(controller, FUSE_RECORD_ROLLED_BACK, name, NULL, actor, done, data);
-    if (ch != NULL) {
-        struct fuse_store *store = controller->options.store;
-        ch->rolled_back_to = to_version;
-        store->ops->versions(store, name, on_versions, ch);
+    if (c->n_changes >= c->options.changes_max) {
+        struct chassis_error err = {0};
+        chassis_error_set(&err, CHASSIS_RESOURCE_EXHAUSTED,
+                          "%u changes of routes are under way, the limit: try again",
+                          c->options.changes_max);
+        static const struct fuse_problems none;
+        write->done(&(struct fuse_result){.code = err.code, .err = &err, .problems = &none},
+                    write->data);
+        return;
+    }
+    struct change *ch = chassis_base_zalloc(sizeof *ch);
+    ch->controller = c;
+    ch->write = *write;
+    ch->write.name = ch->name = chassis_base_strdup(write->name);
+    ch->write.actor = ch->actor = chassis_base_strdup(write->actor);
+    if (write->expected != NULL) {
+        ch->expected = *write->expected;
+        ch->write.expected = &ch->expected;
+    }
+    ch->backoff = (struct backoff){.min_ms = 1, .max_ms = PAUSE_MAX_MS};
+    chassis_list_append(&c->changes, &ch->link);
+    c->n_changes++;
+    switch (write->op) {
+    case FUSE_WRITE_PUT:
+        ch->kind = FUSE_RECORD_ADDED;
+        if (take_route(ch, fuse_route_ref(write->route))) {
+            first_attempt(ch);
+        }
+        break;
+    case FUSE_WRITE_EDIT:
+        ch->kind = FUSE_RECORD_CHANGED;
+        ask_store(ch);
+        break;
+    case FUSE_WRITE_DELETE:
+        ch->kind = FUSE_RECORD_DELETED;
+        first_attempt(ch);
+        break;
+    case FUSE_WRITE_ROLLBACK:
+        ch->kind = FUSE_RECORD_ROLLED_BACK;
+        c->options.store->ops->versions(c->options.store, ch->name, on_versions, ch);
+        break;
     }
 }
 

@@ -1,6 +1,6 @@
-/* The controller adds, deletes and rolls back routes. All other code only reads them.
+/* The controller writes routes. All other code only reads them.
  *
- *   add ─▶ shadow.h against the model ─▶ content as it is? ──yes──▶ ask the store ──still so──▶ answer
+ *   put ─▶ shadow.h against the model ─▶ content as it is? ──yes──▶ ask the store ──still so──▶ answer
  *                                             │ no                        │ not any more
  *                                             ▼                           ▼
  *          store: one transaction ──ABORTED, a concurrent writer──▶ read again while the caller waits
@@ -65,17 +65,25 @@ struct fuse_result {
 };
 typedef void (*fuse_result_cb)(const struct fuse_result *result, void *data);
 
-/* `expected` is the required current version. 0 = the route must not exist; NULL = any version. */
-void fuse_controller_add(struct fuse_controller *controller, const struct fuse_route *route,
-                         const uint64_t *expected, const char *actor, fuse_result_cb done,
-                         void *data);
-void fuse_controller_delete(struct fuse_controller *controller, const char *name,
-                            const uint64_t *expected, const char *actor, fuse_result_cb done,
-                            void *data);
-/* Stores the content of `to_version` (0 = the previous one) as a new version. CHASSIS_NOT_FOUND if
- * it is not retained. CHASSIS_INVALID_ARGUMENT, with problems, if it is no longer valid. */
-void fuse_controller_rollback(struct fuse_controller *controller, const char *name,
-                              uint64_t to_version, const char *actor, fuse_result_cb done,
-                              void *data);
+struct fuse_write {
+    enum {
+        FUSE_WRITE_PUT,  /* stores `route` */
+        FUSE_WRITE_EDIT, /* stores what `edit` makes of the present route */
+        FUSE_WRITE_DELETE,
+        FUSE_WRITE_ROLLBACK, /* stores the content of `to_version`, if it is kept and still valid */
+    } op;
+    const char *name;
+    const struct fuse_route *route;
+    /* Returns a new route of the same name, or NULL with an error in `problems`.
+     * It runs again after a write conflict, so no concurrent change is lost. */
+    struct fuse_route *(*edit)(const struct fuse_route *present, struct fuse_problems *problems,
+                               void *data);
+    uint64_t to_version;      /* 0 = the previous one */
+    const uint64_t *expected; /* the required version; 0 = the route must not exist; NULL = any */
+    const char *actor;
+    fuse_result_cb done;
+    void *data; /* of `edit` and `done` */
+};
+void fuse_controller_write(struct fuse_controller *controller, const struct fuse_write *write);
 
 #endif

@@ -34,6 +34,31 @@ static const char *actor_of(const struct chassis_call *call)
     return chassis_call_peer(call)->actor;
 }
 
+/* Hands a write to the controller. Its callbacks get the call as their data. */
+static void submit(struct chassis_call *call, const char *name, fuse_result_cb done,
+                   struct fuse_write write)
+{
+    struct fuse_rpc *rpc = fuse_rpc_begin_named(call, name);
+    if (rpc != NULL) {
+        write.name = name;
+        write.actor = actor_of(call);
+        write.done = done;
+        write.data = call;
+        fuse_controller_write(rpc->controller, &write);
+    }
+}
+
+/* Replies with `response` if the write succeeded, else fails the call. */
+static void answer(struct chassis_call *call, const struct fuse_result *result,
+                   const void *response)
+{
+    if (result->code == 0) {
+        chassis_call_reply(call, response);
+    } else {
+        chassis_call_fail_error(call, result->err);
+    }
+}
+
 /* ---- conversion of a received route ---- */
 
 typedef NET(Route) route_message;
@@ -63,12 +88,11 @@ static void release_route(struct chassis_call *call, void *data)
 static int prepare_route(struct chassis_call *call, const route_message *message)
 {
     struct conversion *conversion = chassis_call_state(call);
-    const struct fuse_route_defaults none = {"", ""};
     chassis_call_on_end(call, release_route, conversion);
     if (message == NULL) {
         fuse_problem_error(&conversion->problems, "route", "is missing");
     } else if (!needs_its_sender(message, call)) {
-        conversion->route = fuse_route_of_message(message, &none, &conversion->problems);
+        conversion->route = fuse_route_of_message(message, NULL, &conversion->problems);
     }
     return 0;
 }
@@ -165,12 +189,9 @@ static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * re
         reply_added(call, req->route != NULL ? req->route->name : "", false, 0, NULL);
         return;
     }
-    bool has_expected =
-        req->_expected_version_case ==
-        CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
-    fuse_controller_add(rpc->controller, conversion->route,
-                        has_expected ? &req->expected_version : NULL, actor_of(call), on_added,
-                        call);
+    const uint64_t *expected = req->_expected_version_case != 0 ? &req->expected_version : NULL;
+    submit(call, conversion->route->name, on_added,
+           (struct fuse_write){FUSE_WRITE_PUT, .route = conversion->route, .expected = expected});
 }
 
 /* ---- Validate ---- */
@@ -202,30 +223,19 @@ static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) *
 
 /* ---- DeleteRoute, Rollback ---- */
 
-static void on_deleted(const struct fuse_result *result, void *data)
+static void on_deleted(const struct fuse_result *result, void *call)
 {
-    struct chassis_call *call = data;
     NET(DeleteRouteResponse) res = NET_INIT(DELETE_ROUTE_RESPONSE);
-    if (result->code != 0) {
-        chassis_call_fail_error(call, result->err);
-        return;
-    }
     res.code = CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_CODE__DELETE_ROUTE_OK;
     res.version = result->version;
-    networking_delete_route_reply(call, &res);
+    answer(call, result, &res);
 }
 
 static void delete_route(struct chassis_call *call, const NET(DeleteRouteRequest) * req)
 {
-    struct fuse_rpc *rpc = fuse_rpc_begin_named(call, req->name);
-    if (rpc == NULL) {
-        return;
-    }
-    bool has_expected =
-        req->_expected_version_case ==
-        CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
-    fuse_controller_delete(rpc->controller, req->name, has_expected ? &req->expected_version : NULL,
-                           actor_of(call), on_deleted, call);
+    const uint64_t *expected = req->_expected_version_case != 0 ? &req->expected_version : NULL;
+    submit(call, req->name, on_deleted,
+           (struct fuse_write){FUSE_WRITE_DELETE, .expected = expected});
 }
 
 static void on_rolled_back(const struct fuse_result *result, void *data)
@@ -244,12 +254,8 @@ static void on_rolled_back(const struct fuse_result *result, void *data)
 
 static void rollback(struct chassis_call *call, const ROUTING(RollbackRequest) * req)
 {
-    struct fuse_rpc *rpc = fuse_rpc_begin_named(call, req->name);
-    if (rpc == NULL) {
-        return;
-    }
-    fuse_controller_rollback(rpc->controller, req->name, req->to_version, actor_of(call),
-                             on_rolled_back, call);
+    submit(call, req->name, on_rolled_back,
+           (struct fuse_write){FUSE_WRITE_ROLLBACK, .to_version = req->to_version});
 }
 
 /* ---- lifecycle ---- */

@@ -172,16 +172,6 @@ void fuse_rpc_history(struct chassis_call *call, const ROUTING(HistoryRequest) *
     rpc->store->ops->versions(rpc->store, req->name, on_history, call);
 }
 
-/* The index of `version`, or n if it is absent. */
-static unsigned index_of(const struct fuse_stored_version *versions, unsigned n, uint64_t version)
-{
-    unsigned i = 0;
-    while (i < n && versions[i].version != version) {
-        i++;
-    }
-    return i;
-}
-
 /* NULL for a deleted route. */
 static const ProtobufCMessage *content_of(const ROUTING(RouteVersion) * version)
 {
@@ -220,8 +210,9 @@ static void on_diff(int code, const struct chassis_error *err,
     if (versions_failed(call, code, err, n, req->name)) {
         return;
     }
-    unsigned to = req->to_version != 0 ? index_of(versions, n, req->to_version) : 0;
-    unsigned from = req->from_version != 0 ? index_of(versions, n, req->from_version) : to + 1;
+    unsigned to = req->to_version != 0 ? fuse_version_index(versions, n, req->to_version) : 0;
+    unsigned from =
+        req->from_version != 0 ? fuse_version_index(versions, n, req->from_version) : to + 1;
     if (to >= n || (from >= n && req->from_version != 0)) {
         chassis_call_fail(
             call, CHASSIS_NOT_FOUND, "version %llu of route '%s' is not among the %u that are kept",

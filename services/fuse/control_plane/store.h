@@ -17,6 +17,17 @@ struct fuse_stored_version {
     uint64_t version;
     struct chassis_view encoded;
 };
+/* The index of `version`, or n if it is absent. */
+static inline unsigned fuse_version_index(const struct fuse_stored_version *versions, unsigned n,
+                                          uint64_t version)
+{
+    unsigned i = 0;
+    while (i < n && versions[i].version != version) {
+        i++;
+    }
+    return i;
+}
+
 typedef void (*fuse_store_done_cb)(int code, const struct chassis_error *err, uint64_t version,
                                    void *data);
 typedef void (*fuse_store_versions_cb)(int code, const struct chassis_error *err,

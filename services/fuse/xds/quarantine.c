@@ -269,10 +269,7 @@ static void on_versions(int code, const struct chassis_error *err,
         fuse_xds_fetched(xds);
         return;
     }
-    unsigned i = 0;
-    while (i < n && versions[i].version != q->instead) {
-        i++;
-    }
+    unsigned i = fuse_version_index(versions, n, q->instead);
     if (code == 0 && i < n) {
         take_version(q, &versions[i]);
     } else {

@@ -126,20 +126,27 @@ struct ask {
     uint64_t version;
 };
 
+static void submit(const struct ask *a, struct fuse_write write)
+{
+    write.name = a->route != NULL ? a->route->name : a->name;
+    write.route = a->route;
+    write.expected = a->expected;
+    write.to_version = a->version;
+    write.done = on_done;
+    write.data = a->rig;
+    fuse_controller_write(a->rig->controller, &write);
+}
 static void do_add(void *data)
 {
-    struct ask *a = data;
-    fuse_controller_add(a->rig->controller, a->route, a->expected, "ann", on_done, a->rig);
+    submit(data, (struct fuse_write){FUSE_WRITE_PUT, .actor = "ann"});
 }
 static void do_delete(void *data)
 {
-    struct ask *a = data;
-    fuse_controller_delete(a->rig->controller, a->name, a->expected, "bob", on_done, a->rig);
+    submit(data, (struct fuse_write){FUSE_WRITE_DELETE, .actor = "bob"});
 }
 static void do_rollback(void *data)
 {
-    struct ask *a = data;
-    fuse_controller_rollback(a->rig->controller, a->name, a->version, "eve", on_done, a->rig);
+    submit(data, (struct fuse_write){FUSE_WRITE_ROLLBACK, .actor = "eve"});
 }
 
 static void do_put(void *data)
@@ -291,6 +298,41 @@ static void a_faster_writer_does_not_keep_us_from_writing(void **state)
     const struct outcome *o = add(rig, "a", "/b");
     assert_int_equal(o->code, 0);
     assert_int_equal(o->version, memory_store_route(&rig->store, "a")->version);
+}
+
+/* Appends "/x" to the prefix. */
+static struct fuse_route *deepen(const struct fuse_route *present, struct fuse_problems *problems,
+                                 void *data)
+{
+    char prefix[64];
+    snprintf(prefix, sizeof prefix, "%s/x", present->path);
+    return route(present->name, prefix);
+}
+
+static void move_away(struct memory_store *store, void *data)
+{
+    struct fuse_route *r = route("a", "/rival");
+    memory_store_put(store, "a", r->encoded);
+    fuse_route_unref(r);
+}
+
+static void do_edit(void *data)
+{
+    submit(data, (struct fuse_write){FUSE_WRITE_EDIT, .edit = deepen, .actor = "ed"});
+}
+
+static void an_edit_builds_on_what_a_faster_writer_wrote(void **state)
+{
+    struct rig *rig = *state;
+    struct ask ask = {.name = "a"};
+    assert_int_equal(run(rig, do_edit, ask)->code, CHASSIS_NOT_FOUND);
+    add(rig, "a", "/a");
+    rig->store.rival = move_away;
+    rig->store.rivals = 1;
+    assert_int_equal(run(rig, do_edit, ask)->code, 0);
+    assert_string_equal(fuse_model_route(rig->model, "a")->route->path, "/rival/x");
+    add(rig, "b", "/rival/x/x");
+    assert_int_equal(run(rig, do_edit, ask)->code, CHASSIS_INVALID_ARGUMENT);
 }
 
 static void a_writer_who_is_always_faster_is_told(void **state)
@@ -501,6 +543,7 @@ int main(void)
         CASE(the_same_route_is_written_when_another_fuse_has_changed_it),
         CASE(only_so_many_versions_are_kept),
         CASE(a_faster_writer_does_not_keep_us_from_writing),
+        CASE(an_edit_builds_on_what_a_faster_writer_wrote),
         CASE(a_writer_who_is_always_faster_is_told),
         CASE(a_write_is_retried_as_long_as_its_caller_waits),
         CASE(who_expects_a_version_never_overwrites_another),
