@@ -151,6 +151,7 @@ static void write_rewrite(const struct fuse_route *route, struct chassis_buf *ou
 /* A parsed "host:port", in the form that HAProxy and server names need. */
 struct place {
     char name[FUSE_SERVER_NAME_MAX];
+    char address[HOST_PORT_SIZE]; /* the name, with brackets for IPv6 */
     bool by_name;
 };
 
@@ -184,6 +185,7 @@ static bool place_of(const char *address, struct place *ret_place)
     }
     ret_place->by_name = !is_v4 && !is_v6;
     snprintf(ret_place->name, sizeof ret_place->name, "%s:%u", host, at.port);
+    host_port_join(host, at.port, ret_place->address, sizeof ret_place->address);
     return true;
 }
 
@@ -372,15 +374,6 @@ static unsigned weight_of(double share, double least, double most)
     return weight < 1 ? 1 : (unsigned)weight;
 }
 
-static const char *address_text(struct chassis_arena *arena, const char *name)
-{
-    const char *colon = strrchr(name, ':');
-    if (memchr(name, ':', (size_t)(colon - name)) == NULL) {
-        return name;
-    }
-    return chassis_arena_printf(arena, "[%.*s]%s", (int)(colon - name), name, colon);
-}
-
 /* A server's number on the hash ring. It derives from the name, so keys map to the same server
  * after a reload and on every HAProxy. */
 static uint32_t number_of(const struct fuse_server *servers, unsigned n, const char *name)
@@ -416,7 +409,7 @@ unsigned fuse_backend_servers(const struct fuse_backend *backend, const struct f
         const char *name = chassis_arena_strdup(arena, share->place.name);
         servers[i].backup = i % copies != 0;
         servers[i].name = servers[i].backup ? chassis_arena_printf(arena, "%s-backup", name) : name;
-        servers[i].address = address_text(arena, name);
+        servers[i].address = chassis_arena_strdup(arena, share->place.address);
         servers[i].by_name = share->place.by_name;
         servers[i].weight = weight_of(share->of, least, most);
         servers[i].number = backend->hashed ? number_of(servers, i, servers[i].name) : 0;

@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "base/host_port.h"
 #include "fuse/haproxy/lookup.h"
 #include "fuse/haproxy/render.h"
 
@@ -113,22 +114,18 @@ static bool write_bind(struct render *r, const struct fuse_socket_listener *list
         }
     }
     const char *address = listener->address != NULL ? listener->address : "";
-    bool brackets = strchr(address, ':') != NULL && address[0] != '[';
-    struct chassis_buf where = {0};
-    chassis_buf_printf(&where, "%s%s%s:%u", brackets ? "[" : "", address, brackets ? "]" : "",
-                       (unsigned)listener->port);
-    bool fine = fuse_text_is_plain((const char *)where.data);
-    if (fine) {
-        chassis_buf_append_str(&r->frontends, "    bind ");
-        fuse_text_word(&r->frontends, (const char *)where.data);
-        chassis_buf_append_str(&r->frontends, strcmp(address, "::") == 0 ? " v4v6" : "");
-        if (secret != NULL) {
-            write_tls(r, secret);
-        }
-        chassis_buf_append_byte(&r->frontends, '\n');
+    char where[HOST_PORT_SIZE];
+    if (!fuse_text_is_plain(host_port_join(address, listener->port, where, sizeof where))) {
+        return false;
     }
-    chassis_buf_fini(&where);
-    return fine;
+    chassis_buf_append_str(&r->frontends, "    bind ");
+    fuse_text_word(&r->frontends, where);
+    chassis_buf_append_str(&r->frontends, strcmp(address, "::") == 0 ? " v4v6" : "");
+    if (secret != NULL) {
+        write_tls(r, secret);
+    }
+    chassis_buf_append_byte(&r->frontends, '\n');
+    return true;
 }
 
 static void make_room(struct render *r, unsigned n)

@@ -1,10 +1,10 @@
 #include "fuse/xds/resources/names.h"
 
 #include <arpa/inet.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/host_port.h"
+#include "base/view.h"
 
 enum { HOST_MAX = 253 };
 static const char host_characters[] =
@@ -21,12 +21,9 @@ bool fuse_is_ip(const char *host)
 /* Digits without a leading zero, at most `max`. */
 static bool number_parse(const char *text, unsigned max, unsigned *ret_number)
 {
-    size_t len = strlen(text);
-    if (len == 0 || len > 5 || strspn(text, "0123456789") != len || (len > 1 && text[0] == '0')) {
-        return false;
-    }
-    unsigned long number = strtoul(text, NULL, 10);
-    if (number > max) {
+    uint64_t number;
+    if ((text[0] == '0' && text[1] != '\0') ||
+        !chassis_view_decimal(chassis_view_str(text), max, &number)) {
         return false;
     }
     *ret_number = (unsigned)number;
@@ -36,27 +33,17 @@ static bool number_parse(const char *text, unsigned max, unsigned *ret_number)
 bool fuse_address_parse(const char *text, struct chassis_arena *arena, const char **ret_host,
                         uint16_t *ret_port)
 {
-    const char *colon = strrchr(text, ':');
-    unsigned port;
-    if (colon == NULL || colon == text || !number_parse(colon + 1, UINT16_MAX, &port) ||
-        port == 0) {
+    struct host_port at;
+    if (!host_port_parse(text, &at) || strrchr(text, ':')[1] == '0') { /* no leading zero */
         return false;
     }
-    size_t len = (size_t)(colon - text);
-    const char *host;
-    if (text[0] == '[' && text[len - 1] == ']') {
-        host = chassis_arena_strndup(arena, text + 1, len - 2);
-        if (!fuse_is_ip(host)) {
-            return false;
-        }
-    } else {
-        host = chassis_arena_strndup(arena, text, len);
-        if (len > HOST_MAX || strspn(host, host_characters) != len) {
-            return false;
-        }
+    size_t len = strlen(at.host);
+    if (at.bracketed ? !fuse_is_ip(at.host)
+                     : len > HOST_MAX || strspn(at.host, host_characters) != len) {
+        return false;
     }
-    *ret_host = host;
-    *ret_port = (uint16_t)port;
+    *ret_host = chassis_arena_strdup(arena, at.host);
+    *ret_port = at.port;
     return true;
 }
 
