@@ -5,15 +5,13 @@ foreach(list IN LISTS lists)
     add_subdirectory(${folder})
 endforeach()
 
-# All but configuration and listeners, so that tests link the very same objects.
+# A library, so that tests link the very same objects.
 add_library(fuse_statics STATIC statics.c)
 target_include_directories(fuse_statics PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_statics PRIVATE draft_options PUBLIC fuse_resources chassis_auth)
-add_library(fuse_core STATIC core.c)
-target_include_directories(fuse_core PUBLIC ${PROJECT_SOURCE_DIR}/services)
-target_link_libraries(fuse_core PRIVATE draft_options PUBLIC fuse_rpc fuse_blueprint fuse_xds_rpc)
 
 if(NOT TARGET chassis_runtime)
     return()
 endif()
-chassis_service(NAME fuse SOURCES local_haproxy.c main.c LIBS fuse_core fuse_statics fuse_haproxy)
+chassis_service(NAME fuse SOURCES core.c local_haproxy.c main.c
+    LIBS fuse_rpc fuse_blueprint fuse_xds_rpc fuse_statics fuse_haproxy)

@@ -8,90 +8,23 @@ enum { MEASURE_MS = 1000 };
 
 /* ---- events from Blueprint ---- */
 
-static void routes_begin(void *data)
-{
-    struct fuse_core *core = data;
-    fuse_model_routes_begin(core->model);
-}
-
-/* An invalid or unsupported record counts as absent. The route's previous version is removed too,
- * because a restarted Fuse would not have it. */
-static void invalid(struct fuse_core *core, const char *name, uint64_t version, const char *field,
-                    const char *text)
-{
-    chassis_counter_add(core->invalid, 1);
-    chassis_log_error(core->options.log, "a route in Blueprint cannot be used",
-                      chassis_f_str("route", name), chassis_f_u64("version", version),
-                      chassis_f_str("field", field), chassis_f_str("text", text));
-    fuse_model_delete_route(core->model, name, version);
-}
-
-static void route(void *data, const char *name, struct chassis_view encoded, uint64_t version,
-                  uint64_t created_version, int64_t time_ns, const char *actor)
-{
-    struct fuse_core *core = data;
-    struct fuse_problems problems = {0};
-    struct fuse_route *r = fuse_route_of_bytes(encoded, &problems);
-    if (r == NULL) {
-        invalid(core, name, version, problems.items[0].field, problems.items[0].text);
-    } else if (strcmp(r->name, name) != 0) {
-        invalid(core, name, version, "name", "is not the key of its record");
-    } else {
-        fuse_model_put_route(core->model, r, version, created_version, time_ns, actor);
-    }
-    fuse_route_unref(r);
-}
-
-static void route_deleted(void *data, const char *name, uint64_t version)
-{
-    struct fuse_core *core = data;
-    fuse_model_delete_route(core->model, name, version);
-}
-
-static void routes_end(void *data, uint64_t revision)
-{
-    struct fuse_core *core = data;
-    fuse_model_routes_end(core->model, revision);
-}
-
 static void quarantine(void *data, const char *group, const char *name, struct chassis_view record)
 {
     struct fuse_core *core = data;
     fuse_xds_quarantine(core->xds, group, name, record);
     fuse_rpc_quarantined(&core->rpc, name);
-    if (core->options.regrouped != NULL) {
-        core->options.regrouped(core->options.data, group);
-    }
-}
-
-static void snapshot_changed(void *data, const char *group)
-{
-    struct fuse_core *core = data;
-    if (core->options.regrouped != NULL) {
-        core->options.regrouped(core->options.data, group);
-    }
+    core->options.regrouped(core->options.data, group);
 }
 
 static void synced(void *data)
 {
     struct fuse_core *core = data;
     fuse_xds_ready(core->xds);
-    if (core->options.synced != NULL) {
-        core->options.synced(core->options.data);
-    }
+    core->rpc.ready = true;
+    core->options.synced(core->options.data);
 }
 
 /* ---- callbacks of the RPC services ---- */
-
-bool fuse_core_synced(const struct fuse_core *core)
-{
-    return core->link.was_synced;
-}
-
-static bool ready(void *data)
-{
-    return fuse_core_synced(data);
-}
 
 static struct fuse_snapshot *snapshot(void *data, const char *group)
 {
@@ -152,49 +85,11 @@ static void open_metrics(struct fuse_core *core)
                               NULL, 0);
     core->streams = chassis_gauge("fuse_blueprint_streams",
                                   "Streams from Blueprint that are open, of 3.", NULL, 0);
-    core->invalid = chassis_counter("fuse_routes_invalid_total",
-                                    "Records of routes that could not be used.", NULL, 0);
     core->measure.run = on_measure;
     on_measure(&core->measure);
 }
 
 /* ---- lifecycle ---- */
-
-static void start_link(struct fuse_core *core)
-{
-    core->link.client = core->options.blueprint;
-    core->link.loop = core->options.loop;
-    core->link.log = core->options.log;
-    core->link.model = core->model;
-    core->link.events = (struct fuse_store_events){
-        .routes_begin = routes_begin,
-        .route = route,
-        .route_deleted = route_deleted,
-        .routes_end = routes_end,
-        .quarantine = quarantine,
-        .data = core,
-    };
-    core->link.synced = synced;
-    core->link.data = core;
-    core->link.address.self = core->options.self;
-    core->link.address.data = core->options.data;
-    fuse_link_start(&core->link);
-}
-
-static void open_rpc(struct fuse_core *core)
-{
-    core->rpc.model = core->model;
-    core->rpc.controller = core->controller;
-    core->rpc.store = &core->store.store;
-    core->rpc.proxies = &core->proxies;
-    core->rpc.loop = core->options.loop;
-    core->rpc.log = core->options.log;
-    core->rpc.ready = ready;
-    core->rpc.snapshot = snapshot;
-    core->rpc.each_quarantine = each_quarantine;
-    core->rpc.data = core;
-    fuse_rpc_init(&core->rpc);
-}
 
 static bool caller_waits(void *call)
 {
@@ -215,8 +110,8 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .loop = options->loop,
         .log = chassis_log_module("fuse.xds"),
         .wall_ns = options->wall_ns,
-        .snapshot_changed = snapshot_changed,
-        .snapshot_data = core,
+        .snapshot_changed = options->regrouped,
+        .snapshot_data = options->data,
     });
     core->controller = fuse_controller_new(&(struct fuse_controller_options){
         .model = core->model,
@@ -228,14 +123,30 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .parse = fuse_route_of_bytes,
         .config = options->controller,
     });
-    open_rpc(core);
+    core->rpc = (struct fuse_rpc){
+        .model = core->model,
+        .controller = core->controller,
+        .store = &core->store.store,
+        .proxies = &core->proxies,
+        .loop = options->loop,
+        .log = options->log,
+        .snapshot = snapshot,
+        .each_quarantine = each_quarantine,
+        .data = core,
+    };
+    fuse_rpc_init(&core->rpc);
     open_metrics(core);
-    start_link(core);
-}
-
-void fuse_core_statics_changed(struct fuse_core *core)
-{
-    fuse_xds_statics_changed(core->xds);
+    core->link = (struct fuse_link){
+        .client = options->blueprint,
+        .loop = options->loop,
+        .log = options->log,
+        .model = core->model,
+        .quarantine = quarantine,
+        .synced = synced,
+        .data = core,
+        .address = {.self = options->self, .data = options->data},
+    };
+    fuse_link_start(&core->link);
 }
 
 static void on_store_idle(void *data)

@@ -1,5 +1,5 @@
 /* All of Fuse except its configuration and listeners: model, Blueprint client, controller, RPC
- * services, xDS and proxies. Both main.c and tests embed it.
+ * services, xDS and proxies.
  *
  * Threads: the loop.
  * Ownership: the caller's memory. It must exist before the first call, and stay until Blueprint's
@@ -13,7 +13,6 @@
 #include "fuse/xds/rpc.h"
 
 struct chassis_gauge;
-struct chassis_counter;
 
 struct fuse_core_options {
     struct chassis_client *blueprint; /* its callbacks run on the loop */
@@ -22,10 +21,10 @@ struct fuse_core_options {
     int64_t (*wall_ns)(void *data);
     struct fuse_controller_config controller;
     const struct fuse_statics *statics;
-    /* See address.h; NULL = the address is not published. */
+    /* See address.h. */
     bool (*self)(void *data, char ret_url[300], char ret_pid[64]);
     /* `synced` runs once, when the model is complete. `regrouped` runs when a node group's snapshot
-     * changes without a change of the model. Both may be NULL. */
+     * changes without a change of the model. */
     void (*synced)(void *data);
     void (*regrouped)(void *data, const char *group);
     void *data;
@@ -42,7 +41,6 @@ struct fuse_core {
     struct fuse_xds *xds;
     /* Private to core.c. */
     struct chassis_gauge *instances, *usable, *revision, *lag, *streams;
-    struct chassis_counter *invalid;
     struct chassis_timer measure;
     void (*stopped)(void *data);
     void *stopped_data;
@@ -51,8 +49,5 @@ struct fuse_core {
 void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *options);
 /* Call after the last RPC. `stopped` runs when no operation on Blueprint is pending. */
 void fuse_core_stop(struct fuse_core *core, void (*stopped)(void *data), void *data);
-/* Call when the static resources have changed: the files of a secret. */
-void fuse_core_statics_changed(struct fuse_core *core);
-bool fuse_core_synced(const struct fuse_core *core);
 
 #endif

@@ -63,7 +63,7 @@ static void on_regrouped(void *data, const char *group)
 
 static void on_statics_changed(void *data)
 {
-    fuse_core_statics_changed(&node.core);
+    fuse_xds_statics_changed(node.core.xds);
     fuse_local_haproxy_changed(&node.local, NULL);
 }
 
@@ -99,7 +99,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
 
 static bool synced(void *data)
 {
-    return node.started && fuse_core_synced(&node.core);
+    return node.started && node.core.rpc.ready;
 }
 
 static void on_statics_stopped(void *data)
@@ -112,11 +112,7 @@ static void on_statics_stopped(void *data)
 static void on_core_stopped(void *data)
 {
     node.started = false;
-    if (node.statics != NULL) {
-        fuse_statics_stop(node.statics, on_statics_stopped, NULL);
-    } else {
-        node.closed(node.closed_data);
-    }
+    fuse_statics_stop(node.statics, on_statics_stopped, NULL);
 }
 
 static void on_haproxy_closed(void *data)
@@ -131,7 +127,7 @@ static void close_all(void *data, void (*closed)(void *closed_data), void *close
     if (node.started) {
         fuse_local_haproxy_close(&node.local, on_haproxy_closed, NULL);
     } else {
-        on_core_stopped(NULL);
+        closed(closed_data);
     }
 }
 

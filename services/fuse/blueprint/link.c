@@ -1,8 +1,10 @@
 #include "link.h"
 
+#include <chassis/metrics.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "fuse/control_plane/convert.h"
 #include "store.h"
 #include "platform/blueprint.h"
 
@@ -24,27 +26,48 @@ static void may_be_synced(void *data)
 static void routes_begin(void *data)
 {
     struct fuse_link *link = data;
-    link->events.routes_begin(link->events.data);
+    fuse_model_routes_begin(link->model);
+}
+
+/* An invalid or unsupported record counts as absent. The route's previous version is removed too,
+ * because a restarted Fuse would not have it. */
+static void invalid(struct fuse_link *link, const char *name, uint64_t version, const char *field,
+                    const char *text)
+{
+    chassis_counter_add(link->invalid, 1);
+    chassis_log_error(link->log, "a route in Blueprint cannot be used",
+                      chassis_f_str("route", name), chassis_f_u64("version", version),
+                      chassis_f_str("field", field), chassis_f_str("text", text));
+    fuse_model_delete_route(link->model, name, version);
 }
 
 static void route_put(void *data, const char *key, struct chassis_view value,
                       const struct informer_meta *meta)
 {
     struct fuse_link *link = data;
-    link->events.route(link->events.data, key, value, meta->revision, meta->created_revision,
-                       meta->time_ns, meta->actor);
+    struct fuse_problems problems = {0};
+    struct fuse_route *route = fuse_route_of_bytes(value, &problems);
+    if (route == NULL) {
+        invalid(link, key, meta->revision, problems.items[0].field, problems.items[0].text);
+    } else if (strcmp(route->name, key) != 0) {
+        invalid(link, key, meta->revision, "name", "is not the key of its record");
+    } else {
+        fuse_model_put_route(link->model, route, meta->revision, meta->created_revision,
+                             meta->time_ns, meta->actor);
+    }
+    fuse_route_unref(route);
 }
 
 static void route_deleted(void *data, const char *key, uint64_t revision)
 {
     struct fuse_link *link = data;
-    link->events.route_deleted(link->events.data, key, revision);
+    fuse_model_delete_route(link->model, key, revision);
 }
 
 static void routes_end(void *data, uint64_t revision)
 {
     struct fuse_link *link = data;
-    link->events.routes_end(link->events.data, revision);
+    fuse_model_routes_end(link->model, revision);
     may_be_synced(link);
 }
 
@@ -52,7 +75,7 @@ static void routes_end(void *data, uint64_t revision)
 
 static struct fuse_link_mark *mark_of(struct fuse_link *link, const char *key)
 {
-    for (unsigned i = 0; i < link->n_marks; i++) {
+    for (size_t i = 0; i < link->n_marks; i++) {
         if (strcmp(link->marks[i].key, key) == 0) {
             return &link->marks[i];
         }
@@ -64,7 +87,7 @@ static void deliver(struct fuse_link *link, const char *key, struct chassis_view
 {
     char group[FUSE_QUARANTINE_KEY_MAX + 1], route[FUSE_QUARANTINE_KEY_MAX + 1];
     if (fuse_quarantine_key_parse(key, group, route)) {
-        link->events.quarantine(link->events.data, group, route, record);
+        link->quarantine(link->data, group, route, record);
     } else {
         chassis_log_warn(link->log, "a quarantine record has no valid key",
                          chassis_f_str("key", key));
@@ -82,7 +105,7 @@ static void forget(struct fuse_link *link, struct fuse_link_mark *mark)
 static void quarantines_begin(void *data)
 {
     struct fuse_link *link = data;
-    for (unsigned i = 0; i < link->n_marks; i++) {
+    for (size_t i = 0; i < link->n_marks; i++) {
         link->marks[i].seen = false;
     }
 }
@@ -116,7 +139,7 @@ static void quarantine_deleted(void *data, const char *key, uint64_t revision)
 static void quarantines_end(void *data, uint64_t revision)
 {
     struct fuse_link *link = data;
-    for (unsigned i = link->n_marks; i-- > 0;) {
+    for (size_t i = link->n_marks; i-- > 0;) {
         if (!link->marks[i].seen) {
             forget(link, &link->marks[i]);
         }
@@ -193,12 +216,12 @@ void fuse_link_start(struct fuse_link *link)
                                                   .end = processes_end};
     const struct informer_options options = {
         .client = link->client, .executor = link->loop, .log = link->log, .data = link};
+    link->invalid = chassis_counter("fuse_routes_invalid_total",
+                                    "Records of routes that could not be used.", NULL, 0);
     follow(&link->routes, options, FUSE_KIND_ROUTE, &routes);
     follow(&link->quarantines, options, FUSE_KIND_QUARANTINE, &quarantines);
     follow(&link->processes, options, NULL, &processes);
-    if (link->address.self != NULL) {
-        fuse_address_start(&link->address, options);
-    }
+    fuse_address_start(&link->address, options);
 }
 
 void fuse_link_stop(struct fuse_link *link)
@@ -207,7 +230,7 @@ void fuse_link_stop(struct fuse_link *link)
     informer_stop(&link->quarantines);
     informer_stop(&link->processes);
     fuse_address_stop(&link->address);
-    for (unsigned i = 0; i < link->n_marks; i++) {
+    for (size_t i = 0; i < link->n_marks; i++) {
         free(link->marks[i].key);
     }
     free(link->marks);

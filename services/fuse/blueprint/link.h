@@ -8,7 +8,6 @@
 #define FUSE_BLUEPRINT_LINK_H
 
 #include "address.h"
-#include "fuse/control_plane/store.h"
 #include "fuse/control_plane/model.h"
 
 /* A known quarantine record. It counts as deleted when a new list lacks it. */
@@ -20,15 +19,18 @@ struct fuse_link {
     struct chassis_client *client;
     struct chassis_executor *loop;
     struct chassis_logger *log;
-    struct fuse_model *model;        /* receives the instances */
-    struct fuse_store_events events; /* routes and quarantines */
-    void (*synced)(void *data);      /* once */
+    struct fuse_model *model; /* receives routes and instances */
+    /* An empty record means that the quarantine has ended. */
+    void (*quarantine)(void *data, const char *group, const char *route,
+                       struct chassis_view record);
+    void (*synced)(void *data); /* once */
     void *data;
-    struct fuse_address address; /* set `self` and `data`; self NULL = do not publish */
+    struct fuse_address address; /* set `self` and `data` */
     /* Private to link.c. */
     struct informer routes, quarantines, processes;
     struct fuse_link_mark *marks;
-    unsigned n_marks, cap_marks;
+    size_t n_marks, cap_marks;
+    struct chassis_counter *invalid;
     bool was_synced;
 };
 /* The caller first sets all fields that are not private. */

@@ -3,352 +3,274 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "base/hex.h"
 #include "base/prng.h"
 #include "platform/blueprint.h"
+#include "proto/new.h"
 
 /* One transaction holds the route, its new version, and the deletions of old versions. */
 enum { PAGE = 1000, PRUNE_MAX = 100, OPS_MAX = PRUNE_MAX + 2 };
 
-static struct fuse_blueprint_store *store_of(struct fuse_store *store)
+static const struct chassis_call_options idempotent = {.timeout_ms = FUSE_CALL_MS,
+                                                       .idempotent = true};
+
+struct version {
+    char *key;
+    struct fuse_stored_version stored;
+};
+
+/* One operation of the store, from its start until its callback has run. */
+struct operation {
+    struct fuse_blueprint_store *store;
+    struct chassis_arena arena; /* bounded by one route's retained versions */
+    char *name;                 /* of the route */
+    struct chassis_error err;
+    /* One of these is set. */
+    fuse_store_route_cb route_read;
+    fuse_store_versions_cb versions_read;
+    fuse_store_done_cb written;
+    void *data;
+    /* The versions of the route; newest first once the list is complete. */
+    struct version *versions;
+    size_t n, cap;
+    /* The arguments of a write. */
+    struct chassis_view route, record;
+    uint64_t expected;
+    unsigned keep;
+};
+
+static struct operation *begin(struct fuse_store *store, const char *name, void *data)
 {
-    return chassis_container_of(store, struct fuse_blueprint_store, store);
+    struct operation *op = chassis_base_zalloc(sizeof *op);
+    op->store = chassis_container_of(store, struct fuse_blueprint_store, store);
+    op->store->pending++;
+    chassis_arena_init(&op->arena, NULL, 0, 0);
+    op->name = chassis_arena_strdup(&op->arena, name);
+    op->data = data;
+    return op;
 }
 
 /* Called after the callback of every operation. */
-static void ended(struct fuse_blueprint_store *store)
+static void end(struct operation *op)
 {
+    struct fuse_blueprint_store *store = op->store;
+    chassis_arena_fini(&op->arena);
+    free(op->versions);
+    free(op);
     CHASSIS_ASSERT(store->pending > 0);
     if (--store->pending == 0 && store->idle != NULL) {
         store->idle(store->idle_data);
     }
 }
 
-static void error_of(const struct chassis_reply *reply, const char *what, const char *name,
-                     struct chassis_error *ret_err)
+static void end_write(struct operation *op, uint64_t version)
 {
-    chassis_error_set(ret_err, reply->code, "%s '%s': %s", what, name,
+    op->written(op->err.code, &op->err, version, op->data);
+    end(op);
+}
+
+static void set_error(struct operation *op, const struct chassis_reply *reply, const char *what)
+{
+    chassis_error_set(&op->err, reply->code, "%s '%s': %s", what, op->name,
                       reply->text[0] != '\0' ? reply->text : chassis_status_text(reply->code));
+}
+
+static uint64_t revision_of(const KV(Meta) * meta)
+{
+    return meta != NULL ? meta->revision : 0;
+}
+
+static struct chassis_view bytes_of(const Google__Protobuf__Any *any)
+{
+    return any != NULL ? chassis_view(any->value.data, any->value.len) : chassis_view(NULL, 0);
 }
 
 /* ---- read ---- */
 
-struct reading {
-    struct fuse_blueprint_store *store;
-    char *name;
-    fuse_store_route_cb done;
-    void *data;
-};
-
 static void on_read(const struct chassis_reply *reply, void *data)
 {
-    struct reading *op = data;
-    struct chassis_error err = {0};
+    struct operation *op = data;
     const KV(GetResponse) *res = reply->message;
-    struct chassis_view bytes = {NULL, 0};
-    uint64_t version = 0;
     if (reply->code != 0) {
-        error_of(reply, "read route", op->name, &err);
+        set_error(op, reply, "read route");
+        op->route_read(reply->code, &op->err, 0, chassis_view(NULL, 0), op->data);
     } else {
-        bytes = res->value != NULL ? chassis_view(res->value->value.data, res->value->value.len)
-                                   : bytes;
-        version = res->meta != NULL ? res->meta->revision : 0;
+        op->route_read(0, &op->err, revision_of(res->meta), bytes_of(res->value), op->data);
     }
-    op->done(reply->code, &err, version, bytes, op->data);
-    struct fuse_blueprint_store *store = op->store;
-    free(op->name);
-    free(op);
-    ended(store);
+    end(op);
 }
 
 static void read_route(struct fuse_store *store, const char *name, fuse_store_route_cb done,
                        void *data)
 {
-    struct reading *op = chassis_base_zalloc(sizeof *op);
+    struct operation *op = begin(store, name, data);
     Google__Protobuf__Any kind = blueprint_any(FUSE_KIND_ROUTE, chassis_view(NULL, 0));
     KV(GetRequest) req = KV_INIT(GET_REQUEST);
-    struct chassis_call_options options = {.timeout_ms = FUSE_CALL_MS, .idempotent = true};
-    op->store = store_of(store);
-    op->store->pending++;
-    op->name = chassis_base_strdup(name);
-    op->done = done;
-    op->data = data;
+    op->route_read = done;
     req.key = op->name;
     req.value = &kind;
-    key_value_get(op->store->client, &req, &options, on_read, op);
+    key_value_get(op->store->client, &req, &idempotent, on_read, op);
 }
 
 /* ---- the versions of a route, page by page ---- */
 
-struct version {
-    char *key;
-    uint64_t revision;
-    struct chassis_view encoded;
-};
-struct walk {
-    struct fuse_blueprint_store *store;
-    char *name, *prefix;
-    bool wants_content;
-    struct chassis_arena arena;
-    struct version *items;
-    unsigned n, cap;
-    /* `err` NULL: complete, newest first. Frees the walk at the end. */
-    void (*then)(struct walk *walk, const struct chassis_error *err);
-};
-
-static void walk_page(struct walk *w, const char *token);
-
-static void walk_fini(struct walk *w)
-{
-    chassis_arena_fini(&w->arena);
-    free(w->items);
-    free(w->prefix);
-    free(w->name);
-}
-
-static void walk_add(struct walk *w, const char *key, uint64_t revision,
-                     const Google__Protobuf__Any *value)
-{
-    if (w->n == w->cap) {
-        w->cap = w->cap != 0 ? w->cap * 2 : 32;
-        w->items = chassis_base_realloc(w->items, w->cap * sizeof *w->items);
-    }
-    struct version *v = &w->items[w->n++];
-    *v = (struct version){chassis_arena_strdup(&w->arena, key), revision, {NULL, 0}};
-    if (w->wants_content && value != NULL) {
-        v->encoded =
-            chassis_arena_copy(&w->arena, chassis_view(value->value.data, value->value.len));
-    }
-}
+static void list_versions(struct operation *op, const char *token);
+static void commit(struct operation *op);
 
 static int newest_first(const void *a, const void *b)
 {
     const struct version *x = a, *y = b;
-    return x->revision != y->revision ? (x->revision < y->revision ? 1 : -1)
-                                      : strcmp(x->key, y->key);
+    if (x->stored.version != y->stored.version) {
+        return x->stored.version < y->stored.version ? 1 : -1;
+    }
+    return strcmp(x->key, y->key);
+}
+
+static void listed(struct operation *op)
+{
+    if (op->versions_read != NULL) {
+        struct fuse_stored_version *list = chassis_arena_alloc(&op->arena, op->n * sizeof *list);
+        for (size_t i = 0; i < op->n; i++) {
+            list[i] = op->versions[i].stored;
+        }
+        op->versions_read(op->err.code, &op->err, list, (unsigned)op->n, op->data);
+        end(op);
+    } else if (op->err.code != 0) {
+        end_write(op, 0);
+    } else {
+        commit(op);
+    }
 }
 
 static void on_page(const struct chassis_reply *reply, void *data)
 {
-    struct walk *w = data;
+    struct operation *op = data;
     const KV(ListResponse) *res = reply->message;
     if (reply->code != 0) {
-        struct chassis_error err = {0};
-        error_of(reply, "read the versions of route", w->name, &err);
-        w->then(w, &err);
+        set_error(op, reply, "read the versions of route");
+        listed(op);
         return;
     }
+    op->versions = array_grow(op->versions, &op->cap, op->n + res->n_values, sizeof *op->versions);
     for (size_t i = 0; i < res->n_values; i++) {
-        const KV(Meta) *meta = blueprint_list_meta(res, i);
-        walk_add(w, res->values[i]->key, meta != NULL ? meta->revision : 0, res->values[i]->value);
+        struct version v = {.key = chassis_arena_strdup(&op->arena, res->values[i]->key),
+                            .stored.version = revision_of(blueprint_list_meta(res, i))};
+        if (op->versions_read != NULL) { /* a write needs no content */
+            v.stored.encoded = chassis_arena_copy(&op->arena, bytes_of(res->values[i]->value));
+        }
+        op->versions[op->n++] = v;
     }
     if (res->next_page_token[0] != '\0') {
-        walk_page(w, res->next_page_token);
+        list_versions(op, res->next_page_token);
         return;
     }
-    if (w->n != 0) {
-        qsort(w->items, w->n, sizeof *w->items, newest_first);
+    if (op->n != 0) {
+        qsort(op->versions, op->n, sizeof *op->versions, newest_first);
     }
-    w->then(w, NULL);
+    listed(op);
 }
 
-static void walk_page(struct walk *w, const char *token)
+static void list_versions(struct operation *op, const char *token)
 {
     Google__Protobuf__Any kind = blueprint_any(FUSE_KIND_VERSION, chassis_view(NULL, 0));
     KV(ListRequest) req = KV_INIT(LIST_REQUEST);
-    struct chassis_call_options options = {.timeout_ms = FUSE_CALL_MS, .idempotent = true};
     req.value = &kind;
-    req.key_prefix = w->prefix;
+    req.key_prefix = chassis_arena_printf(&op->arena, "%s/", op->name);
     req.limit = PAGE;
     req.page_token = (char *)(uintptr_t)token;
-    key_value_list(w->store->client, &req, &options, on_page, w);
-}
-
-static void walk_start(struct walk *w, struct fuse_store *store, const char *name,
-                       void (*then)(struct walk *walk, const struct chassis_error *err))
-{
-    size_t len = strlen(name);
-    w->store = store_of(store);
-    w->store->pending++;
-    w->name = chassis_base_strdup(name);
-    w->prefix = chassis_base_alloc(len + 2);
-    memcpy(w->prefix, name, len);
-    memcpy(w->prefix + len, "/", 2);
-    w->then = then;
-    chassis_arena_init(&w->arena, NULL, 0, 0); /* bounded by one route's retained versions */
-    walk_page(w, "");
-}
-
-struct listing {
-    struct walk walk;
-    fuse_store_versions_cb done;
-    void *data;
-};
-
-static void on_versions(struct walk *w, const struct chassis_error *err)
-{
-    struct listing *op = chassis_container_of(w, struct listing, walk);
-    struct chassis_error none = {0};
-    struct fuse_stored_version *list = chassis_base_alloc((w->n + 1) * sizeof *list);
-    for (unsigned i = 0; i < w->n; i++) {
-        list[i] = (struct fuse_stored_version){w->items[i].revision, w->items[i].encoded};
-    }
-    op->done(err != NULL ? err->code : 0, err != NULL ? err : &none, list, w->n, op->data);
-    struct fuse_blueprint_store *store = w->store;
-    free(list);
-    walk_fini(w);
-    free(op);
-    ended(store);
+    key_value_list(op->store->client, &req, &idempotent, on_page, op);
 }
 
 static void read_versions(struct fuse_store *store, const char *name, fuse_store_versions_cb done,
                           void *data)
 {
-    struct listing *op = chassis_base_zalloc(sizeof *op);
-    op->done = done;
-    op->data = data;
-    op->walk.wants_content = true;
-    walk_start(&op->walk, store, name, on_versions);
+    struct operation *op = begin(store, name, data);
+    op->versions_read = done;
+    list_versions(op, "");
 }
 
 /* ---- write ---- */
 
-struct writing {
-    struct walk walk;
-    struct chassis_buf route, record;
-    uint64_t expected;
-    unsigned keep;
-    fuse_store_done_cb done;
-    void *data;
-};
-
-static void writing_end(struct writing *op, int code, const struct chassis_error *err,
-                        uint64_t version)
-{
-    struct fuse_blueprint_store *store = op->walk.store;
-    op->done(code, err, version, op->data);
-    walk_fini(&op->walk);
-    chassis_buf_fini(&op->route);
-    chassis_buf_fini(&op->record);
-    free(op);
-    ended(store);
-}
-
 static void on_committed(const struct chassis_reply *reply, void *data)
 {
-    struct writing *op = data;
+    struct operation *op = data;
     const KV(TxnResponse) *res = reply->message;
-    struct chassis_error err = {0};
-    uint64_t version = 0;
     if (reply->code != 0) {
-        error_of(reply, "write route", op->walk.name, &err);
+        set_error(op, reply, "write route");
     } else if (!res->succeeded) {
-        chassis_error_set(&err, CHASSIS_ABORTED,
+        chassis_error_set(&op->err, CHASSIS_ABORTED,
                           op->expected != 0 ? "route '%s' is not at version %llu any more"
                                             : "route '%s' exists already",
-                          op->walk.name, (unsigned long long)op->expected);
-    } else {
-        version = res->revision;
+                          op->name, (unsigned long long)op->expected);
     }
-    writing_end(op, err.code, &err, version);
+    end_write(op, op->err.code == 0 ? res->revision : 0);
 }
 
-struct ops {
-    KV(Op) items[OPS_MAX], *list[OPS_MAX];
-    KV(SetRequest) sets[2];
-    KV(DeleteRequest) deletes[PRUNE_MAX + 1];
-    unsigned n, n_sets, n_deletes;
-};
-
-static void add_set(struct ops *ops, char *key, Google__Protobuf__Any *value)
+/* A step of a transaction. It sets the record, or deletes it if the value is empty. */
+static KV(Op) * step_of(struct chassis_arena *arena, char *key, Google__Protobuf__Any *value)
 {
-    KV(SetRequest) *set = &ops->sets[ops->n_sets++];
-    KV(Op) *op = &ops->items[ops->n];
-    core__registry__key_value__v1__set_request__init(set);
-    core__registry__key_value__v1__op__init(op);
-    set->key = key;
-    set->value = value;
-    op->op_case = CORE__REGISTRY__KEY_VALUE__V1__OP__OP_SET;
-    op->set = set;
-    ops->list[ops->n++] = op;
+    KV(Op) *step = chassis_message_new(arena, &core__registry__key_value__v1__op__descriptor);
+    if (value->value.len != 0) {
+        step->op_case = CORE__REGISTRY__KEY_VALUE__V1__OP__OP_SET;
+        step->set =
+            chassis_message_new(arena, &core__registry__key_value__v1__set_request__descriptor);
+        step->set->key = key;
+        step->set->value = value;
+    } else {
+        step->op_case = CORE__REGISTRY__KEY_VALUE__V1__OP__OP_DELETE;
+        step->delete_ =
+            chassis_message_new(arena, &core__registry__key_value__v1__delete_request__descriptor);
+        step->delete_->key = key;
+        step->delete_->value = value;
+    }
+    return step;
 }
 
-static void add_delete(struct ops *ops, char *key, Google__Protobuf__Any *kind)
+static void commit(struct operation *op)
 {
-    KV(DeleteRequest) *del = &ops->deletes[ops->n_deletes++];
-    KV(Op) *op = &ops->items[ops->n];
-    core__registry__key_value__v1__delete_request__init(del);
-    core__registry__key_value__v1__op__init(op);
-    del->key = key;
-    del->value = kind;
-    op->op_case = CORE__REGISTRY__KEY_VALUE__V1__OP__OP_DELETE;
-    op->delete_ = del;
-    ops->list[ops->n++] = op;
-}
-
-static void commit(struct writing *op)
-{
-    struct walk *w = &op->walk;
-    struct ops *ops = chassis_base_zalloc(sizeof *ops);
-    char key[FUSE_QUARANTINE_KEY_MAX], id[CHASSIS_UUID_SIZE];
+    char id[CHASSIS_UUID_SIZE];
     uint32_t random;
     chassis_base_random_bytes(&random, sizeof random);
     chassis_uuid(id);
-    snprintf(key, sizeof key, "%s%016llx-%08x", w->prefix,
-             (unsigned long long)w->store->wall_ns(NULL), random);
-    Google__Protobuf__Any route = blueprint_any(FUSE_KIND_ROUTE, chassis_buf_view(&op->route));
-    Google__Protobuf__Any record = blueprint_any(FUSE_KIND_VERSION, chassis_buf_view(&op->record));
-    Google__Protobuf__Any versions = blueprint_any(FUSE_KIND_VERSION, chassis_view(NULL, 0));
+    char *key = chassis_arena_printf(&op->arena, "%s/%016llx-%08x", op->name,
+                                     (unsigned long long)op->store->wall_ns(NULL), random);
+    Google__Protobuf__Any route = blueprint_any(FUSE_KIND_ROUTE, op->route);
+    Google__Protobuf__Any record = blueprint_any(FUSE_KIND_VERSION, op->record);
+    Google__Protobuf__Any no_record = blueprint_any(FUSE_KIND_VERSION, chassis_view(NULL, 0));
     KV(Compare) compare = KV_INIT(COMPARE), *compares[] = {&compare};
+    KV(Op) * steps[OPS_MAX];
     KV(TxnRequest) req = KV_INIT(TXN_REQUEST);
     compare.kind = &route;
-    compare.key = w->name;
+    compare.key = op->name;
     compare.target_case = CORE__REGISTRY__KEY_VALUE__V1__COMPARE__TARGET_REVISION;
     compare.revision = op->expected;
-    if (op->route.len != 0) {
-        add_set(ops, w->name, &route);
-    } else {
-        add_delete(ops, w->name, &route);
-    }
-    add_set(ops, key, &record);
-    for (unsigned i = w->n; i-- > 0 && i + 1 >= op->keep && ops->n < OPS_MAX;) {
-        add_delete(ops, w->items[i].key, &versions);
-    }
     req.compare = compares;
     req.n_compare = 1;
-    req.success = ops->list;
-    req.n_success = ops->n;
+    req.success = steps;
+    steps[req.n_success++] = step_of(&op->arena, op->name, &route);
+    steps[req.n_success++] = step_of(&op->arena, key, &record);
+    for (size_t n = op->n; n >= op->keep && req.n_success < OPS_MAX; n--) {
+        steps[req.n_success++] = step_of(&op->arena, op->versions[n - 1].key, &no_record);
+    }
     struct chassis_metadata metadata = {"draft-request-id", id};
     struct chassis_call_options options = {
         .timeout_ms = FUSE_CALL_MS, .metadata = &metadata, .n_metadata = 1};
-    key_value_txn(w->store->client, &req, &options, on_committed, op);
-    free(ops);
-}
-
-static void on_walked(struct walk *w, const struct chassis_error *err)
-{
-    struct writing *op = chassis_container_of(w, struct writing, walk);
-    if (err != NULL) {
-        writing_end(op, err->code, err, 0);
-    } else {
-        commit(op);
-    }
+    key_value_txn(op->store->client, &req, &options, on_committed, op);
 }
 
 static void write_route(struct fuse_store *store, const char *name, struct chassis_view route,
                         struct chassis_view record, uint64_t expected, unsigned keep,
                         fuse_store_done_cb done, void *data)
 {
-    struct writing *op = chassis_base_zalloc(sizeof *op);
+    struct operation *op = begin(store, name, data);
     CHASSIS_ASSERT(keep > 0);
-    chassis_buf_append_view(&op->route, route);
-    chassis_buf_append_view(&op->record, record);
+    op->route = chassis_arena_copy(&op->arena, route);
+    op->record = chassis_arena_copy(&op->arena, record);
     op->expected = expected;
     op->keep = keep;
-    op->done = done;
-    op->data = data;
-    walk_start(&op->walk, store, name, on_walked);
+    op->written = done;
+    list_versions(op, "");
 }
 
 /* ---- quarantine ---- */
@@ -400,66 +322,46 @@ bool fuse_quarantine_key_parse(const char *key, char ret_group[FUSE_QUARANTINE_K
     return true;
 }
 
-struct marking {
-    struct fuse_blueprint_store *store;
-    char *route;
-    fuse_store_done_cb done;
-    void *data;
-};
-
-static void marked(struct marking *op, const struct chassis_reply *reply, uint64_t revision)
+static void marked(struct operation *op, const struct chassis_reply *reply, const KV(Meta) * meta)
 {
-    struct chassis_error err = {0};
     bool gone = reply->code == CHASSIS_NOT_FOUND; /* fine for a removal */
     if (reply->code != 0 && !gone) {
-        error_of(reply, "write the quarantine of route", op->route, &err);
+        set_error(op, reply, "write the quarantine of route");
     }
-    op->done(err.code, &err, revision, op->data);
-    struct fuse_blueprint_store *store = op->store;
-    free(op->route);
-    free(op);
-    ended(store);
+    end_write(op, revision_of(meta));
 }
 
 static void on_marked(const struct chassis_reply *reply, void *data)
 {
     const KV(SetResponse) *res = reply->message;
-    marked(data, reply, res != NULL && res->meta != NULL ? res->meta->revision : 0);
+    marked(data, reply, res != NULL ? res->meta : NULL);
 }
 
 static void on_unmarked(const struct chassis_reply *reply, void *data)
 {
     const KV(DeleteResponse) *res = reply->message;
-    marked(data, reply, res != NULL && res->meta != NULL ? res->meta->revision : 0);
+    marked(data, reply, res != NULL ? res->meta : NULL);
 }
 
 static void quarantine(struct fuse_store *store, const char *group, const char *route,
                        struct chassis_view record, fuse_store_done_cb done, void *data)
 {
     char key[FUSE_QUARANTINE_KEY_MAX + 1];
-    struct chassis_error err = {0};
-    struct chassis_call_options options = {.timeout_ms = FUSE_CALL_MS, .idempotent = true};
+    struct operation *op = begin(store, route, data);
     Google__Protobuf__Any value = blueprint_any(FUSE_KIND_QUARANTINE, record);
-    if (fuse_quarantine_key(group, route, key, &err) != 0) {
-        done(err.code, &err, 0, data);
-        return;
-    }
-    struct marking *op = chassis_base_zalloc(sizeof *op);
-    op->store = store_of(store);
-    op->store->pending++;
-    op->route = chassis_base_strdup(route);
-    op->done = done;
-    op->data = data;
-    if (record.len != 0) {
+    op->written = done;
+    if (fuse_quarantine_key(group, route, key, &op->err) != 0) {
+        end_write(op, 0);
+    } else if (record.len != 0) {
         KV(SetRequest) req = KV_INIT(SET_REQUEST);
         req.key = key;
         req.value = &value;
-        key_value_set(store_of(store)->client, &req, &options, on_marked, op);
+        key_value_set(op->store->client, &req, &idempotent, on_marked, op);
     } else {
         KV(DeleteRequest) req = KV_INIT(DELETE_REQUEST);
         req.key = key;
         req.value = &value;
-        key_value_delete(store_of(store)->client, &req, &options, on_unmarked, op);
+        key_value_delete(op->store->client, &req, &idempotent, on_unmarked, op);
     }
 }
 

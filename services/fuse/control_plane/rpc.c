@@ -11,7 +11,7 @@
 struct fuse_rpc *fuse_rpc_begin(struct chassis_call *call)
 {
     struct fuse_rpc *rpc = chassis_call_data(call);
-    if (!rpc->ready(rpc->data)) {
+    if (!rpc->ready) {
         chassis_call_fail(call, CHASSIS_UNAVAILABLE,
                           "Fuse has not read all routes and processes from Blueprint yet");
         return NULL;

@@ -22,7 +22,7 @@ struct fuse_rpc {
     struct chassis_executor *loop;
     struct chassis_logger *log;
     /* The model is complete: until then calls are answered UNAVAILABLE. */
-    bool (*ready)(void *data);
+    bool ready;
     /* The snapshot of a node group. NULL for a group without proxies: then no quarantine
      * applies. */
     struct fuse_snapshot *(*snapshot)(void *data, const char *group);

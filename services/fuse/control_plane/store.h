@@ -1,8 +1,8 @@
 /* The storage of routes: Blueprint in production (blueprint/store.c), memory in tests.
  *
  * A change is one transaction. It writes the route and its version, and prunes old versions. The
- * store's revision becomes the version number. `fuse_store_events` reports all changes, including
- * those made through this store.
+ * store's revision becomes the version number. The model learns of all changes by a watch,
+ * including those made through this store.
  * Threads: the loop. Ownership: views live during the call. */
 #ifndef FUSE_CONTROL_PLANE_STORE_H
 #define FUSE_CONTROL_PLANE_STORE_H
@@ -53,20 +53,6 @@ struct fuse_store_ops {
 };
 struct fuse_store {
     const struct fuse_store_ops *ops;
-};
-
-/* The store's callbacks, all on the loop. A full list of the existing routes comes between
- * routes_begin and routes_end. */
-struct fuse_store_events {
-    void (*routes_begin)(void *data);
-    void (*route)(void *data, const char *name, struct chassis_view encoded, uint64_t version,
-                  uint64_t created_version, int64_t time_ns, const char *actor);
-    void (*route_deleted)(void *data, const char *name, uint64_t version);
-    void (*routes_end)(void *data, uint64_t revision);
-    /* Empty record = removed. */
-    void (*quarantine)(void *data, const char *group, const char *route,
-                       struct chassis_view record);
-    void *data;
 };
 
 #endif
