@@ -1,5 +1,6 @@
 /* The resolver of "draft:///name": one informer for each name, shared by all its users.
  * A new list replaces the endpoints only when it is complete. */
+#include "base/array.h"
 #include "platform/informer.h"
 #include "platform/registry_impl.h"
 
@@ -52,10 +53,7 @@ static void set_put(struct process_set *set, const char *pid, const char *addres
     if (set->n == PROCESSES_MAX) {
         return; /* more than one client can use */
     }
-    if (set->n == set->cap) {
-        set->cap = set->cap != 0 ? set->cap * 2 : 8;
-        set->items = chassis_base_realloc(set->items, set->cap * sizeof *set->items);
-    }
+    set->items = array_grow(set->items, &set->cap, set->n + 1, sizeof *set->items);
     size_t at = set->n;
     while (at > 0 && strcmp(set->items[at - 1].pid, pid) > 0) {
         at--;

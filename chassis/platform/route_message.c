@@ -1,8 +1,8 @@
 /* Converts a struct chassis_route to Fuse's message. */
 #include <google/protobuf/duration.pb-c.h>
 
-#include "proto/message.h"
 #include "platform/routing_impl.h"
+#include "proto/new.h"
 
 typedef Core__ControlPlane__Networking__V1__RouteMatch match_message;
 
@@ -24,8 +24,8 @@ static void add_methods(struct chassis_routing *r, const char *const *methods, m
 
 static match_message *match_of(struct chassis_routing *r, const struct chassis_route *route)
 {
-    match_message *m = chassis_arena_alloc(&r->arena, sizeof *m);
-    core__control_plane__networking__v1__route_match__init(m);
+    match_message *m = chassis_message_new(
+        &r->arena, &core__control_plane__networking__v1__route_match__descriptor);
     m->host = copy(r, route->host);
     m->prefix = copy(r, route->prefix);
     m->path = copy(r, route->path);
@@ -34,8 +34,8 @@ static match_message *match_of(struct chassis_routing *r, const struct chassis_r
     if (route->grpc_service != NULL) {
         m->_grpc_match_options_case =
             CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE_MATCH___GRPC_MATCH_OPTIONS_GRPC_MATCH_OPTIONS;
-        m->grpc_match_options = chassis_arena_alloc(&r->arena, sizeof *m->grpc_match_options);
-        core__control_plane__networking__v1__grpc_match_options__init(m->grpc_match_options);
+        m->grpc_match_options = chassis_message_new(
+            &r->arena, &core__control_plane__networking__v1__grpc_match_options__descriptor);
         m->grpc_match_options->service = copy(r, route->grpc_service);
     }
     return m;
@@ -48,16 +48,15 @@ static void behave(struct chassis_routing *r, const struct chassis_route *route,
     message->priority = route->priority;
     message->enable_http2 = route->http2 || route->grpc_service != NULL;
     if (route->timeout_ms != 0) {
-        message->timeout = chassis_arena_alloc(&r->arena, sizeof *message->timeout);
-        google__protobuf__duration__init(message->timeout);
+        message->timeout = chassis_message_new(&r->arena, &google__protobuf__duration__descriptor);
         message->timeout->seconds = route->timeout_ms / 1000;
         message->timeout->nanos = (int32_t)(route->timeout_ms % 1000) * 1000000;
     }
     if (route->retries != 0) {
         static const Draft__Routing__V1__RetryOn on[] = {
             DRAFT__ROUTING__V1__RETRY_ON__CONNECT_FAILURE, DRAFT__ROUTING__V1__RETRY_ON__RESET};
-        message->retry = chassis_arena_alloc(&r->arena, sizeof *message->retry);
-        draft__routing__v1__retry_policy__init(message->retry);
+        message->retry =
+            chassis_message_new(&r->arena, &draft__routing__v1__retry_policy__descriptor);
         message->retry->on = chassis_arena_alloc(&r->arena, sizeof on);
         memcpy(message->retry->on, on, sizeof on);
         message->retry->n_on = sizeof on / sizeof on[0];
@@ -74,8 +73,8 @@ static int endpoint_of(struct chassis_routing *r, const char *address, routing_m
                                  "route '%s': the address '%s' is not host:port", message->name,
                                  address);
     }
-    message->endpoint = chassis_arena_alloc(&r->arena, sizeof *message->endpoint);
-    core__control_plane__networking__v1__endpoint__init(message->endpoint);
+    message->endpoint =
+        chassis_message_new(&r->arena, &core__control_plane__networking__v1__endpoint__descriptor);
     message->endpoint->host = copy(r, parsed.host);
     message->endpoint->port = parsed.port;
     return 0;
@@ -98,8 +97,7 @@ static int aim(struct chassis_routing *r, const struct chassis_route *route,
     }
     message->n_targets = 1;
     message->targets = chassis_arena_alloc(&r->arena, sizeof *message->targets);
-    message->targets[0] = chassis_arena_alloc(&r->arena, sizeof *message->targets[0]);
-    draft__routing__v1__target__init(message->targets[0]);
+    message->targets[0] = chassis_message_new(&r->arena, &draft__routing__v1__target__descriptor);
     message->targets[0]->service =
         copy(r, route->service != NULL ? route->service : r->options.name);
     message->targets[0]->weight = 1;
@@ -138,8 +136,8 @@ int routing_build(struct chassis_routing *r, const struct chassis_route *route,
             return chassis_error_wrap(err, "route '%s'", name);
         }
     } else {
-        message = chassis_arena_alloc(&r->arena, sizeof *message);
-        core__control_plane__networking__v1__route__init(message);
+        message =
+            chassis_message_new(&r->arena, &core__control_plane__networking__v1__route__descriptor);
         message->match = match_of(r, route);
         behave(r, route, message);
     }

@@ -3,7 +3,7 @@
 #include <chassis/metrics.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "fuse/control_plane/convert.h"
 #include "store.h"
 #include "platform/blueprint.h"
@@ -116,10 +116,8 @@ static void quarantine_put(void *data, const char *key, struct chassis_view valu
     struct fuse_link *link = data;
     struct fuse_link_mark *mark = mark_of(link, key);
     if (mark == NULL) {
-        if (link->n_marks == link->cap_marks) {
-            link->cap_marks = link->cap_marks != 0 ? link->cap_marks * 2 : 16;
-            link->marks = chassis_base_realloc(link->marks, link->cap_marks * sizeof *link->marks);
-        }
+        link->marks =
+            array_grow(link->marks, &link->cap_marks, link->n_marks + 1, sizeof *link->marks);
         mark = &link->marks[link->n_marks++];
         mark->key = chassis_base_strdup(key);
     }

@@ -57,14 +57,11 @@ static const char *plain_address(struct fuse_converting *c, const char *host)
 {
     uint8_t binary[16];
     char text[INET6_ADDRSTRLEN];
-    for (int family = AF_INET;; family = AF_INET6) {
-        if (inet_pton(family, host, binary) == 1) {
-            return chassis_arena_strdup(c->arena, inet_ntop(family, binary, text, sizeof text));
-        }
-        if (family == AF_INET6) {
-            return fuse_convert_lower(c, host);
-        }
+    int family = strchr(host, ':') != NULL ? AF_INET6 : AF_INET;
+    if (inet_pton(family, host, binary) != 1) {
+        return fuse_convert_lower(c, host);
     }
+    return chassis_arena_strdup(c->arena, inet_ntop(family, binary, text, sizeof text));
 }
 
 static void convert_address(struct fuse_converting *c, const char *host_field,
@@ -80,7 +77,7 @@ static void convert_address(struct fuse_converting *c, const char *host_field,
     target->port = (uint16_t)port;
 }
 
-static void convert_target(struct fuse_converting *c, size_t i, const POL(Target) * message,
+static void convert_target(struct fuse_converting *c, size_t i, const ROUTING(Target) * message,
                            struct fuse_target *target)
 {
     bool by_address = *message->host != '\0' || message->port != 0;
@@ -187,13 +184,13 @@ static void convert_where(struct fuse_converting *c, const NET(Route) * message,
 
 /* ---- the rest ---- */
 
-static const char *const *convert_names(struct fuse_converting *c, const char *field, char **names,
-                                        size_t n_names, unsigned *ret_n)
+unsigned fuse_convert_names(struct fuse_converting *c, const char *field, char **names,
+                            size_t n_names, const char *(*check)(const char *))
 {
     unsigned n = fuse_convert_count(c, field, n_names);
     for (unsigned i = 0; i < n; i++) {
         const char *here = fuse_convert_field(c, field, i, "");
-        fuse_convert_fine(c, here, names[i], fuse_check_name(names[i]));
+        fuse_convert_fine(c, here, names[i], check(names[i]));
         for (unsigned k = 0; k < i; k++) {
             if (strcmp(names[k], names[i]) == 0) {
                 fuse_problem_error(c->problems, here, "'%.64s' is named twice", names[i]);
@@ -201,8 +198,7 @@ static const char *const *convert_names(struct fuse_converting *c, const char *f
             }
         }
     }
-    *ret_n = n;
-    return (const char *const *)names;
+    return n;
 }
 
 static void convert_rewrite(struct fuse_converting *c, const char *rewrite)
@@ -235,10 +231,12 @@ static void convert_all(struct fuse_converting *c, const NET(Route) * message,
     }
     convert_rewrite(c, message->prefix_rewrite);
     fuse_convert_policies(c, message);
-    draft->listeners = convert_names(c, "listeners", message->listeners, message->n_listeners,
-                                     &draft->n_listeners);
-    draft->groups =
-        convert_names(c, "groups", message->groups, message->n_groups, &draft->n_groups);
+    draft->listeners = (const char *const *)message->listeners;
+    draft->n_listeners = fuse_convert_names(c, "listeners", message->listeners,
+                                            message->n_listeners, fuse_check_name);
+    draft->groups = (const char *const *)message->groups;
+    draft->n_groups =
+        fuse_convert_names(c, "groups", message->groups, message->n_groups, fuse_check_name);
 }
 
 static struct fuse_route *finish(struct fuse_converting *c)

@@ -1,3 +1,4 @@
+#include "base/array.h"
 #include "fuse/control_plane/convert_parts.h"
 #include "fuse/control_plane/regex.h"
 
@@ -14,19 +15,8 @@ static struct fuse_regex *convert_regex(struct fuse_converting *c, const char *f
     return regex;
 }
 
-/* The members of StringMatch's oneof. */
-static const struct match_case {
-    POL(StringMatch__MatchCase) number;
-    enum fuse_match_kind kind;
-    const char *member;
-} match_cases[] = {
-    {DRAFT__ROUTING__V1__STRING_MATCH__MATCH_EXACT, FUSE_MATCH_EXACT, "exact"},
-    {DRAFT__ROUTING__V1__STRING_MATCH__MATCH_PREFIX, FUSE_MATCH_PREFIX, "prefix"},
-    {DRAFT__ROUTING__V1__STRING_MATCH__MATCH_SUFFIX, FUSE_MATCH_SUFFIX, "suffix"},
-    {DRAFT__ROUTING__V1__STRING_MATCH__MATCH_CONTAINS, FUSE_MATCH_CONTAINS, "contains"},
-    {DRAFT__ROUTING__V1__STRING_MATCH__MATCH_REGEX, FUSE_MATCH_REGEX, "regex"},
-    {DRAFT__ROUTING__V1__STRING_MATCH__MATCH_PRESENT, FUSE_MATCH_PRESENT, "present"},
-};
+/* The members of StringMatch's oneof, by enum fuse_match_kind. */
+static const char *const members[] = {"exact", "prefix", "suffix", "contains", "regex", "present"};
 
 /* Proxies trim the spaces around a value, so a match that needs them never succeeds. */
 static bool outer_space(enum fuse_match_kind kind, const char *text)
@@ -51,21 +41,17 @@ static void convert_text(struct fuse_converting *c, const char *field, const cha
 }
 
 static void convert_value(struct fuse_converting *c, const char *field,
-                          const POL(StringMatch) * message, const char *(*check)(const char *),
+                          const ROUTING(StringMatch) * message, const char *(*check)(const char *),
                           struct fuse_string_match *value)
 {
     *value = (struct fuse_string_match){.text = ""};
-    const struct match_case *found = NULL;
-    for (size_t i = 0; message != NULL && i < sizeof match_cases / sizeof *match_cases; i++) {
-        found = match_cases[i].number == message->match_case ? &match_cases[i] : found;
-    }
-    if (found == NULL) {
+    if (message == NULL || message->match_case == 0 || message->match_case > ARRAY_LEN(members)) {
         fuse_problem_error(c->problems, field,
                            "is not set: give exact, prefix, suffix, contains, regex or present");
         return;
     }
-    const char *member = chassis_arena_printf(c->arena, "%s.%s", field, found->member);
-    value->kind = found->kind;
+    value->kind = (enum fuse_match_kind)(message->match_case - 1);
+    const char *member = chassis_arena_printf(c->arena, "%s.%s", field, members[value->kind]);
     value->invert = message->invert;
     if (value->kind != FUSE_MATCH_PRESENT) {
         convert_text(c, member, message->exact, check, value); /* the strings share a union */
@@ -113,7 +99,7 @@ static void convert_path(struct fuse_converting *c, const NET(RouteMatch) * matc
     if (grpc != NULL) {
         convert_grpc(c, grpc);
     }
-    for (size_t i = 0; i < sizeof ways / sizeof *ways; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(ways); i++) {
         if (*ways[i].text == '\0') {
             continue;
         }
@@ -134,23 +120,6 @@ static void convert_path(struct fuse_converting *c, const NET(RouteMatch) * matc
 }
 
 /* ---- further conditions ---- */
-
-static void convert_methods(struct fuse_converting *c, const NET(RouteMatch) * match)
-{
-    unsigned n = fuse_convert_count(c, "match.methods", match->n_methods);
-    for (unsigned i = 0; i < n; i++) {
-        const char *field = fuse_convert_field(c, "match.methods", i, "");
-        fuse_convert_fine(c, field, match->methods[i], fuse_check_method(match->methods[i]));
-        for (unsigned k = 0; k < i; k++) {
-            if (strcmp(match->methods[k], match->methods[i]) == 0) {
-                fuse_problem_error(c->problems, field, "'%.64s' is named twice", match->methods[i]);
-                break;
-            }
-        }
-    }
-    c->draft->methods = (const char *const *)match->methods;
-    c->draft->n_methods = n;
-}
 
 static void convert_header_option(struct fuse_converting *c, const NET(HeaderMatchOptions) * option,
                                   struct fuse_named_match *header)
@@ -177,7 +146,7 @@ static void convert_headers(struct fuse_converting *c, const NET(RouteMatch) * m
         convert_header_option(c, match->headers, &headers[0]);
     }
     for (unsigned i = 0; i < n; i++) {
-        const POL(HeaderMatch) *message = match->header_matches[i];
+        const ROUTING(HeaderMatch) *message = match->header_matches[i];
         struct fuse_named_match *header = &headers[i + option];
         fuse_convert_fine(c, fuse_convert_field(c, "match.header_matches", i, "name"),
                           message->name, fuse_check_header(message->name));
@@ -194,7 +163,7 @@ static void convert_queries(struct fuse_converting *c, const NET(RouteMatch) * m
     unsigned n = fuse_convert_count(c, "match.query_matches", match->n_query_matches);
     struct fuse_named_match *queries = chassis_arena_zalloc(c->arena, n * sizeof *queries);
     for (unsigned i = 0; i < n; i++) {
-        const POL(QueryMatch) *message = match->query_matches[i];
+        const ROUTING(QueryMatch) *message = match->query_matches[i];
         fuse_convert_fine(c, fuse_convert_field(c, "match.query_matches", i, "name"), message->name,
                           fuse_check_query(message->name));
         queries[i].name = message->name;
@@ -219,7 +188,9 @@ void fuse_convert_match(struct fuse_converting *c, const NET(RouteMatch) * match
                            "is not supported by any proxy here: leave it out");
     }
     convert_path(c, match);
-    convert_methods(c, match);
+    c->draft->methods = (const char *const *)match->methods;
+    c->draft->n_methods =
+        fuse_convert_names(c, "match.methods", match->methods, match->n_methods, fuse_check_method);
     convert_headers(c, match);
     convert_queries(c, match);
 }

@@ -4,10 +4,8 @@
 #ifndef FUSE_CONTROL_PLANE_CONVERT_PARTS_H
 #define FUSE_CONTROL_PLANE_CONVERT_PARTS_H
 
+#include "fuse/control_plane/contract.h"
 #include "fuse/control_plane/convert.h"
-
-#define NET(type) Core__ControlPlane__Networking__V1__##type
-#define POL(type) Draft__Routing__V1__##type
 
 struct fuse_converting {
     struct chassis_arena *arena;
@@ -24,6 +22,9 @@ const char *fuse_convert_field(struct fuse_converting *c, const char *list, size
 /* How many of `n` elements to look at; an error when there are more than FUSE_LIST_MAX. */
 unsigned fuse_convert_count(struct fuse_converting *c, const char *field, size_t n);
 const char *fuse_convert_lower(struct fuse_converting *c, const char *text);
+/* Checks each element of a list, and that none comes twice. Returns their number. */
+unsigned fuse_convert_names(struct fuse_converting *c, const char *field, char **names,
+                            size_t n_names, const char *(*check)(const char *));
 
 void fuse_convert_match(struct fuse_converting *c, const NET(RouteMatch) * match);
 void fuse_convert_policies(struct fuse_converting *c, const NET(Route) * message);

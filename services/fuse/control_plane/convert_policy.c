@@ -60,7 +60,7 @@ static uint64_t convert_duration(struct fuse_converting *c, const char *field,
 
 /* ---- retry ---- */
 
-static void convert_retry_on(struct fuse_converting *c, const POL(RetryPolicy) * retry)
+static void convert_retry_on(struct fuse_converting *c, const ROUTING(RetryPolicy) * retry)
 {
     unsigned n = fuse_convert_count(c, "retry.on", retry->n_on);
     if (n == 0) {
@@ -79,7 +79,7 @@ static void convert_retry_on(struct fuse_converting *c, const POL(RetryPolicy) *
     }
 }
 
-static void convert_retry(struct fuse_converting *c, const POL(RetryPolicy) * retry)
+static void convert_retry(struct fuse_converting *c, const ROUTING(RetryPolicy) * retry)
 {
     struct fuse_retry *to = &c->draft->retry;
     if (retry == NULL) {
@@ -114,7 +114,7 @@ static void convert_hash_name(struct fuse_converting *c, enum fuse_hash_kind kin
     }
 }
 
-static void convert_hash(struct fuse_converting *c, const POL(HashKey) * key)
+static void convert_hash(struct fuse_converting *c, const ROUTING(HashKey) * key)
 {
     if (key == NULL) {
         return;
@@ -146,7 +146,7 @@ static void convert_hash(struct fuse_converting *c, const POL(HashKey) * key)
 
 /* ---- limits of proxies ---- */
 
-static void convert_breaker(struct fuse_converting *c, const POL(CircuitBreaker) * breaker)
+static void convert_breaker(struct fuse_converting *c, const ROUTING(CircuitBreaker) * breaker)
 {
     if (breaker == NULL) {
         return;
@@ -181,7 +181,7 @@ static uint32_t at_most(struct fuse_converting *c, const char *field, uint32_t v
     return value != 0 ? value : default_value;
 }
 
-static void convert_outlier(struct fuse_converting *c, const POL(OutlierDetection) * outlier)
+static void convert_outlier(struct fuse_converting *c, const ROUTING(OutlierDetection) * outlier)
 {
     if (outlier == NULL) {
         return;

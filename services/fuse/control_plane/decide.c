@@ -25,7 +25,6 @@ static void candidates_init(struct candidates *c, const char *host)
     /* A request's host that looks like a pattern must not be looked up as one. */
     c->started = len > HOST_MAX || host[0] == '*' || host[0] == '\0';
     c->at = len > HOST_MAX ? len - HOST_MAX : 1;
-    c->done = false;
 }
 
 static void candidates_fini(struct candidates *c)

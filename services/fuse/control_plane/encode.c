@@ -11,37 +11,13 @@ static char **texts_of(const char *const *texts)
     return (char **)(uintptr_t)texts;
 }
 
-/* A fresh message in the arena. */
-#define DEFINE_NEW(type, name, init)                                                               \
-    static type *new_##name(struct chassis_arena *arena)                                           \
-    {                                                                                              \
-        type *message = chassis_arena_alloc(arena, sizeof *message);                               \
-        init(message);                                                                             \
-        return message;                                                                            \
-    }
-DEFINE_NEW(Google__Protobuf__Duration, duration, google__protobuf__duration__init)
-DEFINE_NEW(NET(Route), route, core__control_plane__networking__v1__route__init)
-DEFINE_NEW(NET(RouteMatch), route_match, core__control_plane__networking__v1__route_match__init)
-DEFINE_NEW(NET(Endpoint), endpoint, core__control_plane__networking__v1__endpoint__init)
-DEFINE_NEW(NET(HeaderMatchOptions), header_match_options,
-           core__control_plane__networking__v1__header_match_options__init)
-DEFINE_NEW(NET(GrpcMatchOptions), grpc_match_options,
-           core__control_plane__networking__v1__grpc_match_options__init)
-DEFINE_NEW(POL(Target), target, draft__routing__v1__target__init)
-DEFINE_NEW(POL(StringMatch), string_match, draft__routing__v1__string_match__init)
-DEFINE_NEW(POL(HeaderMatch), header_match, draft__routing__v1__header_match__init)
-DEFINE_NEW(POL(QueryMatch), query_match, draft__routing__v1__query_match__init)
-DEFINE_NEW(POL(RetryPolicy), retry_policy, draft__routing__v1__retry_policy__init)
-DEFINE_NEW(POL(HashKey), hash_key, draft__routing__v1__hash_key__init)
-DEFINE_NEW(POL(CircuitBreaker), circuit_breaker, draft__routing__v1__circuit_breaker__init)
-DEFINE_NEW(POL(OutlierDetection), outlier_detection, draft__routing__v1__outlier_detection__init)
-
 static Google__Protobuf__Duration *duration_of(struct chassis_arena *arena, uint64_t ms)
 {
     if (ms == 0) {
         return NULL;
     }
-    Google__Protobuf__Duration *d = new_duration(arena);
+    Google__Protobuf__Duration *d =
+        chassis_message_new(arena, &google__protobuf__duration__descriptor);
     d->seconds = (int64_t)(ms / 1000);
     d->nanos = (int32_t)(ms % 1000) * 1000000;
     return d;
@@ -49,36 +25,16 @@ static Google__Protobuf__Duration *duration_of(struct chassis_arena *arena, uint
 
 /* ---- match ---- */
 
-static POL(StringMatch) *
+static ROUTING(StringMatch) *
     string_match_of(struct chassis_arena *arena, const struct fuse_string_match *value)
 {
-    POL(StringMatch) *m = new_string_match(arena);
+    ROUTING(StringMatch) *m = ROUTING_NEW(arena, string_match);
     m->invert = value->invert;
-    switch (value->kind) {
-    case FUSE_MATCH_EXACT:
-        m->match_case = DRAFT__ROUTING__V1__STRING_MATCH__MATCH_EXACT;
-        m->exact = text_of(value->text);
-        break;
-    case FUSE_MATCH_PREFIX:
-        m->match_case = DRAFT__ROUTING__V1__STRING_MATCH__MATCH_PREFIX;
-        m->prefix = text_of(value->text);
-        break;
-    case FUSE_MATCH_SUFFIX:
-        m->match_case = DRAFT__ROUTING__V1__STRING_MATCH__MATCH_SUFFIX;
-        m->suffix = text_of(value->text);
-        break;
-    case FUSE_MATCH_CONTAINS:
-        m->match_case = DRAFT__ROUTING__V1__STRING_MATCH__MATCH_CONTAINS;
-        m->contains = text_of(value->text);
-        break;
-    case FUSE_MATCH_REGEX:
-        m->match_case = DRAFT__ROUTING__V1__STRING_MATCH__MATCH_REGEX;
-        m->regex = text_of(value->text);
-        break;
-    case FUSE_MATCH_PRESENT:
-        m->match_case = DRAFT__ROUTING__V1__STRING_MATCH__MATCH_PRESENT;
+    m->match_case = (ROUTING(StringMatch__MatchCase))(value->kind + 1);
+    if (value->kind == FUSE_MATCH_PRESENT) {
         m->present = true;
-        break;
+    } else {
+        m->exact = text_of(value->text); /* the strings share a union */
     }
     return m;
 }
@@ -88,7 +44,7 @@ static void headers_of(struct chassis_arena *arena, const struct fuse_route *rou
 {
     unsigned first = route->by_header_option;
     if (first != 0) {
-        NET(HeaderMatchOptions) *option = new_header_match_options(arena);
+        NET(HeaderMatchOptions) *option = NET_NEW(arena, header_match_options);
         option->key = text_of(route->headers[0].name);
         option->value = text_of(route->headers[0].value.text);
         match->_headers_case = CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE_MATCH___HEADERS_HEADERS;
@@ -98,7 +54,7 @@ static void headers_of(struct chassis_arena *arena, const struct fuse_route *rou
     match->header_matches =
         chassis_arena_alloc(arena, match->n_header_matches * sizeof *match->header_matches);
     for (unsigned i = first; i < route->n_headers; i++) {
-        POL(HeaderMatch) *header = new_header_match(arena);
+        ROUTING(HeaderMatch) *header = ROUTING_NEW(arena, header_match);
         header->name = text_of(route->headers[i].name);
         header->value = string_match_of(arena, &route->headers[i].value);
         match->header_matches[i - first] = header;
@@ -112,7 +68,7 @@ static void queries_of(struct chassis_arena *arena, const struct fuse_route *rou
     match->query_matches =
         chassis_arena_alloc(arena, route->n_queries * sizeof *match->query_matches);
     for (unsigned i = 0; i < route->n_queries; i++) {
-        POL(QueryMatch) *query = new_query_match(arena);
+        ROUTING(QueryMatch) *query = ROUTING_NEW(arena, query_match);
         query->name = text_of(route->queries[i].name);
         query->value = string_match_of(arena, &route->queries[i].value);
         match->query_matches[i] = query;
@@ -143,7 +99,7 @@ static void path_of(struct chassis_arena *arena, const struct fuse_route *route,
                     NET(RouteMatch) * match)
 {
     if (route->grpc) {
-        NET(GrpcMatchOptions) *grpc = new_grpc_match_options(arena);
+        NET(GrpcMatchOptions) *grpc = NET_NEW(arena, grpc_match_options);
         match->_grpc_match_options_case =
             CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE_MATCH___GRPC_MATCH_OPTIONS_GRPC_MATCH_OPTIONS;
         match->grpc_match_options = grpc;
@@ -166,7 +122,7 @@ static void path_of(struct chassis_arena *arena, const struct fuse_route *route,
 
 static NET(RouteMatch) * match_of(struct chassis_arena *arena, const struct fuse_route *route)
 {
-    NET(RouteMatch) *match = new_route_match(arena);
+    NET(RouteMatch) *match = NET_NEW(arena, route_match);
     match->host = text_of(route->host);
     match->n_methods = route->n_methods;
     match->methods = texts_of(route->methods);
@@ -182,7 +138,7 @@ static void targets_of(struct chassis_arena *arena, const struct fuse_route *rou
                        NET(Route) * message)
 {
     if (route->by_endpoint) {
-        message->endpoint = new_endpoint(arena);
+        message->endpoint = NET_NEW(arena, endpoint);
         message->endpoint->host = text_of(route->targets[0].host);
         message->endpoint->port = route->targets[0].port;
         return;
@@ -190,7 +146,7 @@ static void targets_of(struct chassis_arena *arena, const struct fuse_route *rou
     message->n_targets = route->n_targets;
     message->targets = chassis_arena_alloc(arena, route->n_targets * sizeof *message->targets);
     for (unsigned i = 0; i < route->n_targets; i++) {
-        POL(Target) *target = new_target(arena);
+        ROUTING(Target) *target = ROUTING_NEW(arena, target);
         target->service = text_of(route->targets[i].service);
         target->host = text_of(route->targets[i].host);
         target->port = route->targets[i].port;
@@ -201,17 +157,17 @@ static void targets_of(struct chassis_arena *arena, const struct fuse_route *rou
 
 /* ---- policies ---- */
 
-static POL(RetryPolicy) * retry_of(struct chassis_arena *arena, const struct fuse_retry *retry)
+static ROUTING(RetryPolicy) * retry_of(struct chassis_arena *arena, const struct fuse_retry *retry)
 {
     enum { BITS = 32 };
     if (retry->on == 0) {
         return NULL;
     }
-    POL(RetryPolicy) *m = new_retry_policy(arena);
+    ROUTING(RetryPolicy) *m = ROUTING_NEW(arena, retry_policy);
     m->on = chassis_arena_alloc(arena, BITS * sizeof *m->on);
     for (unsigned bit = 0; bit < BITS; bit++) {
         if ((retry->on >> bit & 1) != 0) {
-            m->on[m->n_on++] = (POL(RetryOn))bit;
+            m->on[m->n_on++] = (ROUTING(RetryOn))bit;
         }
     }
     m->retries = retry->retries;
@@ -221,31 +177,17 @@ static POL(RetryPolicy) * retry_of(struct chassis_arena *arena, const struct fus
     return m;
 }
 
-static POL(HashKey) * hash_of(struct chassis_arena *arena, const struct fuse_route *route)
+static ROUTING(HashKey) * hash_of(struct chassis_arena *arena, const struct fuse_route *route)
 {
     if (route->hash_kind == FUSE_HASH_NONE) {
         return NULL;
     }
-    POL(HashKey) *key = new_hash_key(arena);
-    switch (route->hash_kind) {
-    case FUSE_HASH_HEADER:
-        key->of_case = DRAFT__ROUTING__V1__HASH_KEY__OF_HEADER;
-        key->header = text_of(route->hash_name);
-        break;
-    case FUSE_HASH_COOKIE:
-        key->of_case = DRAFT__ROUTING__V1__HASH_KEY__OF_COOKIE;
-        key->cookie = text_of(route->hash_name);
-        break;
-    case FUSE_HASH_QUERY:
-        key->of_case = DRAFT__ROUTING__V1__HASH_KEY__OF_QUERY;
-        key->query = text_of(route->hash_name);
-        break;
-    case FUSE_HASH_SOURCE_ADDRESS:
-        key->of_case = DRAFT__ROUTING__V1__HASH_KEY__OF_SOURCE_ADDRESS;
+    ROUTING(HashKey) *key = ROUTING_NEW(arena, hash_key);
+    key->of_case = (ROUTING(HashKey__OfCase))route->hash_kind;
+    if (route->hash_kind == FUSE_HASH_SOURCE_ADDRESS) {
         key->source_address = true;
-        break;
-    case FUSE_HASH_NONE:
-        break;
+    } else {
+        key->header = text_of(route->hash_name); /* the strings share a union */
     }
     return key;
 }
@@ -254,7 +196,7 @@ static void limits_of(struct chassis_arena *arena, const struct fuse_route *rout
                       NET(Route) * message)
 {
     if (route->breaker.set) {
-        POL(CircuitBreaker) *b = new_circuit_breaker(arena);
+        ROUTING(CircuitBreaker) *b = ROUTING_NEW(arena, circuit_breaker);
         b->max_connections = route->breaker.max_connections;
         b->max_pending_requests = route->breaker.max_pending_requests;
         b->max_requests = route->breaker.max_requests;
@@ -262,7 +204,7 @@ static void limits_of(struct chassis_arena *arena, const struct fuse_route *rout
         message->circuit_breaker = b;
     }
     if (route->outlier.set) {
-        POL(OutlierDetection) *o = new_outlier_detection(arena);
+        ROUTING(OutlierDetection) *o = ROUTING_NEW(arena, outlier_detection);
         o->consecutive_errors = route->outlier.consecutive_errors;
         o->max_ejection_percent = route->outlier.max_ejection_percent;
         o->interval = duration_of(arena, route->outlier.interval_ms);
@@ -273,7 +215,7 @@ static void limits_of(struct chassis_arena *arena, const struct fuse_route *rout
 
 NET(Route) * fuse_route_to_message(const struct fuse_route *route, struct chassis_arena *arena)
 {
-    NET(Route) *message = new_route(arena);
+    NET(Route) *message = NET_NEW(arena, route);
     message->name = text_of(route->name);
     message->match = match_of(arena, route);
     targets_of(arena, route, message);

@@ -137,17 +137,6 @@ static bool query_value(struct fuse_look *look, const char *name, struct chassis
     return false;
 }
 
-static void say_path(struct chassis_view path, const char *how, const char *text,
-                     struct chassis_buf *why)
-{
-    if (why != NULL) {
-        chassis_buf_append_str(why, "path ");
-        fuse_quote(path, why);
-        chassis_buf_printf(why, " %s ", how);
-        fuse_quote(chassis_view_str(text), why);
-    }
-}
-
 static bool path_matches(const struct fuse_look *look, const struct fuse_route *route,
                          struct chassis_buf *why)
 {
@@ -168,8 +157,11 @@ static bool path_matches(const struct fuse_look *look, const struct fuse_route *
         how = "does not match the regular expression";
         break;
     }
-    if (!matches) {
-        say_path(look->path, how, route->path, why);
+    if (!matches && why != NULL) {
+        chassis_buf_append_str(why, "path ");
+        fuse_quote(look->path, why);
+        chassis_buf_printf(why, " %s ", how);
+        fuse_quote(text, why);
     }
     return matches;
 }
@@ -177,10 +169,7 @@ static bool path_matches(const struct fuse_look *look, const struct fuse_route *
 static bool method_matches(const struct fuse_look *look, const struct fuse_route *route,
                            struct chassis_buf *why)
 {
-    bool matches = route->n_methods == 0;
-    for (unsigned i = 0; i < route->n_methods && !matches; i++) {
-        matches = strcmp(route->methods[i], look->request->method) == 0;
-    }
+    bool matches = fuse_list_admits(route->methods, route->n_methods, look->request->method);
     if (!matches && why != NULL) {
         chassis_buf_append_str(why, "method ");
         fuse_quote(chassis_view_str(look->request->method), why);

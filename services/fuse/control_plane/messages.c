@@ -4,19 +4,13 @@
 #include "shadow.h"
 #include "proto/timestamp.h"
 
-static char *text_of(const char *text)
-{
-    return (char *)(uintptr_t)text;
-}
-
 ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
                                           const struct fuse_problems *problems, size_t *ret_n)
 {
     ROUTING(Problem) **list = chassis_arena_alloc(arena, (problems->n + 1) * sizeof *list);
     for (unsigned i = 0; i < problems->n; i++) {
         const struct fuse_problem *p = &problems->items[i];
-        list[i] = chassis_arena_alloc(arena, sizeof *list[i]);
-        draft__routing__v1__problem__init(list[i]);
+        list[i] = ROUTING_NEW(arena, problem);
         list[i]->severity = p->is_error ? DRAFT__ROUTING__V1__PROBLEM__SEVERITY__ERROR
                                         : DRAFT__ROUTING__V1__PROBLEM__SEVERITY__WARNING;
         list[i]->field = chassis_arena_strdup(arena, p->field);
@@ -29,17 +23,10 @@ ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
 
 /* ---- targets ---- */
 
-static ROUTING(EndpointState) * endpoint_new(struct chassis_arena *arena)
-{
-    ROUTING(EndpointState) *e = chassis_arena_alloc(arena, sizeof *e);
-    draft__routing__v1__endpoint_state__init(e);
-    return e;
-}
-
 static ROUTING(EndpointState) *
     endpoint_of(struct chassis_arena *arena, const struct fuse_instance *instance, bool http2)
 {
-    ROUTING(EndpointState) *e = endpoint_new(arena);
+    ROUTING(EndpointState) *e = ROUTING_NEW(arena, endpoint_state);
     const char *address = fuse_instance_address(instance, http2);
     const char *reason = fuse_instance_reason(instance->state);
     if (reason == NULL && address[0] == '\0') {
@@ -48,7 +35,7 @@ static ROUTING(EndpointState) *
     e->address = chassis_arena_strdup(arena, address);
     e->pid = chassis_arena_strdup(arena, instance->pid);
     e->usable = reason == NULL;
-    e->reason = text_of(reason != NULL ? reason : "");
+    e->reason = chassis_arena_strdup(arena, reason != NULL ? reason : "");
     return e;
 }
 
@@ -70,7 +57,7 @@ static void add_fixed(ROUTING(TargetState) * t, struct chassis_arena *arena,
     t->target = chassis_arena_strdup(
         arena, host_port_join(target->host, target->port, address, sizeof address));
     t->endpoints = chassis_arena_alloc(arena, sizeof *t->endpoints);
-    t->endpoints[0] = endpoint_new(arena);
+    t->endpoints[0] = ROUTING_NEW(arena, endpoint_state);
     t->endpoints[0]->address = t->target;
     t->endpoints[0]->usable = true;
     t->n_endpoints = 1;
@@ -88,8 +75,7 @@ ROUTING(TargetState) * *fuse_message_targets(struct chassis_arena *arena,
     }
     for (unsigned i = 0; i < route->n_targets; i++) {
         const struct fuse_target *target = &route->targets[i];
-        ROUTING(TargetState) *t = chassis_arena_alloc(arena, sizeof *t);
-        draft__routing__v1__target_state__init(t);
+        ROUTING(TargetState) *t = ROUTING_NEW(arena, target_state);
         t->share = weights != 0 ? (uint32_t)(target->weight * 1000ULL / weights) : 0;
         if (target->service[0] != '\0') {
             t->target = chassis_arena_printf(arena, "service %s", target->service);
@@ -133,9 +119,8 @@ static void add_quarantine(struct chassis_view record, void *data)
 ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, const struct fuse_rpc *rpc,
                                          const struct fuse_entry *entry, unsigned with)
 {
-    ROUTING(RouteState) *s = chassis_arena_alloc(arena, sizeof *s);
+    ROUTING(RouteState) *s = ROUTING_NEW(arena, route_state);
     struct quarantines quarantines = {.arena = arena};
-    draft__routing__v1__route_state__init(s);
     if (core__control_plane__networking__v1__route__decode(entry->route->encoded, arena, &s->route,
                                                            NULL) != 0) {
         s->route = NULL; /* unreachable: these bytes are the route's own encoding */

@@ -170,7 +170,17 @@ unsigned fuse_route_conditions(const struct fuse_route *route)
     return (route->n_methods != 0) + route->n_headers + route->n_queries + route->grpc;
 }
 
-static bool in_list(const char *const *list, unsigned n, const char *text)
+bool fuse_route_has_policies(const struct fuse_route *route)
+{
+    return route->hash_kind != FUSE_HASH_NONE || route->breaker.set || route->outlier.set;
+}
+
+bool fuse_target_is_used(const struct fuse_route *route, unsigned i)
+{
+    return route->n_targets == 1 || route->targets[i].weight != 0;
+}
+
+bool fuse_list_admits(const char *const *list, unsigned n, const char *text)
 {
     bool found = n == 0;
     for (unsigned i = 0; i < n && !found; i++) {
@@ -181,10 +191,10 @@ static bool in_list(const char *const *list, unsigned n, const char *text)
 
 bool fuse_route_in_group(const struct fuse_route *route, const char *group)
 {
-    return in_list(route->groups, route->n_groups, group);
+    return fuse_list_admits(route->groups, route->n_groups, group);
 }
 
 bool fuse_route_on_listener(const struct fuse_route *route, const char *listener)
 {
-    return in_list(route->listeners, route->n_listeners, listener);
+    return fuse_list_admits(route->listeners, route->n_listeners, listener);
 }

@@ -21,6 +21,7 @@ enum {
     FUSE_LIST_MAX = 16, /* targets, matches of one kind, methods, groups, listeners */
 };
 
+/* In the order of StringMatch's oneof: the number of the field minus one. */
 enum fuse_match_kind {
     FUSE_MATCH_EXACT,
     FUSE_MATCH_PREFIX,
@@ -60,6 +61,7 @@ struct fuse_retry {
     uint64_t per_try_timeout_ms, backoff_base_ms, backoff_max_ms; /* 0 = unset */
 };
 
+/* The numbers of the fields in HashKey's oneof. */
 enum fuse_hash_kind {
     FUSE_HASH_NONE,
     FUSE_HASH_HEADER,
@@ -124,6 +126,12 @@ void fuse_route_unref(const struct fuse_route *route);
 void fuse_route_free_regexes(const struct fuse_route *route);
 /* Counts the extra conditions: one each for the method list, a header, a query parameter, gRPC. */
 unsigned fuse_route_conditions(const struct fuse_route *route);
+/* True if the route's targets need clusters or backends of their own. */
+bool fuse_route_has_policies(const struct fuse_route *route);
+/* False for a target of weight 0 among several. Such a target gets no cluster. */
+bool fuse_target_is_used(const struct fuse_route *route, unsigned i);
+/* True if `text` is in the list. An empty list stands for all texts. */
+bool fuse_list_admits(const char *const *list, unsigned n, const char *text);
 bool fuse_route_in_group(const struct fuse_route *route, const char *group);
 bool fuse_route_on_listener(const struct fuse_route *route, const char *listener);
 

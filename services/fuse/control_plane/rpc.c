@@ -209,16 +209,14 @@ static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) *
     if (rpc == NULL) {
         return;
     }
-    struct chassis_arena arena;
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
     ROUTING(ValidateResponse) res = ROUTING_INIT(VALIDATE_RESPONSE);
     struct conversion *conversion = converted(call, rpc->model, req->route);
     if (conversion->route != NULL) {
         fuse_shadow_check(rpc->model, conversion->route, &conversion->problems);
     }
-    chassis_arena_init(&arena, NULL, 0, 0);
-    res.problems = fuse_message_problems(&arena, &conversion->problems, &res.n_problems);
+    res.problems = fuse_message_problems(arena, &conversion->problems, &res.n_problems);
     routing_validate_reply(call, &res);
-    chassis_arena_fini(&arena);
 }
 
 /* ---- DeleteRoute, Rollback ---- */

@@ -59,8 +59,7 @@ static void reply(struct chassis_call *call, const struct fuse_decision *decisio
     res.verdicts = chassis_arena_alloc(arena, (decision->n_verdicts + 1) * sizeof *res.verdicts);
     for (unsigned i = 0; i < decision->n_verdicts; i++) {
         const struct fuse_verdict *v = &decision->verdicts[i];
-        ROUTING(Verdict) *verdict = chassis_arena_alloc(arena, sizeof *verdict);
-        draft__routing__v1__verdict__init(verdict);
+        ROUTING(Verdict) *verdict = ROUTING_NEW(arena, verdict);
         verdict->route = (char *)(uintptr_t)v->entry->route->name;
         verdict->version = v->entry->version;
         verdict->outcome = (ROUTING(Verdict__Outcome))v->outcome;
@@ -86,21 +85,18 @@ void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) *
     struct fuse_request request;
     struct fuse_decision decision = {0};
     struct chassis_error err = {0};
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    if (request_of(req, &arena, &request, &err) != 0) {
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    if (request_of(req, arena, &request, &err) != 0) {
         chassis_call_fail_error(call, &err);
-        chassis_arena_fini(&arena);
         return;
     }
     struct fuse_snapshot *known = rpc->snapshot(rpc->data, req->group);
     struct fuse_snapshot *snapshot =
         known != NULL ? known : fuse_snapshot_new(rpc->model, req->group);
     fuse_decide_explain(snapshot, req->listener[0] != '\0' ? req->listener : "default", &request,
-                        &arena, &decision);
-    reply(call, &decision, &arena);
+                        arena, &decision);
+    reply(call, &decision, arena);
     if (known == NULL) {
         fuse_snapshot_free(snapshot);
     }
-    chassis_arena_fini(&arena);
 }

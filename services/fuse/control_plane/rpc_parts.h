@@ -4,14 +4,10 @@
 #ifndef FUSE_CONTROL_PLANE_RPC_PARTS_H
 #define FUSE_CONTROL_PLANE_RPC_PARTS_H
 
+#include "contract.h"
 #include "core/control_plane/networking/v1/networking.chassis.h"
 #include "draft/routing/v1/routing.chassis.h"
 #include "rpc.h"
-
-#define NET(name)          Core__ControlPlane__Networking__V1__##name
-#define NET_INIT(name)     CORE__CONTROL_PLANE__NETWORKING__V1__##name##__INIT
-#define ROUTING(name)      Draft__Routing__V1__##name
-#define ROUTING_INIT(name) DRAFT__ROUTING__V1__##name##__INIT
 
 enum {
     FUSE_ANSWER_MAX = 3500 << 10, /* bytes: clients take messages of 4 MiB by default */

@@ -7,8 +7,7 @@
 
 static ROUTING(Proxy) * describe(struct fuse_proxy *proxy, struct chassis_arena *arena)
 {
-    ROUTING(Proxy) *message = chassis_arena_alloc(arena, sizeof *message);
-    draft__routing__v1__proxy__init(message);
+    ROUTING(Proxy) *message = ROUTING_NEW(arena, proxy);
     proxy->ops->describe(proxy, message, arena);
     message->id = proxy->id;
     return message;
@@ -20,14 +19,13 @@ void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesR
     if (rpc == NULL) {
         return;
     }
-    struct chassis_arena arena;
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
     ROUTING(ListProxiesResponse) res = ROUTING_INIT(LIST_PROXIES_RESPONSE);
     size_t bytes = 0;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    res.proxies = chassis_arena_alloc(&arena, (rpc->proxies->n + 1) * sizeof *res.proxies);
+    res.proxies = chassis_arena_alloc(arena, (rpc->proxies->n + 1) * sizeof *res.proxies);
     chassis_list_foreach (it, &rpc->proxies->all) {
         struct fuse_proxy *proxy = chassis_list_entry(it, struct fuse_proxy, link);
-        ROUTING(Proxy) *message = describe(proxy, &arena);
+        ROUTING(Proxy) *message = describe(proxy, arena);
         bytes += chassis_message_size(&message->base) + 8;
         if (bytes > FUSE_ANSWER_MAX) { /* truncated: `total` and GetProxy cover the rest */
             break;
@@ -36,7 +34,6 @@ void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesR
     }
     res.total = rpc->proxies->n;
     routing_list_proxies_reply(call, &res);
-    chassis_arena_fini(&arena);
 }
 
 void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest) * req)
@@ -46,14 +43,12 @@ void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest
         return;
     }
     struct fuse_proxy *proxy = fuse_proxies_find(rpc->proxies, req->id);
-    struct chassis_arena arena;
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
     if (proxy == NULL) {
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "no proxy '%.160s' is connected", req->id);
         return;
     }
-    chassis_arena_init(&arena, NULL, 0, 0);
-    routing_get_proxy_reply(call, describe(proxy, &arena));
-    chassis_arena_fini(&arena);
+    routing_get_proxy_reply(call, describe(proxy, arena));
 }
 
 /* ---- AwaitWithdrawn: waits for the registry, then for the proxies ---- */

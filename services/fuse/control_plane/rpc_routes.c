@@ -192,8 +192,7 @@ static void reply_diff(struct chassis_call *call, const struct fuse_stored_versi
     res.to_version = to->version;
     res.changes = chassis_arena_alloc(arena, (found.n + 1) * sizeof *res.changes);
     for (unsigned i = 0; i < found.n; i++) {
-        ROUTING(FieldChange) *change = chassis_arena_alloc(arena, sizeof *change);
-        draft__routing__v1__field_change__init(change);
+        ROUTING(FieldChange) *change = ROUTING_NEW(arena, field_change);
         change->field = (char *)(uintptr_t)found.items[i].field;
         change->from = (char *)(uintptr_t)found.items[i].from;
         change->to = (char *)(uintptr_t)found.items[i].to;

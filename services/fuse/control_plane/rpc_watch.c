@@ -48,11 +48,8 @@ static bool list_row(const struct fuse_entry *entry, void *data)
 {
     struct batch *batch = data;
     struct fuse_watch *w = batch->watch;
-    if (batch->rows == ROWS_PER_BATCH) {
-        batch->more = true;
-        return false;
-    }
-    if (!send_entry(w, DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED, entry)) {
+    if (batch->rows == ROWS_PER_BATCH ||
+        !send_entry(w, DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED, entry)) {
         batch->more = true;
         return false;
     }

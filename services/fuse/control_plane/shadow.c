@@ -97,32 +97,22 @@ static bool named_cover(const struct fuse_named_match *a, unsigned n_a,
 /* True if every text in `b` is in `a`. An empty list means all. */
 static bool list_covers(const char *const *a, unsigned n_a, const char *const *b, unsigned n_b)
 {
-    if (n_a == 0) {
-        return true;
-    }
     for (unsigned i = 0; i < n_b; i++) {
-        bool found = false;
-        for (unsigned j = 0; j < n_a && !found; j++) {
-            found = strcmp(a[j], b[i]) == 0;
-        }
-        if (!found) {
+        if (!fuse_list_admits(a, n_a, b[i])) {
             return false;
         }
     }
-    return n_b > 0;
+    return n_a == 0 || n_b > 0;
 }
 
 static bool lists_meet(const char *const *a, unsigned n_a, const char *const *b, unsigned n_b)
 {
-    if (n_a == 0 || n_b == 0) {
-        return true;
-    }
     for (unsigned i = 0; i < n_a; i++) {
-        if (list_covers(b, n_b, &a[i], 1)) {
+        if (fuse_list_admits(b, n_b, a[i])) {
             return true;
         }
     }
-    return false;
+    return n_a == 0;
 }
 
 /* The literal prefix of every match: the characters before the first metacharacter. Empty if the

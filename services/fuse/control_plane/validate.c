@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/array.h"
 #include "base/hex.h"
 
 /* ---- problems ---- */
@@ -199,28 +200,22 @@ const char *fuse_check_method(const char *method)
     return check(METHOD, method);
 }
 
-/* Headers that a proxy changes or removes before it matches routes. */
-static const struct refused_header {
-    const char *name, *text;
-} refused_headers[] = {
-    {"host", "is not matched as a header: use match.host"},
-    {"connection", "is between client and proxy only: proxies take it off"},
-    {"keep-alive", "is between client and proxy only: proxies take it off"},
-    {"proxy-connection", "is between client and proxy only: proxies take it off"},
-    {"transfer-encoding", "is between client and proxy only: proxies take it off"},
-    {"te", "is between client and proxy only: proxies take it off"},
-    {"trailer", "is between client and proxy only: proxies take it off"},
-    {"http2-settings", "is between client and proxy only: proxies take it off"},
-};
+/* Headers that a proxy removes before it matches routes. */
+static const char *const hop_by_hop[] = {"connection",        "keep-alive", "proxy-connection",
+                                         "transfer-encoding", "te",         "trailer",
+                                         "http2-settings"};
 
 const char *fuse_check_header(const char *name)
 {
     if (*name == ':') {
         return "is no header: use match.path, match.host or match.methods";
     }
-    for (size_t i = 0; i < sizeof refused_headers / sizeof *refused_headers; i++) {
-        if (strcasecmp(name, refused_headers[i].name) == 0) {
-            return refused_headers[i].text;
+    if (strcasecmp(name, "host") == 0) {
+        return "is not matched as a header: use match.host";
+    }
+    for (size_t i = 0; i < ARRAY_LEN(hop_by_hop); i++) {
+        if (strcasecmp(name, hop_by_hop[i]) == 0) {
+            return "is between client and proxy only: proxies take it off";
         }
     }
     return check(HEADER, name);

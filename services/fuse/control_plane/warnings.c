@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/array.h"
 #include "fuse/control_plane/pattern.h"
 #include "fuse/control_plane/regex.h"
 
@@ -10,73 +11,16 @@
 
 /* ---- whole routes ---- */
 
-static bool grpc_retry(const struct fuse_route *r)
-{
-    return (r->retry.on & ON_GRPC) != 0;
-}
-static bool retry_pauses(const struct fuse_route *r)
-{
-    return r->retry.backoff_base_ms != 0 || r->retry.backoff_max_ms != 0;
-}
-static bool per_try(const struct fuse_route *r)
-{
-    return r->retry.per_try_timeout_ms != 0;
-}
-static bool per_try_too_long(const struct fuse_route *r)
-{
-    return r->timeout_ms != 0 && r->retry.per_try_timeout_ms >= r->timeout_ms;
-}
-static bool http_retry_only(const struct fuse_route *r)
-{
-    return r->http2 && r->retry.on != 0 && (r->retry.on & ON_GRPC) == 0;
-}
-static bool http2_queries(const struct fuse_route *r)
-{
-    return r->http2 && r->n_queries != 0;
-}
-static bool http2_rewrite(const struct fuse_route *r)
-{
-    return r->http2 && *r->prefix_rewrite != '\0';
-}
-static bool http2_hash(const struct fuse_route *r)
-{
-    return r->http2 && r->hash_kind != FUSE_HASH_NONE && r->hash_kind != FUSE_HASH_HEADER;
-}
 /* An xDS data plane picks a target at random. The key only picks an instance of that target. */
 static bool hash_of_several(const struct fuse_route *r)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < r->n_targets; i++) {
-        n += r->n_targets == 1 || r->targets[i].weight != 0;
+        n += fuse_target_is_used(r, i);
     }
     return r->hash_kind != FUSE_HASH_NONE && n > 1;
 }
-static bool http2_limits(const struct fuse_route *r)
-{
-    const struct fuse_breaker *b = &r->breaker;
-    return r->http2 &&
-           (b->max_connections != 0 || b->max_pending_requests != 0 || b->max_retries != 0);
-}
-static bool retry_limit(const struct fuse_route *r)
-{
-    return r->breaker.max_retries != 0;
-}
-static bool http2_outliers(const struct fuse_route *r)
-{
-    return r->http2 && r->outlier.set;
-}
-static bool grpc_over_http1(const struct fuse_route *r)
-{
-    return r->grpc && !r->http2;
-}
-static bool grpc_without_post(const struct fuse_route *r)
-{
-    bool post = r->n_methods == 0;
-    for (unsigned i = 0; i < r->n_methods; i++) {
-        post |= strcmp(r->methods[i], "POST") == 0;
-    }
-    return r->grpc && !post;
-}
+
 /* "/api/" and "/v2": "/api/x" becomes "/v2x". */
 static bool rewrite_joins(const struct fuse_route *r)
 {
@@ -85,38 +29,54 @@ static bool rewrite_joins(const struct fuse_route *r)
            (r->path[path - 1] == '/') != (r->prefix_rewrite[rewrite - 1] == '/');
 }
 
-static const struct {
-    bool (*holds)(const struct fuse_route *route);
-    const char *field, *text;
-} warnings[] = {
-    {grpc_retry, "retry.on", "HAProxy does not see gRPC's trailers: it does not retry on GRPC_*"},
-    {http_retry_only, "retry.on",
-     "proxyless gRPC clients retry on the GRPC_* conditions only, so never on these"},
-    {per_try, "retry.per_try_timeout",
-     "HAProxy and proxyless gRPC clients have no time limit of a single attempt"},
-    {per_try_too_long, "retry.per_try_timeout",
-     "is not shorter than the timeout of the whole request, so it never ends an attempt"},
-    {retry_pauses, "retry", "HAProxy chooses its own pauses between attempts"},
-    {http2_queries, "match.query_matches",
-     "proxyless gRPC clients have no query strings: they do not take this route"},
-    {http2_rewrite, "prefix_rewrite", "proxyless gRPC clients do not rewrite paths"},
-    {http2_hash, "hash_key",
-     "proxyless gRPC clients hash by header only: this key has no effect there"},
-    {hash_of_several, "hash_key",
-     "Envoy and gRPC clients choose among several targets by chance: a key stays at its instance "
-     "with one target only"},
-    {http2_limits, "circuit_breaker",
-     "proxyless gRPC clients know max_requests only: the other limits have no effect there"},
-    {retry_limit, "circuit_breaker.max_retries", "HAProxy does not limit retries"},
-    {http2_outliers, "outlier_detection",
-     "proxyless gRPC clients do not count errors in a row: they leave no instance out"},
-    {grpc_over_http1, "enable_http2",
-     "is off, so gRPC requests are sent on in HTTP/1.1, where their trailers get lost: set it"},
-    {grpc_without_post, "match.methods", "gRPC requests are POST: the route never matches"},
-    {rewrite_joins, "prefix_rewrite",
-     "ends with '/' where the matched prefix does not, or the other way round: '/a/' to '/b' makes "
-     "'/bx' of '/a/x'"},
-};
+static void advise_route(const struct fuse_route *r, struct fuse_problems *problems)
+{
+    const struct fuse_breaker *b = &r->breaker;
+    bool on_grpc = (r->retry.on & ON_GRPC) != 0;
+    const struct {
+        bool holds;
+        const char *field, *text;
+    } warnings[] = {
+        {on_grpc, "retry.on", "HAProxy does not see gRPC's trailers: it does not retry on GRPC_*"},
+        {r->http2 && r->retry.on != 0 && !on_grpc, "retry.on",
+         "proxyless gRPC clients retry on the GRPC_* conditions only, so never on these"},
+        {r->retry.per_try_timeout_ms != 0, "retry.per_try_timeout",
+         "HAProxy and proxyless gRPC clients have no time limit of a single attempt"},
+        {r->timeout_ms != 0 && r->retry.per_try_timeout_ms >= r->timeout_ms,
+         "retry.per_try_timeout",
+         "is not shorter than the timeout of the whole request, so it never ends an attempt"},
+        {r->retry.backoff_base_ms != 0 || r->retry.backoff_max_ms != 0, "retry",
+         "HAProxy chooses its own pauses between attempts"},
+        {r->http2 && r->n_queries != 0, "match.query_matches",
+         "proxyless gRPC clients have no query strings: they do not take this route"},
+        {r->http2 && *r->prefix_rewrite != '\0', "prefix_rewrite",
+         "proxyless gRPC clients do not rewrite paths"},
+        {r->http2 && r->hash_kind != FUSE_HASH_NONE && r->hash_kind != FUSE_HASH_HEADER, "hash_key",
+         "proxyless gRPC clients hash by header only: this key has no effect there"},
+        {hash_of_several(r), "hash_key",
+         "Envoy and gRPC clients choose among several targets by chance: a key stays at its "
+         "instance with one target only"},
+        {r->http2 &&
+             (b->max_connections != 0 || b->max_pending_requests != 0 || b->max_retries != 0),
+         "circuit_breaker",
+         "proxyless gRPC clients know max_requests only: the other limits have no effect there"},
+        {b->max_retries != 0, "circuit_breaker.max_retries", "HAProxy does not limit retries"},
+        {r->http2 && r->outlier.set, "outlier_detection",
+         "proxyless gRPC clients do not count errors in a row: they leave no instance out"},
+        {r->grpc && !r->http2, "enable_http2",
+         "is off, so gRPC requests are sent on in HTTP/1.1, where their trailers get lost: set it"},
+        {r->grpc && !fuse_list_admits(r->methods, r->n_methods, "POST"), "match.methods",
+         "gRPC requests are POST: the route never matches"},
+        {rewrite_joins(r), "prefix_rewrite",
+         "ends with '/' where the matched prefix does not, or the other way round: '/a/' to '/b' "
+         "makes '/bx' of '/a/x'"},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(warnings); i++) {
+        if (warnings[i].holds) {
+            fuse_problem_warning(problems, warnings[i].field, NULL, "%s", warnings[i].text);
+        }
+    }
+}
 
 /* ---- parts ---- */
 
@@ -147,12 +107,7 @@ static bool is_written_by_envoy(const char *name)
 {
     static const char *const names[] = {"x-forwarded-for", "x-forwarded-proto",
                                         "x-forwarded-client-cert", "x-request-id"};
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcmp(name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return strncmp(name, "x-envoy-", 8) == 0;
+    return fuse_list_admits(names, ARRAY_LEN(names), name) || strncmp(name, "x-envoy-", 8) == 0;
 }
 
 static bool is_hidden_by_grpc(const char *name)
@@ -195,11 +150,7 @@ static void advise_headers(const struct fuse_route *route, struct fuse_problems 
 
 void fuse_route_warnings(const struct fuse_route *route, struct fuse_problems *problems)
 {
-    for (size_t i = 0; i < sizeof warnings / sizeof *warnings; i++) {
-        if (warnings[i].holds(route)) {
-            fuse_problem_warning(problems, warnings[i].field, NULL, "%s", warnings[i].text);
-        }
-    }
+    advise_route(route, problems);
     advise_regex(route->path_regex, "match.regex", problems);
     advise_matches("match.header_matches", route->headers, route->by_header_option,
                    route->n_headers, problems);

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/host_port.h"
 #include "fuse/haproxy/backend.h"
@@ -43,7 +43,7 @@ static void write_retry(const struct fuse_route *route, struct chassis_buf *out)
     }
     chassis_buf_printf(out, "    retries %u\n    retry-on conn-failure",
                        (unsigned)route->retry.retries);
-    for (unsigned i = 2; i < sizeof retry_words / sizeof retry_words[0]; i++) {
+    for (unsigned i = 2; i < ARRAY_LEN(retry_words); i++) {
         bool covered = i == 3 && (route->retry.on & 1u << 4) != 0;
         if ((route->retry.on & 1u << i) != 0 && !covered) {
             chassis_buf_printf(out, " %s", retry_words[i]);
@@ -241,10 +241,8 @@ static const char *make_name(struct fuse_backends *backends, const struct fuse_b
 
 static struct fuse_backend *add_backend(struct fuse_backends *backends)
 {
-    if (backends->n == backends->cap) {
-        backends->cap = backends->cap == 0 ? 64 : backends->cap * 2;
-        backends->items = chassis_base_realloc(backends->items, backends->cap * sizeof(void *));
-    }
+    backends->items =
+        array_grow(backends->items, &backends->cap, backends->n + 1, sizeof *backends->items);
     struct fuse_backend *backend = chassis_arena_zalloc(&backends->arena, sizeof *backend);
     backends->items[backends->n++] = backend;
     return backend;
@@ -304,7 +302,8 @@ struct share {
 };
 struct shares {
     struct share *items;
-    unsigned n, cap;
+    unsigned n;
+    size_t cap;
 };
 
 static void add_share(struct shares *shares, const char *address, double of)
@@ -313,10 +312,7 @@ static void add_share(struct shares *shares, const char *address, double of)
     if (!place_of(address, &place)) {
         return;
     }
-    if (shares->n == shares->cap) {
-        shares->cap = shares->cap == 0 ? 8 : shares->cap * 2;
-        shares->items = chassis_base_realloc(shares->items, shares->cap * sizeof *shares->items);
-    }
+    shares->items = array_grow(shares->items, &shares->cap, shares->n + 1, sizeof *shares->items);
     shares->items[shares->n++] = (struct share){place, of};
 }
 

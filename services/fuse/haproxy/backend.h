@@ -37,7 +37,8 @@ struct fuse_backends {
     struct chassis_arena arena;
     struct fuse_texts keys, names;
     struct fuse_backend **items;
-    unsigned n, cap;
+    unsigned n;
+    size_t cap;
 };
 
 void fuse_backends_init(struct fuse_backends *backends);

@@ -1,6 +1,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "fuse/control_plane/contract.h"
 #include "fuse/haproxy/internal.h"
 #include "proto/timestamp.h"
 
@@ -32,11 +33,10 @@ void haproxy_track_refused(struct fuse_haproxy *h, struct fuse_haproxy_track *tr
     snprintf(track->words, sizeof track->words, "%s", words);
 }
 
-static Draft__Routing__V1__ProxyResources *
-resources_of(const struct fuse_haproxy_track *track, const char *type, struct chassis_arena *arena)
+static ROUTING(ProxyResources) * resources_of(const struct fuse_haproxy_track *track,
+                                              const char *type, struct chassis_arena *arena)
 {
-    Draft__Routing__V1__ProxyResources *r = chassis_arena_alloc(arena, sizeof *r);
-    draft__routing__v1__proxy_resources__init(r);
+    ROUTING(ProxyResources) *r = ROUTING_NEW(arena, proxy_resources);
     r->type = chassis_arena_strdup(arena, type);
     r->wildcard = true;
     r->sent_version = chassis_arena_strdup(arena, track->sent);
@@ -60,8 +60,7 @@ static bool settled(struct fuse_proxy *proxy)
     return h->phase == FUSE_HAPROXY_IDLE && !h->changed && !h->servers_changed && !h->servers.busy;
 }
 
-static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
-                     struct chassis_arena *arena)
+static void describe(struct fuse_proxy *proxy, ROUTING(Proxy) * out, struct chassis_arena *arena)
 {
     const struct fuse_haproxy *h = chassis_container_of(proxy, struct fuse_haproxy, proxy);
     out->kind = DRAFT__ROUTING__V1__PROXY__KIND__HAPROXY;

@@ -1,7 +1,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "fuse/haproxy/live.h"
 
 enum { GONE_MAX = 64 };
@@ -14,7 +14,8 @@ struct live_server {
 };
 struct live_backend {
     struct live_server *items; /* by name */
-    unsigned n, cap;
+    unsigned n;
+    size_t cap;
 };
 struct fuse_live {
     const struct fuse_plan *plan;
@@ -23,11 +24,8 @@ struct fuse_live {
 
 static struct live_server *add(struct live_backend *backend, unsigned at, const char *name)
 {
-    if (backend->n == backend->cap) {
-        backend->cap = backend->cap == 0 ? 4 : backend->cap * 2;
-        backend->items =
-            chassis_base_realloc(backend->items, backend->cap * sizeof *backend->items);
-    }
+    backend->items =
+        array_grow(backend->items, &backend->cap, backend->n + 1, sizeof *backend->items);
     memmove(backend->items + at + 1, backend->items + at,
             (backend->n - at) * sizeof *backend->items);
     backend->n++;

@@ -1,6 +1,6 @@
 #include <stdlib.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "fuse/haproxy/condition.h"
 #include "fuse/haproxy/lookup.h"
 
@@ -15,7 +15,8 @@ struct span {
     unsigned start, end;
 };
 struct indexes {
-    unsigned *items, n, cap;
+    unsigned *items, n;
+    size_t cap;
 };
 /* The work on one virtual host. */
 struct builder {
@@ -27,7 +28,8 @@ struct builder {
     unsigned *regexes;
     unsigned n_regexes;
     struct span *above; /* prefixes of the present path, shortest first */
-    unsigned n_above, above_cap;
+    unsigned n_above;
+    size_t above_cap;
     struct indexes candidates, list;
 };
 
@@ -35,7 +37,7 @@ void fuse_lookup_fini(struct fuse_lookup *lookup)
 {
     struct chassis_buf *bufs[] = {&lookup->hosts,   &lookup->wild,  &lookup->exact, &lookup->prefix,
                                   &lookup->classes, &lookup->steps, &lookup->rules};
-    for (unsigned i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
+    for (unsigned i = 0; i < ARRAY_LEN(bufs); i++) {
         chassis_buf_fini(bufs[i]);
     }
     fuse_condition_headers_fini(&lookup->headers);
@@ -49,10 +51,7 @@ bool fuse_lookup_is_too_large(const struct fuse_lookup *lookup)
 
 static void push(struct indexes *list, unsigned index)
 {
-    if (list->n == list->cap) {
-        list->cap = list->cap == 0 ? 64 : list->cap * 2;
-        list->items = chassis_base_realloc(list->items, list->cap * sizeof *list->items);
-    }
+    list->items = array_grow(list->items, &list->cap, list->n + 1, sizeof *list->items);
     list->items[list->n++] = index;
 }
 
@@ -287,10 +286,7 @@ static void leave_others(struct builder *b, const char *path)
 
 static void enter(struct builder *b, struct span span)
 {
-    if (b->n_above == b->above_cap) {
-        b->above_cap = b->above_cap == 0 ? 16 : b->above_cap * 2;
-        b->above = chassis_base_realloc(b->above, b->above_cap * sizeof *b->above);
-    }
+    b->above = array_grow(b->above, &b->above_cap, b->n_above + 1, sizeof *b->above);
     b->above[b->n_above++] = span;
 }
 

@@ -1,7 +1,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/host_port.h"
 #include "fuse/haproxy/lookup.h"
@@ -65,10 +65,8 @@ static const char *file_of(struct render *r, const char *kind, const char *exten
     bool is_new = false;
     uint32_t at = fuse_texts_put(&r->files, chassis_view_str(name), plan->n_files, &is_new);
     if (is_new) {
-        if (plan->n_files == plan->files_cap) {
-            plan->files_cap = plan->files_cap == 0 ? 8 : plan->files_cap * 2;
-            plan->files = chassis_base_realloc(plan->files, plan->files_cap * sizeof *plan->files);
-        }
+        plan->files =
+            array_grow(plan->files, &plan->files_cap, plan->n_files + 1, sizeof *plan->files);
         struct fuse_plan_file *file = &plan->files[plan->n_files++];
         *file = (struct fuse_plan_file){.content = {0}};
         memcpy(file->name, name, sizeof name);

@@ -40,7 +40,8 @@ struct fuse_plan_servers {
 struct fuse_plan {
     struct chassis_buf config;
     struct fuse_plan_file *files;
-    unsigned n_files, files_cap;
+    unsigned n_files;
+    size_t files_cap;
     struct fuse_backends backends;     /* by name */
     struct fuse_plan_servers *servers; /* of each backend */
     struct chassis_arena arena;

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "fuse/xds/state.h"
 
 struct fuse_candidate {
@@ -89,11 +89,8 @@ static struct fuse_candidate *candidate_add(struct fuse_nack *nack, const char *
     memcpy(s->name, name, len);
     s->version = version;
     s->offered = true; /* the group has it now */
-    if (nack->n_candidates == nack->cap) {
-        nack->cap = nack->cap != 0 ? 2 * nack->cap : 8;
-        nack->candidates =
-            chassis_base_realloc(nack->candidates, nack->cap * sizeof *nack->candidates);
-    }
+    nack->candidates =
+        array_grow(nack->candidates, &nack->cap, nack->n_candidates + 1, sizeof *nack->candidates);
     nack->candidates[nack->n_candidates++] = s;
     return s;
 }

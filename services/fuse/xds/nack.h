@@ -44,7 +44,8 @@ struct fuse_nack {
     uint64_t replaced;             /* sequence when a sent, unaccepted version was last replaced */
     struct chassis_timer tidy;     /* drops obsolete entries of `accepted` */
     struct fuse_candidate **candidates; /* oldest version first */
-    unsigned n_candidates, cap, n_offered;
+    size_t cap;
+    unsigned n_candidates, n_offered;
     unsigned n_bad;    /* one of the first n_bad is bad; 0 = nothing is known */
     bool has_accepted; /* the test proxy has accepted something */
     bool again;        /* other NACKs arrived during the search */

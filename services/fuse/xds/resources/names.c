@@ -47,16 +47,6 @@ bool fuse_address_parse(const char *text, struct chassis_arena *arena, const cha
     return true;
 }
 
-bool fuse_route_has_policies(const struct fuse_route *route)
-{
-    return route->hash_kind != FUSE_HASH_NONE || route->breaker.set || route->outlier.set;
-}
-
-bool fuse_target_is_used(const struct fuse_route *route, unsigned i)
-{
-    return route->n_targets == 1 || route->targets[i].weight != 0;
-}
-
 const char *fuse_endpoints_name(const struct fuse_target *target, bool http2,
                                 struct chassis_arena *arena)
 {

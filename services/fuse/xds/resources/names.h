@@ -23,10 +23,6 @@ struct fuse_cluster_name {
     unsigned target;
 };
 
-/* True if the route's targets need clusters of their own. */
-bool fuse_route_has_policies(const struct fuse_route *route);
-/* False for a target of weight 0 among several. Such a target gets no cluster. */
-bool fuse_target_is_used(const struct fuse_route *route, unsigned i);
 const char *fuse_cluster_name(const struct fuse_route *route, unsigned i,
                               struct chassis_arena *arena);
 /* Endpoints have the name of the cluster without policies. */

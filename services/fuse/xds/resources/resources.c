@@ -1,6 +1,6 @@
 #include "fuse/xds/resources/resources.h"
 
-#include "base/assert.h"
+#include "base/array.h"
 #include "base/hash.h"
 #include "fuse/xds/resources/names.h"
 #include "fuse/xds/resources/part.h"
@@ -102,10 +102,7 @@ static void collect_clusters(const struct fuse_entry *entry, void *data)
         if (!fuse_target_is_used(entry->route, i)) {
             continue;
         }
-        if (names->n == names->cap) {
-            names->cap = names->cap != 0 ? 2 * names->cap : 64;
-            names->items = chassis_base_realloc(names->items, names->cap * sizeof *names->items);
-        }
+        names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
         names->items[names->n++] = fuse_cluster_name(entry->route, i, &names->arena);
     }
 }
