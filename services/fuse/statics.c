@@ -91,16 +91,6 @@ static int parse_query(struct parse *p, const char *query, struct fuse_socket_li
     return 0;
 }
 
-static bool has_secret(const struct fuse_static_set *set, const char *name)
-{
-    for (unsigned i = 0; i < set->statics.n_secrets; i++) {
-        if (strcmp(set->secrets[i].name, name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static int parse_listener(struct parse *p, const char *url, struct fuse_socket_listener *l)
 {
     bool tls = strncmp(url, "https://", 8) == 0;
@@ -127,7 +117,7 @@ static int parse_listener(struct parse *p, const char *url, struct fuse_socket_l
     if (tls != (l->secret != NULL)) {
         return bad(p, tls ? "https without a secret" : "a secret without https");
     }
-    if (tls && !has_secret(p->set, l->secret)) {
+    if (tls && fuse_secret_find(&p->set->statics, l->secret) == NULL) {
         return chassis_error_set(p->err, CHASSIS_CONFIG, "%s: there is no fuse.secrets.%s", p->key,
                                  l->secret);
     }

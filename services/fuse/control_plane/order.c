@@ -89,31 +89,11 @@ void fuse_order_reason(const struct fuse_entry *a, const struct fuse_entry *b,
     }
 }
 
-/* 0 = a name, 1 = "*.suffix", 2 = "*" */
-static int vagueness(const char *host)
-{
-    return host[0] != '*' ? 0 : host[1] != '\0' ? 1 : 2;
-}
-
-int fuse_order_hosts(const char *a, const char *b)
-{
-    int by = vagueness(a) - vagueness(b);
-    if (by == 0 && a[0] == '*') {
-        by = compare(strlen(b), strlen(a));
-    }
-    return by != 0 ? by : strcmp(a, b);
-}
-
 bool fuse_host_matches(const char *pattern, const char *host)
 {
-    switch (vagueness(pattern)) {
-    case 0:
+    if (pattern[0] != '*') {
         return strcasecmp(pattern, host) == 0;
-    case 1: {
-        size_t suffix = strlen(pattern + 1), len = strlen(host);
-        return len > suffix && strcasecmp(host + len - suffix, pattern + 1) == 0;
     }
-    default:
-        return true;
-    }
+    size_t suffix = strlen(pattern + 1), len = strlen(host);
+    return suffix == 0 || (len > suffix && strcasecmp(host + len - suffix, pattern + 1) == 0);
 }

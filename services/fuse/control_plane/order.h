@@ -14,8 +14,6 @@ int fuse_order(const struct fuse_entry *a, const struct fuse_entry *b);
 /* Why `a` comes before `b`, in words: "its priority 10 is higher than 0". */
 void fuse_order_reason(const struct fuse_entry *a, const struct fuse_entry *b,
                        struct chassis_buf *out);
-/* Negative when host `a` is the more exact one. */
-int fuse_order_hosts(const char *a, const char *b);
 bool fuse_host_matches(const char *pattern, const char *host);
 
 #endif

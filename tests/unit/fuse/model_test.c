@@ -292,16 +292,9 @@ static void a_quarantined_route_is_replaced_in_its_group_only(void **state)
     fuse_model_free(m);
 }
 
-static void the_more_exact_host_comes_first(void **state)
+static void a_star_matches_whole_labels(void **state)
 {
     (void)state;
-    static const char *const hosts_in_order[] = {"a.b", "b.b", "*.a.b.c", "*.b.c", "*.c", "*"};
-    for (unsigned i = 0; i < 6; i++) {
-        for (unsigned j = 0; j < 6; j++) {
-            int by = fuse_order_hosts(hosts_in_order[i], hosts_in_order[j]);
-            assert_true(i < j ? by < 0 : i > j ? by > 0 : by == 0);
-        }
-    }
     assert_true(fuse_host_matches("*.b.c", "x.b.c"));
     assert_true(fuse_host_matches("*.b.c", "x.y.B.c"));
     assert_false(fuse_host_matches("*.b.c", "b.c"));
@@ -323,7 +316,7 @@ int main(void)
         cmocka_unit_test(a_list_of_a_restored_blueprint_is_the_truth),
         cmocka_unit_test(a_group_sees_its_own_routes),
         cmocka_unit_test(a_quarantined_route_is_replaced_in_its_group_only),
-        cmocka_unit_test(the_more_exact_host_comes_first),
+        cmocka_unit_test(a_star_matches_whole_labels),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

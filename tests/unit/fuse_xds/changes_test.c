@@ -276,46 +276,6 @@ static void a_wildcard_is_the_sockets_of_the_group_and_the_clusters_of_its_route
                          "L:listener/default L:listener/tls");
 }
 
-/* ---- guilt ---- */
-
-static void entry_add(const struct fuse_entry *entry, void *data)
-{
-    struct names *names = data;
-    names->items[names->n++] = strdup(entry->route->name);
-}
-
-static void assert_candidates(struct world *w, enum fuse_type type, const char *name,
-                              const char *expected)
-{
-    struct names names = {0};
-    fuse_resource_routes(&w->source, type, name, entry_add, &names);
-    assert_names(&names, expected);
-}
-
-static void the_candidates_for_a_refused_resource(void **state)
-{
-    struct world *w = *state;
-    static const char *const tls[] = {"tls"}, *const get[] = {"GET"};
-    world_route(w, 5, &(struct fuse_route){.name = "a", .host = "shop"});
-    world_route(w, 6, &(struct fuse_route){.name = "b", .listeners = tls, .n_listeners = 1});
-    world_route(w, 7,
-                &(struct fuse_route){.name = "c", .host = "shop", .methods = get, .n_methods = 1});
-    struct fuse_route route = {.name = "d"};
-    route.breaker.set = true;
-    world_route(w, 8, &route);
-    assert_candidates(w, FUSE_ROUTES, "listener/default", "a c d");
-    assert_candidates(w, FUSE_ROUTES, "listener/tls", "a b c d");
-    assert_candidates(w, FUSE_ROUTES, "shop", "a");
-    assert_candidates(w, FUSE_CLUSTER, "echo", "a b c");
-    assert_candidates(w, FUSE_CLUSTER, "route/d/0", "d");
-    assert_candidates(w, FUSE_ENDPOINTS, "echo", "a b c d");
-    assert_candidates(w, FUSE_LISTENER, "listener/default", "");
-    assert_candidates(w, FUSE_SECRET, "front", "");
-    fuse_snapshot_override(w->snapshot, "a", NULL);
-    assert_candidates(w, FUSE_ROUTES, "listener/default", "c d");
-    assert_candidates(w, FUSE_CLUSTER, "echo", "b c");
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_set_up, world_tear_down)
 
 int main(void)
@@ -329,7 +289,6 @@ int main(void)
         TEST(routes_of_other_groups_touch_nothing),
         TEST(everything_that_changed_was_touched),
         TEST(a_wildcard_is_the_sockets_of_the_group_and_the_clusters_of_its_routes),
-        TEST(the_candidates_for_a_refused_resource),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -14,8 +14,7 @@ static const char *const retry_words[] = {
 static ROUTE(RetryPolicy) * retry_of(const struct fuse_retry *retry, enum fuse_audience audience,
                                      struct chassis_arena *arena)
 {
-    ROUTE(RetryPolicy) *policy =
-        fuse_message_new(arena, &envoy__config__route__v3__retry_policy__descriptor);
+    ROUTE(RetryPolicy) *policy = ROUTE_NEW(arena, retry_policy);
     struct chassis_buf words = {0};
     uint32_t on = retry->on | (audience == FUSE_FOR_ENVOY ? 1U << 1 : 0);
     for (size_t i = 1; i < sizeof retry_words / sizeof *retry_words; i++) {
@@ -35,32 +34,11 @@ static ROUTE(RetryPolicy) * retry_of(const struct fuse_retry *retry, enum fuse_a
         enum { BASE_MS = 25 };
         uint64_t base = retry->backoff_base_ms != 0 ? retry->backoff_base_ms : BASE_MS;
         uint64_t most = retry->backoff_max_ms != 0 ? retry->backoff_max_ms : 10 * base;
-        policy->retry_back_off = fuse_message_new(
-            arena, &envoy__config__route__v3__retry_policy__retry_back_off__descriptor);
+        policy->retry_back_off = ROUTE_NEW(arena, retry_policy__retry_back_off);
         policy->retry_back_off->base_interval = fuse_message_ms(arena, base < most ? base : most);
         policy->retry_back_off->max_interval = fuse_message_ms(arena, most);
     }
     return policy;
-}
-
-static void hash_by_header(ROUTE(RouteAction__HashPolicy) * policy, const char *name,
-                           struct chassis_arena *arena)
-{
-    policy->policy_specifier_case =
-        ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HASH_POLICY__POLICY_SPECIFIER_HEADER;
-    policy->header = fuse_message_new(
-        arena, &envoy__config__route__v3__route_action__hash_policy__header__descriptor);
-    policy->header->header_name = fuse_message_text(name);
-}
-
-static void hash_by_cookie(ROUTE(RouteAction__HashPolicy) * policy, const char *name,
-                           struct chassis_arena *arena)
-{
-    policy->policy_specifier_case =
-        ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HASH_POLICY__POLICY_SPECIFIER_COOKIE;
-    policy->cookie = fuse_message_new(
-        arena, &envoy__config__route__v3__route_action__hash_policy__cookie__descriptor);
-    policy->cookie->name = fuse_message_text(name);
 }
 
 /* A proxyless client is the only source on its channel, so the channel is the key. */
@@ -70,27 +48,15 @@ static void hash_by_source(ROUTE(RouteAction__HashPolicy) * policy, enum fuse_au
     if (audience == FUSE_FOR_PROXYLESS) {
         policy->policy_specifier_case =
             ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HASH_POLICY__POLICY_SPECIFIER_FILTER_STATE;
-        policy->filter_state = fuse_message_new(
-            arena, &envoy__config__route__v3__route_action__hash_policy__filter_state__descriptor);
+        policy->filter_state = ROUTE_NEW(arena, route_action__hash_policy__filter_state);
         policy->filter_state->key = fuse_message_text("io.grpc.channel_id");
         return;
     }
     policy->policy_specifier_case =
         ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HASH_POLICY__POLICY_SPECIFIER_CONNECTION_PROPERTIES;
-    policy->connection_properties = fuse_message_new(
-        arena,
-        &envoy__config__route__v3__route_action__hash_policy__connection_properties__descriptor);
+    policy->connection_properties =
+        ROUTE_NEW(arena, route_action__hash_policy__connection_properties);
     policy->connection_properties->source_ip = true;
-}
-
-static void hash_by_query(ROUTE(RouteAction__HashPolicy) * policy, const char *name,
-                          struct chassis_arena *arena)
-{
-    policy->policy_specifier_case =
-        ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HASH_POLICY__POLICY_SPECIFIER_QUERY_PARAMETER;
-    policy->query_parameter = fuse_message_new(
-        arena, &envoy__config__route__v3__route_action__hash_policy__query_parameter__descriptor);
-    policy->query_parameter->name = fuse_message_text(name);
 }
 
 static void add_hash(ROUTE(RouteAction) * action, const struct fuse_route *route,
@@ -99,22 +65,30 @@ static void add_hash(ROUTE(RouteAction) * action, const struct fuse_route *route
     if (route->hash_kind == FUSE_HASH_NONE) {
         return;
     }
-    ROUTE(RouteAction__HashPolicy) *policy =
-        fuse_message_new(arena, &envoy__config__route__v3__route_action__hash_policy__descriptor);
+    ROUTE(RouteAction__HashPolicy) *policy = ROUTE_NEW(arena, route_action__hash_policy);
     switch (route->hash_kind) {
     case FUSE_HASH_NONE:
         break;
     case FUSE_HASH_HEADER:
-        hash_by_header(policy, route->hash_name, arena);
+        policy->policy_specifier_case =
+            ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HASH_POLICY__POLICY_SPECIFIER_HEADER;
+        policy->header = ROUTE_NEW(arena, route_action__hash_policy__header);
+        policy->header->header_name = fuse_message_text(route->hash_name);
         break;
     case FUSE_HASH_COOKIE:
-        hash_by_cookie(policy, route->hash_name, arena);
+        policy->policy_specifier_case =
+            ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HASH_POLICY__POLICY_SPECIFIER_COOKIE;
+        policy->cookie = ROUTE_NEW(arena, route_action__hash_policy__cookie);
+        policy->cookie->name = fuse_message_text(route->hash_name);
         break;
     case FUSE_HASH_SOURCE_ADDRESS:
         hash_by_source(policy, audience, arena);
         break;
     case FUSE_HASH_QUERY:
-        hash_by_query(policy, route->hash_name, arena);
+        policy->policy_specifier_case =
+            ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HASH_POLICY__POLICY_SPECIFIER_QUERY_PARAMETER;
+        policy->query_parameter = ROUTE_NEW(arena, route_action__hash_policy__query_parameter);
+        policy->query_parameter->name = fuse_message_text(route->hash_name);
         break;
     }
     action->n_hash_policy = 1;
@@ -124,8 +98,7 @@ static void add_hash(ROUTE(RouteAction) * action, const struct fuse_route *route
 static void split(ROUTE(RouteAction) * action, const struct fuse_route *route,
                   enum fuse_audience audience, struct chassis_arena *arena)
 {
-    ROUTE(WeightedCluster) *split =
-        fuse_message_new(arena, &envoy__config__route__v3__weighted_cluster__descriptor);
+    ROUTE(WeightedCluster) *split = ROUTE_NEW(arena, weighted_cluster);
     split->clusters = chassis_arena_alloc(arena, route->n_targets * sizeof *split->clusters);
     CHASSIS_ASSERT(split->clusters != NULL);
     uint32_t sum = 0;
@@ -133,8 +106,8 @@ static void split(ROUTE(RouteAction) * action, const struct fuse_route *route,
         if (!fuse_target_is_used(route, i)) {
             continue;
         }
-        ROUTE(WeightedCluster__ClusterWeight) *cluster = fuse_message_new(
-            arena, &envoy__config__route__v3__weighted_cluster__cluster_weight__descriptor);
+        ROUTE(WeightedCluster__ClusterWeight) *cluster =
+            ROUTE_NEW(arena, weighted_cluster__cluster_weight);
         cluster->name = fuse_message_text(fuse_cluster_name(route, i, arena));
         cluster->weight = fuse_message_u32(arena, route->targets[i].weight);
         sum += route->targets[i].weight;
@@ -156,8 +129,7 @@ static void add_timeout(ROUTE(RouteAction) * action, uint64_t timeout_ms,
     if (audience == FUSE_FOR_ENVOY) {
         action->timeout = fuse_message_ms(arena, timeout_ms);
     } else if (timeout_ms != 0) {
-        action->max_stream_duration = fuse_message_new(
-            arena, &envoy__config__route__v3__route_action__max_stream_duration__descriptor);
+        action->max_stream_duration = ROUTE_NEW(arena, route_action__max_stream_duration);
         action->max_stream_duration->max_stream_duration = fuse_message_ms(arena, timeout_ms);
     }
 }
@@ -165,8 +137,7 @@ static void add_timeout(ROUTE(RouteAction) * action, uint64_t timeout_ms,
 ROUTE(RouteAction) * fuse_action_build(const struct fuse_route *route, enum fuse_audience audience,
                                        struct chassis_arena *arena)
 {
-    ROUTE(RouteAction) *action =
-        fuse_message_new(arena, &envoy__config__route__v3__route_action__descriptor);
+    ROUTE(RouteAction) *action = ROUTE_NEW(arena, route_action);
     if (route->n_targets == 1) {
         action->cluster_specifier_case =
             ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__CLUSTER_SPECIFIER_CLUSTER;

@@ -13,8 +13,7 @@
 static void discover_by_eds(CLUSTER(Cluster) * cluster, const char *endpoints,
                             struct chassis_arena *arena)
 {
-    CLUSTER(Cluster__EdsClusterConfig) *eds = fuse_message_new(
-        arena, &envoy__config__cluster__v3__cluster__eds_cluster_config__descriptor);
+    CLUSTER(Cluster__EdsClusterConfig) *eds = CLUSTER_NEW(arena, cluster__eds_cluster_config);
     eds->eds_config = fuse_message_ads(arena);
     if (strcmp(endpoints, cluster->name) != 0) {
         eds->service_name = fuse_message_text(endpoints);
@@ -47,19 +46,15 @@ bool fuse_cluster_endpoints(struct chassis_view cluster, struct chassis_view *re
 static void discover_by_dns(CLUSTER(Cluster) * cluster, const char *host, uint16_t port,
                             struct chassis_arena *arena)
 {
-    ENDPOINT(Endpoint) *endpoint =
-        fuse_message_new(arena, &envoy__config__endpoint__v3__endpoint__descriptor);
+    ENDPOINT(Endpoint) *endpoint = ENDPOINT_NEW(arena, endpoint);
     endpoint->address = fuse_message_address(arena, host, port);
-    ENDPOINT(LbEndpoint) *lb =
-        fuse_message_new(arena, &envoy__config__endpoint__v3__lb_endpoint__descriptor);
+    ENDPOINT(LbEndpoint) *lb = ENDPOINT_NEW(arena, lb_endpoint);
     lb->host_identifier_case = ENVOY__CONFIG__ENDPOINT__V3__LB_ENDPOINT__HOST_IDENTIFIER_ENDPOINT;
     lb->endpoint = endpoint;
-    ENDPOINT(LocalityLbEndpoints) *locality =
-        fuse_message_new(arena, &envoy__config__endpoint__v3__locality_lb_endpoints__descriptor);
+    ENDPOINT(LocalityLbEndpoints) *locality = ENDPOINT_NEW(arena, locality_lb_endpoints);
     locality->n_lb_endpoints = 1;
     locality->lb_endpoints = fuse_message_list(arena, lb);
-    ENDPOINT(ClusterLoadAssignment) *assignment =
-        fuse_message_new(arena, &envoy__config__endpoint__v3__cluster_load_assignment__descriptor);
+    ENDPOINT(ClusterLoadAssignment) *assignment = ENDPOINT_NEW(arena, cluster_load_assignment);
     assignment->cluster_name = cluster->name;
     assignment->n_endpoints = 1;
     assignment->endpoints = fuse_message_list(arena, locality);
@@ -72,23 +67,19 @@ static void discover_by_dns(CLUSTER(Cluster) * cluster, const char *host, uint16
 /* Proxies default to HTTP/1.1. Over HTTP/2, upgrades (WebSocket) use extended CONNECT. */
 static void speak_http2(CLUSTER(Cluster) * cluster, struct chassis_arena *arena)
 {
-    CORE(Http2ProtocolOptions) *http2 =
-        fuse_message_new(arena, &envoy__config__core__v3__http2_protocol_options__descriptor);
+    CORE(Http2ProtocolOptions) *http2 = CORE_NEW(arena, http2_protocol_options);
     http2->allow_connect = true;
-    UPSTREAM(HttpProtocolOptions__ExplicitHttpConfig) *config = fuse_message_new(
-        arena,
-        &envoy__extensions__upstreams__http__v3__http_protocol_options__explicit_http_config__descriptor);
+    UPSTREAM(HttpProtocolOptions__ExplicitHttpConfig) *config =
+        UPSTREAM_NEW(arena, http_protocol_options__explicit_http_config);
     config->protocol_config_case =
         ENVOY__EXTENSIONS__UPSTREAMS__HTTP__V3__HTTP_PROTOCOL_OPTIONS__EXPLICIT_HTTP_CONFIG__PROTOCOL_CONFIG_HTTP2_PROTOCOL_OPTIONS;
     config->http2_protocol_options = http2;
-    UPSTREAM(HttpProtocolOptions) *options = fuse_message_new(
-        arena, &envoy__extensions__upstreams__http__v3__http_protocol_options__descriptor);
+    UPSTREAM(HttpProtocolOptions) *options = UPSTREAM_NEW(arena, http_protocol_options);
     options->upstream_protocol_options_case =
         ENVOY__EXTENSIONS__UPSTREAMS__HTTP__V3__HTTP_PROTOCOL_OPTIONS__UPSTREAM_PROTOCOL_OPTIONS_EXPLICIT_HTTP_CONFIG;
     options->explicit_http_config = config;
-    CLUSTER(Cluster__TypedExtensionProtocolOptionsEntry) *entry = fuse_message_new(
-        arena,
-        &envoy__config__cluster__v3__cluster__typed_extension_protocol_options_entry__descriptor);
+    CLUSTER(Cluster__TypedExtensionProtocolOptionsEntry) *entry =
+        CLUSTER_NEW(arena, cluster__typed_extension_protocol_options_entry);
     entry->key = fuse_message_text(options->base.descriptor->name);
     entry->value = fuse_message_any(arena, &options->base);
     cluster->n_typed_extension_protocol_options = 1;
@@ -103,14 +94,13 @@ static Google__Protobuf__UInt32Value *limit(struct chassis_arena *arena, uint32_
 static void break_circuit(CLUSTER(Cluster) * cluster, const struct fuse_breaker *breaker,
                           struct chassis_arena *arena)
 {
-    CLUSTER(CircuitBreakers__Thresholds) *thresholds = fuse_message_new(
-        arena, &envoy__config__cluster__v3__circuit_breakers__thresholds__descriptor);
+    CLUSTER(CircuitBreakers__Thresholds) *thresholds =
+        CLUSTER_NEW(arena, circuit_breakers__thresholds);
     thresholds->max_connections = limit(arena, breaker->max_connections);
     thresholds->max_pending_requests = limit(arena, breaker->max_pending_requests);
     thresholds->max_requests = limit(arena, breaker->max_requests);
     thresholds->max_retries = limit(arena, breaker->max_retries);
-    cluster->circuit_breakers =
-        fuse_message_new(arena, &envoy__config__cluster__v3__circuit_breakers__descriptor);
+    cluster->circuit_breakers = CLUSTER_NEW(arena, circuit_breakers);
     cluster->circuit_breakers->n_thresholds = 1;
     cluster->circuit_breakers->thresholds = fuse_message_list(arena, thresholds);
 }
@@ -120,8 +110,7 @@ static void break_circuit(CLUSTER(Cluster) * cluster, const struct fuse_breaker 
 static void detect_outliers(CLUSTER(Cluster) * cluster, const struct fuse_outlier *outlier,
                             struct chassis_arena *arena)
 {
-    CLUSTER(OutlierDetection) *detection =
-        fuse_message_new(arena, &envoy__config__cluster__v3__outlier_detection__descriptor);
+    CLUSTER(OutlierDetection) *detection = CLUSTER_NEW(arena, outlier_detection);
     detection->consecutive_5xx = fuse_message_u32(arena, outlier->consecutive_errors);
     detection->interval = fuse_message_ms(arena, outlier->interval_ms);
     detection->base_ejection_time = fuse_message_ms(arena, outlier->base_ejection_ms);
@@ -165,8 +154,7 @@ bool fuse_cluster_build(const struct fuse_resource_source *source, const char *n
     if (!fuse_cluster_parse(fuse_snapshot_model(source->snapshot), name, arena, &parsed)) {
         return false;
     }
-    CLUSTER(Cluster) *cluster =
-        fuse_message_new(arena, &envoy__config__cluster__v3__cluster__descriptor);
+    CLUSTER(Cluster) *cluster = CLUSTER_NEW(arena, cluster);
     cluster->name = fuse_message_text(name);
     cluster->cluster_discovery_type_case =
         ENVOY__CONFIG__CLUSTER__V3__CLUSTER__CLUSTER_DISCOVERY_TYPE_TYPE;

@@ -11,7 +11,6 @@
 
 struct place {
     const char *locality; /* "region/zone/sub_zone" */
-    const char *address;  /* as registered */
     const char *host;     /* an IP address */
     uint16_t port;
 };
@@ -20,7 +19,7 @@ struct place {
 static bool place_of(const char *address, const char *locality, struct chassis_arena *arena,
                      struct place *ret_place)
 {
-    struct place place = {.locality = locality, .address = address};
+    struct place place = {.locality = locality};
     if (!fuse_address_parse(address, arena, &place.host, &place.port)) {
         return false;
     }
@@ -72,8 +71,7 @@ static size_t tidy(struct place *places, size_t n)
 /* Parses "region/zone/sub_zone". Later parts may be missing. */
 static CORE(Locality) * locality_of(const char *text, struct chassis_arena *arena)
 {
-    CORE(Locality) *locality =
-        fuse_message_new(arena, &envoy__config__core__v3__locality__descriptor);
+    CORE(Locality) *locality = CORE_NEW(arena, locality);
     char **parts[] = {&locality->region, &locality->zone, &locality->sub_zone};
     for (size_t i = 0; i < 3 && *text != '\0'; i++) {
         size_t len = i < 2 ? strcspn(text, "/") : strlen(text);
@@ -85,11 +83,9 @@ static CORE(Locality) * locality_of(const char *text, struct chassis_arena *aren
 
 static ENDPOINT(LbEndpoint) * endpoint_of(const struct place *place, struct chassis_arena *arena)
 {
-    ENDPOINT(Endpoint) *endpoint =
-        fuse_message_new(arena, &envoy__config__endpoint__v3__endpoint__descriptor);
+    ENDPOINT(Endpoint) *endpoint = ENDPOINT_NEW(arena, endpoint);
     endpoint->address = fuse_message_address(arena, place->host, place->port);
-    ENDPOINT(LbEndpoint) *lb =
-        fuse_message_new(arena, &envoy__config__endpoint__v3__lb_endpoint__descriptor);
+    ENDPOINT(LbEndpoint) *lb = ENDPOINT_NEW(arena, lb_endpoint);
     lb->host_identifier_case = ENVOY__CONFIG__ENDPOINT__V3__LB_ENDPOINT__HOST_IDENTIFIER_ENDPOINT;
     lb->endpoint = endpoint;
     lb->health_status = ENVOY__CONFIG__CORE__V3__HEALTH_STATUS__HEALTHY;
@@ -100,8 +96,7 @@ static ENDPOINT(LbEndpoint) * endpoint_of(const struct place *place, struct chas
 static ENDPOINT(LocalityLbEndpoints) *
     group_of(const struct place *places, size_t n, struct chassis_arena *arena)
 {
-    ENDPOINT(LocalityLbEndpoints) *group =
-        fuse_message_new(arena, &envoy__config__endpoint__v3__locality_lb_endpoints__descriptor);
+    ENDPOINT(LocalityLbEndpoints) *group = ENDPOINT_NEW(arena, locality_lb_endpoints);
     group->locality = locality_of(places[0].locality, arena);
     group->load_balancing_weight = fuse_message_u32(arena, (uint32_t)n);
     group->lb_endpoints = chassis_arena_alloc(arena, n * sizeof *group->lb_endpoints);
@@ -116,8 +111,7 @@ static ENDPOINT(LocalityLbEndpoints) *
 static void append(const char *name, struct place *places, size_t n, struct chassis_arena *arena,
                    struct chassis_buf *out)
 {
-    ENDPOINT(ClusterLoadAssignment) *assignment =
-        fuse_message_new(arena, &envoy__config__endpoint__v3__cluster_load_assignment__descriptor);
+    ENDPOINT(ClusterLoadAssignment) *assignment = ENDPOINT_NEW(arena, cluster_load_assignment);
     assignment->cluster_name = fuse_message_text(name);
     n = tidy(places, n);
     assignment->endpoints = chassis_arena_alloc(arena, (n + 1) * sizeof *assignment->endpoints);

@@ -17,16 +17,6 @@ enum {
     KEEPALIVE_TIMEOUT_MS = 5000,
 };
 
-bool fuse_listener_in_group(const struct fuse_socket_listener *listener, const char *group)
-{
-    for (unsigned i = 0; i < listener->n_groups; i++) {
-        if (strcmp(listener->groups[i], group) == 0) {
-            return true;
-        }
-    }
-    return listener->n_groups == 0;
-}
-
 const struct fuse_socket_listener *fuse_listener_find(const struct fuse_resource_source *source,
                                                       const char *name)
 {
@@ -47,21 +37,16 @@ const struct fuse_socket_listener *fuse_listener_find(const struct fuse_resource
 static HTTP(HttpConnectionManager) * http_of(const char *routes, struct chassis_arena *arena)
 {
     Envoy__Extensions__Filters__Http__Router__V3__Router *router =
-        fuse_message_new(arena, &envoy__extensions__filters__http__router__v3__router__descriptor);
-    HTTP(HttpFilter) *filter = fuse_message_new(
-        arena,
-        &envoy__extensions__filters__network__http_connection_manager__v3__http_filter__descriptor);
+        ENVOY_NEW(arena, extensions__filters__http__router__v3__router);
+    HTTP(HttpFilter) *filter = HTTP_NEW(arena, http_filter);
     filter->name = fuse_message_text("envoy.filters.http.router");
     filter->config_type_case =
         ENVOY__EXTENSIONS__FILTERS__NETWORK__HTTP_CONNECTION_MANAGER__V3__HTTP_FILTER__CONFIG_TYPE_TYPED_CONFIG;
     filter->typed_config = fuse_message_any(arena, &router->base);
-    HTTP(Rds) *rds = fuse_message_new(
-        arena, &envoy__extensions__filters__network__http_connection_manager__v3__rds__descriptor);
+    HTTP(Rds) *rds = HTTP_NEW(arena, rds);
     rds->config_source = fuse_message_ads(arena);
     rds->route_config_name = fuse_message_text(routes);
-    HTTP(HttpConnectionManager) *http = fuse_message_new(
-        arena,
-        &envoy__extensions__filters__network__http_connection_manager__v3__http_connection_manager__descriptor);
+    HTTP(HttpConnectionManager) *http = HTTP_NEW(arena, http_connection_manager);
     http->route_specifier_case =
         ENVOY__EXTENSIONS__FILTERS__NETWORK__HTTP_CONNECTION_MANAGER__V3__HTTP_CONNECTION_MANAGER__ROUTE_SPECIFIER_RDS;
     http->rds = rds;
@@ -72,12 +57,10 @@ static HTTP(HttpConnectionManager) * http_of(const char *routes, struct chassis_
 
 static CORE(Http2ProtocolOptions) * http2_of_socket(struct chassis_arena *arena)
 {
-    CORE(KeepaliveSettings) *keepalive =
-        fuse_message_new(arena, &envoy__config__core__v3__keepalive_settings__descriptor);
+    CORE(KeepaliveSettings) *keepalive = CORE_NEW(arena, keepalive_settings);
     keepalive->interval = fuse_message_ms(arena, KEEPALIVE_MS);
     keepalive->timeout = fuse_message_ms(arena, KEEPALIVE_TIMEOUT_MS);
-    CORE(Http2ProtocolOptions) *http2 =
-        fuse_message_new(arena, &envoy__config__core__v3__http2_protocol_options__descriptor);
+    CORE(Http2ProtocolOptions) *http2 = CORE_NEW(arena, http2_protocol_options);
     http2->allow_connect = true;
     http2->max_concurrent_streams = fuse_message_u32(arena, STREAMS_MAX);
     http2->connection_keepalive = keepalive;
@@ -89,9 +72,8 @@ static CORE(Http2ProtocolOptions) * http2_of_socket(struct chassis_arena *arena)
 static void serve_strangers(HTTP(HttpConnectionManager) * http, const char *name,
                             struct chassis_arena *arena)
 {
-    HTTP(HttpConnectionManager__UpgradeConfig) *websocket = fuse_message_new(
-        arena,
-        &envoy__extensions__filters__network__http_connection_manager__v3__http_connection_manager__upgrade_config__descriptor);
+    HTTP(HttpConnectionManager__UpgradeConfig) *websocket =
+        HTTP_NEW(arena, http_connection_manager__upgrade_config);
     websocket->upgrade_type = fuse_message_text("websocket");
     http->n_upgrade_configs = 1;
     http->upgrade_configs = fuse_message_list(arena, websocket);
@@ -106,51 +88,37 @@ static void serve_strangers(HTTP(HttpConnectionManager) * http, const char *name
 
 static TLS(SdsSecretConfig) * secret_by_name(const char *name, struct chassis_arena *arena)
 {
-    TLS(SdsSecretConfig) *config = fuse_message_new(
-        arena, &envoy__extensions__transport_sockets__tls__v3__sds_secret_config__descriptor);
+    TLS(SdsSecretConfig) *config = TLS_NEW(arena, sds_secret_config);
     config->name = fuse_message_text(name);
     config->sds_config = fuse_message_ads(arena);
     return config;
-}
-
-static bool trusts_someone(const struct fuse_statics *statics, const char *secret)
-{
-    for (unsigned i = 0; i < statics->n_secrets; i++) {
-        if (strcmp(statics->secrets[i].name, secret) == 0) {
-            return statics->secrets[i].ca.len != 0;
-        }
-    }
-    return false;
 }
 
 static CORE(TransportSocket) *
     tls_of(const struct fuse_statics *statics, const char *secret, struct chassis_arena *arena)
 {
     static const char *const protocols[] = {"h2", "http/1.1"};
-    TLS(TlsParameters) *parameters = fuse_message_new(
-        arena, &envoy__extensions__transport_sockets__tls__v3__tls_parameters__descriptor);
+    TLS(TlsParameters) *parameters = TLS_NEW(arena, tls_parameters);
     parameters->tls_minimum_protocol_version =
         ENVOY__EXTENSIONS__TRANSPORT_SOCKETS__TLS__V3__TLS_PARAMETERS__TLS_PROTOCOL__TLSv1_2;
-    TLS(CommonTlsContext) *common = fuse_message_new(
-        arena, &envoy__extensions__transport_sockets__tls__v3__common_tls_context__descriptor);
+    TLS(CommonTlsContext) *common = TLS_NEW(arena, common_tls_context);
     common->tls_params = parameters;
     common->n_alpn_protocols = sizeof protocols / sizeof *protocols;
     common->alpn_protocols = (char **)(uintptr_t)protocols;
     common->n_tls_certificate_sds_secret_configs = 1;
     common->tls_certificate_sds_secret_configs =
         fuse_message_list(arena, secret_by_name(secret, arena));
-    TLS(DownstreamTlsContext) *tls = fuse_message_new(
-        arena, &envoy__extensions__transport_sockets__tls__v3__downstream_tls_context__descriptor);
+    TLS(DownstreamTlsContext) *tls = TLS_NEW(arena, downstream_tls_context);
     tls->common_tls_context = common;
-    if (trusts_someone(statics, secret)) {
+    const struct fuse_secret_files *files = fuse_secret_find(statics, secret);
+    if (files != NULL && files->ca.len != 0) {
         common->validation_context_type_case =
             ENVOY__EXTENSIONS__TRANSPORT_SOCKETS__TLS__V3__COMMON_TLS_CONTEXT__VALIDATION_CONTEXT_TYPE_VALIDATION_CONTEXT_SDS_SECRET_CONFIG;
         common->validation_context_sds_secret_config =
             secret_by_name(chassis_arena_printf(arena, "%s/ca", secret), arena);
         tls->require_client_certificate = fuse_message_true(arena);
     }
-    CORE(TransportSocket) *socket =
-        fuse_message_new(arena, &envoy__config__core__v3__transport_socket__descriptor);
+    CORE(TransportSocket) *socket = CORE_NEW(arena, transport_socket);
     socket->name = fuse_message_text("envoy.transport_sockets.tls");
     socket->config_type_case = ENVOY__CONFIG__CORE__V3__TRANSPORT_SOCKET__CONFIG_TYPE_TYPED_CONFIG;
     socket->typed_config = fuse_message_any(arena, &tls->base);
@@ -163,13 +131,11 @@ static void listen_on_socket(LISTENER(Listener) * message, const struct fuse_sta
 {
     HTTP(HttpConnectionManager) *http = http_of(message->name, arena);
     serve_strangers(http, listener->name, arena);
-    LISTENER(Filter) *filter =
-        fuse_message_new(arena, &envoy__config__listener__v3__filter__descriptor);
+    LISTENER(Filter) *filter = LISTENER_NEW(arena, filter);
     filter->name = fuse_message_text("envoy.filters.network.http_connection_manager");
     filter->config_type_case = ENVOY__CONFIG__LISTENER__V3__FILTER__CONFIG_TYPE_TYPED_CONFIG;
     filter->typed_config = fuse_message_any(arena, &http->base);
-    LISTENER(FilterChain) *chain =
-        fuse_message_new(arena, &envoy__config__listener__v3__filter_chain__descriptor);
+    LISTENER(FilterChain) *chain = LISTENER_NEW(arena, filter_chain);
     chain->n_filters = 1;
     chain->filters = fuse_message_list(arena, filter);
     if (listener->secret != NULL) {
@@ -184,8 +150,7 @@ bool fuse_listener_build(const struct fuse_resource_source *source, const char *
                          struct chassis_arena *arena, struct chassis_buf *out,
                          uint64_t *ret_revision)
 {
-    LISTENER(Listener) *message =
-        fuse_message_new(arena, &envoy__config__listener__v3__listener__descriptor);
+    LISTENER(Listener) *message = LISTENER_NEW(arena, listener);
     message->name = fuse_message_text(name);
     const struct fuse_socket_listener *listener = fuse_listener_find(source, name);
     if (listener != NULL) {
@@ -196,8 +161,7 @@ bool fuse_listener_build(const struct fuse_resource_source *source, const char *
         if (strncmp(name, listener_prefix, PREFIX_LEN) == 0 || !fuse_routes_exist(source, routes)) {
             return false;
         }
-        message->api_listener =
-            fuse_message_new(arena, &envoy__config__listener__v3__api_listener__descriptor);
+        message->api_listener = LISTENER_NEW(arena, api_listener);
         message->api_listener->api_listener =
             fuse_message_any(arena, &http_of(routes, arena)->base);
     }

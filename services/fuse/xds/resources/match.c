@@ -27,46 +27,31 @@ static void append_quoted(struct chassis_buf *out, const char *text)
 static void append_value(struct chassis_buf *out, const struct fuse_string_match *value,
                          const char *any)
 {
-    switch (value->kind) {
-    case FUSE_MATCH_EXACT:
-        append_quoted(out, value->text);
-        return;
-    case FUSE_MATCH_PREFIX:
-        append_quoted(out, value->text);
-        chassis_buf_append_str(out, any);
-        return;
-    case FUSE_MATCH_SUFFIX:
-        chassis_buf_append_str(out, any);
-        append_quoted(out, value->text);
-        return;
-    case FUSE_MATCH_CONTAINS:
-        chassis_buf_append_str(out, any);
-        append_quoted(out, value->text);
-        chassis_buf_append_str(out, any);
-        return;
-    case FUSE_MATCH_REGEX:
+    enum fuse_match_kind kind = value->kind;
+    if (kind == FUSE_MATCH_REGEX) {
         chassis_buf_printf(out, "(?:%s)", value->text);
         return;
-    case FUSE_MATCH_PRESENT:
-        chassis_buf_append_str(out, any);
-        return;
     }
+    CHASSIS_ASSERT(kind != FUSE_MATCH_PRESENT);
+    bool anywhere = kind == FUSE_MATCH_CONTAINS;
+    chassis_buf_append_str(out, anywhere || kind == FUSE_MATCH_SUFFIX ? any : "");
+    append_quoted(out, value->text);
+    chassis_buf_append_str(out, anywhere || kind == FUSE_MATCH_PREFIX ? any : "");
 }
 
 static MATCHER(RegexMatcher) * regex_of(const char *pattern, struct chassis_arena *arena)
 {
-    MATCHER(RegexMatcher) *regex =
-        fuse_message_new(arena, &envoy__type__matcher__v3__regex_matcher__descriptor);
+    MATCHER(RegexMatcher) *regex = MATCHER_NEW(arena, regex_matcher);
     regex->regex = fuse_message_text(pattern);
     return regex;
 }
 
-static MATCHER(RegexMatcher) * regex_take(struct chassis_buf *pattern, struct chassis_arena *arena)
+/* Moves a pattern to the arena. */
+static const char *take(struct chassis_buf *pattern, struct chassis_arena *arena)
 {
-    MATCHER(RegexMatcher) *regex =
-        regex_of(chassis_arena_strndup(arena, pattern->data, pattern->len), arena);
+    const char *text = chassis_arena_strndup(arena, pattern->data, pattern->len);
     chassis_buf_fini(pattern);
-    return regex;
+    return text;
 }
 
 /* ---- values ---- */
@@ -74,36 +59,20 @@ static MATCHER(RegexMatcher) * regex_take(struct chassis_buf *pattern, struct ch
 static MATCHER(StringMatcher) *
     string_of(const struct fuse_string_match *value, struct chassis_arena *arena)
 {
-    MATCHER(StringMatcher) *matcher =
-        fuse_message_new(arena, &envoy__type__matcher__v3__string_matcher__descriptor);
-    char *text = fuse_message_text(value->text);
-    switch (value->kind) {
-    case FUSE_MATCH_EXACT:
-        matcher->match_pattern_case = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_EXACT;
-        matcher->exact = text;
-        break;
-    case FUSE_MATCH_PREFIX:
-        matcher->match_pattern_case =
-            ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_PREFIX;
-        matcher->prefix = text;
-        break;
-    case FUSE_MATCH_SUFFIX:
-        matcher->match_pattern_case =
-            ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SUFFIX;
-        matcher->suffix = text;
-        break;
-    case FUSE_MATCH_CONTAINS:
-        matcher->match_pattern_case =
-            ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_CONTAINS;
-        matcher->contains = text;
-        break;
-    case FUSE_MATCH_REGEX:
-        matcher->match_pattern_case =
-            ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX;
-        matcher->safe_regex = regex_of(text, arena);
-        break;
-    case FUSE_MATCH_PRESENT:
-        CHASSIS_ASSERT(false); /* has a field of its own */
+    MATCHER(StringMatcher) *matcher = MATCHER_NEW(arena, string_matcher);
+    static const MATCHER(StringMatcher__MatchPatternCase) cases[] = {
+        [FUSE_MATCH_EXACT] = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_EXACT,
+        [FUSE_MATCH_PREFIX] = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_PREFIX,
+        [FUSE_MATCH_SUFFIX] = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SUFFIX,
+        [FUSE_MATCH_CONTAINS] = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_CONTAINS,
+        [FUSE_MATCH_REGEX] = ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX,
+    };
+    CHASSIS_ASSERT(value->kind != FUSE_MATCH_PRESENT); /* has a field of its own */
+    matcher->match_pattern_case = cases[value->kind];
+    if (value->kind == FUSE_MATCH_REGEX) {
+        matcher->safe_regex = regex_of(value->text, arena);
+    } else {
+        matcher->exact = fuse_message_text(value->text); /* the strings share a union */
     }
     return matcher;
 }
@@ -112,26 +81,9 @@ static MATCHER(StringMatcher) *
 
 static ROUTE(HeaderMatcher) * header_new(const char *name, struct chassis_arena *arena)
 {
-    ROUTE(HeaderMatcher) *header =
-        fuse_message_new(arena, &envoy__config__route__v3__header_matcher__descriptor);
+    ROUTE(HeaderMatcher) *header = ROUTE_NEW(arena, header_matcher);
     header->name = fuse_message_text(name);
     return header;
-}
-
-static void header_present(ROUTE(HeaderMatcher) * header, bool invert)
-{
-    header->header_match_specifier_case =
-        ENVOY__CONFIG__ROUTE__V3__HEADER_MATCHER__HEADER_MATCH_SPECIFIER_PRESENT_MATCH;
-    header->present_match = true;
-    header->invert_match = invert;
-}
-
-static void header_regex(ROUTE(HeaderMatcher) * header, struct chassis_buf *pattern,
-                         struct chassis_arena *arena)
-{
-    header->header_match_specifier_case =
-        ENVOY__CONFIG__ROUTE__V3__HEADER_MATCHER__HEADER_MATCH_SPECIFIER_SAFE_REGEX_MATCH;
-    header->safe_regex_match = regex_take(pattern, arena);
 }
 
 static void header_string(ROUTE(HeaderMatcher) * header, const struct fuse_string_match *value,
@@ -168,7 +120,9 @@ static void header_proxyless(ROUTE(HeaderMatcher) * header, const struct fuse_st
     case FUSE_MATCH_CONTAINS:
     case FUSE_MATCH_REGEX:
         append_value(&pattern, value, ".*");
-        header_regex(header, &pattern, arena);
+        header->header_match_specifier_case =
+            ENVOY__CONFIG__ROUTE__V3__HEADER_MATCHER__HEADER_MATCH_SPECIFIER_SAFE_REGEX_MATCH;
+        header->safe_regex_match = regex_of(take(&pattern, arena), arena);
         return;
     case FUSE_MATCH_PRESENT:
         CHASSIS_ASSERT(false);
@@ -180,21 +134,17 @@ static bool is_inverted_value(const struct fuse_named_match *match)
     return match->value.invert && match->value.kind != FUSE_MATCH_PRESENT;
 }
 
-/* `absent`: this piece is about requests without the header. */
+/* `absent`: this piece is about requests without the header; the match is an inverted one. */
 static ROUTE(HeaderMatcher) * header_of(const struct fuse_named_match *match,
                                         enum fuse_audience audience, bool absent,
                                         struct chassis_arena *arena)
 {
     ROUTE(HeaderMatcher) *header = header_new(match->name, arena);
-    if (match->value.kind == FUSE_MATCH_PRESENT) {
-        header_present(header, match->value.invert);
-        return header;
-    }
-    if (absent) {
-        header_present(header, true);
-        return header;
-    }
-    if (audience == FUSE_FOR_PROXYLESS) {
+    if (match->value.kind == FUSE_MATCH_PRESENT || absent) {
+        header->header_match_specifier_case =
+            ENVOY__CONFIG__ROUTE__V3__HEADER_MATCHER__HEADER_MATCH_SPECIFIER_PRESENT_MATCH;
+        header->present_match = true;
+    } else if (audience == FUSE_FOR_PROXYLESS) {
         header_proxyless(header, &match->value, arena);
     } else {
         header_string(header, &match->value, arena);
@@ -209,10 +159,8 @@ static ROUTE(HeaderMatcher) *
 {
     ROUTE(HeaderMatcher) *header = header_new(":method", arena);
     if (route->n_methods == 1) {
-        header_string(
-            header,
-            &(struct fuse_string_match){.kind = FUSE_MATCH_EXACT, .text = route->methods[0]},
-            arena);
+        struct fuse_string_match only = {.kind = FUSE_MATCH_EXACT, .text = route->methods[0]};
+        header_string(header, &only, arena);
         return header;
     }
     struct chassis_buf pattern = {0};
@@ -220,10 +168,8 @@ static ROUTE(HeaderMatcher) *
         chassis_buf_append_str(&pattern, i != 0 ? "|" : "");
         append_quoted(&pattern, route->methods[i]);
     }
-    const char *text = chassis_arena_strndup(arena, pattern.data, pattern.len);
-    chassis_buf_fini(&pattern);
-    header_string(header, &(struct fuse_string_match){.kind = FUSE_MATCH_REGEX, .text = text},
-                  arena);
+    struct fuse_string_match value = {.kind = FUSE_MATCH_REGEX, .text = take(&pattern, arena)};
+    header_string(header, &value, arena);
     return header;
 }
 
@@ -243,10 +189,8 @@ static ROUTE(HeaderMatcher) *
         append_value(&pattern, &query->value, "[^&]*");
         chassis_buf_append_str(&pattern, "(?:&.*)?");
     }
-    const char *text = chassis_arena_strndup(arena, pattern.data, pattern.len);
-    chassis_buf_fini(&pattern);
-    header_string(header, &(struct fuse_string_match){.kind = FUSE_MATCH_REGEX, .text = text},
-                  arena);
+    struct fuse_string_match value = {.kind = FUSE_MATCH_REGEX, .text = take(&pattern, arena)};
+    header_string(header, &value, arena);
     header->invert_match = true;
     return header;
 }
@@ -289,8 +233,7 @@ static void add_queries(ROUTE(RouteMatch) * match, const struct fuse_route *rout
         if (query->value.invert) {
             continue;
         }
-        ROUTE(QueryParameterMatcher) *matcher =
-            fuse_message_new(arena, &envoy__config__route__v3__query_parameter_matcher__descriptor);
+        ROUTE(QueryParameterMatcher) *matcher = ROUTE_NEW(arena, query_parameter_matcher);
         matcher->name = fuse_message_text(query->name);
         if (query->value.kind == FUSE_MATCH_PRESENT) {
             matcher->query_parameter_match_specifier_case =
@@ -322,16 +265,6 @@ static bool may_be_grpc_path(const struct fuse_route *route)
     return slash != service && strchr(slash + 1, '/') == NULL && (is_prefix || slash[1] != '\0');
 }
 
-static bool takes_post(const struct fuse_route *route)
-{
-    for (unsigned i = 0; i < route->n_methods; i++) {
-        if (strcmp(route->methods[i], "POST") == 0) {
-            return true;
-        }
-    }
-    return route->n_methods == 0;
-}
-
 unsigned fuse_match_pieces(const struct fuse_route *route, enum fuse_audience audience)
 {
     if (audience == FUSE_FOR_ENVOY) {
@@ -342,7 +275,8 @@ unsigned fuse_match_pieces(const struct fuse_route *route, enum fuse_audience au
         n_inverted += is_inverted_value(&route->headers[i]);
     }
     bool followed = route->http2 && route->n_listeners == 0 && route->n_queries == 0 &&
-                    route->prefix_rewrite[0] == '\0' && takes_post(route) &&
+                    route->prefix_rewrite[0] == '\0' &&
+                    fuse_list_admits(route->methods, route->n_methods, "POST") &&
                     may_be_grpc_path(route) && n_inverted <= INVERTED_MAX;
     return followed ? 1U << n_inverted : 0;
 }
@@ -350,8 +284,7 @@ unsigned fuse_match_pieces(const struct fuse_route *route, enum fuse_audience au
 ROUTE(RouteMatch) * fuse_match_build(const struct fuse_route *route, enum fuse_audience audience,
                                      unsigned piece, struct chassis_arena *arena)
 {
-    ROUTE(RouteMatch) *match =
-        fuse_message_new(arena, &envoy__config__route__v3__route_match__descriptor);
+    ROUTE(RouteMatch) *match = ROUTE_NEW(arena, route_match);
     switch (route->path_kind) {
     case FUSE_PATH_EXACT:
         match->path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_PATH;
@@ -371,9 +304,7 @@ ROUTE(RouteMatch) * fuse_match_build(const struct fuse_route *route, enum fuse_a
     if (audience == FUSE_FOR_ENVOY) {
         add_queries(match, route, arena);
         if (route->grpc) {
-            match->grpc = fuse_message_new(
-                arena,
-                &envoy__config__route__v3__route_match__grpc_route_match_options__descriptor);
+            match->grpc = ROUTE_NEW(arena, route_match__grpc_route_match_options);
         }
     }
     return match;

@@ -10,6 +10,7 @@
 #include "envoy/config/core/v3/address.pb-c.h"
 #include "envoy/config/core/v3/base.pb-c.h"
 #include "envoy/config/core/v3/config_source.pb-c.h"
+#include "proto/new.h"
 
 #define CORE(Name)     Envoy__Config__Core__V3__##Name
 #define LISTENER(Name) Envoy__Config__Listener__V3__##Name
@@ -21,8 +22,19 @@
 #define UPSTREAM(Name) Envoy__Extensions__Upstreams__Http__V3__##Name
 #define MATCHER(Name)  Envoy__Type__Matcher__V3__##Name
 
-/* An empty message of this type. */
-void *fuse_message_new(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type);
+/* An empty message in the arena: ROUTE_NEW(arena, retry_policy) is a ROUTE(RetryPolicy). */
+#define ENVOY_NEW(arena, name)    chassis_message_new(arena, &envoy__##name##__descriptor)
+#define CORE_NEW(arena, name)     ENVOY_NEW(arena, config__core__v3__##name)
+#define LISTENER_NEW(arena, name) ENVOY_NEW(arena, config__listener__v3__##name)
+#define ROUTE_NEW(arena, name)    ENVOY_NEW(arena, config__route__v3__##name)
+#define CLUSTER_NEW(arena, name)  ENVOY_NEW(arena, config__cluster__v3__##name)
+#define ENDPOINT_NEW(arena, name) ENVOY_NEW(arena, config__endpoint__v3__##name)
+#define HTTP_NEW(arena, name)                                                                      \
+    ENVOY_NEW(arena, extensions__filters__network__http_connection_manager__v3__##name)
+#define TLS_NEW(arena, name)      ENVOY_NEW(arena, extensions__transport_sockets__tls__v3__##name)
+#define UPSTREAM_NEW(arena, name) ENVOY_NEW(arena, extensions__upstreams__http__v3__##name)
+#define MATCHER_NEW(arena, name)  ENVOY_NEW(arena, type__matcher__v3__##name)
+
 /* An array with one element. */
 void *fuse_message_list(struct chassis_arena *arena, const void *element);
 /* Messages do not own their texts, and do not change them. */

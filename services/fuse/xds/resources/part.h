@@ -10,33 +10,19 @@
 
 /* Builds the named resource in `arena` and appends it. `ret_revision` is the newest revision of its
  * inputs. False if there is no such resource. */
-typedef bool (*fuse_part_build_fn)(const struct fuse_resource_source *source, const char *name,
-                                   struct chassis_arena *arena, struct chassis_buf *out,
-                                   uint64_t *ret_revision);
-bool fuse_listener_build(const struct fuse_resource_source *source, const char *name,
-                         struct chassis_arena *arena, struct chassis_buf *out,
-                         uint64_t *ret_revision);
-bool fuse_routes_build(const struct fuse_resource_source *source, const char *name,
-                       struct chassis_arena *arena, struct chassis_buf *out,
-                       uint64_t *ret_revision);
-bool fuse_cluster_build(const struct fuse_resource_source *source, const char *name,
-                        struct chassis_arena *arena, struct chassis_buf *out,
-                        uint64_t *ret_revision);
-bool fuse_endpoints_build(const struct fuse_resource_source *source, const char *name,
-                          struct chassis_arena *arena, struct chassis_buf *out,
-                          uint64_t *ret_revision);
-bool fuse_secret_build(const struct fuse_resource_source *source, const char *name,
-                       struct chassis_arena *arena, struct chassis_buf *out,
-                       uint64_t *ret_revision);
+typedef bool fuse_part_build_fn(const struct fuse_resource_source *source, const char *name,
+                                struct chassis_arena *arena, struct chassis_buf *out,
+                                uint64_t *ret_revision);
+fuse_part_build_fn fuse_listener_build;
+fuse_part_build_fn fuse_routes_build;
+fuse_part_build_fn fuse_cluster_build;
+fuse_part_build_fn fuse_endpoints_build;
+fuse_part_build_fn fuse_secret_build;
 
 /* "listener/<name>" of this snapshot's group; NULL if it is none. */
 const struct fuse_socket_listener *fuse_listener_find(const struct fuse_resource_source *source,
                                                       const char *name);
-bool fuse_listener_in_group(const struct fuse_socket_listener *listener, const char *group);
 /* True if a proxyless client can resolve this name: a service or the host of a route. */
 bool fuse_routes_exist(const struct fuse_resource_source *source, const char *name);
-/* The routes of a RouteConfiguration, in its order. */
-void fuse_routes_each(const struct fuse_resource_source *source, const char *name,
-                      void (*each)(const struct fuse_entry *entry, void *data), void *data);
 
 #endif

@@ -18,7 +18,7 @@ const char *const fuse_type_urls[FUSE_N_TYPES] = {
     [FUSE_ROUTES] = URL("config.route.v3.RouteConfiguration"),
     [FUSE_SECRET] = URL("extensions.transport_sockets.tls.v3.Secret"),
 };
-static const fuse_part_build_fn builders[FUSE_N_TYPES] = {
+static fuse_part_build_fn *const builders[FUSE_N_TYPES] = {
     [FUSE_CLUSTER] = fuse_cluster_build,   [FUSE_ENDPOINTS] = fuse_endpoints_build,
     [FUSE_LISTENER] = fuse_listener_build, [FUSE_ROUTES] = fuse_routes_build,
     [FUSE_SECRET] = fuse_secret_build,
@@ -65,46 +65,25 @@ void fuse_resource_version(uint64_t revision, struct chassis_view bytes,
 
 /* ---- wildcards ---- */
 
-/* All routes of a snapshot, whatever their listeners. */
-struct walk {
-    const struct fuse_snapshot *snapshot;
-    void (*each)(const struct fuse_entry *entry, void *data);
-    void *data;
-};
-
-static bool walk_route(const struct fuse_entry *entry, void *data)
-{
-    const struct walk *walk = data;
-    const struct fuse_entry *seen = fuse_snapshot_route(walk->snapshot, entry->route->name);
-    if (seen != NULL) {
-        walk->each(seen, walk->data);
-    }
-    return true;
-}
-
-static void each_route(const struct fuse_snapshot *snapshot,
-                       void (*each)(const struct fuse_entry *entry, void *data), void *data)
-{
-    struct walk walk = {snapshot, each, data};
-    fuse_model_each_route(fuse_snapshot_model(snapshot), walk_route, &walk);
-}
-
 struct cluster_names {
+    const struct fuse_snapshot *snapshot;
     struct chassis_arena arena;
     const char **items;
     size_t n, cap;
 };
 
-static void collect_clusters(const struct fuse_entry *entry, void *data)
+static bool collect_clusters(const struct fuse_entry *newest, void *data)
 {
     struct cluster_names *names = data;
-    for (unsigned i = 0; i < entry->route->n_targets; i++) {
+    const struct fuse_entry *entry = fuse_snapshot_route(names->snapshot, newest->route->name);
+    for (unsigned i = 0; entry != NULL && i < entry->route->n_targets; i++) {
         if (!fuse_target_is_used(entry->route, i)) {
             continue;
         }
         names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
         names->items[names->n++] = fuse_cluster_name(entry->route, i, &names->arena);
     }
+    return true;
 }
 
 static int by_name(const void *a, const void *b)
@@ -115,9 +94,9 @@ static int by_name(const void *a, const void *b)
 static void each_cluster(const struct fuse_resource_source *source,
                          void (*each)(const char *name, void *data), void *data)
 {
-    struct cluster_names names = {0};
+    struct cluster_names names = {.snapshot = source->snapshot};
     chassis_arena_init(&names.arena, NULL, 0, 0);
-    each_route(source->snapshot, collect_clusters, &names);
+    fuse_model_each_route(fuse_snapshot_model(source->snapshot), collect_clusters, &names);
     if (names.n != 0) {
         qsort(names.items, names.n, sizeof *names.items, by_name);
     }
@@ -225,53 +204,4 @@ void fuse_resource_touched(const struct fuse_resource_source *source,
     touch_route(&t, change->before);
     touch_route(&t, change->after);
     chassis_arena_fini(&t.arena);
-}
-
-/* ---- the candidates ---- */
-
-struct collecting {
-    const char *name;
-    bool endpoints;
-    void (*each)(const struct fuse_entry *entry, void *data);
-    void *data;
-};
-
-static void collect_if_named(const struct fuse_entry *entry, void *data)
-{
-    const struct collecting *a = data;
-    const struct fuse_route *route = entry->route;
-    for (unsigned i = 0; i < route->n_targets; i++) {
-        _Alignas(16) uint8_t memory[NAMES_MEMORY];
-        struct chassis_arena arena;
-        chassis_arena_init(&arena, memory, sizeof memory, 0);
-        const char *name = a->endpoints
-                               ? fuse_endpoints_name(&route->targets[i], route->http2, &arena)
-                               : fuse_cluster_name(route, i, &arena);
-        bool named = strcmp(name, a->name) == 0;
-        chassis_arena_fini(&arena);
-        if (named) {
-            a->each(entry, a->data);
-            return;
-        }
-    }
-}
-
-void fuse_resource_routes(const struct fuse_resource_source *source, enum fuse_type type,
-                          const char *name,
-                          void (*each)(const struct fuse_entry *entry, void *data), void *data)
-{
-    struct collecting collecting = {name, type == FUSE_ENDPOINTS, each, data};
-    switch (type) {
-    case FUSE_ROUTES:
-        fuse_routes_each(source, name, each, data);
-        break;
-    case FUSE_CLUSTER:
-    case FUSE_ENDPOINTS:
-        each_route(source->snapshot, collect_if_named, &collecting);
-        break;
-    case FUSE_LISTENER: /* of the configuration */
-    case FUSE_SECRET:
-    case FUSE_N_TYPES:
-        break;
-    }
 }

@@ -45,6 +45,24 @@ struct fuse_statics {
     unsigned n_secrets;
 };
 
+static inline bool fuse_listener_in_group(const struct fuse_socket_listener *listener,
+                                          const char *group)
+{
+    return fuse_list_admits(listener->groups, listener->n_groups, group);
+}
+
+/* NULL if there is none. */
+static inline const struct fuse_secret_files *fuse_secret_find(const struct fuse_statics *statics,
+                                                               const char *name)
+{
+    for (unsigned i = 0; i < statics->n_secrets; i++) {
+        if (strcmp(statics->secrets[i].name, name) == 0) {
+            return &statics->secrets[i];
+        }
+    }
+    return NULL;
+}
+
 struct fuse_resource_source {
     const struct fuse_snapshot *snapshot;
     const struct fuse_statics *statics;
@@ -67,10 +85,6 @@ void fuse_resource_touched(const struct fuse_resource_source *source,
 /* The length of the name as fuse_resource_touched reports it. That is the whole name, except that a
  * listener's port is dropped: "echo:443" is reported as "echo". */
 size_t fuse_resource_stem(enum fuse_type type, const char *name);
-/* The routes a resource is made of: the candidates when it is refused. */
-void fuse_resource_routes(const struct fuse_resource_source *source, enum fuse_type type,
-                          const char *name,
-                          void (*each)(const struct fuse_entry *entry, void *data), void *data);
 /* The name of an encoded Cluster's ClusterLoadAssignment. False if the cluster uses DNS. */
 bool fuse_cluster_endpoints(struct chassis_view cluster, struct chassis_view *ret_name);
 /* "<revision>.<crc32c>" */

@@ -1,13 +1,10 @@
 /* RouteConfigurations. One resource can have ten thousand routes. Each route is built in its own
  * arena and appended at once, so memory use stays at the size of the result. */
-#include "base/assert.h"
 #include "base/bytes.h"
 #include "envoy/config/route/v3/route.pb-c.h"
 #include "fuse/xds/resources/part.h"
 #include "fuse/xds/resources/route_message.h"
 #include "proto/wire.h"
-
-#include <stdlib.h>
 
 #include <chassis/message.h>
 
@@ -16,31 +13,6 @@ enum {
     FIELD_ROUTES = 3,        /* of VirtualHost */
     ROUTE_MEMORY = 8192,     /* most routes need no more */
 };
-
-/* The routes of one host, from the snapshot. */
-struct host_entries {
-    const struct fuse_entry **items;
-    unsigned n;
-};
-
-static void host_entries_load(struct host_entries *entries, const struct fuse_snapshot *snapshot,
-                              const char *host, const char *listener)
-{
-    entries->n = fuse_snapshot_vhost(snapshot, host, listener, NULL, 0);
-    entries->items = chassis_base_alloc((entries->n + 1) * sizeof *entries->items);
-    fuse_snapshot_vhost(snapshot, host, listener, entries->items, entries->n);
-}
-
-static void host_entries_fini(struct host_entries *entries)
-{
-    free(entries->items);
-}
-
-/* Proxyless clients do not get every route: for example, none that is bound to listeners. */
-static bool is_for(const struct fuse_entry *entry, enum fuse_audience audience)
-{
-    return fuse_match_pieces(entry->route, audience) != 0;
-}
 
 /* ---- building ---- */
 
@@ -67,15 +39,15 @@ static void append_route(struct building *b, ROUTE(Route) * route)
     append_message(&b->vhost, FIELD_ROUTES, &b->piece);
 }
 
-static void append_entry(struct building *b, const struct fuse_entry *entry)
+static bool append_entry(const struct fuse_entry *entry, void *data)
 {
+    struct building *b = data;
     unsigned n = fuse_match_pieces(entry->route, b->audience);
     for (unsigned piece = 0; piece < n; piece++) {
         _Alignas(16) uint8_t memory[ROUTE_MEMORY];
         struct chassis_arena arena;
         chassis_arena_init(&arena, memory, sizeof memory, 0);
-        ROUTE(Route) *route =
-            fuse_message_new(&arena, &envoy__config__route__v3__route__descriptor);
+        ROUTE(Route) *route = ROUTE_NEW(&arena, route);
         route->name = fuse_message_text(entry->route->name);
         route->match = fuse_match_build(entry->route, b->audience, piece, &arena);
         route->action_case = ENVOY__CONFIG__ROUTE__V3__ROUTE__ACTION_ROUTE;
@@ -84,6 +56,7 @@ static void append_entry(struct building *b, const struct fuse_entry *entry)
         chassis_arena_fini(&arena);
     }
     b->revision = entry->version > b->revision ? entry->version : b->revision;
+    return true;
 }
 
 /* Appends a catch-all route to the service of this name. */
@@ -114,21 +87,11 @@ static void begin_host(struct building *b, const char *host, const char *domain)
     chassis_encode(&vhost, &b->vhost);
 }
 
-static void append_entries(struct building *b, const char *host)
-{
-    struct host_entries entries;
-    host_entries_load(&entries, b->source->snapshot, host, b->listener);
-    for (unsigned i = 0; i < entries.n; i++) {
-        append_entry(b, entries.items[i]);
-    }
-    host_entries_fini(&entries);
-}
-
 static bool append_host(const char *host, void *data)
 {
     struct building *b = data;
     begin_host(b, host, host);
-    append_entries(b, host);
+    fuse_snapshot_each_entry(b->source->snapshot, host, b->listener, append_entry, b);
     append_message(b->out, FIELD_VIRTUAL_HOSTS, &b->vhost);
     return true;
 }
@@ -136,7 +99,7 @@ static bool append_host(const char *host, void *data)
 static void append_proxyless(struct building *b, const char *name)
 {
     begin_host(b, name, "*");
-    append_entries(b, name);
+    fuse_snapshot_each_entry(b->source->snapshot, name, b->listener, append_entry, b);
     if (fuse_model_service(fuse_snapshot_model(b->source->snapshot), name) != NULL) {
         append_service(b, name);
     }
@@ -173,53 +136,20 @@ bool fuse_routes_build(const struct fuse_resource_source *source, const char *na
 
 /* ---- queries ---- */
 
+/* Proxyless clients do not get every route: for example, none that is bound to listeners. */
+static bool find_proxyless(const struct fuse_entry *entry, void *data)
+{
+    bool *found = data;
+    *found = *found || fuse_match_pieces(entry->route, FUSE_FOR_PROXYLESS) != 0;
+    return !*found;
+}
+
 bool fuse_routes_exist(const struct fuse_resource_source *source, const char *name)
 {
     if (name[0] == '\0' || name[0] == '*') {
         return false;
     }
     bool found = fuse_model_service(fuse_snapshot_model(source->snapshot), name) != NULL;
-    struct host_entries entries;
-    host_entries_load(&entries, source->snapshot, name, NULL);
-    for (unsigned i = 0; i < entries.n && !found; i++) {
-        found = is_for(entries.items[i], FUSE_FOR_PROXYLESS);
-    }
-    host_entries_fini(&entries);
+    fuse_snapshot_each_entry(source->snapshot, name, NULL, find_proxyless, &found);
     return found;
-}
-
-struct looking {
-    const struct fuse_snapshot *snapshot;
-    const char *listener;
-    enum fuse_audience audience;
-    void (*each)(const struct fuse_entry *entry, void *data);
-    void *data;
-};
-
-static bool look_at_host(const char *host, void *data)
-{
-    const struct looking *look = data;
-    struct host_entries entries;
-    host_entries_load(&entries, look->snapshot, host, look->listener);
-    for (unsigned i = 0; i < entries.n; i++) {
-        if (is_for(entries.items[i], look->audience)) {
-            look->each(entries.items[i], look->data);
-        }
-    }
-    host_entries_fini(&entries);
-    return true;
-}
-
-void fuse_routes_each(const struct fuse_resource_source *source, const char *name,
-                      void (*each)(const struct fuse_entry *entry, void *data), void *data)
-{
-    const struct fuse_socket_listener *listener = fuse_listener_find(source, name);
-    struct looking look = {source->snapshot, NULL, FUSE_FOR_PROXYLESS, each, data};
-    if (listener != NULL) {
-        look.listener = listener->name;
-        look.audience = FUSE_FOR_ENVOY;
-        fuse_snapshot_each_host(source->snapshot, listener->name, look_at_host, &look);
-    } else {
-        look_at_host(name, &look);
-    }
 }

@@ -7,8 +7,7 @@
 
 static CORE(DataSource) * inline_bytes(struct chassis_view bytes, struct chassis_arena *arena)
 {
-    CORE(DataSource) *data =
-        fuse_message_new(arena, &envoy__config__core__v3__data_source__descriptor);
+    CORE(DataSource) *data = CORE_NEW(arena, data_source);
     data->specifier_case = ENVOY__CONFIG__CORE__V3__DATA_SOURCE__SPECIFIER_INLINE_BYTES;
     data->inline_bytes.data = (uint8_t *)(uintptr_t)bytes.data;
     data->inline_bytes.len = bytes.len;
@@ -18,8 +17,7 @@ static CORE(DataSource) * inline_bytes(struct chassis_view bytes, struct chassis
 static void certificate(TLS(Secret) * secret, const struct fuse_secret_files *files,
                         struct chassis_arena *arena)
 {
-    TLS(TlsCertificate) *tls = fuse_message_new(
-        arena, &envoy__extensions__transport_sockets__tls__v3__tls_certificate__descriptor);
+    TLS(TlsCertificate) *tls = TLS_NEW(arena, tls_certificate);
     tls->certificate_chain = inline_bytes(files->certificate, arena);
     tls->private_key = inline_bytes(files->key, arena);
     secret->type_case = ENVOY__EXTENSIONS__TRANSPORT_SOCKETS__TLS__V3__SECRET__TYPE_TLS_CERTIFICATE;
@@ -29,9 +27,7 @@ static void certificate(TLS(Secret) * secret, const struct fuse_secret_files *fi
 static void validation(TLS(Secret) * secret, const struct fuse_secret_files *files,
                        struct chassis_arena *arena)
 {
-    TLS(CertificateValidationContext) *context = fuse_message_new(
-        arena,
-        &envoy__extensions__transport_sockets__tls__v3__certificate_validation_context__descriptor);
+    TLS(CertificateValidationContext) *context = TLS_NEW(arena, certificate_validation_context);
     context->trusted_ca = inline_bytes(files->ca, arena);
     secret->type_case =
         ENVOY__EXTENSIONS__TRANSPORT_SOCKETS__TLS__V3__SECRET__TYPE_VALIDATION_CONTEXT;
@@ -51,8 +47,7 @@ bool fuse_secret_build(const struct fuse_resource_source *source, const char *na
         if (is_ca ? files->ca.len == 0 : name[len] != '\0') {
             continue;
         }
-        TLS(Secret) *secret = fuse_message_new(
-            arena, &envoy__extensions__transport_sockets__tls__v3__secret__descriptor);
+        TLS(Secret) *secret = TLS_NEW(arena, secret);
         secret->name = fuse_message_text(name);
         (is_ca ? validation : certificate)(secret, files, arena);
         chassis_encode(secret, out);
