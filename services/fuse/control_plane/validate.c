@@ -241,10 +241,20 @@ const char *fuse_check_cookie(const char *name)
     return check(COOKIE, name);
 }
 
+bool fuse_is_ip(const char *host)
+{
+    struct in6_addr address;
+    return inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1;
+}
+
+bool fuse_is_host_name(const char *host)
+{
+    return check(HOST, host) == NULL;
+}
+
 const char *fuse_check_address(const char *host)
 {
-    uint8_t binary[16];
-    if (inet_pton(AF_INET, host, binary) == 1 || inet_pton(AF_INET6, host, binary) == 1) {
+    if (fuse_is_ip(host)) {
         return NULL;
     }
     if (strchr(host, ':') != NULL) {

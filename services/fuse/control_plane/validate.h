@@ -52,4 +52,8 @@ const char *fuse_check_address(const char *host);      /* of a target: IP addres
 const char *fuse_check_grpc_service(const char *name); /* "pkg.Service" */
 const char *fuse_check_grpc_method(const char *name);
 
+bool fuse_is_ip(const char *host);
+/* Looks at characters and length only. */
+bool fuse_is_host_name(const char *host);
+
 #endif

@@ -99,8 +99,6 @@ static void on_looked(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
         h->plan != NULL && h->plan->structure == job->structure ? h->plan : NULL;
     if (plan != NULL) {
         h->plan = NULL; /* kept */
-        fuse_live_free(h->live);
-        h->live = NULL;
     } else {
         plan = haproxy_render(h);
     }
@@ -167,6 +165,20 @@ static void work_write(struct fuse_haproxy_job *job)
     }
 }
 
+/* Has HAProxy check the file, or start with it. */
+static int run(struct fuse_haproxy *h, const char *file, bool check,
+               void (*done)(bool fine, const char *words, void *data), struct chassis_error *err)
+{
+    struct fuse_run_options options = {.loop = h->options.loop,
+                                       .program = h->program,
+                                       .directory = h->directory,
+                                       .file = file,
+                                       .check = check,
+                                       .done = done,
+                                       .data = h};
+    return fuse_run_start(&options, &h->run, err);
+}
+
 static void on_checked(bool fine, const char *words, void *data)
 {
     struct fuse_haproxy *h = data;
@@ -177,20 +189,7 @@ static void on_checked(bool fine, const char *words, void *data)
 
 static void on_written(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
 {
-    struct fuse_run_options options = {
-        .loop = h->options.loop,
-        .program = h->program,
-        .directory = h->directory,
-        .file = job->file,
-        .check = true,
-        .done = on_checked,
-        .data = h,
-    };
-    int rc = h->closing ? CHASSIS_CANCELLED : job->rc;
-    if (rc == 0) {
-        rc = job->rc = fuse_run_start(&options, &h->run, &job->err);
-    }
-    if (rc != 0 && !h->closing) {
+    if (!h->closing && (job->rc != 0 || run(h, job->file, true, on_checked, &job->err) != 0)) {
         haproxy_nack_end(h);
         haproxy_again_later(h, "cannot check a configuration of haproxy", job->err.text);
     }
@@ -337,6 +336,14 @@ static void in_use(struct fuse_haproxy *h, const struct fuse_master *master)
         chassis_f_i64("worker", master->worker));
 }
 
+static void change_failed(struct fuse_haproxy *h, const char *what, const char *words)
+{
+    fuse_plan_free(h->next);
+    h->next = NULL;
+    h->must_look = true;
+    haproxy_again_later(h, what, words);
+}
+
 static void work_started(struct fuse_haproxy_job *job)
 {
     job->rc = fuse_master_await(job->haproxy->directory, &job->master, &job->err);
@@ -348,10 +355,7 @@ static void work_started(struct fuse_haproxy_job *job)
 static void on_started_look(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
 {
     if (job->rc != 0) {
-        haproxy_again_later(h, "haproxy started but does not answer", job->err.text);
-        fuse_plan_free(h->next);
-        h->next = NULL;
-        h->must_look = true;
+        change_failed(h, "haproxy started but does not answer", job->err.text);
         return;
     }
     h->start_time = 0;
@@ -373,22 +377,11 @@ static void on_started(bool fine, const char *words, void *data)
         return;
     }
     haproxy_track_refused(h, &h->configuration_track, words);
-    fuse_plan_free(h->next);
-    h->next = NULL;
-    h->must_look = true;
-    haproxy_again_later(h, "haproxy does not start", words);
+    change_failed(h, "haproxy does not start", words);
 }
 
 static void on_changed(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
 {
-    struct fuse_run_options options = {
-        .loop = h->options.loop,
-        .program = h->program,
-        .directory = h->directory,
-        .file = "haproxy.cfg",
-        .done = on_started,
-        .data = h,
-    };
     if (job->rc == 0 && job->reload) {
         in_use(h, &job->master);
         return;
@@ -397,14 +390,11 @@ static void on_changed(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
         return;
     }
     if (job->rc == 0) {
-        job->rc = fuse_run_start(&options, &h->run, &job->err);
+        job->rc = run(h, "haproxy.cfg", false, on_started, &job->err);
     }
     if (job->rc != 0) {
         haproxy_track_refused(h, &h->configuration_track, job->err.text);
-        fuse_plan_free(h->next);
-        h->next = NULL;
-        h->must_look = true;
-        haproxy_again_later(h, "haproxy did not take the new configuration", job->err.text);
+        change_failed(h, "haproxy did not take the new configuration", job->err.text);
     }
 }
 

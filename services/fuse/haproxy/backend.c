@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/hash.h"
 #include "base/host_port.h"
+#include "fuse/control_plane/validate.h"
 #include "fuse/haproxy/backend.h"
 
 enum {
@@ -64,8 +65,8 @@ static void write_timeouts(const struct fuse_route *route, struct chassis_buf *o
     }
 }
 
-/* Writes the hash expression. False if HAProxy cannot use this key. */
-static bool write_hash_key(const struct fuse_route *route, struct chassis_buf *out)
+/* False for round robin: there is no hash key, or HAProxy cannot use it. */
+static bool write_balance(const struct fuse_route *route, struct chassis_buf *out)
 {
     static const char *const fetches[] = {
         [FUSE_HASH_HEADER] = "req.fhdr",
@@ -73,32 +74,17 @@ static bool write_hash_key(const struct fuse_route *route, struct chassis_buf *o
         [FUSE_HASH_QUERY] = "url_param",
     };
     const char *name = route->hash_name; /* may look like "filter[id]" */
-    bool fine = fuse_text_is_key(name) && strpbrk(name, "\"'(),\\") == NULL && name[0] != '\0';
-    if (fine) {
-        chassis_buf_printf(out, "    balance hash '%s(%s)'\n", fetches[route->hash_kind], name);
-    }
-    return fine;
-}
-
-static bool write_balance(const struct fuse_route *route, struct chassis_buf *out)
-{
-    bool hashed = false;
-    switch (route->hash_kind) {
-    case FUSE_HASH_NONE:
-        break;
-    case FUSE_HASH_SOURCE_ADDRESS:
+    if (route->hash_kind == FUSE_HASH_SOURCE_ADDRESS) {
         chassis_buf_append_str(out, "    balance source\n");
-        hashed = true;
-        break;
-    case FUSE_HASH_HEADER:
-    case FUSE_HASH_COOKIE:
-    case FUSE_HASH_QUERY:
-        hashed = write_hash_key(route, out);
-        break;
+    } else if (route->hash_kind != FUSE_HASH_NONE && name[0] != '\0' && fuse_text_is_key(name) &&
+               strpbrk(name, "\"'(),\\") == NULL) {
+        chassis_buf_printf(out, "    balance hash '%s(%s)'\n", fetches[route->hash_kind], name);
+    } else {
+        chassis_buf_append_str(out, "    balance roundrobin\n");
+        return false;
     }
-    chassis_buf_append_str(out, hashed ? "    hash-type consistent sdbm avalanche\n"
-                                       : "    balance roundrobin\n");
-    return hashed;
+    chassis_buf_append_str(out, "    hash-type consistent sdbm avalanche\n");
+    return true;
 }
 
 /* HAProxy limits connections per server, not per backend. The limit is set only for HTTP/1.1, where
@@ -155,18 +141,6 @@ struct place {
     bool by_name;
 };
 
-static bool is_host_name(const char *text)
-{
-    size_t len = strlen(text);
-    for (size_t i = 0; i < len; i++) {
-        uint8_t c = (uint8_t)text[i];
-        if (c >= 0x80 || (!isalnum(c) && c != '.' && c != '-' && c != '_')) {
-            return false;
-        }
-    }
-    return len != 0 && len <= 253;
-}
-
 static bool place_of(const char *address, struct place *ret_place)
 {
     struct host_port at;
@@ -180,7 +154,7 @@ static bool place_of(const char *address, struct place *ret_place)
     uint8_t v4[4], v6[16], nobody[16] = {0};
     bool is_v4 = inet_pton(AF_INET, host, v4) == 1, is_v6 = inet_pton(AF_INET6, host, v6) == 1;
     if ((is_v4 && memcmp(v4, nobody, 4) == 0) || (is_v6 && memcmp(v6, nobody, 16) == 0) ||
-        (!is_v4 && !is_v6 && !is_host_name(host))) {
+        (!is_v4 && !is_v6 && !fuse_is_host_name(host))) {
         return false;
     }
     ret_place->by_name = !is_v4 && !is_v6;
@@ -197,7 +171,7 @@ copy_targets(struct fuse_backends *backends, const struct fuse_route *route, uns
     unsigned n = 0;
     for (unsigned i = 0; i < route->n_targets; i++) {
         const struct fuse_target *t = &route->targets[i];
-        if (route->n_targets > 1 && t->weight == 0) {
+        if (!fuse_target_is_used(route, i)) {
             continue;
         }
         bool fixed = t->service[0] == '\0';
@@ -239,15 +213,6 @@ static const char *make_name(struct fuse_backends *backends, const struct fuse_b
     }
 }
 
-static struct fuse_backend *add_backend(struct fuse_backends *backends)
-{
-    backends->items =
-        array_grow(backends->items, &backends->cap, backends->n + 1, sizeof *backends->items);
-    struct fuse_backend *backend = chassis_arena_zalloc(&backends->arena, sizeof *backend);
-    backends->items[backends->n++] = backend;
-    return backend;
-}
-
 static void write_key(const struct fuse_route *route, const struct chassis_buf *head,
                       const struct chassis_buf *params, bool own, struct chassis_buf *key)
 {
@@ -264,7 +229,7 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
                                                   const struct fuse_route *route)
 {
     struct chassis_buf head = {0}, params = {0}, key = {0};
-    bool own = route->hash_kind != FUSE_HASH_NONE || route->breaker.set || route->outlier.set;
+    bool own = fuse_route_has_policies(route);
     bool hashed = write_balance(route, &head), is_new = false;
     write_timeouts(route, &head);
     write_retry(route, &head);
@@ -280,10 +245,11 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
     write_key(route, &head, &params, own, &key);
     uint32_t at = fuse_texts_put(&backends->keys, chassis_buf_view(&key), backends->n, &is_new);
     if (is_new) {
-        struct fuse_backend *backend = add_backend(backends);
+        struct fuse_backend *backend = chassis_arena_zalloc(&backends->arena, sizeof *backend);
+        backends->items = array_grow(backends->items, &backends->cap, at + 1, sizeof backend);
+        backends->items[backends->n++] = backend;
         backend->head = chassis_arena_strndup(&backends->arena, head.data, head.len);
-        backend->params = chassis_arena_strndup(
-            &backends->arena, params.len != 0 ? (void *)params.data : "", params.len);
+        backend->params = chassis_arena_strndup(&backends->arena, params.data, params.len);
         backend->targets = copy_targets(backends, route, &backend->n_targets);
         backend->http2 = route->http2;
         backend->hashed = hashed;

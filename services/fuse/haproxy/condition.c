@@ -18,37 +18,28 @@ static void write_literal(struct chassis_buf *out, const char *before, const cha
     chassis_buf_printf(out, "%s'", after);
 }
 
+/* HAProxy's method for a literal match, and what surrounds the text in a regular expression. */
+static const struct {
+    const char *method, *before, *before_query, *after;
+} literals[] = {
+    [FUSE_MATCH_EXACT] = {"str", "^", "^ ", "$"},
+    [FUSE_MATCH_PREFIX] = {"beg", "^", "^ ", ""},
+    [FUSE_MATCH_SUFFIX] = {"end", "", "^ .*", "$"},
+    [FUSE_MATCH_CONTAINS] = {"sub", "", "^ .*", ""},
+};
+
 static void write_header_match(struct chassis_buf *out, const struct fuse_string_match *match)
 {
-    static const char *const words[] = {
-        [FUSE_MATCH_EXACT] = "str",
-        [FUSE_MATCH_PREFIX] = "beg",
-        [FUSE_MATCH_SUFFIX] = "end",
-        [FUSE_MATCH_CONTAINS] = "sub",
-    };
-    static const char *const before[] = {"^", "^", "", ""};
-    static const char *const after[] = {"$", "", "$", ""};
-    switch (match->kind) {
-    case FUSE_MATCH_REGEX:
+    bool empty = match->text[0] == '\0';
+    if (match->kind == FUSE_MATCH_REGEX) {
         write_regex(out, "", match->text);
-        return;
-    case FUSE_MATCH_PRESENT:
+    } else if (match->kind == FUSE_MATCH_PRESENT || (empty && match->kind != FUSE_MATCH_EXACT)) {
         chassis_buf_append_str(out, " -m found");
-        return;
-    case FUSE_MATCH_EXACT:
-    case FUSE_MATCH_PREFIX:
-    case FUSE_MATCH_SUFFIX:
-    case FUSE_MATCH_CONTAINS:
-        /* An empty word or a lone brace would end the condition. */
-        if (match->text[0] == '\0' && match->kind != FUSE_MATCH_EXACT) {
-            chassis_buf_append_str(out, " -m found");
-        } else if (match->text[0] == '\0' || strcmp(match->text, "}") == 0) {
-            write_literal(out, before[match->kind], match->text, after[match->kind]);
-        } else {
-            chassis_buf_printf(out, " -m %s -- ", words[match->kind]);
-            fuse_text_word(out, match->text);
-        }
-        return;
+    } else if (empty || strcmp(match->text, "}") == 0) { /* such a word would end the condition */
+        write_literal(out, literals[match->kind].before, match->text, literals[match->kind].after);
+    } else {
+        chassis_buf_printf(out, " -m %s -- ", literals[match->kind].method);
+        fuse_text_word(out, match->text);
     }
 }
 
@@ -64,25 +55,13 @@ static void write_query_fetch(struct chassis_buf *out, const char *name)
 
 static void write_query_match(struct chassis_buf *out, const struct fuse_string_match *match)
 {
-    switch (match->kind) {
-    case FUSE_MATCH_EXACT:
-        write_literal(out, "^ ", match->text, "$");
-        return;
-    case FUSE_MATCH_PREFIX:
-        write_literal(out, "^ ", match->text, "");
-        return;
-    case FUSE_MATCH_SUFFIX:
-        write_literal(out, "^ .*", match->text, "$");
-        return;
-    case FUSE_MATCH_CONTAINS:
-        write_literal(out, "^ .*", match->text, "");
-        return;
-    case FUSE_MATCH_REGEX:
+    if (match->kind == FUSE_MATCH_REGEX) {
         write_regex(out, " ", match->text);
-        return;
-    case FUSE_MATCH_PRESENT:
+    } else if (match->kind == FUSE_MATCH_PRESENT) {
         chassis_buf_append_str(out, " -m beg -- ' '");
-        return;
+    } else {
+        write_literal(out, literals[match->kind].before_query, match->text,
+                      literals[match->kind].after);
     }
 }
 

@@ -37,8 +37,7 @@ struct fuse_haproxy_job {
     /* in */
     const struct fuse_plan *plan;
     char file[24];
-    bool discard; /* the file was refused, `words` says why */
-    bool reload;  /* else a start */
+    bool reload; /* else a start */
     struct chassis_buf words;
     pid_t stop; /* end this master */
     struct fuse_runtime_batch commands, removals;

@@ -104,12 +104,8 @@ static void collect(struct builder *b, const struct span *own)
 
 static bool has_method(const struct fuse_route *route, const char *method)
 {
-    for (unsigned i = 0; i < route->n_methods; i++) {
-        if (method != NULL && strcmp(route->methods[i], method) == 0) {
-            return true;
-        }
-    }
-    return route->n_methods == 0;
+    return method != NULL ? fuse_list_admits(route->methods, route->n_methods, method)
+                          : route->n_methods == 0;
 }
 
 /* A line has at most 64 words. */

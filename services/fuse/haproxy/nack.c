@@ -58,29 +58,14 @@ bool haproxy_hides(const struct fuse_entry *entry, void *data)
            (unsigned)(at - j->candidates) >= j->try_high;
 }
 
-struct collecting {
-    struct fuse_haproxy *h;
-    const struct fuse_entry **entries;
-    unsigned cap;
-};
-
-static bool collect_host(const char *host, void *data)
+static bool collect(const struct fuse_entry *newest, void *data)
 {
-    struct collecting *c = data;
-    struct fuse_haproxy_nack *j = &c->h->nack;
-    unsigned n = fuse_snapshot_vhost(c->h->options.snapshot, host, NULL, c->entries, c->cap);
-    if (n > c->cap) {
-        c->cap = n;
-        c->entries = chassis_base_realloc(c->entries, n * sizeof *c->entries);
-        fuse_snapshot_vhost(c->h->options.snapshot, host, NULL, c->entries, n);
-    }
-    j->candidates = chassis_base_realloc(j->candidates, (j->n + n + 1) * sizeof *j->candidates);
-    for (unsigned i = 0; i < n; i++) {
-        if (!is_rejected(c->h, c->entries[i])) {
-            struct fuse_haproxy_rejected *s = &j->candidates[j->n++];
-            s->version = c->entries[i]->version;
-            snprintf(s->name, sizeof s->name, "%s", c->entries[i]->route->name);
-        }
+    struct fuse_haproxy *h = data;
+    const struct fuse_entry *entry = fuse_snapshot_route(h->options.snapshot, newest->route->name);
+    if (entry != NULL && !is_rejected(h, entry)) {
+        struct fuse_haproxy_rejected *s = &h->nack.candidates[h->nack.n++];
+        s->version = entry->version;
+        snprintf(s->name, sizeof s->name, "%s", entry->route->name);
     }
     return true;
 }
@@ -162,17 +147,15 @@ static void step(struct fuse_haproxy *h)
 
 void haproxy_nack_begin(struct fuse_haproxy *h)
 {
-    struct collecting c = {.h = h, .cap = 64};
-    c.entries = chassis_base_alloc(c.cap * sizeof *c.entries);
-    haproxy_nack_end(h);
-    fuse_snapshot_each_host(h->options.snapshot, NULL, collect_host, &c);
-    free(c.entries);
+    const struct fuse_model *model = fuse_snapshot_model(h->options.snapshot);
     struct fuse_haproxy_nack *j = &h->nack;
+    haproxy_nack_end(h);
+    j->candidates = chassis_base_alloc((fuse_model_n_routes(model) + 1) * sizeof *j->candidates);
+    fuse_model_each_route(model, collect, h); /* by name */
     if (j->n == 0 || h->n_rejected >= REJECTED_MAX) {
         give_up(h);
         return;
     }
-    qsort(j->candidates, j->n, sizeof *j->candidates, by_name);
     j->high = j->n;
     j->step = NACK_WITHOUT;
     step(h);

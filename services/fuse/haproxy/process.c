@@ -20,11 +20,6 @@ enum {
 
 /* ---- master ---- */
 
-static void socket_path(const char *directory, const char *name, char ret_path[256])
-{
-    snprintf(ret_path, 256, "%s/%s", directory, name);
-}
-
 /* "<pid> master <reloads> [failed: <n>] <uptime> <version>", "<pid> worker …"; old workers stand behind
  * "# old workers". */
 static void parse(const char *text, struct fuse_master *m)
@@ -61,7 +56,7 @@ int fuse_master_look(const char *directory, struct fuse_master *ret_master,
 {
     char path[256];
     struct chassis_buf answer = {0};
-    socket_path(directory, FUSE_PLAN_MASTER_SOCKET, path);
+    snprintf(path, sizeof path, "%s/%s", directory, FUSE_PLAN_MASTER_SOCKET);
     int rc = fuse_runtime_ask(path, "show proc", &answer, err);
     if (rc != 0) {
         return rc;
@@ -81,7 +76,7 @@ int fuse_master_look(const char *directory, struct fuse_master *ret_master,
 static bool worker_answers(const char *directory, pid_t pid)
 {
     char path[256], value[32] = "";
-    socket_path(directory, FUSE_PLAN_RUNTIME_SOCKET, path);
+    snprintf(path, sizeof path, "%s/%s", directory, FUSE_PLAN_RUNTIME_SOCKET);
     struct chassis_buf answer = {0};
     bool answers = fuse_runtime_ask(path, "show info", &answer, NULL) == 0 &&
                    fuse_runtime_info((const char *)answer.data, "Pid", value, sizeof value) &&
@@ -119,7 +114,7 @@ int fuse_master_reload(const char *directory, struct fuse_master *ret_master,
     if (rc != 0) {
         return rc;
     }
-    socket_path(directory, FUSE_PLAN_MASTER_SOCKET, path);
+    snprintf(path, sizeof path, "%s/%s", directory, FUSE_PLAN_MASTER_SOCKET);
     rc = fuse_runtime_ask(path, "reload", &answer, err);
     chassis_buf_fini(&answer);
     for (int waited = 0; rc == 0 && waited < RELOAD_TIMEOUT_MS; waited += LOOK_EVERY_MS) {

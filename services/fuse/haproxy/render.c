@@ -46,9 +46,9 @@ struct render {
     struct fuse_plan *plan;
     struct fuse_texts files;
     struct chassis_buf frontends;
-    struct fuse_lookup_route *routes;
-    const struct fuse_entry **entries;
-    unsigned cap;
+    struct fuse_lookup_route *routes; /* of the present host */
+    unsigned n_routes;
+    size_t cap;
     /* of the present listener */
     const char *listener;
     struct fuse_lookup lookup;
@@ -75,17 +75,6 @@ static const char *file_of(struct render *r, const char *kind, const char *exten
     return plan->files[at].name;
 }
 
-static const struct fuse_secret_files *secret_of(const struct fuse_statics *statics,
-                                                 const char *name)
-{
-    for (unsigned i = 0; i < statics->n_secrets; i++) {
-        if (strcmp(statics->secrets[i].name, name) == 0) {
-            return &statics->secrets[i];
-        }
-    }
-    return NULL;
-}
-
 static void write_tls(struct render *r, const struct fuse_secret_files *secret)
 {
     struct chassis_buf pem = {0};
@@ -106,7 +95,7 @@ static bool write_bind(struct render *r, const struct fuse_socket_listener *list
 {
     const struct fuse_secret_files *secret = NULL;
     if (listener->secret != NULL && listener->secret[0] != '\0') {
-        secret = secret_of(r->options->statics, listener->secret);
+        secret = fuse_secret_find(r->options->statics, listener->secret);
         if (secret == NULL || secret->certificate.len == 0 || secret->key.len == 0) {
             return false;
         }
@@ -126,34 +115,24 @@ static bool write_bind(struct render *r, const struct fuse_socket_listener *list
     return true;
 }
 
-static void make_room(struct render *r, unsigned n)
+static bool add_route(const struct fuse_entry *entry, void *data)
 {
-    if (n > r->cap) {
-        r->cap = n + n / 2;
-        r->entries = chassis_base_realloc(r->entries, r->cap * sizeof *r->entries);
-        r->routes = chassis_base_realloc(r->routes, r->cap * sizeof *r->routes);
+    struct render *r = data;
+    if (r->options->hidden == NULL || !r->options->hidden(entry, r->options->data)) {
+        r->routes = array_grow(r->routes, &r->cap, r->n_routes + 1, sizeof *r->routes);
+        r->routes[r->n_routes++] = (struct fuse_lookup_route){
+            entry->route, fuse_backends_of_route(&r->plan->backends, entry->route)->name};
     }
+    return true;
 }
 
 static bool add_host(const char *host, void *data)
 {
     struct render *r = data;
-    const struct fuse_plan_options *o = r->options;
-    unsigned n = fuse_snapshot_vhost(o->snapshot, host, r->listener, r->entries, r->cap);
-    if (n > r->cap) {
-        make_room(r, n);
-        fuse_snapshot_vhost(o->snapshot, host, r->listener, r->entries, r->cap);
-    }
-    unsigned kept = 0;
-    for (unsigned i = 0; i < n; i++) {
-        if (o->hidden == NULL || !o->hidden(r->entries[i], o->data)) {
-            const struct fuse_route *route = r->entries[i]->route;
-            r->routes[kept++] = (struct fuse_lookup_route){
-                route, fuse_backends_of_route(&r->plan->backends, route)->name};
-        }
-    }
-    r->plan->n_routes += kept;
-    fuse_lookup_add_host(&r->lookup, host, r->routes, kept);
+    r->n_routes = 0;
+    fuse_snapshot_each_entry(r->options->snapshot, host, r->listener, add_route, r);
+    r->plan->n_routes += r->n_routes;
+    fuse_lookup_add_host(&r->lookup, host, r->routes, r->n_routes);
     return true;
 }
 
@@ -260,33 +239,20 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
     return rc;
 }
 
-static bool in_group(const struct fuse_socket_listener *listener, const char *group)
-{
-    for (unsigned i = 0; i < listener->n_groups; i++) {
-        if (strcmp(listener->groups[i], group) == 0) {
-            return true;
-        }
-    }
-    return listener->n_groups == 0;
-}
-
 static int write_frontends(struct render *r, struct chassis_error *err)
 {
     const struct fuse_statics *statics = r->options->statics;
     const char *group = fuse_snapshot_group(r->options->snapshot);
     int rc = 0;
     for (unsigned i = 0; i < statics->n_listeners && rc == 0; i++) {
-        if (in_group(&statics->listeners[i], group)) {
+        if (fuse_listener_in_group(&statics->listeners[i], group)) {
             rc = write_frontend(r, &statics->listeners[i], i, err);
         }
     }
     if (r->frontends.len == 0) { /* HAProxy does not start without a frontend */
-        chassis_buf_append_str(&r->frontends, "frontend idle\n    bind ");
-        struct chassis_buf socket = {0};
-        chassis_buf_printf(&socket, "unix@%s/idle.sock", r->options->directory);
-        fuse_text_word(&r->frontends, (const char *)socket.data);
-        chassis_buf_fini(&socket);
-        chassis_buf_append_str(&r->frontends, " mode 600\n    default_backend none\n\n");
+        chassis_buf_append_str(&r->frontends, "frontend idle\n    bind 'unix@");
+        fuse_text_inner(&r->frontends, r->options->directory);
+        chassis_buf_append_str(&r->frontends, "/idle.sock' mode 600\n    default_backend none\n\n");
     }
     return rc;
 }
@@ -310,10 +276,9 @@ static void write_server(const struct render *r, const struct fuse_backend *back
     chassis_buf_append_byte(out, '\n');
 }
 
-static void write_backends(struct render *r, struct chassis_buf *structure)
+static void write_backends(struct render *r, struct chassis_buf *structure, struct chassis_buf *out)
 {
     struct fuse_plan *plan = r->plan;
-    struct chassis_buf *out = &plan->config;
     const struct fuse_model *model = fuse_snapshot_model(r->options->snapshot);
     if (plan->backends.n > 1) {
         qsort(plan->backends.items, plan->backends.n, sizeof *plan->backends.items,
@@ -335,8 +300,6 @@ static void write_backends(struct render *r, struct chassis_buf *structure)
 
 static void write_global(struct render *r, struct chassis_buf *out)
 {
-    struct chassis_buf socket = {0};
-    chassis_buf_printf(&socket, "%s/%s", r->options->directory, FUSE_PLAN_RUNTIME_SOCKET);
     chassis_buf_append_str(out, "# Made by Fuse, which replaces it when routes change.\n"
                                 "global\n"
                                 "    default-path config\n"
@@ -344,9 +307,10 @@ static void write_global(struct render *r, struct chassis_buf *out)
                                 "    hard-stop-after 10m\n"
                                 "    mworker-max-reloads 20\n"
                                 "    ssl-default-bind-options ssl-min-ver TLSv1.2\n"
-                                "    stats socket ");
-    fuse_text_word(out, (const char *)socket.data);
-    chassis_buf_append_str(out, " mode 600 level admin expose-fd listeners\n"
+                                "    stats socket '");
+    fuse_text_inner(out, r->options->directory);
+    chassis_buf_append_str(out, "/" FUSE_PLAN_RUNTIME_SOCKET
+                                "' mode 600 level admin expose-fd listeners\n"
                                 "    stats timeout 1m\n");
     if (r->options->max_connections != 0) {
         /* One file for the client, one for the server. maxconn would refuse to start where fewer files
@@ -354,7 +318,6 @@ static void write_global(struct render *r, struct chassis_buf *out)
         chassis_buf_printf(out, "    fd-hard-limit %u\n",
                            2 * r->options->max_connections + OWN_FILES);
     }
-    chassis_buf_fini(&socket);
 }
 
 /* Writes the backends' sections last. The description ends the global section, because it contains
@@ -363,8 +326,7 @@ static void put_together(struct render *r)
 {
     struct fuse_plan *plan = r->plan;
     struct chassis_buf structure = {0}, backends = {0}, *out = &plan->config;
-    write_backends(r, &structure);
-    backends = chassis_buf_move(out);
+    write_backends(r, &structure, &backends);
     write_global(r, out);
     chassis_buf_append_view(&structure, chassis_buf_view(out));
     chassis_buf_append_view(&structure, chassis_buf_view(&r->frontends));
@@ -397,7 +359,6 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
     chassis_arena_init(&plan->arena, NULL, 0, 0);
     fuse_backends_init(&plan->backends);
     plan->revision = fuse_model_revision(fuse_snapshot_model(options->snapshot));
-    make_room(&r, 64);
     int rc = write_frontends(&r, err);
     if (rc == 0) {
         put_together(&r);
@@ -407,7 +368,6 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
     }
     fuse_texts_fini(&r.files);
     chassis_buf_fini(&r.frontends);
-    free(r.entries);
     free(r.routes);
     return rc;
 }

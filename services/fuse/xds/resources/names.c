@@ -1,22 +1,12 @@
 #include "fuse/xds/resources/names.h"
 
-#include <arpa/inet.h>
 #include <string.h>
 
 #include "base/host_port.h"
 #include "base/view.h"
 
-enum { HOST_MAX = 253 };
-static const char host_characters[] =
-    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
 static const char route_prefix[] = "route/";
 static const char http_suffix[] = "/http";
-
-bool fuse_is_ip(const char *host)
-{
-    struct in6_addr address;
-    return inet_pton(AF_INET, host, &address) == 1 || inet_pton(AF_INET6, host, &address) == 1;
-}
 
 /* Digits without a leading zero, at most `max`. */
 static bool number_parse(const char *text, unsigned max, unsigned *ret_number)
@@ -37,9 +27,7 @@ bool fuse_address_parse(const char *text, struct chassis_arena *arena, const cha
     if (!host_port_parse(text, &at) || strrchr(text, ':')[1] == '0') { /* no leading zero */
         return false;
     }
-    size_t len = strlen(at.host);
-    if (at.bracketed ? !fuse_is_ip(at.host)
-                     : len > HOST_MAX || strspn(at.host, host_characters) != len) {
+    if (at.bracketed ? !fuse_is_ip(at.host) : !fuse_is_host_name(at.host)) {
         return false;
     }
     *ret_host = chassis_arena_strdup(arena, at.host);

@@ -7,6 +7,7 @@
 #include <chassis/arena.h>
 
 #include "fuse/control_plane/model.h"
+#include "fuse/control_plane/validate.h"
 
 enum fuse_cluster_kind {
     FUSE_CLUSTER_OF_SERVICE,
@@ -36,6 +37,5 @@ bool fuse_cluster_parse(const struct fuse_model *model, const char *name,
 /* "10.0.0.7:80", "[::1]:80", "host:80"; the host comes without brackets. */
 bool fuse_address_parse(const char *text, struct chassis_arena *arena, const char **ret_host,
                         uint16_t *ret_port);
-bool fuse_is_ip(const char *host);
 
 #endif
