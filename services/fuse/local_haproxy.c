@@ -12,6 +12,7 @@
 #include "base/utf8.h"
 #include "draft/routing/v1/routing.chassis.h"
 #include "os/disk.h"
+#include "proto/timestamp.h"
 
 #define KEYS(KEY)                                                                                  \
     KEY(enabled, BOOL, "fuse.haproxy.enabled", "false",                                            \
@@ -62,17 +63,13 @@ static void on_refused(const struct fuse_entry *entry, const char *text, void *d
     struct chassis_arena arena;
     struct chassis_buf record = {0};
     Draft__Routing__V1__Quarantine q = DRAFT__ROUTING__V1__QUARANTINE__INIT;
-    Google__Protobuf__Timestamp time = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
-    int64_t now_ns = local->core->options.wall_ns(NULL);
     chassis_arena_init(&arena, NULL, 0, 0);
-    time.seconds = now_ns / 1000000000;
-    time.nanos = (int32_t)(now_ns % 1000000000);
     q.group = (char *)(uintptr_t)config.group;
     q.route = (char *)(uintptr_t)entry->route->name;
     q.version = entry->version;
     q.proxy = (char *)(uintptr_t) "haproxy";
     q.text = cut(&arena, text);
-    q.time = &time;
+    q.time = chassis_timestamp(&arena, local->core->options.wall_ns(NULL));
     draft__routing__v1__quarantine__encode(&q, &record);
     chassis_log_error(local->log, "HAProxy refuses a route", chassis_f_str("route", q.route),
                       chassis_f_u64("version", q.version), chassis_f_str("text", q.text));

@@ -216,20 +216,14 @@ void fuse_model_routes_end(struct fuse_model *model, uint64_t revision)
     enter(model, revision);
     CHASSIS_ASSERT(model->routes_listing);
     model->routes_listing = false;
-    struct route **old = chassis_base_alloc((model->routes.n + 1) * sizeof(struct route *));
-    unsigned n = 0;
-    struct fuse_tree_walk walk;
-    fuse_tree_walk_begin(&walk, &model->routes);
-    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
-        struct route *r = fuse_tree_entry(node, struct route, node);
+    struct fuse_tree_node **nodes = fuse_tree_nodes(&model->routes);
+    for (struct fuse_tree_node **at = nodes; *at != NULL; at++) {
+        struct route *r = fuse_tree_entry(*at, struct route, node);
         if (r->list != model->routes_list) {
-            old[n++] = r;
+            route_change(model, r, NULL);
         }
     }
-    for (unsigned i = 0; i < n; i++) {
-        route_change(model, old[i], NULL);
-    }
-    free(old);
+    free(nodes);
 }
 
 /* Notifies listeners of a service's new state, and frees the service if it is unused. */
@@ -293,21 +287,14 @@ void fuse_model_instances_end(struct fuse_model *model, uint64_t revision)
     enter(model, revision);
     CHASSIS_ASSERT(model->instances_listing);
     model->instances_listing = false;
-    struct fuse_instance_node **old =
-        chassis_base_alloc((model->services.instances.n + 1) * sizeof(struct fuse_instance_node *));
-    unsigned n = 0;
-    struct fuse_tree_walk walk;
-    fuse_tree_walk_begin(&walk, &model->services.instances);
-    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
-        struct fuse_instance_node *i = fuse_tree_entry(node, struct fuse_instance_node, node);
+    struct fuse_tree_node **nodes = fuse_tree_nodes(&model->services.instances);
+    for (struct fuse_tree_node **at = nodes; *at != NULL; at++) {
+        struct fuse_instance_node *i = fuse_tree_entry(*at, struct fuse_instance_node, node);
         if (i->list != model->instances_list) {
-            old[n++] = i;
+            instance_delete(model, i);
         }
     }
-    for (unsigned i = 0; i < n; i++) {
-        instance_delete(model, old[i]);
-    }
-    free(old);
+    free(nodes);
 }
 
 const struct fuse_entry *fuse_model_route(const struct fuse_model *model, const char *name)

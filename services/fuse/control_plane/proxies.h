@@ -13,7 +13,7 @@
 
 struct fuse_proxy;
 struct fuse_proxy_ops {
-    /* Fill everything but the id; lives in the arena. */
+    /* Fill everything but the id; lives in the arena, which has no limit. */
     void (*describe)(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
                      struct chassis_arena *arena);
     /* True if all changes of the model so far were sent, and acknowledged or refused. */

@@ -1,6 +1,7 @@
 #include "record.h"
 
 #include "base/bytes.h"
+#include "contract.h"
 #include "proto/wire.h"
 
 enum { ROUTE = 1, KIND = 2, ACTOR = 3, TIME = 4, ROLLED_BACK_TO = 5 };
@@ -19,13 +20,6 @@ const char *fuse_record_kind_name(enum fuse_record_kind kind)
                                                                                 : "unknown";
 }
 
-static void append_bytes(struct chassis_buf *out, uint32_t number, struct chassis_view bytes)
-{
-    wire_append_tag(out, number, WIRE_BYTES);
-    chassis_buf_append_varint(out, bytes.len);
-    chassis_buf_append_view(out, bytes);
-}
-
 static void append_number(struct chassis_buf *out, uint32_t number, uint64_t value)
 {
     if (value != 0) {
@@ -39,10 +33,10 @@ void fuse_record_encode(const struct fuse_record *record, struct chassis_buf *ou
     struct chassis_buf time = {0};
     append_number(&time, SECONDS, (uint64_t)(record->time_ns / NS_PER_S));
     append_number(&time, NANOS, (uint64_t)(record->time_ns % NS_PER_S));
-    append_bytes(out, ROUTE, record->route);
+    fuse_put_bytes(out, ROUTE, record->route);
     append_number(out, KIND, (uint64_t)record->kind);
-    append_bytes(out, ACTOR, record->actor);
-    append_bytes(out, TIME, chassis_buf_view(&time));
+    fuse_put_bytes(out, ACTOR, record->actor);
+    fuse_put_bytes(out, TIME, chassis_buf_view(&time));
     append_number(out, ROLLED_BACK_TO, record->rolled_back_to);
     chassis_buf_fini(&time);
 }

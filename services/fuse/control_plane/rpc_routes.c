@@ -2,9 +2,7 @@
 #include <chassis/message.h>
 #include <stdlib.h>
 
-#include "base/bytes.h"
 #include "diff.h"
-#include "proto/wire.h"
 #include "record.h"
 #include "rpc_parts.h"
 
@@ -27,9 +25,7 @@ static bool add_route(const struct fuse_entry *entry, void *data)
         list->more = true;
         return false;
     }
-    wire_append_tag(&list->out, ROUTES, WIRE_BYTES);
-    chassis_buf_append_varint(&list->out, encoded.len);
-    chassis_buf_append_view(&list->out, encoded);
+    fuse_put_bytes(&list->out, ROUTES, encoded);
     list->last = entry->route->name;
     list->n++;
     return true;
@@ -53,29 +49,13 @@ void fuse_rpc_list_routes(struct chassis_call *call, const NET(ListRoutesRequest
         return;
     }
     if (list.more) {
-        wire_append_tag(&list.out, NEXT_PAGE_TOKEN, WIRE_BYTES);
-        chassis_buf_append_varint(&list.out, strlen(list.last));
-        chassis_buf_append_str(&list.out, list.last);
+        fuse_put_bytes(&list.out, NEXT_PAGE_TOKEN, chassis_view_str(list.last));
     }
     chassis_call_reply_bytes(call, chassis_buf_view(&list.out));
     chassis_buf_fini(&list.out);
 }
 
 /* ---- GetRoute ---- */
-
-/* The caller that requested this version. The route's own record only names the writing Fuse. */
-static const char *actor_of(const struct fuse_stored_version *versions, unsigned n,
-                            uint64_t version, struct chassis_arena *arena)
-{
-    struct fuse_record record;
-    for (unsigned i = 0; i < n; i++) {
-        if (versions[i].version == version &&
-            fuse_record_decode(versions[i].encoded, &record, NULL) == 0) {
-            return chassis_arena_strndup(arena, record.actor.data, record.actor.len);
-        }
-    }
-    return NULL;
-}
 
 /* If Blueprint is unreachable, answers from the model without the stored versions. */
 static void on_got(int code, const struct chassis_error *err,
@@ -92,8 +72,13 @@ static void on_got(int code, const struct chassis_error *err,
     }
     ROUTING(RouteState) *state =
         fuse_message_state(arena, rpc, entry, FUSE_WITH_PROBLEMS | FUSE_WITH_TARGETS);
-    const char *actor = actor_of(versions, code == 0 ? n : 0, entry->version, arena);
-    state->actor = (char *)(uintptr_t)(actor != NULL ? actor : entry->actor);
+    struct fuse_record record = {.actor = chassis_view_str(entry->actor)};
+    unsigned i = fuse_version_index(versions, n, entry->version);
+    if (code == 0 && i < n) {
+        /* The version names the caller. The route's own record only names the writing Fuse. */
+        (void)fuse_record_decode(versions[i].encoded, &record, NULL);
+    }
+    state->actor = chassis_arena_strndup(arena, record.actor.data, record.actor.len);
     routing_get_route_reply(call, state);
 }
 

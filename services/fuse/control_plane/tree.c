@@ -163,6 +163,17 @@ struct fuse_tree_node *fuse_tree_walk_next(struct fuse_tree_walk *walk)
     return node;
 }
 
+struct fuse_tree_node **fuse_tree_nodes(const struct fuse_tree *tree)
+{
+    struct fuse_tree_node **nodes = chassis_base_alloc((tree->n + 1) * sizeof *nodes);
+    struct fuse_tree_walk walk;
+    fuse_tree_walk_begin(&walk, tree);
+    for (unsigned i = 0; i <= tree->n; i++) {
+        nodes[i] = fuse_tree_walk_next(&walk);
+    }
+    return nodes;
+}
+
 struct fuse_tree_node *fuse_tree_pop(struct fuse_tree *tree)
 {
     struct fuse_tree_node **link = &tree->root;

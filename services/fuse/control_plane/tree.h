@@ -39,6 +39,8 @@ void fuse_tree_walk_after(struct fuse_tree_walk *walk, const struct fuse_tree *t
                           const char *key);
 /* NULL at the end. */
 struct fuse_tree_node *fuse_tree_walk_next(struct fuse_tree_walk *walk);
+/* All nodes in key order, then NULL. For a loop that removes nodes. The caller frees the array. */
+struct fuse_tree_node **fuse_tree_nodes(const struct fuse_tree *tree);
 /* Removes and returns any leaf, or NULL if the tree is empty. Only for freeing all nodes. */
 struct fuse_tree_node *fuse_tree_pop(struct fuse_tree *tree);
 

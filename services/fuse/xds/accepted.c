@@ -45,29 +45,22 @@ struct fuse_accepted *fuse_accepted_get(struct fuse_group *group, const char *ro
     return last;
 }
 
-static void accepted_clear(struct fuse_accepted *last)
+static void accepted_free(struct fuse_group *group, struct fuse_accepted *last)
 {
+    fuse_tree_remove(&group->nack.accepted, &last->node);
     fuse_entry_drop(&last->accepted);
     for (unsigned i = 0; i < last->n_sent; i++) {
         fuse_entry_drop(&last->sent[i].entry);
     }
-    last->n_sent = 0;
     chassis_list_remove(&last->with_sent);
-}
-
-static void accepted_free(struct fuse_group *group, struct fuse_accepted *last)
-{
-    fuse_tree_remove(&group->nack.accepted, &last->node);
-    accepted_clear(last);
     free(last);
 }
 
 void fuse_accepted_fini(struct fuse_group *group)
 {
-    for (struct fuse_tree_node *node; (node = fuse_tree_pop(&group->nack.accepted)) != NULL;) {
-        struct fuse_accepted *last = fuse_tree_entry(node, struct fuse_accepted, node);
-        accepted_clear(last);
-        free(last);
+    while (group->nack.accepted.root != NULL) {
+        accepted_free(group,
+                      fuse_tree_entry(group->nack.accepted.root, struct fuse_accepted, node));
     }
 }
 
@@ -162,18 +155,27 @@ static void take_sent(struct fuse_accepted *last, unsigned n)
     }
 }
 
-struct flight {
+struct item_flags {
     const struct fuse_subscription *sub;
-    bool has;
+    uint32_t flags;
 };
 
-static void look_in_flight(struct fuse_slot *slot, void *data)
+static void add_flags(struct fuse_slot *slot, void *data)
 {
-    struct flight *flight = data;
-    if (slot->type == flight->sub->type) {
-        const struct fuse_item *item = fuse_subscription_find(flight->sub, slot->name);
-        flight->has = flight->has || (item != NULL && (item->flags & FUSE_ITEM_IN_FLIGHT) != 0);
+    struct item_flags *all = data;
+    if (slot->type == all->sub->type) {
+        const struct fuse_item *item = fuse_subscription_find(all->sub, slot->name);
+        all->flags |= item != NULL ? item->flags : 0;
     }
+}
+
+bool fuse_accepted_any_item(const struct fuse_subscription *sub, const struct fuse_entry *entry,
+                            uint32_t flag)
+{
+    struct item_flags all = {.sub = sub};
+    fuse_accepted_each_slot(sub->session->group, &(struct fuse_change){.after = entry}, add_flags,
+                            &all);
+    return (all.flags & flag) != 0;
 }
 
 void fuse_accepted_ack(struct fuse_subscription *sub)
@@ -183,14 +185,9 @@ void fuse_accepted_ack(struct fuse_subscription *sub)
     chassis_list_foreach_safe (link, &group->nack.with_sent) {
         struct fuse_accepted *last = chassis_list_entry(link, struct fuse_accepted, with_sent);
         for (unsigned i = last->n_sent; decides && i-- > 0;) {
-            struct flight flight = {.sub = sub};
-            if (sub->sent_sequence < last->sent[i].from ||
-                sub->sent_sequence >= last->sent[i].until) {
-                continue;
-            }
-            fuse_accepted_each_slot(group, &(struct fuse_change){.after = &last->sent[i].entry},
-                                    look_in_flight, &flight);
-            if (flight.has) {
+            if (sub->sent_sequence >= last->sent[i].from &&
+                sub->sent_sequence < last->sent[i].until &&
+                fuse_accepted_any_item(sub, &last->sent[i].entry, FUSE_ITEM_IN_FLIGHT)) {
                 take_sent(last, i);
                 break;
             }
@@ -205,8 +202,9 @@ static uint64_t accepted_at(const struct proof *proof)
     return proof->routes ? proof->by_routes : proof->clusters ? proof->by_clusters : 0;
 }
 
-bool fuse_accepted_is_over(const struct fuse_group *group, const struct fuse_accepted *last,
-                           const struct fuse_entry *entry)
+/* True if every subscribed resource was accepted with `entry`, the current version. */
+static bool is_over(const struct fuse_group *group, const struct fuse_accepted *last,
+                    const struct fuse_entry *entry)
 {
     struct proof proof = {.type = -1, .sequence = last->sequence};
     fuse_accepted_each_slot(group, &(struct fuse_change){.after = entry}, prove_slot, &proof);
@@ -284,20 +282,14 @@ void fuse_accepted_tidy(struct chassis_timer *timer)
     if (!fuse_nack_is_idle(group)) {
         return; /* the search may need them, and tidies when it ends */
     }
-    struct fuse_accepted **gone = chassis_base_alloc((nack->accepted.n + 1) * sizeof *gone);
-    unsigned n = 0;
-    struct fuse_tree_walk walk;
-    fuse_tree_walk_begin(&walk, &group->nack.accepted);
-    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
-        struct fuse_accepted *last = fuse_tree_entry(node, struct fuse_accepted, node);
+    struct fuse_tree_node **nodes = fuse_tree_nodes(&group->nack.accepted);
+    for (struct fuse_tree_node **at = nodes; *at != NULL; at++) {
+        struct fuse_accepted *last = fuse_tree_entry(*at, struct fuse_accepted, node);
         const struct fuse_entry *entry = fuse_snapshot_route(group->snapshot, last->name);
         bool kept_away = fuse_snapshot_is_overridden(group->snapshot, last->name);
-        if (!kept_away && (entry == NULL || fuse_accepted_is_over(group, last, entry))) {
-            gone[n++] = last;
+        if (!kept_away && (entry == NULL || is_over(group, last, entry))) {
+            accepted_free(group, last);
         }
     }
-    for (unsigned i = 0; i < n; i++) {
-        accepted_free(group, gone[i]);
-    }
-    free(gone);
+    free(nodes);
 }

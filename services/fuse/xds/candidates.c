@@ -8,18 +8,8 @@ struct search {
     struct fuse_group *group;
     void (*each)(const struct fuse_entry *entry, void *data);
     void *data;
-    bool in_refused;
     bool fresh; /* a rejected resource was never accepted by any proxy */
 };
-
-static void look_at_slot(struct fuse_slot *slot, void *data)
-{
-    struct search *a = data;
-    if (slot->type == a->sub->type) {
-        const struct fuse_item *item = fuse_subscription_find(a->sub, slot->name);
-        a->in_refused = a->in_refused || (item != NULL && (item->flags & FUSE_ITEM_REFUSED) != 0);
-    }
-}
 
 static void collect(struct search *a, struct fuse_accepted *last, const struct fuse_entry *entry)
 {
@@ -29,12 +19,10 @@ static void collect(struct search *a, struct fuse_accepted *last, const struct f
         (last != NULL && last->sequence > a->sub->sent_sequence)) {
         return;
     }
-    a->in_refused = false;
-    fuse_accepted_each_slot(group, &(struct fuse_change){.after = entry}, look_at_slot, a);
-    if (!a->in_refused || fuse_accepted_is_proven(group, last, entry, (int)a->sub->type)) {
-        return;
+    if (fuse_accepted_any_item(a->sub, entry, FUSE_ITEM_REFUSED) &&
+        !fuse_accepted_is_proven(group, last, entry, (int)a->sub->type)) {
+        a->each(entry, a->data);
     }
-    a->each(entry, a->data);
 }
 
 static bool collect_any(const struct fuse_entry *entry, void *data)

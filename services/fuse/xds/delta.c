@@ -16,15 +16,6 @@
 
 typedef Envoy__Service__Discovery__V3__DeltaDiscoveryRequest request_t;
 
-static bool always(enum fuse_type type)
-{
-    return true;
-}
-static bool never(enum fuse_type type)
-{
-    return false;
-}
-
 /* ---- requests ---- */
 
 static int subscribe(struct fuse_subscription *sub, const request_t *request, bool first,
@@ -109,7 +100,7 @@ static int on_request(struct fuse_xds_session *session, const void *message,
     if (answers && sub->outstanding) {
         fuse_subscription_answered(sub, request->error_detail);
     } else if (!first && request->response_nonce[0] != '\0') {
-        fuse_measure_add(FUSE_MEASURE_STALE_NONCES, 1);
+        chassis_counter_add(session->xds->metrics.stale_nonces, 1);
     }
     unsubscribe(sub, request);
     int rc = subscribe(sub, request, first, err);
@@ -147,11 +138,11 @@ static void put_resource(const struct fuse_item *item, struct chassis_buf *out)
     const char *name = item->slot->name, *version = fuse_item_content(item)->version;
     struct chassis_buf room = {0};
     struct chassis_view any = fuse_item_any(item, &room);
-    fuse_put_tag(out, 2,
-                 block_size(strlen(version)) + block_size(any.len) + block_size(strlen(name)));
+    wire_append_tag(out, 2, WIRE_BYTES);
+    chassis_buf_append_varint(out, block_size(strlen(version)) + block_size(any.len) +
+                                       block_size(strlen(name)));
     fuse_put_text(out, 1, version);
-    fuse_put_tag(out, 2, any.len);
-    chassis_buf_append_view(out, any);
+    fuse_put_bytes(out, 2, any);
     fuse_put_text(out, 3, name);
     chassis_buf_fini(&room);
 }
@@ -175,20 +166,16 @@ static void compose_list(struct chassis_list *list, struct fuse_state *state,
     }
 }
 
-static bool compose(struct fuse_subscription *sub, bool with_removals, struct chassis_buf *out)
+static void compose(struct fuse_subscription *sub, bool with_removals, struct chassis_buf *out)
 {
-    char version[24], nonce[FUSE_NONCE_MAX];
+    char version[24];
     struct fuse_state state = sub->has;
     compose_list(&sub->additions, &state, out);
     if (with_removals) {
         compose_list(&sub->removals, &state, out);
     }
     snprintf(version, sizeof version, "%llu", (unsigned long long)state.revision);
-    fuse_subscription_nonce(sub, sub->nonce + 1, nonce);
     fuse_put_text(out, 1, version);
-    fuse_put_text(out, 4, fuse_type_urls[sub->type]);
-    fuse_put_text(out, 5, nonce);
-    return true;
 }
 
 const struct fuse_protocol_ops fuse_delta = {
@@ -196,6 +183,4 @@ const struct fuse_protocol_ops fuse_delta = {
     .request_type = &envoy__service__discovery__v3__delta_discovery_request__descriptor,
     .request = on_request,
     .compose = compose,
-    .sends_absence = always,
-    .carries_all = never,
 };

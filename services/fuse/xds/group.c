@@ -36,7 +36,6 @@ struct fuse_group *fuse_group_get(struct fuse_xds *xds, const char *name)
     chassis_list_init(&group->sessions);
     fuse_nack_init(group);
     fuse_tree_put(&xds->groups, &group->node);
-    xds->n_groups++;
     fuse_quarantine_apply(group);
     return group;
 }
@@ -49,7 +48,6 @@ void fuse_group_free(struct fuse_group *group)
         CHASSIS_ASSERT(group->slots[type].n == 0);
     }
     fuse_tree_remove(&group->xds->groups, &group->node);
-    group->xds->n_groups--;
     chassis_list_remove(&group->touched);
     fuse_snapshot_free(group->snapshot);
     free(group);
@@ -58,7 +56,7 @@ void fuse_group_free(struct fuse_group *group)
 void fuse_group_release(struct fuse_group *group)
 {
     enum { WAITING_MAX = 1000 };
-    bool waits = !fuse_nack_is_idle(group) && group->xds->n_groups < WAITING_MAX;
+    bool waits = !fuse_nack_is_idle(group) && group->xds->groups.n < WAITING_MAX;
     if (group->n_sessions == 0 && !group->pinned && !waits) {
         fuse_group_free(group);
     }
@@ -140,8 +138,7 @@ static struct fuse_content *content_new(enum fuse_type type, struct chassis_view
     fuse_resource_version(revision, bytes, content->version);
     chassis_buf_reserve(&content->any, bytes.len + strlen(url) + 16);
     fuse_put_text(&content->any, 1, url);
-    fuse_put_tag(&content->any, 2, bytes.len);
-    chassis_buf_append_view(&content->any, bytes);
+    fuse_put_bytes(&content->any, 2, bytes);
     return content;
 }
 
@@ -152,7 +149,7 @@ static void slot_build(struct fuse_slot *slot)
     struct fuse_resource_source source = fuse_group_source(slot->group);
     uint64_t revision = 0;
     chassis_buf_clear(&xds->out);
-    fuse_measure_add(FUSE_MEASURE_BUILDS, 1);
+    chassis_counter_add(xds->metrics.builds, 1);
     if (fuse_resource_build(&source, slot->type, slot->name, &xds->out, &revision)) {
         set_content(slot, content_new(slot->type, chassis_buf_view(&xds->out), revision));
         slot->hash = slot->content->hash;
@@ -213,7 +210,7 @@ void fuse_slot_release(struct fuse_slot *slot)
     }
     struct fuse_group *group = slot->group;
     fuse_tree_remove(&group->slots[slot->type], &slot->node);
-    fuse_nack_forget(slot);
+    fuse_accepted_untidy(group);
     chassis_list_remove(&slot->stale);
     chassis_list_remove(&slot->stem_link);
     if (slot->stem != NULL && chassis_list_empty(&slot->stem->slots)) {
@@ -240,7 +237,7 @@ static void slot_touch(struct fuse_slot *slot)
         chassis_list_append(&slot->group->stale, &slot->stale);
         fuse_group_wake(slot->group);
     } else {
-        fuse_measure_add(FUSE_MEASURE_COALESCED, 1);
+        chassis_counter_add(slot->group->xds->metrics.coalesced, 1);
     }
 }
 
@@ -386,10 +383,7 @@ void fuse_wildcard_leave(struct fuse_group *group, struct fuse_subscription *sub
     }
     wildcard->dirty = false;
     chassis_list_foreach_safe (link, &wildcard->slots) {
-        struct fuse_slot *slot = chassis_list_entry(link, struct fuse_slot, wild);
-        slot->in_wild = false;
-        chassis_list_remove(&slot->wild);
-        fuse_slot_release(slot);
+        wildcard_drop(wildcard, chassis_list_entry(link, struct fuse_slot, wild));
     }
 }
 

@@ -144,14 +144,14 @@ static void begin(struct fuse_group *group, enum fuse_nack_phase phase, unsigned
     nack->sequence = ++xds->sequence;
     fuse_group_wake(group);
     if (is_active(nack)) {
-        fuse_measure_add(FUSE_MEASURE_ROUNDS, 1);
+        chassis_counter_add(xds->metrics.rounds, 1);
         chassis_post_after(xds->options.loop, &nack->timer, FUSE_TRIAL_MS * CHASSIS_NS_PER_MS);
     } else {
         chassis_cancel(xds->options.loop, &nack->timer);
     }
 }
 
-static void finish(struct fuse_group *group)
+static void drop_search(struct fuse_group *group)
 {
     struct fuse_nack *nack = &group->nack;
     candidates_drop(nack, nack->n_candidates);
@@ -164,20 +164,20 @@ static void finish(struct fuse_group *group)
     nack->words = nack->proxy = NULL;
     nack->test_proxy = NULL;
     nack->phase = FUSE_NACK_IDLE;
-    nack->again = true;
+}
+
+static void finish(struct fuse_group *group)
+{
+    drop_search(group);
+    group->nack.again = true;
     fuse_accepted_untidy(group);
     fuse_group_wake(group);
 }
 
 void fuse_nack_fini(struct fuse_group *group)
 {
-    struct fuse_nack *nack = &group->nack;
-    candidates_drop(nack, nack->n_candidates);
-    chassis_cancel(group->xds->options.loop, &nack->timer);
-    chassis_cancel(group->xds->options.loop, &nack->tidy);
-    free(nack->candidates);
-    free(nack->words);
-    free(nack->proxy);
+    drop_search(group);
+    chassis_cancel(group->xds->options.loop, &group->nack.tidy);
     fuse_accepted_fini(group);
 }
 
@@ -365,11 +365,6 @@ void fuse_nack_refused(struct fuse_subscription *sub)
     } else if (is_active(nack) && nack->test_proxy == sub && sub->sent_sequence >= nack->sequence) {
         verdict(group, false);
     }
-}
-
-void fuse_nack_forget(struct fuse_slot *slot)
-{
-    fuse_accepted_untidy(slot->group);
 }
 
 /* ---- changes of the test proxy ---- */

@@ -67,8 +67,6 @@ void fuse_nack_accepted(struct fuse_subscription *sub);
 void fuse_nack_refused(struct fuse_subscription *sub);
 /* The subscription ends. */
 void fuse_nack_gone(struct fuse_subscription *sub);
-/* Call when the slot has lost its last user. */
-void fuse_nack_forget(struct fuse_slot *slot);
 /* Call when a client correctly reports that it already has the slot's current content. */
 void fuse_nack_claimed(struct fuse_slot *slot);
 /* Call after all possible responses were sent. True if more must be sent now. */
@@ -102,9 +100,6 @@ struct fuse_accepted *fuse_accepted_find(const struct fuse_group *group, const c
 struct fuse_accepted *fuse_accepted_get(struct fuse_group *group, const char *route);
 /* Records a change of the route. */
 void fuse_accepted_changed(struct fuse_group *group, const struct fuse_change *change);
-/* True if every subscribed resource was accepted with `entry`, the current version. */
-bool fuse_accepted_is_over(const struct fuse_group *group, const struct fuse_accepted *last,
-                           const struct fuse_entry *entry);
 /* Records an ACK of the resources in flight. They may contain a version that was replaced since. */
 void fuse_accepted_ack(struct fuse_subscription *sub);
 /* True if a proxy of the group accepted this version in a resource of `type`. `last` may be
@@ -117,6 +112,9 @@ void fuse_accepted_tidy(struct chassis_timer *timer);
 void fuse_accepted_fini(struct fuse_group *group);
 void fuse_entry_copy(struct fuse_entry *to, const struct fuse_entry *from);
 void fuse_entry_drop(struct fuse_entry *entry);
+/* True if an item of `sub` that is built from the route has this flag. */
+bool fuse_accepted_any_item(const struct fuse_subscription *sub, const struct fuse_entry *entry,
+                            uint32_t flag);
 /* Visits the group's slots that are built from the changed route. */
 void fuse_accepted_each_slot(const struct fuse_group *group, const struct fuse_change *change,
                              void (*each)(struct fuse_slot *slot, void *data), void *data);

@@ -122,16 +122,20 @@ static void subscription_send(struct fuse_subscription *sub, bool with_removals)
     struct fuse_xds_session *session = sub->session;
     struct fuse_xds *xds = session->xds;
     chassis_buf_clear(&xds->out);
-    if (!session->protocol->compose(sub, with_removals, &xds->out)) {
-        return;
-    }
+    session->protocol->compose(sub, with_removals, &xds->out);
+    /* Both protocols have the type in field 4 and the nonce in field 5. */
+    char nonce[FUSE_NONCE_MAX];
+    fuse_subscription_nonce(sub, sub->nonce + 1, nonce);
+    fuse_put_text(&xds->out, 4, fuse_type_urls[sub->type]);
+    fuse_put_text(&xds->out, 5, nonce);
     int rc = session->wire.send(session->wire.data, chassis_buf_view(&xds->out));
     if (rc != 0) {
         fuse_subscription_uncommit(sub);
         session->blocked = true; /* until writable; for ever if cancelled */
         return;
     }
-    fuse_measure_push(sub->type, xds->out.len);
+    chassis_counter_add(xds->metrics.pushes[sub->type], 1);
+    chassis_counter_add(xds->metrics.bytes[sub->type], xds->out.len);
     fuse_subscription_commit(sub);
     if (sub == warming_clusters(session)) {
         fuse_session_follow_clusters(session);
@@ -172,12 +176,10 @@ static void push_kept(struct fuse_xds_session *session)
 
 void fuse_session_push(struct fuse_xds_session *session)
 {
-    static const enum fuse_type order[] = {FUSE_CLUSTER, FUSE_ENDPOINTS, FUSE_LISTENER, FUSE_ROUTES,
-                                           FUSE_SECRET};
     push_kept(session);
-    for (unsigned i = 0; i < FUSE_N_TYPES && !session->failed; i++) {
-        if (session->subs[order[i]] != NULL) {
-            subscription_push(session->subs[order[i]]);
+    for (unsigned type = 0; type < FUSE_N_TYPES && !session->failed; type++) {
+        if (session->subs[type] != NULL) {
+            subscription_push(session->subs[type]);
         }
     }
 }

@@ -43,7 +43,7 @@ static struct quarantine *quarantine_new(struct fuse_xds *xds, const char *group
     q->group = memcpy(q->texts, group, group_len);
     q->route = memcpy(q->texts + group_len, route, route_len);
     chassis_list_append(&xds->quarantines, &q->link);
-    fuse_measure_quarantines(1);
+    chassis_gauge_add(xds->metrics.quarantines, 1);
     return q;
 }
 
@@ -58,7 +58,7 @@ static void quarantine_free(struct quarantine *q)
 static void forget(struct quarantine *q)
 {
     chassis_list_remove(&q->link);
-    fuse_measure_quarantines(-1);
+    chassis_gauge_add(q->xds->metrics.quarantines, -1);
     if (q->fetching) {
         q->gone = true;
     } else {
@@ -153,7 +153,7 @@ void fuse_quarantine_add(struct fuse_group *group, const struct fuse_entry *reje
         fuse_entry_copy(&q->entry, instead);
     }
     encode(rejected, q, proxy, words, &q->record);
-    fuse_measure_add(FUSE_MEASURE_QUARANTINED, 1);
+    chassis_counter_add(xds->metrics.quarantined, 1);
     chassis_log_warn(xds->options.log, "a route is kept away from a group: a proxy refuses it",
                      chassis_f_str("group", group->name), chassis_f_str("route", q->route),
                      chassis_f_u64("version", q->version), chassis_f_u64("instead", q->instead),

@@ -186,7 +186,7 @@ struct fuse_xds *fuse_xds_new(const struct fuse_xds_options *options)
     chassis_list_init(&xds->sessions);
     chassis_list_init(&xds->pushing);
     chassis_list_init(&xds->quarantines);
-    fuse_measure_init();
+    fuse_xds_metrics_init(&xds->metrics);
     fuse_model_listen((struct fuse_model *)(uintptr_t)options->model,
                       &(struct fuse_model_listener){on_change, xds});
     return xds;

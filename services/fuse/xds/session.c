@@ -10,23 +10,18 @@
 
 /* ---- identifying the proxy ---- */
 
-static bool fears_ring_hash(const Envoy__Config__Core__V3__Node *node)
+static const char *version_of(const Envoy__Config__Core__V3__Node *node)
 {
     bool has_version = node->user_agent_version_type_case ==
                        ENVOY__CONFIG__CORE__V3__NODE__USER_AGENT_VERSION_TYPE_USER_AGENT_VERSION;
-    return fuse_workaround_fears_ring_hash(node->user_agent_name,
-                                           has_version ? node->user_agent_version : "");
+    return has_version ? node->user_agent_version : "";
 }
 
 static char *user_agent_of(const Envoy__Config__Core__V3__Node *node)
 {
     enum { AGENT_MAX = 200 };
     char text[AGENT_MAX] = "";
-    const char *version =
-        node->user_agent_version_type_case ==
-                ENVOY__CONFIG__CORE__V3__NODE__USER_AGENT_VERSION_TYPE_USER_AGENT_VERSION
-            ? node->user_agent_version
-            : "";
+    const char *version = version_of(node);
     const Envoy__Type__V3__SemanticVersion *build =
         node->user_agent_version_type_case ==
                     ENVOY__CONFIG__CORE__V3__NODE__USER_AGENT_VERSION_TYPE_USER_AGENT_BUILD_VERSION &&
@@ -62,7 +57,8 @@ static int identify(struct fuse_xds_session *session, const Envoy__Config__Core_
     session->group->n_sessions++;
     chassis_list_append(&session->group->sessions, &session->group_link);
     session->user_agent = user_agent_of(node);
-    session->fears_ring_hash = fears_ring_hash(node);
+    session->fears_ring_hash =
+        fuse_workaround_fears_ring_hash(node->user_agent_name, version_of(node));
     session->follows_servers = strcmp(node->user_agent_name, "envoy") == 0;
     if (session->fetching) {
         return 0;
@@ -190,7 +186,7 @@ int fuse_xds_open(struct fuse_xds *xds, enum fuse_xds_protocol protocol, enum fu
     chassis_list_init(&session->pushing);
     chassis_list_append(&xds->sessions, &session->link);
     xds->n_sessions++;
-    fuse_measure_sessions(protocol, 1);
+    chassis_gauge_add(xds->metrics.sessions[protocol], 1);
     *ret_session = session;
     return 0;
 }
@@ -211,7 +207,9 @@ void fuse_xds_close(struct fuse_xds_session *session)
     }
     CHASSIS_ASSERT(session->bytes == 0);
     xds->n_sessions--;
-    fuse_measure_sessions(session->protocol == &fuse_sotw ? FUSE_XDS_SOTW : FUSE_XDS_DELTA, -1);
+    chassis_gauge_add(
+        xds->metrics.sessions[session->protocol == &fuse_sotw ? FUSE_XDS_SOTW : FUSE_XDS_DELTA],
+        -1);
     if (group != NULL) {
         if (!session->fetching) {
             fuse_proxies_remove(xds->options.proxies, &session->proxy);

@@ -17,6 +17,7 @@
 #define FUSE_XDS_SESSION_H
 
 #include "envoy/service/discovery/v3/discovery.pb-c.h"
+#include "fuse/control_plane/contract.h"
 #include "fuse/xds/group.h"
 #include "fuse/xds/server.h"
 
@@ -66,7 +67,6 @@ struct fuse_subscription {
     uint32_t mark;  /* counts requests */
     uint32_t nonce; /* of the last response; 0 = none */
     bool wildcard;
-    bool legacy;                      /* wildcard implied by an empty name list */
     bool named_once;                  /* has named resources: an empty list is no wildcard now */
     bool started;                     /* had a request */
     bool owed;                        /* a response is due even if it is empty */
@@ -90,13 +90,8 @@ struct fuse_protocol_ops {
     /* Take a request; a negative code ends the stream. */
     int (*request)(struct fuse_xds_session *session, const void *message,
                    struct chassis_error *err);
-    /* Appends the subscription's next response and marks its items as picked. False if there is
-     * nothing to send. `with_removals` allows removals. */
-    bool (*compose)(struct fuse_subscription *sub, bool with_removals, struct chassis_buf *out);
-    /* Responses say that a resource is absent. */
-    bool (*sends_absence)(enum fuse_type type);
-    /* Every response carries everything that is subscribed. */
-    bool (*carries_all)(enum fuse_type type);
+    /* Appends the resources and the version of the next response, and marks its items as picked. */
+    void (*compose)(struct fuse_subscription *sub, bool with_removals, struct chassis_buf *out);
 };
 extern const struct fuse_protocol_ops fuse_sotw, fuse_delta;
 
@@ -117,6 +112,12 @@ struct fuse_xds_session {
     bool private_stream, follows_servers, fears_ring_hash, blocked, failed, queued;
     bool fetching; /* answered once, not remembered */
 };
+
+/* True if every response carries everything that is subscribed. */
+static inline bool fuse_subscription_carries_all(const struct fuse_subscription *sub)
+{
+    return sub->session->protocol == &fuse_sotw && fuse_type_has_wildcard(sub->type);
+}
 
 /* ---- session.c ---- */
 /* Decodes a request and passes it to the protocol. */
@@ -186,7 +187,6 @@ uint64_t fuse_item_share(const struct fuse_slot *slot, uint64_t sent);
 /* The google.protobuf.Any of an item, with this client's workarounds applied. A modified copy is
  * built in `room`. */
 struct chassis_view fuse_item_any(const struct fuse_item *item, struct chassis_buf *room);
-void fuse_put_tag(struct chassis_buf *out, unsigned field, size_t len);
 void fuse_put_text(struct chassis_buf *out, unsigned field, const char *text);
 enum { FUSE_NONCE_MAX = 32 };
 void fuse_subscription_nonce(const struct fuse_subscription *sub, uint32_t nonce,

@@ -22,11 +22,6 @@
 
 typedef Envoy__Service__Discovery__V3__DiscoveryRequest request_t;
 
-static bool carries_all(enum fuse_type type)
-{
-    return type == FUSE_CLUSTER || type == FUSE_LISTENER;
-}
-
 /* ---- requests ---- */
 
 static int subscribe(struct fuse_subscription *sub, const request_t *request, bool *ret_star,
@@ -52,20 +47,14 @@ static int subscribe(struct fuse_subscription *sub, const request_t *request, bo
     if (named == sub->n_named) {
         return 0;
     }
-    struct fuse_item **gone = chassis_base_alloc((sub->n_named - named) * sizeof *gone);
-    unsigned n = 0;
-    struct fuse_tree_walk walk;
-    fuse_tree_walk_begin(&walk, &sub->items);
-    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
-        struct fuse_item *item = fuse_tree_entry(node, struct fuse_item, node);
+    struct fuse_tree_node **nodes = fuse_tree_nodes(&sub->items);
+    for (struct fuse_tree_node **at = nodes; *at != NULL; at++) {
+        struct fuse_item *item = fuse_tree_entry(*at, struct fuse_item, node);
         if ((item->flags & FUSE_ITEM_NAMED) != 0 && item->mark != sub->mark) {
-            gone[n++] = item;
+            fuse_unsubscribe(item);
         }
     }
-    for (unsigned i = 0; i < n; i++) {
-        fuse_unsubscribe(gone[i]);
-    }
-    free(gone);
+    free(nodes);
     return 0;
 }
 
@@ -112,7 +101,7 @@ static int on_request(struct fuse_xds_session *session, const void *message,
     bool first = !sub->started,
          answers = fuse_session_nonce_is_latest(sub, request->response_nonce);
     if (!first && !answers && request->response_nonce[0] != '\0') {
-        fuse_measure_add(FUSE_MEASURE_STALE_NONCES, 1);
+        chassis_counter_add(session->xds->metrics.stale_nonces, 1);
         return 0;
     }
     bool star = false;
@@ -125,7 +114,7 @@ static int on_request(struct fuse_xds_session *session, const void *message,
     bool empty = request->n_resource_names == 0 && !sub->named_once;
     fuse_subscription_set_wildcard(sub, fuse_type_has_wildcard(sub->type) && (star || empty));
     if (first) {
-        sub->owed = carries_all(sub->type) || session->fetching;
+        sub->owed = fuse_subscription_carries_all(sub) || session->fetching;
         resume(sub, request->version_info);
         if (sub->type == FUSE_ENDPOINTS) {
             fuse_session_follow_clusters(session);
@@ -143,8 +132,7 @@ static void put_resource(const struct fuse_item *item, struct chassis_buf *out)
 {
     struct chassis_buf room = {0};
     struct chassis_view any = fuse_item_any(item, &room);
-    fuse_put_tag(out, 2, any.len);
-    chassis_buf_append_view(out, any);
+    fuse_put_bytes(out, 2, any);
     chassis_buf_fini(&room);
 }
 
@@ -154,10 +142,8 @@ static void put_no_endpoints(const struct fuse_item *item, struct chassis_buf *o
     struct chassis_buf assignment = {0}, any = {0};
     fuse_put_text(&assignment, 1, item->slot->name);
     fuse_put_text(&any, 1, fuse_type_urls[FUSE_ENDPOINTS]);
-    fuse_put_tag(&any, 2, assignment.len);
-    chassis_buf_append_view(&any, chassis_buf_view(&assignment));
-    fuse_put_tag(out, 2, any.len);
-    chassis_buf_append_view(out, chassis_buf_view(&any));
+    fuse_put_bytes(&any, 2, chassis_buf_view(&assignment));
+    fuse_put_bytes(out, 2, chassis_buf_view(&any));
     chassis_buf_fini(&assignment);
     chassis_buf_fini(&any);
 }
@@ -218,21 +204,17 @@ static void compose_all(struct fuse_subscription *sub, bool with_removals, struc
     }
 }
 
-static bool compose(struct fuse_subscription *sub, bool with_removals, struct chassis_buf *out)
+static void compose(struct fuse_subscription *sub, bool with_removals, struct chassis_buf *out)
 {
-    char version[FUSE_VERSION_MAX + 16], nonce[FUSE_NONCE_MAX];
+    char version[FUSE_VERSION_MAX + 16];
     struct fuse_state state = sub->has;
-    if (carries_all(sub->type)) {
+    if (fuse_subscription_carries_all(sub)) {
         compose_all(sub, with_removals, &state, out);
     } else {
         compose_some(sub, &state, out);
     }
     fuse_state_text(&state, version);
-    fuse_subscription_nonce(sub, sub->nonce + 1, nonce);
     fuse_put_text(out, 1, version);
-    fuse_put_text(out, 4, fuse_type_urls[sub->type]);
-    fuse_put_text(out, 5, nonce);
-    return true;
 }
 
 const struct fuse_protocol_ops fuse_sotw = {
@@ -240,6 +222,4 @@ const struct fuse_protocol_ops fuse_sotw = {
     .request_type = &envoy__service__discovery__v3__discovery_request__descriptor,
     .request = on_request,
     .compose = compose,
-    .sends_absence = carries_all,
-    .carries_all = carries_all,
 };

@@ -5,6 +5,8 @@
 #ifndef FUSE_XDS_STATE_H
 #define FUSE_XDS_STATE_H
 
+#include <chassis/metrics.h>
+
 #include "fuse/xds/session.h"
 
 enum {
@@ -13,11 +15,19 @@ enum {
     FUSE_ITEMS_BYTES_MAX = 512 << 20, /* of all sessions' subscriptions */
 };
 
+struct fuse_xds_metrics {
+    struct chassis_counter *builds, *coalesced, *quarantined, *rounds, *stale_nonces;
+    struct chassis_counter *pushes[FUSE_N_TYPES], *bytes[FUSE_N_TYPES], *nacks[FUSE_N_TYPES];
+    struct chassis_histogram *acks[FUSE_N_TYPES];
+    struct chassis_gauge *sessions[2], *quarantines; /* sessions: by enum fuse_xds_protocol */
+};
+void fuse_xds_metrics_init(struct fuse_xds_metrics *m);
+
 struct fuse_xds {
     struct fuse_xds_options options;
+    struct fuse_xds_metrics metrics;
     struct chassis_buf out; /* the response at hand */
     struct fuse_tree groups;
-    unsigned n_groups;
     struct chassis_list touched;  /* groups */
     struct chassis_list sessions; /* all */
     struct chassis_list pushing;  /* sessions */
@@ -42,22 +52,5 @@ static inline uint64_t fuse_xds_now_ns(const struct fuse_xds *xds)
 void fuse_xds_wake(struct fuse_xds *xds);
 /* Call when a quarantine's fetch has ended. The server may become ready. */
 void fuse_xds_fetched(struct fuse_xds *xds);
-
-/* ---- measure.c ---- */
-enum fuse_measure {
-    FUSE_MEASURE_BUILDS,
-    FUSE_MEASURE_COALESCED,
-    FUSE_MEASURE_QUARANTINED,
-    FUSE_MEASURE_ROUNDS,
-    FUSE_MEASURE_STALE_NONCES,
-    FUSE_N_MEASURES,
-};
-void fuse_measure_init(void);
-void fuse_measure_quarantines(int delta);
-void fuse_measure_add(enum fuse_measure measure, uint64_t n);
-void fuse_measure_sessions(enum fuse_xds_protocol protocol, int delta);
-void fuse_measure_push(enum fuse_type type, size_t bytes);
-void fuse_measure_nack(enum fuse_type type);
-void fuse_measure_ack(enum fuse_type type, double seconds);
 
 #endif

@@ -7,8 +7,7 @@
 
 static char *text(struct chassis_arena *arena, const char *words)
 {
-    char *copy = chassis_arena_strdup(arena, words != NULL ? words : "");
-    return copy != NULL ? copy : (char *)(uintptr_t) "";
+    return chassis_arena_strdup(arena, words != NULL ? words : "");
 }
 
 static char *version(struct chassis_arena *arena, const struct fuse_subscription *sub,
@@ -26,11 +25,7 @@ static char *version(struct chassis_arena *arena, const struct fuse_subscription
 static Draft__Routing__V1__ProxyResources *
 describe_subscription(const struct fuse_subscription *sub, struct chassis_arena *arena)
 {
-    Draft__Routing__V1__ProxyResources *out = chassis_arena_alloc(arena, sizeof *out);
-    if (out == NULL) {
-        return NULL;
-    }
-    draft__routing__v1__proxy_resources__init(out);
+    Draft__Routing__V1__ProxyResources *out = ROUTING_NEW(arena, proxy_resources);
     out->type = text(arena, strchr(fuse_type_urls[sub->type], '/') + 1);
     out->subscribed = sub->n_named;
     out->wildcard = sub->wildcard;
@@ -70,13 +65,9 @@ static void describe(struct fuse_proxy *proxy, Draft__Routing__V1__Proxy *out,
     out->connected_time = chassis_timestamp(arena, session->connected_ns);
     out->in_sync = settled(proxy);
     out->resources = chassis_arena_alloc(arena, FUSE_N_TYPES * sizeof *out->resources);
-    for (unsigned type = 0; type < FUSE_N_TYPES && out->resources != NULL; type++) {
+    for (unsigned type = 0; type < FUSE_N_TYPES; type++) {
         if (session->subs[type] != NULL) {
-            Draft__Routing__V1__ProxyResources *sub =
-                describe_subscription(session->subs[type], arena);
-            if (sub != NULL) {
-                out->resources[out->n_resources++] = sub;
-            }
+            out->resources[out->n_resources++] = describe_subscription(session->subs[type], arena);
             out->in_sync = out->in_sync && chassis_list_empty(&session->subs[type]->refused);
         }
     }

@@ -13,18 +13,10 @@
 
 /* ---- protobuf by hand ---- */
 
-void fuse_put_tag(struct chassis_buf *out, unsigned field, size_t len)
-{
-    chassis_buf_append_varint(out, field << 3 | 2);
-    chassis_buf_append_varint(out, len);
-}
-
 void fuse_put_text(struct chassis_buf *out, unsigned field, const char *text)
 {
-    size_t len = strlen(text);
-    if (len != 0) {
-        fuse_put_tag(out, field, len);
-        chassis_buf_append(out, text, len);
+    if (text[0] != '\0') {
+        fuse_put_bytes(out, field, chassis_view_str(text));
     }
 }
 
@@ -41,8 +33,7 @@ struct chassis_view fuse_item_any(const struct fuse_item *item, struct chassis_b
     CHASSIS_ASSERT(end == wire_end(any)); /* group.c made it */
     fuse_workaround_drop_ring_hash(value.bytes, &cluster);
     chassis_buf_append(room, any.data, (size_t)(middle - any.data));
-    fuse_put_tag(room, 2, cluster.len);
-    chassis_buf_append_view(room, chassis_buf_view(&cluster));
+    fuse_put_bytes(room, 2, chassis_buf_view(&cluster));
     chassis_buf_fini(&cluster);
     return chassis_buf_view(room);
 }
@@ -118,10 +109,15 @@ static bool are_awaited(const struct fuse_item *item)
            (item->sent == FUSE_NOTHING || (item->flags & FUSE_ITEM_FORCED) != 0);
 }
 
+/* True if a response can say that a resource is absent. */
+static bool sends_absence(const struct fuse_subscription *sub)
+{
+    return sub->session->protocol == &fuse_delta || fuse_subscription_carries_all(sub);
+}
+
 static bool differs(const struct fuse_item *item, uint64_t target)
 {
-    if (target == FUSE_ABSENT && !are_awaited(item) &&
-        !item->sub->session->protocol->sends_absence(item->sub->type)) {
+    if (target == FUSE_ABSENT && !are_awaited(item) && !sends_absence(item->sub)) {
         return false;
     }
     return item->sent != target || (item->flags & FUSE_ITEM_FORCED) != 0;
@@ -173,7 +169,7 @@ void fuse_item_touch(struct fuse_item *item)
         return;
     }
     if ((item->flags & (FUSE_ITEM_IN_ADDITIONS | FUSE_ITEM_IN_REMOVALS)) != 0) {
-        fuse_measure_add(FUSE_MEASURE_COALESCED, 1);
+        chassis_counter_add(sub->session->xds->metrics.coalesced, 1);
     }
     place(item);
 }
@@ -369,21 +365,15 @@ void fuse_subscription_wild(struct fuse_subscription *sub, struct fuse_slot *slo
 /* Drops the items that only the wildcard covered. The client drops them too. */
 static void forget_wild(struct fuse_subscription *sub)
 {
-    struct fuse_item **gone = chassis_base_alloc((sub->items.n + 1) * sizeof *gone);
-    unsigned n = 0;
-    struct fuse_tree_walk walk;
-    fuse_tree_walk_begin(&walk, &sub->items);
-    for (struct fuse_tree_node *node; (node = fuse_tree_walk_next(&walk)) != NULL;) {
-        struct fuse_item *item = fuse_tree_entry(node, struct fuse_item, node);
+    struct fuse_tree_node **nodes = fuse_tree_nodes(&sub->items);
+    for (struct fuse_tree_node **at = nodes; *at != NULL; at++) {
+        struct fuse_item *item = fuse_tree_entry(*at, struct fuse_item, node);
         item->flags &= ~(uint32_t)FUSE_ITEM_WILD;
         if ((item->flags & FUSE_ITEM_NAMED) == 0) {
-            gone[n++] = item;
+            item_free(item);
         }
     }
-    for (unsigned i = 0; i < n; i++) {
-        item_free(gone[i]);
-    }
-    free(gone);
+    free(nodes);
 }
 
 void fuse_subscription_set_wildcard(struct fuse_subscription *sub, bool wildcard)
@@ -463,7 +453,7 @@ void fuse_subscription_commit(struct fuse_subscription *sub)
     sub->sent_sequence = sub->only_kept ? sub->kept_sequence : xds->sequence;
     each_picked(&sub->additions, sent);
     each_picked(&sub->removals, sent);
-    if (sub->session->protocol->carries_all(sub->type)) {
+    if (fuse_subscription_carries_all(sub)) {
         chassis_list_foreach_safe (link, &sub->refused) {
             struct fuse_item *item = chassis_list_entry(link, struct fuse_item, flight);
             set_sent(item, item->sent, false);
@@ -487,7 +477,7 @@ void fuse_subscription_accepted(struct fuse_subscription *sub)
     sub->accepted = sub->sent;
     sub->accepted_time_ns = fuse_xds_wall_ns(xds);
     sub->lag_us = lag_ns / 1000;
-    fuse_measure_ack(sub->type, (double)lag_ns / 1e9);
+    chassis_histogram_observe(xds->metrics.acks[sub->type], (double)lag_ns / 1e9);
     fuse_nack_accepted(sub);
     while (!chassis_list_empty(&sub->flight)) {
         struct fuse_item *item = chassis_list_entry(sub->flight.next, struct fuse_item, flight);
@@ -526,7 +516,7 @@ void fuse_subscription_refused(struct fuse_subscription *sub, const char *words)
     free(sub->words);
     sub->words = clean_words(words);
     sub->nack_pending = true;
-    fuse_measure_nack(sub->type);
+    chassis_counter_add(xds->metrics.nacks[sub->type], 1);
     chassis_list_foreach_safe (link, &sub->flight) {
         struct fuse_item *item = chassis_list_entry(link, struct fuse_item, flight);
         chassis_list_remove(&item->flight);

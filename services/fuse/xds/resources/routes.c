@@ -1,10 +1,9 @@
 /* RouteConfigurations. One resource can have ten thousand routes. Each route is built in its own
  * arena and appended at once, so memory use stays at the size of the result. */
-#include "base/bytes.h"
 #include "envoy/config/route/v3/route.pb-c.h"
+#include "fuse/control_plane/contract.h"
 #include "fuse/xds/resources/part.h"
 #include "fuse/xds/resources/route_message.h"
-#include "proto/wire.h"
 
 #include <chassis/message.h>
 
@@ -25,18 +24,11 @@ struct building {
     uint64_t revision;
 };
 
-static void append_message(struct chassis_buf *out, uint32_t field, const struct chassis_buf *bytes)
-{
-    wire_append_tag(out, field, WIRE_BYTES);
-    chassis_buf_append_varint(out, bytes->len);
-    chassis_buf_append_view(out, chassis_buf_view(bytes));
-}
-
 static void append_route(struct building *b, ROUTE(Route) * route)
 {
     chassis_buf_clear(&b->piece);
     chassis_encode(route, &b->piece);
-    append_message(&b->vhost, FIELD_ROUTES, &b->piece);
+    fuse_put_bytes(&b->vhost, FIELD_ROUTES, chassis_buf_view(&b->piece));
 }
 
 static bool append_entry(const struct fuse_entry *entry, void *data)
@@ -92,7 +84,7 @@ static bool append_host(const char *host, void *data)
     struct building *b = data;
     begin_host(b, host, host);
     fuse_snapshot_each_entry(b->source->snapshot, host, b->listener, append_entry, b);
-    append_message(b->out, FIELD_VIRTUAL_HOSTS, &b->vhost);
+    fuse_put_bytes(b->out, FIELD_VIRTUAL_HOSTS, chassis_buf_view(&b->vhost));
     return true;
 }
 
@@ -103,7 +95,7 @@ static void append_proxyless(struct building *b, const char *name)
     if (fuse_model_service(fuse_snapshot_model(b->source->snapshot), name) != NULL) {
         append_service(b, name);
     }
-    append_message(b->out, FIELD_VIRTUAL_HOSTS, &b->vhost);
+    fuse_put_bytes(b->out, FIELD_VIRTUAL_HOSTS, chassis_buf_view(&b->vhost));
 }
 
 /* Builds the message piece by piece: fields appended to an encoded message become part of it. */
