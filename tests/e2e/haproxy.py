@@ -2,6 +2,7 @@
 """A real HAProxy kept in step by Fuse: a thousand route changes under traffic, Fuse killed and taken
 over from, Blueprint's leader killed."""
 import os
+import socket
 import sys
 from http.client import HTTPConnection
 
@@ -115,6 +116,33 @@ def traffic_goes_on_without_fuse_and_the_next_one_takes_over(running):
     traffic.none_failed("Fuse and the leader killed, an instance replaced")
 
 
+def a_reload_by_an_operator_brings_no_old_servers_back(running):
+    entry = Entry(running)
+    first = running.echo(entry.cluster)
+    entry.open().in_sync()
+    second = running.echo(entry.cluster)  # it is not in HAProxy's file
+    wait_for("requests at the second", lambda: entry.answers(by_http) and served(second) > 0)
+    first.stop()
+    entry.in_sync()
+
+    def ask(name, command):
+        with socket.socket(socket.AF_UNIX) as s:
+            s.connect(f"{os.path.dirname(entry.proxy().address)}/{name}")
+            s.sendall(f"{command}\n".encode())
+            s.shutdown(socket.SHUT_WR)
+            return s.makefile().read()
+
+    def worker():
+        return [line for line in ask("runtime.sock", "show info").split("\n") if "Pid:" in line]
+    before = worker()
+    ask("master.sock", "reload")
+    wait_for("a new worker", lambda: worker() not in ([], before))
+    wait_for("the second instance at the new worker",
+             lambda: second.address in ask("runtime.sock", "show servers state"))
+    entry.in_sync()
+    check(entry.answers(by_http), "requests are answered after the reload")
+
+
 PICKY = """#!/bin/sh
 if [ "$1" = -c ] && grep -q poison "$3"; then
     echo "[ALERT] poison: not with me" >&2
@@ -167,4 +195,5 @@ if __name__ == "__main__":
     main(a_page_is_served_through_the_proxy_and_cannot_pose_as_one,
          a_thousand_route_changes_while_traffic_flows,
          traffic_goes_on_without_fuse_and_the_next_one_takes_over,
+         a_reload_by_an_operator_brings_no_old_servers_back,
          a_route_haproxy_refuses_is_kept_away_and_the_rest_goes_on)

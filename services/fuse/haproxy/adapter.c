@@ -9,6 +9,7 @@
 #include "fuse/haproxy/internal.h"
 
 enum { WATCH_MS = 250, BACKOFF_MIN_MS = 200, BACKOFF_MAX_MS = 30000, STEADY_S = 10 };
+enum { PROBE_MS = 1000 };
 
 static void on_worker(struct chassis_task *task);
 
@@ -117,7 +118,7 @@ static void close_on(struct fuse_haproxy *h)
         fuse_run_cancel(h->run);
         h->run = NULL;
     }
-    if (h->main.busy || h->servers.busy) {
+    if (h->main.busy || h->servers.busy || h->probe.busy) {
         return;
     }
     if (h->options.stop_with_us && h->master.pid != 0) {
@@ -169,17 +170,37 @@ void haproxy_schedule(struct fuse_haproxy *h)
     chassis_post_after(h->loop, &h->iteration, 0);
 }
 
-/* HAProxy is not our child process, so poll whether it is still alive. */
+static void work_probe(struct fuse_haproxy_job *job)
+{
+    job->rc = fuse_master_look(job->haproxy->directory, &job->master, NULL);
+}
+
+/* After a reload by somebody else, the new worker has the outdated servers of the file. */
+static void on_probed(struct fuse_haproxy *h, struct fuse_haproxy_job *job)
+{
+    if (job->rc == 0 && h->phase == FUSE_HAPROXY_IDLE && job->master.worker != 0 &&
+        job->master.worker != h->master.worker) {
+        h->must_look = true;
+    }
+}
+
+/* HAProxy is not our child process, so poll whether it is still alive, and has the same worker. */
 static void on_watch(struct chassis_timer *timer)
 {
     struct fuse_haproxy *h = chassis_container_of(timer, struct fuse_haproxy, watch);
     chassis_post_after(h->loop, &h->watch, WATCH_MS * CHASSIS_NS_PER_MS);
-    if (h->closing || h->master.pid == 0 || h->main.busy || h->servers.busy ||
-        fuse_process_lives(h->master.pid, &h->start_time)) {
+    if (h->closing || h->master.pid == 0 || h->main.busy || h->servers.busy) {
+        return;
+    }
+    uint64_t now = chassis_now_ns(h->loop);
+    if (fuse_process_lives(h->master.pid, &h->start_time)) {
+        if (!h->probe.busy && now >= h->probe_at_ns) {
+            h->probe_at_ns = now + PROBE_MS * CHASSIS_NS_PER_MS;
+            haproxy_job_post(h, &h->probe, work_probe, on_probed);
+        }
         return;
     }
     chassis_counter_add(h->restarts, 1);
-    uint64_t now = chassis_now_ns(h->loop);
     h->master.pid = 0;
     haproxy_forget(h);
     if (now - h->started_ns < STEADY_S * CHASSIS_NS_PER_S && h->phase == FUSE_HAPROXY_IDLE) {

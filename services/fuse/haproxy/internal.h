@@ -6,6 +6,7 @@
  *
  * Two queues run concurrently, each with one job at a time: `main` (inspect, write, check, reload)
  * and `servers`. Only `main` runs while HAProxy's worker is being replaced.
+ * The job `probe` only asks the master for its worker, so it may run at any time.
  */
 #ifndef FUSE_HAPROXY_INTERNAL_H
 #define FUSE_HAPROXY_INTERNAL_H
@@ -106,7 +107,8 @@ struct fuse_haproxy {
     unsigned n_rejected;
     struct fuse_haproxy_nack nack;
 
-    struct fuse_haproxy_job main, servers;
+    struct fuse_haproxy_job main, servers, probe;
+    uint64_t probe_at_ns;
     struct fuse_haproxy_track configuration_track, servers_track;
     struct chassis_counter *reloads, *refused, *commands, *restarts;
     struct chassis_histogram *apply_time[2];
