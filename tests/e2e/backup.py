@@ -142,6 +142,25 @@ def a_node_from_another_backup_is_refused(running):
     check("raft.secret_file" in done.err, f"without the secret: {done.err.strip()}")
 
 
+def a_watch_survives_a_restart_but_not_a_restore(running):
+    cluster = running.cluster(1)
+    node, file = cluster.nodes[0], f"{cluster.directory}/backup.draft"
+    dctl(cluster.endpoint, "cluster", "backup", file)
+    watch = processes.Server([f"{processes.BIN}/dctl", "kv", "watch", "k", "--from", "1",
+                              "--endpoint", cluster.endpoint], log=f"{cluster.directory}/watch.log")
+    for value in ("before a restart", "behind it"):
+        dctl(cluster.endpoint, "kv", "set", "k", value)
+        wait_for(f"the change {value}", lambda: value in watch.tail())
+        node.stop()
+        cluster.start()
+    node.stop()
+    shutil.rmtree(node.data)
+    check(restore(node, file).code == 0, "restored at the same address")
+    cluster.start()
+    wait_for("the end of the watch", lambda: not watch.alive())
+    check(watch.stop() == 1 and "restored" in watch.tail(), f"it says why: {watch.tail(1)}")
+
+
 def flip(path, at):
     with open(path, "r+b") as f:
         f.seek(at)
@@ -151,4 +170,5 @@ def flip(path, at):
 
 
 main(a_new_cluster_starts_from_a_backup, damaged_or_foreign_files_are_refused,
-     a_cluster_of_three_from_a_backup, a_node_from_another_backup_is_refused)
+     a_cluster_of_three_from_a_backup, a_node_from_another_backup_is_refused,
+     a_watch_survives_a_restart_but_not_a_restore)

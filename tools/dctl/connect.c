@@ -299,7 +299,9 @@ int dctl_watch(struct dctl *d, const struct chassis_method *method, const void *
     int rc;
     f->transient = true;
     do {
-        rc = dctl_follow(d, method, request, &r->options, f, err);
+        f->messages = 0;
+        rc = r->check != NULL ? r->check(f, &r->options, err) : 0;
+        rc = rc != 0 ? rc : dctl_follow(d, method, request, &r->options, f, err);
     } while (!f->enough && dctl_reconnect(d, r, f->messages != 0, rc, err));
     return f->enough ? 0 : dctl_code_of(err);
 }

@@ -97,6 +97,9 @@ struct dctl_reconnect {
     unsigned failures; /* in a row */
     bool resumable;    /* a server has answered once, or the caller knows where to resume */
     const char *note;  /* follows "trying again" */
+    /* dctl_watch calls it before each attempt. Its failure is the attempt's. May be NULL. */
+    int (*check)(struct dctl_follower *f, const struct chassis_call_options *options,
+                 struct chassis_error *err);
 };
 struct dctl_reconnect dctl_reconnect_begin(const struct dctl *d, const char *note);
 /* Call when an attempt ended with `rc`. Pauses and returns true to retry; else `err` says why. */

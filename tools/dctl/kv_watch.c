@@ -1,5 +1,8 @@
 /* dctl kv watch: prints changes as they happen, and resumes after a broken connection. */
+#include <string.h>
+
 #include "connect.h"
+#include "draft/cluster/v1/cluster.chassis.h"
 #include "kv.h"
 
 typedef Core__Registry__KeyValue__V1__WatchRequest watch_request;
@@ -8,8 +11,9 @@ typedef Core__Registry__KeyValue__V1__Event event;
 
 /* Owner: the executor thread while a stream runs, the main thread between streams. */
 struct watching {
-    watch_request request; /* its start_revision is where to resume; 0 = not known yet */
-    uint64_t left;         /* changes still to be shown */
+    watch_request request;  /* its start_revision is where to resume; 0 = not known yet */
+    uint64_t left;          /* changes still to be shown */
+    const char *cluster_id; /* whose revisions these are; NULL = not known */
 };
 
 static void show_event(struct dctl *d, const event *e)
@@ -53,6 +57,34 @@ static bool on_response(struct dctl_follower *f, const void *message, struct cha
     return w->left != 0 && !ferror(f->d->out);
 }
 
+/* A restored cluster has a new id, and uses the revisions since the backup for other changes. */
+static int check_cluster(struct dctl_follower *f, const struct chassis_call_options *options,
+                         struct chassis_error *err)
+{
+    struct watching *w = f->data;
+    Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
+    Draft__Cluster__V1__StatusResponse *res;
+    req.local = true;
+    if (!dctl_connect(f->d, &key_value_watch_method, err)) {
+        return err->code;
+    }
+    int rc = cluster_status_sync(f->d->client, &req, options, &f->d->arena, &res, err);
+    if (rc == CHASSIS_DEADLINE_EXCEEDED) {
+        return CHASSIS_UNAVAILABLE; /* only --timeout ends a watch */
+    }
+    if (rc != 0) {
+        return dctl_worth_another_try(rc) ? rc : 0; /* a proxy may not pass this method on */
+    }
+    if (w->cluster_id != NULL && strcmp(w->cluster_id, res->cluster_id) != 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "cluster '%s' was restored from a backup or replaced, so changes "
+                                 "that were shown may be undone: list again, then watch",
+                                 w->cluster_id);
+    }
+    w->cluster_id = res->cluster_id;
+    return 0;
+}
+
 static int cmd_watch(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct watching w = {.request = CORE__REGISTRY__KEY_VALUE__V1__WATCH_REQUEST__INIT,
@@ -68,6 +100,7 @@ static int cmd_watch(struct dctl *d, int argc, char **argv, struct chassis_error
     w.request.prev_value = dctl_flag(d, "previous");
     w.request.progress_ms = 1000;
     again.resumable = w.request.start_revision != 0;
+    again.check = check_cluster;
     dctl_print_begin(d, "REVISION:10,TYPE:6,KEY:24,VALUE");
     return dctl_watch(d, &key_value_watch_method, &w.request, &again, &follower, err);
 }
