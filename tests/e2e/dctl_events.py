@@ -250,6 +250,14 @@ def forms_that_the_guides_use(running):
     wait_for("a warning", lambda: "another filter" in catalyst.tail(50))
 
 
-main(forms_that_the_guides_use,
+def values_beyond_32_bits_are_refused(running):
+    broker = Broker(running)
+    for words in ("streams create s --max-event 4098MiB", "groups create g --ack-wait 50d",
+                  "groups create g --deliveries 4294967297", "events consume -g g --delay 50d"):
+        broker.wrong(2, "is too large", *words.split())
+
+
+main(values_beyond_32_bits_are_refused,
+     forms_that_the_guides_use,
      every_verb_speaks_every_format, what_is_printed_can_be_read_back, places_and_filters_select,
      a_terminal_shows_the_rate)

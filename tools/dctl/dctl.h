@@ -113,6 +113,9 @@ int dctl_choice(const struct dctl *d, const char *name, int first, int otherwise
 uint64_t dctl_number(const struct dctl *d, const char *name, uint64_t otherwise);
 uint64_t dctl_duration_ms(const struct dctl *d, const char *name, uint64_t otherwise);
 uint64_t dctl_size(const struct dctl *d, const char *name, uint64_t otherwise);
+/* For numbers, times and sizes that go into fields of 32 bits. `names` ends with NULL. Returns 0 or
+ * the exit code. */
+int dctl_check_32_bits(struct dctl *d, const char *const *names);
 /* The `nth` value (from 0) of a repeated option; NULL beyond. */
 const char *dctl_repeated(const struct dctl *d, const char *name, unsigned nth);
 int dctl_parse_number(const char *text, uint64_t *ret_number);

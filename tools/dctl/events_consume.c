@@ -260,6 +260,9 @@ static int cmd_consume(struct dctl *d, int argc, char **argv, struct chassis_err
     if (group != NULL && sub.until_end) {
         return dctl_usage(d, "--until-end is not for groups, whose end others move too");
     }
+    if (dctl_check_32_bits(d, (const char *[]){"delay", NULL}) != 0) {
+        return DCTL_USAGE;
+    }
     if (dctl_start_parse(d, dctl_string(d, "from"), &sub.start, err) != 0) {
         return dctl_usage(d, "%s", chassis_error_text(err));
     }

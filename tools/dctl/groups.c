@@ -47,6 +47,11 @@ static void push_of_options(struct dctl *d, group_config *config)
 /* Overrides `config` with the given options. Returns 0 or the exit code. */
 static int apply_options(struct dctl *d, const char *name, group_config *config)
 {
+    if (dctl_check_32_bits(d,
+                           (const char *[]){"ack-wait", "deliveries", "in-flight", "push-timeout",
+                                            "push-concurrency", "push-rate", NULL}) != 0) {
+        return DCTL_USAGE;
+    }
     Draft__Events__V1__Filter **filters;
     size_t n_filters;
     dctl_group_name(d, name, &config->stream, &config->name);

@@ -358,6 +358,20 @@ uint64_t dctl_duration_ms(const struct dctl *d, const char *name, uint64_t other
                                                                                        : otherwise;
 }
 
+int dctl_check_32_bits(struct dctl *d, const char *const *names)
+{
+    for (; *names != NULL; names++) {
+        enum dctl_value kind = find_option(d->command, *names, strlen(*names), 0)->value;
+        uint64_t n = kind == DCTL_DURATION ? dctl_duration_ms(d, *names, 0)
+                     : kind == DCTL_SIZE   ? dctl_size(d, *names, 0)
+                                           : dctl_number(d, *names, 0);
+        if (n > UINT32_MAX) {
+            return dctl_usage(d, "--%s: '%s' is too large", *names, dctl_string(d, *names));
+        }
+    }
+    return 0;
+}
+
 int dctl_choice(const struct dctl *d, const char *name, int first, int otherwise)
 {
     const struct dctl_given *g = find_given(d, name, 0);

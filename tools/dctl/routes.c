@@ -184,6 +184,9 @@ static int cmd_history(struct dctl *d, int argc, char **argv, struct chassis_err
     static const char columns[] = "VERSION,CHANGE,TIME,BY=actor,AS OF=as_of";
     Draft__Routing__V1__HistoryRequest req = DRAFT__ROUTING__V1__HISTORY_REQUEST__INIT;
     req.name = argv[0];
+    if (dctl_check_32_bits(d, (const char *[]){"limit", NULL}) != 0) {
+        return DCTL_USAGE;
+    }
     req.limit = (uint32_t)dctl_number(d, "limit", 0);
     return dctl_print_all(d, &routing_history_method, &req, "versions", version_row, columns, err);
 }

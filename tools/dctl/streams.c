@@ -57,6 +57,9 @@ static int take_rules(struct dctl *d, stream_config *config)
 /* Overrides `config` with the given options. Returns 0 or the exit code. */
 static int apply_options(struct dctl *d, char *name, stream_config *config)
 {
+    if (dctl_check_32_bits(d, (const char *[]){"interval", "max-event", NULL}) != 0) {
+        return DCTL_USAGE;
+    }
     config->name = name;
     /* Of these enums, 0 is "unspecified". */
     config->durability = dctl_choice(d, "durability", 1, config->durability);
