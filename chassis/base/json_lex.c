@@ -255,3 +255,20 @@ int lex_skip(struct lexer *l, unsigned depth)
         return lex_fail(l, CHASSIS_MALFORMED, "a value is expected");
     }
 }
+
+struct lexer lex_init(struct chassis_view text, struct chassis_arena *arena,
+                      struct chassis_error *err)
+{
+    const uint8_t *start = text.len != 0 ? text.data : (const uint8_t *)"";
+    return (struct lexer){start, start, start + text.len, arena, err};
+}
+
+bool lex_validate(struct chassis_view text, unsigned depth, struct chassis_error *err)
+{
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    struct lexer l = lex_init(text, &arena, err);
+    bool valid = lex_skip(&l, depth) == 0 && lex_at_end(&l);
+    chassis_arena_fini(&arena);
+    return valid;
+}

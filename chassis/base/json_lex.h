@@ -21,6 +21,11 @@ struct lexer {
     struct chassis_error *err;
 };
 
+struct lexer lex_init(struct chassis_view text, struct chassis_arena *arena,
+                      struct chassis_error *err);
+/* Whether `text` is one value at nesting `depth`. If more follows it, `err` is left alone. */
+bool lex_validate(struct chassis_view text, unsigned depth, struct chassis_error *err);
+
 /* Skips white space and returns the next character: '{' '[' '"' 't' 'f' 'n', '-' for any number,
  * any other character unchanged, or 0 at the end. */
 char lex_peek(struct lexer *l);

@@ -34,6 +34,20 @@ void text_print_string(struct chassis_view text, struct chassis_buf *out)
     chassis_buf_append_byte(out, '"');
 }
 
+void text_print_comma(struct chassis_buf *out)
+{
+    if (out->len != 0 && out->data[out->len - 1] != '{' && out->data[out->len - 1] != '[') {
+        chassis_buf_append_byte(out, ',');
+    }
+}
+
+void text_print_key(struct chassis_view key, struct chassis_buf *out)
+{
+    text_print_comma(out);
+    text_print_string(key, out);
+    chassis_buf_append_byte(out, ':');
+}
+
 void text_print_base64(struct chassis_view data, struct chassis_buf *out)
 {
     chassis_buf_append_byte(out, '"');

@@ -12,6 +12,10 @@
 
 /* A JSON string with its quotes. `text` must be valid UTF-8. */
 void text_print_string(struct chassis_view text, struct chassis_buf *out);
+/* A comma, unless `out` is empty or an object or a list has just been opened. */
+void text_print_comma(struct chassis_buf *out);
+/* That comma and `"key":`. */
+void text_print_key(struct chassis_view key, struct chassis_buf *out);
 /* Standard alphabet with padding (RFC 4648 §4), quoted. */
 void text_print_base64(struct chassis_view data, struct chassis_buf *out);
 /* The shortest text that reads back as the same number; NaN and infinities as quoted names. */

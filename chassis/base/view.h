@@ -27,6 +27,15 @@ static inline char *chassis_arena_text(struct chassis_arena *arena, struct chass
     return chassis_arena_strndup(arena, view.data, view.len);
 }
 
+/* Moves the content of `buf` into the arena and frees `buf`. A NUL follows the content. */
+static inline struct chassis_view chassis_arena_take(struct chassis_arena *arena,
+                                                     struct chassis_buf *buf)
+{
+    struct chassis_view copy = chassis_arena_copy(arena, chassis_buf_view(buf));
+    chassis_buf_fini(buf);
+    return copy;
+}
+
 /* One or more decimal digits and nothing else. False if the number is above `max`. */
 static inline bool chassis_view_decimal(struct chassis_view view, uint64_t max,
                                         uint64_t *ret_number)

@@ -4,20 +4,19 @@
 
 #include "base/backoff.h"
 #include "base/json_lex.h"
+#include "base/view.h"
 
 enum { TRIES = 6, REFUSAL_BYTES_MAX = 64 << 10 };
 
 /* NULL: the accessor has none. */
 static const char *url_of(const char *accessor, struct chassis_arena *arena)
 {
-    struct chassis_error ignored = {0};
-    struct chassis_view json = chassis_view_str(accessor), key, url;
-    struct lexer l = {json.data, json.data, json.data + json.len, arena, &ignored};
+    struct chassis_view key, url;
+    struct lexer l = lex_init(chassis_view_str(accessor), arena, NULL);
     bool more = lex_take(&l, '{');
     while (more && lex_string(&l, &key) == 0 && lex_take(&l, ':')) {
-        if (chassis_view_eq(key, chassis_view_str("url"))) {
-            return lex_string(&l, &url) == 0 ? chassis_arena_strndup(arena, url.data, url.len)
-                                             : NULL;
+        if (chassis_view_is(key, "url")) {
+            return lex_string(&l, &url) == 0 ? chassis_arena_text(arena, url) : NULL;
         }
         more = lex_skip(&l, 1) == 0 && lex_take(&l, ',');
     }

@@ -156,13 +156,11 @@ static int add_result(struct chassis_job *job, EXT(ReportRequest) *report,
                       struct chassis_error *err)
 {
     struct chassis_error why = {.text = "more follows the value"};
-    const uint8_t *json = job->result.data;
-    struct lexer l = {json, json, json + job->result.len, &job->arena, &why};
     if (job->result.len > CHASSIS_JOB_RESULT_MAX) {
         return chassis_error_set(err, CHASSIS_TOO_LARGE,
                                  "the result data is over 256 KiB; use an output object");
     }
-    if (lex_skip(&l, 0) != 0 || !lex_at_end(&l)) {
+    if (!lex_validate(chassis_buf_view(&job->result), 0, &why)) {
         return chassis_error_set(err, CHASSIS_MALFORMED, "the result data is not JSON: %s",
                                  why.text);
     }
@@ -184,8 +182,7 @@ static void set_status(struct chassis_job *job, int rc, EXT(ReportRequest) *repo
         status = extension_transient(rc) ? "Queued" : "Failed";
     }
     if (rc == CHASSIS_INVALID_ARGUMENT) {
-        EXT(Error) *error = chassis_arena_alloc(&job->arena, sizeof *error);
-        *error = (EXT(Error))EXT_INIT(ERROR);
+        EXT(Error) *error = EXT_NEW(&job->arena, error);
         error->error_id = error->error_code = chassis_arena_strdup(&job->arena, "invalid");
         error->error_message = report->status_message;
         report->validation_errors = chassis_arena_alloc(&job->arena, sizeof(void *));

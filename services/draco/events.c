@@ -5,6 +5,7 @@
 #include "base/json_text.h"
 #include "draco/catalog/catalog.h"
 #include "draco/executions/convert.h"
+#include "base/view.h"
 
 static struct chassis_view data_of(struct chassis_arena *arena, const struct draco_summary *s,
                                    struct chassis_view tenant, struct record_list properties)
@@ -26,9 +27,7 @@ static struct chassis_view data_of(struct chassis_arena *arena, const struct dra
     chassis_buf_append_str(&json, ",\"tenantId\":");
     text_print_string(tenant, &json);
     chassis_buf_append_str(&json, "}}");
-    struct chassis_view copy = chassis_arena_copy(arena, chassis_buf_view(&json));
-    chassis_buf_fini(&json);
-    return copy;
+    return chassis_arena_take(arena, &json);
 }
 
 static int describe(struct chassis_txn *txn, const struct replica_row *row,

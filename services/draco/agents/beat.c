@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "draco/draco.h"
 #include "draco/executions/convert.h"
+#include "base/view.h"
 
 enum { BEAT_WAIT_MAX_MS = 5000, ASK_PAUSE_MS = 50, ASK_MS = 3000 };
 
@@ -24,8 +25,7 @@ static void answered(struct chassis_ask *a)
 {
     struct question *q = chassis_container_of(a, struct question, ask);
     struct draco_op *op = q->op;
-    struct chassis_view answer = chassis_arena_copy(op->arena, chassis_buf_view(&a->answer));
-    chassis_buf_fini(&a->answer);
+    struct chassis_view answer = chassis_arena_take(op->arena, &a->answer);
     int r = a->status != 0 ? a->status
                            : record_decode(q->answer_layout, answer, op->arena, q->answer, NULL);
     if (!draco_op_goes_on(op)) {
@@ -234,8 +234,7 @@ static void listed(struct draco_op *op)
     m.n_agents = roster->agents.n;
     m.agents = chassis_arena_alloc(op->arena, (m.n_agents + 1) * sizeof(void *));
     for (size_t i = 0; i < m.n_agents; i++) {
-        EXT(Agent) *a = m.agents[i] = chassis_arena_alloc(op->arena, sizeof *a);
-        *a = (EXT(Agent))EXT_INIT(AGENT);
+        EXT(Agent) *a = m.agents[i] = EXT_NEW(op->arena, agent);
         a->name = draco_string(op->arena, seen[i].name);
         a->running = seen[i].running;
         a->last_beat = draco_time_message(op->arena, now_ms - seen[i].age_ms);

@@ -11,6 +11,7 @@
 #include "draco/http_json/http_json.h"
 #include "loop/loop.h"
 #include "runtime/runtime.h"
+#include "draco/io/report.h"
 
 enum {
     ATTEMPTS_MAX = 512, /* at one instance */
@@ -81,7 +82,7 @@ static void reported(struct draco_op *op)
                                   chassis_status_to_grpc(CHASSIS_INVALID_ARGUMENT)) {
         a->refused = true;
         chassis_error_wrap(&op->error, "the answer of the extension is wrong");
-        a->report = draco_report_message(op->arena, DRACO_FAILED, op->error.text);
+        a->report = draco_report_message(op->arena, "Failed", op->error.text);
         report(op);
     } else {
         attempt_free(op);

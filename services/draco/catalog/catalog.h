@@ -15,6 +15,10 @@ extern const struct replica_table draco_versions;   /* 2: extension id, version 
 extern const struct replica_table draco_names;      /* 3: name, NUL, extension id */
 extern const struct replica_command draco_catalog_commands[];
 
+/* The name of an extension or a tenant, a NUL and `id`. */
+struct chassis_view draco_name_key(struct replica_key *key, struct chassis_view name,
+                                   struct chassis_view id);
+
 /* Also inactive ones. CHASSIS_NOT_FOUND with the text of E103 or E105. */
 int draco_catalog_extension(struct chassis_txn *txn, struct chassis_view id,
                             struct chassis_arena *arena, struct draco_extension *ret_extension,

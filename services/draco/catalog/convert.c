@@ -6,32 +6,24 @@
 #include "draco/catalog/fields.h"
 #include "draco/catalog/values.h"
 
-static char *text_of(struct chassis_arena *arena, struct chassis_view text)
-{
-    return chassis_arena_strndup(arena, text.data, text.len);
-}
-
-static void *message_of(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type,
-                        const struct record_layout *layout, const void *record);
-
-/* `type` NULL: a list of texts. */
-static void *list_of(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type,
-                     const struct record_layout *layout, struct record_list list, size_t *ret_n)
+void *draco_list_message(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type,
+                         const struct record_layout *layout, struct record_list list, size_t *ret_n)
 {
     void **items = list.n != 0 ? chassis_arena_alloc(arena, list.n * sizeof *items) : NULL;
     for (size_t i = 0; i < list.n; i++) {
         const void *item = (const char *)list.items + i * layout->size;
-        items[i] = type != NULL ? message_of(arena, type, layout, item)
-                                : text_of(arena, ((const struct draco_text *)item)->text);
+        items[i] = type != NULL
+                       ? draco_record_message(arena, type, layout, item)
+                       : chassis_arena_text(arena, ((const struct draco_text *)item)->text);
     }
     *ret_n = list.n;
     return items;
 }
 
-static void *message_of(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type,
-                        const struct record_layout *layout, const void *record)
+void *draco_record_message(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type,
+                           const struct record_layout *layout, const void *record)
 {
-    void *m = draco_message_new(arena, type);
+    void *m = chassis_message_new(arena, type);
     for (const struct record_field *f = layout->fields(); f->name != NULL; f++) {
         const ProtobufCFieldDescriptor *to =
             protobuf_c_message_descriptor_get_field_by_name(type, f->name);
@@ -40,11 +32,11 @@ static void *message_of(struct chassis_arena *arena, const ProtobufCMessageDescr
         }
         if (f->type == RECORD_TEXT) {
             DRACO_AT(char *, m, to->offset) =
-                text_of(arena, DRACO_AT(struct chassis_view, record, f->offset));
+                chassis_arena_text(arena, DRACO_AT(struct chassis_view, record, f->offset));
         } else if (f->type == RECORD_BOOL) {
             DRACO_AT(protobuf_c_boolean, m, to->offset) = DRACO_AT(bool, record, f->offset);
         } else if (f->type == RECORD_LIST) {
-            DRACO_AT(void *, m, to->offset) = list_of(
+            DRACO_AT(void *, m, to->offset) = draco_list_message(
                 arena, to->descriptor, f->of, DRACO_AT(struct record_list, record, f->offset),
                 &DRACO_AT(size_t, m, to->quantifier_offset));
         } else {
@@ -58,7 +50,7 @@ static void *message_of(struct chassis_arena *arena, const ProtobufCMessageDescr
 void *draco_pairs_message(struct chassis_arena *arena, const ProtobufCMessageDescriptor *entry,
                           struct record_list pairs, size_t *ret_n)
 {
-    return list_of(arena, entry, &draco_pair_layout, pairs, ret_n);
+    return draco_list_message(arena, entry, &draco_pair_layout, pairs, ret_n);
 }
 
 static int by_key(const void *a, const void *b)
@@ -85,10 +77,10 @@ struct record_list draco_pairs_record(struct chassis_arena *arena, const void *e
 EXT(Object) *draco_object_message(struct chassis_arena *arena, const struct draco_object *object,
                                   struct chassis_view extension_id, struct chassis_view version_id)
 {
-    EXT(Object) *m =
-        message_of(arena, &draft__extensions__v1__object__descriptor, &draco_object_layout, object);
-    m->extension_id = text_of(arena, extension_id);
-    m->extension_version_id = text_of(arena, version_id);
+    EXT(Object) *m = draco_record_message(arena, &draft__extensions__v1__object__descriptor,
+                                          &draco_object_layout, object);
+    m->extension_id = chassis_arena_text(arena, extension_id);
+    m->extension_version_id = chassis_arena_text(arena, version_id);
     return m;
 }
 
@@ -119,8 +111,8 @@ EXT(Version) *draco_version_message(struct chassis_arena *arena,
                                     const struct draco_version *version, bool owner)
 {
     const struct draco_profile *profiles = version->profiles.items;
-    EXT(Version) *m = message_of(arena, &draft__extensions__v1__version__descriptor,
-                                 &draco_version_layout, version);
+    EXT(Version) *m = draco_record_message(arena, &draft__extensions__v1__version__descriptor,
+                                           &draco_version_layout, version);
     m->execution_expiration_period = draco_period_text(arena, version->expiration_s);
     m->keep_for = draco_period_text(arena, version->keep_s);
     SET_IDS(m, input_objects)
@@ -144,8 +136,8 @@ EXT(Extension) *draco_extension_message(struct chassis_arena *arena,
                                         struct record_list versions, bool owner)
 {
     const struct draco_version *all = versions.items;
-    EXT(Extension) *m = message_of(arena, &draft__extensions__v1__extension__descriptor,
-                                   &draco_extension_layout, extension);
+    EXT(Extension) *m = draco_record_message(arena, &draft__extensions__v1__extension__descriptor,
+                                             &draco_extension_layout, extension);
     m->n_agents = owner ? m->n_agents : 0;
     m->versions = chassis_arena_alloc(arena, (versions.n + 1) * sizeof(void *));
     for (size_t i = 0; i < versions.n; i++) {

@@ -6,7 +6,15 @@
 #define DRACO_CATALOG_CONVERT_H
 
 #include "draco/catalog/records.h"
-#include "draco/proto.h"
+#include "extension/proto.h"
+
+/* A field of the record goes to the field of the same name. */
+void *draco_record_message(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type,
+                           const struct record_layout *layout, const void *record);
+/* The same for each item. `type` NULL: a list of texts. */
+void *draco_list_message(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type,
+                         const struct record_layout *layout, struct record_list list,
+                         size_t *ret_n);
 
 EXT(Object) *draco_object_message(struct chassis_arena *arena, const struct draco_object *object,
                                   struct chassis_view extension_id, struct chassis_view version_id);

@@ -14,15 +14,4 @@ struct draco_map_entry {
     void *value;
 };
 
-/* NULL if the arena is full. */
-static inline void *draco_message_new(struct chassis_arena *arena,
-                                      const ProtobufCMessageDescriptor *type)
-{
-    void *message = chassis_arena_alloc(arena, type->sizeof_message);
-    if (message != NULL) {
-        protobuf_c_message_init(type, message);
-    }
-    return message;
-}
-
 #endif

@@ -17,9 +17,7 @@ static struct chassis_view encoded(struct replica_change *change,
 {
     struct chassis_buf bytes = {0};
     record_encode(layout, change->version, record, &bytes);
-    struct chassis_view kept = chassis_arena_copy(&change->arena, chassis_buf_view(&bytes));
-    chassis_buf_fini(&bytes);
-    return kept;
+    return chassis_arena_take(&change->arena, &bytes);
 }
 
 static int within(size_t value, size_t limit, const char *what, struct chassis_error *err)

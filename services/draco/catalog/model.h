@@ -51,8 +51,6 @@ RECORD_DEFINE(draco_add_part, 3, "add part command", DRACO_ADD_PART);
 /* With an empty last id, the prefix of all such keys. */
 struct chassis_view draco_version_key(struct replica_key *key, struct chassis_view extension_id,
                                       struct chassis_view id);
-struct chassis_view draco_name_key(struct replica_key *key, struct chassis_view name,
-                                   struct chassis_view id);
 /* The extension that a key of draco_names stands for. */
 int draco_catalog_named(struct chassis_txn *txn, struct chassis_view key,
                         struct chassis_arena *arena, struct draco_extension *ret_extension,

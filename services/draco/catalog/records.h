@@ -7,6 +7,7 @@
 #define DRACO_CATALOG_RECORDS_H
 
 #include "record/record.h"
+#include "base/view.h"
 
 enum {
     DRACO_UUID_LEN = 36,

@@ -6,7 +6,7 @@
 #define DRACO_CATALOG_SEARCH_H
 
 #include "draco/catalog/catalog.h"
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 enum { DRACO_PAGE_SIZE = 10, DRACO_PAGE_SIZE_MAX = 100, DRACO_SEARCH_WORDS_MAX = 32 };
 

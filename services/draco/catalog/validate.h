@@ -7,7 +7,7 @@
 #define DRACO_CATALOG_VALIDATE_H
 
 #include "draco/catalog/model.h"
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 /* Sets `extension` and `versions` of the command. */
 int draco_validate_extension(struct chassis_arena *arena, const EXT(Extension) *message,

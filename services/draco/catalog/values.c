@@ -104,7 +104,7 @@ const char *draco_priority_name(enum draco_priority priority)
 unsigned draco_priority_parse(struct chassis_view name)
 {
     for (unsigned p = DRACO_LOW; p <= DRACO_HIGH; p *= 2) {
-        if (draco_same_but_case(name, chassis_view_str(draco_priority_name(p)))) {
+        if (chassis_view_is_nocase(name, draco_priority_name(p))) {
             return p;
         }
     }

@@ -1,22 +1,12 @@
 #include "draco/executions/convert.h"
 
-#include <strings.h>
-
 #include "base/json_lex.h"
 #include "base/json_text.h"
-#include "base/utf8.h"
 #include "draco/catalog/catalog.h"
 #include "draco/catalog/convert.h"
 #include "draco/draco.h"
-
-#define NEW(arena, name) new_message(arena, &draft__extensions__v1__##name##__descriptor)
-
-static void *new_message(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type)
-{
-    void *message = chassis_arena_alloc(arena, type->sizeof_message);
-    protobuf_c_message_init(type, message);
-    return message;
-}
+#include "draco/catalog/fields.h"
+#include "base/view.h"
 
 static void *pointers(struct chassis_arena *arena, size_t n)
 {
@@ -25,7 +15,7 @@ static void *pointers(struct chassis_arena *arena, size_t n)
 
 char *draco_string(struct chassis_arena *arena, struct chassis_view text)
 {
-    return text.len != 0 ? chassis_arena_strndup(arena, text.data, text.len) : "";
+    return text.len != 0 ? chassis_arena_text(arena, text) : "";
 }
 
 Google__Protobuf__Timestamp *draco_time_message(struct chassis_arena *arena, uint64_t ms)
@@ -33,7 +23,8 @@ Google__Protobuf__Timestamp *draco_time_message(struct chassis_arena *arena, uin
     if (ms == 0) {
         return NULL;
     }
-    Google__Protobuf__Timestamp *m = new_message(arena, &google__protobuf__timestamp__descriptor);
+    Google__Protobuf__Timestamp *m =
+        chassis_message_new(arena, &google__protobuf__timestamp__descriptor);
     m->seconds = (int64_t)(ms / 1000);
     m->nanos = (int32_t)(ms % 1000 * CHASSIS_NS_PER_MS);
     return m;
@@ -44,9 +35,7 @@ void draco_pairs_print(struct record_list pairs, struct chassis_buf *out)
     const struct draco_pair *items = pairs.items;
     chassis_buf_append_byte(out, '{');
     for (size_t i = 0; i < pairs.n; i++) {
-        chassis_buf_append_str(out, i != 0 ? "," : "");
-        text_print_string(items[i].key, out);
-        chassis_buf_append_byte(out, ':');
+        text_print_key(items[i].key, out);
         text_print_string(items[i].value, out);
     }
     chassis_buf_append_byte(out, '}');
@@ -104,12 +93,12 @@ static void *object_map(struct draco_op *op, const ProtobufCMessageDescriptor *e
     for (size_t i = 0; i < *ret_n; i++) {
         void *value = all[i];
         if (entry->fields[1].descriptor == &draft__extensions__v1__file__descriptor) {
-            EXT(File) *file = value = NEW(op->arena, file);
+            EXT(File) *file = value = EXT_NEW(op->arena, file);
             file->metadata = all[i];
         }
-        char *m = entries[i] = new_message(op->arena, entry);
-        *(char **)(void *)(m + entry->fields[0].offset) = all[i]->name;
-        *(void **)(void *)(m + entry->fields[1].offset) = value;
+        struct draco_map_entry *m = entries[i] = chassis_message_new(op->arena, entry);
+        m->key = all[i]->name;
+        m->value = value;
     }
     return entries;
 }
@@ -125,24 +114,10 @@ static char *status_url(struct draco_op *op, const char *base)
 
 static EXT(User) *executor(struct draco_op *op)
 {
-    EXT(User) *m = NEW(op->arena, user);
+    EXT(User) *m = EXT_NEW(op->arena, user);
     m->user_id = draco_string(op->arena, op->execution.now.user);
     m->tenant_id = draco_string(op->arena, op->id.tenant);
     return m;
-}
-
-static EXT(Error) **errors_message(struct chassis_arena *a, struct record_list errors)
-{
-    const struct draco_validation_error *items = errors.items;
-    EXT(Error) **all = pointers(a, errors.n);
-    for (size_t i = 0; i < errors.n; i++) {
-        all[i] = NEW(a, error);
-        all[i]->error_id = draco_string(a, items[i].error_id);
-        all[i]->error_code = draco_string(a, items[i].error_code);
-        all[i]->error_message = draco_string(a, items[i].error_message);
-        all[i]->error_data = draco_string(a, items[i].error_data);
-    }
-    return all;
 }
 
 #define ENTRY(name) (&draft__extensions__v1__##name##_entry__descriptor)
@@ -151,7 +126,7 @@ EXT(Execution) *draco_execution_message(struct draco_op *op)
 {
     const struct draco_execution *e = &op->execution;
     struct chassis_arena *a = op->arena;
-    EXT(Execution) *m = NEW(a, execution);
+    EXT(Execution) *m = EXT_NEW(a, execution);
     m->execution_id = draco_string(a, op->id.text);
     m->status = chassis_arena_strdup(a, draco_status_name(e->now.status));
     m->status_message = draco_string(a, e->now.message);
@@ -171,8 +146,9 @@ EXT(Execution) *draco_execution_message(struct draco_op *op)
                    e->now.status == DRACO_PENDING ? ~e->inputs : 0, &m->n_input_objects);
     m->output_objects = object_map(op, ENTRY(execution__output_objects), op->definition.outputs,
                                    e->outputs, &m->n_output_objects);
-    m->validation_errors = errors_message(a, e->errors);
-    m->n_validation_errors = e->errors.n;
+    m->validation_errors =
+        draco_list_message(a, &draft__extensions__v1__error__descriptor,
+                           &draco_validation_error_layout, e->errors, &m->n_validation_errors);
     m->extension_id = draco_string(a, op->id.extension);
     m->extension_version_id = draco_string(a, op->id.version);
     m->profile_name = draco_string(a, e->now.profile);
@@ -188,7 +164,7 @@ EXT(Job) *draco_job_message(struct draco_op *op)
     const struct draco_execution *e = &op->execution;
     struct chassis_arena *a = op->arena;
     struct chassis_buf settings = {0};
-    EXT(Job) *m = NEW(a, job);
+    EXT(Job) *m = EXT_NEW(a, job);
     m->execution_id = draco_string(a, op->id.text);
     m->profile_name = m->execution_profile = draco_string(a, e->now.profile);
     m->extension_id = draco_string(a, op->id.extension);
@@ -221,26 +197,9 @@ EXT(Job) *draco_job_message(struct draco_op *op)
 
 EXT(Service) **draco_services_message(struct draco_op *op)
 {
-    const struct draco_service *items = op->definition.services.items;
-    EXT(Service) **all = pointers(op->arena, op->definition.services.n);
-    for (size_t i = 0; i < op->definition.services.n; i++) {
-        EXT(Service) *m = all[i] = NEW(op->arena, service);
-        m->name = draco_string(op->arena, items[i].name);
-        m->configuration = draco_pairs_message(op->arena, ENTRY(service__configuration),
-                                               items[i].configuration, &m->n_configuration);
-        m->required = items[i].required;
-    }
-    return all;
-}
-
-EXT(ReportRequest) *draco_report_message(struct chassis_arena *arena, uint32_t status,
-                                         const char *message)
-{
-    EXT(ReportRequest) *m = NEW(arena, report_request);
-    m->status = chassis_arena_strdup(arena, draco_status_name(status));
-    m->status_message = chassis_arena_strdup(arena, message);
-    chassis_utf8_show(m->status_message, strlen(message) + 1);
-    return m;
+    size_t n;
+    return draco_list_message(op->arena, &draft__extensions__v1__service__descriptor,
+                              &draco_service_layout, op->definition.services, &n);
 }
 
 int draco_object_set(struct record_list objects, char *const *names, size_t n, uint64_t *ret_set,
@@ -250,10 +209,8 @@ int draco_object_set(struct record_list objects, char *const *names, size_t n, u
     struct chassis_buf unknown = {0};
     *ret_set = 0;
     for (size_t i = 0; i < n; i++) {
-        size_t k = 0, len = strlen(names[i]);
-        while (k < objects.n &&
-               (items[k].name.len != len ||
-                strncasecmp(names[i], (const char *)items[k].name.data, len) != 0)) {
+        size_t k = 0;
+        while (k < objects.n && !chassis_view_is_nocase(items[k].name, names[i])) {
             k++;
         }
         if (k < objects.n) {
@@ -274,15 +231,14 @@ bool draco_op_json(struct draco_op *op, const char *field, const char *text)
 {
     struct chassis_view json = chassis_view_str(text);
     struct chassis_error err;
-    struct lexer l = {json.data, json.data, json.data + json.len, op->arena, &err};
+    err.code = 0;
     if (!draco_op_within(op, field, json.len, DRACO_DATA_MAX)) {
         return false;
     }
-    int r = json.len != 0 ? lex_skip(&l, 0) : 0;
-    if (r == 0 && lex_at_end(&l)) {
+    if (json.len == 0 || lex_validate(json, 0, &err)) {
         return true;
     }
     draco_op_fail(op, CHASSIS_INVALID_ARGUMENT, "'%s' is no JSON: %s", field,
-                  r != 0 ? err.text : "text follows the value");
+                  err.code != 0 ? err.text : "text follows the value");
     return false;
 }

@@ -18,8 +18,6 @@ EXT(Service) **draco_services_message(struct draco_op *op);
 EXT(Object) **draco_objects_message(struct draco_op *op, struct record_list objects, uint64_t set,
                                     size_t *ret_n);
 struct draco_objects_home draco_home(struct draco_op *op);
-EXT(ReportRequest) *draco_report_message(struct chassis_arena *arena, uint32_t status,
-                                         const char *message);
 
 char *draco_string(struct chassis_arena *arena, struct chassis_view text);
 /* NULL for 0. */

@@ -1,5 +1,7 @@
 #include "draco/executions/edit.h"
 
+#include "base/backoff.h"
+
 enum {
     WAITING_MS = 24 * 60 * 60 * 1000,
     HOOK_MS = 60 * 60 * 1000,
@@ -10,7 +12,7 @@ static const struct replica_counter nothing = {0};
 
 uint64_t draco_pause_ms(uint32_t failures)
 {
-    return failures < 10 ? UINT64_C(500) << failures : PAUSE_MAX_MS;
+    return backoff_ceiling(500, PAUSE_MAX_MS, failures);
 }
 
 struct chassis_view draco_timer_key(struct replica_key *key, uint64_t time_ms,

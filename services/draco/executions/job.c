@@ -4,6 +4,7 @@
 #include "draco/executions/calls.h"
 #include "draco/executions/convert.h"
 #include "draco/hooks/hooks.h"
+#include "draco/io/report.h"
 
 /* A direct execution has no further attempt. */
 static void withhold(struct draco_op *op, EXT(ReportRequest) *report)
@@ -65,7 +66,7 @@ static void filled(void *data, const struct chassis_error *err)
     }
     err = err != NULL ? err : &op->error;
     bool again = chassis_status_class(err->code) == CHASSIS_CLASS_RETRY;
-    withhold(op, draco_report_message(op->arena, again ? DRACO_QUEUED : DRACO_FAILED, err->text));
+    withhold(op, draco_report_message(op->arena, again ? "Queued" : "Failed", err->text));
 }
 
 static void hooked(void *data, EXT(ReportRequest) *report)

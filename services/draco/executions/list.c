@@ -6,6 +6,7 @@
 #include "draco/draco.h"
 #include "draco/executions/convert.h"
 #include "proto/message.h"
+#include "draco/catalog/catalog.h"
 
 enum {
     PAGE_ROWS = 100,
@@ -117,7 +118,7 @@ static int read_rows(struct chassis_txn *txn, void *data, struct chassis_error *
     struct replica_key key;
     if (!l->request->dead && (op->caller->roles & DRACO_OPERATOR) == 0) {
         table = &draco_tenants;
-        from = draco_tenant_key(&key, op->caller->tenant, from);
+        from = draco_name_key(&key, op->caller->tenant, from);
     }
     struct chassis_view prefix = chassis_view(from.data, from.len - DRACO_KEY_LEN);
     struct replica_scan s = replica_scan_begin(txn, table, from);

@@ -7,7 +7,7 @@
 #ifndef DRACO_EXECUTIONS_LIST_H
 #define DRACO_EXECUTIONS_LIST_H
 
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 void draco_executions_list(struct chassis_call *call, const EXT(ListRequest) *request);
 void draco_executions_watch(struct chassis_call *call, const EXT(ListRequest) *request);

@@ -152,7 +152,7 @@ static int create(struct draco_edit *x, const struct draco_create *c)
     x->e.created_ms = x->totals.time_ms;
     x->e.policy = define(change, c, &t);
     replica_change_put(change, &draco_requests, c->key, &c->request);
-    replica_change_put(change, &draco_tenants, draco_tenant_key(&key, c->tenant, c->key),
+    replica_change_put(change, &draco_tenants, draco_name_key(&key, c->tenant, c->key),
                        &(struct replica_counter){0});
     if (t.version.input_objects.n != 0) {
         draco_edit_move(x, DRACO_PENDING, no_message);
@@ -178,7 +178,7 @@ static int apply_create(struct replica_change *change, const void *command)
     }
     struct draco_original own = {c->key, request_hash(*c)}, first;
     struct replica_key room;
-    struct chassis_view key = draco_tenant_key(&room, c->tenant, c->request.idempotency_key);
+    struct chassis_view key = draco_name_key(&room, c->tenant, c->request.idempotency_key);
     if (!replica_change_get(change, &draco_idempotency, key, false, &first)) {
         int r = create(&x, c);
         if (r == 0) {

@@ -11,7 +11,7 @@
 #include "draco/executions/changes.h"
 #include "draco/executions/read.h"
 #include "draco/identity/identity.h"
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 enum { DRACO_WAIT_MAX_MS = 50000 };
 

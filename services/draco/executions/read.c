@@ -66,16 +66,6 @@ void draco_key_new(int64_t time_ns, uint8_t ret_key[DRACO_KEY_LEN])
     ret_key[8] = (uint8_t)(0x80 | (ret_key[8] & 0x3f));
 }
 
-struct chassis_view draco_tenant_key(struct replica_key *key, struct chassis_view tenant,
-                                     struct chassis_view rest)
-{
-    key->len = 0;
-    replica_key_append(key, tenant.data, tenant.len);
-    replica_key_append(key, "", 1);
-    replica_key_append(key, rest.data, rest.len);
-    return replica_key_view(key);
-}
-
 struct chassis_view draco_definition_key(struct replica_key *key, struct chassis_view version,
                                          uint64_t hash)
 {

@@ -26,9 +26,6 @@ static inline struct chassis_view draco_id_key(const struct draco_id *id)
 /* Sets the text from the other members. */
 void draco_id_print(struct draco_id *id, struct chassis_arena *arena);
 void draco_key_new(int64_t time_ns, uint8_t ret_key[DRACO_KEY_LEN]);
-/* The tenant, a NUL and `rest`. */
-struct chassis_view draco_tenant_key(struct replica_key *key, struct chassis_view tenant,
-                                     struct chassis_view rest);
 struct chassis_view draco_definition_key(struct replica_key *key, struct chassis_view version,
                                          uint64_t hash);
 

@@ -2,6 +2,7 @@
 #include "base/bytes.h"
 #include "draco/executions/edit.h"
 #include "draco/executions/model.h"
+#include "draco/catalog/catalog.h"
 
 enum {
     TICK_BYTES = 4 << 20, /* of rows that one tick reads */
@@ -66,9 +67,9 @@ static void remove_rows(struct draco_edit *x, struct chassis_view timer, struct 
     if (exists) {
         replica_change_del(change, &draco_executions, own);
         replica_change_del(change, &draco_dead, own);
-        replica_change_del(change, &draco_tenants, draco_tenant_key(&key, x->id.tenant, own));
+        replica_change_del(change, &draco_tenants, draco_name_key(&key, x->id.tenant, own));
         replica_change_del(change, &draco_idempotency,
-                           draco_tenant_key(&key, x->id.tenant, request.idempotency_key));
+                           draco_name_key(&key, x->id.tenant, request.idempotency_key));
     } else {
         replica_change_get(change, &draco_timers, timer, false, &revision);
     }

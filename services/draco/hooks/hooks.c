@@ -36,8 +36,7 @@ struct hook {
 
 static void add_refusal(struct hooks *h, char *name, const char *reason)
 {
-    EXT(Error) *error = chassis_arena_alloc(h->arena, sizeof *error);
-    *error = (EXT(Error))EXT_INIT(ERROR);
+    EXT(Error) *error = EXT_NEW(h->arena, error);
     error->error_id = name;
     error->error_code = chassis_arena_strdup(h->arena, "refused");
     error->error_message = chassis_arena_alloc(h->arena, REFUSAL_SIZE);
@@ -138,12 +137,11 @@ static void decide(void *op, const struct chassis_error *err)
     struct hooks *h = op;
     EXT(ReportRequest) *report = NULL;
     if (h->n_refusals != 0) {
-        report = draco_report_of_job(h->arena, h->job, "ValidationFailed",
-                                     h->refusals[0]->error_message);
+        report = draco_report_message(h->arena, "ValidationFailed", h->refusals[0]->error_message);
         report->validation_errors = h->refusals;
         report->n_validation_errors = h->n_refusals;
     } else if (err != NULL) {
-        report = draco_report_of_job(h->arena, h->job, "Queued", err->text);
+        report = draco_report_message(h->arena, "Queued", err->text);
     } else if (h->configs.len != 0) {
         h->job->services = chassis_arena_printf(h->arena, "%s}", (const char *)h->configs.data);
     }

@@ -12,7 +12,7 @@
 
 #include <chassis/chassis.h>
 
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 /* Configure and BeforeExecuting or BeforeValidating. Sets job->services.
  * With `report` NULL the job may be handed out. Otherwise the report, which lies in the arena, ends

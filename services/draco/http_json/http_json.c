@@ -1,7 +1,5 @@
 #include "draco/http_json/http_json.h"
 
-#include <strings.h>
-
 #include "base/json_lex.h"
 #include "config/keys.h"
 #include "draco/http_json/hosts.h"
@@ -10,6 +8,7 @@
 #include "draco/io/io.h"
 #include "draco/io/report.h"
 #include "draco/rest/json.h"
+#include "base/view.h"
 
 enum {
     ANSWER_BYTES_MAX = 1 << 20,
@@ -34,12 +33,6 @@ struct draco_http_json_call {
     void *data;
 };
 
-static struct lexer lexer_of(struct draco_http_json_call *call, struct chassis_view json,
-                             struct chassis_error *err)
-{
-    return (struct lexer){json.data, json.data, json.data + json.len, &call->io.arena, err};
-}
-
 /* The value of a member whose name may have any case. It is "null" if there is none. */
 static int find_member(struct lexer l, const char *name, struct chassis_view *ret_value)
 {
@@ -52,8 +45,7 @@ static int find_member(struct lexer l, const char *name, struct chassis_view *re
         rc = rc == 0 ? lex_expect(&l, ':') : rc;
         const uint8_t *value = l.p;
         rc = rc == 0 ? lex_skip(&l, 1) : rc;
-        if (rc == 0 && key.len == strlen(name) &&
-            strncasecmp((const char *)key.data, name, key.len) == 0) {
+        if (rc == 0 && chassis_view_is_nocase(key, name)) {
             *ret_value = chassis_view(value, (size_t)(l.p - value));
         }
     }
@@ -71,8 +63,8 @@ static int parse_answer(struct draco_http_json_call *call, EXT(ReportRequest) **
     if (chassis_view_starts_with(chassis_buf_view(body), chassis_view_str("\xef\xbb\xbf"))) {
         chassis_buf_consume(body, 3);
     }
-    struct lexer l =
-        lexer_of(call, body->len != 0 ? chassis_buf_view(body) : chassis_view_str("{}"), err);
+    struct lexer l = lex_init(body->len != 0 ? chassis_buf_view(body) : chassis_view_str("{}"),
+                              &call->io.arena, err);
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < sizeof members / sizeof members[0]; i++) {
         struct chassis_view value;
@@ -85,7 +77,7 @@ static int parse_answer(struct draco_http_json_call *call, EXT(ReportRequest) **
         call->arena->limit = call->arena->used + PARSED_BYTES_MAX;
         rc = draco_json_parse(&draft__extensions__v1__report_request__descriptor,
                               chassis_buf_view(&known), call->arena, ret_answer, err);
-        call->arena->limit = 0;
+        call->arena->limit = SIZE_MAX;
     }
     chassis_buf_fini(&known);
     return rc;
@@ -94,7 +86,7 @@ static int parse_answer(struct draco_http_json_call *call, EXT(ReportRequest) **
 /* Web frameworks answer "OK" or null for nothing. A web page is rather from the wrong server. */
 static bool is_plain(struct draco_http_json_call *call)
 {
-    struct lexer l = lexer_of(call, chassis_buf_view(&call->request.answer), NULL);
+    struct lexer l = lex_init(chassis_buf_view(&call->request.answer), &call->io.arena, NULL);
     return lex_peek(&l) != '{' && lex_peek(&l) != '<';
 }
 
@@ -126,8 +118,7 @@ static void take_answer(struct draco_http_json_call *call)
                           code == 200 ? malformed.text : "");
         return;
     }
-    EXT(ReportRequest) *report = call->report =
-        draco_report_of_job(call->arena, call->job, status, note);
+    EXT(ReportRequest) *report = call->report = draco_report_message(call->arena, status, note);
     if (parsed) {
         report->result_data = answer->result_data;
         report->provided_output_objects = answer->provided_output_objects;
@@ -165,14 +156,15 @@ static int choose_url(struct draco_http_json_call *call, struct chassis_error *e
 {
     const char *name = call->job->validate_only ? "validationUrl" : "executionUrl";
     struct chassis_view value, url;
-    int rc = find_member(lexer_of(call, chassis_view_str(call->job->execution_parameters), err),
-                         name, &value);
-    struct lexer l = lexer_of(call, value, err);
+    int rc = find_member(
+        lex_init(chassis_view_str(call->job->execution_parameters), &call->io.arena, err), name,
+        &value);
+    struct lexer l = lex_init(value, &call->io.arena, err);
     if (rc != 0 || lex_string(&l, &url) != 0) {
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "the profile has no extensionSettings.%s", name);
     }
-    call->request.url = chassis_arena_strndup(&call->io.arena, url.data, url.len);
+    call->request.url = chassis_arena_text(&call->io.arena, url);
     rc = draco_hosts_check(&options.hosts, !draco_identity_has_issuer(), call->request.url, err);
     return rc != 0 ? chassis_error_wrap(err, "extensionSettings.%s", name) : 0;
 }
@@ -227,8 +219,7 @@ static void report_back(void *op, const struct chassis_error *err)
     if (err != NULL) {
         bool again = chassis_status_class(err->code) == CHASSIS_CLASS_RETRY ||
                      err->code == CHASSIS_SHUTTING_DOWN;
-        call->report =
-            draco_report_of_job(call->arena, call->job, again ? "Queued" : "Failed", err->text);
+        call->report = draco_report_message(call->arena, again ? "Queued" : "Failed", err->text);
     }
     call->done(call->data, call->report);
 }

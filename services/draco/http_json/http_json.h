@@ -11,7 +11,7 @@
 
 #include <chassis/chassis.h>
 
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 struct draco_http_json_call;
 

@@ -9,6 +9,7 @@
 #include "draco/identity/internal.h"
 #include "rpc/access.h"
 #include "runtime/origin.h"
+#include "base/view.h"
 
 enum {
     ALL_ROLES = DRACO_CLIENT | DRACO_PUBLISHER | DRACO_AGENT | DRACO_OPERATOR,
@@ -125,9 +126,8 @@ static bool has_role(const struct chassis_jwt *jwt, const char *claim, const cha
 {
     struct chassis_view one;
     bool words = strcmp(claim, "scope") == 0 || strcmp(claim, "scp") == 0;
-    return !words && chassis_jwt_text(jwt, claim, &one)
-               ? chassis_view_eq(one, chassis_view_str(role))
-               : chassis_jwt_has(jwt, claim, role);
+    return !words && chassis_jwt_text(jwt, claim, &one) ? chassis_view_is(one, role)
+                                                        : chassis_jwt_has(jwt, claim, role);
 }
 
 static int from_oidc_token(const struct chassis_jwt *jwt, struct draco_caller *caller,
@@ -217,7 +217,7 @@ static int from_credentials(struct chassis_call *call, struct draco_caller *call
     if (!chassis_jwt_text(&jwt, "iss", &issuer) && chassis_jwt_seconds(&jwt, "inc", &incarnation)) {
         return from_peer(call, caller, err);
     }
-    bool own = chassis_view_eq(issuer, chassis_view_str(DRACO_TOKEN_ISSUER));
+    bool own = chassis_view_is(issuer, DRACO_TOKEN_ISSUER);
     if (!own && draco_identity.issuer == NULL) {
         return REFUSE(err,
                       "token refused: it is no agent token, and draco.identity.issuer is not set");

@@ -9,6 +9,7 @@
 #include "draco/identity/internal.h"
 #include "fetch/fetch.h"
 #include "os/os.h"
+#include "base/view.h"
 
 enum {
     REFRESH_S = 300,
@@ -85,7 +86,7 @@ static int discover(struct draco_issuer *issuer, struct chassis_buf *ret_text,
     if (r == 0 && jose_object_parse(chassis_buf_view(&text), &arena, &document) &&
         jose_is(jose_text(&document, "issuer"), name)) {
         struct chassis_view keys = jose_text(&document, "jwks_uri");
-        r = download(issuer, chassis_arena_strndup(&arena, keys.data, keys.len), ret_text, err);
+        r = download(issuer, chassis_arena_text(&arena, keys), ret_text, err);
     } else if (r == 0) {
         r = chassis_error_set(err, CHASSIS_MALFORMED,
                               "the OpenID configuration is not that of draco.identity.issuer");

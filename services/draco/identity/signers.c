@@ -3,6 +3,7 @@
 
 #include "draco/catalog/catalog.h"
 #include "draco/identity/internal.h"
+#include "base/view.h"
 
 struct survey {
     struct chassis_consensus_status status;
@@ -42,8 +43,7 @@ static void count(struct survey *s, const struct chassis_consensus_member *membe
 {
     unsigned has = 0;
     for (size_t i = 0; i < s->n_own; i++) {
-        if (chassis_view_eq(draco_pair_find(keys, s->own[i].key),
-                            chassis_view_str(s->own[i].text))) {
+        if (chassis_view_is(draco_pair_find(keys, s->own[i].key), s->own[i].text)) {
             has |= 1U << i;
         }
     }

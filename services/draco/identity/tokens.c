@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "draco/catalog/fields.h"
 #include "draco/catalog/model.h"
 #include "draco/identity/internal.h"
 #include "proto/timestamp.h"
+#include "draco/catalog/convert.h"
 
 enum { DAY_S = 86400, USUAL_DAYS = 90, DAYS_MAX = 366 };
 
@@ -31,16 +31,9 @@ static struct state *begin(struct chassis_call *call)
 
 static EXT(AgentToken) *message_of(struct chassis_arena *arena, const struct draco_token *token)
 {
-    const struct draco_text *ids = token->extensions.items;
-    EXT(AgentToken) *m = draco_message_new(arena, &draft__extensions__v1__agent_token__descriptor);
-    m->id = chassis_arena_strndup(arena, token->id.data, token->id.len);
-    m->name = chassis_arena_strndup(arena, token->name.data, token->name.len);
+    EXT(AgentToken) *m = draco_record_message(
+        arena, &draft__extensions__v1__agent_token__descriptor, &draco_token_layout, token);
     m->expires = chassis_timestamp(arena, token->expires_s * (int64_t)CHASSIS_NS_PER_S);
-    m->extensions = chassis_arena_alloc(arena, token->extensions.n * sizeof(char *));
-    for (size_t i = 0; i < token->extensions.n; i++) {
-        m->extensions[m->n_extensions++] =
-            chassis_arena_strndup(arena, ids[i].text.data, ids[i].text.len);
-    }
     return m;
 }
 

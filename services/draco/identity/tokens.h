@@ -2,7 +2,7 @@
 #ifndef DRACO_IDENTITY_TOKENS_H
 #define DRACO_IDENTITY_TOKENS_H
 
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 void draco_tokens_create(struct chassis_call *call, const EXT(AgentToken) *request);
 void draco_tokens_list(struct chassis_call *call, const EXT(ListTokensRequest) *request);

@@ -5,18 +5,16 @@
 #ifndef DRACO_IO_REPORT_H
 #define DRACO_IO_REPORT_H
 
-#include "draco/proto.h"
+#include "extension/proto.h"
+#include "base/utf8.h"
 
-static inline EXT(ReportRequest) *draco_report_of_job(struct chassis_arena *arena,
-                                                      const EXT(Job) *job, const char *status,
-                                                      const char *message)
+static inline EXT(ReportRequest) *draco_report_message(struct chassis_arena *arena,
+                                                       const char *status, const char *message)
 {
-    EXT(ReportRequest) *report = chassis_arena_alloc(arena, sizeof *report);
-    *report = (EXT(ReportRequest))EXT_INIT(REPORT_REQUEST);
-    report->execution_id = job->execution_id;
-    report->status_update_key = job->status_update_key;
+    EXT(ReportRequest) *report = EXT_NEW(arena, report_request);
     report->status = chassis_arena_strdup(arena, status);
     report->status_message = chassis_arena_strdup(arena, message);
+    chassis_utf8_show(report->status_message, strlen(message) + 1);
     return report;
 }
 

@@ -124,12 +124,5 @@ EXT(Job) *draco_services_job(struct chassis_arena *arena, const EXT(Job) *job)
 bool draco_services_json_valid(const char *text)
 {
     struct chassis_view json = chassis_view_str(text);
-    struct chassis_arena arena;
-    struct chassis_error err = {0};
-    chassis_arena_init(&arena, NULL, 0, 0);
-    struct lexer l = {json.data, json.data, json.data + json.len, &arena, &err};
-    bool valid =
-        json.len <= JSON_BYTES_MAX && lex_skip(&l, JSON_DEPTH_IN_JOB) == 0 && lex_at_end(&l);
-    chassis_arena_fini(&arena);
-    return valid;
+    return json.len <= JSON_BYTES_MAX && lex_validate(json, JSON_DEPTH_IN_JOB, NULL);
 }

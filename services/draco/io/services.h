@@ -8,7 +8,7 @@
 
 #include <chassis/chassis.h>
 
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 struct draco_service_call {
     const char *name; /* "billing/v1" calls the processes that are registered as "billing" */

@@ -13,7 +13,7 @@
 #include "draco/objects/objects.h"
 #include "draco/objects/s3.h"
 #include "draco/objects/url.h"
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 /* clang-format off */
 #define OBJECTS_KEYS(KEY) \

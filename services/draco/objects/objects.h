@@ -11,7 +11,7 @@
 
 #include <chassis/chassis.h>
 
-#include "draco/proto.h"
+#include "extension/proto.h"
 
 /* What may be written. The number of an attempt is never used twice. */
 struct draco_objects_state {

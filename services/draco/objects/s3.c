@@ -7,7 +7,7 @@
 
 #include "auth/auth.h"
 #include "base/hex.h"
-#include "draco/objects/url.h"
+#include "base/percent.h"
 
 static bool parse_url(struct draco_s3 *s3, const char *url)
 {
@@ -73,13 +73,13 @@ void draco_s3_presign(const struct draco_s3 *s3, const char *method, const char 
     snprintf(scope, sizeof scope, "/%.8s/%s/s3/aws4_request", date, s3->region);
 
     struct chassis_buf uri = {0}, query = {0}, text = {0};
-    draco_url_escape(s3->prefix, "/", &uri);
-    draco_url_escape(path, "/", &uri);
+    percent_encode(chassis_view_str(s3->prefix), PERCENT_UNRESERVED "/", &uri);
+    percent_encode(chassis_view_str(path), PERCENT_UNRESERVED "/", &uri);
     chassis_buf_append_str(
         &query,
         "X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Content-Sha256=UNSIGNED-PAYLOAD&X-Amz-Credential=");
-    draco_url_escape(s3->id, "", &query);
-    draco_url_escape(scope, "", &query);
+    percent_encode(chassis_view_str(s3->id), PERCENT_UNRESERVED, &query);
+    percent_encode(chassis_view_str(scope), PERCENT_UNRESERVED, &query);
     chassis_buf_printf(&query, "&X-Amz-Date=%s&X-Amz-Expires=%" PRId64, date, until_s - from_s);
 
     chassis_buf_printf(&text,

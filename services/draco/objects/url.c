@@ -1,9 +1,9 @@
 #include "draco/objects/url.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 
 #include "base/json_text.h"
+#include "base/percent.h"
 
 enum { SEGMENT_BYTES_MAX = 255 };
 
@@ -43,17 +43,6 @@ void draco_url_grant_path(const struct draco_url_grant *grant, char separator,
     chassis_buf_printf(out, "%c%s", separator, grant->name);
 }
 
-void draco_url_escape(const char *text, const char *kept, struct chassis_buf *out)
-{
-    for (const uint8_t *p = (const uint8_t *)text; *p != '\0'; p++) {
-        if ((*p < 128 && isalnum(*p)) || strchr("-._~", *p) != NULL || strchr(kept, *p) != NULL) {
-            chassis_buf_append_byte(out, *p);
-        } else {
-            chassis_buf_printf(out, "%%%02X", *p);
-        }
-    }
-}
-
 static struct chassis_buf signed_text(const struct draco_url_grant *g)
 {
     struct chassis_buf text = {0};
@@ -72,7 +61,7 @@ int draco_url_sign(struct draco_keys *keys, const char *node, const struct draco
     chassis_buf_fini(&text);
     if (rc == 0) {
         chassis_buf_printf(out, "/objects/%s/%s/%s/", node, grant->execution_id, direction(grant));
-        draco_url_escape(grant->name, "", out);
+        percent_encode(chassis_view_str(grant->name), PERCENT_UNRESERVED, out);
         chassis_buf_printf(out, "?m=%s&a=%" PRIu32 "&e=%" PRId64 "&n=%" PRIu64 "&k=%s&s=%s",
                            method(grant), grant->attempt, grant->expiry_s, grant->bytes_max,
                            mac.key, mac.text);

@@ -23,8 +23,6 @@ bool draco_url_grant_valid(const struct draco_url_grant *grant);
 /* Appends "/ID/input/NAME" or "/ID/output/ATTEMPT/NAME", with `separator` for '/'. */
 void draco_url_grant_path(const struct draco_url_grant *grant, char separator,
                           struct chassis_buf *out);
-/* Percent-encodes all but the unreserved characters of RFC 3986 and those in `kept`. */
-void draco_url_escape(const char *text, const char *kept, struct chassis_buf *out);
 
 /* Appends "/objects/NODE/…" with the query. */
 int draco_url_sign(struct draco_keys *keys, const char *node, const struct draco_url_grant *grant,

@@ -3,6 +3,7 @@
 #include "draco/catalog/convert.h"
 #include "draco/catalog/search.h"
 #include "draco/rest/internal.h"
+#include "base/view.h"
 
 static void open_member(const char *name, char bracket, struct chassis_buf *out)
 {
@@ -12,7 +13,7 @@ static void open_member(const char *name, char bracket, struct chassis_buf *out)
 
 static void open_item(const void *message, const char *members, struct chassis_buf *out)
 {
-    draco_json_next(out);
+    text_print_comma(out);
     chassis_buf_append_byte(out, '{');
     draco_json_members(message, members, out);
 }
@@ -146,9 +147,9 @@ static int parse_search(struct rest_state *s, const char *path, struct chassis_e
     if (q.len == 0 && category.len == 0) {
         draco_mistake(err, CHASSIS_INVALID_ARGUMENT, "'q' is required.");
     }
-    s->search.q = chassis_arena_strndup(s->arena, q.data, q.len);
-    s->search.category = chassis_arena_strndup(s->arena, category.data, category.len);
-    s->search.subcategory = chassis_arena_strndup(s->arena, subcategory.data, subcategory.len);
+    s->search.q = chassis_arena_text(s->arena, q);
+    s->search.category = chassis_arena_text(s->arena, category);
+    s->search.subcategory = chassis_arena_text(s->arena, subcategory);
     s->search.page_index = number(s, "pageIndex", 0, 0, INT32_MAX, err);
     s->search.page_size = number(s, "pageSize", DRACO_PAGE_SIZE, 1, DRACO_PAGE_SIZE_MAX, err);
     return err->code;

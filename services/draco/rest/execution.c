@@ -5,6 +5,7 @@
 #include "draco/catalog/fields.h"
 #include "draco/executions/calls.h"
 #include "draco/rest/internal.h"
+#include "base/view.h"
 
 static bool begins(const char *text, const char *prefix)
 {
@@ -98,8 +99,7 @@ static struct draco_op *op_new(struct chassis_call *call, const struct draco_cal
 
 static void get(struct draco_op *op, char *id)
 {
-    EXT(ExecutionId) *request =
-        draco_message_new(op->arena, &draft__extensions__v1__execution_id__descriptor);
+    EXT(ExecutionId) *request = EXT_NEW(op->arena, execution_id);
     request->execution_id = id;
     draco_executions_get(op, request);
 }
@@ -150,7 +150,7 @@ static int create(struct chassis_call *call, const struct draco_caller *caller,
             request->priority = chassis_arena_strdup(arena, draco_priority_name(priority));
         }
         if (key.len != 0) {
-            request->idempotency_key = chassis_arena_strndup(arena, key.data, key.len);
+            request->idempotency_key = chassis_arena_text(arena, key);
         }
         draco_executions_create(op_new(call, caller, start_done, NULL), request);
     }

@@ -7,7 +7,7 @@
 #define DRACO_REST_INTERNAL_H
 
 #include "draco/identity/identity.h"
-#include "draco/proto.h"
+#include "extension/proto.h"
 #include "draco/rest/json.h"
 #include "draco/rest/path.h"
 

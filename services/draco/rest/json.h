@@ -13,8 +13,6 @@ void draco_json_print(const void *message, struct chassis_buf *out);
 /* Append some members to an object that is open: "id name detailUrl=url". The last is the field
  * `url` under another name. NULL: all. */
 void draco_json_members(const void *message, const char *names, struct chassis_buf *out);
-/* Append a comma, unless an object or a list has just been opened. */
-void draco_json_next(struct chassis_buf *out);
 /* Append `"name":` as the next member, and `text` as its value unless that is NULL. */
 void draco_json_member(const char *name, const char *text, struct chassis_buf *out);
 /* The field is a text that holds JSON. */

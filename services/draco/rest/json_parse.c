@@ -5,8 +5,10 @@
 #include "base/json_lex.h"
 #include "base/json_text.h"
 #include "draco/catalog/fields.h"
-#include "draco/proto.h"
+#include "extension/proto.h"
 #include "draco/rest/json.h"
+#include "base/view.h"
+#include "proto/new.h"
 
 enum { ITEMS_MAX = 1024, ENTRIES_MAX = 64, MEMORY_MAX = 16 << 20 };
 #define YEAR_2 (-62104060800LL)
@@ -26,7 +28,7 @@ static int store(struct lexer *l, void *at, void *allocated)
 
 static int store_text(struct lexer *l, void *at, struct chassis_view text)
 {
-    return store(l, at, chassis_arena_strndup(l->arena, text.data, text.len));
+    return store(l, at, chassis_arena_text(l->arena, text));
 }
 
 static int take_raw(struct lexer *l, struct chassis_view *ret_text)
@@ -71,9 +73,9 @@ static int parse_scalar(struct lexer *l, const ProtobufCFieldDescriptor *f, void
         return store_time(l, text, at);
     }
     if (f->type == PROTOBUF_C_TYPE_BOOL) {
-        bool yes = chassis_view_eq(text, chassis_view_str("true"));
+        bool yes = chassis_view_is(text, "true");
         *(protobuf_c_boolean *)at = yes;
-        return yes || chassis_view_eq(text, chassis_view_str("false"))
+        return yes || chassis_view_is(text, "false")
                    ? 0
                    : lex_fail(l, CHASSIS_MALFORMED, "true or false is expected");
     }
@@ -118,7 +120,7 @@ static int parse_entry(struct lexer *l, const ProtobufCMessageDescriptor *type, 
     struct draco_map_entry *entry = NULL;
     struct chassis_view key;
     int r;
-    if ((r = store(l, &entry, draco_message_new(l->arena, type))) != 0 ||
+    if ((r = store(l, &entry, chassis_message_new(l->arena, type))) != 0 ||
         (r = lex_string(l, &key)) != 0 || (r = store_text(l, &entry->key, key)) != 0 ||
         (r = lex_expect(l, ':')) != 0) {
         return r;
@@ -196,7 +198,7 @@ static int parse_member(struct lexer *l, ProtobufCMessage *m, struct chassis_vie
 /* No type of the contract contains itself, so the depth is bounded. */
 static int parse_message(struct lexer *l, const ProtobufCMessageDescriptor *type, void *ret_message)
 {
-    ProtobufCMessage *m = draco_message_new(l->arena, type);
+    ProtobufCMessage *m = chassis_message_new(l->arena, type);
     struct chassis_view name;
     int r = store(l, ret_message, m);
     if (r != 0 || (r = lex_expect(l, '{')) != 0 || lex_take(l, '}')) {
@@ -218,7 +220,7 @@ int draco_json_parse(const ProtobufCMessageDescriptor *type, struct chassis_view
                                  "the body is empty: a JSON object is expected");
     }
     size_t mark = chassis_view_starts_with(json, chassis_view_str("\xef\xbb\xbf")) ? 3 : 0;
-    struct lexer l = {json.data + mark, json.data + mark, json.data + json.len, arena, err};
+    struct lexer l = lex_init(chassis_view(json.data + mark, json.len - mark), arena, err);
     void *message = NULL;
     int r = parse_message(&l, type, &message);
     if (r == 0 && !lex_at_end(&l)) {

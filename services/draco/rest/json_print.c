@@ -2,7 +2,7 @@
 #include "base/json_lex.h"
 #include "base/json_text.h"
 #include "draco/catalog/fields.h"
-#include "draco/proto.h"
+#include "extension/proto.h"
 #include "draco/rest/json.h"
 
 static bool is_among(const char *name, const char *const *names)
@@ -49,17 +49,11 @@ static void print_embedded(struct chassis_view json, struct chassis_buf *out)
 {
     if (json.len == 0) {
         chassis_buf_append_str(out, "null");
-        return;
-    }
-    struct chassis_arena arena;
-    struct lexer l = {json.data, json.data, json.data + json.len, &arena, NULL};
-    chassis_arena_init(&arena, NULL, 0, 0);
-    if (lex_skip(&l, 0) == 0 && lex_at_end(&l)) {
+    } else if (lex_validate(json, 0, NULL)) {
         chassis_buf_append_view(out, json);
     } else {
         text_print_string(json, out);
     }
-    chassis_arena_fini(&arena);
 }
 
 /* The contract has no other types, and only texts and messages in lists. */
@@ -95,7 +89,7 @@ static void print_list(const ProtobufCMessage *m, const ProtobufCFieldDescriptor
             draco_json_member(entry->key, NULL, out);
             print_value(&map->fields[1], &entry->value, out);
         } else {
-            draco_json_next(out);
+            text_print_comma(out);
             print_value(f, &items[i], out);
         }
     }
@@ -110,7 +104,7 @@ static void print_field(const ProtobufCMessage *m, const ProtobufCFieldDescripto
     if (is_left_out(m, f)) {
         return;
     }
-    draco_json_next(out);
+    text_print_comma(out);
     chassis_buf_append_byte(out, '"');
     if (name.len != 0) {
         chassis_buf_append_view(out, name);
@@ -125,18 +119,9 @@ static void print_field(const ProtobufCMessage *m, const ProtobufCFieldDescripto
     }
 }
 
-void draco_json_next(struct chassis_buf *out)
-{
-    if (out->len != 0 && out->data[out->len - 1] != '{' && out->data[out->len - 1] != '[') {
-        chassis_buf_append_byte(out, ',');
-    }
-}
-
 void draco_json_member(const char *name, const char *text, struct chassis_buf *out)
 {
-    draco_json_next(out);
-    text_print_string(chassis_view_str(name), out);
-    chassis_buf_append_byte(out, ':');
+    text_print_key(chassis_view_str(name), out);
     if (text != NULL) {
         text_print_string(chassis_view_str(text), out);
     }

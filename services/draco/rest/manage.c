@@ -7,6 +7,7 @@
 #include "draco/catalog/validate.h"
 #include "draco/executions/op.h"
 #include "draco/rest/internal.h"
+#include "base/json_text.h"
 
 static const struct {
     const char *noun;  /* in the names of links */
@@ -77,7 +78,7 @@ static void print_links(struct rest_state *s, enum rest_level level)
 static void print_item(struct rest_state *s, const void *message, enum rest_level level)
 {
     const char *links = chassis_http_query(s->call, "includeLinks");
-    draco_json_next(&s->out);
+    text_print_comma(&s->out);
     chassis_buf_append_str(&s->out, "{\"model\":");
     draco_json_print(message, &s->out);
     if (links != NULL && strcasecmp(links, "true") == 0) {

@@ -1,7 +1,8 @@
 #include "draco/rest/path.h"
 
-#include <ctype.h>
 #include <strings.h>
+
+#include "base/percent.h"
 
 static const char *const parts[DRACO_PARTS] = {"objects/input", "objects/output", "profiles",
                                                "services"};
@@ -62,13 +63,6 @@ void rest_path_print(const struct draco_catalog_path *path, enum rest_level leve
                                             chassis_view_str(parts[path->part]), path->name};
     for (unsigned i = 0; i <= level; i++) {
         chassis_buf_append_byte(out, '/');
-        for (size_t at = 0; at < segments[i].len; at++) {
-            uint8_t c = segments[i].data[at];
-            if (i == REST_PARTS || isalnum(c) || c == '-' || c == '.' || c == '_') {
-                chassis_buf_append_byte(out, c);
-            } else {
-                chassis_buf_printf(out, "%%%02X", c);
-            }
-        }
+        percent_encode(segments[i], i == REST_PARTS ? "/" : "-._", out);
     }
 }

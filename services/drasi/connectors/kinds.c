@@ -30,14 +30,7 @@ static const char *text_of(const struct drs_value *v)
 /* `choices` are separated by a comma and a space. */
 static bool is_one_of(const struct drs_value *v, const char *choices)
 {
-    for (const char *p = choices; *p != '\0'; p += strspn(p, ", ")) {
-        size_t len = strcspn(p, ",");
-        if (v->type == DRS_TEXT && chassis_view_eq(v->text, chassis_view(p, len))) {
-            return true;
-        }
-        p += len;
-    }
-    return false;
+    return v->type == DRS_TEXT && drs_word_index(v->text, choices, ", ", strncmp) >= 0;
 }
 #define ONE_OF(v, choices) (is_one_of(v, choices) ? NULL : "one of " choices)
 
@@ -244,7 +237,7 @@ static void terminate(const struct drs_value *parsed, struct chassis_arena *aren
 {
     struct drs_value *v = (struct drs_value *)(uintptr_t)parsed;
     if (v->type == DRS_TEXT) {
-        v->text.data = (const uint8_t *)chassis_arena_strndup(arena, v->text.data, v->text.len);
+        v->text.data = (const uint8_t *)chassis_arena_text(arena, v->text);
     }
     for (size_t i = 0; v->type == DRS_LIST && i < v->list.count; i++) {
         terminate(&v->list.items[i], arena);
@@ -266,7 +259,7 @@ static struct drs_value with_our_names(struct drs_value given, struct chassis_ar
     for (size_t i = 0; i < n; i++) {
         entries[i] = given.map.entries[i];
         for (size_t k = 0; k < sizeof names / sizeof names[0]; k++) {
-            if (chassis_view_eq(entries[i].key, chassis_view_str(names[k][0]))) {
+            if (chassis_view_is(entries[i].key, names[k][0])) {
                 entries[i].key = chassis_view_str(names[k][1]);
             }
         }
@@ -280,7 +273,7 @@ static int refuse_unknown(const struct kind *kind, struct chassis_view key,
     char known[256] = "none";
     size_t len = 0;
     for (const struct property *p = kind->properties; p->name != NULL; p++) {
-        if (chassis_view_eq(key, chassis_view_str(p->name))) {
+        if (chassis_view_is(key, p->name)) {
             return 0;
         }
         len += (size_t)snprintf(known + len, sizeof known - len, "%s%s", len ? ", " : "", p->name);

@@ -9,18 +9,13 @@
 #include "draft/queries/v1/queries.chassis.h"
 #include "drasi/language/value.h"
 #include "drasi/machine/read.h"
+#include "proto/new.h"
 
 #define DQ(name)      Draft__Queries__V1__##name
 #define DQ_INIT(name) DRAFT__QUERIES__V1__##name##__INIT
 
 /* An empty message of that type. */
-void *drs_message_new(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type);
-#define DQ_NEW(arena, name) drs_message_new(arena, &draft__queries__v1__##name##__descriptor)
-
-static inline char *drs_string(struct chassis_arena *arena, struct chassis_view text)
-{
-    return chassis_arena_strndup(arena, text.data, text.len);
-}
+#define DQ_NEW(arena, name) chassis_message_new(arena, &draft__queries__v1__##name##__descriptor)
 
 Google__Protobuf__Struct *drs_map_message(struct drs_map map, struct chassis_arena *arena);
 /* The map borrows its texts from the message. NULL is the empty map. */

@@ -7,21 +7,12 @@
 
 enum diff_kind { ADDED, UPDATED, DELETED };
 
-static void separate(struct chassis_buf *out)
-{
-    if (out->data[out->len - 1] != '[' && out->data[out->len - 1] != '{') {
-        chassis_buf_append_byte(out, ',');
-    }
-}
-
 void drs_row_print(const struct drs_header *header, const struct drs_value *row,
                    struct chassis_buf *out)
 {
     chassis_buf_append_byte(out, '{');
     for (size_t i = 0; i < header->n; i++) {
-        separate(out);
-        text_print_string(header->names[i], out);
-        chassis_buf_append_byte(out, ':');
+        text_print_key(header->names[i], out);
         drs_json_print(row[i], out);
     }
     chassis_buf_append_byte(out, '}');
@@ -37,7 +28,7 @@ static void print_update(const struct drs_header *header, const struct drs_diff 
     chassis_buf_append_str(out, ",\"groupingKeys\":[");
     for (size_t i = 0; i < header->n; i++) {
         if (header->grouping[i]) {
-            separate(out);
+            text_print_comma(out);
             text_print_string(header->names[i], out);
         }
     }
@@ -64,7 +55,7 @@ static void print_diffs(const struct drs_header *header, const struct drs_event 
             if (kind != lists[l].kind) {
                 continue;
             }
-            separate(out);
+            text_print_comma(out);
             if (lists[l].signatures) {
                 chassis_buf_printf(out, "%" PRIu64, d->signature);
             } else if (kind == UPDATED) {

@@ -5,18 +5,11 @@
 
 #define KIND(name) GOOGLE__PROTOBUF__VALUE__KIND_##name##_VALUE
 
-void *drs_message_new(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type)
-{
-    void *message = chassis_arena_alloc(arena, type->sizeof_message);
-    protobuf_c_message_init(type, message);
-    return message;
-}
-
 static char *time_text(struct drs_value value, struct chassis_arena *arena)
 {
     struct chassis_buf text = {0};
     drs_time_print(value, &text);
-    char *copy = drs_string(arena, chassis_buf_view(&text));
+    char *copy = chassis_arena_text(arena, chassis_buf_view(&text));
     chassis_buf_fini(&text);
     return copy;
 }
@@ -24,7 +17,7 @@ static char *time_text(struct drs_value value, struct chassis_arena *arena)
 static Google__Protobuf__Value *value_message(struct drs_value v, struct chassis_arena *arena)
 {
     const int64_t exact = INT64_C(1) << 53;
-    Google__Protobuf__Value *m = drs_message_new(arena, &google__protobuf__value__descriptor);
+    Google__Protobuf__Value *m = chassis_message_new(arena, &google__protobuf__value__descriptor);
     if (v.type == DRS_NULL) {
         m->kind_case = KIND(NULL);
     } else if (v.type == DRS_BOOLEAN) {
@@ -41,7 +34,7 @@ static Google__Protobuf__Value *value_message(struct drs_value v, struct chassis
         m->struct_value = drs_map_message(v.type == DRS_MAP ? v.map : v.element->properties, arena);
     } else if (v.type == DRS_LIST) {
         m->kind_case = KIND(LIST);
-        m->list_value = drs_message_new(arena, &google__protobuf__list_value__descriptor);
+        m->list_value = chassis_message_new(arena, &google__protobuf__list_value__descriptor);
         m->list_value->values = DRS_NEW(arena, Google__Protobuf__Value *, v.list.count);
         m->list_value->n_values = v.list.count;
         for (size_t i = 0; i < v.list.count; i++) {
@@ -49,14 +42,15 @@ static Google__Protobuf__Value *value_message(struct drs_value v, struct chassis
         }
     } else {
         m->kind_case = KIND(STRING);
-        m->string_value = v.type == DRS_TEXT ? drs_string(arena, v.text) : time_text(v, arena);
+        m->string_value =
+            v.type == DRS_TEXT ? chassis_arena_text(arena, v.text) : time_text(v, arena);
     }
     return m;
 }
 
 static Google__Protobuf__Struct *struct_new(size_t n, struct chassis_arena *arena)
 {
-    Google__Protobuf__Struct *m = drs_message_new(arena, &google__protobuf__struct__descriptor);
+    Google__Protobuf__Struct *m = chassis_message_new(arena, &google__protobuf__struct__descriptor);
     m->fields = DRS_NEW(arena, Google__Protobuf__Struct__FieldsEntry *, n);
     return m;
 }
@@ -65,8 +59,8 @@ static void struct_add(Google__Protobuf__Struct *m, struct chassis_view key, str
                        struct chassis_arena *arena)
 {
     Google__Protobuf__Struct__FieldsEntry *entry =
-        drs_message_new(arena, &google__protobuf__struct__fields_entry__descriptor);
-    entry->key = drs_string(arena, key);
+        chassis_message_new(arena, &google__protobuf__struct__fields_entry__descriptor);
+    entry->key = chassis_arena_text(arena, key);
     entry->value = value_message(value, arena);
     m->fields[m->n_fields++] = entry;
 }

@@ -195,13 +195,7 @@ static const struct drs_function functions[] = {
 
 bool drs_word_among(struct chassis_view word, const char *words)
 {
-    for (size_t len; *words != 0; words += len + (words[len] == ' ')) {
-        len = strcspn(words, " ");
-        if (len == word.len && strncasecmp(words, (const char *)word.data, len) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return drs_word_index(word, words, " ", strncasecmp) >= 0;
 }
 
 const struct drs_function *drs_function_find(struct chassis_view name)

@@ -155,8 +155,7 @@ static struct drs_value run_to_string(const struct drs_call *c)
         chassis_buf_append_str(&text, ".0");
     }
     drs_eval_spend(c->eval, 0, text.len);
-    x = drs_text(chassis_arena_copy(c->eval->arena, chassis_buf_view(&text)));
-    chassis_buf_fini(&text);
+    x = drs_text(chassis_arena_take(c->eval->arena, &text));
     return x;
 }
 

@@ -83,7 +83,7 @@ static int parse_value(struct lexer *l, unsigned depth, struct drs_value *value)
 int drs_json_parse(struct chassis_view text, struct chassis_arena *arena,
                    struct drs_value *ret_value, struct chassis_error *err)
 {
-    struct lexer l = {text.data, text.data, chassis_reader(text).end, arena, err};
+    struct lexer l = lex_init(text, arena, err);
     struct drs_value value = drs_null();
     int rc = parse_value(&l, 0, &value);
     if (rc == 0 && !lex_at_end(&l)) {
@@ -128,9 +128,7 @@ void drs_json_print(struct drs_value value, struct chassis_buf *out)
     case DRS_MAP:
         chassis_buf_append_byte(out, '{');
         for (size_t i = 0; i < value.map.count; i++) {
-            chassis_buf_append(out, ",", i > 0);
-            text_print_string(value.map.entries[i].key, out);
-            chassis_buf_append_byte(out, ':');
+            text_print_key(value.map.entries[i].key, out);
             drs_json_print(value.map.entries[i].value, out);
         }
         chassis_buf_append_byte(out, '}');
@@ -140,4 +138,11 @@ void drs_json_print(struct drs_value value, struct chassis_buf *out)
         drs_time_print(value, out);
         chassis_buf_append_byte(out, '"');
     }
+}
+
+struct chassis_view drs_json_text(struct drs_value value, struct chassis_arena *arena)
+{
+    struct chassis_buf text = {0};
+    drs_json_print(value, &text);
+    return chassis_arena_take(arena, &text);
 }

@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "base/hex.h"
+
 enum { SHOWN_CHARACTERS = 30 };
 static const char digits[] = "0123456789";
 
@@ -83,12 +85,12 @@ static const char *number_end(const char *s)
 static unsigned read_code(const char **s)
 {
     size_t count = **s != '\\' ? 0 : (*s)[1] == 'u' ? 4 : (*s)[1] == 'U' ? 8 : 0;
-    char hex[9] = "";
-    if (count != 0 && strspn(*s + 2, "0123456789abcdefABCDEF") >= count) {
-        memcpy(hex, *s + 2, count);
-        *s += 2 + count;
+    uint64_t code;
+    if (count == 0 || !hex_number(*s + 2, count, HEX_ANY_CASE, &code)) {
+        return 0;
     }
-    return (unsigned)strtoul(hex, NULL, 16);
+    *s += 2 + count;
+    return (unsigned)code;
 }
 
 static const char *read_escape(struct drs_parser *p, const char *s, struct chassis_buf *out)
@@ -129,8 +131,7 @@ static const char *read_quoted(struct drs_parser *p, const char *start, struct d
         }
     }
     token->kind = quote == '`' ? TOKEN_QUOTED_NAME : TOKEN_TEXT;
-    token->content = chassis_arena_copy(p->arena, chassis_buf_view(&content));
-    chassis_buf_fini(&content);
+    token->content = chassis_arena_take(p->arena, &content);
     return s + !p->failed;
 }
 

@@ -125,7 +125,7 @@ struct drs_value drs_duration_unit(struct chassis_view name)
         {"nanoseconds", {.nanos = 1}},
     };
     for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
-        if (chassis_view_eq(name, chassis_view_str(units[i].name))) {
+        if (chassis_view_is(name, units[i].name)) {
             return (struct drs_value){.type = DRS_DURATION, .duration = units[i].one};
         }
     }

@@ -4,7 +4,7 @@
 
 static bool is(struct chassis_view name, const char *word)
 {
-    return chassis_view_eq(name, chassis_view_str(word));
+    return chassis_view_is(name, word);
 }
 
 static struct drs_value duration_of_map(struct drs_map map)

@@ -103,7 +103,7 @@ bool drs_offset_parse(struct chassis_view text, int64_t *ret_offset_s)
 {
     struct chassis_reader in = chassis_reader(text);
     int64_t offset_s = read_offset(&in);
-    if ((in.bad || in.next != in.end) && !chassis_view_eq(text, chassis_view_str("UTC"))) {
+    if ((in.bad || in.next != in.end) && !chassis_view_is(text, "UTC")) {
         return false;
     }
     *ret_offset_s = offset_s;

@@ -239,3 +239,26 @@ bool drs_value_same(struct drs_value a, struct drs_value b)
 {
     return order(&a, &b, true) == 0;
 }
+
+struct drs_map drs_map_with(struct drs_map map, struct drs_entry entry, struct chassis_arena *arena)
+{
+    struct drs_entry *entries = DRS_NEW(arena, struct drs_entry, map.count + 1);
+    for (size_t i = 0; i < map.count; i++) {
+        entries[i] = map.entries[i];
+    }
+    entries[map.count] = entry;
+    return drs_map_make(entries, map.count + 1);
+}
+
+int drs_word_index(struct chassis_view word, const char *words, const char *separators,
+                   int (*compare)(const char *, const char *, size_t))
+{
+    for (int i = 0; *words != 0; i++) {
+        size_t len = strcspn(words, separators);
+        if (len == word.len && compare(words, (const char *)word.data, len) == 0) {
+            return i;
+        }
+        words += len + strspn(words + len, separators);
+    }
+    return -1;
+}

@@ -11,10 +11,12 @@
 #include <chassis/arena.h>
 
 #include "base/bytes.h"
+#include "base/view.h"
 
 enum {
     DRS_DEPTH_MAX = 32, /* lists and maps inside each other, in input and in expressions */
     DRS_ID_BYTES_MAX = 480,
+    DRS_LABELS_MAX = 64, /* of an element in a change */
     DRS_ELEMENT_BYTES_MAX = 64 << 10,
 };
 
@@ -139,6 +141,9 @@ struct drs_value drs_float(double real);
 struct drs_value drs_number(double real);
 /* Sorts the entries in place. Of equal keys the last one counts. */
 struct drs_map drs_map_make(struct drs_entry *entries, size_t count);
+/* A copy of `map` with this entry. */
+struct drs_map drs_map_with(struct drs_map map, struct drs_entry entry,
+                            struct chassis_arena *arena);
 
 /* An array in an arena, not zeroed. Never NULL. */
 void *drs_alloc(struct chassis_arena *arena, size_t count, size_t size);
@@ -175,6 +180,9 @@ struct drs_value drs_map_get(struct drs_map map, struct chassis_view key);
 /* The same for a value that may be no map. */
 struct drs_value drs_value_get(struct drs_value map, const char *key);
 bool drs_names_has(struct drs_names names, struct chassis_view name);
+/* The place of `word` in a list such as "a, b" or "a b", or -1. `compare` is like strncmp. */
+int drs_word_index(struct chassis_view word, const char *words, const char *separators,
+                   int (*compare)(const char *, const char *, size_t));
 
 /* The total order of groups, joins, DISTINCT, min, max and collect: negative, 0 or positive.
  * 1.0 is 1. Elements count by identity. Null is the greatest. */
@@ -231,6 +239,7 @@ int drs_json_parse(struct chassis_view text, struct chassis_arena *arena,
                    struct drs_value *ret_value, struct chassis_error *err);
 /* Times and durations are ISO text. An element is the map of its properties. 2.0 is written 2. */
 void drs_json_print(struct drs_value value, struct chassis_buf *out);
+struct chassis_view drs_json_text(struct drs_value value, struct chassis_arena *arena);
 
 /* ISO 8601 text as `type`, DRS_DATETIME to DRS_DURATION; null if it is none. It also takes what
  * PostgreSQL prints: a space for the T, the offsets +01 and +01:02:03, and P-1Y2DT-3.5S. */

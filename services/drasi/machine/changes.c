@@ -1,7 +1,7 @@
 /* Change sets, and the commands that bring changes. */
 #include "drasi/machine/state.h"
 
-enum { LABELS_MAX = 64, LARGE_SET_BYTES = 4 << 20, LARGE_SET_ELEMENTS = 4000 };
+enum { LARGE_SET_BYTES = 4 << 20, LARGE_SET_ELEMENTS = 4000 };
 enum { PIPELINES_BYTES_MAX = 80 << 20 }; /* one that takes all it may leaves room for the others */
 
 void drs_set_begin(struct drs_machine *m)
@@ -248,9 +248,9 @@ static int decode_changes(struct drs_machine *m, const struct drs_changes *comma
         changes[i] = drs_change_decode(&in, &m->change->arena);
         if (in.bad) {
             chassis_error_set(&err, CHASSIS_INVALID_ARGUMENT, "it cannot be decoded");
-        } else if (changes[i].element.labels.count > LABELS_MAX) {
+        } else if (changes[i].element.labels.count > DRS_LABELS_MAX) {
             chassis_error_set(&err, CHASSIS_INVALID_ARGUMENT, "an element has at most %d labels",
-                              LABELS_MAX);
+                              DRS_LABELS_MAX);
         }
         if (err.code != 0 || drs_change_validate(&changes[i], &err) != 0) {
             return replica_change_refuse(m->change, CHASSIS_INVALID_ARGUMENT, "change %zu: %s",

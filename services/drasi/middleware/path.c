@@ -110,7 +110,7 @@ static const struct drs_path *read_path(struct reader *r, bool in_filter)
 int drs_path_parse(struct chassis_view text, struct chassis_arena *arena,
                    const struct drs_path **ret_path, struct chassis_error *err)
 {
-    const char *start = chassis_arena_strndup(arena, text.data, text.len);
+    const char *start = chassis_arena_text(arena, text);
     struct reader r = {.next = start, .arena = arena};
     const struct drs_path *path = read_path(&r, false);
     if (r.bad || r.next != start + text.len) {

@@ -114,20 +114,11 @@ const struct drs_element *drs_flow_stored(struct drs_flow *flow, struct chassis_
     return stored;
 }
 
-static struct drs_entry *entries_for(struct drs_flow *flow, size_t count)
-{
-    drs_eval_spend(flow->eval, 1, (uint64_t)count * ENTRY_BYTES);
-    return DRS_NEW(flow->eval->arena, struct drs_entry, count);
-}
-
 struct drs_map drs_flow_set(struct drs_flow *flow, struct drs_map map, struct chassis_view key,
                             struct drs_value value)
 {
-    struct drs_entry *entries = entries_for(flow, map.count + 1);
-    for (size_t i = 0; i <= map.count; i++) {
-        entries[i] = i < map.count ? map.entries[i] : (struct drs_entry){key, value};
-    }
-    return drs_map_make(entries, map.count + 1);
+    drs_eval_spend(flow->eval, 1, ((uint64_t)map.count + 1) * ENTRY_BYTES);
+    return drs_map_with(map, (struct drs_entry){key, value}, flow->eval->arena);
 }
 
 struct chassis_view drs_flow_id(struct drs_flow *flow, struct drs_value value)
@@ -136,13 +127,8 @@ struct chassis_view drs_flow_id(struct drs_flow *flow, struct drs_value value)
     if (value.type == DRS_TEXT) {
         return value.text;
     }
-    struct chassis_buf json = {0};
-    if (value.type != DRS_NULL && !drs_eval_exhausted(flow->eval)) {
-        drs_json_print(value, &json);
-    }
-    struct chassis_view id = chassis_arena_copy(flow->eval->arena, chassis_buf_view(&json));
-    chassis_buf_fini(&json);
-    return id;
+    bool empty = value.type == DRS_NULL || drs_eval_exhausted(flow->eval);
+    return empty ? chassis_view_str("") : drs_json_text(value, flow->eval->arena);
 }
 
 static int rewrite(const struct stage *stage, struct drs_passage passage, struct drs_flow *flow,
@@ -177,7 +163,8 @@ static struct drs_change change_of(struct drs_flow *flow, struct drs_passage pas
     }
     struct drs_map old = passage.before != NULL ? passage.before->properties : (struct drs_map){0};
     size_t count = old.count + e->properties.count;
-    struct drs_entry *entries = entries_for(flow, count);
+    drs_eval_spend(flow->eval, 1, (uint64_t)count * ENTRY_BYTES);
+    struct drs_entry *entries = DRS_NEW(flow->eval->arena, struct drs_entry, count);
     for (size_t i = 0; i < count; i++) {
         if (i < old.count) {
             entries[i] = (struct drs_entry){.key = old.entries[i].key};

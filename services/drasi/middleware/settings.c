@@ -2,26 +2,13 @@
 
 #include "drasi/middleware/stage.h"
 
-static int index_of(struct chassis_view word, const char *words,
-                    int (*compare)(const char *, const char *, size_t))
-{
-    for (int i = 0; *words != 0; i++) {
-        size_t len = strcspn(words, ",");
-        if (len == word.len && compare(words, (const char *)word.data, len) == 0) {
-            return i;
-        }
-        words += len + strspn(words + len, ", ");
-    }
-    return -1;
-}
-
 void drs_settings_allow(struct drs_settings *s, struct drs_value map, const char *keys)
 {
     if (s->err.code == 0 && map.type != DRS_MAP) {
         chassis_error_set(&s->err, CHASSIS_INVALID_ARGUMENT, "expected a map with %s", keys);
     }
     for (size_t i = 0; s->err.code == 0 && i < map.map.count; i++) {
-        if (index_of(map.map.entries[i].key, keys, strncmp) < 0) {
+        if (drs_word_index(map.map.entries[i].key, keys, ", ", strncmp) < 0) {
             chassis_error_set(&s->err, CHASSIS_INVALID_ARGUMENT, "'%s' is no setting; there are %s",
                               drs_settings_key(map, i), keys);
         }
@@ -47,7 +34,7 @@ int drs_settings_choice(struct drs_settings *s, struct drs_value map, const char
                         const char *choices)
 {
     struct chassis_view word = drs_settings_get(s, map, key, DRS_TEXT, DRS_MAY).text;
-    int index = index_of(word, choices, strncasecmp);
+    int index = drs_word_index(word, choices, ", ", strncasecmp);
     if (index < 0 && word.len != 0) {
         chassis_error_set(&s->err, CHASSIS_INVALID_ARGUMENT, "'%s' must be one of %s", key,
                           choices);

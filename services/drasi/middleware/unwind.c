@@ -59,9 +59,7 @@ static struct chassis_view relation_id(struct drs_flow *flow, const struct rule 
         }
     }
     chassis_buf_append_str(&text, "$rel");
-    struct chassis_view id = chassis_arena_copy(flow->eval->arena, chassis_buf_view(&text));
-    chassis_buf_fini(&text);
-    return id;
+    return chassis_arena_take(flow->eval->arena, &text);
 }
 
 static void add_item(struct children *c, const struct rule *rule, struct chassis_view parent,

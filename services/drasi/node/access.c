@@ -75,7 +75,7 @@ static bool has_scope(const struct drs_caller *caller, enum drs_right right, con
                  name);
     }
     for (size_t i = 0; i < caller->n_scopes; i++) {
-        if (chassis_view_eq(caller->scopes[i], chassis_view_str(scope))) {
+        if (chassis_view_is(caller->scopes[i], scope)) {
             return true;
         }
     }

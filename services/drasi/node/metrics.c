@@ -51,7 +51,7 @@ static struct sample sample_of(struct sampling *s, const struct drs_resource *re
         return sample;
     }
     struct chassis_label label = {query ? "query" : "source",
-                                  drs_string(&s->arena, resource->spec.name)};
+                                  chassis_arena_text(&s->arena, resource->spec.name)};
     for (size_t i = 0; i < COUNTS; i++) {
         if (families[i].kind == resource->spec.kind) {
             sample.counters[i] = chassis_counter(families[i].name, families[i].help, &label, 1);

@@ -26,8 +26,7 @@ void drs_naive_identify(struct drs_naive *n, struct naive_row *row, struct drs_v
     chassis_buf_append_view(&bytes, row->identity);
     drs_key_encode(part, &bytes);
     drs_eval_spend(&n->eval, 0, bytes.len);
-    row->identity = chassis_arena_copy(n->eval.arena, chassis_buf_view(&bytes));
-    chassis_buf_fini(&bytes);
+    row->identity = chassis_arena_take(n->eval.arena, &bytes);
 }
 
 static int by_identity(const void *a, const void *b)

@@ -62,9 +62,7 @@ static const char *argument(struct drs_value value, struct chassis_arena *arena)
     } else {
         drs_json_print(value, &text);
     }
-    const char *copy = chassis_arena_strndup(arena, text.data, text.len);
-    chassis_buf_fini(&text);
-    return copy;
+    return (const char *)chassis_arena_take(arena, &text).data;
 }
 
 static int call(struct caller *k, enum command command, const struct drs_header *header,

@@ -36,9 +36,7 @@ static struct chassis_view id_of(const struct pg_table *t, struct pg_row row, st
             chassis_buf_append_byte(&id, part.data[i]);
         }
     }
-    struct chassis_view copy = chassis_arena_copy(arena, chassis_buf_view(&id));
-    chassis_buf_fini(&id);
-    return copy;
+    return chassis_arena_take(arena, &id);
 }
 
 static void read_properties(const struct pg_table *t, struct pg_row row, struct pg_row before,

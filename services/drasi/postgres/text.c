@@ -50,8 +50,7 @@ static bool parse_bytes(struct chassis_view text, struct chassis_arena *arena,
         return false;
     }
     base64_encode(chassis_view(bytes, text.len / 2 - 1), BASE64_PADDED, &encoded);
-    *ret_value = drs_text(chassis_arena_copy(arena, chassis_buf_view(&encoded)));
-    chassis_buf_fini(&encoded);
+    *ret_value = drs_text(chassis_arena_take(arena, &encoded));
     return true;
 }
 
@@ -69,7 +68,7 @@ static bool parse_item(struct pg_type type, struct chassis_view text, struct cha
         return parse_bytes(text, arena, ret_value);
     }
     if (type.oid == OID_BOOL) {
-        value = drs_boolean(chassis_view_eq(text, chassis_view_str("t")));
+        value = drs_boolean(chassis_view_is(text, "t"));
     } else if (is_integer(type)) {
         bool number = text_parse_i64(text, INT64_MIN, INT64_MAX, &integer);
         value = number ? drs_integer(integer) : drs_null();
@@ -112,7 +111,7 @@ static struct drs_value array_item(struct array *a)
         *a->room++ = chassis_read_byte(in);
     }
     struct chassis_view text = chassis_view(start, (size_t)(a->room - start));
-    if (quoted || !chassis_view_eq(text, chassis_view_str("NULL"))) {
+    if (quoted || !chassis_view_is(text, "NULL")) {
         in->bad |= (quoted && !skip(in, '"')) || !parse_item(a->type, text, a->arena, &value);
     }
     return value;

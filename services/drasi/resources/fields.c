@@ -84,27 +84,14 @@ struct fitting {
 void drs_warn(struct drs_warnings *warnings, struct chassis_arena *arena, struct chassis_view text)
 {
     warnings->items = drs_grow(arena, warnings->items, warnings->n, sizeof(char *));
-    warnings->items[warnings->n++] = drs_string(arena, text);
-}
-
-struct chassis_view drs_fields_json(struct drs_value value, struct chassis_arena *arena)
-{
-    struct chassis_buf text = {0};
-    drs_json_print(value, &text);
-    struct chassis_view copy = chassis_arena_copy(arena, chassis_buf_view(&text));
-    chassis_buf_fini(&text);
-    return copy;
+    warnings->items[warnings->n++] = chassis_arena_text(arena, text);
 }
 
 struct drs_value drs_fields_with(struct drs_value map, const char *key, struct drs_value value,
                                  struct chassis_arena *arena)
 {
-    struct drs_entry *entries = DRS_NEW(arena, struct drs_entry, map.map.count + 1);
-    for (size_t i = 0; i < map.map.count; i++) {
-        entries[i] = map.map.entries[i];
-    }
-    entries[map.map.count] = (struct drs_entry){chassis_view_str(key), value};
-    return drs_map_value(drs_map_make(entries, map.map.count + 1));
+    struct drs_entry entry = {chassis_view_str(key), value};
+    return drs_map_value(drs_map_with(map.map, entry, arena));
 }
 
 static int wrong(const struct fitting *f, const char *path, const char *what)
@@ -123,7 +110,7 @@ static int validate_key(const struct fitting *f, const struct field *fields, con
 {
     const char *what = "is unknown; the fields there are";
     for (const struct field *field = fields; field->name != NULL; field++) {
-        if (chassis_view_eq(key, chassis_view_str(field->name))) {
+        if (chassis_view_is(key, field->name)) {
             return 0;
         }
         if (field->type != IGNORED) {
@@ -177,7 +164,7 @@ static int fit_one(const struct fitting *f, const struct field *field, const cha
     /* YAML takes the name 17 for a number, and protobuf's JSON writes a count as text. */
     struct chassis_view text = value->type == DRS_TEXT   ? value->text
                                : value->type == DRS_NULL ? chassis_view_str("")
-                                                         : drs_fields_json(*value, f->arena);
+                                                         : drs_json_text(*value, f->arena);
     if (field->type == TEXT) {
         *value =
             drs_text(text.len != 0 || field->text == NULL ? text : chassis_view_str(field->text));

@@ -16,6 +16,5 @@ int drs_fields_of_document(struct drs_value *value, struct chassis_arena *arena,
 /* A copy of `map` with this entry. */
 struct drs_value drs_fields_with(struct drs_value map, const char *key, struct drs_value value,
                                  struct chassis_arena *arena);
-struct chassis_view drs_fields_json(struct drs_value value, struct chassis_arena *arena);
 
 #endif

@@ -22,10 +22,10 @@ static struct drs_value scalar_of(const struct chassis_yaml_node *node, struct c
     /* A name such as 1.10 or 1e3 must keep its spelling. */
     if (node->plain && text_is_number(text) &&
         drs_json_parse(text, arena, &number, &ignored) == 0 &&
-        chassis_view_eq(text, drs_fields_json(number, arena))) {
+        chassis_view_eq(text, drs_json_text(number, arena))) {
         return number;
     }
-    return drs_text(chassis_view_str(drs_string(arena, text)));
+    return drs_text(chassis_view_str(chassis_arena_text(arena, text)));
 }
 
 static struct drs_value value_of(const struct chassis_yaml_node *node, struct chassis_arena *arena)
@@ -65,8 +65,7 @@ int drs_specs_add_text(struct drs_specs *specs, enum drs_kind kind, const char *
     struct drs_value value;
     chassis_buf_append_view(&decoded, text);
     int rc = chassis_text_decode("body", &decoded, err);
-    text = chassis_arena_copy(specs->arena, chassis_buf_view(&decoded));
-    chassis_buf_fini(&decoded);
+    text = chassis_arena_take(specs->arena, &decoded);
     if (rc == 0 && !is_json(text, specs->arena, &value)) {
         struct chassis_yaml *yaml = NULL;
         rc = chassis_yaml_parse(text, "body", &yaml, err);
@@ -86,8 +85,9 @@ static int add_document(struct drs_specs *specs, struct drs_value document,
         return 0;
     }
     if (drs_fields_of_document(&document, arena, &warnings, err) != 0 ||
-        drs_kind_parse(drs_string(arena, drs_value_get(document, "kind").text), &kind, err) != 0 ||
-        drs_specs_add(specs, kind, drs_string(arena, drs_value_get(document, "name").text),
+        drs_kind_parse(chassis_arena_text(arena, drs_value_get(document, "kind").text), &kind,
+                       err) != 0 ||
+        drs_specs_add(specs, kind, chassis_arena_text(arena, drs_value_get(document, "name").text),
                       drs_value_get(document, "spec"), err) != 0) {
         return err->code;
     }
@@ -136,8 +136,7 @@ int drs_specs_add_message(struct drs_specs *specs, const DQ(Resource) * resource
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "a resource has no specification");
     }
     int rc = chassis_json_print(&resource->base, NULL, &json, err);
-    struct chassis_view text = chassis_arena_copy(arena, chassis_buf_view(&json));
-    chassis_buf_fini(&json);
+    struct chassis_view text = chassis_arena_take(arena, &json);
     rc = rc == 0 ? drs_json_parse(text, arena, &value, err) : rc;
     if (rc != 0) {
         return rc;
@@ -145,7 +144,7 @@ int drs_specs_add_message(struct drs_specs *specs, const DQ(Resource) * resource
     value = drs_value_get(value, members[resource->spec_case]);
     struct drs_value name = drs_value_get(value, "name");
     return drs_specs_add(specs, (enum drs_kind)resource->spec_case,
-                         name.type == DRS_TEXT ? drs_string(arena, name.text) : "",
+                         name.type == DRS_TEXT ? chassis_arena_text(arena, name.text) : "",
                          drs_fields_with(value, "name", drs_null(), arena), err);
 }
 

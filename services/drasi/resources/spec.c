@@ -65,7 +65,7 @@ static int pipeline_of(struct drs_list names, struct drs_list middleware,
                 CHASSIS_VIEW_ARG(names.items[i].text));
         }
     }
-    *ret_json = names.count != 0 ? drs_fields_json(drs_list(stages, names.count), arena)
+    *ret_json = names.count != 0 ? drs_json_text(drs_list(stages, names.count), arena)
                                  : chassis_view_str("");
     return 0;
 }
@@ -107,8 +107,8 @@ static int fill_query(struct drs_specs *specs, struct drs_spec *spec, struct drs
     struct drs_query *parsed;
     spec->text = text_of(body, "query");
     spec->temporary = specs->temporary;
-    spec->gql = chassis_view_eq(language, chassis_view_str("GQL"));
-    if (!spec->gql && !chassis_view_eq(language, chassis_view_str("Cypher"))) {
+    spec->gql = chassis_view_is(language, "GQL");
+    if (!spec->gql && !chassis_view_is(language, "Cypher")) {
         return INVALID(err, "'spec.queryLanguage' must be Cypher or GQL");
     }
     if (drs_query_new(spec->text, spec->gql ? DRS_GQL : DRS_CYPHER, &parsed, err) != 0) {
@@ -142,7 +142,7 @@ static void fill_queries(struct drs_spec *spec, struct drs_value *body, struct c
         names[i].text = entries[i].key = given.entries[i].key;
         entries[i].value = drs_text(settings.type == DRS_TEXT   ? settings.text
                                     : settings.type == DRS_NULL ? chassis_view_str("")
-                                                                : drs_fields_json(settings, arena));
+                                                                : drs_json_text(settings, arena));
         any = any || entries[i].value.text.len != 0;
     }
     if (any) {
@@ -159,13 +159,13 @@ static struct drs_connector_spec connector_of(const struct drs_spec *spec, struc
     const struct drs_word *words = spec->queries.items;
     const char **queries = DRS_NEW(arena, const char *, spec->queries.n);
     for (size_t i = 0; i < spec->queries.n; i++) {
-        queries[i] = drs_string(arena, words[i].text);
+        queries[i] = chassis_arena_text(arena, words[i].text);
     }
     return (struct drs_connector_spec){
         .role = spec->kind == DRS_KIND_SOURCE ? DRS_CONNECTOR_SOURCE : DRS_CONNECTOR_REACTION,
-        .name = drs_string(arena, spec->name),
-        .kind = drs_string(arena, text_of(body, "kind")),
-        .properties = drs_fields_json(drs_value_get(body, "properties"), arena),
+        .name = chassis_arena_text(arena, spec->name),
+        .kind = chassis_arena_text(arena, text_of(body, "kind")),
+        .properties = drs_json_text(drs_value_get(body, "properties"), arena),
         .queries = queries,
         .n_queries = spec->queries.n,
     };
@@ -203,7 +203,7 @@ static int take_password(struct drs_specs *specs, struct drs_spec *spec,
         return INVALID(err, "property 'password' must be {kind: Secret, name: STORE, key: KEY}, "
                             "unless drasi.plain-passwords is set");
     }
-    spec->password = given.type == DRS_TEXT ? given.text : drs_fields_json(given, specs->arena);
+    spec->password = given.type == DRS_TEXT ? given.text : drs_json_text(given, specs->arena);
     if (chassis_view_eq(spec->password, mask)) {
         return INVALID(err, "property 'password' is the mask of an answer: give it again");
     }
@@ -218,8 +218,7 @@ static int fill_connector(struct drs_specs *specs, struct drs_spec *spec, struct
     struct chassis_buf json = {0};
     struct drs_value properties;
     int rc = drs_connector_validate(&connector, &json, err);
-    connector.properties = chassis_arena_copy(specs->arena, chassis_buf_view(&json));
-    chassis_buf_fini(&json);
+    connector.properties = chassis_arena_take(specs->arena, &json);
     rc = rc == 0 ? drs_json_parse(connector.properties, specs->arena, &properties, err) : rc;
     rc = rc == 0 ? take_password(specs, spec, &properties, err) : rc;
     if (rc == 0) {
@@ -270,7 +269,7 @@ int drs_specs_add(struct drs_specs *specs, enum drs_kind kind, const char *name,
     int rc = drs_fields_of_spec(kind, &body, arena, &warnings, err);
     rc = rc == 0 ? fill(specs, &spec, &body, &warnings, err) : rc;
     if (rc == 0) {
-        spec.body = drs_fields_json(body, arena);
+        spec.body = drs_json_text(body, arena);
         /* What cannot be read back would break every list of its kind. */
         rc = spec.body.len > BODY_BYTES_MAX ? INVALID(err, "it is larger than 256 KiB")
                                             : drs_spec_message(&spec, arena, &message, err);

@@ -24,7 +24,7 @@ int drs_resource_find(struct chassis_txn *txn, const char *container, enum drs_k
 /* What another system said may be in any encoding, or cut inside a character. */
 static char *valid_text(struct chassis_view text, struct chassis_arena *arena)
 {
-    char *copy = drs_string(arena, text);
+    char *copy = chassis_arena_text(arena, text);
     for (size_t at = 0; at < text.len;) {
         size_t n = chassis_utf8_len(text.data + at, text.len - at);
         if (n == 0) {

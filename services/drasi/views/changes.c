@@ -4,8 +4,6 @@
 
 #define INVALID(err, ...) chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, __VA_ARGS__)
 
-enum { LABELS_MAX = 64 }; /* the machine would refuse the whole command, with others' changes */
-
 /* The unit is told by the size: 10 digits are seconds, 13 milliseconds, and so on. */
 static int64_t milliseconds(uint64_t timestamp)
 {
@@ -15,31 +13,27 @@ static int64_t milliseconds(uint64_t timestamp)
                                                                 : timestamp / 1000000);
 }
 
-static bool is(struct chassis_view text, const char *word)
-{
-    return chassis_view_eq(text, chassis_view_str(word));
-}
-
 static int complete(struct drs_change change, struct chassis_view operation,
                     struct chassis_view type, struct drs_change *ret_change,
                     struct chassis_error *err)
 {
-    change.operation = is(operation, "update")   ? DRS_UPDATE
-                       : is(operation, "insert") ? DRS_INSERT
-                                                 : DRS_DELETE;
-    change.element.is_relation = is(type, "relation");
+    change.operation = chassis_view_is(operation, "update")   ? DRS_UPDATE
+                       : chassis_view_is(operation, "insert") ? DRS_INSERT
+                                                              : DRS_DELETE;
+    change.element.is_relation = chassis_view_is(type, "relation");
     if (change.operation == DRS_DELETE) {
-        if (!is(operation, "delete")) {
+        if (!chassis_view_is(operation, "delete")) {
             return INVALID(err, "'operation' must be insert, update or delete");
         }
         change.element = (struct drs_element){.id = change.element.id};
-    } else if (!change.element.is_relation && !is(type, "node")) {
+    } else if (!change.element.is_relation && !chassis_view_is(type, "node")) {
         return INVALID(err, "'element.type' must be node or relation");
     } else if (!change.element.is_relation &&
                change.element.from_id.len + change.element.to_id.len != 0) {
         return INVALID(err, "only a relation has 'from' and 'to'");
-    } else if (change.element.labels.count > LABELS_MAX) {
-        return INVALID(err, "an element has at most %d labels", LABELS_MAX);
+    } else if (change.element.labels.count > DRS_LABELS_MAX) {
+        /* The machine would refuse the whole command, with the changes of others. */
+        return INVALID(err, "an element has at most %d labels", DRS_LABELS_MAX);
     }
     int rc = drs_change_validate(&change, err);
     if (rc == 0) {
@@ -99,8 +93,7 @@ static void check_spelling(struct drs_value element, struct chassis_error *err)
                                                                                   : NULL;
     for (size_t i = 0; missing != NULL && i < element.map.count; i++) {
         struct chassis_view key = element.map.entries[i].key;
-        if (!is(key, "type") && !is(key, "id") && !is(key, "labels") && !is(key, "properties") &&
-            !is(key, "from") && !is(key, "to")) {
+        if (drs_word_index(key, "type, id, labels, properties, from, to", ", ", strncmp) < 0) {
             INVALID(err, "the element has no '%s', but the unknown member '%.*s'", missing,
                     CHASSIS_VIEW_ARG(key));
             return;
@@ -118,7 +111,7 @@ int drs_change_of_json(struct drs_value json, struct chassis_arena *arena,
     struct drs_value e = member(json, "element", DRS_MAP, err),
                      time = drs_value_get(json, "timestamp");
     struct chassis_view operation = member(json, "operation", DRS_TEXT, err).text;
-    if (e.type == DRS_MAP && !is(operation, "delete")) {
+    if (e.type == DRS_MAP && !chassis_view_is(operation, "delete")) {
         check_spelling(e, err);
     }
     e = e.type == DRS_MAP ? e : json; /* a delete of the original has its id here */

@@ -89,7 +89,7 @@ static int read_page(struct drs_request *r, struct chassis_txn *txn, struct chas
     }
     if (r->format == DRS_PROTOBUF) {
         response.sequence = page.sequence;
-        response.next_page_token = drs_string(&r->arena, page.next);
+        response.next_page_token = chassis_arena_text(&r->arena, page.next);
         chassis_encode(&response, &r->answer);
     } else {
         print_page(&page, &r->answer);
@@ -170,7 +170,7 @@ static int read_plans(struct drs_request *r, struct chassis_txn *txn, struct cha
                 chassis_view_str(chassis_arena_printf(&r->arena, "%s%s", title, e.warnings[k])));
         }
     }
-    response.plan = drs_string(&r->arena, chassis_buf_view(&plan));
+    response.plan = chassis_arena_text(&r->arena, chassis_buf_view(&plan));
     response.warnings = warnings.items;
     response.n_warnings = warnings.n;
     chassis_buf_fini(&plan);

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "draco/objects/url.h"
+#include "base/percent.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 __typeof__(draco_keys_mac) __wrap_draco_keys_mac;
@@ -33,7 +34,7 @@ static void check(const char *path, const struct draco_url *url,
     struct chassis_buf given = {0}, made = {0};
     const char *name = strrchr(path, '/') + 1;
     chassis_buf_printf(&given, "/objects/%.*s", (int)(name - path), path);
-    draco_url_escape(name, "", &given);
+    percent_encode(chassis_view_str(name), PERCENT_UNRESERVED, &given);
     chassis_buf_printf(&given, "?m=%s&a=%s&e=%s&n=%s&k=k&s=s", url->m, url->a, url->e, url->n);
     draco_url_sign(NULL, url->path, grant, &made, NULL);
     CHASSIS_ASSERT(chassis_view_eq(chassis_buf_view(&given), chassis_buf_view(&made)));

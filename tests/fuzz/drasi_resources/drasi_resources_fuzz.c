@@ -18,8 +18,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     drs_specs_add_file(&specs, &file, &err);
     for (size_t i = 0; i < specs.n; i++) {
         const struct drs_spec *spec = &specs.items[i];
-        int rc = drs_specs_add_text(&again, spec->kind, drs_string(&arena, spec->name), spec->body,
-                                    &err);
+        int rc = drs_specs_add_text(&again, spec->kind, chassis_arena_text(&arena, spec->name),
+                                    spec->body, &err);
         CHASSIS_ASSERT(rc == 0 && chassis_view_eq(spec->body, again.items[i].body));
     }
     if (drs_json_parse(chassis_view(data, size), &arena, &json, &err) == 0) {

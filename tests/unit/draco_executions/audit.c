@@ -2,6 +2,7 @@
 #include "base/assert.h"
 #include "draco/executions/edit.h"
 #include "rig.h"
+#include "draco/catalog/catalog.h"
 
 struct audit {
     struct chassis_txn *txn;
@@ -32,9 +33,9 @@ static void audit_one(struct audit *a, const struct draco_execution *e)
     CHASSIS_ASSERT(has(a, &draco_definitions,
                        draco_definition_key(&key, id.version, e->policy.definition), NULL));
     CHASSIS_ASSERT(has(a, &draco_timers, draco_timer_key(&key, e->timer_ms, own), NULL));
-    CHASSIS_ASSERT(has(a, &draco_tenants, draco_tenant_key(&key, id.tenant, own), NULL));
+    CHASSIS_ASSERT(has(a, &draco_tenants, draco_name_key(&key, id.tenant, own), NULL));
     CHASSIS_ASSERT(has(a, &draco_idempotency,
-                       draco_tenant_key(&key, id.tenant, request.idempotency_key),
+                       draco_name_key(&key, id.tenant, request.idempotency_key),
                        NULL) == (request.idempotency_key.len != 0));
     CHASSIS_ASSERT(has(a, &draco_queue, draco_queue_key(&key, &id, e), NULL) ==
                    (queued && e->resume_ms == 0));

@@ -127,9 +127,7 @@ static struct chassis_view truncated_page(const struct drs_cursor *q, struct drs
     }
     json.len--;
     chassis_buf_append_str(&json, ",\"truncated\":true}");
-    struct chassis_view copy = chassis_arena_copy(arena, chassis_buf_view(&json));
-    chassis_buf_fini(&json);
-    return copy;
+    return chassis_arena_take(arena, &json);
 }
 
 static int cloud_event(const struct drs_cursor *q, const struct drs_outgoing *item,

@@ -58,7 +58,7 @@ static int attach(struct delivery *d, struct chassis_txn *txn, struct drs_cursor
     c->query_numbers[q - d->cursors] = q->number;
     pthread_mutex_unlock(&c->mutex);
     rc = drs_read_delivery(txn, c->spec.id, q->number, &d->arena, &stored, err);
-    if (rc == 0 && chassis_view_eq(stored.state, chassis_view_str(d->origin))) {
+    if (rc == 0 && chassis_view_is(stored.state, d->origin)) {
         q->known = true;
         q->sequence = stored.sequence;
     } else if (strcmp(d->on_gap, "skip") == 0) {

@@ -37,7 +37,7 @@ static void add_items(Drasi__V1__QueryResult *result, const struct drs_header *h
     for (size_t i = 0; i < event->n; i++) {
         const struct drs_diff *diff = &event->diffs[i];
         Drasi__V1__QueryResultItem *item =
-            drs_message_new(arena, &drasi__v1__query_result_item__descriptor);
+            chassis_message_new(arena, &drasi__v1__query_result_item__descriptor);
         item->item_type = !diff->before ? ITEM(ADD) : !diff->after ? ITEM(DELETE) : ITEM(UPDATE);
         item->row_signature = diff->signature;
         item->before = diff->before != NULL ? drs_row_message(header, diff->before, arena) : NULL;
@@ -54,8 +54,8 @@ static int process(struct consumer *k, Drasi__V1__QueryResult *result, enum drs_
                    struct chassis_error *err)
 {
     Drasi__V1__ProcessResultsRequest request = DRASI__V1__PROCESS_RESULTS_REQUEST__INIT;
-    Drasi__V1__ProcessResultsRequest__MetadataEntry *entry =
-        drs_message_new(&k->arena, &drasi__v1__process_results_request__metadata_entry__descriptor);
+    Drasi__V1__ProcessResultsRequest__MetadataEntry *entry = chassis_message_new(
+        &k->arena, &drasi__v1__process_results_request__metadata_entry__descriptor);
     request.results = result;
     if (signal != DRS_SIGNAL_NONE) {
         entry->key = drs_unconst("controlSignal");

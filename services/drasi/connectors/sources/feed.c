@@ -212,9 +212,8 @@ static void take_dropped(struct drs_feed *f, size_t i, struct chassis_arena *are
     struct chassis_reader in = chassis_reader(f->entries[i].write.change);
     struct drs_element e = drs_change_decode(&in, arena).element;
     struct chassis_view label = e.labels.items[0];
-    struct drs_feed_change dead = {.id = e.id,
-                                   .label = chassis_arena_strndup(arena, label.data, label.len),
-                                   .properties = e.properties};
+    struct drs_feed_change dead = {
+        .id = e.id, .label = chassis_arena_text(arena, label), .properties = e.properties};
     publish_dead(f, &dead, "the element has or had more than 64 KiB");
 }
 
