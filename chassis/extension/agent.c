@@ -138,21 +138,12 @@ static void job_free(struct chassis_job *job)
     free(job);
 }
 
-static void job_ended(struct chassis_task *task)
+static void job_ended(void *data)
 {
-    struct chassis_job *job = chassis_container_of(task, struct chassis_job, task);
+    struct chassis_job *job = data;
     struct chassis_agent *a = job->agent;
     job_free(job);
     step(a);
-}
-
-/* On a thread of the pool. */
-static void job_run(struct chassis_task *task)
-{
-    struct chassis_job *job = chassis_container_of(task, struct chassis_job, task);
-    job_work(job);
-    task->run = job_ended;
-    chassis_post(job->options->executor, task);
 }
 
 /* ---- Take ---- */
@@ -231,8 +222,8 @@ static void beaten(const struct chassis_reply *reply, void *data)
         job->leased_ns = reply->code == 0 ? now_ns : job->leased_ns;
         if (job->state == JOB_CONFIRMING && reply->code == 0 && !job->lost) {
             job->state = JOB_RUNNING;
-            job->task.run = job_run;
-            chassis_post(chassis_os_pool_executor(a->pool), &job->task);
+            job->work = (struct chassis_work){job_work, job_ended, .data = job};
+            chassis_work_post(&job->work, chassis_os_pool_executor(a->pool), a->options.executor);
         } else if (job->state == JOB_CONFIRMING && job->stopped) {
             job_free(job);
         }

@@ -10,6 +10,7 @@
 #include "base/list.h"
 #include "extension/agent.h"
 #include "extension/proto.h"
+#include "os/work.h"
 
 struct job_object {
     char *name;
@@ -31,7 +32,7 @@ struct chassis_job {
     /* The executor's. */
     struct chassis_agent *agent;
     struct chassis_list link;
-    struct chassis_task task;
+    struct chassis_work work;
     EXT(Attempt) attempt;
     enum { JOB_TAKEN, JOB_CONFIRMING, JOB_RUNNING } state;
     uint64_t leased_ns;
@@ -49,8 +50,8 @@ struct chassis_job {
     char progress_text[CHASSIS_ERROR_TEXT_MAX];
 };
 
-/* work.c: everything from the download to the report. It blocks. */
-void job_work(struct chassis_job *job);
+/* work.c: all of a job, from the download to the report. It blocks. */
+void job_work(void *data);
 /* A report that names the attempt. A negative `percent` is left out. */
 EXT(ReportRequest) job_report(const struct chassis_job *job, double percent);
 

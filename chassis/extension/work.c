@@ -14,6 +14,7 @@
 #include "extension/internal.h"
 #include "extension/object.h"
 #include "os/os.h"
+#include "os/files.h"
 
 enum {
     WALK_FILES_MAX = 16,
@@ -52,18 +53,14 @@ static int unlock_entry(const char *path, const struct stat *file, int kind, str
     return 0;
 }
 
-static int remove_entry(const char *path, const struct stat *file, int kind, struct FTW *place)
-{
-    return remove(path);
-}
-
 /* Unpacked archives often have directories that are read-only. */
 static void remove_directory(const char *root)
 {
     nftw(root, unlock_entry, WALK_FILES_MAX, FTW_PHYS);
-    if (nftw(root, remove_entry, WALK_FILES_MAX, FTW_PHYS | FTW_DEPTH) != 0) {
+    int rc = chassis_os_remove_tree(root);
+    if (rc != 0) {
         chassis_log_warn(chassis_log_module("agent"), "a job's directory stays",
-                         chassis_f_str("path", root), chassis_f_code(-errno));
+                         chassis_f_str("path", root), chassis_f_code(rc));
     }
 }
 
@@ -235,8 +232,9 @@ static void finish(struct chassis_job *job, int rc)
         chassis_f_str("why", rc == 0 ? report.status_message : err.text));
 }
 
-void job_work(struct chassis_job *job)
+void job_work(void *data)
 {
+    struct chassis_job *job = data;
     const struct chassis_extension *extension = &job->options->extension;
     int rc = prepare(job);
     rc = rc != 0 ? rc : extension->run(job, extension->data);

@@ -5,8 +5,11 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <sys/resource.h>
+#include <errno.h>
+#include <ftw.h>
+#include <stdio.h>
 
-enum { FILES_MAX = 1 << 20, FILES_STORAGE = 64 };
+enum { FILES_MAX = 1 << 20, FILES_STORAGE = 64, OPEN_FOLDERS_MAX = 8 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 /* Constant once raised. */
@@ -49,4 +52,15 @@ void chassis_os_files_storage_end(void)
         (void)setrlimit(RLIMIT_NOFILE, &usual);
     }
     pthread_mutex_unlock(&lock);
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+    return remove(path) == 0 || errno == ENOENT ? 0 : -1; /* another process may have been faster */
+}
+
+int chassis_os_remove_tree(const char *path)
+{
+    int rc = nftw(path, remove_entry, OPEN_FOLDERS_MAX, FTW_DEPTH | FTW_PHYS);
+    return rc == 0 || errno == ENOENT ? 0 : -errno;
 }

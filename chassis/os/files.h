@@ -11,4 +11,7 @@ void chassis_os_files_raise(void);
 void chassis_os_files_storage_begin(void);
 void chassis_os_files_storage_end(void);
 
+/* Removes a folder with all in it, if it exists. Follows no link. 0, or -errno. */
+int chassis_os_remove_tree(const char *path);
+
 #endif

@@ -5,11 +5,14 @@
 #include "base/assert.h"
 #include "os/os.h"
 
+enum { LOOK_MS = 100 };
+
 struct chassis_future {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     bool completed, waited;
     struct chassis_error result;
+    struct chassis_buf bytes;
 };
 
 struct chassis_future *chassis_future_new(void)
@@ -27,6 +30,7 @@ static void unlock_or_free(struct chassis_future *f)
     if (last) {
         pthread_cond_destroy(&f->changed);
         pthread_mutex_destroy(&f->mutex);
+        chassis_buf_fini(&f->bytes);
         free(f);
     }
 }
@@ -46,6 +50,38 @@ void chassis_future_done(void *future)
     chassis_future_complete(0, "", future);
 }
 
+struct chassis_buf *chassis_future_bytes(struct chassis_future *future)
+{
+    return &future->bytes;
+}
+
+/* Under the mutex. `code` and `text` stand in for a result that has not come. */
+static int end_wait(struct chassis_future *f, int code, const char *text, struct chassis_error *err)
+{
+    int rc = f->completed ? f->result.code : code;
+    if (rc != 0) {
+        chassis_error_set(err, rc, "%s", f->completed ? f->result.text : text);
+    }
+    f->waited = true;
+    unlock_or_free(f);
+    return rc;
+}
+
+int chassis_future_wait_unless(struct chassis_future *f, const atomic_bool *stop,
+                               const char *stop_text, struct chassis_buf *ret_bytes,
+                               struct chassis_error *err)
+{
+    pthread_mutex_lock(&f->mutex);
+    while (!f->completed && !*stop) {
+        uint64_t until_ns = chassis_os_monotonic_ns() + LOOK_MS * CHASSIS_NS_PER_MS;
+        chassis_os_cond_wait_until(&f->changed, &f->mutex, until_ns);
+    }
+    if (f->completed && f->result.code == 0 && ret_bytes != NULL) {
+        *ret_bytes = chassis_buf_move(&f->bytes);
+    }
+    return end_wait(f, CHASSIS_CANCELLED, stop_text, err);
+}
+
 int chassis_future_wait_for(struct chassis_future *f, uint64_t timeout_ms, const char *timeout_text,
                             struct chassis_error *err)
 {
@@ -55,13 +91,7 @@ int chassis_future_wait_for(struct chassis_future *f, uint64_t timeout_ms, const
     pthread_mutex_lock(&f->mutex);
     while (!f->completed && chassis_os_cond_wait_until(&f->changed, &f->mutex, deadline_ns)) {
     }
-    int rc = f->completed ? f->result.code : CHASSIS_DEADLINE_EXCEEDED;
-    if (rc != 0) {
-        chassis_error_set(err, rc, "%s", f->completed ? f->result.text : timeout_text);
-    }
-    f->waited = true;
-    unlock_or_free(f);
-    return rc;
+    return end_wait(f, CHASSIS_DEADLINE_EXCEEDED, timeout_text, err);
 }
 
 void chassis_future_wait(struct chassis_future *future)

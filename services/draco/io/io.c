@@ -90,26 +90,16 @@ void draco_io_start(struct draco_io *io, void (*start)(void *op))
     chassis_post(chassis_loop(self.chassis), &io->task);
 }
 
-static void run_then(struct chassis_task *task)
+static void post_work(void *op)
 {
-    struct draco_io *io = chassis_container_of(task, struct draco_io, task);
-    io->then(io);
+    chassis_work_post(&((struct draco_io *)op)->work, draco_io_threads(),
+                      chassis_loop(self.chassis));
 }
 
-static void run_work(struct chassis_task *task)
+void draco_io_start_work(struct draco_io *io, void (*work)(void *op), void (*then)(void *op))
 {
-    struct draco_io *io = chassis_container_of(task, struct draco_io, task);
-    io->work(io);
-    task->run = run_then;
-    chassis_post(chassis_loop(self.chassis), task);
-}
-
-void draco_io_work(struct draco_io *io, void (*work)(void *op), void (*then)(void *op))
-{
-    io->work = work;
-    io->then = then;
-    io->task.run = run_work;
-    chassis_post(draco_io_threads(), &io->task);
+    io->work = (struct chassis_work){work, then, .data = io};
+    draco_io_start(io, post_work);
 }
 
 struct chassis_executor *draco_io_threads(void)

@@ -13,6 +13,7 @@
 
 #include "base/list.h"
 #include "fetch/fetch.h"
+#include "os/work.h"
 
 /* The first member of an operation's own struct. */
 struct draco_io {
@@ -23,7 +24,8 @@ struct draco_io {
     /* Private. */
     void (*done)(void *data, const struct chassis_error *err);
     void *data;
-    void (*start)(void *op), (*work)(void *op), (*then)(void *op);
+    void (*start)(void *op);
+    struct chassis_work work;
     struct chassis_list link;
     struct chassis_task task;
 };
@@ -36,12 +38,12 @@ void *draco_io_new(size_t size, void (*done)(void *data, const struct chassis_er
                    void *data);
 /* Any thread. `start` runs later on the loop, unless the operation is abandoned by then. */
 void draco_io_start(struct draco_io *io, void (*start)(void *op));
-/* Runs `work` on a thread that may block, and `then` on the loop. */
-void draco_io_work(struct draco_io *io, void (*work)(void *op), void (*then)(void *op));
+/* The same, but it runs `work` on a thread that may block, and `then` on the loop. */
+void draco_io_start_work(struct draco_io *io, void (*work)(void *op), void (*then)(void *op));
 /* One part is finished. After the last one `done` runs. */
 void draco_io_finish(void *op);
 
-/* Any thread. The threads of draco_io_work, also for tasks that belong to a call. */
+/* Any thread. The threads of draco_io_start_work, also for tasks that belong to a call. */
 struct chassis_executor *draco_io_threads(void);
 /* Not for an operation that is abandoned. libcurl is loaded at the first use. */
 int draco_io_fetch(struct chassis_fetch_request *request, struct chassis_error *err);

@@ -63,11 +63,6 @@ static void stat_all(void *op)
     }
 }
 
-static void start_stat(void *op)
-{
-    draco_io_work(op, stat_all, draco_io_finish);
-}
-
 static void on_head(struct chassis_fetch_request *head)
 {
     struct item *item = chassis_container_of(head, struct item, head);
@@ -144,7 +139,9 @@ void draco_objects_check(const struct draco_objects_provided *provided,
             object->max_bytes != 0 ? object->max_bytes : draco_objects.bytes_max;
         check->items[i].check = check;
     }
-    bool on_disk =
-        provider == OBJECTS_SMB || (provider == OBJECTS_FILE && objects_are_here(home->node));
-    draco_io_start(&check->io, on_disk ? start_stat : start_heads);
+    if (provider == OBJECTS_SMB || (provider == OBJECTS_FILE && objects_are_here(home->node))) {
+        draco_io_start_work(&check->io, stat_all, draco_io_finish);
+    } else {
+        draco_io_start(&check->io, start_heads);
+    }
 }

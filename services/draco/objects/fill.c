@@ -122,11 +122,6 @@ static void hand_over(void *op)
     draco_io_finish(f);
 }
 
-static void start_signing(void *op)
-{
-    draco_io_work(op, sign_all, hand_over);
-}
-
 static void fill_later(const struct request *r, enum objects_provider provider,
                        draco_objects_done_fn done, void *data)
 {
@@ -144,7 +139,11 @@ static void fill_later(const struct request *r, enum objects_provider provider,
         slot->grant.execution_id = id;
         slot->grant.name = chassis_arena_strdup(own, slot->grant.name);
     }
-    draco_io_start(&f->io, provider == OBJECTS_SERVICE ? ask_provider : start_signing);
+    if (provider == OBJECTS_SERVICE) {
+        draco_io_start(&f->io, ask_provider);
+    } else {
+        draco_io_start_work(&f->io, sign_all, hand_over);
+    }
 }
 
 static void fill(const struct request *r, draco_objects_done_fn done, void *data)

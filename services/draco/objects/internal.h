@@ -83,7 +83,5 @@ bool objects_commit_pending(const struct draco_url_grant *grant);
 /* sweep.c */
 void objects_sweep_start(void);
 void objects_sweep_stop(void);
-/* Follows no link. 0, or -errno. */
-int objects_remove_tree(const char *path);
 
 #endif

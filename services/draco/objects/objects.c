@@ -6,6 +6,7 @@
 #include "os/disk.h"
 #include "replica/store.h"
 #include "runtime/runtime.h"
+#include "os/files.h"
 
 struct objects draco_objects;
 CONFIG_TABLE(draco_objects_config, objects, OBJECTS_KEYS);
@@ -98,7 +99,7 @@ static int open_directory(struct objects *o, struct chassis_error *err)
                        named ? "" : "/objects");
     int rc = (size_t)len < sizeof o->root ? disk->ops->mkdir(disk, o->root) : -ENAMETOOLONG;
     snprintf(o->partial, sizeof o->partial, "%s/.partial-%s", o->root, draco_objects_node());
-    rc = rc == 0 ? objects_remove_tree(o->partial) : rc; /* what a crash has left */
+    rc = rc == 0 ? chassis_os_remove_tree(o->partial) : rc; /* what a crash has left */
     return rc != 0 ? chassis_error_code(err, rc, "open draco.objects.directory '%s'", o->root) : 0;
 }
 

@@ -5,12 +5,12 @@
  */
 #include <dirent.h>
 #include <fnmatch.h>
-#include <ftw.h>
 
 #include "draco/objects/internal.h"
 #include "os/future.h"
 #include "os/os.h"
 #include "replica/store.h"
+#include "os/files.h"
 
 #define UUID_PATTERN                                                                               \
     "????????"                                                                                     \
@@ -19,7 +19,7 @@
     "-????"                                                                                        \
     "-????????????" /* in parts, against trigraphs */
 
-enum { BATCH = 256, FIRST_SWEEP_MS = 60000, OPEN_FOLDERS_MAX = 8 };
+enum { BATCH = 256, FIRST_SWEEP_MS = 60000 };
 
 struct sweep {
     struct draco_io io;
@@ -32,19 +32,6 @@ struct sweep {
 
 static struct chassis_timer timer;
 static bool stopped;
-
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *walk)
-{
-    return remove(path) == 0 || errno == ENOENT ? 0
-                                                : -1; /* another instance may have been faster */
-}
-
-int objects_remove_tree(const char *path)
-{
-    return nftw(path, remove_entry, OPEN_FOLDERS_MAX, FTW_DEPTH | FTW_PHYS) == 0 || errno == ENOENT
-               ? 0
-               : -errno;
-}
 
 static void on_barrier(struct chassis_read *barrier)
 {
@@ -99,7 +86,7 @@ static void remove_if_gone(struct sweep *s, const char *id)
     }
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/%.255s", draco_objects.root, id);
-    int rc = objects_remove_tree(path);
+    int rc = chassis_os_remove_tree(path);
     s->n_removed += rc == 0;
     if (rc != 0) {
         chassis_error_code(&s->io.error, rc, "remove '%s'", path);
@@ -121,11 +108,6 @@ static void sweep(void *op)
         }
     }
     closedir(dir);
-}
-
-static void start_sweep(void *op)
-{
-    draco_io_work(op, sweep, draco_io_finish);
 }
 
 static void on_swept(void *op, const struct chassis_error *err)
@@ -152,7 +134,7 @@ static void on_swept(void *op, const struct chassis_error *err)
 
 static void on_timer(struct chassis_timer *t)
 {
-    draco_io_start(draco_io_new(sizeof(struct sweep), on_swept, NULL), start_sweep);
+    draco_io_start_work(draco_io_new(sizeof(struct sweep), on_swept, NULL), sweep, draco_io_finish);
 }
 
 /* The first sweep comes soon, or an instance that restarts often would never have one. */

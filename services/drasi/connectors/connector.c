@@ -9,8 +9,10 @@
 #include "os/os.h"
 #include "replica/replica.h"
 #include "runtime/runtime.h"
+#include "os/future.h"
 
-enum { LOOK_MS = 100 }; /* how often a waiting thread looks whether it was stopped */
+#define STOPPED "the connector was stopped"
+
 enum { LEASE_MS = 25 }; /* half the shortest election timeout */
 
 /* Spaces at the end of the last line of text stay. */
@@ -65,70 +67,26 @@ void drs_connector_wake(struct drs_connector *c)
 
 /* --- a request whose answer may come after the connector has gone --- */
 
+/* Its callback frees it. */
 struct request {
-    pthread_mutex_t mutex;
-    pthread_cond_t answered;
-    bool done, abandoned;
-    struct chassis_error error;
-    struct chassis_buf response;
+    struct chassis_future *future;
     union {
         struct chassis_proposal proposal;
         struct chassis_read read;
     };
 };
 
-static struct request *request_new(void)
+static struct request *request_new(struct chassis_future *future)
 {
     struct request *r = chassis_base_zalloc(sizeof *r);
-    pthread_mutex_init(&r->mutex, NULL);
-    pthread_cond_init(&r->answered, NULL);
+    r->future = future;
     return r;
-}
-
-static void request_free(struct request *r)
-{
-    pthread_mutex_destroy(&r->mutex);
-    pthread_cond_destroy(&r->answered);
-    chassis_buf_fini(&r->response);
-    free(r);
 }
 
 static void request_answer(struct request *r, int code, const char *text)
 {
-    chassis_error_set(&r->error, code, "%s", text[0] != '\0' ? text : chassis_status_text(code));
-    pthread_mutex_lock(&r->mutex);
-    bool abandoned = r->abandoned;
-    r->done = true;
-    pthread_cond_signal(&r->answered);
-    pthread_mutex_unlock(&r->mutex);
-    if (abandoned) {
-        request_free(r);
-    }
-}
-
-/* Takes the request. */
-static int request_wait(struct drs_connector *c, struct request *r,
-                        struct chassis_buf *ret_response, struct chassis_error *err)
-{
-    pthread_mutex_lock(&r->mutex);
-    while (!r->done && !c->stopping) {
-        uint64_t until_ns = chassis_os_monotonic_ns() + LOOK_MS * CHASSIS_NS_PER_MS;
-        chassis_os_cond_wait_until(&r->answered, &r->mutex, until_ns);
-    }
-    bool done = r->done;
-    r->abandoned = !done;
-    pthread_mutex_unlock(&r->mutex);
-    if (!done) {
-        return chassis_error_set(err, CHASSIS_CANCELLED, "the connector was stopped");
-    }
-    int rc = r->error.code;
-    if (rc != 0) {
-        chassis_error_set(err, rc, "%s", r->error.text);
-    } else if (ret_response != NULL) {
-        *ret_response = chassis_buf_move(&r->response);
-    }
-    request_free(r);
-    return rc;
+    chassis_future_complete(code, text[0] != '\0' ? text : chassis_status_text(code), r->future);
+    free(r);
 }
 
 static void on_read(struct chassis_read *read)
@@ -139,11 +97,12 @@ static void on_read(struct chassis_read *read)
 
 int drs_connector_catch_up(struct drs_connector *c, struct chassis_error *err)
 {
-    struct request *r = request_new();
+    struct chassis_future *future = chassis_future_new();
+    struct request *r = request_new(future);
     r->read.executor = chassis_loop(c->options->chassis);
     r->read.done = on_read;
     chassis_consensus_read(c->consensus, &r->read);
-    return request_wait(c, r, NULL, err);
+    return chassis_future_wait_unless(future, &c->stopping, STOPPED, NULL, err);
 }
 
 int drs_connector_confirm_leader(struct drs_connector *c, struct chassis_error *err)
@@ -167,9 +126,10 @@ int drs_connector_confirm_leader(struct drs_connector *c, struct chassis_error *
 static void on_proposed(struct chassis_proposal *p)
 {
     struct request *r = chassis_container_of(p, struct request, proposal);
-    r->response = chassis_buf_move(&p->result);
-    bool refused = p->status != 0 && r->response.len != 0; /* the result is the reason then */
-    request_answer(r, p->status, refused ? (const char *)r->response.data : p->error.text);
+    struct chassis_buf *result = chassis_future_bytes(r->future);
+    *result = chassis_buf_move(&p->result);
+    bool refused = p->status != 0 && result->len != 0; /* the result is the reason then */
+    request_answer(r, p->status, refused ? (const char *)result->data : p->error.text);
 }
 
 int drs_connector_propose(struct drs_connector *c, const struct record_layout *layout,
@@ -177,12 +137,13 @@ int drs_connector_propose(struct drs_connector *c, const struct record_layout *l
                           struct chassis_error *err)
 {
     if (c->stopping) {
-        return chassis_error_set(err, CHASSIS_CANCELLED, "the connector was stopped");
+        return chassis_error_set(err, CHASSIS_CANCELLED, STOPPED);
     }
-    struct request *r = request_new();
+    struct chassis_future *future = chassis_future_new();
+    struct request *r = request_new(future);
     replica_propose(c->consensus, &r->proposal, layout, command, chassis_loop(c->options->chassis),
                     on_proposed);
-    return request_wait(c, r, ret_result, err);
+    return chassis_future_wait_unless(future, &c->stopping, STOPPED, ret_result, err);
 }
 
 /* --- other services --- */
@@ -212,20 +173,22 @@ void drs_remote_close(struct drs_remote *remote)
 static void on_reply(const struct chassis_reply *reply, void *data)
 {
     struct request *r = data;
-    chassis_buf_append_view(&r->response, reply->encoded);
+    chassis_buf_append_view(chassis_future_bytes(r->future), reply->encoded);
     request_answer(r, reply->code, reply->text);
 }
 
 int drs_remote_call(struct drs_remote *remote, const struct chassis_method *method,
                     const void *request, void **ret_response, struct chassis_error *err)
 {
-    struct request *r = request_new();
+    struct chassis_future *future = chassis_future_new();
+    struct request *r = request_new(future);
     struct chassis_buf response = {0};
     struct chassis_call_options options = {.timeout_ms = remote->timeout_ms,
                                            .metadata = &remote->metadata,
                                            .n_metadata = remote->metadata.key != NULL};
     chassis_client_call(remote->client, method, request, &options, on_reply, r);
-    int rc = request_wait(remote->connector, r, &response, err);
+    int rc =
+        chassis_future_wait_unless(future, &remote->connector->stopping, STOPPED, &response, err);
     chassis_arena_fini(&remote->arena);
     chassis_arena_init(&remote->arena, NULL, 0, 0);
     if (rc == 0 && ret_response != NULL) {

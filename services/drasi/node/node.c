@@ -21,30 +21,17 @@ int64_t drs_wall_ms(void)
 
 /* ---- work on other threads ---- */
 
-static void work_done(struct chassis_task *task)
+void drs_node_work_done(struct drs_node *node)
 {
-    struct drs_work *work = chassis_container_of(task, struct drs_work, task);
-    struct drs_node *node = work->node;
-    work->done(work);
     if (--node->works == 0 && node->closed != NULL) {
         node->closed(node->closed_data);
     }
 }
 
-static void work_run(struct chassis_task *task)
-{
-    struct drs_work *work = chassis_container_of(task, struct drs_work, task);
-    work->run(work);
-    task->run = work_done;
-    chassis_post(work->node->replica.loop, task);
-}
-
-void drs_node_work(struct drs_node *node, struct drs_work *work)
+void drs_node_work(struct drs_node *node, struct chassis_work *work)
 {
     node->works++;
-    work->node = node;
-    work->task.run = work_run;
-    chassis_post(chassis_workers(node->replica.chassis), &work->task);
+    chassis_work_post(work, chassis_workers(node->replica.chassis), node->replica.loop);
 }
 
 /* ---- listeners ---- */
@@ -155,9 +142,9 @@ bool drs_node_cut_off(struct drs_node *node)
     return node->leaderless_s >= DRS_LEADERLESS_S && !has_leader(node);
 }
 
-static void upkeep(struct drs_work *work)
+static void upkeep(void *data)
 {
-    struct drs_node *node = work->node;
+    struct drs_node *node = data;
     struct chassis_error err = {0};
     bool broken = drs_access_load(node, &err) != 0;
     if (broken && !node->keys_broken) {
@@ -170,9 +157,11 @@ static void upkeep(struct drs_work *work)
     }
 }
 
-static void upkeep_done(struct drs_work *work)
+static void upkeep_done(void *data)
 {
-    work->node->upkeep_busy = false;
+    struct drs_node *node = data;
+    node->upkeep_busy = false;
+    drs_node_work_done(node);
 }
 
 static void every_second(struct chassis_timer *timer)
@@ -242,7 +231,7 @@ void drs_node_init(struct drs_node *node)
     node->commit.run = after_commit;
     node->round.run = run_round;
     node->second.run = every_second;
-    node->upkeep = (struct drs_work){.run = upkeep, .done = upkeep_done};
+    node->upkeep = (struct chassis_work){.run = upkeep, .done = upkeep_done, .data = node};
     node->walk.node = node->tick.node = node;
     chassis_list_init(&node->waiting);
     chassis_list_init(&node->ready);

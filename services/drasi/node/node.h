@@ -12,6 +12,7 @@
 #include "drasi/machine/machine.h"
 #include "drasi/machine/read.h"
 #include "replica/service.h"
+#include "os/work.h"
 
 /* clang-format off */
 #define DRS_KEYS(KEY) \
@@ -26,14 +27,6 @@ struct drs_options {
 };
 
 enum { DRS_LEADERLESS_S = 5 };
-
-/* `run` on a worker, then `done` on the loop. The store stays open until then. */
-struct drs_work {
-    void (*run)(struct drs_work *work);
-    void (*done)(struct drs_work *work);
-    struct drs_node *node;
-    struct chassis_task task;
-};
 
 /* It runs once for each time that it is queued. Removing its link takes it back. */
 struct drs_listener {
@@ -75,7 +68,7 @@ struct drs_node {
     struct chassis_jwks *keys;
     bool keys_broken;
 
-    struct drs_work upkeep;
+    struct chassis_work upkeep;
     bool upkeep_busy;
     struct chassis_buf samples; /* of metrics */
     unsigned works;
@@ -99,7 +92,9 @@ void drs_node_wake(struct drs_node *node);
 
 /* It has had no leader for so long that its store may be far behind. */
 bool drs_node_cut_off(struct drs_node *node);
-void drs_node_work(struct drs_node *node, struct drs_work *work);
+/* `run` on a worker, then `done` on the loop. The store stays open until drs_node_work_done. */
+void drs_node_work(struct drs_node *node, struct chassis_work *work);
+void drs_node_work_done(struct drs_node *node);
 /* Queue a listener until an event or a resource is committed. */
 void drs_node_listen(struct drs_node *node, struct drs_listener *listener);
 /* Queue it behind the others that have something to do. */

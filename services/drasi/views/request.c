@@ -83,15 +83,14 @@ static int read_in(struct chassis_txn *txn, void *data, struct chassis_error *er
     return r->read != NULL ? r->read(r, txn, err) : 0;
 }
 
-static void read_on_worker(struct drs_work *work)
+static void read_on_worker(void *data)
 {
-    struct drs_request *r = chassis_container_of(work, struct drs_request, work);
+    struct drs_request *r = data;
     r->error.code = replica_store_read(r->node->replica.consensus, read_in, r, &r->error);
 }
 
-static void read_done(struct drs_work *work)
+static void read_done(struct drs_request *r)
 {
-    struct drs_request *r = chassis_container_of(work, struct drs_request, work);
     if (!chassis_call_ended(r->call) && r->error.code != 0) {
         chassis_call_fail_error(r->call, &r->error);
     } else if (!chassis_call_ended(r->call)) {
@@ -100,13 +99,20 @@ static void read_done(struct drs_work *work)
     unref(r);
 }
 
+static void back_on_loop(void *data)
+{
+    struct drs_node *node = ((struct drs_request *)data)->node;
+    read_done(data);
+    drs_node_work_done(node);
+}
+
 static void passed(struct chassis_read *barrier)
 {
     struct drs_request *r = chassis_container_of(barrier, struct drs_request, barrier);
-    r->work = (struct drs_work){.run = read_on_worker, .done = read_done};
+    r->work = (struct chassis_work){read_on_worker, back_on_loop, .data = r};
     if (chassis_call_ended(r->call) || !r->node->running) {
         chassis_error_code(&r->error, CHASSIS_SHUTTING_DOWN, "read");
-        read_done(&r->work);
+        read_done(r);
         return;
     }
     if (barrier->status != 0) {

@@ -46,7 +46,7 @@ struct drs_request {
     bool started;
     drs_step_fn then;
     struct chassis_read barrier;
-    struct drs_work work;
+    struct chassis_work work;
     struct chassis_error error;
 };
 
