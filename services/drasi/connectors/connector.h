@@ -17,11 +17,6 @@
 #include "drasi/language/value.h"
 #include "drasi/machine/read.h"
 
-struct drs_connector_report {
-    const char *state;
-    char error[CHASSIS_ERROR_TEXT_MAX], warning[CHASSIS_ERROR_TEXT_MAX];
-};
-
 struct drs_connector {
     /* Constant during an attempt. */
     const struct drs_connectors_options *options;
@@ -39,7 +34,7 @@ struct drs_connector {
     uint64_t lease_ms; /* until then no other node leads */
 
     pthread_mutex_t mutex; /* guards the next three lines */
-    struct drs_connector_report report;
+    struct drs_connector_status report;
     uint64_t *query_numbers; /* new events of these wake a reaction */
     bool posted, cleaned, ended;
 

@@ -39,18 +39,19 @@ static void notify_and_unlock(struct drs_connector *c)
 }
 
 /* Sets a text of the report, and the state unless it is NULL. False if nothing has changed. */
-static bool update(struct drs_connector *c, const char *state, char *field, const char *text)
+static bool update(struct drs_connector *c, const enum drs_state *state, char *field,
+                   const char *text)
 {
     char shown[CHASSIS_ERROR_TEXT_MAX];
     snprintf(shown, sizeof shown, "%s", text);
     chassis_utf8_show(shown, sizeof shown);
     pthread_mutex_lock(&c->mutex);
-    state = state != NULL ? state : c->report.state;
-    if (strcmp(state, c->report.state) == 0 && strcmp(field, shown) == 0) {
+    enum drs_state next = state != NULL ? *state : c->report.state;
+    if (next == c->report.state && strcmp(field, shown) == 0) {
         pthread_mutex_unlock(&c->mutex);
         return false;
     }
-    c->report.state = state;
+    c->report.state = next;
     strcpy(field, shown);
     notify_and_unlock(c);
     return true;
@@ -58,12 +59,13 @@ static bool update(struct drs_connector *c, const char *state, char *field, cons
 
 void drs_connector_report(struct drs_connector *c, const struct chassis_error *failure)
 {
+    enum drs_state state = failure == NULL ? DRS_STATE_RUNNING : DRS_STATE_FAILING;
     if (failure == NULL) {
-        c->failures = c->spec.role == DRS_CONNECTOR_SOURCE ? c->failures : 0;
-        if (update(c, "Running", c->report.error, "")) {
+        c->failures = c->spec.role == DRS_KIND_SOURCE ? c->failures : 0;
+        if (update(c, &state, c->report.error, "")) {
             chassis_log_info(c->log, "running");
         }
-    } else if (update(c, "Failing", c->report.error, chassis_error_text(failure))) {
+    } else if (update(c, &state, c->report.error, chassis_error_text(failure))) {
         chassis_log_warn(c->log, "failing: trying again", chassis_f_err(failure));
     }
 }
@@ -117,7 +119,7 @@ static void *run(void *data)
         uint64_t steady_ms = drs_connector_now_ms() + STEADY_MS;
         err.code = attempt(c, &err);
         /* A source that fails at its first change has run, too, but it has not got on. */
-        if (drs_connector_now_ms() >= steady_ms && strcmp(c->report.state, "Running") == 0) {
+        if (drs_connector_now_ms() >= steady_ms && c->report.state == DRS_STATE_RUNNING) {
             c->failures = 0;
         }
         if (err.code == 0) {
@@ -147,7 +149,7 @@ static void connector_free(struct drs_connector *c)
         pthread_join(c->thread, NULL);
         close(c->wake_fd);
     }
-    c->all->n_reactions -= c->spec.role == DRS_CONNECTOR_REACTION;
+    c->all->n_reactions -= c->spec.role == DRS_KIND_REACTION;
     chassis_list_remove(&c->link);
     chassis_gauge_set(c->behind, 0);
     chassis_log_free(c->log);
@@ -205,7 +207,7 @@ static void on_notified(struct chassis_task *task)
     struct drs_connector *c = chassis_container_of(task, struct drs_connector, task);
     struct drs_connectors *all = c->all;
     pthread_mutex_lock(&c->mutex);
-    struct drs_connector_report report = c->report;
+    struct drs_connector_status status = c->report;
     bool cleaned = c->cleaned, ended = c->ended;
     c->posted = false;
     pthread_mutex_unlock(&c->mutex);
@@ -215,7 +217,6 @@ static void on_notified(struct chassis_task *task)
     } else if (!c->stopping && cleaned) {
         all->options.cleaned(all->options.data, &c->spec);
     } else if (!c->stopping) {
-        struct drs_connector_status status = {report.state, report.error, report.warning};
         all->options.status(all->options.data, &c->spec, &status);
     }
 }
@@ -224,7 +225,7 @@ static struct drs_connector *connector_new(struct drs_connectors *all,
                                            const struct drs_connector_spec *spec)
 {
     struct drs_connector *c = chassis_base_zalloc(sizeof *c);
-    bool source = spec->role == DRS_CONNECTOR_SOURCE;
+    bool source = spec->role == DRS_KIND_SOURCE;
     struct chassis_log_field name = chassis_f_str(source ? "source" : "reaction", spec->name);
     chassis_arena_init(&c->arena, NULL, 0, 0);
     const char **queries = DRS_NEW(&c->arena, const char *, spec->n_queries);
@@ -246,7 +247,7 @@ static struct drs_connector *connector_new(struct drs_connectors *all,
         source ? "drasi_source_behind_seconds" : "drasi_reaction_behind_events",
         source ? "Age of the newest change when it was applied." : "Events not delivered yet.",
         &(struct chassis_label){name.key, spec->name}, 1);
-    c->report.state = "Starting";
+    c->report.state = DRS_STATE_STARTING;
     c->task.run = on_notified;
     pthread_mutex_init(&c->mutex, NULL);
     chassis_list_append(&all->list, &c->link);

@@ -10,10 +10,10 @@
 
 #include <chassis/chassis.h>
 
-enum drs_connector_role { DRS_CONNECTOR_SOURCE, DRS_CONNECTOR_REACTION };
+#include "drasi/indexes/records.h"
 
 struct drs_connector_spec {
-    enum drs_connector_role role;
+    enum drs_kind role; /* source or reaction */
     const char *name;
     const char *kind;               /* "PostgreSQL", "Http" … */
     struct chassis_view properties; /* a JSON object; empty = none */
@@ -35,16 +35,16 @@ bool drs_connector_cleanup(const struct drs_connector_spec *spec, const char *co
                            struct chassis_buf *out);
 
 struct drs_connector_status {
-    const char *state;   /* Starting, Running or Failing */
-    const char *error;   /* "" = none */
-    const char *warning; /* "" = none */
+    enum drs_state state;                 /* Starting, Running or Failing */
+    char error[CHASSIS_ERROR_TEXT_MAX];   /* "" = none */
+    char warning[CHASSIS_ERROR_TEXT_MAX]; /* "" = none */
 };
 
 struct drs_connectors_options {
     struct chassis *chassis;
     const char *container;
     const char *plugins_directory; /* NULL or "" = lib/draft beside the program */
-    /* The status of a connector has changed. Its texts live during the call. */
+    /* The status of a connector has changed. */
     void (*status)(void *data, const struct drs_connector_spec *spec,
                    const struct drs_connector_status *status);
     /* A connector that is being deleted has left nothing outside. Repeated until it is gone. */

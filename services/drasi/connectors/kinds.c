@@ -188,31 +188,31 @@ static int validate_procedures(struct drs_value p, struct chassis_error *err)
     {"password", password, OPTIONAL}, {"ssl", ssl, "\"prefer\""}
 
 static const struct kind {
-    enum drs_connector_role role;
+    enum drs_kind role;
     const char *name;
     drs_attempt_fn *attempt;
     int (*validate)(struct drs_value properties, struct chassis_error *err);
     struct property properties[PROPERTIES_MAX];
 } kinds[] = {
-    {DRS_CONNECTOR_SOURCE, "PostgreSQL", drs_postgres_connector, NULL,
+    {DRS_KIND_SOURCE, "PostgreSQL", drs_postgres_connector, NULL,
      {CONNECTION, {"tables", words, NULL}, {"publication", word, OPTIONAL}}},
-    {DRS_CONNECTOR_SOURCE, "Blueprint", drs_blueprint_source, validate_blueprint,
+    {DRS_KIND_SOURCE, "Blueprint", drs_blueprint_source, validate_blueprint,
      {{"types", words, OPTIONAL}, {"processes", flag, "false"}, {"descriptors", text, OPTIONAL}}},
-    {DRS_CONNECTOR_SOURCE, "Catalyst", drs_catalyst_source, NULL,
+    {DRS_KIND_SOURCE, "Catalyst", drs_catalyst_source, NULL,
      {{"stream", name, NULL}, {"label", word, NULL}}},
-    {DRS_CONNECTOR_SOURCE, "Push", NULL, NULL, {{0}}},
-    {DRS_CONNECTOR_REACTION, "Catalyst", drs_catalyst_reaction, NULL,
+    {DRS_KIND_SOURCE, "Push", NULL, NULL, {{0}}},
+    {DRS_KIND_REACTION, "Catalyst", drs_catalyst_reaction, NULL,
      {{"stream", name, NULL}, ON_GAP}},
-    {DRS_CONNECTOR_REACTION, "Http", drs_http_reaction, NULL,
+    {DRS_KIND_REACTION, "Http", drs_http_reaction, NULL,
      {{"url", url, NULL}, {"token", name, OPTIONAL}, ON_GAP}},
-    {DRS_CONNECTOR_REACTION, "Grpc", drs_grpc_reaction, validate_grpc,
+    {DRS_KIND_REACTION, "Grpc", drs_grpc_reaction, validate_grpc,
      {{"address", address, OPTIONAL}, {"service", name, OPTIONAL},
       {"protocol", protocol, "\"draft.queries.v1\""}, ON_GAP}},
-    {DRS_CONNECTOR_REACTION, "StoredProc", drs_postgres_connector, validate_procedures,
+    {DRS_KIND_REACTION, "StoredProc", drs_postgres_connector, validate_procedures,
      {CONNECTION, {"addedResultCommand", command, OPTIONAL},
       {"updatedResultCommand", command, OPTIONAL}, {"deletedResultCommand", command, OPTIONAL},
       {"resetCommand", command, OPTIONAL}, {"databaseClient", database_client, OPTIONAL}, ON_GAP}},
-    {DRS_CONNECTOR_REACTION, "Log", drs_log_reaction, NULL, {ON_GAP}},
+    {DRS_KIND_REACTION, "Log", drs_log_reaction, NULL, {ON_GAP}},
 };
 /* clang-format on */
 
@@ -289,8 +289,8 @@ int drs_connector_properties(const struct drs_connector_spec *spec, struct chass
     if (kind == NULL) {
         return chassis_error_set(
             err, CHASSIS_INVALID_ARGUMENT, "field 'kind' is '%s', it must be %s", spec->kind,
-            spec->role == DRS_CONNECTOR_SOURCE ? "PostgreSQL, Blueprint, Catalyst or Push"
-                                               : "Catalyst, Http, Grpc, StoredProc or Log");
+            spec->role == DRS_KIND_SOURCE ? "PostgreSQL, Blueprint, Catalyst or Push"
+                                          : "Catalyst, Http, Grpc, StoredProc or Log");
     }
     struct drs_value given = drs_null();
     struct drs_entry *entries = DRS_NEW(arena, struct drs_entry, PROPERTIES_MAX);
@@ -343,7 +343,7 @@ bool drs_connector_cleanup(const struct drs_connector_spec *spec, const char *co
                            struct chassis_buf *out)
 {
     drs_attempt_fn *attempt = drs_connector_attempt(spec);
-    bool slot = attempt == drs_postgres_connector && spec->role == DRS_CONNECTOR_SOURCE;
+    bool slot = attempt == drs_postgres_connector && spec->role == DRS_KIND_SOURCE;
     if (slot && out != NULL) {
         struct pg_names names = pg_names(container, spec->name);
         chassis_buf_printf(out,

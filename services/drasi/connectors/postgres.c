@@ -51,7 +51,7 @@ int drs_postgres_connector(struct drs_connector *c, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_BAD_VERSION,
                                  "'%s' belongs to another version of Drasi", path);
     }
-    rc = (c->spec.role == DRS_CONNECTOR_SOURCE ? plugin->source : plugin->reaction)(c, err);
+    rc = (c->spec.role == DRS_KIND_SOURCE ? plugin->source : plugin->reaction)(c, err);
     hide_secret(c, "host", err->text);
     hide_secret(c, "database", err->text);
     hide_secret(c, "user", err->text);

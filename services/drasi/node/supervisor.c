@@ -5,8 +5,6 @@
 #include "drasi/node/node.h"
 #include "drasi/resources/resources.h"
 
-enum { TEXT_BYTES_MAX = 4096 };
-
 /* The newest status of a connector, until it is stored. */
 struct report {
     struct chassis_list link;
@@ -28,11 +26,6 @@ struct drs_supervisor {
     struct chassis_proposal proposal;
     bool reporting;
 };
-
-static enum drs_kind kind_of(const struct drs_connector_spec *spec)
-{
-    return spec->role == DRS_CONNECTOR_SOURCE ? DRS_KIND_SOURCE : DRS_KIND_REACTION;
-}
 
 /* ---- status ---- */
 
@@ -71,11 +64,6 @@ static void reported(struct chassis_proposal *proposal)
     }
 }
 
-static struct chassis_view bounded(struct report *report, const char *text)
-{
-    return chassis_arena_copy(&report->arena, chassis_view(text, strnlen(text, TEXT_BYTES_MAX)));
-}
-
 static void on_status(void *data, const struct drs_connector_spec *spec,
                       const struct drs_connector_status *status)
 {
@@ -87,14 +75,12 @@ static void on_status(void *data, const struct drs_connector_spec *spec,
     chassis_arena_init(&report->arena, NULL, 0, 0);
     report->resource = spec->id;
     report->command = (struct drs_report){
-        .kind = kind_of(spec),
-        .name = bounded(report, spec->name),
+        .kind = spec->role,
+        .name = chassis_arena_copy(&report->arena, chassis_view_str(spec->name)),
         .generation = spec->reloads,
-        .state = strcmp(status->state, "Running") == 0   ? DRS_STATE_RUNNING
-                 : strcmp(status->state, "Failing") == 0 ? DRS_STATE_FAILING
-                                                         : DRS_STATE_STARTING,
-        .error = bounded(report, status->error),
-        .warnings = bounded(report, status->warning),
+        .state = status->state,
+        .error = chassis_arena_copy(&report->arena, chassis_view_str(status->error)),
+        .warnings = chassis_arena_copy(&report->arena, chassis_view_str(status->warning)),
     };
     drop_reports(s, spec->id);
     chassis_list_append(&s->reports, &report->link);
@@ -103,7 +89,7 @@ static void on_status(void *data, const struct drs_connector_spec *spec,
 
 static void on_cleaned(void *data, const struct drs_connector_spec *spec)
 {
-    struct drs_delete command = {.kind = kind_of(spec),
+    struct drs_delete command = {.kind = spec->role,
                                  .name = chassis_view_str(spec->name),
                                  .number = spec->id,
                                  .force = true};

@@ -162,7 +162,7 @@ static struct drs_connector_spec connector_of(const struct drs_spec *spec, struc
         queries[i] = chassis_arena_text(arena, words[i].text);
     }
     return (struct drs_connector_spec){
-        .role = spec->kind == DRS_KIND_SOURCE ? DRS_CONNECTOR_SOURCE : DRS_CONNECTOR_REACTION,
+        .role = spec->kind,
         .name = chassis_arena_text(arena, spec->name),
         .kind = chassis_arena_text(arena, text_of(body, "kind")),
         .properties = drs_json_text(drs_value_get(body, "properties"), arena),
