@@ -40,11 +40,29 @@ static void a_result_may_come_after_the_waiter_gave_up(void **state)
     chassis_future_done(future);
 }
 
+static void a_stopped_waiter_gets_bytes_only_if_they_have_come(void **state)
+{
+    const atomic_bool stop = true;
+    struct chassis_buf bytes = {0};
+    struct chassis_future *late = chassis_future_new(), *early = chassis_future_new();
+    chassis_buf_append_str(chassis_future_bytes(late), "late");
+    assert_int_equal(chassis_future_wait_unless(late, &stop, "", &bytes, NULL), CHASSIS_CANCELLED);
+    assert_int_equal(bytes.len, 0);
+    chassis_future_done(late);
+
+    chassis_buf_append_str(chassis_future_bytes(early), "early");
+    chassis_future_done(early);
+    assert_int_equal(chassis_future_wait_unless(early, &stop, "", &bytes, NULL), 0);
+    assert_string_equal(bytes.data, "early");
+    chassis_buf_fini(&bytes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(results_and_calls_cross_threads),
         cmocka_unit_test(a_result_may_come_after_the_waiter_gave_up),
+        cmocka_unit_test(a_stopped_waiter_gets_bytes_only_if_they_have_come),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
