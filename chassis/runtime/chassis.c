@@ -139,6 +139,17 @@ void chassis_runtime_with_closer(struct chassis *c,
     c->closers[c->n_closers++] = (struct runtime_closer){close, data};
 }
 
+void chassis_runtime_with_platform_service(struct chassis *c, const char *port)
+{
+    c->platform = true;
+    chassis_runtime_with_default(c, "service.network.bind_port", port);
+}
+
+void chassis_runtime_with_large_store(struct chassis *c)
+{
+    c->large_store = true;
+}
+
 void chassis_runtime_with_type(struct chassis *c, const ProtobufCMessageDescriptor *type)
 {
     ROOM(c->n_more_types, RUNTIME_TYPES_MAX);

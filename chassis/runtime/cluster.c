@@ -5,10 +5,12 @@
 #include <unistd.h>
 
 #include "base/hex.h"
+#include "base/host_port.h"
 #include "base/prng.h"
 #include "consensus/restore.h"
 #include "consensus/space.h"
 #include "consensus/transport_grpc.h"
+#include "os/future.h"
 #include "runtime/fit.h"
 #include "runtime/internal.h"
 
@@ -135,10 +137,9 @@ static void set_sizes(struct chassis *c, struct chassis_consensus_options *o)
         chassis_runtime_at_most(c, "raft.segment_size", s->segment_bytes, fit.segment);
     o->checkpoint_bytes =
         chassis_runtime_at_most(c, "raft.checkpoint_size", s->checkpoint_bytes, fit.tenth);
-    /* Their stores reach gigabytes. Without an interval, checkpoints follow the size. */
-    if ((strcmp(c->name, "draco") == 0 || strcmp(c->name, "drasi") == 0) &&
-        is_default(c, "raft.checkpoint_entries") && is_default(c, "raft.checkpoint_size")) {
-        o->checkpoint_entries = 0;
+    if (c->large_store && is_default(c, "raft.checkpoint_entries") &&
+        is_default(c, "raft.checkpoint_size")) {
+        o->checkpoint_entries = 0; /* checkpoints follow the size */
     }
     o->reserve_bytes = s->reserve_bytes;
     o->disk_tenth_bytes = fit.tenth;

@@ -217,10 +217,6 @@ int runtime_load(struct chassis *c)
                runtime_version());
         result = 0;
     } else {
-        /* People start these in the folder of a service of their own. */
-        c->platform = strcmp(c->name, "blueprint") == 0 || strcmp(c->name, "catalyst") == 0 ||
-                      strcmp(c->name, "fuse") == 0 || strcmp(c->name, "draco") == 0 ||
-                      strcmp(c->name, "drasi") == 0;
         struct chassis_config_source source = {.tables = c->tables,
                                                .structs = c->structs,
                                                .argc = argc,

@@ -69,6 +69,7 @@ struct runtime_cluster; /* cluster.c: the consensus node with its threads and tr
 struct chassis {
     const char *name;
     bool platform; /* one of Draft's own services */
+    bool large_store;
     int argc;
     char **argv;
     struct chassis_logger *log;

@@ -42,7 +42,7 @@ static void stop(struct chassis *c, void *data)
 
 static void setup(struct chassis *c, struct replica *replica)
 {
-    chassis_runtime_with_default(c, "service.network.bind_port", "2221");
+    chassis_runtime_with_platform_service(c, "2221");
     chassis_runtime_with_http_offset(c, 100);
     chassis_with_config(c, bp_kv_config, &kv);
     chassis_with_config(c, bp_sd_config, &sd);

@@ -215,7 +215,7 @@ static void stop_threads(void)
 int main(int argc, char **argv)
 {
     struct chassis *c = chassis_new("catalyst", argc, argv);
-    chassis_runtime_with_default(c, "service.network.bind_port", "2220");
+    chassis_runtime_with_platform_service(c, "2220");
     chassis_runtime_with_http_offset(c, 100);
     chassis_runtime_with_header_bytes(c, HEADER_BYTES_MAX);
     chassis_with_config(c, cat_broker_keys, &config.broker);

@@ -135,7 +135,7 @@ int main(int argc, char **argv)
 {
     struct chassis_service services[FUSE_XDS_SERVICES];
     struct chassis *c = chassis_new("fuse", argc, argv);
-    chassis_runtime_with_default(c, "service.network.bind_port", "18000");
+    chassis_runtime_with_platform_service(c, "18000");
     chassis_runtime_with_http_offset(c, 1);
     chassis_with_config(c, fuse_statics_keys, &config.statics);
     chassis_with_config(c, fuse_controller_keys, &config.controller);
