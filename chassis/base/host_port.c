@@ -1,17 +1,16 @@
 #include "base/host_port.h"
 
+#include <arpa/inet.h>
 #include <stdio.h>
 
-static bool parse_port(const uint8_t *p, const uint8_t *end, uint16_t *ret_port)
+#include "base/view.h"
+
+static bool parse_port(struct chassis_view text, struct host_port *a)
 {
-    unsigned port = 0;
-    do {
-        if (p == end || *p < '0' || *p > '9' || (port = port * 10 + *p - '0') > UINT16_MAX) {
-            return false;
-        }
-    } while (++p < end);
-    *ret_port = (uint16_t)port;
-    return true;
+    uint64_t port = 0;
+    a->has_port = chassis_view_decimal(text, UINT16_MAX, &port);
+    a->port = (uint16_t)port;
+    return a->has_port;
 }
 
 bool host_port_split(struct chassis_view text, struct host_port *ret_address)
@@ -20,10 +19,9 @@ bool host_port_split(struct chassis_view text, struct host_port *ret_address)
     const uint8_t *from = text.len != 0 ? text.data : (const uint8_t *)"", *to = from + text.len;
     const uint8_t *colon = memrchr(from, ':', text.len);
     if (colon != NULL && to[-1] != ']') {
-        if (!parse_port(colon + 1, to, &a.port)) {
+        if (!parse_port(chassis_view(colon + 1, (size_t)(to - colon - 1)), &a)) {
             return false;
         }
-        a.has_port = true;
         to = colon;
     }
     a.bracketed = to - from > 2 && from[0] == '[' && to[-1] == ']';
@@ -47,6 +45,49 @@ bool host_port_parse(const char *text, struct host_port *ret_address)
     }
     *ret_address = a;
     return true;
+}
+
+const char *host_port_cut(const char *text, struct chassis_view *ret_host)
+{
+    const char *colon = strrchr(text, ':');
+    *ret_host = chassis_view(text, colon != NULL ? (size_t)(colon - text) : strlen(text));
+    return colon != NULL ? colon + 1 : NULL;
+}
+
+bool host_port_of_peer(const char *uri, struct host_port *ret_address)
+{
+    if (strncmp(uri, "ipv6:", 5) != 0) {
+        return strncmp(uri, "ipv4:", 5) == 0 &&
+               host_port_split(chassis_view_str(uri + 5), ret_address);
+    }
+    struct host_port a = {.bracketed = true};
+    const char *host = uri + 5 + (strncmp(uri + 5, "%5B", 3) == 0 ? 3 : uri[5] == '[');
+    size_t len = strcspn(host, "%]"); /* a zone is left out */
+    if (len >= sizeof a.host || !parse_port(chassis_view_str(strrchr(uri, ':') + 1), &a)) {
+        return false;
+    }
+    memcpy(a.host, host, len);
+    *ret_address = a;
+    return true;
+}
+
+struct host_port host_port_of_socket(const struct sockaddr *address)
+{
+    struct host_port a = {0};
+    if (address->sa_family == AF_INET) {
+        const struct sockaddr_in *in = (const void *)address;
+        inet_ntop(AF_INET, &in->sin_addr, a.host, sizeof a.host);
+        a.port = ntohs(in->sin_port);
+    } else if (address->sa_family == AF_INET6) {
+        const struct sockaddr_in6 *in6 = (const void *)address;
+        bool v4 = IN6_IS_ADDR_V4MAPPED(&in6->sin6_addr);
+        inet_ntop(v4 ? AF_INET : AF_INET6, &in6->sin6_addr.s6_addr[v4 ? 12 : 0], a.host,
+                  sizeof a.host);
+        a.port = ntohs(in6->sin6_port);
+        a.bracketed = !v4;
+    }
+    a.has_port = a.host[0] != '\0';
+    return a;
 }
 
 char *host_port_join(const char *host, unsigned port, char *out, size_t size)

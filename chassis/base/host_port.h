@@ -7,6 +7,8 @@
 
 #include <chassis/buf.h>
 
+struct sockaddr;
+
 enum {
     HOST_SIZE = 256,                /* a host and its NUL */
     HOST_PORT_SIZE = HOST_SIZE + 8, /* with brackets, colon and port */
@@ -25,6 +27,13 @@ struct host_port {
 bool host_port_split(struct chassis_view text, struct host_port *ret_address);
 /* The same for an address to connect to: it needs a host and a port other than 0. */
 bool host_port_parse(const char *text, struct host_port *ret_address);
+/* Cuts at the last colon and checks nothing, for targets such as "unix:/path" or "db:https".
+ * Returns what follows the colon. Without one: NULL, and all of `text` is the host. */
+const char *host_port_cut(const char *text, struct chassis_view *ret_host);
+/* A peer as gRPC writes it: "ipv4:127.0.0.1:80", "ipv6:[::1]:80", "ipv6:%5B::1%5D:80". */
+bool host_port_of_peer(const char *uri, struct host_port *ret_address);
+/* A mapped IPv4 address is written as IPv4. All zero if the address is not of IP. */
+struct host_port host_port_of_socket(const struct sockaddr *address);
 /* Writes "host:port" as snprintf would and returns `out`. A bare IPv6 host gets brackets. */
 char *host_port_join(const char *host, unsigned port, char *out, size_t size);
 /* Cuts "host:port" out of "[scheme://]host:port[/path]". False without a colon or with a user. */

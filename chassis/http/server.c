@@ -67,9 +67,7 @@ static int bind_listen(const struct addrinfo *info, uint16_t *ret_port)
         close(fd);
         return rc;
     }
-    *ret_port =
-        ntohs(bound.ss_family == AF_INET ? ((struct sockaddr_in *)(void *)&bound)->sin_port
-                                         : ((struct sockaddr_in6 *)(void *)&bound)->sin6_port);
+    *ret_port = host_port_of_socket((struct sockaddr *)&bound).port;
     return fd;
 }
 

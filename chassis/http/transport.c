@@ -1,13 +1,13 @@
 /* The transport's operations, on the handler's thread: encode, queue, wake the http thread. */
-#include <arpa/inet.h>
 #include <ctype.h>
 #include <stdio.h>
 #include <strings.h>
 
 #include "base/base64.h"
+#include "base/host_port.h"
 #include "http/internal.h"
 
-enum { DECODE_ARENA_MAX = 64 * 1024 * 1024, HTTP_PEER_ADDRESS_SIZE = INET6_ADDRSTRLEN + 16 };
+enum { DECODE_ARENA_MAX = 64 * 1024 * 1024, HTTP_PEER_ADDRESS_SIZE = HOST_PORT_SIZE + 8 };
 
 static struct http_exchange *of(const struct chassis_call *call)
 {
@@ -341,18 +341,9 @@ static void peer_address(const struct http_exchange *x, char ret_text[HTTP_PEER_
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS);
-    const struct sockaddr_in *in = (const struct sockaddr_in *)(const void *)info->client_addr;
-    const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)(const void *)info->client_addr;
-    bool v4 = in->sin_family == AF_INET, mapped = !v4 && IN6_IS_ADDR_V4MAPPED(&in6->sin6_addr);
-    char text[INET6_ADDRSTRLEN] = "";
-    if (v4 || mapped) { /* the port has the same offset in both structs */
-        inet_ntop(AF_INET, v4 ? (const void *)&in->sin_addr : &in6->sin6_addr.s6_addr[12], text,
-                  sizeof text);
-        snprintf(ret_text, HTTP_PEER_ADDRESS_SIZE, "ipv4:%s:%u", text, ntohs(in->sin_port));
-    } else {
-        inet_ntop(AF_INET6, &in6->sin6_addr, text, sizeof text);
-        snprintf(ret_text, HTTP_PEER_ADDRESS_SIZE, "ipv6:[%s]:%u", text, ntohs(in6->sin6_port));
-    }
+    struct host_port peer = host_port_of_socket(info->client_addr);
+    snprintf(ret_text, HTTP_PEER_ADDRESS_SIZE, peer.bracketed ? "ipv6:[%s]:%u" : "ipv4:%s:%u",
+             peer.host, peer.port);
 }
 
 static bool has_header(const void *request, const char *name)

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/backoff.h"
 #include "base/fault.h"
+#include "base/host_port.h"
 #include "os/os.h"
 #include "rpc/access.h"
 #include "rpc/transport.h"
@@ -227,17 +228,14 @@ static int fixed_endpoints(struct chassis_client *client, struct chassis_error *
     while (rc == 0 && (one = strsep(&rest, ",")) != NULL) {
         one += strspn(one, " ");
         one[strcspn(one, " ")] = '\0';
-        const char *colon = strrchr(one, ':');
-        bool ok = colon != NULL && colon != one && colon[1] != '\0' && n < ENDPOINTS_MAX;
-        if (one[0] == '\0') {
-            continue;
-        }
-        if (!ok) {
+        struct chassis_view host;
+        const char *port = host_port_cut(one, &host);
+        if (host.len != 0 && port != NULL && port[0] != '\0' && n < ENDPOINTS_MAX) {
+            list[n++].address = one;
+        } else if (one[0] != '\0') {
             rc = chassis_error_set(err, CHASSIS_CONFIG,
                                    "target '%s': '%s' is not of the form host:port", client->target,
                                    one);
-        } else {
-            list[n++].address = one;
         }
     }
     if (rc == 0 && n == 0) {

@@ -16,6 +16,7 @@
 #include "base/assert.h"
 #include <chassis/executor.h>
 
+#include "base/host_port.h"
 #include "os/os.h"
 #include "rpc/accept.h"
 
@@ -65,8 +66,6 @@ static bool is_at(int fd, const char *address, int port)
 {
     union {
         struct sockaddr any;
-        struct sockaddr_in in;
-        struct sockaddr_in6 in6;
         struct sockaddr_un un;
         struct sockaddr_storage room;
     } at = {0};
@@ -74,17 +73,11 @@ static bool is_at(int fd, const char *address, int port)
     if (getsockname(fd, &at.any, &len) != 0) {
         return false;
     }
-    bool is_unix = strncmp(address, "unix", 4) == 0;
-    switch (at.any.sa_family) {
-    case AF_INET:
-        return !is_unix && ntohs(at.in.sin_port) == port;
-    case AF_INET6:
-        return !is_unix && ntohs(at.in6.sin6_port) == port;
-    case AF_UNIX:
-        return is_unix && is_path(&at.un, len, address);
-    default:
-        return false;
+    if (strncmp(address, "unix", 4) == 0) {
+        return at.any.sa_family == AF_UNIX && is_path(&at.un, len, address);
     }
+    struct host_port bound = host_port_of_socket(&at.any);
+    return bound.has_port && bound.port == port;
 }
 
 static bool listens(int fd)

@@ -10,7 +10,6 @@
 
 #include <chassis/log.h>
 
-#include "base/assert.h"
 #include "base/host_port.h"
 #include "os/os.h"
 #include "proto/message.h"
@@ -89,25 +88,11 @@ bool rpc_address_is_local(const char *address)
     return host_port_split(chassis_view_str(address), &parts) && host_is_local(parts.host);
 }
 
-/* "ipv4:127.0.0.1:50312", "ipv6:[::1]:50312" or "ipv6:%5B::1%5D:50312", "unix:…" */
 bool rpc_peer_is_local(const char *peer_uri)
 {
-    char host[HOST_SIZE];
-    if (strncmp(peer_uri, "ipv4:", 5) == 0) {
-        return rpc_address_is_local(peer_uri + 5);
-    }
-    if (strncmp(peer_uri, "ipv6:", 5) == 0) {
-        const char *from = peer_uri + 5;
-        from += strncmp(from, "%5B", 3) == 0 ? 3 : from[0] == '[' ? 1 : 0;
-        size_t n = strcspn(from, "%]");
-        if (n >= sizeof host) {
-            return false;
-        }
-        memcpy(host, from, n);
-        host[n] = '\0';
-        return host_is_local(host);
-    }
-    return strncmp(peer_uri, "unix", 4) == 0;
+    struct host_port peer;
+    return host_port_of_peer(peer_uri, &peer) ? host_is_local(peer.host)
+                                              : strncmp(peer_uri, "unix", 4) == 0;
 }
 
 /* ---- bytes ---- */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/host_port.h"
 #include "os/os.h"
 #include "rpc/channel.h"
 #include "rpc/grpc_call.h"
@@ -38,11 +39,6 @@ enum state {
     STATES,
 };
 
-struct endpoint {
-    char host[INET6_ADDRSTRLEN];
-    uint16_t port;
-};
-
 /* One for each descriptor, used again and never freed: readers hold no lock. */
 struct rpc_connection {
     _Atomic enum state state;
@@ -50,7 +46,8 @@ struct rpc_connection {
     size_t counted;
     const struct rpc_listener *listener;
     struct chassis_list bucket, large;
-    struct endpoint peer;
+    char peer_host[INET6_ADDRSTRLEN];
+    uint16_t peer_port;
     int fd;
     uint32_t generation, streams, stalled_ticks, wait_ticks;
 };
@@ -159,26 +156,13 @@ static bool is_overdue(struct rpc_connection *c)
 /* ---- connections; under the lock ---- */
 
 /* As gRPC writes it. The port is 0 if the socket is not of IP. */
-static struct endpoint endpoint_of(int fd, bool peer)
+static struct host_port endpoint_of(int fd, bool peer)
 {
-    union {
-        struct sockaddr_in6 in6;
-        struct sockaddr_in in;
-        struct sockaddr any;
-    } at = {0};
-    struct endpoint e = {0};
-    socklen_t len = sizeof at;
-    (void)(peer ? getpeername(fd, &at.any, &len) : getsockname(fd, &at.any, &len));
-    if (at.any.sa_family == AF_INET) {
-        inet_ntop(AF_INET, &at.in.sin_addr, e.host, sizeof e.host);
-        e.port = ntohs(at.in.sin_port);
-    } else if (at.any.sa_family == AF_INET6) {
-        bool v4 = IN6_IS_ADDR_V4MAPPED(&at.in6.sin6_addr);
-        inet_ntop(v4 ? AF_INET : AF_INET6, &at.in6.sin6_addr.s6_addr[v4 ? 12 : 0], e.host,
-                  sizeof e.host);
-        e.port = ntohs(at.in6.sin6_port);
-    }
-    return e;
+    struct sockaddr_storage room = {0};
+    struct sockaddr *at = (struct sockaddr *)&room;
+    socklen_t len = sizeof room;
+    (void)(peer ? getpeername(fd, at, &len) : getsockname(fd, at, &len));
+    return host_port_of_socket(at);
 }
 
 static const struct rpc_listener *listener_of(int fd)
@@ -200,8 +184,10 @@ static void adopt(struct rpc_connection *c)
     c->listener = listener_of(c->fd);
     c->state = FOREIGN;
     if (c->listener != NULL) {
-        c->peer = endpoint_of(c->fd, true);
-        chassis_list_append(&inflow_of(c)->by_port[c->peer.port % BUCKETS], &c->bucket);
+        struct host_port peer = endpoint_of(c->fd, true);
+        memcpy(c->peer_host, peer.host, sizeof c->peer_host);
+        c->peer_port = peer.port;
+        chassis_list_append(&inflow_of(c)->by_port[c->peer_port % BUCKETS], &c->bucket);
         set_state(c, SMALL);
     }
 }
@@ -218,20 +204,16 @@ static void forget(struct rpc_connection *c)
     c->generation++;
 }
 
-/* `peer` is "ipv4:127.0.0.1:50312" or "ipv6:%5B::1%5D:50312". */
-static struct rpc_connection *find(const struct rpc_listener *listener, const char *peer)
+static struct rpc_connection *find(const struct rpc_listener *listener, const char *uri)
 {
-    if (strncmp(peer, "ipv", 3) != 0) {
+    struct host_port peer;
+    if (!host_port_of_peer(uri, &peer)) {
         return NULL;
     }
-    const char *colon = strrchr(peer, ':'), *host = peer + strlen("ipv4:");
-    unsigned long port = strtoul(colon + 1, NULL, 10);
-    host += host[0] == '%' ? strlen("%5B") : host[0] == '[';
-    size_t len = strcspn(host, peer[3] == '4' ? ":" : "%]");
-    chassis_list_foreach (it, &listener->owner->inflow->by_port[port % BUCKETS]) {
+    chassis_list_foreach (it, &listener->owner->inflow->by_port[peer.port % BUCKETS]) {
         struct rpc_connection *c = chassis_list_entry(it, struct rpc_connection, bucket);
-        if (c->peer.port == port && c->listener == listener && c->state != CLOSED &&
-            strncmp(c->peer.host, host, len) == 0 && c->peer.host[len] == '\0') {
+        if (c->peer_port == peer.port && c->listener == listener && c->state != CLOSED &&
+            strcmp(c->peer_host, peer.host) == 0) {
             return c;
         }
     }

@@ -1,6 +1,5 @@
 #include "rpc/listen.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <grpc/grpc_security.h>
 #include <netdb.h>
@@ -136,24 +135,6 @@ static int why_not_bound(const char *address, struct chassis_error *err)
     return chassis_error_code(err, code, "listen on '%s'", address);
 }
 
-static void numeric(const struct addrinfo *info, int port, char *out, size_t size)
-{
-    char text[INET6_ADDRSTRLEN] = "";
-    bool v6 = info->ai_family == AF_INET6;
-    const void *from =
-        v6 ? (const void *)&((const struct sockaddr_in6 *)(const void *)info->ai_addr)->sin6_addr
-           : (const void *)&((const struct sockaddr_in *)(const void *)info->ai_addr)->sin_addr;
-    inet_ntop(info->ai_family, from, text, sizeof text);
-    host_port_join(text, (unsigned)port, out, size);
-}
-
-static int port_of(const struct addrinfo *info)
-{
-    return ntohs(info->ai_family == AF_INET6
-                     ? ((const struct sockaddr_in6 *)(const void *)info->ai_addr)->sin6_port
-                     : ((const struct sockaddr_in *)(const void *)info->ai_addr)->sin_port);
-}
-
 /* ---- ports ---- */
 
 static int add_tls(grpc_server *server, const struct chassis_listener_options *o, bool asks,
@@ -176,14 +157,15 @@ static int add_tls(grpc_server *server, const struct chassis_listener_options *o
 static int add_each(grpc_server *server, const struct chassis_listener_options *o, bool asks,
                     const struct addrinfo *found, struct rpc_listen **listens)
 {
-    int port = port_of(found), bound = 0;
+    int port = host_port_of_socket(found->ai_addr).port, bound = 0;
     unsigned n = 0;
     for (const struct addrinfo *it = found; it != NULL && n < ADDRESSES_MAX; it = it->ai_next) {
-        char address[INET6_ADDRSTRLEN + 16];
-        if (it->ai_family != AF_INET && it->ai_family != AF_INET6) {
+        char address[HOST_PORT_SIZE];
+        struct host_port at = host_port_of_socket(it->ai_addr);
+        if (!at.has_port) {
             continue;
         }
-        numeric(it, port, address, sizeof address);
+        host_port_join(at.host, (unsigned)port, address, sizeof address);
         int got = add_tls(server, o, asks, address, listens);
         bound = got != 0 && bound == 0 ? got : bound;
         port = bound != 0 ? bound : port; /* any free port: the same for the others */

@@ -330,14 +330,13 @@ static void set_service_address(struct chassis *c)
         return;
     }
     chassis_consensus_status(c->cluster->node, &status);
-    const char *dialled = status.members[status.id - 1].address;
-    const char *colon = strrchr(dialled, ':');
-    int host = colon != NULL ? (int)(colon - dialled) : (int)strlen(dialled);
+    struct chassis_view host;
+    host_port_cut(status.members[status.id - 1].address, &host);
     if (s->internal_host != NULL) {
         snprintf(address, sizeof address, "%s", c->rpc_address);
     } else {
         int64_t port = s->internal_port != 0 ? s->internal_port : chassis_server_port(c->server, 0);
-        snprintf(address, sizeof address, "%.*s:%lld", host, dialled, (long long)port);
+        snprintf(address, sizeof address, "%.*s:%lld", CHASSIS_VIEW_ARG(host), (long long)port);
     }
     chassis_consensus_set_service_address(c->cluster->node, address);
 }

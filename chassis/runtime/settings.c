@@ -1,8 +1,9 @@
 #include "runtime/settings.h"
 
-#include <stdio.h>
-
 #include <chassis/log.h>
+
+#include "base/host_port.h"
+#include "base/view.h"
 
 CONFIG_TABLE(chassis_settings_table, chassis_settings, SETTINGS_KEYS);
 
@@ -12,13 +13,12 @@ static void check_members(const struct chassis_settings *s, struct chassis_buf *
     for (size_t i = 0; i < s->raft_members.n; i++) {
         const char *item = s->raft_members.items[i];
         const char *at = strchr(item, '@');
-        if (at == NULL || at == item || strrchr(at, ':') == NULL) {
+        struct chassis_view host;
+        if (at == NULL || at == item || host_port_cut(at + 1, &host) == NULL) {
             chassis_buf_printf(problems, "raft.members: '%s' must be name@host:port\n", item);
             continue;
         }
-        size_t len = (size_t)(at - item);
-        here = here || (s->node_id != NULL && strlen(s->node_id) == len &&
-                        memcmp(s->node_id, item, len) == 0);
+        here = here || chassis_view_is(chassis_view(item, (size_t)(at - item)), s->node_id);
     }
     if (!here) {
         chassis_buf_printf(problems,

@@ -1,2 +1,3 @@
 chassis_test(NAME base KIND unit SOURCES base_test.c DEPS base)
 chassis_test(NAME base-text KIND unit SOURCES text_test.c DEPS base)
+chassis_test(NAME base-view KIND unit SOURCES view_test.c DEPS base)
