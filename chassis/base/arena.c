@@ -1,12 +1,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <chassis/arena.h>
 
 #include "base/assert.h"
 
-enum { ALIGNMENT = _Alignof(max_align_t) /* as malloc */, BLOCK_MIN = 4096 };
+enum { ALIGNMENT = _Alignof(max_align_t) /* as malloc */, BLOCK_MIN = 4096, BLOCK_MAX = 1 << 20 };
 
 struct chassis_arena_block {
     struct chassis_arena_block *next;
@@ -37,13 +38,8 @@ void chassis_arena_fini(struct chassis_arena *arena)
 /* A block of its own for a large piece, else a block as large as all that is used so far. */
 static void grow(struct chassis_arena *arena, size_t len)
 {
-    size_t room = arena->used < BLOCK_MIN ? BLOCK_MIN : arena->used;
-    if (room > 1024UL * 1024UL) {
-        room = 1024UL * 1024UL;
-    }
-    if (room < len) {
-        room = len;
-    }
+    size_t room = MAX(arena->used, BLOCK_MIN);
+    room = MAX(MIN(room, BLOCK_MAX), len);
     struct chassis_arena_block *block = chassis_base_alloc(sizeof *block + room);
     block->next = arena->blocks;
     arena->blocks = block;

@@ -29,31 +29,27 @@ void chassis_base_panic(const char *file, int line, const char *format, ...)
     abort();
 }
 
-void *chassis_base_alloc(size_t len)
+static void *allocated(void *p, size_t len)
 {
-    void *p = malloc(len != 0 ? len : 1);
     if (p == NULL) {
         CHASSIS_PANIC("out of memory allocating %zu bytes", len);
     }
     return p;
+}
+
+void *chassis_base_alloc(size_t len)
+{
+    return allocated(malloc(len != 0 ? len : 1), len);
 }
 
 void *chassis_base_zalloc(size_t len)
 {
-    void *p = calloc(1, len != 0 ? len : 1);
-    if (p == NULL) {
-        CHASSIS_PANIC("out of memory allocating %zu bytes", len);
-    }
-    return p;
+    return allocated(calloc(1, len != 0 ? len : 1), len);
 }
 
 void *chassis_base_realloc(void *old, size_t len)
 {
-    void *p = realloc(old, len != 0 ? len : 1);
-    if (p == NULL) {
-        CHASSIS_PANIC("out of memory allocating %zu bytes", len);
-    }
-    return p;
+    return allocated(realloc(old, len != 0 ? len : 1), len);
 }
 
 char *chassis_base_strdup(const char *text)

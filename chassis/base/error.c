@@ -14,9 +14,9 @@ struct status_row {
     const char *text;
 };
 
-static const struct status_row status_rows[] = {
+static const struct status_row status_rows[] = {{0, 0, CHASSIS_CLASS_NONE, "OK", "ok"},
 #define CHASSIS_X(name, code, grpc, class_, text) {code, grpc, CHASSIS_CLASS_##class_, #name, text},
-    CHASSIS_STATUS_TABLE(CHASSIS_X)
+                                                CHASSIS_STATUS_TABLE(CHASSIS_X)
 #undef CHASSIS_X
 };
 
@@ -36,9 +36,6 @@ const char *chassis_status_text(int code)
     if (row != NULL) {
         return row->text;
     }
-    if (code == 0) {
-        return "ok";
-    }
     const char *text = code < 0 && code > -1000 ? strerrordesc_np(-code) : NULL;
     return text != NULL ? text : "unknown error";
 }
@@ -49,77 +46,50 @@ const char *chassis_status_name(int code)
     if (row != NULL) {
         return row->name;
     }
-    if (code == 0) {
-        return "OK";
-    }
     const char *name = code < 0 && code > -1000 ? strerrorname_np(-code) : NULL;
     return name != NULL ? name : "UNKNOWN";
+}
+
+/* Codes of the operating system. The last row stands for all others. */
+static const struct errno_row {
+    int number;
+    int grpc;
+    enum chassis_error_class class_;
+} errno_rows[] = {
+    {EAGAIN, 14, CHASSIS_CLASS_RETRY},     {ECONNREFUSED, 14, CHASSIS_CLASS_RETRY},
+    {ECONNRESET, 14, CHASSIS_CLASS_RETRY}, {ETIMEDOUT, 4, CHASSIS_CLASS_RETRY},
+    {ENOSPC, 8, CHASSIS_CLASS_RETRY},      {EINTR, 13, CHASSIS_CLASS_RETRY},
+    {EBUSY, 13, CHASSIS_CLASS_RETRY},      {ENOBUFS, 13, CHASSIS_CLASS_RETRY},
+    {ENOENT, 5, CHASSIS_CLASS_GONE},       {EINVAL, 3, CHASSIS_CLASS_CALLER},
+    {EACCES, 7, CHASSIS_CLASS_FATAL},      {EPERM, 7, CHASSIS_CLASS_FATAL},
+    {EDQUOT, 8, CHASSIS_CLASS_FATAL},      {0, 13, CHASSIS_CLASS_FATAL},
+};
+
+static const struct errno_row *find_errno(int code)
+{
+    const struct errno_row *row = errno_rows;
+    while (row->number != 0 && -row->number != code) {
+        row++;
+    }
+    return row;
 }
 
 enum chassis_error_class chassis_status_class(int code)
 {
     const struct status_row *row = find_row(code);
-    if (row != NULL) {
-        return row->class_;
-    }
-    switch (-code) {
-    case 0:
-        return CHASSIS_CLASS_NONE;
-    case EAGAIN:
-    case EINTR:
-    case EBUSY:
-    case ENOBUFS:
-    case ENOSPC:
-    case ETIMEDOUT:
-    case ECONNREFUSED:
-    case ECONNRESET:
-        return CHASSIS_CLASS_RETRY;
-    case ENOENT:
-        return CHASSIS_CLASS_GONE;
-    case EINVAL:
-        return CHASSIS_CLASS_CALLER;
-    default:
-        return CHASSIS_CLASS_FATAL;
-    }
+    return row != NULL ? row->class_ : find_errno(code)->class_;
 }
 
 int chassis_status_to_grpc(int code)
 {
     const struct status_row *row = find_row(code);
-    if (row != NULL) {
-        return row->grpc;
-    }
-    switch (-code) {
-    case 0:
-        return 0;
-    case ENOENT:
-        return 5;
-    case EINVAL:
-        return 3;
-    case EACCES:
-    case EPERM:
-        return 7;
-    case ENOSPC:
-    case EDQUOT:
-        return 8;
-    case ETIMEDOUT:
-        return 4;
-    case ECONNREFUSED:
-    case ECONNRESET:
-    case EAGAIN:
-        return 14;
-    default:
-        return 13;
-    }
+    return row != NULL ? row->grpc : find_errno(code)->grpc;
 }
 
 int chassis_status_from_grpc(int grpc)
 {
-    if (grpc == 0) {
-        return 0;
-    }
-    /* The first sixteen rows are the gRPC codes themselves, in order. */
-    return grpc >= 1 && grpc <= 16 ? status_rows[grpc - 1].code : CHASSIS_UNKNOWN;
+    /* The first rows are the gRPC codes themselves, in order. */
+    return grpc >= 0 && grpc <= 16 ? status_rows[grpc].code : CHASSIS_UNKNOWN;
 }
 
 int chassis_error_setv(struct chassis_error *err, int code, const char *format, va_list args)

@@ -22,21 +22,6 @@ __attribute__((target("sse4.2"))) static uint32_t crc_hardware(uint32_t crc, con
     }
     return (uint32_t)c;
 }
-static bool have_hardware(void)
-{
-    return __builtin_cpu_supports("sse4.2") != 0;
-}
-#else
-static uint32_t crc_hardware(uint32_t crc, const uint8_t *p, size_t len)
-{
-    (void)p;
-    (void)len;
-    return crc;
-}
-static bool have_hardware(void)
-{
-    return false;
-}
 #endif
 
 /* Four bits at a time: 16 table entries, no start-up cost, for CPUs without the instruction. */
@@ -57,9 +42,12 @@ static uint32_t crc_software(uint32_t crc, const uint8_t *p, size_t len)
 
 uint32_t chassis_crc32c(uint32_t crc, const void *data, size_t len)
 {
-    crc = ~crc;
-    crc = have_hardware() ? crc_hardware(crc, data, len) : crc_software(crc, data, len);
-    return ~crc;
+#if defined(__x86_64__)
+    if (__builtin_cpu_supports("sse4.2")) {
+        return ~crc_hardware(~crc, data, len);
+    }
+#endif
+    return ~crc_software(~crc, data, len);
 }
 
 uint64_t chassis_fnv1a(const void *data, size_t len)

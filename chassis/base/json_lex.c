@@ -1,7 +1,5 @@
 #include "base/json_lex.h"
 
-#include <stdio.h>
-
 #include "base/utf8.h"
 #include "base/json_text.h"
 #include "base/hex.h"
@@ -17,9 +15,7 @@ int lex_fail(struct lexer *l, int code, const char *format, ...)
     va_start(args, format);
     chassis_error_setv(l->err, code, format, args);
     va_end(args);
-    if (l->err != NULL) {
-        chassis_error_wrap(l->err, "JSON line %zu, column %zu", line, column);
-    }
+    chassis_error_wrap(l->err, "JSON line %zu, column %zu", line, column);
     return code;
 }
 

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/base64.h"
+#include "base/view.h"
 
 void text_print_string(struct chassis_view text, struct chassis_buf *out)
 {
@@ -96,42 +96,35 @@ void text_print_float(float value, struct chassis_buf *out)
     chassis_buf_append_str(out, text);
 }
 
+static bool take(struct chassis_view text, size_t *at, uint8_t c)
+{
+    bool found = *at < text.len && text.data[*at] == c;
+    *at += found;
+    return found;
+}
+
+static bool take_digits(struct chassis_view text, size_t *at)
+{
+    size_t from = *at;
+    while (*at < text.len && text.data[*at] >= '0' && text.data[*at] <= '9') {
+        (*at)++;
+    }
+    return *at != from;
+}
+
 bool text_is_number(struct chassis_view text)
 {
-    size_t i = 0;
-#define DIGIT(at) ((at) < text.len && text.data[at] >= '0' && text.data[at] <= '9')
-    i += text.len > 0 && text.data[0] == '-';
-    if (!DIGIT(i)) {
-        return false;
+    size_t at = 0;
+    take(text, &at, '-');
+    bool good = take(text, &at, '0') || take_digits(text, &at);
+    if (good && take(text, &at, '.')) {
+        good = take_digits(text, &at);
     }
-    if (text.data[i] == '0') {
-        i++;
-    } else {
-        while (DIGIT(i)) {
-            i++;
-        }
+    if (good && (take(text, &at, 'e') || take(text, &at, 'E'))) {
+        at += at < text.len && (text.data[at] == '+' || text.data[at] == '-');
+        good = take_digits(text, &at);
     }
-    if (i < text.len && text.data[i] == '.') {
-        i++;
-        if (!DIGIT(i)) {
-            return false;
-        }
-        while (DIGIT(i)) {
-            i++;
-        }
-    }
-    if (i < text.len && (text.data[i] == 'e' || text.data[i] == 'E')) {
-        i++;
-        i += i < text.len && (text.data[i] == '+' || text.data[i] == '-');
-        if (!DIGIT(i)) {
-            return false;
-        }
-        while (DIGIT(i)) {
-            i++;
-        }
-    }
-#undef DIGIT
-    return i == text.len;
+    return good && at == text.len;
 }
 
 enum { NUMBER_MAX = 400 };
@@ -139,15 +132,15 @@ enum { NUMBER_MAX = 400 };
 bool text_parse_double(struct chassis_view text, bool names, double *ret_value)
 {
     char copy[NUMBER_MAX + 1];
-    if (names && chassis_view_eq(text, chassis_view_str("NaN"))) {
+    if (names && chassis_view_is(text, "NaN")) {
         *ret_value = NAN;
         return true;
     }
-    if (names && chassis_view_eq(text, chassis_view_str("Infinity"))) {
+    if (names && chassis_view_is(text, "Infinity")) {
         *ret_value = INFINITY;
         return true;
     }
-    if (names && chassis_view_eq(text, chassis_view_str("-Infinity"))) {
+    if (names && chassis_view_is(text, "-Infinity")) {
         *ret_value = -INFINITY;
         return true;
     }
@@ -167,21 +160,10 @@ bool text_parse_double(struct chassis_view text, bool names, double *ret_value)
 /* Parses an optional sign and digits. False for any other form, or on overflow. */
 static bool parse_plain(struct chassis_view text, bool *ret_negative, uint64_t *ret_magnitude)
 {
-    size_t i = text.len > 0 && text.data[0] == '-';
-    uint64_t value = 0;
-    if (!text_is_number(text)) {
-        return false;
-    }
-    *ret_negative = i == 1;
-    for (; i < text.len; i++) {
-        uint8_t digit = (uint8_t)(text.data[i] - '0');
-        if (digit > 9 || value > (UINT64_MAX - digit) / 10) {
-            return false;
-        }
-        value = value * 10 + digit;
-    }
-    *ret_magnitude = value;
-    return true;
+    size_t at = 0;
+    *ret_negative = take(text, &at, '-');
+    return text_is_number(text) && chassis_view_decimal(chassis_view(text.data + at, text.len - at),
+                                                        UINT64_MAX, ret_magnitude);
 }
 
 /* "1e3", "12.0": whole and exactly representable. */

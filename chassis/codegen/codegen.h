@@ -34,6 +34,16 @@ struct codegen_method {
     enum chassis_method_kind kind;
     enum chassis_idempotency idempotency;
 };
+static inline bool streams_in(const struct codegen_method *m)
+{
+    return m->kind == CHASSIS_CLIENT_STREAM || m->kind == CHASSIS_BIDI_STREAM;
+}
+
+static inline bool streams_out(const struct codegen_method *m)
+{
+    return m->kind == CHASSIS_SERVER_STREAM || m->kind == CHASSIS_BIDI_STREAM;
+}
+
 struct codegen_service {
     const char *full_name; /* "examples.echo.v1.EchoService" */
     const char *prefix;    /* "echo" */
@@ -58,6 +68,9 @@ int codegen_file_init(struct codegen *g, const Google__Protobuf__FileDescriptorP
                       struct codegen_file *ret_file, struct chassis_error *err);
 const Google__Protobuf__FileDescriptorProto *codegen_find_file(const struct codegen *g,
                                                                const char *name);
+
+/* main.c: appends the bytes of a message. */
+void codegen_pack(const ProtobufCMessage *message, struct chassis_buf *out);
 
 /* header.c and source.c */
 void codegen_header(struct codegen *g, const struct codegen_file *file, struct chassis_buf *out);

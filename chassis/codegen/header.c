@@ -3,16 +3,6 @@
 
 #include <ctype.h>
 
-static bool streams_in(const struct codegen_method *m)
-{
-    return m->kind == CHASSIS_CLIENT_STREAM || m->kind == CHASSIS_BIDI_STREAM;
-}
-
-static bool streams_out(const struct codegen_method *m)
-{
-    return m->kind == CHASSIS_SERVER_STREAM || m->kind == CHASSIS_BIDI_STREAM;
-}
-
 static void handlers(const struct codegen_service *s, struct chassis_buf *out)
 {
     chassis_buf_printf(

@@ -42,17 +42,16 @@ static void read_all(int fd, struct chassis_buf *out)
     }
 }
 
-static void write_all(int fd, struct chassis_view view)
+void codegen_pack(const ProtobufCMessage *message, struct chassis_buf *out)
 {
-    while (view.len > 0) {
-        ssize_t n = write(fd, view.data, view.len);
-        if (n < 0 && errno == EINTR) {
-            continue;
-        }
-        if (n < 0) {
-            die("cannot write");
-        }
-        view = chassis_view(view.data + n, view.len - (size_t)n);
+    chassis_buf_reserve(out, protobuf_c_message_get_packed_size(message));
+    out->len += protobuf_c_message_pack(message, out->data + out->len);
+}
+
+static void write_all(FILE *file, const struct chassis_buf *bytes)
+{
+    if (fwrite(bytes->data, 1, bytes->len, file) != bytes->len || fflush(file) != 0) {
+        die("cannot write");
     }
 }
 
@@ -67,10 +66,7 @@ static void pack_request(Google__Protobuf__Compiler__CodeGeneratorRequest reques
         request.proto_file[i]->n_service = 0;
     }
     request.parameter = NULL;
-    size_t len = google__protobuf__compiler__code_generator_request__get_packed_size(&request);
-    chassis_buf_reserve(out, len);
-    google__protobuf__compiler__code_generator_request__pack(&request, out->data);
-    out->len = len;
+    codegen_pack(&request.base, out);
     for (size_t i = 0; i < request.n_proto_file; i++) {
         request.proto_file[i]->n_service = n_services[i];
     }
@@ -87,7 +83,7 @@ static void message_code(const struct codegen *g, struct chassis_buf *out)
         die("cannot make a temporary file or pipe");
     }
     pack_request(*g->request, &request);
-    write_all(fileno(in), chassis_buf_view(&request));
+    write_all(in, &request);
     chassis_buf_fini(&request);
     if (lseek(fileno(in), 0, SEEK_SET) != 0) {
         die("cannot rewind a temporary file");
@@ -153,10 +149,7 @@ static void add_file(struct codegen *g, const char *base, const char *suffix,
     file.content = (char *)content->data;
     r.n_file = 1;
     r.file = files;
-    size_t len = google__protobuf__compiler__code_generator_response__get_packed_size(&r);
-    chassis_buf_reserve(response, len);
-    google__protobuf__compiler__code_generator_response__pack(&r, response->data + response->len);
-    response->len += len;
+    codegen_pack(&r.base, response);
     chassis_buf_fini(content);
 }
 
@@ -183,17 +176,12 @@ static int generate(struct codegen *g, struct chassis_buf *response, struct chas
     return 0;
 }
 
-static void add_error(const struct chassis_error *error, struct chassis_buf *response)
+static void add_error(char *text, struct chassis_buf *response)
 {
     Google__Protobuf__Compiler__CodeGeneratorResponse r =
         GOOGLE__PROTOBUF__COMPILER__CODE_GENERATOR_RESPONSE__INIT;
-    char text[CHASSIS_ERROR_TEXT_MAX];
-    snprintf(text, sizeof text, "%s", error->text);
     r.error = text;
-    size_t len = google__protobuf__compiler__code_generator_response__get_packed_size(&r);
-    chassis_buf_reserve(response, len);
-    google__protobuf__compiler__code_generator_response__pack(&r, response->data + response->len);
-    response->len += len;
+    codegen_pack(&r.base, response);
 }
 
 int main(int argc, char **argv)
@@ -221,11 +209,11 @@ int main(int argc, char **argv)
         generate(&g, &response, &err);
     }
     if (err.code != 0) {
-        add_error(&err, &response);
+        add_error(err.text, &response);
     }
     static const uint8_t proto3_optional[] = {0x10, 0x01}; /* supported_features */
     chassis_buf_append(&response, proto3_optional, sizeof proto3_optional);
-    write_all(STDOUT_FILENO, chassis_buf_view(&response));
+    write_all(stdout, &response);
     google__protobuf__compiler__code_generator_request__free_unpacked(request, NULL);
     chassis_arena_fini(&g.arena);
     chassis_buf_fini(&input);

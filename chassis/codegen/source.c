@@ -1,29 +1,14 @@
 /* The text of <file>.chassis.c: methods, thunks, bindings and the serialised descriptors. */
 #include "codegen.h"
 
-#include <stdlib.h>
-
 #include "base/assert.h"
 
-static bool streams_in(const struct codegen_method *m)
-{
-    return m->kind == CHASSIS_CLIENT_STREAM || m->kind == CHASSIS_BIDI_STREAM;
-}
-
-static const char *kind_name(enum chassis_method_kind kind)
-{
-    switch (kind) {
-    case CHASSIS_UNARY:
-        return "CHASSIS_UNARY";
-    case CHASSIS_SERVER_STREAM:
-        return "CHASSIS_SERVER_STREAM";
-    case CHASSIS_CLIENT_STREAM:
-        return "CHASSIS_CLIENT_STREAM";
-    case CHASSIS_BIDI_STREAM:
-        return "CHASSIS_BIDI_STREAM";
-    }
-    CHASSIS_PANIC("method kind %d", (int)kind);
-}
+static const char *const kind_names[] = {
+    [CHASSIS_UNARY] = "CHASSIS_UNARY",
+    [CHASSIS_SERVER_STREAM] = "CHASSIS_SERVER_STREAM",
+    [CHASSIS_CLIENT_STREAM] = "CHASSIS_CLIENT_STREAM",
+    [CHASSIS_BIDI_STREAM] = "CHASSIS_BIDI_STREAM",
+};
 
 static void method_data(const struct codegen_service *s, const struct codegen_method *m,
                         struct chassis_buf *out)
@@ -34,7 +19,8 @@ static void method_data(const struct codegen_service *s, const struct codegen_me
                        "    .path = \"/%s/%s\",\n"
                        "    .service = \"%s\",\n"
                        "    .kind = %s,\n",
-                       m->symbol, m->name, s->full_name, m->name, s->full_name, kind_name(m->kind));
+                       m->symbol, m->name, s->full_name, m->name, s->full_name,
+                       kind_names[m->kind]);
     chassis_buf_printf(out,
                        "    .request = (const struct chassis_message_type *)(const void *)\n"
                        "        &%s,\n"
@@ -124,11 +110,6 @@ static void service_data(const struct codegen_file *file, const struct codegen_s
                        file->symbol);
 }
 
-/* Files already written into this source, by index of the request. */
-struct written {
-    bool *done;
-};
-
 static size_t index_of(const struct codegen *g, const char *name)
 {
     for (size_t i = 0; i < g->request->n_proto_file; i++) {
@@ -147,24 +128,23 @@ static void bytes(const uint8_t *data, size_t len, struct chassis_buf *out)
 }
 
 /* Emits a file after its imports, without comments. protoc refuses import cycles, so this ends. */
-static void descriptor(struct codegen *g, const char *name, const char *symbol, struct written *w,
+static void descriptor(struct codegen *g, const char *name, const char *symbol, bool *written,
                        struct chassis_buf *out)
 {
     size_t at = index_of(g, name);
-    if (w->done[at]) {
+    if (written[at]) {
         return;
     }
-    w->done[at] = true;
+    written[at] = true;
     Google__Protobuf__FileDescriptorProto file = *g->request->proto_file[at];
     for (size_t i = 0; i < file.n_dependency; i++) {
-        descriptor(g, file.dependency[i], NULL, w, out);
+        descriptor(g, file.dependency[i], NULL, written, out);
     }
     file.source_code_info = NULL;
-    size_t len = google__protobuf__file_descriptor_proto__get_packed_size(&file);
-    uint8_t *data = chassis_base_alloc(len + 1);
-    google__protobuf__file_descriptor_proto__pack(&file, data);
+    struct chassis_buf packed = {0};
+    codegen_pack(&file.base, &packed);
     chassis_buf_printf(out, "\n/* %s */\nstatic const uint8_t file_%zu_data[] = {", name, at);
-    bytes(data, len, out);
+    bytes(packed.data, packed.len, out);
     chassis_buf_printf(
         out, "\n};\nstatic const struct chassis_file_descriptor *const file_%zu_imports[] = {\n",
         at);
@@ -172,9 +152,8 @@ static void descriptor(struct codegen *g, const char *name, const char *symbol, 
         chassis_buf_printf(out, "    &file_%zu,\n", index_of(g, file.dependency[i]));
     }
     chassis_buf_append_str(out, "    NULL,\n};\n");
-    chassis_buf_append_str(out, symbol == NULL ? "static " : "");
     if (symbol == NULL) {
-        chassis_buf_printf(out, "const struct chassis_file_descriptor file_%zu = {\n", at);
+        chassis_buf_printf(out, "static const struct chassis_file_descriptor file_%zu = {\n", at);
     } else {
         chassis_buf_printf(out, "const struct chassis_file_descriptor %s = {\n", symbol);
     }
@@ -185,7 +164,7 @@ static void descriptor(struct codegen *g, const char *name, const char *symbol, 
                        "    .imports = file_%zu_imports,\n"
                        "};\n",
                        name, at, at, at);
-    free(data);
+    chassis_buf_fini(&packed);
 }
 
 void codegen_source(struct codegen *g, const struct codegen_file *file, struct chassis_buf *out)
@@ -195,8 +174,8 @@ void codegen_source(struct codegen *g, const struct codegen_file *file, struct c
                        "#include \"%s.chassis.h\"\n\n"
                        "#include <stddef.h>\n",
                        file->proto->name, file->base);
-    struct written w = {chassis_arena_zalloc(&g->arena, g->request->n_proto_file + 1)};
-    descriptor(g, file->proto->name, file->symbol, &w, out);
+    bool *written = chassis_arena_zalloc(&g->arena, g->request->n_proto_file + 1); /* by index */
+    descriptor(g, file->proto->name, file->symbol, written, out);
     for (size_t i = 0; i < file->n_services; i++) {
         const struct codegen_service *s = &file->services[i];
         for (size_t m = 0; m < s->n_methods; m++) {

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "proto/schema.h"
+#include "proto/wire.h"
 
 typedef Google__Protobuf__FileDescriptorProto file_proto;
 typedef Google__Protobuf__DescriptorProto message_proto;
@@ -183,11 +184,9 @@ static int add_message(struct chassis_dynamic *d, const file_proto *file, const 
     type->proto = proto;
     bool entry =
         proto->options != NULL && proto->options->has_map_entry && proto->options->map_entry;
-    union {
-        const void *constant;
-        void *reserved; /* protobuf-c's field is not const; nobody writes through it */
-    } mark = {.constant = entry ? &schema_mark_map_entry : &schema_mark_no_map_entry};
-    type->message.reserved1 = mark.reserved;
+    /* protobuf-c's field is not const; nobody writes through it. */
+    type->message.reserved1 =
+        (void *)(uintptr_t)(entry ? &schema_mark_map_entry : &schema_mark_no_map_entry);
     chassis_type_registry_add(d->messages, &type->message);
     for (size_t i = 0; i < proto->n_nested_type && rc == 0; i++) {
         rc = add_message(d, file, type->message.name, proto->nested_type[i], err);
@@ -349,14 +348,12 @@ static void set_label(const struct type *owner, const field_proto *proto,
                       ProtobufCFieldDescriptor *field)
 {
     bool proto3 = owner->file->syntax != NULL && strcmp(owner->file->syntax, "proto3") == 0;
-    bool scalar = field->type != PROTOBUF_C_TYPE_STRING && field->type != PROTOBUF_C_TYPE_BYTES &&
-                  field->type != PROTOBUF_C_TYPE_MESSAGE;
     if (proto->label == GOOGLE__PROTOBUF__FIELD_DESCRIPTOR_PROTO__LABEL__LABEL_REPEATED) {
         bool packed = proto->options != NULL && proto->options->has_packed
                           ? proto->options->packed != 0
                           : proto3;
         field->label = PROTOBUF_C_LABEL_REPEATED;
-        field->flags |= packed && scalar ? PROTOBUF_C_FIELD_FLAG_PACKED : 0;
+        field->flags |= packed && wire_packable(field->type) ? PROTOBUF_C_FIELD_FLAG_PACKED : 0;
     } else if (proto->has_oneof_index) {
         field->label = PROTOBUF_C_LABEL_NONE;
         field->flags |= PROTOBUF_C_FIELD_FLAG_ONEOF;

@@ -68,7 +68,7 @@ static int parse_any_value(struct parser *p, const ProtobufCMessageDescriptor *t
 static int parse_any(struct parser *p, unsigned depth)
 {
     const uint8_t *at, *before;
-    struct chassis_view url, name;
+    struct chassis_view url;
     int rc = find_member(p, "@type", depth, &at);
     if (rc != 0) {
         return rc;
@@ -86,13 +86,8 @@ static int parse_any(struct parser *p, unsigned depth)
         return rc;
     }
     p->l.p = before;
-    name = url;
-    for (size_t i = 0; i < url.len; i++) {
-        if (url.data[i] == '/') {
-            name = chassis_view(url.data + i + 1, url.len - i - 1);
-        }
-    }
-    const ProtobufCMessageDescriptor *type = chassis_type_registry_find(p->types, name);
+    const ProtobufCMessageDescriptor *type =
+        chassis_type_registry_find(p->types, schema_type_name(url));
     wire_append_tag(p->out, 1, WIRE_BYTES);
     chassis_buf_append_block(p->out, url);
     wire_append_tag(p->out, 2, WIRE_BYTES);

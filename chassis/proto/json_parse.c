@@ -1,7 +1,5 @@
 /* JSON → wire bytes, driven by a descriptor alone (see json_print.c). A message is written in place:
  * its length is put before it when it is known. */
-#include <stdio.h>
-#include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/bytes.h"
@@ -196,33 +194,20 @@ int parse_base64(struct parser *p, const ProtobufCFieldDescriptor *field,
 static int parse_scalar(struct parser *p, const ProtobufCFieldDescriptor *field,
                         struct wire_field *ret_wire)
 {
-    switch (field->type) {
-    case PROTOBUF_C_TYPE_BOOL:
+    if (field->type == PROTOBUF_C_TYPE_BOOL) {
         return parse_bool(p, field, &ret_wire->value);
-    case PROTOBUF_C_TYPE_ENUM:
+    }
+    if (field->type == PROTOBUF_C_TYPE_ENUM) {
         return parse_enum(p, field, &ret_wire->value);
-    case PROTOBUF_C_TYPE_STRING:
+    }
+    if (field->type == PROTOBUF_C_TYPE_STRING) {
         return lex_peek(&p->l) == '"' ? lex_string(&p->l, &ret_wire->bytes)
                                       : expected(p, field, "a string is");
-    case PROTOBUF_C_TYPE_BYTES:
-        return parse_base64(p, field, &ret_wire->bytes);
-    case PROTOBUF_C_TYPE_INT32:
-    case PROTOBUF_C_TYPE_SINT32:
-    case PROTOBUF_C_TYPE_SFIXED32:
-    case PROTOBUF_C_TYPE_INT64:
-    case PROTOBUF_C_TYPE_SINT64:
-    case PROTOBUF_C_TYPE_SFIXED64:
-    case PROTOBUF_C_TYPE_UINT32:
-    case PROTOBUF_C_TYPE_FIXED32:
-    case PROTOBUF_C_TYPE_UINT64:
-    case PROTOBUF_C_TYPE_FIXED64:
-    case PROTOBUF_C_TYPE_FLOAT:
-    case PROTOBUF_C_TYPE_DOUBLE:
-        return parse_number(p, field, &ret_wire->value);
-    case PROTOBUF_C_TYPE_MESSAGE:
-        break;
     }
-    CHASSIS_PANIC("field type %d is no scalar", (int)field->type);
+    if (field->type == PROTOBUF_C_TYPE_BYTES) {
+        return parse_base64(p, field, &ret_wire->bytes);
+    }
+    return parse_number(p, field, &ret_wire->value);
 }
 
 /* The value alone, as it stands in a packed array or after its tag. */

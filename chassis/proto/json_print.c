@@ -33,6 +33,19 @@ struct items {
 static int print_message(struct printer *p, const ProtobufCMessageDescriptor *type,
                          struct chassis_view bytes, unsigned depth);
 
+/* Takes the next field off a scanned message. False at its end. */
+static bool take_field(struct chassis_view *rest, struct wire_field *ret_field)
+{
+    if (rest->len == 0) {
+        return false;
+    }
+    *ret_field = (struct wire_field){0};
+    const uint8_t *end = wire_end(*rest), *next = wire_next(rest->data, end, ret_field);
+    CHASSIS_ASSERT(next != NULL);
+    *rest = chassis_view(next, (size_t)(end - next));
+    return true;
+}
+
 static int item_cmp(const void *a, const void *b)
 {
     const struct item *x = (const struct item *)a, *y = (const struct item *)b;
@@ -42,14 +55,10 @@ static int item_cmp(const void *a, const void *b)
 static void items_init(struct items *items, const ProtobufCMessageDescriptor *type,
                        struct chassis_view bytes)
 {
-    const uint8_t *p = bytes.data, *end = wire_end(bytes);
     unsigned hint = 0;
     bool sorted = true;
     *items = (struct items){.v = items->small, .cap = SMALL};
-    while (p < end) {
-        struct wire_field wire = {0};
-        p = wire_next(p, end, &wire);
-        CHASSIS_ASSERT(p != NULL); /* scanned */
+    for (struct wire_field wire; take_field(&bytes, &wire);) {
         const ProtobufCFieldDescriptor *field = wire_find(type, wire.number, &hint);
         if (field == NULL) {
             continue;
@@ -258,15 +267,11 @@ static bool same_key(const struct map_item *x, const struct map_item *y)
 }
 
 static void map_item_init(struct map_item *item, const ProtobufCMessageDescriptor *entry,
-                          const struct item *from, size_t order)
+                          struct chassis_view bytes, size_t order)
 {
-    const uint8_t *p = from->wire.bytes.data, *end = wire_end(from->wire.bytes);
     *item =
         (struct map_item){.order = order, .text = entry->fields[0].type == PROTOBUF_C_TYPE_STRING};
-    while (p < end) {
-        struct wire_field wire = {0};
-        p = wire_next(p, end, &wire);
-        CHASSIS_ASSERT(p != NULL); /* scanned */
+    for (struct wire_field wire; take_field(&bytes, &wire);) {
         if (wire.number <= 2) {
             *(wire.number == 1 ? &item->key : &item->value) = wire;
         }
@@ -289,7 +294,7 @@ static int print_map(struct printer *p, const ProtobufCMessageDescriptor *entry,
     int rc = 0;
     const char *comma = "";
     for (size_t i = 0; i < n; i++) {
-        map_item_init(&items[i], entry, &v[i], i);
+        map_item_init(&items[i], entry, v[i].wire.bytes, i);
     }
     qsort(items, n, sizeof *items, map_item_cmp);
     chassis_buf_append_byte(p->out, '{');
@@ -382,11 +387,7 @@ static int print_members(struct printer *p, const ProtobufCMessageDescriptor *ty
 static struct wire_field last_of(struct chassis_view bytes, uint32_t number)
 {
     struct wire_field found = {0};
-    const uint8_t *p = bytes.data, *end = wire_end(bytes);
-    while (p < end) {
-        struct wire_field wire = {0};
-        p = wire_next(p, end, &wire);
-        CHASSIS_ASSERT(p != NULL); /* scanned */
+    for (struct wire_field wire; take_field(&bytes, &wire);) {
         if (wire.number == number) {
             found = wire;
         }

@@ -20,8 +20,6 @@ static void *arena_alloc(void *data, size_t size)
 
 static void arena_free(void *data, void *memory)
 {
-    (void)data;
-    (void)memory;
 }
 
 int chassis_message_decode(const ProtobufCMessageDescriptor *type, struct chassis_view encoded,

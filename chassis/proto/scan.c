@@ -120,7 +120,7 @@ static int scan_any(struct scan *s, struct chassis_view bytes, const struct fram
         return 0;
     }
     s->bad_text = true;
-    return s->err != NULL ? chassis_error_set(s->err, err.code, "%s", err.text) : err.code;
+    return chassis_error_set(s->err, err.code, "%s", err.text);
 }
 
 static int scan_known(struct scan *s, const struct frame *frame,
