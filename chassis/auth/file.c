@@ -11,6 +11,7 @@
 #include "auth/internal.h"
 #include "base/fault.h"
 #include "base/text.h"
+#include "os/disk.h"
 
 void chassis_auth_wipe(struct chassis_buf *buf)
 {
@@ -20,7 +21,8 @@ void chassis_auth_wipe(struct chassis_buf *buf)
     chassis_buf_fini(buf);
 }
 
-static int check_mode(int fd, const char *path, mode_t forbidden, struct chassis_error *err)
+static int check_mode(int fd, const char *path, mode_t forbidden, size_t *ret_size,
+                      struct chassis_error *err)
 {
     struct stat st;
     if (fstat(fd, &st) != 0) {
@@ -37,17 +39,14 @@ static int check_mode(int fd, const char *path, mode_t forbidden, struct chassis
     if (st.st_size > CHASSIS_AUTH_FILE_MAX) {
         return chassis_error_set(err, CHASSIS_TOO_LARGE, "'%s' is larger than 1 MiB", path);
     }
+    *ret_size = (size_t)st.st_size;
     return 0;
 }
 
 /* The buffer never grows after the first byte, so no copy of a secret stays in freed memory. */
-static int read_all(int fd, const char *path, struct chassis_buf *out, struct chassis_error *err)
+static int read_all(int fd, const char *path, size_t size, struct chassis_buf *out,
+                    struct chassis_error *err)
 {
-    struct stat st;
-    if (fstat(fd, &st) != 0) {
-        return chassis_error_code(err, -errno, "stat '%s'", path);
-    }
-    size_t size = (size_t)st.st_size;
     chassis_buf_reserve(out, size + 1);
     while (out->len < size) {
         ssize_t n = read(fd, out->data + out->len, size - out->len);
@@ -71,9 +70,10 @@ int chassis_auth_file_read(const char *path, mode_t forbidden_mode, struct chass
     if (fd < 0) {
         return chassis_error_code(err, -errno, "open '%s'", path);
     }
-    int rc = check_mode(fd, path, forbidden_mode, err);
+    size_t size = 0;
+    int rc = check_mode(fd, path, forbidden_mode, &size, err);
     if (rc == 0) {
-        rc = read_all(fd, path, &text, err);
+        rc = read_all(fd, path, size, &text, err);
     }
     close(fd);
     if (rc != 0) {
@@ -102,9 +102,7 @@ int chassis_auth_text_read(const char *path, mode_t forbidden_mode, struct chass
 static int sync_directory_of(const char *path)
 {
     char dir[4096];
-    const char *slash = strrchr(path, '/');
-    int len = slash == NULL ? 1 : slash == path ? 1 : (int)(slash - path);
-    snprintf(dir, sizeof dir, "%.*s", len, slash == NULL ? "." : path);
+    chassis_disk_parent(path, dir);
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) {
         return -errno;

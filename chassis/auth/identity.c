@@ -12,6 +12,7 @@
 
 #include "auth/internal.h"
 #include "base/assert.h"
+#include "os/future.h"
 #include "os/os.h"
 
 enum {
@@ -52,7 +53,6 @@ struct chassis_auth_identity {
 struct looker {
     struct chassis_executor *thread;
     struct chassis_timer timer;
-    struct chassis_task begin;
 };
 
 /* `looking` is held for a whole poll, including file reads and callbacks. `lock` is held briefly.
@@ -73,15 +73,16 @@ static struct {
 
 /* ---- contents ---- */
 
-/* Under `lock`. */
-static struct content *content_new(struct chassis_auth_tls *tls)
+/* Takes over `tls` as the identity's content. */
+static void set_content(struct chassis_auth_identity *id, const struct chassis_auth_tls *tls)
 {
     struct content *content = chassis_base_zalloc(sizeof *content);
     content->tls = *tls;
-    content->tls.generation = ++env.generation;
     content->refs = 1;
-    *tls = (struct chassis_auth_tls){0};
-    return content;
+    pthread_mutex_lock(&env.lock);
+    content->tls.generation = ++env.generation;
+    id->content = content;
+    pthread_mutex_unlock(&env.lock);
 }
 
 const struct chassis_auth_tls *chassis_auth_identity_ref(struct chassis_auth_identity *identity)
@@ -111,7 +112,7 @@ void chassis_auth_identity_unref(const struct chassis_auth_tls *tls)
 
 static bool same_text(const struct chassis_buf *a, const struct chassis_buf *b)
 {
-    return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
+    return chassis_view_eq(chassis_buf_view(a), chassis_buf_view(b));
 }
 
 /* ---- reporting ---- */
@@ -225,15 +226,13 @@ static void refuse(struct chassis_auth_identity *id, const struct chassis_error 
 
 static void take(struct chassis_auth_identity *id, struct chassis_auth_tls *tls)
 {
-    pthread_mutex_lock(&env.lock);
-    struct content *old = id->content, *content = content_new(tls);
-    id->content = content;
-    pthread_mutex_unlock(&env.lock);
+    struct content *old = id->content;
+    set_content(id, tls);
     chassis_auth_identity_unref(&old->tls);
     char date[32];
-    chassis_auth_date_text(content->tls.ends_s, date);
+    chassis_auth_date_text(tls->ends_s, date);
     count(id, "taken");
-    show_content(id, &content->tls);
+    show_content(id, tls);
     id->age = FRESH;
     chassis_log_info(logger(), "TLS files were read again", chassis_f_str("file", name_of(id)),
                      chassis_f_str("ends", date));
@@ -285,8 +284,9 @@ static void look_at(struct chassis_auth_identity *id)
     tell_age(id, &id->content->tls);
 }
 
-static void arm(struct looker *looker)
+static void arm(void *data)
 {
+    struct looker *looker = data;
     uint64_t ms = __atomic_load_n(&env.every_ms, __ATOMIC_RELAXED);
     chassis_post_after(looker->thread, &looker->timer, ms * CHASSIS_NS_PER_MS);
 }
@@ -301,22 +301,16 @@ static void look(struct chassis_timer *timer)
     arm(chassis_container_of(timer, struct looker, timer));
 }
 
-static void begin(struct chassis_task *task)
-{
-    arm(chassis_container_of(task, struct looker, begin));
-}
-
 static int looker_start(struct looker **ret_looker, struct chassis_error *err)
 {
     struct looker *looker = chassis_base_zalloc(sizeof *looker);
     looker->timer.run = look;
-    looker->begin.run = begin;
     int rc = chassis_os_thread_start("certs", &looker->thread);
     if (rc != 0) {
         free(looker);
         return chassis_error_code(err, rc, "start the thread that looks after certificates");
     }
-    chassis_post(looker->thread, &looker->begin);
+    chassis_os_post_call(looker->thread, arm, looker);
     *ret_looker = looker;
     return 0;
 }
@@ -365,6 +359,7 @@ static void identity_free(struct chassis_auth_identity *id)
     free(id);
 }
 
+/* Under `looking`. */
 static int identity_new(const char *const names[PARTS], struct chassis_auth_identity **ret_identity,
                         struct chassis_error *err)
 {
@@ -377,16 +372,19 @@ static int identity_new(const char *const names[PARTS], struct chassis_auth_iden
     id->paths = (struct chassis_auth_tls_paths){id->names[0], id->names[1], id->names[2]};
     take_stamps(id, id->read); /* first, so a change during the load is noticed */
     int rc = chassis_auth_tls_load(&id->paths, &tls, err);
+    if (rc == 0 && env.looker == NULL) {
+        rc = looker_start(&env.looker, err);
+    }
     if (rc != 0) {
+        chassis_auth_tls_fini(&tls);
         identity_free(id);
         return rc;
     }
     memcpy(id->seen, id->read, sizeof id->seen);
     id->refs = 1;
+    chassis_list_append(&env.identities, &id->link);
     *ret_identity = id;
-    pthread_mutex_lock(&env.lock);
-    id->content = content_new(&tls);
-    pthread_mutex_unlock(&env.lock);
+    set_content(id, &tls);
     if (name_of(id) != NULL) {
         struct chassis_label label = {"file", name_of(id)};
         id->is_refused = chassis_gauge("chassis_certificate_refused",
@@ -395,26 +393,6 @@ static int identity_new(const char *const names[PARTS], struct chassis_auth_iden
     }
     show_content(id, &id->content->tls);
     tell_age(id, &id->content->tls);
-    return 0;
-}
-
-/* Under `looking`. */
-static int open_new(const char *const names[PARTS], struct chassis_auth_identity **ret_identity,
-                    struct chassis_error *err)
-{
-    struct chassis_auth_identity *id = NULL;
-    int rc = identity_new(names, &id, err);
-    if (rc == 0 && env.looker == NULL) {
-        rc = looker_start(&env.looker, err);
-    }
-    if (rc != 0) {
-        if (id != NULL) {
-            identity_free(id);
-        }
-        return rc;
-    }
-    chassis_list_append(&env.identities, &id->link);
-    *ret_identity = id;
     return 0;
 }
 
@@ -430,7 +408,7 @@ int chassis_auth_identity_open(const char *ca, const char *certificate, const ch
         id->refs++;
         *ret_identity = id;
     } else {
-        rc = open_new(names, ret_identity, err);
+        rc = identity_new(names, ret_identity, err);
     }
     pthread_mutex_unlock(&env.looking);
     return rc;

@@ -29,10 +29,9 @@ static const char *const level_names[] = {"trace", "debug", "info", "warn",
                                           "error", "fatal", "off"};
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* modules, rules, default_level */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* modules, rules */
 static struct chassis_log_module *modules;
 static struct rule *rules;
-static enum chassis_log_level default_level = CHASSIS_LOG_INFO;
 
 static pthread_mutex_t sink_lock = PTHREAD_MUTEX_INITIALIZER; /* sink and everything in it */
 static struct chassis_log_sink *sink;
@@ -91,18 +90,15 @@ static bool covers(const char *prefix, const char *name)
     return len == 0 || (strncmp(prefix, name, len) == 0 && (name[len] == '\0' || name[len] == '.'));
 }
 
+/* The newest rule stands first. It has removed the older ones below it. */
 static enum chassis_log_level level_of(const char *name)
 {
-    enum chassis_log_level level = default_level;
-    size_t longest = 0;
     for (const struct rule *rule = rules; rule != NULL; rule = rule->next) {
-        size_t len = strlen(rule->prefix);
-        if (len > longest && covers(rule->prefix, name)) {
-            longest = len;
-            level = rule->level;
+        if (covers(rule->prefix, name)) {
+            return rule->level;
         }
     }
-    return level;
+    return CHASSIS_LOG_INFO;
 }
 
 static struct chassis_log_module *module_get(const char *name)
@@ -177,10 +173,6 @@ static void rule_set(const char *prefix, enum chassis_log_level level)
         } else {
             next = &rule->next;
         }
-    }
-    if (prefix[0] == '\0') {
-        default_level = level;
-        return;
     }
     struct rule *rule = chassis_base_zalloc(sizeof *rule);
     rule->prefix = chassis_base_strdup(prefix);

@@ -131,8 +131,7 @@ static void cut_lines(struct child_pipe *pipe, const char *data, size_t len)
         } else {
             chassis_buf_append(&pipe->line, data, take);
             if (newline != NULL || pipe->line.len == CHASSIS_CHILD_LINE_MAX) {
-                emit_line(pipe, chassis_buf_view(&pipe->line));
-                chassis_buf_clear(&pipe->line);
+                flush_line(pipe);
             }
         }
         take += newline != NULL;

@@ -25,11 +25,7 @@ static struct chassis_loop *of(struct chassis_executor *ex)
  * machine that takes a time slice. */
 static void wake(struct chassis_loop *loop)
 {
-    const uint64_t one = 1;
-    ssize_t n;
-    do {
-        n = write(loop->wake_fd, &one, sizeof one);
-    } while (n < 0 && errno == EINTR); /* EAGAIN: a wake-up is pending anyway */
+    (void)eventfd_write(loop->wake_fd, 1); /* never blocks; EAGAIN: a wake-up is pending anyway */
 }
 
 /* Under the mutex. wake_end follows outside of it, because the woken loop needs the mutex. */

@@ -50,6 +50,16 @@ static void check_family(const char *name, enum chassis_metrics_kind kind)
     CHASSIS_PANIC("unknown kind %d of metric '%s'", (int)kind, name);
 }
 
+void chassis_metrics_escape(const char *text, bool quoted, struct chassis_buf *out)
+{
+    for (const char *p = text; *p != '\0'; p++) {
+        if (*p == '\\' || *p == '\n' || (quoted && *p == '"')) {
+            chassis_buf_append_byte(out, '\\');
+        }
+        chassis_buf_append_byte(out, *p == '\n' ? 'n' : (uint8_t)*p);
+    }
+}
+
 /* `name="value",…` with '\', '"' and line ends escaped as the format wants it. `value` replaces
  * every value when not NULL. */
 static char *labels_render(const struct chassis_label *labels, size_t n, const char *value)
@@ -63,21 +73,7 @@ static char *labels_render(const struct chassis_label *labels, size_t n, const c
             CHASSIS_ASSERT(strcmp(labels[i].name, labels[k].name) != 0);
         }
         chassis_buf_printf(&out, "%s%s=\"", i != 0 ? "," : "", labels[i].name);
-        for (const char *p = value != NULL ? value : labels[i].value; *p != '\0'; p++) {
-            switch (*p) {
-            case '\\':
-                chassis_buf_append_str(&out, "\\\\");
-                break;
-            case '"':
-                chassis_buf_append_str(&out, "\\\"");
-                break;
-            case '\n':
-                chassis_buf_append_str(&out, "\\n");
-                break;
-            default:
-                chassis_buf_append_byte(&out, (uint8_t)*p);
-            }
-        }
+        chassis_metrics_escape(value != NULL ? value : labels[i].value, true, &out);
         chassis_buf_append_str(&out, "\"");
     }
     return (char *)out.data;
@@ -105,44 +101,38 @@ static struct chassis_metrics_family *family_get(const char *name, const char *h
     return family;
 }
 
-static struct chassis_metrics_member *member_find(struct chassis_metrics_family *family,
-                                                  const char *labels)
+/* The link to the member with these labels, else the end of the list. */
+static struct chassis_metrics_member **member_find(struct chassis_metrics_family *family,
+                                                   const char *labels)
 {
-    struct chassis_metrics_member *m = family->members;
-    while (m != NULL && strcmp(m->labels, labels) != 0) {
-        m = m->next;
+    struct chassis_metrics_member **place = &family->members;
+    while (*place != NULL && strcmp((*place)->labels, labels) != 0) {
+        place = &(*place)->next;
     }
-    return m;
+    return place;
 }
 
-/* Finds or creates (`ret_new`) the member with these labels. Beyond the limit, new labels are
+/* Finds or creates the member with these labels. Beyond the limit, new labels are
  * counted under the value "other". An unbounded family would exhaust the memory of the service and
  * of Prometheus. */
 static struct chassis_metrics_member *member_get(struct chassis_metrics_family *family,
-                                                 const struct chassis_label *labels, size_t n,
-                                                 bool *ret_new)
+                                                 const struct chassis_label *labels, size_t n)
 {
     char *text = labels_render(labels, n, NULL);
-    struct chassis_metrics_member *m = member_find(family, text);
-    if (m == NULL && n != 0 && family->n_members >= CHASSIS_METRICS_PER_FAMILY_MAX) {
+    struct chassis_metrics_member **place = member_find(family, text);
+    if (*place == NULL && n != 0 && family->n_members >= CHASSIS_METRICS_PER_FAMILY_MAX) {
         free(text);
         text = labels_render(labels, n, "other");
-        m = member_find(family, text);
+        place = member_find(family, text);
     }
-    *ret_new = m == NULL;
-    if (m != NULL) {
+    if (*place != NULL) {
         free(text);
-        return m;
+        return *place;
     }
-    m = chassis_base_zalloc(sizeof *m);
-    m->labels = text;
-    struct chassis_metrics_member **last = &family->members;
-    while (*last != NULL) {
-        last = &(*last)->next;
-    }
-    *last = m;
+    *place = chassis_base_zalloc(sizeof **place);
+    (*place)->labels = text;
     family->n_members++;
-    return m;
+    return *place;
 }
 
 static void *line_alloc(size_t len)
@@ -158,11 +148,10 @@ static void *line_alloc(size_t len)
 struct chassis_counter *chassis_counter(const char *name, const char *help,
                                         const struct chassis_label *labels, size_t n_labels)
 {
-    bool fresh;
     pthread_mutex_lock(&chassis_metrics_lock);
     struct chassis_metrics_member *m =
-        member_get(family_get(name, help, CHASSIS_METRICS_COUNTER), labels, n_labels, &fresh);
-    if (fresh) {
+        member_get(family_get(name, help, CHASSIS_METRICS_COUNTER), labels, n_labels);
+    if (m->is.counter == NULL) {
         m->is.counter = line_alloc(sizeof *m->is.counter);
     }
     struct chassis_counter *counter = m->is.counter;
@@ -173,11 +162,10 @@ struct chassis_counter *chassis_counter(const char *name, const char *help,
 struct chassis_gauge *chassis_gauge(const char *name, const char *help,
                                     const struct chassis_label *labels, size_t n_labels)
 {
-    bool fresh;
     pthread_mutex_lock(&chassis_metrics_lock);
     struct chassis_metrics_member *m =
-        member_get(family_get(name, help, CHASSIS_METRICS_GAUGE), labels, n_labels, &fresh);
-    if (fresh) {
+        member_get(family_get(name, help, CHASSIS_METRICS_GAUGE), labels, n_labels);
+    if (m->is.gauge == NULL) {
         m->is.gauge = line_alloc(sizeof *m->is.gauge);
     }
     struct chassis_gauge *gauge = m->is.gauge;
@@ -209,12 +197,11 @@ struct chassis_histogram *chassis_histogram(const char *name, const char *help,
         bounds = default_bounds;
         n_bounds = sizeof default_bounds / sizeof default_bounds[0];
     }
-    bool fresh;
     pthread_mutex_lock(&chassis_metrics_lock);
     struct chassis_metrics_family *family = family_get(name, help, CHASSIS_METRICS_HISTOGRAM);
     family_bounds(family, bounds, n_bounds);
-    struct chassis_metrics_member *m = member_get(family, labels, n_labels, &fresh);
-    if (fresh) {
+    struct chassis_metrics_member *m = member_get(family, labels, n_labels);
+    if (m->is.histogram == NULL) {
         struct chassis_histogram *h = line_alloc(sizeof *h + (n_bounds + 1) * sizeof h->buckets[0]);
         h->bounds = family->bounds;
         h->n_bounds = n_bounds;
@@ -228,10 +215,9 @@ struct chassis_histogram *chassis_histogram(const char *name, const char *help,
 void chassis_gauge_fn(const char *name, const char *help, const struct chassis_label *labels,
                       size_t n_labels, int64_t (*read)(void *data), void *data)
 {
-    bool fresh;
     pthread_mutex_lock(&chassis_metrics_lock);
     struct chassis_metrics_member *m =
-        member_get(family_get(name, help, CHASSIS_METRICS_GAUGE_FN), labels, n_labels, &fresh);
+        member_get(family_get(name, help, CHASSIS_METRICS_GAUGE_FN), labels, n_labels);
     m->is.fn.read = read;
     m->is.fn.data = data;
     pthread_mutex_unlock(&chassis_metrics_lock);
@@ -239,10 +225,9 @@ void chassis_gauge_fn(const char *name, const char *help, const struct chassis_l
 
 void chassis_metrics_double_fn(const char *name, const char *help, double (*read)(void))
 {
-    bool fresh;
     pthread_mutex_lock(&chassis_metrics_lock);
     struct chassis_metrics_member *m =
-        member_get(family_get(name, help, CHASSIS_METRICS_DOUBLE_FN), NULL, 0, &fresh);
+        member_get(family_get(name, help, CHASSIS_METRICS_DOUBLE_FN), NULL, 0);
     m->is.fn.read_double = read;
     pthread_mutex_unlock(&chassis_metrics_lock);
 }

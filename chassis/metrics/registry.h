@@ -62,6 +62,8 @@ struct chassis_metrics_family {
 extern pthread_mutex_t chassis_metrics_lock;
 extern struct chassis_metrics_family *chassis_metrics_families;
 
+/* Appends a help text or, with `quoted`, the value of a label. */
+void chassis_metrics_escape(const char *text, bool quoted, struct chassis_buf *out);
 /* A value of the process as a double, read when rendering. */
 void chassis_metrics_double_fn(const char *name, const char *help, double (*read)(void));
 /* Add the process_… families; once. */

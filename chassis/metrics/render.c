@@ -109,13 +109,7 @@ static const char *type_name(const struct chassis_metrics_family *family)
 static void put_help(struct chassis_buf *out, const struct chassis_metrics_family *family)
 {
     chassis_buf_printf(out, "# HELP %s ", family->name);
-    for (const char *p = family->help; *p != '\0'; p++) {
-        if (*p == '\\' || *p == '\n') {
-            chassis_buf_append_str(out, *p == '\n' ? "\\n" : "\\\\");
-        } else {
-            chassis_buf_append_byte(out, (uint8_t)*p);
-        }
-    }
+    chassis_metrics_escape(family->help, false, out);
     chassis_buf_printf(out, "\n# TYPE %s %s\n", family->name, type_name(family));
 }
 

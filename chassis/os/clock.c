@@ -15,7 +15,6 @@ static uint64_t read_clock(clockid_t id)
 
 static int64_t posix_wall_ns(struct chassis_clock *clock)
 {
-    (void)clock;
     return (int64_t)read_clock(CLOCK_REALTIME);
 }
 

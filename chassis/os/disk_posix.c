@@ -62,7 +62,6 @@ static struct chassis_file *file_new(int fd)
 static int posix_open(struct chassis_disk *disk, const char *path, unsigned flags,
                       struct chassis_file **ret_file)
 {
-    (void)disk;
     if (CHASSIS_FAULT("disk.open")) {
         return -EIO;
     }
@@ -154,7 +153,6 @@ static int posix_truncate(struct chassis_file *file, uint64_t size)
 
 static int posix_rename(struct chassis_disk *disk, const char *from, const char *to)
 {
-    (void)disk;
     if (CHASSIS_FAULT("disk.rename")) {
         return -EIO;
     }
@@ -163,7 +161,6 @@ static int posix_rename(struct chassis_disk *disk, const char *from, const char 
 
 static int posix_unlink(struct chassis_disk *disk, const char *path)
 {
-    (void)disk;
     if (CHASSIS_FAULT("disk.unlink")) {
         return -EIO;
     }
@@ -172,7 +169,6 @@ static int posix_unlink(struct chassis_disk *disk, const char *path)
 
 static int posix_mkdir(struct chassis_disk *disk, const char *path)
 {
-    (void)disk;
     if (CHASSIS_FAULT("disk.mkdir")) {
         return -EIO;
     }
@@ -190,7 +186,6 @@ static int posix_mkdir(struct chassis_disk *disk, const char *path)
 
 static int posix_dir_sync(struct chassis_disk *disk, const char *path)
 {
-    (void)disk;
     if (CHASSIS_FAULT("disk.dir_sync")) {
         return -EIO;
     }
@@ -217,7 +212,6 @@ static int in_byte_order(const struct dirent **a, const struct dirent **b)
 static int posix_list(struct chassis_disk *disk, const char *path,
                       int (*each)(const char *name, void *data), void *data)
 {
-    (void)disk;
     if (CHASSIS_FAULT("disk.list")) {
         return -EIO;
     }
@@ -242,7 +236,6 @@ static int posix_list(struct chassis_disk *disk, const char *path,
 
 static int posix_space(struct chassis_disk *disk, const char *path, uint64_t *ret_free_bytes)
 {
-    (void)disk;
     struct statvfs vfs;
     if (CHASSIS_FAULT("disk.space")) {
         return -EIO;
@@ -256,7 +249,6 @@ static int posix_space(struct chassis_disk *disk, const char *path, uint64_t *re
 
 static int posix_lock(struct chassis_disk *disk, const char *path, struct chassis_file **ret_lock)
 {
-    (void)disk;
     if (CHASSIS_FAULT("disk.lock")) {
         return -EIO;
     }

@@ -123,26 +123,21 @@ static void pool_post(struct chassis_executor *ex, struct chassis_task *task)
 static void pool_post_after(struct chassis_executor *ex, struct chassis_timer *timer,
                             uint64_t delay_ns)
 {
-    (void)timer;
-    (void)delay_ns;
     CHASSIS_PANIC("pool '%s' has no timers", ex->name);
 }
 
 static void pool_cancel(struct chassis_executor *ex, struct chassis_timer *timer)
 {
-    (void)timer;
     CHASSIS_PANIC("pool '%s' has no timers", ex->name);
 }
 
 static void pool_defer(struct chassis_executor *ex, struct chassis_task *task)
 {
-    (void)task;
     CHASSIS_PANIC("pool '%s' has no iterations to defer to", ex->name);
 }
 
 static uint64_t pool_now_ns(struct chassis_executor *ex)
 {
-    (void)ex;
     return chassis_os_monotonic_ns();
 }
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/list.h"
 #include "os/queue.h"
@@ -40,7 +41,7 @@ struct chassis_sim_host {
     struct chassis_list link;
     struct chassis_list executors;
     struct chassis_list zombies; /* executors of the last crash; users may still refer to them */
-    struct sim_disk *disk;
+    struct chassis_disk *disk;
     struct chassis_clock clock;
     char name[32];
 };
@@ -57,7 +58,8 @@ struct chassis_sim {
     uint64_t now_ns;
     struct chassis_timers heap;
     struct sim_executor **ready;
-    uint32_t n_ready, cap_ready;
+    uint32_t n_ready;
+    size_t cap_ready;
     struct sim_executor *current;
     struct chassis_list hosts;
     struct chassis_list events; /* pending events of the test */
@@ -71,11 +73,8 @@ static struct sim_executor *executor_of(struct chassis_executor *ex)
 static void make_ready(struct sim_executor *ex)
 {
     struct chassis_sim *sim = ex->sim;
-    if (sim->n_ready == sim->cap_ready) {
-        sim->cap_ready = sim->cap_ready != 0 ? sim->cap_ready * 2 : 16;
-        sim->ready =
-            chassis_base_realloc(sim->ready, sim->cap_ready * sizeof(struct sim_executor *));
-    }
+    sim->ready =
+        array_grow(sim->ready, &sim->cap_ready, (size_t)sim->n_ready + 1, sizeof *sim->ready);
     sim->ready[sim->n_ready++] = ex;
     ex->ready_slot = sim->n_ready;
 }
@@ -123,16 +122,6 @@ static void on_wake(struct chassis_timer *timer)
     }
 }
 
-static void end_iteration(struct sim_executor *ex)
-{
-    struct chassis_queue deferred; /* tasks deferred from here on wait for the next iteration */
-    chassis_queue_take_all(&deferred, &ex->deferred);
-    struct chassis_task *task;
-    while ((task = chassis_queue_pop(&deferred)) != NULL) {
-        task->run(task);
-    }
-}
-
 /* Makes `ex` current until leave(). Returns the executor that dispatched to it, or NULL. */
 static struct sim_executor *enter(struct sim_executor *ex)
 {
@@ -146,7 +135,7 @@ static struct sim_executor *enter(struct sim_executor *ex)
 static void leave(struct sim_executor *ex, struct sim_executor *below)
 {
     if (ex->iteration_left == 0) {
-        end_iteration(ex);
+        chassis_queue_run(&ex->deferred);
     }
     ex->running = false;
     ex->sim->current = below;
@@ -368,7 +357,7 @@ struct chassis_sim_host *chassis_sim_host_new(struct chassis_sim *sim, const cha
 
 struct chassis_disk *chassis_sim_disk(struct chassis_sim_host *host)
 {
-    return sim_disk_base(host->disk);
+    return host->disk;
 }
 
 struct chassis_clock *chassis_sim_clock(struct chassis_sim_host *host)
@@ -386,36 +375,6 @@ void chassis_sim_host_crash(struct chassis_sim_host *host, bool power)
         chassis_list_append(&host->zombies, it);
     }
     sim_disk_crash(host->disk, power);
-}
-
-void chassis_sim_disk_fail_writes(struct chassis_sim_host *host)
-{
-    sim_disk_fail_writes(host->disk);
-}
-
-void chassis_sim_disk_fail_sync(struct chassis_sim_host *host, unsigned n)
-{
-    sim_disk_fail_sync(host->disk, n);
-}
-
-void chassis_sim_disk_limit(struct chassis_sim_host *host, uint64_t bytes)
-{
-    sim_disk_limit(host->disk, bytes);
-}
-
-int chassis_sim_disk_flip(struct chassis_sim_host *host, const char *path, uint64_t bit)
-{
-    return sim_disk_flip(host->disk, path, bit);
-}
-
-uint64_t chassis_sim_disk_syncs(struct chassis_sim_host *host)
-{
-    return sim_disk_syncs(host->disk);
-}
-
-uint64_t chassis_sim_disk_used(struct chassis_sim_host *host)
-{
-    return sim_disk_used(host->disk);
 }
 
 struct chassis_sim *chassis_sim_new(uint64_t seed)

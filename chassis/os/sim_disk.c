@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/fault.h"
 #include "base/list.h"
@@ -97,11 +98,8 @@ static void name_set(struct sim_disk *disk, const char *path, struct sim_inode *
                     (disk->n_names - i) * sizeof disk->names[0]);
         }
     } else if (inode != NULL) {
-        if (disk->n_names == disk->cap_names) {
-            disk->cap_names = disk->cap_names != 0 ? disk->cap_names * 2 : 16;
-            disk->names =
-                chassis_base_realloc(disk->names, disk->cap_names * sizeof disk->names[0]);
-        }
+        disk->names =
+            array_grow(disk->names, &disk->cap_names, disk->n_names + 1, sizeof *disk->names);
         memmove(&disk->names[i + 1], &disk->names[i], (disk->n_names - i) * sizeof disk->names[0]);
         disk->names[i] = (struct name){chassis_base_strdup(path), inode};
         disk->n_names++;
@@ -111,10 +109,7 @@ static void name_set(struct sim_disk *disk, const char *path, struct sim_inode *
 static void name_change(struct sim_disk *disk, const char *path, struct sim_inode *inode,
                         unsigned group)
 {
-    if (disk->n_undo == disk->cap_undo) {
-        disk->cap_undo = disk->cap_undo != 0 ? disk->cap_undo * 2 : 16;
-        disk->undo = chassis_base_realloc(disk->undo, disk->cap_undo * sizeof disk->undo[0]);
-    }
+    disk->undo = array_grow(disk->undo, &disk->cap_undo, disk->n_undo + 1, sizeof *disk->undo);
     struct sim_inode *before = name_get(disk, path);
     if (before != NULL) {
         before->refs++;
@@ -281,8 +276,7 @@ static int sim_unlink(struct chassis_disk *base, const char *path)
 
 static int sim_mkdir(struct chassis_disk *base, const char *path)
 {
-    (void)base; /* directories are only prefixes of names */
-    (void)path;
+    /* Directories are only prefixes of names. */
     return CHASSIS_FAULT("disk.mkdir") ? -EIO : 0;
 }
 
@@ -330,7 +324,6 @@ static int sim_list(struct chassis_disk *base, const char *path,
 
 static int sim_space(struct chassis_disk *base, const char *path, uint64_t *ret_free_bytes)
 {
-    (void)path;
     struct sim_disk *disk = disk_of(base);
     if (CHASSIS_FAULT("disk.space")) {
         return -EIO;
@@ -374,18 +367,19 @@ static const struct chassis_disk_ops sim_ops = {
     .lock = sim_lock,
 };
 
-struct sim_disk *sim_disk_new(struct chassis_prng *prng)
+struct chassis_disk *sim_disk_new(struct chassis_prng *prng)
 {
     struct sim_disk *disk = chassis_base_zalloc(sizeof *disk);
     disk->base.ops = &sim_ops;
     disk->prng = prng;
     chassis_list_init(&disk->inodes);
     chassis_list_init(&disk->files);
-    return disk;
+    return &disk->base;
 }
 
-void sim_disk_free(struct sim_disk *disk)
+void sim_disk_free(struct chassis_disk *base)
 {
+    struct sim_disk *disk = disk_of(base);
     chassis_list_foreach_safe (it, &disk->files) {
         sim_close(chassis_list_entry(it, struct chassis_file, link));
     }
@@ -399,11 +393,6 @@ void sim_disk_free(struct sim_disk *disk)
     free(disk->names);
     free(disk->undo);
     free(disk);
-}
-
-struct chassis_disk *sim_disk_base(struct sim_disk *disk)
-{
-    return &disk->base;
 }
 
 /* Walk the log of names back to a random point; the two halves of a rename stay together. */
@@ -424,8 +413,9 @@ static void crash_names(struct sim_disk *disk)
     }
 }
 
-void sim_disk_crash(struct sim_disk *disk, bool power)
+void sim_disk_crash(struct chassis_disk *base, bool power)
 {
+    struct sim_disk *disk = disk_of(base);
     chassis_list_foreach (it, &disk->files) {
         struct chassis_file *file = chassis_list_entry(it, struct chassis_file, link);
         sim_inode_unref(file->inode);
@@ -446,25 +436,27 @@ void sim_disk_crash(struct sim_disk *disk, bool power)
     }
 }
 
-void sim_disk_fail_sync(struct sim_disk *disk, unsigned n)
+void chassis_sim_disk_fail_sync(struct chassis_sim_host *host, unsigned n)
 {
-    disk->sync_fails = n;
+    disk_of(chassis_sim_disk(host))->sync_fails = n;
 }
 
-void sim_disk_fail_writes(struct sim_disk *disk)
+void chassis_sim_disk_fail_writes(struct chassis_sim_host *host)
 {
+    struct sim_disk *disk = disk_of(chassis_sim_disk(host));
     chassis_list_foreach (it, &disk->inodes) {
         sim_inode_sync_failed(chassis_list_entry(it, struct sim_inode, link), disk->prng);
     }
 }
 
-void sim_disk_limit(struct sim_disk *disk, uint64_t bytes)
+void chassis_sim_disk_limit(struct chassis_sim_host *host, uint64_t bytes)
 {
-    disk->limit = bytes;
+    disk_of(chassis_sim_disk(host))->limit = bytes;
 }
 
-int sim_disk_flip(struct sim_disk *disk, const char *path, uint64_t bit)
+int chassis_sim_disk_flip(struct chassis_sim_host *host, const char *path, uint64_t bit)
 {
+    struct sim_disk *disk = disk_of(chassis_sim_disk(host));
     struct sim_inode *inode = name_get(disk, path);
     if (inode == NULL) {
         return -ENOENT;
@@ -476,12 +468,12 @@ int sim_disk_flip(struct sim_disk *disk, const char *path, uint64_t bit)
     return 0;
 }
 
-uint64_t sim_disk_syncs(const struct sim_disk *disk)
+uint64_t chassis_sim_disk_syncs(struct chassis_sim_host *host)
 {
-    return disk->syncs;
+    return disk_of(chassis_sim_disk(host))->syncs;
 }
 
-uint64_t sim_disk_used(const struct sim_disk *disk)
+uint64_t chassis_sim_disk_used(struct chassis_sim_host *host)
 {
-    return disk->used;
+    return disk_of(chassis_sim_disk(host))->used;
 }

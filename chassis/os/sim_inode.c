@@ -5,7 +5,9 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/array.h"
 #include "base/assert.h"
 
 enum { SECTOR = 512, PAGE = 4096 };
@@ -69,10 +71,7 @@ static void resize(struct sim_inode *inode, uint64_t size)
 /* Saves the old content of `len` bytes at `offset`. */
 static void undo_push(struct sim_inode *inode, uint64_t offset, size_t len, size_t write_len)
 {
-    if (inode->n_undo == inode->cap_undo) {
-        inode->cap_undo = inode->cap_undo != 0 ? inode->cap_undo * 2 : 4;
-        inode->undo = chassis_base_realloc(inode->undo, inode->cap_undo * sizeof *inode->undo);
-    }
+    inode->undo = array_grow(inode->undo, &inode->cap_undo, inode->n_undo + 1, sizeof *inode->undo);
     size_t kept = offset >= inode->size        ? 0
                   : len > inode->size - offset ? (size_t)(inode->size - offset)
                                                : len;
@@ -153,20 +152,12 @@ void sim_inode_truncate(struct sim_inode *inode, uint64_t size)
     }
 }
 
-static uint8_t *stale_bytes(struct sim_inode *inode, const struct sim_stale *s, size_t *ret_len)
-{
-    uint64_t left = s->offset < inode->size ? inode->size - s->offset : 0;
-    *ret_len = left < PAGE ? (size_t)left : PAGE;
-    return inode->data + s->offset;
-}
-
 /* Resets a cached page to its on-disk content. */
 static void stale_reveal(struct sim_inode *inode, size_t i)
 {
-    size_t len;
-    uint8_t *bytes = stale_bytes(inode, &inode->stale[i], &len);
-    if (len != 0) {
-        memcpy(bytes, inode->stale[i].on_disk, len);
+    const struct sim_stale *s = &inode->stale[i];
+    if (s->offset < inode->size) {
+        memcpy(inode->data + s->offset, s->on_disk, (size_t)MIN(inode->size - s->offset, PAGE));
     }
     stale_drop(inode, i);
 }
@@ -208,10 +199,8 @@ static uint8_t *before_writes(const struct sim_inode *inode)
 
 static void stale_add(struct sim_inode *inode, uint64_t offset, const uint8_t *on_disk)
 {
-    if (inode->n_stale == inode->cap_stale) {
-        inode->cap_stale = inode->cap_stale != 0 ? inode->cap_stale * 2 : 4;
-        inode->stale = chassis_base_realloc(inode->stale, inode->cap_stale * sizeof *inode->stale);
-    }
+    inode->stale =
+        array_grow(inode->stale, &inode->cap_stale, inode->n_stale + 1, sizeof *inode->stale);
     struct sim_stale *s = &inode->stale[inode->n_stale++];
     s->offset = offset;
     s->written = false;

@@ -131,7 +131,6 @@ static void thread_defer(struct chassis_executor *ex, struct chassis_task *task)
 
 static uint64_t thread_now_ns(struct chassis_executor *ex)
 {
-    (void)ex;
     return chassis_os_monotonic_ns();
 }
 
