@@ -3,7 +3,7 @@
 
 enum { FLUSH_MS = 2000 };
 
-const char *broker_url(const struct chassis *c, const char *kind)
+const char *chassis_runtime_broker_url(struct chassis *c, const char *kind)
 {
     const struct chassis_config_pairs *urls = &c->settings.broker_urls;
     for (size_t i = 0; i < urls->n; i++) {
@@ -16,11 +16,9 @@ const char *broker_url(const struct chassis *c, const char *kind)
 
 int stage_brokers(struct chassis *c, struct chassis_error *err)
 {
-    struct chassis_tls_files tls = {c->settings.tls_ca, c->settings.tls_certificate,
-                                    c->settings.tls_key, NULL};
     for (unsigned i = 0; i < c->n_brokers; i++) {
         struct runtime_broker *b = &c->brokers[i];
-        const char *url = broker_url(c, b->plugin->kind);
+        const char *url = chassis_runtime_broker_url(c, b->plugin->kind);
         if (url == NULL) {
             continue;
         }
@@ -29,8 +27,8 @@ int stage_brokers(struct chassis *c, struct chassis_error *err)
             .service = c->settings.name,
             .loop = chassis_loop_executor(c->loop),
             .workers = chassis_os_pool_executor(c->workers),
-            .tls = c->identity != NULL ? &tls : NULL,
-            .resolver = c->registry != NULL ? chassis_registry_resolver(c->registry) : NULL,
+            .tls = c->tls,
+            .resolver = c->resolver,
         };
         int rc = b->plugin->open(&options, &b->broker, err);
         if (rc != 0) {

@@ -172,11 +172,6 @@ void chassis_runtime_with_default(struct chassis *c, const char *key, const char
     c->defaults[c->n_defaults++] = (struct chassis_config_pair){key, value};
 }
 
-const char *chassis_runtime_broker_url(struct chassis *c, const char *kind)
-{
-    return broker_url(c, kind);
-}
-
 const struct chassis_settings *chassis_runtime_settings(struct chassis *c)
 {
     return &c->settings;
@@ -203,11 +198,6 @@ struct chassis_executor *chassis_loop(struct chassis *c)
 struct chassis_executor *chassis_workers(struct chassis *c)
 {
     return chassis_os_pool_executor(c->workers);
-}
-
-struct chassis_consensus *chassis_consensus(struct chassis *c)
-{
-    return cluster_node(c);
 }
 
 struct chassis_store *chassis_repository(struct chassis *c, const char *kind)
@@ -268,11 +258,6 @@ static bool is_name(const char *target)
     return strstr(target, "://") == NULL && strchr(target, ':') == NULL;
 }
 
-static void token_now(void *data, struct chassis_buf *out)
-{
-    chassis_registry_token(data, out);
-}
-
 int chassis_client(struct chassis *c, const char *target, struct chassis_client **ret_client,
                    struct chassis_error *err)
 {
@@ -285,15 +270,13 @@ static int new_client(struct chassis *c, const char *target, uint32_t keepalive_
 {
     char name[300];
     snprintf(name, sizeof name, "%s%s", is_name(target) ? "draft:///" : "", target);
-    struct chassis_tls_files tls = {c->settings.tls_ca, c->settings.tls_certificate,
-                                    c->settings.tls_key, NULL};
     struct chassis_client_options options = {
         .target = name,
         .keepalive_ms = keepalive_ms,
-        .tls = c->identity != NULL ? &tls : NULL,
-        .resolver = c->registry != NULL ? chassis_registry_resolver(c->registry) : NULL,
+        .tls = c->tls,
+        .resolver = c->resolver,
         .executor = executor,
-        .token_now = c->registry != NULL ? token_now : NULL,
+        .token_now = c->token_now,
         .token_data = c->registry,
     };
     return chassis_client_new(&options, ret_client, err);

@@ -25,7 +25,6 @@ struct runtime_cluster {
     struct chassis_executor *writer, *preparer, *apply;
     struct chassis_consensus *node;
     struct chassis_transport *transport; /* NULL on a lone node */
-    struct chassis_tls_files tls;
     char member[600], directory[512], secret_file[600], owner[64];
     const char *members[CHASSIS_CONSENSUS_NODES_MAX];
 };
@@ -36,13 +35,9 @@ static void cluster_free(struct runtime_cluster *k)
     if (k->transport != NULL) {
         chassis_transport_grpc_free(k->transport);
     }
-    struct chassis_executor **threads[] = {&k->apply, &k->writer, &k->preparer};
-    for (unsigned i = 0; i < 3; i++) {
-        if (*threads[i] != NULL) {
-            chassis_os_thread_stop(*threads[i]);
-            *threads[i] = NULL;
-        }
-    }
+    chassis_os_thread_stop(k->apply);
+    chassis_os_thread_stop(k->writer);
+    chassis_os_thread_stop(k->preparer);
     chassis_secret_wipe(&k->c->cluster_secret);
     k->c->cluster = NULL;
     free(k);
@@ -160,9 +155,8 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         return rc;
     }
     if (n_members > 1) {
-        k->tls = (struct chassis_tls_files){s->tls_ca, s->tls_certificate, s->tls_key, NULL};
-        struct chassis_transport_grpc_options transport = {
-            .tls = k->c->identity != NULL ? &k->tls : NULL, .cluster_secret_file = k->secret_file};
+        struct chassis_transport_grpc_options transport = {.tls = k->c->tls,
+                                                           .cluster_secret_file = k->secret_file};
         k->transport = chassis_transport_grpc_new(&transport);
     }
     struct chassis_consensus_options options = {
@@ -398,7 +392,7 @@ const char *cluster_room(struct chassis *c)
                : "full: only what frees space is accepted";
 }
 
-struct chassis_consensus *cluster_node(struct chassis *c)
+struct chassis_consensus *chassis_consensus(struct chassis *c)
 {
     return c->cluster != NULL ? c->cluster->node : NULL;
 }

@@ -2,6 +2,7 @@
  * --print-config, --config-reference, --man. */
 #include <stdio.h>
 
+#include "base/array.h"
 #include "config/man.h"
 #include "runtime/internal.h"
 
@@ -50,7 +51,7 @@ static struct flags take_flags(int argc, char **argv, char **ret_argv, int *ret_
     int n = 0;
     for (int i = 0; i < argc; i++) {
         bool ours = false;
-        for (size_t k = 0; i > 0 && k < sizeof known / sizeof known[0]; k++) {
+        for (size_t k = 0; i > 0 && k < ARRAY_LEN(known); k++) {
             if (strcmp(argv[i], known[k].text) == 0) {
                 *known[k].flag = ours = true;
             }
@@ -93,45 +94,32 @@ static const char *program_name(const struct chassis *c)
     return slash != NULL ? slash + 1 : path;
 }
 
-static void print_help(struct chassis *c)
+static void print_help(struct chassis *c, struct chassis_buf *out)
 {
-    struct chassis_buf help = {0};
-    chassis_config_help(c->tables, &help);
-    printf("usage: %s [flags]\n\n", c->name);
-    for (size_t i = 0; i < sizeof usage / sizeof usage[0]; i++) {
-        printf("  %-26s %s\n", usage[i].flag, usage[i].help);
+    chassis_buf_printf(out, "usage: %s [flags]\n\n", c->name);
+    for (size_t i = 0; i < ARRAY_LEN(usage); i++) {
+        chassis_buf_printf(out, "  %-26s %s\n", usage[i].flag, usage[i].help);
     }
-    printf("\n%.*s", (int)help.len, (const char *)help.data);
-    chassis_buf_fini(&help);
+    chassis_buf_append_byte(out, '\n');
+    chassis_config_help(c->tables, out);
 }
 
-static void print_man(struct chassis *c)
+static void print_man(struct chassis *c, struct chassis_buf *out)
 {
-    struct chassis_buf out = {0};
-    chassis_man_begin(&out, program_name(c), 8, runtime_version(), "service on the Draft platform",
+    chassis_man_begin(out, program_name(c), 8, runtime_version(), "service on the Draft platform",
                       "[--config FILE] [--KEY=VALUE]...");
     chassis_man_text(
-        &out, ".SH DESCRIPTION",
+        out, ".SH DESCRIPTION",
         "Runs in the foreground. On SIGTERM or SIGINT it finishes its calls and ends.");
-    chassis_buf_append_str(&out, ".SH OPTIONS\n");
-    for (size_t i = 0; i < sizeof usage / sizeof usage[0]; i++) {
-        chassis_man_item(&out, usage[i].flag, usage[i].help);
+    chassis_buf_append_str(out, ".SH OPTIONS\n");
+    for (size_t i = 0; i < ARRAY_LEN(usage); i++) {
+        chassis_man_item(out, usage[i].flag, usage[i].help);
     }
-    chassis_man_text(&out, ".SH CONFIGURATION",
+    chassis_man_text(out, ".SH CONFIGURATION",
                      "A flag overrides the environment, which overrides the YAML file.");
-    chassis_config_man(c->tables, &out);
-    chassis_man_text(&out, ".SH EXIT STATUS", "0 stopped, 1 failed, 2 bad configuration");
-    chassis_man_text(&out, ".SH SEE ALSO", "dctl(1)");
-    fwrite(out.data, 1, out.len, stdout);
-    chassis_buf_fini(&out);
-}
-
-static void print_reference(struct chassis *c)
-{
-    struct chassis_buf out = {0};
-    chassis_config_markdown(c->tables, &out);
-    fwrite(out.data, 1, out.len, stdout);
-    chassis_buf_fini(&out);
+    chassis_config_man(c->tables, out);
+    chassis_man_text(out, ".SH EXIT STATUS", "0 stopped, 1 failed, 2 bad configuration");
+    chassis_man_text(out, ".SH SEE ALSO", "dctl(1)");
 }
 
 static void complain(struct chassis *c, const struct chassis_buf *problems,
@@ -191,6 +179,29 @@ static void add_places(const struct chassis_config *config, struct chassis_buf *
     *problems = out;
 }
 
+/* False: the mistakes were printed. */
+static bool load(struct chassis *c, int argc, char **argv)
+{
+    struct chassis_buf problems = {0};
+    struct chassis_error err = {0};
+    struct chassis_config_source source = {.tables = c->tables,
+                                           .structs = c->structs,
+                                           .argc = argc,
+                                           .argv = argv,
+                                           .name = c->platform ? c->name : NULL};
+    int rc = chassis_config_load(&source, &c->config, &problems, &err);
+    if (rc == 0) {
+        c->settings.name = c->settings.name != NULL ? c->settings.name : c->name;
+        rc = chassis_settings_check(&c->settings, &problems);
+        add_places(c->config, &problems);
+    }
+    if (rc != 0) {
+        complain(c, &problems, &err);
+    }
+    chassis_buf_fini(&problems);
+    return rc == 0;
+}
+
 int runtime_load(struct chassis *c)
 {
     char **argv = chassis_base_alloc(((size_t)c->argc + 1) * sizeof *argv);
@@ -200,51 +211,30 @@ int runtime_load(struct chassis *c)
     for (const struct config_declared *d = config_declared(); d != NULL; d = d->next) {
         chassis_with_config(c, d->table, d->values);
     }
-    int result = -1;
-    struct chassis_buf problems = {0};
-    struct chassis_error err = {0};
+    int result = 0;
+    struct chassis_buf out = {0};
     if (flags.help) {
-        print_help(c);
-        result = 0;
+        print_help(c, &out);
     } else if (flags.man) {
-        print_man(c);
-        result = 0;
+        print_man(c, &out);
     } else if (flags.reference) {
-        print_reference(c);
-        result = 0;
+        chassis_config_markdown(c->tables, &out);
     } else if (flags.version) {
         printf(chassis_service_version != NULL ? "%s %s\n" : "%s (Draft %s)\n", c->name,
                runtime_version());
-        result = 0;
+    } else if (!load(c, argc, argv)) {
+        result = 2;
+    } else if (flags.print) {
+        chassis_config_print(c->config, &out);
+    } else if (flags.check) {
+        printf("configuration is good\n");
     } else {
-        struct chassis_config_source source = {.tables = c->tables,
-                                               .structs = c->structs,
-                                               .argc = argc,
-                                               .argv = argv,
-                                               .name = c->platform ? c->name : NULL};
-        int rc = chassis_config_load(&source, &c->config, &problems, &err);
-        if (rc == 0) {
-            c->settings.name = c->settings.name != NULL ? c->settings.name : c->name;
-            rc = chassis_settings_check(&c->settings, &problems);
-            if (rc != 0) {
-                add_places(c->config, &problems);
-            }
-        }
-        if (rc != 0) {
-            complain(c, &problems, &err);
-            result = 2;
-        } else if (flags.print) {
-            struct chassis_buf out = {0};
-            chassis_config_print(c->config, &out);
-            fwrite(out.data, 1, out.len, stdout);
-            chassis_buf_fini(&out);
-            result = 0;
-        } else if (flags.check) {
-            printf("configuration is good\n");
-            result = 0;
-        }
+        result = -1;
     }
-    chassis_buf_fini(&problems);
+    if (out.len != 0) {
+        fwrite(out.data, 1, out.len, stdout);
+    }
+    chassis_buf_fini(&out);
     free(argv);
     return result;
 }

@@ -2,6 +2,7 @@
 #include "base/text.h"
 #include "config/keys.h"
 #include "extension/agent.h"
+#include "os/future.h"
 #include "runtime/internal.h"
 
 enum { EXTENSIONS_MAX = 32, TOKEN_BYTES_MAX = 8192 };
@@ -39,7 +40,7 @@ static int start(void *data)
     }
     struct chassis_agent_options options = {
         .executor = chassis_loop(c),
-        .tls = {c->settings.tls_ca, c->settings.tls_certificate, c->settings.tls_key, NULL},
+        .tls = c->tls_files,
         .authorization = (const char *)x->authorization.data,
     };
     int rc = chassis_runtime_stream_client_new(c, x->address != NULL ? x->address : otherwise,

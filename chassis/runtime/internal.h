@@ -121,6 +121,8 @@ struct chassis {
     struct chassis_secret_store *secret_stores[8];
     unsigned n_secret_stores;
     struct chassis_auth_identity *identity; /* NULL = plaintext */
+    struct chassis_tls_files tls_files;
+    const struct chassis_tls_files *tls; /* for clients; NULL without an identity */
     struct chassis_loop *loop;
     struct chassis_pool *workers;
     struct runtime_cluster *cluster;
@@ -131,6 +133,8 @@ struct chassis {
     struct chassis_dynamic *types; /* of all services' files: what an Any can hold in JSON */
     struct chassis_http *http;
     struct chassis_registry *registry;
+    struct chassis_resolver *resolver; /* this and the next: of the registry, else NULL */
+    void (*token_now)(void *registry, struct chassis_buf *out);
     struct chassis_routing *routing;
     char host[256]; /* at which others reach this process */
     char rpc_address[280], http_address[280];
@@ -198,7 +202,6 @@ void unstage_registry(struct chassis *c);
 int stage_register(struct chassis *c, struct chassis_error *err);
 
 /* brokers.c */
-const char *broker_url(const struct chassis *c, const char *kind); /* NULL: not configured */
 int stage_brokers(struct chassis *c, struct chassis_error *err);
 void unstage_brokers(struct chassis *c);
 int stage_subscriptions(struct chassis *c, struct chassis_error *err);
@@ -219,7 +222,6 @@ bool cluster_ready(void *data);
 /* The /readyz text for a nearly full store, else NULL. The node stays ready: it serves reads and
  * accepts deletions, which are the only way to free space. */
 const char *cluster_room(struct chassis *c);
-struct chassis_consensus *cluster_node(struct chassis *c);
 /* The services the cluster itself needs on the server. */
 int cluster_add_services(struct chassis *c, struct chassis_error *err);
 

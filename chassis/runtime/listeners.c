@@ -1,7 +1,7 @@
 /* Boot stages for the network: rpc, http, the registry. */
-#include <stdio.h>
 #include <unistd.h>
 
+#include "base/host_port.h"
 #include "runtime/internal.h"
 
 enum { LEAVE_TIME_MS = 100 }; /* the drain has waited already */
@@ -47,12 +47,10 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
          .identity = c->identity,
          .client_certificate_required = s->tls_client_required,
          .plaintext_beyond_loopback = s->plaintext},
-        {.address = peer_address,
-         .identity = c->identity,
-         .client_certificate_required = s->tls_client_required,
-         .plaintext_beyond_loopback = s->plaintext,
-         .peer_only = true},
     };
+    listeners[1] = listeners[0];
+    listeners[1].address = peer_address;
+    listeners[1].peer_only = true;
     bool second = c->machine != NULL && settings_peer_listener(s);
     struct chassis_server_options options = {
         .listeners = listeners,
@@ -190,6 +188,11 @@ int stage_ports(struct chassis *c, struct chassis_error *err)
     return rc;
 }
 
+static void token_now(void *data, struct chassis_buf *out)
+{
+    chassis_registry_token(data, out);
+}
+
 int stage_registry(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
@@ -199,15 +202,19 @@ int stage_registry(struct chassis *c, struct chassis_error *err)
         }
         return 0;
     }
-    struct chassis_tls_files tls = {s->tls_ca, s->tls_certificate, s->tls_key, NULL};
     struct chassis_registry_options options = {
         .entrypoints = s->entrypoints.items,
         .n_entrypoints = s->entrypoints.n,
         .loop = chassis_loop_executor(c->loop),
-        .tls = c->identity != NULL ? &tls : NULL,
+        .tls = c->tls,
         .interval_ms = s->report_interval_ms,
     };
-    return chassis_registry_open(&options, &c->registry, err);
+    int rc = chassis_registry_open(&options, &c->registry, err);
+    if (rc == 0) {
+        c->resolver = chassis_registry_resolver(c->registry);
+        c->token_now = token_now;
+    }
+    return rc;
 }
 
 void unstage_registry(struct chassis *c)
@@ -219,6 +226,8 @@ void unstage_registry(struct chassis *c)
     c->n_clients = 0;
     chassis_registry_close(c->registry, LEAVE_TIME_MS);
     c->registry = NULL;
+    c->resolver = NULL;
+    c->token_now = NULL;
 }
 
 int stage_register(struct chassis *c, struct chassis_error *err)

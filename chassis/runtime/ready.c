@@ -1,8 +1,8 @@
 /* Readiness: polls all checks on the loop. The result goes to gRPC health, /readyz, the registry
  * and the service manager. */
-#include <stdio.h>
 
 #include "http/connect.h"
+#include "os/future.h"
 #include "runtime/internal.h"
 
 enum { POLL_MS = 250, POLL_FIRST_MS = 10, LATE_MS = 10000 };
@@ -27,8 +27,9 @@ static bool run_checks(struct chassis *c, struct chassis_buf *json)
     return all;
 }
 
-static void check(struct chassis *c)
+static void check(void *data)
 {
+    struct chassis *c = data;
     struct chassis_buf json = {0};
     bool ready = run_checks(c, &json);
     pthread_mutex_lock(&c->mutex);
@@ -81,18 +82,11 @@ static int begin(void *data)
     return 0;
 }
 
-static int end(void *data)
+static void end(void *data)
 {
     struct chassis *c = data;
     chassis_cancel(chassis_loop(c), &c->poll);
     chassis_cancel(chassis_loop(c), &c->watchdog);
-    return 0;
-}
-
-static int check_now(void *data)
-{
-    check(data);
-    return 0;
 }
 
 int stage_ready(struct chassis *c, struct chassis_error *err)
@@ -105,12 +99,12 @@ int stage_ready(struct chassis *c, struct chassis_error *err)
 
 void unstage_ready(struct chassis *c)
 {
-    chassis_loop_call(c->loop, end, c);
+    chassis_os_call(chassis_loop(c), end, c);
 }
 
 void ready_refuse(struct chassis *c)
 {
-    chassis_loop_call(c->loop, check_now, c);
+    chassis_os_call(chassis_loop(c), check, c);
 }
 
 bool ready_http(void *data, struct chassis_buf *ret_checks)

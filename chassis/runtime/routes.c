@@ -14,11 +14,6 @@ void chassis_with_route(struct chassis *c, const struct chassis_route *route)
     c->edge_routes[c->n_edge_routes++] = *route;
 }
 
-static void token_now(void *data, struct chassis_buf *out)
-{
-    chassis_registry_token(data, out);
-}
-
 /* Others may add routes to any registered process, so it withdraws even without its own routes. */
 int stage_routes(struct chassis *c, struct chassis_error *err)
 {
@@ -35,19 +30,18 @@ int stage_routes(struct chassis *c, struct chassis_error *err)
     if (c->n_edge_routes == 0 && !member) {
         return 0;
     }
-    struct chassis_tls_files tls = {s->tls_ca, s->tls_certificate, s->tls_key, NULL};
     struct chassis_routing_options options = {
         .name = s->name,
         .domain = s->domain,
         .rpc_address = c->rpc_address,
         .http_address = c->http_address,
         .address = address ? s->fuse_address : NULL,
-        .resolver = c->registry != NULL ? chassis_registry_resolver(c->registry) : NULL,
+        .resolver = c->resolver,
         .entrypoints = s->entrypoints.items,
         .n_entrypoints = s->entrypoints.n,
         .loop = chassis_loop(c),
-        .tls = c->identity != NULL ? &tls : NULL,
-        .token_now = c->registry != NULL ? token_now : NULL,
+        .tls = c->tls,
+        .token_now = c->token_now,
         .token_data = c->registry,
     };
     int rc = chassis_routing_open(&options, &c->routing, err);

@@ -1,10 +1,10 @@
 /* chassis_run: from the command line to the last thread's end. */
 #include <poll.h>
 #include <signal.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "os/files.h"
+#include "os/future.h"
 #include "runtime/drain.h"
 #include "runtime/internal.h"
 
@@ -75,20 +75,18 @@ static void on_overdue(struct chassis_timer *timer)
     _exit(1);
 }
 
-static int watch_overdue(void *data)
+static void watch_overdue(void *data)
 {
     struct chassis *c = data;
     c->overdue.run = on_overdue;
     chassis_post_after(chassis_loop(c), &c->overdue,
                        (c->settings.drain_grace_ms + OVERDUE_MS) * CHASSIS_NS_PER_MS);
-    return 0;
 }
 
-static int unwatch_overdue(void *data)
+static void unwatch_overdue(void *data)
 {
     struct chassis *c = data;
     chassis_cancel(chassis_loop(c), &c->overdue);
-    return 0;
 }
 
 void chassis_runtime_with_drain(struct chassis *c, void (*finish)(struct chassis *c))
@@ -121,7 +119,7 @@ static void drain(struct chassis *c)
     chassis_http_quiesce(c->http, RUNTIME_WITHDRAW_MS + grace_ms);
     routes_withdraw(c, left);
     chassis_server_refuse(c->server);
-    chassis_loop_call(c->loop, watch_overdue, c);
+    chassis_os_call(chassis_loop(c), watch_overdue, c);
     chassis_http_quiesce(c->http, grace_ms);
     if (c->registry != NULL && c->wants_registration) {
         /* Refuse for a while before closing. A refused call moves elsewhere, and later calls
@@ -129,7 +127,7 @@ static void drain(struct chassis *c)
         poll(NULL, 0, LINGER_MS);
     }
     chassis_server_drain(c->server, grace_ms);
-    chassis_loop_call(c->loop, unwatch_overdue, c);
+    chassis_os_call(chassis_loop(c), unwatch_overdue, c);
 }
 
 void runtime_free(struct chassis *c)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "os/future.h"
 #include "runtime/internal.h"
 
 enum { WORKER_QUEUE_MAX = 4096, ONE_SIGNAL_MS = 1000 };
@@ -115,9 +116,12 @@ void unstage_secrets(struct chassis *c)
 int stage_tls(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
-    return s->tls_certificate == NULL ? 0
-                                      : chassis_auth_identity_open(s->tls_ca, s->tls_certificate,
-                                                                   s->tls_key, &c->identity, err);
+    c->tls_files = (struct chassis_tls_files){s->tls_ca, s->tls_certificate, s->tls_key, NULL};
+    if (s->tls_certificate == NULL) {
+        return 0;
+    }
+    c->tls = &c->tls_files;
+    return chassis_auth_identity_open(s->tls_ca, s->tls_certificate, s->tls_key, &c->identity, err);
 }
 
 void unstage_tls(struct chassis *c)
@@ -212,7 +216,7 @@ static int start_runners(void *data)
     return 0;
 }
 
-static int stop_runners(void *data)
+static void stop_runners(void *data)
 {
     struct chassis *c = data;
     while (c->n_runners_started > 0) {
@@ -221,7 +225,6 @@ static int stop_runners(void *data)
             r->stop(c, r->data);
         }
     }
-    return 0;
 }
 
 int stage_runners(struct chassis *c, struct chassis_error *err)
@@ -239,20 +242,19 @@ struct closing {
     struct chassis_future *closed;
 };
 
-static int begin_closing(void *data)
+static void begin_closing(void *data)
 {
     struct closing *k = data;
     k->closer.close(k->closer.data, chassis_future_done, k->closed);
-    return 0;
 }
 
 void unstage_runners(struct chassis *c)
 {
     chassis_server_refuse(c->server); /* a boot that failed has had no drain to end its streams */
-    chassis_loop_call(c->loop, stop_runners, c);
+    chassis_os_call(chassis_loop(c), stop_runners, c);
     while (c->n_closers > 0) {
         struct closing k = {c->closers[--c->n_closers], chassis_future_new()};
-        chassis_loop_call(c->loop, begin_closing, &k);
+        chassis_os_call(chassis_loop(c), begin_closing, &k);
         chassis_future_wait(k.closed);
     }
 }
