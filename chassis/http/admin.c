@@ -8,21 +8,13 @@
 
 static void html(struct chassis_buf *out, const char *text)
 {
+    static const char special[] = "<>&\"";
+    static const char *const entities[] = {"&lt;", "&gt;", "&amp;", "&quot;"};
     for (const char *p = text; *p != '\0'; p++) {
-        switch (*p) {
-        case '<':
-            chassis_buf_append_str(out, "&lt;");
-            break;
-        case '>':
-            chassis_buf_append_str(out, "&gt;");
-            break;
-        case '&':
-            chassis_buf_append_str(out, "&amp;");
-            break;
-        case '"':
-            chassis_buf_append_str(out, "&quot;");
-            break;
-        default:
+        const char *found = strchr(special, *p);
+        if (found != NULL) {
+            chassis_buf_append_str(out, entities[found - special]);
+        } else {
             chassis_buf_append_byte(out, (uint8_t)*p);
         }
     }

@@ -1,11 +1,9 @@
 #include "http/connect.h"
 
-#include <stdio.h>
-#include <strings.h>
-
 #include "base/base64.h"
 #include "base/bytes.h"
 #include "base/utf8.h"
+#include "base/view.h"
 
 static const struct {
     const char *text;
@@ -24,8 +22,7 @@ bool connect_parse_content_type(const char *text, struct connect_request *ret_re
     }
     size_t len = strcspn(text, "; ");
     for (size_t i = 0; i < sizeof content_types / sizeof content_types[0]; i++) {
-        if (strlen(content_types[i].text) == len &&
-            strncasecmp(content_types[i].text, text, len) == 0) {
+        if (chassis_view_is_nocase(chassis_view(text, len), content_types[i].text)) {
             ret_request->json = content_types[i].json;
             ret_request->stream = content_types[i].stream;
             return true;
@@ -41,16 +38,7 @@ const char *connect_content_type(const struct connect_request *request)
 
 bool connect_parse_timeout(const char *text, uint64_t *ret_ms)
 {
-    size_t len = strlen(text);
-    if (len == 0 || len > 10 || strspn(text, "0123456789") != len) {
-        return false;
-    }
-    uint64_t ms = 0;
-    for (size_t i = 0; i < len; i++) {
-        ms = ms * 10 + (uint64_t)(text[i] - '0');
-    }
-    *ret_ms = ms;
-    return true;
+    return strlen(text) <= 10 && chassis_view_decimal(chassis_view_str(text), UINT64_MAX, ret_ms);
 }
 
 /* By gRPC number: Connect's name and its HTTP status. */

@@ -82,9 +82,7 @@ static bool may_still_read(struct http_exchange *x)
 {
     static const char probe[] = "HTTP/1.1 100 Continue\r\n\r\n";
     bool tls = x->listener->tls;
-    pthread_mutex_lock(&x->mutex);
-    bool answered = x->phase != HTTP_CALLING || x->begun;
-    pthread_mutex_unlock(&x->mutex);
+    bool answered = x->phase != HTTP_CALLING || http_is_set(x, &x->begun);
     if (tls || answered || x->half_closed || x->old ||
         send(x->fd, probe, sizeof probe - 1, MSG_DONTWAIT | MSG_NOSIGNAL) != sizeof probe - 1) {
         return false;
@@ -119,6 +117,14 @@ void http_exchange_hung_up(struct http_exchange *x)
         chassis_call_cancel(x->call);
     }
     http_exchange_resume(x);
+}
+
+bool http_is_set(struct http_exchange *x, const bool *flag)
+{
+    pthread_mutex_lock(&x->mutex);
+    bool set = *flag;
+    pthread_mutex_unlock(&x->mutex);
+    return set;
 }
 
 const char *http_header(const struct http_exchange *x, const char *name)
@@ -176,8 +182,7 @@ enum MHD_Result http_queue(struct http_exchange *x, unsigned status, struct MHD_
     return send_answer(x);
 }
 
-/* Takes ownership of `body`. NULL = out of memory. */
-static struct MHD_Response *response_new(const char *content_type, struct chassis_buf *body)
+struct MHD_Response *http_response_of(struct chassis_buf *body)
 {
     struct chassis_buf taken = chassis_buf_move(body);
     struct MHD_Response *response =
@@ -186,10 +191,17 @@ static struct MHD_Response *response_new(const char *content_type, struct chassi
             : MHD_create_response_from_buffer(0, NULL, MHD_RESPMEM_PERSISTENT);
     if (response == NULL) {
         chassis_buf_fini(&taken);
-        return NULL;
     }
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, content_type);
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+    return response;
+}
+
+static struct MHD_Response *response_new(const char *content_type, struct chassis_buf *body)
+{
+    struct MHD_Response *response = http_response_of(body);
+    if (response != NULL) {
+        MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, content_type);
+        MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+    }
     return response;
 }
 
@@ -220,12 +232,7 @@ enum MHD_Result http_answer_error(struct http_exchange *x, int code, unsigned st
         return http_answer(x, status != 0 ? status : connect_http_status(code), "application/json",
                            &body);
     }
-    struct chassis_buf error = {0};
-    chassis_buf_append_str(&error, "{\"error\":");
-    connect_error_json(code, text, NULL, 0, &error);
-    chassis_buf_append_byte(&error, '}');
-    connect_envelope(CONNECT_END_STREAM, chassis_buf_view(&error), &body);
-    chassis_buf_fini(&error);
+    http_end_stream(&(struct chassis_outcome){.code = code, .text = text}, &body);
     return http_answer(x, 200, connect_content_type(&x->connect), &body);
 }
 
@@ -294,10 +301,7 @@ static unsigned refusal(struct http_exchange *x, const char **ret_why)
         *ret_why = "too many connections (service.limits.connections): close some, or try again";
         return 503;
     }
-    if (is_untrusted(x, ret_why)) {
-        return 403;
-    }
-    return 0;
+    return is_untrusted(x, ret_why) ? 403 : 0;
 }
 
 /* The head is here, a body may follow. */

@@ -4,6 +4,7 @@
  * the next request. */
 #include <strings.h>
 
+#include "base/view.h"
 #include "http/internal.h"
 
 struct head {
@@ -26,28 +27,24 @@ static bool is_token(const char *text, size_t len)
     return len != 0;
 }
 
-static bool is_named(const char *name, const char *key, size_t len)
-{
-    return strlen(name) == len && strncasecmp(name, key, len) == 0;
-}
-
 /* libmicrohttpd splits lines in place. So each field must start right after the previous one's CR
  * LF. If not, the previous line was folded, held a NUL or had another ending. */
 static enum MHD_Result check_field(void *data, enum MHD_ValueKind kind, const char *key,
                                    size_t key_len, const char *value, size_t value_len)
 {
     struct head *head = data;
+    struct chassis_view name = chassis_view(key, key_len);
     if (key != head->next || (value_len != 0 && memchr(value, '\r', value_len) != NULL)) {
         head->fault = "a line of the head is folded, holds a NUL or CR, or does not end with CR LF";
     } else if (!is_token(key, key_len)) {
         head->fault = "a header's name is followed by a space or holds a character it may not have";
     }
     head->next = value + value_len + 2;
-    if (is_named("Host", key, key_len)) {
+    if (chassis_view_is_nocase(name, "Host")) {
         head->hosts++;
-    } else if (is_named("Content-Length", key, key_len)) {
+    } else if (chassis_view_is_nocase(name, "Content-Length")) {
         head->lengths++;
-    } else if (is_named("Transfer-Encoding", key, key_len)) {
+    } else if (chassis_view_is_nocase(name, "Transfer-Encoding")) {
         head->codings++;
         head->coding = value;
     }

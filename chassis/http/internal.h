@@ -189,8 +189,12 @@ void http_exchange_suspend(struct http_exchange *x);
 void http_exchange_resume(struct http_exchange *x);
 void http_exchange_event(struct http_exchange *x, uint32_t events); /* while it is suspended */
 void http_exchange_hung_up(struct http_exchange *x);
+/* Reads one of the flags that the lock guards. */
+bool http_is_set(struct http_exchange *x, const bool *flag);
 const char *http_header(const struct http_exchange *x, const char *name);
 const char *http_query(const struct http_exchange *x, const char *name);
+/* Takes ownership of `body`. NULL = out of memory. */
+struct MHD_Response *http_response_of(struct chassis_buf *body);
 /* Queue a whole answer; takes the body. */
 enum MHD_Result http_answer(struct http_exchange *x, unsigned status, const char *content_type,
                             struct chassis_buf *body);
@@ -266,28 +270,21 @@ void http_rpc_closed(struct http_exchange *x); /* the connection is gone or answ
 void http_rpc_give_up(struct http_exchange *x);
 
 /* transport.c: the transport's operations */
-extern const struct chassis_transport_ops http_ops_json, http_ops_connect;
+extern const struct chassis_transport_ops http_ops_json, http_ops_connect, http_ops_route;
+/* Copies the headers or the parameters of the query into the arena of the call. */
+struct chassis_pair *http_copy_pairs(struct http_exchange *x, enum MHD_ValueKind kind,
+                                     size_t *ret_n);
 void http_copy_request(struct http_exchange *x);
 /* chassis_request_is_local of this request. */
 bool http_is_local(const struct http_exchange *x);
-/* Appends a stream's final envelope. Under the exchange's lock. */
-void http_end_stream(struct http_exchange *x, const struct chassis_outcome *outcome);
+/* Appends a stream's final envelope. */
+void http_end_stream(const struct chassis_outcome *outcome, struct chassis_buf *out);
 
 /* Under the lock: copies the response headers once, at the first message or the end. */
 void http_snapshot_headers(struct http_exchange *x);
-size_t http_queued(const struct http_exchange *x);
 void http_wake_unless_here(struct http_exchange *x);
-bool http_op_header(struct chassis_call *call, const char *key, struct chassis_view *ret_value);
-bool http_op_header_at(const struct chassis_call *call, size_t at, struct chassis_view *ret_key,
-                       struct chassis_view *ret_value);
-void http_op_peer(struct chassis_call *call, struct chassis_transport_peer *ret_peer);
-size_t http_op_queued(const struct chassis_call *call);
-void http_op_drop(struct chassis_call *call);
-void http_op_freed(void *transport);
-void http_op_read(struct chassis_call *call);
 
 /* route.c */
-extern const struct chassis_transport_ops http_ops_route;
 int http_routes_init(struct chassis_http *http, struct chassis_error *err);
 void http_routes_fini(struct chassis_http *http);
 /* Handles a request's head. False if no route has its path. */

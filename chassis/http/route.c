@@ -1,6 +1,4 @@
-/* The service's own HTTP routes: matching, and the transport operations of their calls. */
-#include <stdio.h>
-
+/* The service's own HTTP routes: matching, and the functions for their handlers. */
 #include "http/internal.h"
 
 enum { BYTES_PER_S_MIN = 1024 };
@@ -21,8 +19,6 @@ static struct http_exchange *of(const struct chassis_call *call)
 {
     return chassis_call_transport(call);
 }
-
-static void copy_request(struct http_exchange *x);
 
 /* ---- matching ---- */
 
@@ -161,6 +157,18 @@ void http_route_methods(const struct http_exchange *x, struct chassis_buf *out)
     }
 }
 
+static void copy_request(struct http_exchange *x)
+{
+    x->query = http_copy_pairs(x, MHD_GET_ARGUMENT_KIND, &x->n_query);
+    const char *rest = x->path + (x->route->path_len == 1 ? 0 : x->route->path_len);
+    x->request = (struct chassis_http_request){.method = x->route->route.method,
+                                               .path = x->path,
+                                               .rest = rest[0] == '/' ? rest + 1 : rest,
+                                               .body = chassis_buf_view(&x->body),
+                                               .headers = x->headers,
+                                               .n_headers = x->n_headers};
+}
+
 static enum MHD_Result accept_upload(struct http_exchange *x)
 {
     const struct chassis_http_route *route = &x->route->route;
@@ -207,46 +215,9 @@ bool http_route_accept(struct http_exchange *x, enum MHD_Result *ret_result)
 
 /* ---- the call ---- */
 
-struct copying {
-    struct http_exchange *x;
-    struct chassis_arena *arena;
-    size_t max;
-};
-
-static enum MHD_Result copy_query(void *data, enum MHD_ValueKind kind, const char *key,
-                                  const char *value)
-{
-    struct copying *c = data;
-    const char *name = chassis_arena_strdup(c->arena, key);
-    const char *text = chassis_arena_strdup(c->arena, value != NULL ? value : "");
-    if (name == NULL || text == NULL || c->x->n_query == c->max) {
-        return MHD_NO;
-    }
-    c->x->query[c->x->n_query++] = (struct chassis_pair){name, chassis_view_str(text)};
-    return MHD_YES;
-}
-
 bool http_route_lasts(const struct http_exchange *x)
 {
     return x->route->route.lasting;
-}
-
-static void copy_request(struct http_exchange *x)
-{
-    struct chassis_arena *arena = chassis_call_arena(x->call);
-    int n = MHD_get_connection_values(x->connection, MHD_GET_ARGUMENT_KIND, NULL, NULL);
-    struct copying copying = {x, arena, n > 0 ? (size_t)n : 0};
-    x->query = chassis_arena_alloc(arena, (copying.max + 1) * sizeof *x->query);
-    if (x->query != NULL) {
-        MHD_get_connection_values(x->connection, MHD_GET_ARGUMENT_KIND, copy_query, &copying);
-    }
-    const char *rest = x->path + (x->route->path_len == 1 ? 0 : x->route->path_len);
-    x->request = (struct chassis_http_request){.method = x->route->route.method,
-                                               .path = x->path,
-                                               .rest = rest[0] == '/' ? rest + 1 : rest,
-                                               .body = chassis_buf_view(&x->body),
-                                               .headers = x->headers,
-                                               .n_headers = x->n_headers};
 }
 
 void http_route_deliver(struct http_exchange *x)
@@ -305,63 +276,3 @@ void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const 
     set_status(call, status, content_type, true);
     http_wake_unless_here(of(call));
 }
-
-static int op_send(struct chassis_call *call, const void *message, struct chassis_view encoded)
-{
-    struct http_exchange *x = of(call);
-    CHASSIS_ASSERT(message == NULL);
-    int rc = 0;
-    pthread_mutex_lock(&x->mutex);
-    CHASSIS_ASSERT(x->begun);
-    size_t before = http_queued(x);
-    if (x->cut || x->ended) {
-        rc = CHASSIS_CANCELLED;
-    } else if (before != 0 && before + encoded.len > chassis_call_queue_max(call)) {
-        x->refused_send = true;
-        rc = CHASSIS_RESOURCE_EXHAUSTED;
-    } else {
-        chassis_buf_append_view(&x->out, encoded);
-        chassis_call_unsent(call, http_queued(x));
-    }
-    pthread_mutex_unlock(&x->mutex);
-    if (rc == 0 && before == 0) {
-        http_wake_unless_here(x);
-    }
-    return rc;
-}
-
-static void op_end(struct chassis_call *call, const struct chassis_outcome *outcome)
-{
-    struct http_exchange *x = of(call);
-    pthread_mutex_lock(&x->mutex);
-    if (!x->cut) {
-        x->code = outcome->code;
-        http_snapshot_headers(x);
-        if (outcome->code != 0 && !x->begun) {
-            x->status = connect_http_status(outcome->code);
-            connect_error_json(outcome->code, outcome->text, outcome->details, outcome->n_details,
-                               &x->out);
-        } else if (outcome->code == 0 && outcome->has_answer) {
-            chassis_buf_append_view(&x->out, outcome->encoded);
-        }
-        chassis_call_unsent(call, http_queued(x));
-        x->status = x->status != 0 ? x->status : 204; /* the handler set no status */
-    }
-    x->ended = true;
-    http_wake_unless_here(x);
-    pthread_mutex_unlock(&x->mutex);
-}
-
-const struct chassis_transport_ops http_ops_route = {
-    .name = "http",
-    .header = http_op_header,
-    .header_at = http_op_header_at,
-    .peer = http_op_peer,
-    .read = http_op_read,
-    .read_after_open = true,
-    .send = op_send,
-    .queued = http_op_queued,
-    .end = op_end,
-    .drop = http_op_drop,
-    .freed = http_op_freed,
-};

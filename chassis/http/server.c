@@ -263,6 +263,15 @@ static void run_daemons(struct chassis_http *http)
     }
 }
 
+static void stop_daemons(struct chassis_http *http)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        if (http->listeners[i].daemon != NULL) {
+            MHD_stop_daemon(http->listeners[i].daemon);
+        }
+    }
+}
+
 static void iterate(struct chassis_http *http, bool *ret_stop)
 {
     struct epoll_event events[EVENTS_MAX];
@@ -297,11 +306,7 @@ static void *http_main(void *data)
         iterate(http, &stop);
     }
     run_daemons(http); /* finish the resumed connections */
-    for (unsigned i = 0; i < 2; i++) {
-        if (http->listeners[i].daemon != NULL) {
-            MHD_stop_daemon(http->listeners[i].daemon);
-        }
-    }
+    stop_daemons(http);
     run_inbox(http); /* release the last exchanges */
     return NULL;
 }
@@ -393,16 +398,13 @@ static int open_listeners(struct chassis_http *http, struct chassis_error *err)
         int rc = open_socket(http, l, addresses[i], err);
         rc = rc == 0 ? start_daemon(l, err) : rc;
         if (rc != 0) {
-            if (http->listeners[0].daemon != NULL) {
-                MHD_stop_daemon(http->listeners[0].daemon);
-            }
             return rc;
         }
     }
     return 0;
 }
 
-static int start_thread(struct chassis_http *http)
+static int start_thread(struct chassis_http *http, struct chassis_error *err)
 {
     pthread_attr_t attr;
     pthread_attr_init(&attr);
@@ -410,7 +412,7 @@ static int start_thread(struct chassis_http *http)
     int rc = CHASSIS_FAULT("http.thread") ? EAGAIN
                                           : pthread_create(&http->thread, &attr, http_main, http);
     pthread_attr_destroy(&attr);
-    return -rc;
+    return rc == 0 ? 0 : chassis_error_code(err, -rc, "start the http thread");
 }
 
 int chassis_http_start(const struct chassis_http_options *options, struct chassis_http **ret_http,
@@ -434,18 +436,9 @@ int chassis_http_start(const struct chassis_http_options *options, struct chassi
     int rc = http_routes_init(http, err);
     rc = rc == 0 && http->options.identity != NULL ? http_tls_open(http, err) : rc;
     rc = rc == 0 ? open_listeners(http, err) : rc;
-    if (rc == 0) {
-        rc = start_thread(http);
-        if (rc != 0) {
-            chassis_error_code(err, rc, "start the http thread");
-            for (unsigned i = 0; i < 2; i++) {
-                if (http->listeners[i].daemon != NULL) {
-                    MHD_stop_daemon(http->listeners[i].daemon);
-                }
-            }
-        }
-    }
+    rc = rc == 0 ? start_thread(http, err) : rc;
     if (rc != 0) {
+        stop_daemons(http);
         http_free(http);
         return rc;
     }

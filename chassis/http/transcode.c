@@ -126,7 +126,7 @@ static void on_deadline(struct chassis_timer *timer)
         x->code = CHASSIS_DEADLINE_EXCEEDED;
         struct chassis_outcome outcome = {.code = x->code, .text = "deadline exceeded"};
         if (x->connect.stream) {
-            http_end_stream(x, &outcome);
+            http_end_stream(&outcome, &x->out);
         } else if (!x->begun) {
             x->status = x->route != NULL ? connect_http_status(x->code) : 0;
             connect_error_json(x->code, outcome.text, NULL, 0, &x->out);
@@ -139,42 +139,31 @@ static void on_deadline(struct chassis_timer *timer)
     }
 }
 
-static void deliver_json(struct http_exchange *x)
-{
-    const struct chassis_message_type *type = x->rpc->method->request;
-    struct chassis_view json = chassis_buf_view(&x->body);
-    struct chassis_error err = {0};
-    ProtobufCMessage *message = NULL;
-    int rc = 0;
-    if (x->connect.stream) {
-        rc = connect_open_envelope(json, &json, &err);
-    }
-    if (rc == 0 && type == NULL) {
-        rc = chassis_error_set(&err, CHASSIS_UNIMPLEMENTED,
-                               "this method takes raw bytes: use application/proto");
-    }
-    if (rc == 0) {
-        json = json.len != 0 ? json : chassis_view_str("{}");
-        /* Connect clients may send newer fields. A person with curl wants an error for a typo. */
-        rc = chassis_json_parse(chassis_message_descriptor(type), json, x->http->types,
-                                x->connect.connect, chassis_call_arena(x->call), &message, &err);
-    }
-    if (rc != 0) {
-        chassis_call_reject(x->call, &err);
-        return;
-    }
-    chassis_call_deliver_message(x->call, message, json.len);
-}
-
-static void deliver_proto(struct http_exchange *x)
+static int deliver(struct http_exchange *x, struct chassis_error *err)
 {
     struct chassis_view data = chassis_buf_view(&x->body);
-    struct chassis_error err = {0};
-    if (x->connect.stream && connect_open_envelope(data, &data, &err) != 0) {
-        chassis_call_reject(x->call, &err);
-        return;
+    int rc = x->connect.stream ? connect_open_envelope(data, &data, err) : 0;
+    if (rc != 0) {
+        return rc;
     }
-    chassis_call_deliver(x->call, data);
+    if (!x->connect.json) {
+        chassis_call_deliver(x->call, data);
+        return 0;
+    }
+    const struct chassis_message_type *type = x->rpc->method->request;
+    if (type == NULL) {
+        return chassis_error_set(err, CHASSIS_UNIMPLEMENTED,
+                                 "this method takes raw bytes: use application/proto");
+    }
+    ProtobufCMessage *message = NULL;
+    data = data.len != 0 ? data : chassis_view_str("{}");
+    /* Connect clients may send newer fields. A person with curl wants an error for a typo. */
+    rc = chassis_json_parse(chassis_message_descriptor(type), data, x->http->types,
+                            x->connect.connect, chassis_call_arena(x->call), &message, err);
+    if (rc == 0) {
+        chassis_call_deliver_message(x->call, message, data.len);
+    }
+    return rc;
 }
 
 static uint64_t deadline_of(struct http_exchange *x)
@@ -213,6 +202,7 @@ void http_call_new(struct http_exchange *x, uint64_t deadline_ns)
 
 enum MHD_Result http_rpc_begin(struct http_exchange *x)
 {
+    struct chassis_error err = {0};
     uint64_t deadline_ns = deadline_of(x);
     http_call_new(x, deadline_ns);
     x->in_begin = true;
@@ -220,10 +210,8 @@ enum MHD_Result http_rpc_begin(struct http_exchange *x)
     http_body_unreserve(x);
     if (x->route != NULL) {
         http_route_deliver(x); /* keeps the body */
-    } else if (x->connect.json) {
-        deliver_json(x);
-    } else {
-        deliver_proto(x);
+    } else if (deliver(x, &err) != 0) {
+        chassis_call_reject(x->call, &err);
     }
     x->in_begin = false;
     if (x->route == NULL) {
@@ -317,12 +305,8 @@ static enum MHD_Result answer_whole(struct http_exchange *x)
                       : code != 0                        ? connect_http_status(code)
                                                          : 200;
     pthread_mutex_unlock(&x->mutex);
-    struct MHD_Response *response =
-        body.data != NULL
-            ? MHD_create_response_from_buffer_with_free_callback(body.len, body.data, free)
-            : MHD_create_response_from_buffer(0, NULL, MHD_RESPMEM_PERSISTENT);
+    struct MHD_Response *response = http_response_of(&body);
     if (response == NULL) {
-        chassis_buf_fini(&body);
         return MHD_NO;
     }
     if (code != 0 || x->route == NULL) {
@@ -337,15 +321,6 @@ static enum MHD_Result answer_whole(struct http_exchange *x)
     return http_queue(x, status, response);
 }
 
-/* Whether the answer is sent in pieces. */
-static bool is_stream(struct http_exchange *x)
-{
-    pthread_mutex_lock(&x->mutex);
-    bool begun = x->begun;
-    pthread_mutex_unlock(&x->mutex);
-    return x->connect.stream || begun;
-}
-
 enum MHD_Result http_rpc_resumed(struct http_exchange *x)
 {
     if (x->client_gone) {
@@ -355,19 +330,16 @@ enum MHD_Result http_rpc_resumed(struct http_exchange *x)
         http_exchange_suspend(x);
         return MHD_YES;
     }
-    bool stream = is_stream(x);
-    if (!stream) {
-        chassis_timers_cancel(&x->http->timers, &x->deadline);
+    if (http_is_set(x, &x->begun) || x->connect.stream) {
+        return answer_stream(x);
     }
-    return stream ? answer_stream(x) : answer_whole(x);
+    chassis_timers_cancel(&x->http->timers, &x->deadline);
+    return answer_whole(x);
 }
 
 static void release_when_over(struct http_exchange *x)
 {
-    pthread_mutex_lock(&x->mutex);
-    bool ended = x->ended;
-    pthread_mutex_unlock(&x->mutex);
-    if (ended && x->connection == NULL && x->call != NULL) {
+    if (http_is_set(x, &x->ended) && x->connection == NULL && x->call != NULL) {
         struct chassis_call *call = x->call;
         x->call = NULL;
         chassis_timers_cancel(&x->http->timers, &x->deadline);
@@ -422,11 +394,8 @@ void http_rpc_give_up(struct http_exchange *x)
         http_exchange_hung_up(x);
         return;
     }
-    pthread_mutex_lock(&x->mutex);
-    bool ended = x->ended;
-    pthread_mutex_unlock(&x->mutex);
     x->client_gone = true;
-    if (!ended) {
+    if (!http_is_set(x, &x->ended)) {
         chassis_call_cancel(x->call);
         return;
     }

@@ -3,8 +3,10 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/assert.h"
 #include "base/base64.h"
 #include "base/host_port.h"
+#include "base/view.h"
 #include "http/internal.h"
 
 enum { DECODE_ARENA_MAX = 64 * 1024 * 1024, HTTP_PEER_ADDRESS_SIZE = HOST_PORT_SIZE + 8 };
@@ -21,7 +23,7 @@ void http_wake_unless_here(struct http_exchange *x)
     }
 }
 
-bool http_op_header(struct chassis_call *call, const char *key, struct chassis_view *ret_value)
+static bool op_header(struct chassis_call *call, const char *key, struct chassis_view *ret_value)
 {
     struct http_exchange *x = of(call);
     for (size_t i = 0; i < x->n_headers; i++) {
@@ -33,8 +35,8 @@ bool http_op_header(struct chassis_call *call, const char *key, struct chassis_v
     return false;
 }
 
-bool http_op_header_at(const struct chassis_call *call, size_t at, struct chassis_view *ret_key,
-                       struct chassis_view *ret_value)
+static bool op_header_at(const struct chassis_call *call, size_t at, struct chassis_view *ret_key,
+                         struct chassis_view *ret_value)
 {
     const struct http_exchange *x = of(call);
     if (at >= x->n_headers) {
@@ -45,10 +47,13 @@ bool http_op_header_at(const struct chassis_call *call, size_t at, struct chassi
     return true;
 }
 
-/* Starts a stream's answer now. */
+/* Starts a stream's answer now. A route does that with chassis_http_begin. */
 static void op_send_headers(struct chassis_call *call)
 {
     struct http_exchange *x = of(call);
+    if (x->route != NULL) {
+        return;
+    }
     pthread_mutex_lock(&x->mutex);
     http_snapshot_headers(x);
     x->headers_due = true;
@@ -56,9 +61,18 @@ static void op_send_headers(struct chassis_call *call)
     http_wake_unless_here(x);
 }
 
-void http_op_peer(struct chassis_call *call, struct chassis_transport_peer *ret_peer)
+static void op_peer(struct chassis_call *call, struct chassis_transport_peer *ret_peer)
 {
     *ret_peer = of(call)->peer;
+}
+
+static void op_read(struct chassis_call *call)
+{
+    struct http_exchange *x = of(call);
+    pthread_mutex_lock(&x->mutex);
+    x->wants_piece = true;
+    pthread_mutex_unlock(&x->mutex);
+    http_wake_unless_here(x);
 }
 
 static bool is_binary(const char *key)
@@ -133,49 +147,66 @@ static int encode(struct http_exchange *x, const void *message, struct chassis_v
     return 0;
 }
 
-size_t http_queued(const struct http_exchange *x)
+static size_t queued(const struct http_exchange *x)
 {
     return x->out.len - x->out_begin;
 }
 
-static int op_send(struct chassis_call *call, const void *message, struct chassis_view encoded)
+/* Queues a piece of a route's answer, or a message of a stream in its envelope. */
+static int enqueue(struct chassis_call *call, struct chassis_view data)
 {
     struct http_exchange *x = of(call);
-    struct chassis_buf data = {0};
-    struct chassis_error err = {0};
-    int rc = encode(x, message, encoded, &data, &err);
-    if (rc != 0) {
-        chassis_log_error(x->http->log, "message of a stream has no JSON form",
-                          chassis_f_str("method", x->rpc->method->path), chassis_f_err(&err));
-        chassis_buf_fini(&data);
-        return rc;
-    }
+    size_t len = data.len + (x->route == NULL ? CONNECT_ENVELOPE_HEAD : 0);
+    int rc = 0;
     pthread_mutex_lock(&x->mutex);
-    bool was_empty = http_queued(x) == 0;
+    CHASSIS_ASSERT(x->route == NULL || x->begun);
+    size_t before = queued(x);
     if (x->cut || x->ended) {
         rc = CHASSIS_CANCELLED;
-    } else if (!was_empty &&
-               http_queued(x) + data.len + CONNECT_ENVELOPE_HEAD > chassis_call_queue_max(call)) {
+    } else if (before != 0 && before + len > chassis_call_queue_max(call)) {
         x->refused_send = true;
         rc = CHASSIS_RESOURCE_EXHAUSTED;
     } else {
         http_snapshot_headers(x);
-        connect_envelope(0, chassis_buf_view(&data), &x->out);
-        chassis_call_unsent(call, http_queued(x));
+        if (x->route != NULL) {
+            chassis_buf_append_view(&x->out, data);
+        } else {
+            connect_envelope(0, data, &x->out);
+        }
+        chassis_call_unsent(call, queued(x));
     }
     pthread_mutex_unlock(&x->mutex);
-    chassis_buf_fini(&data);
-    if (rc == 0 && was_empty) {
+    if (rc == 0 && before == 0) {
         http_wake_unless_here(x);
     }
     return rc;
 }
 
-size_t http_op_queued(const struct chassis_call *call)
+static int op_send(struct chassis_call *call, const void *message, struct chassis_view encoded)
+{
+    struct http_exchange *x = of(call);
+    if (x->route != NULL) {
+        CHASSIS_ASSERT(message == NULL);
+        return enqueue(call, encoded);
+    }
+    struct chassis_buf data = {0};
+    struct chassis_error err = {0};
+    int rc = encode(x, message, encoded, &data, &err);
+    if (rc == 0) {
+        rc = enqueue(call, chassis_buf_view(&data));
+    } else {
+        chassis_log_error(x->http->log, "message of a stream has no JSON form",
+                          chassis_f_str("method", x->rpc->method->path), chassis_f_err(&err));
+    }
+    chassis_buf_fini(&data);
+    return rc;
+}
+
+static size_t op_queued(const struct chassis_call *call)
 {
     struct http_exchange *x = of(call);
     pthread_mutex_lock(&x->mutex);
-    size_t n = http_queued(x);
+    size_t n = queued(x);
     pthread_mutex_unlock(&x->mutex);
     return n;
 }
@@ -213,7 +244,7 @@ static void trailers_json(const struct chassis_pair *pairs, size_t n, struct cha
     chassis_buf_append_byte(json, '}');
 }
 
-void http_end_stream(struct http_exchange *x, const struct chassis_outcome *outcome)
+void http_end_stream(const struct chassis_outcome *outcome, struct chassis_buf *out)
 {
     struct chassis_buf json = {0};
     chassis_buf_append_byte(&json, '{');
@@ -227,7 +258,7 @@ void http_end_stream(struct http_exchange *x, const struct chassis_outcome *outc
         trailers_json(outcome->trailers, outcome->n_trailers, &json);
     }
     chassis_buf_append_byte(&json, '}');
-    connect_envelope(CONNECT_END_STREAM, chassis_buf_view(&json), &x->out);
+    connect_envelope(CONNECT_END_STREAM, chassis_buf_view(&json), out);
     chassis_buf_fini(&json);
 }
 
@@ -235,22 +266,32 @@ void http_end_stream(struct http_exchange *x, const struct chassis_outcome *outc
 static void end_unary(struct http_exchange *x, const struct chassis_outcome *outcome)
 {
     struct chassis_error err = {0};
-    int rc = outcome->code;
-    x->code = rc;
+    x->code = outcome->code;
     snapshot_pairs(x, "trailer-", outcome->trailers, outcome->n_trailers);
-    if (rc == 0) {
-        rc = outcome->has_answer
+    if (x->code != 0) {
+        connect_error_json(x->code, outcome->text, outcome->details, outcome->n_details, &x->out);
+        return;
+    }
+    int rc = outcome->has_answer
                  ? encode(x, outcome->message, outcome->encoded, &x->out, &err)
                  : chassis_error_set(&err, CHASSIS_INTERNAL, "the method gave no answer");
-        if (rc == 0) {
-            return;
-        }
+    if (rc != 0) {
         chassis_buf_clear(&x->out);
         x->code = CHASSIS_INTERNAL;
         connect_error_json(x->code, chassis_error_text(&err), NULL, 0, &x->out);
-        return;
     }
-    connect_error_json(rc, outcome->text, outcome->details, outcome->n_details, &x->out);
+}
+
+static void end_route(struct http_exchange *x, const struct chassis_outcome *outcome)
+{
+    x->code = outcome->code;
+    if (x->code != 0 && !x->begun) {
+        x->status = connect_http_status(x->code);
+        connect_error_json(x->code, outcome->text, outcome->details, outcome->n_details, &x->out);
+    } else if (x->code == 0 && outcome->has_answer) {
+        chassis_buf_append_view(&x->out, outcome->encoded);
+    }
+    x->status = x->status != 0 ? x->status : 204; /* the handler set no status */
 }
 
 static void op_end(struct chassis_call *call, const struct chassis_outcome *outcome)
@@ -259,19 +300,21 @@ static void op_end(struct chassis_call *call, const struct chassis_outcome *outc
     pthread_mutex_lock(&x->mutex);
     if (!x->cut) {
         http_snapshot_headers(x);
-        if (x->connect.stream) {
-            http_end_stream(x, outcome);
+        if (x->route != NULL) {
+            end_route(x, outcome);
+        } else if (x->connect.stream) {
+            http_end_stream(outcome, &x->out);
         } else {
             end_unary(x, outcome);
         }
-        chassis_call_unsent(call, http_queued(x)); /* a unary answer counts until it is written */
+        chassis_call_unsent(call, queued(x)); /* a unary answer counts until it is written */
     }
     x->ended = true;
     http_wake_unless_here(x);
     pthread_mutex_unlock(&x->mutex);
 }
 
-void http_op_drop(struct chassis_call *call)
+static void op_drop(struct chassis_call *call)
 {
     struct http_exchange *x = of(call);
     pthread_mutex_lock(&x->mutex);
@@ -282,7 +325,7 @@ void http_op_drop(struct chassis_call *call)
     pthread_mutex_unlock(&x->mutex);
 }
 
-void http_op_freed(void *transport)
+static void op_freed(void *transport)
 {
     struct http_exchange *x = transport;
     pthread_mutex_lock(&x->mutex);
@@ -293,47 +336,59 @@ void http_op_freed(void *transport)
 
 #define HTTP_OPS(label)                                                                            \
     {                                                                                              \
-        .name = (label), .header = http_op_header, .header_at = http_op_header_at,                 \
-        .send_headers = op_send_headers, .peer = http_op_peer, .read = http_op_read,               \
-        .send = op_send, .queued = http_op_queued, .end = op_end, .drop = http_op_drop,            \
-        .freed = http_op_freed,                                                                    \
+        .name = (label), .header = op_header, .header_at = op_header_at,                           \
+        .send_headers = op_send_headers, .peer = op_peer, .read = op_read,                         \
+        .read_after_open = true, .send = op_send, .queued = op_queued, .end = op_end,              \
+        .drop = op_drop, .freed = op_freed,                                                        \
     }
 const struct chassis_transport_ops http_ops_json = HTTP_OPS("json");
 const struct chassis_transport_ops http_ops_connect = HTTP_OPS("connect");
+const struct chassis_transport_ops http_ops_route = HTTP_OPS("http");
 
 struct copying {
-    struct http_exchange *x;
     struct chassis_arena *arena;
-    size_t max;
+    struct chassis_pair *pairs;
+    size_t n, max;
 };
 
-static enum MHD_Result copy_header(void *data, enum MHD_ValueKind kind, const char *key,
-                                   const char *value)
+/* The name of a header gets lower case, and its binary value is decoded. */
+static enum MHD_Result copy_pair(void *data, enum MHD_ValueKind kind, const char *key,
+                                 const char *value)
 {
     struct copying *c = data;
-    struct http_exchange *x = c->x;
-    size_t len = strlen(key), value_len = value != NULL ? strlen(value) : 0;
-    char *copy = chassis_arena_alloc(c->arena, len + 1 + value_len + 1);
-    if (copy == NULL || x->n_headers == c->max) {
+    bool header = kind == MHD_HEADER_KIND;
+    struct chassis_view given = chassis_view_str(value);
+    char *name = chassis_arena_strdup(c->arena, key), *text = chassis_arena_text(c->arena, given);
+    if (name == NULL || text == NULL || c->n == c->max) {
         return MHD_NO;
     }
-    for (size_t i = 0; i <= len; i++) {
-        copy[i] = (char)tolower((unsigned char)key[i]);
+    for (char *p = name; header && *p != '\0'; p++) {
+        *p = (char)tolower((unsigned char)*p);
     }
-    char *text = copy + len + 1;
-    memcpy(text, value_len != 0 ? value : "", value_len);
-    text[value_len] = '\0';
-    struct chassis_view view = chassis_view(text, value_len);
-    if (is_binary(copy)) {
+    struct chassis_view view = chassis_view(text, given.len);
+    if (header && is_binary(name)) {
         struct chassis_buf raw = {0};
-        if (connect_base64_decode(view, &raw) == 0 && raw.len <= value_len) {
+        if (connect_base64_decode(view, &raw) == 0 && raw.len <= view.len) {
             memcpy(text, raw.len != 0 ? (const char *)raw.data : "", raw.len);
             view.len = raw.len;
         }
         chassis_buf_fini(&raw);
     }
-    x->headers[x->n_headers++] = (struct chassis_pair){copy, view};
+    c->pairs[c->n++] = (struct chassis_pair){name, view};
     return MHD_YES;
+}
+
+struct chassis_pair *http_copy_pairs(struct http_exchange *x, enum MHD_ValueKind kind,
+                                     size_t *ret_n)
+{
+    int n = MHD_get_connection_values(x->connection, kind, NULL, NULL);
+    struct copying c = {.arena = chassis_call_arena(x->call), .max = n > 0 ? (size_t)n : 0};
+    c.pairs = chassis_arena_alloc(c.arena, (c.max + 1) * sizeof *c.pairs);
+    if (c.pairs != NULL) {
+        MHD_get_connection_values(x->connection, kind, copy_pair, &c);
+    }
+    *ret_n = c.n;
+    return c.pairs;
 }
 
 /* As gRPC writes it: "ipv4:127.0.0.1:50312". */
@@ -358,8 +413,11 @@ bool http_is_local(const struct http_exchange *x)
     return chassis_request_is_local(address, has_header, x);
 }
 
-static void copy_peer(struct http_exchange *x, struct chassis_arena *arena)
+/* Copies into the call's arena, as the handler may outlive the connection. */
+void http_copy_request(struct http_exchange *x)
 {
+    struct chassis_arena *arena = chassis_call_arena(x->call);
+    x->headers = http_copy_pairs(x, MHD_HEADER_KIND, &x->n_headers);
     char address[HTTP_PEER_ADDRESS_SIZE];
     peer_address(x, address);
     x->peer.address = chassis_arena_strdup(arena, address);
@@ -367,17 +425,4 @@ static void copy_peer(struct http_exchange *x, struct chassis_arena *arena)
     const char *name;
     http_socket_identity(x, &name);
     x->peer.name = chassis_arena_strndup(arena, name, strlen(name));
-}
-
-/* Copies into the call's arena, as the handler may outlive the connection. */
-void http_copy_request(struct http_exchange *x)
-{
-    struct chassis_arena *arena = chassis_call_arena(x->call);
-    int n = MHD_get_connection_values(x->connection, MHD_HEADER_KIND, NULL, NULL);
-    struct copying copying = {x, arena, n > 0 ? (size_t)n : 0};
-    x->headers = chassis_arena_alloc(arena, (copying.max + 1) * sizeof *x->headers);
-    if (x->headers != NULL) {
-        MHD_get_connection_values(x->connection, MHD_HEADER_KIND, copy_header, &copying);
-    }
-    copy_peer(x, arena);
 }

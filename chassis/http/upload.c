@@ -1,4 +1,4 @@
-/* Request bodies that a route gets in pieces. Everything but http_op_read runs on the http thread.
+/* Request bodies that a route gets in pieces. Everything runs on the http thread.
  *
  * One piece is read ahead. Then the connection is suspended, and TCP slows the client down.
  * libmicrohttpd cannot answer in the middle of a body, so such an answer is written here.
@@ -9,23 +9,6 @@
 #include "http/internal.h"
 
 enum { PIECE_BYTES = 64 * 1024 };
-
-void http_op_read(struct chassis_call *call)
-{
-    struct http_exchange *x = chassis_call_transport(call);
-    pthread_mutex_lock(&x->mutex);
-    x->wants_piece = true;
-    pthread_mutex_unlock(&x->mutex);
-    http_wake_unless_here(x);
-}
-
-static bool is_set(struct http_exchange *x, const bool *flag)
-{
-    pthread_mutex_lock(&x->mutex);
-    bool set = *flag;
-    pthread_mutex_unlock(&x->mutex);
-    return set;
-}
 
 /* ---- answers before the end of the body ---- */
 
@@ -153,11 +136,11 @@ void http_upload_news(struct http_exchange *x)
         return;
     }
     bool full = x->body.len >= PIECE_BYTES;
-    if (x->client_gone || is_set(x, &x->cut)) {
+    if (x->client_gone || http_is_set(x, &x->cut)) {
         http_exchange_hung_up(x);
     } else if (!x->upload.opened) {
         http_exchange_resume(x);
-    } else if (is_set(x, &x->ended)) {
+    } else if (http_is_set(x, &x->ended)) {
         answer_early(x);
     } else if (full && !x->suspended) {
         http_upload_stop_reading(x);
@@ -170,14 +153,14 @@ void http_upload_news(struct http_exchange *x)
 /* libmicrohttpd stays at the head, and holds "100 Continue" back, until the route asks for a piece. */
 static enum MHD_Result at_head(struct http_exchange *x)
 {
-    if (is_set(x, &x->ended)) {
+    if (http_is_set(x, &x->ended)) {
         if (http_expects_continue(x)) {
             x->phase = HTTP_CALLING;
             return http_rpc_resumed(x);
         }
         x->upload.opened = true;
         answer_early(x);
-    } else if (is_set(x, &x->wants_piece)) {
+    } else if (http_is_set(x, &x->wants_piece)) {
         x->upload.opened = true;
         start_period(x);
         start_reading(x);

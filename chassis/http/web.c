@@ -4,12 +4,10 @@
 
 #include "http/internal.h"
 
-static const struct chassis_http_file *find(const struct chassis_http_options *o, const char *path,
-                                            size_t *ret_index)
+static const struct chassis_http_file *find(const struct chassis_http_options *o, const char *path)
 {
     for (size_t i = 0; i < o->n_files; i++) {
         if (strcmp(o->files[i].path, path) == 0) {
-            *ret_index = i;
             return &o->files[i];
         }
     }
@@ -27,20 +25,19 @@ static bool wants_index(const struct http_exchange *x)
 bool http_web_file(struct http_exchange *x, enum MHD_Result *ret_result)
 {
     const struct chassis_http_options *o = &x->http->options;
-    size_t i = 0;
-    const struct chassis_http_file *file = find(o, x->path, &i);
+    const struct chassis_http_file *file = find(o, x->path);
     if (file != NULL && !http_is_get(x)) {
         *ret_result = http_wrong_method(x, "GET, HEAD");
         return true;
     }
     if (file == NULL && http_is_get(x) && wants_index(x)) {
-        file = find(o, "/index.html", &i);
+        file = find(o, "/index.html");
     }
     if (file == NULL) {
         return false;
     }
     char etag[32];
-    snprintf(etag, sizeof etag, "\"%016llx\"", (unsigned long long)x->http->etags[i]);
+    snprintf(etag, sizeof etag, "\"%016llx\"", (unsigned long long)x->http->etags[file - o->files]);
     const char *known = http_header(x, "If-None-Match");
     bool same = known != NULL && (strstr(known, etag) != NULL || strcmp(known, "*") == 0);
     /* The files live as long as the process: nothing is copied. A 304 has the headers of a 200, the length
