@@ -4,9 +4,11 @@
 #include <grpc/support/time.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "os/os.h"
+#include "rpc/grpc_env.h"
 
 enum { KEEPALIVE_TIMEOUT_MS = 5000 };
 
@@ -194,11 +196,6 @@ void rpc_client_env_unref(void)
     pthread_detach(thread);
 }
 
-grpc_completion_queue *rpc_client_queue(void)
-{
-    return env.queue->cq;
-}
-
 struct rpc_queue *rpc_client_env_queue(void)
 {
     return env.queue;
@@ -211,13 +208,6 @@ bool rpc_client_on_queue(void)
 
 /* ---- channels ---- */
 
-static grpc_arg arg_int(const char *key, int value)
-{
-    grpc_arg arg = {.type = GRPC_ARG_INTEGER, .key = (char *)(uintptr_t)key};
-    arg.value.integer = value;
-    return arg;
-}
-
 static grpc_arg arg_string(const char *key, const char *value)
 {
     grpc_arg arg = {.type = GRPC_ARG_STRING, .key = (char *)(uintptr_t)key};
@@ -225,43 +215,37 @@ static grpc_arg arg_string(const char *key, const char *value)
     return arg;
 }
 
-static const char *pem(const struct chassis_buf *buf)
-{
-    return buf->len != 0 ? (const char *)buf->data : NULL;
-}
-
 static grpc_channel *channel_create(const struct rpc_channel_options *o)
 {
     char target[512];
     grpc_arg args[20];
     size_t n = 0;
-    args[n++] = arg_int(GRPC_ARG_ENABLE_RETRIES, 0); /* ours: with a budget, to another endpoint */
-    args[n++] = arg_int(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 50);
+    /* Retries are ours: with a budget, to another endpoint. */
+    args[n++] = rpc_arg_int(GRPC_ARG_ENABLE_RETRIES, 0);
+    args[n++] = rpc_arg_int(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, 50);
     /* Also how long one attempt to connect may take: a TLS handshake on a busy machine needs more
      * than the 50 ms between attempts. */
-    args[n++] = arg_int(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);
-    args[n++] = arg_int(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);
-    args[n++] = arg_int(GRPC_ARG_KEEPALIVE_TIME_MS, (int)o->keepalive_ms);
-    args[n++] = arg_int(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, o->keepalive_ms < KEEPALIVE_TIMEOUT_MS
-                                                           ? (int)o->keepalive_ms
-                                                           : KEEPALIVE_TIMEOUT_MS);
-    args[n++] = arg_int(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0); /* no limit; default: 2 */
-    args[n++] = arg_int(GRPC_ARG_MAX_METADATA_SIZE, RPC_METADATA_READ_BYTES); /* of answers */
-    args[n++] = arg_int(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
-    args[n++] = arg_int(GRPC_ARG_ENABLE_CHANNELZ, 0);
-    args[n++] = arg_int(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
-    args[n++] = arg_int(GRPC_ARG_HTTP2_BDP_PROBE, 0);
-    args[n++] = arg_int(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, RPC_WINDOW_BYTES);
-    args[n++] = arg_int(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH,
-                        o->response_bytes_max > INT32_MAX ? INT32_MAX : (int)o->response_bytes_max);
+    args[n++] = rpc_arg_int(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, 2000);
+    args[n++] = rpc_arg_int(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, 2000);
+    args[n++] = rpc_arg_int(GRPC_ARG_KEEPALIVE_TIME_MS, o->keepalive_ms);
+    args[n++] =
+        rpc_arg_int(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, MIN(o->keepalive_ms, KEEPALIVE_TIMEOUT_MS));
+    args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0); /* no limit; default: 2 */
+    args[n++] = rpc_arg_int(GRPC_ARG_MAX_METADATA_SIZE, RPC_METADATA_READ_BYTES); /* of answers */
+    args[n++] = rpc_arg_int(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+    args[n++] = rpc_arg_int(GRPC_ARG_ENABLE_CHANNELZ, 0);
+    args[n++] = rpc_arg_int(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
+    args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_BDP_PROBE, 0);
+    args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, RPC_WINDOW_BYTES);
+    args[n++] = rpc_arg_int(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, o->response_bytes_max);
     if (o->server_name != NULL && o->tls != NULL) {
         args[n++] = arg_string(GRPC_SSL_TARGET_NAME_OVERRIDE_ARG, o->server_name);
     }
     grpc_channel_credentials *credentials;
     if (o->tls != NULL) {
-        grpc_ssl_pem_key_cert_pair pair = {pem(&o->tls->key), pem(&o->tls->certificate)};
+        grpc_ssl_pem_key_cert_pair pair = {rpc_pem(&o->tls->key), rpc_pem(&o->tls->certificate)};
         credentials = grpc_ssl_credentials_create_ex(
-            pem(&o->tls->ca), pair.private_key != NULL ? &pair : NULL, NULL, NULL);
+            rpc_pem(&o->tls->ca), pair.private_key != NULL ? &pair : NULL, NULL, NULL);
     } else {
         credentials = grpc_insecure_credentials_create();
     }

@@ -29,7 +29,6 @@ struct rpc_channel_options {
 /* The first ref starts the queue's thread. The last unref waits for it to end. */
 int rpc_client_env_ref(struct chassis_error *err);
 void rpc_client_env_unref(void);
-grpc_completion_queue *rpc_client_queue(void);
 /* For code that shares the queue's thread. Valid while the caller holds a reference. */
 struct rpc_queue *rpc_client_env_queue(void);
 /* True on the thread that runs callbacks. */

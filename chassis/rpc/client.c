@@ -4,6 +4,9 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
+
+#include <chassis/plugin/secret_store.h>
 
 #include "base/assert.h"
 #include "base/backoff.h"
@@ -45,7 +48,6 @@ static struct rpc_endpoint *endpoint_new(struct chassis_client *client, const ch
     endpoint->address = chassis_base_strdup(address);
     endpoint->channel = rpc_channel_acquire(&options);
     endpoint->refs = 1;
-    endpoint->listed = true;
     return endpoint;
 }
 
@@ -78,9 +80,7 @@ static void endpoints_set(struct chassis_client *client, const struct chassis_en
         list[kept++] = old != NULL ? old : endpoint_new(client, endpoints[i].address);
     }
     for (size_t i = 0; i < client->n_endpoints; i++) {
-        struct rpc_endpoint *old = client->endpoints[i];
-        old->listed = endpoint_find(list, kept, old->address) == old;
-        endpoint_unref(old);
+        endpoint_unref(client->endpoints[i]);
     }
     free(client->endpoints);
     client->endpoints = list;
@@ -109,9 +109,7 @@ static void on_endpoints(const struct chassis_endpoint *endpoints, size_t n, con
 
 static uint64_t out_until_ns(const struct rpc_endpoint *e)
 {
-    uint64_t ns =
-        e->ejected_until_ns > e->leaving_until_ns ? e->ejected_until_ns : e->leaving_until_ns;
-    return ns > e->silent_until_ns ? ns : e->silent_until_ns;
+    return MAX(MAX(e->ejected_until_ns, e->leaving_until_ns), e->silent_until_ns);
 }
 
 void rpc_endpoint_silent(struct rpc_endpoint *endpoint)
@@ -194,7 +192,6 @@ static void on_identity(void *data)
         for (size_t i = 0; i < client->n_endpoints; i++) {
             struct rpc_endpoint *former = client->endpoints[i];
             client->endpoints[i] = endpoint_new(client, former->address);
-            former->listed = false;
             endpoint_unref(former);
         }
     }
@@ -288,10 +285,7 @@ static void client_destroy(struct chassis_client *client)
     free(client->target);
     free(client->authorization);
     free(client->server_name);
-    if (client->secret.len != 0) {
-        explicit_bzero(client->secret.data, client->secret.cap);
-    }
-    chassis_buf_fini(&client->secret);
+    chassis_secret_wipe(&client->secret);
     pthread_mutex_destroy(&client->lock);
     pthread_cond_destroy(&client->changed);
     free(client);

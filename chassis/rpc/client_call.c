@@ -1,10 +1,9 @@
 /* Unary calls: attempts, retries, the answer. */
-#include <grpc/support/alloc.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "os/future.h"
 #include "os/os.h"
 #include "proto/message.h"
 #include "rpc/client_impl.h"
@@ -30,51 +29,19 @@ struct unary {
     struct chassis_arena arena;
 
     struct rpc_endpoint *endpoint, *avoid; /* avoid: only compared */
-    grpc_metadata_array initial, trailing;
-    grpc_status_code status;
-    grpc_slice details;
-    const char *error_words; /* gRPC's error string */
+    struct rpc_received received;
     grpc_byte_buffer *response;
     struct rpc_bytes bytes;
-    struct chassis_reply reply;
     struct chassis_error error;
 };
 
 static void attempt(struct unary *u);
 
-static struct unary *unary_of(const struct chassis_reply *reply)
-{
-    return chassis_container_of((struct chassis_reply *)(uintptr_t)reply, struct unary, reply);
-}
-
-static const char *reply_trailer(const struct chassis_reply *reply, const char *key)
-{
-    struct unary *u = unary_of(reply);
-    const char *found = rpc_metadata_find(&u->trailing, key, &u->arena);
-    return found != NULL ? found : rpc_metadata_find(&u->initial, key, &u->arena);
-}
-
-static const struct chassis_pair *all_headers(const struct chassis_reply *reply, size_t *ret_n)
-{
-    struct unary *u = unary_of(reply);
-    return rpc_metadata_pairs(&u->initial, &u->arena, ret_n);
-}
-
-static const struct chassis_pair *all_trailers(const struct chassis_reply *reply, size_t *ret_n)
-{
-    struct unary *u = unary_of(reply);
-    return rpc_metadata_pairs(&u->trailing, &u->arena, ret_n);
-}
-
 /* ---- the end ---- */
 
 static void attempt_fini(struct unary *u)
 {
-    grpc_metadata_array_destroy(&u->initial);
-    grpc_metadata_array_destroy(&u->trailing);
-    grpc_slice_unref(u->details);
-    gpr_free((void *)(uintptr_t)u->error_words);
-    u->error_words = NULL;
+    rpc_received_clear(&u->received);
     grpc_byte_buffer_destroy(u->response);
     u->response = NULL;
     if (u->call != NULL) {
@@ -88,7 +55,7 @@ static void unary_free(struct unary *u)
     struct chassis_client *client = u->op.client;
     rpc_bytes_fini(&u->bytes);
     attempt_fini(u);
-    rpc_headers_fini(&u->headers);
+    rpc_metadata_fini(u->headers.items, u->headers.n);
     grpc_slice_unref(u->request);
     chassis_arena_fini(&u->arena);
     free(u->path);
@@ -99,7 +66,7 @@ static void unary_free(struct unary *u)
 
 static void call_back(struct unary *u)
 {
-    u->done(&u->reply, u->data);
+    u->done(&u->received.reply, u->data);
     unary_free(u);
 }
 
@@ -111,14 +78,8 @@ static void task_run(struct chassis_task *task)
 /* On the queue's thread. */
 static void finish(struct unary *u, int code, const char *text)
 {
-    u->reply.code = code;
-    u->reply.text = text;
-    u->reply.trailer = reply_trailer;
-    u->reply.all_headers = all_headers;
-    u->reply.all_trailers = all_trailers;
-    if (u->reply.endpoint == NULL) {
-        u->reply.endpoint = "";
-    }
+    u->received.reply.code = code;
+    u->received.reply.text = text;
     if (u->op.client->executor != NULL && !u->direct) {
         u->task.run = task_run;
         chassis_post(u->op.client->executor, &u->task);
@@ -182,7 +143,7 @@ static void attempt_after(struct unary *u, uint64_t delay_ns)
 static void succeed(struct unary *u)
 {
     rpc_bytes_init(&u->bytes, u->response);
-    u->reply.encoded = u->bytes.view;
+    u->received.reply.encoded = u->bytes.view;
     if (u->response == NULL) { /* the code that gRPC specifies */
         finish(u, CHASSIS_UNIMPLEMENTED, "the server sent status OK without a message");
         return;
@@ -197,7 +158,7 @@ static void succeed(struct unary *u)
             finish(u, CHASSIS_INTERNAL, u->error.text);
             return;
         }
-        u->reply.message = message;
+        u->received.reply.message = message;
     }
     finish(u, 0, "");
 }
@@ -240,16 +201,14 @@ static grpc_status_code ended_here(struct unary *u)
 static void attempt_over(struct unary *u)
 {
     grpc_status_code here = ended_here(u);
-    const struct rpc_ending ending = {u->error_words, u->status,    &u->details,
-                                      &u->initial,    &u->trailing, here != GRPC_STATUS_OK};
-    struct rpc_result result;
     rpc_client_op_over(&u->op, false);
-    rpc_client_result(&ending, &result);
+    struct rpc_result result = rpc_received_result(&u->received, here != GRPC_STATUS_OK);
     int code = result.code;
     uint64_t delay_ns;
     u->avoid = u->endpoint;
-    u->reply.endpoint = chassis_arena_strdup(&u->arena, u->endpoint->address);
-    u->reply.not_run = result.never_run && !u->given_up;
+    const char *address = chassis_arena_strdup(&u->arena, u->endpoint->address);
+    u->received.reply.endpoint = address != NULL ? address : "";
+    u->received.reply.not_run = result.never_run && !u->given_up;
     rpc_client_report(u->op.client, u->endpoint, &result);
     u->endpoint = NULL;
     if (code == 0) {
@@ -258,9 +217,6 @@ static void attempt_over(struct unary *u)
     }
     if (retry(u, code, result.never_run, &delay_ns)) {
         attempt_fini(u);
-        grpc_metadata_array_init(&u->initial);
-        grpc_metadata_array_init(&u->trailing);
-        u->details = grpc_empty_slice();
         attempt_after(u, delay_ns);
         return;
     }
@@ -268,13 +224,10 @@ static void attempt_over(struct unary *u)
         finish(u, CHASSIS_CANCELLED, "the call was cancelled");
         return;
     }
-    struct chassis_view text = rpc_slice_view(&u->details);
-    const char *kept = chassis_arena_strndup(&u->arena, text.data, text.len);
-    u->reply.details = rpc_metadata_view(&u->trailing, "grpc-status-details-bin");
+    rpc_received_keep_status(&u->received);
     finish(u, code,
            result.broken_off ? "the server broke the call off: it may be shutting down"
-           : kept != NULL    ? kept
-                             : "");
+                             : u->received.reply.text);
 }
 
 static void on_sent(struct rpc_tag *tag, bool ok)
@@ -297,36 +250,28 @@ static void on_received(struct rpc_tag *tag, bool ok)
 /* Two batches, so that we learn when the headers were sent. That is usually at once. */
 static void attempt_batches(struct unary *u)
 {
-    grpc_op ops[3];
     bool ok;
     grpc_byte_buffer *message = grpc_raw_byte_buffer_create(&u->request, 1);
-    memset(ops, 0, sizeof ops);
-    ops[0].op = GRPC_OP_SEND_INITIAL_METADATA;
-    ops[0].data.send_initial_metadata.count = u->headers.n;
-    ops[0].data.send_initial_metadata.metadata = u->headers.items;
-    ops[1].op = GRPC_OP_SEND_MESSAGE;
-    ops[1].data.send_message.send_message = message;
-    ops[2].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
+    const grpc_op send[] = {
+        {.op = GRPC_OP_SEND_INITIAL_METADATA,
+         .data.send_initial_metadata = {.count = u->headers.n, .metadata = u->headers.items}},
+        {.op = GRPC_OP_SEND_MESSAGE, .data.send_message = {message}},
+        {.op = GRPC_OP_SEND_CLOSE_FROM_CLIENT},
+    };
     atomic_store(&u->parts, 2);
     rpc_tag_set(&u->send_tag, on_sent);
-    if (rpc_queue_start_batch(rpc_client_env_queue(), u->call, ops, 3, &u->send_tag, &ok)) {
+    if (rpc_queue_start_batch(rpc_client_env_queue(), u->call, send, 3, &u->send_tag, &ok)) {
         rpc_client_op_sent(&u->op);
         atomic_fetch_sub(&u->parts, 1);
     }
-    memset(ops, 0, sizeof ops);
-    ops[0].op = GRPC_OP_RECV_INITIAL_METADATA;
-    ops[0].data.recv_initial_metadata.recv_initial_metadata = &u->initial;
-    ops[1].op = GRPC_OP_RECV_MESSAGE;
-    ops[1].data.recv_message.recv_message = &u->response;
-    ops[2].op = GRPC_OP_RECV_STATUS_ON_CLIENT;
-    ops[2].data.recv_status_on_client.trailing_metadata = &u->trailing;
-    ops[2].data.recv_status_on_client.status = &u->status;
-    ops[2].data.recv_status_on_client.status_details = &u->details;
-    ops[2].data.recv_status_on_client.error_string = &u->error_words;
+    const grpc_op receive[] = {
+        {.op = GRPC_OP_RECV_INITIAL_METADATA, .data.recv_initial_metadata = {&u->received.initial}},
+        {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message = {&u->response}},
+        rpc_received_status_op(&u->received),
+    };
     grpc_call *call = u->call;
     rpc_tag_set(&u->tag, on_received); /* hands `u` over */
-    grpc_call_error rc = grpc_call_start_batch(call, ops, 3, &u->tag, NULL);
-    CHASSIS_ASSERT(rc == GRPC_CALL_OK);
+    rpc_start_batch(call, receive, 3, &u->tag);
     grpc_byte_buffer_destroy(message);
 }
 
@@ -399,10 +344,8 @@ static void unary_start(struct chassis_client *client, const struct chassis_meth
     u->idempotent = (options != NULL && options->idempotent) ||
                     (method != NULL && method->idempotency != CHASSIS_IDEMPOTENCY_UNKNOWN) ||
                     rpc_has_header(options, "draft-request-id");
-    u->details = grpc_empty_slice();
+    rpc_received_init(&u->received, &u->arena);
     u->bytes.slice = grpc_empty_slice();
-    grpc_metadata_array_init(&u->initial);
-    grpc_metadata_array_init(&u->trailing);
     chassis_arena_init(&u->arena, NULL, 0, 64UL << 20);
     bool open = rpc_client_enter(client, &u->op, on_timer);
     if (options != NULL && options->ret_id != NULL) {
@@ -446,9 +389,7 @@ const struct chassis_decode_limits *rpc_client_decode_limits(const struct chassi
 /* ---- blocking ---- */
 
 struct waiter {
-    pthread_mutex_t lock;
-    pthread_cond_t ended;
-    bool done;
+    struct chassis_future *ended;
     const struct chassis_method *method;
     const struct chassis_decode_limits *limits;
     struct chassis_arena *arena;
@@ -471,11 +412,8 @@ static void sync_done(const struct chassis_reply *reply, void *data)
                                       reply->encoded, w->limits, w->arena, &message, w->err);
         w->response = message;
     }
-    pthread_mutex_lock(&w->lock);
     w->code = code;
-    w->done = true;
-    pthread_cond_signal(&w->ended);
-    pthread_mutex_unlock(&w->lock);
+    chassis_future_done(w->ended);
 }
 
 int chassis_client_call_sync(struct chassis_client *client, const struct chassis_method *method,
@@ -487,19 +425,12 @@ int chassis_client_call_sync(struct chassis_client *client, const struct chassis
         .method = method, .limits = rpc_client_decode_limits(client), .arena = arena, .err = err};
     struct chassis_call_options o = options != NULL ? *options : (struct chassis_call_options){0};
     CHASSIS_ASSERT(!rpc_client_on_queue()); /* would wait for itself */
-    pthread_mutex_init(&w.lock, NULL);
-    pthread_cond_init(&w.ended, NULL);
+    w.ended = chassis_future_new();
     /* The raw form: the answer is decoded once, into the caller's arena. */
     o.idempotent = o.idempotent || method->idempotency != CHASSIS_IDEMPOTENCY_UNKNOWN;
     unary_start(client, NULL, method->path, rpc_slice_of(request, chassis_view(NULL, 0)), &o, true,
                 sync_done, &w);
-    pthread_mutex_lock(&w.lock);
-    while (!w.done) {
-        pthread_cond_wait(&w.ended, &w.lock);
-    }
-    pthread_mutex_unlock(&w.lock);
-    pthread_mutex_destroy(&w.lock);
-    pthread_cond_destroy(&w.ended);
+    chassis_future_wait(w.ended);
     if (w.code == 0 && ret_response != NULL) {
         *ret_response = w.response;
     }

@@ -14,52 +14,7 @@ enum {
     OWN_MAX = 5,       /* headers that are added here */
 };
 
-/* ---- received ---- */
-
-struct chassis_view rpc_metadata_view(const grpc_metadata_array *array, const char *key)
-{
-    for (size_t i = 0; i < array->count; i++) {
-        struct chassis_view name = rpc_slice_view(&array->metadata[i].key);
-        if (chassis_view_eq(name, chassis_view_str(key))) {
-            return rpc_slice_view(&array->metadata[i].value);
-        }
-    }
-    return chassis_view(NULL, 0);
-}
-
-const char *rpc_metadata_find(const grpc_metadata_array *array, const char *key,
-                              struct chassis_arena *arena)
-{
-    struct chassis_view value = rpc_metadata_view(array, key);
-    return value.data != NULL ? chassis_arena_strndup(arena, value.data, value.len) : NULL;
-}
-
-const struct chassis_pair *rpc_metadata_pairs(const grpc_metadata_array *array,
-                                              struct chassis_arena *arena, size_t *ret_n)
-{
-    struct chassis_pair *pairs = chassis_arena_alloc(arena, (array->count + 1) * sizeof *pairs);
-    *ret_n = 0;
-    for (size_t i = 0; pairs != NULL && i < array->count; i++) {
-        struct chassis_view key = rpc_slice_view(&array->metadata[i].key);
-        const char *name = chassis_arena_strndup(arena, key.data, key.len);
-        if (name == NULL) {
-            break;
-        }
-        pairs[(*ret_n)++] = (struct chassis_pair){name, rpc_slice_view(&array->metadata[i].value)};
-    }
-    return pairs;
-}
-
-/* ---- sent ---- */
-
-static grpc_metadata metadata_of(const char *key, struct chassis_view value)
-{
-    grpc_metadata md;
-    memset(&md, 0, sizeof md);
-    md.key = grpc_slice_from_copied_string(key);
-    md.value = grpc_slice_from_copied_buffer((const char *)value.data, value.len);
-    return md;
-}
+/* ---- headers ---- */
 
 bool rpc_has_header(const struct chassis_call_options *options, const char *key)
 {
@@ -79,14 +34,13 @@ bool rpc_has_header(const struct chassis_call_options *options, const char *key)
 /* False for an illegal header, for which gRPC would refuse the whole call. */
 static bool add(struct rpc_headers *headers, const char *key, struct chassis_view value)
 {
-    grpc_metadata md = metadata_of(key, value);
+    grpc_metadata md = rpc_metadata_of(key, value);
     if (grpc_header_key_is_legal(md.key) &&
         (grpc_is_binary_header(md.key) || grpc_header_nonbin_value_is_legal(md.value))) {
         headers->items[headers->n++] = md;
         return true;
     }
-    grpc_slice_unref(md.key);
-    grpc_slice_unref(md.value);
+    rpc_metadata_fini(&md, 1);
     return false;
 }
 
@@ -97,12 +51,6 @@ static void add_own(const struct chassis_client *client, const char *key, struct
         chassis_log_warn(client->log, "request metadata dropped: not legal in a header",
                          chassis_f_str("key", key));
     }
-}
-
-/* As HTTP/2 counts a list of headers. */
-static size_t header_size(const grpc_metadata *md)
-{
-    return GRPC_SLICE_LENGTH(md->key) + GRPC_SLICE_LENGTH(md->value) + 32;
 }
 
 static void add_traceparent(const struct chassis_call *parent, struct rpc_headers *ret)
@@ -171,7 +119,7 @@ static void set_proof(const struct chassis_client *client, const char *path, grp
 {
     char proof[CHASSIS_PROOF_MAX];
     chassis_proof_make(chassis_buf_view(&client->secret), path, (int64_t)time(NULL), proof);
-    *md = metadata_of(CHASSIS_PROOF_HEADER, chassis_view_str(proof));
+    *md = rpc_metadata_of(CHASSIS_PROOF_HEADER, chassis_view_str(proof));
 }
 
 /* In gRPC's form: at most eight digits and a unit. */
@@ -183,7 +131,7 @@ static void set_timeout(uint64_t deadline_ns, grpc_metadata *md)
     snprintf(text, sizeof text, "%llu%c",
              (unsigned long long)(ms < 100000000 ? ms : ms / 1000 % 100000000),
              ms < 100000000 ? 'm' : 'S');
-    *md = metadata_of("grpc-timeout", chassis_view_str(text));
+    *md = rpc_metadata_of("grpc-timeout", chassis_view_str(text));
 }
 
 int rpc_client_headers(struct chassis_client *client, const char *path,
@@ -212,10 +160,7 @@ int rpc_client_headers(struct chassis_client *client, const char *path,
     for (size_t i = 0; i < o->n_headers; i++) {
         add_own(client, o->headers[i].key, o->headers[i].value, ret);
     }
-    size_t size = FIXED_BYTES + strlen(path);
-    for (size_t i = 0; i < ret->n; i++) {
-        size += header_size(&ret->items[i]);
-    }
+    size_t size = FIXED_BYTES + strlen(path) + rpc_metadata_bytes(ret->items, ret->n);
     /* Too much metadata may make a server close the connection, which ends other calls too. */
     if (size > RPC_METADATA_BYTES && !CHASSIS_FAULT("rpc.client.metadata")) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
@@ -233,24 +178,13 @@ void rpc_client_headers_renew(struct chassis_client *client, const char *path, u
                               struct rpc_headers *headers)
 {
     if (headers->proof != NULL) {
-        grpc_slice_unref(headers->proof->key);
-        grpc_slice_unref(headers->proof->value);
+        rpc_metadata_fini(headers->proof, 1);
         set_proof(client, path, headers->proof);
     }
     if (headers->timeout != NULL) {
-        grpc_slice_unref(headers->timeout->key);
-        grpc_slice_unref(headers->timeout->value);
+        rpc_metadata_fini(headers->timeout, 1);
         set_timeout(deadline_ns, headers->timeout);
     }
-}
-
-void rpc_headers_fini(struct rpc_headers *headers)
-{
-    for (size_t i = 0; i < headers->n; i++) {
-        grpc_slice_unref(headers->items[i].key);
-        grpc_slice_unref(headers->items[i].value);
-    }
-    headers->n = 0;
 }
 
 /* ---- deadline ---- */

@@ -25,7 +25,6 @@ struct rpc_endpoint {
     char *address;
     struct rpc_channel *channel;
     unsigned refs;     /* the list and each call on it */
-    bool listed;       /* false: removed, drains */
     unsigned failures; /* in a row */
     uint64_t ejected_until_ns;
     uint64_t silent_until_ns;  /* it did not answer in time */
@@ -87,7 +86,7 @@ struct rpc_headers {
     size_t n;
     grpc_metadata *proof, *timeout; /* of the items: made anew for every attempt; NULL = none */
 };
-/* Larger headers give CHASSIS_RESOURCE_EXHAUSTED. Call rpc_headers_fini also after a failure. */
+/* Larger headers give CHASSIS_RESOURCE_EXHAUSTED. Release the items also after a failure. */
 enum { RPC_METADATA_BYTES = 16 << 10 };
 int rpc_client_headers(struct chassis_client *client, const char *path,
                        const struct chassis_call_options *options, uint64_t deadline_ns,
@@ -96,29 +95,36 @@ int rpc_client_headers(struct chassis_client *client, const char *path,
 /* Before another attempt: a proof may be used once, and less time is left. */
 void rpc_client_headers_renew(struct chassis_client *client, const char *path, uint64_t deadline_ns,
                               struct rpc_headers *headers);
-void rpc_headers_fini(struct rpc_headers *headers);
 /* Whether the caller sends a header of this name. */
 bool rpc_has_header(const struct chassis_call_options *options, const char *key);
 /* Absolute (monotonic) deadline; UINT64_MAX = none. */
 uint64_t rpc_client_deadline(const struct chassis_client *client,
                              const struct chassis_call_options *options, bool stream);
 
-/* How a call ended, as gRPC reports it. */
-struct rpc_ending {
-    const char *error; /* gRPC's error string; NULL = none */
+/* Headers and status of an attempt as gRPC reports them, and the reply that shows them. */
+struct rpc_received {
+    grpc_metadata_array initial, trailing;
     grpc_status_code status;
-    const grpc_slice *details;
-    const grpc_metadata_array *initial, *trailing;
-    bool cancelled; /* by us */
+    grpc_slice details;
+    const char *error; /* gRPC's error string; NULL = none */
+    struct chassis_arena *arena;
+    struct chassis_reply reply;
 };
-/* The interpretation of an rpc_ending. */
+/* The interpretation of the status. */
 struct rpc_result {
     int code;        /* a chassis status */
     bool never_run;  /* may be sent again whatever the method */
     bool leaving;    /* the server is shutting down */
     bool broken_off; /* by the other side without a status of its own */
 };
-void rpc_client_result(const struct rpc_ending *ending, struct rpc_result *ret_result);
+void rpc_received_init(struct rpc_received *r, struct chassis_arena *arena); /* `r` is zeroed */
+/* After each attempt: frees gRPC's part. */
+void rpc_received_clear(struct rpc_received *r);
+grpc_op rpc_received_status_op(struct rpc_received *r);
+/* Puts code, text and details into the reply. */
+void rpc_received_keep_status(struct rpc_received *r);
+/* `cancelled`: by us. */
+struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancelled);
 
 /* 0 and an endpoint with a reference; CHASSIS_BUSY: not resolved yet; CHASSIS_UNAVAILABLE. Under the
  * client's lock. `avoid` (may be NULL) is taken only if there is no other. */
@@ -158,13 +164,5 @@ void rpc_client_op_over(struct rpc_client_op *op, bool kept);
 void rpc_client_unref(struct chassis_client *client);
 /* For its responses. NULL stands for the defaults. */
 const struct chassis_decode_limits *rpc_client_decode_limits(const struct chassis_client *client);
-
-/* A trailer by name, as text in `arena`; NULL if absent. */
-const char *rpc_metadata_find(const grpc_metadata_array *array, const char *key,
-                              struct chassis_arena *arena);
-struct chassis_view rpc_metadata_view(const grpc_metadata_array *array, const char *key);
-/* Copies all metadata into `arena`. */
-const struct chassis_pair *rpc_metadata_pairs(const grpc_metadata_array *array,
-                                              struct chassis_arena *arena, size_t *ret_n);
 
 #endif

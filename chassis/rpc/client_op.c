@@ -1,4 +1,4 @@
-/* Deadline, cancellation and result of a client call or stream.
+/* Deadline and cancellation of a client call or stream.
  *
  *   waits ──call──▶ under way ──sent──▶ sent ──over──▶ ended (a stream stays until it is released)
  *     ▲                 │ end: waits for the headers     │
@@ -111,8 +111,9 @@ grpc_call *rpc_client_op_call(struct rpc_client_op *op, grpc_channel *channel, c
                               uint64_t deadline_ns)
 {
     grpc_slice method = grpc_slice_from_copied_string(path);
-    op->call = grpc_channel_create_call(channel, NULL, GRPC_PROPAGATE_DEFAULTS, rpc_client_queue(),
-                                        method, NULL, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+    op->call =
+        grpc_channel_create_call(channel, NULL, GRPC_PROPAGATE_DEFAULTS, rpc_client_env_queue()->cq,
+                                 method, NULL, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
     grpc_slice_unref(method);
     op->channel = channel;
     op->sent = false;
@@ -175,36 +176,4 @@ void rpc_client_op_over(struct rpc_client_op *op, bool kept)
         wait_abandoned(op);
     }
     pthread_mutex_unlock(&op->client->lock);
-}
-
-/* ---- the result ---- */
-
-/* gRPC's error string says whether the error came over a connection. The call's peer does not: gRPC
- * forgets it when a batch fails, as when the answer comes before the request is fully sent. */
-static bool never_sent(const char *error)
-{
-    return error != NULL && strstr(error, "Error received from peer") == NULL;
-}
-
-/* gRPC's own errors have no metadata, but a server's may have none either. So the text decides.
- * "GOAWAY received" ends only streams that the server has not seen (RFC 9113, 6.8). A gRPC server
- * that shuts down cancels late calls. That looks like any aborted call, so they may have run. */
-void rpc_client_result(const struct rpc_ending *ending, struct rpc_result *ret)
-{
-    struct chassis_view text = rpc_slice_view(ending->details);
-    bool bare = ending->initial->count == 0 && ending->trailing->count == 0;
-    struct chassis_view trailer = rpc_metadata_view(ending->trailing, CHASSIS_NOT_RUN_TRAILER);
-    ret->code =
-        ending->status == GRPC_STATUS_OK ? 0 : chassis_status_from_grpc((int)ending->status);
-    ret->leaving = ret->never_run = ret->broken_off = false;
-    if (ret->code == CHASSIS_UNAVAILABLE) {
-        ret->leaving = trailer.data != NULL ||
-                       (bare && chassis_view_eq(text, chassis_view_str("GOAWAY received")));
-        ret->never_run = !chassis_view_eq(trailer, chassis_view_str(CHASSIS_TRAILER_LEAVING)) &&
-                         (ret->leaving || never_sent(ending->error));
-    } else if (ret->code == CHASSIS_CANCELLED && !ending->cancelled && bare &&
-               chassis_view_eq(text, chassis_view_str("CANCELLED"))) {
-        ret->code = CHASSIS_UNAVAILABLE;
-        ret->broken_off = true;
-    }
 }

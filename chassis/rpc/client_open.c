@@ -1,43 +1,29 @@
 /* Opens client streams: resolves the target and starts the first batches. */
-#include <stdlib.h>
-
 #include "base/assert.h"
 #include "rpc/client_stream.h"
+#include "rpc/grpc_env.h"
 
 static void stream_start(struct chassis_client_stream *s)
 {
-    grpc_op op;
-    memset(&op, 0, sizeof op);
-    op.op = GRPC_OP_RECV_STATUS_ON_CLIENT;
-    op.data.recv_status_on_client.trailing_metadata = &s->trailing;
-    op.data.recv_status_on_client.status = &s->status;
-    op.data.recv_status_on_client.status_details = &s->details;
-    op.data.recv_status_on_client.error_string = &s->error_words;
+    const grpc_op status = rpc_received_status_op(&s->received);
+    const grpc_op headers = {
+        .op = GRPC_OP_SEND_INITIAL_METADATA,
+        .data.send_initial_metadata = {.count = s->headers.n, .metadata = s->headers.items}};
+    const grpc_op ops[] = {
+        {.op = GRPC_OP_RECV_INITIAL_METADATA, .data.recv_initial_metadata = {&s->received.initial}},
+        {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message = {&s->incoming}},
+    };
     rpc_tag_set(&s->send_tag, rpc_stream_on_sent);
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
     rpc_tag_set(&s->status_tag, rpc_stream_on_status);
-    grpc_call_error rc = grpc_call_start_batch(s->call, &op, 1, &s->status_tag, NULL);
-    CHASSIS_ASSERT(rc == GRPC_CALL_OK);
-    memset(&op, 0, sizeof op);
-    op.op = GRPC_OP_SEND_INITIAL_METADATA;
-    op.data.send_initial_metadata.count = s->headers.n;
-    op.data.send_initial_metadata.metadata = s->headers.items;
-    rc = grpc_call_start_batch(s->call, &op, 1, &s->send_tag, NULL);
-    CHASSIS_ASSERT(rc == GRPC_CALL_OK);
-    grpc_op ops[2];
-    memset(ops, 0, sizeof ops);
-    ops[0].op = GRPC_OP_RECV_INITIAL_METADATA;
-    ops[0].data.recv_initial_metadata.recv_initial_metadata = &s->initial;
-    ops[1].op = GRPC_OP_RECV_MESSAGE;
-    ops[1].data.recv_message.recv_message = &s->incoming;
+    rpc_start_batch(s->call, &status, 1, &s->status_tag);
+    rpc_start_batch(s->call, &headers, 1, &s->send_tag);
     bool apart = s->report_headers != NULL; /* else they come with the first message */
     if (apart) {
         rpc_tag_set(&s->headers_tag, rpc_stream_on_headers);
-        rc = grpc_call_start_batch(s->call, ops, 1, &s->headers_tag, NULL);
-        CHASSIS_ASSERT(rc == GRPC_CALL_OK);
+        rpc_start_batch(s->call, ops, 1, &s->headers_tag);
     }
-    rc = grpc_call_start_batch(s->call, ops + apart, 2 - apart, &s->read_tag, NULL);
-    CHASSIS_ASSERT(rc == GRPC_CALL_OK);
+    rpc_start_batch(s->call, ops + apart, 2 - apart, &s->read_tag);
 }
 
 /* Creates the call. While the target is unresolved it returns 0 without one; on_timer retries. */
@@ -136,8 +122,7 @@ static int stream_open(struct chassis_client *client, const struct chassis_metho
     s->method = method;
     s->path = chassis_base_strdup(path);
     s->deadline_ns = rpc_client_deadline(client, options, true);
-    s->handlers_copy = *handlers;
-    s->handlers = &s->handlers_copy;
+    s->handlers = *handlers;
     s->data = data;
     s->held = (method != NULL && method->kind == CHASSIS_SERVER_STREAM) ||
               (options != NULL && options->closed_after_half_close);
@@ -145,14 +130,12 @@ static int stream_open(struct chassis_client *client, const struct chassis_metho
     s->reading = true; /* nothing closes before both first batches are started */
     s->report_headers = options != NULL ? options->on_headers : NULL;
     s->headers_wait = s->report_headers != NULL;
-    s->details = grpc_empty_slice();
+    rpc_received_init(&s->received, &s->arena);
     s->outgoing.type = GRPC_BB_RAW;
     s->outgoing.data.raw.compression = GRPC_COMPRESS_NONE;
     grpc_slice_buffer_init(&s->outgoing.data.raw.slice_buffer);
     grpc_slice_buffer_init(&s->queue);
     pthread_mutex_init(&s->lock, NULL);
-    grpc_metadata_array_init(&s->initial);
-    grpc_metadata_array_init(&s->trailing);
     chassis_arena_init(&s->arena, NULL, 0, 1UL << 20);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
     rpc_client_enter(client, &s->op, on_timer);

@@ -1,6 +1,4 @@
 /* Streams of the three kinds: events, reading, sending. */
-#include <grpc/support/alloc.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -14,31 +12,6 @@ enum event { EVENT_NONE, EVENT_HEADERS, EVENT_MESSAGE, EVENT_WRITABLE, EVENT_CLO
 
 static void read_start(struct chassis_client_stream *s);
 
-static struct chassis_client_stream *stream_of(const struct chassis_reply *reply)
-{
-    return chassis_container_of((struct chassis_reply *)(uintptr_t)reply,
-                                struct chassis_client_stream, reply);
-}
-
-static const struct chassis_pair *all_headers(const struct chassis_reply *reply, size_t *ret_n)
-{
-    struct chassis_client_stream *s = stream_of(reply);
-    return rpc_metadata_pairs(&s->initial, &s->arena, ret_n);
-}
-
-static const struct chassis_pair *all_trailers(const struct chassis_reply *reply, size_t *ret_n)
-{
-    struct chassis_client_stream *s = stream_of(reply);
-    return rpc_metadata_pairs(&s->trailing, &s->arena, ret_n);
-}
-
-static const char *reply_trailer(const struct chassis_reply *reply, const char *key)
-{
-    struct chassis_client_stream *s = stream_of(reply);
-    const char *found = rpc_metadata_find(&s->trailing, key, &s->arena);
-    return found != NULL ? found : rpc_metadata_find(&s->initial, key, &s->arena);
-}
-
 void rpc_stream_free(struct chassis_client_stream *s)
 {
     struct chassis_client *client = s->op.client;
@@ -47,14 +20,11 @@ void rpc_stream_free(struct chassis_client_stream *s)
     grpc_slice_buffer_destroy(&s->outgoing.data.raw.slice_buffer);
     free(s->path);
     grpc_byte_buffer_destroy(s->message);
-    grpc_metadata_array_destroy(&s->initial);
-    grpc_metadata_array_destroy(&s->trailing);
-    grpc_slice_unref(s->details);
-    gpr_free((void *)(uintptr_t)s->error_words);
+    rpc_received_clear(&s->received);
     if (s->call != NULL) {
         grpc_call_unref(s->call);
     }
-    rpc_headers_fini(&s->headers);
+    rpc_metadata_fini(s->headers.items, s->headers.n);
     chassis_arena_fini(&s->arena);
     chassis_arena_fini(&s->message_arena);
     pthread_mutex_destroy(&s->lock);
@@ -66,30 +36,20 @@ void rpc_stream_free(struct chassis_client_stream *s)
 
 static void event_closed(struct chassis_client_stream *s)
 {
-    int code = s->local_code != 0            ? s->local_code
-               : s->status == GRPC_STATUS_OK ? 0
-                                             : chassis_status_from_grpc((int)s->status);
-    struct chassis_view text = rpc_slice_view(&s->details);
-    const char *kept =
-        s->local_code != 0 ? s->error.text : chassis_arena_strndup(&s->arena, text.data, text.len);
-    s->reply.code = code;
-    s->reply.text = kept != NULL ? kept : "";
-    s->reply.trailer = reply_trailer;
-    s->reply.all_headers = all_headers;
-    s->reply.all_trailers = all_trailers;
-    s->reply.details = rpc_metadata_view(&s->trailing, "grpc-status-details-bin");
-    s->reply.endpoint = "";
+    struct chassis_reply *reply = &s->received.reply;
+    rpc_received_keep_status(&s->received);
+    if (s->local_code != 0) {
+        reply->code = s->local_code;
+        reply->text = s->error.text;
+    }
     if (s->endpoint != NULL) {
-        s->reply.endpoint = chassis_arena_strdup(&s->arena, s->endpoint->address);
-        struct rpc_result result;
-        const struct rpc_ending ending = {s->error_words, s->status,    &s->details,
-                                          &s->initial,    &s->trailing, true};
-        rpc_client_result(&ending, &result);
-        s->reply.not_run = result.never_run;
+        reply->endpoint = chassis_arena_strdup(&s->arena, s->endpoint->address);
+        struct rpc_result result = rpc_received_result(&s->received, true);
+        reply->not_run = result.never_run;
         rpc_client_report(s->op.client, s->endpoint, &result);
     }
-    if (s->handlers->closed != NULL) {
-        s->handlers->closed(s, &s->reply, s->data);
+    if (s->handlers.closed != NULL) {
+        s->handlers.closed(s, reply, s->data);
     }
     rpc_stream_free(s);
 }
@@ -106,7 +66,7 @@ static void event_message(struct chassis_client_stream *s)
                                     &message, &s->error);
     }
     if (rc == 0) {
-        s->handlers->message(s, message, bytes.view, s->data);
+        s->handlers.message(s, message, bytes.view, s->data);
     } else {
         pthread_mutex_lock(&s->lock);
         s->local_code = CHASSIS_INTERNAL;
@@ -127,7 +87,7 @@ static void event_message(struct chassis_client_stream *s)
 static void event_headers(struct chassis_client_stream *s)
 {
     size_t n;
-    const struct chassis_pair *headers = rpc_metadata_pairs(&s->initial, &s->arena, &n);
+    const struct chassis_pair *headers = s->received.reply.all_headers(&s->received.reply, &n);
     s->report_headers(s, headers, n, s->data);
 }
 
@@ -181,8 +141,8 @@ static void events_run(struct chassis_client_stream *s)
             event_message(s);
             break;
         case EVENT_WRITABLE:
-            if (s->handlers->writable != NULL) {
-                s->handlers->writable(s, s->data);
+            if (s->handlers.writable != NULL) {
+                s->handlers.writable(s, s->data);
             }
             break;
         case EVENT_CLOSED:
@@ -197,22 +157,27 @@ static void task_run(struct chassis_task *task)
     events_run(chassis_container_of(task, struct chassis_client_stream, task));
 }
 
-void rpc_stream_events_post(struct chassis_client_stream *s)
+/* For the caller that has set `task_posted`. */
+static void events_start(struct chassis_client_stream *s)
 {
-    bool due = s->have_headers || (s->have_message && !s->headers_wait) || s->have_writable ||
-               can_close(s);
-    bool post = due && !s->task_posted;
     struct chassis_executor *executor = s->op.client->executor;
-    s->task_posted = s->task_posted || post;
-    pthread_mutex_unlock(&s->lock);
-    if (!post) {
-        return;
-    }
     if (executor != NULL) {
         s->task.run = task_run;
         chassis_post(executor, &s->task);
     } else {
         events_run(s);
+    }
+}
+
+void rpc_stream_events_post(struct chassis_client_stream *s)
+{
+    bool due = s->have_headers || (s->have_message && !s->headers_wait) || s->have_writable ||
+               can_close(s);
+    bool post = due && !s->task_posted;
+    s->task_posted = s->task_posted || post;
+    pthread_mutex_unlock(&s->lock);
+    if (post) {
+        events_start(s);
     }
 }
 
@@ -242,7 +207,6 @@ void rpc_stream_on_read(struct rpc_tag *tag, bool ok)
 
 static void read_start(struct chassis_client_stream *s)
 {
-    grpc_op op;
     pthread_mutex_lock(&s->lock);
     bool go = !s->reading && !s->read_ended;
     s->reading = s->reading || go;
@@ -250,12 +214,9 @@ static void read_start(struct chassis_client_stream *s)
     if (!go) {
         return;
     }
-    memset(&op, 0, sizeof op);
-    op.op = GRPC_OP_RECV_MESSAGE;
-    op.data.recv_message.recv_message = &s->incoming;
+    grpc_op op = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &s->incoming};
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
-    grpc_call_error rc = grpc_call_start_batch(s->call, &op, 1, &s->read_tag, NULL);
-    CHASSIS_ASSERT(rc == GRPC_CALL_OK);
+    rpc_start_batch(s->call, &op, 1, &s->read_tag);
 }
 
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
@@ -357,15 +318,9 @@ void rpc_stream_on_sent(struct rpc_tag *tag, bool ok)
         send_next(s);
         return;
     }
-    struct chassis_executor *executor = s->op.client->executor;
     s->task_posted = true;
     send_next(s);
-    if (executor != NULL) {
-        s->task.run = task_run;
-        chassis_post(executor, &s->task);
-    } else {
-        events_run(s);
-    }
+    events_start(s);
 }
 
 static int send_message(struct chassis_client_stream *s, const void *message,

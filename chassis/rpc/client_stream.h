@@ -17,8 +17,7 @@ struct chassis_client_stream {
     struct rpc_client_op op;
     struct rpc_tag send_tag, read_tag, status_tag, headers_tag;
     const struct chassis_method *method; /* NULL: by path */
-    const struct chassis_stream_handlers *handlers;
-    struct chassis_stream_handlers handlers_copy;
+    struct chassis_stream_handlers handlers;
     void (*report_headers)(struct chassis_client_stream *stream, const struct chassis_pair *headers,
                            size_t n, void *data); /* may be NULL */
     void *data;
@@ -42,11 +41,7 @@ struct chassis_client_stream {
     grpc_byte_buffer outgoing; /* the one in the batch under way */
     size_t sending_len;        /* counts as queued, too */
 
-    grpc_metadata_array initial, trailing;
-    grpc_status_code status;
-    grpc_slice details;
-    const char *error_words; /* gRPC's error string */
-    struct chassis_reply reply;
+    struct rpc_received received;
     int local_code; /* a message that could not be decoded */
     struct chassis_error error;
 };

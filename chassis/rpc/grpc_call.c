@@ -1,9 +1,7 @@
 #include "rpc/grpc_call.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "base/assert.h"
 #include "base/utf8.h"
 
 static const struct chassis_transport_ops grpc_ops;
@@ -31,15 +29,6 @@ static grpc_op *batch_op(struct batch *b, grpc_op_type type)
     return op;
 }
 
-static grpc_metadata pair_of(const char *key, struct chassis_view value)
-{
-    grpc_metadata md;
-    memset(&md, 0, sizeof md);
-    md.key = grpc_slice_from_copied_string(key);
-    md.value = grpc_slice_from_copied_buffer((const char *)value.data, value.len);
-    return md;
-}
-
 static void batch_headers(struct batch *b, struct rpc_grpc_call *g)
 {
     if (g->sent_headers) {
@@ -51,7 +40,7 @@ static void batch_headers(struct batch *b, struct rpc_grpc_call *g)
     size_t n = 0;
     const struct chassis_pair *pairs = g->core != NULL ? chassis_call_headers(g->core, &n) : NULL;
     for (size_t i = 0; i < n; i++) {
-        b->headers[b->n_headers++] = pair_of(pairs[i].key, pairs[i].value);
+        b->headers[b->n_headers++] = rpc_metadata_of(pairs[i].key, pairs[i].value);
     }
     if (g->core != NULL && g->core->compress) {
         op->data.send_initial_metadata.maybe_compression_level.is_set = 1;
@@ -67,10 +56,11 @@ static void batch_status(struct batch *b, struct rpc_grpc_call *g)
     g->status_sent = true;
     grpc_op *op = batch_op(b, GRPC_OP_SEND_STATUS_FROM_SERVER);
     for (size_t i = 0; i < out->n_trailers; i++) {
-        b->trailers[b->n_trailers++] = pair_of(out->trailers[i].key, out->trailers[i].value);
+        b->trailers[b->n_trailers++] =
+            rpc_metadata_of(out->trailers[i].key, out->trailers[i].value);
     }
     if (out->status_bin.len != 0) {
-        b->trailers[b->n_trailers++] = pair_of("grpc-status-details-bin", out->status_bin);
+        b->trailers[b->n_trailers++] = rpc_metadata_of("grpc-status-details-bin", out->status_bin);
     }
     op->data.send_status_from_server.trailing_metadata_count = b->n_trailers;
     op->data.send_status_from_server.trailing_metadata = b->trailers;
@@ -91,26 +81,12 @@ static void batch_close(struct batch *b, struct rpc_grpc_call *g)
     op->data.recv_close_on_server.cancelled = &g->cancelled;
 }
 
-static void batch_fini(struct batch *b)
-{
-    for (size_t i = 0; i < b->n_headers; i++) {
-        grpc_slice_unref(b->headers[i].key);
-        grpc_slice_unref(b->headers[i].value);
-    }
-    for (size_t i = 0; i < b->n_trailers; i++) {
-        grpc_slice_unref(b->trailers[i].key);
-        grpc_slice_unref(b->trailers[i].value);
-    }
-    grpc_slice_unref(b->text);
-}
-
 static void batch_start(struct batch *b, grpc_call *call, struct rpc_tag *tag)
 {
-    grpc_call_error rc = grpc_call_start_batch(call, b->ops, b->n, tag, NULL);
-    if (rc != GRPC_CALL_OK) {
-        CHASSIS_PANIC("gRPC refused a batch: %s", grpc_call_error_to_string(rc));
-    }
-    batch_fini(b); /* the batch holds its own references */
+    rpc_start_batch(call, b->ops, b->n, tag); /* the batch holds its own references */
+    rpc_metadata_fini(b->headers, b->n_headers);
+    rpc_metadata_fini(b->trailers, b->n_trailers);
+    grpc_slice_unref(b->text);
 }
 
 /* The call whose handler or callback runs on this thread. */
@@ -354,6 +330,19 @@ static void op_drop(struct chassis_call *call)
 
 /* ---- receiving ---- */
 
+static void deliver_payload(struct rpc_grpc_call *g, grpc_byte_buffer *payload)
+{
+    struct rpc_bytes bytes;
+    if (payload == NULL) {
+        chassis_call_deliver_end(g->core);
+        return;
+    }
+    rpc_bytes_init(&bytes, payload);
+    chassis_call_deliver(g->core, bytes.view);
+    rpc_bytes_fini(&bytes);
+    grpc_byte_buffer_destroy(payload);
+}
+
 static void on_read(struct rpc_tag *tag, bool ok)
 {
     struct rpc_grpc_call *g = chassis_container_of(tag, struct rpc_grpc_call, read_tag);
@@ -367,13 +356,9 @@ static void on_read(struct rpc_tag *tag, bool ok)
     if (buffer != NULL) {
         bool unary = g->core->method->method->kind == CHASSIS_UNARY;
         rpc_inflow_message(g->listener, g->call, unary ? NULL : &g->inflow);
-        struct rpc_bytes bytes;
-        rpc_bytes_init(&bytes, buffer);
         cork(g);
-        chassis_call_deliver(g->core, bytes.view);
+        deliver_payload(g, buffer);
         uncork(g);
-        rpc_bytes_fini(&bytes);
-        grpc_byte_buffer_destroy(buffer);
     } else if (end && !grpc_call_failed_before_recv_message(g->call)) {
         cork(g);
         chassis_call_deliver_end(g->core);
@@ -389,7 +374,6 @@ static void on_read(struct rpc_tag *tag, bool ok)
 static void op_read(struct chassis_call *call)
 {
     struct rpc_grpc_call *g = chassis_call_transport(call);
-    grpc_op op;
     pthread_mutex_lock(&g->lock);
     bool go = !g->reading && !g->status_sent && !g->released;
     g->reading = g->reading || go;
@@ -397,11 +381,8 @@ static void op_read(struct chassis_call *call)
     if (!go) {
         return;
     }
-    memset(&op, 0, sizeof op);
-    op.op = GRPC_OP_RECV_MESSAGE;
-    op.data.recv_message.recv_message = &g->incoming;
-    grpc_call_error rc = grpc_call_start_batch(g->call, &op, 1, &g->read_tag, NULL);
-    CHASSIS_ASSERT(rc == GRPC_CALL_OK);
+    grpc_op op = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &g->incoming};
+    rpc_start_batch(g->call, &op, 1, &g->read_tag);
 }
 
 static void on_close(struct rpc_tag *tag, bool ok)
@@ -500,25 +481,9 @@ static struct rpc_grpc_call *call_take(struct rpc_slot *slot, grpc_call *call)
 
 static void start_close(struct rpc_grpc_call *g)
 {
-    grpc_op op;
-    memset(&op, 0, sizeof op);
-    op.op = GRPC_OP_RECV_CLOSE_ON_SERVER;
-    op.data.recv_close_on_server.cancelled = &g->cancelled;
-    grpc_call_error rc = grpc_call_start_batch(g->call, &op, 1, &g->close_tag, NULL);
-    CHASSIS_ASSERT(rc == GRPC_CALL_OK);
-}
-
-static void deliver_payload(struct rpc_grpc_call *g, grpc_byte_buffer *payload)
-{
-    struct rpc_bytes bytes;
-    if (payload == NULL) {
-        chassis_call_deliver_end(g->core);
-        return;
-    }
-    rpc_bytes_init(&bytes, payload);
-    chassis_call_deliver(g->core, bytes.view);
-    rpc_bytes_fini(&bytes);
-    grpc_byte_buffer_destroy(payload);
+    grpc_op op = {.op = GRPC_OP_RECV_CLOSE_ON_SERVER,
+                  .data.recv_close_on_server.cancelled = &g->cancelled};
+    rpc_start_batch(g->call, &op, 1, &g->close_tag);
 }
 
 void rpc_grpc_call_accept(struct rpc_slot *slot, const struct chassis_server_method *method,
@@ -529,7 +494,7 @@ void rpc_grpc_call_accept(struct rpc_slot *slot, const struct chassis_server_met
     bool generic = slot->method == NULL, unary = method->method->kind == CHASSIS_UNARY;
     bool inline_unary = unary && !generic && method->runs_on == CHASSIS_ON_QUEUE;
     g->core = chassis_call_new(server, method, &grpc_ops, g, deadline_ns);
-    g->core->metadata_bytes = rpc_grpc_metadata_bytes(&g->metadata);
+    g->core->metadata_bytes = rpc_metadata_bytes(g->metadata.metadata, g->metadata.count);
     if (!inline_unary) { /* cancellation must be seen while the handler is elsewhere */
         g->close_started = true;
         start_close(g);

@@ -31,7 +31,6 @@ struct rpc_grpc {
     struct chassis_server *server;
     struct rpc_queue **queues; /* [0] is shared with the process's clients */
     unsigned n_queues;
-    bool started;
     struct rpc_listener *listeners;
     unsigned n_listeners;
     struct rpc_inflow *inflow;
@@ -89,12 +88,9 @@ void rpc_grpc_call_accept(struct rpc_slot *slot, const struct chassis_server_met
 void rpc_grpc_call_refuse(struct rpc_slot *slot, grpc_call *call, struct chassis_view path);
 /* The transport's `peer` (grpc_peer.c). */
 void rpc_grpc_peer(struct chassis_call *call, struct chassis_transport_peer *ret_peer);
-size_t rpc_grpc_metadata_bytes(const grpc_metadata_array *metadata);
 /* grpc_pool.c */
 struct rpc_grpc_call *rpc_grpc_call_get(struct rpc_grpc *grpc);
 void rpc_grpc_call_put(struct rpc_grpc_call *g); /* once gRPC is done with `g` */
 void rpc_grpc_pool_free(struct rpc_grpc *grpc);
-void rpc_grpc_hold(struct rpc_grpc *grpc);
-void rpc_grpc_release(struct rpc_grpc *grpc);
 
 #endif

@@ -7,6 +7,7 @@
 #include <grpc/support/time.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <chassis/log.h>
 
@@ -127,6 +128,38 @@ grpc_slice rpc_slice_of(const void *message, struct chassis_view encoded)
     grpc_slice slice = grpc_slice_malloc(chassis_message_size(message));
     protobuf_c_message_pack(message, GRPC_SLICE_START_PTR(slice));
     return slice;
+}
+
+/* ---- arguments and headers ---- */
+
+grpc_arg rpc_arg_int(const char *key, size_t value)
+{
+    return (grpc_arg){.type = GRPC_ARG_INTEGER,
+                      .key = (char *)(uintptr_t)key,
+                      .value.integer = (int)MIN(value, INT32_MAX)};
+}
+
+grpc_metadata rpc_metadata_of(const char *key, struct chassis_view value)
+{
+    return (grpc_metadata){.key = grpc_slice_from_copied_string(key),
+                           .value = rpc_slice_of(NULL, value)};
+}
+
+void rpc_metadata_fini(grpc_metadata *items, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        grpc_slice_unref(items[i].key);
+        grpc_slice_unref(items[i].value);
+    }
+}
+
+size_t rpc_metadata_bytes(const grpc_metadata *items, size_t n)
+{
+    size_t bytes = 0;
+    for (size_t i = 0; i < n; i++) {
+        bytes += GRPC_SLICE_LENGTH(items[i].key) + GRPC_SLICE_LENGTH(items[i].value) + 32;
+    }
+    return bytes;
 }
 
 /* ---- time ---- */

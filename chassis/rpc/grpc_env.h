@@ -12,6 +12,8 @@
 
 #include <chassis/buf.h>
 
+#include "base/assert.h"
+
 /* The flow-control window of a stream. It is fixed: gRPC's tuning sends a ping for nearly every
  * read, which costs more than a small message. */
 enum { RPC_WINDOW_BYTES = 1 << 20 };
@@ -43,6 +45,28 @@ static inline struct chassis_view rpc_slice_view(const grpc_slice *slice)
 {
     return chassis_view(GRPC_SLICE_START_PTR(*slice), GRPC_SLICE_LENGTH(*slice));
 }
+/* NULL for an empty one. */
+static inline const char *rpc_pem(const struct chassis_buf *buf)
+{
+    return buf->len != 0 ? (const char *)buf->data : NULL;
+}
+
+/* An argument of a channel or server. Larger values become INT32_MAX. */
+grpc_arg rpc_arg_int(const char *key, size_t value);
+/* A header with copies of key and value. */
+grpc_metadata rpc_metadata_of(const char *key, struct chassis_view value);
+void rpc_metadata_fini(grpc_metadata *items, size_t n);
+/* As HTTP/2 counts a list of headers. */
+size_t rpc_metadata_bytes(const grpc_metadata *items, size_t n);
+
+static inline void rpc_start_batch(grpc_call *call, const grpc_op *ops, size_t n, void *tag)
+{
+    grpc_call_error rc = grpc_call_start_batch(call, ops, n, tag, NULL);
+    if (rc != GRPC_CALL_OK) {
+        CHASSIS_PANIC("gRPC refused a batch: %s", grpc_call_error_to_string(rc));
+    }
+}
+
 gpr_timespec rpc_deadline(uint64_t monotonic_ns);
 uint64_t rpc_deadline_from(gpr_timespec deadline);
 

@@ -1,4 +1,4 @@
-/* The caller's address, the name in its verified certificate, and the size of its metadata. */
+/* The caller's address and the name in its verified certificate. */
 #include <grpc/grpc_security.h>
 #include <grpc/support/alloc.h>
 
@@ -37,14 +37,4 @@ void rpc_grpc_peer(struct chassis_call *call, struct chassis_transport_peer *ret
     if (g->listener->encrypted) {
         ret_peer->name = auth_name(call, g->call);
     }
-}
-
-size_t rpc_grpc_metadata_bytes(const grpc_metadata_array *metadata)
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < metadata->count; i++) {
-        bytes += GRPC_SLICE_LENGTH(metadata->metadata[i].key) +
-                 GRPC_SLICE_LENGTH(metadata->metadata[i].value) + 32;
-    }
-    return bytes;
 }

@@ -4,19 +4,38 @@
 #include <grpc/support/time.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "os/future.h"
 #include "os/os.h"
 #include "rpc/accept.h"
 #include "rpc/channel.h"
 #include "rpc/grpc_call.h"
 #include "rpc/disconnect.h"
+#include "rpc/grpc_env.h"
 #include "rpc/listen.h"
 
 /* ---- armed calls ---- */
 
 static void on_slot(struct rpc_tag *tag, bool ok);
+
+static void hold(struct rpc_grpc *grpc)
+{
+    pthread_mutex_lock(&grpc->lock);
+    grpc->held++;
+    pthread_mutex_unlock(&grpc->lock);
+}
+
+static void release(struct rpc_grpc *grpc)
+{
+    pthread_mutex_lock(&grpc->lock);
+    if (--grpc->held == 0) {
+        pthread_cond_broadcast(&grpc->changed);
+    }
+    pthread_mutex_unlock(&grpc->lock);
+}
 
 static void slot_arm(struct rpc_slot *slot)
 {
@@ -56,7 +75,7 @@ static void on_slot(struct rpc_tag *tag, bool ok)
 {
     struct rpc_slot *slot = chassis_container_of(tag, struct rpc_slot, tag);
     if (!ok) { /* the server shuts down: stays unarmed */
-        rpc_grpc_release(slot->listener->owner);
+        release(slot->listener->owner);
         return;
     }
     grpc_call *call = slot->call;
@@ -126,18 +145,6 @@ static void listener_register(struct rpc_listener *l)
 
 /* ---- listeners ---- */
 
-static grpc_arg arg_int(const char *key, int value)
-{
-    grpc_arg arg = {.type = GRPC_ARG_INTEGER, .key = (char *)(uintptr_t)key};
-    arg.value.integer = value;
-    return arg;
-}
-
-static int clamp_int(size_t value)
-{
-    return value > INT32_MAX ? INT32_MAX : (int)value;
-}
-
 static grpc_server *server_create(const struct chassis_server_options *o)
 {
     grpc_resource_quota *quota = grpc_resource_quota_create("server");
@@ -146,22 +153,21 @@ static grpc_server *server_create(const struct chassis_server_options *o)
         {.type = GRPC_ARG_POINTER,
          .key = (char *)(uintptr_t)GRPC_ARG_RESOURCE_QUOTA,
          .value.pointer = {quota, grpc_resource_quota_arg_vtable()}},
-        arg_int(GRPC_ARG_ALLOW_REUSEPORT, 0), /* else two processes bind one port silently */
-        arg_int(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, clamp_int(o->message_bytes_max)),
-        arg_int(GRPC_ARG_MAX_METADATA_SIZE, o->metadata_bytes_max > RPC_METADATA_READ_BYTES
-                                                ? clamp_int(o->metadata_bytes_max)
-                                                : RPC_METADATA_READ_BYTES),
-        arg_int(GRPC_ARG_MAX_CONCURRENT_STREAMS, clamp_int(o->streams_max)),
-        arg_int(GRPC_ARG_KEEPALIVE_TIME_MS, clamp_int(o->keepalive_ms)),
-        arg_int(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, clamp_int(o->keepalive_timeout_ms)),
-        arg_int(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1),
-        arg_int(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0),
-        arg_int(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 5000),
-        arg_int(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 5),
-        arg_int(GRPC_ARG_ENABLE_CHANNELZ, 0),
-        arg_int(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, 10000),
-        arg_int(GRPC_ARG_HTTP2_BDP_PROBE, 0), /* else a ping and its answer for nearly every read */
-        arg_int(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, RPC_WINDOW_BYTES),
+        rpc_arg_int(GRPC_ARG_ALLOW_REUSEPORT, 0), /* else two processes bind one port silently */
+        rpc_arg_int(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, o->message_bytes_max),
+        rpc_arg_int(GRPC_ARG_MAX_METADATA_SIZE,
+                    MAX(o->metadata_bytes_max, RPC_METADATA_READ_BYTES)),
+        rpc_arg_int(GRPC_ARG_MAX_CONCURRENT_STREAMS, o->streams_max),
+        rpc_arg_int(GRPC_ARG_KEEPALIVE_TIME_MS, o->keepalive_ms),
+        rpc_arg_int(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, o->keepalive_timeout_ms),
+        rpc_arg_int(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1),
+        rpc_arg_int(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0),
+        rpc_arg_int(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 5000),
+        rpc_arg_int(GRPC_ARG_HTTP2_MAX_PING_STRIKES, 5),
+        rpc_arg_int(GRPC_ARG_ENABLE_CHANNELZ, 0),
+        rpc_arg_int(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, 10000),
+        rpc_arg_int(GRPC_ARG_HTTP2_BDP_PROBE, 0), /* else a ping for nearly every read */
+        rpc_arg_int(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, RPC_WINDOW_BYTES),
     };
     grpc_channel_args all = {sizeof args / sizeof args[0], args};
     grpc_server *server = grpc_server_create(&all, NULL);
@@ -201,23 +207,7 @@ static void on_shutdown(struct rpc_tag *tag, bool ok)
     grpc->shut++;
     pthread_cond_broadcast(&grpc->changed);
     pthread_mutex_unlock(&grpc->lock);
-    rpc_grpc_release(grpc);
-}
-
-void rpc_grpc_hold(struct rpc_grpc *grpc)
-{
-    pthread_mutex_lock(&grpc->lock);
-    grpc->held++;
-    pthread_mutex_unlock(&grpc->lock);
-}
-
-void rpc_grpc_release(struct rpc_grpc *grpc)
-{
-    pthread_mutex_lock(&grpc->lock);
-    if (--grpc->held == 0) {
-        pthread_cond_broadcast(&grpc->changed);
-    }
-    pthread_mutex_unlock(&grpc->lock);
+    release(grpc);
 }
 
 static struct rpc_grpc *grpc_new(struct chassis_server *server)
@@ -269,13 +259,12 @@ int rpc_grpc_start(struct chassis_server *server, struct chassis_error *err)
     rpc_accept_init();
     rpc_inflow_start(grpc);
     server->grpc = grpc;
-    grpc->started = true;
     for (unsigned i = 0; i < grpc->n_listeners; i++) {
         struct rpc_listener *l = &grpc->listeners[i];
         grpc_server_start(l->server);
         l->started = true;
         for (size_t s = 0; s < l->n_slots; s++) {
-            rpc_grpc_hold(grpc);
+            hold(grpc);
             slot_arm(l->slots[s]);
         }
     }
@@ -308,33 +297,15 @@ static void wait_shut(struct rpc_grpc *grpc, uint64_t grace_ms)
 
 /* ---- connections ---- */
 
-struct round_trip {
-    struct chassis_task task;
-    struct rpc_grpc *grpc;
-    bool done; /* under its lock */
-};
-
-static void round_trip_run(struct chassis_task *task)
+static void do_nothing(void *data)
 {
-    struct round_trip *trip = chassis_container_of(task, struct round_trip, task);
-    struct rpc_grpc *grpc = trip->grpc;
-    pthread_mutex_lock(&grpc->lock);
-    trip->done = true;
-    pthread_cond_broadcast(&grpc->changed);
-    pthread_mutex_unlock(&grpc->lock);
 }
 
 /* Waits until each queue's thread has finished its current work, which may be an accept. */
 static void queues_settle(struct rpc_grpc *grpc)
 {
     for (unsigned q = 0; q < grpc->n_queues; q++) {
-        struct round_trip trip = {.task.run = round_trip_run, .grpc = grpc};
-        chassis_post(&grpc->queues[q]->executor, &trip.task);
-        pthread_mutex_lock(&grpc->lock);
-        while (!trip.done) {
-            pthread_cond_wait(&grpc->changed, &grpc->lock);
-        }
-        pthread_mutex_unlock(&grpc->lock);
+        chassis_os_call(&grpc->queues[q]->executor, do_nothing, NULL);
     }
 }
 
@@ -361,13 +332,10 @@ static void disconnect(struct rpc_grpc *grpc, uint64_t wait_ms)
 
 void rpc_grpc_drain(struct rpc_grpc *grpc, uint64_t grace_ms)
 {
-    if (grpc->n_listeners == 0 || !grpc->started) {
-        return;
-    }
     disconnect(grpc, grace_ms);
     for (unsigned i = 0; i < grpc->n_listeners; i++) {
         struct rpc_listener *l = &grpc->listeners[i];
-        rpc_grpc_hold(grpc);
+        hold(grpc);
         grpc_server_shutdown_and_notify(l->server, grpc->queues[0]->cq, &l->shutdown_tag);
     }
     wait_shut(grpc, grace_ms);
@@ -378,7 +346,7 @@ void rpc_grpc_free(struct rpc_grpc *grpc)
     for (unsigned i = 0; i < grpc->n_listeners; i++) {
         struct rpc_listener *l = &grpc->listeners[i];
         if (l->server != NULL && !l->started) { /* opening failed half-way */
-            rpc_grpc_hold(grpc);
+            hold(grpc);
             grpc_server_shutdown_and_notify(l->server, grpc->queues[0]->cq, &l->shutdown_tag);
         }
     }

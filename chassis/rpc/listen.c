@@ -13,6 +13,7 @@
 #include "auth/identity.h"
 #include "base/assert.h"
 #include "base/host_port.h"
+#include "rpc/grpc_env.h"
 
 /* A TLS port and the credentials last given to gRPC. gRPC keeps them per port, so ports cannot
  * share this struct. */
@@ -27,11 +28,6 @@ enum { ADDRESSES_MAX = 16 };
 
 /* ---- credentials ---- */
 
-static const char *pem(const struct chassis_buf *buf)
-{
-    return buf->len != 0 ? (const char *)buf->data : NULL;
-}
-
 /* gRPC asks before each handshake. */
 static grpc_ssl_certificate_config_reload_status
 on_handshake(void *data, grpc_ssl_server_certificate_config **ret_config)
@@ -43,9 +39,9 @@ on_handshake(void *data, grpc_ssl_server_certificate_config **ret_config)
     bool changed = old != tls;
     listen->given = tls;
     if (changed) {
-        grpc_ssl_pem_key_cert_pair pair = {pem(&tls->key), pem(&tls->certificate)};
+        grpc_ssl_pem_key_cert_pair pair = {rpc_pem(&tls->key), rpc_pem(&tls->certificate)};
         /* gRPC insists on authorities here, also where no client is asked for a certificate. */
-        const char *roots = tls->ca.len != 0 ? pem(&tls->ca) : pem(&tls->certificate);
+        const char *roots = tls->ca.len != 0 ? rpc_pem(&tls->ca) : rpc_pem(&tls->certificate);
         *ret_config = grpc_ssl_server_certificate_config_create(roots, &pair, 1);
     }
     pthread_mutex_unlock(&listen->lock);

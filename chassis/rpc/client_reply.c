@@ -1,0 +1,120 @@
+/* What the server sends beside messages, and what it means. For unary calls and streams. */
+#include <grpc/support/alloc.h>
+
+#include "base/view.h"
+#include "rpc/client_impl.h"
+#include "rpc/grpc_env.h"
+#include "rpc/transport.h"
+
+static struct chassis_view metadata_view(const grpc_metadata_array *array, const char *key)
+{
+    for (size_t i = 0; i < array->count; i++) {
+        if (chassis_view_is(rpc_slice_view(&array->metadata[i].key), key)) {
+            return rpc_slice_view(&array->metadata[i].value);
+        }
+    }
+    return chassis_view(NULL, 0);
+}
+
+static const struct chassis_pair *metadata_pairs(const grpc_metadata_array *array,
+                                                 struct chassis_arena *arena, size_t *ret_n)
+{
+    struct chassis_pair *pairs = chassis_arena_alloc(arena, (array->count + 1) * sizeof *pairs);
+    *ret_n = 0;
+    for (size_t i = 0; pairs != NULL && i < array->count; i++) {
+        const char *name = chassis_arena_text(arena, rpc_slice_view(&array->metadata[i].key));
+        if (name == NULL) {
+            break;
+        }
+        pairs[(*ret_n)++] = (struct chassis_pair){name, rpc_slice_view(&array->metadata[i].value)};
+    }
+    return pairs;
+}
+
+static struct rpc_received *of(const struct chassis_reply *reply)
+{
+    return chassis_container_of((struct chassis_reply *)(uintptr_t)reply, struct rpc_received,
+                                reply);
+}
+
+static const char *reply_trailer(const struct chassis_reply *reply, const char *key)
+{
+    struct rpc_received *r = of(reply);
+    struct chassis_view value = metadata_view(&r->trailing, key);
+    value = value.data != NULL ? value : metadata_view(&r->initial, key);
+    return value.data != NULL ? chassis_arena_text(r->arena, value) : NULL;
+}
+
+static const struct chassis_pair *all_headers(const struct chassis_reply *reply, size_t *ret_n)
+{
+    return metadata_pairs(&of(reply)->initial, of(reply)->arena, ret_n);
+}
+
+static const struct chassis_pair *all_trailers(const struct chassis_reply *reply, size_t *ret_n)
+{
+    return metadata_pairs(&of(reply)->trailing, of(reply)->arena, ret_n);
+}
+
+void rpc_received_init(struct rpc_received *r, struct chassis_arena *arena)
+{
+    r->arena = arena;
+    r->details = grpc_empty_slice();
+    r->reply = (struct chassis_reply){.endpoint = "",
+                                      .trailer = reply_trailer,
+                                      .all_headers = all_headers,
+                                      .all_trailers = all_trailers};
+}
+
+void rpc_received_clear(struct rpc_received *r)
+{
+    grpc_metadata_array_destroy(&r->initial);
+    grpc_metadata_array_destroy(&r->trailing);
+    grpc_slice_unref(r->details);
+    gpr_free((void *)(uintptr_t)r->error);
+    r->initial = r->trailing = (grpc_metadata_array){0};
+    r->details = grpc_empty_slice();
+    r->error = NULL;
+}
+
+grpc_op rpc_received_status_op(struct rpc_received *r)
+{
+    return (grpc_op){
+        .op = GRPC_OP_RECV_STATUS_ON_CLIENT,
+        .data.recv_status_on_client = {&r->trailing, &r->status, &r->details, &r->error}};
+}
+
+void rpc_received_keep_status(struct rpc_received *r)
+{
+    const char *text = chassis_arena_text(r->arena, rpc_slice_view(&r->details));
+    r->reply.code = chassis_status_from_grpc((int)r->status);
+    r->reply.text = text != NULL ? text : "";
+    r->reply.details = metadata_view(&r->trailing, "grpc-status-details-bin");
+}
+
+/* gRPC's error string says whether the error came over a connection. The call's peer does not: gRPC
+ * forgets it when a batch fails, as when the answer comes before the request is fully sent. */
+static bool never_sent(const char *error)
+{
+    return error != NULL && strstr(error, "Error received from peer") == NULL;
+}
+
+/* gRPC's own errors have no metadata, but a server's may have none either. So the text decides.
+ * "GOAWAY received" ends only streams that the server has not seen (RFC 9113, 6.8). A gRPC server
+ * that shuts down cancels late calls. That looks like any aborted call, so they may have run. */
+struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancelled)
+{
+    struct chassis_view text = rpc_slice_view(&r->details);
+    bool bare = r->initial.count == 0 && r->trailing.count == 0;
+    struct chassis_view trailer = metadata_view(&r->trailing, CHASSIS_NOT_RUN_TRAILER);
+    struct rpc_result result = {.code = chassis_status_from_grpc((int)r->status)};
+    if (result.code == CHASSIS_UNAVAILABLE) {
+        result.leaving = trailer.data != NULL || (bare && chassis_view_is(text, "GOAWAY received"));
+        result.never_run = !chassis_view_is(trailer, CHASSIS_TRAILER_LEAVING) &&
+                           (result.leaving || never_sent(r->error));
+    } else if (result.code == CHASSIS_CANCELLED && !cancelled && bare &&
+               chassis_view_is(text, "CANCELLED")) {
+        result.code = CHASSIS_UNAVAILABLE;
+        result.broken_off = true;
+    }
+    return result;
+}
