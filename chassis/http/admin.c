@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "http/internal.h"
+#include "rpc/access.h"
 #include "rpc/recent.h"
 
 static void html(struct chassis_buf *out, const char *text)
@@ -68,12 +69,12 @@ static enum MHD_Result page_index(struct http_exchange *x)
     chassis_buf_append_str(&out, "</select> <button>set</button></form><h2>Methods</h2><table>");
     size_t n = server != NULL ? chassis_server_method_count(server) : 0;
     static const char *const kinds[] = {"unary", "server stream", "client stream", "bidi stream"};
-    static const char *const access[] = {"public", "service", "operator", "peer"};
     for (size_t i = 0; i < n; i++) {
         const struct chassis_server_method *m = chassis_server_method_at(server, i);
         chassis_buf_append_str(&out, "<tr><td>");
         html(&out, m->method->path);
-        chassis_buf_printf(&out, "<td>%s<td>%s", kinds[m->method->kind], access[m->access]);
+        chassis_buf_printf(&out, "<td>%s<td>%s", kinds[m->method->kind],
+                           rpc_access_name(m->access));
     }
     chassis_buf_append_str(&out, "</table>");
     return answer_html(x, &out);

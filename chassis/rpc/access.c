@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "auth/auth.h"
+#include "base/array.h"
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/hex.h"
@@ -378,17 +379,8 @@ void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct 
 
 const char *rpc_access_name(enum chassis_access access)
 {
-    switch (access) {
-    case CHASSIS_ACCESS_PUBLIC:
-        return "public";
-    case CHASSIS_ACCESS_SERVICE:
-        return "service";
-    case CHASSIS_ACCESS_OPERATOR:
-        return "operator";
-    case CHASSIS_ACCESS_PEER:
-        return "peer";
-    }
-    return "unknown";
+    static const char *const names[] = {"public", "service", "operator", "peer"};
+    return (size_t)access < ARRAY_LEN(names) ? names[access] : "unknown";
 }
 
 int rpc_access_check(struct rpc_access *a, struct chassis_call *call, struct chassis_error *err)

@@ -1,8 +1,6 @@
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "base/utf8.h"
 #include "os/os.h"
 #include "rpc/deliver.h"
 #include "rpc/interceptors.h"
@@ -138,14 +136,13 @@ static void call_fail_text(struct chassis_call *call, int code, const char *text
 
 void chassis_call_fail(struct chassis_call *call, int code, const char *format, ...)
 {
-    char text[CHASSIS_ERROR_TEXT_MAX];
+    struct chassis_error err;
     va_list args;
     va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
+    chassis_error_setv(&err, code, format, args);
     va_end(args);
-    chassis_utf8_show(text, sizeof text);
     call_begin_end(call, true);
-    call_fail_text(call, code, text);
+    call_fail_text(call, code, err.text);
 }
 
 void chassis_call_fail_error(struct chassis_call *call, const struct chassis_error *err)

@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 
 #include "base/list.h"
+#include "metrics/trace.h"
 #include "rpc/recent.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
@@ -99,8 +100,7 @@ struct chassis_call {
     atomic_uint_fast64_t bytes_out;
     atomic_uint messages_out;
 
-    uint8_t trace_id[16], span_id[8];
-    uint8_t trace_flags;
+    struct chassis_trace trace;
     char trace_text[33], traceparent[56]; /* empty until asked for */
 
     bool peer_known;

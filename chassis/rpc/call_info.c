@@ -1,13 +1,10 @@
 /* Accessors for handlers: a call's properties, headers, trailers and details. */
-#include <stdio.h>
-#include <stdlib.h>
-
 #include "base/assert.h"
-#include "base/bytes.h"
-#include "base/hex.h"
+#include "base/view.h"
 #include "os/os.h"
 #include "proto/message.h"
 #include "rpc/server_impl.h"
+#include "rpc/wire.h"
 
 const struct chassis_method *chassis_call_method(const struct chassis_call *call)
 {
@@ -106,11 +103,6 @@ const char *chassis_call_metadata(const struct chassis_call *call, const char *k
     return chassis_arena_strndup(&own->arena, value.data, value.len);
 }
 
-static char *text_of(struct chassis_call *call, struct chassis_view bytes)
-{
-    return chassis_arena_strndup(&call->arena, bytes.data, bytes.len);
-}
-
 const struct chassis_pair *chassis_call_all_metadata(struct chassis_call *call, size_t *ret_n)
 {
     struct rpc_pairs *all = &call->metadata;
@@ -122,7 +114,8 @@ const struct chassis_pair *chassis_call_all_metadata(struct chassis_call *call, 
     if (all->items == NULL) {
         all->items = chassis_arena_alloc(&call->arena, (n + 1) * sizeof *all->items);
         while (all->items != NULL && call->ops->header_at(call, all->n, &key, &value)) {
-            const char *name = text_of(call, key), *text = text_of(call, value);
+            const char *name = chassis_arena_text(&call->arena, key);
+            const char *text = chassis_arena_text(&call->arena, value);
             if (name == NULL || text == NULL) {
                 break; /* the call's memory is used up */
             }
@@ -149,7 +142,7 @@ const char *chassis_call_trace_id(const struct chassis_call *call)
 {
     struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
     if (own->trace_text[0] == '\0') {
-        hex_encode(own->trace_id, sizeof own->trace_id, own->trace_text);
+        chassis_trace_id_text(&own->trace, own->trace_text);
     }
     return own->trace_text;
 }
@@ -158,10 +151,7 @@ const char *chassis_call_traceparent(const struct chassis_call *call)
 {
     struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
     if (own->traceparent[0] == '\0') {
-        char span[17];
-        hex_encode(own->span_id, sizeof own->span_id, span);
-        snprintf(own->traceparent, sizeof own->traceparent, "00-%s-%s-%02x",
-                 chassis_call_trace_id(call), span, own->trace_flags);
+        chassis_trace_format(&own->trace, own->traceparent);
     }
     return own->traceparent;
 }
@@ -170,7 +160,7 @@ struct chassis_logger *chassis_call_logger(struct chassis_call *call)
 {
     if (call->logger == NULL) {
         char span[17];
-        hex_encode(call->span_id, sizeof call->span_id, span);
+        chassis_trace_span_text(&call->trace, span);
         const struct chassis_log_field fields[] = {
             chassis_f_str("method", call->method->method->path),
             chassis_f_str("trace_id", chassis_call_trace_id(call)),
@@ -196,24 +186,31 @@ const struct chassis_pair *chassis_call_headers(const struct chassis_call *call,
     return call->headers.items;
 }
 
+/* `items`, or a copy in the call's arena, with room for one more. NULL if a limit is reached. */
+static void *with_room(struct chassis_call *call, void *items, size_t n, size_t *cap, size_t size)
+{
+    if (n < *cap) {
+        return items;
+    }
+    size_t more = n != 0 ? n * 2 : 4;
+    void *copy =
+        more <= CHASSIS_RPC_PAIRS_MAX ? chassis_arena_alloc(&call->arena, more * size) : NULL;
+    if (copy == NULL) {
+        return NULL;
+    }
+    *cap = more;
+    return n != 0 ? memcpy(copy, items, n * size) : copy;
+}
+
 void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,
                    struct chassis_view value)
 {
-    if (pairs->n == CHASSIS_RPC_PAIRS_MAX) {
+    struct chassis_pair *items =
+        with_room(call, pairs->items, pairs->n, &pairs->cap, sizeof *items);
+    if (items == NULL) {
         return;
     }
-    if (pairs->n == pairs->cap) {
-        size_t cap = pairs->cap != 0 ? pairs->cap * 2 : 4;
-        struct chassis_pair *items = chassis_arena_alloc(&call->arena, cap * sizeof *items);
-        if (items == NULL) {
-            return;
-        }
-        if (pairs->n != 0) {
-            memcpy(items, pairs->items, pairs->n * sizeof *items);
-        }
-        pairs->items = items;
-        pairs->cap = cap;
-    }
+    pairs->items = items;
     char *name = chassis_arena_strdup(&call->arena, key);
     struct chassis_view kept = chassis_arena_copy(&call->arena, value);
     if (name != NULL && kept.len == value.len) {
@@ -263,19 +260,12 @@ void chassis_call_set_trailer(struct chassis_call *call, const char *key, struct
 /* Both arguments must be in the call's arena. */
 static void keep_detail(struct chassis_call *call, const char *type_url, struct chassis_view value)
 {
-    if (call->n_details == call->details_cap) {
-        size_t cap = call->details_cap != 0 ? call->details_cap * 2 : 2;
-        struct chassis_status_detail *all = chassis_arena_alloc(&call->arena, cap * sizeof *all);
-        if (all == NULL || cap > CHASSIS_RPC_PAIRS_MAX) {
-            return;
-        }
-        if (call->n_details != 0) {
-            memcpy(all, call->details, call->n_details * sizeof *all);
-        }
+    struct chassis_status_detail *all =
+        with_room(call, call->details, call->n_details, &call->details_cap, sizeof *all);
+    if (all != NULL) {
         call->details = all;
-        call->details_cap = cap;
+        all[call->n_details++] = (struct chassis_status_detail){type_url, value};
     }
-    call->details[call->n_details++] = (struct chassis_status_detail){type_url, value};
 }
 
 void chassis_call_add_detail(struct chassis_call *call, const void *message)
@@ -302,21 +292,14 @@ void chassis_call_add_detail_any(struct chassis_call *call, const char *type_url
 
 struct chassis_view rpc_status_encode(struct chassis_call *call, int grpc_code, const char *text)
 {
-    struct chassis_buf out, any;
-    chassis_buf_init(&out);
-    chassis_buf_init(&any);
-    chassis_buf_append_byte(&out, 1 << 3);
-    chassis_buf_append_varint(&out, (uint64_t)grpc_code);
-    chassis_buf_append_byte(&out, 2 << 3 | 2);
-    chassis_buf_append_block(&out, chassis_view_str(text));
+    struct chassis_buf out = {0}, any = {0};
+    rpc_wire_varint(&out, 1, (uint64_t)grpc_code);
+    rpc_wire_bytes(&out, 2, chassis_view_str(text));
     for (size_t i = 0; i < call->n_details; i++) {
         chassis_buf_clear(&any);
-        chassis_buf_append_byte(&any, 1 << 3 | 2);
-        chassis_buf_append_block(&any, chassis_view_str(call->details[i].type_url));
-        chassis_buf_append_byte(&any, 2 << 3 | 2);
-        chassis_buf_append_block(&any, call->details[i].value);
-        chassis_buf_append_byte(&out, 3 << 3 | 2);
-        chassis_buf_append_block(&out, chassis_buf_view(&any));
+        rpc_wire_bytes(&any, 1, chassis_view_str(call->details[i].type_url));
+        rpc_wire_bytes(&any, 2, call->details[i].value);
+        rpc_wire_bytes(&out, 3, chassis_buf_view(&any));
     }
     struct chassis_view kept = chassis_arena_copy(&call->arena, chassis_buf_view(&out));
     chassis_buf_fini(&out);

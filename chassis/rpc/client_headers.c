@@ -55,11 +55,10 @@ static void add_own(const struct chassis_client *client, const char *key, struct
 
 static void add_traceparent(const struct chassis_call *parent, struct rpc_headers *ret)
 {
-    struct chassis_trace own, from;
+    struct chassis_trace own;
     char text[CHASSIS_TRACE_PARENT_LEN + 1];
-    if (parent != NULL &&
-        chassis_trace_parse(chassis_view_str(chassis_call_traceparent(parent)), &from) == 0) {
-        chassis_trace_child(&from, &own);
+    if (parent != NULL) {
+        chassis_trace_child(&parent->trace, &own);
     } else {
         chassis_trace_new(&own);
     }

@@ -26,22 +26,20 @@ struct numbers {
 };
 
 /* Lists all descriptors first. A duplicate made during the listing would appear in it. */
-static int open_numbers(struct numbers *ret, struct chassis_error *err)
+static int open_numbers(struct numbers *all, struct chassis_error *err)
 {
     DIR *dir = opendir("/proc/self/fd");
     if (dir == NULL) {
         return chassis_error_code(err, -errno, "list '/proc/self/fd'");
     }
-    struct numbers all = {0};
     struct dirent *entry;
     while ((entry = readdir(dir)) != NULL) {
         if (entry->d_name[0] != '.') {
-            all.fds = chassis_base_realloc(all.fds, (all.n + 1) * sizeof *all.fds);
-            all.fds[all.n++] = (int)strtol(entry->d_name, NULL, 10);
+            all->fds = chassis_base_realloc(all->fds, (all->n + 1) * sizeof *all->fds);
+            all->fds[all->n++] = (int)strtol(entry->d_name, NULL, 10);
         }
     }
     closedir(dir);
-    *ret = all;
     return 0;
 }
 
@@ -105,27 +103,25 @@ static int duplicate(int fd, const char *address, int port, bool listening)
 
 int rpc_disconnect_listening(const char *address, int port, struct chassis_error *err)
 {
-    struct numbers all;
+    struct numbers all = {0};
     int rc = open_numbers(&all, err);
-    for (size_t i = 0; rc == 0 && i < all.n; i++) {
+    for (size_t i = 0; i < all.n; i++) {
         int fd = duplicate(all.fds[i], address, port, true);
         if (fd >= 0) {
             shutdown(fd, SHUT_RD);
             close(fd);
         }
     }
-    if (rc == 0) {
-        free(all.fds);
-    }
+    free(all.fds);
     return rc;
 }
 
 int rpc_disconnect_connections(struct rpc_disconnect *closing, const char *address, int port,
                                struct chassis_error *err)
 {
-    struct numbers all;
+    struct numbers all = {0};
     int rc = open_numbers(&all, err);
-    for (size_t i = 0; rc == 0 && i < all.n; i++) {
+    for (size_t i = 0; i < all.n; i++) {
         int fd = duplicate(all.fds[i], address, port, false);
         if (fd >= 0) {
             shutdown(fd, SHUT_WR);
@@ -142,9 +138,7 @@ int rpc_disconnect_connections(struct rpc_disconnect *closing, const char *addre
                 (struct pollfd){.fd = fd}; /* POLLHUP: both sides closed */
         }
     }
-    if (rc == 0) {
-        free(all.fds);
-    }
+    free(all.fds);
     return rc;
 }
 

@@ -242,8 +242,6 @@ static void entry_set(struct rpc_health *h, const char *service, bool serving)
 /* `service` NULL: no more watching; ends the watchers. */
 void rpc_health_set(struct rpc_health *h, const char *service, bool serving)
 {
-    struct chassis_list gone;
-    chassis_list_init(&gone);
     pthread_mutex_lock(&h->lock);
     if (service == NULL) {
         h->closed = true;
@@ -252,26 +250,15 @@ void rpc_health_set(struct rpc_health *h, const char *service, bool serving)
     } else {
         entry_set(h, service, serving);
     }
-    chassis_list_foreach_safe (it, &h->watchers) {
-        struct watcher *w = chassis_list_entry(it, struct watcher, link);
-        watcher_notify(h, w);
-        if (h->closed) {
-            chassis_list_remove(&w->link); /* unlinked: on_cancel leaves the call to us */
-            chassis_list_append(&gone, &w->link);
-        }
+    chassis_list_foreach (it, &h->watchers) {
+        watcher_notify(h, chassis_list_entry(it, struct watcher, link));
+    }
+    while (h->closed && !chassis_list_empty(&h->watchers)) {
+        struct watcher *w = chassis_list_entry(h->watchers.next, struct watcher, link);
+        chassis_list_remove(&w->link); /* unlinked: on_cancel leaves the call to us */
+        pthread_mutex_unlock(&h->lock);
+        chassis_call_fail(w->call, CHASSIS_SHUTTING_DOWN, "this server is shutting down");
+        pthread_mutex_lock(&h->lock);
     }
     pthread_mutex_unlock(&h->lock);
-    for (;;) {
-        pthread_mutex_lock(&h->lock);
-        struct watcher *w =
-            chassis_list_empty(&gone) ? NULL : chassis_list_entry(gone.next, struct watcher, link);
-        if (w != NULL) {
-            chassis_list_remove(&w->link);
-        }
-        pthread_mutex_unlock(&h->lock);
-        if (w == NULL) {
-            return;
-        }
-        chassis_call_fail(w->call, CHASSIS_SHUTTING_DOWN, "this server is shutting down");
-    }
 }

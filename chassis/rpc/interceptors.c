@@ -2,7 +2,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/prng.h"
 #include "base/utf8.h"
@@ -16,16 +15,13 @@
 static int trace_begin(struct chassis_call *call, struct chassis_error *err)
 {
     struct chassis_view header;
-    struct chassis_trace from, own;
+    struct chassis_trace from;
     if (call->ops->header(call, "traceparent", &header) &&
         chassis_trace_parse(header, &from) == 0) {
-        chassis_trace_child(&from, &own);
+        chassis_trace_child(&from, &call->trace);
     } else {
-        chassis_trace_new(&own);
+        chassis_trace_new(&call->trace);
     }
-    memcpy(call->trace_id, own.trace_id, sizeof call->trace_id);
-    memcpy(call->span_id, own.span_id, sizeof call->span_id);
-    call->trace_flags = own.flags;
     return 0;
 }
 
@@ -37,26 +33,6 @@ static int metrics_begin(struct chassis_call *call, struct chassis_error *err)
     return 0;
 }
 
-static const char *const grpc_names[RPC_GRPC_CODES] = {
-    "OK",
-    "CANCELLED",
-    "UNKNOWN",
-    "INVALID_ARGUMENT",
-    "DEADLINE_EXCEEDED",
-    "NOT_FOUND",
-    "ALREADY_EXISTS",
-    "PERMISSION_DENIED",
-    "RESOURCE_EXHAUSTED",
-    "FAILED_PRECONDITION",
-    "ABORTED",
-    "OUT_OF_RANGE",
-    "UNIMPLEMENTED",
-    "INTERNAL",
-    "UNAVAILABLE",
-    "DATA_LOSS",
-    "UNAUTHENTICATED",
-};
-
 static void metrics_end(struct chassis_call *call, uint64_t duration_ns)
 {
     struct chassis_method_metrics *m = call->method->metrics;
@@ -66,7 +42,7 @@ static void metrics_end(struct chassis_call *call, uint64_t duration_ns)
         NULL) { /* the same name and labels give the same counter, so a race is harmless */
         const struct chassis_label labels[] = {
             {"method", call->method->method->path},
-            {"code", grpc_names[code]},
+            {"code", chassis_status_name(chassis_status_from_grpc(code))},
         };
         counter = chassis_counter("draft_rpc_server_handled_total",
                                   "Calls ended, by method and gRPC status.", labels, 2);
@@ -90,9 +66,7 @@ static void recent_end(struct chassis_call *call, uint64_t duration_ns)
     struct chassis_recent_entry entry;
     entry.path = call->method->method->path;
     entry.transport = call->ops->name;
-    struct timespec now;
-    clock_gettime(CLOCK_REALTIME, &now);
-    entry.ended_ns = (int64_t)now.tv_sec * (int64_t)CHASSIS_NS_PER_S + now.tv_nsec;
+    entry.ended_ns = chassis_wall_ns(chassis_clock_posix());
     entry.duration_ns = duration_ns;
     entry.request_bytes = call->bytes_in;
     entry.response_bytes = atomic_load_explicit(&call->bytes_out, memory_order_relaxed);

@@ -1,7 +1,6 @@
 #include "rpc/server.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -46,10 +45,13 @@ int chassis_server_new(const struct chassis_server_options *options,
     struct chassis_server *server = chassis_base_zalloc(sizeof *server);
     server->options = *options;
     defaults(server);
-    server->listeners = chassis_base_zalloc((options->n_listeners + 1) * sizeof *server->listeners);
+    chassis_arena_init(&server->arena, NULL, 0, 0);
+    server->listeners =
+        chassis_arena_alloc(&server->arena, options->n_listeners * sizeof *server->listeners);
     for (unsigned i = 0; i < options->n_listeners; i++) {
         server->listeners[i] = options->listeners[i];
-        server->listeners[i].address = chassis_base_strdup(options->listeners[i].address);
+        server->listeners[i].address =
+            chassis_arena_strdup(&server->arena, options->listeners[i].address);
     }
     server->options.listeners = server->listeners;
     server->log = chassis_log_module("rpc");
@@ -163,7 +165,7 @@ static struct chassis_server_method *method_new(struct chassis_server *server,
                                                 const struct chassis_service *service,
                                                 const struct chassis_method_binding *binding)
 {
-    struct chassis_server_method *m = chassis_base_zalloc(sizeof *m);
+    struct chassis_server_method *m = chassis_arena_zalloc(&server->arena, sizeof *m);
     const struct chassis_method_options *o = options_of(service, binding->method->name);
     const struct chassis_label label = {"method", binding->method->path};
     m->method = binding->method;
@@ -188,7 +190,7 @@ static struct chassis_server_method *method_new(struct chassis_server *server,
     if (m->runs_on == CHASSIS_ON_WORKER && server->options.workers == NULL) {
         m->runs_on = CHASSIS_ON_QUEUE;
     }
-    m->metrics = chassis_base_zalloc(sizeof *m->metrics);
+    m->metrics = chassis_arena_zalloc(&server->arena, sizeof *m->metrics);
     m->metrics->seconds =
         chassis_histogram("draft_rpc_server_seconds",
                           "Time from arrival to the end of the handler.", NULL, 0, &label, 1);
@@ -199,11 +201,7 @@ const struct chassis_server_method *
 chassis_server_add_private(struct chassis_server *server, const struct chassis_service *service,
                            const struct chassis_method_binding *binding)
 {
-    struct chassis_server_method *m = method_new(server, service, binding);
-    server->private_methods = chassis_base_realloc(
-        server->private_methods, (server->n_private + 1) * sizeof *server->private_methods);
-    server->private_methods[server->n_private++] = m;
-    return m;
+    return method_new(server, service, binding);
 }
 
 int chassis_server_add(struct chassis_server *server, struct chassis_service service,
@@ -220,7 +218,7 @@ int chassis_server_add(struct chassis_server *server, struct chassis_service ser
     if (rc != 0) {
         return rc;
     }
-    struct chassis_service *kept = chassis_base_alloc(sizeof *kept);
+    struct chassis_service *kept = chassis_arena_alloc(&server->arena, sizeof *kept);
     *kept = service;
     server->services =
         chassis_base_realloc(server->services, (server->n_services + 1) * sizeof *server->services);
@@ -349,25 +347,10 @@ void chassis_server_free(struct chassis_server *server)
     chassis_server_drain(server, 0);
     pool_free(server->pool[0]);
     pool_free(server->pool[1]);
-    for (size_t i = 0; i < server->n_methods; i++) {
-        free(server->methods[i]->metrics);
-        free(server->methods[i]);
-    }
-    for (size_t i = 0; i < server->n_private; i++) {
-        free(server->private_methods[i]->metrics);
-        free(server->private_methods[i]);
-    }
-    for (size_t i = 0; i < server->n_services; i++) {
-        free(server->services[i]);
-    }
-    for (unsigned i = 0; i < server->options.n_listeners; i++) {
-        free((char *)(uintptr_t)server->listeners[i].address);
-    }
     free(server->methods);
-    free(server->private_methods);
     free(server->services);
     free(server->table);
-    free(server->listeners);
+    chassis_arena_fini(&server->arena);
     rpc_health_free(server->health);
     rpc_access_free(server->access);
     chassis_recent_free(server->recent);
@@ -456,8 +439,6 @@ void rpc_server_call_put(struct chassis_call *call)
     }
     pthread_mutex_unlock(&server->pool_lock); /* the server may be gone from here on */
     if (!keep) {
-        pthread_mutex_destroy(&call->lock);
-        pthread_cond_destroy(&call->changed);
-        free(call);
+        pool_free(call); /* it has no successor */
     }
 }

@@ -25,6 +25,7 @@ struct rpc_health;
 
 struct chassis_server {
     struct chassis_server_options options; /* with defaults filled in */
+    struct chassis_arena arena;            /* listeners, services and methods */
     struct chassis_listener_options *listeners;
     struct chassis_logger *log;
 
@@ -32,8 +33,6 @@ struct chassis_server {
     size_t n_services;
     struct chassis_server_method **methods; /* in order of registration */
     size_t n_methods;
-    struct chassis_server_method **private_methods; /* not found by path */
-    size_t n_private;
     struct chassis_server_method **table; /* open addressing by path; power of two */
     size_t table_size;
 

@@ -7,6 +7,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "base/bytes.h"
+
 enum {
     FRAME_LEN = 13, /* of a WINDOW_UPDATE: header 9, increment 4 */
     HELD_BYTES_MAX = 16 << 10,
@@ -51,8 +53,7 @@ static uint32_t update_of(const struct msghdr *message)
         return 0;
     }
     for (const uint8_t *f = bytes; f < bytes + len; f += FRAME_LEN) {
-        uint32_t n =
-            (uint32_t)f[9] << 24 | (uint32_t)f[10] << 16 | (uint32_t)f[11] << 8 | (uint32_t)f[12];
+        uint32_t n = chassis_get_be32(f + 9);
         if (memcmp(f, head, sizeof head) != 0) {
             return 0;
         }
