@@ -185,6 +185,9 @@ def places_and_filters_select(running):
               f"{' '.join(words)}: {expected}")
     broker.wrong(1, "ParseError", "events", "consume", "orders", "--sql", "id =")
     broker.ask("groups", "create", "orders/late", "--from", "earliest")
+    broker.wrong(2, "begin at 1", "streams", "purge", "orders", "--before", "0")
+    broker.wrong(2, "begin at 1", "dlq", "purge", "orders/late", "--through", "0")
+    broker.wrong(2, "takes a time", "streams", "update", "orders", "--max-age", "213503982335d")
     broker.ask("streams", "purge", "orders", "--before", "6")
     for words in (("--from", "1", "--until-end"), ("--group", "late", "-n", "15")):
         done = broker.ask("events", "consume", "orders", *words, "-o", "json")

@@ -80,6 +80,9 @@ static int cmd_purge(struct dctl *d, int argc, char **argv, struct chassis_error
     Draft__Events__V1__PurgeDeadLettersResponse *res;
     dctl_group_name(d, argv[0], &req.stream, &req.group);
     req.through_sequence = dctl_number(d, "through", 0);
+    if (dctl_flag(d, "through") && req.through_sequence == 0) { /* to the server, 0 means all */
+        return dctl_usage(d, "--through: sequences begin at 1");
+    }
     int rc = DCTL_WRITE(d, events_dead_letter_service_purge, &req, &res, err);
     return rc != 0 ? rc : done(d, "purged", res->purged);
 }

@@ -60,9 +60,10 @@ int dctl_parse_duration_ms(const char *text, uint64_t *ret_ms)
     if (digits == 0 || digits > 12) {
         return CHASSIS_INVALID_ARGUMENT;
     }
+    uint64_t n = strtoull(text, NULL, 10);
     for (size_t i = 0; i < ARRAY_LEN(units); i++) {
-        if (strcmp(text + digits, units[i].unit) == 0) {
-            *ret_ms = strtoull(text, NULL, 10) * units[i].ms;
+        if (strcmp(text + digits, units[i].unit) == 0 && n <= UINT64_MAX / units[i].ms) {
+            *ret_ms = n * units[i].ms;
             return 0;
         }
     }

@@ -154,6 +154,9 @@ static int cmd_purge(struct dctl *d, int argc, char **argv, struct chassis_error
     req.name = argv[0];
     req.keep_from_sequence = dctl_number(d, "before", 0);
     req.keep_events = dctl_number(d, "keep", 0);
+    if (dctl_flag(d, "before") && req.keep_from_sequence == 0) { /* to the server, 0 means all */
+        return dctl_usage(d, "--before: sequences begin at 1");
+    }
     if (DCTL_WRITE(d, events_stream_service_purge, &req, &res, err) != 0) {
         return err->code;
     }
