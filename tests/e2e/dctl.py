@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Every verb of dctl against a running cluster: output in three forms, exit codes, endpoints,
 values from files and standard input, calls by reflection, contexts, completion."""
+import concurrent.futures
 import json
 import os
 import re
@@ -8,7 +9,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import Done, check, dctl, main, processes, run, wait_for  # noqa: E402
+from e2e import Done, check, dctl, grpc, main, processes, routing_pb, run, wait_for  # noqa: E402
 
 OK, FAILED, USAGE, NOT_FOUND, UNAVAILABLE, CONFIG = range(6)
 DCTL = f"{processes.BIN}/dctl"
@@ -242,4 +243,35 @@ def colours_and_completion(running):
     check(len(dctl(None, "version", "-o", "json").json()) > 0, "version as JSON")
 
 
-main(kv, watches, services_and_cluster, where_it_connects_to, colours_and_completion)
+class HalfDone(grpc.GenericRpcHandler):
+    """Refuses a rollback, ends a query's watch after one row, and stalls a subscription."""
+
+    def __init__(self):
+        self.server = grpc.server(concurrent.futures.ThreadPoolExecutor(2), handlers=[self])
+        self.address = f"127.0.0.1:{self.server.add_insecure_port('127.0.0.1:0')}"
+        self.server.start()
+
+    def service(self, details):
+        refusal = routing_pb.RollbackResponse(problems=[{"severity": "ERROR", "text": "taken"}])
+        answer = {"Rollback": refusal.SerializeToString(),
+                  "Watch": b"\x0a\x00\x10\x01",  # an empty row and its signature
+                  "Subscribe": b""}[details.method.rsplit("/", 1)[1]]
+        return grpc.stream_stream_rpc_method_handler(lambda requests, _: (answer for _ in requests))
+
+    def remove(self):
+        self.server.stop(0).wait()
+
+
+def half_done_is_a_failure(running):
+    address = running.add(HalfDone()).address
+    wanted = {"routes rollback a": FAILED,
+              "routes rollback a -o json": FAILED,
+              "routes rollback a -o yaml": FAILED,
+              "queries watch q": UNAVAILABLE,
+              "events consume --until-end --timeout 2s": UNAVAILABLE}
+    codes = {words: dctl(address, *words.split()).code for words in wanted}
+    check(codes == wanted, f"exit codes: {codes}")
+
+
+main(kv, watches, services_and_cluster, where_it_connects_to, colours_and_completion,
+     half_done_is_a_failure)

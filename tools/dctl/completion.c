@@ -4,7 +4,6 @@
 #include "base/array.h"
 #include "dctl.h"
 
-/* Calls `each` for the options of all commands, then for the global options. */
 static void table_patterns(FILE *out, const struct dctl_option *o, bool only_files)
 {
     for (; o != NULL && o->name != NULL; o++) {

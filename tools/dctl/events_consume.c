@@ -209,7 +209,8 @@ static int consume(struct consuming *c, subscribe_request *sub, join_request *jo
         }
         if (!dctl_reconnect(d, &c->again, c->opened, rc, &err)) {
             bool time_is_up = rc == CHASSIS_DEADLINE_EXCEEDED && dctl_flag(d, "timeout");
-            result = time_is_up && c->again.resumable ? DCTL_OK : dctl_fail(d, &err);
+            bool complete = time_is_up && c->again.resumable && !sub->until_end;
+            result = complete ? DCTL_OK : dctl_fail(d, &err);
             break;
         }
     }

@@ -222,13 +222,19 @@ static int cmd_create_or_run(struct dctl *d, int argc, char **argv, struct chass
                       .wait = strcmp(d->command->name, "executions run") == 0};
     EXT(Execution) *e;
     int rc = read_order(d, argv, &o, err);
-    rc =
-        rc != 0 ? rc : DCTL_CALL(d, extensions_execution_service_create, true, &o.request, &e, err);
-    if (rc == 0 && (o.wait || o.inputs.n != 0)) {
-        dctl_printf(d->err, "execution %s\n", e->execution_id);
-        rc = strcmp(e->status, "PendingInputObjects") == 0 ? provide(d, &e, &o.inputs, err) : 0;
+    if (rc != 0) {
+        return rc;
     }
-    return rc != 0 ? rc : o.wait ? finish(d, e, &o, err) : dctl_execution_print(d, e);
+    if (DCTL_CALL(d, extensions_execution_service_create, true, &o.request, &e, err) != 0) {
+        return err->code;
+    }
+    if (o.wait || o.inputs.n != 0) {
+        dctl_printf(d->err, "execution %s\n", e->execution_id);
+        if (strcmp(e->status, "PendingInputObjects") == 0 && provide(d, &e, &o.inputs, err) != 0) {
+            return err->code;
+        }
+    }
+    return o.wait ? finish(d, e, &o, err) : dctl_execution_print(d, e);
 }
 
 static int cmd_continue_or_get(struct dctl *d, int argc, char **argv, struct chassis_error *err)

@@ -167,8 +167,12 @@ static int cmd_watch(struct dctl *d, int argc, char **argv, struct chassis_error
             return w.left != 0 && w.deleted ? DCTL_NOT_FOUND : DCTL_OK;
         }
         /* Amid the first rows there is no place to go on from. */
-        if ((w.shown && !w.complete) ||
-            !dctl_reconnect(d, &again, follower.messages != 0, rc, err)) {
+        if (w.shown && !w.complete) {
+            return rc != 0 ? rc
+                           : chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                               "the server ended the stream amid the first rows");
+        }
+        if (!dctl_reconnect(d, &again, follower.messages != 0, rc, err)) {
             return err->code;
         }
     }
@@ -182,8 +186,11 @@ static int cmd_rows(struct dctl *d, int argc, char **argv, struct chassis_error 
     size_t n;
     req.query = argv[0];
     int rc = dctl_read_all(d, &queries_result_service_read_method, &req, "rows", &rows, &n, err);
-    if (rc != 0 || n == 0) {
-        return rc != 0 || d->format == DCTL_TABLE ? rc : dctl_print(d, list, NULL);
+    if (rc != 0) {
+        return rc;
+    }
+    if (n == 0) { /* without a row the columns are not known */
+        return d->format == DCTL_TABLE ? DCTL_OK : dctl_print(d, list, NULL);
     }
     for (size_t i = 0; i < n; i++) {
         dctl_add(list, NULL, row_node(&d->arena, rows[i]));

@@ -246,11 +246,10 @@ static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_er
     if (rc != 0) {
         return rc;
     }
-    if (d->format != DCTL_TABLE) {
-        return dctl_print_message(d, res);
-    }
     bool refused = dctl_print_problems(d, argv[0], res->problems, res->n_problems);
-    if (!refused) {
+    if (d->format != DCTL_TABLE) {
+        dctl_print_message(d, res);
+    } else if (!refused) {
         dctl_printf(d->out, "%s  version %llu\n", argv[0], (unsigned long long)res->version);
     }
     return refused ? DCTL_FAILED : DCTL_OK;
