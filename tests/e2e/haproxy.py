@@ -4,6 +4,7 @@ over from, Blueprint's leader killed."""
 import os
 import socket
 import sys
+import time
 from http.client import HTTPConnection
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
@@ -143,6 +144,22 @@ def a_reload_by_an_operator_brings_no_old_servers_back(running):
     check(entry.answers(by_http), "requests are answered after the reload")
 
 
+def a_silent_master_does_not_hold_up_the_shutdown(running):
+    entry = Entry(running)
+    entry.in_sync()
+    path = f"{os.path.dirname(entry.proxy().address)}/master.sock"
+    with socket.socket(socket.AF_UNIX) as silent:
+        silent.settimeout(30)
+        silent.bind(f"{path}.new")
+        silent.listen()
+        os.replace(f"{path}.new", path)
+        with silent.accept()[0]:
+            asked = time.monotonic()
+            entry.fuse.stop()
+            took = time.monotonic() - asked
+    check(took < 4, f"Fuse ends before a command's timeout of 5 s: after {took:.1f} s")
+
+
 PICKY = """#!/bin/sh
 if [ "$1" = -c ] && grep -q poison "$3"; then
     echo "[ALERT] poison: not with me" >&2
@@ -196,4 +213,5 @@ if __name__ == "__main__":
          a_thousand_route_changes_while_traffic_flows,
          traffic_goes_on_without_fuse_and_the_next_one_takes_over,
          a_reload_by_an_operator_brings_no_old_servers_back,
+         a_silent_master_does_not_hold_up_the_shutdown,
          a_route_haproxy_refuses_is_kept_away_and_the_rest_goes_on)

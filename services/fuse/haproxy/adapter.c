@@ -172,7 +172,7 @@ void haproxy_schedule(struct fuse_haproxy *h)
 
 static void work_probe(struct fuse_haproxy_job *job)
 {
-    job->rc = fuse_master_look(job->haproxy->directory, &job->master, NULL);
+    job->rc = fuse_master_probe(job->haproxy->directory, &job->master);
 }
 
 /* After a reload by somebody else, the new worker has the outdated servers of the file. */

@@ -15,6 +15,7 @@ enum {
     START_TIMEOUT_MS = 10000,
     RELOAD_TIMEOUT_MS = 60000,
     STOP_TIMEOUT_MS = 5000,
+    PROBE_TIMEOUT_MS = 200,
     LOOK_EVERY_MS = 5
 };
 
@@ -51,13 +52,13 @@ static void parse(const char *text, struct fuse_master *m)
     }
 }
 
-int fuse_master_look(const char *directory, struct fuse_master *ret_master,
+static int show_proc(const char *directory, int timeout_ms, struct fuse_master *ret_master,
                      struct chassis_error *err)
 {
     char path[256];
     struct chassis_buf answer = {0};
     snprintf(path, sizeof path, "%s/%s", directory, FUSE_PLAN_MASTER_SOCKET);
-    int rc = fuse_runtime_ask(path, "show proc", &answer, err);
+    int rc = fuse_runtime_ask(path, "show proc", timeout_ms, &answer, err);
     if (rc != 0) {
         return rc;
     }
@@ -72,15 +73,27 @@ int fuse_master_look(const char *directory, struct fuse_master *ret_master,
     return 0;
 }
 
+int fuse_master_look(const char *directory, struct fuse_master *ret_master,
+                     struct chassis_error *err)
+{
+    return show_proc(directory, FUSE_RUNTIME_TIMEOUT_MS, ret_master, err);
+}
+
+int fuse_master_probe(const char *directory, struct fuse_master *ret_master)
+{
+    return show_proc(directory, PROBE_TIMEOUT_MS, ret_master, NULL);
+}
+
 /* True if worker `pid` answers on the runtime socket, so the socket was handed over. */
 static bool worker_answers(const char *directory, pid_t pid)
 {
     char path[256], value[32] = "";
     snprintf(path, sizeof path, "%s/%s", directory, FUSE_PLAN_RUNTIME_SOCKET);
     struct chassis_buf answer = {0};
-    bool answers = fuse_runtime_ask(path, "show info", &answer, NULL) == 0 &&
-                   fuse_runtime_info((const char *)answer.data, "Pid", value, sizeof value) &&
-                   strtol(value, NULL, 10) == pid;
+    bool answers =
+        fuse_runtime_ask(path, "show info", FUSE_RUNTIME_TIMEOUT_MS, &answer, NULL) == 0 &&
+        fuse_runtime_info((const char *)answer.data, "Pid", value, sizeof value) &&
+        strtol(value, NULL, 10) == pid;
     chassis_buf_fini(&answer);
     return answers;
 }
@@ -115,7 +128,7 @@ int fuse_master_reload(const char *directory, struct fuse_master *ret_master,
         return rc;
     }
     snprintf(path, sizeof path, "%s/%s", directory, FUSE_PLAN_MASTER_SOCKET);
-    rc = fuse_runtime_ask(path, "reload", &answer, err);
+    rc = fuse_runtime_ask(path, "reload", FUSE_RUNTIME_TIMEOUT_MS, &answer, err);
     chassis_buf_fini(&answer);
     for (int waited = 0; rc == 0 && waited < RELOAD_TIMEOUT_MS; waited += LOOK_EVERY_MS) {
         poll(NULL, 0, LOOK_EVERY_MS); /* no event to wait for, so poll */

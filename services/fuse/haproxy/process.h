@@ -24,6 +24,8 @@ struct fuse_master {
 /* Blocks. CHASSIS_UNAVAILABLE if no master runs. */
 int fuse_master_look(const char *directory, struct fuse_master *ret_master,
                      struct chassis_error *err);
+/* The same for a poll. It blocks at most 200 ms, because Fuse's shutdown waits for it. */
+int fuse_master_probe(const char *directory, struct fuse_master *ret_master);
 /* Blocks until a master runs and its worker accepts connections, at most 10 s. */
 int fuse_master_await(const char *directory, struct fuse_master *ret_master,
                       struct chassis_error *err);

@@ -80,7 +80,8 @@ struct talk {
     int fd;
     struct chassis_view out;
     struct chassis_buf *in;
-    int64_t end_ms;
+    int64_t start_ms;
+    int timeout_ms;
     bool single; /* half-close after sending: the master waits for that before it closes */
 };
 
@@ -88,11 +89,11 @@ struct talk {
 static int talk_step(struct talk *t, struct chassis_error *err)
 {
     struct pollfd p = {.fd = t->fd, .events = (short)(POLLIN | (t->out.len != 0 ? POLLOUT : 0))};
-    int64_t left = t->end_ms - now_ms();
+    int64_t left = t->start_ms + t->timeout_ms - now_ms();
     if (left <= 0 || (poll(&p, 1, (int)left) == 0)) {
         return chassis_error_set(err, CHASSIS_DEADLINE_EXCEEDED,
                                  "haproxy's socket '%s': no answer within %d ms", t->path,
-                                 FUSE_RUNTIME_TIMEOUT_MS);
+                                 t->timeout_ms);
     }
     if ((p.revents & POLLOUT) != 0) {
         ssize_t n = send(t->fd, t->out.data, t->out.len, MSG_NOSIGNAL);
@@ -145,7 +146,8 @@ static void cut(struct fuse_runtime_batch *batch, struct chassis_buf *in, size_t
 int fuse_runtime_run(const char *path, struct fuse_runtime_batch *batch, struct chassis_error *err)
 {
     struct chassis_buf out = {0}, in = {0};
-    struct talk t = {.path = path, .in = &in, .end_ms = now_ms() + FUSE_RUNTIME_TIMEOUT_MS};
+    struct talk t = {
+        .path = path, .in = &in, .start_ms = now_ms(), .timeout_ms = FUSE_RUNTIME_TIMEOUT_MS};
     int rc = dial(path, &t.fd, err);
     if (rc != 0) {
         return rc;
@@ -174,12 +176,12 @@ int fuse_runtime_run(const char *path, struct fuse_runtime_batch *batch, struct 
     return rc;
 }
 
-int fuse_runtime_ask(const char *path, const char *command, struct chassis_buf *ret_answer,
-                     struct chassis_error *err)
+int fuse_runtime_ask(const char *path, const char *command, int timeout_ms,
+                     struct chassis_buf *ret_answer, struct chassis_error *err)
 {
     struct chassis_buf out = {0}, in = {0};
     struct talk t = {
-        .path = path, .in = &in, .end_ms = now_ms() + FUSE_RUNTIME_TIMEOUT_MS, .single = true};
+        .path = path, .in = &in, .start_ms = now_ms(), .timeout_ms = timeout_ms, .single = true};
     int rc = dial(path, &t.fd, err);
     if (rc != 0) {
         return rc;

@@ -27,8 +27,8 @@ const char *fuse_runtime_next(const struct fuse_runtime_batch *batch, const char
 int fuse_runtime_run(const char *path, struct fuse_runtime_batch *batch, struct chassis_error *err);
 /* Runs one command on a new connection and reads until it closes. For the master's socket, and for
  * workers reached through it ("@!<pid> …"). */
-int fuse_runtime_ask(const char *path, const char *command, struct chassis_buf *ret_answer,
-                     struct chassis_error *err);
+int fuse_runtime_ask(const char *path, const char *command, int timeout_ms,
+                     struct chassis_buf *ret_answer, struct chassis_error *err);
 
 /* The value of a line "<name>: <value>" of "show info"; false: none. */
 bool fuse_runtime_info(const char *answer, const char *name, char *ret_value, size_t size);

@@ -32,7 +32,8 @@ static void work_commands(struct fuse_haproxy_job *job)
             size_t len = strcspn(line, "\n");
             snprintf(command, sizeof command, "@!%ld %.*s", (long)job->master.old[i], (int)len,
                      line);
-            fuse_runtime_ask(path, command, &answer, NULL); /* the worker may have exited */
+            /* The worker may have exited. */
+            fuse_runtime_ask(path, command, FUSE_RUNTIME_TIMEOUT_MS, &answer, NULL);
             chassis_buf_fini(&answer);
             line += len + 1;
         }
