@@ -134,6 +134,11 @@ static int open_listeners(struct fuse_static_set *set, const struct fuse_statics
     }
     set->listeners = chassis_base_zalloc((n + 1) * sizeof *set->listeners);
     if (config->listener_port != 0) {
+        if (strlen(config->listener_address) >= HOST_SIZE) {
+            return chassis_error_set(err, CHASSIS_CONFIG,
+                                     "fuse.listener.address: is longer than %d bytes",
+                                     HOST_SIZE - 1);
+        }
         set->listeners[set->statics.n_listeners++] = (struct fuse_socket_listener){
             .name = "default",
             .address = chassis_arena_strdup(&set->arena, config->listener_address),

@@ -124,6 +124,19 @@ static void what_is_wrong_is_named(void **state)
     refused(NULL, mixed, "fuse.secrets.web");
 }
 
+static void an_address_that_would_be_cut_is_refused(void **state)
+{
+    char address[257] = "";
+    struct fuse_statics_config config = {.listener_address = address, .listener_port = 1};
+    struct fuse_static_set *set = NULL;
+    struct chassis_error err = {0};
+    memset(address, 'a', 255);
+    fuse_statics_close(open_set(&config));
+    address[255] = 'a';
+    assert_int_equal(fuse_statics_open(&config, &set, &err), CHASSIS_CONFIG);
+    assert_string_equal(err.text, "fuse.listener.address: is longer than 255 bytes");
+}
+
 /* ---- files that change ---- */
 
 struct watched {
@@ -207,6 +220,7 @@ int main(void)
         cmocka_unit_test(listeners_have_addresses_groups_and_secrets),
         cmocka_unit_test(without_a_port_there_is_no_listener),
         cmocka_unit_test(what_is_wrong_is_named),
+        cmocka_unit_test(an_address_that_would_be_cut_is_refused),
         cmocka_unit_test(changed_files_are_read_again_when_they_fit_together),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
