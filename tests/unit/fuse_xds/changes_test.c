@@ -274,6 +274,11 @@ static void a_wildcard_is_the_sockets_of_the_group_and_the_clusters_of_its_route
     }
     assert_names(&names, "C:db:80/http C:echo C:next/http C:route/e/0 "
                          "L:listener/default L:listener/tls");
+    /* A quarantined route takes its clusters away, unless another route has them too. */
+    fuse_snapshot_override(w->snapshot, "a", NULL);
+    fuse_snapshot_override(w->snapshot, "c", NULL);
+    fuse_resource_each(&w->source, FUSE_CLUSTER, name_add, &(struct of_type){FUSE_CLUSTER, &names});
+    assert_names(&names, "C:echo C:route/e/0");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, world_set_up, world_tear_down)
