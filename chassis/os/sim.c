@@ -300,13 +300,24 @@ void chassis_sim_executor_freeze(struct chassis_executor *executor, uint64_t for
     ex->frozen_until_ns = ex->sim->now_ns + for_ns;
 }
 
-void chassis_sim_call(struct chassis_executor *executor, void (*fn)(void *data), void *data)
+void chassis_sim_enter(struct chassis_executor *executor)
 {
     struct sim_executor *ex = executor_of(executor);
     CHASSIS_ASSERT(ex->sim->current == NULL && ex->host != NULL);
-    struct sim_executor *below = enter(ex);
+    enter(ex);
+}
+
+void chassis_sim_leave(struct chassis_executor *executor)
+{
+    CHASSIS_ASSERT(sim_is_current(executor));
+    leave(executor_of(executor), NULL);
+}
+
+void chassis_sim_call(struct chassis_executor *executor, void (*fn)(void *data), void *data)
+{
+    chassis_sim_enter(executor);
     fn(data);
-    leave(ex, below);
+    chassis_sim_leave(executor);
 }
 
 /* Drops all tasks and timers. The struct stays, because its users may still refer to it. */

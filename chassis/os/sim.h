@@ -39,6 +39,9 @@ void chassis_sim_executor_freeze(struct chassis_executor *executor, uint64_t for
 /* Runs `fn` now as one iteration of the executor, including the tasks it defers. Tests use this for
  * code that must run on its owner. Do not call it from a task. */
 void chassis_sim_call(struct chassis_executor *executor, void (*fn)(void *data), void *data);
+/* The same for the code between these two calls. */
+void chassis_sim_enter(struct chassis_executor *executor);
+void chassis_sim_leave(struct chassis_executor *executor);
 struct chassis_disk *chassis_sim_disk(struct chassis_sim_host *host);
 struct chassis_clock *chassis_sim_clock(struct chassis_sim_host *host);
 /* Tasks and timers of the host are dropped without running, open files are closed, unsynced writes
