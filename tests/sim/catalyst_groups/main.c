@@ -12,8 +12,7 @@
 #include "tests/unit/journal/rig.h"
 #include "truth.h"
 
-#define V(text) chassis_view_str(text)
-#define MS      UINT64_C(1000000)
+#define MS UINT64_C(1000000)
 
 enum { MEMBERS = 10, QUEUE = 4096, ROUNDS = 700, BATCH_MAX = 20 };
 
@@ -41,7 +40,6 @@ static struct {
     struct chassis_buf bytes[BATCH_MAX];
     unsigned first, n; /* events of the publish under way, 0 = none */
     bool published, publish_failed, done, replaying, quiet, trace;
-    int rc;
     struct chassis_error err;
     unsigned crashes;
 } w;
@@ -76,18 +74,22 @@ void wrong(const char *format, ...)
         }                                                                                          \
     } while (0)
 
-static void call(void (*fn)(void *data), void *data)
+static void enter_loop(void)
 {
     w.truth->now_ns = now_ns();
-    chassis_sim_call(w.rig.options.owner, fn, data);
+    w.done = false;
+    rig_enter(&w.rig);
 }
-static bool is_done(void *data)
+static void call(void (*fn)(void *data), void *data)
 {
-    return w.done;
+    enter_loop();
+    fn(data);
+    rig_leave(&w.rig);
 }
-static void wait_done(const char *what)
+static void leave_and_wait(const char *what)
 {
-    if (!chassis_sim_run(w.rig.sim, 60 * CHASSIS_NS_PER_S, is_done, NULL)) {
+    rig_leave(&w.rig);
+    if (!rig_wait(&w.rig, &w.done, 60)) {
         wrong("%s does not end", what);
     }
 }
@@ -98,46 +100,27 @@ static int64_t wall_ns(void *data)
 {
     return INT64_C(1700000000000000000) + (int64_t)now_ns();
 }
-static int odd_filter(struct chassis_view encoded, struct cat_filter **ret_filter,
-                      struct chassis_error *err)
-{
-    return cat_filter_compile_json(encoded, ret_filter, err);
-}
-static void open_now(void *data)
-{
-    struct cat_broker_options broker = {.journal = w.rig.journal,
-                                        .loop = w.rig.options.owner,
-                                        .workers = w.worker,
-                                        .log = chassis_log_module("broker"),
-                                        .wall_ns = wall_ns};
-    struct cat_groups_options groups = {
-        .loop = w.rig.options.owner, .log = chassis_log_module("groups"), .filter = odd_filter};
-    w.rc = cat_broker_open(&broker, &w.broker, &w.err);
-    groups.broker = w.broker;
-    w.rc = w.rc == 0 ? cat_groups_open(&groups, &w.groups, &w.err) : w.rc;
-    if (w.rc != 0) {
-        wrong("open: %s", w.err.text);
-    }
-}
 static void start(void)
 {
     if (rig_open(&w.rig) != 0) {
         wrong("open the journal: %s", w.rig.err.text);
     }
     w.worker = chassis_sim_executor(w.rig.host, "worker", 300000);
-    call(open_now, NULL);
-}
-static void on_closed(void *data)
-{
-    w.done = true;
-}
-static void close_groups(void *data)
-{
-    cat_groups_close(w.groups, on_closed, NULL);
-}
-static void close_broker(void *data)
-{
-    cat_broker_close(w.broker, on_closed, NULL);
+    struct cat_broker_options broker = {.journal = w.rig.journal,
+                                        .loop = w.rig.options.owner,
+                                        .workers = w.worker,
+                                        .log = chassis_log_module("broker"),
+                                        .wall_ns = wall_ns};
+    struct cat_groups_options groups = {.loop = w.rig.options.owner,
+                                        .log = chassis_log_module("groups"),
+                                        .filter = cat_filter_compile_json};
+    enter_loop();
+    int rc = cat_broker_open(&broker, &w.broker, &w.err);
+    groups.broker = w.broker;
+    if (rc != 0 || cat_groups_open(&groups, &w.groups, &w.err) != 0) {
+        wrong("open: %s", w.err.text);
+    }
+    rig_leave(&w.rig);
 }
 
 static void stopped(bool orderly)
@@ -155,8 +138,7 @@ static void crash(bool power)
 {
     trace("%s", power ? "loss of power" : "killed");
     w.crashes++;
-    chassis_sim_host_crash(w.rig.host, power);
-    chassis_journal_abandon(w.rig.journal);
+    rig_kill(&w.rig, power);
     cat_groups_abandon(w.groups);
     cat_broker_abandon(w.broker);
     stopped(false);
@@ -166,12 +148,12 @@ static void crash(bool power)
 static void restart(void)
 {
     trace("restart");
-    w.done = false;
-    call(close_groups, NULL);
-    wait_done("closing groups");
-    w.done = false;
-    call(close_broker, NULL);
-    wait_done("closing the broker");
+    enter_loop();
+    cat_groups_close(w.groups, rig_set_flag, &w.done);
+    leave_and_wait("closing groups");
+    enter_loop();
+    cat_broker_close(w.broker, rig_set_flag, &w.done);
+    leave_and_wait("closing the broker");
     stopped(true);
     rig_close(&w.rig);
     chassis_sim_host_crash(w.rig.host, false);
@@ -390,11 +372,6 @@ static void on_peeked(void *data, int status, uint64_t next, const struct chassi
         wrong("peek: %s", chassis_error_text(err));
     }
 }
-static void peek_now(void *data)
-{
-    cat_dead_letter_peek(w.groups, V("s"), V(w.truth->groups[peeked_group].name), 0, UINT32_MAX,
-                         on_letter, on_peeked, NULL);
-}
 
 /* ---- a run ---- */
 
@@ -405,33 +382,13 @@ static void on_made(void *data, int status, const struct chassis_error *err)
         wrong("make: %s", chassis_error_text(err));
     }
 }
-static void make_stream_now(void *data)
-{
-    struct cat_stream_config config = {.name = V("s"), .dedupe_ms = 600000};
-    cat_stream_create(w.broker, &config, on_made, NULL);
-}
-static void make_group_now(void *data)
-{
-    struct group_rules *g = data;
-    struct cat_group_config config = {
-        .stream = V("s"),
-        .name = V(g->name),
-        .start = {.kind = CAT_START_EARLIEST},
-        .ack_wait_ms = g->ack_wait_ms,
-        .deliveries_max = g->deliveries_max,
-        .in_flight_max = g->in_flight_max,
-        .backoff_ms = {&g->backoff_ms, g->backoff_ms != 0},
-        .ordered_by_key = g->ordered,
-        .filter = g->odd_only ? V("{\"exact\": {\"type\": \"odd\"}}") : chassis_view(NULL, 0),
-    };
-    cat_group_create(w.groups, &config, on_made, NULL);
-}
 
 static void make_all(void)
 {
-    w.done = false;
-    call(make_stream_now, NULL);
-    wait_done("making a stream");
+    enter_loop();
+    struct cat_stream_config stream = {.name = V("s"), .dedupe_ms = 600000};
+    cat_stream_create(w.broker, &stream, on_made, NULL);
+    leave_and_wait("making a stream");
     for (unsigned i = 0; i < GROUPS; i++) {
         struct group_rules *g = &w.truth->groups[i];
         snprintf(g->name, sizeof g->name, "g%u", i);
@@ -441,9 +398,20 @@ static void make_all(void)
         g->backoff_ms = below(2) != 0 ? (uint32_t)below(300) : 0;
         g->ordered = i >= 2 || below(2) != 0;
         g->odd_only = i == 3;
-        w.done = false;
-        call(make_group_now, g);
-        wait_done("making a group");
+        enter_loop();
+        struct cat_group_config config = {
+            .stream = V("s"),
+            .name = V(g->name),
+            .start = {.kind = CAT_START_EARLIEST},
+            .ack_wait_ms = g->ack_wait_ms,
+            .deliveries_max = g->deliveries_max,
+            .in_flight_max = g->in_flight_max,
+            .backoff_ms = {&g->backoff_ms, g->backoff_ms != 0},
+            .ordered_by_key = g->ordered,
+            .filter = g->odd_only ? V("{\"exact\": {\"type\": \"odd\"}}") : chassis_view(NULL, 0),
+        };
+        cat_group_create(w.groups, &config, on_made, NULL);
+        leave_and_wait("making a group");
     }
 }
 
@@ -491,24 +459,21 @@ static void answer_all(void)
     }
 }
 
-struct looking {
-    unsigned group;
-    struct cat_group_info info;
-};
-static void look_now(void *data)
+static struct cat_group_info group_info(unsigned group)
 {
-    struct looking *l = data;
-    if (cat_group_get(w.groups, V("s"), V(w.truth->groups[l->group].name), &l->info, &w.err)) {
+    struct cat_group_info info;
+    enter_loop();
+    if (cat_group_get(w.groups, V("s"), V(w.truth->groups[group].name), &info, &w.err)) {
         wrong("%s", w.err.text);
     }
+    rig_leave(&w.rig);
+    return info;
 }
 
 static bool all_done(void)
 {
     for (unsigned g = 0; g < GROUPS; g++) {
-        struct looking l = {.group = g};
-        call(look_now, &l);
-        if (l.info.lag != 0) {
+        if (group_info(g).lag != 0) {
             return false;
         }
     }
@@ -537,17 +502,16 @@ static void settle(void)
         answer_all();
     }
     for (unsigned g = 0; g < GROUPS; g++) {
-        struct looking l = {.group = g};
-        call(look_now, &l);
-        const struct cat_group_info info = l.info;
+        const struct cat_group_info info = group_info(g);
         if (info.lag != 0 || info.ack_floor != info.next_sequence) {
             wrong("group %u: lag %" PRIu64 ", floor %" PRIu64 ", next %" PRIu64 ", %u waiting", g,
                   info.lag, info.ack_floor, info.next_sequence, info.waiting);
         }
         peeked_group = g;
-        w.done = false;
-        call(peek_now, NULL);
-        wait_done("peeking");
+        enter_loop();
+        cat_dead_letter_peek(w.groups, V("s"), V(w.truth->groups[peeked_group].name), 0, UINT32_MAX,
+                             on_letter, on_peeked, NULL);
+        leave_and_wait("peeking");
         truth_settled(w.truth, g);
     }
 }
@@ -576,8 +540,7 @@ static void run(uint64_t seed, bool trace_it)
         act(&full_until);
     }
     settle();
-    chassis_sim_host_crash(w.rig.host, false);
-    chassis_journal_abandon(w.rig.journal);
+    rig_kill(&w.rig, false);
     cat_groups_abandon(w.groups);
     cat_broker_abandon(w.broker);
     chassis_sim_free(w.rig.sim);

@@ -8,7 +8,6 @@ enum { KEYS = 40, PENDING_MAX = 64 };
 struct world {
     struct rig rig;
     struct cat_catalog *catalog;
-    int rc;
     /* The model: value number of each key, 0 = none. */
     uint32_t acked[KEYS], wanted[KEYS][PENDING_MAX + 1];
     unsigned n_wanted[KEYS];
@@ -38,10 +37,13 @@ static struct chassis_view value_of(uint32_t value, char out[300])
     return chassis_view(out, (size_t)len);
 }
 
-static void open_now(void *data)
+static int open_catalog(void)
 {
     w.catalog = NULL;
-    w.rc = cat_catalog_open(w.rig.journal, w.rig.options.log, &w.catalog, &w.rig.err);
+    rig_enter(&w.rig);
+    int rc = cat_catalog_open(w.rig.journal, w.rig.options.log, &w.catalog, &w.rig.err);
+    rig_leave(&w.rig);
+    return rc;
 }
 
 static void on_done(struct cat_commit *commit)
@@ -130,8 +132,7 @@ static void begin(uint64_t seed, uint64_t segment_bytes)
     memset(&w, 0, sizeof w);
     rig_init(&w.rig, seed, segment_bytes);
     assert_int_equal(rig_open(&w.rig), 0);
-    chassis_sim_call(w.rig.options.owner, open_now, NULL);
-    assert_int_equal(w.rc, 0);
+    assert_int_equal(open_catalog(), 0);
 }
 
 static void again(bool crash)
@@ -145,10 +146,7 @@ static void again(bool crash)
         assert_int_equal(rig_open(&w.rig), 0);
     }
     forget_pending();
-    chassis_sim_call(w.rig.options.owner, open_now, NULL);
-    if (w.rc != 0) {
-        fail_msg("%s", w.rig.err.text);
-    }
+    assert_no_error(open_catalog(), &w.rig.err);
 }
 
 static void end(void)
@@ -184,26 +182,27 @@ static int count_one(void *data, struct chassis_view key, struct chassis_view va
     return 0;
 }
 
-static void log_size_now(void *data)
+/* How many records the log keeps after so many changes. */
+static uint64_t log_size_after(unsigned changes)
 {
-    struct chassis_journal_stream s = chassis_journal_stream(w.rig.journal, CAT_CATALOG_STREAM);
-    *(uint64_t *)data = s.last_index + 1 - s.first_index;
-}
-
-static void the_log_of_a_changing_table_stays_small(void **state)
-{
-    begin(7, 1 << 20);
-    for (unsigned i = 0; i < 30000; i++) {
+    for (unsigned i = 0; i < changes; i++) {
         chassis_sim_call(w.rig.options.owner, change_now, NULL);
         if (i % 16 == 15) {
             rig_run(&w.rig, 2 * CHASSIS_NS_PER_MS);
         }
     }
-    uint64_t records = 0;
     rig_run(&w.rig, CHASSIS_NS_PER_S);
+    rig_enter(&w.rig);
+    struct chassis_journal_stream s = chassis_journal_stream(w.rig.journal, CAT_CATALOG_STREAM);
+    rig_leave(&w.rig);
+    return s.last_index + 1 - s.first_index;
+}
+
+static void the_log_of_a_changing_table_stays_small(void **state)
+{
+    begin(7, 1 << 20);
+    assert_in_range(log_size_after(30000), 1, 5000);
     assert_true(w.done > 10000);
-    chassis_sim_call(w.rig.options.owner, log_size_now, &records);
-    assert_in_range(records, 1, 5000);
     unsigned before = 0, after = 0;
     cat_catalog_each(w.catalog, CAT_ROW_GROUP, count_one, &before);
     again(true);
@@ -235,16 +234,7 @@ static void a_row_that_never_changes_does_not_pin_the_log(void **state)
 {
     begin(8, 1 << 20);
     chassis_sim_call(w.rig.options.owner, keep_cold_now, NULL);
-    for (unsigned i = 0; i < 10000; i++) {
-        chassis_sim_call(w.rig.options.owner, change_now, NULL);
-        if (i % 16 == 15) {
-            rig_run(&w.rig, 2 * CHASSIS_NS_PER_MS);
-        }
-    }
-    rig_run(&w.rig, CHASSIS_NS_PER_S);
-    uint64_t records = 0;
-    chassis_sim_call(w.rig.options.owner, log_size_now, &records);
-    assert_in_range(records, 1, 5000);
+    assert_in_range(log_size_after(10000), 1, 5000);
     again(true);
     chassis_sim_call(w.rig.options.owner, find_cold_now, NULL);
     end();
@@ -252,11 +242,10 @@ static void a_row_that_never_changes_does_not_pin_the_log(void **state)
 
 static void append_newer_now(void *data)
 {
-    static struct rig_append a;
-    a = (struct rig_append){.base.stream = CAT_CATALOG_STREAM, .rig = &w.rig, .n = 1};
-    a.index = chassis_journal_stream(w.rig.journal, CAT_CATALOG_STREAM).last_index + 1;
+    static struct rig_append a = {.base.stream = CAT_CATALOG_STREAM};
+    uint64_t index = chassis_journal_stream(w.rig.journal, CAT_CATALOG_STREAM).last_index + 1;
     struct chassis_journal_record record = {
-        .index = a.index, .type = 1, .payload = chassis_view("\x09\x00", 2)};
+        .index = index, .type = 1, .payload = chassis_view("\x09\x00", 2)};
     a.base.records = &record;
     a.base.n_records = 1;
     a.base.done = rig_on_done;
@@ -270,10 +259,9 @@ static void a_newer_format_is_refused_naming_both(void **state)
     rig_close(&w.rig);
     cat_catalog_close(w.catalog);
     assert_int_equal(rig_open(&w.rig), 0);
-    chassis_sim_call(w.rig.options.owner, open_now, NULL);
-    assert_int_equal(w.rc, CHASSIS_BAD_VERSION);
-    assert_non_null(strstr(w.rig.err.text, "format 9"));
-    assert_non_null(strstr(w.rig.err.text, "up to 1"));
+    assert_int_equal(open_catalog(), CHASSIS_BAD_VERSION);
+    assert_contains(w.rig.err.text, "format 9");
+    assert_contains(w.rig.err.text, "up to 1");
     rig_fini(&w.rig);
 }
 

@@ -1,19 +1,104 @@
-/* What users notice when the wall clock of a machine is set while the broker runs, or between two runs. */
+/* Delays and expiry, also when the wall clock is set while the broker runs or between two runs. */
 #include "fixture.h"
 
 #define HOUR_NS (3600 * (int64_t)CHASSIS_NS_PER_S)
 
-static const struct cat_start earliest = {.kind = CAT_START_EARLIEST};
-
 static void post_timed(const char *id, const char *name, struct cat_value value)
 {
-    struct cat_attribute attribute = {chassis_view_str(name), value};
+    struct cat_attribute attribute = {V(name), value};
     struct post *post = post_new("default");
     post_add(post, id, NULL, &attribute, 1);
-    post_send(post);
-    post_wait(post);
-    assert_int_equal(post->events[0].status, 0);
-    post_free(post);
+    assert_int_equal(post_finish(post).status, 0);
+}
+
+static void delayed_events_come_when_their_time_has_come(void **state)
+{
+    fixture_begin(13, 1 << 20);
+    struct seen *tail = seen_open("default", new_ones, 100);
+    struct seen *everywhere = seen_open("", new_ones, 100);
+    post_timed("slow", "delayms", cat_value_integer(5000));
+    post_one("default", "quick");
+    post_timed("slower", "delayms", cat_value_integer(7000));
+    post_one("default", "quick2");
+    struct seen *late = seen_open("default", earliest, 100);
+    assert_true(seen_wait(tail, 2) && seen_wait(late, 2) && seen_wait(everywhere, 2));
+    assert_string_equal(tail->ids[1], "quick2");
+    assert_int_equal(tail->next, 1); /* who goes on from here misses nothing */
+    fixture_run_ms(5500);
+    assert_true(seen_wait(tail, 3) && seen_wait(late, 3) && seen_wait(everywhere, 3));
+    assert_string_equal(tail->ids[2], "slow");
+    assert_string_equal(everywhere->ids[2], "slow");
+    assert_int_equal(tail->next, 3);
+    struct seen *after = seen_open("default", earliest, 100);
+    assert_true(seen_wait(after, 3));
+    assert_string_equal(after->ids[0], "slow"); /* in its place by now */
+    tail->room = 0;
+    fixture_run_ms(2500);
+    assert_int_equal(tail->n, 3);
+    assert_true(seen_wait(late, 4) && seen_wait(after, 4));
+    seen_more(tail, 100);
+    assert_true(seen_wait(tail, 4));
+    assert_string_equal(tail->ids[3], "slower");
+    assert_int_equal(tail->next, 5);
+    fixture_run_ms(20000);
+    assert_int_equal(tail->n + late->n + after->n, 12);
+    seen_close(tail);
+    seen_close(late);
+    seen_close(after);
+    seen_close(everywhere);
+    fixture_end();
+}
+
+static void an_event_may_name_the_time_from_which_on_it_counts(void **state)
+{
+    fixture_begin(20, 1 << 20);
+    int64_t now_s = chassis_wall_ns(f.clock) / 1000000000;
+    struct cat_attribute at[3] = {
+        {V("notbefore"), cat_value_timestamp(now_s + 8, 0)},
+        {V("notbefore"), cat_value_timestamp(now_s - 8, 0)}, /* long ago: at once */
+        {V("expirytime"), cat_value_timestamp(now_s + 4, 0)},
+    };
+    struct post *post = post_new("default");
+    post_add(post, "later", NULL, &at[0], 1);
+    post_add(post, "now", NULL, &at[1], 1);
+    struct cat_attribute both[2] = {at[0], at[2]};
+    post_add(post, "never", NULL, both, 2); /* over before its time comes */
+    post_finish(post);
+    struct seen *s = seen_open("default", earliest, 100);
+    assert_true(seen_wait(s, 1));
+    assert_string_equal(s->ids[0], "now");
+    fixture_run_ms(5000);
+    assert_int_equal(s->n, 1);
+    fixture_reopen(true); /* it is as durable as any */
+    free(s);
+    s = seen_open("default", earliest, 100);
+    assert_true(seen_wait(s, 1));
+    fixture_run_ms(10000);
+    assert_int_equal(s->n, 2);
+    assert_string_equal(s->ids[1], "later");
+    assert_true(chassis_wall_ns(f.clock) / 1000000000 >= now_s + 8);
+    seen_close(s);
+    fixture_end();
+}
+
+static void expired_events_are_never_given(void **state)
+{
+    fixture_begin(14, 1 << 20);
+    int64_t now_s = chassis_wall_ns(f.clock) / 1000000000;
+    struct cat_attribute soon = {V("expirytime"), cat_value_timestamp(now_s + 10, 0)};
+    struct post *post = post_new("default");
+    post_add(post, "short", NULL, &soon, 1);
+    post_add(post, "long", NULL, NULL, 0);
+    post_finish(post);
+    struct seen *now = seen_open("default", earliest, 100);
+    assert_true(seen_wait(now, 2));
+    fixture_run_ms(11000);
+    struct seen *later = seen_open("default", earliest, 100);
+    assert_true(seen_wait(later, 1));
+    assert_string_equal(later->ids[0], "long");
+    seen_close(now);
+    seen_close(later);
+    fixture_end();
 }
 
 static void a_delay_is_kept_after_the_clock_was_set_back(void **state)
@@ -22,7 +107,7 @@ static void a_delay_is_kept_after_the_clock_was_set_back(void **state)
         fixture_begin(1, 1 << 20);
         f.ahead_ns = HOUR_NS;
         fixture_reopen(false);
-        assert_int_equal(post_one("default", "first", NULL), 0);
+        assert_int_equal(post_one("default", "first").status, 0);
         f.ahead_ns = 0;
         if (restart != 0) {
             fixture_reopen(false);
@@ -77,40 +162,30 @@ static void an_event_comes_at_the_time_it_names_though_the_clock_was_wrong(void 
 static void a_limit_on_age_counts_true_time(void **state)
 {
     fixture_begin(4, 1 << 20);
-    struct cat_stream_config config = named("aged");
-    struct cat_stream_info info;
-    config.age_max_ms = 60000;
-    assert_int_equal(stream_create(&config), 0);
+    make_stream(.name = V("aged"), .age_max_ms = 60000);
     publish_many("aged", 0, 10, 1);
     f.ahead_ns = 24 * HOUR_NS; /* ahead for a while: nothing is lost */
     fixture_run_ms(20000);
-    assert_int_equal(post_one("aged", "10", NULL), 0);
+    assert_int_equal(post_one("aged", "10").status, 0);
     f.ahead_ns = 0;
-    assert_int_equal(post_one("aged", "11", NULL), 0);
-    assert_int_equal(stream_get("aged", &info), 0);
-    assert_int_equal(info.events, 12);
+    assert_int_equal(post_one("aged", "11").status, 0);
+    assert_int_equal(info_of("aged").events, 12);
     fixture_run_ms(70000); /* and what was stored then does not stay for a day */
-    assert_int_equal(stream_get("aged", &info), 0);
-    assert_int_equal(info.events, 0);
+    assert_int_equal(info_of("aged").events, 0);
 
     f.ahead_ns = 24 * HOUR_NS; /* nor what an earlier run stored */
     fixture_reopen(false);
-    assert_int_equal(post_one("aged", "12", NULL), 0);
+    assert_int_equal(post_one("aged", "12").status, 0);
     f.ahead_ns = 0;
     fixture_reopen(false);
     fixture_run_ms(70000);
-    assert_int_equal(stream_get("aged", &info), 0);
-    assert_int_equal(info.events, 0);
+    assert_int_equal(info_of("aged").events, 0);
     fixture_end();
 }
 
 /* A server elsewhere, whose clock is an hour ahead, with one event. */
 static struct chassis_buf far_event;
 
-static int far_append(struct cat_log *log, struct cat_append *append, struct chassis_error *err)
-{
-    return chassis_error_set(err, CHASSIS_UNAVAILABLE, "it takes nothing");
-}
 static void far_read(struct cat_log *log, struct cat_read *read)
 {
     struct cat_log_event event = {.sequence = 1,
@@ -120,54 +195,23 @@ static void far_read(struct cat_log *log, struct cat_read *read)
     int stop = read->from == 1 ? read->event(read, &event) : 0;
     read->done(read, 0, stop < 0 ? 1 : 2, NULL);
 }
-static void far_cancel(struct cat_log *log, struct cat_read *read)
-{
-}
 static struct cat_log_state far_state(struct cat_log *log)
 {
     return (struct cat_log_state){.first = 1, .last = 1, .readable = 1};
 }
-static void far_close(struct cat_log *log)
-{
-}
-static void far_open(struct cat_log_engine *engine, const struct cat_log_options *options,
-                     void (*opened)(void *data, struct cat_log *log,
-                                    const struct chassis_error *err),
-                     void *data)
-{
-    static const struct cat_log_ops ops = {.append = far_append,
-                                           .read = far_read,
-                                           .cancel = far_cancel,
-                                           .state = far_state,
-                                           .close = far_close,
-                                           .destroy = far_close};
-    static struct cat_log log = {.ops = &ops};
-    opened(data, &log, NULL);
-}
-static int far_engine(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
-                      struct chassis_error *err)
-{
-    static const struct cat_log_engine_ops ops = {.open = far_open};
-    static struct cat_log_engine engine = {&ops, "far"};
-    *ret_engine = &engine;
-    return 0;
-}
 
 static void a_delay_is_kept_though_the_clock_of_another_server_is_ahead(void **state)
 {
-    struct cat_attribute delay = {chassis_view_str("delayms"), cat_value_integer(500)};
-    struct cat_event_parts parts = {.id = chassis_view_str("late"),
-                                    .source = chassis_view_str("/test"),
-                                    .type = chassis_view_str("t"),
+    struct cat_attribute delay = {V("delayms"), cat_value_integer(500)};
+    struct cat_event_parts parts = {.id = V("late"),
+                                    .source = V("/test"),
+                                    .type = V("t"),
                                     .attributes = &delay,
                                     .attribute_count = 1};
     cat_event_build(&parts, &far_event);
     fixture_begin(7, 1 << 20);
-    f.options.engine = far_engine;
-    fixture_reopen(false);
-    struct cat_stream_config config = named("far");
-    config.backend = chassis_view_str("far");
-    assert_int_equal(stream_create(&config), 0);
+    fixture_add_far_engine((struct cat_log_ops){.read = far_read, .state = far_state});
+    make_stream(.name = V("far"), .backend = V("far"));
     struct seen *s = seen_open("far", earliest, 100);
     fixture_run_ms(400);
     assert_int_equal(s->n, 0);
@@ -180,31 +224,20 @@ static void a_delay_is_kept_though_the_clock_of_another_server_is_ahead(void **s
     chassis_buf_fini(&far_event);
 }
 
-static bool is_duplicate(const char *id)
-{
-    struct post *post = post_new("default");
-    post_add(post, id, NULL, NULL, 0);
-    post_send(post);
-    post_wait(post);
-    bool duplicate = post->events[0].duplicate;
-    post_free(post);
-    return duplicate;
-}
-
 static void duplicates_are_known_for_the_window_whatever_the_clock_says(void **state)
 {
     fixture_begin(5, 1 << 20); /* the window of "default" is two minutes */
-    assert_false(is_duplicate("a"));
+    assert_false(post_one("default", "a").duplicate);
     f.ahead_ns = HOUR_NS;
     fixture_run_ms(1000);
-    assert_true(is_duplicate("a"));
-    assert_false(is_duplicate("b"));
+    assert_true(post_one("default", "a").duplicate);
+    assert_false(post_one("default", "b").duplicate);
     f.ahead_ns = 0;
-    assert_true(is_duplicate("b"));
+    assert_true(post_one("default", "b").duplicate);
     fixture_reopen(false);
-    assert_true(is_duplicate("b"));
+    assert_true(post_one("default", "b").duplicate);
     fixture_run_ms(130000);
-    assert_false(is_duplicate("b"));
+    assert_false(post_one("default", "b").duplicate);
     fixture_end();
 }
 
@@ -237,11 +270,11 @@ static void stored_times_are_the_clocks_and_can_be_searched(void **state)
         fixture_reopen(false);
     }
     f.ahead_ns = HOUR_NS;
-    assert_int_equal(post_one("default", "ahead", NULL), 0);
+    assert_int_equal(post_one("default", "ahead").status, 0);
     f.ahead_ns = 0;
     int64_t now_ns = chassis_wall_ns(f.clock);
     fixture_run_ms(1000);
-    assert_int_equal(post_one("default", "right again", NULL), 0);
+    assert_int_equal(post_one("default", "right again").status, 0);
     assert_int_equal(first_at(now_ns), 7);
     fixture_end();
 }
@@ -264,7 +297,7 @@ static void read_to_the_end(void *data)
     static const struct cat_reader_ops ops = {.event = take, .pause = close_at_pause};
     struct cat_reader **reader = data;
     const struct cat_reader_options options = {
-        .stream = chassis_view_str("default"), .start = earliest, .ops = &ops, .data = reader};
+        .stream = V("default"), .start = earliest, .ops = &ops, .data = reader};
     assert_int_equal(cat_reader_open(f.broker, &options, reader, NULL), 0);
     cat_reader_wake(*reader);
 }
@@ -288,11 +321,14 @@ static void a_closed_reader_waits_for_no_delayed_event(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(delayed_events_come_when_their_time_has_come),
+        cmocka_unit_test(an_event_may_name_the_time_from_which_on_it_counts),
+        cmocka_unit_test(expired_events_are_never_given),
         cmocka_unit_test(a_delay_is_kept_after_the_clock_was_set_back),
         cmocka_unit_test(a_delay_is_kept_when_the_clock_is_set_forward),
         cmocka_unit_test(an_event_comes_at_the_time_it_names_though_the_clock_was_wrong),
-        cmocka_unit_test(a_delay_is_kept_though_the_clock_of_another_server_is_ahead),
         cmocka_unit_test(a_limit_on_age_counts_true_time),
+        cmocka_unit_test(a_delay_is_kept_though_the_clock_of_another_server_is_ahead),
         cmocka_unit_test(duplicates_are_known_for_the_window_whatever_the_clock_says),
         cmocka_unit_test(stored_times_are_the_clocks_and_can_be_searched),
         cmocka_unit_test(a_closed_reader_waits_for_no_delayed_event),

@@ -19,12 +19,6 @@ void fixture_run_ms(uint64_t ms)
     rig_run(&f.rig, ms * CHASSIS_NS_PER_MS);
 }
 
-static void open_now(void *data)
-{
-    f.broker = NULL;
-    f.rc = cat_broker_open(&f.options, &f.broker, &f.rig.err);
-}
-
 int fixture_open(void)
 {
     f.rig.options.sync_interval_ms = 100;
@@ -44,7 +38,10 @@ int fixture_open(void)
         .publish_bytes_max = before.publish_bytes_max,
         .engine = before.engine,
     };
-    fixture_call(open_now, NULL);
+    f.broker = NULL;
+    rig_enter(&f.rig);
+    f.rc = cat_broker_open(&f.options, &f.broker, &f.rig.err);
+    rig_leave(&f.rig);
     return f.rc;
 }
 
@@ -63,35 +60,16 @@ void fixture_begin(uint64_t seed, uint64_t segment_bytes)
 
 void fixture_end(void)
 {
-    chassis_sim_host_crash(f.rig.host, false);
-    chassis_journal_abandon(f.rig.journal);
+    rig_kill(&f.rig, false);
     cat_broker_abandon(f.broker);
     chassis_sim_free(f.rig.sim);
 }
 
-static void on_closed(void *data)
-{
-    f.closed = true;
-}
-
-static void close_now(void *data)
-{
-    cat_broker_close(f.broker, on_closed, NULL);
-}
-
-static bool is_closed(void *data)
-{
-    return f.closed;
-}
-
 static void crash_and_open(bool power)
 {
-    chassis_sim_host_crash(f.rig.host, power);
-    chassis_journal_abandon(f.rig.journal);
+    rig_kill(&f.rig, power);
     cat_broker_abandon(f.broker);
-    if (fixture_open() != 0) {
-        fail_msg("%s", f.rig.err.text);
-    }
+    assert_no_error(fixture_open(), &f.rig.err);
 }
 
 void fixture_kill(void)
@@ -105,13 +83,13 @@ void fixture_reopen(bool crash)
         crash_and_open(true);
         return;
     }
-    f.closed = false;
-    fixture_call(close_now, NULL);
-    assert_true(chassis_sim_run(f.rig.sim, 60 * CHASSIS_NS_PER_S, is_closed, NULL));
+    bool closed = false;
+    rig_enter(&f.rig);
+    cat_broker_close(f.broker, rig_set_flag, &closed);
+    rig_leave(&f.rig);
+    assert_true(rig_wait(&f.rig, &closed, 60));
     rig_close(&f.rig);
-    if (fixture_open() != 0) {
-        fail_msg("%s", f.rig.err.text);
-    }
+    assert_no_error(fixture_open(), &f.rig.err);
 }
 
 /* ---- publishing ---- */
@@ -135,7 +113,7 @@ struct post *post_new(const char *stream)
 {
     struct post *post = calloc(1, sizeof *post);
     snprintf(post->stream, sizeof post->stream, "%s", stream);
-    post->publish.stream = chassis_view_str(post->stream);
+    post->publish.stream = V(post->stream);
     post->publish.events = post->events;
     post->publish.refused = on_refused;
     post->publish.done = on_done;
@@ -156,55 +134,68 @@ void post_add(struct post *post, const char *id, const char *type,
     uint32_t i = post->publish.n_events++;
     assert_true(i < EVENTS_MAX);
     struct cat_event_parts parts = {
-        .id = chassis_view_str(id),
-        .source = chassis_view_str("/test"),
-        .type = chassis_view_str(type != NULL ? type : "a.b"),
+        .id = V(id),
+        .source = V("/test"),
+        .type = V(type != NULL ? type : "a.b"),
         .attributes = attributes,
         .attribute_count = n,
         .data_kind = CAT_DATA_TEXT,
-        .data = chassis_view_str("data"),
+        .data = V("data"),
     };
     cat_event_build(&parts, &post->bytes[i]);
     struct chassis_error err = {0};
-    int rc = cat_event_parse(chassis_buf_view(&post->bytes[i]), &post->events[i].event, &err);
-    if (rc != 0) {
-        fail_msg("%s", err.text);
-    }
+    assert_no_error(
+        cat_event_parse(chassis_buf_view(&post->bytes[i]), &post->events[i].event, &err), &err);
 }
 
-static void send_now(void *data)
+const char *id_of(unsigned number)
 {
-    struct post *post = data;
-    cat_publish(f.broker, &post->publish);
+    static char id[16];
+    snprintf(id, sizeof id, "%u", number);
+    return id;
 }
 
 void post_send(struct post *post)
 {
-    fixture_call(send_now, post);
-}
-
-static bool post_is_done(void *data)
-{
-    return ((struct post *)data)->done;
+    rig_enter(&f.rig);
+    cat_publish(f.broker, &post->publish);
+    rig_leave(&f.rig);
 }
 
 void post_wait(struct post *post)
 {
-    assert_true(chassis_sim_run(f.rig.sim, 10 * CHASSIS_NS_PER_S, post_is_done, post));
+    assert_true(rig_wait(&f.rig, &post->done, 10));
 }
 
-int post_one(const char *stream, const char *id, uint64_t *ret_sequence)
+struct outcome post_finish(struct post *post)
 {
-    struct post *post = post_new(stream);
-    post_add(post, id, NULL, NULL, 0);
     post_send(post);
     post_wait(post);
     int rc = post->publish.status != 0 ? post->publish.status : post->events[0].status;
-    if (ret_sequence != NULL) {
-        *ret_sequence = post->events[0].sequence;
-    }
+    struct outcome first = {rc, post->events[0].sequence, post->events[0].duplicate};
     post_free(post);
-    return rc;
+    return first;
+}
+
+struct outcome post_one(const char *stream, const char *id)
+{
+    struct post *post = post_new(stream);
+    post_add(post, id, NULL, NULL, 0);
+    return post_finish(post);
+}
+
+void post_type(const char *id, const char *type)
+{
+    struct post *post = post_new("");
+    post_add(post, id, type, NULL, 0);
+    assert_int_equal(post_finish(post).status, 0);
+}
+
+uint64_t sequence_of(const char *stream, const char *id)
+{
+    struct outcome stored = post_one(stream, id);
+    assert_int_equal(stored.status, 0);
+    return stored.sequence;
 }
 
 void publish_many(const char *stream, unsigned first, unsigned n, unsigned batch)
@@ -212,14 +203,9 @@ void publish_many(const char *stream, unsigned first, unsigned n, unsigned batch
     for (unsigned i = 0; i < n; i += batch) {
         struct post *post = post_new(stream);
         for (unsigned k = i; k < i + batch && k < n; k++) {
-            char id[16];
-            snprintf(id, sizeof id, "%u", first + k);
-            post_add(post, id, NULL, NULL, 0);
+            post_add(post, id_of(first + k), NULL, NULL, 0);
         }
-        post_send(post);
-        post_wait(post);
-        assert_int_equal(post->publish.status, 0);
-        post_free(post);
+        assert_int_equal(post_finish(post).status, 0);
     }
 }
 
@@ -265,82 +251,59 @@ static void seen_ended(void *data, int status, const struct chassis_error *err)
     s->err = *err;
 }
 
-static void seen_open_now(void *data)
-{
-    struct seen *s = data;
-    static const struct cat_reader_ops ops = {seen_event, seen_pause, seen_gap, seen_ended};
-    s->options.ops = &ops;
-    s->options.data = s;
-    s->rc = cat_reader_open(f.broker, &s->options, &s->reader, &s->err);
-    if (s->rc == 0) {
-        cat_reader_wake(s->reader);
-    }
-}
-
 struct seen *seen_open(const char *stream, struct cat_start start, unsigned room)
 {
+    static const struct cat_reader_ops ops = {seen_event, seen_pause, seen_gap, seen_ended};
     struct seen *s = calloc(1, sizeof *s);
     snprintf(s->stream, sizeof s->stream, "%s", stream);
-    s->options.stream = chassis_view_str(s->stream);
-    s->options.start = start;
+    struct cat_reader_options options = {
+        .stream = V(s->stream), .start = start, .ops = &ops, .data = s};
     s->room = room;
-    fixture_call(seen_open_now, s);
+    rig_enter(&f.rig);
+    assert_no_error(cat_reader_open(f.broker, &options, &s->reader, &s->err), &s->err);
+    cat_reader_wake(s->reader);
+    rig_leave(&f.rig);
     return s;
-}
-
-static void seen_wake_now(void *data)
-{
-    cat_reader_wake(((struct seen *)data)->reader);
 }
 
 void seen_more(struct seen *s, unsigned room)
 {
     s->room = room;
-    fixture_call(seen_wake_now, s);
-}
-
-static void seen_close_now(void *data)
-{
-    cat_reader_close(((struct seen *)data)->reader);
+    rig_enter(&f.rig);
+    cat_reader_wake(s->reader);
+    rig_leave(&f.rig);
 }
 
 void seen_close(struct seen *s)
 {
-    if (s->rc == 0 && s->reader != NULL) {
-        fixture_call(seen_close_now, s);
-    }
+    rig_enter(&f.rig);
+    cat_reader_close(s->reader);
+    rig_leave(&f.rig);
     free(s);
 }
 
-struct enough {
-    struct seen *seen;
-    unsigned n;
-};
-
 static bool seen_enough(void *data)
 {
-    struct enough *e = data;
-    return e->seen->n >= e->n;
+    struct seen *s = data;
+    return s->n >= s->awaited;
 }
 
 bool seen_wait(struct seen *s, unsigned n)
 {
-    struct enough e = {s, n};
-    return chassis_sim_run(f.rig.sim, 10 * CHASSIS_NS_PER_S, seen_enough, &e) && s->n == n;
+    s->awaited = n;
+    return chassis_sim_run(f.rig.sim, 10 * CHASSIS_NS_PER_S, seen_enough, s) && s->n == n;
 }
 
 /* ---- streams ---- */
 
 struct cat_stream_config named(const char *name)
 {
-    return (struct cat_stream_config){.name = chassis_view_str(name)};
+    return (struct cat_stream_config){.name = V(name)};
 }
 
 struct change {
-    const struct cat_stream_config *config;
-    const char *name;
-    uint64_t keep_from, keep_events, purged;
-    int kind, status;
+    uint64_t purged;
+    int status;
     bool done;
 };
 
@@ -361,81 +324,110 @@ static void on_purged(void *data, int status, uint64_t purged, const struct chas
     on_change(data, status, err);
 }
 
-static void change_now(void *data)
-{
-    struct change *c = data;
-    switch (c->kind) {
-    case 0:
-        cat_stream_create(f.broker, c->config, on_change, c);
-        break;
-    case 1:
-        cat_stream_update(f.broker, c->config, on_change, c);
-        break;
-    case 2:
-        cat_stream_delete(f.broker, chassis_view_str(c->name), on_change, c);
-        break;
-    default:
-        cat_stream_purge(f.broker, chassis_view_str(c->name), c->keep_from, c->keep_events,
-                         on_purged, c);
-    }
-}
-
-static bool change_is_done(void *data)
-{
-    return ((struct change *)data)->done;
-}
-
-static int change(struct change *c)
+static struct change change_begin(void)
 {
     chassis_error_clear(&change_err);
-    fixture_call(change_now, c);
-    assert_true(chassis_sim_run(f.rig.sim, 10 * CHASSIS_NS_PER_S, change_is_done, c));
+    rig_enter(&f.rig);
+    return (struct change){0};
+}
+
+static int change_wait(struct change *c)
+{
+    rig_leave(&f.rig);
+    assert_true(rig_wait(&f.rig, &c->done, 10));
     return c->status;
 }
 
 int stream_create(const struct cat_stream_config *config)
 {
-    struct change c = {.kind = 0, .config = config};
-    return change(&c);
+    struct change c = change_begin();
+    cat_stream_create(f.broker, config, on_change, &c);
+    return change_wait(&c);
+}
+
+struct cat_stream_config stream_made(struct cat_stream_config config)
+{
+    assert_no_error(stream_create(&config), &change_err);
+    return config;
 }
 
 int stream_update(const struct cat_stream_config *config)
 {
-    struct change c = {.kind = 1, .config = config};
-    return change(&c);
+    struct change c = change_begin();
+    cat_stream_update(f.broker, config, on_change, &c);
+    return change_wait(&c);
 }
 
 int stream_delete(const char *name)
 {
-    struct change c = {.kind = 2, .name = name};
-    return change(&c);
+    struct change c = change_begin();
+    cat_stream_delete(f.broker, V(name), on_change, &c);
+    return change_wait(&c);
 }
 
 int stream_purge(const char *name, uint64_t keep_from, uint64_t keep_events, uint64_t *ret_purged)
 {
-    struct change c = {.kind = 3, .name = name, .keep_from = keep_from, .keep_events = keep_events};
-    int rc = change(&c);
+    struct change c = change_begin();
+    cat_stream_purge(f.broker, V(name), keep_from, keep_events, on_purged, &c);
+    int rc = change_wait(&c);
     if (ret_purged != NULL) {
         *ret_purged = c.purged;
     }
     return rc;
 }
 
-struct get {
-    const char *name;
-    struct cat_stream_info *info;
-    int rc;
-};
-
-static void get_now(void *data)
-{
-    struct get *g = data;
-    g->rc = cat_stream_get(f.broker, chassis_view_str(g->name), g->info, &f.rig.err);
-}
-
 int stream_get(const char *name, struct cat_stream_info *ret_info)
 {
-    struct get g = {name, ret_info, 0};
-    fixture_call(get_now, &g);
-    return g.rc;
+    rig_enter(&f.rig);
+    int rc = cat_stream_get(f.broker, V(name), ret_info, &f.rig.err);
+    rig_leave(&f.rig);
+    return rc;
+}
+
+struct cat_stream_info info_of(const char *name)
+{
+    struct cat_stream_info info;
+    assert_int_equal(stream_get(name, &info), 0);
+    return info;
+}
+
+/* ---- the backend "far" ---- */
+
+static struct cat_log_ops far_ops;
+
+static int fake_append(struct cat_log *log, struct cat_append *append, struct chassis_error *err)
+{
+    return chassis_error_set(err, CHASSIS_UNAVAILABLE, "the far server says no");
+}
+static void fake_cancel(struct cat_log *log, struct cat_read *read)
+{
+}
+static void fake_close(struct cat_log *log)
+{
+}
+static void fake_open(struct cat_log_engine *engine, const struct cat_log_options *options,
+                      void (*opened)(void *data, struct cat_log *log,
+                                     const struct chassis_error *err),
+                      void *data)
+{
+    static struct cat_log log = {.ops = &far_ops};
+    opened(data, &log, NULL);
+}
+static int fake_engine(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
+                       struct chassis_error *err)
+{
+    static const struct cat_log_engine_ops ops = {.open = fake_open};
+    static struct cat_log_engine engine = {&ops, "far"};
+    *ret_engine = &engine;
+    return 0;
+}
+
+void fixture_add_far_engine(struct cat_log_ops ops)
+{
+    far_ops = ops;
+    far_ops.append = fake_append;
+    far_ops.cancel = fake_cancel;
+    far_ops.close = far_ops.destroy = fake_close;
+    f.options.engine = fake_engine;
+    fixture_reopen(false);
 }

@@ -10,6 +10,9 @@
 
 enum { EVENTS_MAX = 512, TEXT_MAX = 48 };
 
+static const struct cat_start earliest = {.kind = CAT_START_EARLIEST};
+static const struct cat_start new_ones = {.kind = CAT_START_NEW};
+
 struct fixture {
     struct rig rig;
     struct cat_broker *broker;
@@ -17,7 +20,6 @@ struct fixture {
     struct chassis_clock *clock;
     int64_t ahead_ns; /* somebody set the wall clock */
     int rc;
-    bool closed;
 };
 extern struct fixture f;
 
@@ -31,6 +33,8 @@ void fixture_kill(void); /* the process only */
 void fixture_run_ms(uint64_t ms);
 /* Run `fn` on the loop. */
 void fixture_call(void (*fn)(void *data), void *data);
+/* Reopens with a backend "far" whose server takes nothing. `ops` say what is read there. */
+void fixture_add_far_engine(struct cat_log_ops ops);
 
 /* A publish of up to EVENTS_MAX events, and what became of it. */
 struct post {
@@ -49,23 +53,31 @@ void post_add(struct post *post, const char *id, const char *type,
               const struct cat_attribute *attributes, size_t n);
 void post_send(struct post *post);
 void post_wait(struct post *post);
-/* Publish one event and wait; its status. */
-int post_one(const char *stream, const char *id, uint64_t *ret_sequence);
+struct outcome { /* of the first event of a post */
+    int status;
+    uint64_t sequence;
+    bool duplicate;
+};
+struct outcome post_finish(struct post *post); /* sends, waits and frees */
+/* Publish one event and wait. */
+struct outcome post_one(const char *stream, const char *id);
+uint64_t sequence_of(const char *stream, const char *id); /* it must be accepted */
+void post_type(const char *id, const char *type);         /* the same, by the streams' rules */
+const char *id_of(unsigned number);                       /* valid until the next call */
 /* Publish events "first" … "first + n - 1" as batches of `batch`. */
 void publish_many(const char *stream, unsigned first, unsigned n, unsigned batch);
 
 /* A reader that remembers ids. */
 struct seen {
     struct cat_reader *reader;
-    struct cat_reader_options options;
     char stream[64];
     char ids[4096][TEXT_MAX];
     uint64_t sequences[4096];
     int64_t times[4096];
-    unsigned n, room, gaps, pauses;
+    unsigned n, awaited, room, gaps, pauses;
     uint64_t gap_from, gap_to, next;
     char gap_stream[64];
-    int ended, rc;
+    int ended;
     struct chassis_error err;
 };
 struct seen *seen_open(const char *stream, struct cat_start start, unsigned room);
@@ -81,5 +93,9 @@ int stream_delete(const char *name);
 int stream_purge(const char *name, uint64_t keep_from, uint64_t keep_events, uint64_t *ret_purged);
 int stream_get(const char *name, struct cat_stream_info *ret_info);
 extern struct chassis_error change_err;
+struct cat_stream_info info_of(const char *name);
+/* Creates a stream and gives its configuration: make_stream(.name = V("s"), .events_max = 3). */
+#define make_stream(...) stream_made((struct cat_stream_config){__VA_ARGS__})
+struct cat_stream_config stream_made(struct cat_stream_config config);
 
 #endif

@@ -3,31 +3,9 @@
 
 #include <malloc.h>
 
-static const struct cat_start earliest = {.kind = CAT_START_EARLIEST};
-
-static struct cat_stream_info info_of(const char *name)
-{
-    struct cat_stream_info info;
-    assert_int_equal(stream_get(name, &info), 0);
-    return info;
-}
-
 static void change_to(const struct cat_stream_config *config)
 {
-    if (stream_update(config) != 0) {
-        fail_msg("%s", change_err.text);
-    }
-}
-
-/* One event of a type by the streams' rules. */
-static void post_type(const char *id, const char *type)
-{
-    struct post *post = post_new("");
-    post_add(post, id, type, NULL, 0);
-    post_send(post);
-    post_wait(post);
-    assert_int_equal(post->events[0].status, 0);
-    post_free(post);
+    assert_no_error(stream_update(config), &change_err);
 }
 
 /* ---- limits ---- */
@@ -35,8 +13,7 @@ static void post_type(const char *id, const char *type)
 static void a_lowered_limit_holds_at_once(void **state)
 {
     fixture_begin(1, 1 << 20);
-    struct cat_stream_config config = named("s");
-    assert_int_equal(stream_create(&config), 0);
+    struct cat_stream_config config = make_stream(.name = V("s"));
     publish_many("s", 1, 100, 10);
     struct seen *s = seen_open("s", earliest, 5);
     assert_true(seen_wait(s, 5));
@@ -64,9 +41,7 @@ static void a_lowered_limit_holds_at_once(void **state)
     fixture_reopen(true);
     assert_int_equal(info_of("s").events, 0);
     assert_int_equal(info_of("s").config.age_max_ms, 5000);
-    uint64_t sequence;
-    assert_int_equal(post_one("s", "101", &sequence), 0);
-    assert_int_equal(sequence, 101);
+    assert_int_equal(sequence_of("s", "101"), 101);
     config.age_max_ms = 0; /* and no limit again */
     change_to(&config);
     fixture_run_ms(200000);
@@ -77,33 +52,29 @@ static void a_lowered_limit_holds_at_once(void **state)
 static void the_largest_event_and_what_happens_when_full_can_change(void **state)
 {
     fixture_begin(2, 1 << 20);
-    struct cat_stream_config config = named("s");
-    assert_int_equal(stream_create(&config), 0);
+    struct cat_stream_config config = make_stream(.name = V("s"));
     publish_many("s", 1, 3, 3);
     config.event_bytes_max = 10;
     change_to(&config);
-    assert_int_equal(post_one("s", "4", NULL), CHASSIS_TOO_LARGE);
+    assert_int_equal(post_one("s", "4").status, CHASSIS_TOO_LARGE);
     config.event_bytes_max = 0;
     config.events_max = 3;
     config.when_full = CAT_REFUSE_NEW;
     change_to(&config);
-    assert_int_equal(post_one("s", "4", NULL), CHASSIS_RESOURCE_EXHAUSTED);
+    assert_int_equal(post_one("s", "4").status, CHASSIS_RESOURCE_EXHAUSTED);
     config.when_full = CAT_DISCARD_OLD;
     change_to(&config);
-    assert_int_equal(post_one("s", "4", NULL), 0);
+    assert_int_equal(post_one("s", "4").status, 0);
     assert_int_equal(info_of("s").log.first, 2);
     fixture_end();
 }
 
 static void changed_rules_count_from_then_on(void **state)
 {
-    struct cat_selection dots = {.type = chassis_view_str("order.*.paid")};
-    struct cat_selection slashes = {.source = chassis_view_str("/test"),
-                                    .type = chassis_view_str("order/>")};
+    struct cat_selection dots = {.type = V("order.*.paid")};
+    struct cat_selection slashes = {.source = V("/test"), .type = V("order/>")};
     fixture_begin(3, 1 << 20);
-    struct cat_stream_config config = named("s");
-    config.takes = (struct record_list){&dots, 1};
-    assert_int_equal(stream_create(&config), 0);
+    struct cat_stream_config config = make_stream(.name = V("s"), .takes = {&dots, 1});
     post_type("1", "order.eu.paid");
     post_type("2", "order/eu/paid");
     assert_int_equal(info_of("s").events, 1);
@@ -126,33 +97,28 @@ static void changed_rules_count_from_then_on(void **state)
 static void the_dedupe_window_can_change(void **state)
 {
     fixture_begin(4, 1 << 20);
-    struct cat_stream_config config = named("s");
-    config.dedupe_ms = 0;
-    assert_int_equal(stream_create(&config), 0);
-    assert_int_equal(post_one("s", "x", NULL), 0);
-    assert_int_equal(post_one("s", "x", NULL), 0);
+    struct cat_stream_config config = make_stream(.name = V("s"), .dedupe_ms = 0);
+    assert_int_equal(post_one("s", "x").status, 0);
+    assert_int_equal(post_one("s", "x").status, 0);
     assert_int_equal(info_of("s").events, 2);
     config.dedupe_ms = 60000;
     change_to(&config);
-    uint64_t sequence;
-    assert_int_equal(post_one("s", "x", &sequence), 0); /* it knows what was stored before */
-    assert_in_range(sequence, 1, 2);
+    assert_in_range(sequence_of("s", "x"), 1, 2); /* it knows what was stored before */
     assert_int_equal(info_of("s").events, 2);
     fixture_run_ms(5000);
     config.dedupe_ms = 1000;
     change_to(&config);
-    assert_int_equal(post_one("s", "x", NULL), 0);
+    assert_int_equal(post_one("s", "x").status, 0);
     assert_int_equal(info_of("s").events, 3);
-    assert_int_equal(post_one("s", "y", NULL), 0);
+    assert_int_equal(post_one("s", "y").status, 0);
     fixture_run_ms(5000);
     config.dedupe_ms = 60000;
     change_to(&config);
-    assert_int_equal(post_one("s", "y", &sequence), 0);
-    assert_int_equal(sequence, 4);
+    assert_int_equal(sequence_of("s", "y"), 4);
     assert_int_equal(info_of("s").events, 4);
     config.dedupe_ms = 0;
     change_to(&config);
-    assert_int_equal(post_one("s", "y", NULL), 0);
+    assert_int_equal(post_one("s", "y").status, 0);
     assert_int_equal(info_of("s").events, 5);
     fixture_end();
 }
@@ -162,41 +128,27 @@ static void on_updated(void *data, int status, const struct chassis_error *err)
     *(int *)data = status;
 }
 
-struct update {
-    struct cat_stream_config config;
-    int status;
-};
-
-static void update_now(void *data)
-{
-    struct update *u = data;
-    cat_stream_update(f.broker, &u->config, on_updated, &u->status);
-}
-
 /* While the stream's past is being read for a narrower one. */
 static void a_window_widened_while_the_past_is_read_is_not_forgotten(void **state)
 {
     for (uint64_t step_us = 0; step_us < 1000; step_us += 50) {
         fixture_begin(200 + step_us, 4 << 20);
-        struct update u = {.config = named("s"), .status = 1};
-        u.config.dedupe_ms = 1000;
-        assert_int_equal(stream_create(&u.config), 0);
-        assert_int_equal(post_one("s", "old", NULL), 0);
+        int status = 1;
+        struct cat_stream_config config = make_stream(.name = V("s"), .dedupe_ms = 1000);
+        assert_int_equal(post_one("s", "old").status, 0);
         fixture_run_ms(5000);
         publish_many("s", 0, 8000, 500);
         f.rig.options.cache_bytes_per_stream = 1; /* reads go to the workers */
         fixture_reopen(false);
-        u.config.dedupe_ms = 60000;
-        fixture_call(update_now, &u);
+        config.dedupe_ms = 60000;
+        rig_enter(&f.rig);
+        cat_stream_update(f.broker, &config, on_updated, &status);
+        rig_leave(&f.rig);
         rig_run(&f.rig, step_us * 1000);
-        struct post *post = post_new("s");
-        post_add(post, "0", NULL, NULL, 0);
-        post_send(post); /* begins to read */
-        post_wait(post);
-        post_free(post);
+        post_one("s", "0"); /* begins to read */
         fixture_run_ms(100);
-        assert_int_equal(u.status, 0);
-        assert_int_equal(post_one("s", "old", NULL), 0);
+        assert_int_equal(status, 0);
+        assert_int_equal(post_one("s", "old").status, 0);
         assert_int_equal(info_of("s").events, 8001);
         fixture_end();
     }
@@ -208,19 +160,16 @@ static void a_changed_interval_counts_from_the_next_event_on(void **state)
     unsigned lost = 0;
     for (uint64_t seed = 0; seed < 20; seed++) {
         fixture_begin(100 + seed, 1 << 20);
-        struct cat_stream_config config = named("s");
-        config.durability = CAT_INTERVAL;
-        config.interval_ms = 60000;
-        assert_int_equal(stream_create(&config), 0);
+        struct cat_stream_config config =
+            make_stream(.name = V("s"), .durability = CAT_INTERVAL, .interval_ms = 60000);
         fixture_run_ms(seed);
-        assert_int_equal(post_one("s", "1", NULL), 0);
+        assert_int_equal(post_one("s", "1").status, 0);
         fixture_reopen(true);
         lost += info_of("s").events == 0;
-        config.interval_ms = 60000;
         uint64_t before = info_of("s").events;
         config.interval_ms = 1;
         change_to(&config);
-        assert_int_equal(post_one("s", "2", NULL), 0);
+        assert_int_equal(post_one("s", "2").status, 0);
         fixture_reopen(true);
         assert_int_equal(info_of("s").events, before + 1);
         fixture_end();
@@ -234,28 +183,28 @@ static void what_cannot_change_is_refused_by_its_name(void **state)
     struct cat_stream_config config = named("s"), other;
     assert_int_equal(stream_update(&config), CHASSIS_NOT_FOUND);
     assert_int_equal(stream_create(&config), 0);
-    assert_int_equal(post_one("s", "1", NULL), 0);
+    assert_int_equal(post_one("s", "1").status, 0);
     const enum cat_durability durabilities[] = {CAT_INTERVAL, CAT_MEMORY};
     for (unsigned i = 0; i < 2; i++) {
         other = config;
         other.durability = durabilities[i];
         other.events_max = 1; /* nothing of it is done */
         assert_int_equal(stream_update(&other), CHASSIS_FAILED_PRECONDITION);
-        assert_non_null(strstr(change_err.text, "durability"));
+        assert_contains(change_err.text, "durability");
     }
     other = config;
-    other.backend = chassis_view_str("nats");
+    other.backend = V("nats");
     assert_int_equal(stream_update(&other), CHASSIS_FAILED_PRECONDITION);
-    assert_non_null(strstr(change_err.text, "backend"));
+    assert_contains(change_err.text, "backend");
     other = config;
     other.event_bytes_max = CAT_EVENT_BYTES_MAX + 1;
     assert_int_equal(stream_update(&other), CHASSIS_INVALID_ARGUMENT);
-    assert_non_null(strstr(change_err.text, "event_bytes_max"));
-    struct cat_selection bad = {.subject = chassis_view_str("a.>.b")};
+    assert_contains(change_err.text, "event_bytes_max");
+    struct cat_selection bad = {.subject = V("a.>.b")};
     other = config;
     other.takes = (struct record_list){&bad, 1};
     assert_int_equal(stream_update(&other), CHASSIS_INVALID_ARGUMENT);
-    assert_non_null(strstr(change_err.text, "takes[0].subject"));
+    assert_contains(change_err.text, "takes[0].subject");
     assert_int_equal(info_of("s").config.events_max, 0);
     fixture_reopen(true);
     assert_int_equal(info_of("s").config.events_max, 0);
@@ -308,17 +257,9 @@ static void a_description_knows_rate_and_times(void **state)
 
 /* ---- refusals ---- */
 
-/* An engine whose server takes nothing. */
-static int fake_append(struct cat_log *log, struct cat_append *append, struct chassis_error *err)
-{
-    return chassis_error_set(err, CHASSIS_UNAVAILABLE, "the far server says no");
-}
 static void fake_read(struct cat_log *log, struct cat_read *read)
 {
     read->done(read, 0, read->from, NULL);
-}
-static void fake_cancel(struct cat_log *log, struct cat_read *read)
-{
 }
 static struct {
     void (*found)(void *data, int status, uint64_t sequence);
@@ -351,36 +292,11 @@ static uint64_t fake_at_bytes(struct cat_log *log, uint64_t bytes_max)
 static void fake_trim(struct cat_log *log, uint64_t through)
 {
 }
-static void fake_close(struct cat_log *log)
-{
-}
-static void fake_open(struct cat_log_engine *engine, const struct cat_log_options *options,
-                      void (*opened)(void *data, struct cat_log *log,
-                                     const struct chassis_error *err),
-                      void *data)
-{
-    static const struct cat_log_ops ops = {
-        .append = fake_append,
-        .read = fake_read,
-        .cancel = fake_cancel,
-        .at_time = fake_at_time,
-        .state = fake_state,
-        .at_bytes = fake_at_bytes,
-        .trim = fake_trim,
-        .close = fake_close,
-        .destroy = fake_close,
-    };
-    static struct cat_log log = {.ops = &ops};
-    opened(data, &log, NULL);
-}
-static int fake_engine(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
-                       struct chassis_error *err)
-{
-    static const struct cat_log_engine_ops ops = {.open = fake_open};
-    static struct cat_log_engine engine = {&ops, "far"};
-    *ret_engine = &engine;
-    return 0;
-}
+static const struct cat_log_ops slow_log = {.read = fake_read,
+                                            .at_time = fake_at_time,
+                                            .state = fake_state,
+                                            .at_bytes = fake_at_bytes,
+                                            .trim = fake_trim};
 
 static void each_refused_event_is_told_why_and_the_others_are_stored(void **state)
 {
@@ -395,37 +311,25 @@ static void each_refused_event_is_told_why_and_the_others_are_stored(void **stat
                     {0, ""},
                     {CHASSIS_TOO_LARGE, "stream 'small' takes at most 20"},
                     {CHASSIS_UNAVAILABLE, "the far server says no"}};
-    struct cat_selection far = {.type = chassis_view_str("far")};
-    struct cat_selection small = {.type = chassis_view_str("small")};
-    struct cat_selection full = {.type = chassis_view_str("full")};
+    struct cat_selection far = {.type = V("far")};
+    struct cat_selection small = {.type = V("small")};
+    struct cat_selection full = {.type = V("full")};
     fixture_begin(8, 1 << 20);
-    f.options.engine = fake_engine;
-    fixture_reopen(false);
-    struct cat_stream_config config = named("far");
-    config.takes = (struct record_list){&far, 1};
-    config.backend = chassis_view_str("far");
-    assert_int_equal(stream_create(&config), 0);
-    config = named("small");
-    config.takes = (struct record_list){&small, 1};
-    config.event_bytes_max = 20;
-    assert_int_equal(stream_create(&config), 0);
-    config = named("full");
-    config.takes = (struct record_list){&full, 1};
-    config.events_max = 1;
-    config.when_full = CAT_REFUSE_NEW;
-    assert_int_equal(stream_create(&config), 0);
-    assert_int_equal(post_one("full", "first", NULL), 0);
+    fixture_add_far_engine(slow_log);
+    make_stream(.name = V("far"), .takes = {&far, 1}, .backend = V("far"));
+    make_stream(.name = V("small"), .takes = {&small, 1}, .event_bytes_max = 20);
+    make_stream(.name = V("full"), .takes = {&full, 1}, .events_max = 1,
+                .when_full = CAT_REFUSE_NEW);
+    assert_int_equal(post_one("full", "first").status, 0);
     struct post *post = post_new("");
     for (unsigned i = 0; i < 7; i++) {
-        char id[8];
-        snprintf(id, sizeof id, "%u", i);
-        post_add(post, id, types[i], NULL, 0);
+        post_add(post, id_of(i), types[i], NULL, 0);
     }
     post_send(post);
     post_wait(post);
     for (unsigned i = 0; i < 7; i++) {
         assert_int_equal(post->events[i].status, expected[i].status);
-        assert_non_null(strstr(post->why[i], expected[i].why));
+        assert_contains(post->why[i], expected[i].why);
         assert_int_equal(post->why[i][0] == '\0', expected[i].status == 0);
     }
     assert_int_equal(post->publish.status, CHASSIS_UNAVAILABLE);
@@ -439,11 +343,8 @@ static void a_reader_may_go_while_its_place_is_looked_for(void **state)
 {
     for (int deleted = 0; deleted < 2; deleted++) {
         fixture_begin(11, 1 << 20);
-        f.options.engine = fake_engine;
-        fixture_reopen(false);
-        struct cat_stream_config config = named("far");
-        config.backend = chassis_view_str("far");
-        assert_int_equal(stream_create(&config), 0);
+        fixture_add_far_engine(slow_log);
+        make_stream(.name = V("far"), .backend = V("far"));
         struct cat_start at = {.kind = CAT_START_TIME, .time_ns = 1};
         n_asked = 0;
         struct seen *s = seen_open("far", at, 10);
@@ -456,7 +357,7 @@ static void a_reader_may_go_while_its_place_is_looked_for(void **state)
         fixture_run_ms(10);
         fixture_call(answer_now, NULL);
         fixture_run_ms(10);
-        assert_int_equal(post_one("default", "1", NULL), 0);
+        assert_int_equal(post_one("default", "1").status, 0);
         fixture_end();
     }
 }
@@ -465,14 +366,10 @@ static void a_stream_may_go_while_its_events_are_looked_for(void **state)
 {
     for (int age = 0; age < 2; age++) {
         fixture_begin(12, 1 << 20);
-        f.options.engine = fake_engine;
-        fixture_reopen(false);
-        struct cat_stream_config config = named("far");
-        config.backend = chassis_view_str("far");
-        config.dedupe_ms = age == 0 ? 60000 : 0;
-        config.age_max_ms = age == 0 ? 0 : 1000;
+        fixture_add_far_engine(slow_log);
         n_asked = 0;
-        assert_int_equal(stream_create(&config), 0);
+        make_stream(.name = V("far"), .backend = V("far"), .dedupe_ms = age == 0 ? 60000 : 0,
+                    .age_max_ms = age == 0 ? 0 : 1000);
         struct post *post = post_new("far");
         post_add(post, "1", NULL, NULL, 0);
         if (age == 0) {
@@ -488,7 +385,7 @@ static void a_stream_may_go_while_its_events_are_looked_for(void **state)
         post_free(post);
         fixture_call(answer_now, NULL);
         fixture_run_ms(10);
-        assert_int_equal(post_one("default", "1", NULL), 0);
+        assert_int_equal(post_one("default", "1").status, 0);
         fixture_reopen(false);
         fixture_end();
     }
@@ -501,15 +398,13 @@ static void a_slow_stream_does_not_pin_the_segments_of_a_fast_one(void **state)
 {
     enum { ROUNDS = 60 };
     fixture_begin(10, 64 << 10);
-    struct cat_stream_config slow = named("slow"), fast = named("fast");
-    fast.events_max = 200;
-    assert_int_equal(stream_create(&slow), 0);
-    assert_int_equal(stream_create(&fast), 0);
+    make_stream(.name = V("slow"));
+    make_stream(.name = V("fast"), .events_max = 200);
     uint64_t most = 0;
     for (unsigned i = 0; i < ROUNDS; i++) {
         char id[16];
         snprintf(id, sizeof id, "s%u", i);
-        assert_int_equal(post_one("slow", id, NULL), 0);
+        assert_int_equal(post_one("slow", id).status, 0);
         publish_many("fast", i * 1000, 1000, 100);
         fixture_run_ms(3000); /* floors become durable, space is given back */
         uint64_t used = chassis_sim_disk_used(f.rig.host);
@@ -556,11 +451,9 @@ static void make_many(void *data)
     for (unsigned i = m->from; i < m->from + m->n; i++) {
         char name[32];
         name_of(i, name);
-        struct cat_selection rule = {.type = chassis_view_str(name)};
-        struct cat_stream_config config = {.name = chassis_view_str(name),
-                                           .takes = {&rule, 1},
-                                           .age_max_ms = 3600000,
-                                           .dedupe_ms = 120000};
+        struct cat_selection rule = {.type = V(name)};
+        struct cat_stream_config config = {
+            .name = V(name), .takes = {&rule, 1}, .age_max_ms = 3600000, .dedupe_ms = 120000};
         cat_stream_create(f.broker, &config, on_made, NULL);
     }
 }
@@ -583,7 +476,7 @@ static int list_one(void *data, const struct cat_stream_info *info)
 
 static void list_many(void *data)
 {
-    cat_stream_list(f.broker, chassis_view_str("many."), chassis_view(NULL, 0), list_one, data);
+    cat_stream_list(f.broker, V("many."), chassis_view(NULL, 0), list_one, data);
 }
 
 static void a_hundred_thousand_streams_are_fine(void **state)
@@ -604,10 +497,7 @@ static void a_hundred_thousand_streams_are_fine(void **state)
             name_of(k, name);
             post_add(post, name, name, NULL, 0);
         }
-        post_send(post);
-        post_wait(post);
-        assert_int_equal(post->publish.status, 0);
-        post_free(post);
+        assert_int_equal(post_finish(post).status, 0);
     }
     fixture_reopen(true);
     size_t each = (mallinfo2().uordblks - before) / STREAMS;
@@ -619,14 +509,12 @@ static void a_hundred_thousand_streams_are_fine(void **state)
     assert_int_equal(info_of("default").events, 0);
     for (unsigned i = 0; i < STREAMS; i += 9973) {
         char name[32];
-        uint64_t sequence;
         name_of(i, name);
         struct seen *s = seen_open(name, earliest, 10);
         assert_true(seen_wait(s, 1));
         assert_string_equal(s->ids[0], name);
         seen_close(s);
-        assert_int_equal(post_one(name, name, &sequence), 0); /* stored before */
-        assert_int_equal(sequence, 1);
+        assert_int_equal(sequence_of(name, name), 1); /* stored before */
         assert_int_equal(stream_delete(name), 0);
     }
     fixture_end();

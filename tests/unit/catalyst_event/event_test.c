@@ -6,8 +6,6 @@
 #include "catalyst/event/event.h"
 #include "core/message_broker/actors/v1/actors.pb-c.h"
 
-#define V(text) chassis_view_str(text)
-
 static struct cat_event_parts plain(void)
 {
     struct cat_event_parts parts = {
@@ -15,11 +13,19 @@ static struct cat_event_parts plain(void)
     return parts;
 }
 
-static int parse(const struct chassis_buf *bytes, struct cat_event *event,
-                 struct chassis_error *err)
+static struct chassis_buf *built(const struct cat_event_parts *parts)
 {
-    chassis_error_clear(err);
-    return cat_event_parse(chassis_buf_view(bytes), event, err);
+    struct chassis_buf *out = test_buf();
+    cat_event_build(parts, out);
+    return out;
+}
+
+static struct cat_event accepted(const struct chassis_buf *bytes)
+{
+    struct cat_event event;
+    struct chassis_error err = {0};
+    assert_error(cat_event_parse(chassis_buf_view(bytes), &event, &err), &err, 0, "");
+    return event;
 }
 
 /* The bytes are refused, and the text names `rule`. */
@@ -28,20 +34,12 @@ static void refused(const struct chassis_buf *bytes, const char *rule)
     struct chassis_error err = {0};
     struct cat_event event;
     char begin[64];
-    int rc = parse(bytes, &event, &err);
+    int rc = cat_event_parse(chassis_buf_view(bytes), &event, &err);
     snprintf(begin, sizeof begin, "rule '%s': ", rule);
     if (rc >= 0 || strncmp(err.text, begin, strlen(begin)) != 0) {
         fail_msg("expected %s, got %d %s", rule, rc, err.text);
     }
     assert_int_equal(cat_event_parse(chassis_buf_view(bytes), &event, NULL), rc);
-}
-
-static void refused_parts(const struct cat_event_parts *parts, const char *rule)
-{
-    struct chassis_buf bytes = {0};
-    cat_event_build(parts, &bytes);
-    refused(&bytes, rule);
-    chassis_buf_fini(&bytes);
 }
 
 static void refused_attribute(const char *name, struct cat_value value, const char *rule)
@@ -50,22 +48,16 @@ static void refused_attribute(const char *name, struct cat_value value, const ch
     struct cat_attribute attribute = {V(name), value};
     parts.attributes = &attribute;
     parts.attribute_count = 1;
-    refused_parts(&parts, rule);
+    refused(built(&parts), rule);
 }
 
-static void accepted_attribute(const char *name, struct cat_value value, struct cat_event *event,
-                               struct chassis_buf *bytes)
+static void accepted_attribute(const char *name, struct cat_value value, struct cat_event *event)
 {
     struct cat_event_parts parts = plain();
     struct cat_attribute attribute = {V(name), value};
-    struct chassis_error err = {0};
     parts.attributes = &attribute;
     parts.attribute_count = 1;
-    chassis_buf_clear(bytes);
-    cat_event_build(&parts, bytes);
-    if (parse(bytes, event, &err) != 0) {
-        fail_msg("%s", err.text);
-    }
+    *event = accepted(built(&parts));
     struct cat_value found;
     assert_true(cat_event_attribute(event, V(name), &found));
     assert_true(cat_value_eq(&found, &value));
@@ -73,7 +65,7 @@ static void accepted_attribute(const char *name, struct cat_value value, struct 
     struct cat_event_place at = {0};
     struct cat_attribute first;
     assert_true(cat_event_next_attribute(event, &at, &first));
-    assert_true(chassis_view_eq(first.name, V(name)));
+    assert_view_text(first.name, name);
     assert_false(cat_event_next_attribute(event, &at, &first));
 }
 
@@ -87,35 +79,33 @@ static void what_is_required_must_be_there(void **state)
 {
     struct cat_event_parts parts = plain();
     parts.id = V("");
-    refused_parts(&parts, "id-required");
+    refused(built(&parts), "id-required");
     parts = plain();
     parts.source = V("");
-    refused_parts(&parts, "source-required");
+    refused(built(&parts), "source-required");
     parts.source = V("a b");
-    refused_parts(&parts, "source-uri-reference");
+    refused(built(&parts), "source-uri-reference");
     parts = plain();
     parts.type = V("");
-    refused_parts(&parts, "type-required");
+    refused(built(&parts), "type-required");
     parts = plain();
     parts.spec_version = V("0.3");
-    refused_parts(&parts, "specversion");
-    struct chassis_buf bytes = {0};
-    refused(&bytes, "id-required"); /* nothing at all */
-    cat_build_required(&bytes, "id", V("1"));
-    refused(&bytes, "source-required");
-    cat_build_required(&bytes, "source", V("s"));
-    refused(&bytes, "type-required");
-    cat_build_required(&bytes, "type", V("t"));
-    refused(&bytes, "specversion");
-    cat_build_required(&bytes, "specversion", V("1.0"));
-    struct cat_event event;
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
-    cat_build_required(&bytes, "id", V("2"));
-    refused(&bytes, "attribute-duplicate");
-    chassis_buf_clear(&bytes);
-    cat_build_required(&bytes, "id", V(""));
-    refused(&bytes, "id-required");
-    chassis_buf_fini(&bytes);
+    refused(built(&parts), "specversion");
+    struct chassis_buf *bytes = test_buf();
+    refused(bytes, "id-required"); /* nothing at all */
+    cat_build_required(bytes, "id", V("1"));
+    refused(bytes, "source-required");
+    cat_build_required(bytes, "source", V("s"));
+    refused(bytes, "type-required");
+    cat_build_required(bytes, "type", V("t"));
+    refused(bytes, "specversion");
+    cat_build_required(bytes, "specversion", V("1.0"));
+    accepted(bytes);
+    cat_build_required(bytes, "id", V("2"));
+    refused(bytes, "attribute-duplicate");
+    chassis_buf_clear(bytes);
+    cat_build_required(bytes, "id", V(""));
+    refused(bytes, "id-required");
 }
 
 static void texts_are_clean_and_short(void **state)
@@ -126,26 +116,22 @@ static void texts_are_clean_and_short(void **state)
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct cat_event_parts parts = plain();
         parts.id = V(bad[i]);
-        refused_parts(&parts, "string-characters");
+        refused(built(&parts), "string-characters");
         refused_attribute("subject", typed(CAT_STRING, bad[i]), "string-characters");
     }
     struct cat_event_parts parts = plain();
     static char text[CAT_EVENT_TEXT_MAX + 1];
     memset(text, 'x', sizeof text);
     parts.type = chassis_view(text, CAT_EVENT_TEXT_MAX);
-    struct chassis_buf bytes = {0};
-    struct cat_event event;
-    cat_event_build(&parts, &bytes);
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
+    struct cat_event event = accepted(built(&parts));
     parts.type.len++;
-    refused_parts(&parts, "attribute-size");
+    refused(built(&parts), "attribute-size");
     struct cat_value value = cat_value_string(chassis_view(text, CAT_EVENT_TEXT_MAX));
-    accepted_attribute("long", value, &event, &bytes);
+    accepted_attribute("long", value, &event);
     value.text.len++;
     refused_attribute("long", value, "attribute-size");
     accepted_attribute("wide", typed(CAT_STRING, "caf\xc3\xa9 \xf0\x9f\x98\x80 \xe2\x82\xac"),
-                       &event, &bytes);
-    chassis_buf_fini(&bytes);
+                       &event);
 }
 
 static void names_of_attributes_obey_the_convention(void **state)
@@ -160,12 +146,10 @@ static void names_of_attributes_obey_the_convention(void **state)
     refused_attribute(longest, cat_value_boolean(true), "attribute-name");
     longest[CAT_EVENT_TEXT_MAX] = 0;
     struct cat_event event;
-    struct chassis_buf bytes = {0};
-    accepted_attribute(longest, cat_value_boolean(true), &event, &bytes);
-    accepted_attribute("0digits9", cat_value_boolean(false), &event, &bytes);
-    accepted_attribute("isDurable", cat_value_boolean(true), &event, &bytes);
+    accepted_attribute(longest, cat_value_boolean(true), &event);
+    accepted_attribute("0digits9", cat_value_boolean(false), &event);
+    accepted_attribute("isDurable", cat_value_boolean(true), &event);
     assert_int_equal(event.durable, 1);
-    chassis_buf_fini(&bytes);
 }
 
 /* An entry of the map written by hand, as a stranger might. */
@@ -210,11 +194,9 @@ static void entries_by_strangers_are_refused_by_rule(void **state)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct cat_event_parts parts = plain();
-        struct chassis_buf bytes = {0};
-        cat_event_build(&parts, &bytes);
-        put_entry(&bytes, rows[i].name, rows[i].value, rows[i].len);
-        refused(&bytes, rows[i].rule);
-        chassis_buf_fini(&bytes);
+        struct chassis_buf *bytes = built(&parts);
+        put_entry(bytes, rows[i].name, rows[i].value, rows[i].len);
+        refused(bytes, rows[i].rule);
     }
 }
 
@@ -229,37 +211,33 @@ static void no_attribute_is_given_twice_and_there_is_a_limit(void **state)
     }
     parts.attributes = attributes;
     parts.attribute_count = CAT_EVENT_ATTRIBUTES_MAX + 1;
-    refused_parts(&parts, "attribute-count");
+    refused(built(&parts), "attribute-count");
     parts.attribute_count--;
-    struct chassis_buf bytes = {0};
-    struct cat_event event;
-    cat_event_build(&parts, &bytes);
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
+    struct cat_event event = accepted(built(&parts));
     assert_int_equal(event.attribute_count, CAT_EVENT_ATTRIBUTES_MAX);
     struct cat_event_place at = {0};
     struct cat_value value;
     struct cat_attribute a;
     for (int i = 0; i < CAT_EVENT_ATTRIBUTES_MAX; i++) {
         assert_true(cat_event_next_attribute(&event, &at, &a));
-        assert_true(chassis_view_eq(a.name, V(names[i])));
+        assert_view_text(a.name, names[i]);
         assert_int_equal(a.value.integer, -i);
     }
     assert_true(cat_event_attribute(&event, V("a9999"), &value));
     assert_int_equal(value.integer, -9999);
     assert_false(cat_event_attribute(&event, V("b"), &value));
-    chassis_buf_fini(&bytes);
     attributes[9000].name = V("a3");
-    refused_parts(&parts, "attribute-duplicate");
+    refused(built(&parts), "attribute-duplicate");
     parts.attribute_count = 10;
     attributes[5].name = V("a3");
-    refused_parts(&parts, "attribute-duplicate");
+    refused(built(&parts), "attribute-duplicate");
     attributes[0] = (struct cat_attribute){V("isdurable"), cat_value_boolean(true)};
     attributes[1] = (struct cat_attribute){V("isDurable"), cat_value_boolean(true)};
     parts.attribute_count = 2;
-    refused_parts(&parts, "attribute-duplicate");
+    refused(built(&parts), "attribute-duplicate");
     attributes[0] = (struct cat_attribute){V("delayms"), cat_value_integer(10)};
     attributes[1] = (struct cat_attribute){V("notbefore"), cat_value_timestamp(1, 0)};
-    refused_parts(&parts, "delay-once");
+    refused(built(&parts), "delay-once");
 }
 
 static void known_attributes_have_their_types(void **state)
@@ -284,68 +262,63 @@ static void known_attributes_have_their_types(void **state)
     refused_attribute("x", cat_value_timestamp(253402300800, 0), "attribute-timestamp");
 
     struct cat_event event;
-    struct chassis_buf b = {0};
-    accepted_attribute("x", cat_value_timestamp(253402300799, 0), &event, &b);
-    accepted_attribute("subject", typed(CAT_STRING, "room 7"), &event, &b);
-    assert_true(chassis_view_eq(event.subject, V("room 7")));
-    accepted_attribute("partitionkey", typed(CAT_STRING, "k"), &event, &b);
-    assert_true(chassis_view_eq(event.partitionkey, V("k")));
-    accepted_attribute("time", cat_value_timestamp(-62135596800, 999999999), &event, &b);
+    accepted_attribute("x", cat_value_timestamp(253402300799, 0), &event);
+    accepted_attribute("subject", typed(CAT_STRING, "room 7"), &event);
+    assert_view_text(event.subject, "room 7");
+    accepted_attribute("partitionkey", typed(CAT_STRING, "k"), &event);
+    assert_view_text(event.partitionkey, "k");
+    accepted_attribute("time", cat_value_timestamp(-62135596800, 999999999), &event);
     assert_true(event.has_time && event.time.seconds == -62135596800);
-    accepted_attribute("time", typed(CAT_STRING, "2018-04-26T14:48:09.5+02:00"), &event, &b);
+    accepted_attribute("time", typed(CAT_STRING, "2018-04-26T14:48:09.5+02:00"), &event);
     assert_int_equal(cat_timestamp_ms(event.time), 1524746889500);
-    accepted_attribute("expirytime", cat_value_timestamp(7, 0), &event, &b);
+    accepted_attribute("expirytime", cat_value_timestamp(7, 0), &event);
     assert_true(event.has_expirytime && event.expirytime.seconds == 7);
-    accepted_attribute("notbefore", typed(CAT_STRING, "1970-01-01T00:00:09Z"), &event, &b);
+    accepted_attribute("notbefore", typed(CAT_STRING, "1970-01-01T00:00:09Z"), &event);
     assert_true(event.has_notbefore && event.notbefore.seconds == 9);
-    accepted_attribute("delayms", typed(CAT_STRING, "1500"), &event, &b);
+    accepted_attribute("delayms", typed(CAT_STRING, "1500"), &event);
     assert_int_equal(event.delay_ms, 1500);
-    accepted_attribute("delayms", cat_value_integer(0), &event, &b);
+    accepted_attribute("delayms", cat_value_integer(0), &event);
     assert_int_equal(event.delay_ms, 0);
     assert_int_equal(event.durable, -1);
-    accepted_attribute("isdurable", typed(CAT_STRING, "false"), &event, &b);
+    accepted_attribute("isdurable", typed(CAT_STRING, "false"), &event);
     assert_int_equal(event.durable, 0);
-    accepted_attribute("dataschema", typed(CAT_URI, "https://example.com/s#v1"), &event, &b);
+    accepted_attribute("dataschema", typed(CAT_URI, "https://example.com/s#v1"), &event);
     accepted_attribute("datacontenttype", typed(CAT_STRING, "text/plain; charset=\"u\\\"8\""),
-                       &event, &b);
-    accepted_attribute("binary", typed(CAT_BYTES, "\x01\xff"), &event, &b);
+                       &event);
+    accepted_attribute("binary", typed(CAT_BYTES, "\x01\xff"), &event);
     assert_true(event.subject.data == NULL && !event.has_time && event.delay_ms == -1);
-    chassis_buf_fini(&b);
 }
 
 static void data_comes_once_and_is_what_it_says(void **state)
 {
     struct cat_event_parts parts = plain();
-    struct cat_event event;
-    struct chassis_buf bytes = {0};
     parts.data_kind = CAT_DATA_TEXT;
     parts.data = V("\xff");
-    refused_parts(&parts, "data-text");
+    refused(built(&parts), "data-text");
     parts.data = chassis_view("a\0b", 3);
-    refused_parts(&parts, "data-text");
+    refused(built(&parts), "data-text");
     parts.data_kind = CAT_DATA_PROTO;
     parts.data = V("\x12\x01x"); /* no type_url */
-    refused_parts(&parts, "data-proto");
+    refused(built(&parts), "data-proto");
     parts.data = V("\x0a\x05x");
-    refused_parts(&parts, "data-proto");
+    refused(built(&parts), "data-proto");
     parts.data = V("\x0a\x03"
                    "a/b"
                    "\x12\x02hi");
-    cat_event_build(&parts, &bytes);
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
+    struct chassis_buf *bytes = built(&parts);
+    struct cat_event event = accepted(bytes);
     struct chassis_view type_url, value;
     cat_event_proto(&event, &type_url, &value);
     assert_true(chassis_view_eq(type_url, V("a/b")) && chassis_view_eq(value, V("hi")));
-    cat_build_data(&bytes, CAT_DATA_BINARY, V(""));
-    refused(&bytes, "data-once");
-    chassis_buf_clear(&bytes);
+    cat_build_data(bytes, CAT_DATA_BINARY, V(""));
+    refused(bytes, "data-once");
+    chassis_buf_clear(bytes);
     parts.data_kind = CAT_DATA_BINARY;
     parts.data = chassis_view("\0\xff", 2);
-    cat_event_build(&parts, &bytes);
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
+    cat_event_build(&parts, bytes);
+    event = accepted(bytes);
     assert_int_equal(event.data_kind, CAT_DATA_BINARY);
     assert_true(chassis_view_eq(event.data, parts.data));
-    chassis_buf_fini(&bytes);
 }
 
 static void edits_replace_add_and_remove(void **state)
@@ -358,28 +331,26 @@ static void edits_replace_add_and_remove(void **state)
                                     {V("absent"), {.type = CAT_NONE}},
                                     {V("time"), cat_value_timestamp(5, 6)},
                                     {V("sequence"), typed(CAT_STRING, "42")}};
-    struct chassis_buf bytes = {0}, out = {0};
+    struct chassis_buf *bytes = test_buf(), *out = test_buf();
     struct cat_event event, edited;
     struct cat_value value;
     parts.attributes = had;
     parts.attribute_count = 3;
     parts.data_kind = CAT_DATA_TEXT;
     parts.data = V("payload");
-    cat_event_build(&parts, &bytes);
-    chassis_buf_append(&bytes, "\xc2\x3e\x01z", 4); /* an unknown field, 1000 */
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
-    cat_event_edit(&event, edits, 4, &out);
-    assert_int_equal(parse(&out, &edited, NULL), 0);
+    cat_event_build(&parts, bytes);
+    chassis_buf_append(bytes, "\xc2\x3e\x01z", 4); /* an unknown field, 1000 */
+    event = accepted(bytes);
+    cat_event_edit(&event, edits, 4, out);
+    edited = accepted(out);
     assert_int_equal(edited.attribute_count, 3);
     assert_true(cat_event_attribute(&edited, V("keep"), &value) && value.integer == 1);
     assert_false(cat_event_attribute(&edited, V("drop"), &value));
     assert_true(edited.time.seconds == 5 && edited.time.nanos == 6);
     assert_true(cat_event_attribute(&edited, V("sequence"), &value));
-    assert_true(chassis_view_eq(edited.data, V("payload")));
+    assert_view_text(edited.data, "payload");
     assert_true(chassis_view_eq(edited.id, event.id));
-    assert_non_null(memmem(out.data, out.len, "\xc2\x3e\x01z", 4));
-    chassis_buf_fini(&bytes);
-    chassis_buf_fini(&out);
+    assert_non_null(memmem(out->data, out->len, "\xc2\x3e\x01z", 4));
 }
 
 typedef Core__MessageBroker__Actors__V1__CloudEvent pb_event;
@@ -395,16 +366,16 @@ static void protobuf_writes_what_parses(void **state)
     core__message_broker__actors__v1__cloud_event__init(&message);
     core__message_broker__actors__v1__cloud_event__cloud_event_attribute_value__init(&value);
     core__message_broker__actors__v1__cloud_event__attributes_entry__init(&entry);
-    message.id = (char *)(uintptr_t) "1";
-    message.source = (char *)(uintptr_t) "urn:x";
-    message.spec_version = (char *)(uintptr_t) "1.0";
-    message.type = (char *)(uintptr_t) "t";
+    message.id = "1";
+    message.source = "urn:x";
+    message.spec_version = "1.0";
+    message.type = "t";
     time.seconds = -1;
     time.nanos = 7;
     value.attr_case =
         CORE__MESSAGE_BROKER__ACTORS__V1__CLOUD_EVENT__CLOUD_EVENT_ATTRIBUTE_VALUE__ATTR_CE_TIMESTAMP;
     value.ce_timestamp = &time;
-    entry.key = (char *)(uintptr_t) "time";
+    entry.key = "time";
     entry.value = &value;
     message.attributes = entries;
     message.n_attributes = 1;
@@ -414,7 +385,7 @@ static void protobuf_writes_what_parses(void **state)
     struct chassis_error err;
     assert_int_equal(cat_event_parse(chassis_view(room, len), &event, &err), 0);
     assert_true(event.has_time && event.time.seconds == -1 && event.time.nanos == 7);
-    assert_true(chassis_view_eq(event.source, V("urn:x")));
+    assert_view_text(event.source, "urn:x");
 }
 
 static void protobuf_reads_what_is_built(void **state)
@@ -427,14 +398,13 @@ static void protobuf_reads_what_is_built(void **state)
         {V("t"), cat_value_timestamp(-9, 10)}, {V("e"), typed(CAT_STRING, "")},
         {V("f"), cat_value_boolean(false)},    {V("z"), cat_value_timestamp(0, 0)},
     };
-    struct chassis_buf bytes = {0};
     parts.attributes = attributes;
     parts.attribute_count = sizeof attributes / sizeof attributes[0];
     parts.data_kind = CAT_DATA_TEXT;
     parts.data = V("hello");
-    cat_event_build(&parts, &bytes);
+    struct chassis_buf *bytes = built(&parts);
     pb_event *m =
-        core__message_broker__actors__v1__cloud_event__unpack(NULL, bytes.len, bytes.data);
+        core__message_broker__actors__v1__cloud_event__unpack(NULL, bytes->len, bytes->data);
     assert_non_null(m);
     assert_string_equal(m->id, "A234");
     assert_string_equal(m->source, "/sensors/7");
@@ -454,39 +424,30 @@ static void protobuf_reads_what_is_built(void **state)
         m->attributes[8]->value->attr_case,
         CORE__MESSAGE_BROKER__ACTORS__V1__CLOUD_EVENT__CLOUD_EVENT_ATTRIBUTE_VALUE__ATTR_CE_BOOLEAN);
     core__message_broker__actors__v1__cloud_event__free_unpacked(m, NULL);
-    struct cat_event event;
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
+    struct cat_event event = accepted(bytes);
     struct cat_event_place at = {0};
     for (struct cat_attribute a; cat_event_next_attribute(&event, &at, &a);) {
         assert_true(cat_value_eq(&a.value, &attributes[at.i - 1].value));
     }
-    chassis_buf_fini(&bytes);
 }
 
 static void events_have_a_largest_size(void **state)
 {
     struct cat_event_parts parts = plain();
-    struct chassis_buf bytes = {0};
-    struct cat_event event;
     uint8_t *data = calloc(1, CAT_EVENT_SIZE_MAX);
     parts.data_kind = CAT_DATA_BINARY;
     parts.data = chassis_view(data, CAT_EVENT_SIZE_MAX - 64);
-    cat_event_build(&parts, &bytes);
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
+    accepted(built(&parts));
     parts.data.len += 64;
-    refused_parts(&parts, "event-size");
-    chassis_buf_fini(&bytes);
+    refused(built(&parts), "event-size");
     free(data);
 }
 
 static void required_attributes_are_found_by_name(void **state)
 {
     struct cat_event_parts parts = plain();
-    struct chassis_buf bytes = {0};
-    struct cat_event event;
     struct cat_value value;
-    cat_event_build(&parts, &bytes);
-    assert_int_equal(parse(&bytes, &event, NULL), 0);
+    struct cat_event event = accepted(built(&parts));
     assert_true(cat_event_attribute(&event, V("id"), &value) &&
                 chassis_view_eq(value.text, V("A234")));
     assert_true(cat_event_attribute(&event, V("source"), &value) && value.type == CAT_URI_REF);
@@ -496,29 +457,26 @@ static void required_attributes_are_found_by_name(void **state)
                 chassis_view_eq(value.text, V("1.0")));
     assert_false(cat_event_attribute(&event, V("data"), &value));
     assert_false(cat_event_attribute(&event, V("subject"), &value));
-    chassis_buf_fini(&bytes);
 }
 
 static void a_batch_is_read_event_by_event(void **state)
 {
     struct cat_event_parts parts = plain();
-    struct chassis_buf bytes = {0}, batch = {0};
+    struct chassis_buf *bytes = test_buf(), *batch = test_buf();
     struct chassis_view rest, one;
-    cat_event_build(&parts, &bytes);
-    cat_batch_append(&batch, chassis_buf_view(&bytes));
-    chassis_buf_append(&batch, "\x10\x05", 2); /* unknown */
-    cat_batch_append(&batch, chassis_buf_view(&bytes));
-    rest = chassis_buf_view(&batch);
+    cat_event_build(&parts, bytes);
+    cat_batch_append(batch, chassis_buf_view(bytes));
+    chassis_buf_append(batch, "\x10\x05", 2); /* unknown */
+    cat_batch_append(batch, chassis_buf_view(bytes));
+    rest = chassis_buf_view(batch);
     for (int i = 0; i < 2; i++) {
         assert_int_equal(cat_batch_next(&rest, &one, NULL), 1);
-        assert_true(chassis_view_eq(one, chassis_buf_view(&bytes)));
+        assert_true(chassis_view_eq(one, chassis_buf_view(bytes)));
     }
     assert_int_equal(cat_batch_next(&rest, &one, NULL), 0);
     assert_int_equal(cat_batch_next(&rest, &one, NULL), 0);
     rest = chassis_view("\x0a\x05x", 3);
     assert_int_equal(cat_batch_next(&rest, &one, NULL), CHASSIS_MALFORMED);
-    chassis_buf_fini(&bytes);
-    chassis_buf_fini(&batch);
 }
 
 static void any_cut_is_refused_or_smaller(void **state)
@@ -526,23 +484,21 @@ static void any_cut_is_refused_or_smaller(void **state)
     struct cat_event_parts parts = plain();
     struct cat_attribute attributes[] = {{V("subject"), typed(CAT_STRING, "s")},
                                          {V("time"), cat_value_timestamp(1524746889, 1)}};
-    struct chassis_buf bytes = {0};
     struct cat_event event;
     parts.attributes = attributes;
     parts.attribute_count = 2;
     parts.data_kind = CAT_DATA_BINARY;
     parts.data = V("0123456789");
-    cat_event_build(&parts, &bytes);
+    struct chassis_buf *bytes = built(&parts);
     unsigned ok = 0;
-    for (size_t n = 0; n < bytes.len; n++) {
+    for (size_t n = 0; n < bytes->len; n++) {
         uint8_t *cut =
             malloc(n != 0 ? n : 1); /* exactly as large: a read beyond shows under asan */
-        memcpy(cut, bytes.data, n);
+        memcpy(cut, bytes->data, n);
         ok += cat_event_parse(chassis_view(cut, n), &event, NULL) == 0;
         free(cut);
     }
     assert_int_equal(ok, 3); /* after the type, the subject, the time */
-    chassis_buf_fini(&bytes);
 }
 
 int main(void)

@@ -5,78 +5,66 @@
 #include "catalyst/event/http.h"
 #include "catalyst/event/json.h"
 
-#define V(text) chassis_view_str(text)
-#define HEAD    "\"specversion\":\"1.0\",\"id\":\"1\",\"source\":\"/s\",\"type\":\"t\""
+#define HEAD "\"specversion\":\"1.0\",\"id\":\"1\",\"source\":\"/s\",\"type\":\"t\""
 
-struct fixture {
+static struct { /* the last event read or written */
     struct chassis_buf bytes, text;
     struct cat_event event;
     struct chassis_error err;
-};
+} f;
 
-static void fini(struct fixture *f)
+static void read_json(const char *json)
 {
-    chassis_buf_fini(&f->bytes);
-    chassis_buf_fini(&f->text);
-}
-
-static void read_json(struct fixture *f, const char *json)
-{
-    chassis_buf_clear(&f->bytes);
-    if (cat_json_read(V(json), &f->bytes, &f->err) != 0) {
-        fail_msg("%s: %s", json, f->err.text);
+    chassis_buf_clear(&f.bytes);
+    if (cat_json_read(V(json), &f.bytes, &f.err) != 0) {
+        fail_msg("%s: %s", json, f.err.text);
     }
-    assert_int_equal(cat_event_parse(chassis_buf_view(&f->bytes), &f->event, NULL), 0);
+    assert_int_equal(cat_event_parse(chassis_buf_view(&f.bytes), &f.event, NULL), 0);
 }
 
-static const char *write_json(struct fixture *f)
+static const char *write_json(void)
 {
-    chassis_buf_clear(&f->text);
-    cat_json_write(&f->event, &f->text);
-    return (const char *)f->text.data;
+    chassis_buf_clear(&f.text);
+    cat_json_write(&f.event, &f.text);
+    return (const char *)f.text.data;
 }
 
 /* Reads as JSON and writes as `same`. */
 static void round_trip(const char *json, const char *same)
 {
-    struct fixture f = {0};
-    read_json(&f, json);
-    assert_string_equal(write_json(&f), same);
-    fini(&f);
+    read_json(json);
+    assert_string_equal(write_json(), same);
 }
 
 static void refused(const char *json, const char *part)
 {
-    struct fixture f = {0};
+    chassis_buf_clear(&f.bytes);
     chassis_buf_append_str(&f.bytes, "kept");
-    assert_true(cat_json_read(V(json), &f.bytes, &f.err) < 0);
+    chassis_error_clear(&f.err);
+    assert_true(cat_json_read(V(test_json("%s", json)), &f.bytes, &f.err) < 0);
     if (strstr(f.err.text, part) == NULL) {
         fail_msg("%s: '%s' expected in '%s'", json, part, f.err.text);
     }
     assert_int_equal(f.bytes.len, 4);
-    fini(&f);
 }
 
 static void attributes_keep_their_types(void **state)
 {
-    struct fixture f = {0};
     struct cat_value v;
-    read_json(&f, "{\"b\":true,\"i\":-5,\"s\":\"\\u00e9x\",\"n\":null,\"subject\":null,"
-                  "\"time\":\"2018-04-05T17:31:00+01:00\",\"dataschema\":\"a:b\"," HEAD "}");
+    read_json("{\"b\":true,\"i\":-5,\"s\":\"\\u00e9x\",\"n\":null,\"subject\":null,"
+              "\"time\":\"2018-04-05T17:31:00+01:00\",\"dataschema\":\"a:b\"," HEAD "}");
     assert_true(cat_event_attribute(&f.event, V("b"), &v) && v.type == CAT_BOOLEAN && v.boolean);
     assert_true(cat_event_attribute(&f.event, V("i"), &v) && v.type == CAT_INTEGER);
     assert_int_equal(v.integer, -5);
     assert_true(cat_event_attribute(&f.event, V("s"), &v) && v.type == CAT_STRING);
-    assert_true(chassis_view_eq(v.text, V("\xc3\xa9x")));
+    assert_view_text(v.text, "\xc3\xa9x");
     assert_false(cat_event_attribute(&f.event, V("n"), &v));
     assert_true(f.event.subject.data == NULL);
     assert_true(cat_event_attribute(&f.event, V("time"), &v) && v.type == CAT_TIMESTAMP);
     assert_true(cat_event_attribute(&f.event, V("dataschema"), &v) && v.type == CAT_URI);
     assert_int_equal(f.event.data_kind, CAT_DATA_NONE);
-    assert_string_equal(write_json(&f),
-                        "{" HEAD ",\"b\":true,\"i\":-5,\"s\":\"\xc3\xa9x\","
-                        "\"time\":\"2018-04-05T16:31:00Z\",\"dataschema\":\"a:b\"}");
-    fini(&f);
+    assert_string_equal(write_json(), "{" HEAD ",\"b\":true,\"i\":-5,\"s\":\"\xc3\xa9x\","
+                                      "\"time\":\"2018-04-05T16:31:00Z\",\"dataschema\":\"a:b\"}");
 }
 
 static void data_follows_its_content_type(void **state)
@@ -96,21 +84,18 @@ static void data_follows_its_content_type(void **state)
     round_trip("{" HEAD ",\"data_base64\":null}", "{" HEAD "}");
     round_trip("{" HEAD ",\"data\":1.5}",
                "{" HEAD ",\"datacontenttype\":\"application/json\",\"data\":1.5}");
-    struct fixture f = {0};
-    read_json(&f, "{" HEAD ",\"data\": {\"a\": 1} }");
+    read_json("{" HEAD ",\"data\": {\"a\": 1} }");
     assert_int_equal(f.event.data_kind, CAT_DATA_TEXT);
-    assert_true(chassis_view_eq(f.event.data, V("{\"a\": 1}")));
-    read_json(&f, "{" HEAD ",\"datacontenttype\":\"text/plain\",\"data\":\"a\\nb\"}");
-    assert_true(chassis_view_eq(f.event.data, V("a\nb")));
-    read_json(&f, "{" HEAD ",\"data_base64\":\"eyAieHl6IjogMTIzIH0=\"}");
+    assert_view_text(f.event.data, "{\"a\": 1}");
+    read_json("{" HEAD ",\"datacontenttype\":\"text/plain\",\"data\":\"a\\nb\"}");
+    assert_view_text(f.event.data, "a\nb");
+    read_json("{" HEAD ",\"data_base64\":\"eyAieHl6IjogMTIzIH0=\"}");
     assert_true(f.event.data_kind == CAT_DATA_BINARY && f.event.datacontenttype.data == NULL);
-    fini(&f);
 }
 
 /* An event of parts as JSON. */
 static void written(enum cat_data kind, const char *data, const char *type, const char *tail)
 {
-    struct fixture f = {0};
     struct cat_attribute attribute = {V("datacontenttype"), cat_value_string(V(type))};
     struct cat_event_parts parts = {.id = V("1"),
                                     .source = V("/s"),
@@ -119,34 +104,31 @@ static void written(enum cat_data kind, const char *data, const char *type, cons
                                     .attribute_count = type[0] != 0,
                                     .data_kind = kind,
                                     .data = V(data)};
-    char expected[512];
+    chassis_buf_clear(&f.bytes);
     cat_event_build(&parts, &f.bytes);
     assert_int_equal(cat_event_parse(chassis_buf_view(&f.bytes), &f.event, NULL), 0);
-    snprintf(expected, sizeof expected, "{" HEAD "%s}", tail);
-    assert_string_equal(write_json(&f), expected);
-    struct chassis_buf again = {0}; /* and reads again */
-    assert_int_equal(cat_json_read(chassis_buf_view(&f.text), &again, NULL), 0);
-    chassis_buf_fini(&again);
-    fini(&f);
+    assert_string_equal(write_json(), test_json("{" HEAD "%s}", tail));
+    struct chassis_buf *again = test_buf(); /* and reads again */
+    assert_int_equal(cat_json_read(chassis_buf_view(&f.text), again, NULL), 0);
 }
 
 static void data_of_any_kind_can_be_written(void **state)
 {
-    written(CAT_DATA_TEXT, "plain", "", ",\"data\":\"plain\"");
+    written(CAT_DATA_TEXT, "plain", "", ",'data':'plain'");
     written(CAT_DATA_TEXT, "{broken", "application/json",
-            ",\"datacontenttype\":\"application/json\",\"data_base64\":\"e2Jyb2tlbg==\"");
+            ",'datacontenttype':'application/json','data_base64':'e2Jyb2tlbg=='");
     written(CAT_DATA_TEXT, "", "application/json",
-            ",\"datacontenttype\":\"application/json\",\"data_base64\":\"\"");
+            ",'datacontenttype':'application/json','data_base64':''");
     written(CAT_DATA_BINARY, "{}", "application/json",
-            ",\"datacontenttype\":\"application/json\",\"data_base64\":\"e30=\"");
+            ",'datacontenttype':'application/json','data_base64':'e30='");
     written(CAT_DATA_PROTO,
             "\x0a\x05"
             "x.y/z"
             "\x12\x01"
             "A",
             "",
-            ",\"datacontenttype\":\"application/protobuf\",\"dataschema\":\"https://x.y/z\","
-            "\"data_base64\":\"QQ==\"");
+            ",'datacontenttype':'application/protobuf','dataschema':'https://x.y/z',"
+            "'data_base64':'QQ=='");
 }
 
 static void bad_json_is_refused_by_place_or_rule(void **state)
@@ -156,23 +138,22 @@ static void bad_json_is_refused_by_place_or_rule(void **state)
     refused("{" HEAD "} x", "something follows");
     refused("{" HEAD, "'}' expected");
     refused("{" HEAD ",}", "string is expected");
-    refused("{" HEAD ",\"id\":\"2\"}", "attribute-duplicate");
-    refused("{\"specversion\":\"1.0\",\"id\":1,\"source\":\"/s\",\"type\":\"t\"}", "string");
-    refused("{\"specversion\":\"1.0\",\"id\":null,\"source\":\"/s\",\"type\":\"t\"}",
-            "rule 'id-required'");
-    refused("{" HEAD ",\"X\":1}", "rule 'attribute-name'");
-    refused("{" HEAD ",\"x\":1.0}", "rule 'attribute-integer'");
-    refused("{" HEAD ",\"x\":1e3}", "rule 'attribute-integer'");
-    refused("{" HEAD ",\"x\":2147483648}", "rule 'attribute-integer'");
-    refused("{" HEAD ",\"x\":{}}", "rule 'attribute-type'");
-    refused("{" HEAD ",\"x\":[]}", "rule 'attribute-type'");
-    refused("{" HEAD ",\"time\":\"now\"}", "rule 'attribute-timestamp'");
-    refused("{" HEAD ",\"data\":1,\"data_base64\":\"\"}", "rule 'data-once'");
-    refused("{" HEAD ",\"data\":1,\"data\":1}", "rule 'data-once'");
-    refused("{" HEAD ",\"data_base64\":\"a\"}", "base64");
-    refused("{" HEAD ",\"datacontenttype\":\"text/plain\",\"data\":{}}", "rule 'data-text'");
-    refused("{" HEAD ",\"datacontenttype\":\"text\",\"data\":\"\"}", "media-type");
-    refused("{" HEAD ",\"data\":[[}", "expected");
+    refused("{" HEAD ",'id':'2'}", "attribute-duplicate");
+    refused("{'specversion':'1.0','id':1,'source':'/s','type':'t'}", "string");
+    refused("{'specversion':'1.0','id':null,'source':'/s','type':'t'}", "rule 'id-required'");
+    refused("{" HEAD ",'X':1}", "rule 'attribute-name'");
+    refused("{" HEAD ",'x':1.0}", "rule 'attribute-integer'");
+    refused("{" HEAD ",'x':1e3}", "rule 'attribute-integer'");
+    refused("{" HEAD ",'x':2147483648}", "rule 'attribute-integer'");
+    refused("{" HEAD ",'x':{}}", "rule 'attribute-type'");
+    refused("{" HEAD ",'x':[]}", "rule 'attribute-type'");
+    refused("{" HEAD ",'time':'now'}", "rule 'attribute-timestamp'");
+    refused("{" HEAD ",'data':1,'data_base64':''}", "rule 'data-once'");
+    refused("{" HEAD ",'data':1,'data':1}", "rule 'data-once'");
+    refused("{" HEAD ",'data_base64':'a'}", "base64");
+    refused("{" HEAD ",'datacontenttype':'text/plain','data':{}}", "rule 'data-text'");
+    refused("{" HEAD ",'datacontenttype':'text','data':''}", "media-type");
+    refused("{" HEAD ",'data':[[}", "expected");
 }
 
 struct items {
@@ -207,7 +188,7 @@ static void a_bad_event_of_a_batch_spoils_only_itself(void **state)
     assert_true(items.status[0] == 0 && items.status[3] == 0);
     assert_int_equal(items.status[1], CHASSIS_MALFORMED);
     assert_int_equal(items.status[2], CHASSIS_INVALID_ARGUMENT);
-    assert_non_null(strstr(items.text[2], "rule 'source-required'"));
+    assert_contains(items.text[2], "rule 'source-required'");
     static const char *const bad[] = {"", "{}", "[", "[{" HEAD "}", "[{" HEAD "}] x", "[1,]"};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         items.n = 0;
@@ -218,9 +199,9 @@ static void a_bad_event_of_a_batch_spoils_only_itself(void **state)
 
 static void headers_are_percent_encoded(void **state)
 {
-    struct chassis_buf out = {0};
-    cat_http_encode(V("Euro \xe2\x82\xac \xf0\x9f\x98\x80 \"%"), &out);
-    assert_string_equal((char *)out.data, "Euro%20%E2%82%AC%20%F0%9F%98%80%20%22%25");
+    struct chassis_buf *out = test_buf();
+    cat_http_encode(V("Euro \xe2\x82\xac \xf0\x9f\x98\x80 \"%"), out);
+    assert_string_equal((char *)out->data, "Euro%20%E2%82%AC%20%F0%9F%98%80%20%22%25");
     static const struct {
         const char *value, *text; /* text NULL: refused */
     } rows[] = {
@@ -240,22 +221,27 @@ static void headers_are_percent_encoded(void **state)
         {"\xff", NULL},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        chassis_buf_clear(&out);
-        int rc = cat_http_decode(V(rows[i].value), &out, NULL);
+        chassis_buf_clear(out);
+        int rc = cat_http_decode(V(rows[i].value), out, NULL);
         if (rows[i].text == NULL) {
             assert_int_equal(rc, CHASSIS_INVALID_ARGUMENT);
-            assert_int_equal(out.len, 0);
+            assert_int_equal(out->len, 0);
         } else {
             assert_int_equal(rc, 0);
-            assert_true(chassis_view_eq(chassis_buf_view(&out), V(rows[i].text)));
+            assert_view_text(chassis_buf_view(out), rows[i].text);
         }
     }
-    chassis_buf_fini(&out);
+}
+
+static void read_http(const struct cat_http_header *headers, size_t n, const char *body)
+{
+    chassis_buf_clear(&f.bytes);
+    assert_ok(cat_http_read(headers, n, V(body), &f.bytes, &f.err));
+    assert_ok(cat_event_parse(chassis_buf_view(&f.bytes), &f.event, NULL));
 }
 
 static void binary_mode_reads_headers_and_body(void **state)
 {
-    struct fixture f = {0};
     struct cat_http_header h[] = {
         {V("Host"), V("x")},
         {V("ce-specversion"), V("1.0")},
@@ -268,29 +254,22 @@ static void binary_mode_reads_headers_and_body(void **state)
         {V("ce-myext"), V("%E2%82%AC")},
         {V("Content-Type"), V("application/json; charset=utf-8")},
     };
-    assert_int_equal(cat_http_read(h, 10, V("{\"a\":1}"), &f.bytes, &f.err), 0);
-    assert_int_equal(cat_event_parse(chassis_buf_view(&f.bytes), &f.event, NULL), 0);
-    assert_true(chassis_view_eq(f.event.id, V("12 34")));
+    read_http(h, 10, "{\"a\":1}");
+    assert_view_text(f.event.id, "12 34");
     assert_int_equal(f.event.data_kind, CAT_DATA_TEXT);
     assert_int_equal(f.event.delay_ms, 50);
     assert_int_equal(f.event.durable, 1);
     struct cat_value v;
     assert_true(cat_event_attribute(&f.event, V("time"), &v) && v.type == CAT_TIMESTAMP);
     assert_true(cat_event_attribute(&f.event, V("myext"), &v) && v.type == CAT_STRING);
-    assert_true(chassis_view_eq(f.event.datacontenttype, V("application/json; charset=utf-8")));
+    assert_view_text(f.event.datacontenttype, "application/json; charset=utf-8");
 
-    chassis_buf_clear(&f.bytes);
-    assert_int_equal(cat_http_read(h, 9, V("{\"a\":1}"), &f.bytes, &f.err), 0);
-    assert_int_equal(cat_event_parse(chassis_buf_view(&f.bytes), &f.event, NULL), 0);
+    read_http(h, 9, "{\"a\":1}");
     assert_int_equal(f.event.data_kind, CAT_DATA_BINARY); /* nothing says it is text */
     h[9].value = V("text/plain; charset=latin1");
-    chassis_buf_clear(&f.bytes);
-    assert_int_equal(cat_http_read(h, 10, V("x"), &f.bytes, &f.err), 0);
-    assert_int_equal(cat_event_parse(chassis_buf_view(&f.bytes), &f.event, NULL), 0);
+    read_http(h, 10, "x");
     assert_int_equal(f.event.data_kind, CAT_DATA_BINARY);
-    chassis_buf_clear(&f.bytes);
-    assert_int_equal(cat_http_read(h, 10, V(""), &f.bytes, &f.err), 0);
-    assert_int_equal(cat_event_parse(chassis_buf_view(&f.bytes), &f.event, NULL), 0);
+    read_http(h, 10, "");
     assert_int_equal(f.event.data_kind, CAT_DATA_NONE);
 
     static const struct {
@@ -306,10 +285,9 @@ static void binary_mode_reads_headers_and_body(void **state)
         h[6] = (struct cat_http_header){V(bad[i].name), V(bad[i].value)};
         chassis_buf_clear(&f.bytes);
         assert_true(cat_http_read(h, 10, V(""), &f.bytes, &f.err) < 0);
-        assert_non_null(strstr(f.err.text, bad[i].rule));
+        assert_contains(f.err.text, bad[i].rule);
         assert_int_equal(f.bytes.len, 0);
     }
-    fini(&f);
 }
 
 static void take_header(void *data, const char *name, const char *value)
@@ -319,14 +297,14 @@ static void take_header(void *data, const char *name, const char *value)
 
 static void binary_mode_writes_headers_and_body(void **state)
 {
-    struct fixture f = {0};
     struct chassis_view body;
-    read_json(&f, "{" HEAD ",\"subject\":\"a b\",\"i\":7,\"data\":[1]}");
+    chassis_buf_clear(&f.text);
+    read_json("{" HEAD ",\"subject\":\"a b\",\"i\":7,\"data\":[1]}");
     cat_http_write(&f.event, take_header, &f.text, &body);
     assert_string_equal((char *)f.text.data,
                         "ce-specversion: 1.0\nce-id: 1\nce-source: /s\nce-type: t\n"
                         "ce-subject: a%20b\nce-i: 7\ncontent-type: application/json\n");
-    assert_true(chassis_view_eq(body, V("[1]")));
+    assert_view_text(body, "[1]");
 
     struct cat_attribute attributes[] = {{V("isDurable"), cat_value_boolean(true)},
                                          {V("empty"), cat_value_string(V(""))}};
@@ -348,8 +326,7 @@ static void binary_mode_writes_headers_and_body(void **state)
                         "ce-specversion: 1.0\nce-id: 1\nce-source: /s\nce-type: t\n"
                         "ce-isdurable: true\nce-empty: \ncontent-type: application/protobuf\n"
                         "ce-dataschema: https://x.y/z\n");
-    assert_true(chassis_view_eq(body, V("hi")));
-    fini(&f);
+    assert_view_text(body, "hi");
 }
 
 static void modes_are_told_by_content_type(void **state)

@@ -40,7 +40,7 @@ static void make_state(struct cat_state *p, struct cat_ranges *ranges, bool orde
     cat_state_take(p, 9, 77, 0, 0);
     cat_state_take(p, 300, 78, UINT64_C(60000000000), 0)->by_wall_clock = true;
     cat_state_deliver(p, cat_state_take(p, 301, 0, 0, 0), &h, 0, WALL - 70000);
-    cat_state_term(p, &h, 301, chassis_view_str("why"));
+    cat_state_term(p, &h, 301, V("why"));
     cat_state_pass(p, 400);
     bool full;
     assert_true(cat_state_reopen(p, 200, 79, 17, &full));
@@ -49,68 +49,46 @@ static void make_state(struct cat_state *p, struct cat_ranges *ranges, bool orde
     cat_ranges_add(ranges, 10, 10);
 }
 
-static void golden_path(char out[512], const char *name)
+static const char *golden_path(const char *name)
 {
-    snprintf(out, 512, "%s/tests/fuzz/catalyst_groups_codec/corpus/%s", getenv("DRAFT_SOURCE"),
-             name);
-}
-
-static size_t read_golden(const char *name, uint8_t kept[4096])
-{
-    char path[512];
-    golden_path(path, name);
-    FILE *f = fopen(path, "rb");
-    assert_non_null(f);
-    size_t n = fread(kept, 1, 4096, f);
-    fclose(f);
-    return n;
+    return test_printf("%s/tests/fuzz/catalyst_groups_codec/corpus/%s", getenv("DRAFT_SOURCE"),
+                       name);
 }
 
 static void compare_golden(const char *name, struct chassis_view bytes)
 {
-    char path[512];
-    uint8_t kept[4096];
-    golden_path(path, name);
-    FILE *f = fopen(path, "rb");
-    if (f == NULL && getenv("GOLDEN_WRITE") != NULL) {
-        f = fopen(path, "wb");
-        assert_int_equal(fwrite(bytes.data, 1, bytes.len, f), bytes.len);
-        fclose(f);
-        return;
+    const char *path = golden_path(name);
+    if (access(path, F_OK) != 0 && getenv("GOLDEN_WRITE") != NULL) {
+        test_write_file(path, bytes);
     }
-    if (f != NULL) {
-        fclose(f);
-    }
-    size_t n = read_golden(name, kept);
-    assert_int_equal(n, bytes.len);
-    assert_memory_equal(kept, bytes.data, n);
+    struct chassis_view kept = test_read_file(path);
+    assert_int_equal(kept.len, bytes.len);
+    assert_memory_equal(kept.data, bytes.data, kept.len);
 }
 
 static void rows_have_the_bytes_they_always_had(void **state)
 {
-    struct chassis_buf b = {0};
+    struct chassis_buf *b = test_buf();
     struct cat_state p;
     struct cat_ranges ranges = {0};
-    cat_group_row_encode(&group_row, &b);
-    compare_golden("group-v2", chassis_buf_view(&b));
+    cat_group_row_encode(&group_row, b);
+    compare_golden("group-v2", chassis_buf_view(b));
     for (unsigned ordered = 0; ordered < 2; ordered++) {
         make_state(&p, &ranges, ordered != 0);
-        chassis_buf_clear(&b);
-        cat_state_row_encode(&p, &ranges, 0, WALL, &b);
-        compare_golden(ordered ? "place-ordered-v3" : "place-v3", chassis_buf_view(&b));
+        chassis_buf_clear(b);
+        cat_state_row_encode(&p, &ranges, 0, WALL, b);
+        compare_golden(ordered ? "place-ordered-v3" : "place-v3", chassis_buf_view(b));
         cat_state_fini(&p);
         cat_ranges_fini(&ranges);
     }
-    chassis_buf_fini(&b);
 }
 
 static void a_row_of_an_older_version_is_understood(void **state)
 {
     struct cat_group_row row;
     struct chassis_error err = {0};
-    uint8_t kept[4096];
-    size_t n = read_golden("group-v1", kept);
-    assert_int_equal(cat_group_row_decode(chassis_view(kept, n), &lists, &row, &err), 0);
+    struct chassis_view kept = test_read_file(golden_path("group-v1"));
+    assert_int_equal(cat_group_row_decode(kept, &lists, &row, &err), 0);
     assert_true(chassis_view_eq(row.config.push.url, group_row.config.push.url));
     assert_int_equal(row.config.push.concurrency, 16);
     assert_int_equal(row.config.push.per_minute, 0);
@@ -124,9 +102,8 @@ static void a_row_of_an_older_version_is_understood(void **state)
                        &(struct cat_state_rules){
                            .deliveries_max = 5, .in_flight_max = 4, .ordered = i % 2 != 0},
                        1);
-        n = read_golden(places[i], kept);
-        assert_int_equal(cat_state_row_decode(chassis_view(kept, n), 1000, WALL, &p, &ranges, &err),
-                         0);
+        kept = test_read_file(golden_path(places[i]));
+        assert_int_equal(cat_state_row_decode(kept, 1000, WALL, &p, &ranges, &err), 0);
         assert_int_equal(p.next, 400);
         assert_int_equal(p.n_entries, i < 2 ? 4 : 5);
         assert_int_equal(cat_state_find(&p, 5)->attempts, 1);
@@ -140,11 +117,11 @@ static void a_row_of_an_older_version_is_understood(void **state)
 
 static void a_configuration_comes_back_as_it_was(void **state)
 {
-    struct chassis_buf b = {0}, again = {0};
+    struct chassis_buf *b = test_buf(), *again = test_buf();
     struct cat_group_row row;
     struct chassis_error err = {0};
-    cat_group_row_encode(&group_row, &b);
-    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &lists, &row, &err), 0);
+    cat_group_row_encode(&group_row, b);
+    assert_int_equal(cat_group_row_decode(chassis_buf_view(b), &lists, &row, &err), 0);
     assert_int_equal(row.number, 4711);
     assert_int_equal(row.created_ns, group_row.created_ns);
     assert_int_equal(row.config.start.time_ns, group_row.config.start.time_ns);
@@ -152,35 +129,33 @@ static void a_configuration_comes_back_as_it_was(void **state)
     assert_true(row.config.ordered_by_key && row.config.push.structured);
     assert_int_equal(row.config.push.per_minute, 600);
     assert_true(chassis_view_eq(row.config.push.url, group_row.config.push.url));
-    cat_group_row_encode(&row, &again);
-    assert_true(chassis_view_eq(chassis_buf_view(&b), chassis_buf_view(&again)));
-    for (size_t cut = 0; cut < b.len; cut++) {
-        assert_int_equal(cat_group_row_decode(chassis_view(b.data, cut), &lists, &row, &err),
+    cat_group_row_encode(&row, again);
+    assert_true(chassis_view_eq(chassis_buf_view(b), chassis_buf_view(again)));
+    for (size_t cut = 0; cut < b->len; cut++) {
+        assert_int_equal(cat_group_row_decode(chassis_view(b->data, cut), &lists, &row, &err),
                          CHASSIS_CORRUPT);
     }
-    chassis_buf_append_byte(&b, 0);
-    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &lists, &row, &err),
+    chassis_buf_append_byte(b, 0);
+    assert_int_equal(cat_group_row_decode(chassis_buf_view(b), &lists, &row, &err),
                      CHASSIS_CORRUPT);
-    b.data[0] = 3;
-    assert_int_equal(cat_group_row_decode(chassis_buf_view(&b), &lists, &row, &err),
+    b->data[0] = 3;
+    assert_int_equal(cat_group_row_decode(chassis_buf_view(b), &lists, &row, &err),
                      CHASSIS_BAD_VERSION);
-    assert_non_null(strstr(err.text, "version 3"));
-    chassis_buf_fini(&b);
-    chassis_buf_fini(&again);
+    assert_contains(err.text, "version 3");
 }
 
 static void what_waited_goes_on_waiting_for_what_is_left(void **state)
 {
-    struct chassis_buf b = {0};
+    struct chassis_buf *b = test_buf();
     struct cat_state p, q;
     struct cat_ranges ranges = {0}, read = {0};
     struct chassis_error err = {0};
     make_state(&p, &ranges, true);
-    cat_state_row_encode(&p, &ranges, 0, WALL, &b);
+    cat_state_row_encode(&p, &ranges, 0, WALL, b);
     cat_state_init(&q, &p.rules, 1);
     /* 40 of 60 s passed while nobody was there. */
-    assert_int_equal(
-        cat_state_row_decode(chassis_buf_view(&b), 1000, WALL + 40000, &q, &read, &err), 0);
+    assert_int_equal(cat_state_row_decode(chassis_buf_view(b), 1000, WALL + 40000, &q, &read, &err),
+                     0);
     assert_int_equal(q.next, 400);
     assert_int_equal(cat_state_floor(&q), 5);
     assert_int_equal(cat_state_due(&q), 1000 + UINT64_C(20000000000));
@@ -195,17 +170,16 @@ static void what_waited_goes_on_waiting_for_what_is_left(void **state)
     assert_int_equal(dead->sequence, 301);
     assert_int_equal(dead->cause, CAT_CAUSE_TERMINATED);
     assert_true(cat_ranges_has(&read, 3) && cat_ranges_has(&read, 10) && !cat_ranges_has(&read, 9));
-    for (size_t cut = 0; cut < b.len; cut++) {
+    for (size_t cut = 0; cut < b->len; cut++) {
         cat_state_seek(&q, 1);
         cat_ranges_fini(&read);
-        assert_int_equal(cat_state_row_decode(chassis_view(b.data, cut), 0, WALL, &q, &read, &err),
+        assert_int_equal(cat_state_row_decode(chassis_view(b->data, cut), 0, WALL, &q, &read, &err),
                          CHASSIS_CORRUPT);
     }
     cat_state_fini(&p);
     cat_state_fini(&q);
     cat_ranges_fini(&ranges);
     cat_ranges_fini(&read);
-    chassis_buf_fini(&b);
 }
 
 static void ranges_grow_together_and_are_cut(void **state)
@@ -250,10 +224,7 @@ static void make_event(struct chassis_buf *out, const struct cat_attribute *more
 static void parse(struct chassis_buf *bytes, struct cat_event *event)
 {
     struct chassis_error err = {0};
-    int rc = cat_event_parse(chassis_buf_view(bytes), event, &err);
-    if (rc != 0) {
-        fail_msg("%s", err.text);
-    }
+    assert_error(cat_event_parse(chassis_buf_view(bytes), event, &err), &err, 0, "");
 }
 
 static void a_dead_letter_says_why_and_becomes_the_event_again(void **state)
@@ -264,7 +235,7 @@ static void a_dead_letter_says_why_and_becomes_the_event_again(void **state)
         {T("deadreplay"), {.type = CAT_STRING, .text = T("billing")}},
         {T("tenant"), {.type = CAT_STRING, .text = T("t")}},
     };
-    struct chassis_buf bytes = {0}, dead = {0}, back = {0};
+    struct chassis_buf *bytes = test_buf(), *dead = test_buf(), *back = test_buf();
     struct cat_event event, letter_event, restored;
     struct cat_dead_letter letter = {.reason = T("broken\x01 \xff\xe2\x82\xac"),
                                      .stream = T("orders"),
@@ -275,42 +246,39 @@ static void a_dead_letter_says_why_and_becomes_the_event_again(void **state)
                                      .dead_ms = 1700000009456};
     struct cat_dead_letter read;
     struct cat_value value;
-    make_event(&bytes, attributes, 4);
-    parse(&bytes, &event);
+    make_event(bytes, attributes, 4);
+    parse(bytes, &event);
     assert_false(cat_dead_letter_read(&event, &read));
-    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){0}, &dead);
-    parse(&dead, &letter_event);
+    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){0}, dead);
+    parse(dead, &letter_event);
     assert_true(cat_dead_letter_read(&letter_event, &read));
     assert_true(cat_dead_letter_same(&letter, &read));
     assert_int_equal(read.attempts, 5);
     assert_int_equal(read.dead_ms, letter.dead_ms);
-    assert_true(chassis_view_eq(read.reason, chassis_view_str("broken? ?\xe2\x82\xac")));
-    assert_true(cat_event_attribute(&letter_event, chassis_view_str("deadid"), &value));
+    assert_view_text(read.reason, "broken? ?\xe2\x82\xac");
+    assert_true(cat_event_attribute(&letter_event, V("deadid"), &value));
     assert_true(chassis_view_eq(value.text, event.id));
     assert_true(chassis_view_eq(letter_event.data, event.data));
-    assert_false(cat_event_attribute(&letter_event, chassis_view_str("deadreplay"), &value));
+    assert_false(cat_event_attribute(&letter_event, V("deadreplay"), &value));
     assert_int_equal(letter_event.delay_ms, -1);
 
-    chassis_buf_clear(&dead);
-    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){.renames = 1}, &dead);
-    parse(&dead, &letter_event);
+    chassis_buf_clear(dead);
+    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){.renames = 1}, dead);
+    parse(dead, &letter_event);
     assert_false(chassis_view_eq(letter_event.id, event.id));
-    cat_dead_letter_restore(&letter_event, chassis_view_str("billing"), &back);
-    parse(&back, &restored);
+    cat_dead_letter_restore(&letter_event, V("billing"), back);
+    parse(back, &restored);
     assert_true(chassis_view_eq(restored.id, event.id));
     assert_true(chassis_view_eq(restored.subject, event.subject));
     assert_true(chassis_view_eq(restored.data, event.data));
     assert_false(cat_dead_letter_read(&restored, &read));
     assert_int_equal(restored.attribute_count, 3); /* subject, tenant, deadreplay */
-    chassis_buf_fini(&bytes);
-    chassis_buf_fini(&dead);
-    chassis_buf_fini(&back);
 }
 
 /* The id of the letter of this event, which came back from the letter at `from`. */
 static void letter_id(uint64_t from, unsigned renames, char out[64])
 {
-    struct chassis_buf bytes = {0}, dead = {0};
+    struct chassis_buf *bytes = test_buf(), *dead = test_buf();
     struct cat_event event, made;
     const struct cat_dead_letter letter = {.stream = T("orders"),
                                            .group = T("billing"),
@@ -319,14 +287,11 @@ static void letter_id(uint64_t from, unsigned renames, char out[64])
                                            .attempts = 1,
                                            .first_ms = 1,
                                            .dead_ms = 1};
-    make_event(&bytes, NULL, 0);
-    parse(&bytes, &event);
-    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){.renames = renames},
-                          &dead);
-    parse(&dead, &made);
+    make_event(bytes, NULL, 0);
+    parse(bytes, &event);
+    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){.renames = renames}, dead);
+    parse(dead, &made);
     snprintf(out, 64, "%.*s", CHASSIS_VIEW_ARG(made.id));
-    chassis_buf_fini(&bytes);
-    chassis_buf_fini(&dead);
 }
 
 static void every_death_of_an_event_has_an_id_of_its_own(void **state)
@@ -351,7 +316,7 @@ static void an_event_full_of_attributes_still_becomes_a_dead_letter(void **state
 {
     static struct cat_attribute attributes[CAT_EVENT_ATTRIBUTES_MAX];
     static char names[CAT_EVENT_ATTRIBUTES_MAX][8];
-    struct chassis_buf bytes = {0}, dead = {0};
+    struct chassis_buf *bytes = test_buf(), *dead = test_buf();
     struct cat_event event, letter_event;
     struct cat_dead_letter read, letter = {.stream = T("orders"),
                                            .group = T("billing"),
@@ -361,20 +326,18 @@ static void an_event_full_of_attributes_still_becomes_a_dead_letter(void **state
                                            .dead_ms = 1};
     for (size_t i = 0; i < CAT_EVENT_ATTRIBUTES_MAX; i++) {
         snprintf(names[i], sizeof names[i], "a%zu", i);
-        attributes[i].name = chassis_view_str(names[i]);
-        attributes[i].value = cat_value_string(chassis_view_str("v"));
+        attributes[i].name = V(names[i]);
+        attributes[i].value = cat_value_string(V("v"));
     }
-    make_event(&bytes, attributes, CAT_EVENT_ATTRIBUTES_MAX);
-    parse(&bytes, &event);
-    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){0}, &dead);
-    assert_int_not_equal(cat_event_parse(chassis_buf_view(&dead), &letter_event, NULL), 0);
-    chassis_buf_clear(&dead);
-    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){.bare = true}, &dead);
-    parse(&dead, &letter_event);
+    make_event(bytes, attributes, CAT_EVENT_ATTRIBUTES_MAX);
+    parse(bytes, &event);
+    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){0}, dead);
+    assert_int_not_equal(cat_event_parse(chassis_buf_view(dead), &letter_event, NULL), 0);
+    chassis_buf_clear(dead);
+    cat_dead_letter_build(&event, &letter, (struct cat_dead_letter_form){.bare = true}, dead);
+    parse(dead, &letter_event);
     assert_true(cat_dead_letter_read(&letter_event, &read));
     assert_int_equal(letter_event.data_kind, CAT_DATA_NONE);
-    chassis_buf_fini(&bytes);
-    chassis_buf_fini(&dead);
 }
 
 int main(void)

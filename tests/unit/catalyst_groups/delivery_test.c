@@ -1,7 +1,7 @@
 /* Groups as their members see them, over the real broker in virtual time. */
-#include <chassis/metrics.h>
-
 #include "rig.h"
+
+#include "lib/metrics_page.h"
 
 static const struct cat_group_config billing = {
     .stream = {(const uint8_t *)"orders", 6},
@@ -9,39 +9,11 @@ static const struct cat_group_config billing = {
     .start = {.kind = CAT_START_EARLIEST},
     .ack_wait_ms = 1000,
 };
-static struct consumer a, b;
-
-static struct consumer consumer(const char *name, int policy, uint32_t credit)
-{
-    return (struct consumer){.stream = "orders",
-                             .group = "billing",
-                             .name = name,
-                             .policy = policy,
-                             .credit = credit,
-                             .refill = true};
-}
 
 static int setup(void **state)
 {
-    struct cat_stream_config stream = {.name = V("orders")};
-    world_init(7);
-    assert_int_equal(make_stream(&stream), 0);
-    a = consumer("a", ANSWER_ACK, 100);
-    b = consumer("b", ANSWER_ACK, 100);
+    world_init_orders(7, 0);
     return 0;
-}
-
-static int teardown(void **state)
-{
-    world_fini();
-    return 0;
-}
-
-static void with(struct cat_group_config config)
-{
-    if (make_group(&config) != 0) {
-        fail_msg("%s", w.err.text);
-    }
 }
 
 static void members_share_the_events(void **state)
@@ -50,7 +22,7 @@ static void members_share_the_events(void **state)
     assert_int_equal(join(&a), 0);
     assert_int_equal(join(&b), 0);
     assert_int_equal(a.next, 1);
-    publish("orders", "e", 1000, NULL, NULL, 0);
+    publish("e", 1000);
     world_run(100);
     for (uint64_t s = 1; s <= 1000; s++) {
         assert_int_equal(saw(&a, s) + saw(&b, s), 1);
@@ -63,13 +35,13 @@ static void members_share_the_events(void **state)
     assert_int_equal(info.delivered, 1000);
     assert_int_equal(info.redelivered, 0);
     assert_int_equal(info.n_members, 2);
-    assert_true(chassis_view_eq(info.members[0].name, V("a")));
-    assert_true(chassis_view_eq(info.members[1].address, V("here:1")));
+    assert_view_text(info.members[0].name, "a");
+    assert_view_text(info.members[1].address, "here:1");
 }
 
 static void what_is_stored_already_is_read_from_the_log(void **state)
 {
-    publish("orders", "e", 3000, NULL, NULL, 0);
+    publish("e", 3000);
     with(billing);
     assert_int_equal(group_info("orders", "billing").lag, 3000);
     assert_int_equal(join(&a), 0);
@@ -85,9 +57,9 @@ static void a_new_group_sees_new_events_only(void **state)
 {
     struct cat_group_config config = billing;
     config.start.kind = CAT_START_NEW;
-    publish("orders", "old", 5, NULL, NULL, 0);
+    publish("old", 5);
     with(config);
-    publish("orders", "new", 5, NULL, NULL, 0); /* nobody is there yet */
+    publish("new", 5); /* nobody is there yet */
     assert_int_equal(join(&a), 0);
     world_run(50);
     assert_int_equal(a.n, 5);
@@ -97,9 +69,8 @@ static void a_new_group_sees_new_events_only(void **state)
 static void who_leaves_hands_over_at_once(void **state)
 {
     with(billing);
-    a.policy = HOLD;
-    join(&a);
-    publish("orders", "e", 10, NULL, NULL, 0);
+    join_as(&a, HOLD);
+    publish("e", 10);
     world_run(10);
     assert_int_equal(a.n, 10);
     join(&b);
@@ -119,9 +90,8 @@ static void who_leaves_hands_over_at_once(void **state)
 static void no_answer_within_the_ack_wait_means_again(void **state)
 {
     with(billing);
-    a.policy = HOLD;
-    join(&a);
-    publish("orders", "e", 2, NULL, NULL, 0);
+    join_as(&a, HOLD);
+    publish("e", 2);
     world_run(900);
     assert_int_equal(a.n, 2);
     assert_int_equal(answer(&a, 1, CAT_IN_PROGRESS, 0, NULL), 0);
@@ -145,9 +115,8 @@ static void a_negative_answer_waits_as_told_or_as_configured(void **state)
     struct cat_group_config config = billing;
     config.backoff_ms = (struct record_list){(const uint32_t[]){100, 400}, 2};
     with(config);
-    a.policy = HOLD;
-    join(&a);
-    publish("orders", "e", 1, NULL, NULL, 0);
+    join_as(&a, HOLD);
+    publish("e", 1);
     world_run(10);
     answer(&a, 1, CAT_NACK, 0, NULL);
     assert_int_equal(group_info("orders", "billing").waiting, 1);
@@ -171,13 +140,11 @@ static void a_negative_answer_waits_as_told_or_as_configured(void **state)
 static void acknowledging_through_takes_all_before(void **state)
 {
     with(billing);
-    a.policy = HOLD;
-    b.policy = HOLD;
-    join(&a);
-    publish("orders", "e", 10, NULL, NULL, 0);
+    join_as(&a, HOLD);
+    publish("e", 10);
     world_run(10);
-    join(&b);
-    publish("orders", "f", 10, NULL, NULL, 0);
+    join_as(&b, HOLD);
+    publish("f", 10);
     world_run(10);
     assert_int_equal(answer_through(&a, 8), 0);
     assert_int_equal(group_info("orders", "billing").ack_floor, 9);
@@ -190,13 +157,11 @@ static void events_of_one_key_come_one_after_the_other(void **state)
     struct cat_group_config config = billing;
     config.ordered_by_key = true;
     with(config);
-    a.policy = HOLD;
-    b.policy = HOLD;
-    join(&a);
-    join(&b);
-    publish("orders", "x", 5, "x", NULL, 0);
-    publish("orders", "y", 5, "y", NULL, 0);
-    publish("orders", "free", 3, NULL, NULL, 0);
+    join_as(&a, HOLD);
+    join_as(&b, HOLD);
+    publish_to("orders", "x", 5, "x", NULL, 0);
+    publish_to("orders", "y", 5, "y", NULL, 0);
+    publish("free", 3);
     world_run(20);
     assert_int_equal(a.n + b.n, 5); /* one of x, one of y, three without a key */
     assert_int_equal(saw(&a, 1) + saw(&b, 1), 1);
@@ -222,11 +187,10 @@ static void a_partition_key_counts_before_the_subject(void **state)
     struct cat_group_config config = billing;
     config.ordered_by_key = true;
     with(config);
-    a.policy = HOLD;
-    join(&a);
-    publish("orders", "x", 1, "x", &k1, 1);
-    publish("orders", "y", 1, "y", &k1, 1); /* another subject, the same key */
-    publish("orders", "z", 1, "x", &k2, 1); /* the same subject, another key */
+    join_as(&a, HOLD);
+    publish_to("orders", "x", 1, "x", &k1, 1);
+    publish_to("orders", "y", 1, "y", &k1, 1); /* another subject, the same key */
+    publish_to("orders", "z", 1, "x", &k2, 1); /* the same subject, another key */
     world_run(20);
     assert_int_equal(a.n, 2);
     assert_int_equal(saw(&a, 2), 0);
@@ -242,9 +206,8 @@ static void no_more_is_in_flight_than_allowed(void **state)
     config.in_flight_max = 7;
     config.ack_wait_ms = 60000;
     with(config);
-    a.policy = HOLD;
-    join(&a);
-    publish("orders", "e", 50, NULL, NULL, 0);
+    join_as(&a, HOLD);
+    publish("e", 50);
     world_run(20);
     assert_int_equal(a.n, 7);
     assert_int_equal(group_info("orders", "billing").in_flight, 7);
@@ -264,7 +227,7 @@ static void a_member_gets_no_more_than_its_credit(void **state)
     b = consumer("b", HOLD, 0);
     join(&a);
     join(&b);
-    publish("orders", "e", 20, NULL, NULL, 0);
+    publish("e", 20);
     world_run(20);
     assert_int_equal(a.n, 3);
     assert_int_equal(b.n, 0);
@@ -280,7 +243,7 @@ static void one_stuck_member_holds_back_its_own_only(void **state)
     a = consumer("a", HOLD, 10);
     join(&a);
     join(&b);
-    publish("orders", "e", 2000, NULL, NULL, 0);
+    publish("e", 2000);
     world_run(200);
     assert_int_equal(a.n, 10);
     assert_int_equal(b.n, 1990);
@@ -295,9 +258,9 @@ static void events_that_do_not_match_are_passed_over(void **state)
     config.filter = V("{\"exact\": {\"subject\": \"wanted\"}}");
     with(config);
     join(&a);
-    publish("orders", "n", 10, "other", NULL, 0);
-    publish("orders", "y", 2, "wanted", NULL, 0);
-    publish("orders", "m", 10, "other", NULL, 0);
+    publish_to("orders", "n", 10, "other", NULL, 0);
+    publish_to("orders", "y", 2, "wanted", NULL, 0);
+    publish_to("orders", "m", 10, "other", NULL, 0);
     world_run(50);
     assert_int_equal(a.n, 2);
     assert_int_equal(a.seen[0].sequence, 11);
@@ -311,8 +274,8 @@ static void a_delayed_event_comes_in_its_time_and_holds_back_nobody(void **state
     struct cat_attribute delay = {V("delayms"), cat_value_integer(5000)};
     with(billing);
     join(&a);
-    publish("orders", "late", 1, NULL, &delay, 1);
-    publish("orders", "soon", 3, NULL, NULL, 0);
+    publish_to("orders", "late", 1, NULL, &delay, 1);
+    publish("soon", 3);
     world_run(1000);
     assert_int_equal(a.n, 3);
     assert_int_equal(group_info("orders", "billing").ack_floor, 1);
@@ -331,11 +294,11 @@ static void a_delay_is_kept_after_the_clock_was_set_back(void **state)
     struct cat_attribute delay = {V("delayms"), cat_value_integer(500)};
     w.ahead_ns = 3600 * (int64_t)CHASSIS_NS_PER_S;
     world_restart();
-    publish("orders", "e", 1, NULL, NULL, 0);
+    publish("e", 1);
     w.ahead_ns = 0;
     with(billing);
     join(&a);
-    publish("orders", "late", 1, NULL, &delay, 1);
+    publish_to("orders", "late", 1, NULL, &delay, 1);
     world_run(400);
     assert_int_equal(a.n, 1);
     world_run(400);
@@ -354,7 +317,7 @@ static void an_event_comes_at_the_time_it_names_though_the_clock_was_wrong(void 
             with(billing);
         }
         join(&a);
-        publish("orders", restart == 0 ? "soon" : "again", 1, NULL, &at, 1);
+        publish_to("orders", restart == 0 ? "soon" : "again", 1, NULL, &at, 1);
         world_run(1000);
         if (restart != 0) {
             world_restart();
@@ -376,15 +339,15 @@ static void thousands_of_delayed_events_hold_back_nobody(void **state)
     with(small);
     join(&a);
     for (unsigned i = 0; i < 5; i++) {
-        publish("orders", "late", 1000, NULL, &delay, 1);
-        publish("orders", "soon", 10, NULL, NULL, 0);
+        publish_to("orders", "late", 1000, NULL, &delay, 1);
+        publish("soon", 10);
         world_run(2000);
         assert_int_equal(a.n, 10 * (i + 1));
     }
     assert_int_equal(group_info("orders", "billing").waiting, 5000);
     world_restart();
     join(&a);
-    publish("orders", "soon", 10, NULL, NULL, 0);
+    publish("soon", 10);
     world_run(1000);
     assert_int_equal(a.n, 60);
     world_run(120000);
@@ -398,11 +361,11 @@ static void thousands_given_back_with_a_delay_hold_back_nobody(void **state)
     a.policy = ANSWER_NACK;
     a.delay_ms = 60000;
     join(&a);
-    publish("orders", "e", 5000, NULL, NULL, 0);
+    publish("e", 5000);
     world_run(5000);
     assert_int_equal(a.n, 5000);
     a.policy = ANSWER_ACK;
-    publish("orders", "new", 10, NULL, NULL, 0);
+    publish("new", 10);
     world_run(1000);
     assert_int_equal(a.n, 5010);
     world_run(120000);
@@ -418,9 +381,9 @@ static void delayed_events_leave_half_of_the_room_to_other_groups(void **state)
     with(billing);
     join(&a);
     for (unsigned i = 0; i < 3; i++) {
-        publish("orders", "late", 1000, NULL, &delay, 1);
+        publish_to("orders", "late", 1000, NULL, &delay, 1);
     }
-    publish("orders", "soon", 10, NULL, NULL, 0);
+    publish("soon", 10);
     world_run(2000);
     assert_int_equal(group_info("orders", "billing").waiting, 2000);
     assert_int_equal(a.n, 0); /* behind what had no room */
@@ -433,9 +396,8 @@ static void an_event_that_expired_is_not_delivered_again(void **state)
 {
     struct cat_attribute expiry = {V("expirytime"), cat_value_timestamp(1700000020, 0)};
     with(billing);
-    a.policy = HOLD;
-    join(&a);
-    publish("orders", "e", 1, NULL, &expiry, 1);
+    join_as(&a, HOLD);
+    publish_to("orders", "e", 1, NULL, &expiry, 1);
     world_run(100);
     assert_int_equal(a.n, 1);
     answer(&a, 1, CAT_NACK, 30000, NULL);
@@ -447,9 +409,8 @@ static void an_event_that_expired_is_not_delivered_again(void **state)
 static void seeking_moves_the_group_and_forgets_what_is_in_flight(void **state)
 {
     with(billing);
-    a.policy = HOLD;
-    join(&a);
-    publish("orders", "e", 10, NULL, NULL, 0);
+    join_as(&a, HOLD);
+    publish("e", 10);
     world_run(10);
     struct cat_start to = {.kind = CAT_START_SEQUENCE, .sequence = 9};
     assert_int_equal(seek_group("orders", "billing", to), 0);
@@ -458,13 +419,12 @@ static void seeking_moves_the_group_and_forgets_what_is_in_flight(void **state)
     assert_int_equal(a.n, 12);
     assert_int_equal(a.seen[10].sequence, 9);
     assert_int_equal(a.seen[10].attempt, 1);
-    to = (struct cat_start){.kind = CAT_START_EARLIEST};
-    assert_int_equal(seek_group("orders", "billing", to), 0);
+    assert_int_equal(seek_group("orders", "billing", billing.start), 0);
     world_run(10);
     assert_int_equal(a.n, 22);
     world_run(500);
     int64_t since = stream_info("orders").log.last_time_ns + 1;
-    publish("orders", "later", 5, NULL, NULL, 0);
+    publish("later", 5);
     world_run(10);
     assert_int_equal(a.n, 27);
     to = (struct cat_start){.kind = CAT_START_TIME, .time_ns = since};
@@ -483,7 +443,7 @@ static void a_group_that_fell_off_the_log_goes_on_at_the_first_kept(void **state
     with(billing);
     a = consumer("a", HOLD, 2);
     join(&a);
-    publish("orders", "e", 100, NULL, NULL, 0);
+    publish("e", 100);
     world_run(10);
     assert_int_equal(purge_stream("orders", 61), 0);
     give_credit(&a, 200);
@@ -508,7 +468,7 @@ static void credit_lent_to_a_retry_is_not_given_to_a_new_event(void **state)
     with(billing);
     a = consumer("a", HOLD, 5);
     join(&a);
-    publish("orders", "e", 10, NULL, NULL, 0);
+    publish("e", 10);
     world_run(10);
     assert_int_equal(a.n, 5);
     answer(&a, 2, CAT_NACK, 0, NULL);
@@ -531,7 +491,7 @@ static void groups_share_a_bound_of_what_is_under_way(void **state)
     a = consumer("a", HOLD, 1000);
     b = consumer("b", HOLD, 1000);
     b.group = "shipping";
-    publish("orders", "e", 500, NULL, NULL, 0);
+    publish("e", 500);
     join(&a);
     world_run(50);
     assert_int_equal(a.n, 100);
@@ -552,9 +512,8 @@ static void a_changed_configuration_holds_from_then_on(void **state)
 {
     struct cat_group_config config = billing;
     with(billing);
-    a = consumer("a", HOLD, 100);
-    join(&a);
-    publish("orders", "x", 4, "x", NULL, 0);
+    join_as(&a, HOLD);
+    publish_to("orders", "x", 4, "x", NULL, 0);
     world_run(10);
     assert_int_equal(a.n, 4);
     config.ordered_by_key = true; /* keys begin anew: what is in flight comes again */
@@ -565,8 +524,8 @@ static void a_changed_configuration_holds_from_then_on(void **state)
     config.filter = V("{\"exact\": {\"subject\": \"y\"}}");
     config.in_flight_max = 5;
     assert_int_equal(update_group(&config), 0);
-    publish("orders", "x", 4, "x", NULL, 0);
-    publish("orders", "y", 4, "y", NULL, 0);
+    publish_to("orders", "x", 4, "x", NULL, 0);
+    publish_to("orders", "y", 4, "y", NULL, 0);
     world_run(10);
     struct cat_group_info info = group_info("orders", "billing");
     assert_int_equal(info.in_flight, 5);
@@ -578,9 +537,8 @@ static void changed_limits_hold_for_what_is_under_way(void **state)
 {
     struct cat_group_config config = billing;
     with(billing);
-    a.policy = HOLD;
-    join(&a);
-    publish("orders", "x", 3, NULL, NULL, 0);
+    join_as(&a, HOLD);
+    publish("x", 3);
     world_run(10);
     assert_int_equal(a.n, 3);
     config.deliveries_max = 1;
@@ -590,7 +548,7 @@ static void changed_limits_hold_for_what_is_under_way(void **state)
     world_run(50);
     assert_int_equal(saw(&a, 1), 1);
     assert_int_equal(group_info("orders", "billing").dead_lettered, 1);
-    publish("orders", "y", 1, NULL, NULL, 0);
+    publish("y", 1);
     world_run(250); /* no answer within the shorter time */
     assert_int_equal(group_info("orders", "billing").dead_lettered, 2);
     assert_int_equal(saw(&a, 4), 1);
@@ -598,24 +556,17 @@ static void changed_limits_hold_for_what_is_under_way(void **state)
 
 static void metrics_tell_of_each_group(void **state)
 {
-    struct chassis_buf text = {0};
     with(billing);
     join(&a);
-    publish("orders", "e", 5, NULL, NULL, 0);
+    publish("e", 5);
     world_run(3000);
-    chassis_metrics_render(&text);
-    const char *acks = strstr((char *)text.data,
-                              "catalyst_group_acks_total{stream=\"orders\",group=\"billing\"} ");
-    assert_non_null(acks);
-    assert_true(strtoul(strchr(acks, '}') + 1, NULL, 10) >= 5);
-    assert_non_null(
-        strstr((char *)text.data, "catalyst_group_lag{stream=\"orders\",group=\"billing\"} 0"));
-    chassis_buf_fini(&text);
+    assert_true(test_metric("catalyst_group_acks_total{stream='orders',group='billing'}") >= 5);
+    assert_true(test_metric("catalyst_group_lag{stream='orders',group='billing'}") == 0);
 }
 
 int main(void)
 {
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define T(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
     const struct CMUnitTest tests[] = {
         T(members_share_the_events),
         T(what_is_stored_already_is_read_from_the_log),

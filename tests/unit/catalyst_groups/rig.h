@@ -8,8 +8,7 @@
 #include "catalyst/groups/groups.h"
 #include "catalyst/groups/dead_letter.h"
 
-#define V(text) chassis_view_str(text)
-#define MS      CHASSIS_NS_PER_MS
+#define MS CHASSIS_NS_PER_MS
 
 enum { SEEN_MAX = 20000, TAKEN_MAX = 64, TEXT_MAX = 64 };
 
@@ -51,19 +50,24 @@ struct consumer {
     uint64_t waiting[SEEN_MAX]; /* to be answered in the flush */
     unsigned n_waiting;
 };
+/* One of group "billing" of stream "orders". */
+struct consumer consumer(const char *name, int policy, uint32_t credit);
+extern struct consumer a, b;
 
 void world_init(uint64_t seed);
+/* The same with the stream "orders". `a` and `b` acknowledge and have a credit of 100. */
+void world_init_orders(uint64_t seed, uint32_t dedupe_ms);
 void world_fini(void);
+int world_teardown(void **state);
 /* Members vanish too. */
 void world_crash(bool power);
 void world_restart(void); /* orderly */
 void world_run(uint64_t ms);
-/* Run until `done`, at most a minute. */
-void world_wait(void);
 
 /* Each waits until it is done and gives its status; the text is in w.err. */
 int make_stream(const struct cat_stream_config *config);
 int make_group(const struct cat_group_config *config);
+void with(struct cat_group_config config); /* makes it, or fails the test */
 int update_group(const struct cat_group_config *config);
 int delete_group(const char *stream, const char *group);
 int delete_stream(const char *stream);
@@ -75,10 +79,12 @@ struct cat_group_info group_info(const char *stream, const char *group);
 struct cat_stream_info stream_info(const char *stream);
 
 /* Publish n events "<prefix><i>", i from 1, of this subject (NULL = none), with more attributes. */
-int publish(const char *stream, const char *prefix, unsigned n, const char *subject,
-            const struct cat_attribute *more, size_t n_more);
+int publish_to(const char *stream, const char *prefix, unsigned n, const char *subject,
+               const struct cat_attribute *more, size_t n_more);
+int publish(const char *prefix, unsigned n); /* plain ones to "orders" */
 
 int join(struct consumer *c);
+void join_as(struct consumer *c, int policy);
 void leave(struct consumer *c);
 void give_credit(struct consumer *c, uint32_t credit);
 int answer(struct consumer *c, uint64_t sequence, enum cat_answer_kind kind, uint32_t delay_ms,

@@ -9,17 +9,6 @@
 enum { SLOW = 1, FAST = 2, SLOW_RECORDS = 12 };
 static char big[700];
 
-static int count_segments(const char *name, void *data)
-{
-    *(unsigned *)data += strstr(name, ".seg") != NULL;
-    return 0;
-}
-static unsigned segments(struct rig *r)
-{
-    unsigned n = 0;
-    r->options.disk->ops->list(r->options.disk, "d/j", count_segments, &n);
-    return n;
-}
 static uint64_t copied(void)
 {
     return chassis_counter_value(
@@ -45,19 +34,13 @@ static int is_text(const struct chassis_journal_record *record, void *data)
     l->n++;
     return 0;
 }
-static void read_now(void *data)
-{
-    struct rig_look *l = data;
-    l->rc = chassis_journal_read(l->rig->journal, l->stream, l->index, SIZE_MAX, is_text, l,
-                                 &l->rig->err);
-}
 static uint64_t read_texts(struct rig *r, uint32_t stream, uint64_t index)
 {
-    struct rig_look l = {.rig = r, .stream = stream, .index = index};
-    chassis_sim_call(r->options.owner, read_now, &l);
-    if (l.rc != 0) {
-        fail_msg("%s", r->err.text);
-    }
+    struct rig_look l = {.stream = stream, .index = index};
+    rig_enter(r);
+    assert_no_error(chassis_journal_read(r->journal, stream, index, SIZE_MAX, is_text, &l, &r->err),
+                    &r->err);
+    rig_leave(r);
     return l.n;
 }
 
@@ -74,10 +57,7 @@ static void run_fast(struct rig *r, uint64_t from, uint64_t n)
 }
 static uint64_t make_slow(struct rig *r, unsigned live_percent)
 {
-    rig_init(r, 1, 4096);
-    r->options.live_percent = live_percent;
-    r->options.cache_bytes_per_stream = 1;
-    assert_int_equal(rig_open(r), 0);
+    rig_start(r, .segment_bytes = 4096, .live_percent = live_percent, .cache_bytes_per_stream = 1);
     uint64_t fast = 1;
     for (uint64_t i = 1; i <= SLOW_RECORDS; i++, fast += 3) {
         put_text(r, SLOW, i, 1 + i / 4);
@@ -91,14 +71,14 @@ static void a_slow_stream_does_not_keep_the_segments_of_a_fast_one(void **state)
     struct rig r;
     uint64_t fast = make_slow(&r, 0);
     run_fast(&r, fast, 200);
-    assert_true(segments(&r) > 40); /* what happens without */
+    assert_true(rig_segments(&r) > 40); /* what happens without */
     rig_fini(&r);
     fast = make_slow(&r, 50);
     uint64_t before = copied();
     for (unsigned round = 0; round < 3; round++) {
         run_fast(&r, fast, 200);
         fast += 200;
-        assert_in_range(segments(&r), 2, 9);
+        assert_in_range(rig_segments(&r), 2, 9);
         assert_int_equal(read_texts(&r, SLOW, 1), SLOW_RECORDS);
         assert_int_equal(read_texts(&r, SLOW, 7), SLOW_RECORDS - 6);
         if (round == 1) {
@@ -119,20 +99,11 @@ static void a_slow_stream_does_not_keep_the_segments_of_a_fast_one(void **state)
     put_text(&r, SLOW, SLOW_RECORDS + 1, 9); /* it goes on behind its copies */
     run_fast(&r, fast, 100);
     assert_int_equal(rig_crash(&r, true), 0);
-    assert_in_range(segments(&r), 2, 9);
+    assert_in_range(rig_segments(&r), 2, 9);
     assert_int_equal(read_texts(&r, SLOW, 6), SLOW_RECORDS - 4);
     rig_fini(&r);
 }
 
-struct ask_term {
-    struct rig *rig;
-    uint64_t index, term;
-};
-static void term_now(void *data)
-{
-    struct ask_term *a = data;
-    a->term = chassis_journal_term(a->rig->journal, SLOW, a->index);
-}
 static void copies_keep_their_terms(void **state)
 {
     struct rig r;
@@ -142,9 +113,9 @@ static void copies_keep_their_terms(void **state)
         fast += 7 + round * 30;
         for (unsigned again = 0; again < 2; again++) {
             for (uint64_t i = 1; i <= SLOW_RECORDS; i++) {
-                struct ask_term a = {&r, i, 0};
-                chassis_sim_call(r.options.owner, term_now, &a);
-                assert_int_equal(a.term, 1 + i / 4);
+                rig_enter(&r);
+                assert_int_equal(chassis_journal_term(r.journal, SLOW, i), 1 + i / 4);
+                rig_leave(&r);
             }
             assert_int_equal(rig_crash(&r, true), 0);
         }
@@ -156,10 +127,7 @@ static void copies_keep_their_terms(void **state)
 static void only_what_is_needed_is_copied(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 16384);
-    r.options.live_percent = 60;
-    r.options.cache_bytes_per_stream = 1;
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 16384, .live_percent = 60, .cache_bytes_per_stream = 1);
     for (uint64_t i = 1; i <= 100; i++) {
         put_text(&r, SLOW, i, 0);
     }
@@ -194,9 +162,7 @@ static void records_far_apart_are_read_without_what_lies_between(void **state)
 {
     enum { FAR = 12, BETWEEN = 300 };
     struct rig r;
-    rig_init(&r, 1, 1 << 20);
-    r.options.cache_bytes_per_stream = 1;
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 1 << 20, .cache_bytes_per_stream = 1);
     uint64_t fast = 1;
     for (uint64_t i = 1; i <= FAR; i++) {
         put_text(&r, SLOW, i, 0);
@@ -220,60 +186,24 @@ static void records_far_apart_are_read_without_what_lies_between(void **state)
     rig_fini(&r);
 }
 
-struct scan_call {
-    struct rig *rig;
-    struct chassis_journal_scan *scan;
-    struct chassis_journal_scratch scratch;
-    struct rig_look look;
-    uint64_t index;
-    size_t max;
-};
-static void scan_open_now(void *data)
-{
-    struct scan_call *c = data;
-    assert_int_equal(
-        chassis_journal_scan_open(c->rig->journal, SLOW, c->index, &c->scan, &c->rig->err), 0);
-}
-static void scan_read_now(void *data)
-{
-    struct scan_call *c = data;
-    c->look.n = 0;
-    c->look.index = chassis_journal_scan_next(c->scan);
-    assert_int_equal(
-        chassis_journal_scan_read(c->scan, &c->scratch, c->max, is_text, &c->look, &c->rig->err),
-        0);
-}
-static void scan_refresh_now(void *data)
-{
-    struct scan_call *c = data;
-    assert_int_equal(chassis_journal_scan_refresh(c->scan, &c->rig->err), 0);
-}
-static void scan_close_now(void *data)
-{
-    struct scan_call *c = data;
-    chassis_journal_scan_close(c->scan);
-    chassis_journal_scratch_fini(&c->scratch);
-}
-
 static void a_scan_goes_on_while_its_records_are_copied(void **state)
 {
     for (unsigned refreshed = 0; refreshed < 2; refreshed++) {
         struct rig r;
         uint64_t fast = make_slow(&r, 50);
-        struct scan_call c = {.rig = &r, .index = 1, .max = 1};
-        c.look = (struct rig_look){.rig = &r, .stream = SLOW};
-        chassis_sim_call(r.options.owner, scan_open_now, &c);
-        struct chassis_executor *worker = chassis_sim_executor(r.host, "worker", 0);
+        struct rig_scan w;
+        assert_int_equal(scan_open(&w, &r, SLOW, 1), 0);
         for (uint64_t i = 1; i <= SLOW_RECORDS; i++, fast += 4) {
-            chassis_sim_call(worker, scan_read_now, &c);
-            assert_int_equal(c.look.n, 1);
+            struct rig_look l = {.stream = SLOW, .index = chassis_journal_scan_next(w.scan)};
+            assert_int_equal(scan_read(&w, 1, is_text, &l), 0);
+            assert_int_equal(l.n, 1);
             run_fast(&r, fast, 4);
             if (refreshed == 1) {
-                chassis_sim_call(r.options.owner, scan_refresh_now, &c);
+                assert_int_equal(scan_refresh(&w), 0);
             }
         }
-        chassis_sim_call(r.options.owner, scan_close_now, &c);
-        assert_in_range(segments(&r), 2, 9);
+        scan_close(&w);
+        assert_in_range(rig_segments(&r), 2, 9);
         rig_fini(&r);
     }
 }
@@ -281,17 +211,14 @@ static void a_scan_goes_on_while_its_records_are_copied(void **state)
 static void damage_stops_the_copying_and_nothing_else(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 4096);
-    r.options.live_percent = 50;
-    r.options.cache_bytes_per_stream = 1;
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 4096, .live_percent = 50, .cache_bytes_per_stream = 1);
     put_text(&r, SLOW, 1, 0);
     put_text(&r, SLOW, 2, 0); /* the first is no longer in memory */
     chassis_sim_disk_flip(r.host, "d/j/0000000000000001.seg", (512 + 65) * 8);
     uint64_t before = copied();
     run_fast(&r, 1, 100);
     assert_int_equal(copied(), before);
-    assert_true(segments(&r) > 20); /* nothing is thrown away */
+    assert_true(rig_segments(&r) > 20); /* nothing is thrown away */
     assert_int_equal(rig_read(&r, SLOW, 1, 1).rc, CHASSIS_CORRUPT);
     assert_int_equal(rig_read(&r, FAST, 100, 1).rc, 0);
     rig_fini(&r);
@@ -300,19 +227,17 @@ static void damage_stops_the_copying_and_nothing_else(void **state)
 static void a_failed_read_stops_the_copying_and_nothing_else(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 4096);
-    r.options.live_percent = 50;
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 4096, .live_percent = 50);
     put_text(&r, SLOW, 1, 0);
     chassis_fault_arm("journal.copy.read", 1);
     run_fast(&r, 1, 100);
     chassis_fault_disarm();
-    assert_true(segments(&r) > 20);
+    assert_true(rig_segments(&r) > 20);
     assert_int_equal(read_texts(&r, SLOW, 1), 1);
     rig_close(&r);
     assert_int_equal(rig_open(&r), 0); /* the next process tries again */
     run_fast(&r, 101, 20);
-    assert_in_range(segments(&r), 2, 9);
+    assert_in_range(rig_segments(&r), 2, 9);
     assert_int_equal(read_texts(&r, SLOW, 1), 1);
     rig_fini(&r);
 }
@@ -372,7 +297,7 @@ static void a_journal_without_copies_is_of_the_old_format(void **state)
     r.options.live_percent = 50; /* and the newer program goes on with it */
     assert_int_equal(rig_open(&r), 0);
     run_fast(&r, fast + 50, 20);
-    assert_in_range(segments(&r), 2, 9);
+    assert_in_range(rig_segments(&r), 2, 9);
     formats(&r, &old, &new);
     assert_true(old && new);
     assert_int_equal(read_texts(&r, SLOW, 1), SLOW_RECORDS);
@@ -387,15 +312,8 @@ static void each_fault_body(void *data)
     uint64_t fast = make_slow(&r, 50);
     run_fast(&r, fast, 60);
     rig_trim(&r, SLOW, 3);
-    chassis_sim_host_crash(r.host, true);
-    chassis_journal_abandon(r.journal);
-    chassis_fault_armed = armed;
-    int rc = rig_open(&r);
-    chassis_fault_armed = false;
-    if (rc != 0) {
-        assert_string_not_equal(r.err.text, "");
-        assert_int_equal(rig_open(&r), 0);
-    }
+    rig_kill(&r, true);
+    rig_open_despite_fault(&r, armed);
     assert_int_equal(read_texts(&r, SLOW, 4), SLOW_RECORDS - 3);
     rig_fini(&r);
     chassis_fault_armed = armed;

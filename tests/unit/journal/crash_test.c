@@ -388,8 +388,7 @@ static void live(uint64_t seed)
             rc = sync_fails ? rig_crash_sync(&rig) : rig_crash(&rig, power);
         }
         while (rc == 0 && power && chassis_prng_chance(prng, 0.2)) { /* it does not get far */
-            chassis_sim_host_crash(rig.host, chassis_prng_chance(prng, 0.5));
-            chassis_journal_abandon(rig.journal);
+            rig_kill(&rig, chassis_prng_chance(prng, 0.5));
             chassis_sim_disk_fail_sync(rig.host, 1 + (unsigned)chassis_prng_below(prng, 4));
             rc = rig_open(&rig);
             assert_true(rc == 0 || rc == -EIO);

@@ -12,8 +12,7 @@ enum { RECORDS = 5, PAYLOAD = 40, RECORD = 64 + PAYLOAD, BASE = 512 };
 /* Five acknowledged records in a journal that was killed: they stand at 512, 616 … */
 static void make(struct rig *r, bool clean)
 {
-    rig_init(r, 1, 4096);
-    assert_int_equal(rig_open(r), 0);
+    rig_start(r, .segment_bytes = 4096);
     char payload[PAYLOAD];
     memset(payload, 'p', sizeof payload);
     for (uint64_t i = 1; i <= RECORDS; i++) {
@@ -22,9 +21,7 @@ static void make(struct rig *r, bool clean)
     if (clean) {
         rig_close(r);
     } else {
-        chassis_sim_host_crash(r->host, false);
-        chassis_journal_abandon(r->journal);
-        r->journal = NULL;
+        rig_kill(r, false);
     }
 }
 
@@ -35,13 +32,13 @@ static void assert_refused(struct rig *r, int code, const char *file, long offse
     if (rc != code) {
         fail_msg("opened with %d (%s) instead of %d", rc, r->err.text, code);
     }
-    assert_non_null(strstr(r->err.text, file));
+    assert_contains(r->err.text, file);
     if (offset >= 0) {
         snprintf(text, sizeof text, "offset %ld", offset);
-        assert_non_null(strstr(r->err.text, text));
+        assert_contains(r->err.text, text);
     }
     if (code == CHASSIS_CORRUPT) {
-        assert_non_null(strstr(r->err.text, "restore this node"));
+        assert_contains(r->err.text, "restore this node");
     }
     rig_fini(r);
 }
@@ -143,8 +140,7 @@ static void cut_off_and_missing_files_are_refused(void **state)
     disk->ops->unlink(disk, "d/j/high-water");
     assert_refused(&r, CHASSIS_CORRUPT, "d/j/high-water", -1);
     /* The middle one of many. */
-    rig_init(&r, 1, 4096);
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 4096);
     for (uint64_t i = 1; i < 40; i++) {
         char text[500] = "x";
         rig_put(&r, 1, i, 1, 1, chassis_view(text, sizeof text));
@@ -180,8 +176,8 @@ static void a_newer_format_is_refused_naming_both(void **state)
         make(&r, true);
         newer(&r, files[i].path, files[i].at, 4, files[i].len);
         assert_int_equal(rig_open(&r), CHASSIS_BAD_VERSION);
-        assert_non_null(strstr(r.err.text, "format 3"));
-        assert_non_null(strstr(r.err.text, "up to 2"));
+        assert_contains(r.err.text, "format 3");
+        assert_contains(r.err.text, "up to 2");
         rig_fini(&r);
     }
 }
@@ -216,8 +212,8 @@ static void damage_met_while_reading_is_an_error_with_its_place(void **state)
     struct rig_look l = rig_read(&r, 1, 1, 100000);
     assert_int_equal(l.rc, CHASSIS_CORRUPT);
     assert_int_equal(l.n, 2);
-    assert_non_null(strstr(r.err.text, SEG1));
-    assert_non_null(strstr(r.err.text, "offset 720"));
+    assert_contains(r.err.text, SEG1);
+    assert_contains(r.err.text, "offset 720");
     rig_fini(&r);
 }
 
@@ -261,7 +257,7 @@ static void a_vote_is_never_forgotten(void **state)
         bit = bit < 512 * 8 ? bit : 4096 * 8 + bit - 512 * 8;
         assert_int_equal(chassis_sim_disk_flip(host, "d/term", bit), 0);
         assert_int_equal(chassis_slots_open(disk, "d/term", &slots, &value, &err), CHASSIS_CORRUPT);
-        assert_non_null(strstr(err.text, "d/term"));
+        assert_contains(err.text, "d/term");
         chassis_sim_free(sim);
     }
 }

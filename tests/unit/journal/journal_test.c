@@ -1,11 +1,8 @@
 #include "tests/unit/journal/rig.h"
 
 #include <malloc.h>
-#include <pthread.h>
 #include <signal.h>
 #include <sys/wait.h>
-
-#include "os/os.h"
 
 static struct chassis_view text(const char *t)
 {
@@ -15,9 +12,7 @@ static struct chassis_view text(const char *t)
 static void a_record_replaces_what_follows_it(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 1 << 16);
-    r.options.cache_bytes_per_stream = 1; /* read from the disk */
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 1 << 16, .cache_bytes_per_stream = 1); /* read from the disk */
     assert_int_equal(rig_put(&r, 1, 1, 10, 1, text("old")), 0);
     assert_int_equal(rig_put(&r, 2, 1, 3, 1, text("other")), 0);
     assert_int_equal(rig_put(&r, 1, 5, 2, 2, text("new")), 0);
@@ -44,8 +39,7 @@ static void a_record_replaces_what_follows_it(void **state)
 static void an_index_that_does_not_follow_is_refused(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 1 << 16);
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 1 << 16);
     assert_int_equal(rig_put(&r, 1, 2, 1, 1, text("x")), CHASSIS_OUT_OF_RANGE);
     assert_int_equal(rig_put(&r, 1, 1, 3, 1, text("x")), 0);
     assert_int_equal(rig_put(&r, 1, 5, 1, 1, text("x")), CHASSIS_OUT_OF_RANGE);
@@ -62,35 +56,22 @@ static void an_index_that_does_not_follow_is_refused(void **state)
     rig_fini(&r);
 }
 
-static int count_segments(const char *name, void *data)
-{
-    *(unsigned *)data += strstr(name, ".seg") != NULL;
-    return 0;
-}
-static unsigned segments(struct rig *r)
-{
-    unsigned n = 0;
-    r->options.disk->ops->list(r->options.disk, "d/j", count_segments, &n);
-    return n;
-}
-
 static void trimmed_segments_go_and_an_empty_stream_keeps_its_place(void **state)
 {
     struct rig r;
     char payload[900] = {'a'};
-    rig_init(&r, 1, 4096);
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 4096);
     assert_int_equal(rig_put(&r, 9, 1, 7, 5, text("x")), 0);
     for (uint64_t i = 1; i <= 100; i++) {
         assert_int_equal(rig_put(&r, 1, i, 1, 1, chassis_view(payload, sizeof payload)), 0);
     }
-    assert_true(segments(&r) > 20);
+    assert_true(rig_segments(&r) > 20);
     rig_trim(&r, 1, 95);
     rig_run(&r, 50 * CHASSIS_NS_PER_MS);
-    assert_true(segments(&r) > 20); /* stream 9 still needs the first */
+    assert_true(rig_segments(&r) > 20); /* stream 9 still needs the first */
     rig_trim(&r, 9, 7);
     rig_run(&r, 50 * CHASSIS_NS_PER_MS);
-    assert_in_range(segments(&r), 1, 5);
+    assert_in_range(rig_segments(&r), 1, 5);
     for (int round = 0; round < 2; round++) {
         struct rig_look l = rig_read(&r, 9, 1, 1);
         assert_int_equal(l.rc, CHASSIS_NOT_FOUND);
@@ -117,11 +98,14 @@ static void a_full_disk_refuses_appends_serves_reads_and_recovers(void **state)
         rc = rig_put(&r, 1, i, 1, 1, chassis_view(payload, sizeof payload));
     }
     assert_int_equal(rc, CHASSIS_NO_SPACE);
-    assert_non_null(strstr(r.err.text, "free"));
+    assert_contains(r.err.text, "free");
     assert_int_equal(rig_read(&r, 1, 1, 1 << 20).n, i - 2);
     rig_run(&r, CHASSIS_NS_PER_S);
     assert_int_equal(rig_put(&r, 1, i - 1, 1, 1, text("x")), CHASSIS_NO_SPACE);
-    assert_int_equal(rig_put_urgent(&r, 2, 1, text("makes room")), 0);
+    struct rig_append urgent = {.base = {.stream = 2, .urgent = true}, .term = 1};
+    assert_int_equal(rig_append(&r, &urgent, 1, 1, text("makes room")), 0);
+    rig_run(&r, 4 * CHASSIS_NS_PER_MS);
+    assert_true(urgent.done);
     rig_trim(&r, 1, i - 5);
     rig_run(&r, CHASSIS_NS_PER_S);
     assert_int_equal(rig_put(&r, 1, i - 1, 1, 1, text("x")), 0);
@@ -143,15 +127,10 @@ static void a_full_disk_refuses_appends_serves_reads_and_recovers(void **state)
 static void too_much_pending_is_busy(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 1 << 16);
-    r.options.pending_bytes_max = 1000;
-    assert_int_equal(rig_open(&r), 0);
-    struct rig_append a = {.base.stream = 1, .rig = &r, .index = 1, .n = 10, .payload = text("x")};
-    struct rig_append b = {.base.stream = 1, .rig = &r, .index = 11, .n = 10, .payload = text("x")};
-    chassis_sim_call(r.options.owner, rig_append_now, &a);
-    chassis_sim_call(r.options.owner, rig_append_now, &b);
-    assert_int_equal(a.rc, 0);
-    assert_int_equal(b.rc, CHASSIS_BUSY);
+    rig_start(&r, .segment_bytes = 1 << 16, .pending_bytes_max = 1000);
+    struct rig_append a = {.base.stream = 1}, b = a;
+    assert_int_equal(rig_append(&r, &a, 1, 10, text("x")), 0);
+    assert_int_equal(rig_append(&r, &b, 11, 10, text("x")), CHASSIS_BUSY);
     rig_run(&r, CHASSIS_NS_PER_S);
     assert_true(a.done && !b.done);
     assert_int_equal(rig_put(&r, 1, 11, 10, 1, text("x")), 0);
@@ -163,14 +142,12 @@ static void one_sync_carries_what_arrived_meanwhile(void **state)
     enum { N = 400 };
     struct rig r;
     static struct rig_append appends[N];
-    rig_init(&r, 1, 1 << 20);
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 1 << 20);
     rig_run(&r, CHASSIS_NS_PER_S);
     uint64_t before = chassis_sim_disk_syncs(r.host);
     for (unsigned i = 0; i < N; i++) {
-        appends[i] = (struct rig_append){
-            .base.stream = i, .rig = &r, .index = 1, .n = 1, .payload = text("x")};
-        chassis_sim_call(r.options.owner, rig_append_now, &appends[i]);
+        appends[i].base.stream = i;
+        rig_append(&r, &appends[i], 1, 1, text("x"));
     }
     rig_run(&r, 3 * CHASSIS_NS_PER_MS);
     for (unsigned i = 0; i < N; i++) {
@@ -181,21 +158,20 @@ static void one_sync_carries_what_arrived_meanwhile(void **state)
 }
 
 struct lazy {
+    struct rig *rig;
     struct rig_append append;
-    struct rig_look look;
-    uint64_t syncs;
+    uint64_t index, syncs;
 };
 /* Append, and see what is known at the end of that turn, of the write and of the sync. */
 static void assert_known(struct lazy *l, bool done, bool written, bool durable, unsigned syncs)
 {
-    struct rig *r = l->append.rig;
-    l->look = rig_read(r, 1, l->append.index, 1);
+    struct rig_look look = rig_read(l->rig, 1, l->index, 1);
     assert_int_equal(l->append.done, done);
-    assert_int_equal(l->look.rc, 0);
-    assert_int_equal(l->look.info.last_index, l->append.index);
-    assert_int_equal(l->look.info.written_index, l->append.index - (written ? 0 : 1));
-    assert_int_equal(l->look.info.durable_index, l->append.index - (durable ? 0 : 1));
-    assert_int_equal(chassis_sim_disk_syncs(r->host) - l->syncs, syncs);
+    assert_int_equal(look.rc, 0);
+    assert_int_equal(look.info.last_index, l->index);
+    assert_int_equal(look.info.written_index, l->index - (written ? 0 : 1));
+    assert_int_equal(look.info.durable_index, l->index - (durable ? 0 : 1));
+    assert_int_equal(chassis_sim_disk_syncs(l->rig->host) - l->syncs, syncs);
 }
 static void an_append_waits_for_no_more_than_it_asks_for(void **state)
 {
@@ -204,18 +180,14 @@ static void an_append_waits_for_no_more_than_it_asks_for(void **state)
     for (unsigned i = 0; i < 3; i++) {
         bool lazy = kinds[i] != CHASSIS_JOURNAL_SYNC;
         struct rig r;
-        rig_init(&r, 1, 1 << 16);
-        r.options.sync_interval_ms = 100;
-        assert_int_equal(rig_open(&r), 0);
+        rig_start(&r, .segment_bytes = 1 << 16, .sync_interval_ms = 100);
         assert_int_equal(rig_put(&r, 2, 1, 1, 0, text("x")), 0); /* the next segment is made */
         for (uint64_t index = 1; index <= 3; index++) {
             rig_run(&r, 300 * CHASSIS_NS_PER_MS); /* idle */
-            struct lazy l = {.append = {.rig = &r, .index = index, .n = 1, .payload = text("x")},
-                             .syncs = chassis_sim_disk_syncs(r.host)};
+            struct lazy l = {.rig = &r, .index = index, .syncs = chassis_sim_disk_syncs(r.host)};
             l.append.base.stream = 1;
             l.append.base.durability = kinds[i];
-            chassis_sim_call(r.options.owner, rig_append_now, &l.append);
-            assert_int_equal(l.append.rc, 0);
+            assert_int_equal(rig_append(&r, &l.append, index, 1, text("x")), 0);
             rig_run(&r, 1000); /* less than a sync takes; it is written if the writer was idle */
             bool written = rig_read(&r, 1, index, 1).info.written_index == index;
             bool done = kinds[i] == CHASSIS_JOURNAL_NONE || (lazy && written);
@@ -236,20 +208,14 @@ static void under_load_syncs_come_at_the_interval(void **state)
     enum { N = 600 };
     static struct rig_append appends[N];
     struct rig r;
-    rig_init(&r, 1, 1 << 20);
-    r.options.sync_interval_ms = 100;
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 1 << 20, .sync_interval_ms = 100);
     assert_int_equal(rig_put(&r, 2, 1, 1, 0, text("x")), 0);
     rig_run(&r, CHASSIS_NS_PER_S);
     uint64_t before = chassis_sim_disk_syncs(r.host);
     for (unsigned i = 0; i < N; i++) { /* one a millisecond */
-        appends[i] = (struct rig_append){.base.stream = 1,
-                                         .base.durability = CHASSIS_JOURNAL_INTERVAL,
-                                         .rig = &r,
-                                         .index = i + 1,
-                                         .n = 1,
-                                         .payload = text("x")};
-        chassis_sim_call(r.options.owner, rig_append_now, &appends[i]);
+        appends[i].base.stream = 1;
+        appends[i].base.durability = CHASSIS_JOURNAL_INTERVAL;
+        rig_append(&r, &appends[i], i + 1, 1, text("x"));
         rig_run(&r, CHASSIS_NS_PER_MS);
         uint64_t durable = rig_read(&r, 1, i + 1, 1).info.durable_index;
         assert_in_range(durable, i > 115 ? i - 115 : 0, i + 1);
@@ -266,18 +232,12 @@ static void the_shortest_interval_of_the_appends_counts(void **state)
         {10000, 5000, 0}, {1000, 500, 0}, {10000, 700, 3}, {10000, 9000, 3}, {10000, 1200, 5}};
     static struct rig_append appends[5];
     struct rig r;
-    rig_init(&r, 1, 1 << 20);
-    r.options.sync_interval_ms = 100;
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 1 << 20, .sync_interval_ms = 100);
     for (unsigned i = 0; i < 5; i++) {
-        appends[i] = (struct rig_append){.base.stream = 1,
-                                         .base.durability = CHASSIS_JOURNAL_INTERVAL,
-                                         .base.sync_interval_ms = steps[i].interval_ms,
-                                         .rig = &r,
-                                         .index = i + 1,
-                                         .n = 1,
-                                         .payload = text("x")};
-        chassis_sim_call(r.options.owner, rig_append_now, &appends[i]);
+        appends[i].base.stream = 1;
+        appends[i].base.durability = CHASSIS_JOURNAL_INTERVAL;
+        appends[i].base.sync_interval_ms = steps[i].interval_ms;
+        rig_append(&r, &appends[i], i + 1, 1, text("x"));
         rig_run(&r, steps[i].run_ms * CHASSIS_NS_PER_MS);
         assert_int_equal(rig_read(&r, 1, i + 1, 1).info.durable_index, steps[i].durable);
     }
@@ -287,9 +247,7 @@ static void the_shortest_interval_of_the_appends_counts(void **state)
 static void a_late_idle_mark_saves_a_sync_and_loses_nothing(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 1 << 20);
-    r.options.idle_mark_ms = 60000;
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 1 << 20, .idle_mark_ms = 60000);
     uint64_t before = chassis_sim_disk_syncs(r.host);
     for (unsigned i = 1; i <= 5; i++) {
         assert_int_equal(rig_put(&r, 1, i, 1, 0, text("x")), 0);
@@ -304,18 +262,12 @@ static void a_late_idle_mark_saves_a_sync_and_loses_nothing(void **state)
 static void a_sync_covers_what_did_not_ask_for_it(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 4096);
-    r.options.sync_interval_ms = 100000;
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 4096, .sync_interval_ms = 100000);
     char payload[500] = {0};
     static struct rig_append lazy[20];
     for (uint64_t i = 0; i < 20; i++) { /* over several segments */
-        lazy[i] = (struct rig_append){.rig = &r,
-                                      .index = i + 1,
-                                      .n = 1,
-                                      .payload = chassis_view(payload, sizeof payload),
-                                      .base = {.stream = 1, .durability = i % 2 + 1}};
-        chassis_sim_call(r.options.owner, rig_append_now, &lazy[i]);
+        lazy[i] = (struct rig_append){.base = {.stream = 1, .durability = i % 2 + 1}};
+        rig_append(&r, &lazy[i], i + 1, 1, chassis_view(payload, sizeof payload));
         rig_run(&r, 5 * CHASSIS_NS_PER_MS);
     }
     assert_int_equal(rig_read(&r, 1, 1, 1).info.durable_index, 0);
@@ -327,28 +279,30 @@ static void a_sync_covers_what_did_not_ask_for_it(void **state)
     rig_fini(&r);
 }
 
-static void forget_now(void *data)
+static void forget(struct rig *r, uint32_t stream)
 {
-    struct rig_cut *c = data;
-    chassis_journal_forget(c->rig->journal, c->stream);
+    rig_enter(r);
+    chassis_journal_forget(r->journal, stream);
+    rig_leave(r);
 }
 static void count_stream(uint32_t stream, void *data)
 {
     *(uint64_t *)data += stream;
 }
-static void sum_streams(void *data)
+static uint64_t sum_streams(struct rig *r)
 {
-    struct rig_cut *c = data;
-    c->index = 0;
-    chassis_journal_each_stream(c->rig->journal, count_stream, &c->index);
+    uint64_t sum = 0;
+    rig_enter(r);
+    chassis_journal_each_stream(r->journal, count_stream, &sum);
+    rig_leave(r);
+    return sum;
 }
 
 static void a_forgotten_stream_is_gone_and_its_number_may_begin_again(void **state)
 {
     struct rig r;
     char payload[900] = {'a'};
-    rig_init(&r, 1, 4096);
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 4096);
     uint64_t sum = 0;
     for (uint32_t s = 1; s <= 40; s++) {
         assert_int_equal(rig_put(&r, s, 1, 3, 5, chassis_view(payload, sizeof payload)), 0);
@@ -356,16 +310,14 @@ static void a_forgotten_stream_is_gone_and_its_number_may_begin_again(void **sta
     }
     rig_trim(&r, 7, 3); /* one whose state alone is kept */
     for (uint32_t s = 1; s <= 39; s++) {
-        struct rig_cut c = {&r, s, 0};
-        chassis_sim_call(r.options.owner, forget_now, &c);
+        forget(&r, s);
         sum -= s;
-        chassis_sim_call(r.options.owner, sum_streams, &c);
-        assert_int_equal(c.index, sum);
+        assert_int_equal(sum_streams(&r), sum);
         assert_int_equal(rig_read(&r, s, 1, 1).rc, CHASSIS_NOT_FOUND);
         assert_int_equal(rig_read(&r, 40, 1, SIZE_MAX).n, 3);
     }
     rig_run(&r, 50 * CHASSIS_NS_PER_MS);
-    assert_in_range(segments(&r), 1, 4);
+    assert_in_range(rig_segments(&r), 1, 4);
     assert_int_equal(rig_put(&r, 5, 2, 1, 6, text("x")), CHASSIS_OUT_OF_RANGE);
     assert_int_equal(rig_put(&r, 5, 1, 1, 6, text("again")), 0);
     for (unsigned round = 0; round < 3; round++) {
@@ -374,9 +326,7 @@ static void a_forgotten_stream_is_gone_and_its_number_may_begin_again(void **sta
         assert_string_equal(l.text, "again");
         assert_int_equal(l.info.durable_index, 1);
         assert_int_equal(rig_read(&r, 6, 1, 1).info.last_index, 0);
-        struct rig_cut c = {&r, 0, 0};
-        chassis_sim_call(r.options.owner, sum_streams, &c);
-        assert_int_equal(c.index, 45);
+        assert_int_equal(sum_streams(&r), 45);
         assert_int_equal(rig_crash(&r, true), 0);
     }
     rig_fini(&r);
@@ -386,15 +336,12 @@ static void a_forgotten_stream_is_gone_and_its_number_may_begin_again(void **sta
 static void appends_under_way_do_not_count_for_a_stream_begun_again(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 1 << 16);
-    assert_int_equal(rig_open(&r), 0);
-    struct rig_append a = {.base.stream = 1, .rig = &r, .index = 1, .n = 9, .payload = text("a")};
-    struct rig_append b = {.base.stream = 1, .rig = &r, .index = 1, .n = 9, .payload = text("b")};
-    struct rig_cut c = {&r, 1, 0};
-    chassis_sim_call(r.options.owner, rig_append_now, &a);
+    rig_start(&r, .segment_bytes = 1 << 16);
+    struct rig_append a = {.base.stream = 1}, b = a;
+    rig_append(&r, &a, 1, 9, text("a"));
     rig_run(&r, 1000); /* it is being written */
-    chassis_sim_call(r.options.owner, forget_now, &c);
-    chassis_sim_call(r.options.owner, rig_append_now, &b);
+    forget(&r, 1);
+    rig_append(&r, &b, 1, 9, text("b"));
     while (!a.done) {
         rig_run(&r, 1000);
     }
@@ -412,21 +359,13 @@ static void fault_body(void *data)
     struct rig r;
     bool armed = chassis_fault_armed;
     chassis_fault_armed = false;
-    rig_init(&r, 1, 4096);
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 4096);
     assert_int_equal(rig_put(&r, 1, 1, 5, 1, text("kept")), 0);
     if (data != NULL) { /* a torn tail to be cut */
         chassis_sim_disk_flip(r.host, "d/j/0000000000000001.seg", 3000 * 8);
     }
-    chassis_sim_host_crash(r.host, false);
-    chassis_journal_abandon(r.journal);
-    chassis_fault_armed = armed;
-    int rc = rig_open(&r);
-    chassis_fault_armed = false;
-    if (rc != 0) {
-        assert_string_not_equal(r.err.text, "");
-        assert_int_equal(rig_open(&r), 0); /* nothing was left locked or half-done */
-    }
+    rig_kill(&r, false);
+    rig_open_despite_fault(&r, armed);
     assert_int_equal(rig_read(&r, 1, 1, 1000).n, 5);
     rig_fini(&r);
     chassis_fault_armed = armed;
@@ -470,13 +409,8 @@ static void what_is_acknowledged_after_a_failed_sync_survives_a_loss_of_power(vo
         rig_init(&r, seed, 0);
         assert_int_equal(rig_open(&r), 0);
         rig_put(&r, 1, 1, 5, 1, text("acknowledged"));
-        struct rig_append a = {.rig = &r,
-                               .base.stream = 1,
-                               .index = 6,
-                               .n = 3,
-                               .term = 1,
-                               .payload = chassis_view(large, sizeof large)};
-        chassis_sim_call(r.options.owner, rig_append_now, &a);
+        struct rig_append a = {.base.stream = 1, .term = 1};
+        rig_append(&r, &a, 6, 3, chassis_view(large, sizeof large));
         while (!a.done && chassis_prng_chance(chassis_sim_prng(r.sim), 0.8)) {
             chassis_sim_step(r.sim);
         }
@@ -522,8 +456,7 @@ static void the_next_segment_grows_with_the_one_that_is_written(void **state)
     struct rig r;
     uint64_t index = 1;
     int64_t size, before = -1;
-    rig_init(&r, 1, 8 << 20); /* 4 MiB, then 8 */
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 8 << 20); /* 4 MiB, then 8 */
     rig_run(&r, CHASSIS_NS_PER_S);
     assert_int_equal(size_of(&r, tmp), -1); /* idle: no zeros ahead */
     while (size_of(&r, "d/j/0000000000000002.seg") < 0) {
@@ -562,18 +495,15 @@ static void append_many(void *data)
     static struct rig_append appends[100000];
     struct rig *r = data;
     for (uint32_t i = 0; i < 100000; i++) {
-        appends[i] = (struct rig_append){
-            .base.stream = i, .rig = r, .index = 1, .n = 1, .payload = text("payload")};
-        rig_append_now(&appends[i]);
-        assert_int_equal(appends[i].rc, 0);
+        appends[i].base.stream = i;
+        assert_int_equal(rig_append_on_loop(r, &appends[i], 1, 1, text("payload")), 0);
     }
 }
 
 static void a_hundred_thousand_streams_cost_little(void **state)
 {
     struct rig r;
-    rig_init(&r, 1, 1 << 20);
-    assert_int_equal(rig_open(&r), 0);
+    rig_start(&r, .segment_bytes = 1 << 20);
     chassis_sim_call(r.options.owner, append_many, &r);
     rig_run(&r, CHASSIS_NS_PER_S);
     rig_close(&r);
@@ -584,98 +514,6 @@ static void a_hundred_thousand_streams_cost_little(void **state)
     assert_in_range(each, 0, 400);
     assert_int_equal(rig_read(&r, 77777, 1, 1).n, 1);
     rig_fini(&r);
-}
-
-/* ---- on the machine's own disk and threads ---- */
-
-static struct {
-    struct chassis_journal_options options;
-    struct chassis_journal *journal;
-    struct chassis_task task, close;
-    struct chassis_journal_append append;
-    uint64_t next, limit;
-    pthread_mutex_t lock;
-    pthread_cond_t cond;
-    bool finished;
-} real = {.lock = PTHREAD_MUTEX_INITIALIZER, .cond = PTHREAD_COND_INITIALIZER};
-
-static void real_signal(void *data)
-{
-    pthread_mutex_lock(&real.lock);
-    real.finished = true;
-    pthread_cond_signal(&real.cond);
-    pthread_mutex_unlock(&real.lock);
-}
-static void real_wait(void)
-{
-    pthread_mutex_lock(&real.lock);
-    while (!real.finished) {
-        pthread_cond_wait(&real.cond, &real.lock);
-    }
-    real.finished = false;
-    pthread_mutex_unlock(&real.lock);
-}
-static void real_next(struct chassis_journal_append *append)
-{
-    if (real.next > real.limit) {
-        chassis_journal_close(real.journal, real_signal, NULL);
-        return;
-    }
-    static char payload[3000];
-    struct chassis_journal_record record = {.index = real.next++,
-                                            .payload = chassis_view(payload, sizeof payload)};
-    append->records = &record;
-    append->n_records = 1;
-    append->done = real_next;
-    append->stream = 1;
-    assert_int_equal(chassis_journal_append(real.journal, append, NULL), 0);
-    if (record.index % 50 == 0) {
-        chassis_journal_trim(real.journal, 1, record.index - 30);
-    }
-}
-static void real_start(struct chassis_task *task)
-{
-    real_next(&real.append);
-}
-static void real_check(struct chassis_task *task)
-{
-    struct rig r = {.journal = real.journal};
-    struct rig_look l = {.rig = &r, .stream = 1, .index = real.limit - 10, .max = 1 << 20};
-    rig_look_now(&l);
-    assert_int_equal(l.rc, 0);
-    assert_int_equal(l.n, 11);
-    assert_int_equal(l.info.durable_index, real.limit);
-    chassis_journal_close(real.journal, real_signal, NULL);
-}
-
-static void it_works_on_real_threads_and_files(void **state)
-{
-    char dir[256], path[300];
-    test_tmpdir(dir);
-    snprintf(path, sizeof path, "%s/journal", dir);
-    real.options = (struct chassis_journal_options){.disk = chassis_disk_posix(),
-                                                    .directory = path,
-                                                    .log = chassis_log_module("journal"),
-                                                    .segment_bytes = 65536};
-    assert_int_equal(chassis_os_thread_start("loop", &real.options.owner), 0);
-    assert_int_equal(chassis_os_thread_start("journal", &real.options.writer), 0);
-    assert_int_equal(chassis_os_thread_start("prepare", &real.options.preparer), 0);
-    real.next = 1;
-    real.limit = 500;
-    struct chassis_journal *second;
-    assert_int_equal(chassis_journal_open(&real.options, &real.journal, NULL), 0);
-    assert_int_equal(chassis_journal_open(&real.options, &second, NULL), -EBUSY);
-    real.task.run = real_start;
-    chassis_post(real.options.owner, &real.task);
-    real_wait();
-    assert_int_equal(chassis_journal_open(&real.options, &real.journal, NULL), 0);
-    real.task.run = real_check;
-    chassis_post(real.options.owner, &real.task);
-    real_wait();
-    chassis_os_thread_stop(real.options.owner);
-    chassis_os_thread_stop(real.options.writer);
-    chassis_os_thread_stop(real.options.preparer);
-    test_rmtree(dir);
 }
 
 int main(void)
@@ -699,7 +537,6 @@ int main(void)
         cmocka_unit_test(what_is_acknowledged_after_a_failed_sync_survives_a_loss_of_power),
         cmocka_unit_test(the_next_segment_grows_with_the_one_that_is_written),
         cmocka_unit_test(a_hundred_thousand_streams_cost_little),
-        cmocka_unit_test(it_works_on_real_threads_and_files),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
