@@ -17,11 +17,22 @@ static struct fake_events *events;
 static struct chassis_loop *loop;
 static struct chassis_pool *pool;
 static struct chassis_broker *broker;
+static struct chassis_error err;
+static atomic_uint published, refused;
+
+struct handled {
+    pthread_mutex_t mutex;
+    atomic_uint running, running_most;
+    unsigned n, fail_first;
+    uint64_t sequences[8192];
+    char last[64];
+    atomic_bool block;
+};
+static struct handled seen;
 
 static void open_broker_at(unsigned port, uint32_t outbox_events_max, uint32_t keepalive_ms)
 {
     char url[64];
-    struct chassis_error err = {0};
     snprintf(url, sizeof url, "http://127.0.0.1:%u", port);
     struct chassis_broker_options options = {.url = url,
                                              .service = "tester",
@@ -31,9 +42,7 @@ static void open_broker_at(unsigned port, uint32_t outbox_events_max, uint32_t k
                                              .backoff_min_ms = 5,
                                              .backoff_max_ms = 50,
                                              .keepalive_ms = keepalive_ms};
-    if (chassis_broker_catalyst.open(&options, &broker, &err) != 0) {
-        fail_msg("%s", chassis_error_text(&err));
-    }
+    assert_error(chassis_broker_catalyst.open(&options, &broker, &err), &err, 0, "");
 }
 
 static void open_broker(uint32_t outbox_events_max)
@@ -43,7 +52,9 @@ static void open_broker(uint32_t outbox_events_max)
 
 static int setup(void **state)
 {
-    struct chassis_error err = {0};
+    published = refused = 0;
+    memset(&seen, 0, sizeof seen);
+    chassis_error_clear(&err);
     catalyst = fake_catalyst_start();
     events = fake_catalyst_events(catalyst);
     fake_catalyst_create(catalyst, "greetings");
@@ -68,8 +79,6 @@ static int teardown(void **state)
 
 /* --- publishing --- */
 
-static atomic_uint published, refused;
-
 static void on_published(int status, const char *text, void *data)
 {
     atomic_fetch_add(status == 0 ? &published : &refused, 1);
@@ -78,15 +87,19 @@ static void on_published(int status, const char *text, void *data)
 static void publish_number(unsigned n)
 {
     char id[32], data[32];
-    struct chassis_error err = {0};
     snprintf(id, sizeof id, "%u", n);
     snprintf(data, sizeof data, "{\"n\":%u}", n);
     struct chassis_event event = {.id = chassis_view_str(id),
                                   .type = chassis_view_str("number"),
                                   .subject = chassis_view_str("s"),
                                   .data = chassis_view_str(data)};
-    if (chassis_publish(broker, &event, NULL, on_published, NULL, &err) != 0) {
-        fail_msg("%s", chassis_error_text(&err));
+    assert_error(chassis_publish(broker, &event, NULL, on_published, NULL, &err), &err, 0, "");
+}
+
+static void publish_numbers(unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        publish_number(i);
     }
 }
 
@@ -98,15 +111,8 @@ static void assert_stored_in_order(unsigned n)
     }
 }
 
-static void forget_counts(void)
-{
-    atomic_store(&published, 0);
-    atomic_store(&refused, 0);
-}
-
 static void an_event_is_acknowledged_when_it_is_stored(void **state)
 {
-    struct chassis_error err = {0};
     struct chassis_event event = {.type = chassis_view_str("hello"),
                                   .data = chassis_view_str("hi"),
                                   .subject = chassis_view_str("you")};
@@ -122,10 +128,7 @@ static void an_event_is_acknowledged_when_it_is_stored(void **state)
 
 static void many_events_are_pipelined_and_stay_in_order(void **state)
 {
-    forget_counts();
-    for (unsigned i = 0; i < 5000; i++) {
-        publish_number(i);
-    }
+    publish_numbers(5000);
     test_wait_until(atomic_load(&published) == 5000);
     assert_stored_in_order(5000);
     assert_true(fake_messages(catalyst, "PublishStream") < 5000); /* several in a batch */
@@ -133,12 +136,9 @@ static void many_events_are_pipelined_and_stay_in_order(void **state)
 
 static void what_was_not_acknowledged_is_sent_again_and_stored_once(void **state)
 {
-    forget_counts();
     fake_script(catalyst, "PublishStream", .lose_answer = true, .code = CHASSIS_UNAVAILABLE,
                 .times = 3);
-    for (unsigned i = 0; i < 500; i++) {
-        publish_number(i);
-    }
+    publish_numbers(500);
     test_wait_until(atomic_load(&published) == 500);
     assert_stored_in_order(500);
     assert_true(events->duplicates > 0);
@@ -146,7 +146,6 @@ static void what_was_not_acknowledged_is_sent_again_and_stored_once(void **state
 
 static void publishing_outlives_a_restart_of_the_broker(void **state)
 {
-    forget_counts();
     for (unsigned i = 0; i < 3000; i++) {
         publish_number(i);
         if (i == 1000) {
@@ -162,15 +161,11 @@ static void publishing_outlives_a_restart_of_the_broker(void **state)
 
 static void a_full_outbox_refuses_and_takes_again(void **state)
 {
-    struct chassis_error err = {0};
     struct chassis_event event = {.type = chassis_view_str("number")};
     broker->ops->close(broker, 2000);
     open_broker(10);
-    forget_counts();
     fake_stop(catalyst);
-    for (unsigned i = 0; i < 10; i++) {
-        publish_number(i);
-    }
+    publish_numbers(10);
     assert_int_equal(chassis_publish(broker, &event, NULL, NULL, NULL, &err),
                      CHASSIS_RESOURCE_EXHAUSTED);
     fake_restart(catalyst);
@@ -182,7 +177,6 @@ static void a_full_outbox_refuses_and_takes_again(void **state)
 
 static void a_refused_event_is_told_alone(void **state)
 {
-    struct chassis_error err = {0};
     struct chassis_event event = {.type = chassis_view_str("bad")};
     FAKE_LOCKED(events->refuse_type = "bad");
     assert_int_equal(chassis_publish_wait(broker, &event, NULL, 0, &err), CHASSIS_INVALID_ARGUMENT);
@@ -193,7 +187,6 @@ static void a_refused_event_is_told_alone(void **state)
 
 static void a_batch_the_broker_never_takes_does_not_block_the_rest(void **state)
 {
-    struct chassis_error err = {0};
     struct chassis_event event = {.type = chassis_view_str("x")};
     fake_script(catalyst, "PublishStream", .code = CHASSIS_INVALID_ARGUMENT);
     assert_int_equal(chassis_publish_wait(broker, &event, NULL, 0, &err), CHASSIS_INVALID_ARGUMENT);
@@ -204,7 +197,6 @@ static void a_batch_the_broker_never_takes_does_not_block_the_rest(void **state)
 static void wrong_events_are_refused_before_they_are_sent(void **state)
 {
     static char large[(1 << 20) + 1];
-    struct chassis_error err = {0};
     struct chassis_event event = {.data = chassis_view_str("no type")};
     assert_int_equal(chassis_publish(broker, &event, NULL, NULL, NULL, &err),
                      CHASSIS_INVALID_ARGUMENT);
@@ -221,10 +213,7 @@ static void wrong_events_are_refused_before_they_are_sent(void **state)
 
 static void closing_flushes_and_says_what_was_not_acknowledged(void **state)
 {
-    forget_counts();
-    for (unsigned i = 0; i < 300; i++) {
-        publish_number(i);
-    }
+    publish_numbers(300);
     broker->ops->close(broker, 10000);
     assert_int_equal(atomic_load(&published), 300);
     open_broker(0);
@@ -236,14 +225,6 @@ static void closing_flushes_and_says_what_was_not_acknowledged(void **state)
 }
 
 /* --- subscriptions --- */
-
-struct handled {
-    pthread_mutex_t mutex;
-    unsigned n, running, running_most, fail_first;
-    uint64_t sequences[8192];
-    char last[64];
-    atomic_bool block;
-};
 
 static int handle(const struct chassis_event *event, void *data)
 {
@@ -269,14 +250,6 @@ static int handle(const struct chassis_event *event, void *data)
     return rc;
 }
 
-static unsigned most_at_once(struct handled *h)
-{
-    pthread_mutex_lock(&h->mutex);
-    unsigned n = h->running_most;
-    pthread_mutex_unlock(&h->mutex);
-    return n;
-}
-
 static unsigned count_of(struct handled *h)
 {
     pthread_mutex_lock(&h->mutex);
@@ -289,10 +262,16 @@ static struct chassis_subscription *
 subscribe(const char *type, const struct chassis_subscribe_options *options, struct handled *h)
 {
     struct chassis_subscription *s;
-    struct chassis_error err = {0};
     pthread_mutex_init(&h->mutex, NULL);
     assert_int_equal(chassis_subscribe(broker, type, options, handle, h, &s, &err), 0);
     return s;
+}
+
+static void add_events(unsigned n)
+{
+    for (unsigned i = 0; i < n; i++) {
+        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
+    }
 }
 
 static unsigned joins(void)
@@ -302,42 +281,32 @@ static unsigned joins(void)
 
 static void a_subscription_gets_what_is_stored_from_now_on_in_order(void **state)
 {
-    static struct handled h;
-    memset(&h, 0, sizeof h);
     fake_catalyst_add(catalyst, "/nowhere", "before", "0");
-    struct chassis_subscription *s = subscribe("number", NULL, &h);
+    struct chassis_subscription *s = subscribe("number", NULL, &seen);
     test_wait_until(joins() == 1);
     fake_catalyst_add(catalyst, "/nowhere", "other", "0");
+    publish_numbers(1000);
+    test_wait_until(count_of(&seen) == 1000);
     for (unsigned i = 0; i < 1000; i++) {
-        publish_number(i);
+        assert_int_equal(seen.sequences[i], i + 3);
     }
-    test_wait_until(count_of(&h) == 1000);
-    for (unsigned i = 0; i < 1000; i++) {
-        assert_int_equal(h.sequences[i], i + 3);
-    }
-    assert_string_equal(h.last, "number|{\"n\":999}");
-    assert_int_equal(most_at_once(&h), 1);
+    assert_string_equal(seen.last, "number|{\"n\":999}");
+    assert_int_equal(seen.running_most, 1);
     chassis_unsubscribe(s);
 }
 
 static void a_subscription_goes_on_after_a_restart_without_gap_or_repetition(void **state)
 {
-    static struct handled h;
-    memset(&h, 0, sizeof h);
     struct chassis_subscribe_options all = {.ignore_type = true, .earliest = true};
-    struct chassis_subscription *s = subscribe(NULL, &all, &h);
-    for (unsigned i = 0; i < 10; i++) {
-        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
-    }
-    test_wait_until(count_of(&h) == 10);
+    struct chassis_subscription *s = subscribe(NULL, &all, &seen);
+    add_events(10);
+    test_wait_until(count_of(&seen) == 10);
     fake_stop(catalyst);
-    for (unsigned i = 0; i < 10; i++) {
-        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
-    }
+    add_events(10);
     fake_restart(catalyst);
-    test_wait_until(count_of(&h) == 20);
+    test_wait_until(count_of(&seen) == 20);
     for (unsigned i = 0; i < 20; i++) {
-        assert_int_equal(h.sequences[i], i + 1);
+        assert_int_equal(seen.sequences[i], i + 1);
     }
     assert_string_equal(fake_field(catalyst, "Subscribe", -1, "start.sequence"), "11");
     chassis_unsubscribe(s);
@@ -345,18 +314,16 @@ static void a_subscription_goes_on_after_a_restart_without_gap_or_repetition(voi
 
 static void a_member_acknowledges_what_its_handler_took(void **state)
 {
-    static struct handled h;
-    memset(&h, 0, sizeof h);
     struct chassis_event_attribute tag = {chassis_view_str("region"), chassis_view_str("eu")};
     struct chassis_subscribe_options group = {
         .group = "billing", .stream = "orders", .tags = &tag, .n_tags = 1};
-    struct chassis_subscription *s = subscribe("order.*", &group, &h);
+    struct chassis_subscription *s = subscribe("order.*", &group, &seen);
     test_wait_until(joins() == 1);
     for (unsigned i = 0; i < 500; i++) {
         fake_catalyst_add(catalyst, "/nowhere", i % 2 == 0 ? "order.placed" : "other", "x");
     }
     test_wait_until(fake_catalyst_acked(catalyst) == 250);
-    assert_int_equal(count_of(&h), 250);
+    assert_int_equal(count_of(&seen), 250);
     assert_string_equal(fake_field(catalyst, "Join", -1, "group"), "billing");
     assert_string_equal(fake_field(catalyst, "Join", -1, "stream"), "orders");
     assert_string_equal(
@@ -367,11 +334,9 @@ static void a_member_acknowledges_what_its_handler_took(void **state)
 
 static void a_handler_that_fails_gets_the_event_again(void **state)
 {
-    static struct handled h;
-    memset(&h, 0, sizeof h);
-    h.fail_first = 2;
+    seen.fail_first = 2;
     struct chassis_subscribe_options group = {.group = "g"};
-    struct chassis_subscription *s = subscribe("t", &group, &h);
+    struct chassis_subscription *s = subscribe("t", &group, &seen);
     fake_catalyst_add(catalyst, "/nowhere", "t", "x");
     test_wait_until(fake_catalyst_acked(catalyst) == 1);
     assert_int_equal(events->nacks, 2);
@@ -381,37 +346,23 @@ static void a_handler_that_fails_gets_the_event_again(void **state)
 
 static void handlers_run_in_parallel_when_asked(void **state)
 {
-    static struct handled h;
-    memset(&h, 0, sizeof h);
-    atomic_store(&h.block, true);
+    atomic_store(&seen.block, true);
     struct chassis_subscribe_options group = {.group = "g", .parallel = 3};
-    struct chassis_subscription *s = subscribe("t", &group, &h);
-    for (unsigned i = 0; i < 50; i++) {
-        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
-    }
-    pthread_mutex_lock(&h.mutex);
-    while (h.running < 3) {
-        pthread_mutex_unlock(&h.mutex);
-        poll(NULL, 0, 1);
-        pthread_mutex_lock(&h.mutex);
-    }
-    pthread_mutex_unlock(&h.mutex);
-    atomic_store(&h.block, false);
+    struct chassis_subscription *s = subscribe("t", &group, &seen);
+    add_events(50);
+    test_wait_until(seen.running >= 3);
+    atomic_store(&seen.block, false);
     test_wait_until(fake_catalyst_acked(catalyst) == 50);
-    assert_int_equal(most_at_once(&h), 3);
+    assert_int_equal(seen.running_most, 3);
     chassis_unsubscribe(s);
 }
 
 static void a_slow_handler_is_sent_no_more_than_it_may_hold(void **state)
 {
-    static struct handled h;
-    memset(&h, 0, sizeof h);
-    atomic_store(&h.block, true);
+    atomic_store(&seen.block, true);
     struct chassis_subscribe_options group = {.group = "g", .in_flight = 8};
-    struct chassis_subscription *s = subscribe("t", &group, &h);
-    for (unsigned i = 0; i < 100; i++) {
-        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
-    }
+    struct chassis_subscription *s = subscribe("t", &group, &seen);
+    add_events(100);
     test_wait_until(joins() == 1);
     fake_lock();
     unsigned given = 0;
@@ -420,21 +371,17 @@ static void a_slow_handler_is_sent_no_more_than_it_may_hold(void **state)
     }
     fake_unlock();
     assert_int_equal(given, 8);
-    atomic_store(&h.block, false);
+    atomic_store(&seen.block, false);
     test_wait_until(fake_catalyst_acked(catalyst) == 100);
     chassis_unsubscribe(s);
 }
 
 static void members_go_on_over_restarts_and_no_event_is_left_out(void **state)
 {
-    static struct handled h;
-    memset(&h, 0, sizeof h);
     struct chassis_subscribe_options group = {.group = "g", .parallel = 2};
-    struct chassis_subscription *s = subscribe("t", &group, &h);
+    struct chassis_subscription *s = subscribe("t", &group, &seen);
     for (unsigned round = 0; round < 5; round++) {
-        for (unsigned i = 0; i < 100; i++) {
-            fake_catalyst_add(catalyst, "/nowhere", "t", "x");
-        }
+        add_events(100);
         fake_stop(catalyst);
         fake_restart(catalyst);
     }
@@ -444,36 +391,29 @@ static void members_go_on_over_restarts_and_no_event_is_left_out(void **state)
 
 static void after_unsubscribe_no_handler_runs_and_the_rest_is_given_to_others(void **state)
 {
-    static struct handled h, other;
-    memset(&h, 0, sizeof h);
-    memset(&other, 0, sizeof other);
+    static struct handled other;
     struct chassis_subscribe_options group = {.group = "g"};
-    struct chassis_subscription *s = subscribe("t", &group, &h);
-    for (unsigned i = 0; i < 200; i++) {
-        fake_catalyst_add(catalyst, "/nowhere", "t", "x");
-    }
-    test_wait_until(count_of(&h) > 10);
+    struct chassis_subscription *s = subscribe("t", &group, &seen);
+    add_events(200);
+    test_wait_until(count_of(&seen) > 10);
     chassis_unsubscribe(s);
-    unsigned handled = count_of(&h);
+    unsigned handled = count_of(&seen);
     s = subscribe("t", &group, &other);
     test_wait_until(fake_catalyst_acked(catalyst) == 200);
-    assert_int_equal(count_of(&h), handled);
+    assert_int_equal(count_of(&seen), handled);
     assert_int_equal(count_of(&other), 200 - handled); /* the answers arrived before the end */
     chassis_unsubscribe(s);
 }
 
 static void connections_that_cannot_be_opened_are_tried_again(void **state)
 {
-    static struct handled h;
-    memset(&h, 0, sizeof h);
-    struct chassis_error err = {0};
     struct chassis_event event = {.type = chassis_view_str("t")};
     struct chassis_subscribe_options group = {.group = "g", .earliest = true};
     chassis_fault_arm("broker.open", 1);
     assert_int_equal(chassis_publish_wait(broker, &event, NULL, 0, &err), 0);
     assert_true(chassis_fault_disarm());
     chassis_fault_arm("broker.open", 1);
-    struct chassis_subscription *s = subscribe("t", &group, &h);
+    struct chassis_subscription *s = subscribe("t", &group, &seen);
     test_wait_until(fake_catalyst_acked(catalyst) == 1);
     assert_true(chassis_fault_disarm());
     chassis_unsubscribe(s);
@@ -507,7 +447,6 @@ static void idle_subscribers_and_members_notice_a_silent_break(void **state)
 
 static void a_subscription_needs_a_type_or_none_at_all(void **state)
 {
-    struct chassis_error err = {0};
     struct chassis_subscription *s;
     assert_int_equal(chassis_subscribe(broker, "", NULL, handle, NULL, &s, &err),
                      CHASSIS_INVALID_ARGUMENT);
@@ -516,7 +455,6 @@ static void a_subscription_needs_a_type_or_none_at_all(void **state)
 static void urls_that_name_no_broker_are_refused(void **state)
 {
     static const char *const urls[] = {"", "http://", "http://host", "a:1,b"};
-    struct chassis_error err = {0};
     for (unsigned i = 0; i < sizeof urls / sizeof urls[0]; i++) {
         struct chassis_broker *b;
         struct chassis_broker_options options = {.url = urls[i],

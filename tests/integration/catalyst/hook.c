@@ -1,12 +1,12 @@
 #include "hook.h"
 
-#include <time.h>
-
 #include "base/assert.h"
 #include "http/http.h"
+#include "os/os.h"
 #include "rpc/server.h"
 
 struct hook hook;
+EV(GroupConfig) * group;
 
 static void copy(struct chassis_call *call, const char *name, char *out, size_t size)
 {
@@ -56,19 +56,17 @@ static void on_question(struct chassis_call *call, const struct chassis_http_req
     atomic_fetch_add(&hook.asked, 1);
     pthread_mutex_unlock(&hook.lock);
     if (consent.origin != NULL) {
-        chassis_call_set_header(call, "webhook-allowed-origin", chassis_view_str(consent.origin));
+        chassis_call_set_header(call, "webhook-allowed-origin", V(consent.origin));
     }
     if (consent.rate != NULL) {
-        chassis_call_set_header(call, "webhook-allowed-rate", chassis_view_str(consent.rate));
+        chassis_call_set_header(call, "webhook-allowed-rate", V(consent.rate));
     }
     chassis_http_answer(call, consent.status, NULL, chassis_view(NULL, 0));
 }
 
 uint64_t hook_now_ms(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return chassis_os_monotonic_ns() / CHASSIS_NS_PER_MS;
 }
 
 static void on_hit(struct chassis_call *call, const struct chassis_http_request *request)
@@ -96,7 +94,7 @@ static void on_hit(struct chassis_call *call, const struct chassis_http_request 
         return;
     }
     if (hook.retry_after != NULL && (status == 429 || status == 503)) {
-        chassis_call_set_header(call, "retry-after", chassis_view_str(hook.retry_after));
+        chassis_call_set_header(call, "retry-after", V(hook.retry_after));
     }
     chassis_http_answer(call, status, NULL, chassis_view(NULL, 0));
 }
@@ -124,7 +122,12 @@ int hook_setup(void **state)
                                                  .version = "1"};
     assert_int_equal(chassis_http_start(&options, &hook.http, NULL), 0);
     snprintf(hook.url, sizeof hook.url, "http://127.0.0.1:%u/hook", chassis_http_port(hook.http));
-    return rig_setup(state);
+    group = test_message(
+        &draft__events__v1__group_config__descriptor,
+        "{'stream':'s','name':'g'," EARLIEST ",'backoffMs':[1],'push':{'url':'%s'}}", hook.url);
+    rig_setup(state);
+    rig_stream("s");
+    return 0;
 }
 
 int hook_teardown(void **state)
@@ -137,85 +140,29 @@ int hook_teardown(void **state)
     return 0;
 }
 
-void push_group_init(struct group *g)
+void push_group_create(void)
 {
-    static char stream[] = "s", name[] = "g";
-    draft__events__v1__push__init(&g->push);
-    draft__events__v1__start__init(&g->start);
-    draft__events__v1__group_config__init(&g->config);
-    g->start.at_case = DRAFT__EVENTS__V1__START__AT_EARLIEST;
-    g->start.earliest = true;
-    g->push.url = hook.url;
-    g->backoff[0] = 1;
-    g->config.stream = stream;
-    g->config.name = name;
-    g->config.start = &g->start;
-    g->config.push = &g->push;
-    g->config.backoff_ms = g->backoff;
-    g->config.n_backoff_ms = 1;
-}
-
-void push_group_create(struct rig *rig, struct group *g)
-{
-    struct chassis_arena arena;
     EV(CreateGroupRequest) req = EV_INIT(CREATE_GROUP_REQUEST);
-    chassis_arena_init(&arena, NULL, 0, 0);
-    req.config = &g->config;
-    rig_call(rig, &events_group_service_create_method, &req, 0, &arena, NULL);
-    chassis_arena_fini(&arena);
+    req.config = group;
+    rig_call_message(RPC(group, create), &req, 0);
 }
 
-uint64_t push_group_ask(struct rig *rig, int what)
+void push_group_update(void)
 {
-    struct chassis_arena arena;
-    char stream[] = "s", name[] = "g";
-    EV(GetGroupRequest) req = EV_INIT(GET_GROUP_REQUEST);
-    chassis_arena_init(&arena, NULL, 0, 0);
-    req.stream = stream;
-    req.name = name;
-    const EV(GetGroupResponse) *res =
-        rig_call(rig, &events_group_service_get_method, &req, 0, &arena, NULL);
-    uint64_t values[] = {[LAG] = res->group->lag,
-                         [DEAD] = res->group->dead_lettered,
-                         [MEMBERS] = res->group->n_members,
-                         [IN_FLIGHT] = res->group->in_flight};
-    chassis_arena_fini(&arena);
-    return values[what];
-}
-
-struct status push_status(struct rig *rig)
-{
-    struct chassis_arena arena;
-    char stream[] = "s", name[] = "g";
-    struct status status = {0};
-    EV(GetGroupRequest) req = EV_INIT(GET_GROUP_REQUEST);
-    chassis_arena_init(&arena, NULL, 0, 0);
-    req.stream = stream;
-    req.name = name;
-    const EV(GetGroupResponse) *res =
-        rig_call(rig, &events_group_service_get_method, &req, 0, &arena, NULL);
-    const EV(PushStatus) *push = res->group->push;
-    assert_non_null(push);
-    status.state = push->state;
-    status.per_minute = push->requests_per_minute;
-    status.next_time_ns = push->next_time_ns;
-    snprintf(status.reason, sizeof status.reason, "%s", push->reason);
-    chassis_arena_fini(&arena);
-    return status;
-}
-
-bool is_refused_with(struct rig *rig, const char *reason)
-{
-    struct status status = push_status(rig);
-    return status.state == STATE(UNVERIFIED) && strstr(status.reason, reason) != NULL;
-}
-
-void push_group_update(struct rig *rig, struct group *g)
-{
-    struct chassis_arena arena;
     EV(UpdateGroupRequest) req = EV_INIT(UPDATE_GROUP_REQUEST);
-    chassis_arena_init(&arena, NULL, 0, 0);
-    req.config = &g->config;
-    rig_call(rig, &events_group_service_update_method, &req, 0, &arena, NULL);
-    chassis_arena_fini(&arena);
+    req.config = group;
+    rig_call_message(RPC(group, update), &req, 0);
+}
+
+const EV(PushStatus) * push_status(void)
+{
+    const EV(PushStatus) *push = group_of("g")->push;
+    assert_non_null(push);
+    return push;
+}
+
+bool is_refused_with(const char *reason)
+{
+    const EV(PushStatus) *push = push_status();
+    return push->state == STATE(UNVERIFIED) && strstr(push->reason, reason) != NULL;
 }

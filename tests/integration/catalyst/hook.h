@@ -37,37 +37,21 @@ struct hook {
 };
 extern struct hook hook;
 
-/* The rig and the endpoint, for cmocka: *state is the rig. */
+/* The rig with stream "s", and the endpoint. */
 int hook_setup(void **state);
 int hook_teardown(void **state);
+#define HOOK_TEST(f) cmocka_unit_test_setup_teardown(f, hook_setup, hook_teardown)
 void hook_consent(struct consent consent);
 struct hit hook_question(void); /* the last */
 uint64_t hook_now_ms(void);
 
-struct group {
-    EV(Push) push;
-    EV(Start) start;
-    EV(GroupConfig) config;
-    uint32_t backoff[1];
-};
-
-void push_group_init(struct group *g);
-void push_group_create(struct rig *rig, struct group *g);
-void push_group_update(struct rig *rig, struct group *g);
-
-enum { LAG, DEAD, MEMBERS, IN_FLIGHT };
-uint64_t push_group_ask(struct rig *rig, int what);
+extern EV(GroupConfig) * group; /* a test changes it, then sends it with one of these */
+void push_group_create(void);
+void push_group_update(void);
 
 #define STATE(name) DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_##name
 
-struct status {
-    int state;
-    uint32_t per_minute;
-    uint64_t next_time_ns;
-    char reason[300];
-};
-
-struct status push_status(struct rig *rig);
-bool is_refused_with(struct rig *rig, const char *reason);
+const EV(PushStatus) * push_status(void);
+bool is_refused_with(const char *reason);
 
 #endif

@@ -18,15 +18,14 @@ struct handler {
     const char *fails; /* the id it does not take */
 };
 
-static struct chassis_broker *open_broker(struct rig *rig, const char *service)
+static struct chassis_broker *open_broker(const char *service)
 {
     struct chassis_broker *broker;
     struct chassis_error err = {0};
-    const struct chassis_broker_options options = {.url = rig->address,
+    const struct chassis_broker_options options = {.url = rig.address,
                                                    .service = service,
-                                                   .loop = rig->loop,
-                                                   .workers =
-                                                       chassis_os_pool_executor(rig->workers),
+                                                   .loop = rig.loop,
+                                                   .workers = chassis_os_pool_executor(rig.workers),
                                                    .backoff_min_ms = 5,
                                                    .backoff_max_ms = 50};
     if (chassis_broker_catalyst.open(&options, &broker, &err) != 0) {
@@ -69,14 +68,11 @@ static struct chassis_subscription *subscribe(struct chassis_broker *broker, con
 
 static void publish(struct chassis_broker *broker, unsigned n, const char *type, const char *region)
 {
-    char id[16];
     struct chassis_error err = {0};
-    const struct chassis_event_attribute tag = {chassis_view_str("region"),
-                                                chassis_view_str(region)};
-    snprintf(id, sizeof id, "%u", n);
-    const struct chassis_event event = {.id = chassis_view_str(id),
-                                        .type = chassis_view_str(type),
-                                        .data = chassis_view_str("{}"),
+    const struct chassis_event_attribute tag = {V("region"), V(region)};
+    const struct chassis_event event = {.id = V(test_printf("%u", n)),
+                                        .type = V(type),
+                                        .data = V("{}"),
                                         .attributes = &tag,
                                         .n_attributes = 1};
     const struct chassis_publish_options to = {.stream = "s"};
@@ -106,11 +102,10 @@ static void expect(struct handler *h, const char *ids)
 
 static void every_subscription_gets_what_it_asked_for(void **state)
 {
-    struct rig *rig = *state;
     static struct handler all, again, placed, orders, tagged;
-    const struct chassis_event_attribute eu = {chassis_view_str("region"), chassis_view_str("eu")};
-    struct chassis_broker *broker = open_broker(rig, "tester");
-    rig_stream(rig, "s");
+    const struct chassis_event_attribute eu = {V("region"), V("eu")};
+    struct chassis_broker *broker = open_broker("tester");
+    rig_stream("s");
     struct chassis_subscription *subscriptions[] = {
         subscribe(broker, NULL, (struct chassis_subscribe_options){.ignore_type = true}, &all),
         subscribe(broker, NULL, (struct chassis_subscribe_options){.ignore_type = true}, &again),
@@ -142,71 +137,34 @@ static void every_subscription_gets_what_it_asked_for(void **state)
     broker->ops->close(broker, 1000);
 }
 
-static unsigned consumers(struct rig *rig)
-{
-    struct chassis_arena arena;
-    EV(GetStreamRequest) req = EV_INIT(GET_STREAM_REQUEST);
-    char stream[] = "s";
-    chassis_arena_init(&arena, NULL, 0, 0);
-    req.name = stream;
-    const EV(GetStreamResponse) *res =
-        rig_call(rig, &events_stream_service_get_method, &req, 0, &arena, NULL);
-    unsigned n = res->stream->consumers;
-    chassis_arena_fini(&arena);
-    return n;
-}
-
 static void a_subscription_goes_on_with_a_stream_that_was_made_anew(void **state)
 {
-    struct rig *rig = *state;
     static struct handler all;
-    struct chassis_arena arena;
-    struct chassis_broker *broker = open_broker(rig, "tester");
-    char name[] = "s";
-    EV(DeleteStreamRequest) req = EV_INIT(DELETE_STREAM_REQUEST);
-    chassis_arena_init(&arena, NULL, 0, 0);
-    req.name = name;
-    rig_stream(rig, "s");
+    struct chassis_broker *broker = open_broker("tester");
+    rig_stream("s");
     struct chassis_subscription *s =
         subscribe(broker, NULL, (struct chassis_subscribe_options){.ignore_type = true}, &all);
     for (unsigned i = 1; i <= 20; i++) {
         publish(broker, i, "t", "eu");
     }
     test_wait_until(atomic_load(&all.n) == 20);
-    rig_call(rig, &events_stream_service_delete_method, &req, 0, &arena, NULL);
-    rig_stream(rig, "s");
-    test_wait_until(consumers(rig) == 1); /* it is back, and stands at 21 */
+    rig_call(RPC(stream, delete), "{'name':'s'}");
+    rig_stream("s");
+    test_wait_until(stream_of("s")->consumers == 1); /* it is back, and stands at 21 */
     publish(broker, 100, "t", "eu");
     test_wait_until(atomic_load(&all.n) == 21);
     assert_string_equal(all.seen[20].id, "100");
     chassis_unsubscribe(s);
     broker->ops->close(broker, 1000);
-    chassis_arena_fini(&arena);
-}
-
-static uint64_t dead_letters(struct rig *rig)
-{
-    struct chassis_arena arena;
-    EV(GetGroupRequest) req = EV_INIT(GET_GROUP_REQUEST);
-    char stream[] = "s", group[] = "g";
-    chassis_arena_init(&arena, NULL, 0, 0);
-    req.stream = stream;
-    req.name = group;
-    const EV(GetGroupResponse) *res =
-        rig_call(rig, &events_group_service_get_method, &req, 0, &arena, NULL);
-    uint64_t n = res->group->dead_lettered;
-    chassis_arena_fini(&arena);
-    return n;
 }
 
 static void members_of_a_group_share_and_what_none_takes_is_a_dead_letter(void **state)
 {
     enum { N = 60 };
-    struct rig *rig = *state;
     static struct handler a, b;
-    struct chassis_broker *first = open_broker(rig, "one"), *second = open_broker(rig, "two");
+    struct chassis_broker *first = open_broker("one"), *second = open_broker("two");
     const struct chassis_subscribe_options group = {.group = "g", .ignore_type = true};
-    rig_stream(rig, "s");
+    rig_stream("s");
     a.fails = b.fails = "7";
     struct chassis_subscription *x = subscribe(first, NULL, group, &a);
     struct chassis_subscription *y = subscribe(second, NULL, group, &b);
@@ -229,31 +187,18 @@ static void members_of_a_group_share_and_what_none_takes_is_a_dead_letter(void *
         assert_int_equal(times[i], i == 7 ? 5 : 1);
     }
     assert_int_equal(attempts, 1 + 2 + 3 + 4 + 5);
-    test_wait_until(dead_letters(rig) == 1);
+    test_wait_until(group_of("g")->dead_lettered == 1);
     struct tap tap; /* of its dead letters */
-    EV(SubscribeRequest) req = EV_INIT(SUBSCRIBE_REQUEST);
-    EV(Start) start = EV_INIT(START);
-    char dead[] = "s.g.dead";
-    start.at_case = DRAFT__EVENTS__V1__START__AT_EARLIEST;
-    start.earliest = true;
-    req.stream = dead;
-    req.start = &start;
     chassis_unsubscribe(x);
     chassis_unsubscribe(y);
     first->ops->close(first, 1000);
     second->ops->close(second, 1000);
-    rig_close(rig);
-    rig_open(rig); /* the letter is durable */
-    tap_open(rig, &tap, &events_event_service_subscribe_method);
-    tap_send(&tap, &req);
-    test_wait_until(tap_deliveries(&tap) == 1);
-    char *ids = tap_ids(&tap);
-    assert_string_equal(ids, "7 ");
-    free(ids);
+    rig_restart(); /* the letter is durable */
+    tap_open(&tap, RPC(event, subscribe));
+    tap_send(&tap, "{'stream':'s.g.dead'," EARLIEST "}");
+    assert_string_equal(tap_ids(&tap, 1), "7 ");
     tap_cancel(&tap);
 }
-
-#define TEST_OF(f) cmocka_unit_test_setup_teardown(f, rig_setup, rig_teardown)
 
 int main(void)
 {

@@ -2,31 +2,28 @@
  * allows. */
 #include "hook.h"
 
+#include <netinet/in.h>
+
 static void nothing_is_posted_before_the_endpoint_allows_it(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    char secret[] = "hook";
-    rig_stream(rig, "s");
-    rig_publish(rig, "s", 1, 10);
-    push_group_init(&g);
-    g.push.token_secret = secret;
+    rig_publish("s", 1, 10);
+    group->push->token_secret = "hook";
     hook_consent((struct consent){405, NULL, NULL});
-    push_group_create(rig, &g);
-    test_wait_until(is_refused_with(rig, "HTTP 405 to OPTIONS"));
-    assert_true(push_status(rig).next_time_ns != 0);
+    push_group_create();
+    test_wait_until(is_refused_with("HTTP 405 to OPTIONS"));
+    assert_true(push_status()->next_time_ns != 0);
     test_wait_until(atomic_load(&hook.asked) >= 2); /* again, by itself */
-    assert_int_equal(push_group_ask(rig, MEMBERS), 0);
-    assert_int_equal(push_group_ask(rig, LAG), 10);
+    assert_int_equal(group_of("g")->n_members, 0);
+    assert_int_equal(group_of("g")->lag, 10);
     assert_int_equal(atomic_load(&hook.n), 0);
     assert_string_equal(hook_question().origin, "broker.test");
     assert_string_equal(hook_question().authorization, ""); /* it may be a stranger's */
     hook_consent((struct consent){204, "BROKER.test", NULL});
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    test_wait_until(group_of("g")->lag == 0);
     assert_int_equal(atomic_load(&hook.n), 10);
     assert_string_equal(hook.hits[0].origin, "broker.test");
-    assert_int_equal(push_status(rig).state, STATE(VERIFIED));
-    assert_string_equal(push_status(rig).reason, "");
+    assert_int_equal(push_status()->state, STATE(VERIFIED));
+    assert_string_equal(push_status()->reason, "");
 }
 
 static void what_is_no_permission_is_said(void **state)
@@ -42,149 +39,116 @@ static void what_is_no_permission_is_said(void **state)
         {{200, "*", "-5"}, "webhook-allowed-rate"},
         {{200, "*", "a few"}, "webhook-allowed-rate"},
     };
-    struct rig *rig = *state;
-    struct group g;
-    char url[128];
-    rig_stream(rig, "s");
-    rig_publish(rig, "s", 1, 1);
-    push_group_init(&g);
-    push_group_create(rig, &g);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    rig_publish("s", 1, 1);
+    push_group_create();
+    test_wait_until(group_of("g")->lag == 0);
     for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         unsigned asked = atomic_load(&hook.asked);
         hook_consent(cases[i].consent);
-        snprintf(url, sizeof url, "%s?%u", hook.url, i); /* another target is asked anew */
-        g.push.url = url;
-        push_group_update(rig, &g);
-        rig_publish(rig, "s", 2 + i, 1);
-        test_wait_until(is_refused_with(rig, cases[i].why));
+        group->push->url = test_printf("%s?%u", hook.url, i); /* another target is asked anew */
+        push_group_update();
+        rig_publish("s", 2 + i, 1);
+        test_wait_until(is_refused_with(cases[i].why));
         assert_true(atomic_load(&hook.asked) > asked);
-        assert_int_equal(push_group_ask(rig, LAG), i + 1);
+        assert_int_equal(group_of("g")->lag, i + 1);
     }
     assert_int_equal(atomic_load(&hook.n), 1);
 }
 
 static void an_endpoint_that_does_not_answer_is_unverified(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    char url[] = "http://127.0.0.1:1/hook";
-    rig_stream(rig, "s");
-    push_group_init(&g);
-    g.push.url = url;
-    push_group_create(rig, &g);
-    test_wait_until(is_refused_with(rig, "no answer to OPTIONS: "));
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int fd = socket(AF_INET, SOCK_STREAM, 0); /* holds a port and does not listen */
+    assert_ok(bind(fd, (struct sockaddr *)&at, sizeof at));
+    assert_ok(getsockname(fd, (struct sockaddr *)&at, &(socklen_t){sizeof at}));
+    group->push->url = test_printf("http://127.0.0.1:%u/hook", ntohs(at.sin_port));
+    push_group_create();
+    test_wait_until(is_refused_with("no answer to OPTIONS: "));
+    close(fd);
 }
 
 static void it_is_asked_once_and_after_a_restart(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_stream(rig, "s");
-    push_group_init(&g);
-    push_group_create(rig, &g);
-    rig_publish(rig, "s", 1, 20);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
-    g.push.concurrency = 2; /* the same target, so still allowed */
-    push_group_update(rig, &g);
-    rig_publish(rig, "s", 21, 20);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    push_group_create();
+    rig_publish("s", 1, 20);
+    test_wait_until(group_of("g")->lag == 0);
+    group->push->concurrency = 2; /* the same target, so still allowed */
+    push_group_update();
+    rig_publish("s", 21, 20);
+    test_wait_until(group_of("g")->lag == 0);
     assert_int_equal(atomic_load(&hook.asked), 1);
-    rig_close(rig);
-    rig_open(rig);
-    rig_publish(rig, "s", 41, 1);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    rig_restart();
+    rig_publish("s", 41, 1);
+    test_wait_until(group_of("g")->lag == 0);
     assert_int_equal(atomic_load(&hook.asked), 2);
 }
 
 static void hosts_that_need_not_be_asked_are_not(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_close(rig);
-    rig->unvalidated_host = "127.0.0.1";
-    rig_open(rig);
-    rig_stream(rig, "s");
-    rig_publish(rig, "s", 1, 1);
-    push_group_init(&g);
+    rig.unvalidated_host = "127.0.0.1";
+    rig_restart();
+    rig_publish("s", 1, 1);
     hook_consent((struct consent){405, NULL, NULL});
-    push_group_create(rig, &g);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
-    assert_int_equal(push_status(rig).state, STATE(EXEMPT));
+    push_group_create();
+    test_wait_until(group_of("g")->lag == 0);
+    assert_int_equal(push_status()->state, STATE(EXEMPT));
     assert_int_equal(atomic_load(&hook.asked), 0);
 }
 
 static void the_allowed_rate_is_kept(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_stream(rig, "s");
-    push_group_init(&g);
     hook_consent((struct consent){200, "broker.test", "600"});
-    push_group_create(rig, &g);
-    test_wait_until(push_status(rig).state == STATE(VERIFIED));
-    assert_int_equal(push_status(rig).per_minute, 600);
+    push_group_create();
+    test_wait_until(push_status()->state == STATE(VERIFIED));
+    assert_int_equal(push_status()->requests_per_minute, 600);
     assert_string_equal(hook_question().type, ""); /* no rate asked for */
     uint64_t begun = hook_now_ms();
-    rig_publish(rig, "s", 1, 9);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    rig_publish("s", 1, 9);
+    test_wait_until(group_of("g")->lag == 0);
     assert_int_equal(atomic_load(&hook.n), 9);
     assert_true(hook.hits[8].at_ms - begun >= 7 * 100);
 }
 
 static void the_rate_of_the_group_is_asked_for_and_kept(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_stream(rig, "s");
-    push_group_init(&g);
-    g.push.requests_per_minute = 1200;
-    push_group_create(rig, &g);
-    test_wait_until(push_status(rig).state == STATE(VERIFIED));
+    group->push->requests_per_minute = 1200;
+    push_group_create();
+    test_wait_until(push_status()->state == STATE(VERIFIED));
     assert_string_equal(hook_question().type, "1200");
-    assert_int_equal(push_status(rig).per_minute, 1200);
-    g.push.requests_per_minute = 6000; /* more than it was asked for */
+    assert_int_equal(push_status()->requests_per_minute, 1200);
+    group->push->requests_per_minute = 6000; /* more than it was asked for */
     hook_consent((struct consent){200, "*", "60"});
-    push_group_update(rig, &g);
-    test_wait_until(push_status(rig).per_minute == 60);
+    push_group_update();
+    test_wait_until(push_status()->requests_per_minute == 60);
     assert_string_equal(hook_question().type, "6000");
 }
 
 static void a_request_to_wait_holds_for_all_events(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_stream(rig, "s");
-    push_group_init(&g);
-    g.push.concurrency = 1;
+    group->push->concurrency = 1;
     hook.status[0] = 429;
     hook.retry_after = "1";
-    push_group_create(rig, &g);
-    rig_publish(rig, "s", 1, 5);
-    test_wait_until(push_status(rig).state == STATE(PAUSED) || atomic_load(&hook.n) > 1);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    push_group_create();
+    rig_publish("s", 1, 5);
+    test_wait_until(push_status()->state == STATE(PAUSED) || atomic_load(&hook.n) > 1);
+    test_wait_until(group_of("g")->lag == 0);
     assert_int_equal(atomic_load(&hook.n), 6);
     for (unsigned i = 1; i < 6; i++) {
         assert_true(hook.hits[i].at_ms - hook.hits[0].at_ms >= 990);
     }
-    assert_int_equal(push_status(rig).state, STATE(VERIFIED));
+    assert_int_equal(push_status()->state, STATE(VERIFIED));
 }
 
 static void a_request_to_wait_holds_across_a_restart(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_stream(rig, "s");
-    push_group_init(&g);
     hook.status[0] = 503;
     hook.retry_after = "2";
-    push_group_create(rig, &g);
-    rig_publish(rig, "s", 1, 1);
-    test_wait_until(push_status(rig).state == STATE(PAUSED));
-    rig_close(rig);
-    rig_open(rig);
-    rig_publish(rig, "s", 2, 1);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    push_group_create();
+    rig_publish("s", 1, 1);
+    test_wait_until(push_status()->state == STATE(PAUSED));
+    rig_restart();
+    rig_publish("s", 2, 1);
+    test_wait_until(group_of("g")->lag == 0);
     assert_int_equal(atomic_load(&hook.n), 3);
     assert_true(hook_question().at_ms - hook.hits[0].at_ms >= 1990);
     assert_true(hook.hits[1].at_ms - hook.hits[0].at_ms >= 1990);
@@ -192,72 +156,58 @@ static void a_request_to_wait_holds_across_a_restart(void **state)
 
 static void too_many_requests_never_make_a_dead_letter(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_stream(rig, "s");
-    push_group_init(&g);
-    g.config.deliveries_max = 2;
+    group->deliveries_max = 2;
     for (unsigned i = 0; i < 10; i++) {
         hook.status[i] = 429;
     }
-    push_group_create(rig, &g);
-    rig_publish(rig, "s", 1, 1);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
-    assert_int_equal(push_group_ask(rig, DEAD), 0);
+    push_group_create();
+    rig_publish("s", 1, 1);
+    test_wait_until(group_of("g")->lag == 0);
+    assert_int_equal(group_of("g")->dead_lettered, 0);
     assert_int_equal(atomic_load(&hook.n), 11);
     assert_string_equal(hook.hits[10].attempt, "1");
 }
 
 static void what_the_endpoint_does_not_understand_is_a_dead_letter_at_once(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_stream(rig, "s");
-    push_group_init(&g);
     hook.status[0] = 415;
-    push_group_create(rig, &g);
-    rig_publish(rig, "s", 1, 1);
-    test_wait_until(push_group_ask(rig, DEAD) == 1);
-    rig_publish(rig, "s", 2, 1);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    push_group_create();
+    rig_publish("s", 1, 1);
+    test_wait_until(group_of("g")->dead_lettered == 1);
+    rig_publish("s", 2, 1);
+    test_wait_until(group_of("g")->lag == 0);
     assert_int_equal(atomic_load(&hook.n), 2);
     assert_string_equal(hook.hits[1].id, "2");
 }
 
 static void an_endpoint_that_is_gone_when_asked_is_left_alone(void **state)
 {
-    struct rig *rig = *state;
-    struct group g;
-    rig_stream(rig, "s");
-    push_group_init(&g);
     hook_consent((struct consent){410, NULL, NULL});
-    push_group_create(rig, &g);
-    rig_publish(rig, "s", 1, 1);
-    test_wait_until(push_status(rig).state == STATE(GONE));
-    assert_int_equal(push_status(rig).next_time_ns, 0);
+    push_group_create();
+    rig_publish("s", 1, 1);
+    test_wait_until(push_status()->state == STATE(GONE));
+    assert_int_equal(push_status()->next_time_ns, 0);
     hook_consent((struct consent){200, "*", NULL});
-    push_group_update(rig, &g);
-    test_wait_until(push_group_ask(rig, LAG) == 0);
+    push_group_update();
+    test_wait_until(group_of("g")->lag == 0);
     assert_int_equal(atomic_load(&hook.asked), 2);
 }
-
-#define TEST_OF(f) cmocka_unit_test_setup_teardown(f, hook_setup, hook_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST_OF(nothing_is_posted_before_the_endpoint_allows_it),
-        TEST_OF(what_is_no_permission_is_said),
-        TEST_OF(an_endpoint_that_does_not_answer_is_unverified),
-        TEST_OF(it_is_asked_once_and_after_a_restart),
-        TEST_OF(hosts_that_need_not_be_asked_are_not),
-        TEST_OF(the_allowed_rate_is_kept),
-        TEST_OF(the_rate_of_the_group_is_asked_for_and_kept),
-        TEST_OF(a_request_to_wait_holds_for_all_events),
-        TEST_OF(a_request_to_wait_holds_across_a_restart),
-        TEST_OF(too_many_requests_never_make_a_dead_letter),
-        TEST_OF(what_the_endpoint_does_not_understand_is_a_dead_letter_at_once),
-        TEST_OF(an_endpoint_that_is_gone_when_asked_is_left_alone),
+        HOOK_TEST(nothing_is_posted_before_the_endpoint_allows_it),
+        HOOK_TEST(what_is_no_permission_is_said),
+        HOOK_TEST(an_endpoint_that_does_not_answer_is_unverified),
+        HOOK_TEST(it_is_asked_once_and_after_a_restart),
+        HOOK_TEST(hosts_that_need_not_be_asked_are_not),
+        HOOK_TEST(the_allowed_rate_is_kept),
+        HOOK_TEST(the_rate_of_the_group_is_asked_for_and_kept),
+        HOOK_TEST(a_request_to_wait_holds_for_all_events),
+        HOOK_TEST(a_request_to_wait_holds_across_a_restart),
+        HOOK_TEST(too_many_requests_never_make_a_dead_letter),
+        HOOK_TEST(what_the_endpoint_does_not_understand_is_a_dead_letter_at_once),
+        HOOK_TEST(an_endpoint_that_is_gone_when_asked_is_left_alone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,46 +9,10 @@
 #include "loop/loop.h"
 #include "os/disk.h"
 #include "os/os.h"
+#include "os/future.h"
 #include "rpc/server.h"
 
-/* ---- on the loop, waited for ---- */
-
-struct step {
-    struct chassis_task task;
-    void (*run)(struct step *step);
-    struct rig *rig;
-    pthread_mutex_t lock;
-    pthread_cond_t done;
-    bool is_done;
-};
-
-static void step_done(void *data)
-{
-    struct step *s = data;
-    pthread_mutex_lock(&s->lock);
-    s->is_done = true;
-    pthread_cond_signal(&s->done);
-    pthread_mutex_unlock(&s->lock);
-}
-
-static void step_task(struct chassis_task *task)
-{
-    struct step *s = chassis_container_of(task, struct step, task);
-    s->run(s);
-}
-
-static void on_loop(struct rig *rig, void (*run)(struct step *step))
-{
-    struct step s = {.task.run = step_task, .run = run, .rig = rig};
-    pthread_mutex_init(&s.lock, NULL);
-    pthread_cond_init(&s.done, NULL);
-    chassis_post(rig->loop, &s.task);
-    pthread_mutex_lock(&s.lock);
-    while (!s.is_done) {
-        pthread_cond_wait(&s.done, &s.lock);
-    }
-    pthread_mutex_unlock(&s.lock);
-}
+struct rig rig;
 
 /* ---- life ---- */
 
@@ -67,276 +31,250 @@ static int secret(void *data, const char *name, struct chassis_buf *ret_secret,
     return 0;
 }
 
-static void open_all(struct step *step)
+static void open_all(void *data)
 {
-    struct rig *rig = step->rig;
     struct chassis_error err = {0};
     struct chassis_journal_options journal = {.disk = chassis_disk_posix(),
-                                              .directory = rig->directory,
-                                              .owner = rig->loop,
-                                              .writer = rig->writer,
-                                              .preparer = rig->preparer,
+                                              .directory = rig.directory,
+                                              .owner = rig.loop,
+                                              .writer = rig.writer,
+                                              .preparer = rig.preparer,
                                               .log = chassis_log_module("journal"),
                                               .segment_bytes = 4 << 20,
                                               .reserve_bytes = 1 << 20};
-    struct cat_broker_options broker = {.loop = rig->loop,
-                                        .workers = chassis_os_pool_executor(rig->workers),
+    struct cat_broker_options broker = {.loop = rig.loop,
+                                        .workers = chassis_os_pool_executor(rig.workers),
                                         .log = chassis_log_module("broker"),
                                         .wall_ns = wall_ns,
-                                        .publish_bytes_max = rig->publish_bytes_max};
-    struct cat_groups_options groups = {.loop = rig->loop,
+                                        .publish_bytes_max = rig.publish_bytes_max};
+    struct cat_groups_options groups = {.loop = rig.loop,
                                         .log = chassis_log_module("groups"),
                                         .filter = cat_group_filter_of,
                                         .push = cat_push_group};
-    groups.push_data = rig->push = cat_push_new(&(struct cat_push_options){
-        .loop = rig->loop,
+    groups.push_data = rig.push = cat_push_new(&(struct cat_push_options){
+        .loop = rig.loop,
         .log = chassis_log_module("push"),
         .secret = secret,
         .origin = "broker.test",
-        .unvalidated_hosts = {&rig->unvalidated_host, rig->unvalidated_host != NULL}});
-    int rc = chassis_journal_open(&journal, &rig->journal, &err);
+        .unvalidated_hosts = {&rig.unvalidated_host, rig.unvalidated_host != NULL}});
+    int rc = chassis_journal_open(&journal, &rig.journal, &err);
     if (rc == 0) {
-        broker.journal = rig->journal;
-        rc = cat_broker_open(&broker, &rig->broker, &err);
+        broker.journal = rig.journal;
+        rc = cat_broker_open(&broker, &rig.broker, &err);
     }
     if (rc == 0) {
-        groups.broker = rig->broker;
-        rc = cat_groups_open(&groups, &rig->groups, &err);
+        groups.broker = rig.broker;
+        rc = cat_groups_open(&groups, &rig.groups, &err);
     }
     if (rc != 0) {
         CHASSIS_PANIC("%s", chassis_error_text(&err));
     }
-    cat_push_start(rig->push, rig->groups);
-    rig->service =
-        (struct cat_service){.broker = rig->broker, .groups = rig->groups, .loop = rig->loop};
-    step_done(step);
+    cat_push_start(rig.push, rig.groups);
+    rig.service =
+        (struct cat_service){.broker = rig.broker, .groups = rig.groups, .loop = rig.loop};
 }
 
-static void serve(struct rig *rig)
+static void serve(void)
 {
     struct chassis_error err = {0};
     const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
     struct chassis_server_options options = {.listeners = &listener,
                                              .n_listeners = 1,
-                                             .loop = rig->loop,
-                                             .workers = chassis_os_pool_executor(rig->workers),
-                                             .queue_bytes_max = rig->queue_bytes_max,
+                                             .loop = rig.loop,
+                                             .workers = chassis_os_pool_executor(rig.workers),
+                                             .queue_bytes_max = rig.queue_bytes_max,
                                              .operator_loopback = true};
     struct chassis_service services[] = {
-        cat_producer_service(&rig->service), cat_consumer_service(&rig->service),
-        cat_event_service(&rig->service),    cat_stream_service(&rig->service),
-        cat_group_service(&rig->service),    cat_dead_letter_service(&rig->service),
+        cat_producer_service(&rig.service), cat_consumer_service(&rig.service),
+        cat_event_service(&rig.service),    cat_stream_service(&rig.service),
+        cat_group_service(&rig.service),    cat_dead_letter_service(&rig.service),
     };
     struct chassis_http_route routes[CAT_HTTP_ROUTES];
-    int rc = chassis_server_new(&options, &rig->server, &err);
+    int rc = chassis_server_new(&options, &rig.server, &err);
     for (unsigned i = 0; i < sizeof services / sizeof services[0] && rc == 0; i++) {
-        rc = chassis_server_add(rig->server, services[i], &err);
+        rc = chassis_server_add(rig.server, services[i], &err);
     }
-    rc = rc == 0 ? chassis_server_start(rig->server, &err) : rc;
-    cat_http_routes(&rig->service, routes);
+    rc = rc == 0 ? chassis_server_start(rig.server, &err) : rc;
+    cat_http_routes(&rig.service, routes);
     static const char *const origins[] = {"https://app.example"};
     struct chassis_http_options http = {.address = "127.0.0.1:0",
                                         .origins = origins,
                                         .n_origins = 1,
-                                        .server = rig->server,
+                                        .server = rig.server,
                                         .routes = routes,
                                         .n_routes = CAT_HTTP_ROUTES,
                                         .name = "catalyst",
                                         .version = "1"};
-    rc = rc == 0 ? chassis_http_start(&http, &rig->http, &err) : rc;
-    rig->http_port = chassis_http_port(rig->http);
-    snprintf(rig->address, sizeof rig->address, "127.0.0.1:%u",
-             chassis_server_port(rig->server, 0));
+    rc = rc == 0 ? chassis_http_start(&http, &rig.http, &err) : rc;
+    rig.http_port = chassis_http_port(rig.http);
+    snprintf(rig.address, sizeof rig.address, "127.0.0.1:%u", chassis_server_port(rig.server, 0));
     const struct chassis_client_options client = {
-        .target = rig->address, .timeout_ms = 30000, .executor = rig->reader};
-    rc = rc == 0 ? chassis_client_new(&client, &rig->client, &err) : rc;
+        .target = rig.address, .timeout_ms = 30000, .executor = rig.reader};
+    rc = rc == 0 ? chassis_client_new(&client, &rig.client, &err) : rc;
     if (rc != 0) {
         fail_msg("%s", chassis_error_text(&err));
     }
 }
 
-void rig_init(struct rig *rig)
+static void rig_open(void)
 {
-    *rig = (struct rig){0};
-    test_tmpdir(rig->directory);
+    assert_int_equal(chassis_loop_start("loop", &rig.uv, NULL), 0);
+    rig.loop = chassis_loop_executor(rig.uv);
+    assert_int_equal(chassis_os_thread_start("reader", &rig.reader), 0);
+    assert_int_equal(chassis_os_thread_start("writer", &rig.writer), 0);
+    assert_int_equal(chassis_os_thread_start("preparer", &rig.preparer), 0);
+    assert_int_equal(chassis_os_pool_start("worker", 2, 1000, &rig.workers), 0);
+    chassis_os_call(rig.loop, open_all, NULL);
+    serve();
 }
 
-void rig_open(struct rig *rig)
+static void close_journal(void *future)
 {
-    assert_int_equal(chassis_loop_start("loop", &rig->uv, NULL), 0);
-    rig->loop = chassis_loop_executor(rig->uv);
-    assert_int_equal(chassis_os_thread_start("reader", &rig->reader), 0);
-    assert_int_equal(chassis_os_thread_start("writer", &rig->writer), 0);
-    assert_int_equal(chassis_os_thread_start("preparer", &rig->preparer), 0);
-    assert_int_equal(chassis_os_pool_start("worker", 2, 1000, &rig->workers), 0);
-    on_loop(rig, open_all);
-    serve(rig);
+    chassis_journal_close(rig.journal, chassis_future_done, future);
 }
 
-static void close_journal(void *data)
+static void close_broker(void *future)
 {
-    struct step *step = data;
-    chassis_journal_close(step->rig->journal, step_done, step);
+    cat_broker_close(rig.broker, close_journal, future);
 }
 
-static void close_broker(void *data)
+static void close_groups(void *future)
 {
-    struct step *step = data;
-    cat_broker_close(step->rig->broker, close_journal, step);
+    cat_push_free(rig.push);
+    cat_groups_close(rig.groups, close_broker, future);
 }
 
-static void close_groups(void *data)
+static void close_push(void *future)
 {
-    struct step *step = data;
-    cat_push_free(step->rig->push);
-    cat_groups_close(step->rig->groups, close_broker, step);
+    cat_push_close(rig.push, close_groups, future);
 }
 
-static void close_push(struct step *step)
+void rig_drain(void)
 {
-    cat_push_close(step->rig->push, close_groups, step);
+    chassis_server_refuse(rig.server);
 }
 
-void rig_drain(struct rig *rig)
+static void rig_close(void)
 {
-    chassis_server_refuse(rig->server);
+    rig_drain();
+    chassis_http_quiesce(rig.http, 5000);
+    chassis_server_drain(rig.server, 5000);
+    chassis_http_stop(rig.http);
+    chassis_client_free(rig.client);
+    chassis_server_free(rig.server);
+    assert_int_equal(atomic_load(&rig.service.batch_memory), 0); /* whatever came, and went */
+    struct chassis_future *closed = chassis_future_new();
+    chassis_os_post_call(rig.loop, close_push, closed);
+    chassis_future_wait(closed);
+    chassis_os_thread_stop(rig.reader);
+    chassis_os_thread_stop(rig.writer);
+    chassis_os_thread_stop(rig.preparer);
+    chassis_loop_stop(rig.uv);
+    chassis_os_pool_stop(rig.workers);
 }
 
-void rig_close(struct rig *rig)
+void rig_restart(void)
 {
-    rig_drain(rig);
-    chassis_http_quiesce(rig->http, 5000);
-    chassis_server_drain(rig->server, 5000);
-    chassis_http_stop(rig->http);
-    chassis_client_free(rig->client);
-    chassis_server_free(rig->server);
-    assert_int_equal(atomic_load(&rig->service.batch_memory), 0); /* whatever came, and went */
-    on_loop(rig, close_push);
-    chassis_os_thread_stop(rig->reader);
-    chassis_os_thread_stop(rig->writer);
-    chassis_os_thread_stop(rig->preparer);
-    chassis_loop_stop(rig->uv);
-    chassis_os_pool_stop(rig->workers);
-}
-
-void rig_fini(struct rig *rig)
-{
-    test_rmtree(rig->directory);
+    rig_close();
+    rig_open();
 }
 
 int rig_setup(void **state)
 {
-    struct rig *rig = calloc(1, sizeof *rig);
-    rig_init(rig);
-    rig_open(rig);
-    *state = rig;
+    rig = (struct rig){0};
+    chassis_arena_init(&rig.arena, NULL, 0, 0);
+    test_tmpdir(rig.directory);
+    rig_open();
     return 0;
 }
 
 int rig_teardown(void **state)
 {
-    struct rig *rig = *state;
-    rig_close(rig);
-    rig_fini(rig);
-    free(rig);
+    rig_close();
+    chassis_arena_fini(&rig.arena);
+    test_rmtree(rig.directory);
     return 0;
 }
 
-void rig_new_client(struct rig *rig)
+void rig_new_client(void)
 {
-    const struct chassis_client_options client = {.target = rig->address, .timeout_ms = 30000};
-    assert_int_equal(chassis_client_new(&client, &rig->client, NULL), 0);
+    const struct chassis_client_options client = {.target = rig.address, .timeout_ms = 30000};
+    assert_int_equal(chassis_client_new(&client, &rig.client, NULL), 0);
 }
 
-void rig_free_client(struct rig *rig, struct chassis_client *former)
+void rig_free_client(struct chassis_client *former)
 {
-    chassis_client_free(rig->client);
-    rig->client = former;
+    chassis_client_free(rig.client);
+    rig.client = former;
 }
 
-void *rig_call(struct rig *rig, const struct chassis_method *method, const void *request, int code,
-               struct chassis_arena *arena, struct chassis_error *ret_err)
+/* ---- calls ---- */
+
+void *rig_request(const struct chassis_method *method, const char *json)
+{
+    return test_parse_message(chassis_message_descriptor(method->request), json);
+}
+
+void *rig_check_call(const struct chassis_method *method, const void *request, int code,
+                     const char *text, const char *file, int line)
 {
     struct chassis_error err = {0};
     void *response = NULL;
-    int rc = chassis_client_call_sync(rig->client, method, request, NULL, arena, &response, &err);
-    if (rc != code) {
-        fail_msg("%s: %d %s; expected %d", method->path, rc, chassis_error_text(&err), code);
-    }
-    if (ret_err != NULL) {
-        *ret_err = err;
-    }
+    int rc =
+        chassis_client_call_sync(rig.client, method, request, NULL, &rig.arena, &response, &err);
+    test_check_status(rc, &err, code, text, file, line);
     return response;
 }
 
-void rig_stream(struct rig *rig, const char *name)
+void rig_stream(const char *name)
 {
-    struct chassis_arena arena;
-    EV(StreamConfig) config = EV_INIT(STREAM_CONFIG);
-    EV(CreateStreamRequest) req = EV_INIT(CREATE_STREAM_REQUEST);
-    chassis_arena_init(&arena, NULL, 0, 0);
-    config.name = (char *)(uintptr_t)name;
-    req.config = &config;
-    rig_call(rig, &events_stream_service_create_method, &req, 0, &arena, NULL);
-    chassis_arena_fini(&arena);
+    rig_call(RPC(stream, create), "{'config':{'name':'%s'}}", name);
+}
+
+const EV(Stream) * stream_of(const char *name)
+{
+    const EV(GetStreamResponse) *res = rig_call(RPC(stream, get), "{'name':'%s'}", name);
+    return res->stream;
+}
+
+const EV(Group) * group_of(const char *name)
+{
+    const EV(GetGroupResponse) *res = rig_call(RPC(group, get), "{'stream':'s','name':'%s'}", name);
+    return res->group;
 }
 
 /* ---- events ---- */
 
-void rig_event(struct chassis_buf *out, unsigned n, const char *source, const char *type,
-               const char *data)
+struct chassis_view rig_event(unsigned n, const char *source, const char *type, const char *data)
 {
+    static struct chassis_buf bytes;
     char id[16];
     snprintf(id, sizeof id, "%u", n);
-    struct cat_event_parts parts = {.id = chassis_view_str(id),
-                                    .source = chassis_view_str(source != NULL ? source : "/test"),
-                                    .type = chassis_view_str(type != NULL ? type : "test.type"),
+    struct cat_event_parts parts = {.id = V(id),
+                                    .source = V(source != NULL ? source : "/test"),
+                                    .type = V(type != NULL ? type : "test.type"),
                                     .data_kind = data != NULL ? CAT_DATA_TEXT : CAT_DATA_NONE,
-                                    .data = chassis_view_str(data)};
-    cat_event_build(&parts, out);
+                                    .data = V(data)};
+    chassis_buf_clear(&bytes);
+    cat_event_build(&parts, &bytes);
+    return chassis_buf_view(&bytes);
 }
 
-static void publish(struct rig *rig, const char *stream, const struct chassis_buf *batch,
-                    unsigned n)
+void rig_publish_json(const char *stream, const char *events)
 {
-    struct chassis_arena arena;
-    EV(PublishRequest) req = EV_INIT(PUBLISH_REQUEST);
-    ACTORS(CloudEventBatch) *decoded = NULL;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    assert_int_equal(core__message_broker__actors__v1__cloud_event_batch__decode(
-                         chassis_buf_view(batch), &arena, &decoded, NULL),
-                     0);
-    req.stream = (char *)(uintptr_t)stream;
-    req.batch = decoded;
-    const EV(PublishResponse) *res =
-        rig_call(rig, &events_event_service_publish_method, &req, 0, &arena, NULL);
-    assert_int_equal(res->accepted, n);
-    chassis_arena_fini(&arena);
+    const EV(PublishRequest) *req = rig_request(
+        RPC(event, publish), test_json("{'stream':'%s','batch':{'events':[%s]}}", stream, events));
+    const EV(PublishResponse) *res = rig_call_message(RPC(event, publish), req, 0);
+    assert_int_equal(res->accepted, req->batch->n_events);
 }
 
-void rig_publish(struct rig *rig, const char *stream, unsigned from, unsigned n)
+void rig_publish(const char *stream, unsigned from, unsigned n)
 {
-    struct chassis_buf batch = {0}, event = {0};
+    struct chassis_buf *events = test_buf();
     for (unsigned i = 0; i < n; i++) {
-        chassis_buf_clear(&event);
-        rig_event(&event, from + i, NULL, NULL, NULL);
-        cat_batch_append(&batch, chassis_buf_view(&event));
+        chassis_buf_printf(events, "%s{'id':'%u'," TEST_EVENT "}", i != 0 ? "," : "", from + i);
     }
-    publish(rig, stream, &batch, n);
-    chassis_buf_fini(&event);
-    chassis_buf_fini(&batch);
-}
-
-void rig_publish_delayed(struct rig *rig, const char *stream, unsigned n, int32_t delay_ms)
-{
-    struct chassis_buf batch = {0}, event = {0};
-    struct cat_value delay = cat_value_integer(delay_ms);
-    rig_event(&event, n, NULL, NULL, NULL);
-    cat_build_attribute(&event, chassis_view_str("delayms"), &delay);
-    cat_batch_append(&batch, chassis_buf_view(&event));
-    publish(rig, stream, &batch, 1);
-    chassis_buf_fini(&event);
-    chassis_buf_fini(&batch);
+    rig_publish_json(stream, (const char *)events->data);
 }
 
 /* ---- taps ---- */
@@ -371,29 +309,44 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
     pthread_mutex_unlock(&tap->lock);
 }
 
-static void open_tap(struct rig *rig, struct tap *tap, const struct chassis_method *method,
-                     bool ours_to_end)
+static void open_tap(struct tap *tap, const struct chassis_method *method, bool ours_to_end)
 {
     static const struct chassis_stream_handlers handlers = {on_message, NULL, on_closed};
     const struct chassis_call_options options = {.closed_after_half_close = ours_to_end};
     struct chassis_error err = {0};
     memset(tap, 0, sizeof *tap);
+    tap->method = method;
+    tap->ids = test_buf();
     pthread_mutex_init(&tap->lock, NULL);
     pthread_cond_init(&tap->changed, NULL);
-    if (chassis_stream_open_path(rig->client, method->path, &options, &handlers, tap, &tap->stream,
+    if (chassis_stream_open_path(rig.client, method->path, &options, &handlers, tap, &tap->stream,
                                  &err) != 0) {
         fail_msg("%s", chassis_error_text(&err));
     }
 }
 
-void tap_open(struct rig *rig, struct tap *tap, const struct chassis_method *method)
+void tap_open(struct tap *tap, const struct chassis_method *method)
 {
-    open_tap(rig, tap, method, true);
+    open_tap(tap, method, true);
 }
 
-void tap_open_ending(struct rig *rig, struct tap *tap, const struct chassis_method *method)
+void tap_open_ending(struct tap *tap, const struct chassis_method *method)
 {
-    open_tap(rig, tap, method, false);
+    open_tap(tap, method, false);
+}
+
+void tap_consume(struct tap *tap, const char *source, const char *type, const char *const *options)
+{
+    const char *attributes = "";
+    for (size_t i = 0; options != NULL && options[i] != NULL; i += 2) {
+        attributes = test_printf("%s%s'%s':{'ceString':'%s'}", attributes, i != 0 ? "," : "",
+                                 options[i], options[i + 1]);
+    }
+    /* Not one that the server ends: its refusal may come before the half-close. */
+    tap_open(tap, &actors_consumer_consume_method);
+    tap_send(tap, "{'message':{'source':'%s','type':'%s','attributes':{%s}}}", source, type,
+             attributes);
+    chassis_stream_half_close(tap->stream);
 }
 
 void tap_send_bytes(struct tap *tap, struct chassis_view bytes)
@@ -408,12 +361,11 @@ void tap_send_bytes(struct tap *tap, struct chassis_view bytes)
     assert_int_equal(rc, 0);
 }
 
-void tap_send(struct tap *tap, const void *message)
+void tap_send_json(struct tap *tap, const char *json)
 {
-    struct chassis_buf out = {0};
-    chassis_encode(message, &out);
-    tap_send_bytes(tap, chassis_buf_view(&out));
-    chassis_buf_fini(&out);
+    struct chassis_buf *out = test_buf();
+    chassis_encode(rig_request(tap->method, json), out);
+    tap_send_bytes(tap, chassis_buf_view(out));
 }
 
 void tap_wait(struct tap *tap, size_t n)
@@ -476,39 +428,42 @@ void tap_pause(struct tap *tap, bool paused)
     pthread_mutex_unlock(&tap->lock);
 }
 
-static size_t ids_of(struct tap *tap, struct chassis_buf *out)
+void *tap_message(struct tap *tap, size_t i)
 {
-    struct chassis_arena arena;
-    EV(SubscribeResponse) *res = NULL;
-    size_t n = 0;
-    chassis_arena_init(&arena, NULL, 0, 0);
+    void *message = NULL;
+    tap_wait(tap, i + 1);
     pthread_mutex_lock(&tap->lock);
-    for (size_t i = 0; i < tap->n; i++) {
-        assert_int_equal(draft__events__v1__subscribe_response__decode(
-                             chassis_buf_view(&tap->messages[i]), &arena, &res, NULL),
-                         0);
-        for (size_t j = 0; j < res->n_deliveries; j++) {
-            chassis_buf_printf(out, "%s ", res->deliveries[j]->event->id);
-        }
-        n += res->n_deliveries;
-    }
+    struct chassis_view bytes = chassis_buf_view(&tap->messages[i]);
     pthread_mutex_unlock(&tap->lock);
-    chassis_arena_fini(&arena);
-    return n;
+    assert_ok(chassis_decode(chassis_message_descriptor(tap->method->response), bytes, &rig.arena,
+                             &message, NULL));
+    return message;
 }
 
-char *tap_ids(struct tap *tap)
+static void note_deliveries(struct tap *tap, EV(Delivery) * *deliveries, size_t n)
 {
-    struct chassis_buf out = {0};
-    chassis_buf_append_str(&out, "");
-    ids_of(tap, &out);
-    return (char *)out.data;
+    for (size_t i = 0; i < n; i++, tap->n_ids++) {
+        chassis_buf_printf(tap->ids, "%s ", deliveries[i]->event->id);
+    }
 }
 
 size_t tap_deliveries(struct tap *tap)
 {
-    struct chassis_buf out = {0};
-    size_t n = ids_of(tap, &out);
-    chassis_buf_fini(&out);
-    return n;
+    while (tap->n_noted < tap->n) {
+        const void *message = tap_message(tap, tap->n_noted++);
+        if (tap->method == RPC(group, join)) {
+            const EV(JoinResponse) *res = message;
+            note_deliveries(tap, res->deliveries, res->n_deliveries);
+        } else {
+            const EV(SubscribeResponse) *res = message;
+            note_deliveries(tap, res->deliveries, res->n_deliveries);
+        }
+    }
+    return tap->n_ids;
+}
+
+char *tap_ids(struct tap *tap, size_t n)
+{
+    test_wait_until(tap_deliveries(tap) >= n);
+    return (char *)tap->ids->data;
 }
