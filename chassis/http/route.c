@@ -249,10 +249,12 @@ static void set_status(struct chassis_call *call, unsigned status, const char *c
     }
     pthread_mutex_lock(&x->mutex);
     CHASSIS_ASSERT(x->status == 0 || !x->begun);
-    x->status = status;
-    x->begun = begin;
-    if (begin) {
-        http_snapshot_headers(x);
+    if (!x->cut) { /* else the client is gone, or an error such as the deadline is its answer */
+        x->status = status;
+        x->begun = begin;
+        if (begin) {
+            http_snapshot_headers(x);
+        }
     }
     pthread_mutex_unlock(&x->mutex);
 }

@@ -159,7 +159,7 @@ static int enqueue(struct chassis_call *call, struct chassis_view data)
     size_t len = data.len + (x->route == NULL ? CONNECT_ENVELOPE_HEAD : 0);
     int rc = 0;
     pthread_mutex_lock(&x->mutex);
-    CHASSIS_ASSERT(x->route == NULL || x->begun);
+    CHASSIS_ASSERT(x->route == NULL || x->begun || x->cut);
     size_t before = queued(x);
     if (x->cut || x->ended) {
         rc = CHASSIS_CANCELLED;

@@ -92,6 +92,22 @@ static void park(struct chassis_call *call, const struct chassis_http_request *r
     pthread_mutex_unlock(&world.mutex);
 }
 
+static void answer_late(struct chassis_call *call, void *in_pieces)
+{
+    if (in_pieces == NULL) {
+        chassis_http_answer(call, 200, "text/plain", chassis_view_str("late"));
+        return;
+    }
+    chassis_http_begin(call, 200, "text/plain");
+    (void)chassis_call_send_bytes(call, chassis_view_str("late"));
+    chassis_call_finish(call);
+}
+
+static void miss_deadline(struct chassis_call *call, const struct chassis_http_request *request)
+{
+    chassis_call_on_cancel(call, answer_late, strcmp(request->rest, "pieces") == 0 ? call : NULL);
+}
+
 /* 64 MiB in pieces of 1 KiB, as fast as the client takes them. */
 static void pour_on(struct chassis_call *call, void *data)
 {
@@ -130,6 +146,7 @@ static const struct chassis_http_route routes[] = {
     {.method = "OPTIONS", .path = "/asked", .handle = echo, .data = two},
     {.method = "DELETE", .path = "/silent", .handle = silent},
     {.method = "GET", .path = "/park", .handle = park, .lasting = true},
+    {.method = "GET", .path = "/late", .handle = miss_deadline, .never_blocks = true},
     {.method = "GET", .path = "/hurry", .handle = park},
     {.method = "GET", .path = "/pour", .handle = pour, .never_blocks = true, .lasting = true},
     {.method = "GET", .path = "/operate", .handle = echo, .access = CHASSIS_ACCESS_OPERATOR},
@@ -231,6 +248,13 @@ static void failures_are_json_with_the_status_of_their_code(void **state)
            "{\"code\":\"deadline_exceeded\",\"message\":\"deadline "
            "exceeded\"}");
     assert_int_equal(atomic_load(&world.cancelled), 1);
+}
+
+static void an_answer_just_after_the_deadline_is_no_success(void **state)
+{
+    const char *error = "{\"code\":\"deadline_exceeded\",\"message\":\"deadline exceeded\"}";
+    expect("GET", "/late", "", NULL, 504, error);
+    expect("GET", "/late/pieces", "", NULL, 504, error);
 }
 
 static void a_body_beyond_the_routes_limit_is_refused(void **state)
@@ -374,6 +398,7 @@ int main(void)
         TEST_OF(a_request_reaches_its_route_with_all_it_has),
         TEST_OF(what_no_route_takes_is_told_so),
         TEST_OF(failures_are_json_with_the_status_of_their_code),
+        TEST_OF(an_answer_just_after_the_deadline_is_no_success),
         TEST_OF(a_body_beyond_the_routes_limit_is_refused),
         TEST_OF(an_answer_may_come_later_and_from_any_role),
         TEST_OF(pieces_are_seen_as_they_are_sent),
