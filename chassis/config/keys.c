@@ -14,7 +14,8 @@ void config_declare(struct config_declared *keys)
         chassis_arena_init(&lists, NULL, 0, 0);
     }
     for (const struct chassis_config_key *key = keys->table; key->name != NULL; key++) {
-        struct config_value value = {0};
+        struct config_value value;
+        memset(&value, 0, sizeof value); /* {0} need only clear a union's first member */
         char why[256];
         if (key->initial != NULL &&
             !chassis_config_value_parse(&lists, key, key->initial, &value, why)) {

@@ -59,10 +59,10 @@ const struct config_declared *config_declared(void);
     const struct chassis_config_key table[] = {KEYS(CONFIG_TABLE_ROW) {0}}
 #define CONFIG_KEYS(variable, KEYS) \
     static struct config_values { CONFIG_FIELDS(KEYS) } variable; \
+    static const struct chassis_config_key config_rows[] = {KEYS(CONFIG_KEYS_ROW) {0}}; \
     __attribute__((constructor)) static void config_declare_keys(void) \
     { \
-        static const struct chassis_config_key table[] = {KEYS(CONFIG_KEYS_ROW) {0}}; \
-        static struct config_declared declared = {table, &variable, NULL}; \
+        static struct config_declared declared = {config_rows, &variable, NULL}; \
         config_declare(&declared); \
     } \
     struct config_values
