@@ -301,9 +301,8 @@ static int add_client(struct chassis *c, const char *target, uint32_t keepalive_
                       struct chassis_error *err)
 {
     pthread_mutex_lock(&c->mutex);
-    bool room = c->n_clients < RUNTIME_CLIENTS_MAX;
-    c->n_clients += room;
-    unsigned slot = c->n_clients - 1;
+    bool room = c->n_clients + c->n_clients_opening < RUNTIME_CLIENTS_MAX;
+    c->n_clients_opening += room;
     pthread_mutex_unlock(&c->mutex);
     if (!room) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
@@ -313,13 +312,13 @@ static int add_client(struct chassis *c, const char *target, uint32_t keepalive_
     struct chassis_client *client = NULL;
     int rc = new_client(c, target, keepalive_ms, executor, &client, err);
     pthread_mutex_lock(&c->mutex);
-    c->clients[slot] = client; /* NULL is fine there */
-    pthread_mutex_unlock(&c->mutex);
-    if (rc != 0) {
-        return rc;
+    c->n_clients_opening--;
+    if (rc == 0) {
+        c->clients[c->n_clients++] = client;
+        *ret_client = client;
     }
-    *ret_client = client;
-    return 0;
+    pthread_mutex_unlock(&c->mutex);
+    return rc;
 }
 
 int chassis_runtime_client(struct chassis *c, const char *target, struct chassis_executor *executor,

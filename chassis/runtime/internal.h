@@ -153,7 +153,7 @@ struct chassis {
     uint64_t signal_ns; /* when the first signal to stop came; 0 = none */
     struct chassis_buf checks_json;
     struct chassis_client *clients[RUNTIME_CLIENTS_MAX];
-    unsigned n_clients;
+    unsigned n_clients, n_clients_opening;
 };
 
 /* Defined by CMake's chassis_service() if the project has a version. */

@@ -86,8 +86,10 @@ int stage_secrets(struct chassis *c, struct chassis_error *err)
     for (size_t i = 0; i < urls->n; i++) {
         const char *url = urls->items[i].value;
         if (c->n_secret_stores == sizeof c->secret_stores / sizeof c->secret_stores[0]) {
-            return chassis_error_set(err, CHASSIS_CONFIG, "more than %u secret stores",
-                                     c->n_secret_stores);
+            chassis_error_set(err, CHASSIS_CONFIG, "more than %u secret stores",
+                              c->n_secret_stores);
+            unstage_secrets(c);
+            return CHASSIS_CONFIG;
         }
         struct chassis_secret_store **slot = &c->secret_stores[c->n_secret_stores];
         int rc = strncmp(url, "env:", 4) == 0

@@ -175,11 +175,43 @@ static void on_all_addresses_others_are_told_one_that_leads_here(void **state)
     }
 }
 
+static void only_clients_that_were_made_count_towards_the_limit(void **state)
+{
+    struct chassis *c = chassis_new("clients", 0, NULL);
+    struct chassis_client *client;
+    struct chassis_error err = {0};
+    for (unsigned i = 0; i < RUNTIME_CLIENTS_MAX; i++) {
+        assert_int_equal(chassis_client(c, "no-port:", &client, &err), CHASSIS_CONFIG);
+        assert_int_equal(chassis_client(c, "unix:never-called", &client, &err), 0);
+    }
+    assert_int_equal(chassis_client(c, "unix:never-called", &client, &err),
+                     CHASSIS_RESOURCE_EXHAUSTED);
+    unstage_registry(c);
+    runtime_free(c);
+}
+
+static void too_many_secret_stores_leave_none_open(void **state)
+{
+    struct chassis *c = chassis_new("secrets", 0, NULL);
+    struct chassis_error err = {0};
+    struct chassis_config_pair urls[9];
+    for (unsigned i = 0; i < 9; i++) {
+        urls[i] = (struct chassis_config_pair){"store", "env:BOOT_TEST_"};
+    }
+    c->settings.secret_urls = (struct chassis_config_pairs){.items = urls, .n = 9};
+    assert_int_equal(stage_secrets(c, &err), CHASSIS_CONFIG);
+    assert_string_equal(err.text, "more than 8 secret stores");
+    assert_int_equal(c->n_secret_stores, 0);
+    runtime_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_stage_that_fails_is_named_and_leaves_nothing),
         cmocka_unit_test(on_all_addresses_others_are_told_one_that_leads_here),
+        cmocka_unit_test(only_clients_that_were_made_count_towards_the_limit),
+        cmocka_unit_test(too_many_secret_stores_leave_none_open),
     };
     test_tmpdir(dir);
     snprintf(out, sizeof out, "%s/out", dir);
