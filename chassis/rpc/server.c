@@ -329,13 +329,18 @@ void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms)
     }
 }
 
+static void call_free(struct chassis_call *call)
+{
+    pthread_mutex_destroy(&call->lock);
+    pthread_cond_destroy(&call->changed);
+    free(call);
+}
+
 static void pool_free(struct chassis_call *pool)
 {
     for (struct chassis_call *call; (call = pool) != NULL;) {
         pool = call->next_free;
-        pthread_mutex_destroy(&call->lock);
-        pthread_cond_destroy(&call->changed);
-        free(call);
+        call_free(call);
     }
 }
 
@@ -439,6 +444,6 @@ void rpc_server_call_put(struct chassis_call *call)
     }
     pthread_mutex_unlock(&server->pool_lock); /* the server may be gone from here on */
     if (!keep) {
-        pool_free(call); /* it has no successor */
+        call_free(call);
     }
 }
