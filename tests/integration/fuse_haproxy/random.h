@@ -127,7 +127,7 @@ static inline struct fuse_route *random_route(struct chassis_prng *prng, unsigne
 struct random_request {
     struct fuse_request request;
     struct fuse_header headers[FUSE_LIST_MAX + 1];
-    char path[128];
+    char path[160];
     char head[2048]; /* as it is sent */
 };
 

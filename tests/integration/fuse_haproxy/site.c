@@ -11,28 +11,12 @@ const char *__tsan_default_suppressions(void)
 }
 
 /* Everything about the adapter and its model happens on the loop. */
-struct act {
-    struct site *site;
-    void (*fn)(struct site *s, void *data);
-    void *data;
-};
-static int run_act(void *data)
-{
-    struct act *act = data;
-    act->fn(act->site, act->data);
-    return 0;
-}
-static void on_loop(struct site *s, void (*fn)(struct site *s, void *data), void *data)
-{
-    struct act act = {s, fn, data};
-    assert_int_equal(chassis_loop_call(s->loop, run_act, &act), 0);
-}
+struct site site;
 
 static void on_model_changed(void *data, const struct fuse_change *change)
 {
-    struct site *s = data;
-    if (s->haproxy != NULL) {
-        fuse_haproxy_changed(s->haproxy, change);
+    if (site.haproxy != NULL) {
+        fuse_haproxy_changed(site.haproxy, change);
     }
 }
 
@@ -43,10 +27,9 @@ static int64_t wall_ns(void *data)
 
 static void on_quarantine(const struct fuse_entry *entry, const char *text, void *data)
 {
-    struct site *s = data;
-    s->n_quarantined++;
-    snprintf(s->quarantined, sizeof s->quarantined, "%s", entry->route->name);
-    snprintf(s->words, sizeof s->words, "%s", text);
+    site.n_quarantined++;
+    snprintf(site.quarantined, sizeof site.quarantined, "%s", entry->route->name);
+    snprintf(site.words, sizeof site.words, "%s", text);
 }
 
 /* A test that fails must not leave a HAProxy behind. */
@@ -62,184 +45,189 @@ static void stop_all(void)
     }
 }
 
-void site_begin(struct site *s, unsigned n_servers)
+void site_begin(unsigned n_servers)
 {
     char dir[] = "/tmp/fuse-haproxy-XXXXXX"; /* sockets have short paths */
     assert_non_null(mkdtemp(dir));
-    site_begin_at(s, n_servers, dir, lab_free_port());
+    site_begin_at(n_servers, dir, lab_free_port());
 }
 
-void site_begin_at(struct site *s, unsigned n_servers, const char *dir, uint16_t port)
+void site_begin_at(unsigned n_servers, const char *dir, uint16_t port)
 {
-    *s = (struct site){.program = "haproxy", .client.fd = -1};
-    snprintf(s->dir, sizeof s->dir, "%s", dir);
-    snprintf(s->home, sizeof s->home, "%s/home", s->dir);
+    site = (struct site){.program = "haproxy", .client.fd = -1};
+    snprintf(site.dir, sizeof site.dir, "%s", dir);
+    snprintf(site.home, sizeof site.home, "%s/home", site.dir);
     if (n_homes == 0) {
         atexit(stop_all);
     }
     assert_true(n_homes < 64);
-    memcpy(homes[n_homes++], s->home, sizeof s->home);
-    assert_int_equal(chassis_loop_start("loop", &s->loop, NULL), 0);
-    assert_int_equal(chassis_os_pool_start("worker", 2, 100, &s->pool), 0);
-    s->model = fuse_model_new();
-    s->snapshot = fuse_snapshot_new(s->model, "");
-    struct fuse_model_listener listener = {on_model_changed, s};
-    fuse_model_listen(s->model, &listener);
-    s->listener =
+    memcpy(homes[n_homes++], site.home, sizeof site.home);
+    assert_ok(chassis_loop_start("loop", &site.loop, NULL));
+    assert_int_equal(chassis_os_pool_start("worker", 2, 100, &site.pool), 0);
+    site.model = fuse_model_new();
+    site.snapshot = fuse_snapshot_new(site.model, "");
+    struct fuse_model_listener listener = {on_model_changed, NULL};
+    fuse_model_listen(site.model, &listener);
+    site.listener =
         (struct fuse_socket_listener){.name = "default", .address = "127.0.0.1", .port = port};
-    s->statics = (struct fuse_statics){.listeners = &s->listener, .n_listeners = 1};
-    s->client.port = s->listener.port;
-    fuse_proxies_init(&s->proxies, chassis_loop_executor(s->loop));
-    s->servers = n_servers != 0 ? lab_servers_start(n_servers) : NULL;
+    site.statics = (struct fuse_statics){.listeners = &site.listener, .n_listeners = 1};
+    site.client.port = site.listener.port;
+    fuse_proxies_init(&site.proxies, chassis_loop_executor(site.loop));
+    site.servers = n_servers != 0 ? lab_servers_start(n_servers) : NULL;
 }
 
-static void do_open(struct site *s, void *data)
+static int do_open(void *data)
 {
     struct chassis_error err = {0};
     struct fuse_haproxy_options options = {
-        .snapshot = s->snapshot,
-        .statics = &s->statics,
-        .proxies = &s->proxies,
-        .loop = s->loop,
-        .workers = chassis_os_pool_executor(s->pool),
+        .snapshot = site.snapshot,
+        .statics = &site.statics,
+        .proxies = &site.proxies,
+        .loop = site.loop,
+        .workers = chassis_os_pool_executor(site.pool),
         .log = chassis_log_module("fuse.haproxy"),
         .wall_ns = wall_ns,
-        .program = s->program,
-        .directory = s->home,
+        .program = site.program,
+        .directory = site.home,
         .quarantine = on_quarantine,
-        .data = s,
     };
-    if (fuse_haproxy_open(&options, &s->haproxy, &err) != 0) {
+    if (fuse_haproxy_open(&options, &site.haproxy, &err) != 0) {
         fail_msg("%s", err.text);
     }
-    s->closed = false;
-    fuse_haproxy_ready(s->haproxy);
+    site.closed = false;
+    fuse_haproxy_ready(site.haproxy);
+    return 0;
 }
 
-void site_open(struct site *s)
+void site_open(void)
 {
-    on_loop(s, do_open, NULL);
+    chassis_loop_call(site.loop, do_open, NULL);
+    site_settle();
 }
 
 static void on_closed(void *data)
 {
-    struct site *s = data;
-    __atomic_store_n(&s->closed, true, __ATOMIC_RELEASE);
+    __atomic_store_n(&site.closed, true, __ATOMIC_RELEASE);
 }
-static void do_close(struct site *s, void *data)
+static int do_close(void *data)
 {
-    struct fuse_haproxy *haproxy = s->haproxy;
-    s->haproxy = NULL;
-    fuse_haproxy_close(haproxy, on_closed, s);
-}
-
-void site_close(struct site *s)
-{
-    on_loop(s, do_close, NULL);
-    test_wait_until(__atomic_load_n(&s->closed, __ATOMIC_ACQUIRE));
+    struct fuse_haproxy *haproxy = site.haproxy;
+    site.haproxy = NULL;
+    fuse_haproxy_close(haproxy, on_closed, NULL);
+    return 0;
 }
 
-static void do_fini(struct site *s, void *data)
+void site_close(void)
 {
-    fuse_proxies_fini(&s->proxies);
+    chassis_loop_call(site.loop, do_close, NULL);
+    test_wait_until(__atomic_load_n(&site.closed, __ATOMIC_ACQUIRE));
 }
 
-void site_end(struct site *s)
+static int do_fini(void *data)
 {
-    if (s->haproxy != NULL) {
-        site_close(s);
+    fuse_proxies_fini(&site.proxies);
+    return 0;
+}
+
+void site_end(void)
+{
+    if (site.haproxy != NULL) {
+        site_close();
     }
     struct fuse_master master;
-    if (fuse_master_look(s->home, &master, NULL) == 0) {
+    if (fuse_master_look(site.home, &master, NULL) == 0) {
         fuse_master_stop(master.pid);
     }
-    lab_client_close(&s->client);
-    on_loop(s, do_fini, NULL);
-    chassis_os_pool_stop(s->pool);
-    chassis_loop_stop(s->loop);
-    fuse_snapshot_free(s->snapshot);
-    fuse_model_free(s->model);
-    if (s->servers != NULL) {
-        lab_servers_stop(s->servers);
+    lab_client_close(&site.client);
+    chassis_loop_call(site.loop, do_fini, NULL);
+    chassis_os_pool_stop(site.pool);
+    chassis_loop_stop(site.loop);
+    fuse_snapshot_free(site.snapshot);
+    fuse_model_free(site.model);
+    if (site.servers != NULL) {
+        lab_servers_stop(site.servers);
     }
-    test_rmtree(s->dir);
+    test_rmtree(site.dir);
 }
 
-struct instance_act {
-    const char *service;
-    unsigned i;
-    enum fuse_instance_state state;
-};
-static void do_instance(struct site *s, void *data)
+int site_tear_down(void **state)
 {
-    const struct instance_act *a = data;
-    char pid[64], address[24], place[64];
-    snprintf(pid, sizeof pid, "%s-%u", a->service, a->i);
-    lab_address(a->i, address);
-    snprintf(place, sizeof place, "%s:%u", address, lab_servers_port(s->servers));
-    fixture_instance(s->model, ++s->revision, .pid = pid, .service = a->service,
-                     .http_address = place, .state = a->state);
+    site_end();
+    return 0;
 }
 
-void site_instance(struct site *s, const char *service, unsigned i, enum fuse_instance_state state)
+void site_start(unsigned n_servers, unsigned n_instances, const struct fuse_route *route)
 {
-    struct instance_act act = {service, i, state};
-    on_loop(s, do_instance, &act);
+    site_begin(n_servers);
+    site_put(route);
+    for (unsigned i = 0; i < n_instances; i++) {
+        site_add_instance("web", i);
+    }
+    site_open();
 }
 
-static void do_remove(struct site *s, void *data)
+static char *pid_of(const char *service, unsigned i)
 {
-    const struct instance_act *a = data;
-    char pid[64];
-    snprintf(pid, sizeof pid, "%s-%u", a->service, a->i);
-    fuse_model_delete_instance(s->model, pid, ++s->revision);
+    return test_printf("%s-%u", service, i);
 }
 
-void site_remove_instance(struct site *s, const char *service, unsigned i)
+static int do_instance(void *data)
 {
-    struct instance_act act = {service, i, FUSE_INSTANCE_USABLE};
-    on_loop(s, do_remove, &act);
+    fixture_put_instance(site.model, ++site.revision, *(struct fuse_instance *)data);
+    return 0;
 }
 
-static void do_put(struct site *s, void *data)
+void site_instance(const char *service, unsigned i, enum fuse_instance_state state)
 {
-    fixture_put(s->model, ++s->revision, data);
+    char host[24];
+    lab_address(i, host);
+    const char *address = test_printf("%s:%u", host, lab_servers_port(site.servers));
+    struct fuse_instance instance = {
+        .pid = pid_of(service, i), .service = service, .http_address = address, .state = state};
+    chassis_loop_call(site.loop, do_instance, &instance);
 }
 
-void site_put(struct site *s, const struct fuse_route *route)
+void site_rpc_instance(const char *service, unsigned i, const char *address)
 {
-    on_loop(s, do_put, (void *)(uintptr_t)route);
+    struct fuse_instance instance = {
+        .pid = pid_of(service, i), .service = service, .rpc_address = address};
+    chassis_loop_call(site.loop, do_instance, &instance);
 }
 
-struct rpc_act {
-    const char *service, *address;
-    unsigned i;
-};
-static void do_rpc_instance(struct site *s, void *data)
+static int do_remove(void *pid)
 {
-    const struct rpc_act *a = data;
-    char pid[64];
-    snprintf(pid, sizeof pid, "%s-%u", a->service, a->i);
-    fixture_instance(s->model, ++s->revision, .pid = pid, .service = a->service,
-                     .rpc_address = a->address);
-}
-void site_rpc_instance(struct site *s, const char *service, unsigned i, const char *address)
-{
-    struct rpc_act act = {service, address, i};
-    on_loop(s, do_rpc_instance, &act);
+    fuse_model_delete_instance(site.model, pid, ++site.revision);
+    return 0;
 }
 
-static void do_delete(struct site *s, void *data)
+void site_remove_instance(const char *service, unsigned i)
 {
-    fuse_model_delete_route(s->model, data, ++s->revision);
+    chassis_loop_call(site.loop, do_remove, pid_of(service, i));
 }
-void site_delete(struct site *s, const char *name)
+
+static int do_put(void *data)
 {
-    on_loop(s, do_delete, (void *)(uintptr_t)name);
+    fixture_put(site.model, ++site.revision, data);
+    return 0;
+}
+
+void site_put(const struct fuse_route *route)
+{
+    chassis_loop_call(site.loop, do_put, (void *)(uintptr_t)route);
+}
+
+static int do_delete(void *data)
+{
+    fuse_model_delete_route(site.model, data, ++site.revision);
+    return 0;
+}
+void site_delete(const char *name)
+{
+    chassis_loop_call(site.loop, do_delete, (void *)(uintptr_t)name);
 }
 
 struct settle {
-    bool asked, done, settled;
+    bool done, settled;
 };
 static void on_settled(bool settled, void *data)
 {
@@ -247,48 +235,54 @@ static void on_settled(bool settled, void *data)
     settle->settled = settled;
     __atomic_store_n(&settle->done, true, __ATOMIC_RELEASE);
 }
-static void do_settle(struct site *s, void *data)
+static int do_settle(void *data)
 {
-    fuse_proxies_await(&s->proxies, 30000, on_settled, data);
+    fuse_proxies_await(&site.proxies, 30000, on_settled, data);
+    return 0;
 }
 
-void site_settle(struct site *s)
+void site_settle(void)
 {
     struct settle settle = {0};
-    on_loop(s, do_settle, &settle);
+    chassis_loop_call(site.loop, do_settle, &settle);
     test_wait_until(__atomic_load_n(&settle.done, __ATOMIC_ACQUIRE));
     assert_true(settle.settled);
 }
 
-void site_master(struct site *s, struct fuse_master *ret_master)
+struct fuse_master site_master(void)
 {
+    struct fuse_master master = {0};
     struct chassis_error err = {0};
-    if (fuse_master_look(s->home, ret_master, &err) != 0) {
+    if (fuse_master_look(site.home, &master, &err) != 0) {
         fail_msg("%s", err.text);
     }
+    return master;
 }
 
-static void do_see(struct site *s, void *data)
+static int do_see(void *data)
 {
     struct site_seen *seen = data;
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
     Draft__Routing__V1__Proxy proxy = DRAFT__ROUTING__V1__PROXY__INIT;
-    struct fuse_proxy *p = fuse_proxies_find(&s->proxies, "haproxy");
+    struct fuse_proxy *p = fuse_proxies_find(&site.proxies, "haproxy");
     assert_non_null(p);
-    p->ops->describe(p, &proxy, &arena);
+    p->ops->describe(p, &proxy, test_arena());
     assert_int_equal(proxy.n_resources, 2);
     seen->in_sync = proxy.in_sync;
-    snprintf(seen->configuration, sizeof seen->configuration, "%s",
-             proxy.resources[0]->acked_version);
-    snprintf(seen->servers, sizeof seen->servers, "%s", proxy.resources[1]->acked_version);
     snprintf(seen->words, sizeof seen->words, "%s", proxy.resources[0]->last_nack);
     seen->refusals = proxy.resources[0]->nacks;
-    chassis_arena_fini(&arena);
+    return 0;
 }
 
-void site_see(struct site *s, struct site_seen *ret_seen)
+struct site_seen site_see(void)
 {
-    *ret_seen = (struct site_seen){0};
-    on_loop(s, do_see, ret_seen);
+    struct site_seen seen = {0};
+    chassis_loop_call(site.loop, do_see, &seen);
+    return seen;
+}
+
+struct lab_answer site_get(const char *path)
+{
+    struct lab_answer answer;
+    lab_get(&site.client, "any", path, &answer);
+    return answer;
 }

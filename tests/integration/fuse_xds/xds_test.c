@@ -15,13 +15,14 @@
 #include "os/os.h"
 #include "rpc/server.h"
 #include "unit/fuse/fixture.h"
+#include "lib/messages.h"
 
-typedef Envoy__Service__Discovery__V3__DiscoveryRequest request_t;
 typedef Envoy__Service__Discovery__V3__DiscoveryResponse response_t;
-typedef Envoy__Service__Discovery__V3__DeltaDiscoveryRequest delta_request_t;
 typedef Envoy__Service__Discovery__V3__DeltaDiscoveryResponse delta_response_t;
+#define REQUEST       (&envoy__service__discovery__v3__discovery_request__descriptor)
+#define DELTA_REQUEST (&envoy__service__discovery__v3__delta_discovery_request__descriptor)
 
-struct rig {
+static struct rig {
     struct chassis_loop *loop;
     struct chassis_server *server;
     struct chassis_client *client;
@@ -32,10 +33,7 @@ struct rig {
     struct fuse_xds *xds;
     struct chassis_service services[FUSE_XDS_SERVICES];
     uint64_t revision;
-    unsigned n_proxies;
-    /* what on_loop does */
-    const char *service, *pid, *address;
-};
+} rig;
 
 static int64_t wall_ns(void *data)
 {
@@ -51,17 +49,16 @@ static const struct fuse_store_ops store_ops = {.quarantine = store_quarantine};
 
 static int loop_start(void *data)
 {
-    struct rig *rig = data;
-    struct chassis_executor *loop = chassis_loop_executor(rig->loop);
-    fuse_proxies_init(&rig->proxies, loop);
-    rig->xds = fuse_xds_new(&(struct fuse_xds_options){.model = rig->model,
-                                                       .statics = &rig->statics,
-                                                       .proxies = &rig->proxies,
-                                                       .store = &rig->store,
-                                                       .loop = loop,
-                                                       .log = chassis_log_module("fuse.xds"),
-                                                       .wall_ns = wall_ns});
-    fuse_xds_ready(rig->xds);
+    struct chassis_executor *loop = chassis_loop_executor(rig.loop);
+    fuse_proxies_init(&rig.proxies, loop);
+    rig.xds = fuse_xds_new(&(struct fuse_xds_options){.model = rig.model,
+                                                      .statics = &rig.statics,
+                                                      .proxies = &rig.proxies,
+                                                      .store = &rig.store,
+                                                      .loop = loop,
+                                                      .log = chassis_log_module("fuse.xds"),
+                                                      .wall_ns = wall_ns});
+    fuse_xds_ready(rig.xds);
     return 0;
 }
 static int loop_barrier(void *data)
@@ -70,68 +67,58 @@ static int loop_barrier(void *data)
 }
 static int loop_stop(void *data)
 {
-    struct rig *rig = data;
-    fuse_xds_free(rig->xds);
-    fuse_proxies_fini(&rig->proxies);
-    fuse_model_free(rig->model);
+    fuse_xds_free(rig.xds);
+    fuse_proxies_fini(&rig.proxies);
+    fuse_model_free(rig.model);
     return 0;
 }
 static int loop_instance(void *data)
 {
-    struct rig *rig = data;
-    fixture_instance(rig->model, ++rig->revision, .pid = rig->pid, .service = rig->service,
-                     .rpc_address = rig->address);
+    fixture_put_instance(rig.model, ++rig.revision, *(struct fuse_instance *)data);
     return 0;
 }
 static int loop_count(void *data)
 {
-    struct rig *rig = data;
-    return (int)rig->proxies.n;
+    return (int)rig.proxies.n;
 }
 
-static void add_instance(struct rig *rig, const char *service, const char *pid, const char *address)
+static void add_instance(const char *service, const char *pid, const char *address)
 {
-    rig->service = service;
-    rig->pid = pid;
-    rig->address = address;
-    chassis_loop_call(rig->loop, loop_instance, rig);
+    struct fuse_instance instance = {.pid = pid, .service = service, .rpc_address = address};
+    chassis_loop_call(rig.loop, loop_instance, &instance);
 }
 
 static int set_up(void **state)
 {
-    struct rig *rig = chassis_base_zalloc(sizeof *rig);
+    memset(&rig, 0, sizeof rig);
     struct chassis_error err = {0};
     const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
     struct chassis_server_options options = {
         .listeners = &listener, .n_listeners = 1, .streams_max = 4096};
-    char target[64];
     chassis_log_set_level("", CHASSIS_LOG_ERROR);
-    assert_int_equal(chassis_loop_start("loop", &rig->loop, &err), 0);
-    rig->model = fuse_model_new();
-    rig->store.ops = &store_ops;
-    options.loop = chassis_loop_executor(rig->loop);
-    fuse_xds_services(&rig->xds, rig->services);
-    assert_int_equal(chassis_server_new(&options, &rig->server, &err), 0);
+    assert_ok(chassis_loop_start("loop", &rig.loop, &err));
+    rig.model = fuse_model_new();
+    rig.store.ops = &store_ops;
+    options.loop = chassis_loop_executor(rig.loop);
+    fuse_xds_services(&rig.xds, rig.services);
+    assert_ok(chassis_server_new(&options, &rig.server, &err));
     for (unsigned i = 0; i < FUSE_XDS_SERVICES; i++) {
-        assert_int_equal(chassis_server_add(rig->server, rig->services[i], &err), 0);
+        assert_ok(chassis_server_add(rig.server, rig.services[i], &err));
     }
-    chassis_loop_call(rig->loop, loop_start, rig);
-    assert_int_equal(chassis_server_start(rig->server, &err), 0);
-    snprintf(target, sizeof target, "127.0.0.1:%u", chassis_server_port(rig->server, 0));
-    const struct chassis_client_options client = {.target = target};
-    assert_int_equal(chassis_client_new(&client, &rig->client, &err), 0);
-    *state = rig;
+    chassis_loop_call(rig.loop, loop_start, NULL);
+    assert_ok(chassis_server_start(rig.server, &err));
+    const struct chassis_client_options client = {
+        .target = test_printf("127.0.0.1:%u", chassis_server_port(rig.server, 0))};
+    assert_ok(chassis_client_new(&client, &rig.client, &err));
     return 0;
 }
 
 static int tear_down(void **state)
 {
-    struct rig *rig = *state;
-    chassis_client_free(rig->client);
-    chassis_server_free(rig->server);
-    chassis_loop_call(rig->loop, loop_stop, rig);
-    chassis_loop_stop(rig->loop);
-    free(rig);
+    chassis_client_free(rig.client);
+    chassis_server_free(rig.server);
+    chassis_loop_call(rig.loop, loop_stop, NULL);
+    chassis_loop_stop(rig.loop);
     return 0;
 }
 
@@ -149,11 +136,6 @@ struct seen {
     char text[256];
 };
 
-static char *chars(const char *text)
-{
-    return (char *)(uintptr_t)text;
-}
-
 /* The server may have ended the stream already: `closed` tells why. */
 static void send_request(struct seen *s, const void *request)
 {
@@ -163,30 +145,18 @@ static void send_request(struct seen *s, const void *request)
 
 static void say(struct seen *s, const char *nonce, const char *error)
 {
-    Google__Rpc__Status status = GOOGLE__RPC__STATUS__INIT;
-    Envoy__Config__Core__V3__Node node = ENVOY__CONFIG__CORE__V3__NODE__INIT;
-    char *names[] = {chars(s->names)};
-    status.message = chars(error);
-    node.id = chars("node");
-    if (s->delta) {
-        delta_request_t r = ENVOY__SERVICE__DISCOVERY__V3__DELTA_DISCOVERY_REQUEST__INIT;
-        r.node = nonce == NULL ? &node : NULL;
-        r.type_url = chars(fuse_type_urls[FUSE_ENDPOINTS]);
-        r.n_resource_names_subscribe = nonce == NULL;
-        r.resource_names_subscribe = names;
-        r.response_nonce = chars(nonce != NULL ? nonce : "");
-        r.error_detail = error != NULL ? &status : NULL;
-        send_request(s, &r);
-        return;
+    const char *node = nonce == NULL ? "'node':{'id':'node'}," : "";
+    const char *detail = error != NULL ? test_printf("'errorDetail':{'message':'%s'},", error) : "";
+    const char *common = test_printf("%s%s'typeUrl':'%s','responseNonce':'%s'", node, detail,
+                                     fuse_type_urls[FUSE_ENDPOINTS], nonce != NULL ? nonce : "");
+    if (!s->delta) {
+        send_request(s, test_message(REQUEST, "{%s,'resourceNames':['%s']}", common, s->names));
+    } else if (nonce == NULL) {
+        send_request(s, test_message(DELTA_REQUEST, "{%s,'resourceNamesSubscribe':['%s']}", common,
+                                     s->names));
+    } else {
+        send_request(s, test_message(DELTA_REQUEST, "{%s}", common));
     }
-    request_t r = ENVOY__SERVICE__DISCOVERY__V3__DISCOVERY_REQUEST__INIT;
-    r.node = nonce == NULL ? &node : NULL;
-    r.type_url = chars(fuse_type_urls[FUSE_ENDPOINTS]);
-    r.n_resource_names = 1;
-    r.resource_names = names;
-    r.response_nonce = chars(nonce != NULL ? nonce : "");
-    r.error_detail = error != NULL ? &status : NULL;
-    send_request(s, &r);
 }
 
 static void on_message(struct chassis_client_stream *stream, const void *message,
@@ -229,7 +199,7 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
 
 static const struct chassis_stream_handlers stream_handlers = {on_message, NULL, on_closed};
 
-static void seen_open(struct rig *rig, struct seen *s, bool delta, const char *name)
+static void seen_open(struct seen *s, bool delta, const char *name)
 {
     struct chassis_error err = {0};
     const struct chassis_call_options options = {.closed_after_half_close = true};
@@ -237,11 +207,10 @@ static void seen_open(struct rig *rig, struct seen *s, bool delta, const char *n
     s->delta = delta;
     pthread_mutex_init(&s->lock, NULL);
     pthread_cond_init(&s->changed, NULL);
-    assert_int_equal(chassis_stream_open(rig->client,
-                                         delta ? &ads_delta_aggregated_resources_method
-                                               : &ads_stream_aggregated_resources_method,
-                                         &options, &stream_handlers, s, &s->stream, &err),
-                     0);
+    assert_ok(chassis_stream_open(rig.client,
+                                  delta ? &ads_delta_aggregated_resources_method
+                                        : &ads_stream_aggregated_resources_method,
+                                  &options, &stream_handlers, s, &s->stream, &err));
     pthread_mutex_lock(&s->lock);
     say(s, NULL, NULL);
     pthread_mutex_unlock(&s->lock);
@@ -273,85 +242,81 @@ static void seen_close(struct seen *s)
 
 /* ---- tests ---- */
 
-static void follows(void **state, bool delta)
+static void follows(bool delta)
 {
-    struct rig *rig = *state;
     struct seen s = {0};
-    add_instance(rig, "echo", "1", "10.0.0.1:1");
-    seen_open(rig, &s, delta, "echo");
+    add_instance("echo", "1", "10.0.0.1:1");
+    seen_open(&s, delta, "echo");
     wait_answers(&s, 1);
     assert_int_equal(s.resources, 1);
-    add_instance(rig, "echo", "2", "10.0.0.2:1");
+    add_instance("echo", "2", "10.0.0.2:1");
     wait_answers(&s, 2);
     s.refuse = true;
-    add_instance(rig, "echo", "3", "10.0.0.3:1");
+    add_instance("echo", "3", "10.0.0.3:1");
     wait_answers(&s, 3);
     s.refuse = false;
-    add_instance(rig, "echo", "4", "10.0.0.4:1");
+    add_instance("echo", "4", "10.0.0.4:1");
     wait_answers(&s, 4);
     assert_int_equal(s.resources, 4);
-    assert_int_equal(chassis_loop_call(rig->loop, loop_count, rig), 1);
+    assert_int_equal(chassis_loop_call(rig.loop, loop_count, NULL), 1);
     seen_close(&s);
-    test_wait_until(chassis_loop_call(rig->loop, loop_count, rig) == 0);
+    test_wait_until(chassis_loop_call(rig.loop, loop_count, NULL) == 0);
 }
 
 static void a_client_follows_instances(void **state)
 {
-    follows(state, false);
+    follows(false);
 }
 
 static void a_client_follows_instances_by_delta(void **state)
 {
-    follows(state, true);
+    follows(true);
 }
 
 static void a_thousand_clients_have_a_change(void **state)
 {
     enum { CLIENTS = 1000 };
-    struct rig *rig = *state;
     struct seen *all = chassis_base_zalloc(CLIENTS * sizeof *all);
     atomic_uint total = 0;
-    add_instance(rig, "echo", "1", "10.0.0.1:1");
+    add_instance("echo", "1", "10.0.0.1:1");
     for (unsigned i = 0; i < CLIENTS; i++) {
         all[i].total = &total;
-        seen_open(rig, &all[i], i % 2 == 0, "echo");
+        seen_open(&all[i], i % 2 == 0, "echo");
     }
     test_wait_until(atomic_load(&total) == CLIENTS);
     uint64_t began = chassis_os_monotonic_ns();
-    add_instance(rig, "echo", "2", "10.0.0.2:1");
+    add_instance("echo", "2", "10.0.0.2:1");
     test_wait_until(atomic_load(&total) == 2 * CLIENTS);
     printf("%u clients had a change after %.1f ms\n", CLIENTS,
            (double)(chassis_os_monotonic_ns() - began) / 1e6);
-    assert_int_equal(chassis_loop_call(rig->loop, loop_count, rig), CLIENTS);
+    assert_int_equal(chassis_loop_call(rig.loop, loop_count, NULL), CLIENTS);
     for (unsigned i = 0; i < CLIENTS; i++) {
         chassis_stream_cancel(all[i].stream);
     }
     for (unsigned i = 0; i < CLIENTS; i++) {
         wait_closed(&all[i]);
     }
-    test_wait_until(chassis_loop_call(rig->loop, loop_count, rig) == 0);
+    test_wait_until(chassis_loop_call(rig.loop, loop_count, NULL) == 0);
     free(all);
 }
 
 static void what_is_no_request_ends_the_stream_in_words(void **state)
 {
-    struct rig *rig = *state;
     struct seen s = {0};
-    seen_open(rig, &s, true, "echo");
+    seen_open(&s, true, "echo");
     wait_answers(&s, 1); /* there is none */
     assert_int_equal(s.removed, 1);
-    assert_int_equal(chassis_stream_send_bytes(s.stream, chassis_view_str("\x0a\xff")), 0);
+    assert_int_equal(chassis_stream_send_bytes(s.stream, V("\x0a\xff")), 0);
     chassis_stream_half_close(s.stream);
     wait_closed(&s);
     assert_int_equal(s.code, CHASSIS_INVALID_ARGUMENT);
-    test_wait_until(chassis_loop_call(rig->loop, loop_count, rig) == 0);
+    test_wait_until(chassis_loop_call(rig.loop, loop_count, NULL) == 0);
 }
 
 static void a_stream_that_is_half_closed_ends_well(void **state)
 {
-    struct rig *rig = *state;
     struct seen s = {0};
-    seen_open(rig, &s, false, "echo");
+    seen_open(&s, false, "echo");
     chassis_stream_half_close(s.stream);
     wait_closed(&s);
     assert_int_equal(s.code, 0);
@@ -359,48 +324,38 @@ static void a_stream_that_is_half_closed_ends_well(void **state)
 
 static void draining_sends_proxies_elsewhere(void **state)
 {
-    struct rig *rig = *state;
     struct seen s = {0}, late = {0};
-    add_instance(rig, "echo", "1", "10.0.0.1:1");
-    seen_open(rig, &s, false, "echo");
+    add_instance("echo", "1", "10.0.0.1:1");
+    seen_open(&s, false, "echo");
     wait_answers(&s, 1);
-    chassis_server_refuse(rig->server);
-    chassis_loop_call(rig->loop, loop_barrier, NULL);
+    chassis_server_refuse(rig.server);
+    chassis_loop_call(rig.loop, loop_barrier, NULL);
     chassis_stream_half_close(s.stream);
     wait_closed(&s);
     assert_int_equal(s.code, CHASSIS_UNAVAILABLE);
-    seen_open(rig, &late, false, "echo");
+    seen_open(&late, false, "echo");
     chassis_stream_half_close(late.stream);
     wait_closed(&late);
     assert_int_equal(late.code, CHASSIS_UNAVAILABLE);
 }
 
-static int fetch(struct rig *rig, const char *name, struct chassis_arena *arena,
-                 response_t **ret_response)
+static response_t *fetch_echo(void)
 {
-    request_t r = ENVOY__SERVICE__DISCOVERY__V3__DISCOVERY_REQUEST__INIT;
-    char *names[] = {chars(name), chars("other"), chars(name)};
-    struct chassis_error err = {0};
-    r.n_resource_names = 3;
-    r.resource_names = names;
-    return chassis_client_call_sync(rig->client, &eds_fetch_endpoints_method, &r, NULL, arena,
-                                    (void **)ret_response, &err);
+    void *request = test_message(REQUEST, "{'resourceNames':['echo','other','echo']}");
+    void *response = NULL;
+    assert_ok(chassis_client_call_sync(rig.client, &eds_fetch_endpoints_method, request, NULL,
+                                       test_arena(), &response, NULL));
+    return response;
 }
 
 static void one_answer_can_be_fetched(void **state)
 {
-    struct rig *rig = *state;
-    struct chassis_arena arena;
-    response_t *r;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    assert_int_equal(fetch(rig, "echo", &arena, &r), 0);
-    assert_int_equal(r->n_resources, 0);
-    add_instance(rig, "echo", "1", "10.0.0.1:1");
-    assert_int_equal(fetch(rig, "echo", &arena, &r), 0);
+    assert_int_equal(fetch_echo()->n_resources, 0);
+    add_instance("echo", "1", "10.0.0.1:1");
+    response_t *r = fetch_echo();
     assert_int_equal(r->n_resources, 1);
     assert_string_equal(r->type_url, fuse_type_urls[FUSE_ENDPOINTS]);
-    assert_int_equal(chassis_loop_call(rig->loop, loop_count, rig), 0);
-    chassis_arena_fini(&arena);
+    assert_int_equal(chassis_loop_call(rig.loop, loop_count, NULL), 0);
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

@@ -149,6 +149,9 @@ static void ref_rank(const struct fuse_entry *e, char out[256])
 }
 
 struct ref_world {
+    struct chassis_prng prng;
+    struct fuse_model *model;
+    struct fuse_snapshot *snapshot;
     struct fuse_entry seen[ROUTES]; /* what the snapshot should have */
     unsigned n;
 };
@@ -182,14 +185,17 @@ static const struct fuse_entry *ref_decide(const struct ref_world *w, const char
 }
 
 /* Routes in the model, some of them replaced in the snapshot, and what should be seen of it. */
-static void make(struct chassis_prng *prng, struct fuse_model *model,
-                 struct fuse_snapshot *snapshot, struct ref_world *w)
+static void world_init(struct ref_world *w, unsigned seed, const char *group)
 {
+    struct chassis_prng *prng = &w->prng;
     char name[16];
+    chassis_prng_init(prng, seed);
+    w->model = fuse_model_new();
+    w->snapshot = fuse_snapshot_new(w->model, group);
     w->n = 0;
     for (unsigned i = 0; i < ROUTES; i++) {
         snprintf(name, sizeof name, "r%02u", (unsigned)chassis_prng_below(prng, 100));
-        if (fuse_model_route(model, name) != NULL) {
+        if (fuse_model_route(w->model, name) != NULL) {
             continue;
         }
         struct fuse_route *r = random_route(prng, name);
@@ -197,9 +203,9 @@ static void make(struct chassis_prng *prng, struct fuse_model *model,
                                .version = 1000 + i,
                                .created_version = 1 + chassis_prng_below(prng, 8),
                                .actor = ""};
-        fuse_model_put_route(model, r, e.version, e.created_version, 0, "");
+        fuse_model_put_route(w->model, r, e.version, e.created_version, 0, "");
         if (chassis_prng_chance(prng, 0.1)) {
-            fuse_snapshot_override(snapshot, name, NULL);
+            fuse_snapshot_override(w->snapshot, name, NULL);
             fuse_route_unref(r);
             continue;
         }
@@ -207,28 +213,32 @@ static void make(struct chassis_prng *prng, struct fuse_model *model,
             fuse_route_unref(r);
             e.route = random_route(prng, name);
             e.version = 1;
-            fuse_snapshot_override(snapshot, name, &e);
+            fuse_snapshot_override(w->snapshot, name, &e);
         }
         w->seen[w->n++] = e;
     }
 }
 
+static void world_fini(struct ref_world *w)
+{
+    for (unsigned i = 0; i < w->n; i++) {
+        fuse_route_unref(w->seen[i].route);
+    }
+    fuse_snapshot_free(w->snapshot);
+    fuse_model_free(w->model);
+}
+
 static void a_decision_is_what_looking_at_all_routes_gives(void **state)
 {
-    (void)state;
     unsigned found = 0, none = 0;
     for (unsigned seed = 1; seed <= SEEDS; seed++) {
-        struct chassis_prng prng;
         struct ref_world w;
         struct random_request r;
-        chassis_prng_init(&prng, seed);
-        struct fuse_model *model = fuse_model_new();
-        struct fuse_snapshot *snapshot = fuse_snapshot_new(model, "g1");
-        make(&prng, model, snapshot, &w);
+        world_init(&w, seed, "g1");
         for (unsigned i = 0; i < REQUESTS; i++) {
-            random_request(&prng, &r);
+            random_request(&w.prng, &r);
             const struct fuse_entry *expected = ref_decide(&w, "g1", "l1", &r.request);
-            const struct fuse_entry *got = fuse_decide(snapshot, "l1", &r.request);
+            const struct fuse_entry *got = fuse_decide(w.snapshot, "l1", &r.request);
             if ((expected == NULL) != (got == NULL) ||
                 (got != NULL && (got->version != expected->version ||
                                  strcmp(got->route->name, expected->route->name) != 0))) {
@@ -238,11 +248,7 @@ static void a_decision_is_what_looking_at_all_routes_gives(void **state)
             }
             *(got != NULL ? &found : &none) += 1;
         }
-        for (unsigned i = 0; i < w.n; i++) {
-            fuse_route_unref(w.seen[i].route);
-        }
-        fuse_snapshot_free(snapshot);
-        fuse_model_free(model);
+        world_fini(&w);
     }
     assert_true(found > SEEDS * REQUESTS / 10); /* else the alphabets are wrong */
     assert_true(none > SEEDS * REQUESTS / 10);
@@ -250,23 +256,18 @@ static void a_decision_is_what_looking_at_all_routes_gives(void **state)
 
 static void an_explanation_names_the_same_winner_and_every_route_once(void **state)
 {
-    (void)state;
     for (unsigned seed = 1; seed <= 40; seed++) {
-        struct chassis_prng prng;
         struct ref_world w;
         struct random_request r;
-        chassis_prng_init(&prng, seed);
-        struct fuse_model *model = fuse_model_new();
-        struct fuse_snapshot *snapshot = fuse_snapshot_new(model, "g2");
-        make(&prng, model, snapshot, &w);
+        world_init(&w, seed, "g2");
         for (unsigned i = 0; i < 50; i++) {
             struct chassis_arena arena;
             struct fuse_decision d;
             unsigned wins = 0;
-            random_request(&prng, &r);
+            random_request(&w.prng, &r);
             chassis_arena_init(&arena, NULL, 0, 0);
-            fuse_decide_explain(snapshot, "l2", &r.request, &arena, &d);
-            assert_ptr_equal(d.winner, fuse_decide(snapshot, "l2", &r.request));
+            fuse_decide_explain(w.snapshot, "l2", &r.request, &arena, &d);
+            assert_ptr_equal(d.winner, fuse_decide(w.snapshot, "l2", &r.request));
             for (unsigned j = 0; j < d.n_verdicts; j++) {
                 wins += d.verdicts[j].outcome == FUSE_WINS;
                 assert_true((d.verdicts[j].outcome == FUSE_WINS) ==
@@ -279,11 +280,7 @@ static void an_explanation_names_the_same_winner_and_every_route_once(void **sta
             assert_int_equal(wins, d.winner != NULL);
             chassis_arena_fini(&arena);
         }
-        for (unsigned i = 0; i < w.n; i++) {
-            fuse_route_unref(w.seen[i].route);
-        }
-        fuse_snapshot_free(snapshot);
-        fuse_model_free(model);
+        world_fini(&w);
     }
 }
 
@@ -322,26 +319,19 @@ static bool check_host(const char *host, void *data)
 
 static void a_snapshot_lists_every_host_and_route_it_has(void **state)
 {
-    (void)state;
     for (unsigned seed = 1; seed <= SEEDS; seed++) {
-        struct chassis_prng prng;
         struct ref_world w;
-        chassis_prng_init(&prng, seed);
-        struct fuse_model *model = fuse_model_new();
-        struct fuse_snapshot *snapshot = fuse_snapshot_new(model, "g1");
-        make(&prng, model, snapshot, &w);
-        struct ref_hosts h = {.w = &w, .snapshot = snapshot};
+        world_init(&w, seed, "g1");
+        struct ref_hosts h = {.w = &w, .snapshot = w.snapshot};
         unsigned expected = 0;
-        fuse_snapshot_each_host(snapshot, "l1", check_host, &h);
+        fuse_snapshot_each_host(w.snapshot, "l1", check_host, &h);
         for (unsigned i = 0; i < w.n; i++) {
             const struct fuse_route *r = w.seen[i].route;
             expected += ref_listed(r->groups, r->n_groups, "g1") &&
                         ref_listed(r->listeners, r->n_listeners, "l1");
-            fuse_route_unref(r);
         }
         assert_int_equal(h.n_routes, expected);
-        fuse_snapshot_free(snapshot);
-        fuse_model_free(model);
+        world_fini(&w);
     }
 }
 
@@ -352,7 +342,6 @@ static int sign(int n)
 
 static void the_order_is_one(void **state)
 {
-    (void)state;
     enum { N = 60 };
     struct chassis_prng prng;
     struct fuse_entry e[N];

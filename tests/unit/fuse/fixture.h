@@ -2,6 +2,7 @@
  *     fixture_put(model, 7, route(.name = "a", .host = "x", .path = "/p", .service = "echo"));
  *     fixture_instance(model, 8, .pid = "1", .service = "echo", .rpc_address = "127.0.0.1:1");
  *
+ * A route without a target goes to the service "s".
  * Ownership: route() gives one reference, which fixture_put takes.
  */
 #ifndef TESTS_UNIT_FUSE_FIXTURE_H
@@ -12,6 +13,7 @@
 #include "fuse/control_plane/model.h"
 #include "fuse/control_plane/regex.h"
 #include "fuse/control_plane/route.h"
+#include "test.h"
 
 /* The usual fields in short; `rest` has all the others and more than one of each. */
 struct fixture_spec {
@@ -29,7 +31,7 @@ struct fixture_spec {
 static inline struct fuse_regex *fixture_regex(const char *pattern)
 {
     struct fuse_regex *regex = NULL;
-    assert_int_equal(fuse_regex_new(pattern, &regex, NULL), 0);
+    assert_ok(fuse_regex_new(pattern, &regex, NULL));
     return regex;
 }
 
@@ -60,7 +62,9 @@ static inline struct fuse_route *fixture_route(struct fixture_spec spec)
 {
     struct fuse_route r = spec.rest;
     struct fuse_target target = {
-        .service = spec.service != NULL ? spec.service : "",
+        .service = spec.service != NULL   ? spec.service
+                   : spec.address != NULL ? ""
+                                          : "s",
         .host = spec.address != NULL ? spec.address : "",
         .port = spec.port,
         .weight = 1,

@@ -37,7 +37,6 @@ static struct fuse_route *real_route(const char *name, const char *host)
 
 static void a_route_takes_at_most_a_kilobyte_beyond_its_bytes(void **state)
 {
-    (void)state;
     char name[32], host[64];
     size_t encoded = 0, before = in_use();
     if (before == 0) {

@@ -148,7 +148,7 @@ static void dump_ref(const struct ref *ref, struct chassis_buf *out)
                                (int)r->version, (int)r->created);
         }
     }
-    for (unsigned i = 0; i < sizeof vhosts / sizeof *vhosts; i++) {
+    for (unsigned i = 0; i < TEST_COUNT(vhosts); i++) {
         dump_ref_host(ref, vhosts[i], out);
     }
     for (unsigned i = 0; i < SERVICES; i++) {
@@ -391,7 +391,6 @@ static void assert_mirror(const struct run *run, struct chassis_buf *a, struct c
 
 static void random_changes_give_what_the_records_say(void **state)
 {
-    (void)state;
     for (unsigned seed = 1; seed <= SEEDS; seed++) {
         struct run *run = calloc(1, sizeof *run);
         struct chassis_buf expected = {0}, got = {0};
@@ -401,7 +400,7 @@ static void random_changes_give_what_the_records_say(void **state)
         run->revision = 100;
         for (unsigned step = 0; step < STEPS; step++) {
             run->revision++;
-            changes[below(run, sizeof changes / sizeof *changes)](run);
+            changes[below(run, TEST_COUNT(changes))](run);
             dump_ref(&run->ref, &expected);
             dump_model(run->model, &got);
             assert_same(&got, &expected, seed);

@@ -53,7 +53,7 @@ static void what_all_proxies_read_alike_is_taken(void **state)
                                         "(((a)))",
                                         "[a-c-]",
                                         "\"' %\\[x # $y"};
-    for (size_t i = 0; i < sizeof taken / sizeof *taken; i++) {
+    for (size_t i = 0; i < TEST_COUNT(taken); i++) {
         fuse_regex_free(compile(taken[i]));
     }
 }
@@ -172,7 +172,7 @@ static const struct {
 
 static void what_one_proxy_would_refuse_or_misread_is_refused(void **state)
 {
-    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+    for (size_t i = 0; i < TEST_COUNT(refused); i++) {
         struct fuse_regex *regex = NULL;
         struct chassis_error err = {0};
         if (fuse_regex_new(refused[i].pattern, &regex, &err) != CHASSIS_INVALID_ARGUMENT) {
@@ -193,24 +193,24 @@ static void length_and_depth_are_limited(void **state)
     memset(pattern, 'a', FUSE_REGEX_MAX);
     fuse_regex_free(compile(pattern));
     pattern[FUSE_REGEX_MAX] = 'a';
-    assert_int_equal(fuse_regex_new(pattern, &regex, &err), CHASSIS_INVALID_ARGUMENT);
-    assert_non_null(strstr(err.text, "has 513 bytes"));
+    assert_error(fuse_regex_new(pattern, &regex, &err), &err, CHASSIS_INVALID_ARGUMENT,
+                 "has 513 bytes");
     memset(pattern, 0, sizeof pattern);
     memset(pattern, '(', 50);
     memset(pattern + 50, ')', 50);
     fuse_regex_free(compile(pattern));
     memset(pattern, '(', 51);
     memset(pattern + 51, ')', 51);
-    assert_int_equal(fuse_regex_new(pattern, &regex, &err), CHASSIS_INVALID_ARGUMENT);
-    assert_non_null(strstr(err.text, "deeper than 50"));
+    assert_error(fuse_regex_new(pattern, &regex, &err), &err, CHASSIS_INVALID_ARGUMENT,
+                 "deeper than 50");
 }
 
 static void the_place_is_named(void **state)
 {
     struct fuse_regex *regex;
     struct chassis_error err;
-    assert_int_equal(fuse_regex_new("/a/(?=b)", &regex, &err), CHASSIS_INVALID_ARGUMENT);
-    assert_non_null(strstr(err.text, "at byte 4 of '/a/(?=b)'"));
+    assert_error(fuse_regex_new("/a/(?=b)", &regex, &err), &err, CHASSIS_INVALID_ARGUMENT,
+                 "at byte 4 of '/a/(?=b)'");
 }
 
 static void the_whole_text_has_to_match(void **state)
@@ -251,9 +251,9 @@ static void the_whole_text_has_to_match(void **state)
         {"[a\\-z]", "b", false},
         {"[.]", "x", false},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
         struct fuse_regex *regex = compile(rows[i].pattern);
-        if (fuse_regex_matches(regex, chassis_view_str(rows[i].text)) != rows[i].matches) {
+        if (fuse_regex_matches(regex, V(rows[i].text)) != rows[i].matches) {
             fail_msg("'%s' and '%s'", rows[i].pattern, rows[i].text);
         }
         fuse_regex_free(regex);
@@ -288,7 +288,7 @@ static void a_compiler_that_fails_is_an_error(void **state)
     assert_int_equal(fuse_regex_new("a", &regex, &err), CHASSIS_INVALID_ARGUMENT);
     assert_true(chassis_fault_disarm());
     assert_null(regex);
-    assert_non_null(strstr(err.text, "memory"));
+    assert_contains(err.text, "memory");
 }
 
 int main(void)

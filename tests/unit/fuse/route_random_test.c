@@ -123,7 +123,7 @@ static void add_policies(struct chassis_buf *out)
         ",'priority':-1000",
     };
     uint64_t which = chassis_prng_next(&prng);
-    for (unsigned i = 0; i < sizeof some / sizeof *some; i++) {
+    for (unsigned i = 0; i < TEST_COUNT(some); i++) {
         if ((which >> i & 1) != 0 && !(i == 2 && (which & 2) != 0) &&
             !(i == 4 && (which & 8) != 0) && !(i == 6 && (which & 32) != 0)) {
             chassis_buf_append_str(out, some[i]);
@@ -161,10 +161,9 @@ static struct fuse_route *through_json(const struct fuse_route *r)
     ProtobufCMessage *message = NULL;
     chassis_arena_init(&arena, NULL, 0, 0);
     Core__ControlPlane__Networking__V1__Route *shown = fuse_route_to_message(r, &arena);
-    assert_int_equal(chassis_json_print(&shown->base, NULL, &json, &err), 0);
-    assert_int_equal(chassis_json_parse(shown->base.descriptor, chassis_buf_view(&json), NULL,
-                                        false, &arena, &message, &err),
-                     0);
+    assert_ok(chassis_json_print(&shown->base, NULL, &json, &err));
+    assert_ok(chassis_json_parse(shown->base.descriptor, chassis_buf_view(&json), NULL, false,
+                                 &arena, &message, &err));
     struct fuse_route *again = fuse_route_of_message(
         (const Core__ControlPlane__Networking__V1__Route *)(const void *)message, NULL, &problems);
     chassis_arena_fini(&arena);

@@ -33,7 +33,7 @@ static void every_field_is_read(void **state)
     assert_string_equal(r->headers[0].value.text, "a b");
     assert_true(r->headers[1].value.invert);
     assert_int_equal(r->headers[1].value.kind, FUSE_MATCH_PRESENT);
-    assert_true(fuse_regex_matches(r->headers[2].value.regex, chassis_view_str("42")));
+    assert_true(fuse_regex_matches(r->headers[2].value.regex, V("42")));
     assert_int_equal(r->n_queries, 1);
     assert_string_equal(r->queries[0].value.text, "%20x");
     assert_true(r->http2);
@@ -162,7 +162,7 @@ static const char *const accepted[] = {
 
 static void a_route_is_the_same_from_its_own_encoding(void **state)
 {
-    for (size_t i = 0; i < sizeof accepted / sizeof *accepted; i++) {
+    for (size_t i = 0; i < TEST_COUNT(accepted); i++) {
         struct fuse_problems problems = {0};
         struct fuse_route *r = json_accepted(accepted[i]);
         struct fuse_route *again = fuse_route_of_bytes(r->encoded, &problems);
@@ -198,7 +198,7 @@ static void equal_meaning_has_one_encoding(void **state)
          "{'name':'r','outlierDetection':{'consecutiveErrors':5,'interval':'10s',"
          "'baseEjectionTime':'30s','maxEjectionPercent':10},'targets':[{'service':'e'}]}"},
     };
-    for (size_t i = 0; i < sizeof pairs / sizeof *pairs; i++) {
+    for (size_t i = 0; i < TEST_COUNT(pairs); i++) {
         struct fuse_route *a = json_accepted(pairs[i][0]), *b = json_accepted(pairs[i][1]);
         if (!chassis_view_eq(a->encoded, b->encoded)) {
             fail_msg("%s and %s", pairs[i][0], pairs[i][1]);
@@ -219,28 +219,26 @@ static void the_encoding_does_not_change(void **state)
         "06190a02010910031a061080cab5ee0122051080ade2042a020801ca06080a06782d75736572d206021864da"
         "060c08071202080a1a02081e200ae2060764656661756c74ea060465646765ea0605696e6e6572";
     struct fuse_route *r = json_accepted(full);
-    struct chassis_buf hex = {0};
+    struct chassis_buf *hex = test_buf();
     for (size_t i = 0; i < r->encoded.len; i++) {
-        chassis_buf_printf(&hex, "%02x", r->encoded.data[i]);
+        chassis_buf_printf(hex, "%02x", r->encoded.data[i]);
     }
-    assert_string_equal(hex.data, golden);
-    chassis_buf_fini(&hex);
+    assert_string_equal(hex->data, golden);
     fuse_route_unref(r);
 }
 
 static void fields_of_the_future_are_left_out(void **state)
 {
     struct fuse_route *r = json_accepted(accepted[1]);
-    struct chassis_buf bytes = {0};
+    struct chassis_buf *bytes = test_buf();
     struct fuse_problems problems = {0};
-    chassis_buf_append_view(&bytes, r->encoded);
-    chassis_buf_append(&bytes, "\xf2\x3f\x02xy", 5); /* field 1022 */
-    struct fuse_route *again = fuse_route_of_bytes(chassis_buf_view(&bytes), &problems);
+    chassis_buf_append_view(bytes, r->encoded);
+    chassis_buf_append(bytes, "\xf2\x3f\x02xy", 5); /* field 1022 */
+    struct fuse_route *again = fuse_route_of_bytes(chassis_buf_view(bytes), &problems);
     assert_non_null(again);
-    assert_true(chassis_view_eq(r->encoded, again->encoded));
+    assert_view_equal(r->encoded, again->encoded);
     fuse_route_unref(again);
     fuse_route_unref(r);
-    chassis_buf_fini(&bytes);
 }
 
 static void what_is_no_route_is_a_problem(void **state)
@@ -251,27 +249,26 @@ static void what_is_no_route_is_a_problem(void **state)
     problems = (struct fuse_problems){0};
     assert_null(fuse_route_of_bytes(chassis_view("\x0a\xff", 2), &problems));
     assert_int_equal(problems.n_errors, 1);
-    assert_non_null(strstr(problems.items[0].text, "is no route"));
+    assert_contains(problems.items[0].text, "is no route");
     problems = (struct fuse_problems){0};
     assert_null(fuse_route_of_bytes(chassis_view("\x0a\x02\xff\xff", 4), &problems));
     assert_int_equal(problems.n_errors, 1);
 
     /* As large as it may be, but for its unknown fields, and one byte more. */
-    struct chassis_buf bytes = {0};
+    struct chassis_buf *bytes = test_buf();
     struct fuse_route *r = json_accepted(accepted[1]);
-    chassis_buf_append_view(&bytes, r->encoded);
-    while (bytes.len + 3 <= FUSE_ROUTE_BYTES_MAX) {
-        chassis_buf_append(&bytes, "\xf0\x3f\x01", 3);
+    chassis_buf_append_view(bytes, r->encoded);
+    while (bytes->len + 3 <= FUSE_ROUTE_BYTES_MAX) {
+        chassis_buf_append(bytes, "\xf0\x3f\x01", 3);
     }
     problems = (struct fuse_problems){0};
-    struct fuse_route *large = fuse_route_of_bytes(chassis_buf_view(&bytes), &problems);
+    struct fuse_route *large = fuse_route_of_bytes(chassis_buf_view(bytes), &problems);
     assert_non_null(large);
     fuse_route_unref(large);
-    chassis_buf_append(&bytes, "\xf0\x3f\x01", 3);
-    assert_null(fuse_route_of_bytes(chassis_buf_view(&bytes), &problems));
-    assert_non_null(strstr(problems.items[0].text, "at most 262144"));
+    chassis_buf_append(bytes, "\xf0\x3f\x01", 3);
+    assert_null(fuse_route_of_bytes(chassis_buf_view(bytes), &problems));
+    assert_contains(problems.items[0].text, "at most 262144");
     fuse_route_unref(r);
-    chassis_buf_fini(&bytes);
 }
 
 static void convert_with_faults(void *data)
@@ -280,7 +277,7 @@ static void convert_with_faults(void *data)
     struct fuse_route *r = json_route(data, NULL, &problems);
     if (r == NULL) {
         assert_int_equal(problems.n_errors, 1);
-        assert_non_null(strstr(problems.items[0].field, "regex"));
+        assert_contains(problems.items[0].field, "regex");
     }
     fuse_route_unref(r);
 }

@@ -18,7 +18,6 @@ static bool covers(struct fuse_route *a, struct fuse_route *b)
 
 static void what_is_plainly_covered_is_found(void **state)
 {
-    (void)state;
     static const char *const get_post[] = {"GET", "POST"};
     assert_true(covers(R(.path = "/"), R(.path = "/a", .method = "GET", .grpc = true)));
     assert_true(covers(R(.path = "/a"), R(.exact = "/ab")));
@@ -63,7 +62,6 @@ static bool takes(const struct fuse_route *r, const char *group, const char *lis
 
 static void a_covered_route_never_has_a_request_of_its_own(void **state)
 {
-    (void)state;
     enum { SEEDS = 200, ROUTES = 24, REQUESTS = 100 };
     unsigned covered = 0, met = 0;
     for (unsigned seed = 1; seed <= SEEDS; seed++) {
@@ -153,7 +151,6 @@ static void all_values(char out[VALUES][8])
 
 static void no_comparison_covers_what_it_does_not(void **state)
 {
-    (void)state;
     struct fuse_named_match matches[128];
     static bool taken[128][VALUES];
     static char values[VALUES][8];
@@ -163,7 +160,7 @@ static void no_comparison_covers_what_it_does_not(void **state)
     for (unsigned i = 0; i < n; i++) {
         routes[i] = with_header(&matches[i]);
         for (unsigned v = 0; v < VALUES; v++) {
-            struct chassis_view value = chassis_view_str(values[v]);
+            struct chassis_view value = V(values[v]);
             taken[i][v] = fuse_string_matches(&routes[i]->headers[0].value, v > 0 ? &value : NULL);
         }
     }
@@ -190,40 +187,32 @@ static void no_comparison_covers_what_it_does_not(void **state)
     assert_true(said * 3 > holds * 2); /* of those that hold most are found */
 }
 
-struct world {
-    struct fuse_model *model;
-    struct fuse_problems problems;
-};
+static struct fuse_model *model;
+static struct fuse_problems problems; /* of the last check */
 
-static int setup(void **state)
+static int set_up(void **state)
 {
-    struct world *w = calloc(1, sizeof *w);
-    w->model = fuse_model_new();
-    fixture_instance(w->model, 1, .pid = "1", .service = "s");
-    *state = w;
+    model = fuse_model_new();
+    fixture_instance(model, 1, .pid = "1", .service = "s");
     return 0;
 }
 
-static int teardown(void **state)
+static int tear_down(void **state)
 {
-    struct world *w = *state;
-    fuse_model_free(w->model);
-    free(w);
+    fuse_model_free(model);
     return 0;
 }
 
 /* What is said of a route, one line each. */
-static const char *check(struct world *w, const struct fuse_route *r)
+static const char *check(const struct fuse_route *r)
 {
-    static char text[4096];
-    text[0] = '\0';
-    memset(&w->problems, 0, sizeof w->problems);
-    fuse_shadow_check(w->model, r, &w->problems);
-    for (unsigned i = 0; i < w->problems.n; i++) {
-        const struct fuse_problem *p = &w->problems.items[i];
-        size_t at = strlen(text);
-        snprintf(text + at, sizeof text - at, "%s%s %s", at > 0 ? "\n" : "",
-                 p->is_error ? "error" : p->route, p->field);
+    const char *text = "";
+    memset(&problems, 0, sizeof problems);
+    fuse_shadow_check(model, r, &problems);
+    for (unsigned i = 0; i < problems.n; i++) {
+        const struct fuse_problem *p = &problems.items[i];
+        text = test_printf("%s%s%s %s", text, i > 0 ? "\n" : "", p->is_error ? "error" : p->route,
+                           p->field);
     }
     fuse_route_unref(r);
     return text;
@@ -231,61 +220,48 @@ static const char *check(struct world *w, const struct fuse_route *r)
 
 static void the_same_match_twice_is_refused(void **state)
 {
-    struct world *w = *state;
-    fixture_put(w->model, 1,
-                route(.name = "a", .path = "/a", .header = "x", .group = "g", .service = "s"));
-    assert_string_equal(check(w, route(.name = "b", .path = "/a", .header = "x", .service = "s")),
-                        "error match");
-    assert_non_null(strstr(w->problems.items[0].text, "'a'"));
-    assert_string_equal(
-        check(w, route(.name = "b", .path = "/a", .header = "x", .group = "h", .service = "s")),
-        "");
-    assert_string_equal(check(w, route(.name = "b", .path = "/a", .header = "y", .service = "s")),
-                        "");
-    assert_string_equal(
-        check(w, route(.name = "b", .path = "/a", .header = "x", .host = "h", .service = "s")), "");
-    assert_string_equal(check(w, route(.name = "a", .path = "/a", .header = "x", .service = "s")),
-                        "");
-    assert_string_equal(
-        check(w, route(.name = "b", .path = "/a", .header = "x", .priority = 1, .service = "s")),
-        "a match");
+    fixture_put(model, 1, route(.name = "a", .path = "/a", .header = "x", .group = "g"));
+    assert_string_equal(check(route(.name = "b", .path = "/a", .header = "x")), "error match");
+    assert_contains(problems.items[0].text, "'a'");
+    assert_string_equal(check(route(.name = "b", .path = "/a", .header = "x", .group = "h")), "");
+    assert_string_equal(check(route(.name = "b", .path = "/a", .header = "y")), "");
+    assert_string_equal(check(route(.name = "b", .path = "/a", .header = "x", .host = "h")), "");
+    assert_string_equal(check(route(.name = "a", .path = "/a", .header = "x")), "");
+    assert_string_equal(check(route(.name = "b", .path = "/a", .header = "x", .priority = 1)),
+                        "a match");
 }
 
 static void routes_that_never_win_are_named(void **state)
 {
-    struct world *w = *state;
-    fixture_put(w->model, 1, route(.name = "all", .path = "/", .priority = 5, .service = "s"));
-    fixture_put(w->model, 2, route(.name = "api", .path = "/api", .priority = 6, .service = "s"));
-    fixture_put(w->model, 3, route(.name = "x", .path = "/x", .service = "s"));
-    assert_string_equal(check(w, route(.name = "new", .path = "/api/v1", .service = "s")),
-                        "api match");
-    assert_string_equal(w->problems.items[0].text,
+    fixture_put(model, 1, route(.name = "all", .path = "/", .priority = 5));
+    fixture_put(model, 2, route(.name = "api", .path = "/api", .priority = 6));
+    fixture_put(model, 3, route(.name = "x", .path = "/x"));
+    assert_string_equal(check(route(.name = "new", .path = "/api/v1")), "api match");
+    assert_string_equal(problems.items[0].text,
                         "gets no request: route 'api' takes all of them, because its priority 6 is "
                         "higher than 0");
-    assert_string_equal(check(w, route(.name = "new", .path = "/", .priority = 6, .service = "s")),
+    assert_string_equal(check(route(.name = "new", .path = "/", .priority = 6)),
                         "all match\nx match");
-    assert_string_equal(w->problems.items[1].text,
+    assert_string_equal(problems.items[1].text,
                         "takes all requests of route 'x', which comes later and gets none");
     /* The route itself does not stand in its own way. */
-    assert_string_equal(check(w, route(.name = "all", .path = "/", .priority = 5, .service = "s")),
-                        "x match");
-    assert_string_equal(check(w, route(.name = "new", .host = "h", .service = "s")), "");
+    assert_string_equal(check(route(.name = "all", .path = "/", .priority = 5)), "x match");
+    assert_string_equal(check(route(.name = "new", .host = "h")), "");
 }
 
 static void a_service_nobody_registered_is_named(void **state)
 {
-    struct world *w = *state;
     static const struct fuse_target targets[] = {
         {"s", "", 0, 1}, {"gone", "", 0, 1}, {"", "h", 1, 1}};
-    assert_string_equal(check(w, route(.name = "a", .rest = {.targets = targets, .n_targets = 3})),
+    assert_string_equal(check(route(.name = "a", .rest = {.targets = targets, .n_targets = 3})),
                         " targets[1].service");
-    fixture_put(w->model, 1, route(.name = "b", .host = "h", .service = "gone"));
-    assert_string_equal(check(w, route(.name = "a", .service = "gone")), " targets[0].service");
+    fixture_put(model, 1, route(.name = "b", .host = "h", .service = "gone"));
+    assert_string_equal(check(route(.name = "a", .service = "gone")), " targets[0].service");
 }
 
 int main(void)
 {
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_is_plainly_covered_is_found),
         cmocka_unit_test(a_covered_route_never_has_a_request_of_its_own),

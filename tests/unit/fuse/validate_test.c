@@ -188,7 +188,7 @@ static const struct fuse_problem *find(const struct fuse_problems *problems, con
 
 static void what_a_proxy_would_refuse_is_refused_by_field(void **state)
 {
-    for (size_t i = 0; i < sizeof refused / sizeof *refused; i++) {
+    for (size_t i = 0; i < TEST_COUNT(refused); i++) {
         struct fuse_problems problems;
         struct fuse_route *r = json_route(refused[i].json, NULL, &problems);
         if (r != NULL) {
@@ -230,7 +230,7 @@ static const char *const accepted[] = {
 
 static void what_is_at_the_limit_is_accepted(void **state)
 {
-    for (size_t i = 0; i < sizeof accepted / sizeof *accepted; i++) {
+    for (size_t i = 0; i < TEST_COUNT(accepted); i++) {
         fuse_route_unref(json_accepted(accepted[i]));
     }
 }
@@ -275,7 +275,7 @@ static const struct row warned[] = {
 
 static void what_only_some_proxies_can_is_remarked_on(void **state)
 {
-    for (size_t i = 0; i < sizeof warned / sizeof *warned; i++) {
+    for (size_t i = 0; i < TEST_COUNT(warned); i++) {
         struct fuse_problems problems;
         struct fuse_route *r = json_route(warned[i].json, NULL, &problems);
         if (r == NULL) {
@@ -299,7 +299,7 @@ static void an_ordinary_route_has_no_remarks(void **state)
         ROUTE(",'enableHttp2':true,'circuitBreaker':{'maxRequests':9}"),
     };
     static const unsigned remarks[] = {0, 1, 0, 0, 0, 0};
-    for (size_t i = 0; i < sizeof plain / sizeof *plain; i++) {
+    for (size_t i = 0; i < TEST_COUNT(plain); i++) {
         struct fuse_problems problems;
         struct fuse_route *r = json_route(plain[i], NULL, &problems);
         assert_non_null(r);
@@ -310,15 +310,12 @@ static void an_ordinary_route_has_no_remarks(void **state)
 
 /* ---- sizes ---- */
 
-static void check_size(const char *before, char fill, size_t len, const char *after,
+static void check_size(const char *before, const char *fill, size_t len, const char *after,
                        const char *field)
 {
-    char json[4096];
     struct fuse_problems problems;
     for (unsigned more = 0; more < 2; more++) {
-        size_t at = (size_t)snprintf(json, sizeof json, "%s", before);
-        memset(json + at, fill, len + more);
-        snprintf(json + at + len + more, sizeof json - at - len - more, "%s", after);
+        const char *json = test_printf("%s%s%s", before, test_repeat(fill, len + more), after);
         struct fuse_route *r = json_route(json, NULL, &problems);
         if ((r != NULL) != (more == 0)) {
             fail_msg("%s of %zu bytes: %s", field, len + more,
@@ -335,24 +332,24 @@ static void texts_have_their_largest_size(void **state)
 {
 #define TAIL     ",'targets':[{'service':'e'}]}"
 #define IN_MATCH "{'name':'r','match':{"
-    check_size("{'name':'", 'n', 128, "'" TAIL, "name");
-    check_size("{'name':'r','targets':[{'service':'", 's', 128, "'}]}", "targets[0].service");
-    check_size(IN_MATCH "'prefix':'/", 'p', 1023, "'}" TAIL, "match.prefix");
-    check_size(IN_MATCH "'path':'/", 'p', 1023, "'}" TAIL, "match.path");
-    check_size(IN_MATCH "'regex':'", 'r', 512, "'}" TAIL, "match.regex");
-    check_size(IN_MATCH "'host':'", 'h', 63, "'}" TAIL, "match.host");
-    check_size(IN_MATCH "'methods':['", 'M', 32, "']}" TAIL, "match.methods[0]");
-    check_size(IN_MATCH "'headers':{'key':'", 'h', 128, "'}}" TAIL, "match.headers.key");
-    check_size(IN_MATCH "'headers':{'key':'k','value':'", 'v', 1024, "'}}" TAIL,
+    check_size("{'name':'", "n", 128, "'" TAIL, "name");
+    check_size("{'name':'r','targets':[{'service':'", "s", 128, "'}]}", "targets[0].service");
+    check_size(IN_MATCH "'prefix':'/", "p", 1023, "'}" TAIL, "match.prefix");
+    check_size(IN_MATCH "'path':'/", "p", 1023, "'}" TAIL, "match.path");
+    check_size(IN_MATCH "'regex':'", "r", 512, "'}" TAIL, "match.regex");
+    check_size(IN_MATCH "'host':'", "h", 63, "'}" TAIL, "match.host");
+    check_size(IN_MATCH "'methods':['", "M", 32, "']}" TAIL, "match.methods[0]");
+    check_size(IN_MATCH "'headers':{'key':'", "h", 128, "'}}" TAIL, "match.headers.key");
+    check_size(IN_MATCH "'headers':{'key':'k','value':'", "v", 1024, "'}}" TAIL,
                "match.headers.value");
-    check_size(IN_MATCH "'queryMatches':[{'name':'", 'q', 128, "','value':{'present':true}}]}" TAIL,
+    check_size(IN_MATCH "'queryMatches':[{'name':'", "q", 128, "','value':{'present':true}}]}" TAIL,
                "match.query_matches[0].name");
-    check_size(IN_MATCH "'queryMatches':[{'name':'q','value':{'prefix':'", 'v', 1024, "'}}]}" TAIL,
+    check_size(IN_MATCH "'queryMatches':[{'name':'q','value':{'prefix':'", "v", 1024, "'}}]}" TAIL,
                "match.query_matches[0].value.prefix");
-    check_size(IN_MATCH "'grpcMatchOptions':{'service':'", 'S', 256, "'}}" TAIL,
+    check_size(IN_MATCH "'grpcMatchOptions':{'service':'", "S", 256, "'}}" TAIL,
                "match.grpc_match_options.service");
-    check_size("{'name':'r','prefixRewrite':'/", 'p', 1023, "'" TAIL, "prefix_rewrite");
-    check_size("{'name':'r','hashKey':{'cookie':'", 'c', 128, "'}" TAIL, "hash_key.cookie");
+    check_size("{'name':'r','prefixRewrite':'/", "p", 1023, "'" TAIL, "prefix_rewrite");
+    check_size("{'name':'r','hashKey':{'cookie':'", "c", 128, "'}" TAIL, "hash_key.cookie");
 #undef IN_MATCH
 #undef TAIL
 }
@@ -361,25 +358,24 @@ static void check_count(const char *before, const char *element, const char *aft
                         const char *field)
 {
     for (unsigned n = FUSE_LIST_MAX; n <= FUSE_LIST_MAX + 1; n++) {
-        struct chassis_buf json = {0};
+        struct chassis_buf *json = test_buf();
         struct fuse_problems problems;
-        chassis_buf_append_str(&json, before);
+        chassis_buf_append_str(json, before);
         for (unsigned i = 0; i < n; i++) {
             const char *hash = strchr(element, '#'); /* where the number goes */
-            chassis_buf_printf(&json, "%s%.*s%c%s", i != 0 ? "," : "", (int)(hash - element),
+            chassis_buf_printf(json, "%s%.*s%c%s", i != 0 ? "," : "", (int)(hash - element),
                                element, 'A' + (char)i, hash + 1);
         }
-        chassis_buf_append_str(&json, after);
-        struct fuse_route *r = json_route((const char *)json.data, NULL, &problems);
+        chassis_buf_append_str(json, after);
+        struct fuse_route *r = json_route((const char *)json->data, NULL, &problems);
         if ((r != NULL) != (n == FUSE_LIST_MAX)) {
             fail_msg("%s: %u", field, n);
         }
         if (r == NULL) {
             assert_string_equal(problems.items[0].field, field);
-            assert_non_null(strstr(problems.items[0].text, "has 17 entries"));
+            assert_contains(problems.items[0].text, "has 17 entries");
         }
         fuse_route_unref(r);
-        chassis_buf_fini(&json);
     }
 }
 
@@ -400,9 +396,7 @@ static void lists_have_sixteen_entries_at_most(void **state)
 static void more_problems_than_fit_are_counted(void **state)
 {
     struct fuse_problems problems = {0};
-    char long_text[600];
-    memset(long_text, 'x', sizeof long_text);
-    long_text[sizeof long_text - 1] = '\0';
+    const char *long_text = test_repeat("x", 599);
     for (unsigned i = 0; i < FUSE_PROBLEMS_MAX + 5; i++) {
         fuse_problem_error(&problems, long_text, "%s", long_text);
     }
@@ -416,15 +410,14 @@ static void more_problems_than_fit_are_counted(void **state)
 static void a_problem_is_one_line_of_ascii(void **state)
 {
     struct fuse_problems problems = {0};
-    struct chassis_buf line = {0};
+    struct chassis_buf *line = test_buf();
     fuse_problem_error(&problems, "match.host", "'%s is none", "a\nb\x7f");
-    fuse_problem_print(&problems.items[0], &line);
-    assert_string_equal(line.data, "match.host: 'a?b? is none");
-    chassis_buf_clear(&line);
+    fuse_problem_print(&problems.items[0], line);
+    assert_string_equal(line->data, "match.host: 'a?b? is none");
+    chassis_buf_clear(line);
     fuse_problem_error(&problems, "", "x");
-    fuse_problem_print(&problems.items[1], &line);
-    assert_string_equal(line.data, "x");
-    chassis_buf_fini(&line);
+    fuse_problem_print(&problems.items[1], line);
+    assert_string_equal(line->data, "x");
 }
 
 int main(void)

@@ -5,6 +5,7 @@
 #include "memory_store.h"
 #include "os/sim.h"
 #include "test.h"
+#include "unit/fuse/json.h"
 
 struct outcome {
     int n, code;
@@ -14,14 +15,14 @@ struct outcome {
     char text[512];
     bool in_model; /* the model had it when the answer came */
 };
-struct rig {
+static struct rig {
     struct chassis_sim *sim;
     struct chassis_executor *loop;
     struct fuse_model *model;
     struct fuse_controller *controller;
     struct memory_store store;
     struct outcome last;
-};
+} rig;
 
 static bool patient;
 
@@ -35,17 +36,17 @@ static int64_t wall_ns(void *data)
     return 1700000000LL * 1000000000;
 }
 
-static int set_up_with(void **state, unsigned routes_max)
+static int set_up_with(unsigned routes_max)
 {
-    struct rig *rig = calloc(1, sizeof *rig);
-    rig->sim = chassis_sim_new(1);
-    rig->loop = chassis_sim_executor(chassis_sim_host_new(rig->sim, "host"), "loop", 0);
-    rig->model = fuse_model_new();
-    memory_store_init(&rig->store, rig->loop, rig->model);
-    rig->controller = fuse_controller_new(&(struct fuse_controller_options){
-        .model = rig->model,
-        .store = &rig->store.store,
-        .loop = rig->loop,
+    memset(&rig, 0, sizeof rig);
+    rig.sim = chassis_sim_new(1);
+    rig.loop = chassis_sim_executor(chassis_sim_host_new(rig.sim, "host"), "loop", 0);
+    rig.model = fuse_model_new();
+    memory_store_init(&rig.store, rig.loop, rig.model);
+    rig.controller = fuse_controller_new(&(struct fuse_controller_options){
+        .model = rig.model,
+        .store = &rig.store.store,
+        .loop = rig.loop,
         .log = chassis_log_module("test"),
         .wall_ns = wall_ns,
         .parse = fuse_route_of_bytes,
@@ -54,60 +55,44 @@ static int set_up_with(void **state, unsigned routes_max)
         .routes_max = routes_max,
         .changes_max = 2,
     });
-    *state = rig;
     return 0;
 }
 
 static int set_up(void **state)
 {
-    return set_up_with(state, 0);
+    return set_up_with(0);
 }
 
 static int set_up_small(void **state)
 {
-    return set_up_with(state, 2);
+    return set_up_with(2);
 }
 
 static void free_controller(void *data)
 {
-    fuse_controller_free(((struct rig *)data)->controller);
+    fuse_controller_free(rig.controller);
 }
 
 static int tear_down(void **state)
 {
-    struct rig *rig = *state;
-    chassis_sim_run(rig->sim, 60 * CHASSIS_NS_PER_S, NULL, NULL);
-    chassis_sim_call(rig->loop, free_controller, rig);
-    memory_store_fini(&rig->store);
-    fuse_model_free(rig->model);
-    chassis_sim_free(rig->sim);
-    free(rig);
+    chassis_sim_run(rig.sim, 60 * CHASSIS_NS_PER_S, NULL, NULL);
+    chassis_sim_call(rig.loop, free_controller, NULL);
+    memory_store_fini(&rig.store);
+    fuse_model_free(rig.model);
+    chassis_sim_free(rig.sim);
     return 0;
 }
 
 static struct fuse_route *route(const char *name, const char *prefix)
 {
-    Core__ControlPlane__Networking__V1__Route m = CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE__INIT;
-    Core__ControlPlane__Networking__V1__RouteMatch match =
-        CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE_MATCH__INIT;
-    Core__ControlPlane__Networking__V1__Endpoint endpoint =
-        CORE__CONTROL_PLANE__NETWORKING__V1__ENDPOINT__INIT;
-    struct fuse_problems problems = {0};
-    m.name = (char *)(uintptr_t)name;
-    match.prefix = (char *)(uintptr_t)prefix;
-    endpoint.host = (char *)(uintptr_t) "127.0.0.1";
-    endpoint.port = 8080;
-    m.match = &match;
-    m.endpoint = &endpoint;
-    struct fuse_route *r = fuse_route_of_message(&m, NULL, &problems);
-    assert_non_null(r);
-    return r;
+    return json_accepted(test_printf(
+        "{'name':'%s','match':{'prefix':'%s'},'endpoint':{'host':'127.0.0.1','port':8080}}", name,
+        prefix));
 }
 
 static void on_done(const struct fuse_result *result, void *data)
 {
-    struct rig *rig = data;
-    struct outcome *o = &rig->last;
+    struct outcome *o = &rig.last;
     o->n++;
     o->code = result->code;
     o->version = result->version;
@@ -115,11 +100,10 @@ static void on_done(const struct fuse_result *result, void *data)
     o->errors = result->problems->n_errors;
     o->warnings = result->problems->n - result->problems->n_errors;
     snprintf(o->text, sizeof o->text, "%s", chassis_error_text(result->err));
-    o->in_model = fuse_model_revision(rig->model) >= result->version;
+    o->in_model = fuse_model_revision(rig.model) >= result->version;
 }
 
 struct ask {
-    struct rig *rig;
     struct fuse_route *route;
     const char *name;
     const uint64_t *expected;
@@ -133,8 +117,7 @@ static void submit(const struct ask *a, struct fuse_write write)
     write.expected = a->expected;
     write.to_version = a->version;
     write.done = on_done;
-    write.data = a->rig;
-    fuse_controller_write(a->rig->controller, &write);
+    fuse_controller_write(rig.controller, &write);
 }
 static void do_add(void *data)
 {
@@ -152,60 +135,57 @@ static void do_rollback(void *data)
 static void do_put(void *data)
 {
     struct ask *a = data;
-    memory_store_put(&a->rig->store, a->route->name, a->route->encoded);
+    memory_store_put(&rig.store, a->route->name, a->route->encoded);
 }
 
 /* By another Fuse. */
-static void put(struct rig *rig, const char *name, const char *prefix)
+static void put(const char *name, const char *prefix)
 {
-    struct ask ask = {.rig = rig, .route = route(name, prefix)};
-    chassis_sim_call(rig->loop, do_put, &ask);
+    struct ask ask = {.route = route(name, prefix)};
+    chassis_sim_call(rig.loop, do_put, &ask);
     fuse_route_unref(ask.route);
 }
 
 static bool answered(void *data)
 {
-    return ((struct rig *)data)->last.n > 0;
+    return rig.last.n > 0;
 }
 
-static const struct outcome *run(struct rig *rig, void (*what)(void *), struct ask ask)
+static const struct outcome *run(void (*what)(void *), struct ask ask)
 {
-    rig->last = (struct outcome){0};
-    ask.rig = rig;
-    chassis_sim_call(rig->loop, what, &ask);
-    chassis_sim_run(rig->sim, 20 * CHASSIS_NS_PER_S, answered, rig);
-    assert_int_equal(rig->last.n, 1);
+    rig.last = (struct outcome){0};
+    chassis_sim_call(rig.loop, what, &ask);
+    chassis_sim_run(rig.sim, 20 * CHASSIS_NS_PER_S, answered, NULL);
+    assert_int_equal(rig.last.n, 1);
     fuse_route_unref(ask.route);
-    return &rig->last;
+    return &rig.last;
 }
 
-static const struct outcome *add(struct rig *rig, const char *name, const char *prefix)
+static const struct outcome *add(const char *name, const char *prefix)
 {
-    return run(rig, do_add, (struct ask){.route = route(name, prefix)});
+    return run(do_add, (struct ask){.route = route(name, prefix)});
 }
-static const struct outcome *add_at(struct rig *rig, const char *name, const char *prefix,
-                                    uint64_t expected)
+static const struct outcome *add_at(const char *name, const char *prefix, uint64_t expected)
 {
-    return run(rig, do_add, (struct ask){.route = route(name, prefix), .expected = &expected});
+    return run(do_add, (struct ask){.route = route(name, prefix), .expected = &expected});
 }
-static const struct outcome *del(struct rig *rig, const char *name)
+static const struct outcome *del(const char *name)
 {
-    return run(rig, do_delete, (struct ask){.name = name});
+    return run(do_delete, (struct ask){.name = name});
 }
-static const struct outcome *rollback(struct rig *rig, const char *name, uint64_t version)
+static const struct outcome *rollback(const char *name, uint64_t version)
 {
-    return run(rig, do_rollback, (struct ask){.name = name, .version = version});
+    return run(do_rollback, (struct ask){.name = name, .version = version});
 }
 
 /* The newest version of a route as it was written. */
-static struct fuse_record newest(struct rig *rig, const char *name)
+static struct fuse_record newest(const char *name)
 {
     struct fuse_record record = {0};
-    for (unsigned i = rig->store.n_versions; i-- > 0;) {
-        if (strcmp(rig->store.versions[i].name, name) == 0) {
-            assert_int_equal(fuse_record_decode(chassis_buf_view(&rig->store.versions[i].encoded),
-                                                &record, NULL),
-                             0);
+    for (unsigned i = rig.store.n_versions; i-- > 0;) {
+        if (strcmp(rig.store.versions[i].name, name) == 0) {
+            assert_ok(fuse_record_decode(chassis_buf_view(&rig.store.versions[i].encoded), &record,
+                                         NULL));
             return record;
         }
     }
@@ -217,50 +197,46 @@ static struct fuse_record newest(struct rig *rig, const char *name)
 
 static void a_route_is_written_with_its_version_and_known_when_answered(void **state)
 {
-    struct rig *rig = *state;
-    rig->store.watch_delay_ns = 50 * CHASSIS_NS_PER_MS;
-    const struct outcome *o = add(rig, "a", "/a");
+    rig.store.watch_delay_ns = 50 * CHASSIS_NS_PER_MS;
+    const struct outcome *o = add("a", "/a");
     assert_int_equal(o->code, 0);
     assert_true(o->in_model);
-    assert_int_equal(o->version, memory_store_route(&rig->store, "a")->version);
-    struct fuse_record record = newest(rig, "a");
+    assert_int_equal(o->version, memory_store_route(&rig.store, "a")->version);
+    struct fuse_record record = newest("a");
     assert_int_equal(record.kind, FUSE_RECORD_ADDED);
-    assert_true(chassis_view_eq(record.actor, chassis_view_str("ann")));
+    assert_view_text(record.actor, "ann");
     assert_int_equal(record.time_ns, wall_ns(NULL));
-    assert_true(chassis_view_eq(record.route,
-                                chassis_buf_view(&memory_store_route(&rig->store, "a")->encoded)));
-    add(rig, "a", "/b");
-    assert_int_equal(newest(rig, "a").kind, FUSE_RECORD_CHANGED);
+    assert_view_equal(record.route,
+                      chassis_buf_view(&memory_store_route(&rig.store, "a")->encoded));
+    add("a", "/b");
+    assert_int_equal(newest("a").kind, FUSE_RECORD_CHANGED);
 }
 
 static void a_watch_that_is_late_does_not_keep_the_answer(void **state)
 {
-    struct rig *rig = *state;
-    rig->store.watch_delay_ns = 15 * CHASSIS_NS_PER_S;
-    const struct outcome *o = add(rig, "a", "/a");
+    rig.store.watch_delay_ns = 15 * CHASSIS_NS_PER_S;
+    const struct outcome *o = add("a", "/a");
     assert_int_equal(o->code, 0);
     assert_false(o->in_model);
 }
 
 static void the_same_route_again_writes_nothing(void **state)
 {
-    struct rig *rig = *state;
-    uint64_t version = add(rig, "a", "/a")->version;
-    const struct outcome *o = add(rig, "a", "/a");
+    uint64_t version = add("a", "/a")->version;
+    const struct outcome *o = add("a", "/a");
     assert_int_equal(o->code, 0);
     assert_true(o->unchanged);
     assert_int_equal(o->version, version);
-    assert_int_equal(rig->store.commits, 1);
-    assert_int_equal(memory_store_versions(&rig->store, "a"), 1);
+    assert_int_equal(rig.store.commits, 1);
+    assert_int_equal(memory_store_versions(&rig.store, "a"), 1);
 }
 
 static void the_same_route_is_written_when_another_fuse_has_changed_it(void **state)
 {
-    struct rig *rig = *state;
-    uint64_t version = add(rig, "a", "/a")->version;
-    rig->store.watch_delay_ns = 500 * CHASSIS_NS_PER_MS; /* the model still has the old content */
-    put(rig, "a", "/other");
-    const struct outcome *o = add(rig, "a", "/a");
+    uint64_t version = add("a", "/a")->version;
+    rig.store.watch_delay_ns = 500 * CHASSIS_NS_PER_MS; /* the model still has the old content */
+    put("a", "/other");
+    const struct outcome *o = add("a", "/a");
     assert_int_equal(o->code, 0);
     assert_false(o->unchanged);
     assert_true(o->version > version + 1);
@@ -268,13 +244,10 @@ static void the_same_route_is_written_when_another_fuse_has_changed_it(void **st
 
 static void only_so_many_versions_are_kept(void **state)
 {
-    struct rig *rig = *state;
-    char prefix[8];
     for (int i = 0; i < 6; i++) {
-        snprintf(prefix, sizeof prefix, "/%d", i);
-        assert_int_equal(add(rig, "a", prefix)->code, 0);
+        assert_int_equal(add("a", test_printf("/%d", i))->code, 0);
     }
-    assert_int_equal(memory_store_versions(&rig->store, "a"), 3);
+    assert_int_equal(memory_store_versions(&rig.store, "a"), 3);
 }
 
 /* ---- two writers ---- */
@@ -282,22 +255,19 @@ static void only_so_many_versions_are_kept(void **state)
 static void overwrite(struct memory_store *store, void *data)
 {
     static unsigned n;
-    char prefix[16];
-    snprintf(prefix, sizeof prefix, "/rival%u", n++);
-    struct fuse_route *r = route("a", prefix);
+    struct fuse_route *r = route("a", test_printf("/rival%u", n++));
     memory_store_put(store, "a", r->encoded);
     fuse_route_unref(r);
 }
 
 static void a_faster_writer_does_not_keep_us_from_writing(void **state)
 {
-    struct rig *rig = *state;
-    add(rig, "a", "/a");
-    rig->store.rival = overwrite;
-    rig->store.rivals = 3;
-    const struct outcome *o = add(rig, "a", "/b");
+    add("a", "/a");
+    rig.store.rival = overwrite;
+    rig.store.rivals = 3;
+    const struct outcome *o = add("a", "/b");
     assert_int_equal(o->code, 0);
-    assert_int_equal(o->version, memory_store_route(&rig->store, "a")->version);
+    assert_int_equal(o->version, memory_store_route(&rig.store, "a")->version);
 }
 
 /* Appends "/x" to the prefix. */
@@ -323,56 +293,52 @@ static void do_edit(void *data)
 
 static void an_edit_builds_on_what_a_faster_writer_wrote(void **state)
 {
-    struct rig *rig = *state;
     struct ask ask = {.name = "a"};
-    assert_int_equal(run(rig, do_edit, ask)->code, CHASSIS_NOT_FOUND);
-    add(rig, "a", "/a");
-    rig->store.rival = move_away;
-    rig->store.rivals = 1;
-    assert_int_equal(run(rig, do_edit, ask)->code, 0);
-    assert_string_equal(fuse_model_route(rig->model, "a")->route->path, "/rival/x");
-    add(rig, "b", "/rival/x/x");
-    assert_int_equal(run(rig, do_edit, ask)->code, CHASSIS_INVALID_ARGUMENT);
+    assert_int_equal(run(do_edit, ask)->code, CHASSIS_NOT_FOUND);
+    add("a", "/a");
+    rig.store.rival = move_away;
+    rig.store.rivals = 1;
+    assert_int_equal(run(do_edit, ask)->code, 0);
+    assert_string_equal(fuse_model_route(rig.model, "a")->route->path, "/rival/x");
+    add("b", "/rival/x/x");
+    assert_int_equal(run(do_edit, ask)->code, CHASSIS_INVALID_ARGUMENT);
 }
 
 static void a_writer_who_is_always_faster_is_told(void **state)
 {
-    struct rig *rig = *state;
-    add(rig, "a", "/a");
-    rig->store.rival = overwrite;
-    rig->store.rivals = 100;
-    unsigned before = rig->store.writes;
-    assert_int_equal(add(rig, "a", "/b")->code, CHASSIS_ABORTED);
-    assert_true(rig->store.writes - before < 30);
-    rig->store.rivals = 0;
+    add("a", "/a");
+    rig.store.rival = overwrite;
+    rig.store.rivals = 100;
+    unsigned before = rig.store.writes;
+    assert_int_equal(add("a", "/b")->code, CHASSIS_ABORTED);
+    assert_true(rig.store.writes - before < 30);
+    rig.store.rivals = 0;
 }
 
 static void a_write_is_retried_as_long_as_its_caller_waits(void **state)
 {
-    struct rig *rig = *state;
-    add(rig, "a", "/a");
-    rig->store.rival = overwrite;
-    rig->store.rivals = 40;
+    add("a", "/a");
+    rig.store.rival = overwrite;
+    rig.store.rivals = 40;
     patient = true;
-    int code = add(rig, "a", "/b")->code;
+    int code = add("a", "/b")->code;
     patient = false;
     assert_int_equal(code, 0);
 }
 
 static void who_expects_a_version_never_overwrites_another(void **state)
 {
-    struct rig *rig = *state;
-    uint64_t version = add_at(rig, "a", "/a", 0)->version;
-    assert_int_equal(add_at(rig, "a", "/b", 0)->code, CHASSIS_ABORTED);
-    assert_int_equal(add_at(rig, "a", "/b", version + 7)->code, CHASSIS_ABORTED);
-    rig->store.rival = overwrite;
-    rig->store.rivals = 1;
-    assert_int_equal(add_at(rig, "a", "/b", version)->code, CHASSIS_ABORTED);
-    chassis_sim_run(rig->sim, CHASSIS_NS_PER_S, NULL, NULL);
-    uint64_t now = memory_store_route(&rig->store, "a")->version;
-    assert_int_equal(add_at(rig, "a", "/b", now)->code, 0);
+    uint64_t version = add_at("a", "/a", 0)->version;
+    assert_int_equal(add_at("a", "/b", 0)->code, CHASSIS_ABORTED);
+    assert_int_equal(add_at("a", "/b", version + 7)->code, CHASSIS_ABORTED);
+    rig.store.rival = overwrite;
+    rig.store.rivals = 1;
+    assert_int_equal(add_at("a", "/b", version)->code, CHASSIS_ABORTED);
+    chassis_sim_run(rig.sim, CHASSIS_NS_PER_S, NULL, NULL);
+    uint64_t now = memory_store_route(&rig.store, "a")->version;
+    assert_int_equal(add_at("a", "/b", now)->code, 0);
     uint64_t stale = now;
-    assert_int_equal(run(rig, do_delete, (struct ask){.name = "a", .expected = &stale})->code,
+    assert_int_equal(run(do_delete, (struct ask){.name = "a", .expected = &stale})->code,
                      CHASSIS_ABORTED);
 }
 
@@ -380,60 +346,55 @@ static void who_expects_a_version_never_overwrites_another(void **state)
 
 static void a_route_in_conflict_is_refused_with_the_others_name(void **state)
 {
-    struct rig *rig = *state;
-    add(rig, "a", "/same");
-    const struct outcome *o = add(rig, "b", "/same");
+    add("a", "/same");
+    const struct outcome *o = add("b", "/same");
     assert_int_equal(o->code, CHASSIS_INVALID_ARGUMENT);
     assert_int_equal(o->errors, 1);
-    assert_non_null(strstr(o->text, "'a'"));
-    assert_int_equal(rig->store.commits, 1);
+    assert_contains(o->text, "'a'");
+    assert_int_equal(rig.store.commits, 1);
 }
 
 static void the_limit_of_routes_is_named_and_does_not_hinder_changes(void **state)
 {
-    struct rig *rig = *state;
-    add(rig, "a", "/a");
-    add(rig, "b", "/b");
-    const struct outcome *o = add(rig, "c", "/c");
+    add("a", "/a");
+    add("b", "/b");
+    const struct outcome *o = add("c", "/c");
     assert_int_equal(o->code, CHASSIS_RESOURCE_EXHAUSTED);
-    assert_non_null(strstr(o->text, "2 routes"));
-    assert_int_equal(add(rig, "b", "/bb")->code, 0);
-    del(rig, "a");
-    assert_int_equal(add(rig, "c", "/c")->code, 0);
+    assert_contains(o->text, "2 routes");
+    assert_int_equal(add("b", "/bb")->code, 0);
+    del("a");
+    assert_int_equal(add("c", "/c")->code, 0);
 }
 
 static void changes_under_way_are_limited(void **state)
 {
-    struct rig *rig = *state;
-    struct ask asks[] = {{.rig = rig, .route = route("a", "/a")},
-                         {.rig = rig, .route = route("b", "/b")},
-                         {.rig = rig, .route = route("c", "/c")}};
-    rig->last = (struct outcome){0};
+    struct ask asks[] = {
+        {.route = route("a", "/a")}, {.route = route("b", "/b")}, {.route = route("c", "/c")}};
+    rig.last = (struct outcome){0};
     for (int i = 0; i < 3; i++) {
-        chassis_sim_call(rig->loop, do_add, &asks[i]);
+        chassis_sim_call(rig.loop, do_add, &asks[i]);
         fuse_route_unref(asks[i].route);
     }
-    assert_int_equal(rig->last.n, 1);
-    assert_int_equal(rig->last.code, CHASSIS_RESOURCE_EXHAUSTED);
-    chassis_sim_run(rig->sim, CHASSIS_NS_PER_S, NULL, NULL);
-    assert_int_equal(rig->last.n, 3);
-    assert_int_equal(rig->store.commits, 2);
+    assert_int_equal(rig.last.n, 1);
+    assert_int_equal(rig.last.code, CHASSIS_RESOURCE_EXHAUSTED);
+    chassis_sim_run(rig.sim, CHASSIS_NS_PER_S, NULL, NULL);
+    assert_int_equal(rig.last.n, 3);
+    assert_int_equal(rig.store.commits, 2);
 }
 
 static void a_failing_store_is_an_answer(void **state)
 {
-    struct rig *rig = *state;
-    rig->store.fail_next_write = CHASSIS_UNAVAILABLE;
-    assert_int_equal(add(rig, "a", "/a")->code, CHASSIS_UNAVAILABLE);
-    assert_null(memory_store_route(&rig->store, "a"));
-    add(rig, "a", "/a");
-    rig->store.fail_next_read = CHASSIS_UNAVAILABLE;
-    assert_int_equal(add(rig, "a", "/a")->code, CHASSIS_UNAVAILABLE);
+    rig.store.fail_next_write = CHASSIS_UNAVAILABLE;
+    assert_int_equal(add("a", "/a")->code, CHASSIS_UNAVAILABLE);
+    assert_null(memory_store_route(&rig.store, "a"));
+    add("a", "/a");
+    rig.store.fail_next_read = CHASSIS_UNAVAILABLE;
+    assert_int_equal(add("a", "/a")->code, CHASSIS_UNAVAILABLE);
     /* An answer that was lost: what was written is found by the next try. */
-    rig->store.fail_next_write = CHASSIS_UNAVAILABLE;
-    rig->store.apply_failed_write = true;
-    assert_int_equal(add(rig, "a", "/b")->code, CHASSIS_UNAVAILABLE);
-    const struct outcome *o = add(rig, "a", "/b");
+    rig.store.fail_next_write = CHASSIS_UNAVAILABLE;
+    rig.store.apply_failed_write = true;
+    assert_int_equal(add("a", "/b")->code, CHASSIS_UNAVAILABLE);
+    const struct outcome *o = add("a", "/b");
     assert_int_equal(o->code, 0);
     assert_true(o->unchanged);
 }
@@ -442,69 +403,64 @@ static void a_failing_store_is_an_answer(void **state)
 
 static void a_deletion_keeps_what_was_deleted(void **state)
 {
-    struct rig *rig = *state;
-    assert_int_equal(del(rig, "a")->code, CHASSIS_NOT_FOUND);
-    add(rig, "a", "/a");
+    assert_int_equal(del("a")->code, CHASSIS_NOT_FOUND);
+    add("a", "/a");
     struct fuse_route *was = route("a", "/a");
-    const struct outcome *o = del(rig, "a");
+    const struct outcome *o = del("a");
     assert_int_equal(o->code, 0);
     assert_true(o->in_model);
-    assert_null(fuse_model_route(rig->model, "a"));
-    assert_int_equal(newest(rig, "a").kind, FUSE_RECORD_DELETED);
-    assert_true(chassis_view_eq(newest(rig, "a").route, was->encoded));
+    assert_null(fuse_model_route(rig.model, "a"));
+    assert_int_equal(newest("a").kind, FUSE_RECORD_DELETED);
+    assert_view_equal(newest("a").route, was->encoded);
     fuse_route_unref(was);
-    assert_int_equal(del(rig, "a")->code, CHASSIS_NOT_FOUND);
+    assert_int_equal(del("a")->code, CHASSIS_NOT_FOUND);
 }
 
 static void a_route_only_the_store_knows_can_be_deleted(void **state)
 {
-    struct rig *rig = *state;
-    rig->store.watch_delay_ns = 5 * CHASSIS_NS_PER_S;
-    put(rig, "a", "/a");
-    assert_int_equal(del(rig, "a")->code, 0);
-    assert_null(memory_store_route(&rig->store, "a"));
+    rig.store.watch_delay_ns = 5 * CHASSIS_NS_PER_S;
+    put("a", "/a");
+    assert_int_equal(del("a")->code, 0);
+    assert_null(memory_store_route(&rig.store, "a"));
 }
 
 static void rolling_back_makes_a_new_version_of_the_old_content(void **state)
 {
-    struct rig *rig = *state;
-    uint64_t first = add(rig, "a", "/a")->version;
-    uint64_t second = add(rig, "a", "/b")->version;
-    const struct outcome *o = rollback(rig, "a", 0);
+    uint64_t first = add("a", "/a")->version;
+    uint64_t second = add("a", "/b")->version;
+    const struct outcome *o = rollback("a", 0);
     assert_int_equal(o->code, 0);
     assert_true(o->version > second);
-    assert_string_equal(fuse_model_route(rig->model, "a")->route->path, "/a");
-    assert_int_equal(newest(rig, "a").kind, FUSE_RECORD_ROLLED_BACK);
-    assert_int_equal(newest(rig, "a").rolled_back_to, first);
-    assert_int_equal(rollback(rig, "a", second)->code, 0);
-    assert_string_equal(fuse_model_route(rig->model, "a")->route->path, "/b");
+    assert_string_equal(fuse_model_route(rig.model, "a")->route->path, "/a");
+    assert_int_equal(newest("a").kind, FUSE_RECORD_ROLLED_BACK);
+    assert_int_equal(newest("a").rolled_back_to, first);
+    assert_int_equal(rollback("a", second)->code, 0);
+    assert_string_equal(fuse_model_route(rig.model, "a")->route->path, "/b");
     /* The first one is not kept any more. */
-    o = rollback(rig, "a", first);
+    o = rollback("a", first);
     assert_int_equal(o->code, CHASSIS_NOT_FOUND);
-    assert_non_null(strstr(o->text, "3 that are kept"));
-    assert_int_equal(rollback(rig, "never", 0)->code, CHASSIS_NOT_FOUND);
+    assert_contains(o->text, "3 that are kept");
+    assert_int_equal(rollback("never", 0)->code, CHASSIS_NOT_FOUND);
 }
 
 static void a_deleted_route_comes_back(void **state)
 {
-    struct rig *rig = *state;
-    add(rig, "a", "/a");
-    del(rig, "a");
-    const struct outcome *o = rollback(rig, "a", 0);
+    add("a", "/a");
+    del("a");
+    const struct outcome *o = rollback("a", 0);
     assert_int_equal(o->code, 0);
-    assert_string_equal(fuse_model_route(rig->model, "a")->route->path, "/a");
+    assert_string_equal(fuse_model_route(rig.model, "a")->route->path, "/a");
 }
 
 static void what_is_in_conflict_now_does_not_come_back(void **state)
 {
-    struct rig *rig = *state;
-    add(rig, "a", "/same");
-    del(rig, "a");
-    add(rig, "b", "/same");
-    const struct outcome *o = rollback(rig, "a", 0);
+    add("a", "/same");
+    del("a");
+    add("b", "/same");
+    const struct outcome *o = rollback("a", 0);
     assert_int_equal(o->code, CHASSIS_INVALID_ARGUMENT);
     assert_int_equal(o->errors, 1);
-    assert_null(fuse_model_route(rig->model, "a"));
+    assert_null(fuse_model_route(rig.model, "a"));
 }
 
 /* ---- records ---- */
@@ -513,24 +469,23 @@ static void a_damaged_record_is_refused(void **state)
 {
     struct fuse_record in = {.route = chassis_view("\x0a\x01x", 3),
                              .kind = FUSE_RECORD_ROLLED_BACK,
-                             .actor = chassis_view_str("ann"),
+                             .actor = V("ann"),
                              .time_ns = 1234567890123456789LL,
                              .rolled_back_to = 77},
                        out;
-    struct chassis_buf bytes = {0};
-    fuse_record_encode(&in, &bytes);
-    assert_int_equal(fuse_record_decode(chassis_buf_view(&bytes), &out, NULL), 0);
+    struct chassis_buf *bytes = test_buf();
+    fuse_record_encode(&in, bytes);
+    assert_ok(fuse_record_decode(chassis_buf_view(bytes), &out, NULL));
     assert_true(chassis_view_eq(out.route, in.route) && chassis_view_eq(out.actor, in.actor));
     assert_int_equal(out.time_ns, in.time_ns);
     assert_int_equal(out.rolled_back_to, 77);
-    for (size_t len = 1; len < bytes.len; len++) { /* any length is either a record or refused */
-        (void)fuse_record_decode(chassis_view(bytes.data, len), &out, NULL);
+    for (size_t len = 1; len < bytes->len; len++) { /* any length is either a record or refused */
+        (void)fuse_record_decode(chassis_view(bytes->data, len), &out, NULL);
     }
-    assert_int_equal(fuse_record_decode(chassis_view(bytes.data, bytes.len - 1), &out, NULL),
+    assert_int_equal(fuse_record_decode(chassis_view(bytes->data, bytes->len - 1), &out, NULL),
                      CHASSIS_MALFORMED);
     assert_int_equal(fuse_record_decode(chassis_view("\x10\x63", 2), &out, NULL),
                      CHASSIS_MALFORMED);
-    chassis_buf_fini(&bytes);
 }
 
 #define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)

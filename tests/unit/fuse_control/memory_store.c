@@ -87,7 +87,7 @@ static void tell(struct pending *p)
     fuse_route_unref(route);
 }
 
-static uint64_t commit(struct memory_store *s, const char *name, struct chassis_view encoded)
+uint64_t memory_store_put(struct memory_store *s, const char *name, struct chassis_view encoded)
 {
     struct memory_route *r = find(s, name);
     if (r == NULL) {
@@ -105,11 +105,6 @@ static uint64_t commit(struct memory_store *s, const char *name, struct chassis_
     p->version = r->version;
     p->created = r->created;
     return r->version;
-}
-
-uint64_t memory_store_put(struct memory_store *s, const char *name, struct chassis_view encoded)
-{
-    return commit(s, name, encoded);
 }
 
 /* ---- the operations ---- */
@@ -134,7 +129,7 @@ static void apply(struct pending *p)
 {
     struct memory_store *s = p->store;
     CHASSIS_ASSERT(s->n_versions < MEMORY_VERSIONS);
-    p->version = commit(s, p->name, chassis_buf_view(&p->route));
+    p->version = memory_store_put(s, p->name, chassis_buf_view(&p->route));
     struct memory_version *v = &s->versions[s->n_versions++];
     *v = (struct memory_version){.version = p->version};
     snprintf(v->name, sizeof v->name, "%s", p->name);

@@ -14,31 +14,23 @@
                 sizeof(struct chassis_config_pair)                                                 \
     }
 
-static char directory[256], files[600], other[600];
+static const char *files;
 
 /* A key and a certificate made by the openssl command, so that a foreign hand wrote the files. */
-static void make_pair(const char *name, char files_out[600])
+static const char *make_pair(const char *name)
 {
-    char command[1200];
-    snprintf(command, sizeof command,
-             "cd '%s' && openssl req -x509 -newkey ed25519 -nodes -days 60 -subj /CN=%s -keyout "
-             "%s.key -out %s.crt 2>/dev/null",
-             directory, name, name, name);
-    assert_int_equal(system(command), 0);
-    snprintf(files_out, 600, "%s/%s.crt,%s/%s.key", directory, name, directory, name);
+    const char *stem = test_path(name);
+    assert_ok(test_shell("openssl req -x509 -newkey ed25519 -nodes -days 60 -subj /CN=%s "
+                         "-keyout '%s.key' -out '%s.crt' 2>/dev/null",
+                         name, stem, stem));
+    return test_printf("%s.crt,%s.key", stem, stem);
 }
 
 static int set_up(void **state)
 {
-    test_tmpdir(directory);
-    make_pair("one", files);
-    make_pair("two", other);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    test_rmtree(directory);
+    test_dir_setup(state);
+    files = make_pair("one");
+    make_pair("two");
     return 0;
 }
 
@@ -75,8 +67,7 @@ static void listeners_have_addresses_groups_and_secrets(void **state)
     assert_string_equal(s->listeners[3].secret, "web");
     assert_int_equal(s->listeners[3].port, 443);
     assert_int_equal(s->n_secrets, 1);
-    assert_true(chassis_view_starts_with(s->secrets[0].certificate,
-                                         chassis_view_str("-----BEGIN CERTIFICATE")));
+    assert_true(chassis_view_starts_with(s->secrets[0].certificate, V("-----BEGIN CERTIFICATE")));
     assert_int_equal(s->secrets[0].ca.len, 0);
     fuse_statics_close(set);
 }
@@ -96,14 +87,11 @@ static void refused(const char *listener, const char *secret, const char *words)
     struct fuse_static_set *set = NULL;
     struct chassis_error err = {0};
     assert_int_not_equal(fuse_statics_open(&config, &set, &err), 0);
-    if (strstr(err.text, words) == NULL) {
-        fail_msg("'%s' does not say '%s'", err.text, words);
-    }
+    assert_contains(err.text, words);
 }
 
 static void what_is_wrong_is_named(void **state)
 {
-    char mixed[1200], missing[1200];
     refused("ftp://x:1", NULL, "fuse.listeners.l: neither http nor https");
     refused("http://x", NULL, "no port");
     refused("http://x:0", NULL, "no port");
@@ -118,10 +106,8 @@ static void what_is_wrong_is_named(void **state)
     refused("https://x:1?secret=web2", files, "no fuse.secrets.web2");
     refused(NULL, "one.pem", "fuse.secrets.web: expected");
     refused(NULL, "a,b,c,d", "fuse.secrets.web: expected");
-    snprintf(missing, sizeof missing, "%s/absent.crt,%s/one.key", directory, directory);
-    refused(NULL, missing, "absent.crt");
-    snprintf(mixed, sizeof mixed, "%s/one.crt,%s/two.key", directory, directory);
-    refused(NULL, mixed, "fuse.secrets.web");
+    refused(NULL, test_printf("%s/absent.crt,%s/one.key", test_dir(), test_dir()), "absent.crt");
+    refused(NULL, test_printf("%s/one.crt,%s/two.key", test_dir(), test_dir()), "fuse.secrets.web");
 }
 
 static void an_address_that_would_be_cut_is_refused(void **state)
@@ -159,11 +145,8 @@ static void on_changed(void *data)
 static void begin(struct chassis_task *task)
 {
     struct watched *w = chassis_container_of(task, struct watched, begin);
-    fuse_statics_watch(w->set, &(struct fuse_statics_watch){
-                                   .loop = w->loop,
-                                   .changed = on_changed,
-                                   .data = w,
-                               });
+    fuse_statics_watch(
+        w->set, &(struct fuse_statics_watch){.loop = w->loop, .changed = on_changed, .data = w});
 }
 
 static void on_stopped(void *data)
@@ -179,18 +162,14 @@ static void end(struct chassis_task *task)
 
 static void copy_file(const char *from, const char *to)
 {
-    char command[900];
-    snprintf(command, sizeof command, "cd '%s' && cp '%s' tmp && mv tmp '%s'", directory, from, to);
-    assert_int_equal(system(command), 0);
+    assert_ok(test_shell("cd '%s' && cp '%s' tmp && mv tmp '%s'", test_dir(), from, to));
 }
 
 static void changed_files_are_read_again_when_they_fit_together(void **state)
 {
     struct watched w = {.begin.run = begin, .end.run = end};
-    char live[600], two[4096] = "";
     chassis_auth_look_every_ms(5);
-    make_pair("live", live);
-    struct fuse_statics_config config = {.secrets = PAIRS({"web", live})};
+    struct fuse_statics_config config = {.secrets = PAIRS({"web", make_pair("live")})};
     w.set = open_set(&config);
     assert_int_equal(chassis_os_thread_start("loop", &w.loop), 0);
     chassis_post(w.loop, &w.begin);
@@ -198,13 +177,7 @@ static void changed_files_are_read_again_when_they_fit_together(void **state)
     copy_file("two.crt", "live.crt");
     copy_file("two.key", "live.key");
     test_wait_until(__atomic_load_n(&w.changes, __ATOMIC_ACQUIRE) == 1);
-    char path[400];
-    snprintf(path, sizeof path, "%s/two.crt", directory);
-    FILE *f = fopen(path, "r");
-    assert_non_null(f);
-    two[fread(two, 1, sizeof two - 1, f)] = '\0';
-    fclose(f);
-    assert_string_equal(w.seen, two);
+    assert_view_text(test_read_file(test_path("two.crt")), w.seen);
     copy_file("one.crt", "live.crt");
     copy_file("one.key", "live.key");
     test_wait_until(__atomic_load_n(&w.changes, __ATOMIC_ACQUIRE) == 2);
@@ -223,5 +196,5 @@ int main(void)
         cmocka_unit_test(an_address_that_would_be_cut_is_refused),
         cmocka_unit_test(changed_files_are_read_again_when_they_fit_together),
     };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
+    return cmocka_run_group_tests(tests, set_up, test_dir_teardown);
 }

@@ -1,56 +1,61 @@
 #include "test.h"
 
-#include <time.h>
-
 #include "base/prng.h"
 #include "fuse/haproxy/render.h"
 #include "os/disk.h"
+#include "os/os.h"
 #include "unit/fuse/fixture.h"
 
 #include "nasty.h"
 
-struct stage {
-    struct fuse_model *model;
-    struct fuse_snapshot *snapshot;
-    struct fuse_socket_listener listeners[3];
-    struct fuse_secret_files secret;
-    struct fuse_statics statics;
-};
+static struct fuse_model *model;
+static struct fuse_snapshot *snapshot;
+static struct fuse_socket_listener listeners[3] = {
+    {.name = "default", .address = "127.0.0.1", .port = 18000}};
+static struct fuse_secret_files secret;
+static struct fuse_statics statics;
+static struct fuse_plan *plan; /* the one rendered last */
 
-static int setup(void **state)
+static int set_up(void **state)
 {
-    struct stage *s = calloc(1, sizeof *s);
-    s->model = fuse_model_new();
-    s->snapshot = fuse_snapshot_new(s->model, "edge");
-    s->listeners[0] =
-        (struct fuse_socket_listener){.name = "default", .address = "127.0.0.1", .port = 18000};
-    s->statics = (struct fuse_statics){
-        .listeners = s->listeners, .n_listeners = 1, .secrets = &s->secret, .n_secrets = 0};
-    *state = s;
-    return 0;
-}
-static int teardown(void **state)
-{
-    struct stage *s = *state;
-    fuse_snapshot_free(s->snapshot);
-    fuse_model_free(s->model);
-    free(s);
+    model = fuse_model_new();
+    snapshot = fuse_snapshot_new(model, "edge");
+    statics = (struct fuse_statics){.listeners = listeners, .n_listeners = 1, .secrets = &secret};
+    plan = NULL;
     return 0;
 }
 
-static struct fuse_plan *render(struct stage *s)
+static int tear_down(void **state)
 {
-    struct fuse_plan *plan = NULL;
+    fuse_plan_free(plan);
+    fuse_snapshot_free(snapshot);
+    fuse_model_free(model);
+    return 0;
+}
+
+/* Returns the text of the new plan. */
+static const char *render(void)
+{
     struct fuse_plan_options options = {
-        .snapshot = s->snapshot, .statics = &s->statics, .directory = "/run/fuse/haproxy"};
-    assert_int_equal(fuse_plan_new(&options, &plan, NULL), 0);
-    return plan;
+        .snapshot = snapshot, .statics = &statics, .directory = "/run/fuse/haproxy"};
+    fuse_plan_free(plan);
+    plan = NULL;
+    assert_ok(fuse_plan_new(&options, &plan, NULL));
+    return test_text(chassis_buf_view(&plan->config));
 }
-static const char *text_of(const struct fuse_plan *plan)
+
+/* The same, followed by the plan's files. */
+static const char *render_all(void)
 {
-    return (const char *)plan->config.data;
+    const char *all = render();
+    for (unsigned i = 0; i < plan->n_files; i++) {
+        all = test_printf("%s#### %s\n%s", all, plan->files[i].name,
+                          (const char *)plan->files[i].content.data);
+    }
+    return all;
 }
-static const char *file_of(const struct fuse_plan *plan, const char *kind)
+
+static const char *file_of(const char *kind)
 {
     for (unsigned i = 0; i < plan->n_files; i++) {
         if (strncmp(plan->files[i].name, kind, strlen(kind)) == 0) {
@@ -60,101 +65,72 @@ static const char *file_of(const struct fuse_plan *plan, const char *kind)
     return "";
 }
 
-static void some_routes(struct stage *s)
+static void some_routes(void)
 {
-    fixture_put(s->model, 1, route(.name = "all", .service = "web"));
-    fixture_put(s->model, 2,
+    fixture_put(model, 1, route(.name = "all", .service = "web"));
+    fixture_put(model, 2,
                 route(.name = "echo", .path = "/echo.v1.Echo/", .service = "echo", .grpc = true,
                       .http2 = true));
-    fixture_put(s->model, 3,
+    fixture_put(model, 3,
                 route(.name = "api", .host = "shop.example.com", .path = "/api/", .service = "web",
                       .rewrite = "/v2/", .method = "GET"));
-    fixture_put(s->model, 4,
+    fixture_put(model, 4,
                 route(.name = "beta", .host = "*.example.com", .regex = "/b(eta)?",
                       .header = "x-user", .header_is = "bob's", .query = "q", .address = "10.0.0.7",
                       .port = 80));
-    fixture_instance(s->model, 5, .pid = "1", .service = "web", .http_address = "127.0.0.1:81");
-    fixture_instance(s->model, 6, .pid = "2", .service = "web", .http_address = "127.0.0.1:82");
-    fixture_instance(s->model, 7, .pid = "3", .service = "echo", .rpc_address = "[::1]:90");
-    fixture_instance(s->model, 8, .pid = "4", .service = "web", .http_address = "127.0.0.1:83",
+    fixture_instance(model, 5, .pid = "1", .service = "web", .http_address = "127.0.0.1:81");
+    fixture_instance(model, 6, .pid = "2", .service = "web", .http_address = "127.0.0.1:82");
+    fixture_instance(model, 7, .pid = "3", .service = "echo", .rpc_address = "[::1]:90");
+    fixture_instance(model, 8, .pid = "4", .service = "web", .http_address = "127.0.0.1:83",
                      .state = FUSE_INSTANCE_UNHEALTHY);
 }
 
 static void a_configuration_is_what_it_always_was(void **state)
 {
-    struct stage *s = *state;
-    some_routes(s);
-    struct fuse_plan *plan = render(s);
-    struct chassis_buf all = {0}, golden = {0};
-    chassis_buf_append_view(&all, chassis_buf_view(&plan->config));
-    for (unsigned i = 0; i < plan->n_files; i++) {
-        chassis_buf_printf(&all, "#### %s\n%s", plan->files[i].name,
-                           (const char *)plan->files[i].content.data);
-    }
-    char path[512];
-    struct chassis_error err = {0};
-    snprintf(path, sizeof path, "%s/tests/unit/fuse_haproxy/golden.cfg", getenv("DRAFT_SOURCE"));
+    const char *path = test_printf("%s/tests/unit/fuse_haproxy/golden.cfg", getenv("DRAFT_SOURCE"));
+    some_routes();
     if (getenv("DRAFT_GOLDEN") != NULL) {
-        chassis_disk_replace_file(chassis_disk_posix(), path, chassis_buf_view(&all), &err);
+        test_write_file(path, V(render_all()));
     }
-    assert_int_equal(chassis_disk_read_file(chassis_disk_posix(), path, 1 << 20, &golden, &err), 0);
-    assert_string_equal((const char *)all.data, (const char *)golden.data);
-    chassis_buf_fini(&all);
-    chassis_buf_fini(&golden);
-    fuse_plan_free(plan);
+    struct chassis_buf *golden = test_buf();
+    assert_ok(chassis_disk_read_file(chassis_disk_posix(), path, 1 << 20, golden, NULL));
+    assert_view_text(chassis_buf_view(golden), render_all());
 }
 
 static void the_same_routes_in_another_order_give_the_same_bytes(void **state)
 {
-    struct stage *s = *state;
-    struct stage other;
-    void *created;
-    setup(&created);
-    other = *(struct stage *)created;
-    for (unsigned i = 0; i < 40; i++) {
-        for (unsigned k = 0; k < 2; k++) {
-            struct stage *to = k == 0 ? s : &other;
+    const char *texts[2];
+    for (unsigned k = 0; k < 2; k++) {
+        for (unsigned i = 0; i < 40; i++) {
             unsigned at = k == 0 ? i : 39 - i;
-            char name[16], path[16], service[16];
-            snprintf(name, sizeof name, "r%u", at);
-            snprintf(path, sizeof path, "/%u", at % 7);
-            snprintf(service, sizeof service, "s%u", at % 5);
-            struct fuse_route *r =
-                route(.name = name, .path = path, .service = service,
-                      .header = at % 3 == 0 ? "x" : NULL, .method = at % 4 == 0 ? "GET" : NULL);
-            fuse_model_put_route(to->model, r, at + 1, at + 1, 0, "t");
-            fuse_route_unref(r);
+            fixture_put(model, at + 1,
+                        route(.name = test_printf("r%u", at), .path = test_printf("/%u", at % 7),
+                              .service = test_printf("s%u", at % 5),
+                              .header = at % 3 == 0 ? "x" : NULL,
+                              .method = at % 4 == 0 ? "GET" : NULL));
         }
+        texts[k] = render_all();
+        tear_down(state);
+        set_up(state);
     }
-    struct fuse_plan *a = render(s), *b = render(&other);
-    assert_string_equal(text_of(a), text_of(b));
-    assert_int_equal(a->n_files, b->n_files);
-    for (unsigned i = 0; i < a->n_files; i++) {
-        assert_string_equal(a->files[i].name, b->files[i].name);
-    }
-    fuse_plan_free(a);
-    fuse_plan_free(b);
-    teardown(&created);
+    assert_string_equal(texts[0], texts[1]);
 }
 
 static void instances_do_not_change_the_structure(void **state)
 {
-    struct stage *s = *state;
-    some_routes(s);
-    struct fuse_plan *before = render(s);
-    fixture_instance(s->model, 9, .pid = "5", .service = "web", .http_address = "127.0.0.1:84");
-    fuse_model_delete_instance(s->model, "1", 10);
-    struct fuse_plan *after = render(s);
-    assert_true(before->structure == after->structure);
-    assert_string_not_equal(text_of(before), text_of(after));
-    assert_non_null(strstr(text_of(after), "server 127.0.0.1:84 127.0.0.1:84 weight"));
-    assert_true(fuse_plan_structure_of(strstr(text_of(after), "description")) == after->structure);
-    fixture_put(s->model, 11, route(.name = "new", .path = "/new", .service = "web"));
-    struct fuse_plan *third = render(s);
-    assert_true(third->structure != after->structure);
-    fuse_plan_free(before);
-    fuse_plan_free(after);
-    fuse_plan_free(third);
+    some_routes();
+    const char *before = render();
+    uint64_t structure = plan->structure;
+    fixture_instance(model, 9, .pid = "5", .service = "web", .http_address = "127.0.0.1:84");
+    fuse_model_delete_instance(model, "1", 10);
+    const char *after = render();
+    assert_true(plan->structure == structure);
+    assert_string_not_equal(before, after);
+    assert_contains(after, "server 127.0.0.1:84 127.0.0.1:84 weight");
+    assert_true(fuse_plan_structure_of(strstr(after, "description")) == structure);
+    fixture_put(model, 11, route(.name = "new", .path = "/new", .service = "web"));
+    render();
+    assert_true(plan->structure != structure);
 }
 
 static void what_instances_say_of_themselves_cannot_get_into_the_text(void **state)
@@ -175,19 +151,13 @@ static void what_instances_say_of_themselves_cannot_get_into_the_text(void **sta
                                       "127.0.0.1:80x",
                                       "\"$HOME\":80",
                                       "a'b:80"};
-    struct stage *s = *state;
-    fixture_put(s->model, 1, route(.name = "all", .service = "web"));
-    for (unsigned i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        fixture_instance(s->model, i + 2, .pid = "1", .service = "web", .http_address = bad[i]);
-        struct fuse_plan *plan = render(s);
-        assert_null(strstr(text_of(plan), "    server "));
-        fuse_plan_free(plan);
+    fixture_put(model, 1, route(.name = "all", .service = "web"));
+    for (unsigned i = 0; i < TEST_COUNT(bad); i++) {
+        fixture_instance(model, i + 2, .pid = "1", .service = "web", .http_address = bad[i]);
+        assert_lacks(render(), "    server ");
     }
-    fixture_instance(s->model, 100, .pid = "1", .service = "web", .http_address = "db.local:80");
-    struct fuse_plan *plan = render(s);
-    assert_non_null(
-        strstr(text_of(plan), "    server db.local:80 db.local:80 weight 16 init-addr"));
-    fuse_plan_free(plan);
+    fixture_instance(model, 100, .pid = "1", .service = "web", .http_address = "db.local:80");
+    assert_contains(render(), "    server db.local:80 db.local:80 weight 16 init-addr");
 }
 
 /* The words HAProxy sees: outside of single quotes nothing but the escaped quote may mean anything. */
@@ -212,12 +182,10 @@ static void check_line(const char *line, const char *end)
 
 static void no_text_of_a_route_gets_out_of_its_place(void **state)
 {
-    struct stage *s = *state;
     for (unsigned i = 0; i < NASTY_TEXTS; i++) {
-        nasty_route(s->model, i);
-        struct fuse_plan *plan = render(s);
+        nasty_route(model, i);
         unsigned lines = 0;
-        for (const char *line = text_of(plan); *line != '\0'; lines++) {
+        for (const char *line = render(); *line != '\0'; lines++) {
             const char *end = strchr(line, '\n');
             if (line[0] != '#') {
                 check_line(line, end);
@@ -225,101 +193,82 @@ static void no_text_of_a_route_gets_out_of_its_place(void **state)
             line = end + 1;
         }
         assert_true(lines > 30);
-        fuse_plan_free(plan);
     }
 }
 
 static void a_share_is_the_weight_divided_by_the_instances(void **state)
 {
-    struct stage *s = *state;
     struct fuse_target targets[] = {{.service = "a", .host = "", .weight = 90},
                                     {.service = "b", .host = "", .weight = 10},
                                     {.service = "", .host = "10.0.0.1", .port = 80, .weight = 0}};
-    fixture_put(s->model, 1, route(.name = "split", .rest = {.targets = targets, .n_targets = 3}));
-    fixture_instance(s->model, 2, .pid = "1", .service = "a", .http_address = "127.0.0.1:81");
-    fixture_instance(s->model, 3, .pid = "2", .service = "a", .http_address = "127.0.0.1:82");
-    fixture_instance(s->model, 4, .pid = "3", .service = "b", .http_address = "127.0.0.1:83");
-    struct fuse_plan *plan = render(s);
-    assert_non_null(strstr(text_of(plan), "server 127.0.0.1:81 127.0.0.1:81 weight 256\n"));
-    assert_non_null(strstr(text_of(plan), "server 127.0.0.1:82 127.0.0.1:82 weight 256\n"));
-    assert_non_null(strstr(text_of(plan), "server 127.0.0.1:83 127.0.0.1:83 weight 57\n"));
-    assert_null(strstr(text_of(plan), "10.0.0.1"));
-    fuse_plan_free(plan);
+    fixture_put(model, 1, route(.name = "split", .rest = {.targets = targets, .n_targets = 3}));
+    fixture_instance(model, 2, .pid = "1", .service = "a", .http_address = "127.0.0.1:81");
+    fixture_instance(model, 3, .pid = "2", .service = "a", .http_address = "127.0.0.1:82");
+    fixture_instance(model, 4, .pid = "3", .service = "b", .http_address = "127.0.0.1:83");
+    const char *text = render();
+    assert_contains(text, "server 127.0.0.1:81 127.0.0.1:81 weight 256\n");
+    assert_contains(text, "server 127.0.0.1:82 127.0.0.1:82 weight 256\n");
+    assert_contains(text, "server 127.0.0.1:83 127.0.0.1:83 weight 57\n");
+    assert_lacks(text, "10.0.0.1");
 }
 
 static void only_listeners_of_the_group_and_with_their_certificate_are_there(void **state)
 {
-    struct stage *s = *state;
     static const char *const others[] = {"inner"};
-    s->listeners[1] = (struct fuse_socket_listener){
+    listeners[1] = (struct fuse_socket_listener){
         .name = "tls", .address = "::", .port = 443, .secret = "site"};
-    s->listeners[2] = (struct fuse_socket_listener){
+    listeners[2] = (struct fuse_socket_listener){
         .name = "inner", .address = "127.0.0.1", .port = 1, .groups = others, .n_groups = 1};
-    s->statics.n_listeners = 3;
-    fixture_put(s->model, 1, route(.name = "all", .service = "web"));
-    struct fuse_plan *plan = render(s);
-    assert_null(strstr(text_of(plan), ":443"));
-    assert_null(strstr(text_of(plan), "127.0.0.1:1'"));
-    fuse_plan_free(plan);
-    s->secret = (struct fuse_secret_files){.name = "site",
-                                           .certificate = chassis_view_str("CERT"),
-                                           .key = chassis_view_str("KEY"),
-                                           .ca = chassis_view_str("CA")};
-    s->statics.n_secrets = 1;
-    plan = render(s);
-    assert_non_null(strstr(text_of(plan), "bind '[::]:443' v4v6 ssl crt tls-"));
-    assert_non_null(strstr(text_of(plan), "alpn h2,http/1.1 ca-file ca-"));
-    assert_string_equal(file_of(plan, "tls-"), "CERT\nKEY");
-    assert_string_equal(file_of(plan, "ca-"), "CA");
-    assert_null(strstr(text_of(plan), "KEY"));
-    fuse_plan_free(plan);
+    statics.n_listeners = 3;
+    fixture_put(model, 1, route(.name = "all", .service = "web"));
+    const char *text = render();
+    assert_lacks(text, ":443");
+    assert_lacks(text, "127.0.0.1:1'");
+    secret = (struct fuse_secret_files){
+        .name = "site", .certificate = V("CERT"), .key = V("KEY"), .ca = V("CA")};
+    statics.n_secrets = 1;
+    text = render();
+    assert_contains(text, "bind '[::]:443' v4v6 ssl crt tls-");
+    assert_contains(text, "alpn h2,http/1.1 ca-file ca-");
+    assert_string_equal(file_of("tls-"), "CERT\nKEY");
+    assert_string_equal(file_of("ca-"), "CA");
+    assert_lacks(text, "KEY");
 }
 
 /* Each has a file for its client and one for its server. */
 static void connections_are_limited_whatever_the_machine_allows(void **state)
 {
-    struct stage *s = *state;
-    struct fuse_plan *plan = NULL;
-    struct fuse_plan_options options = {.snapshot = s->snapshot,
-                                        .statics = &s->statics,
-                                        .directory = "/run",
-                                        .max_connections = 1000};
-    assert_int_equal(fuse_plan_new(&options, &plan, NULL), 0);
-    assert_non_null(strstr(text_of(plan), "\n    fd-hard-limit 2200\n"));
-    fuse_plan_free(plan);
+    struct fuse_plan_options options = {
+        .snapshot = snapshot, .statics = &statics, .directory = "/run", .max_connections = 1000};
+    assert_ok(fuse_plan_new(&options, &plan, NULL));
+    assert_contains(plan->config.data, "\n    fd-hard-limit 2200\n");
 }
 
 static void ten_thousand_routes_need_no_rule_and_share_their_pools(void **state)
 {
-    struct stage *s = *state;
-    struct timespec from, to;
     for (unsigned i = 0; i < 10000; i++) {
         char name[16], path[32], host[32], service[16];
         snprintf(name, sizeof name, "r%u", i);
         snprintf(path, sizeof path, "/pkg.Service%u/", i);
         snprintf(host, sizeof host, "h%u.example.com", i % 100);
         snprintf(service, sizeof service, "s%u", i % 50);
-        fixture_put(s->model, i + 1,
+        fixture_put(model, i + 1,
                     route(.name = name, .path = path, .host = host, .service = service,
                           .grpc = i % 2 == 0, .http2 = true, .method = i % 3 == 0 ? "POST" : NULL));
     }
-    clock_gettime(CLOCK_MONOTONIC, &from);
-    struct fuse_plan *plan = render(s);
-    clock_gettime(CLOCK_MONOTONIC, &to);
+    uint64_t began = chassis_os_monotonic_ns();
+    const char *text = render();
     print_message("rendered in %.1f ms, %zu bytes\n",
-                  (double)(to.tv_sec - from.tv_sec) * 1e3 +
-                      (double)(to.tv_nsec - from.tv_nsec) / 1e6,
-                  plan->config.len);
+                  (double)(chassis_os_monotonic_ns() - began) / 1e6, plan->config.len);
     assert_int_equal(plan->n_routes, 10000);
     assert_int_equal(plan->backends.n, 50);
-    assert_null(strstr(text_of(plan), "-m str !"));
-    fuse_plan_free(plan);
+    assert_lacks(text, "-m str !");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-#define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
         T(a_configuration_is_what_it_always_was),
         T(the_same_routes_in_another_order_give_the_same_bytes),
         T(instances_do_not_change_the_structure),

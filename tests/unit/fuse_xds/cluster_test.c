@@ -10,35 +10,32 @@
 
 static void a_service_is_a_cluster_by_grpc_and_by_http(void **state)
 {
-    struct world *w = *state;
-    assert_false(world_exists(w, FUSE_CLUSTER, "echo"));
-    world_instance(w, 30, "echo", "p1", "127.0.0.1:9000", "127.0.0.1:9001");
-    assert_resource(w, FUSE_CLUSTER, "echo", "{'name':'echo','type':'EDS'," EDS "}," HTTP2 "}");
-    assert_int_equal(w->revision, 0);
-    assert_resource(w, FUSE_CLUSTER, "echo/http", "{'name':'echo/http','type':'EDS'," EDS "}}");
+    assert_false(world_exists(FUSE_CLUSTER, "echo"));
+    world_instance(30, "echo", "p1", "127.0.0.1:9000", "127.0.0.1:9001");
+    assert_resource(FUSE_CLUSTER, "echo", "{'name':'echo','type':'EDS'," EDS "}," HTTP2 "}");
+    assert_int_equal(world.revision, 0);
+    assert_resource(FUSE_CLUSTER, "echo/http", "{'name':'echo/http','type':'EDS'," EDS "}}");
 }
 
 static void a_fixed_ip_address_has_endpoints_a_name_is_for_dns(void **state)
 {
-    struct world *w = *state;
-    assert_resource(w, FUSE_CLUSTER, "10.0.0.7:80",
+    assert_resource(FUSE_CLUSTER, "10.0.0.7:80",
                     "{'name':'10.0.0.7:80','type':'EDS'," EDS "}," HTTP2 "}");
-    assert_resource(w, FUSE_ENDPOINTS, "[fd00::1]:80/http",
+    assert_resource(FUSE_ENDPOINTS, "[fd00::1]:80/http",
                     "{'clusterName':'[fd00::1]:80/http','endpoints':[{'locality':{},'lbEndpoints':["
                     "{'endpoint':{'address':{'socketAddress':{'address':'fd00::1','portValue':80}}}"
                     ",'healthStatus':'HEALTHY'}],'loadBalancingWeight':1}]}");
-    assert_int_equal(w->revision, 0);
-    assert_resource(w, FUSE_CLUSTER, "db.example.com:80/http",
+    assert_int_equal(world.revision, 0);
+    assert_resource(FUSE_CLUSTER, "db.example.com:80/http",
                     "{'name':'db.example.com:80/http','type':'LOGICAL_DNS',"
                     "'dnsLookupFamily':'V4_PREFERRED','loadAssignment':{'clusterName':"
                     "'db.example.com:80/http','endpoints':[{'lbEndpoints':[{'endpoint':{'address':"
                     "{'socketAddress':{'address':'db.example.com','portValue':80}}}}]}]}}");
-    assert_false(world_exists(w, FUSE_ENDPOINTS, "db.example.com:80/http"));
+    assert_false(world_exists(FUSE_ENDPOINTS, "db.example.com:80/http"));
 }
 
 static void names_of_nothing_give_nothing(void **state)
 {
-    struct world *w = *state;
     static const char *const names[] = {
         "",
         "/http",
@@ -65,43 +62,41 @@ static void names_of_nothing_give_nothing(void **state)
         "host:-1",
         "host:999999999999",
     };
-    world_route(w, 5, &(struct fuse_route){.name = "a"});
-    for (unsigned i = 0; i < N(names); i++) {
-        assert_false(world_exists(w, FUSE_CLUSTER, names[i]));
-        assert_false(world_exists(w, FUSE_ENDPOINTS, names[i]));
+    world_route(5, .name = "a");
+    for (unsigned i = 0; i < TEST_COUNT(names); i++) {
+        assert_false(world_exists(FUSE_CLUSTER, names[i]));
+        assert_false(world_exists(FUSE_ENDPOINTS, names[i]));
     }
 }
 
 static void a_route_with_policies_has_clusters_of_its_own(void **state)
 {
-    struct world *w = *state;
     static const struct fuse_target targets[] = {
-        {.service = "echo", .host = "", .weight = 3},
-        {.service = "", .host = "db.example.com", .port = 80, .weight = 1},
-        {.service = "echo", .host = "", .weight = 0},
+        {.service = "echo", .weight = 3},
+        {.host = "db.example.com", .port = 80, .weight = 1},
+        {.service = "echo", .weight = 0},
     };
     struct fuse_route route = {.name = "r", .targets = targets, .n_targets = 3, .http2 = true};
     route.hash_kind = FUSE_HASH_HEADER;
     route.hash_name = "x-user";
-    world_route(w, 41, &route);
-    assert_resource(w, FUSE_CLUSTER, "route/r/0",
+    world_put(41, &route);
+    assert_resource(FUSE_CLUSTER, "route/r/0",
                     "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'},"
                     "'lbPolicy':'RING_HASH'," HTTP2 "}");
-    assert_int_equal(w->revision, 41);
-    assert_non_null(strstr(world_json(w, FUSE_CLUSTER, "route/r/1"), "LOGICAL_DNS"));
-    assert_false(world_exists(w, FUSE_CLUSTER, "route/r/2")); /* gets nothing */
-    assert_false(world_exists(w, FUSE_CLUSTER, "route/r/3"));
-    assert_false(world_exists(w, FUSE_ENDPOINTS, "route/r/0"));
+    assert_int_equal(world.revision, 41);
+    assert_contains(world_json(FUSE_CLUSTER, "route/r/1"), "LOGICAL_DNS");
+    assert_false(world_exists(FUSE_CLUSTER, "route/r/2")); /* gets nothing */
+    assert_false(world_exists(FUSE_CLUSTER, "route/r/3"));
+    assert_false(world_exists(FUSE_ENDPOINTS, "route/r/0"));
 
     route.hash_kind = FUSE_HASH_NONE;
-    world_route(w, 42, &route);
-    assert_false(world_exists(w, FUSE_CLUSTER, "route/r/0"));
+    world_put(42, &route);
+    assert_false(world_exists(FUSE_CLUSTER, "route/r/0"));
 }
 
 /* gRPC's C core 1.51 dies of ring hash. */
 static void clients_that_cannot_survive_ring_hash_get_round_robin(void **state)
 {
-    struct world *w = *state;
     assert_true(
         fuse_workaround_fears_ring_hash("gRPC C-core linux Python", "C-core 29.0.0 Python 1.51.1"));
     assert_true(fuse_workaround_fears_ring_hash("gRPC C-core linux", ""));
@@ -109,35 +104,29 @@ static void clients_that_cannot_survive_ring_hash_get_round_robin(void **state)
     assert_false(fuse_workaround_fears_ring_hash("gRPC Node Pure JS", "1.14.1"));
     assert_false(fuse_workaround_fears_ring_hash("envoy", ""));
     struct fuse_route route = {.name = "r", .hash_kind = FUSE_HASH_SOURCE_ADDRESS};
-    struct chassis_buf without = {0};
-    world_route(w, 41, &route);
-    fuse_workaround_drop_ring_hash(world_bytes(w, FUSE_CLUSTER, "route/r/0"), &without);
+    struct chassis_buf *without = test_buf();
+    world_put(41, &route);
+    fuse_workaround_drop_ring_hash(world_bytes(FUSE_CLUSTER, "route/r/0"), without);
     route.hash_kind = FUSE_HASH_NONE;
     route.breaker.set = true;
-    world_route(w, 42, &route);
-    struct chassis_buf same = {0};
-    fuse_workaround_drop_ring_hash(world_bytes(w, FUSE_CLUSTER, "route/r/0"), &same);
-    assert_true(
-        chassis_view_eq(chassis_buf_view(&same), world_bytes(w, FUSE_CLUSTER, "route/r/0")));
-    world_assert_json(w, world_cluster_json(w, chassis_buf_view(&without)),
-                      "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," HTTP2 "}");
-    chassis_buf_fini(&without);
-    chassis_buf_fini(&same);
+    world_put(42, &route);
+    struct chassis_buf *same = test_buf();
+    fuse_workaround_drop_ring_hash(world_bytes(FUSE_CLUSTER, "route/r/0"), same);
+    assert_view_equal(chassis_buf_view(same), world_bytes(FUSE_CLUSTER, "route/r/0"));
+    assert_json(world_cluster_json(chassis_buf_view(without)),
+                "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'}," HTTP2 "}");
 }
 
 static void limits_and_outliers_are_said_as_given(void **state)
 {
-    struct world *w = *state;
-    struct fuse_route route = {.name = "r"};
-    route.breaker = (struct fuse_breaker){.set = true, .max_requests = 100, .max_retries = 2};
-    route.outlier = (struct fuse_outlier){.set = true,
-                                          .consecutive_errors = 5,
-                                          .max_ejection_percent = 10,
-                                          .interval_ms = 1500,
-                                          .base_ejection_ms = 30000};
-    world_route(w, 41, &route);
+    world_route(41, .name = "r", .breaker = {.set = true, .max_requests = 100, .max_retries = 2},
+                .outlier = {.set = true,
+                            .consecutive_errors = 5,
+                            .max_ejection_percent = 10,
+                            .interval_ms = 1500,
+                            .base_ejection_ms = 30000});
     assert_resource(
-        w, FUSE_CLUSTER, "route/r/0",
+        FUSE_CLUSTER, "route/r/0",
         "{'name':'route/r/0','type':'EDS'," EDS ",'serviceName':'echo'},"
         "'circuitBreakers':{'thresholds':[{'maxRequests':100,'maxRetries':2}]},"
         "'outlierDetection':{'consecutive5xx':5,'interval':'1.500s','baseEjectionTime':'30s',"
@@ -146,14 +135,11 @@ static void limits_and_outliers_are_said_as_given(void **state)
 
 static void the_group_sees_the_policies_of_the_version_it_has(void **state)
 {
-    struct world *w = *state;
-    struct fuse_route route = {.name = "r"};
-    route.breaker = (struct fuse_breaker){.set = true, .max_requests = 1};
-    world_route(w, 41, &route);
-    fuse_snapshot_override(w->snapshot, "r", NULL);
-    assert_false(world_exists(w, FUSE_CLUSTER, "route/r/0"));
-    fuse_snapshot_release(w->snapshot, "r");
-    assert_true(world_exists(w, FUSE_CLUSTER, "route/r/0"));
+    world_route(41, .name = "r", .breaker = {.set = true, .max_requests = 1});
+    fuse_snapshot_override(world.snapshot, "r", NULL);
+    assert_false(world_exists(FUSE_CLUSTER, "route/r/0"));
+    fuse_snapshot_release(world.snapshot, "r");
+    assert_true(world_exists(FUSE_CLUSTER, "route/r/0"));
 }
 
 /* ---- endpoints ---- */
@@ -164,85 +150,66 @@ static void the_group_sees_the_policies_of_the_version_it_has(void **state)
 
 static void usable_instances_only_and_none_is_an_answer(void **state)
 {
-    struct world *w = *state;
-    struct fuse_instance sick = {.pid = "p0",
-                                 .service = "echo",
-                                 .rpc_address = "127.0.0.1:8999",
-                                 .http_address = "",
-                                 .locality = "",
-                                 .state = FUSE_INSTANCE_UNHEALTHY};
-    world_instance_with(w, 20, &sick);
-    assert_resource(w, FUSE_ENDPOINTS, "echo", "{'clusterName':'echo'}");
-    assert_int_equal(w->revision, 20);
-    world_instance(w, 30, "echo", "p1", "127.0.0.1:9000", "");
-    world_instance(w, 31, "echo", "p2", "localhost:9001", "");
-    assert_resource(w, FUSE_ENDPOINTS, "echo",
+    fixture_instance(world.model, 20, .pid = "p0", .service = "echo",
+                     .rpc_address = "127.0.0.1:8999", .state = FUSE_INSTANCE_UNHEALTHY);
+    assert_resource(FUSE_ENDPOINTS, "echo", "{'clusterName':'echo'}");
+    assert_int_equal(world.revision, 20);
+    world_instance(30, "echo", "p1", "127.0.0.1:9000", "");
+    world_instance(31, "echo", "p2", "localhost:9001", "");
+    assert_resource(FUSE_ENDPOINTS, "echo",
                     "{'clusterName':'echo','endpoints':[{'locality':{},'lbEndpoints':[" PLACE(
                         "9000") "," PLACE("9001") "],'loadBalancingWeight':2}]}");
-    assert_int_equal(w->revision, 31);
-    assert_resource(w, FUSE_ENDPOINTS, "echo/http", "{'clusterName':'echo/http'}");
+    assert_int_equal(world.revision, 31);
+    assert_resource(FUSE_ENDPOINTS, "echo/http", "{'clusterName':'echo/http'}");
 }
 
 /* A proxy refuses all endpoints for one it cannot read, and for one said twice. */
 static void what_a_proxy_would_refuse_is_left_out(void **state)
 {
-    struct world *w = *state;
-    world_instance(w, 30, "echo", "p1", "127.0.0.1:9000", "");
-    world_instance(w, 31, "echo", "p2", "127.0.0.1:9000", "");
-    world_instance(w, 32, "echo", "p3", "node3.example.com:9000", "");
-    world_instance(w, 33, "echo", "p4", "127.0.0.1", "");
-    assert_resource(w, FUSE_ENDPOINTS, "echo",
+    world_instance(30, "echo", "p1", "127.0.0.1:9000", "");
+    world_instance(31, "echo", "p2", "127.0.0.1:9000", "");
+    world_instance(32, "echo", "p3", "node3.example.com:9000", "");
+    world_instance(33, "echo", "p4", "127.0.0.1", "");
+    assert_resource(FUSE_ENDPOINTS, "echo",
                     "{'clusterName':'echo','endpoints':[{'locality':{},'lbEndpoints':[" PLACE(
                         "9000") "],'loadBalancingWeight':1}]}");
 }
 
 static void localities_weigh_what_they_have(void **state)
 {
-    struct world *w = *state;
     static const char *const where[] = {"eu/a", "", "eu/b/rack/7", "eu/a"};
-    for (unsigned i = 0; i < N(where); i++) {
+    for (unsigned i = 0; i < TEST_COUNT(where); i++) {
         char pid[2] = {(char)('a' + i), 0}, address[32];
         snprintf(address, sizeof address, "127.0.0.1:900%u", 9 - i);
-        world_instance_with(w, 30,
-                            &(struct fuse_instance){.pid = pid,
-                                                    .service = "echo",
-                                                    .rpc_address = address,
-                                                    .http_address = "",
-                                                    .locality = where[i],
-                                                    .state = FUSE_INSTANCE_USABLE});
+        fixture_instance(world.model, 30, .pid = pid, .service = "echo", .rpc_address = address,
+                         .locality = where[i]);
     }
-    assert_resource(
-        w, FUSE_ENDPOINTS, "echo",
-        "{'clusterName':'echo','endpoints':["
-        "{'locality':{},'lbEndpoints':[" PLACE(
-            "9008") "],'loadBalancingWeight':1},"
-                    "{'locality':{'region':'eu','zone':'a'},'lbEndpoints':[" PLACE(
-                        "9006") "," PLACE("9009") "],"
-                                                  "'loadBalancingWeight':2},"
-                                                  "{'locality':{'region':'eu','zone':'b','subZone':"
-                                                  "'rack/7'},'lbEndpoints':[" PLACE(
-                                                      "9007") "],'loadBalancingWeight':1}]}");
+    assert_resource(FUSE_ENDPOINTS, "echo",
+                    test_printf("{'clusterName':'echo','endpoints':["
+                                "{'locality':{},'lbEndpoints':[%s],'loadBalancingWeight':1},"
+                                "{'locality':{'region':'eu','zone':'a'},"
+                                "'lbEndpoints':[%s,%s],'loadBalancingWeight':2},"
+                                "{'locality':{'region':'eu','zone':'b','subZone':'rack/7'},"
+                                "'lbEndpoints':[%s],'loadBalancingWeight':1}]}",
+                                PLACE("9008"), PLACE("9006"), PLACE("9009"), PLACE("9007")));
 }
 
 /* ---- secrets ---- */
 
 static void a_secret_is_a_certificate_and_whom_it_trusts(void **state)
 {
-    struct world *w = *state;
-    assert_resource(w, FUSE_SECRET, "front",
+    assert_resource(FUSE_SECRET, "front",
                     "{'name':'front','tlsCertificate':{'certificateChain':{'inlineBytes':"
                     "'Q0VSVElGSUNBVEU='},'privateKey':{'inlineBytes':'S0VZ'}}}");
-    assert_int_equal(w->revision, 7);
-    assert_resource(w, FUSE_SECRET, "front/ca",
+    assert_int_equal(world.revision, 7);
+    assert_resource(FUSE_SECRET, "front/ca",
                     "{'name':'front/ca','validationContext':{'trustedCa':{'inlineBytes':'Q0E='}}}");
-    assert_true(world_exists(w, FUSE_SECRET, "plain"));
-    assert_false(world_exists(w, FUSE_SECRET, "plain/ca"));
-    assert_false(world_exists(w, FUSE_SECRET, "fron"));
-    assert_false(world_exists(w, FUSE_SECRET, "front2"));
-    assert_false(world_exists(w, FUSE_SECRET, ""));
+    assert_true(world_exists(FUSE_SECRET, "plain"));
+    assert_false(world_exists(FUSE_SECRET, "plain/ca"));
+    assert_false(world_exists(FUSE_SECRET, "fron"));
+    assert_false(world_exists(FUSE_SECRET, "front2"));
+    assert_false(world_exists(FUSE_SECRET, ""));
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, world_set_up, world_tear_down)
 
 int main(void)
 {

@@ -11,30 +11,21 @@ struct dump {
     bool no_ring_hash;
 };
 
-static void dump(struct world *w, enum fuse_type type, const char *name, void *data)
+static void dump(enum fuse_type type, const char *name, void *data)
 {
     const struct dump *d = data;
-    char path[700], file[200];
-    showcase_file_name(type, name, file);
-    snprintf(path, sizeof path, "%s/%s", d->folder, file);
-    struct chassis_view bytes = world_bytes(w, type, name);
-    struct chassis_buf without = {0};
+    struct chassis_view bytes = world_bytes(type, name);
+    struct chassis_buf *without = test_buf();
     if (type == FUSE_CLUSTER && d->no_ring_hash) {
-        fuse_workaround_drop_ring_hash(bytes, &without);
-        bytes = chassis_buf_view(&without);
+        fuse_workaround_drop_ring_hash(bytes, without);
+        bytes = chassis_buf_view(without);
     }
-    FILE *f = fopen(path, "wb");
-    if (f == NULL || fwrite(bytes.data, 1, bytes.len, f) != bytes.len || fclose(f) != 0) {
-        fprintf(stderr, "cannot write '%s'\n", path);
-        exit(1);
-    }
-    chassis_buf_fini(&without);
+    test_write_file(showcase_path(d->folder, type, name), bytes);
 }
 
 int main(int argc, char **argv)
 {
     uint16_t ports[SHOWCASE_PORTS];
-    void *state;
     if (argc != 4 + SHOWCASE_PORTS) {
         fprintf(stderr, "usage: %s FOLDER PORT PORT PORT CLIENT VERSION\n", argv[0]);
         return 2;
@@ -42,9 +33,9 @@ int main(int argc, char **argv)
     for (unsigned i = 0; i < SHOWCASE_PORTS; i++) {
         ports[i] = (uint16_t)strtoul(argv[2 + i], NULL, 10);
     }
-    world_set_up(&state);
-    showcase_fill(state, ports);
+    world_set_up(NULL);
+    showcase_fill(ports);
     struct dump d = {argv[1], fuse_workaround_fears_ring_hash(argv[argc - 2], argv[argc - 1])};
-    showcase_each(state, dump, &d);
-    return world_tear_down(&state);
+    showcase_each(dump, &d);
+    return world_tear_down(NULL);
 }

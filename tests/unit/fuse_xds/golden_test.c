@@ -6,43 +6,20 @@
 #include <dirent.h>
 
 struct golden {
-    char folder[400];
+    const char *folder;
     unsigned n;
 };
 
-static struct chassis_view read_file(struct world *w, const char *path)
-{
-    struct chassis_buf bytes = {0};
-    uint8_t room[4096];
-    FILE *f = fopen(path, "rb");
-    if (f == NULL) {
-        return chassis_view(NULL, 0);
-    }
-    for (size_t n; (n = fread(room, 1, sizeof room, f)) > 0;) {
-        chassis_buf_append(&bytes, room, n);
-    }
-    fclose(f);
-    struct chassis_view kept = chassis_arena_copy(&w->arena, chassis_buf_view(&bytes));
-    chassis_buf_fini(&bytes);
-    return kept;
-}
-
-static void compare(struct world *w, enum fuse_type type, const char *name, void *data)
+static void compare(enum fuse_type type, const char *name, void *data)
 {
     struct golden *golden = data;
-    char path[700], file[200];
-    showcase_file_name(type, name, file);
-    snprintf(path, sizeof path, "%s/%s", golden->folder, file);
-    struct chassis_view now = world_bytes(w, type, name), kept = read_file(w, path);
+    const char *path = showcase_path(golden->folder, type, name);
+    struct chassis_view now = world_bytes(type, name);
     golden->n++;
-    if (kept.len == 0 && getenv("GOLDEN_WRITE") != NULL) {
-        FILE *f = fopen(path, "wb");
-        assert_non_null(f);
-        assert_int_equal(fwrite(now.data, 1, now.len, f), now.len);
-        fclose(f);
-        kept = now;
+    if (getenv("GOLDEN_WRITE") != NULL && access(path, F_OK) != 0) {
+        test_write_file(path, now);
     }
-    if (!chassis_view_eq(now, kept)) {
+    if (!chassis_view_eq(now, test_read_file(path))) {
         fail_msg("the bytes of '%s' are not those of %s", name, path);
     }
 }
@@ -51,11 +28,10 @@ static void resources_keep_their_bytes(void **state)
 {
     static const uint16_t ports[SHOWCASE_PORTS] = {9001, 9002, 9003};
     const char *source = getenv("DRAFT_SOURCE");
-    struct golden golden = {0};
-    snprintf(golden.folder, sizeof golden.folder, "%s/tests/unit/fuse_xds/golden",
-             source != NULL ? source : ".");
-    showcase_fill(*state, ports);
-    showcase_each(*state, compare, &golden);
+    struct golden golden = {
+        .folder = test_printf("%s/tests/unit/fuse_xds/golden", source != NULL ? source : ".")};
+    showcase_fill(ports);
+    showcase_each(compare, &golden);
     unsigned n_files = 0;
     DIR *folder = opendir(golden.folder);
     assert_non_null(folder);
@@ -68,7 +44,6 @@ static void resources_keep_their_bytes(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(resources_keep_their_bytes, world_set_up, world_tear_down)};
+    const struct CMUnitTest tests[] = {TEST(resources_keep_their_bytes)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -25,21 +25,18 @@
 
 static void a_socket_serves_http_with_the_routes_of_its_name(void **state)
 {
-    struct world *w = *state;
-    assert_resource(w, FUSE_LISTENER, "listener/default",
-                    SOCKET("default", "0.0.0.0", "10000", ""));
-    assert_false(world_exists(w, FUSE_LISTENER, "listener/elsewhere")); /* another group's */
-    assert_false(world_exists(w, FUSE_LISTENER, "listener/nobody"));
-    assert_false(world_exists(w, FUSE_LISTENER, "listener/"));
-    assert_false(world_exists(w, FUSE_ROUTES, "listener/elsewhere"));
+    assert_resource(FUSE_LISTENER, "listener/default", SOCKET("default", "0.0.0.0", "10000", ""));
+    assert_false(world_exists(FUSE_LISTENER, "listener/elsewhere")); /* another group's */
+    assert_false(world_exists(FUSE_LISTENER, "listener/nobody"));
+    assert_false(world_exists(FUSE_LISTENER, "listener/"));
+    assert_false(world_exists(FUSE_ROUTES, "listener/elsewhere"));
 }
 
 static void
 a_socket_with_a_secret_speaks_tls_and_asks_for_certificates_if_it_trusts_any(void **state)
 {
-    struct world *w = *state;
     assert_resource(
-        w, FUSE_LISTENER, "listener/tls",
+        FUSE_LISTENER, "listener/tls",
         SOCKET("tls", "::", "10443,'ipv4Compat':true",
                ",'transportSocket':{'name':'envoy.transport_sockets.tls','typedConfig':{'@type':"
                "'type.googleapis.com/envoy.extensions.transport_sockets.tls.v3."
@@ -48,14 +45,14 @@ a_socket_with_a_secret_speaks_tls_and_asks_for_certificates_if_it_trusts_any(voi
                "'tlsCertificateSdsSecretConfigs':[{'name':'front','sdsConfig':" SOURCE
                "}],'validationContextSdsSecretConfig':{'name':'front/ca','sdsConfig':" SOURCE
                "}},'requireClientCertificate':true}}"));
-    struct fuse_socket_listener plain = w->statics.listeners[1];
+    struct fuse_socket_listener plain = world.statics.listeners[1];
     plain.secret = "plain";
-    w->statics.listeners = &plain;
-    w->statics.n_listeners = 1;
-    const char *json = world_json(w, FUSE_LISTENER, "listener/tls");
-    assert_non_null(strstr(json, "\"name\":\"plain\""));
-    assert_null(strstr(json, "validationContext"));
-    assert_null(strstr(json, "requireClientCertificate"));
+    world.statics.listeners = &plain;
+    world.statics.n_listeners = 1;
+    const char *json = world_json(FUSE_LISTENER, "listener/tls");
+    assert_contains(json, "\"name\":\"plain\"");
+    assert_lacks(json, "validationContext");
+    assert_lacks(json, "requireClientCertificate");
 }
 
 #define PROXYLESS(name, routes)                                                                    \
@@ -64,14 +61,13 @@ a_socket_with_a_secret_speaks_tls_and_asks_for_certificates_if_it_trusts_any(voi
 
 static void a_service_is_a_listener_with_or_without_port(void **state)
 {
-    struct world *w = *state;
-    assert_false(world_exists(w, FUSE_LISTENER, "echo"));
-    world_instance(w, 30, "echo", "p1", "127.0.0.1:9000", "");
-    assert_resource(w, FUSE_LISTENER, "echo", PROXYLESS("echo", "echo"));
-    assert_resource(w, FUSE_LISTENER, "echo:443", PROXYLESS("echo:443", "echo"));
-    assert_false(world_exists(w, FUSE_LISTENER, "echo:"));
-    assert_false(world_exists(w, FUSE_LISTENER, "echo:x"));
-    assert_false(world_exists(w, FUSE_ROUTES, "echo:443"));
+    assert_false(world_exists(FUSE_LISTENER, "echo"));
+    world_instance(30, "echo", "p1", "127.0.0.1:9000", "");
+    assert_resource(FUSE_LISTENER, "echo", PROXYLESS("echo", "echo"));
+    assert_resource(FUSE_LISTENER, "echo:443", PROXYLESS("echo:443", "echo"));
+    assert_false(world_exists(FUSE_LISTENER, "echo:"));
+    assert_false(world_exists(FUSE_LISTENER, "echo:x"));
+    assert_false(world_exists(FUSE_ROUTES, "echo:443"));
     assert_int_equal(fuse_resource_stem(FUSE_LISTENER, "echo:443"), 4);
     assert_int_equal(fuse_resource_stem(FUSE_LISTENER, "echo"), 4);
     assert_int_equal(fuse_resource_stem(FUSE_LISTENER, "listener/default"), 16);
@@ -80,20 +76,15 @@ static void a_service_is_a_listener_with_or_without_port(void **state)
 
 static void a_host_is_a_listener_while_it_has_a_route_grpc_can_take(void **state)
 {
-    struct world *w = *state;
-    world_route(w, 5, &(struct fuse_route){.name = "a", .host = "shop.example.com"});
-    assert_true(world_exists(w, FUSE_LISTENER, "shop.example.com:80"));
-    world_route(w, 6, &(struct fuse_route){.name = "a", .host = "*.example.com"});
-    assert_false(world_exists(w, FUSE_LISTENER, "shop.example.com"));
-    assert_false(world_exists(w, FUSE_LISTENER, "*.example.com"));
-    world_route(
-        w, 7,
-        &(struct fuse_route){.name = "a", .host = "shop.example.com", .prefix_rewrite = "/v1/"});
-    assert_false(world_exists(w, FUSE_LISTENER, "shop.example.com"));
-    assert_false(world_exists(w, FUSE_ROUTES, "shop.example.com"));
+    world_route(5, .name = "a", .host = "shop.example.com");
+    assert_true(world_exists(FUSE_LISTENER, "shop.example.com:80"));
+    world_route(6, .name = "a", .host = "*.example.com");
+    assert_false(world_exists(FUSE_LISTENER, "shop.example.com"));
+    assert_false(world_exists(FUSE_LISTENER, "*.example.com"));
+    world_route(7, .name = "a", .host = "shop.example.com", .prefix_rewrite = "/v1/");
+    assert_false(world_exists(FUSE_LISTENER, "shop.example.com"));
+    assert_false(world_exists(FUSE_ROUTES, "shop.example.com"));
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, world_set_up, world_tear_down)
 
 int main(void)
 {

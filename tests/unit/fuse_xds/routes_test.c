@@ -3,90 +3,68 @@
 #include "fuse/control_plane/regex.h"
 #include "world.h"
 
-static void assert_match(void **state, const struct fuse_route *route, const char *expected)
+#define ROUTE(...) (&(struct fuse_route){.name = "r", __VA_ARGS__})
+
+static void assert_match(const struct fuse_route *route, const char *expected)
 {
-    struct world *w = *state;
-    world_route(w, w->revision + 1, route);
-    world_assert_json(w, world_match(w, "listener/default", 0, 0), expected);
+    world_put(world.revision + 1, route);
+    assert_json(world_match("listener/default", 0, 0), expected);
 }
 
-static void assert_action(void **state, const struct fuse_route *route, const char *expected)
+static void assert_action(const struct fuse_route *route, const char *expected)
 {
-    struct world *w = *state;
-    world_route(w, w->revision + 1, route);
-    world_assert_json(w, world_action(w, "listener/default", 0, 0), expected);
+    world_put(world.revision + 1, route);
+    assert_json(world_action("listener/default", 0, 0), expected);
 }
 
 static void hosts_come_with_their_routes_in_order_of_precedence(void **state)
 {
-    struct world *w = *state;
-    assert_resource(w, FUSE_ROUTES, "listener/default",
+    assert_resource(FUSE_ROUTES, "listener/default",
                     "{'name':'listener/default','ignorePortInHostMatching':true}");
-    assert_int_equal(w->revision, 0);
-    world_route(w, 5,
-                &(struct fuse_route){.name = "short", .path = "/", .path_kind = FUSE_PATH_PREFIX});
-    world_route(w, 9,
-                &(struct fuse_route){.name = "long", .path = "/a/", .path_kind = FUSE_PATH_PREFIX});
-    world_route(w, 8,
-                &(struct fuse_route){
-                    .name = "first", .path = "/", .path_kind = FUSE_PATH_PREFIX, .priority = 1});
-    world_route(w, 7, &(struct fuse_route){.name = "shop", .host = "shop.example.com"});
-    world_route(w, 6, &(struct fuse_route){.name = "any", .host = "*.example.com"});
+    assert_int_equal(world.revision, 0);
+    world_route(5, .name = "short", PREFIX("/"));
+    world_route(9, .name = "long", PREFIX("/a/"));
+    world_route(8, .name = "first", PREFIX("/"), .priority = 1);
+    world_route(7, .name = "shop", .host = "shop.example.com");
+    world_route(6, .name = "any", .host = "*.example.com");
 #define TO_ECHO(prefix, name)                                                                      \
     "{'match':{'prefix':'" prefix "'},'route':{'cluster':'echo','timeout':'0s'},'name':'" name "'" \
     "}"
     assert_resource(
-        w, FUSE_ROUTES, "listener/default",
-        "{'name':'listener/default','virtualHosts':["
-        "{'name':'*','domains':['*'],'routes':[" TO_ECHO("/", "first") "," TO_ECHO(
-            "/a/",
-            "long") "," TO_ECHO("/",
-                                "short") "]},"
-                                         "{'name':'*.example.com','domains':['*.example.com'],'"
-                                         "routes':[" TO_ECHO(
-                                             "/",
-                                             "any") "]},"
-                                                    "{'name':'shop.example.com','domains':['shop."
-                                                    "example.com'],'routes':[" TO_ECHO(
-                                                        "/",
-                                                        "shop") "]}],'ignorePortInHostMatching':"
-                                                                "true}");
-    assert_int_equal(w->revision, 9);
+        FUSE_ROUTES, "listener/default",
+        test_printf("{'name':'listener/default','virtualHosts':["
+                    "{'name':'*','domains':['*'],'routes':[%s,%s,%s]},"
+                    "{'name':'*.example.com','domains':['*.example.com'],'routes':[%s]},"
+                    "{'name':'shop.example.com','domains':['shop.example.com'],'routes':[%s]}],"
+                    "'ignorePortInHostMatching':true}",
+                    TO_ECHO("/", "first"), TO_ECHO("/a/", "long"), TO_ECHO("/", "short"),
+                    TO_ECHO("/", "any"), TO_ECHO("/", "shop")));
+    assert_int_equal(world.revision, 9);
 }
 
 static void routes_of_other_groups_and_listeners_are_not_there(void **state)
 {
-    struct world *w = *state;
-    static const char *const core[] = {"core"}, *const edge[] = {"edge"}, *const tls[] = {"tls"};
-    world_route(w, 5, &(struct fuse_route){.name = "c", .groups = core, .n_groups = 1});
-    world_route(w, 6, &(struct fuse_route){.name = "t", .listeners = tls, .n_listeners = 1});
-    assert_null(strstr(world_json(w, FUSE_ROUTES, "listener/default"), "virtualHosts"));
-    assert_string_equal(world_route_of(w, "listener/tls", 0, 0)->name, "t");
-    world_route(w, 7, &(struct fuse_route){.name = "e", .groups = edge, .n_groups = 1});
-    assert_string_equal(world_route_of(w, "listener/default", 0, 0)->name, "e");
+    world_route(5, .name = "c", GROUPS("core"));
+    world_route(6, .name = "t", LISTENERS("tls"));
+    assert_lacks(world_json(FUSE_ROUTES, "listener/default"), "virtualHosts");
+    assert_string_equal(world_route_of("listener/tls", 0, 0)->name, "t");
+    world_route(7, .name = "e", GROUPS("edge"));
+    assert_string_equal(world_route_of("listener/default", 0, 0)->name, "e");
 }
 
 static void paths(void **state)
 {
-    assert_match(state,
-                 &(struct fuse_route){.name = "r", .path = "/x", .path_kind = FUSE_PATH_EXACT},
-                 "{'path':'/x'}");
-    assert_match(state,
-                 &(struct fuse_route){.name = "r", .path = "/x", .path_kind = FUSE_PATH_PREFIX},
-                 "{'prefix':'/x'}");
-    assert_match(state,
-                 &(struct fuse_route){.name = "r", .path = "/a|/b", .path_kind = FUSE_PATH_REGEX},
-                 "{'safeRegex':{'regex':'(?:/a|/b)'}}");
-    assert_match(state, &(struct fuse_route){.name = "r", .grpc = true},
-                 "{'prefix':'/','grpc':{}}");
+    assert_match(ROUTE(EXACT("/x")), "{'path':'/x'}");
+    assert_match(ROUTE(PREFIX("/x")), "{'prefix':'/x'}");
+    assert_match(ROUTE(REGEX("/a|/b")), "{'safeRegex':{'regex':'(?:/a|/b)'}}");
+    assert_match(ROUTE(.grpc = true), "{'prefix':'/','grpc':{}}");
 }
 
 static void methods(void **state)
 {
-    static const char *const one[] = {"GET"}, *const two[] = {"GET", "M-SEARCH"};
-    assert_match(state, &(struct fuse_route){.name = "r", .methods = one, .n_methods = 1},
+    assert_match(ROUTE(METHODS("GET")),
                  "{'prefix':'/','headers':[{'name':':method','stringMatch':{'exact':'GET'}}]}");
-    assert_match(state, &(struct fuse_route){.name = "r", .methods = two, .n_methods = 2},
+    assert_match(ROUTE(METHODS("GET", "M-SEARCH")),
                  "{'prefix':'/','headers':[{'name':':method','stringMatch':{'safeRegex':{'regex':"
                  "'GET|M\\\\-SEARCH'}}}]}");
 }
@@ -102,7 +80,7 @@ static void headers(void **state)
         {"f", {FUSE_MATCH_PRESENT, false, "", NULL}},
         {"g", {FUSE_MATCH_PRESENT, true, "", NULL}},
     };
-    assert_match(state, &(struct fuse_route){.name = "r", .headers = some, .n_headers = N(some)},
+    assert_match(ROUTE(.headers = some, .n_headers = TEST_COUNT(some)),
                  "{'prefix':'/','headers':["
                  "{'name':'a','stringMatch':{'exact':'1'}},"
                  "{'name':'b','invertMatch':true,'stringMatch':{'prefix':'2'},"
@@ -121,7 +99,7 @@ static void query_parameters_and_their_opposite(void **state)
         {"c.", {FUSE_MATCH_EXACT, true, "x y", NULL}}, {"d", {FUSE_MATCH_PRESENT, true, "", NULL}},
         {"e", {FUSE_MATCH_PREFIX, true, "p", NULL}},
     };
-    assert_match(state, &(struct fuse_route){.name = "r", .queries = some, .n_queries = N(some)},
+    assert_match(ROUTE(.queries = some, .n_queries = TEST_COUNT(some)),
                  "{'prefix':'/','headers':["
                  "{'name':':path','invertMatch':true,'stringMatch':{'safeRegex':{'regex':"
                  "'[^?]*\\\\?(?:[^&]*&)*c\\\\.=x\\\\ y(?:&.*)?'}}},"
@@ -136,7 +114,6 @@ static void query_parameters_and_their_opposite(void **state)
 /* The expressions that stand for inverted query parameters say what Explain says. */
 static void inverted_query_parameters_exclude_what_explain_excludes(void **state)
 {
-    struct world *w = *state;
     static const struct fuse_string_match values[] = {
         {FUSE_MATCH_EXACT, true, "a.b", NULL},   {FUSE_MATCH_PREFIX, true, "a.", NULL},
         {FUSE_MATCH_SUFFIX, true, ".b", NULL},   {FUSE_MATCH_CONTAINS, true, ".", NULL},
@@ -148,22 +125,20 @@ static void inverted_query_parameters_exclude_what_explain_excludes(void **state
         "/?x=k&y",    "/?k=a.b&x=1", "/?x=1&k=a.b", "/?x=a.b&k=&y=.", "/?K=a.b",    "/k=a.b",
         "/x&k=a.b?y", "/?k%3Da.b",   "/?&&k=x.b&&", "/?k==a.b",       "/?y=k=a.b&", "/?k&x=a.b",
     };
-    for (unsigned i = 0; i < N(values); i++) {
+    for (unsigned i = 0; i < TEST_COUNT(values); i++) {
         struct fuse_named_match query = {"k", values[i]};
-        struct chassis_error err = {0};
         if (values[i].kind == FUSE_MATCH_REGEX) {
-            assert_int_equal(fuse_regex_new(values[i].text, &query.value.regex, &err), 0);
+            query.value.regex = fixture_regex(values[i].text);
         }
-        world_route(w, i + 1, &(struct fuse_route){.name = "r", .queries = &query, .n_queries = 1});
+        world_route(i + 1, .name = "r", .queries = &query, .n_queries = 1);
         const Envoy__Config__Route__V3__HeaderMatcher *header =
-            world_route_of(w, "listener/default", 0, 0)->match->headers[0];
-        struct fuse_regex *regex;
+            world_route_of("listener/default", 0, 0)->match->headers[0];
         assert_true(header->invert_match);
-        assert_int_equal(fuse_regex_new(header->string_match->safe_regex->regex, &regex, &err), 0);
-        for (unsigned p = 0; p < N(paths); p++) {
+        struct fuse_regex *regex = fixture_regex(header->string_match->safe_regex->regex);
+        for (unsigned p = 0; p < TEST_COUNT(paths); p++) {
             struct fuse_request request = {.method = "GET", .host = "", .path = paths[p]};
-            bool wanted = fuse_decide(w->snapshot, "default", &request) != NULL;
-            if (fuse_regex_matches(regex, chassis_view_str(paths[p])) == wanted) {
+            bool wanted = fuse_decide(world.snapshot, "default", &request) != NULL;
+            if (fuse_regex_matches(regex, V(paths[p])) == wanted) {
                 fail_msg("'%s' and '%s' differ about '%s'", values[i].text,
                          header->string_match->safe_regex->regex, paths[p]);
             }
@@ -175,24 +150,23 @@ static void inverted_query_parameters_exclude_what_explain_excludes(void **state
 static void a_split_names_the_targets_that_get_something(void **state)
 {
     static const struct fuse_target targets[] = {
-        {.service = "echo", .host = "", .weight = 90},
-        {.service = "", .host = "fd00::1", .port = 80, .weight = 10},
-        {.service = "old", .host = "", .weight = 0},
+        {.service = "echo", .weight = 90},
+        {.host = "fd00::1", .port = 80, .weight = 10},
+        {.service = "old", .weight = 0},
     };
-    assert_action(state, &(struct fuse_route){.name = "r", .targets = targets, .n_targets = 3},
+    assert_action(ROUTE(.targets = targets, .n_targets = 3),
                   "{'weightedClusters':{'clusters':[{'name':'echo/http','weight':90},"
                   "{'name':'[fd00::1]:80/http','weight':10}]},'timeout':'0s'}");
-    struct fuse_route route = {.name = "r", .targets = targets, .n_targets = 3};
-    route.breaker.set = true;
-    assert_action(state, &route,
-                  "{'weightedClusters':{'clusters':[{'name':'route/r/0','weight':90},"
-                  "{'name':'route/r/1','weight':10}]},'timeout':'0s'}");
+    struct fuse_route route = {
+        .name = "r", .targets = targets, .n_targets = 3, .breaker.set = true};
+    assert_action(&route, "{'weightedClusters':{'clusters':[{'name':'route/r/0','weight':90},"
+                          "{'name':'route/r/1','weight':10}]},'timeout':'0s'}");
 }
 
 static void a_single_target_gets_all_whatever_its_weight(void **state)
 {
-    static const struct fuse_target target = {.service = "echo", .host = "", .weight = 0};
-    assert_action(state, &(struct fuse_route){.name = "r", .targets = &target, .n_targets = 1},
+    static const struct fuse_target target = {.service = "echo", .weight = 0};
+    assert_action(ROUTE(.targets = &target, .n_targets = 1),
                   "{'cluster':'echo/http','timeout':'0s'}");
 }
 
@@ -200,20 +174,20 @@ static void rewrite_timeout_and_retries(void **state)
 {
     struct fuse_route route = {.name = "r", .prefix_rewrite = "/v1", .timeout_ms = 2500};
     route.retry = (struct fuse_retry){.on = 0x3fe, .retries = 3};
-    assert_action(state, &route,
+    assert_action(&route,
                   "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
                   "'retryOn':'connect-failure,reset,gateway-error,5xx,cancelled,deadline-exceeded,"
                   "internal,resource-exhausted,unavailable','numRetries':3}}");
     route.retry = (struct fuse_retry){.on = 1 << 1, .retries = 1, .per_try_timeout_ms = 1000};
     route.retry.backoff_max_ms = 10;
-    assert_action(state, &route,
+    assert_action(&route,
                   "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
                   "'retryOn':'connect-failure','numRetries':1,'perTryTimeout':'1s',"
                   "'retryBackOff':{'baseInterval':'0.010s','maxInterval':'0.010s'}}}");
     route.retry.backoff_base_ms = 50;
     route.retry.backoff_max_ms = 0;
     route.retry.on = 1 << 4; /* and where no connection was made */
-    assert_action(state, &route,
+    assert_action(&route,
                   "{'cluster':'echo','prefixRewrite':'/v1','timeout':'2.500s','retryPolicy':{"
                   "'retryOn':'connect-failure,5xx','numRetries':1,'perTryTimeout':'1s',"
                   "'retryBackOff':{'baseInterval':'0.050s','maxInterval':'0.500s'}}}");
@@ -230,17 +204,12 @@ static void hash_keys(void **state)
         {FUSE_HASH_SOURCE_ADDRESS, "'connectionProperties':{'sourceIp':true}"},
         {FUSE_HASH_QUERY, "'queryParameter':{'name':'k'}"},
     };
-    for (unsigned i = 0; i < N(cases); i++) {
-        char expected[200];
-        snprintf(expected, sizeof expected,
-                 "{'cluster':'route/r/0','timeout':'0s','hashPolicy':[{%s}]}", cases[i].expected);
-        assert_action(
-            state, &(struct fuse_route){.name = "r", .hash_kind = cases[i].kind, .hash_name = "k"},
-            expected);
+    for (unsigned i = 0; i < TEST_COUNT(cases); i++) {
+        assert_action(ROUTE(.hash_kind = cases[i].kind, .hash_name = "k"),
+                      test_printf("{'cluster':'route/r/0','timeout':'0s','hashPolicy':[{%s}]}",
+                                  cases[i].expected));
     }
 }
-
-#define TEST(name) cmocka_unit_test_setup_teardown(name, world_set_up, world_tear_down)
 
 int main(void)
 {

@@ -9,12 +9,11 @@
 enum { SHOWCASE_PORTS = 3 };
 /* Services "echo" (at ports[0]), "next" (at ports[1]), "pool" (at both); fixed addresses at
  * ports[2]. */
-void showcase_fill(struct world *w, const uint16_t ports[SHOWCASE_PORTS]);
+void showcase_fill(const uint16_t ports[SHOWCASE_PORTS]);
 /* Every resource there is, by name, each once. */
-void showcase_each(struct world *w,
-                   void (*each)(struct world *w, enum fuse_type type, const char *name, void *data),
-                   void *data);
-/* "Cluster@echo_http": a file for the resource. */
-void showcase_file_name(enum fuse_type type, const char *name, char out[200]);
+typedef void (*showcase_fn)(enum fuse_type type, const char *name, void *data);
+void showcase_each(showcase_fn each, void *data);
+/* "folder/Cluster@echo_http": a file for the resource. */
+const char *showcase_path(const char *folder, enum fuse_type type, const char *name);
 
 #endif

@@ -31,40 +31,37 @@ static const struct fuse_socket_listener listeners[] = {
     {.name = "elsewhere", .address = "0.0.0.0", .port = 10001, .groups = core, .n_groups = 1},
 };
 static struct fuse_secret_files secrets[2];
+struct world world;
 
 int world_set_up(void **state)
 {
-    struct world *w = calloc(1, sizeof *w);
+    world.revision = 0;
     secrets[0] = (struct fuse_secret_files){
         .name = "front",
-        .certificate = chassis_view_str("CERTIFICATE"),
-        .key = chassis_view_str("KEY"),
-        .ca = chassis_view_str("CA"),
+        .certificate = V("CERTIFICATE"),
+        .key = V("KEY"),
+        .ca = V("CA"),
         .revision = 7,
     };
     secrets[1] = secrets[0];
     secrets[1].name = "plain";
     secrets[1].ca = chassis_view(NULL, 0);
-    w->model = fuse_model_new();
-    w->snapshot = fuse_snapshot_new(w->model, "edge");
-    w->statics = (struct fuse_statics){listeners, N(listeners), secrets, N(secrets)};
-    w->source = (struct fuse_resource_source){w->snapshot, &w->statics};
-    chassis_arena_init(&w->arena, NULL, 0, 0);
-    *state = w;
+    world.model = fuse_model_new();
+    world.snapshot = fuse_snapshot_new(world.model, "edge");
+    world.statics =
+        (struct fuse_statics){listeners, TEST_COUNT(listeners), secrets, TEST_COUNT(secrets)};
+    world.source = (struct fuse_resource_source){world.snapshot, &world.statics};
     return 0;
 }
 
 int world_tear_down(void **state)
 {
-    struct world *w = *state;
-    fuse_snapshot_free(w->snapshot);
-    fuse_model_free(w->model);
-    chassis_arena_fini(&w->arena);
-    free(w);
+    fuse_snapshot_free(world.snapshot);
+    fuse_model_free(world.model);
     return 0;
 }
 
-void world_route(struct world *w, uint64_t version, const struct fuse_route *from)
+void world_put(uint64_t version, const struct fuse_route *from)
 {
     static const struct fuse_target echo = {.service = "echo", .host = "", .weight = 1};
     struct fuse_route full = *from;
@@ -79,83 +76,66 @@ void world_route(struct world *w, uint64_t version, const struct fuse_route *fro
     }
     full.host = full.host != NULL ? full.host : "*";
     struct fuse_route *route = fuse_route_new(&full);
-    fuse_model_put_route(w->model, route, version, version, 0, "somebody");
+    fuse_model_put_route(world.model, route, version, version, 0, "somebody");
     fuse_route_unref(route);
 }
 
-void world_instance_with(struct world *w, uint64_t revision, const struct fuse_instance *instance)
-{
-    fuse_model_put_instance(w->model, instance, revision);
-}
-
-void world_instance(struct world *w, uint64_t revision, const char *service, const char *pid,
+void world_instance(uint64_t revision, const char *service, const char *pid,
                     const char *rpc_address, const char *http_address)
 {
-    world_instance_with(w, revision,
-                        &(struct fuse_instance){.pid = pid,
-                                                .service = service,
-                                                .rpc_address = rpc_address,
-                                                .http_address = http_address,
-                                                .locality = "",
-                                                .state = FUSE_INSTANCE_USABLE});
+    fixture_instance(world.model, revision, .pid = pid, .service = service,
+                     .rpc_address = rpc_address, .http_address = http_address);
 }
 
-bool world_exists(struct world *w, enum fuse_type type, const char *name)
+bool world_exists(enum fuse_type type, const char *name)
 {
-    struct chassis_buf out = {0};
+    struct chassis_buf *out = test_buf();
     uint64_t revision;
-    bool exists = fuse_resource_build(&w->source, type, name, &out, &revision);
-    assert_true(exists || out.len == 0);
-    chassis_buf_fini(&out);
+    bool exists = fuse_resource_build(&world.source, type, name, out, &revision);
+    assert_true(exists || out->len == 0);
     return exists;
 }
 
-struct chassis_view world_bytes(struct world *w, enum fuse_type type, const char *name)
+struct chassis_view world_bytes(enum fuse_type type, const char *name)
 {
-    struct chassis_buf out = {0};
-    if (!fuse_resource_build(&w->source, type, name, &out, &w->revision)) {
+    struct chassis_buf *out = test_buf();
+    if (!fuse_resource_build(&world.source, type, name, out, &world.revision)) {
         fail_msg("there is no %s '%s'", fuse_type_urls[type], name);
     }
-    struct chassis_view bytes = chassis_arena_copy(&w->arena, chassis_buf_view(&out));
-    chassis_buf_fini(&out);
-    return bytes;
+    return chassis_buf_view(out);
 }
 
-static const char *json_of(struct world *w, const ProtobufCMessageDescriptor *type,
-                           struct chassis_view bytes)
+static const char *json_of(const ProtobufCMessageDescriptor *type, struct chassis_view bytes)
 {
     struct chassis_type_registry *types = chassis_type_registry_new();
-    for (unsigned i = 0; i < N(inside_any); i++) {
+    for (unsigned i = 0; i < TEST_COUNT(inside_any); i++) {
         chassis_type_registry_add(types, inside_any[i]);
     }
-    struct chassis_buf out = {0};
+    struct chassis_buf *out = test_buf();
     struct chassis_error err = {0};
-    if (chassis_json_print_bytes(type, bytes, types, &out, &err) != 0) {
+    if (chassis_json_print_bytes(type, bytes, types, out, &err) != 0) {
         fail_msg("%s", err.text);
     }
-    const char *json = chassis_arena_strndup(&w->arena, out.data, out.len);
-    chassis_buf_fini(&out);
     chassis_type_registry_free(types);
-    return json;
+    return (const char *)out->data;
 }
 
-const char *world_json(struct world *w, enum fuse_type type, const char *name)
+const char *world_json(enum fuse_type type, const char *name)
 {
-    return json_of(w, descriptors[type], world_bytes(w, type, name));
+    return json_of(descriptors[type], world_bytes(type, name));
 }
 
-const char *world_cluster_json(struct world *w, struct chassis_view bytes)
+const char *world_cluster_json(struct chassis_view bytes)
 {
-    return json_of(w, descriptors[FUSE_CLUSTER], bytes);
+    return json_of(descriptors[FUSE_CLUSTER], bytes);
 }
 
-Envoy__Config__Route__V3__Route *world_route_of(struct world *w, const char *configuration,
-                                                size_t h, size_t i)
+Envoy__Config__Route__V3__Route *world_route_of(const char *configuration, size_t h, size_t i)
 {
     void *message;
     struct chassis_error err = {0};
-    if (chassis_decode(descriptors[FUSE_ROUTES], world_bytes(w, FUSE_ROUTES, configuration),
-                       &w->arena, &message, &err) != 0) {
+    if (chassis_decode(descriptors[FUSE_ROUTES], world_bytes(FUSE_ROUTES, configuration),
+                       test_arena(), &message, &err) != 0) {
         fail_msg("%s", err.text);
     }
     Envoy__Config__Route__V3__RouteConfiguration *decoded = message;
@@ -164,30 +144,19 @@ Envoy__Config__Route__V3__Route *world_route_of(struct world *w, const char *con
     return decoded->virtual_hosts[h]->routes[i];
 }
 
-static const char *message_json(struct world *w, const ProtobufCMessage *message)
+static const char *message_json(const ProtobufCMessage *message)
 {
-    struct chassis_buf bytes = {0};
-    chassis_encode(message, &bytes);
-    const char *json = json_of(w, message->descriptor, chassis_buf_view(&bytes));
-    chassis_buf_fini(&bytes);
-    return json;
+    struct chassis_buf *bytes = test_buf();
+    chassis_encode(message, bytes);
+    return json_of(message->descriptor, chassis_buf_view(bytes));
 }
 
-const char *world_match(struct world *w, const char *configuration, size_t h, size_t i)
+const char *world_match(const char *configuration, size_t h, size_t i)
 {
-    return message_json(w, &world_route_of(w, configuration, h, i)->match->base);
+    return message_json(&world_route_of(configuration, h, i)->match->base);
 }
 
-const char *world_action(struct world *w, const char *configuration, size_t h, size_t i)
+const char *world_action(const char *configuration, size_t h, size_t i)
 {
-    return message_json(w, &world_route_of(w, configuration, h, i)->route->base);
-}
-
-void world_assert_json(struct world *w, const char *json, const char *expected)
-{
-    char *quoted = chassis_arena_strdup(&w->arena, expected);
-    for (char *c = quoted; *c != '\0'; c++) {
-        *c = *c == '\'' ? '"' : *c;
-    }
-    assert_string_equal(json, quoted);
+    return message_json(&world_route_of(configuration, h, i)->route->base);
 }

@@ -7,46 +7,52 @@
 #include "envoy/config/route/v3/route.pb-c.h"
 #include "fuse/xds/resources/resources.h"
 #include "test.h"
-
-#include <chassis/arena.h>
+#include "unit/fuse/fixture.h"
 
 struct world {
     struct fuse_model *model;
     struct fuse_snapshot *snapshot;
     struct fuse_statics statics;
     struct fuse_resource_source source;
-    struct chassis_arena arena;
     uint64_t revision; /* of the last resource */
 };
+extern struct world world;
 
 /* For cmocka: node group "edge"; listeners "default" (all groups), "tls" (secret "front") and
  * "elsewhere" (group "core"); secrets "front" (with CA) and "plain". */
 int world_set_up(void **state);
 int world_tear_down(void **state);
+#define TEST(name) cmocka_unit_test_setup_teardown(name, world_set_up, world_tear_down)
 
 /* One route, with one target "service echo" and HTTP/2 unless `from` has targets; its host is "*" and
  * its path "/" unless given. */
-void world_route(struct world *w, uint64_t version, const struct fuse_route *from);
-void world_instance(struct world *w, uint64_t revision, const char *service, const char *pid,
+void world_put(uint64_t version, const struct fuse_route *from);
+#define world_route(version, ...) world_put(version, &(struct fuse_route){__VA_ARGS__})
+void world_instance(uint64_t revision, const char *service, const char *pid,
                     const char *rpc_address, const char *http_address);
-void world_instance_with(struct world *w, uint64_t revision, const struct fuse_instance *instance);
 
 /* Its bytes; the test fails if it does not exist. */
-struct chassis_view world_bytes(struct world *w, enum fuse_type type, const char *name);
-bool world_exists(struct world *w, enum fuse_type type, const char *name);
-const char *world_json(struct world *w, enum fuse_type type, const char *name);
-const char *world_cluster_json(struct world *w, struct chassis_view bytes);
+struct chassis_view world_bytes(enum fuse_type type, const char *name);
+bool world_exists(enum fuse_type type, const char *name);
+const char *world_json(enum fuse_type type, const char *name);
+const char *world_cluster_json(struct chassis_view bytes);
 /* Route number i of virtual host number h: which requests, what becomes of them. */
-Envoy__Config__Route__V3__Route *world_route_of(struct world *w, const char *configuration,
-                                                size_t h, size_t i);
-const char *world_match(struct world *w, const char *configuration, size_t h, size_t i);
-const char *world_action(struct world *w, const char *configuration, size_t h, size_t i);
+Envoy__Config__Route__V3__Route *world_route_of(const char *configuration, size_t h, size_t i);
+const char *world_match(const char *configuration, size_t h, size_t i);
+const char *world_action(const char *configuration, size_t h, size_t i);
 
-void world_assert_json(struct world *w, const char *json, const char *expected);
-#define assert_resource(w, type, name, expected)                                                   \
-    world_assert_json(w, world_json(w, type, name), expected)
+#define assert_json(json, expected)           assert_string_equal(json, test_json("%s", expected))
+#define assert_resource(type, name, expected) assert_json(world_json(type, name), expected)
 
-#define N(array)        (unsigned)(sizeof(array) / sizeof *(array))
-#define LIST(type, ...) (const type[]){__VA_ARGS__}, N(((const type[]){__VA_ARGS__}))
+/* Fields of a struct fuse_route that come in pairs. */
+#define EXACT(text)  .path_kind = FUSE_PATH_EXACT, .path = (text)
+#define PREFIX(text) .path_kind = FUSE_PATH_PREFIX, .path = (text)
+#define REGEX(text)  .path_kind = FUSE_PATH_REGEX, .path = (text)
+#define LIST(field, type, ...)                                                                     \
+    .field = (type[]){__VA_ARGS__}, .n_##field = TEST_COUNT(((type[]){__VA_ARGS__}))
+#define METHODS(...)   LIST(methods, const char *, __VA_ARGS__)
+#define LISTENERS(...) LIST(listeners, const char *, __VA_ARGS__)
+#define GROUPS(...)    LIST(groups, const char *, __VA_ARGS__)
+#define TARGETS(...)   LIST(targets, struct fuse_target, __VA_ARGS__)
 
 #endif

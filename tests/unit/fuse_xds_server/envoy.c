@@ -114,16 +114,12 @@ static void take_cluster(struct envoy *envoy, const struct answer_item *item)
 {
     struct envoy_cluster *cluster = cluster_of(envoy, item->name);
     struct chassis_arena arena;
-    void *decoded;
-    if (cluster != NULL &&
-        chassis_view_eq(chassis_buf_view(&cluster->newest), chassis_buf_view(&item->bytes))) {
+    if (cluster != NULL && chassis_view_eq(chassis_buf_view(&cluster->newest), item->bytes)) {
         return;
     }
     chassis_arena_init(&arena, NULL, 0, 0);
-    assert_int_equal(chassis_decode(&envoy__config__cluster__v3__cluster__descriptor,
-                                    chassis_buf_view(&item->bytes), &arena, &decoded, NULL),
-                     0);
-    const Envoy__Config__Cluster__V3__Cluster *said = decoded;
+    const Envoy__Config__Cluster__V3__Cluster *said =
+        rig_decode(&envoy__config__cluster__v3__cluster__descriptor, item->bytes, &arena);
     const char *by_eds = said->eds_cluster_config == NULL ? ""
                          : said->eds_cluster_config->service_name[0] != '\0'
                              ? said->eds_cluster_config->service_name
@@ -137,7 +133,7 @@ static void take_cluster(struct envoy *envoy, const struct answer_item *item)
     }
     snprintf(cluster->endpoints_name, sizeof cluster->endpoints_name, "%s", by_eds);
     chassis_buf_clear(&cluster->newest);
-    chassis_buf_append_view(&cluster->newest, chassis_buf_view(&item->bytes));
+    chassis_buf_append_view(&cluster->newest, item->bytes);
     cluster->warming = by_eds[0] != '\0';
     cluster->serves = cluster->serves || !cluster->warming; /* DNS has answered */
     cluster->until_ns = envoy->client.rig->now_ns + ENVOY_FETCH_TIMEOUT_MS * CHASSIS_NS_PER_MS;
@@ -190,7 +186,7 @@ static void take_clusters(struct envoy *envoy, const struct answer *answer)
 }
 
 /* `bytes` NULL: there are none, which makes a cluster warm, too. */
-static void take_assignment(struct envoy *envoy, const char *name, const struct chassis_buf *bytes)
+static void take_assignment(struct envoy *envoy, const char *name, const struct chassis_view *bytes)
 {
     for (unsigned i = 0; i < envoy->n_clusters; i++) {
         struct envoy_cluster *cluster = &envoy->clusters[i];
@@ -199,7 +195,7 @@ static void take_assignment(struct envoy *envoy, const char *name, const struct 
         }
         if (bytes != NULL) {
             chassis_buf_clear(&cluster->endpoints);
-            chassis_buf_append_view(&cluster->endpoints, chassis_buf_view(bytes));
+            chassis_buf_append_view(&cluster->endpoints, *bytes);
         }
         cluster->serves = true;
         cluster->warming = false;
@@ -223,12 +219,10 @@ typedef void (*use_fn)(const char *cluster, void *data);
 static void each_use(const struct envoy *envoy, use_fn use, void *data)
 {
     struct chassis_arena arena;
-    void *decoded;
     chassis_arena_init(&arena, NULL, 0, 0);
-    assert_int_equal(chassis_decode(&envoy__config__route__v3__route_configuration__descriptor,
-                                    chassis_buf_view(&envoy->routes), &arena, &decoded, NULL),
-                     0);
-    const Envoy__Config__Route__V3__RouteConfiguration *routes = decoded;
+    const Envoy__Config__Route__V3__RouteConfiguration *routes =
+        rig_decode(&envoy__config__route__v3__route_configuration__descriptor,
+                   chassis_buf_view(&envoy->routes), &arena);
     for (size_t h = 0; h < routes->n_virtual_hosts; h++) {
         for (size_t r = 0; r < routes->virtual_hosts[h]->n_routes; r++) {
             use(routes->virtual_hosts[h]->routes[r]->route->cluster, data);
@@ -246,7 +240,7 @@ static void check_use(const char *name, void *data)
 
 static bool refuses(const struct envoy *envoy, const struct answer *answer)
 {
-    const struct chassis_buf *bytes = answer->n_items != 0 ? &answer->items[0].bytes : NULL;
+    const struct chassis_view *bytes = answer->n_items != 0 ? &answer->items[0].bytes : NULL;
     return envoy->hates != NULL && answer->type == FUSE_ROUTES && bytes != NULL &&
            memmem(bytes->data, bytes->len, envoy->hates, strlen(envoy->hates)) != NULL;
 }
@@ -255,7 +249,7 @@ static void take_routes(struct envoy *envoy, const struct answer *answer)
 {
     assert_int_equal(answer->n_items, 1);
     chassis_buf_clear(&envoy->routes);
-    chassis_buf_append_view(&envoy->routes, chassis_buf_view(&answer->items[0].bytes));
+    chassis_buf_append_view(&envoy->routes, answer->items[0].bytes);
     envoy->n_routes++;
     if (envoy->types[FUSE_CLUSTER].nonce[0] != '\0' && !envoy_is_warming(envoy)) {
         envoy->resumes = false;
@@ -418,7 +412,7 @@ void envoy_reconnect(struct envoy *envoy)
     envoy->resumes = true;
     client_close(client);
     client_open(client, client->rig, client->protocol, "", id);
-    for (unsigned i = 0; i < sizeof order / sizeof *order; i++) {
+    for (unsigned i = 0; i < TEST_COUNT(order); i++) {
         struct envoy_type *t = &envoy->types[order[i]];
         t->nonce[0] = '\0';
         if (t->asked) {
@@ -437,5 +431,4 @@ void envoy_close(struct envoy *envoy)
         chassis_buf_fini(&envoy->clusters[i].endpoints);
     }
     chassis_buf_fini(&envoy->routes);
-    envoy->client.session = NULL;
 }

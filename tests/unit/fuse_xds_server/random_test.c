@@ -75,7 +75,7 @@ static void thing_drop(struct thing *thing)
 static bool is_same(const struct thing *thing, const struct answer_item *item)
 {
     return thing->has && !thing->maybe &&
-           chassis_view_eq(chassis_buf_view(&thing->bytes), chassis_buf_view(&item->bytes));
+           chassis_view_eq(chassis_buf_view(&thing->bytes), item->bytes);
 }
 
 static void thing_take(struct thing *thing, const struct answer_item *item)
@@ -85,7 +85,7 @@ static void thing_take(struct thing *thing, const struct answer_item *item)
     thing->maybe = thing->old = false;
     snprintf(thing->version, sizeof thing->version, "%s", item->version);
     chassis_buf_clear(&thing->bytes);
-    chassis_buf_append_view(&thing->bytes, chassis_buf_view(&item->bytes));
+    chassis_buf_append_view(&thing->bytes, item->bytes);
 }
 
 static bool carries_all(const struct naive *naive, enum fuse_type type)

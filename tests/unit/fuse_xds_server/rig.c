@@ -4,6 +4,14 @@
 
 #include <chassis/message.h>
 
+void *rig_decode(const ProtobufCMessageDescriptor *type, struct chassis_view bytes,
+                 struct chassis_arena *arena)
+{
+    void *message = NULL;
+    assert_ok(chassis_decode(type, bytes, arena, &message, NULL));
+    return message;
+}
+
 /* ---- a loop that runs when told ---- */
 
 static struct rig *rig_of(struct chassis_executor *ex)
@@ -76,13 +84,10 @@ static void store_quarantine(struct fuse_store *store, const char *group, const 
     snprintf(q->group, sizeof q->group, "%s", group);
     snprintf(q->route, sizeof q->route, "%s", route);
     struct chassis_arena arena;
-    void *message;
     chassis_arena_init(&arena, NULL, 0, 0);
     if (!q->removed) {
-        assert_int_equal(chassis_decode(&draft__routing__v1__quarantine__descriptor, record, &arena,
-                                        &message, NULL),
-                         0);
-        const Draft__Routing__V1__Quarantine *said = message;
+        const Draft__Routing__V1__Quarantine *said =
+            rig_decode(&draft__routing__v1__quarantine__descriptor, record, &arena);
         q->version = said->version;
         q->instead = said->instead;
         snprintf(q->proxy, sizeof q->proxy, "%s", said->proxy);
@@ -160,21 +165,6 @@ void rig_stop(struct rig *rig)
     free(rig->stored);
 }
 
-int rig_set_up(void **state)
-{
-    struct rig *rig = chassis_base_zalloc(sizeof *rig);
-    rig_start(rig, true);
-    *state = rig;
-    return 0;
-}
-
-int rig_tear_down(void **state)
-{
-    rig_stop(*state);
-    free(*state);
-    return 0;
-}
-
 void rig_route(struct rig *rig, const char *name, const char *host, const char *service,
                const char *mark)
 {
@@ -217,30 +207,21 @@ static int by_text(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* Field 1 of every type we speak. */
-static char *name_of(const ProtobufCBinaryData *bytes)
-{
-    assert_true(bytes->len > 2 && bytes->data[0] == 0x0a);
-    size_t len = bytes->data[1];
-    assert_true(len < 0x80 && len + 2 <= bytes->len);
-    char *name = chassis_base_zalloc(len + 1);
-    memcpy(name, bytes->data + 2, len);
-    return name;
-}
-
 static void add_item(struct answer *answer, const Google__Protobuf__Any *any, const char *name,
                      const char *version)
 {
-    answer->items =
-        chassis_base_realloc(answer->items, (answer->n_items + 1) * sizeof *answer->items);
-    struct answer_item *item = &answer->items[answer->n_items++];
-    *item = (struct answer_item){.name = name_of(&any->value)};
-    item->version = chassis_base_strdup(version);
+    struct chassis_view bytes = chassis_view(any->value.data, any->value.len);
+    /* The name is field 1 of every type we speak. */
+    assert_true(bytes.len > 2 && bytes.data[0] == 0x0a);
+    assert_true(bytes.data[1] < 0x80 && bytes.data[1] + 2U <= bytes.len);
+    const char *own_name = chassis_arena_strndup(&answer->arena, bytes.data + 2, bytes.data[1]);
     assert_string_equal(any->type_url, fuse_type_urls[answer->type]);
     if (name != NULL) {
-        assert_string_equal(name, item->name);
+        assert_string_equal(name, own_name);
     }
-    chassis_buf_append(&item->bytes, any->value.data, any->value.len);
+    answer->items =
+        chassis_base_realloc(answer->items, (answer->n_items + 1) * sizeof *answer->items);
+    answer->items[answer->n_items++] = (struct answer_item){own_name, version, bytes};
 }
 
 static void finish_answer(struct answer *answer)
@@ -269,54 +250,35 @@ static void begin_answer(struct answer *answer, const char *url, const char *non
     snprintf(answer->version, sizeof answer->version, "%s", version);
 }
 
-static void parse_sotw(struct answer *answer, struct chassis_view encoded,
-                       struct chassis_arena *arena)
+static void parse_sotw(struct answer *answer, struct chassis_view encoded)
 {
-    void *message;
-    assert_int_equal(chassis_decode(&envoy__service__discovery__v3__discovery_response__descriptor,
-                                    encoded, arena, &message, NULL),
-                     0);
-    const Envoy__Service__Discovery__V3__DiscoveryResponse *r = message;
+    const Envoy__Service__Discovery__V3__DiscoveryResponse *r = rig_decode(
+        &envoy__service__discovery__v3__discovery_response__descriptor, encoded, &answer->arena);
     begin_answer(answer, r->type_url, r->nonce, r->version_info);
     for (size_t i = 0; i < r->n_resources; i++) {
         add_item(answer, r->resources[i], NULL, "");
     }
 }
 
-static void parse_delta(struct answer *answer, struct chassis_view encoded,
-                        struct chassis_arena *arena)
+static void parse_delta(struct answer *answer, struct chassis_view encoded)
 {
-    void *message;
-    assert_int_equal(
-        chassis_decode(&envoy__service__discovery__v3__delta_discovery_response__descriptor,
-                       encoded, arena, &message, NULL),
-        0);
-    const Envoy__Service__Discovery__V3__DeltaDiscoveryResponse *r = message;
+    const Envoy__Service__Discovery__V3__DeltaDiscoveryResponse *r =
+        rig_decode(&envoy__service__discovery__v3__delta_discovery_response__descriptor, encoded,
+                   &answer->arena);
     begin_answer(answer, r->type_url, r->nonce, r->system_version_info);
     for (size_t i = 0; i < r->n_resources; i++) {
         assert_non_null(r->resources[i]->resource);
         add_item(answer, r->resources[i]->resource, r->resources[i]->name,
                  r->resources[i]->version);
     }
-    for (size_t i = 0; i < r->n_removed_resources; i++) {
-        answer->removed =
-            chassis_base_realloc(answer->removed, (answer->n_removed + 1) * sizeof(char *));
-        answer->removed[answer->n_removed++] = chassis_base_strdup(r->removed_resources[i]);
-    }
+    answer->removed = r->removed_resources;
+    answer->n_removed = (unsigned)r->n_removed_resources;
 }
 
 void answer_free(struct answer *answer)
 {
-    for (unsigned i = 0; i < answer->n_items; i++) {
-        free(answer->items[i].name);
-        free(answer->items[i].version);
-        chassis_buf_fini(&answer->items[i].bytes);
-    }
-    for (unsigned i = 0; i < answer->n_removed; i++) {
-        free(answer->removed[i]);
-    }
+    chassis_arena_fini(&answer->arena);
     free(answer->items);
-    free(answer->removed);
     free(answer);
 }
 
@@ -329,19 +291,17 @@ static int on_send(void *data, struct chassis_view encoded)
         return CHASSIS_RESOURCE_EXHAUSTED;
     }
     struct answer *answer = chassis_base_zalloc(sizeof *answer);
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
+    chassis_arena_init(&answer->arena, NULL, 0, 0);
+    encoded = chassis_arena_copy(&answer->arena, encoded);
     if (client->protocol == FUSE_XDS_SOTW) {
-        parse_sotw(answer, encoded, &arena);
+        parse_sotw(answer, encoded);
     } else {
-        parse_delta(answer, encoded, &arena);
+        parse_delta(answer, encoded);
     }
-    chassis_arena_fini(&arena);
     finish_answer(answer);
     client->inbox =
         chassis_base_realloc(client->inbox, (client->n_inbox + 1) * sizeof *client->inbox);
     client->inbox[client->n_inbox++] = answer;
-    client->bytes += encoded.len;
     return 0;
 }
 
@@ -363,8 +323,8 @@ static void open_over(struct client *client, struct rig *rig, enum fuse_xds_prot
     const struct fuse_xds_peer peer = {.address = "ipv4:127.0.0.1:1",
                                        .private_stream = private_stream};
     const struct fuse_xds_wire wire = {on_send, on_fail, client};
-    assert_int_equal(
-        fuse_xds_open(rig->xds, protocol, FUSE_N_TYPES, &peer, &wire, &client->session, &err), 0);
+    assert_ok(
+        fuse_xds_open(rig->xds, protocol, FUSE_N_TYPES, &peer, &wire, &client->session, &err));
 }
 
 void client_open(struct client *client, struct rig *rig, enum fuse_xds_protocol protocol,
@@ -381,7 +341,10 @@ void client_open_public(struct client *client, struct rig *rig, enum fuse_xds_pr
 
 void client_close(struct client *client)
 {
-    fuse_xds_close(client->session);
+    if (client->session != NULL) {
+        fuse_xds_close(client->session);
+    }
+    client->session = NULL;
     for (unsigned i = 0; i < client->n_inbox; i++) {
         answer_free(client->inbox[i]);
     }
@@ -492,7 +455,9 @@ struct answer *client_expect(struct client *client, enum fuse_type type)
     struct answer *answer = client_take(client);
     assert_non_null(answer);
     assert_int_equal(answer->type, type);
-    return answer;
+    struct answer *kept = memcpy(test_alloc(sizeof *kept), answer, sizeof *kept);
+    free(answer);
+    return kept;
 }
 
 void client_quiet(struct client *client)
@@ -512,5 +477,4 @@ void client_gets(struct client *client, enum fuse_type type, const char *came, c
     assert_string_equal(answer->names, came);
     assert_string_equal(answer->gone, went);
     client_ask(client, type, .names = names, .nonce = answer->nonce, .version = answer->version);
-    answer_free(answer);
 }

@@ -39,9 +39,6 @@ void rig_start(struct rig *rig, bool ready);
 void rig_stop(struct rig *rig);
 void rig_turn(struct rig *rig);
 void rig_pass(struct rig *rig, uint64_t ns);
-/* cmocka. */
-int rig_set_up(void **state);
-int rig_tear_down(void **state);
 
 /* A route of a host to a service, by HTTP/2. `mark` makes another version of it. */
 void rig_route(struct rig *rig, const char *name, const char *host, const char *service,
@@ -50,11 +47,16 @@ void rig_unroute(struct rig *rig, const char *name);
 void rig_instance(struct rig *rig, const char *service, const char *pid, const char *address);
 void rig_no_instance(struct rig *rig, const char *pid);
 
+/* The test fails if the bytes are no such message. */
+void *rig_decode(const ProtobufCMessageDescriptor *type, struct chassis_view bytes,
+                 struct chassis_arena *arena);
+
 struct answer_item {
-    char *name, *version;
-    struct chassis_buf bytes;
+    const char *name, *version;
+    struct chassis_view bytes;
 };
 struct answer {
+    struct chassis_arena arena; /* owns what the answer points to */
     enum fuse_type type;
     char nonce[64], version[64];
     struct answer_item *items;
@@ -75,13 +77,13 @@ struct client {
     struct chassis_error failed;
     struct answer **inbox;
     unsigned n_inbox;
-    size_t bytes;
 };
 void client_open(struct client *client, struct rig *rig, enum fuse_xds_protocol protocol,
                  const char *group, const char *id);
 /* Over a stream that others can read. */
 void client_open_public(struct client *client, struct rig *rig, enum fuse_xds_protocol protocol,
                         const char *group, const char *id);
+/* A closed client may be closed again. */
 void client_close(struct client *client);
 
 struct ask {
@@ -96,7 +98,7 @@ void client_ask_of(struct client *client, enum fuse_type type, struct ask ask);
 #define client_ask(client, type, ...) client_ask_of(client, type, (struct ask){__VA_ARGS__})
 /* The oldest answer that was not taken yet; to be freed. NULL = none. */
 struct answer *client_take(struct client *client);
-/* The answer that must be there, of this type. */
+/* The answer that must be there, of this type. It is scratch memory. */
 struct answer *client_expect(struct client *client, enum fuse_type type);
 void client_quiet(struct client *client);
 /* One answer is there: exactly these names came and went; it is acknowledged with `names`. */

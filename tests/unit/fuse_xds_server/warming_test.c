@@ -3,23 +3,25 @@
 
 enum { TRIP_MS = 2 * ENVOY_AWAY_MS, SETTLE_MS = 6 * TRIP_MS };
 
-static struct envoy envoy; /* of the test at hand */
+static struct rig rig;
+static struct envoy envoy;
+static enum fuse_xds_protocol protocol; /* every test runs with both */
 
-static void put(struct rig *rig, const char *name, const char *service, unsigned max_requests)
+static void put(const char *name, const char *service, unsigned max_requests)
 {
     fixture_put(
-        rig->model, ++rig->revision,
+        rig.model, ++rig.revision,
         route(.name = name, .host = "shop", .path = "/", .service = service, .http2 = true,
               .rest = {.breaker = {.set = max_requests != 0, .max_requests = max_requests}}));
 }
 
 /* Connected, with a route to "echo" and two instances of it. */
-static void begin(struct rig *rig, enum fuse_xds_protocol protocol)
+static void begin(void)
 {
-    put(rig, "r", "echo", 0);
-    rig_instance(rig, "echo", "1", "10.0.0.1:1");
-    rig_instance(rig, "echo", "2", "10.0.0.2:1");
-    envoy_open(&envoy, rig, protocol, "envoy-1");
+    put("r", "echo", 0);
+    rig_instance(&rig, "echo", "1", "10.0.0.1:1");
+    rig_instance(&rig, "echo", "2", "10.0.0.2:1");
+    envoy_open(&envoy, &rig, protocol, "envoy-1");
     envoy_pass(&envoy, 2 * SETTLE_MS);
     assert_true(envoy_reaches(&envoy, "echo", "10.0.0.1"));
 }
@@ -31,14 +33,13 @@ static void end(void)
     envoy_close(&envoy);
 }
 
-static void a_dead_instance_goes_while_a_cluster_warms(struct rig *rig,
-                                                       enum fuse_xds_protocol protocol)
+static void a_dead_instance_goes_while_a_cluster_warms(void **state)
 {
-    begin(rig, protocol);
-    put(rig, "s", "late", 0); /* nobody runs it yet */
+    begin();
+    put("s", "late", 0); /* nobody runs it yet */
     envoy_pass(&envoy, ENVOY_AWAY_MS + 1);
-    put(rig, "t", "later", 0);
-    rig_no_instance(rig, "1");
+    put("t", "later", 0);
+    rig_no_instance(&rig, "1");
     envoy_pass(&envoy, TRIP_MS + ENVOY_AWAY_MS + 2); /* the answer before may still be out */
     assert_false(envoy_reaches(&envoy, "echo", "10.0.0.1"));
     assert_true(envoy_reaches(&envoy, "echo", "10.0.0.2"));
@@ -46,11 +47,10 @@ static void a_dead_instance_goes_while_a_cluster_warms(struct rig *rig,
     end();
 }
 
-static void a_breaker_for_a_live_route_costs_no_request(struct rig *rig,
-                                                        enum fuse_xds_protocol protocol)
+static void a_breaker_for_a_live_route_costs_no_request(void **state)
 {
-    begin(rig, protocol);
-    put(rig, "r", "echo", 100);
+    begin();
+    put("r", "echo", 100);
     for (int i = 0; i < SETTLE_MS; i++) {
         envoy_pass(&envoy, 1);
         assert_true(envoy_reaches(&envoy, "echo", "10.0.0.1") ||
@@ -58,19 +58,18 @@ static void a_breaker_for_a_live_route_costs_no_request(struct rig *rig,
     }
     assert_true(envoy_reaches(&envoy, "route/r/0", "10.0.0.1"));
     assert_false(envoy_is_warming(&envoy));
-    put(rig, "r", "echo", 200); /* the same cluster, changed */
+    put("r", "echo", 200); /* the same cluster, changed */
     envoy_pass(&envoy, SETTLE_MS);
     assert_false(envoy_is_warming(&envoy));
     end();
 }
 
-static void a_route_changes_over_when_the_new_cluster_serves(struct rig *rig,
-                                                             enum fuse_xds_protocol protocol)
+static void a_route_changes_over_when_the_new_cluster_serves(void **state)
 {
-    begin(rig, protocol);
-    rig_instance(rig, "next", "3", "10.0.0.3:1");
+    begin();
+    rig_instance(&rig, "next", "3", "10.0.0.3:1");
     envoy_pass(&envoy, SETTLE_MS);
-    put(rig, "r", "next", 0);
+    put("r", "next", 0);
     for (int i = 0; i < SETTLE_MS; i++) {
         envoy_pass(&envoy, 1);
         assert_true(envoy_reaches(&envoy, "echo", "10.0.0.1") ||
@@ -81,20 +80,16 @@ static void a_route_changes_over_when_the_new_cluster_serves(struct rig *rig,
 }
 
 /* Each change takes another service, and comes before the one before is there. */
-static void routes_come_however_fast_clusters_do(struct rig *rig, enum fuse_xds_protocol protocol)
+static void routes_come_however_fast_clusters_do(void **state)
 {
-    char service[16], pid[16], address[32];
-    begin(rig, protocol);
+    begin();
     for (int i = 0; i < 40; i++) {
-        snprintf(service, sizeof service, "svc-%d", i);
-        snprintf(pid, sizeof pid, "pid-%d", i);
-        snprintf(address, sizeof address, "10.0.1.%d:1", i);
-        rig_instance(rig, service, pid, address);
+        rig_instance(&rig, test_printf("svc-%d", i), test_printf("pid-%d", i),
+                     test_printf("10.0.1.%d:1", i));
     }
     unsigned before = envoy.n_routes;
     for (int i = 0; i < 40; i++) {
-        snprintf(service, sizeof service, "svc-%d", i);
-        put(rig, "r", service, 0);
+        put("r", test_printf("svc-%d", i), 0);
         envoy_pass(&envoy, ENVOY_AWAY_MS / 2);
     }
     assert_true(envoy.n_routes >= before + 3);
@@ -103,12 +98,11 @@ static void routes_come_however_fast_clusters_do(struct rig *rig, enum fuse_xds_
     end();
 }
 
-static void a_broken_stream_does_not_leave_a_cluster_cold(struct rig *rig,
-                                                          enum fuse_xds_protocol protocol)
+static void a_broken_stream_does_not_leave_a_cluster_cold(void **state)
 {
-    begin(rig, protocol);
+    begin();
     for (unsigned ms = 0; ms <= 3 * TRIP_MS; ms += 5) {
-        put(rig, "r", "echo", 100 + ms);
+        put("r", "echo", 100 + ms);
         envoy_pass(&envoy, ms);
         envoy_reconnect(&envoy);
         envoy_pass(&envoy, SETTLE_MS);
@@ -117,29 +111,27 @@ static void a_broken_stream_does_not_leave_a_cluster_cold(struct rig *rig,
     }
     /* While it was away. */
     envoy_pass(&envoy, SETTLE_MS);
-    put(rig, "r", "echo", 1);
+    put("r", "echo", 1);
     envoy_reconnect(&envoy);
     envoy_pass(&envoy, SETTLE_MS);
     assert_false(envoy_is_warming(&envoy));
     end();
 }
 
-static bool has_the_routes_of_now(struct rig *rig)
+static bool has_the_routes_of_now(void)
 {
-    struct fuse_resource_source source = {fuse_xds_snapshot(rig->xds, ""), &rig->statics};
-    struct chassis_buf routes = {0};
+    struct fuse_resource_source source = {fuse_xds_snapshot(rig.xds, ""), &rig.statics};
+    struct chassis_buf *routes = test_buf();
     uint64_t revision;
-    assert_true(fuse_resource_build(&source, FUSE_ROUTES, "listener/default", &routes, &revision));
-    bool same = chassis_view_eq(chassis_buf_view(&routes), chassis_buf_view(&envoy.routes));
-    chassis_buf_fini(&routes);
-    return same;
+    assert_true(fuse_resource_build(&source, FUSE_ROUTES, "listener/default", routes, &revision));
+    return chassis_view_eq(chassis_buf_view(routes), chassis_buf_view(&envoy.routes));
 }
 
-static void random_changes(struct rig *rig, enum fuse_xds_protocol protocol, uint64_t seed)
+static void random_changes(uint64_t seed)
 {
     struct chassis_prng prng;
     chassis_prng_init(&prng, seed);
-    begin(rig, protocol);
+    begin();
     envoy.hates = seed % 2 == 0 ? "/bad" : NULL;
     for (int i = 0; i < 60; i++) {
         char name[8], service[8], address[32];
@@ -149,29 +141,29 @@ static void random_changes(struct rig *rig, enum fuse_xds_protocol protocol, uin
         snprintf(address, sizeof address, "10.0.2.%u:1", (unsigned)chassis_prng_below(&prng, 9));
         switch (chassis_prng_below(&prng, 9)) {
         case 0:
-            rig_unroute(rig, name);
+            rig_unroute(&rig, name);
             break;
         case 1:
-            rig_no_instance(rig, service);
+            rig_no_instance(&rig, service);
             break;
         case 2:
             envoy_reconnect(&envoy);
             break;
         case 3:
-            rig_route(rig, name, "shop", service, "bad");
+            rig_route(&rig, name, "shop", service, "bad");
             break;
         case 4:
         case 5:
-            rig_instance(rig, service, service, address);
+            rig_instance(&rig, service, service, address);
             break;
         default:
-            put(rig, name, service, (unsigned)chassis_prng_below(&prng, 3));
+            put(name, service, (unsigned)chassis_prng_below(&prng, 3));
             break;
         }
         envoy_pass(&envoy, (unsigned)chassis_prng_below(&prng, 3 * TRIP_MS));
     }
     envoy_pass(&envoy, 20 * SETTLE_MS);
-    if (!has_the_routes_of_now(rig)) {
+    if (!has_the_routes_of_now()) {
         fail_msg("seed %llu: it has other routes than it should", (unsigned long long)seed);
     }
     if (envoy.hates != NULL) {
@@ -185,14 +177,19 @@ static void random_changes(struct rig *rig, enum fuse_xds_protocol protocol, uin
     end();
 }
 
-static void no_change_makes_an_envoy_wait(struct rig *rig, enum fuse_xds_protocol protocol)
+static void no_change_makes_an_envoy_wait(void **state)
 {
     for (uint64_t seed = 1; seed <= 100; seed++) {
-        struct rig world;
-        rig_start(&world, true);
-        random_changes(&world, protocol, seed);
-        rig_stop(&world);
+        random_changes(seed);
+        rig_stop(&rig);
+        rig_start(&rig, true);
     }
+}
+
+static int set_up(void **state)
+{
+    rig_start(&rig, true);
+    return 0;
 }
 
 static int tear_down(void **state)
@@ -200,28 +197,11 @@ static int tear_down(void **state)
     if (envoy.client.session != NULL) { /* the test failed */
         envoy_close(&envoy);
     }
-    return rig_tear_down(state);
+    rig_stop(&rig);
+    return 0;
 }
 
-#define BOTH(name)                                                                                 \
-    static void name##_sotw(void **state)                                                          \
-    {                                                                                              \
-        name(*state, FUSE_XDS_SOTW);                                                               \
-    }                                                                                              \
-    static void name##_delta(void **state)                                                         \
-    {                                                                                              \
-        name(*state, FUSE_XDS_DELTA);                                                              \
-    }
-BOTH(a_dead_instance_goes_while_a_cluster_warms)
-BOTH(a_breaker_for_a_live_route_costs_no_request)
-BOTH(a_route_changes_over_when_the_new_cluster_serves)
-BOTH(routes_come_however_fast_clusters_do)
-BOTH(a_broken_stream_does_not_leave_a_cluster_cold)
-BOTH(no_change_makes_an_envoy_wait)
-
-#define T(name)                                                                                    \
-    cmocka_unit_test_setup_teardown(name##_sotw, rig_set_up, tear_down),                           \
-        cmocka_unit_test_setup_teardown(name##_delta, rig_set_up, tear_down)
+#define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -232,5 +212,10 @@ int main(void)
         T(a_broken_stream_does_not_leave_a_cluster_cold),
         T(no_change_makes_an_envoy_wait),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    protocol = FUSE_XDS_SOTW;
+    print_message("State of the World\n");
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    protocol = FUSE_XDS_DELTA;
+    print_message("Delta\n");
+    return failed + cmocka_run_group_tests(tests, NULL, NULL);
 }
