@@ -2,7 +2,6 @@
  * answers. */
 #include "replica/catalyst.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 
 #include "loop/loop.h"
@@ -23,26 +22,21 @@ static struct replica_catalyst bp;
 /* --- what the publisher would hear --- */
 
 static struct {
-    pthread_mutex_t mutex;
-    unsigned found, stored, refused, lost;
+    atomic_uint found, stored, refused, lost; /* raised after the details are written */
     int code;
     char last_id[64], text[256];
 } heard;
 
 static void on_found(void *data, const char *last_id)
 {
-    pthread_mutex_lock(&heard.mutex);
-    heard.found++;
     snprintf(heard.last_id, sizeof heard.last_id, "%s", last_id);
-    pthread_mutex_unlock(&heard.mutex);
+    heard.found++;
 }
 
 static void on_stored(void *data, unsigned refused)
 {
-    pthread_mutex_lock(&heard.mutex);
-    heard.stored++;
     heard.refused += refused;
-    pthread_mutex_unlock(&heard.mutex);
+    heard.stored++;
 }
 
 static void on_writable(void *data)
@@ -51,20 +45,10 @@ static void on_writable(void *data)
 
 static void on_lost(void *data, int code, const char *text)
 {
-    pthread_mutex_lock(&heard.mutex);
     bp.sink.ops->stop(&bp.sink); /* each test begins its attempts itself */
-    heard.lost++;
     heard.code = code;
     snprintf(heard.text, sizeof heard.text, "%s", text);
-    pthread_mutex_unlock(&heard.mutex);
-}
-
-static unsigned count(const unsigned *what)
-{
-    pthread_mutex_lock(&heard.mutex);
-    unsigned n = *what;
-    pthread_mutex_unlock(&heard.mutex);
-    return n;
+    heard.lost++;
 }
 
 static int do_find(void *data)
@@ -75,10 +59,8 @@ static int do_find(void *data)
 
 static void find(void)
 {
-    pthread_mutex_lock(&heard.mutex);
     heard.found = heard.stored = heard.refused = heard.lost = 0;
     heard.last_id[0] = '?';
-    pthread_mutex_unlock(&heard.mutex);
     chassis_loop_call(loop, do_find, NULL);
 }
 
@@ -86,17 +68,16 @@ static void find(void)
 static const char *found(void)
 {
     find();
-    test_wait_until(count(&heard.found) == 1);
+    test_wait_until(heard.found == 1);
     return heard.last_id;
 }
 
 static int do_publish(void *data)
 {
     struct kv kv;
-    struct chassis_txn *txn;
     kv_init(&kv);
     kv_set(&kv, "the kind gets number 1", "");
-    assert_int_equal(chassis_store_begin(kv.store, false, &txn, NULL), 0);
+    struct chassis_txn *txn = begin_read(kv.store);
     for (uint32_t sub = 0; sub < 2; sub++) {
         struct bp_kv_version v = {
             .kind = 1, .key = V("color"), .value = V("\n\4blue"), .deleted = sub == 1};
@@ -121,16 +102,14 @@ static int do_close(void *data)
 
 static int setup(void **state)
 {
-    struct chassis_error err = {0};
     memset(&heard, 0, sizeof heard);
-    pthread_mutex_init(&heard.mutex, NULL);
     catalyst = fake_catalyst_start();
     events = fake_catalyst_events(catalyst);
     fake_catalyst_create(catalyst, "blueprint");
-    assert_int_equal(chassis_loop_start("loop", &loop, &err), 0);
+    assert_ok(chassis_loop_start("loop", &loop, NULL));
     struct chassis_client_options to = {.target = fake_address(catalyst),
                                         .executor = chassis_loop_executor(loop)};
-    assert_int_equal(chassis_client_new(&to, &client, &err), 0);
+    assert_ok(chassis_client_new(&to, &client, NULL));
     replica_catalyst_init(&bp, client, to.executor, "blueprint", bp_events.description);
     bp.sink.log = chassis_log_module("test");
     bp.sink.handlers = (struct replica_sink_handlers){on_found, on_stored, on_writable, on_lost};
@@ -161,7 +140,7 @@ static void who_may_not_make_streams_says_so(void **state)
     FAKE_LOCKED(events->streams = "");
     fake_script(catalyst, CREATE, .code = CHASSIS_PERMISSION_DENIED, .text = "operators only");
     find();
-    test_wait_until(count(&heard.lost) == 1);
+    test_wait_until(heard.lost == 1);
     assert_int_equal(heard.code, CHASSIS_PERMISSION_DENIED);
     assert_string_equal(heard.text, "make stream 'blueprint': operators only");
 }
@@ -174,7 +153,7 @@ static void the_newest_event_of_ours_is_found_wherever_it_stands(void **state)
                  {1, 5000, 1, 0},       {1, 5000, 4936, 0},   {1, 5000, 4937, 0},
                  {1, 5000, 3000, 0},    {1, 5000, 3000, 7},   {2000, 5000, 2000, 0},
                  {2000, 5000, 4000, 1}, {4990, 5000, 4990, 3}};
-    for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (unsigned i = 0; i < TEST_COUNT(cases); i++) {
         FAKE_LOCKED(
             (events->n = 0, events->purged = cases[i].first - 1, events->read_max = cases[i].page));
         for (unsigned n = 1; n <= cases[i].last; n++) {
@@ -203,7 +182,7 @@ static void changes_are_sent_as_events_of_the_contract(void **state)
 {
     found();
     assert_int_equal(chassis_loop_call(loop, do_publish, NULL), 0);
-    test_wait_until(count(&heard.stored) == 1);
+    test_wait_until(heard.stored == 1);
     const char *published = "";
     for (unsigned i = 0; i < fake_catalyst_stored(catalyst); i++) {
         const struct fake_event *e = &events->at[i];
@@ -226,16 +205,16 @@ static void an_event_that_is_wrong_is_left_out_and_anything_else_is_tried_again(
     found();
     FAKE_LOCKED(events->refuse_type = "unsendable");
     chassis_loop_call(loop, do_publish, NULL);
-    test_wait_until(count(&heard.stored) == 1);
-    assert_int_equal(count(&heard.refused), 1);
+    test_wait_until(heard.stored == 1);
+    assert_int_equal(heard.refused, 1);
     for (unsigned i = 0; i < 3; i++) {
         static const int codes[] = {CHASSIS_NOT_FOUND, CHASSIS_RESOURCE_EXHAUSTED,
                                     CHASSIS_UNAVAILABLE};
         found();
         FAKE_LOCKED(events->refuse_code = codes[i]);
         chassis_loop_call(loop, do_publish, NULL);
-        test_wait_until(count(&heard.lost) == 1);
-        assert_int_equal(count(&heard.stored), 0);
+        test_wait_until(heard.lost == 1);
+        assert_int_equal(heard.stored, 0);
     }
 }
 
@@ -244,17 +223,17 @@ static void a_broken_stream_is_told_once(void **state)
     found();
     fake_script(catalyst, "PublishStream", .code = CHASSIS_UNAVAILABLE);
     chassis_loop_call(loop, do_publish, NULL);
-    test_wait_until(count(&heard.lost) == 1);
+    test_wait_until(heard.lost == 1);
     assert_string_equal(heard.text, "as the test wants");
     fake_unscript(catalyst, "PublishStream");
     fake_script(catalyst, "StreamService/Get", .code = CHASSIS_UNAVAILABLE);
     find();
-    test_wait_until(count(&heard.lost) == 1);
+    test_wait_until(heard.lost == 1);
     fake_unscript(catalyst, "StreamService/Get");
     assert_string_equal(found(), "");
     chassis_loop_call(loop, do_publish, NULL);
-    test_wait_until(count(&heard.stored) == 1);
-    assert_int_equal(count(&heard.lost), 0);
+    test_wait_until(heard.stored == 1);
+    assert_int_equal(heard.lost, 0);
 }
 
 static void after_closing_nothing_is_heard(void **state)
@@ -262,11 +241,9 @@ static void after_closing_nothing_is_heard(void **state)
     for (unsigned i = 0; i < 50; i++) {
         find();
         chassis_loop_call(loop, do_close, NULL);
-        pthread_mutex_lock(&heard.mutex);
         unsigned before = heard.found + heard.lost;
-        pthread_mutex_unlock(&heard.mutex);
         chassis_loop_call(loop, do_close, NULL); /* a turn later */
-        assert_int_equal(count(&heard.found) + count(&heard.lost), before);
+        assert_int_equal(heard.found + heard.lost, before);
     }
     assert_string_equal(found(), "");
 }

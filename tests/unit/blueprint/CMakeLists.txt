@@ -1,20 +1,18 @@
 if(NOT TARGET blueprint_core)
     return()
 endif()
-chassis_test(NAME blueprint-kv-model KIND unit SOURCES kv_model_test.c kv_fixture.c ../replica/array_store.c
+set(model kv_fixture.c ../replica/array_store.c)
+set(node ${model} ../replica/fake_consensus.c)
+chassis_test(NAME blueprint-kv-model KIND unit SOURCES kv_model_test.c ${model}
     DEPS base LIBS blueprint_core)
-chassis_test(NAME blueprint-kv-random KIND unit SOURCES kv_random_test.c kv_fixture.c ../replica/array_store.c
+chassis_test(NAME blueprint-kv-random KIND unit SOURCES kv_random_test.c ${model}
     DEPS base LIBS blueprint_core)
-chassis_test(NAME blueprint-sd-model KIND unit
-    SOURCES sd_model_test.c kv_fixture.c ../replica/array_store.c ../replica/fake_consensus.c
+chassis_test(NAME blueprint-sd-model KIND unit SOURCES sd_model_test.c ${node}
     DEPS base os LIBS blueprint_core)
-chassis_test(NAME blueprint-controllers KIND unit
-    SOURCES controller_test.c kv_fixture.c ../replica/array_store.c ../replica/fake_consensus.c
+chassis_test(NAME blueprint-controllers KIND unit SOURCES controller_test.c world.c ${node}
     DEPS base os auth LIBS blueprint_core)
-chassis_test(NAME blueprint-events KIND unit
-    SOURCES events_test.c kv_fixture.c ../replica/array_store.c ../replica/fake_consensus.c
+chassis_test(NAME blueprint-events KIND unit SOURCES events_test.c world.c ${node}
     DEPS base os auth LIBS blueprint_rpc)
 chassis_test(NAME blueprint-codec KIND unit SOURCES codec_test.c DEPS base LIBS blueprint_core)
-chassis_test(NAME blueprint-kv-limits KIND unit
-    SOURCES kv_limits_test.c kv_fixture.c ../replica/array_store.c ../replica/fake_consensus.c
+chassis_test(NAME blueprint-kv-limits KIND unit SOURCES kv_limits_test.c ${node}
     DEPS base LIBS blueprint_core)

@@ -6,24 +6,27 @@
 #include "base/utf8.h"
 #include "test.h"
 
-#define V(text) chassis_view_str(text)
+#define T(text)                                                                                    \
+    {                                                                                              \
+        (const uint8_t *)(text), sizeof(text) - 1                                                  \
+    }
 
 static const struct bp_kv_compare compares[] = {
     {.target = BP_KV_TARGET_VALUE,
-     .kind = {(const uint8_t *)"kind", 4},
-     .key = {(const uint8_t *)"key", 3},
+     .kind = T("kind"),
+     .key = T("key"),
      .number = 7,
-     .value = {(const uint8_t *)"v", 1}},
+     .value = T("v")},
 };
 static const struct bp_kv_op ops[] = {
     {.type = BP_KV_OP_SET,
-     .kind = {(const uint8_t *)"kind", 4},
-     .key = {(const uint8_t *)"key", 3},
-     .value = {(const uint8_t *)"value\0x", 7},
-     .lease = {(const uint8_t *)"lease", 5},
+     .kind = T("kind"),
+     .key = T("key"),
+     .value = T("value\0x"),
+     .lease = T("lease"),
      .has_expected = true,
      .expected = 300},
-    {.type = BP_KV_OP_GET, .kind = {(const uint8_t *)"kind", 4}, .key = {(const uint8_t *)"k2", 2}},
+    {.type = BP_KV_OP_GET, .kind = T("kind"), .key = T("k2")},
 };
 static const struct bp_kv_result results[] = {
     {.type = BP_KV_OP_GET,
@@ -32,27 +35,20 @@ static const struct bp_kv_result results[] = {
      .created = 8,
      .version = 2,
      .time_ns = -5,
-     .actor = {(const uint8_t *)"me", 2},
-     .value = {(const uint8_t *)"v", 1}},
+     .actor = T("me"),
+     .value = T("v")},
 };
-static const struct bp_sd_metadata metadata[] = {
-    {{(const uint8_t *)"a", 1}, {(const uint8_t *)"b", 1}}};
-static const struct bp_sd_text services[] = {{{(const uint8_t *)"x.Y", 3}},
-                                             {{(const uint8_t *)"z.W", 3}}};
-static const struct bp_sd_seen seen[] = {{{(const uint8_t *)"pid", 3}, 123456789}};
+static const struct bp_sd_metadata metadata[] = {{T("a"), T("b")}};
+static const struct bp_sd_text services[] = {{T("x.Y")}, {T("z.W")}};
+static const struct bp_sd_seen seen[] = {{T("pid"), 123456789}};
 
 #define DETAILS                                                                                    \
     {                                                                                              \
-        .running = 3, .health = 1, .kind = 1, .lat = 1.5f, .lng = -2.25f,                          \
-        .group = {(const uint8_t *)"g", 1}, .address = {(const uint8_t *)"h:1", 3},                \
-        .http_address = {(const uint8_t *)"h:2", 3}, .metadata = {metadata, 1}, .services = {      \
+        .running = 3, .health = 1, .kind = 1, .lat = 1.5f, .lng = -2.25f, .group = T("g"),         \
+        .address = T("h:1"), .http_address = T("h:2"), .metadata = {metadata, 1}, .services = {    \
             services,                                                                              \
             2                                                                                      \
         }                                                                                          \
-    }
-#define T(text)                                                                                    \
-    {                                                                                              \
-        (const uint8_t *)(text), sizeof(text) - 1                                                  \
     }
 #define PROCESS                                                                                    \
     {                                                                                              \
@@ -126,50 +122,28 @@ static const struct {
     {"sd-ask-last-seen", &bp_sd_ask_last_seen_layout, &beats},
     {"sd-last-seen", &bp_sd_last_seen_layout, &last_seen},
 };
-enum { N_GOLDENS = sizeof goldens / sizeof goldens[0] };
+enum { N_GOLDENS = TEST_COUNT(goldens) };
 
-static bool read_file(const char *path, struct chassis_buf *out)
-{
-    FILE *f = fopen(path, "rb");
-    uint8_t room[4096];
-    if (f == NULL) {
-        return false;
-    }
-    chassis_buf_append(out, room, fread(room, 1, sizeof room, f));
-    fclose(f);
-    return true;
-}
-
-static void golden_path(char *path, size_t size, const char *name, unsigned version_number)
+static const char *golden_path(const char *name, unsigned version_number)
 {
     const char *source = getenv("DRAFT_SOURCE");
-    snprintf(path, size, "%s/tests/fuzz/blueprint_codec/corpus/%s.v%u",
-             source != NULL ? source : ".", name, version_number);
+    return test_printf("%s/tests/fuzz/blueprint_codec/corpus/%s.v%u", source != NULL ? source : ".",
+                       name, version_number);
 }
 
 static void messages_keep_their_bytes(void **state)
 {
     for (size_t i = 0; i < N_GOLDENS; i++) {
-        char path[512];
-        struct chassis_buf now = {0}, golden = {0};
-        golden_path(path, sizeof path, goldens[i].name, replica_schema_version(&bp_schema));
+        struct chassis_buf *now = test_buf();
+        const char *path = golden_path(goldens[i].name, replica_schema_version(&bp_schema));
         record_encode(goldens[i].layout, replica_schema_version(&bp_schema), goldens[i].message,
-                      &now);
-        if (!read_file(path, &golden)) {
-            if (getenv("GOLDEN_WRITE") == NULL) {
-                fail_msg("no golden file '%s'", path);
-            }
-            FILE *f = fopen(path, "wb");
-            assert_non_null(f);
-            assert_int_equal(fwrite(now.data, 1, now.len, f), now.len);
-            fclose(f);
-            chassis_buf_append_view(&golden, chassis_buf_view(&now));
+                      now);
+        if (getenv("GOLDEN_WRITE") != NULL && access(path, F_OK) != 0) {
+            test_write_file(path, chassis_buf_view(now));
         }
-        if (!chassis_view_eq(chassis_buf_view(&now), chassis_buf_view(&golden))) {
+        if (!chassis_view_eq(chassis_buf_view(now), test_read_file(path))) {
             fail_msg("the bytes of '%s' changed without a new version", goldens[i].name);
         }
-        chassis_buf_fini(&now);
-        chassis_buf_fini(&golden);
     }
 }
 
@@ -177,21 +151,14 @@ static void golden_files_of_every_version_decode(void **state)
 {
     for (unsigned v = 1; v <= replica_schema_version(&bp_schema); v++) {
         for (size_t i = 0; i < N_GOLDENS; i++) {
-            char path[512];
-            struct chassis_buf golden = {0}, again = {0};
-            struct chassis_arena arena;
+            struct chassis_buf *again = test_buf();
             struct bp_sd_transition room[2]; /* the largest, and more */
-            golden_path(path, sizeof path, goldens[i].name, v);
-            assert_true(read_file(path, &golden));
+            const char *path = golden_path(goldens[i].name, v);
             assert_true(goldens[i].layout->size <= sizeof room);
-            chassis_arena_init(&arena, NULL, 0, 0);
-            assert_int_equal(
-                record_decode(goldens[i].layout, chassis_buf_view(&golden), &arena, room, NULL), 0);
-            record_encode(goldens[i].layout, (uint8_t)v, room, &again);
-            assert_true(chassis_view_eq(chassis_buf_view(&golden), chassis_buf_view(&again)));
-            chassis_arena_fini(&arena);
-            chassis_buf_fini(&golden);
-            chassis_buf_fini(&again);
+            assert_ok(
+                record_decode(goldens[i].layout, test_read_file(path), test_arena(), room, NULL));
+            record_encode(goldens[i].layout, (uint8_t)v, room, again);
+            assert_view_equal(test_read_file(path), chassis_buf_view(again));
         }
     }
 }
@@ -199,36 +166,31 @@ static void golden_files_of_every_version_decode(void **state)
 static void every_cut_and_every_flipped_version_is_refused(void **state)
 {
     for (size_t i = 0; i < N_GOLDENS; i++) {
-        struct chassis_buf bytes = {0};
+        const struct record_layout *layout = goldens[i].layout;
+        struct chassis_buf *bytes = test_buf();
         struct chassis_arena arena;
         struct chassis_error err = {0};
         struct bp_sd_transition room[2];
         chassis_arena_init(&arena, NULL, 0, 1 << 20);
-        record_encode(goldens[i].layout, replica_schema_version(&bp_schema), goldens[i].message,
-                      &bytes);
-        for (size_t len = 0; len < bytes.len; len++) {
+        record_encode(layout, replica_schema_version(&bp_schema), goldens[i].message, bytes);
+        for (size_t len = 0; len < bytes->len; len++) {
             assert_int_equal(
-                record_decode(goldens[i].layout, chassis_view(bytes.data, len), &arena, room, &err),
+                record_decode(layout, chassis_view(bytes->data, len), &arena, room, &err),
                 CHASSIS_MALFORMED);
         }
-        chassis_buf_append_byte(&bytes, 0);
-        assert_int_equal(
-            record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
-            CHASSIS_MALFORMED);
-        bytes.data[0] = (uint8_t)(record_version(goldens[i].layout) + 1);
+        chassis_buf_append_byte(bytes, 0);
+        assert_int_equal(record_decode(layout, chassis_buf_view(bytes), &arena, room, &err),
+                         CHASSIS_MALFORMED);
+        bytes->data[0] = (uint8_t)(record_version(layout) + 1);
         char both[64];
-        snprintf(both, sizeof both, "version %d, this build knows up to %d", bytes.data[0],
-                 bytes.data[0] - 1);
-        assert_int_equal(
-            record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
-            CHASSIS_BAD_VERSION);
-        assert_non_null(strstr(err.text, both));
-        bytes.data[0] = 0;
-        assert_int_equal(
-            record_decode(goldens[i].layout, chassis_buf_view(&bytes), &arena, room, &err),
-            CHASSIS_MALFORMED);
+        snprintf(both, sizeof both, "version %d, this build knows up to %d", bytes->data[0],
+                 bytes->data[0] - 1);
+        assert_error(record_decode(layout, chassis_buf_view(bytes), &arena, room, &err), &err,
+                     CHASSIS_BAD_VERSION, both);
+        bytes->data[0] = 0;
+        assert_int_equal(record_decode(layout, chassis_buf_view(bytes), &arena, room, &err),
+                         CHASSIS_MALFORMED);
         chassis_arena_fini(&arena);
-        chassis_buf_fini(&bytes);
     }
 }
 
@@ -283,10 +245,10 @@ static void text_is_utf8(void **state)
                          "\xf4\x90\x80\x80",
                          "\xff",
                          "a\xe2\x82"};
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(good); i++) {
         assert_true(chassis_utf8_valid(V(good[i])));
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(bad); i++) {
         assert_false(chassis_utf8_valid(V(bad[i])));
     }
     assert_false(chassis_utf8_valid(chassis_view("a\0b", 3)));

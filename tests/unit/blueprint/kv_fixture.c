@@ -14,25 +14,49 @@ void kv_fini(struct kv *kv)
     chassis_arena_fini(&kv->arena);
 }
 
-int kv_apply(struct kv *kv, struct chassis_view command)
+struct chassis_txn *begin_read(struct chassis_store *store)
+{
+    struct chassis_txn *txn = NULL;
+    assert_ok(chassis_store_begin(store, false, &txn, NULL));
+    return txn;
+}
+
+static int apply_entry(struct chassis_store *store, struct chassis_entry entry,
+                       struct chassis_buf *result)
 {
     struct chassis_txn *txn;
-    assert_int_equal(chassis_store_begin(kv->store, true, &txn, NULL), 0);
-    chassis_buf_clear(&kv->result);
-    kv->time_ns += 1000;
-    struct chassis_entry entry = {.time_ns = kv->time_ns, .command = command, .version = 1};
-    int r = replica_apply(&bp_schema, txn, &entry, &kv->result);
-    assert_int_equal(chassis_txn_commit(txn, NULL), 0);
+    assert_ok(chassis_store_begin(store, true, &txn, NULL));
+    chassis_buf_clear(result);
+    entry.version = 1;
+    int r = replica_apply(&bp_schema, txn, &entry, result);
+    assert_ok(chassis_txn_commit(txn, NULL));
     return r;
+}
+
+int apply_command(struct chassis_store *store, struct chassis_entry entry,
+                  const struct record_layout *layout, const void *message,
+                  struct chassis_buf *result)
+{
+    struct chassis_buf command = {0};
+    record_encode(layout, 1, message, &command);
+    entry.command = chassis_buf_view(&command);
+    int r = apply_entry(store, entry, result);
+    chassis_buf_fini(&command);
+    return r;
+}
+
+int kv_apply(struct kv *kv, struct chassis_view command)
+{
+    kv->time_ns += 1000;
+    struct chassis_entry entry = {.time_ns = kv->time_ns, .command = command};
+    return apply_entry(kv->store, entry, &kv->result);
 }
 
 static int apply(struct kv *kv, const struct record_layout *layout, const void *message)
 {
-    struct chassis_buf command = {0};
-    record_encode(layout, 1, message, &command);
-    int r = kv_apply(kv, chassis_buf_view(&command));
-    chassis_buf_fini(&command);
-    return r;
+    kv->time_ns += 1000;
+    struct chassis_entry entry = {.time_ns = kv->time_ns};
+    return apply_command(kv->store, entry, layout, message, &kv->result);
 }
 
 int kv_op(struct kv *kv, const struct bp_kv_op *op)
@@ -43,13 +67,12 @@ int kv_op(struct kv *kv, const struct bp_kv_op *op)
 
 int kv_set(struct kv *kv, const char *key, const char *value)
 {
-    return kv_op(kv, &(struct bp_kv_op){
-                         .type = BP_KV_OP_SET, .kind = V(KIND), .key = V(key), .value = V(value)});
+    return kv_op(kv, &(struct bp_kv_op){SET(key, value)});
 }
 
 int kv_del(struct kv *kv, const char *key)
 {
-    return kv_op(kv, &(struct bp_kv_op){.type = BP_KV_OP_DELETE, .kind = V(KIND), .key = V(key)});
+    return kv_op(kv, &(struct bp_kv_op){DELETE(key)});
 }
 
 int kv_compact(struct kv *kv, uint64_t revision)
@@ -63,21 +86,22 @@ int kv_txn(struct kv *kv, const struct bp_kv_txn *txn)
     return apply(kv, &bp_kv_txn_layout, txn);
 }
 
+void kv_decode_result(struct kv *kv, const struct record_layout *layout, void *ret_result)
+{
+    assert_ok(record_decode(layout, chassis_buf_view(&kv->result), &kv->arena, ret_result, NULL));
+}
+
 struct bp_kv_result kv_result(struct kv *kv)
 {
     struct bp_kv_result result;
-    assert_int_equal(record_decode(&bp_kv_result_layout, chassis_buf_view(&kv->result), &kv->arena,
-                                   &result, NULL),
-                     0);
+    kv_decode_result(kv, &bp_kv_result_layout, &result);
     return result;
 }
 
 struct bp_kv_txn_result kv_txn_result(struct kv *kv)
 {
     struct bp_kv_txn_result result;
-    assert_int_equal(record_decode(&bp_kv_txn_result_layout, chassis_buf_view(&kv->result),
-                                   &kv->arena, &result, NULL),
-                     0);
+    kv_decode_result(kv, &bp_kv_txn_result_layout, &result);
     return result;
 }
 
@@ -88,18 +112,16 @@ const char *kv_refusal(struct kv *kv)
 
 uint64_t kv_revision(struct kv *kv)
 {
-    struct chassis_txn *txn;
-    assert_int_equal(chassis_store_begin(kv->store, false, &txn, NULL), 0);
+    struct chassis_txn *txn = begin_read(kv->store);
     uint64_t revision, floor;
-    assert_int_equal(bp_kv_revisions(txn, &revision, &floor, NULL), 0);
+    assert_ok(bp_kv_revisions(txn, &revision, &floor, NULL));
     chassis_txn_abort(txn);
     return revision;
 }
 
 const char *kv_get(struct kv *kv, const char *key, uint64_t at, int *ret_status)
 {
-    struct chassis_txn *txn;
-    assert_int_equal(chassis_store_begin(kv->store, false, &txn, NULL), 0);
+    struct chassis_txn *txn = begin_read(kv->store);
     struct bp_kv_version v;
     const char *value = NULL;
     int r = bp_kv_get(txn, V(KIND), V(key), at, &v, NULL);
@@ -123,11 +145,10 @@ static int add(const struct bp_kv_version *v, void *data)
 
 const char *kv_list(struct kv *kv, const char *prefix, uint64_t at)
 {
-    struct chassis_txn *txn;
-    assert_int_equal(chassis_store_begin(kv->store, false, &txn, NULL), 0);
+    struct chassis_txn *txn = begin_read(kv->store);
     struct chassis_buf out = {0};
     struct bp_kv_range range = {.kind = V(KIND), .prefix = V(prefix), .at_revision = at};
-    assert_int_equal(bp_kv_list(txn, &range, add, &out, NULL), 0);
+    assert_ok(bp_kv_list(txn, &range, add, &out, NULL));
     chassis_txn_abort(txn);
     const char *text = chassis_arena_strndup(&kv->arena, out.data, out.len);
     chassis_buf_fini(&out);
@@ -137,7 +158,7 @@ const char *kv_list(struct kv *kv, const char *prefix, uint64_t at)
 void kv_lease(struct kv *kv, const char *lease, bool grant)
 {
     struct chassis_txn *txn;
-    assert_int_equal(chassis_store_begin(kv->store, true, &txn, NULL), 0);
+    assert_ok(chassis_store_begin(kv->store, true, &txn, NULL));
     struct replica_change change;
     replica_change_begin(&change, txn, &bp_meta,
                          &(struct chassis_entry){.time_ns = kv->time_ns, .version = 1},
@@ -148,7 +169,7 @@ void kv_lease(struct kv *kv, const char *lease, bool grant)
         bp_kv_lease_revoke(&change, V(lease));
     }
     replica_change_end(&change);
-    assert_int_equal(chassis_txn_commit(txn, NULL), 0);
+    assert_ok(chassis_txn_commit(txn, NULL));
 }
 
 void with_defaults(const struct chassis_config_key *table, void *options)

@@ -8,8 +8,18 @@
 #include "blueprint/key_value/model.h"
 #include "test.h"
 
-#define V(text) chassis_view_str(text)
-#define KIND    "type.googleapis.com/core.registry.key_value.v1.Value"
+#define KIND "type.googleapis.com/core.registry.key_value.v1.Value"
+
+/* The fields of a struct bp_kv_op. */
+#define SET(k, v) .type = BP_KV_OP_SET, .kind = V(KIND), .key = V(k), .value = V(v)
+#define GET(k)    .type = BP_KV_OP_GET, .kind = V(KIND), .key = V(k)
+#define DELETE(k) .type = BP_KV_OP_DELETE, .kind = V(KIND), .key = V(k)
+
+struct chassis_txn *begin_read(struct chassis_store *store);
+/* Applies a command in a transaction of its own, and returns its status. */
+int apply_command(struct chassis_store *store, struct chassis_entry entry,
+                  const struct record_layout *layout, const void *message,
+                  struct chassis_buf *result);
 
 struct kv {
     struct chassis_store *store;
@@ -27,6 +37,7 @@ int kv_del(struct kv *kv, const char *key);
 int kv_op(struct kv *kv, const struct bp_kv_op *op);
 int kv_compact(struct kv *kv, uint64_t revision);
 int kv_txn(struct kv *kv, const struct bp_kv_txn *txn);
+void kv_decode_result(struct kv *kv, const struct record_layout *layout, void *ret_result);
 struct bp_kv_result kv_result(struct kv *kv);
 struct bp_kv_txn_result kv_txn_result(struct kv *kv);
 /* Text of the last refusal. */

@@ -103,8 +103,8 @@ static void step_txn(struct chassis_prng *p, struct reference *r, struct kv *one
         writes |= set || now->live[keys[i]];
     }
     struct bp_kv_txn txn = {V("r"), {&compare, 1}, {ops, n}, {NULL, 0}};
-    assert_int_equal(kv_txn(one, &txn), 0);
-    assert_int_equal(kv_txn(two, &txn), 0);
+    assert_ok(kv_txn(one, &txn));
+    assert_ok(kv_txn(two, &txn));
     bool succeeded = now->live[c] == want;
     assert_int_equal(kv_txn_result(one).succeeded, succeeded);
     if (!succeeded || !writes) {
@@ -122,15 +122,14 @@ static void step_txn(struct chassis_prng *p, struct reference *r, struct kv *one
 
 static void check_at(struct kv *kv, const struct reference *r, uint64_t at)
 {
-    struct chassis_txn *txn;
-    assert_int_equal(chassis_store_begin(kv->store, false, &txn, NULL), 0);
+    struct chassis_txn *txn = begin_read(kv->store);
     for (unsigned k = 0; k < KEYS; k++) {
         struct bp_kv_version v;
         int status = bp_kv_get(txn, V(KIND), V(key_name(k)), at, &v, NULL);
         const struct state *s = &r->at[at];
         assert_int_equal(status, s->live[k] ? 0 : CHASSIS_NOT_FOUND);
         if (status == 0) {
-            assert_true(chassis_view_eq(v.value, V(s->value[k])));
+            assert_view_text(v.value, s->value[k]);
             assert_int_equal(v.at.revision, s->changed[k]);
             assert_int_equal(v.created, s->created[k]);
             assert_int_equal(v.version, s->version[k]);
@@ -158,15 +157,15 @@ static void run_seed(uint64_t seed)
     struct kv one, two;
     struct chassis_prng p;
     struct reference *r = calloc(1, sizeof *r);
-    struct chassis_buf a = {0}, b = {0};
+    struct chassis_buf *a = test_buf(), *b = test_buf();
     chassis_prng_init(&p, seed);
     kv_init(&one);
     kv_init(&two);
     for (unsigned i = 0; i < STEPS; i++) {
         if (chassis_prng_chance(&p, 0.02) && r->revision > r->floor) {
             uint64_t to = r->floor + 1 + chassis_prng_below(&p, r->revision - r->floor);
-            assert_int_equal(kv_compact(&one, to), 0);
-            assert_int_equal(kv_compact(&two, to), 0);
+            assert_ok(kv_compact(&one, to));
+            assert_ok(kv_compact(&two, to));
             r->floor = to;
         } else if (chassis_prng_chance(&p, 0.2)) {
             step_txn(&p, r, &one, &two);
@@ -187,11 +186,9 @@ static void run_seed(uint64_t seed)
         check_at(&one, r, at);
         check_list(&one, r, at, "");
     }
-    array_store_dump(one.store, &a);
-    array_store_dump(two.store, &b);
-    assert_true(chassis_view_eq(chassis_buf_view(&a), chassis_buf_view(&b)));
-    chassis_buf_fini(&a);
-    chassis_buf_fini(&b);
+    array_store_dump(one.store, a);
+    array_store_dump(two.store, b);
+    assert_view_equal(chassis_buf_view(a), chassis_buf_view(b));
     kv_fini(&one);
     kv_fini(&two);
     free(r);
