@@ -46,84 +46,55 @@ static void break_watch_after(int revision)
 
 static void set_sends_text_lease_and_expectation(void **state)
 {
-    struct run r = ASK("kv", "set", "color", "blue", "--lease", "pid-1", "--expect", "7");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_string_equal(r.out, "color  revision 8\n");
+    RUN_OK("kv", "set", "color", "blue", "--lease", "pid-1", "--expect", "7");
+    assert_string_equal(ran.out, "color  revision 8\n");
     assert_string_equal(fake_last(blueprint, "Set", "key"), "color");
     assert_string_equal(fake_last(blueprint, "Set", "value"), TEXT("blue"));
     assert_string_equal(fake_last(blueprint, "Set", "lease"), "pid-1");
     assert_string_equal(fake_last(blueprint, "Set", "expectedRevision"), "7");
-    ASK("kv", "set", "color", "blue");
+    RUN("kv", "set", "color", "blue");
     assert_string_equal(fake_last(blueprint, "Set", "expectedRevision"), "");
+}
+
+/* The argument that names a file with these bytes. */
+static const char *file_with(const char *bytes, size_t len)
+{
+    return test_printf("@%s", test_write_file(test_path("file"), chassis_view(bytes, len)));
 }
 
 static void set_reads_files(void **state)
 {
-    char dir[256], file[300], argument[304];
-    test_tmpdir(dir);
-    snprintf(file, sizeof file, "%s/value", dir);
-    snprintf(argument, sizeof argument, "@%s", file);
-    FILE *f = fopen(file, "w");
-    fputs("from a file", f);
-    fclose(f);
-    struct run r = ASK("kv", "set", "color", argument);
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("kv", "set", "color", file_with("from a file", 11));
     assert_contains(fake_last(blueprint, "Set", "value"), "from a file");
-    r = ASK("kv", "set", "color", "@/no/such/file");
-    assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "/no/such/file");
-    test_rmtree(dir);
-}
-
-static const char *file_with(const char *bytes, size_t len)
-{
-    static char argument[300];
-    static char dir[256];
-    if (dir[0] != '\0') {
-        test_rmtree(dir);
-    }
-    dir[0] = '\0';
-    if (bytes == NULL) {
-        return NULL;
-    }
-    test_tmpdir(dir);
-    snprintf(argument, sizeof argument, "@%s/file", dir);
-    FILE *f = fopen(argument + 1, "w");
-    assert_non_null(f);
-    assert_int_equal(fwrite(bytes, 1, len, f), len);
-    fclose(f);
-    return argument;
+    RUN("kv", "set", "color", "@/no/such/file");
+    assert_exit(DCTL_USAGE, "/no/such/file");
 }
 
 static void a_value_that_is_no_text_is_refused_unless_bytes_are_meant(void **state)
 {
     const char *latin1 = file_with("caf\xe9", 4);
-    char txn[400];
-    snprintf(txn, sizeof txn, "set k %s", latin1);
-    for (int i = 0; i < 4; i++) {
-        struct run r = i == 0   ? ASK("kv", "set", "k", latin1)
-                       : i == 1 ? ASK("kv", "cas", "k", "7", latin1)
-                       : i == 2 ? ASK("kv", "set", "k", "caf\xe9")
-                                : ASK("kv", "txn", "--then", txn);
-        assert_int_equal(r.exit, DCTL_USAGE);
-        assert_contains(r.err, "--bytes");
+    const char *const commands[][6] = {{"kv", "set", "k", latin1},
+                                       {"kv", "cas", "k", "7", latin1},
+                                       {"kv", "set", "k", "caf\xe9"},
+                                       {"kv", "txn", "--then", test_printf("set k %s", latin1)}};
+    for (size_t i = 0; i < TEST_COUNT(commands); i++) {
+        run_dctl(commands[i]);
+        assert_exit(DCTL_USAGE, "--bytes");
         assert_int_equal(fake_calls(blueprint, "Set") + fake_calls(blueprint, "Txn"), 0);
     }
-    struct run r = ASK("kv", "set", "k", latin1, "--bytes");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("kv", "set", "k", latin1, "--bytes");
     assert_string_equal(fake_last(blueprint, "Set", "value"), BYTES("Y2Fm6Q=="));
-    file_with(NULL, 0);
 }
 
 static void a_value_comes_back_byte_for_byte(void **state)
 {
     fake_script(blueprint, "Get", .when = "BytesValue", .reply = "{'value':" BYTES("R0lG/w==") "}");
-    struct run r = ASK("kv", "get", "color", "--raw");
-    assert_string_equal(r.out, "two\nlines");
-    r = ASK("kv", "get", "logo", "--bytes", "--raw");
-    assert_string_equal(r.out, "GIF\xff");
-    r = ASK("kv", "get", "logo", "--bytes");
-    assert_string_equal(r.out, "R0lG/w==\n");
+    RUN("kv", "get", "color", "--raw");
+    assert_string_equal(ran.out, "two\nlines");
+    RUN("kv", "get", "logo", "--bytes", "--raw");
+    assert_string_equal(ran.out, "GIF\xff");
+    RUN("kv", "get", "logo", "--bytes");
+    assert_string_equal(ran.out, "R0lG/w==\n");
 }
 
 static void what_others_wrote_gives_no_orders_to_a_terminal(void **state)
@@ -131,10 +102,10 @@ static void what_others_wrote_gives_no_orders_to_a_terminal(void **state)
     fake_blueprint_put(blueprint, "rude", "\\u001b[2Jgone");
     fake_script(blueprint, "Get", .when = "stale", .code = CHASSIS_NOT_FOUND,
                 .text = "\033]0;owned\a\033[2Jgone");
-    struct run r = ASK("kv", "get", "rude", "--stale");
-    assert_string_equal(r.err, "dctl: \\x1b]0;owned\\x07\\x1b[2Jgone\n");
-    r = ASK("kv", "get", "rude"); /* not a terminal: as it is */
-    assert_string_equal(r.out, "\033[2Jgone\n");
+    RUN("kv", "get", "rude", "--stale");
+    assert_string_equal(ran.err, "dctl: \\x1b]0;owned\\x07\\x1b[2Jgone\n");
+    RUN("kv", "get", "rude"); /* not a terminal: as it is */
+    assert_string_equal(ran.out, "\033[2Jgone\n");
     char shown[64] = "";
     int master = posix_openpt(O_RDWR | O_NOCTTY);
     assert_true(master >= 0 && grantpt(master) == 0 && unlockpt(master) == 0);
@@ -150,21 +121,17 @@ static void what_others_wrote_gives_no_orders_to_a_terminal(void **state)
 
 static void a_number_below_zero_is_a_value(void **state)
 {
-    struct run r = ASK("kv", "set", "t", "-5");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("kv", "set", "t", "-5");
     assert_string_equal(fake_last(blueprint, "Set", "value"), TEXT("-5"));
 }
 
 static void an_endpoint_may_be_written_as_a_url(void **state)
 {
-    char url[128];
-    snprintf(url, sizeof url, "http://%s/", endpoint);
-    struct run r = ASK("kv", "get", "color", "--endpoint", url);
-    assert_int_equal(r.exit, DCTL_OK);
-    r = ASK("kv", "get", "color", "--endpoint", "https://localhost:1");
-    assert_contains(r.err, "needs --ca");
-    r = ASK("kv", "get", "color", "--endpoint", "http://localhost:1/x");
-    assert_contains(r.err, "HOST:PORT is expected");
+    RUN_OK("kv", "get", "color", "--endpoint", test_printf("http://%s/", endpoint));
+    RUN("kv", "get", "color", "--endpoint", test_printf("https://%s", dead_address()));
+    assert_contains(ran.err, "needs --ca");
+    RUN("kv", "get", "color", "--endpoint", test_printf("http://%s/x", dead_address()));
+    assert_contains(ran.err, "HOST:PORT is expected");
 }
 
 static void json_is_read_however_it_was_saved(void **state)
@@ -181,36 +148,32 @@ static void json_is_read_however_it_was_saved(void **state)
         {"\xef\xbb\xbf\r\n", 5, "an empty message is {}"},
         {"{\"name\":\"caf\xe9\"}", 15, ":1: the byte 0xe9 is not UTF-8"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         const char *file = file_with(cases[i].bytes, cases[i].len);
-        struct run r = ASK("call", "ClusterService/Transfer", "-d", file);
-        assert_int_equal(r.exit, cases[i].says == NULL ? DCTL_OK : DCTL_FAILED);
-        assert_contains(r.err, cases[i].says != NULL ? cases[i].says : "");
+        RUN("call", "ClusterService/Transfer", "-d", file);
+        assert_exit(cases[i].says == NULL ? DCTL_OK : DCTL_FAILED,
+                    cases[i].says != NULL ? cases[i].says : "");
     }
-    file_with(NULL, 0);
 }
 
 static void cas_that_fails_exits_with_1_and_names_the_revision(void **state)
 {
-    struct run r = ASK("kv", "cas", "color", "3", "red");
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.err, "revision 7");
-    r = ASK("kv", "cas", "color", "7", "red");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN("kv", "cas", "color", "3", "red");
+    assert_exit(DCTL_FAILED, "revision 7");
+    RUN_OK("kv", "cas", "color", "7", "red");
 }
 
 static void get_prints_the_text_alone(void **state)
 {
-    struct run r = ASK("kv", "get", "color");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_string_equal(r.out, "two\nlines\n");
-    r = ASK("kv", "get", "color", "-o", "json");
-    assert_contains(r.out, "\"value\": \"two\\nlines\"");
-    assert_contains(r.out, "\"revision\": 7");
-    assert_contains(r.out, "\"actor\": \"tester\"");
-    r = ASK("kv", "get", "absent");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    assert_string_equal(r.out, "");
+    RUN_OK("kv", "get", "color");
+    assert_string_equal(ran.out, "two\nlines\n");
+    RUN("kv", "get", "color", "-o", "json");
+    assert_contains(ran.out, "\"value\": \"two\\nlines\"");
+    assert_contains(ran.out, "\"revision\": 7");
+    assert_contains(ran.out, "\"actor\": \"tester\"");
+    RUN("kv", "get", "absent");
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
+    assert_string_equal(ran.out, "");
 }
 
 static void list_walks_all_pages_and_stops_at_the_limit(void **state)
@@ -221,13 +184,12 @@ static void list_walks_all_pages_and_stops_at_the_limit(void **state)
     }
     fake_script(blueprint, "List", .times = 1, /* a map has no order */
                 .reply = "{'values':{'key1':{},'key0':{}},'nextPageToken':'key1'}");
-    struct run r = ASK("kv", "list", "--keys", "--page", "2");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("kv", "list", "--keys", "--page", "2");
     assert_int_equal(fake_calls(blueprint, "List"), 3);
-    assert_string_equal(r.out, "KEY\nkey0\nkey1\nkey2\nkey3\nkey4\n");
+    assert_string_equal(ran.out, "KEY\nkey0\nkey1\nkey2\nkey3\nkey4\n");
     fake_clear_log(blueprint);
-    r = ASK("kv", "list", "--keys", "--page", "2", "-n", "3");
-    assert_string_equal(r.out, "KEY\nkey0\nkey1\nkey2\n");
+    RUN("kv", "list", "--keys", "--page", "2", "-n", "3");
+    assert_string_equal(ran.out, "KEY\nkey0\nkey1\nkey2\n");
     assert_int_equal(fake_calls(blueprint, "List"), 2);
     assert_string_equal(fake_last(blueprint, "List", "limit"), "1");
 }
@@ -237,38 +199,35 @@ static void watch_goes_on_after_the_last_change_it_showed(void **state)
     for (int revision = 102; revision >= 100; revision--) {
         break_watch_after(revision);
     }
-    struct run r = ASK("kv", "watch", "-n", "3", "-o", "json");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("kv", "watch", "-n", "3", "-o", "json");
     assert_int_equal(fake_calls(blueprint, WATCH), 3);
     assert_string_equal(fake_field(blueprint, WATCH, 0, "startRevision"), "");
     assert_string_equal(fake_field(blueprint, WATCH, 1, "startRevision"), "101");
     assert_string_equal(fake_field(blueprint, WATCH, 2, "startRevision"), "102");
-    assert_contains(r.out, "\"key\":\"k100\"");
-    assert_contains(r.out, "\"key\":\"k101\"");
-    assert_contains(r.out, "\"key\":\"k102\"");
-    assert_int_equal(lines_of(r.out), 3);
+    assert_contains(ran.out, "\"key\":\"k100\"");
+    assert_contains(ran.out, "\"key\":\"k101\"");
+    assert_contains(ran.out, "\"key\":\"k102\"");
+    assert_int_equal(lines_of(ran.out), 3);
 }
 
 static void txn_sends_what_was_said_in_words(void **state)
 {
     fake_script(blueprint, "Txn", .reply = "{'succeeded':true,'revision':12}");
-    struct run r = ASK("kv", "txn", "--if", "a exists", "--if", "b value x y", "--then",
-                       "set c some text", "--then", "get a", "--else", "del c", "-o", "json");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("kv", "txn", "--if", "a exists", "--if", "b value x y", "--then", "set c some text",
+           "--then", "get a", "--else", "del c", "-o", "json");
     static const char *const ends[] = {"compare.1", "compare.2", "success.1",
                                        "success.2", "failure.0", "failure.1"};
     for (int i = 0; i < 6; i++) { /* the last of each list, and none behind it */
         assert_int_equal(fake_last(blueprint, "Txn", ends[i])[0] != '\0', i % 2 == 0);
     }
     assert_string_equal(fake_last(blueprint, "Txn", "success.0.set.key"), "c");
-    assert_contains(r.out, "\"succeeded\": true");
+    assert_contains(ran.out, "\"succeeded\": true");
 }
 
 static void del_names_the_record(void **state)
 {
-    struct run r = ASK("kv", "del", "color", "-o", "yaml");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "key: color\nrevision: 8\n");
+    RUN_OK("kv", "del", "color", "-o", "yaml");
+    assert_contains(ran.out, "key: color\nrevision: 8\n");
 }
 
 static void status_has_the_keys_scripts_rely_on(void **state)
@@ -280,19 +239,18 @@ static void status_has_the_keys_scripts_rely_on(void **state)
         "{'id':2,'name':'n2','role':'ROLE_FOLLOWER'}]}",
         endpoint);
     fake_script(blueprint, "Status", .reply = status);
-    struct run r = ASK("cluster", "status", "-o", "json");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "\"leader\": \"n1\"");
+    RUN_OK("cluster", "status", "-o", "json");
+    assert_contains(ran.out, "\"leader\": \"n1\"");
     char node[256];
     snprintf(node, sizeof node,
              "\"id\": \"n1\",\n      \"address\": \"%s\",\n      \"role\": \"leader\",\n"
              "      \"pid\": 42,\n      \"applied\": 77,\n      \"rss_bytes\": 1048576",
              endpoint);
-    assert_contains(r.out, node);
-    assert_contains(r.out, "\"role\": \"unreachable\"");
-    r = ASK("cluster", "transfer", "n2");
+    assert_contains(ran.out, node);
+    assert_contains(ran.out, "\"role\": \"unreachable\"");
+    RUN("cluster", "transfer", "n2");
     assert_string_equal(fake_last(blueprint, "Transfer", "name"), "n2");
-    assert_string_equal(r.out, "n2 leads\n");
+    assert_string_equal(ran.out, "n2 leads\n");
 }
 
 /* "back", then "up". */
@@ -307,92 +265,72 @@ static void serve_backup(bool whole, uint32_t damage)
 
 static void a_backup_has_its_name_only_when_it_is_whole(void **state)
 {
-    char dir[256], file[300], text[16] = "";
-    test_tmpdir(dir);
-    snprintf(file, sizeof file, "%s/state", dir);
+    const char *file = test_path("state");
     serve_backup(true, 1);
-    struct run r = ASK("cluster", "backup", file);
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.err, "checksum");
+    RUN("cluster", "backup", file);
+    assert_exit(DCTL_FAILED, "checksum");
     assert_int_not_equal(access(file, F_OK), 0);
     serve_backup(false, 0);
-    r = ASK("cluster", "backup", file);
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.err, "4 of 6 bytes");
+    RUN("cluster", "backup", file);
+    assert_exit(DCTL_FAILED, "4 of 6 bytes");
     assert_int_not_equal(access(file, F_OK), 0);
     serve_backup(true, 0);
-    r = ASK("cluster", "backup", file);
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "bytes  6");
-    FILE *f = fopen(file, "r");
-    assert_non_null(f);
-    assert_int_equal(fread(text, 1, sizeof text, f), 6);
-    fclose(f);
-    assert_string_equal(text, "backup");
-    r = ASK("cluster", "backup", file); /* never over an older one */
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.err, "exists");
-    test_rmtree(dir);
+    RUN_OK("cluster", "backup", file);
+    assert_contains(ran.out, "bytes  6");
+    assert_view_text(test_read_file(file), "backup");
+    RUN("cluster", "backup", file); /* never over an older one */
+    assert_exit(DCTL_FAILED, "exists");
 }
 
 static void services_are_listed_and_found(void **state)
 {
-    struct run r = ASK("services", "list");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "platform  running  healthy");
-    r = ASK("services", "get", "nobody");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    assert_contains(r.err, "'nobody'");
-    r = ASK("services", "list", "--name", "a", "--group", "b");
-    assert_int_equal(r.exit, DCTL_USAGE);
+    RUN_OK("services", "list");
+    assert_contains(ran.out, "platform  running  healthy");
+    RUN("services", "get", "nobody");
+    assert_exit(DCTL_NOT_FOUND, "'nobody'");
+    RUN("services", "list", "--name", "a", "--group", "b");
+    assert_int_equal(ran.exit, DCTL_USAGE);
 }
 
 static void call_reaches_a_server_by_its_registered_name(void **state)
 {
     fake_blueprint_process(blueprint, "dead", "p2", endpoint, FAKE_DISCONNECTED);
-    struct run r = ASK("call", "KeyValueService/Get", "-d", GET("color"), "--service", "platform",
-                       "-o", "yaml");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "data: \"two\\nlines\"");
-    r = ASK("call", "KeyValueService/Get", "-d", GET("color"), "--through", endpoint, "--service",
-            "platform");
-    assert_int_equal(r.exit, DCTL_OK);
-    r = ASK("call", "KeyValueService/Get", "-d", GET("color"), "--through", "127.0.0.1:1");
-    assert_int_equal(r.exit, DCTL_UNAVAILABLE);
-    r = ASK("call", "KeyValueService/Get", "--service", "nobody");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    r = ASK("call", "KeyValueService/Get", "--service", "dead");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    assert_contains(r.err, "no running process of 'dead'");
+    RUN_OK("call", "KeyValueService/Get", "-d", GET("color"), "--service", "platform", "-o",
+           "yaml");
+    assert_contains(ran.out, "data: \"two\\nlines\"");
+    RUN_OK("call", "KeyValueService/Get", "-d", GET("color"), "--through", endpoint, "--service",
+           "platform");
+    RUN("call", "KeyValueService/Get", "-d", GET("color"), "--through", dead_address());
+    assert_int_equal(ran.exit, DCTL_UNAVAILABLE);
+    RUN("call", "KeyValueService/Get", "--service", "nobody");
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
+    RUN("call", "KeyValueService/Get", "--service", "dead");
+    assert_exit(DCTL_NOT_FOUND, "no running process of 'dead'");
 }
 
 static void an_instance_that_is_gone_is_passed_over(void **state)
 {
-    char instances[160];
-    snprintf(instances, sizeof instances, "127.0.0.1:1,127.0.0.1:2,%s", endpoint);
-    struct run r = ASK("call", "KeyValueService/Get", "-d", GET("color"), "--endpoint", instances);
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("call", "KeyValueService/Get", "-d", GET("color"), "--endpoint",
+           test_printf("%s,%s,%s", dead_address(), dead_address(), endpoint));
 }
 
 static void call_shows_streams_and_the_status_they_end_with(void **state)
 {
     break_watch_after(5);
-    struct run r = ASK("call", "KeyValueService/Watch", "-d", "{\"startRevision\":5}");
-    assert_int_equal(r.exit, DCTL_UNAVAILABLE);
-    assert_contains(r.out, "\"key\":\"k5\"");
+    RUN("call", "KeyValueService/Watch", "-d", "{\"startRevision\":5}");
+    assert_int_equal(ran.exit, DCTL_UNAVAILABLE);
+    assert_contains(ran.out, "\"key\":\"k5\"");
     assert_string_equal(fake_last(blueprint, WATCH, "startRevision"), "5");
-    assert_contains(r.err, "UNAVAILABLE: going away");
-    r = ASK("call", "KeyValueService/Get", "-d", GET("absent"));
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    r = ASK("call", "KeyValueService/Get", "-d", "{\"key\":\"a\"}{\"key\":\"b\"}");
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.err, "takes one request, not 2");
-    r = ASK("call", "Service/Get", "-d", "{}");
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.err, "write more of it");
-    r = ASK("call", "--list", "cluster");
-    assert_contains(r.out, "draft.cluster.v1.ClusterService/Peer");
-    assert_contains(r.out, "bidi stream");
+    assert_contains(ran.err, "UNAVAILABLE: going away");
+    RUN("call", "KeyValueService/Get", "-d", GET("absent"));
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
+    RUN("call", "KeyValueService/Get", "-d", "{\"key\":\"a\"}{\"key\":\"b\"}");
+    assert_exit(DCTL_FAILED, "takes one request, not 2");
+    RUN("call", "Service/Get", "-d", "{}");
+    assert_exit(DCTL_FAILED, "write more of it");
+    RUN("call", "--list", "cluster");
+    assert_contains(ran.out, "draft.cluster.v1.ClusterService/Peer");
+    assert_contains(ran.out, "bidi stream");
 }
 
 int main(void)
@@ -420,5 +358,5 @@ int main(void)
         TEST(an_instance_that_is_gone_is_passed_over),
         TEST(call_shows_streams_and_the_status_they_end_with),
     };
-    return cmocka_run_group_tests_name("dctl commands", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("dctl commands", tests, test_dir_setup, test_dir_teardown);
 }

@@ -58,46 +58,45 @@ static const char *published(void)
 
 static void produce_publishes_data_of_a_type_given_by_options(void **state)
 {
-    struct run r = ASK("events", "produce", "--type", "order.placed", "--source", "/shop", "--id",
-                       "7", "--subject", "eu", "{\"amount\":5}", "--stream", "orders");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "produce", "--type", "order.placed", "--source", "/shop", "--id", "7",
+           "--subject", "eu", "{\"amount\":5}", "--stream", "orders");
     assert_string_equal(published(), "/shop|7|order.placed|eu|{\"amount\":5}\n");
     assert_sent("PublishStream", "stream", "orders");
-    assert_contains(r.out, "SEQUENCE");
-    assert_contains(r.out, "7 ");
+    assert_contains(ran.out, "SEQUENCE");
+    assert_contains(ran.out, "7 ");
 }
 
 static void produce_reads_whole_events_and_what_consume_prints(void **state)
 {
-    struct run r = ASK(
-        "events", "produce", "-o", "json", "-d",
-        "{\"specversion\":\"1.0\",\"id\":\"a\",\"source\":\"/s\",\"type\":\"t\",\"subject\":"
-        "\"x\",\"datacontenttype\":\"text/plain\",\"data\":\"plain\"}",
-        "-d",
-        "[{\"id\":\"b\",\"source\":\"/s\",\"type\":\"t\",\"data\":[1,2]},"
-        "{\"id\":\"c\",\"source\":\"/s\",\"type\":\"t\"}]",
-        "-d",
-        "{\"sequence\":9,\"time\":null,\"event\":{\"id\":\"d\",\"source\":\"/s\",\"type\":\"t\","
-        "\"data\":\"text\"}}");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "produce", "-o", "json", "-d",
+           "{\"specversion\":\"1.0\",\"id\":\"a\",\"source\":\"/s\",\"type\":\"t\",\"subject\":"
+           "\"x\",\"datacontenttype\":\"text/plain\",\"data\":\"plain\"}",
+           "-d",
+           "[{\"id\":\"b\",\"source\":\"/s\",\"type\":\"t\",\"data\":[1,2]},"
+           "{\"id\":\"c\",\"source\":\"/s\",\"type\":\"t\"}]",
+           "-d",
+           "{\"sequence\":9,\"time\":null,\"event\":{\"id\":\"d\",\"source\":\"/s\",\"type\":\"t\","
+           "\"data\":\"text\"}}");
     assert_string_equal(published(), "/s|a|t|x|plain\n/s|b|t||[1,2]\n/s|c|t||\n"
                                      "/s|d|t||\"text\"\n");
-    assert_int_equal(lines_of(r.out), 4);
-    assert_contains(r.out, "{\"id\":\"d\",\"sequence\":4,\"accepted\":1,");
+    assert_int_equal(lines_of(ran.out), 4);
+    assert_contains(ran.out, "{\"id\":\"d\",\"sequence\":4,\"accepted\":1,");
 }
 
 /* dctl events produce, with these bytes as its standard input. */
-static struct run produce(const char *bytes, size_t len, const char *type)
+static void produce(const char *bytes, size_t len, const char *type)
 {
     FILE *before = stdin;
     FILE *input = len != 0 ? fmemopen((void *)(uintptr_t)bytes, len, "r") : fopen("/dev/null", "r");
     assert_non_null(input);
     stdin = input;
-    struct run r = type != NULL ? ASK("events", "produce", "--id", "i", "--type", type)
-                                : ASK("events", "produce");
+    if (type != NULL) {
+        RUN("events", "produce", "--id", "i", "--type", type);
+    } else {
+        RUN("events", "produce");
+    }
     stdin = before;
     fclose(input);
-    return r;
 }
 
 static void produce_reads_lines_however_they_were_saved(void **state)
@@ -113,68 +112,58 @@ static void produce_reads_lines_however_they_were_saved(void **state)
                   {old_mac, sizeof old_mac - 1},
                   {wide, sizeof wide - 2},
                   {wide + 1, sizeof wide - 4}}; /* without a mark */
-    for (size_t i = 0; i < sizeof inputs / sizeof inputs[0]; i++) {
-        struct run r = produce(inputs[i].bytes, inputs[i].len, NULL);
-        if (r.exit != DCTL_OK) {
-            fail_msg("input %zu: %s", i, r.err);
+    for (size_t i = 0; i < TEST_COUNT(inputs); i++) {
+        produce(inputs[i].bytes, inputs[i].len, NULL);
+        if (ran.exit != DCTL_OK) {
+            fail_msg("input %zu: %s", i, ran.err);
         }
         assert_string_equal(published(), "/s|a|t||1\n/s|b|t||1\n");
     }
 #undef EVENT
     static const char data[] = "\xef\xbb\xbf{\"n\":1}\n";
-    assert_int_equal(produce(data, sizeof data - 1, "t").exit, DCTL_OK);
+    produce(data, sizeof data - 1, "t");
+    assert_int_equal(ran.exit, DCTL_OK);
     assert_string_equal(published(), "/dctl|i|t||{\"n\":1}\n");
 }
 
 static void produce_of_nothing_is_an_error(void **state)
 {
     for (int i = 0; i < 3; i++) {
-        struct run r = produce("\n\n", i == 2 ? 2 : 0, i == 1 ? "t" : NULL);
-        assert_int_equal(r.exit, DCTL_USAGE);
-        assert_contains(r.err, "no event: standard input is empty");
+        produce("\n\n", i == 2 ? 2 : 0, i == 1 ? "t" : NULL);
+        assert_exit(DCTL_USAGE, "no event: standard input is empty");
     }
-    struct run r = ASK("events", "produce", "--type", "t", "-d", "");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "produce", "--type", "t", "-d", "");
     assert_int_equal(fake_catalyst_stored(catalyst), 1);
 }
 
 static void data_that_was_meant_to_be_json_is_not_published_as_text(void **state)
 {
-    struct run r = ASK("events", "produce", "--type", "t", "{\"n\": 1,}");
-    assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "JSON line 1, column 9: ");
-    assert_contains(r.err, "--content-type text/plain");
-    r = produce("{\n  \"n\": 1\n}\n", 13, "t"); /* three lines, no three events */
-    assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "-d - reads several lines as one value");
-    r = ASK("events", "produce", "--type", "t", "@/dev/null");
-    assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "'@/dev/null' is empty");
+    RUN("events", "produce", "--type", "t", "{\"n\": 1,}");
+    assert_exit(DCTL_USAGE, "JSON line 1, column 9: ");
+    assert_contains(ran.err, "--content-type text/plain");
+    produce("{\n  \"n\": 1\n}\n", 13, "t"); /* three lines, no three events */
+    assert_exit(DCTL_USAGE, "-d - reads several lines as one value");
+    RUN("events", "produce", "--type", "t", "@/dev/null");
+    assert_exit(DCTL_USAGE, "'@/dev/null' is empty");
     assert_int_equal(fake_catalyst_stored(catalyst), 0);
-    r = ASK("events", "produce", "--type", "t", "{name}", "--content-type", "text/plain");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "produce", "--type", "t", "{name}", "--content-type", "text/plain");
 }
 
 static void data_that_is_no_text_needs_its_content_type(void **state)
 {
-    struct run r = ASK("events", "produce", "--type", "t", "caf\xe9");
-    assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "--content-type");
-    r = ASK("events", "produce", "--type", "t", "caf\xe9", "--content-type",
-            "text/plain; charset=latin1");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN("events", "produce", "--type", "t", "caf\xe9");
+    assert_exit(DCTL_USAGE, "--content-type");
+    RUN_OK("events", "produce", "--type", "t", "caf\xe9", "--content-type",
+           "text/plain; charset=latin1");
 }
 
 static void produce_counts_and_batches(void **state)
 {
-    struct run r =
-        ASK("events", "produce", "--type", "t", "x", "-n", "2500", "--batch", "1000", "--quiet");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_string_equal(r.out, "");
+    RUN_OK("events", "produce", "--type", "t", "x", "-n", "2500", "--batch", "1000", "--quiet");
+    assert_string_equal(ran.out, "");
     assert_int_equal(fake_catalyst_stored(catalyst), 2500);
     assert_int_equal(fake_messages(catalyst, "PublishStream"), 3);
-    r = ASK("events", "produce", "--type", "t", "x", "-n", "3000", "--quiet");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "produce", "--type", "t", "x", "-n", "3000", "--quiet");
     assert_int_equal(fake_catalyst_stored(catalyst),
                      5500); /* more than may be under way at a time */
 }
@@ -182,10 +171,9 @@ static void produce_counts_and_batches(void **state)
 static void produce_says_which_event_was_refused_and_exits_with_1(void **state)
 {
     FAKE_LOCKED(fake_catalyst_events(catalyst)->refuse_type = "bad");
-    struct run r = ASK("events", "produce", "-d", "{\"id\":\"q\",\"type\":\"bad\"}", "-d",
-                       "{\"id\":\"r\",\"type\":\"good\"}");
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.err, "event 'q' was refused: not this one");
+    RUN("events", "produce", "-d", "{\"id\":\"q\",\"type\":\"bad\"}", "-d",
+        "{\"id\":\"r\",\"type\":\"good\"}");
+    assert_exit(DCTL_FAILED, "event 'q' was refused: not this one");
     assert_contains(published(), "/dctl|r|good");
 }
 
@@ -203,10 +191,9 @@ static void produce_says_what_is_wrong_with_an_event_before_it_is_sent(void **st
         {"{\"type\":\"t\",\"data_base64\":\"*\"}", "not base64"},
         {"{\"type\":", "JSON line 1, column"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct run r = ASK("events", "produce", cases[i].input);
-        assert_int_equal(r.exit, DCTL_USAGE);
-        assert_contains(r.err, cases[i].says);
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        RUN("events", "produce", cases[i].input);
+        assert_exit(DCTL_USAGE, cases[i].says);
     }
     assert_int_equal(fake_catalyst_stored(catalyst), 0);
 }
@@ -215,10 +202,8 @@ static void produce_counts_what_was_not_acknowledged(void **state)
 {
     fake_script(catalyst, "PublishStream", .skip = 1, .code = CHASSIS_UNAVAILABLE,
                 .text = "going away");
-    struct run r =
-        ASK("events", "produce", "-d", "{\"type\":\"t\"}", "-d", "{\"type\":\"t\"}", "-q");
-    assert_int_equal(r.exit, DCTL_UNAVAILABLE);
-    assert_contains(r.err, "1 batches were not acknowledged: going away");
+    RUN("events", "produce", "-d", "{\"type\":\"t\"}", "-d", "{\"type\":\"t\"}", "-q");
+    assert_exit(DCTL_UNAVAILABLE, "1 batches were not acknowledged: going away");
 }
 
 static void consume_prints_events_and_goes_on_where_the_stream_broke(void **state)
@@ -230,34 +215,32 @@ static void consume_prints_events_and_goes_on_where_the_stream_broke(void **stat
         fake_script(catalyst, "Subscribe", .reply = parts[i], .code = CHASSIS_UNAVAILABLE,
                     .times = 1);
     }
-    struct run r = ASK("events", "consume", "orders", "-n", "5", "--from", "10", "-o", "json");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "consume", "orders", "-n", "5", "--from", "10", "-o", "json");
     assert_int_equal(fake_calls(catalyst, "Subscribe"), 3);
     assert_string_equal(fake_field(catalyst, "Subscribe", 0, "start.sequence"), "10");
     assert_string_equal(fake_field(catalyst, "Subscribe", 1, "start.sequence"), "12");
     assert_string_equal(fake_field(catalyst, "Subscribe", 2, "start.sequence"), "14");
-    assert_int_equal(lines_of(r.out), 5);
-    assert_contains(r.out, "{\"sequence\":14,\"time\":\"2023-11-14T22:13:20.000Z\",\"event\":{"
-                           "\"specversion\":\"1.0\",\"id\":\"e14\",\"source\":\"/test\",\"type\":"
-                           "\"test.made\",\"data\":{\"n\":1}}}");
+    assert_int_equal(lines_of(ran.out), 5);
+    assert_contains(ran.out, "{\"sequence\":14,\"time\":\"2023-11-14T22:13:20.000Z\",\"event\":{"
+                             "\"specversion\":\"1.0\",\"id\":\"e14\",\"source\":\"/test\",\"type\":"
+                             "\"test.made\",\"data\":{\"n\":1}}}");
 }
 
 static void consume_sends_filters_and_tells_of_a_gap(void **state)
 {
     fake_script(catalyst, "Subscribe",
                 .reply = THREE("") ",'gap':{'fromSequence':1,'toSequence':5}}", .finish = true);
-    struct run r = ASK("events", "consume", "--until-end", "--from", "1", "--type", "a*",
-                       "--source", "/x", "--source", "/y", "--subject", "*z", "--sql", "n > 3");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "consume", "--until-end", "--from", "1", "--type", "a*", "--source", "/x",
+           "--source", "/y", "--subject", "*z", "--sql", "n > 3");
     assert_sent("Subscribe", "untilEnd", "true");
     assert_sent("Subscribe", "stream", "default");
     assert_sent("Subscribe", "filters",
                 "[{'any':{'filters':[{'exact':{'values':{'source':'/x'}}},"
                 "{'exact':{'values':{'source':'/y'}}}]}},{'prefix':{'values':{'type':'a'}}},"
                 "{'suffix':{'values':{'subject':'z'}}},{'sql':'n > 3'}]");
-    assert_contains(r.err, "events 1 to 4 are not kept any more");
-    assert_contains(r.out, "test.made");
-    assert_int_equal(lines_of(r.out), 4);
+    assert_contains(ran.err, "events 1 to 4 are not kept any more");
+    assert_contains(ran.out, "test.made");
+    assert_int_equal(lines_of(ran.out), 4);
 }
 
 static void consume_knows_places_by_word_number_and_time(void **state)
@@ -269,23 +252,20 @@ static void consume_knows_places_by_word_number_and_time(void **state)
         {"2023-11-14T22:13:20Z", "{'timeNs':'1700000000000000000'}"}};
     fake_script(catalyst, "Subscribe", .reply = THREE("") "}", .finish = true);
     for (size_t i = 0; i < 4; i++) {
-        struct run r = ASK("events", "consume", "--until-end", "--from", starts[i][0], "-q");
-        assert_int_equal(r.exit, DCTL_OK);
+        RUN_OK("events", "consume", "--until-end", "--from", starts[i][0], "-q");
         assert_sent("Subscribe", "start", starts[i][1]);
     }
-    ASK("events", "consume", "--until-end", "--from", "10m", "-q");
+    RUN("events", "consume", "--until-end", "--from", "10m", "-q");
     assert_contains(fake_field(catalyst, "Subscribe", -1, "start"), "timeNs");
-    struct run r = ASK("events", "consume", "--from", "yesterday");
-    assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "not 'yesterday'");
+    RUN("events", "consume", "--from", "yesterday");
+    assert_exit(DCTL_USAGE, "not 'yesterday'");
 }
 
 static void a_member_acknowledges_what_it_printed_and_no_more(void **state)
 {
     fake_script(catalyst, "Join", .when = "billing", .reply = THREE("'attempt':2,") "}");
-    struct run r = ASK("events", "consume", "orders", "--group", "billing", "--member", "me",
-                       "--from", "earliest", "-n", "2", "-o", "json");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "consume", "orders", "--group", "billing", "--member", "me", "--from",
+           "earliest", "-n", "2", "-o", "json");
     assert_sent("Join", "group", "billing");
     assert_sent("Join", "stream", "orders");
     assert_sent("Join", "member", "me");
@@ -293,11 +273,10 @@ static void a_member_acknowledges_what_it_printed_and_no_more(void **state)
     assert_string_equal(fake_all(catalyst, "Join", "credit"), "2");
     assert_string_equal(fake_all(catalyst, "Join", "answers"),
                         "[{'sequence':'5'},{'sequence':'6'}]");
-    assert_contains(r.out, "\"attempt\":2");
+    assert_contains(ran.out, "\"attempt\":2");
     fake_clear_log(catalyst);
-    r = ASK("events", "consume", "--group", "billing", "-n", "1", "--answer", "term", "--reason",
-            "broken");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "consume", "--group", "billing", "-n", "1", "--answer", "term", "--reason",
+           "broken");
     assert_string_equal(fake_all(catalyst, "Join", "answers"),
                         "[{'sequence':'5','kind':'TERM','reason':'broken'}]");
 }
@@ -305,13 +284,12 @@ static void a_member_acknowledges_what_it_printed_and_no_more(void **state)
 static void tail_begins_with_the_last_events(void **state)
 {
     fake_script(catalyst, "Subscribe", .when = "orders", .reply = THREE("") "}");
-    struct run r = ASK("events", "tail", "orders", "-n", "3", "--lines", "20");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("events", "tail", "orders", "-n", "3", "--lines", "20");
     assert_string_equal(fake_field(catalyst, "Subscribe", 0, "start.sequence"), "21");
-    ASK("events", "tail", "orders", "-n", "3", "--lines", "1000");
+    RUN("events", "tail", "orders", "-n", "3", "--lines", "1000");
     assert_string_equal(fake_field(catalyst, "Subscribe", 1, "start.sequence"), "3");
-    r = ASK("events", "tail", "absent");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
+    RUN("events", "tail", "absent");
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
 }
 
 static void streams_are_made_changed_listed_and_emptied(void **state)
@@ -324,32 +302,31 @@ static void streams_are_made_changed_listed_and_emptied(void **state)
                 .reply = "{'streams':[" STREAM("default") "],'nextPageToken':'more'}");
     fake_script(catalyst, "StreamService/List", .when = "more",
                 .reply = "{'streams':[" STREAM("orders") "]}");
-    struct run r = ASK("streams", "create", "orders", "--take", "type=order.>,source=/shop",
-                       "--take", "subject=eu", "--max-age", "7d", "--max-bytes", "2GiB",
-                       "--when-full", "refuse-new", "--durability", "interval", "--dedupe", "0");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("streams", "create", "orders", "--take", "type=order.>,source=/shop", "--take",
+           "subject=eu", "--max-age", "7d", "--max-bytes", "2GiB", "--when-full", "refuse-new",
+           "--durability", "interval", "--dedupe", "0");
     assert_sent("StreamService/Create", "config",
                 "{'name':'orders','takes':[{'source':'/shop','type':'order.>'},{'subject':'eu'}],"
                 "'durability':'DURABILITY_INTERVAL','ageMaxMs':'604800000',"
                 "'bytesMax':'2147483648','dedupeMs':'0','whenFull':'WHEN_FULL_REFUSE_NEW'}");
-    ASK("streams", "update", "orders", "--max-bytes", "5"); /* the rest stays */
+    RUN("streams", "update", "orders", "--max-bytes", "5"); /* the rest stays */
     assert_sent("StreamService/Update", "config",
                 "{'name':'orders','durability':'DURABILITY_FSYNC','ageMaxMs':'5000',"
                 "'bytesMax':'5','whenFull':'WHEN_FULL_REFUSE_NEW'}");
-    r = ASK("streams", "list");
-    assert_int_equal(lines_of(r.out), 3);
-    assert_contains(r.out, "orders");
-    r = ASK("streams", "get", "orders", "-o", "json");
-    assert_contains(r.out, "\"when_full\": \"refuse_new\"");
-    assert_contains(r.out, "\"last_time\": \"2023-11-14T22:13:20.000Z\"");
-    assert_contains(r.out, "\"rate\": 2.5");
-    r = ASK("streams", "purge", "orders", "--keep", "3");
+    RUN("streams", "list");
+    assert_int_equal(lines_of(ran.out), 3);
+    assert_contains(ran.out, "orders");
+    RUN("streams", "get", "orders", "-o", "json");
+    assert_contains(ran.out, "\"when_full\": \"refuse_new\"");
+    assert_contains(ran.out, "\"last_time\": \"2023-11-14T22:13:20.000Z\"");
+    assert_contains(ran.out, "\"rate\": 2.5");
+    RUN("streams", "purge", "orders", "--keep", "3");
     assert_sent("StreamService/Purge", "", "{'name':'orders','keepEvents':'3'}");
-    assert_contains(r.out, "7 events removed");
-    r = ASK("streams", "create", "orders", "--take", "kind=x");
-    assert_int_equal(r.exit, DCTL_USAGE);
-    r = ASK("streams", "create", "orders", "--max-bytes", "2GB");
-    assert_int_equal(r.exit, DCTL_USAGE);
+    assert_contains(ran.out, "7 events removed");
+    RUN("streams", "create", "orders", "--take", "kind=x");
+    assert_int_equal(ran.exit, DCTL_USAGE);
+    RUN("streams", "create", "orders", "--max-bytes", "2GB");
+    assert_int_equal(ran.exit, DCTL_USAGE);
 }
 
 static void groups_are_made_moved_and_listed(void **state)
@@ -360,24 +337,22 @@ static void groups_are_made_moved_and_listed(void **state)
                 .reply =
                     "{'groups':[" BILLING ",{'config':{'stream':'orders','name':'hook'},"
                     "'push':{'state':'PUSH_STATE_UNVERIFIED','reason':'HTTP 405 to OPTIONS'}}]}");
-    struct run r = ASK("groups", "create", "orders/billing", "--ack-wait", "5s", "--deliveries",
-                       "3", "--ordered", "--backoff", "1s,500ms", "--push", "http://a/b",
-                       "--push-rate", "90", "--from", "earliest");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("groups", "create", "orders/billing", "--ack-wait", "5s", "--deliveries", "3",
+           "--ordered", "--backoff", "1s,500ms", "--push", "http://a/b", "--push-rate", "90",
+           "--from", "earliest");
     assert_sent("GroupService/Create", "config",
                 "{'name':'billing','stream':'orders','start':{'earliest':true},'ackWaitMs':5000,"
                 "'deliveriesMax':3,'backoffMs':[1000,500],'orderedByKey':true,"
                 "'push':{'url':'http://a/b','requestsPerMinute':90}}");
-    r = ASK("groups", "list", "-o", "json");
-    assert_contains(r.out, "\"name\": \"orders/billing\"");
-    assert_contains(r.out, "\"lag\": 12");
-    assert_contains(r.out, "\"state\": \"unverified\"");
-    assert_contains(r.out, "HTTP 405 to OPTIONS");
-    r = ASK("groups", "list");
-    assert_contains(r.out, "PUSH");
-    assert_contains(r.out, "unverified");
-    r = ASK("groups", "seek", "billing", "17");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN("groups", "list", "-o", "json");
+    assert_contains(ran.out, "\"name\": \"orders/billing\"");
+    assert_contains(ran.out, "\"lag\": 12");
+    assert_contains(ran.out, "\"state\": \"unverified\"");
+    assert_contains(ran.out, "HTTP 405 to OPTIONS");
+    RUN("groups", "list");
+    assert_contains(ran.out, "PUSH");
+    assert_contains(ran.out, "unverified");
+    RUN_OK("groups", "seek", "billing", "17");
     assert_sent("Seek", "stream", "default");
     assert_sent("Seek", "name", "billing");
     assert_sent("Seek", "start.sequence", "17");
@@ -390,25 +365,23 @@ static void dead_letters_are_shown_with_their_reason(void **state)
                          "{'ceString':'no such customer'}}}}," DELIVERY(2, "") "]}");
     fake_script(catalyst, "Replay", .reply = "{'replayed':99}");
     fake_script(catalyst, "Replay", .when = "['4','9']", .reply = "{'replayed':2}");
-    struct run r = ASK("dlq", "peek", "orders/billing");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "no such customer");
-    r = ASK("dlq", "replay", "orders/billing", "4", "9");
-    assert_string_equal(r.out, "2 dead letters replayed\n");
-    r = ASK("dlq", "replay", "orders/billing", "-o", "json");
+    RUN_OK("dlq", "peek", "orders/billing");
+    assert_contains(ran.out, "no such customer");
+    RUN("dlq", "replay", "orders/billing", "4", "9");
+    assert_string_equal(ran.out, "2 dead letters replayed\n");
+    RUN("dlq", "replay", "orders/billing", "-o", "json");
     assert_sent("Replay", "sequences", "");
-    assert_contains(r.out, "\"replayed\": 99");
-    r = ASK("dlq", "replay", "orders/billing", "first");
-    assert_int_equal(r.exit, DCTL_USAGE);
+    assert_contains(ran.out, "\"replayed\": 99");
+    RUN("dlq", "replay", "orders/billing", "first");
+    assert_int_equal(ran.exit, DCTL_USAGE);
 }
 
 static void an_endpoint_of_its_own_comes_before_the_registry(void **state)
 {
-    setenv("DRAFT_EVENTS_ENDPOINT", "127.0.0.1:1", 1);
-    struct run r = ASK("streams", "get", "orders", "--timeout", "300ms");
-    assert_int_equal(r.exit, DCTL_UNAVAILABLE);
-    r = ASK("streams", "get", "orders", "--endpoint", fake_address(catalyst));
-    assert_int_equal(r.exit, DCTL_OK);
+    setenv("DRAFT_EVENTS_ENDPOINT", dead_address(), 1);
+    RUN("streams", "get", "orders", "--timeout", "300ms");
+    assert_int_equal(ran.exit, DCTL_UNAVAILABLE);
+    RUN_OK("streams", "get", "orders", "--endpoint", fake_address(catalyst));
     unsetenv("DRAFT_EVENTS_ENDPOINT");
 }
 

@@ -46,16 +46,13 @@ static void give_status(const char *name, const char *quarantines)
 
 static void add_sends_what_the_options_say(void **state)
 {
-    struct run r =
-        ASK("routes", "add", "api", "--host", "shop.example.com", "--prefix", "/api/", "--service",
-            "shop=90", "--service", "shop-next=10", "--method", "GET", "-H", "x-user: me",
-            "--priority=-5", "--request-timeout", "1500ms", "--expect", "0", "--group", "edge");
-    assert_string_equal(r.err, "");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_string_equal(r.out, "api  version 1\n");
+    RUN_OK("routes", "add", "api", "--host", "shop.example.com", "--prefix", "/api/", "--service",
+           "shop=90", "--service", "shop-next=10", "--method", "GET", "-H", "x-user: me",
+           "--priority=-5", "--request-timeout", "1500ms", "--expect", "0", "--group", "edge");
+    assert_string_equal(ran.err, "");
+    assert_string_equal(ran.out, "api  version 1\n");
     assert_string_equal(fake_last(fuse, "AddRoute", "expectedVersion"), "0");
-    r = ASK("routes", "get", "api", "-o", "json");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("routes", "get", "api", "-o", "json");
     static const char *const says[] = {"\"host\": \"shop.example.com\"",
                                        "\"prefix\": \"/api/\"",
                                        "\"weight\": 90",
@@ -67,53 +64,41 @@ static void add_sends_what_the_options_say(void **state)
                                        "\"GET\"",
                                        "\"groups\": [",
                                        "\"version\": 1,"};
-    for (size_t i = 0; i < sizeof says / sizeof says[0]; i++) {
-        assert_contains(r.out, says[i]);
+    for (size_t i = 0; i < TEST_COUNT(says); i++) {
+        assert_contains(ran.out, says[i]);
     }
 }
 
 static void what_get_prints_can_be_added_again(void **state)
 {
-    char dir[256], file[300];
-    test_tmpdir(dir);
-    snprintf(file, sizeof file, "%s/route.yaml", dir);
-    FILE *f = fopen(file, "w");
-    fputs("# two documents\n---\nname: first\nmatch: {path: /exact}\ntargets: [{service: echo}]\n"
+    const char *file = test_path("route.yaml");
+    test_write_file(
+        file,
+        V("# two documents\n---\nname: first\nmatch: {path: /exact}\ntargets: [{service: echo}]\n"
           "---\nname: second\nenable_http2: true\nmatch:\n  grpc_match_options: {service: a.B}\n"
           "  queryMatches:\n    - {name: q, value: {exact: true}}\ntimeout: 250ms\npriority: -7\n"
           "targets:\n  - {host: \"10.0.0.7\", port: 8080, weight: 3}\n"
-          "retry: {on: [CONNECT_FAILURE, RESET], retries: 2}\nhash_key: {source_address: true}\n",
-          f);
-    fclose(f);
-    struct run r = ASK("routes", "add", "-f", file);
-    assert_string_equal(r.err, "");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_string_equal(r.out, "first  version 1\nsecond  version 2\n");
+          "retry: {on: [CONNECT_FAILURE, RESET], retries: 2}\nhash_key: {source_address: true}\n"));
+    RUN_OK("routes", "add", "-f", file);
+    assert_string_equal(ran.err, "");
+    assert_string_equal(ran.out, "first  version 1\nsecond  version 2\n");
     const char *before = fake_fuse_route(fuse, "second");
     give_status("second", "");
     static const char *const formats[] = {"yaml", "json"};
     for (int i = 0; i < 2; i++) {
-        r = ASK("routes", "get", "second", "-o", formats[i]);
-        assert_int_equal(r.exit, DCTL_OK);
-        assert_contains(r.out, "status");
-        f = fopen(file, "w");
-        fputs(r.out, f);
-        fclose(f);
-        r = ASK("routes", "add", "-f", file);
-        assert_string_equal(r.err, "");
-        assert_int_equal(r.exit, DCTL_OK);
+        RUN_OK("routes", "get", "second", "-o", formats[i]);
+        assert_contains(ran.out, "status");
+        test_write_file(file, V(ran.out));
+        RUN_OK("routes", "add", "-f", file);
+        assert_string_equal(ran.err, "");
         assert_string_equal(fake_last(fuse, "AddRoute", "route"), before);
     }
-    r = ASK("routes", "list", "-o", "yaml"); /* a list, too: "a" and "b" */
-    assert_null(strstr(r.out, "endpoints:"));
-    f = fopen(file, "w");
-    fputs(r.out, f);
-    fclose(f);
+    RUN("routes", "list", "-o", "yaml"); /* a list, too: "a" and "b" */
+    assert_lacks(ran.out, "endpoints:");
+    test_write_file(file, V(ran.out));
     unsigned added = fake_calls(fuse, "AddRoute");
-    r = ASK("routes", "add", "-f", file);
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("routes", "add", "-f", file);
     assert_int_equal(fake_calls(fuse, "AddRoute"), added + 2);
-    test_rmtree(dir);
 }
 
 static void a_wrong_file_is_told_with_line_and_field_and_nothing_is_sent(void **state)
@@ -134,21 +119,15 @@ static void a_wrong_file_is_told_with_line_and_field_and_nothing_is_sent(void **
         {"{\"name\": \"a\", \"host\": 1}", "there is no field 'host'"},
         {"{\"name\": ", "JSON"},
     };
-    char dir[256], file[300];
-    test_tmpdir(dir);
-    snprintf(file, sizeof file, "%s/route.yaml", dir);
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        FILE *f = fopen(file, "w");
-        fputs(cases[i].text, f);
-        fclose(f);
-        struct run r = ASK("routes", "add", "-f", file);
-        assert_contains(r.err, cases[i].says);
-        assert_contains(r.err, "route.yaml");
-        assert_int_equal(r.exit, DCTL_FAILED);
-        assert_string_equal(r.out, "");
+    const char *file = test_path("route.yaml");
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        test_write_file(file, V(cases[i].text));
+        RUN("routes", "add", "-f", file);
+        assert_contains(ran.err, cases[i].says);
+        assert_exit(DCTL_FAILED, "route.yaml");
+        assert_string_equal(ran.out, "");
     }
     assert_int_equal(fake_calls(fuse, "AddRoute"), 0);
-    test_rmtree(dir);
 }
 
 static void wrong_options_are_usage_errors(void **state)
@@ -166,10 +145,9 @@ static void wrong_options_are_usage_errors(void **state)
         {{"routes", "explain", "GET", "/x", "-H", "novalue"}, "-H is 'name: value'"},
         {{"routes", "diff", "a", "first"}, "a version is a number"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct run r = ask(cases[i].words);
-        assert_contains(r.err, cases[i].says);
-        assert_int_equal(r.exit, DCTL_USAGE);
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        run_dctl(cases[i].words);
+        assert_exit(DCTL_USAGE, cases[i].says);
     }
 }
 
@@ -183,17 +161,16 @@ static void refusals_and_warnings_name_the_field(void **state)
                          "'problems':['match.regex: `(` is not closed']}");
     fake_script(fuse, "Validate", .when = "'regex':'('",
                 .reply = "{'problems':[{'severity':'ERROR','field':'match.regex','text':'open'}]}");
-    struct run r = ASK("routes", "add", "bad", "--regex", "(", "--service", "echo");
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_string_equal(r.err, "dctl: route 'bad': error: match.regex: '(' is not closed\n");
-    assert_string_equal(r.out, "");
-    r = ASK("routes", "add", "shadowed", "--prefix", "/x", "--service", "echo");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.err, "warning: match.prefix: is never reached");
-    r = ASK("routes", "validate", "bad", "--regex", "(", "--service", "echo", "-o", "json");
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.out, "\"accepted\": false");
-    assert_contains(r.out, "\"severity\": \"error\"");
+    RUN("routes", "add", "bad", "--regex", "(", "--service", "echo");
+    assert_int_equal(ran.exit, DCTL_FAILED);
+    assert_string_equal(ran.err, "dctl: route 'bad': error: match.regex: '(' is not closed\n");
+    assert_string_equal(ran.out, "");
+    RUN_OK("routes", "add", "shadowed", "--prefix", "/x", "--service", "echo");
+    assert_contains(ran.err, "warning: match.prefix: is never reached");
+    RUN("routes", "validate", "bad", "--regex", "(", "--service", "echo", "-o", "json");
+    assert_int_equal(ran.exit, DCTL_FAILED);
+    assert_contains(ran.out, "\"accepted\": false");
+    assert_contains(ran.out, "\"severity\": \"error\"");
     assert_int_equal(fake_calls(fuse, "AddRoute"), 2); /* validate added nothing */
 }
 
@@ -202,42 +179,40 @@ static void a_dry_run_tells_what_would_change_and_changes_nothing(void **state)
     fake_script(fuse, "Validate",
                 .reply = "{'problems':[{'severity':'WARNING','field':'targets[0].service',"
                          "'text':'nobody is registered as `echo`'}]}");
-    struct run r = ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo", "--dry-run");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "a  would be new (dry run)");
-    assert_contains(r.err, "warning: targets[0].service: nobody");
+    RUN_OK("routes", "add", "a", "--prefix", "/x", "--service", "echo", "--dry-run");
+    assert_contains(ran.out, "a  would be new (dry run)");
+    assert_contains(ran.err, "warning: targets[0].service: nobody");
     assert_int_equal(fake_calls(fuse, "AddRoute"), 0);
-    ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo");
-    r = ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo", "--dry-run");
-    assert_contains(r.out, "would stay as it is");
-    r = ASK("routes", "add", "a", "--prefix", "/y", "--service", "echo", "--http2", "--dry-run");
-    assert_contains(r.out, "would change (dry run)");
-    assert_contains(r.out, "match.prefix  \"/x\"  \"/y\"");
-    assert_contains(r.out, "enable_http2  -     true");
+    RUN("routes", "add", "a", "--prefix", "/x", "--service", "echo");
+    RUN("routes", "add", "a", "--prefix", "/x", "--service", "echo", "--dry-run");
+    assert_contains(ran.out, "would stay as it is");
+    RUN("routes", "add", "a", "--prefix", "/y", "--service", "echo", "--http2", "--dry-run");
+    assert_contains(ran.out, "would change (dry run)");
+    assert_contains(ran.out, "match.prefix  \"/x\"  \"/y\"");
+    assert_contains(ran.out, "enable_http2  -     true");
     assert_int_equal(fake_calls(fuse, "AddRoute"), 1);
 }
 
 static void get_shows_targets_and_the_words_of_the_proxy_that_refused(void **state)
 {
-    ASK("routes", "add", "a", "--prefix", "/x", "--service", "echo");
+    RUN("routes", "add", "a", "--prefix", "/x", "--service", "echo");
     give_status("a",
                 "{'group':'edge','version':1,'proxy':'envoy-1','text':'no such regex engine'}");
-    struct run r = ASK("routes", "get", "a");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "prefix /x");
-    assert_contains(r.out, "target  service echo  90.5%");
-    assert_contains(r.out, "127.0.0.1:8093         unhealthy");
-    assert_contains(r.out, "quarantined in group 'edge': version 1, it has no such route");
-    assert_contains(r.out, "envoy-1 says: no such regex engine");
-    r = ASK("routes", "list");
-    assert_contains(r.out, "quarantined in 'edge'");
-    assert_true(strstr(r.out, "\na  ") < strstr(r.out, "\nb  "));
-    r = ASK("routes", "get", "absent");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    r = ASK("routes", "delete", "absent");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    r = ASK("routes", "delete", "a");
-    assert_string_equal(r.out, "a  deleted\n");
+    RUN_OK("routes", "get", "a");
+    assert_contains(ran.out, "prefix /x");
+    assert_contains(ran.out, "target  service echo  90.5%");
+    assert_contains(ran.out, "127.0.0.1:8093         unhealthy");
+    assert_contains(ran.out, "quarantined in group 'edge': version 1, it has no such route");
+    assert_contains(ran.out, "envoy-1 says: no such regex engine");
+    RUN("routes", "list");
+    assert_contains(ran.out, "quarantined in 'edge'");
+    assert_true(strstr(ran.out, "\na  ") < strstr(ran.out, "\nb  "));
+    RUN("routes", "get", "absent");
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
+    RUN("routes", "delete", "absent");
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
+    RUN("routes", "delete", "a");
+    assert_string_equal(ran.out, "a  deleted\n");
 }
 
 static void versions_are_listed_compared_and_brought_back(void **state)
@@ -249,17 +224,17 @@ static void versions_are_listed_compared_and_brought_back(void **state)
                 .reply = "{'fromVersion':3,'toVersion':4,'changes':[{'field':'targets[0].weight',"
                          "'from':'90','to':'80'},{'field':'timeout','from':'\\'2s\\''}]}");
     fake_script(fuse, "Rollback", .when = "'toVersion':'3'", .reply = "{'version':103}");
-    struct run r = ASK("routes", "history", "a");
-    assert_contains(r.out, "12       rolled_back  ");
-    assert_contains(r.out, "tester  7");
-    r = ASK("routes", "diff", "a", "3", "4");
-    assert_contains(r.out, "a  version 3 -> 4\n");
-    assert_contains(r.out, "targets[0].weight  90    80");
-    assert_contains(r.out, "timeout            \"2s\"  -");
+    RUN("routes", "history", "a");
+    assert_contains(ran.out, "12       rolled_back  ");
+    assert_contains(ran.out, "tester  7");
+    RUN("routes", "diff", "a", "3", "4");
+    assert_contains(ran.out, "a  version 3 -> 4\n");
+    assert_contains(ran.out, "targets[0].weight  90    80");
+    assert_contains(ran.out, "timeout            \"2s\"  -");
     assert_string_equal(fake_last(fuse, "Diff", "fromVersion"), "3");
     assert_string_equal(fake_last(fuse, "Diff", "toVersion"), "4");
-    r = ASK("routes", "rollback", "a", "3");
-    assert_string_equal(r.out, "a  version 103\n");
+    RUN("routes", "rollback", "a", "3");
+    assert_string_equal(ran.out, "a  version 103\n");
 }
 
 static void explain_takes_a_request_apart(void **state)
@@ -270,42 +245,39 @@ static void explain_takes_a_request_apart(void **state)
                     "'verdicts':[{'route':'api','outcome':'WINS'},{'route':'old',"
                     "'outcome':'NO_MATCH','reason':'header `x-user` is absent'}]," TARGETS "}");
     fake_script(fuse, "Explain", .when = "'path':'/nowhere'", .reply = "{}");
-    struct run r =
-        ASK("routes", "explain", "POST", "https://user@shop.example.com:8443/api?q=1#top", "-H",
-            "x-user: me", "--group", "edge");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("routes", "explain", "POST", "https://user@shop.example.com:8443/api?q=1#top", "-H",
+           "x-user: me", "--group", "edge");
     assert_string_equal(fake_last(fuse, "Explain", "method"), "POST");
     assert_string_equal(fake_last(fuse, "Explain", "host"), "shop.example.com");
     assert_string_equal(fake_last(fuse, "Explain", "path"), "/api?q=1");
     assert_string_equal(fake_last(fuse, "Explain", "headers"), "[{'name':'x-user','value':'me'}]");
     assert_string_equal(fake_last(fuse, "Explain", "group"), "edge");
-    assert_contains(r.out, "winner  api\nhost    *.example.com\npath    /v2\n");
-    assert_contains(r.out, "127.0.0.1:8091         usable");
-    assert_contains(r.out, "no_match  0        header 'x-user' is absent");
-    ASK("routes", "explain", "http://[::1]:80");
+    assert_contains(ran.out, "winner  api\nhost    *.example.com\npath    /v2\n");
+    assert_contains(ran.out, "127.0.0.1:8091         usable");
+    assert_contains(ran.out, "no_match  0        header 'x-user' is absent");
+    RUN("routes", "explain", "http://[::1]:80");
     assert_string_equal(fake_last(fuse, "Explain", "host"), "[::1]");
     assert_string_equal(fake_last(fuse, "Explain", "path"), "/");
-    r = ASK("routes", "explain", "/nowhere");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    assert_contains(r.out, "winner  none: the answer is 404");
+    RUN("routes", "explain", "/nowhere");
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
+    assert_contains(ran.out, "winner  none: the answer is 404");
 }
 
 static void proxies_show_how_far_they_are(void **state)
 {
     fake_script(fuse, "GetProxy", .code = CHASSIS_NOT_FOUND);
     fake_script(fuse, "GetProxy", .when = "'haproxy-1'", .reply = PROXY);
-    struct run r = ASK("proxies", "list");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "haproxy-1  haproxy");
-    assert_contains(r.out, "no       14    12     1.2ms    3 ");
-    r = ASK("proxies", "get", "haproxy-1");
-    assert_contains(r.out, "RouteConfiguration  all");
-    assert_contains(r.out, "12.ffffffff");
-    assert_contains(r.out, "refused last (RouteConfiguration): unknown field");
-    r = ASK("proxies", "get", "nobody", "-o", "json");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    r = ASK("proxies", "list", "-o", "json");
-    assert_contains(r.out, "\"in_sync\": false");
+    RUN_OK("proxies", "list");
+    assert_contains(ran.out, "haproxy-1  haproxy");
+    assert_contains(ran.out, "no       14    12     1.2ms    3 ");
+    RUN("proxies", "get", "haproxy-1");
+    assert_contains(ran.out, "RouteConfiguration  all");
+    assert_contains(ran.out, "12.ffffffff");
+    assert_contains(ran.out, "refused last (RouteConfiguration): unknown field");
+    RUN("proxies", "get", "nobody", "-o", "json");
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
+    RUN("proxies", "list", "-o", "json");
+    assert_contains(ran.out, "\"in_sync\": false");
 }
 
 static void fuse_is_found_by_its_name_or_its_record(void **state)
@@ -315,9 +287,8 @@ static void fuse_is_found_by_its_name_or_its_record(void **state)
     unsetenv("DRAFT_ROUTES_ENDPOINT");
     setenv("DRAFT_ENDPOINT", fake_address(blueprint), 1);
     for (int i = 0; i < 2; i++) {
-        struct run r = ASK("proxies", "list");
-        assert_string_equal(r.err, "");
-        assert_int_equal(r.exit, DCTL_OK);
+        RUN_OK("proxies", "list");
+        assert_string_equal(ran.err, "");
         fake_blueprint_remove(blueprint, "p1", "LEFT");
         fake_blueprint_put(blueprint, "fuse_address",
                            fake_printf(fuse, "http://%s/", fake_address(fuse)));
@@ -342,5 +313,5 @@ int main(void)
         TEST(proxies_show_how_far_they_are),
         TEST(fuse_is_found_by_its_name_or_its_record),
     };
-    return cmocka_run_group_tests_name("dctl routes", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("dctl routes", tests, test_dir_setup, test_dir_teardown);
 }

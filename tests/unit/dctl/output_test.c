@@ -21,21 +21,14 @@ static int drop(void **state)
 static char *printed(enum dctl_format format, const struct dctl_node *node,
                      const struct dctl_column *columns)
 {
-    char *text;
+    static char *text; /* lives until the next call */
     size_t len;
+    free(text);
     d.format = format;
     d.out = open_memstream(&text, &len);
     dctl_print(&d, node, columns);
     fclose(d.out);
     return text;
-}
-
-static void check(enum dctl_format format, const struct dctl_node *node,
-                  const struct dctl_column *columns, const char *expected)
-{
-    char *text = printed(format, node, columns);
-    assert_string_equal(text, expected);
-    free(text);
 }
 
 static struct dctl_node *two_rows(void)
@@ -56,19 +49,20 @@ static void a_table_lines_up_and_stays_on_its_lines(void **state)
 {
     static const struct dctl_column columns[] = {
         {"KEY", "key", 0}, {"REVISION", "revision", 0}, {"VALUE", "value", 0}, {0}};
-    check(DCTL_TABLE, two_rows(), columns,
-          "KEY     REVISION              VALUE\n"
-          "straße  18446744073709551615  a\\x0ab\"c\n"
-          "b       7                     -\n");
+    assert_string_equal(printed(DCTL_TABLE, two_rows(), columns),
+                        "KEY     REVISION              VALUE\n"
+                        "straße  18446744073709551615  a\\x0ab\"c\n"
+                        "b       7                     -\n");
 }
 
 static void json_is_escaped_and_keeps_numbers(void **state)
 {
-    check(DCTL_JSON, two_rows(), NULL,
-          "[\n  {\n    \"key\": \"straße\",\n    \"revision\": 18446744073709551615,\n"
-          "    \"value\": \"a\\nb\\\"c\"\n  },\n  {\n    \"key\": \"b\",\n    \"revision\": 7,\n"
-          "    \"value\": null\n  }\n]\n");
-    check(DCTL_JSON, dctl_list(&d.arena), NULL, "[]\n");
+    assert_string_equal(
+        printed(DCTL_JSON, two_rows(), NULL),
+        "[\n  {\n    \"key\": \"straße\",\n    \"revision\": 18446744073709551615,\n"
+        "    \"value\": \"a\\nb\\\"c\"\n  },\n  {\n    \"key\": \"b\",\n    \"revision\": 7,\n"
+        "    \"value\": null\n  }\n]\n");
+    assert_string_equal(printed(DCTL_JSON, dctl_list(&d.arena), NULL), "[]\n");
 }
 
 static void yaml_quotes_what_could_be_something_else(void **state)
@@ -81,9 +75,8 @@ static void yaml_quotes_what_could_be_something_else(void **state)
     char *text = printed(DCTL_YAML, map, NULL);
     assert_contains(text, "flag: true\n");
     assert_contains(text, "count: 12\n");
-    assert_null(strstr(text, "truth: true\n"));
-    assert_null(strstr(text, "number: 12\n"));
-    free(text);
+    assert_lacks(text, "truth: true\n");
+    assert_lacks(text, "number: 12\n");
 }
 
 static void json_read_back_is_the_same(void **state)
@@ -94,21 +87,20 @@ static void json_read_back_is_the_same(void **state)
         "\"a\\u0000b\"",
         "18446744073709551615",
     };
-    for (size_t i = 0; i < sizeof same / sizeof same[0]; i++) {
-        struct chassis_buf out = {0};
+    for (size_t i = 0; i < TEST_COUNT(same); i++) {
+        struct chassis_buf *out = test_buf();
         struct dctl_node *node;
-        assert_int_equal(dctl_json_parse(&d.arena, chassis_view_str(same[i]), &node, NULL), 0);
-        dctl_write_json(node, -1, &out);
-        assert_string_equal((const char *)out.data, same[i]);
-        chassis_buf_fini(&out);
+        assert_ok(dctl_json_parse(&d.arena, V(same[i]), &node, NULL));
+        dctl_write_json(node, -1, out);
+        assert_string_equal((const char *)out->data, same[i]);
     }
 }
 
 static void json_escapes_become_utf8(void **state)
 {
     struct dctl_node *node;
-    struct chassis_view json = chassis_view_str("\"\\u00e4\\u20ac\\ud83d\\ude00\\/\"");
-    assert_int_equal(dctl_json_parse(&d.arena, json, &node, NULL), 0);
+    struct chassis_view json = V("\"\\u00e4\\u20ac\\ud83d\\ude00\\/\"");
+    assert_ok(dctl_json_parse(&d.arena, json, &node, NULL));
     assert_string_equal((const char *)node->text.data, "ä€😀/");
 }
 
@@ -117,26 +109,21 @@ static void bad_json_is_refused_and_the_place_named(void **state)
     static const char *const bad[] = {
         "",     "{",           "[1,",       "{\"a\" 1}", "\"x",      "tru",   "1 2", "{\"a\":}",
         "[1]]", "\"\\ud800\"", "\"\\u12\"", "\"\\q\"",   "\"a\nb\"", "{a:1}", "007", "12ab"};
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(bad); i++) {
         struct dctl_node *node = NULL;
         struct chassis_error err = {0};
-        assert_int_equal(dctl_json_parse(&d.arena, chassis_view_str(bad[i]), &node, &err),
-                         CHASSIS_MALFORMED);
-        assert_contains(err.text, "JSON line 1, column ");
+        assert_error(dctl_json_parse(&d.arena, V(bad[i]), &node, &err), &err, CHASSIS_MALFORMED,
+                     "JSON line 1, column ");
         assert_null(node);
     }
 }
 
 static void json_nested_too_deep_is_refused(void **state)
 {
-    char deep[201];
+    const char *deep = test_repeat("[", 200);
     struct dctl_node *node;
     struct chassis_error err = {0};
-    memset(deep, '[', 200);
-    deep[200] = '\0';
-    assert_int_equal(dctl_json_parse(&d.arena, chassis_view_str(deep), &node, &err),
-                     CHASSIS_MALFORMED);
-    assert_contains(err.text, "64");
+    assert_error(dctl_json_parse(&d.arena, V(deep), &node, &err), &err, CHASSIS_MALFORMED, "64");
 }
 
 static void a_text_value_comes_back_as_text(void **state)
@@ -144,10 +131,10 @@ static void a_text_value_comes_back_as_text(void **state)
     Google__Protobuf__Any *any;
     struct chassis_error err = {0};
     struct dctl_node *map = dctl_map(&d.arena);
-    assert_int_equal(dctl_value_parse(&d, chassis_view_str("hello"), &any, &err), 0);
+    assert_ok(dctl_value_parse(&d, V("hello"), &any, &err));
     assert_string_equal(any->type_url, "type.googleapis.com/core.registry.key_value.v1.Value");
     dctl_add_any(&d, map, "value", any);
-    check(DCTL_JSON, map, NULL, "{\n  \"value\": \"hello\"\n}\n");
+    assert_string_equal(printed(DCTL_JSON, map, NULL), "{\n  \"value\": \"hello\"\n}\n");
     assert_int_not_equal(dctl_value_parse(&d, chassis_view("a\0b", 3), &any, &err), 0);
     assert_contains(err.text, "zero byte");
 }
@@ -159,14 +146,14 @@ static void a_message_value_is_written_as_json_and_comes_back_as_json(void **sta
     struct chassis_error err = {0};
     struct dctl_node *map = dctl_map(&d.arena);
     d.given[d.n_given++] = (struct dctl_given){&type, "examples.crud.v1.Name"};
-    assert_int_equal(dctl_value_parse(&d, chassis_view_str("{\"firstName\":\"Ada\"}"), &any, &err),
-                     0);
+    assert_ok(dctl_value_parse(&d, V("{\"firstName\":\"Ada\"}"), &any, &err));
     assert_string_equal(any->type_url, "type.googleapis.com/examples.crud.v1.Name");
     dctl_add_any(&d, map, "value", any);
-    check(DCTL_JSON, map, NULL, "{\n  \"value\": {\n    \"firstName\": \"Ada\"\n  }\n}\n");
-    assert_int_not_equal(dctl_value_parse(&d, chassis_view_str("{\"nope\":1}"), &any, &err), 0);
+    assert_string_equal(printed(DCTL_JSON, map, NULL),
+                        "{\n  \"value\": {\n    \"firstName\": \"Ada\"\n  }\n}\n");
+    assert_int_not_equal(dctl_value_parse(&d, V("{\"nope\":1}"), &any, &err), 0);
     d.given[0].value = "no.such.Type";
-    assert_int_not_equal(dctl_value_parse(&d, chassis_view_str("{}"), &any, &err), 0);
+    assert_int_not_equal(dctl_value_parse(&d, V("{}"), &any, &err), 0);
     assert_contains(err.text, "no.such.Type");
 }
 
@@ -181,7 +168,6 @@ static void a_value_of_unknown_type_is_shown_not_hidden(void **state)
     char *text = printed(DCTL_JSON, map, NULL);
     assert_contains(text, "\"@type\": \"type.googleapis.com/no.such.Type\"");
     assert_contains(text, "YWJj");
-    free(text);
 }
 
 int main(void)

@@ -5,54 +5,38 @@
 
 #include "project.h"
 
-static char dir[256];
-static struct chassis_arena arena;
+static struct dctl_project p;
+static struct chassis_error err;
 
-static int make(void **state)
+static int set_up(void **state)
 {
-    test_tmpdir(dir);
-    setenv("XDG_CONFIG_HOME", dir, 1);
-    chassis_arena_init(&arena, NULL, 0, 0);
-    return 0;
-}
-static int drop(void **state)
-{
-    chassis_arena_fini(&arena);
-    test_rmtree(dir);
-    return 0;
+    test_dir_setup(state);
+    return setenv("XDG_CONFIG_HOME", test_dir(), 1);
 }
 
-static int load(const char *text, struct dctl_project *p, struct chassis_error *err)
+static int load(const char *text)
 {
-    char file[300];
-    snprintf(file, sizeof file, "%s/draft.yaml", dir);
-    FILE *f = fopen(file, "w");
-    assert_non_null(f);
-    fputs(text, f);
-    fclose(f);
-    return dctl_project_load(&arena, file, p, err);
+    const char *file = test_write_file(test_path("draft.yaml"), V(text));
+    err = (struct chassis_error){0};
+    return dctl_project_load(test_arena(), file, &p, &err);
 }
 
 static void a_project_is_read_with_defaults(void **state)
 {
-    static struct dctl_project p;
-    struct chassis_error err = {0};
-    assert_int_equal(load("name: shop\n"
-                          "endpoint: [127.0.0.1:1, 127.0.0.1:2]\n"
-                          "events_endpoint: 127.0.0.1:3\n"
-                          "cluster_secret: data/secret\n"
-                          "services:\n"
-                          "  - name: a\n"
-                          "    command: prog --x 'two words' \"\"\n"
-                          "    environment: {K: v, EMPTY: }\n"
-                          "    health: http://127.0.0.1:80/readyz\n"
-                          "  - name: b\n"
-                          "    command: [prog, \"one word\"]\n"
-                          "    health: grpc://127.0.0.1:81\n"
-                          "    restart: never\n"
-                          "  - {name: c, command: x, after: [a]}\n",
-                          &p, &err),
-                     0);
+    assert_ok(load("name: shop\n"
+                   "endpoint: [127.0.0.1:1, 127.0.0.1:2]\n"
+                   "events_endpoint: 127.0.0.1:3\n"
+                   "cluster_secret: data/secret\n"
+                   "services:\n"
+                   "  - name: a\n"
+                   "    command: prog --x 'two words' \"\"\n"
+                   "    environment: {K: v, EMPTY: }\n"
+                   "    health: http://127.0.0.1:80/readyz\n"
+                   "  - name: b\n"
+                   "    command: [prog, \"one word\"]\n"
+                   "    health: grpc://127.0.0.1:81\n"
+                   "    restart: never\n"
+                   "  - {name: c, command: x, after: [a]}\n"));
     assert_string_equal(p.context.name, "shop");
     assert_string_equal(p.context.endpoint, "127.0.0.1:1,127.0.0.1:2");
     assert_string_equal(p.context.events_endpoint, "127.0.0.1:3");
@@ -91,10 +75,8 @@ static void mistakes_are_named_with_their_line(void **state)
         {"services:\n  - {name: a, command: x, restart: maybe}\n", "'maybe'"},
         {"services:\n  - name: a\n    command: \"x 'y\"\n", "a quote is not closed"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        static struct dctl_project p;
-        struct chassis_error err = {0};
-        assert_int_not_equal(load(cases[i].text, &p, &err), 0);
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        assert_int_not_equal(load(cases[i].text), 0);
         assert_contains(err.text, cases[i].says);
     }
 }
@@ -110,12 +92,8 @@ static void a_command_is_split_as_a_shell_splits_it(void **state)
         {"'a\\ b \"c \\\"d\\x\"'", {"a b", "c \"d\\x"}},
         {"|\n      job \\\n        --wait\n", {"job", "--wait"}},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        static struct dctl_project p;
-        char text[200];
-        struct chassis_error err = {0};
-        snprintf(text, sizeof text, "services:\n  - name: a\n    command: %s\n", cases[i].yaml);
-        if (load(text, &p, &err) != 0) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        if (load(test_printf("services:\n  - name: a\n    command: %s\n", cases[i].yaml)) != 0) {
             fail_msg("%s", err.text);
         }
         for (int k = 0; k < 4; k++) {
@@ -131,15 +109,10 @@ static void a_command_is_split_as_a_shell_splits_it(void **state)
 
 static void a_new_project_shows_what_a_service_looks_like(void **state)
 {
-    static struct dctl_project p;
-    char shop[300], file[320];
-    struct chassis_error err = {0};
-    snprintf(shop, sizeof shop, "%s/shop", dir);
-    snprintf(file, sizeof file, "%s/draft.yaml", shop);
-    struct run r = RUN("context", "init", shop);
-    assert_int_equal(r.exit, DCTL_OK);
-    run_fini(&r);
-    assert_int_equal(dctl_project_load(&arena, file, &p, &err), 0);
+    const char *shop = test_path("shop");
+    RUN_OK("context", "init", shop);
+    assert_int_equal(dctl_project_load(test_arena(), test_printf("%s/draft.yaml", shop), &p, &err),
+                     0);
     assert_int_equal(p.n_services, 1);
     assert_string_equal(p.services[0].argv[0], "blueprint");
     assert_string_equal(p.services[0].health_address, "127.0.0.1:2221");
@@ -147,74 +120,50 @@ static void a_new_project_shows_what_a_service_looks_like(void **state)
 
 static void a_lost_context_is_missed_only_where_it_is_needed(void **state)
 {
-    char shop[300], before[4096];
+    char before[4096];
     assert_non_null(getcwd(before, sizeof before));
-    assert_int_equal(chdir(dir), 0);
-    snprintf(shop, sizeof shop, "%s/shop", dir);
-    struct run r = RUN("context", "init", shop);
-    run_fini(&r);
+    assert_int_equal(chdir(test_dir()), 0);
+    const char *shop = test_path("shop");
+    RUN("context", "init", shop);
     test_rmtree(shop);
-    r = RUN("kv", "list"); /* of the default context, which is gone */
-    assert_int_equal(r.exit, DCTL_CONFIG);
-    assert_contains(r.err, "there is no '");
-    run_fini(&r);
-    FILE *f = fopen("draft.yaml", "w"); /* of another tool */
-    fputs("environments: {production: {}}\n", f);
-    fclose(f);
-    r = RUN("kv", "list");
-    assert_int_equal(r.exit, DCTL_CONFIG);
-    assert_contains(r.err, "draft.yaml:1: unknown key 'environments'");
-    run_fini(&r);
-    r = RUN("kv", "list", "--endpoint", "127.0.0.1:1"); /* nobody listens there */
-    assert_int_equal(r.exit, DCTL_UNAVAILABLE);
-    assert_contains(r.err, "of the context was left out: ");
-    run_fini(&r);
-    f = fopen("draft.yaml", "w");
-    fputs("endpoint: 127.0.0.1:1\ncluster_secret: gone\nservices: [{wrong: x}]\n", f);
-    fclose(f);
-    r = RUN("kv", "list"); /* what runs here does not matter */
-    assert_int_equal(r.exit, DCTL_UNAVAILABLE);
-    run_fini(&r);
+    RUN("kv", "list"); /* of the default context, which is gone */
+    assert_exit(DCTL_CONFIG, "there is no '");
+    test_write_file("draft.yaml", V("environments: {production: {}}\n")); /* of another tool */
+    RUN("kv", "list");
+    assert_exit(DCTL_CONFIG, "draft.yaml:1: unknown key 'environments'");
+    RUN("kv", "list", "--endpoint", dead_address()); /* nobody listens there */
+    assert_exit(DCTL_UNAVAILABLE, "of the context was left out: ");
+    test_write_file("draft.yaml",
+                    V(test_printf("endpoint: %s\ncluster_secret: gone\nservices: [{wrong: x}]\n",
+                                  dead_address())));
+    RUN("kv", "list"); /* what runs here does not matter */
+    assert_int_equal(ran.exit, DCTL_UNAVAILABLE);
     assert_int_equal(chdir(before), 0);
 }
 
 static void a_context_is_made_listed_and_chosen(void **state)
 {
-    char shop[300], other[300];
-    snprintf(shop, sizeof shop, "%s/shop", dir);
-    snprintf(other, sizeof other, "%s/other", dir);
-    struct run r = RUN("context", "init", shop);
-    assert_int_equal(r.exit, DCTL_OK);
-    run_fini(&r);
-    r = RUN("context", "init", shop);
-    assert_int_equal(r.exit, DCTL_FAILED);
-    assert_contains(r.err, "exists");
-    run_fini(&r);
-    r = RUN("context", "init", other, "--name", "second");
-    assert_int_equal(r.exit, DCTL_OK);
-    run_fini(&r);
-    r = RUN("context", "list", "-o", "yaml");
-    assert_contains(r.out, "name: shop\n  default: true\n");
-    assert_contains(r.out, "name: second\n  default: false\n");
-    run_fini(&r);
-    r = RUN("context", "set", "second");
-    assert_int_equal(r.exit, DCTL_OK);
-    run_fini(&r);
-    r = RUN("context", "list", "-o", "yaml");
-    assert_contains(r.out, "name: second\n  default: true\n");
-    run_fini(&r);
-    r = RUN("context", "set", "third");
-    assert_int_equal(r.exit, DCTL_NOT_FOUND);
-    run_fini(&r);
-    r = RUN("kv", "get", "a", "--context", "third");
-    assert_int_equal(r.exit, DCTL_CONFIG); /* 3 would say that there is no record */
-    assert_contains(r.err, "no context 'third'");
-    run_fini(&r);
+    const char *shop = test_path("shop");
+    RUN_OK("context", "init", shop);
+    RUN("context", "init", shop);
+    assert_exit(DCTL_FAILED, "exists");
+    RUN_OK("context", "init", test_path("other"), "--name", "second");
+    RUN("context", "list", "-o", "yaml");
+    assert_contains(ran.out, "name: shop\n  default: true\n");
+    assert_contains(ran.out, "name: second\n  default: false\n");
+    RUN_OK("context", "set", "second");
+    RUN("context", "list", "-o", "yaml");
+    assert_contains(ran.out, "name: second\n  default: true\n");
+    RUN("context", "set", "third");
+    assert_int_equal(ran.exit, DCTL_NOT_FOUND);
+    RUN("kv", "get", "a", "--context", "third");
+    assert_int_equal(ran.exit, DCTL_CONFIG); /* 3 would say that there is no record */
+    assert_contains(ran.err, "no context 'third'");
 }
 
 int main(void)
 {
-#define TEST(f) cmocka_unit_test_setup_teardown(f, make, drop)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, test_dir_teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_project_is_read_with_defaults),
         TEST(mistakes_are_named_with_their_line),

@@ -2,6 +2,7 @@
 #include "run.h"
 
 #include "routes.h"
+#include "lib/messages.h"
 
 static struct dctl d;
 
@@ -19,15 +20,20 @@ static int teardown(void **state)
 
 static int read_text(const char *text, struct dctl_routes *ret_routes, struct chassis_error *err)
 {
-    char dir[256], file[300];
-    test_tmpdir(dir);
-    snprintf(file, sizeof file, "%s/routes.yaml", dir);
-    FILE *f = fopen(file, "w");
-    fputs(text, f);
-    fclose(f);
-    int rc = dctl_routes_read(&d, file, ret_routes, err);
-    test_rmtree(dir);
-    return rc;
+    const char *file = test_path("routes.yaml");
+    test_write_file(file, V(text));
+    return dctl_routes_read(&d, file, ret_routes, err);
+}
+
+/* A file that has to be accepted. */
+static struct dctl_routes routes_of(const char *text)
+{
+    struct chassis_error err = {0};
+    struct dctl_routes routes = {0};
+    if (read_text(text, &routes, &err) != 0) {
+        fail_msg("%s: %s", text, err.text);
+    }
+    return routes;
 }
 
 /* One of every kind of field. */
@@ -51,12 +57,8 @@ static const char whole[] = "name: whole\n"
 
 static void a_route_reads_back_as_the_same(void **state)
 {
-    struct chassis_error err = {0};
-    struct dctl_routes first, second;
-    struct chassis_buf yaml = {0}, a = {0}, b = {0};
-    if (read_text(whole, &first, &err) != 0) {
-        fail_msg("%s", err.text);
-    }
+    struct chassis_buf *yaml = test_buf(), *a = test_buf(), *b = test_buf();
+    struct dctl_routes first = routes_of(whole);
     assert_int_equal(first.n, 1);
     const route_message *r = first.items[0];
     assert_string_equal(r->match->header_matches[0]->value->exact, "12");
@@ -64,17 +66,14 @@ static void a_route_reads_back_as_the_same(void **state)
     assert_true(r->timeout->seconds == 1 && r->timeout->nanos == 500000000);
     assert_int_equal(r->retry->per_try_timeout->seconds, 120);
     assert_int_equal(r->priority, -1000);
-    dctl_write_yaml(dctl_message_input(&d.arena, r), &yaml);
-    assert_contains((const char *)yaml.data, "timeout: \"1.500s\"");
-    assert_contains((const char *)yaml.data, "present: false"); /* said, though it is the zero */
-    assert_null(strstr((const char *)yaml.data, "enable_http2"));
-    assert_int_equal(read_text((const char *)yaml.data, &second, &err), 0);
-    chassis_message_encode(&r->base, &a);
-    chassis_message_encode(&second.items[0]->base, &b);
-    assert_true(chassis_view_eq(chassis_buf_view(&a), chassis_buf_view(&b)));
-    chassis_buf_fini(&yaml);
-    chassis_buf_fini(&a);
-    chassis_buf_fini(&b);
+    dctl_write_yaml(dctl_message_input(&d.arena, r), yaml);
+    assert_contains(yaml->data, "timeout: \"1.500s\"");
+    assert_contains(yaml->data, "present: false"); /* said, though it is the zero */
+    assert_lacks((const char *)yaml->data, "enable_http2");
+    struct dctl_routes second = routes_of((const char *)yaml->data);
+    chassis_message_encode(&r->base, a);
+    chassis_message_encode(&second.items[0]->base, b);
+    assert_view_equal(chassis_buf_view(a), chassis_buf_view(b));
 }
 
 static void many_routes_come_in_every_form(void **state)
@@ -87,12 +86,8 @@ static void many_routes_come_in_every_form(void **state)
         "[{\"name\":\"a\"},{\"name\":\"b\"},{\"name\":\"c\",\"priority\":3}]",
         "{\"routes\": [{\"name\":\"a\"},{\"name\":\"b\"},{\"name\":\"c\"}]}",
     };
-    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
-        struct chassis_error err = {0};
-        struct dctl_routes routes = {0};
-        if (read_text(forms[i], &routes, &err) != 0) {
-            fail_msg("form %zu: %s", i, err.text);
-        }
+    for (size_t i = 0; i < TEST_COUNT(forms); i++) {
+        struct dctl_routes routes = routes_of(forms[i]);
         assert_int_equal(routes.n, 3);
         assert_string_equal(routes.items[0]->name, "a");
         assert_string_equal(routes.items[2]->name, "c");
@@ -105,12 +100,8 @@ static void files_are_read_however_they_were_saved(void **state)
         "name: a\renable_http2: TRUE\r---\rname: b\renable_http2: Yes\r",
         "\xef\xbb\xbfname: a\r\nenable_http2: on\r\n---\r\nname: b\r\nenable_http2: 'true'\r\n",
     };
-    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
-        struct chassis_error err = {0};
-        struct dctl_routes routes;
-        if (read_text(files[i], &routes, &err) != 0) {
-            fail_msg("%s", err.text);
-        }
+    for (size_t i = 0; i < TEST_COUNT(files); i++) {
+        struct dctl_routes routes = routes_of(files[i]);
         assert_int_equal(routes.n, 2);
         assert_string_equal(routes.items[1]->name, "b");
         assert_true(routes.items[0]->enable_http2 && routes.items[1]->enable_http2);
@@ -132,7 +123,7 @@ static void mistakes_name_line_and_field(void **state)
         {"name: a\n---\nname: [\n", "after line 2"},
         {"", "holds no route"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         struct chassis_error err = {0};
         struct dctl_routes routes = {0};
         assert_int_not_equal(read_text(cases[i].text, &routes, &err), 0);
@@ -142,45 +133,35 @@ static void mistakes_name_line_and_field(void **state)
 
 static void a_difference_names_fields(void **state)
 {
-    struct chassis_error err = {0};
-    struct dctl_routes a, b;
-    struct chassis_buf json = {0};
-    assert_int_equal(read_text("name: a\nmatch: {prefix: /x}\ntargets: [{service: s, weight: 1}, "
-                               "{service: t}]\n",
-                               &a, &err),
-                     0);
-    assert_int_equal(read_text("name: a\nmatch: {path: /x}\ntargets: [{service: s, weight: 2}]\n"
-                               "timeout: 2s\n",
-                               &b, &err),
-                     0);
+    struct chassis_buf *json = test_buf();
+    struct dctl_routes a =
+        routes_of("name: a\nmatch: {prefix: /x}\ntargets: [{service: s, weight: 1}, "
+                  "{service: t}]\n");
+    struct dctl_routes b =
+        routes_of("name: a\nmatch: {path: /x}\ntargets: [{service: s, weight: 2}]\n"
+                  "timeout: 2s\n");
     dctl_write_json(dctl_node_diff(&d, dctl_message_input(&d.arena, a.items[0]),
                                    dctl_message_input(&d.arena, b.items[0])),
-                    -1, &json);
+                    -1, json);
     assert_string_equal(
-        (const char *)json.data,
+        (const char *)json->data,
         "[{\"field\":\"match.prefix\",\"from\":\"\\\"/x\\\"\",\"to\":null},"
         "{\"field\":\"match.path\",\"from\":null,\"to\":\"\\\"/x\\\"\"},"
         "{\"field\":\"targets[0].weight\",\"from\":\"1\",\"to\":\"2\"},"
         "{\"field\":\"targets[1]\",\"from\":\"{\\\"service\\\":\\\"t\\\"}\",\"to\":null},"
         "{\"field\":\"timeout\",\"from\":null,\"to\":\"\\\"2s\\\"\"}]");
-    chassis_buf_fini(&json);
 }
 
 static void results_are_in_plain_words(void **state)
 {
-    Draft__Routing__V1__RouteVersion v = DRAFT__ROUTING__V1__ROUTE_VERSION__INIT;
-    Google__Protobuf__Timestamp time = GOOGLE__PROTOBUF__TIMESTAMP__INIT;
-    struct chassis_buf json = {0};
-    v.change = DRAFT__ROUTING__V1__ROUTE_VERSION__CHANGE__ROLLED_BACK;
-    time.seconds = 1700000000;
-    time.nanos = 5000000;
-    v.time = &time;
-    dctl_write_json(dctl_message_node(&d.arena, &v), -1, &json);
-    assert_string_equal((const char *)json.data,
+    void *v = test_message(&draft__routing__v1__route_version__descriptor,
+                           "{'change':'ROLLED_BACK','time':'2023-11-14T22:13:20.005Z'}");
+    struct chassis_buf *json = test_buf();
+    dctl_write_json(dctl_message_node(&d.arena, v), -1, json);
+    assert_string_equal((const char *)json->data,
                         "{\"change\":\"rolled_back\",\"actor\":\"\","
                         "\"time\":\"2023-11-14T22:13:20.005Z\",\"rolled_back_to\":0,"
                         "\"version\":0}");
-    chassis_buf_fini(&json);
 }
 
 int main(void)
@@ -190,10 +171,9 @@ int main(void)
         TEST(a_route_reads_back_as_the_same),
         TEST(many_routes_come_in_every_form),
         TEST(files_are_read_however_they_were_saved),
-        TEST(a_difference_names_fields),
         TEST(mistakes_name_line_and_field),
         TEST(a_difference_names_fields),
         TEST(results_are_in_plain_words),
     };
-    return cmocka_run_group_tests_name("dctl routes", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("dctl routes", tests, test_dir_setup, test_dir_teardown);
 }

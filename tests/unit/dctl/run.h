@@ -4,46 +4,56 @@
 
 #include "test.h"
 
+#include <netinet/in.h>
+
 #include "dctl.h"
 
-struct run {
+/* The last run. Its texts live until the next. */
+static struct {
     char *out, *err;
-    size_t out_len, err_len;
     int exit;
-};
+} ran;
 
-static inline struct run run_dctl(const char *const *words)
+static inline void run_dctl(const char *const *words)
 {
-    struct run r = {0};
     char *argv[32] = {(char *)(uintptr_t) "dctl"};
     int argc = 1;
+    size_t out_len, err_len;
     for (; *words != NULL; words++) {
         argv[argc++] = (char *)(uintptr_t)*words;
     }
-    FILE *out = open_memstream(&r.out, &r.out_len);
-    FILE *err = open_memstream(&r.err, &r.err_len);
-    r.exit = dctl_main(argc, argv, out, err);
+    free(ran.out);
+    free(ran.err);
+    FILE *out = open_memstream(&ran.out, &out_len);
+    FILE *err = open_memstream(&ran.err, &err_len);
+    ran.exit = dctl_main(argc, argv, out, err);
     fclose(out);
     fclose(err);
-    return r;
-}
-#define RUN(...) run_dctl((const char *const[]){__VA_ARGS__, NULL})
-
-static inline void run_fini(struct run *r)
-{
-    free(r->out);
-    free(r->err);
 }
 
-/* The same for one run at a time: what it printed lives until the next. */
-static inline struct run ask(const char *const *words)
+static inline void check_exit(int wanted, const char *says, const char *file, int line)
 {
-    static struct run last;
-    run_fini(&last);
-    last = run_dctl(words);
-    return last;
+    if (ran.exit != wanted || strstr(ran.err, says) == NULL) {
+        print_error("exit %d with '%s', wanted %d with '%s'\n", ran.exit, ran.err, wanted, says);
+        _fail(file, line);
+    }
 }
-#define ASK(...) ask((const char *const[]){__VA_ARGS__, NULL})
+
+/* The last run had this exit code, and its standard error contains `says`. */
+#define assert_exit(code, says) check_exit(code, says, __FILE__, __LINE__)
+#define RUN(...)                run_dctl((const char *const[]){__VA_ARGS__, NULL})
+#define RUN_OK(...)             (RUN(__VA_ARGS__), assert_exit(DCTL_OK, ""))
+
+/* A loopback address that refuses connections: the test holds its port and does not listen. */
+static inline const char *dead_address(void)
+{
+    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof a;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_ok(bind(fd, (void *)&a, len));
+    assert_ok(getsockname(fd, (void *)&a, &len));
+    return test_printf("127.0.0.1:%u", ntohs(a.sin_port));
+}
 
 static inline unsigned lines_of(const char *text)
 {

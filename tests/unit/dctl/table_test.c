@@ -25,38 +25,28 @@ static void every_command_is_complete_and_named_once(void **state)
 
 static void help_of_all_groups_and_commands_comes_from_the_table(void **state)
 {
-    struct run r = RUN("help");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("help");
     for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
-        assert_contains(r.out, c->help);
+        assert_contains(ran.out, c->help);
     }
-    run_fini(&r);
-    r = RUN("kv", "--help");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "kv set KEY VALUE");
-    assert_null(strstr(r.out, "services list"));
-    run_fini(&r);
-    r = RUN("kv", "list", "-h");
-    assert_int_equal(r.exit, DCTL_OK);
-    assert_contains(r.out, "dctl kv list [PREFIX] [options]");
-    assert_contains(r.out, "-n, --limit COUNT");
-    assert_contains(r.out, "--endpoint");
-    run_fini(&r);
+    RUN_OK("kv", "--help");
+    assert_contains(ran.out, "kv set KEY VALUE");
+    assert_lacks(ran.out, "services list");
+    RUN_OK("kv", "list", "-h");
+    assert_contains(ran.out, "dctl kv list [PREFIX] [options]");
+    assert_contains(ran.out, "-n, --limit COUNT");
+    assert_contains(ran.out, "--endpoint");
 }
 
 static void the_reference_page_names_every_command_and_option(void **state)
 {
-    struct run r = RUN("docs");
-    assert_int_equal(r.exit, DCTL_OK);
+    RUN_OK("docs");
     for (const struct dctl_command *c = dctl_commands(); c->name != NULL; c++) {
-        char heading[96];
-        snprintf(heading, sizeof heading, "\n## dctl %s\n", c->name);
-        assert_contains(r.out, heading);
+        assert_contains(ran.out, test_printf("\n## dctl %s\n", c->name));
         for (const struct dctl_option *o = c->options; o != NULL && o->name != NULL; o++) {
-            assert_contains(r.out, o->help);
+            assert_contains(ran.out, o->help);
         }
     }
-    run_fini(&r);
 }
 
 static void wrong_usage_says_what_is_wrong_and_exits_with_2(void **state)
@@ -82,12 +72,10 @@ static void wrong_usage_says_what_is_wrong_and_exits_with_2(void **state)
         {{"completion", "tcsh"}, "no completion for 'tcsh'"},
         {{"help", "frobnicate"}, "no command 'frobnicate'"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct run r = run_dctl(cases[i].words);
-        assert_contains(r.err, cases[i].says);
-        assert_int_equal(r.exit, DCTL_USAGE);
-        assert_string_equal(r.out, "");
-        run_fini(&r);
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        run_dctl(cases[i].words);
+        assert_exit(DCTL_USAGE, cases[i].says);
+        assert_string_equal(ran.out, "");
     }
 }
 
@@ -103,45 +91,35 @@ static void a_wrong_command_or_option_is_told_the_nearest(void **state)
         {{"kv", "list", "--endpont=x"}, "did you mean '--endpoint'?"},
         {{"kv", "del", "-x"}, "a value that begins with '-' goes behind --"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct run r = RUN(cases[i].words[0], cases[i].words[1], cases[i].words[2]);
-        assert_int_equal(r.exit, DCTL_USAGE);
-        assert_contains(r.err, cases[i].says);
-        run_fini(&r);
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        RUN(cases[i].words[0], cases[i].words[1], cases[i].words[2]);
+        assert_exit(DCTL_USAGE, cases[i].says);
     }
-    struct run r = RUN("xyzzy");
-    assert_null(strstr(r.err, "did you mean"));
-    run_fini(&r);
+    RUN("xyzzy");
+    assert_lacks(ran.err, "did you mean");
 }
 
 static void no_arguments_print_help_as_an_error(void **state)
 {
-    struct run r = run_dctl((const char *const[]){NULL});
-    assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "kv set KEY VALUE");
-    run_fini(&r);
+    run_dctl((const char *const[]){NULL});
+    assert_exit(DCTL_USAGE, "kv set KEY VALUE");
 }
 
 static void options_may_stand_anywhere_and_with_equals(void **state)
 {
-    struct run a = RUN("-o", "json", "version");
-    struct run b = RUN("version", "--output=json");
-    struct run c = RUN("version", "-ojson");
-    assert_int_equal(a.exit, DCTL_OK);
-    assert_contains(a.out, "\"version\": \"");
-    assert_string_equal(a.out, b.out);
-    assert_string_equal(a.out, c.out);
-    run_fini(&a);
-    run_fini(&b);
-    run_fini(&c);
+    RUN_OK("-o", "json", "version");
+    assert_contains(ran.out, "\"version\": \"");
+    const char *first = test_text(V(ran.out));
+    RUN("version", "--output=json");
+    assert_string_equal(ran.out, first);
+    RUN("version", "-ojson");
+    assert_string_equal(ran.out, first);
 }
 
 static void words_after_two_dashes_are_arguments(void **state)
 {
-    struct run r = RUN("completion", "--", "--weird");
-    assert_int_equal(r.exit, DCTL_USAGE);
-    assert_contains(r.err, "no completion for '--weird'");
-    run_fini(&r);
+    RUN("completion", "--", "--weird");
+    assert_exit(DCTL_USAGE, "no completion for '--weird'");
 }
 
 static void times_are_read_with_their_units(void **state)
@@ -153,11 +131,11 @@ static void times_are_read_with_their_units(void **state)
                 {"2m", 120000}, {"1h", 3600000}, {"7d", 604800000}};
     static const char *const bad[] = {"", "ms", "5w", "-1s", "1.5s", "9999999999999s"};
     uint64_t ms;
-    for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(good); i++) {
         assert_int_equal(dctl_parse_duration_ms(good[i].text, &ms), 0);
         assert_int_equal(ms, good[i].ms);
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(bad); i++) {
         assert_int_not_equal(dctl_parse_duration_ms(bad[i], &ms), 0);
     }
 }
@@ -175,10 +153,8 @@ static void exit_codes_tell_not_found_from_unavailable(void **state)
 
 static void nobody_listening_exits_with_4(void **state)
 {
-    struct run r = RUN("kv", "get", "a", "--endpoint", "127.0.0.1:1", "--timeout", "2s");
-    assert_int_equal(r.exit, DCTL_UNAVAILABLE);
-    assert_contains(r.err, "dctl: ");
-    run_fini(&r);
+    RUN("kv", "get", "a", "--endpoint", dead_address(), "--timeout", "2s");
+    assert_exit(DCTL_UNAVAILABLE, "dctl: ");
 }
 
 int main(void)
@@ -196,5 +172,6 @@ int main(void)
         cmocka_unit_test(exit_codes_tell_not_found_from_unavailable),
         cmocka_unit_test(nobody_listening_exits_with_4),
     };
+    setenv("DRAFT_ENDPOINT", dead_address(), 1);
     return cmocka_run_group_tests_name("dctl", tests, NULL, NULL);
 }
