@@ -5,6 +5,7 @@
 #include "platform/registry.h"
 #include "platform/routing.h"
 #include "core/control_plane/networking/v1/networking.chassis.h"
+#include "lib/messages.h"
 
 static struct chassis_loop *loop;
 static struct fake *blueprint, *fuse, *other_fuse;
@@ -22,7 +23,7 @@ static void announce_fuse(void)
 static int setup(void **state)
 {
     routing = NULL;
-    assert_int_equal(chassis_loop_start("loop", &loop, NULL), 0);
+    assert_ok(chassis_loop_start("loop", &loop, NULL));
     blueprint = fake_blueprint_start();
     fuse = fake_fuse_start();
     announce_fuse();
@@ -70,6 +71,13 @@ static void add(const struct chassis_route *route)
     assert_int_equal(chassis_routing_add(routing, route, NULL), 0);
 }
 #define ADD(...) add(&(struct chassis_route){__VA_ARGS__})
+
+static void start_with_a_route(void)
+{
+    open_routing();
+    ADD(.prefix = "/api/");
+    chassis_routing_start(routing);
+}
 
 static bool has(const char *name)
 {
@@ -121,20 +129,14 @@ static void a_route_goes_to_the_service_itself_under_its_domain_and_name(void **
 
 static void an_encoded_route_is_taken_as_it_is(void **state)
 {
-    Core__ControlPlane__Networking__V1__Route message =
-        CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE__INIT;
-    Core__ControlPlane__Networking__V1__RouteMatch match =
-        CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE_MATCH__INIT;
-    struct chassis_buf bytes = {0};
-    match.prefix = (char *)(uintptr_t) "/encoded";
-    message.match = &match;
-    message.priority = 9;
-    core__control_plane__networking__v1__route__encode(&message, &bytes);
+    void *message = test_message(&core__control_plane__networking__v1__route__descriptor,
+                                 "{'match':{'prefix':'/encoded'},'priority':9}");
+    struct chassis_buf *bytes = test_buf();
+    core__control_plane__networking__v1__route__encode(message, bytes);
     open_routing();
-    ADD(.name = "x", .encoded = chassis_buf_view(&bytes));
+    ADD(.name = "x", .encoded = chassis_buf_view(bytes));
     struct chassis_route broken = {.name = "y", .encoded = chassis_view("\xff\xff", 2)};
     assert_int_not_equal(chassis_routing_add(routing, &broken, NULL), 0);
-    chassis_buf_fini(&bytes);
     chassis_routing_start(routing);
     assert_says(
         "x",
@@ -155,12 +157,10 @@ static void what_contradicts_itself_is_an_error_at_boot(void **state)
     };
     open_routing();
     ADD(.prefix = "/api/");
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         struct chassis_error err = {0};
         assert_int_not_equal(chassis_routing_add(routing, &cases[i].route, &err), 0);
-        if (strstr(err.text, cases[i].says) == NULL) {
-            fail_msg("'%s' does not contain '%s'", err.text, cases[i].says);
-        }
+        assert_contains(err.text, cases[i].says);
     }
     chassis_routing_close(routing);
     routing = NULL;
@@ -173,9 +173,7 @@ static void a_fuse_that_comes_late_is_told(void **state)
 {
     fake_blueprint_put(blueprint, "fuse_address", NULL);
     fake_script(fuse, "AddRoute", .code = CHASSIS_UNAVAILABLE);
-    open_routing();
-    ADD(.prefix = "/api/");
-    chassis_routing_start(routing);
+    start_with_a_route();
     test_wait_until(fake_calls(blueprint, "Get") >= 3);
     assert_int_equal(fake_calls(fuse, "AddRoute"), 0);
     announce_fuse();
@@ -187,9 +185,7 @@ static void a_fuse_that_comes_late_is_told(void **state)
 
 static void a_configured_fuse_needs_no_blueprint(void **state)
 {
-    char url[96];
-    snprintf(url, sizeof url, "http://%s", fake_address(fuse));
-    assert_int_equal(open_with(url, NULL, NULL), 0);
+    assert_int_equal(open_with(test_printf("http://%s", fake_address(fuse)), NULL, NULL), 0);
     ADD(.prefix = "/api/");
     chassis_routing_start(routing);
     test_wait_until(has("examples-echo"));
@@ -214,9 +210,7 @@ static void a_route_that_is_gone_comes_back_and_one_that_was_changed_stays(void 
 
 static void a_fuse_that_moved_is_found(void **state)
 {
-    open_routing();
-    ADD(.prefix = "/api/");
-    chassis_routing_start(routing);
+    start_with_a_route();
     test_wait_until(status_now().told == 1);
     struct fake *old = fuse;
     fuse = fake_fuse_start();
@@ -273,9 +267,7 @@ static void a_process_without_routes_withdraws_too(void **state)
 static void without_a_fuse_nobody_waits(void **state)
 {
     fake_blueprint_put(blueprint, "fuse_address", NULL);
-    open_routing();
-    ADD(.prefix = "/api/");
-    chassis_routing_start(routing);
+    start_with_a_route();
     assert_false(chassis_routing_withdraw(routing, "pid-3", 60000)); /* the test's own time is up */
     assert_int_equal(fake_calls(fuse, "AwaitWithdrawn"), 0);
 }
@@ -283,9 +275,7 @@ static void without_a_fuse_nobody_waits(void **state)
 static void a_fuse_that_does_not_answer_is_not_waited_for_longer(void **state)
 {
     fake_mute(fuse, "AwaitWithdrawn");
-    open_routing();
-    ADD(.prefix = "/api/");
-    chassis_routing_start(routing);
+    start_with_a_route();
     test_wait_until(status_now().told == 1);
     assert_false(chassis_routing_withdraw(routing, "pid-4", 50));
 }
@@ -293,9 +283,7 @@ static void a_fuse_that_does_not_answer_is_not_waited_for_longer(void **state)
 static void a_mute_fuse_does_not_hold_up_closing(void **state)
 {
     fake_mute(fuse, "AwaitWithdrawn");
-    open_routing();
-    ADD(.prefix = "/api/");
-    chassis_routing_start(routing);
+    start_with_a_route();
     test_wait_until(status_now().told == 1);
     chassis_routing_withdraw(routing, "pid-5", 1);
     chassis_routing_close(routing);
@@ -304,9 +292,7 @@ static void a_mute_fuse_does_not_hold_up_closing(void **state)
 
 static void told_despite_faults(void *data)
 {
-    open_routing();
-    ADD(.prefix = "/api/");
-    chassis_routing_start(routing);
+    start_with_a_route();
     test_wait_until(status_now().told == 1);
     chassis_routing_close(routing);
     routing = NULL;
@@ -327,7 +313,7 @@ static void register_fuses(const char *name)
                                                .n_entrypoints = 1,
                                                .loop = chassis_loop_executor(loop),
                                                .interval_ms = 100};
-    assert_int_equal(chassis_registry_open(&options, &registry, NULL), 0);
+    assert_ok(chassis_registry_open(&options, &registry, NULL));
     other_fuse = fake_fuse_start();
     fake_blueprint_process(blueprint, name, "a", fake_address(other_fuse), FAKE_HEALTHY);
     fake_blueprint_process(blueprint, name, "b", fake_address(fuse), FAKE_HEALTHY);
@@ -395,9 +381,7 @@ static void a_hung_fuse_leaves_time_for_the_next(void **state)
     register_fuses("fuse");
     fake_mute(other_fuse, "AddRoute");
     fake_mute(other_fuse, "AwaitWithdrawn");
-    open_routing();
-    ADD(.prefix = "/api/");
-    chassis_routing_start(routing);
+    start_with_a_route();
     test_wait_until(fake_calls(other_fuse, "AddRoute") != 0);
     assert_true(chassis_routing_withdraw(routing, "pid-8", 2500));
     assert_int_equal(fake_calls(fuse, "AwaitWithdrawn"), 1);
