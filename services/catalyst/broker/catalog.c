@@ -87,7 +87,8 @@ static struct row *row_make(struct cat_catalog *c, const struct cat_change *chan
     if (r != NULL) {
         return r;
     }
-    r = chassis_base_zalloc(sizeof *r + change->key.len);
+    r = chassis_base_zalloc(sizeof *r + change->key.len + change->value.len);
+    r->value_len = (uint32_t)change->value.len;
     chassis_list_init(&r->link);
     r->kind = (uint8_t)change->kind;
     r->key_len = (uint16_t)change->key.len;

@@ -98,7 +98,7 @@ static void deleted(struct cat_stream_change *c)
     cat_retention_disarm(s);
     chassis_list_append(&b->deleting, &s->dirty);
     cat_readers_end(b, s, CHASSIS_NOT_FOUND, &err);
-    cat_fetches_end(s, CHASSIS_NOT_FOUND, &err);
+    cat_fetches_end(b, s, CHASSIS_NOT_FOUND, &err);
     cat_rebuild_cancel(s);
     cat_publish_release(s, CHASSIS_NOT_FOUND, &err);
     s->log->ops->destroy(s->log);

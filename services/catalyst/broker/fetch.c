@@ -138,15 +138,18 @@ void cat_fetch(struct cat_broker *b, struct cat_fetch *fetch)
     fetch->source = s;
     b->n_reading++;
     chassis_list_init(&fetch->link);
-    chassis_list_append(&s->fetches, &fetch->link);
+    chassis_list_append(&b->fetches, &fetch->link);
     go_on(fetch);
 }
 
-void cat_fetches_end(struct stream *s, int status, const struct chassis_error *err)
+void cat_fetches_end(struct cat_broker *b, struct stream *s, int status,
+                     const struct chassis_error *err)
 {
-    while (!chassis_list_empty(&s->fetches)) {
-        struct cat_fetch *fetch = chassis_list_entry(s->fetches.next, struct cat_fetch, link);
-        finish(fetch, status, err);
+    chassis_list_foreach_safe (link, &b->fetches) { /* no `done` can end another fetch */
+        struct cat_fetch *fetch = chassis_list_entry(link, struct cat_fetch, link);
+        if (s == NULL || fetch->source == s) {
+            finish(fetch, status, err);
+        }
     }
 }
 

@@ -59,21 +59,19 @@ struct stream {
     uint32_t n_failures; /* appends that were not stored whole */
     enum phase phase;
     bool changing; /* a change of its row is pending */
-    bool failure_logged;
+    bool failure_logged, dedupe_stale;
     struct config *config;
     struct cat_log *log;
     int64_t created_ns;
     uint64_t first, last, readable; /* first: readers see nothing before it */
     uint64_t floor_durable;
     struct batch *gathering, *newest; /* newest: the last under way */
-    uint32_t n_batches, n_held, n_readers;
-    size_t cap_held;
+    uint32_t n_batches, n_held, cap_held, n_readers;
     struct held *held; /* events that wait for the dedupe rebuild */
     struct dedupe *dedupe;
     struct rebuild *rebuild;
-    struct chassis_list readers, fetches;
+    struct chassis_list readers;
     struct chassis_list dirty; /* of broker->dirty; when deleted, of broker->deleting */
-    bool dedupe_stale;
     double rate;
     int64_t rate_ns;
     struct chassis_timer *age; /* only with a limit on age */
@@ -116,7 +114,7 @@ struct cat_broker {
 
     /* reader.c */
     struct chassis_list all_streams; /* readers of all streams */
-    struct chassis_list runnable, closed_readers;
+    struct chassis_list runnable, closed_readers, fetches;
     struct chassis_task pump;
     struct cat_filter_scratch scratch;
     struct cat_event parsed;
@@ -259,7 +257,9 @@ void cat_readers_end(struct cat_broker *b, struct stream *s, int status,
                      const struct chassis_error *err);
 
 /* fetch.c */
-void cat_fetches_end(struct stream *s, int status, const struct chassis_error *err);
+/* Ends the fetches of `s`, or all if `s` is NULL. */
+void cat_fetches_end(struct cat_broker *b, struct stream *s, int status,
+                     const struct chassis_error *err);
 
 /* retention.c */
 void cat_retention_init(struct cat_broker *b);

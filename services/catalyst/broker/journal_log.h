@@ -78,15 +78,14 @@ struct journal_log {
     struct chassis_list link;
     struct journal_engine *engine;
     uint32_t number;
-    bool times_known;
     enum cat_durability durability;
     uint32_t interval_ms;
     uint32_t n_puts;
-    bool closing;
+    bool times_known, closing;
     int64_t ahead_ns;                    /* lead of record times over the broker's clock */
     int64_t last_time_ns, first_time_ns; /* wall clock */
-    struct size_index size_index;
-    uint64_t first_time_of; /* the sequence that first_time_ns belongs to */
+    struct size_index *size_index;       /* NULL until first needed */
+    uint64_t first_time_of;              /* the sequence that first_time_ns belongs to */
 };
 
 /* The newest sequence that is as durable as the stream promises, and so readable. */

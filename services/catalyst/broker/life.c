@@ -184,6 +184,7 @@ int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_
     chassis_base_random_bytes(b->dedupe_key, sizeof b->dedupe_key);
     chassis_list_init(&b->deleting);
     chassis_list_init(&b->changes);
+    chassis_list_init(&b->fetches);
     init_metrics(b);
     cat_publish_init(b);
     cat_readers_init(b);
@@ -250,8 +251,8 @@ void cat_broker_close(struct cat_broker *b, void (*closed)(void *data), void *da
     b->closed = closed;
     b->closed_data = data;
     cat_readers_end(b, NULL, CHASSIS_SHUTTING_DOWN, &err);
+    cat_fetches_end(b, NULL, CHASSIS_SHUTTING_DOWN, &err);
     for (uint32_t i = 0; i < b->n_streams; i++) {
-        cat_fetches_end(b->sorted[i], CHASSIS_SHUTTING_DOWN, &err);
         cat_rebuild_cancel(b->sorted[i]);
         cat_publish_release(b->sorted[i], CHASSIS_SHUTTING_DOWN, &err);
         cat_retention_disarm(b->sorted[i]);

@@ -87,7 +87,6 @@ struct stream *cat_model_add(struct cat_broker *b, const struct cat_stream_confi
     s->broker = b;
     s->first = 1;
     chassis_list_init(&s->readers);
-    chassis_list_init(&s->fetches);
     chassis_list_init(&s->dirty);
     CHASSIS_ASSERT(cat_model_find(b, stream_name(s)) == NULL);
     cat_table_add(&b->by_name, &s->chain, name_hash(stream_name(s)));

@@ -225,7 +225,9 @@ static void hold(struct stream *s, struct item item, uint16_t marks)
                          "the stream is still being read after a start");
         return;
     }
-    s->held = array_grow(s->held, &s->cap_held, s->n_held + 1, sizeof *s->held);
+    size_t cap = s->cap_held;
+    s->held = array_grow(s->held, &cap, s->n_held + 1, sizeof *s->held);
+    s->cap_held = (uint32_t)cap;
     s->held[s->n_held++] = (struct held){item, marks};
     item.publish->under_way++;
 }

@@ -13,7 +13,7 @@ enum { SOURCE, TYPE, SUBJECT, FIELDS };
 struct bucket {
     struct cat_table_link chain; /* first */
     struct rule *rules;
-    size_t count;
+    uint32_t count;
     uint8_t field, exact, len;
     uint8_t text[];
 };

@@ -228,20 +228,17 @@ void cat_group_create(struct cat_groups *all, const struct cat_group_config *con
 /* Applies a new configuration once it is durable. */
 static void apply(struct cat_group *g, struct chassis_buf *row)
 {
-    struct cat_group_row decoded;
     struct chassis_error err = {0};
     bool was_pushed = g->config.push.url.len != 0;
-    int rc = cat_group_row_decode(chassis_buf_view(row), &g->lists, &decoded, NULL);
-    CHASSIS_ASSERT(rc == 0);
+    struct chassis_view dead_stream = g->config.dead_letter_stream;
+    struct chassis_buf old = chassis_buf_move(&g->row);
+    cat_group_set_row(g, row);
     cat_group_detach(g);
     cat_filter_free(g->filter);
     g->filter = NULL;
-    if (!chassis_view_eq(g->config.dead_letter_stream, decoded.config.dead_letter_stream)) {
+    if (!chassis_view_eq(g->config.dead_letter_stream, dead_stream)) {
         cat_ranges_fini(&g->replayed); /* they refer to the old dead-letter stream */
     }
-    struct chassis_buf old = chassis_buf_move(&g->row);
-    g->row = chassis_buf_move(row);
-    g->config = decoded.config;
     chassis_buf_fini(&old);
     struct cat_state_rules rules = cat_group_rules(&g->config);
     g->generation += rules.ordered != g->consumer.rules.ordered;

@@ -149,6 +149,7 @@ static void group_free(struct cat_group *g)
     cat_filter_free(g->filter);
     chassis_buf_fini(&g->row);
     cat_group_unmeasured(g);
+    free(g->backoff_ms);
     free(g->push);
     free(g);
 }
@@ -180,19 +181,32 @@ struct cat_state_rules cat_group_rules(const struct cat_group_config *c)
     return rules;
 }
 
+void cat_group_set_row(struct cat_group *g, struct chassis_buf *row)
+{
+    struct cat_group_row decoded;
+    struct cat_group_lists lists;
+    chassis_buf_fini(&g->row);
+    g->row = chassis_buf_move(row);
+    int rc = cat_group_row_decode(chassis_buf_view(&g->row), &lists, &decoded, NULL);
+    CHASSIS_ASSERT(rc == 0);
+    size_t len = decoded.config.backoff_ms.n * sizeof *g->backoff_ms;
+    if (len != 0) {
+        g->backoff_ms = chassis_base_realloc(g->backoff_ms, len);
+        memcpy(g->backoff_ms, decoded.config.backoff_ms.items, len);
+    }
+    g->config = decoded.config;
+    g->config.backoff_ms.items = g->backoff_ms;
+    g->number = decoded.number;
+    g->created_ns = decoded.created_ns;
+}
+
 struct cat_group *cat_group_new(struct cat_groups *all, struct chassis_buf *row,
                                 uint32_t stream_number, enum cat_group_state state)
 {
     struct cat_group *g = chassis_base_zalloc(sizeof *g);
     g->all = all;
     chassis_list_append(&all->groups, &g->link);
-    g->row = chassis_buf_move(row);
-    struct cat_group_row decoded;
-    int rc = cat_group_row_decode(chassis_buf_view(&g->row), &g->lists, &decoded, NULL);
-    CHASSIS_ASSERT(rc == 0);
-    g->config = decoded.config;
-    g->number = decoded.number;
-    g->created_ns = decoded.created_ns;
+    cat_group_set_row(g, row);
     g->stream_number = stream_number;
     g->state = state;
     chassis_list_init(&g->members);

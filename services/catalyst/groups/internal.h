@@ -56,8 +56,8 @@ enum cat_group_state {
 struct cat_group {
     struct cat_groups *all;
     struct chassis_list link;       /* of all groups, those that are gone too */
-    struct cat_group_config config; /* points into `row` and `lists` */
-    struct cat_group_lists lists;
+    struct cat_group_config config; /* points into `row` and `backoff_ms` */
+    uint32_t *backoff_ms;
     struct chassis_buf row;
     uint32_t number, stream_number;
     int64_t created_ns;
@@ -67,8 +67,8 @@ struct cat_group {
     bool changing; /* an update, seek or removal is under way */
     bool walking;  /* a replay or purge of dead letters is under way */
 
+    uint32_t counted; /* its share of all->entries */
     struct cat_state consumer;
-    uint32_t counted;    /* its share of all->entries */
     uint64_t generation; /* a seek raises it, which invalidates pending work */
     struct cat_ranges replayed;
     uint64_t delivered, redelivered, dead_lettered, lost;
@@ -83,9 +83,9 @@ struct cat_group {
     struct cat_reader *reader;
     bool reader_waits; /* the reader's last event was refused, or it has not started */
     bool reader_holds; /* that event must wait for its time or key */
+    bool fetch_fails, dead_lettering_fails; /* failing at present; logged once */
     struct cat_fetching *fetching;
     struct cat_dead_lettering *dead_lettering;
-    bool fetch_fails, dead_lettering_fails; /* failing at present; logged once */
 
     uint64_t due_ns; /* in the heap of all groups, by at_due */
     uint32_t at_due;
@@ -178,6 +178,8 @@ void cat_groups_unref(struct cat_groups *all);
 /* Creates a group from its row, and takes ownership of the row. */
 struct cat_group *cat_group_new(struct cat_groups *all, struct chassis_buf *row,
                                 uint32_t stream_number, enum cat_group_state state);
+/* Replaces its row and configuration, and takes ownership of the row. */
+void cat_group_set_row(struct cat_group *group, struct chassis_buf *row);
 void cat_groups_insert(struct cat_groups *all, struct cat_group *group);
 /* Marks the group as deleted: lookups no longer find it. */
 void cat_group_gone(struct cat_group *group, int status, const struct chassis_error *err);
