@@ -96,6 +96,7 @@ static void deleted(struct cat_stream_change *c)
     cat_model_forget(b, s);
     s->phase = STREAM_DELETED;
     cat_retention_disarm(s);
+    chassis_list_remove(&s->dirty);
     chassis_list_append(&b->deleting, &s->dirty);
     cat_readers_end(b, s, CHASSIS_NOT_FOUND, &err);
     cat_fetches_end(b, s, CHASSIS_NOT_FOUND, &err);

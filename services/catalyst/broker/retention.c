@@ -216,7 +216,6 @@ void cat_retention_free(struct stream *s)
         free(chassis_container_of(s->age, struct aged, timer));
         s->age = NULL;
     }
-    chassis_list_remove(&s->dirty);
 }
 
 void cat_retention_disarm(struct stream *s)

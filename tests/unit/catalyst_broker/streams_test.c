@@ -10,6 +10,21 @@ static void change_to(const struct cat_stream_config *config)
 
 /* ---- limits ---- */
 
+static void removed_events_stay_removed_when_the_limit_is_lifted(void **state)
+{
+    fixture_begin(1, 1 << 20);
+    struct cat_stream_config config = named("s");
+    config.events_max = 2;
+    assert_int_equal(stream_create(&config), 0);
+    publish_many("s", 1, 10, 10);
+    config.events_max = 0;
+    change_to(&config); /* before the floor is durable */
+    fixture_run_ms(5000);
+    fixture_reopen(false);
+    assert_int_equal(info_of("s").log.first, 9);
+    fixture_end();
+}
+
 static void a_lowered_limit_holds_at_once(void **state)
 {
     fixture_begin(1, 1 << 20);
@@ -523,6 +538,7 @@ static void a_hundred_thousand_streams_are_fine(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(removed_events_stay_removed_when_the_limit_is_lifted),
         cmocka_unit_test(a_lowered_limit_holds_at_once),
         cmocka_unit_test(the_largest_event_and_what_happens_when_full_can_change),
         cmocka_unit_test(changed_rules_count_from_then_on),
