@@ -11,8 +11,6 @@
 
 #include "runtime/internal.h"
 
-static char dir[256], out[300];
-
 static void speak(struct chassis_call *call, const Examples__Echo__V1__SpeakRequest *req)
 {
     chassis_call_fail(call, CHASSIS_UNIMPLEMENTED, "never called");
@@ -35,25 +33,17 @@ static int on_event(const struct chassis_event *event, void *data)
     return 0; /* nobody is there to send one */
 }
 
-static unsigned open_files(void)
-{
-    unsigned n = 0;
-    DIR *fds = opendir("/proc/self/fd");
-    while (readdir(fds) != NULL) {
-        n++;
-    }
-    closedir(fds);
-    return n;
-}
+#define FILES   "/proc/self/fd"
+#define THREADS "/proc/self/task"
 
-static unsigned threads(void)
+static unsigned count_entries(const char *path)
 {
     unsigned n = 0;
-    DIR *tasks = opendir("/proc/self/task");
-    while (readdir(tasks) != NULL) {
+    DIR *entries = opendir(path);
+    while (readdir(entries) != NULL) {
         n++;
     }
-    closedir(tasks);
+    closedir(entries);
     return n;
 }
 
@@ -63,7 +53,7 @@ static int boot(unsigned nth)
     static const struct chassis_runner runner = {.start = start, .stop = stop};
     static const char *const tables[] = {"names"};
     char data[400];
-    snprintf(data, sizeof data, "--service.data_directory=%s/data", dir);
+    snprintf(data, sizeof data, "--service.data_directory=%s/data", test_dir());
     char *argv[] = {(char *)"booting",
                     data,
                     (char *)"--service.network.bind_port=0",
@@ -93,31 +83,24 @@ static int boot(unsigned nth)
  * fails at the same stage must not leave more. */
 static void child(unsigned nth)
 {
-    int fd = open(out, O_WRONLY | O_CREAT | O_TRUNC, 0600);
-    if (fd < 0 || chdir(dir) != 0) {
+    int fd = open(test_path("out"), O_WRONLY | O_CREAT | O_TRUNC, 0600);
+    if (fd < 0 || chdir(test_dir()) != 0) {
         _exit(99);
     }
     dup2(fd, 2);
     close(fd);
     int result = boot(nth);
-    unsigned files = open_files(), tasks = threads();
+    unsigned files = count_entries(FILES), tasks = count_entries(THREADS);
     if (result == 1) {
         result = boot(nth);
-        for (int i = 0; i < 5000 && (open_files() > files || threads() > tasks); i++) {
+        for (int i = 0;
+             i < 5000 && (count_entries(FILES) > files || count_entries(THREADS) > tasks); i++) {
             poll(NULL, 0, 1); /* gRPC ends threads of its own when it likes */
         }
-        bool same = open_files() <= files && threads() <= tasks;
+        bool same = count_entries(FILES) <= files && count_entries(THREADS) <= tasks;
         exit(result != 1 ? result : same ? 1 : 72); /* not _exit: leaks are looked for here */
     }
     exit(result);
-}
-
-static void read_out(char text[8192])
-{
-    int fd = open(out, O_RDONLY);
-    ssize_t n = read(fd, text, 8191);
-    text[n > 0 ? n : 0] = '\0';
-    close(fd);
 }
 
 static void each_stage_that_fails_is_named_and_leaves_nothing(void **state)
@@ -126,20 +109,19 @@ static void each_stage_that_fails_is_named_and_leaves_nothing(void **state)
         "log",       "loop",  "secrets",  "tls",           "workers", "repositories",
         "consensus", "rpc",   "registry", "brokers",       "runners", "listen",
         "http",      "ports", "join",     "subscriptions", "ready",   "register"};
-    for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
+    for (unsigned i = 0; i < TEST_COUNT(names); i++) {
         pid_t pid = fork();
         if (pid == 0) {
             child(i + 1);
         }
         int status;
-        char text[8192], wanted[64];
         assert_int_equal(waitpid(pid, &status, 0), pid);
-        read_out(text);
+        const char *text = test_text(test_read_file(test_path("out")));
         if (!WIFEXITED(status) || WEXITSTATUS(status) != 1) {
             fail_msg("stage %s: status %x, output:\n%s", names[i], (unsigned)status, text);
         }
-        snprintf(wanted, sizeof wanted, "\"%s: fault injected\"", names[i]);
-        if (strstr(text, wanted) == NULL || strstr(text, "cannot start") == NULL) {
+        if (strstr(text, test_printf("\"%s: fault injected\"", names[i])) == NULL ||
+            strstr(text, "cannot start") == NULL) {
             fail_msg("stage %s is not named in:\n%s", names[i], text);
         }
     }
@@ -154,7 +136,7 @@ static void on_all_addresses_others_are_told_one_that_leads_here(void **state)
         {"127.0.0.1", "http://[::1]:1", "127.0.0.1"},
         {"0.0.0.0", "http://:1", NULL},
     };
-    for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (unsigned i = 0; i < TEST_COUNT(cases); i++) {
         struct chassis *c = calloc(1, sizeof *c);
         struct chassis_error err = {0};
         char host[256];
@@ -168,8 +150,7 @@ static void on_all_addresses_others_are_told_one_that_leads_here(void **state)
             assert_int_equal(rc, 0);
             assert_string_equal(host, cases[i][2]);
         } else {
-            assert_int_equal(rc, CHASSIS_CONFIG);
-            assert_non_null(strstr(err.text, "set service.network.internal.host"));
+            assert_error(rc, &err, CHASSIS_CONFIG, "set service.network.internal.host");
         }
         free(c);
     }
@@ -213,9 +194,5 @@ int main(void)
         cmocka_unit_test(only_clients_that_were_made_count_towards_the_limit),
         cmocka_unit_test(too_many_secret_stores_leave_none_open),
     };
-    test_tmpdir(dir);
-    snprintf(out, sizeof out, "%s/out", dir);
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
-    test_rmtree(dir);
-    return failed;
+    return cmocka_run_group_tests(tests, test_dir_setup, test_dir_teardown);
 }

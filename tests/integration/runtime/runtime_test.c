@@ -72,33 +72,28 @@ static void echo_answers_by_grpc_and_by_json_and_ends_when_told(void **state)
 {
     pid = spawn(NULL);
     test_wait_until(read_ports());
-    char target[64];
-    snprintf(target, sizeof target, "127.0.0.1:%u", rpc_port);
-    struct chassis_client_options options = {.target = target};
+    struct chassis_client_options options = {.target = test_printf("127.0.0.1:%u", rpc_port)};
     struct chassis_client *client;
     struct chassis_error err = {0};
-    assert_int_equal(chassis_client_new(&options, &client, &err), 0);
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
+    assert_ok(chassis_client_new(&options, &client, &err));
     Examples__Echo__V1__SpeakRequest req = EXAMPLES__ECHO__V1__SPEAK_REQUEST__INIT;
     Examples__Echo__V1__SpeakResponse *res = NULL;
     char text[] = "by gRPC";
     req.input = text;
-    assert_int_equal(echo_speak_sync(client, &req, NULL, &arena, &res, &err), 0);
+    assert_ok(echo_speak_sync(client, &req, NULL, test_arena(), &res, &err));
     assert_string_equal(res->output, "by gRPC");
-    chassis_arena_fini(&arena);
     chassis_client_free(client);
 
     struct raw_answer a;
     raw_call((uint16_t)http_port, "POST", "/examples.echo.v1.EchoService/Speak",
              "Content-Type: application/json\r\n", "{\"input\":\"by JSON\"}", &a);
-    assert_string_equal((char *)a.body.data, "{\"output\":\"by JSON\"}");
+    assert_string_equal(a.body.data, "{\"output\":\"by JSON\"}");
     raw_free(&a);
     raw_call((uint16_t)http_port, "GET", "/readyz", "", NULL, &a);
     assert_int_equal(a.status, 200);
     raw_free(&a);
     raw_call((uint16_t)admin_port, "GET", "/config?format=json", "", NULL, &a);
-    assert_non_null(strstr((char *)a.body.data, "service.network.bind_port"));
+    assert_contains(a.body.data, "service.network.bind_port");
     raw_free(&a);
     kill(pid, SIGTERM);
     assert_int_equal(wait_exit(pid), 0);
@@ -116,7 +111,7 @@ static void a_request_under_way_is_answered_before_the_process_ends(void **state
     char line[64] = "";
     assert_int_equal(write(fd, head, sizeof head - 1), (ssize_t)sizeof head - 1);
     assert_true(read(fd, line, sizeof line - 1) > 0); /* 100: the request was accepted */
-    assert_non_null(strstr(line, "100"));
+    assert_contains(line, "100");
     kill(pid, SIGTERM);
     struct raw_answer a;
     assert_int_equal(write(fd, "{\"input\":\"late\"}", 16), 16);

@@ -9,40 +9,34 @@
 #include <chassis/plugin/log_sink.h>
 
 #include "auth/internal.h"
+#include "lib/system.h"
 
-static char dir[256], ca[300], certificate[300], key[300];
-
-static void shell(const char *what)
-{
-    char command[1200];
-    snprintf(command, sizeof command, "cd '%s' && { %s; } 2>/dev/null", dir, what);
-    assert_int_equal(system(command), 0);
-}
+static const char *ca, *certificate, *key;
 
 /* `live` is what is used; whole files appear there by rename. */
 static void put(const char *from, const char *to)
 {
-    char what[300];
-    snprintf(what, sizeof what, "cp -p %s part && mv part %s", from, to);
-    shell(what);
+    assert_shell("cp -p %s part && mv part %s", from, to);
+}
+
+static void put_first_files(void)
+{
+    put("one.crt", "live.crt");
+    put("one.key", "live.key");
+    put("one.crt", "live.ca");
 }
 
 static int set_up(void **state)
 {
-    test_tmpdir(dir);
-    snprintf(ca, sizeof ca, "%s/live.ca", dir);
-    snprintf(certificate, sizeof certificate, "%s/live.crt", dir);
-    snprintf(key, sizeof key, "%s/live.key", dir);
-    shell("for n in one two; do openssl req -x509 -newkey ed25519 -nodes -days 60 -subj /CN=$n "
-          "-keyout $n.key -out $n.crt && chmod 600 $n.key || exit 1; done; "
-          "cat one.crt two.crt > both.crt");
+    test_dir_setup(state);
+    ca = test_path("live.ca");
+    certificate = test_path("live.crt");
+    key = test_path("live.key");
+    assert_shell(
+        "for n in one two; do openssl req -x509 -newkey ed25519 -nodes -days 60 -subj /CN=$n "
+        "-keyout $n.key -out $n.crt && chmod 600 $n.key || exit 1; done; "
+        "cat one.crt two.crt > both.crt");
     chassis_auth_look_every_ms(3);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    test_rmtree(dir);
     return 0;
 }
 
@@ -90,15 +84,13 @@ struct watched {
 
 static void on_change(void *data)
 {
-    atomic_fetch_add(&((struct watched *)data)->changes, 1);
+    ((struct watched *)data)->changes++;
 }
 
 static void begin(struct watched *w)
 {
     struct chassis_error err = {0};
-    put("one.crt", "live.crt");
-    put("one.key", "live.key");
-    put("one.crt", "live.ca");
+    put_first_files();
     memset(w, 0, sizeof *w);
     if (chassis_auth_identity_open(ca, certificate, key, &w->identity, &err) != 0) {
         fail_msg("%s", err.text);
@@ -123,23 +115,14 @@ static int64_t gauge(const char *name, const char *file)
 
 static bool in_use(const char *name, const struct chassis_buf *what)
 {
-    char path[300], text[4096];
-    snprintf(path, sizeof path, "%s/%s", dir, name);
-    FILE *f = fopen(path, "r");
-    assert_non_null(f);
-    size_t n = fread(text, 1, sizeof text, f);
-    fclose(f);
-    return n == what->len && memcmp(text, what->data, n) == 0;
+    return chassis_view_eq(test_read_file(test_path(name)), chassis_buf_view(what));
 }
 
 static bool uses(struct watched *w, const char *name)
 {
-    char file[64];
     const struct chassis_auth_tls *tls = chassis_auth_identity_ref(w->identity);
-    snprintf(file, sizeof file, "%s.crt", name);
-    bool same = in_use(file, &tls->certificate);
-    snprintf(file, sizeof file, "%s.key", name);
-    same = same && in_use(file, &tls->key);
+    bool same = in_use(test_printf("%s.crt", name), &tls->certificate) &&
+                in_use(test_printf("%s.key", name), &tls->key);
     chassis_auth_identity_unref(tls);
     return same;
 }
@@ -164,7 +147,7 @@ static void a_new_pair_is_taken_and_told(void **state)
     assert_true(uses(&w, "one"));
     put("two.key", "live.key");
     put("two.crt", "live.crt");
-    test_wait_until(atomic_load(&w.changes) == 1);
+    test_wait_until(w.changes == 1);
     assert_true(uses(&w, "two"));
     const struct chassis_auth_tls *after = chassis_auth_identity_ref(w.identity);
     assert_true(after->generation > before->generation);
@@ -192,24 +175,22 @@ static void refused_files_leave_what_was_good(void **state)
         {"rm live.key && mkdir live.key", "not a regular file"},
     };
     struct watched w;
-    for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (unsigned i = 0; i < TEST_COUNT(cases); i++) {
         begin(&w);
-        shell(cases[i].what);
+        assert_shell("%s", cases[i].what);
         test_wait_until(gauge("chassis_certificate_refused", certificate) == 1);
         test_wait_until(said(cases[i].words));
         assert_true(uses(&w, "one"));
         /* The same files again, or another mode: good again, nothing new to tell. */
-        shell("test ! -d live.key || rmdir live.key");
-        put("one.crt", "live.crt");
-        put("one.key", "live.key");
-        put("one.crt", "live.ca");
+        assert_shell("test ! -d live.key || rmdir live.key");
+        put_first_files();
         test_wait_until(gauge("chassis_certificate_refused", certificate) == 0);
         assert_true(uses(&w, "one"));
         /* And new ones are taken after that. */
         put("two.crt", "live.crt");
         put("two.key", "live.key");
         test_wait_until(uses(&w, "two"));
-        test_wait_until(atomic_load(&w.changes) == 1);
+        test_wait_until(w.changes == 1);
         end(&w);
     }
 }
@@ -235,16 +216,14 @@ static void a_directory_swapped_by_a_link_is_seen(void **state)
 {
     struct watched w = {0};
     struct chassis_error err = {0};
-    char crt[300], private[300];
-    snprintf(crt, sizeof crt, "%s/mount/tls.crt", dir);
-    snprintf(private, sizeof private, "%s/mount/tls.key", dir);
-    shell("mkdir mount mount/v1 mount/v2 && cp -p one.crt mount/v1/tls.crt && "
-          "cp -p one.key mount/v1/tls.key && cp -p two.crt mount/v2/tls.crt && "
-          "cp -p two.key mount/v2/tls.key && ln -s v1 mount/..data && "
-          "ln -s ..data/tls.crt mount/tls.crt && ln -s ..data/tls.key mount/tls.key");
-    assert_int_equal(chassis_auth_identity_open(NULL, crt, private, &w.identity, &err), 0);
+    assert_shell("mkdir mount mount/v1 mount/v2 && cp -p one.crt mount/v1/tls.crt && "
+                 "cp -p one.key mount/v1/tls.key && cp -p two.crt mount/v2/tls.crt && "
+                 "cp -p two.key mount/v2/tls.key && ln -s v1 mount/..data && "
+                 "ln -s ..data/tls.crt mount/tls.crt && ln -s ..data/tls.key mount/tls.key");
+    assert_ok(chassis_auth_identity_open(NULL, test_path("mount/tls.crt"),
+                                         test_path("mount/tls.key"), &w.identity, &err));
     assert_true(uses(&w, "one"));
-    shell("ln -s v2 mount/next && mv -T mount/next mount/..data");
+    assert_shell("ln -s v2 mount/next && mv -T mount/next mount/..data");
     test_wait_until(uses(&w, "two"));
     chassis_auth_identity_close(w.identity);
 }
@@ -255,22 +234,22 @@ static void files_are_shared_by_their_names(void **state)
     struct chassis_auth_identity *again = NULL, *only_ca = NULL;
     struct chassis_error err = {0};
     begin(&w);
-    assert_int_equal(chassis_auth_identity_open(ca, certificate, key, &again, &err), 0);
+    assert_ok(chassis_auth_identity_open(ca, certificate, key, &again, &err));
     assert_ptr_equal(again, w.identity);
-    assert_int_equal(chassis_auth_identity_open(ca, NULL, NULL, &only_ca, &err), 0);
+    assert_ok(chassis_auth_identity_open(ca, NULL, NULL, &only_ca, &err));
     assert_ptr_not_equal(only_ca, w.identity);
     put("both.crt", "live.ca");
-    test_wait_until(atomic_load(&w.changes) == 1);
+    test_wait_until(w.changes == 1);
     test_wait_until(trusts(only_ca, "both.crt"));
     chassis_auth_identity_close(only_ca);
     chassis_auth_identity_close(again);
     /* While somebody knows a good content, broken files hinder nobody from opening them. */
-    shell(": > live.crt");
-    assert_int_equal(chassis_auth_identity_open(ca, certificate, key, &again, &err), 0);
+    assert_shell(": > live.crt");
+    assert_ok(chassis_auth_identity_open(ca, certificate, key, &again, &err));
     chassis_auth_identity_close(again);
     end(&w);
     assert_int_not_equal(chassis_auth_identity_open(ca, certificate, key, &again, &err), 0);
-    assert_non_null(strstr(err.text, "live.crt"));
+    assert_contains(err.text, "live.crt");
 }
 
 static void faults_leave_nothing_behind(void *data)
@@ -286,9 +265,7 @@ static void faults_leave_nothing_behind(void *data)
 
 static void a_failed_open_leaves_nothing_behind(void **state)
 {
-    put("one.crt", "live.crt");
-    put("one.key", "live.key");
-    put("one.crt", "live.ca");
+    put_first_files();
     assert_true(test_each_fault("auth.file", faults_leave_nothing_behind, NULL) >= 3);
     assert_true(test_each_fault("os.thread", faults_leave_nothing_behind, NULL) >= 1);
 }
@@ -303,5 +280,5 @@ int main(void)
         cmocka_unit_test(files_are_shared_by_their_names),
         cmocka_unit_test(a_failed_open_leaves_nothing_behind),
     };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
+    return cmocka_run_group_tests(tests, set_up, test_dir_teardown);
 }

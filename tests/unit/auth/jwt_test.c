@@ -38,12 +38,11 @@ static void a_good_signature_is_not_enough(void **state)
         {"{\"alg\":\"EdDSA\",\"kid\":\"b\",\"jwk\":{" JWT_KEY "}}", CLAIMS, "not known"},
         {"{\"alg\":\"EdDSA\",\"crit\":[\"b64\"]}", CLAIMS, "'crit'"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         struct chassis_error err = {0};
         int r = verify(JWT_SET(JWT_KEY ",\"kid\":\"a\""),
                        jwt_make(&arena, V(cases[i][0]), V(cases[i][1])), &err);
-        assert_int_equal(r, cases[i][2][0] != '\0' ? CHASSIS_UNAUTHENTICATED : 0);
-        assert_non_null(strstr(err.text, cases[i][2]));
+        assert_error(r, &err, cases[i][2][0] != '\0' ? CHASSIS_UNAUTHENTICATED : 0, cases[i][2]);
     }
 }
 
@@ -71,12 +70,11 @@ static void only_sound_keys_for_signatures_are_taken(void **state)
         JWT_SET("\"kty\":\"EC\",\"crv\":\"P-256\",\"x\":\"AQ\",\"y\":\"AQ\""),
     };
     struct chassis_view token = jwt_make(&arena, V(HEADER), V(CLAIMS));
-    for (size_t i = 0; i < sizeof unusable / sizeof *unusable; i++) {
+    for (size_t i = 0; i < TEST_COUNT(unusable); i++) {
         assert_int_equal(verify(unusable[i], token, NULL), CHASSIS_MALFORMED);
     }
     struct chassis_error err = {0};
-    assert_int_equal(verify(JWT_SET(JWT_KEY ",\n"), token, &err), CHASSIS_MALFORMED);
-    assert_non_null(strstr(err.text, "line 2"));
+    assert_error(verify(JWT_SET(JWT_KEY ",\n"), token, &err), &err, CHASSIS_MALFORMED, "line 2");
     assert_int_equal(verify(JWT_SET("\"kty\":\"oct\"},{" JWT_KEY), token, NULL), 0);
     assert_int_equal(verify(JWT_SET(JWT_KEY ",\"key_ops\":[\"verify\"]"), token, NULL), 0);
     assert_int_equal(verify(JWT_SET(JWT_KEY ",\"key_ops\":[]"), token, NULL), 0);
@@ -93,8 +91,7 @@ static void claims_are_words_lists_or_nested(void **state)
         "{\"scope\":\" a  bc\",\"https://x.example/r\":[\"a b\"],\"x\":{\"y\":[\"z\"]}}";
     const struct chassis_view *items;
     struct chassis_jwt jwt;
-    assert_int_equal(chassis_jwt_parse(jwt_make(&arena, V(HEADER), V(claims)), &arena, &jwt, NULL),
-                     0);
+    assert_ok(chassis_jwt_parse(jwt_make(&arena, V(HEADER), V(claims)), &arena, &jwt, NULL));
     assert_int_equal(chassis_jwt_list(&jwt, "scope", &items), 2);
     assert_int_equal(chassis_jwt_list(&jwt, "x", &items), 0);
     assert_true(chassis_jwt_has(&jwt, "scope", "bc"));

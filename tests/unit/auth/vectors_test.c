@@ -37,7 +37,7 @@ void ed25519_gives_the_signatures_of_rfc_8032(void **state)
          "84d"
          "c6594a7c15e9716ed28dc027beceea1ec40a"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         uint8_t seed[32], public[32], got[32], message[8], want[64], signature[64];
         from_hex(cases[i].seed, seed);
         from_hex(cases[i].public, public);
@@ -62,14 +62,13 @@ void a_signature_of_rfc_8037_is_accepted(void **state)
 {
     static const char signed_text[] = "eyJhbGciOiJFZERTQSJ9.RXhhbXBsZSBvZiBFZDI1NTE5IHNpZ25pbmc";
     struct chassis_buf public = {0}, signature = {0};
-    assert_true(base64_decode(chassis_view_str("11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"),
-                              BASE64_STRICT_URL, &public));
-    assert_true(
-        base64_decode(chassis_view_str("hgyY0il_MGCjP0JzlnLWG1PPOt7-09PGcvMg3AIbQR6dWbhijcNR4ki4"
-                                       "iylGjg5BhVsPt9g7sVvpAr_MuM0KAg"),
-                      BASE64_STRICT_URL, &signature));
+    assert_true(base64_decode(V("11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"), BASE64_STRICT_URL,
+                              &public));
+    assert_true(base64_decode(V("hgyY0il_MGCjP0JzlnLWG1PPOt7-09PGcvMg3AIbQR6dWbhijcNR4ki4"
+                                "iylGjg5BhVsPt9g7sVvpAr_MuM0KAg"),
+                              BASE64_STRICT_URL, &signature));
     assert_int_equal(signature.len, 64);
-    assert_true(chassis_auth_verify(public.data, chassis_view_str(signed_text), signature.data));
+    assert_true(chassis_auth_verify(public.data, V(signed_text), signature.data));
     chassis_buf_fini(&public);
     chassis_buf_fini(&signature);
 }
@@ -85,17 +84,16 @@ void hmac_sha256_gives_the_macs_of_rfc_4231(void **state)
         struct chassis_view key, message;
         const char *mac;
     } cases[] = {
-        {chassis_view(twenty, 20), chassis_view_str("Hi There"),
+        {chassis_view(twenty, 20), V("Hi There"),
          "b0344c61d8db38535ca8afceaf0bf12b881dc200c9833da726e9376c2e32cff7"},
-        {chassis_view_str("Jefe"), chassis_view_str("what do ya want for nothing?"),
+        {V("Jefe"), V("what do ya want for nothing?"),
          "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"},
         {chassis_view(aa, 20), chassis_view(dd, 50),
          "773ea91e36800e46854db8ebd09181a72959098b3ef8c122d9635514ced565fe"},
-        {chassis_view(long_key, 131),
-         chassis_view_str("Test Using Larger Than Block-Size Key - Hash Key First"),
+        {chassis_view(long_key, 131), V("Test Using Larger Than Block-Size Key - Hash Key First"),
          "60e431591ee0b67f0d8a26aacbf5b77f8e0bc6213728c5140546040f0ee37f54"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         from_hex(cases[i].mac, want);
         chassis_auth_mac(cases[i].key, cases[i].message, mac);
         assert_memory_equal(mac, want, 32);
@@ -114,17 +112,17 @@ void base64url_gives_the_texts_of_rfc_4648(void **state)
     };
     static const char *const bad[] = {"Z", "Zg==", "Zh", "Zm9", "Z g", "+/8", "Zm9vY"};
     struct chassis_buf out = {0};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         chassis_buf_clear(&out);
-        base64_encode(chassis_view_str(cases[i][0]), BASE64_URL, &out);
-        assert_string_equal((char *)out.data, cases[i][1]);
+        base64_encode(V(cases[i][0]), BASE64_URL, &out);
+        assert_string_equal(out.data, cases[i][1]);
         chassis_buf_clear(&out);
-        assert_true(base64_decode(chassis_view_str(cases[i][1]), BASE64_STRICT_URL, &out));
-        assert_true(chassis_view_eq(chassis_buf_view(&out), chassis_view_str(cases[i][0])));
+        assert_true(base64_decode(V(cases[i][1]), BASE64_STRICT_URL, &out));
+        assert_view_text(chassis_buf_view(&out), cases[i][0]);
     }
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(bad); i++) {
         chassis_buf_clear(&out);
-        assert_false(base64_decode(chassis_view_str(bad[i]), BASE64_STRICT_URL, &out));
+        assert_false(base64_decode(V(bad[i]), BASE64_STRICT_URL, &out));
         assert_int_equal(out.len, 0);
     }
     chassis_buf_fini(&out);

@@ -20,9 +20,7 @@ static void error_text_is_wrapped_on_the_way_up(void **state)
     assert_int_equal(code, -EACCES);
     assert_int_equal(chassis_error_wrap(&err, "start node %d", 2), -EACCES);
     assert_string_equal(err.text, "start node 2: open store '/x': Permission denied");
-    char huge[2048];
-    memset(huge, 'a', sizeof huge);
-    huge[sizeof huge - 1] = '\0';
+    const char *huge = test_repeat("a", 2047);
     chassis_error_wrap(&err, "%s", huge);
     assert_int_equal(strlen(err.text), CHASSIS_ERROR_TEXT_MAX - 1);
 }
@@ -45,7 +43,7 @@ static void buf_grows_and_stays_terminated(void **state)
         chassis_buf_printf(&buf, "%d,", i);
     }
     assert_int_equal(buf.data[buf.len], '\0');
-    assert_true(chassis_view_starts_with(chassis_buf_view(&buf), chassis_view_str("0,1,2,")));
+    assert_true(chassis_view_starts_with(chassis_buf_view(&buf), V("0,1,2,")));
     chassis_buf_consume(&buf, 2);
     assert_int_equal(buf.data[0], '1');
     struct chassis_buf moved = chassis_buf_move(&buf);
@@ -77,7 +75,7 @@ static void reader_never_passes_the_end(void **state)
     for (size_t i = 0; i < 5; i++) {
         chassis_buf_append_varint(&buf, values[i]);
     }
-    chassis_buf_append_block(&buf, chassis_view_str("hello"));
+    chassis_buf_append_block(&buf, V("hello"));
     for (size_t cut = 0; cut < buf.len; cut++) {
         struct chassis_reader r = chassis_reader(chassis_view(buf.data, cut));
         for (size_t i = 0; i < 5; i++) {
@@ -90,7 +88,7 @@ static void reader_never_passes_the_end(void **state)
     for (size_t i = 0; i < 5; i++) {
         assert_true(chassis_read_varint(&r) == values[i]);
     }
-    assert_true(chassis_view_eq(chassis_read_block(&r), chassis_view_str("hello")));
+    assert_view_text(chassis_read_block(&r), "hello");
     assert_false(r.bad);
     const uint8_t overlong[] = {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f};
     r = chassis_reader(chassis_view(overlong, sizeof overlong));
@@ -147,19 +145,16 @@ static void a_text_is_cut_at_a_character_and_strange_bytes_are_shown(void **stat
         {"at the end \xe2\x82", "at the end \\xe2\\x82"},
     };
     struct chassis_error err = {0};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         chassis_error_set(&err, CHASSIS_NOT_FOUND, "%s", cases[i][0]);
         assert_string_equal(chassis_error_text(&err), cases[i][1]);
     }
-    char euros[3 * CHASSIS_ERROR_TEXT_MAX + 1] = "";
-    for (size_t i = 0; i < sizeof euros - 1; i += 3) {
-        memcpy(euros + i, "\xe2\x82\xac", 4);
-    }
+    const char *euros = test_repeat("\xe2\x82\xac", CHASSIS_ERROR_TEXT_MAX);
     for (int before = 0; before < 3; before++) {
         chassis_error_set(&err, CHASSIS_NOT_FOUND, "%.*s%s", before, "..", euros);
         size_t len = strlen(chassis_error_text(&err));
         assert_true(len > CHASSIS_ERROR_TEXT_MAX - 4 && len < CHASSIS_ERROR_TEXT_MAX);
-        assert_true(chassis_utf8_valid(chassis_view_str(chassis_error_text(&err))));
+        assert_true(chassis_utf8_valid(V(chassis_error_text(&err))));
         assert_null(strchr(chassis_error_text(&err), 'x'));
     }
 }
@@ -197,7 +192,7 @@ static void malformed_utf8_is_found_wherever_it_stands(void **state)
         "\xed\xa0\x80", "\xf0\x8f\xbf\xbf", "\xf4\x90\x80\x80", "\xf5\x80\x80\x80",
         "\xff",         "\xc3\x28",         "\xe2\x82\x28",
     };
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(bad); i++) {
         for (size_t before = 0; before < 20; before++) {
             uint8_t text[48];
             memset(text, 'x', sizeof text);
@@ -210,7 +205,7 @@ static void malformed_utf8_is_found_wherever_it_stands(void **state)
     uint8_t nul[16] = "0123456789";
     assert_true(chassis_utf8_valid(chassis_view(nul, 10)));
     assert_false(chassis_utf8_valid(chassis_view(nul, 11)));
-    assert_true(chassis_utf8_valid(chassis_view_str("")));
+    assert_true(chassis_utf8_valid(V("")));
 }
 
 struct item {
@@ -282,7 +277,7 @@ static void a_text_is_read_however_it_was_saved(void **state)
         SAVED("ab\0", NULL),
 #undef SAVED
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         struct chassis_buf text = {0};
         chassis_buf_append(&text, cases[i].saved, cases[i].len);
         int rc = chassis_text_decode("f", &text, NULL);
@@ -292,8 +287,7 @@ static void a_text_is_read_however_it_was_saved(void **state)
             assert_string_equal(text.data, cases[i].text);
             assert_int_equal(text.len, strlen(cases[i].text));
         } else { /* left as it was */
-            assert_true(chassis_view_eq(chassis_buf_view(&text),
-                                        chassis_view(cases[i].saved, cases[i].len)));
+            assert_view_equal(chassis_buf_view(&text), chassis_view(cases[i].saved, cases[i].len));
         }
         chassis_buf_fini(&text);
     }

@@ -6,8 +6,6 @@
 #include "base/hex.h"
 #include "base/host_port.h"
 
-#define COUNT(array) (sizeof(array) / sizeof *(array))
-
 static void hex_is_written_in_lower_case_and_read_as_asked(void **state)
 {
     char text[9];
@@ -37,10 +35,10 @@ static void base64_reads_back_each_form_that_it_writes(void **state)
         {"Zm9vYmFy", "Zm9vYmFy", "Zm9vYmFy", "foobar"},
         {"+/8=", "+/8", "-_8", "\xfb\xff"},
     };
-    for (size_t i = 0; i < COUNT(rows); i++) {
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
         for (enum base64_form form = BASE64_PADDED; form <= BASE64_URL; form++) {
             struct chassis_buf text = {0}, data = {0};
-            base64_encode(chassis_view_str(rows[i][3]), form, &text);
+            base64_encode(V(rows[i][3]), form, &text);
             assert_string_equal(text.data, rows[i][form]);
             assert_true(base64_decode(chassis_buf_view(&text), BASE64_LENIENT, &data));
             assert_string_equal(data.data, rows[i][3]);
@@ -57,12 +55,12 @@ static void refused_base64_leaves_the_buffer_as_it_was(void **state)
     static const char *const bad[] = {"Z", "Zg=", "Z===", "====", "Zm9v Zg", "Zg==Zg=="};
     struct chassis_buf data = {0};
     chassis_buf_append_str(&data, "x");
-    for (size_t i = 0; i < COUNT(bad); i++) {
-        assert_false(base64_decode(chassis_view_str(bad[i]), BASE64_LENIENT, &data));
+    for (size_t i = 0; i < TEST_COUNT(bad); i++) {
+        assert_false(base64_decode(V(bad[i]), BASE64_LENIENT, &data));
     }
-    assert_false(base64_decode(chassis_view_str("Zh"), BASE64_STRICT_URL, &data));
+    assert_false(base64_decode(V("Zh"), BASE64_STRICT_URL, &data));
     assert_string_equal(data.data, "x");
-    assert_true(base64_decode(chassis_view_str("Zh"), BASE64_LENIENT, &data));
+    assert_true(base64_decode(V("Zh"), BASE64_LENIENT, &data));
     assert_string_equal(data.data, "xf");
     chassis_buf_fini(&data);
 }
@@ -78,8 +76,8 @@ static void an_address_is_split_and_joined(void **state)
                 {":80", "", 80},           {"", "", -1}};
     struct host_port a;
     char text[HOST_PORT_SIZE];
-    for (size_t i = 0; i < COUNT(rows); i++) {
-        assert_true(host_port_split(chassis_view_str(rows[i].text), &a));
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        assert_true(host_port_split(V(rows[i].text), &a));
         assert_string_equal(a.host, rows[i].host);
         assert_int_equal(a.has_port ? a.port : -1, rows[i].port);
         assert_int_equal(a.bracketed, rows[i].text[0] == '[');
@@ -97,8 +95,8 @@ static void a_malformed_address_is_refused(void **state)
                                       "[]:1",  "[::1]80",  "[::1]x:80"};
     struct host_port a;
     char name[HOST_SIZE];
-    for (size_t i = 0; i < COUNT(bad); i++) {
-        assert_false(host_port_split(chassis_view_str(bad[i]), &a));
+    for (size_t i = 0; i < TEST_COUNT(bad); i++) {
+        assert_false(host_port_split(V(bad[i]), &a));
     }
     assert_false(host_port_split(chassis_view("a\0b:1", 5), &a));
     memset(name, 'a', sizeof name);
@@ -109,19 +107,19 @@ static void a_malformed_address_is_refused(void **state)
 static void pauses_fill_a_range_that_doubles_up_to_the_limit(void **state)
 {
     static const uint64_t ceiling_ms[] = {10, 20, 40, 50, 50};
-    unsigned in_upper_half[COUNT(ceiling_ms)] = {0};
+    unsigned in_upper_half[TEST_COUNT(ceiling_ms)] = {0};
     struct backoff b = {.min_ms = 10, .max_ms = 50};
     struct chassis_prng prng;
     chassis_prng_init(&prng, 1);
     for (int round = 0; round < 1000; round++) {
-        for (size_t i = 0; i < COUNT(ceiling_ms); i++) {
+        for (size_t i = 0; i < TEST_COUNT(ceiling_ms); i++) {
             uint64_t ns = backoff_next_ns(&b, &prng);
             assert_true(ns <= ceiling_ms[i] * 1000000);
             in_upper_half[i] += ns > ceiling_ms[i] * 500000;
         }
         backoff_reset(&b);
     }
-    for (size_t i = 0; i < COUNT(ceiling_ms); i++) {
+    for (size_t i = 0; i < TEST_COUNT(ceiling_ms); i++) {
         assert_in_range(in_upper_half[i], 440, 560);
     }
     assert_int_equal(backoff_ceiling(10, 5, 0), 5);

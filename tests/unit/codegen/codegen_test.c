@@ -9,13 +9,11 @@ static unsigned n_noted;
 
 void chassis_call_reply(struct chassis_call *call, const void *message)
 {
-    (void)call;
     noted = message;
     n_noted++;
 }
 int chassis_call_send(struct chassis_call *call, const void *message)
 {
-    (void)call;
     noted = message;
     n_noted++;
     return 0;
@@ -25,8 +23,6 @@ void chassis_client_call(struct chassis_client *client, const struct chassis_met
                          chassis_reply_cb done, void *data)
 {
     struct chassis_reply reply = {.message = request};
-    (void)client;
-    (void)options;
     noted_method = method;
     done(&reply, data);
 }
@@ -35,9 +31,6 @@ int chassis_client_call_sync(struct chassis_client *client, const struct chassis
                              struct chassis_arena *arena, void **ret_response,
                              struct chassis_error *err)
 {
-    (void)client;
-    (void)request;
-    (void)options;
     noted_method = method;
     if (arena == NULL) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE, "away");
@@ -50,23 +43,17 @@ int chassis_stream_open(struct chassis_client *client, const struct chassis_meth
                         const struct chassis_stream_handlers *handlers, void *data,
                         struct chassis_client_stream **ret_stream, struct chassis_error *err)
 {
-    (void)client;
-    (void)options;
-    (void)handlers;
-    (void)err;
     noted_method = method;
     *ret_stream = (struct chassis_client_stream *)data;
     return 0;
 }
 int chassis_stream_send(struct chassis_client_stream *stream, const void *message)
 {
-    (void)stream;
     noted = message;
     return 0;
 }
 void chassis_stream_half_close(struct chassis_client_stream *stream)
 {
-    (void)stream;
     n_noted++;
 }
 
@@ -81,13 +68,11 @@ static void one(struct chassis_call *call, const Draft__Golden__V1__Ask *req)
 }
 static void chat_open(struct chassis_call *call)
 {
-    (void)call;
     strcat(order, "o");
 }
 static void chat_message(struct chassis_call *call, const Draft__Golden__V1__Ask *req)
 {
     static Draft__Golden__V1__Ask__Detail res = DRAFT__GOLDEN__V1__ASK__DETAIL__INIT;
-    (void)req;
     assert_int_equal(golden_chat_http_send(call, &res), 0);
     strcat(order, "m");
 }
@@ -99,7 +84,6 @@ static const struct golden_handlers handlers = {
 
 static void handlers_are_called_through_their_types(void **state)
 {
-    (void)state;
     int data;
     struct chassis_service service = golden_service(&handlers, &data);
     static Draft__Golden__V1__Ask ask = DRAFT__GOLDEN__V1__ASK__INIT;
@@ -138,7 +122,6 @@ static void on_one(const struct chassis_reply *reply, void *data)
 
 static void clients_pass_method_and_message(void **state)
 {
-    (void)state;
     static Draft__Golden__V1__Ask ask = DRAFT__GOLDEN__V1__ASK__INIT;
     const Draft__Golden__V1__Ask__Detail *got = NULL;
     Draft__Golden__V1__Ask__Detail *answer = NULL;
@@ -150,78 +133,45 @@ static void clients_pass_method_and_message(void **state)
     assert_ptr_equal(noted_method, &golden_one_method);
     assert_int_equal(golden_one_sync(NULL, &ask, NULL, NULL, &answer, &err), CHASSIS_UNAVAILABLE);
     assert_null(answer);
-    assert_int_equal(golden_one_sync(NULL, &ask, NULL, &arena, &answer, &err), 0);
+    assert_ok(golden_one_sync(NULL, &ask, NULL, &arena, &answer, &err));
     assert_ptr_equal(answer, &arena);
     n_noted = 0;
-    assert_int_equal(golden_default_open(NULL, &ask, NULL, NULL, &arena, &stream, &err), 0);
+    assert_ok(golden_default_open(NULL, &ask, NULL, NULL, &arena, &stream, &err));
     assert_ptr_equal(noted_method, &golden_default_method);
     assert_ptr_equal(noted, &ask);
     assert_int_equal(n_noted, 1);
     noted = NULL;
-    assert_int_equal(golden_gather_open(NULL, NULL, NULL, &arena, &stream, &err), 0);
+    assert_ok(golden_gather_open(NULL, NULL, NULL, &arena, &stream, &err));
     assert_int_equal(golden_gather_stream_send(stream, &ask), 0);
     assert_ptr_equal(noted, &ask);
 }
 
-static char *read_file(const char *dir, const char *name)
-{
-    char path[512];
-    snprintf(path, sizeof path, "%s/%s", dir, name);
-    FILE *file = fopen(path, "r");
-    if (file == NULL) {
-        fail_msg("no %s", path);
-    }
-    char *text = calloc(1, 1 << 20);
-    assert_true(fread(text, 1, (1 << 20) - 1, file) > 0);
-    fclose(file);
-    return text;
-}
-
 static void generated_text_is_as_kept(void **state)
 {
-    (void)state;
     static const char *const names[] = {"golden.chassis.h", "golden.chassis.c"};
     for (int i = 0; i < 2; i++) {
-        char *made = read_file(GOLDEN_MADE, names[i]);
+        struct chassis_view made = test_read_file(test_printf("%s/%s", GOLDEN_MADE, names[i]));
+        const char *kept = test_printf("%s/%s.txt", GOLDEN_KEPT, names[i]);
+        assert_true(made.len > 0);
         if (getenv("GOLDEN_UPDATE") != NULL) {
-            char path[512];
-            snprintf(path, sizeof path, "%s/%s.txt", GOLDEN_KEPT, names[i]);
-            FILE *file = fopen(path, "w");
-            assert_non_null(file);
-            fputs(made, file);
-            fclose(file);
+            test_write_file(kept, made);
         }
-        char kept_name[64];
-        snprintf(kept_name, sizeof kept_name, "%s.txt", names[i]);
-        char *kept = read_file(GOLDEN_KEPT, kept_name);
-        assert_string_equal(made, kept);
-        free(made);
-        free(kept);
+        assert_view_equal(made, test_read_file(kept));
     }
 }
 
 /* Run protoc on a service with these methods; what it says on standard error. */
-static void generate(const char *methods, const char *options, char *ret_text, size_t cap)
+static const char *generate(const char *methods, const char *options)
 {
-    char dir[256], command[2048];
-    test_tmpdir(dir);
-    snprintf(command, sizeof command, "%s/a.proto", dir);
-    FILE *file = fopen(command, "w");
-    fprintf(file, "syntax = \"proto3\";\nmessage M {}\nservice S {\n%s}\n", methods);
-    fclose(file);
-    snprintf(command, sizeof command,
-             PROTOC " --plugin=protoc-gen-chassis=" PLUGIN " -I%s --chassis_out=%s:%s a.proto 2>&1",
-             dir, options, dir);
-    FILE *pipe = popen(command, "r");
-    size_t n = fread(ret_text, 1, cap - 1, pipe);
-    ret_text[n] = '\0';
-    pclose(pipe);
-    test_rmtree(dir);
+    const char *proto = test_json("syntax = 'proto3';\nmessage M {}\nservice S {\n%s}\n", methods);
+    test_write_file(test_path("a.proto"), V(proto));
+    test_shell("cd '%s' && %s --plugin=protoc-gen-chassis=%s --chassis_out=%s:. a.proto >said 2>&1",
+               test_dir(), PROTOC, PLUGIN, options);
+    return test_text(test_read_file(test_path("said")));
 }
 
 static void clashing_names_and_bad_options_are_refused(void **state)
 {
-    (void)state;
     static const struct {
         const char *methods, *options, *says;
     } rows[] = {
@@ -232,9 +182,8 @@ static void clashing_names_and_bad_options_are_refused(void **state)
         {"rpc A(M) returns (M);\n", "servces", "no such option 'servces'"},
         {"rpc A(M) returns (M);\n", "protoc-gen-c=/nowhere/x", "cannot run '/nowhere/x'"},
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        char text[1024];
-        generate(rows[i].methods, rows[i].options, text, sizeof text);
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        const char *text = generate(rows[i].methods, rows[i].options);
         if (strstr(text, rows[i].says) == NULL || (rows[i].says[0] == '\0' && text[0] != '\0')) {
             fail_msg("'%s' does not say '%s'", text, rows[i].says);
         }
@@ -247,7 +196,7 @@ int main(void)
         cmocka_unit_test(handlers_are_called_through_their_types),
         cmocka_unit_test(clients_pass_method_and_message),
         cmocka_unit_test(generated_text_is_as_kept),
-        cmocka_unit_test(clashing_names_and_bad_options_are_refused),
+        TEST_IN_DIR(clashing_names_and_bad_options_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

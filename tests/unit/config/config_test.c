@@ -81,7 +81,6 @@ static const struct chassis_config_key other_table[] = {
 };
 static const struct chassis_config_key *const tables[] = {table, other_table, NULL};
 
-static char dir[256];
 static struct settings settings;
 static struct other other;
 static struct chassis_config *config;
@@ -89,17 +88,10 @@ static struct chassis_buf problems;
 
 #define ARGS(...) ((char *[]){"program", __VA_ARGS__ __VA_OPT__(, ) NULL})
 #define ENV(...)  ((char *[]){__VA_ARGS__ __VA_OPT__(, ) NULL})
-static const char *const name_flag = "--service.name=me";
 
 static const char *file_of(const char *yaml)
 {
-    static char path[300];
-    snprintf(path, sizeof path, "%s/c.yaml", dir);
-    FILE *file = fopen(path, "w");
-    assert_non_null(file);
-    fputs(yaml, file);
-    fclose(file);
-    return path;
+    return test_write_file(test_path("c.yaml"), V(yaml));
 }
 
 static int load(const char *yaml, char **environment, char **argv)
@@ -135,12 +127,7 @@ static void expect_ok(int rc)
     }
 }
 
-static void expect_problem(const char *text)
-{
-    if (strstr((char *)problems.data, text) == NULL) {
-        fail_msg("no '%s' in: %s", text, (char *)problems.data);
-    }
-}
+#define expect_problem(text) assert_contains(problems.data, text)
 
 static unsigned count_problems(void)
 {
@@ -153,8 +140,7 @@ static unsigned count_problems(void)
 
 static void defaults_then_file_then_environment_then_flags(void **state)
 {
-    char *none[] = {"program", (char *)(uintptr_t)name_flag, NULL};
-    expect_ok(load("", ENV(), none));
+    expect_ok(load("", ENV(), ARGS("--service.name=me")));
     assert_null(settings.node);
     assert_int_equal(settings.port, 8090);
     assert_int_equal(settings.cache, 65536);
@@ -242,15 +228,12 @@ static void an_empty_variable_is_not_set(void **state)
 
 static void the_file_may_be_named_in_three_ways(void **state)
 {
-    char flag[320], variable[320];
     const char *path = file_of("raft.node-id: named\nservice.name: me\n");
-    snprintf(flag, sizeof flag, "--config=%s", path);
-    snprintf(variable, sizeof variable, "DRAFT_CONFIG=%s", path);
-    expect_ok(load(NULL, ENV(), ARGS(flag)));
+    expect_ok(load(NULL, ENV(), ARGS(test_printf("--config=%s", path))));
     assert_string_equal(settings.node, "named");
     expect_ok(load(NULL, ENV(), ARGS("--config", (char *)(uintptr_t)path)));
     assert_string_equal(settings.node, "named");
-    expect_ok(load(NULL, ENV(variable), ARGS()));
+    expect_ok(load(NULL, ENV(test_printf("DRAFT_CONFIG=%s", path)), ARGS()));
     assert_string_equal(settings.node, "named");
     expect_ok(load(NULL, ENV(), ARGS("--service.name=me"))); /* ./config.yaml need not exist */
     assert_int_equal(load(NULL, ENV(), ARGS("--config", "/nonexistent/x.yaml")), CHASSIS_CONFIG);
@@ -319,7 +302,7 @@ static void amounts_are_read_with_their_units(void **state)
         {"--service.port=1x", false, 0},
         {"--service.port=99999999999999999999", false, 0},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         int rc = load("", ENV(), ARGS("--service.name=me", cases[i].flag));
         if ((rc == 0) != cases[i].good) {
             fail_msg("%s: %d", cases[i].flag, rc);
@@ -343,29 +326,26 @@ static void what_is_printed_loads_again_and_keeps_secrets(void **state)
                    "raft.peers: ['h:1', x, '[::1]:2']\nrepositories.m.path: /x\n",
                    ENV("DRAFT_SERVICE_GRACE=200ms"), ARGS("--service.port", "77")));
     assert_string_equal(settings.password, "p: 1");
-    struct chassis_buf out = {0};
-    chassis_config_print(config, &out);
-    assert_null(strstr((char *)out.data, "p: 1"));
-    assert_non_null(strstr((char *)out.data, "service.password: \"***\"  # "));
-    assert_non_null(strstr((char *)out.data, "service.grace: 200ms  # DRAFT_SERVICE_GRACE\n"));
-    assert_non_null(strstr((char *)out.data, "service.port: 77  # --service.port\n"));
-    assert_non_null(strstr((char *)out.data, "service.cache: 64KiB  # default\n"));
-    char *copy = strdup((char *)out.data);
-    expect_ok(load(copy, ENV(), ARGS()));
-    free(copy);
+    struct chassis_buf *out = test_buf();
+    chassis_config_print(config, out);
+    assert_lacks(out->data, "p: 1");
+    assert_contains(out->data, "service.password: \"***\"  # ");
+    assert_contains(out->data, "service.grace: 200ms  # DRAFT_SERVICE_GRACE\n");
+    assert_contains(out->data, "service.port: 77  # --service.port\n");
+    assert_contains(out->data, "service.cache: 64KiB  # default\n");
+    expect_ok(load((char *)out->data, ENV(), ARGS()));
     assert_string_equal(settings.node, "a: b # c");
     assert_string_equal(other.name, "yes");
     assert_int_equal(settings.port, 77);
     assert_int_equal(settings.peers.n, 3);
     assert_string_equal(settings.peers.items[2], "[::1]:2");
     assert_int_equal(settings.paths.n, 1);
-    chassis_buf_clear(&out);
-    chassis_config_each(config, see, &out);
-    assert_non_null(strstr((char *)out.data, "repositories.m.path=/x ("));
-    assert_non_null(strstr((char *)out.data, "service.password=*** ("));
-    chassis_buf_fini(&out);
+    chassis_buf_clear(out);
+    chassis_config_each(config, see, out);
+    assert_contains(out->data, "repositories.m.path=/x (");
+    assert_contains(out->data, "service.password=*** (");
     assert_int_equal(load("", ENV("DRAFT_SERVICE_PASSWORD=topsecret"), ARGS()), CHASSIS_CONFIG);
-    assert_null(strstr((char *)problems.data, "topsecret"));
+    assert_lacks(problems.data, "topsecret");
 }
 
 static void passwords_in_urls_are_shown_nowhere(void **state)
@@ -389,31 +369,30 @@ static void passwords_in_urls_are_shown_nowhere(void **state)
         {"a@host:1,b@host:2", "a@host:1,b@host:2"},
         {"http://[::1]:80/", "http://[::1]:80/"},
     };
-    struct chassis_buf out = {0};
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        chassis_buf_clear(&out);
-        chassis_config_redact(chassis_view_str(cases[i].text), &out);
-        assert_string_equal(out.data, cases[i].shown);
+    struct chassis_buf *out = test_buf();
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
+        chassis_buf_clear(out);
+        chassis_config_redact(V(cases[i].text), out);
+        assert_string_equal(out->data, cases[i].shown);
     }
     expect_ok(load("raft.peers: ['nats://me:secret@h:1', x]\n"
                    "repositories.m.path: kafka://me:secret@h:2\n",
                    ENV("DRAFT_RAFT_NODE_ID=nats://me:secret@h:3"), ARGS("--service.name=me")));
     assert_string_equal(settings.node, "nats://me:secret@h:3");
-    chassis_buf_clear(&out);
-    chassis_config_print(config, &out);
-    chassis_config_each(config, see, &out);
-    assert_null(strstr((char *)out.data, "secret"));
-    assert_non_null(strstr((char *)out.data, "nats://***@h:1"));
-    assert_non_null(strstr((char *)out.data, "kafka://***@h:2"));
-    assert_non_null(strstr((char *)out.data, "raft.node-id=nats://***@h:3 ("));
-    chassis_buf_fini(&out);
+    chassis_buf_clear(out);
+    chassis_config_print(config, out);
+    chassis_config_each(config, see, out);
+    assert_lacks(out->data, "secret");
+    assert_contains(out->data, "nats://***@h:1");
+    assert_contains(out->data, "kafka://***@h:2");
+    assert_contains(out->data, "raft.node-id=nats://***@h:3 (");
     struct chassis_error err = {0};
     chassis_error_set(&err, CHASSIS_UNAVAILABLE, "connect to 'nats://me:secret@h:1': refused");
     chassis_config_redact_error(&err);
     assert_string_equal(err.text, "connect to 'nats://***@h:1': refused");
     load("service.port: nats://me:secret@h\n", ENV(), ARGS("nats://me:secret@h"));
     expect_problem("'nats://***@h' is not a whole number");
-    assert_null(strstr((char *)problems.data, "secret"));
+    assert_lacks(problems.data, "secret");
 }
 
 static void a_file_is_read_however_it_was_saved(void **state)
@@ -425,9 +404,7 @@ static void a_file_is_read_however_it_was_saved(void **state)
         expect_ok(load(NULL, ENV(), ARGS("--config", path)));
         assert_string_equal(other.name, "caf\xc3\xa9");
         assert_true(settings.bootstrap);
-        FILE *file = fopen(path, "w");
-        assert_int_equal(fwrite(utf16, 2, sizeof utf16 / 2 - 1, file), sizeof utf16 / 2 - 1);
-        fclose(file);
+        test_write_file(path, chassis_view(utf16, sizeof utf16 - 2));
     }
     assert_int_equal(load("raft:\n  node-id: caf\xe9\n", ENV(), ARGS()), CHASSIS_CONFIG);
     expect_problem("c.yaml:2: the byte 0xe9 is not UTF-8: save the text as UTF-8");
@@ -438,10 +415,9 @@ static void words_may_be_written_in_any_case(void **state)
     expect_ok(load("service.logging.level: WARN\nservice.name: me\n", ENV(), ARGS()));
     assert_int_equal(settings.level, 2);
     static const char *const words[] = {"TRUE", "Yes", "on", "1"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
-        char yaml[64];
-        snprintf(yaml, sizeof yaml, "raft.bootstrap: %s\nservice.name: me\n", words[i]);
-        expect_ok(load(yaml, ENV(), ARGS()));
+    for (size_t i = 0; i < TEST_COUNT(words); i++) {
+        expect_ok(
+            load(test_printf("raft.bootstrap: %s\nservice.name: me\n", words[i]), ENV(), ARGS()));
         assert_true(settings.bootstrap);
     }
 }
@@ -450,12 +426,10 @@ static void a_config_yaml_of_another_service_is_refused(void **state)
 {
     char before[4096];
     assert_non_null(getcwd(before, sizeof before));
-    assert_int_equal(chdir(dir), 0);
+    assert_int_equal(chdir(test_dir()), 0);
     for (int i = 0; i < 3; i++) {
         const char *const names[] = {"greet", "Blueprint", "eu-blueprint-1"};
-        FILE *f = fopen("config.yaml", "w");
-        fprintf(f, "service: {port: 77, name: %s}\n", names[i]);
-        fclose(f);
+        test_write_file("config.yaml", V(test_printf("service: {port: 77, name: %s}\n", names[i])));
         void *structs[] = {&settings, &other};
         char *argv[] = {"blueprint", "--service.name=me", NULL};
         struct chassis_config_source source = {.tables = tables,
@@ -479,17 +453,15 @@ static void a_config_yaml_of_another_service_is_refused(void **state)
 
 static void help_and_reference_come_from_the_table(void **state)
 {
-    struct chassis_buf out = {0};
-    chassis_config_help(tables, &out);
-    assert_non_null(strstr((char *)out.data, "--service.port <number>\n        Port.\n        "
-                                             "DRAFT_SERVICE_PORT; default 8090; 1 to 65535\n"));
-    assert_non_null(strstr((char *)out.data, "--service.logging.level <debug|info|warn>"));
-    chassis_buf_clear(&out);
-    chassis_config_markdown(tables, &out);
-    assert_non_null(strstr((char *)out.data,
-                           "| `service.cache` | `DRAFT_SERVICE_CACHE` | size, 4KiB to 1GiB | "
-                           "`64KiB` | Cache \\| bytes. |\n"));
-    chassis_buf_fini(&out);
+    struct chassis_buf *out = test_buf();
+    chassis_config_help(tables, out);
+    assert_contains(out->data, "--service.port <number>\n        Port.\n        "
+                               "DRAFT_SERVICE_PORT; default 8090; 1 to 65535\n");
+    assert_contains(out->data, "--service.logging.level <debug|info|warn>");
+    chassis_buf_clear(out);
+    chassis_config_markdown(tables, out);
+    assert_contains(out->data, "| `service.cache` | `DRAFT_SERVICE_CACHE` | size, 4KiB to 1GiB | "
+                               "`64KiB` | Cache \\| bytes. |\n");
 }
 
 int main(void)
@@ -511,10 +483,5 @@ int main(void)
         cmocka_unit_test(a_config_yaml_of_another_service_is_refused),
         cmocka_unit_test(help_and_reference_come_from_the_table),
     };
-    test_tmpdir(dir);
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
-    chassis_config_free(config);
-    chassis_buf_fini(&problems);
-    test_rmtree(dir);
-    return failed;
+    return cmocka_run_group_tests(tests, test_dir_setup, test_dir_teardown);
 }

@@ -6,7 +6,7 @@ static struct chassis_yaml *parse(const char *text)
 {
     struct chassis_yaml *yaml = NULL;
     struct chassis_error err = {0};
-    if (chassis_yaml_parse(chassis_view_str(text), "t", &yaml, &err) != 0) {
+    if (chassis_yaml_parse(V(text), "t", &yaml, &err) != 0) {
         fail_msg("%s in: %s", err.text, text);
     }
     return yaml;
@@ -52,10 +52,10 @@ static void what_is_dangerous_or_ambiguous_is_refused(void **state)
         {"a:\n\t- b\n", "t:2: "},
         {"a: \xff\n", "t: byte 3: "},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         struct chassis_yaml *yaml = NULL;
         struct chassis_error err = {0};
-        int rc = chassis_yaml_parse(chassis_view_str(cases[i].text), "t", &yaml, &err);
+        int rc = chassis_yaml_parse(V(cases[i].text), "t", &yaml, &err);
         assert_int_equal(rc, CHASSIS_MALFORMED);
         assert_null(yaml);
         if (strstr(err.text, cases[i].why) != err.text) {
@@ -75,14 +75,11 @@ static void what_people_type_by_mistake_is_named(void **state)
          "b\nc: d\n",
          ": a no-break space"},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         struct chassis_yaml *yaml = NULL;
         struct chassis_error err = {0};
-        assert_int_equal(chassis_yaml_parse(chassis_view_str(cases[i].text), "t", &yaml, &err),
-                         CHASSIS_MALFORMED);
-        if (strstr(err.text, cases[i].why) == NULL) {
-            fail_msg("'%s' does not say '%s'", err.text, cases[i].why);
-        }
+        assert_error(chassis_yaml_parse(V(cases[i].text), "t", &yaml, &err), &err,
+                     CHASSIS_MALFORMED, cases[i].why);
     }
 }
 
@@ -90,25 +87,22 @@ static void limits_hold(void **state)
 {
     struct chassis_yaml *yaml = NULL;
     struct chassis_error err = {0};
-    struct chassis_buf text = {0};
+    struct chassis_buf *text = test_buf();
     for (int i = 0; i < 5000; i++) {
-        chassis_buf_printf(&text, "k%d: 1\n", i);
+        chassis_buf_printf(text, "k%d: 1\n", i);
     }
-    assert_int_equal(chassis_yaml_parse(chassis_buf_view(&text), "t", &yaml, &err),
+    assert_int_equal(chassis_yaml_parse(chassis_buf_view(text), "t", &yaml, &err),
                      CHASSIS_MALFORMED);
     assert_string_equal(err.text, "t:4097: more than 4096 keys in one map");
-    chassis_buf_clear(&text);
-    for (int i = 0; i < 150000; i++) {
-        chassis_buf_append_str(&text, "- 1\n");
-    }
-    assert_int_equal(chassis_yaml_parse(chassis_buf_view(&text), "t", &yaml, &err),
+    chassis_buf_clear(text);
+    chassis_buf_append_str(text, test_repeat("- 1\n", 150000));
+    assert_int_equal(chassis_yaml_parse(chassis_buf_view(text), "t", &yaml, &err),
                      CHASSIS_MALFORMED);
-    while (text.len <= CHASSIS_YAML_FILE_MAX) {
-        chassis_buf_append_str(&text, "# comment\n");
+    while (text->len <= CHASSIS_YAML_FILE_MAX) {
+        chassis_buf_append_str(text, "# comment\n");
     }
-    assert_int_equal(chassis_yaml_parse(chassis_buf_view(&text), "t", &yaml, &err),
+    assert_int_equal(chassis_yaml_parse(chassis_buf_view(text), "t", &yaml, &err),
                      CHASSIS_TOO_LARGE);
-    chassis_buf_fini(&text);
     assert_true(chassis_yaml_load("/", &yaml, &err) < 0);
 }
 
@@ -170,7 +164,7 @@ static void what_is_printed_reads_back_the_same(void **state)
     struct chassis_yaml_node *root = chassis_yaml_map(yaml);
     struct chassis_yaml_node *list = chassis_yaml_sequence(yaml);
     struct chassis_yaml_node *map = chassis_yaml_map(yaml);
-    size_t n = sizeof texts / sizeof texts[0];
+    size_t n = TEST_COUNT(texts);
     for (size_t i = 0; i < n; i++) {
         chassis_yaml_add(list, chassis_yaml_string(yaml, texts[i]));
         if (texts[i][0] != '\0') {
@@ -186,10 +180,10 @@ static void what_is_printed_reads_back_the_same(void **state)
     chassis_yaml_put(yaml, root, "none", chassis_yaml_string(yaml, NULL));
     chassis_yaml_put(yaml, root, "empty", chassis_yaml_sequence(yaml));
     chassis_yaml_set_root(yaml, root);
-    struct chassis_buf out = {0}, again = {0};
-    chassis_yaml_emit(chassis_yaml_root(yaml), &out);
-    assert_non_null(strstr((char *)out.data, "\nnumber: 12\nnone: null\nempty: []\n"));
-    struct chassis_yaml *back = parse((char *)out.data);
+    struct chassis_buf *out = test_buf(), *again = test_buf();
+    chassis_yaml_emit(chassis_yaml_root(yaml), out);
+    assert_contains(out->data, "\nnumber: 12\nnone: null\nempty: []\n");
+    struct chassis_yaml *back = parse((char *)out->data);
     const struct chassis_yaml_node *seq =
         chassis_yaml_get(chassis_yaml_root(back), "nested")->first;
     const struct chassis_yaml_node *item = seq->first;
@@ -199,10 +193,8 @@ static void what_is_printed_reads_back_the_same(void **state)
             assert_string_equal(chassis_yaml_text(seq->next, texts[i], "?"), texts[i]);
         }
     }
-    chassis_yaml_emit(chassis_yaml_root(back), &again);
-    assert_string_equal((char *)again.data, (char *)out.data);
-    chassis_buf_fini(&out);
-    chassis_buf_fini(&again);
+    chassis_yaml_emit(chassis_yaml_root(back), again);
+    assert_string_equal(again->data, (char *)out->data);
     chassis_yaml_free(back);
     chassis_yaml_free(yaml);
 }

@@ -8,48 +8,47 @@
 
 static const char *const tables[] = {"one", "two"};
 
-struct fixture {
-    struct chassis_sim *sim;
-    struct chassis_sim_host *host;
-    struct chassis_disk *disk;
-    struct chassis_store *store;
-};
+static struct chassis_sim *sim;
+static struct chassis_sim_host *host;
+static struct chassis_disk *disk;
+static struct chassis_store *store;
 
-static void setup(struct fixture *f)
+static int setup(void **state)
 {
     struct chassis_repository_options o = {.path = "x", .tables = tables, .n_tables = 2};
-    f->sim = chassis_sim_new(1);
-    f->host = chassis_sim_host_new(f->sim, "h");
-    f->disk = chassis_sim_disk(f->host);
-    assert_int_equal(f->disk->ops->mkdir(f->disk, "/d"), 0);
-    assert_int_equal(chassis_repository_memory.open(&o, &f->store, NULL), 0);
+    sim = chassis_sim_new(1);
+    host = chassis_sim_host_new(sim, "h");
+    disk = chassis_sim_disk(host);
+    assert_ok(disk->ops->mkdir(disk, "/d"));
+    assert_int_equal(chassis_repository_memory.open(&o, &store, NULL), 0);
+    return 0;
 }
-static void teardown(struct fixture *f)
+static int teardown(void **state)
 {
-    chassis_store_close(f->store);
-    chassis_sim_free(f->sim);
+    chassis_store_close(store);
+    chassis_sim_free(sim);
+    return 0;
 }
 
-static void fill(struct fixture *f, unsigned n)
+static void fill(unsigned n)
 {
     struct chassis_txn *txn;
     char key[32];
-    assert_int_equal(chassis_store_begin(f->store, true, &txn, NULL), 0);
+    assert_ok(chassis_store_begin(store, true, &txn, NULL));
     for (unsigned i = 0; i < n; i++) {
         snprintf(key, sizeof key, "key-%06u", i);
-        assert_int_equal(chassis_txn_put(txn, i % 2, chassis_view_str(key), chassis_view_str(key)),
-                         0);
+        assert_ok(chassis_txn_put(txn, i % 2, V(key), V(key)));
     }
-    assert_int_equal(chassis_txn_commit(txn, NULL), 0);
+    assert_ok(chassis_txn_commit(txn, NULL));
 }
 
-static int write_one(struct fixture *f, struct chassis_error *err)
+static int write_one(struct chassis_error *err)
 {
     struct checkpoint_header h = {.index = 42, .term = 3, .configuration_index = 1};
     struct chassis_txn *txn;
     chassis_buf_append_str(&h.configuration, "configuration");
-    assert_int_equal(chassis_store_begin(f->store, false, &txn, NULL), 0);
-    int rc = checkpoint_write(f->disk, "/d", &h, txn, err);
+    assert_ok(chassis_store_begin(store, false, &txn, NULL));
+    int rc = checkpoint_write(disk, "/d", &h, txn, err);
     chassis_txn_abort(txn);
     checkpoint_header_fini(&h);
     return rc;
@@ -57,67 +56,60 @@ static int write_one(struct fixture *f, struct chassis_error *err)
 
 static void a_checkpoint_gives_back_the_store(void **state)
 {
-    struct fixture f;
     struct chassis_error err = {0};
     struct checkpoint_header h = {0};
     struct chassis_txn *txn;
     struct chassis_view v;
     uint64_t newest = 0;
     char path[512];
-    setup(&f);
-    fill(&f, 5000); /* several blocks */
-    assert_int_equal(write_one(&f, &err), 0);
-    assert_int_equal(checkpoint_newest(f.disk, "/d", false, &newest, &err), 0);
+    fill(5000); /* several blocks */
+    assert_ok(write_one(&err));
+    assert_ok(checkpoint_newest(disk, "/d", false, &newest, &err));
     assert_int_equal(newest, 42);
     checkpoint_path("/d", 42, path);
     struct chassis_repository_options o = {.path = "y", .tables = tables, .n_tables = 2};
-    chassis_store_close(f.store);
-    assert_int_equal(chassis_repository_memory.open(&o, &f.store, NULL), 0);
-    assert_int_equal(checkpoint_load(f.disk, path, f.store, &h, &err), 0);
+    chassis_store_close(store);
+    assert_int_equal(chassis_repository_memory.open(&o, &store, NULL), 0);
+    assert_ok(checkpoint_load(disk, path, store, &h, &err));
     assert_int_equal(h.index, 42);
-    assert_int_equal(chassis_store_begin(f.store, false, &txn, NULL), 0);
+    assert_ok(chassis_store_begin(store, false, &txn, NULL));
     assert_int_equal(chassis_txn_count(txn, 0), 2500);
-    assert_int_equal(chassis_txn_get(txn, 1, chassis_view_str("key-004999"), &v), 0);
+    assert_ok(chassis_txn_get(txn, 1, V("key-004999"), &v));
     chassis_txn_abort(txn);
     checkpoint_header_fini(&h);
-    teardown(&f);
 }
 
 static void every_flipped_bit_of_a_checkpoint_is_refused_with_its_place(void **state)
 {
-    struct fixture f;
     struct chassis_error err = {0};
     struct chassis_buf data = {0};
     char path[512];
-    setup(&f);
-    fill(&f, 40);
-    assert_int_equal(write_one(&f, &err), 0);
+    fill(40);
+    assert_ok(write_one(&err));
     checkpoint_path("/d", 42, path);
-    assert_int_equal(chassis_disk_read_file(f.disk, path, 1 << 20, &data, &err), 0);
+    assert_ok(chassis_disk_read_file(disk, path, 1 << 20, &data, &err));
     for (uint64_t bit = 0; bit < data.len * 8; bit++) {
-        assert_int_equal(chassis_sim_disk_flip(f.host, path, bit), 0);
+        assert_int_equal(chassis_sim_disk_flip(host, path, bit), 0);
         chassis_error_clear(&err);
-        int rc = checkpoint_load(f.disk, path, NULL, NULL, &err);
+        int rc = checkpoint_load(disk, path, NULL, NULL, &err);
         assert_true(rc == CHASSIS_CORRUPT || rc == CHASSIS_BAD_VERSION);
-        assert_non_null(strstr(err.text, path));
-        assert_int_equal(chassis_sim_disk_flip(f.host, path, bit), 0);
+        assert_contains(err.text, path);
+        assert_int_equal(chassis_sim_disk_flip(host, path, bit), 0);
     }
-    assert_int_equal(checkpoint_load(f.disk, path, NULL, NULL, &err), 0);
+    assert_ok(checkpoint_load(disk, path, NULL, NULL, &err));
     chassis_buf_fini(&data);
-    teardown(&f);
 }
 
 static void write_under_fault(void *data)
 {
-    struct fixture *f = data;
     struct chassis_error err = {0};
     uint64_t newest = 0;
     char path[512];
-    bool before = checkpoint_newest(f->disk, "/d", false, &newest, NULL) == 0 && newest != 0;
-    int rc = write_one(f, &err);
+    bool before = checkpoint_newest(disk, "/d", false, &newest, NULL) == 0 && newest != 0;
+    int rc = write_one(&err);
     checkpoint_path("/d", 42, path);
     if (rc == 0) {
-        assert_int_equal(checkpoint_load(f->disk, path, NULL, NULL, &err), 0);
+        assert_ok(checkpoint_load(disk, path, NULL, NULL, &err));
     } else {
         assert_true(err.text[0] != '\0');
         assert_false(before); /* a failed write never leaves a file under the final name */
@@ -126,79 +118,69 @@ static void write_under_fault(void *data)
 
 static void a_failing_disk_leaves_no_half_checkpoint(void **state)
 {
-    struct fixture f;
-    setup(&f);
-    fill(&f, 2000);
-    assert_true(test_each_fault("consensus.checkpoint.", write_under_fault, &f) >= 4);
-    teardown(&f);
+    fill(2000);
+    assert_true(test_each_fault("consensus.checkpoint.", write_under_fault, NULL) >= 4);
 }
 
 static void small_files_are_refused_when_damaged(void **state)
 {
-    struct fixture f;
     struct chassis_error err = {0};
     struct chassis_buf out = {0};
-    setup(&f);
-    assert_int_equal(small_file_read(f.disk, "/d/s", "MAGICMAG", 1, &out, &err), CHASSIS_NOT_FOUND);
-    assert_int_equal(
-        small_file_write(f.disk, "/d/s", "MAGICMAG", 1, chassis_view_str("payload"), &err), 0);
-    assert_int_equal(small_file_read(f.disk, "/d/s", "MAGICMAG", 1, &out, &err), 0);
-    assert_string_equal((const char *)out.data, "payload");
-    assert_int_equal(small_file_read(f.disk, "/d/s", "MAGICMAG", 0, &out, &err),
-                     CHASSIS_BAD_VERSION);
+    assert_int_equal(small_file_read(disk, "/d/s", "MAGICMAG", 1, &out, &err), CHASSIS_NOT_FOUND);
+    assert_ok(small_file_write(disk, "/d/s", "MAGICMAG", 1, V("payload"), &err));
+    assert_ok(small_file_read(disk, "/d/s", "MAGICMAG", 1, &out, &err));
+    assert_string_equal(out.data, "payload");
+    assert_int_equal(small_file_read(disk, "/d/s", "MAGICMAG", 0, &out, &err), CHASSIS_BAD_VERSION);
     for (uint64_t bit = 0; bit < 27 * 8; bit++) {
-        assert_int_equal(chassis_sim_disk_flip(f.host, "/d/s", bit), 0);
-        int rc = small_file_read(f.disk, "/d/s", "MAGICMAG", 1, &out, &err);
+        assert_int_equal(chassis_sim_disk_flip(host, "/d/s", bit), 0);
+        int rc = small_file_read(disk, "/d/s", "MAGICMAG", 1, &out, &err);
         assert_true(rc == CHASSIS_CORRUPT || rc == CHASSIS_BAD_VERSION);
-        assert_non_null(strstr(err.text, "/d/s"));
-        assert_int_equal(chassis_sim_disk_flip(f.host, "/d/s", bit), 0);
+        assert_contains(err.text, "/d/s");
+        assert_int_equal(chassis_sim_disk_flip(host, "/d/s", bit), 0);
     }
     chassis_buf_fini(&out);
-    teardown(&f);
 }
 
 static void the_memory_of_ids_survives_and_forgets_in_log_order(void **state)
 {
-    struct fixture f;
     struct chassis_txn *txn;
     struct dedupe_entry e;
-    char id[16];
-    setup(&f);
     struct dedupe *d = dedupe_new(1);
-    assert_int_equal(chassis_store_begin(f.store, true, &txn, NULL), 0);
+    assert_ok(chassis_store_begin(store, true, &txn, NULL));
     uint64_t last = DEDUPE_WINDOW + 1000;
     for (uint64_t i = 1; i <= last; i++) {
-        snprintf(id, sizeof id, "id-%llu", (unsigned long long)i);
+        char *id = test_printf("id-%llu", (unsigned long long)i);
         dedupe_advance(d, i - 1);
-        assert_false(dedupe_find(d, chassis_view_str(id), &e));
-        dedupe_add(d, i, chassis_view_str(id), (int)(i % 7), chassis_view_str(id));
+        assert_false(dedupe_find(d, V(id), &e));
+        dedupe_add(d, i, V(id), (int)(i % 7), V(id));
         if (i % 100 == 0 || i == last) {
             assert_int_equal(dedupe_store(d, txn, i), 0);
         }
     }
     for (int round = 0; round < 2; round++) {
-        assert_false(dedupe_find(d, chassis_view_str("id-900"), &e));
-        assert_true(dedupe_find(d, chassis_view_str("id-1100"), &e));
+        assert_false(dedupe_find(d, V("id-900"), &e));
+        assert_true(dedupe_find(d, V("id-1100"), &e));
         assert_int_equal(e.index, 1100);
         assert_int_equal(e.status, 1100 % 7);
-        assert_true(chassis_view_eq(e.result, chassis_view_str("id-1100")));
+        assert_view_text(e.result, "id-1100");
         dedupe_free(d);
         d = dedupe_new(1);
         assert_int_equal(dedupe_restore(d, txn, last, NULL), 0);
     }
     dedupe_free(d);
     chassis_txn_abort(txn);
-    teardown(&f);
 }
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_checkpoint_gives_back_the_store),
-        cmocka_unit_test(every_flipped_bit_of_a_checkpoint_is_refused_with_its_place),
-        cmocka_unit_test(a_failing_disk_leaves_no_half_checkpoint),
-        cmocka_unit_test(small_files_are_refused_when_damaged),
-        cmocka_unit_test(the_memory_of_ids_survives_and_forgets_in_log_order),
+        TEST(a_checkpoint_gives_back_the_store),
+        TEST(every_flipped_bit_of_a_checkpoint_is_refused_with_its_place),
+        TEST(a_failing_disk_leaves_no_half_checkpoint),
+        TEST(small_files_are_refused_when_damaged),
+        TEST(the_memory_of_ids_survives_and_forgets_in_log_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <math.h>
-#include <pthread.h>
 #include <signal.h>
 #include <sys/wait.h>
 
@@ -12,6 +11,7 @@
 #include <chassis/plugin/log_sink.h>
 
 #include "base/assert.h"
+#include "lib/system.h"
 
 static int ends[2]; /* a pipe that catches what the sink under test writes */
 static char caught[1 << 17];
@@ -56,7 +56,9 @@ static json_t *one_json_line(void)
     assert_true(len > 0 && len <= 16 * 1024);
     assert_ptr_equal(strchr(line, '\n'), line + len - 1);
     json_error_t error;
-    json_t *object = json_loads(line, JSON_REJECT_DUPLICATES, &error);
+    static json_t *object; /* lives until the next call */
+    json_decref(object);
+    object = json_loads(line, JSON_REJECT_DUPLICATES, &error);
     if (object == NULL) {
         fail_msg("not JSON: %s: %s", error.text, line);
     }
@@ -69,16 +71,22 @@ static const char *text_of(json_t *object, const char *key)
     return text != NULL ? text : "(no text)";
 }
 
-static void done(void)
+static int catch_json(void **state)
+{
+    catch_with(chassis_log_sink_json);
+    return 0;
+}
+
+static int done(void **state)
 {
     chassis_log_set_sink(chassis_log_sink_json(STDERR_FILENO));
     close(ends[0]);
     close(ends[1]);
+    return 0;
 }
 
 static void a_record_is_one_json_line_with_all_its_fields(void **state)
 {
-    catch_with(chassis_log_sink_json);
     struct chassis_logger *log = chassis_log_module("test.json");
     const uint8_t bytes[] = {0x00, 0xab, 0xff};
     struct chassis_error err = {.code = CHASSIS_NOT_FOUND, .text = "no \"such\" key"};
@@ -109,8 +117,6 @@ static void a_record_is_one_json_line_with_all_its_fields(void **state)
     assert_int_equal(sscanf(time, "%4d-%*2d-%*2dT%*2d:%*2d:%*2d.%3dZ%n", &year, &ms, &n), 2);
     assert_int_equal(n, 24);
     assert_int_equal(strlen(time), 24);
-    json_decref(o);
-    done();
 }
 
 static void bytes_that_are_no_utf8_are_replaced(void **state)
@@ -129,50 +135,37 @@ static void bytes_that_are_no_utf8_are_replaced(void **state)
         {"\xe2\x82", "\xef\xbf\xbd\xef\xbf\xbd"},                 /* ends too early */
         {"\xc2\x9b", "\xc2\x9b"}, /* C1 control, escaped on the way */
     };
-    catch_with(chassis_log_sink_json);
     struct chassis_logger *log = chassis_log_module("test.utf8");
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         chassis_log_info(log, cases[i].in, chassis_f_str("k", cases[i].in));
         json_t *o = one_json_line();
-        assert_null(strstr(caught, "\xc2\x9b"));
+        assert_lacks(caught, "\xc2\x9b");
         assert_string_equal(text_of(o, "msg"), cases[i].out);
         assert_string_equal(text_of(o, "k"), cases[i].out);
-        json_decref(o);
     }
-    done();
 }
 
 static void a_huge_record_is_cut_and_says_so(void **state)
 {
-    catch_with(chassis_log_sink_json);
     struct chassis_logger *log = chassis_log_module("test.cut");
     for (size_t size = 16200; size < 16500; size++) {
         /* Every place where the cut may fall, a quote (two bytes escaped) among them. */
-        char *huge = chassis_base_alloc(size + 1);
-        memset(huge, size % 2 != 0 ? '"' : 'x', size);
-        huge[size] = '\0';
+        const char *huge = test_repeat(size % 2 != 0 ? "\"" : "x", size);
         chassis_log_info(log, "big", chassis_f_str("k", huge), chassis_f_u64("after", 1),
                          chassis_f_hex("hex", chassis_view(huge, size)));
         json_t *o = one_json_line();
         assert_true(json_is_true(json_object_get(o, "cut")));
         assert_string_equal(text_of(o, "msg"), "big");
         assert_true(strlen(text_of(o, "k")) > 8000);
-        json_decref(o);
-        free(huge);
     }
-    char message[20000];
-    memset(message, '\n', sizeof message);
-    message[sizeof message - 1] = '\0';
+    const char *message = test_repeat("\n", 19999);
     chassis_log_info(log, message, chassis_f_str("kept", "yes"));
     json_t *o = one_json_line();
     assert_string_equal(text_of(o, "kept"), "yes");
-    json_decref(o);
-    done();
 }
 
 static void a_child_carries_its_fields_and_those_of_its_parent(void **state)
 {
-    catch_with(chassis_log_sink_json);
     struct chassis_logger *log = chassis_log_module("test.child");
     char key[] = "value that changes";
     struct chassis_log_field first[] = {chassis_f_str("request", key), chassis_f_u64("n", 1)};
@@ -186,23 +179,18 @@ static void a_child_carries_its_fields_and_those_of_its_parent(void **state)
     assert_string_equal(text_of(o, "request"), "value that changes");
     assert_string_equal(text_of(o, "peer"), "a b");
     assert_true(json_is_true(json_object_get(o, "own")));
-    json_decref(o);
 
-    char huge[6000];
-    memset(huge, 'y', sizeof huge - 1);
-    huge[sizeof huge - 1] = '\0';
+    const char *huge = test_repeat("y", 5999);
     struct chassis_log_field big[] = {chassis_f_str("big", huge)};
     struct chassis_logger *cut = chassis_log_child(grandchild, big, 1);
     struct chassis_logger *below = chassis_log_child(cut, second, 1);
     chassis_log_info(below, "m");
     o = one_json_line();
     assert_true(json_is_true(json_object_get(o, "fields_cut")));
-    json_decref(o);
     chassis_log_free(below);
     chassis_log_free(cut);
     chassis_log_free(grandchild);
     chassis_log_free(NULL);
-    done();
 }
 
 static int evaluated(int *count)
@@ -212,7 +200,6 @@ static int evaluated(int *count)
 
 static void a_level_changes_live_for_a_module_and_what_is_below_it(void **state)
 {
-    catch_with(chassis_log_sink_json);
     struct chassis_logger *rpc = chassis_log_module("lv");
     struct chassis_logger *client = chassis_log_module("lv.client");
     struct chassis_logger *other = chassis_log_module("lvx");
@@ -239,10 +226,9 @@ static void a_level_changes_live_for_a_module_and_what_is_below_it(void **state)
     enum chassis_log_level level = CHASSIS_LOG_FATAL;
     assert_int_equal(chassis_log_level_parse("loud", &level), CHASSIS_INVALID_ARGUMENT);
     assert_int_equal(level, CHASSIS_LOG_FATAL);
-    assert_int_equal(chassis_log_level_parse("trace", &level), 0);
+    assert_ok(chassis_log_level_parse("trace", &level));
     assert_int_equal(level, CHASSIS_LOG_TRACE);
     assert_string_equal(chassis_log_level_name(CHASSIS_LOG_OFF), "off");
-    done();
 }
 
 static void the_console_shows_a_line_for_a_person(void **state)
@@ -259,15 +245,13 @@ static void the_console_shows_a_line_for_a_person(void **state)
     assert_string_equal(line + 12, " ERROR test.console store \"x\"\\nopened\\u001b[2J "
                                    "a=\"with space\" b=\"q\\\"uote\" c=3 path=/var/x e=\"\" "
                                    "ok=false\n");
-    char huge[40000];
-    memset(huge, 'z', sizeof huge);
-    huge[sizeof huge - 1] = '\0';
+    const char *huge = test_repeat("z", 39999);
     chassis_log_error(log, huge, chassis_f_str("k", huge));
     line = what_came();
     assert_true(strlen(line) <= 16 * 1024);
-    assert_non_null(strstr(line, "cut=true\n"));
+    assert_contains(line, "cut=true\n");
     chassis_log_free(log);
-    done();
+    done(state);
 }
 
 static void colours_only_when_asked_and_no_color_is_unset(void **state)
@@ -276,25 +260,22 @@ static void colours_only_when_asked_and_no_color_is_unset(void **state)
     unsetenv("NO_COLOR");
     catch_with(console_coloured);
     chassis_log_info(log, "m", chassis_f_str("k", "v"));
-    assert_non_null(strstr(what_came(), "\x1b[32mINFO "));
-    done();
+    assert_contains(what_came(), "\x1b[32mINFO ");
+    done(state);
     setenv("NO_COLOR", "1", 1);
     catch_with(console_coloured);
     chassis_log_info(log, "m", chassis_f_str("k", "v"));
     assert_null(strchr(what_came(), '\x1b'));
-    done();
+    done(state);
     unsetenv("NO_COLOR");
 }
 
 static void a_reader_that_stays_away_costs_records_and_is_told_so(void **state)
 {
-    catch_with(chassis_log_sink_json);
     fcntl(ends[1], F_SETPIPE_SZ, 4096);
     fcntl(ends[1], F_SETFL, O_NONBLOCK);
     struct chassis_logger *log = chassis_log_module("test.full");
-    char text[3000];
-    memset(text, 't', sizeof text);
-    text[sizeof text - 1] = '\0';
+    const char *text = test_repeat("t", 2999);
     for (int i = 0; i < 3; i++) {
         chassis_log_info(log, text);
     }
@@ -302,13 +283,12 @@ static void a_reader_that_stays_away_costs_records_and_is_told_so(void **state)
     unsigned lost = before != NULL ? (unsigned)strtoul(before + 9, NULL, 10) : 0;
     chassis_log_info(log, "back again");
     const char *note = what_came();
-    assert_non_null(strstr(note, "back again"));
+    assert_contains(note, "back again");
     while ((note = strstr(note, "\"msg\":\"records were lost\",\"records\":")) != NULL) {
         note = strchr(note + 30, ':') + 1;
         lost += (unsigned)strtoul(note, NULL, 10);
     }
     assert_int_equal(lost, 2);
-    done();
 }
 
 static void *shout(void *data)
@@ -324,16 +304,9 @@ static void *shout(void *data)
 
 static void lines_of_many_threads_never_mix(void **state)
 {
-    catch_with(chassis_log_sink_json);
     fcntl(ends[1], F_SETPIPE_SZ, 1 << 20);
-    pthread_t threads[4];
-    static char *names[4] = {"a", "b", "c", "d"};
-    for (int i = 0; i < 4; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, shout, names[i]), 0);
-    }
-    for (int i = 0; i < 4; i++) {
-        pthread_join(threads[i], NULL);
-    }
+    static char names[4][2] = {"a", "b", "c", "d"};
+    test_join(test_spawn(4, shout, names, sizeof *names));
     what_came();
     int lines = 0;
     for (char *line = strtok(caught, "\n"); line != NULL; line = strtok(NULL, "\n")) {
@@ -343,12 +316,10 @@ static void lines_of_many_threads_never_mix(void **state)
         lines++;
     }
     assert_int_equal(lines, 800);
-    done();
 }
 
 static void a_panic_leaves_a_fatal_record(void **state)
 {
-    catch_with(chassis_log_sink_json);
     chassis_log_module("test.panic");
     pid_t pid = fork();
     assert_true(pid >= 0);
@@ -362,24 +333,24 @@ static void a_panic_leaves_a_fatal_record(void **state)
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
     json_t *o = one_json_line();
     assert_string_equal(text_of(o, "level"), "fatal");
-    assert_non_null(strstr(text_of(o, "msg"), "the invariant is wrong"));
-    json_decref(o);
-    done();
+    assert_contains(text_of(o, "msg"), "the invariant is wrong");
 }
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, catch_json, done)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_record_is_one_json_line_with_all_its_fields),
-        cmocka_unit_test(bytes_that_are_no_utf8_are_replaced),
-        cmocka_unit_test(a_huge_record_is_cut_and_says_so),
-        cmocka_unit_test(a_child_carries_its_fields_and_those_of_its_parent),
-        cmocka_unit_test(a_level_changes_live_for_a_module_and_what_is_below_it),
+        TEST(a_record_is_one_json_line_with_all_its_fields),
+        TEST(bytes_that_are_no_utf8_are_replaced),
+        TEST(a_huge_record_is_cut_and_says_so),
+        TEST(a_child_carries_its_fields_and_those_of_its_parent),
+        TEST(a_level_changes_live_for_a_module_and_what_is_below_it),
         cmocka_unit_test(the_console_shows_a_line_for_a_person),
         cmocka_unit_test(colours_only_when_asked_and_no_color_is_unset),
-        cmocka_unit_test(a_reader_that_stays_away_costs_records_and_is_told_so),
-        cmocka_unit_test(lines_of_many_threads_never_mix),
-        cmocka_unit_test(a_panic_leaves_a_fatal_record),
+        TEST(a_reader_that_stays_away_costs_records_and_is_told_so),
+        TEST(lines_of_many_threads_never_mix),
+        TEST(a_panic_leaves_a_fatal_record),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

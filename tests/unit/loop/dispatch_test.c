@@ -1,20 +1,16 @@
 /* An idle loop may be run by whoever has something for it. */
 #include "test.h"
 
-#include <arpa/inet.h>
-#include <poll.h>
-#include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include "loop/loop.h"
+#include "lib/system.h"
 
 static int setup(void **state)
 {
     struct chassis_loop *loop = NULL;
-    assert_int_equal(chassis_loop_start("test-loop", &loop, NULL), 0);
+    assert_ok(chassis_loop_start("test-loop", &loop, NULL));
     *state = loop;
     return 0;
 }
@@ -36,11 +32,11 @@ struct step {
 };
 static void step_timer(struct chassis_timer *timer)
 {
-    atomic_fetch_add(&chassis_container_of(timer, struct step, timer)->n_timers, 1);
+    chassis_container_of(timer, struct step, timer)->n_timers++;
 }
 static void step_again(struct chassis_task *task)
 {
-    atomic_fetch_add(&chassis_container_of(task, struct step, again)->n_again, 1);
+    chassis_container_of(task, struct step, again)->n_again++;
 }
 static void step_deferred(struct chassis_task *task)
 {
@@ -48,7 +44,7 @@ static void step_deferred(struct chassis_task *task)
     s->n_deferred++;
     if (s->delay_ns == 0) {
         chassis_dispatch(s->ex, &s->again); /* the loop is not idle now: a later turn */
-        assert_int_equal(atomic_load(&s->n_again), 0);
+        assert_int_equal(s->n_again, 0);
     }
 }
 static void step_task(struct chassis_task *task)
@@ -82,8 +78,8 @@ static void dispatch_here(struct chassis_loop *loop, struct step *s, uint64_t de
                            .delay_ns = delay_ns};
         chassis_dispatch(s->ex, &s->task);
         here = s->n_tasks == 1 && s->n_deferred == 1 && pthread_equal(s->on, pthread_self());
-        test_wait_until(atomic_load(&s->n_again) == (delay_ns == 0));
-        test_wait_until(atomic_load(&s->n_timers) == (delay_ns != 0));
+        test_wait_until(s->n_again == (delay_ns == 0));
+        test_wait_until(s->n_timers == (delay_ns != 0));
         chassis_loop_call(loop, nothing, NULL); /* nothing of it is under way */
         assert_int_equal(s->n_tasks, 1);
         assert_int_equal(s->n_deferred, 1);
@@ -112,8 +108,8 @@ struct plug {
 static void run_plug(struct chassis_task *task)
 {
     struct plug *plug = chassis_container_of(task, struct plug, task);
-    atomic_store(&plug->in, true);
-    test_wait_until(atomic_load(&plug->out));
+    plug->in = true;
+    test_wait_until(plug->out);
 }
 struct letter {
     struct chassis_task task;
@@ -134,12 +130,12 @@ static void a_busy_loop_runs_what_was_dispatched_in_its_turn(void **state)
         letters[i] = (struct letter){{.run = run_letter}, text, (char)('a' + i)};
     }
     chassis_post(ex, &plug.task);
-    test_wait_until(atomic_load(&plug.in));
+    test_wait_until(plug.in);
     chassis_post(ex, &letters[0].task);
     chassis_dispatch(ex, &letters[1].task);
     chassis_post(ex, &letters[2].task);
     assert_string_equal(text, "");
-    atomic_store(&plug.out, true);
+    plug.out = true;
     chassis_loop_call(*state, nothing, NULL);
     assert_string_equal(text, "abc");
 }
@@ -175,16 +171,10 @@ static void turns_of_many_threads_come_one_at_a_time_and_in_order(void **state)
 {
     struct shared shared = {.ex = chassis_loop_executor(*state), .in_order = true};
     struct numbered *tasks = calloc(THREADS * EACH, sizeof *tasks);
-    pthread_t threads[THREADS];
     for (unsigned i = 0; i < THREADS * EACH; i++) {
         tasks[i] = (struct numbered){{.run = run_numbered}, &shared, i / EACH, i % EACH};
     }
-    for (unsigned t = 0; t < THREADS; t++) {
-        pthread_create(&threads[t], NULL, pass_many, &tasks[t * EACH]);
-    }
-    for (unsigned t = 0; t < THREADS; t++) {
-        pthread_join(threads[t], NULL);
-    }
+    test_join(test_spawn(THREADS, pass_many, tasks, EACH * sizeof *tasks));
     chassis_loop_call(*state, nothing, NULL);
     assert_int_equal(shared.count, THREADS * EACH);
     assert_true(shared.in_order);
@@ -214,9 +204,9 @@ static void what_a_turn_elsewhere_leaves_over_is_run_by_the_loops_thread(void **
         chassis_loop_call(*state, nothing, NULL);
         poll(NULL, 0, 1);
         chassis_dispatch(chain.ex, &chain.task);
-        unsigned n = atomic_load(&chain.n);
+        unsigned n = chain.n;
         left = n > 1 && n < LINKS;
-        test_wait_until(atomic_load(&chain.n) == LINKS);
+        test_wait_until(chain.n == LINKS);
         chassis_loop_call(*state, nothing, NULL);
     }
 }
@@ -233,25 +223,20 @@ static void on_answer(int status, void *data)
 {
     struct dial *dial = data;
     dial->status = status;
-    atomic_store(&dial->answered, true);
+    dial->answered = true;
 }
 static void run_dial(struct chassis_task *task)
 {
     struct dial *dial = chassis_container_of(task, struct dial, task);
     dial->on = pthread_self();
-    assert_int_equal(
-        chassis_loop_probe_tcp(dial->loop, dial->address, 20000, on_answer, dial, NULL), 0);
-    atomic_store(&dial->begun, true);
+    assert_ok(chassis_loop_probe_tcp(dial->loop, dial->address, 20000, on_answer, dial, NULL));
+    dial->begun = true;
 }
 /* The sleeping thread does not watch a connection it has not heard of. */
 static void io_that_begins_elsewhere_wakes_the_loops_thread(void **state)
 {
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
-    struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof addr;
-    assert_int_equal(bind(fd, (struct sockaddr *)&addr, len), 0);
-    assert_int_equal(listen(fd, 64), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
+    struct sockaddr_in addr;
+    int fd = test_listen(64, &addr);
     bool here = false;
     while (!here) {
         struct dial dial = {.task.run = run_dial, .loop = *state, .status = 1};
@@ -259,8 +244,8 @@ static void io_that_begins_elsewhere_wakes_the_loops_thread(void **state)
         chassis_loop_call(*state, nothing, NULL);
         poll(NULL, 0, 1);
         chassis_dispatch(chassis_loop_executor(*state), &dial.task);
-        here = atomic_load(&dial.begun) && pthread_equal(dial.on, pthread_self());
-        test_wait_until(atomic_load(&dial.answered));
+        here = dial.begun && pthread_equal(dial.on, pthread_self());
+        test_wait_until(dial.answered);
         assert_int_equal(dial.status, 0);
         chassis_loop_call(*state, nothing, NULL);
     }
@@ -274,7 +259,7 @@ struct last {
 };
 static void run_last(struct chassis_task *task)
 {
-    atomic_store(&chassis_container_of(task, struct last, task)->ran, true);
+    chassis_container_of(task, struct last, task)->ran = true;
 }
 static void *dispatch_last(void *data)
 {
@@ -288,10 +273,10 @@ static void a_dispatched_task_may_lead_to_the_loops_end(void **state)
     for (unsigned i = 0; i < 300; i++) {
         struct chassis_loop *loop = NULL;
         pthread_t thread;
-        assert_int_equal(chassis_loop_start("test-last", &loop, NULL), 0);
+        assert_ok(chassis_loop_start("test-last", &loop, NULL));
         struct last last = {.task.run = run_last, .ex = chassis_loop_executor(loop)};
         pthread_create(&thread, NULL, dispatch_last, &last);
-        while (!atomic_load(&last.ran)) {
+        while (!last.ran) {
             sched_yield();
         }
         chassis_loop_stop(loop);
@@ -314,7 +299,7 @@ static void run_ball(struct chassis_task *task)
     assert_true(chassis_is_current(ball->sides[side]));
     ball->hits[side]++;
     if (ball->n == HITS) {
-        atomic_store(&ball->out, true);
+        ball->out = true;
     } else {
         chassis_dispatch(ball->sides[1 - side], &ball->task);
     }
@@ -324,7 +309,7 @@ static void two_loops_dispatch_to_one_another_and_never_wait(void **state)
     struct chassis_loop *other = NULL;
     struct ball balls[BALLS];
     unsigned hits[2] = {0};
-    assert_int_equal(chassis_loop_start("test-other", &other, NULL), 0);
+    assert_ok(chassis_loop_start("test-other", &other, NULL));
     for (unsigned i = 0; i < BALLS; i++) {
         balls[i] = (struct ball){
             .task.run = run_ball,
@@ -335,31 +320,26 @@ static void two_loops_dispatch_to_one_another_and_never_wait(void **state)
         (i % 4 < 2 ? chassis_post : chassis_dispatch)(balls[i].sides[i % 2], &balls[i].task);
     }
     for (unsigned i = 0; i < BALLS; i++) {
-        test_wait_until(atomic_load(&balls[i].out));
+        test_wait_until(balls[i].out);
     }
     chassis_loop_stop(other);
     chassis_loop_call(*state, nothing, NULL);
     assert_int_equal(hits[0] + hits[1], BALLS * HITS - BALLS / 2);
 }
 
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(an_idle_loops_turn_runs_on_the_thread_that_has_the_task,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(a_timer_that_is_set_elsewhere_wakes_the_loops_thread, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_busy_loop_runs_what_was_dispatched_in_its_turn, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(turns_of_many_threads_come_one_at_a_time_and_in_order,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(
-            what_a_turn_elsewhere_leaves_over_is_run_by_the_loops_thread, setup, teardown),
-        cmocka_unit_test_setup_teardown(io_that_begins_elsewhere_wakes_the_loops_thread, setup,
-                                        teardown),
+        TEST(an_idle_loops_turn_runs_on_the_thread_that_has_the_task),
+        TEST(a_timer_that_is_set_elsewhere_wakes_the_loops_thread),
+        TEST(a_busy_loop_runs_what_was_dispatched_in_its_turn),
+        TEST(turns_of_many_threads_come_one_at_a_time_and_in_order),
+        TEST(what_a_turn_elsewhere_leaves_over_is_run_by_the_loops_thread),
+        TEST(io_that_begins_elsewhere_wakes_the_loops_thread),
         cmocka_unit_test(a_dispatched_task_may_lead_to_the_loops_end),
-        cmocka_unit_test_setup_teardown(two_loops_dispatch_to_one_another_and_never_wait, setup,
-                                        teardown),
+        TEST(two_loops_dispatch_to_one_another_and_never_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

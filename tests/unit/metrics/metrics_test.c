@@ -1,7 +1,6 @@
 #include "tests/test.h"
 
 #include <math.h>
-#include <pthread.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -9,26 +8,8 @@
 #include <chassis/metrics.h>
 
 #include "metrics/trace.h"
-
-static struct chassis_buf page;
-
-static const char *render(void)
-{
-    chassis_buf_clear(&page);
-    chassis_metrics_render(&page);
-    return (const char *)page.data;
-}
-
-static double value_of(const char *name)
-{
-    char line[256];
-    snprintf(line, sizeof line, "\n%s ", name);
-    const char *at = strstr(render(), line);
-    if (at == NULL) {
-        fail_msg("no '%s' in the page", name);
-    }
-    return strtod(at + strlen(line), NULL);
-}
+#include "lib/metrics_page.h"
+#include "lib/system.h"
 
 static void the_same_name_and_labels_are_the_same_metric(void **state)
 {
@@ -40,22 +21,22 @@ static void the_same_name_and_labels_are_the_same_metric(void **state)
     chassis_counter_add(a, 2);
     chassis_counter_add(b, 40);
     assert_int_equal(chassis_counter_value(a), 2);
-    assert_true(value_of("calls_total{method=\"Get\"}") == 2);
-    assert_true(value_of("calls_total{method=\"Set\"}") == 40);
+    assert_true(test_metric("calls_total{method='Get'}") == 2);
+    assert_true(test_metric("calls_total{method='Set'}") == 40);
 
     struct chassis_gauge *gauge = chassis_gauge("queue_length", "Waiting requests.", NULL, 0);
     chassis_gauge_set(gauge, 5);
     chassis_gauge_add(gauge, -7);
     assert_int_equal(chassis_gauge_value(gauge), -2);
-    assert_true(value_of("queue_length") == -2);
+    assert_true(test_metric("queue_length") == -2);
 }
 
 static void label_values_and_help_are_escaped(void **state)
 {
     struct chassis_label labels[] = {{"a", "x\\y\"z\nw"}, {"b", ""}};
     chassis_counter("odd_total", "A \\ and\na new line.", labels, 2);
-    assert_non_null(strstr(render(), "\nodd_total{a=\"x\\\\y\\\"z\\nw\",b=\"\"} 0\n"));
-    assert_non_null(strstr(render(), "# HELP odd_total A \\\\ and\\na new line.\n"));
+    assert_contains(test_metrics(), "\nodd_total{a=\"x\\\\y\\\"z\\nw\",b=\"\"} 0\n");
+    assert_contains(test_metrics(), "# HELP odd_total A \\\\ and\\na new line.\n");
 }
 
 static void a_histogram_counts_what_is_at_or_below_each_bound(void **state)
@@ -68,12 +49,12 @@ static void a_histogram_counts_what_is_at_or_below_each_bound(void **state)
         chassis_histogram_observe(h, values[i]);
     }
     assert_int_equal(chassis_histogram_count(h), 5);
-    assert_true(value_of("size_bytes_bucket{le=\"1\"}") == 2);
-    assert_true(value_of("size_bytes_bucket{le=\"2\"}") == 3);
-    assert_true(value_of("size_bytes_bucket{le=\"4\"}") == 4);
-    assert_true(value_of("size_bytes_bucket{le=\"+Inf\"}") == 5);
-    assert_true(value_of("size_bytes_sum") == 106);
-    assert_true(value_of("size_bytes_count") == 5);
+    assert_true(test_metric("size_bytes_bucket{le='1'}") == 2);
+    assert_true(test_metric("size_bytes_bucket{le='2'}") == 3);
+    assert_true(test_metric("size_bytes_bucket{le='4'}") == 4);
+    assert_true(test_metric("size_bytes_bucket{le='+Inf'}") == 5);
+    assert_true(test_metric("size_bytes_sum") == 106);
+    assert_true(test_metric("size_bytes_count") == 5);
     assert_true(chassis_histogram_quantile(h, 0.2) == 0.5);
     assert_true(chassis_histogram_quantile(h, 0.6) == 2);
     assert_true(chassis_histogram_quantile(h, 0.7) == 3);
@@ -89,42 +70,40 @@ static void a_function_is_asked_when_rendering_until_it_is_taken_away(void **sta
 {
     int number = 17;
     chassis_gauge_fn("asked", "Asked when rendering.", NULL, 0, read_number, &number);
-    assert_true(value_of("asked") == 17);
+    assert_true(test_metric("asked") == 17);
     number = 18;
-    assert_true(value_of("asked") == 18);
+    assert_true(test_metric("asked") == 18);
     chassis_gauge_fn("asked", "Asked when rendering.", NULL, 0, NULL, NULL);
-    assert_null(strstr(render(), "\nasked "));
+    assert_lacks(test_metrics(), "\nasked ");
 }
 
 static void a_family_does_not_grow_without_bound(void **state)
 {
     struct chassis_counter *last = NULL;
     for (int i = 0; i < 3000; i++) {
-        char value[16];
-        snprintf(value, sizeof value, "v%d", i);
-        struct chassis_label labels[] = {{"l", value}};
+        struct chassis_label labels[] = {{"l", test_printf("v%d", i)}};
         last = chassis_counter("many_total", "Many.", labels, 1);
         chassis_counter_add(last, 1);
     }
-    assert_true(value_of("many_total{l=\"v999\"}") == 1);
-    assert_true(value_of("many_total{l=\"other\"}") == 2000);
-    assert_null(strstr(render(), "v1000"));
+    assert_true(test_metric("many_total{l='v999'}") == 1);
+    assert_true(test_metric("many_total{l='other'}") == 2000);
+    assert_lacks(test_metrics(), "v1000");
 }
 
 static void the_process_tells_of_itself(void **state)
 {
-    double rss = value_of("process_resident_memory_bytes");
+    double rss = test_metric("process_resident_memory_bytes");
     assert_true(rss > 100e3 && rss < 4e9);
-    double before = value_of("process_open_fds");
+    double before = test_metric("process_open_fds");
     int fd = dup(0);
-    assert_true(value_of("process_open_fds") == before + 1);
+    assert_true(test_metric("process_open_fds") == before + 1);
     close(fd);
-    double start = value_of("process_start_time_seconds");
+    double start = test_metric("process_start_time_seconds");
     assert_true(start <= (double)time(NULL) + 2 && start > (double)time(NULL) - 3600);
-    assert_true(value_of("process_cpu_seconds_total") >= 0);
-    assert_true(value_of("process_max_fds") > 0);
-    assert_true(value_of("process_threads") >= 1);
-    assert_true(value_of("process_virtual_memory_bytes") >= rss);
+    assert_true(test_metric("process_cpu_seconds_total") >= 0);
+    assert_true(test_metric("process_max_fds") > 0);
+    assert_true(test_metric("process_threads") >= 1);
+    assert_true(test_metric("process_virtual_memory_bytes") >= rss);
 }
 
 /* The judge is Prometheus' own tool; that it is missing is a failure, not a skip. */
@@ -133,44 +112,20 @@ static void promtool_finds_nothing_to_complain_about(void **state)
     struct chassis_label labels[] = {{"rpc", "a.B/C"}};
     chassis_histogram_observe(
         chassis_histogram("call_duration_seconds", "Duration.", NULL, 0, labels, 1), 0.003);
-    render();
-    int to[2];
-    assert_int_equal(pipe(to), 0);
-    pid_t pid = fork();
-    assert_true(pid >= 0);
-    if (pid == 0) {
-        dup2(to[0], 0);
-        close(to[0]);
-        close(to[1]);
-        execlp("promtool", "promtool", "check", "metrics", (char *)NULL);
-        _exit(127);
-    }
-    close(to[0]);
-    signal(SIGPIPE, SIG_IGN);
-    size_t sent = 0;
-    while (sent < page.len) {
-        ssize_t n = write(to[1], page.data + sent, page.len - sent);
-        if (n <= 0) {
-            break; /* the status below tells why */
-        }
-        sent += (size_t)n;
-    }
-    close(to[1]);
-    int status;
-    assert_int_equal(waitpid(pid, &status, 0), pid);
-    assert_true(WIFEXITED(status));
-    if (WEXITSTATUS(status) == 127) {
+    const char *page = test_write_file(test_path("page"), V(test_metrics()));
+    int status = test_shell("promtool check metrics < '%s'", page);
+    if (status == 127) {
         fail_msg("promtool is not installed (package prometheus)");
     }
-    assert_int_equal(WEXITSTATUS(status), 0);
-    assert_int_equal(sent, page.len);
+    assert_int_equal(status, 0);
 }
 
 static void families_are_sorted_by_name(void **state)
 {
     char previous[256] = "";
     unsigned families = 0;
-    for (const char *p = strstr(render(), "# TYPE "); p != NULL; p = strstr(p + 1, "# TYPE ")) {
+    for (const char *p = strstr(test_metrics(), "# TYPE "); p != NULL;
+         p = strstr(p + 1, "# TYPE ")) {
         char name[256];
         assert_int_equal(sscanf(p, "# TYPE %255s", name), 1);
         assert_true(strcmp(previous, name) < 0);
@@ -193,17 +148,12 @@ static void *hammer(void *data)
 
 static void no_update_of_many_threads_is_lost(void **state)
 {
-    pthread_t threads[4];
-    for (int i = 0; i < 4; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, hammer, NULL), 0);
-    }
-    render();
-    for (int i = 0; i < 4; i++) {
-        pthread_join(threads[i], NULL);
-    }
-    assert_true(value_of("hammer_total") == 80000);
-    assert_true(value_of("hammer_seconds_count") == 80000);
-    assert_true(value_of("hammer_seconds_sum") == 40000);
+    struct test_threads threads = test_spawn(4, hammer, NULL, 0);
+    test_metrics();
+    test_join(threads);
+    assert_true(test_metric("hammer_total") == 80000);
+    assert_true(test_metric("hammer_seconds_count") == 80000);
+    assert_true(test_metric("hammer_seconds_sum") == 40000);
 }
 
 static bool ends_in_panic(void (*body)(void))
@@ -277,9 +227,9 @@ static void a_traceparent_is_taken_strictly(void **state)
         {" 00-" TRACE "-" SPAN "-01", false},
         {"", false},
     };
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         struct chassis_trace trace;
-        int rc = chassis_trace_parse(chassis_view_str(cases[i].header), &trace);
+        int rc = chassis_trace_parse(V(cases[i].header), &trace);
         if ((rc == 0) != cases[i].good) {
             fail_msg("'%s': %d", cases[i].header, rc);
         }
@@ -300,13 +250,7 @@ static void *new_trace(void *data)
 static void new_ids_differ_and_a_child_stays_in_its_trace(void **state)
 {
     struct chassis_trace traces[8];
-    pthread_t threads[8];
-    for (int i = 0; i < 8; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, new_trace, &traces[i]), 0);
-    }
-    for (int i = 0; i < 8; i++) {
-        pthread_join(threads[i], NULL);
-    }
+    test_join(test_spawn(8, new_trace, traces, sizeof *traces));
     for (int i = 0; i < 8; i++) {
         for (int k = 0; k < i; k++) {
             assert_memory_not_equal(traces[i].trace_id, traces[k].trace_id, 16);
@@ -336,14 +280,12 @@ int main(void)
         cmocka_unit_test(a_function_is_asked_when_rendering_until_it_is_taken_away),
         cmocka_unit_test(a_family_does_not_grow_without_bound),
         cmocka_unit_test(the_process_tells_of_itself),
-        cmocka_unit_test(promtool_finds_nothing_to_complain_about),
+        TEST_IN_DIR(promtool_finds_nothing_to_complain_about),
         cmocka_unit_test(families_are_sorted_by_name),
         cmocka_unit_test(no_update_of_many_threads_is_lost),
         cmocka_unit_test(a_wrong_name_is_a_bug_that_shows_at_once),
         cmocka_unit_test(a_traceparent_is_taken_strictly),
         cmocka_unit_test(new_ids_differ_and_a_child_stays_in_its_trace),
     };
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
-    chassis_buf_fini(&page);
-    return failed;
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,11 +1,11 @@
 /* Caller-runs tasks: a thread that allows them runs what it dispatched to an idle executor. */
 #include "tests/test.h"
 
-#include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
 
 #include "os/os.h"
+#include "lib/system.h"
 
 struct job {
     struct chassis_task task;
@@ -15,6 +15,7 @@ struct job {
     atomic_bool ran;
 };
 
+static struct chassis_executor *ex;
 static char order[16];
 static atomic_uint n_order;
 
@@ -31,12 +32,12 @@ static void run_job(struct chassis_task *task)
     if (job->work != NULL) {
         job->work(job);
     }
-    atomic_store(&job->ran, true);
+    job->ran = true;
 }
 
-static struct job job_of(struct chassis_executor *ex, void (*work)(struct job *))
+static struct job job_of(struct chassis_executor *executor, void (*work)(struct job *))
 {
-    return (struct job){.task.run = run_job, .ex = ex, .work = work};
+    return (struct job){.task.run = run_job, .ex = executor, .work = work};
 }
 
 static bool was_here(const struct job *job)
@@ -45,7 +46,7 @@ static bool was_here(const struct job *job)
 }
 
 /* Until nothing of the executor is under way it is not idle, and what is dispatched is posted. */
-static void wait_for_idle(struct chassis_executor *ex)
+static void wait_for_idle(void)
 {
     for (;;) {
         struct job job = job_of(ex, NULL);
@@ -54,68 +55,63 @@ static void wait_for_idle(struct chassis_executor *ex)
             chassis_os_caller_task_run();
             return;
         }
-        test_wait_until(atomic_load(&job.ran));
+        test_wait_until(job.ran);
     }
 }
 
-static struct chassis_executor *start(void)
+static int start(void **state)
 {
-    struct chassis_executor *ex;
-    assert_int_equal(chassis_os_thread_start("caller_task", &ex), 0);
+    assert_ok(chassis_os_thread_start("caller_task", &ex));
     memset(order, 0, sizeof order);
-    atomic_store(&n_order, 0);
+    n_order = 0;
     chassis_os_caller_runs_allow(true);
-    wait_for_idle(ex);
-    return ex;
+    wait_for_idle();
+    return 0;
 }
 
-static void stop(struct chassis_executor *ex)
+static int stop(void **state)
 {
     chassis_os_caller_runs_allow(false);
     chassis_os_thread_stop(ex);
+    return 0;
 }
 
 static void a_caller_task_is_run_when_who_took_it_says_so(void **state)
 {
-    struct chassis_executor *ex = start();
     struct job job = job_of(ex, NULL);
     chassis_dispatch(ex, &job.task);
     assert_true(chassis_os_caller_task_pending());
-    assert_false(atomic_load(&job.ran));
+    assert_false(job.ran);
     chassis_os_caller_task_run();
     assert_false(chassis_os_caller_task_pending());
-    assert_true(atomic_load(&job.ran) && was_here(&job));
+    assert_true(job.ran && was_here(&job));
     assert_false(chassis_is_current(ex));
-    stop(ex);
 }
 
 static void without_allowing_caller_tasks_a_dispatch_is_a_post(void **state)
 {
-    struct chassis_executor *ex = start();
     chassis_os_caller_runs_allow(false);
     struct job job = job_of(ex, NULL);
     chassis_dispatch(ex, &job.task);
     assert_false(chassis_os_caller_task_pending());
-    test_wait_until(atomic_load(&job.ran));
+    test_wait_until(job.ran);
     assert_false(was_here(&job));
-    stop(ex);
 }
 
 static void a_second_one_is_posted(void **state)
 {
-    struct chassis_executor *ex = start(), *other;
-    assert_int_equal(chassis_os_thread_start("other", &other), 0);
+    struct chassis_executor *other;
+    assert_ok(chassis_os_thread_start("other", &other));
     struct job first = job_of(ex, NULL), behind = job_of(ex, NULL), second = job_of(other, NULL);
     chassis_dispatch(ex, &first.task);
     chassis_dispatch(ex, &behind.task);
     chassis_dispatch(other, &second.task);
-    test_wait_until(atomic_load(&second.ran));
+    test_wait_until(second.ran);
     assert_false(was_here(&second));
-    assert_false(atomic_load(&behind.ran)); /* it has its place behind the pending task */
+    assert_false(behind.ran); /* it has its place behind the pending task */
     chassis_os_caller_task_run();
-    test_wait_until(atomic_load(&behind.ran));
+    test_wait_until(behind.ran);
     assert_true(was_here(&first));
-    stop(ex);
     chassis_os_thread_stop(other);
 }
 
@@ -140,17 +136,15 @@ static void note_third(struct job *job)
 
 static void after_two_turns_the_rest_is_the_threads_own(void **state)
 {
-    struct chassis_executor *ex = start();
     struct job first = job_of(ex, post_second);
     inner[0] = job_of(ex, post_third);
     inner[1] = job_of(ex, note_third);
     chassis_dispatch(ex, &first.task);
     chassis_os_caller_task_run();
-    test_wait_until(atomic_load(&inner[1].ran));
+    test_wait_until(inner[1].ran);
     assert_string_equal(order, "123");
     assert_true(was_here(&first) && was_here(&inner[0]));
     assert_false(was_here(&inner[1]));
-    stop(ex);
 }
 
 static void *post_inner(void *data)
@@ -169,22 +163,20 @@ static void let_others_post(struct job *job)
     }
     for (unsigned i = 0; i < 3; i++) {
         pthread_join(others[i], NULL);
-        assert_false(atomic_load(&inner[i].ran)); /* one at a time */
+        assert_false(inner[i].ran); /* one at a time */
     }
     note('1');
 }
 
 static void what_others_post_meanwhile_waits_for_its_end(void **state)
 {
-    struct chassis_executor *ex = start();
     struct job job = job_of(ex, let_others_post);
     chassis_dispatch(ex, &job.task);
     chassis_os_caller_task_run();
     for (unsigned i = 0; i < 3; i++) {
-        test_wait_until(atomic_load(&inner[i].ran));
+        test_wait_until(inner[i].ran);
     }
     assert_string_equal(order, "1333");
-    stop(ex);
 }
 
 static struct {
@@ -197,12 +189,12 @@ static struct {
 static void on_timer(struct chassis_timer *timer)
 {
     later.on = pthread_self();
-    atomic_store(&later.ran, true);
+    later.ran = true;
 }
 
 static void on_deferred(struct chassis_task *task)
 {
-    atomic_store(&later.deferred_ran, true);
+    later.deferred_ran = true;
 }
 
 static void arm_and_defer(struct job *job)
@@ -215,14 +207,12 @@ static void arm_and_defer(struct job *job)
 
 static void a_timer_set_by_a_caller_task_is_the_threads_own(void **state)
 {
-    struct chassis_executor *ex = start();
     struct job job = job_of(ex, arm_and_defer);
     chassis_dispatch(ex, &job.task);
     chassis_os_caller_task_run();
-    assert_true(atomic_load(&later.deferred_ran));
-    test_wait_until(atomic_load(&later.ran));
+    assert_true(later.deferred_ran);
+    test_wait_until(later.ran);
     assert_false(pthread_equal(later.on, pthread_self()));
-    stop(ex);
 }
 
 static void arm_soon(struct job *job)
@@ -242,27 +232,25 @@ static void let_pass(uint64_t ms)
 static void outlast_the_timer(struct job *job)
 {
     let_pass(30);
-    assert_false(atomic_load(&later.ran));
+    assert_false(later.ran);
 }
 
 static void a_timer_that_is_due_meanwhile_waits(void **state)
 {
-    struct chassis_executor *ex = start();
     for (bool caller_task = false; !caller_task;) {
         struct job arm = job_of(ex, arm_soon), job = job_of(ex, NULL);
-        atomic_store(&later.ran, false);
+        later.ran = false;
         chassis_post(ex, &arm.task);
-        test_wait_until(atomic_load(&arm.ran));
+        test_wait_until(arm.ran);
         let_pass(2); /* it waits for the timer now, unless the machine is very busy */
         chassis_dispatch(ex, &job.task);
-        caller_task = chassis_os_caller_task_pending() && !atomic_load(&later.ran);
+        caller_task = chassis_os_caller_task_pending() && !later.ran;
         if (chassis_os_caller_task_pending()) {
             job.work = caller_task ? outlast_the_timer : NULL;
             chassis_os_caller_task_run();
         }
-        test_wait_until(atomic_load(&later.ran) && atomic_load(&job.ran));
+        test_wait_until(later.ran && job.ran);
     }
-    stop(ex);
 }
 
 static void *stop_it(void *data)
@@ -274,7 +262,7 @@ static void *stop_it(void *data)
 static void an_executor_ends_after_the_caller_task_and_what_it_left(void **state)
 {
     for (unsigned round = 0; round < 100; round++) {
-        struct chassis_executor *ex = start();
+        start(state);
         struct job first = job_of(ex, post_second);
         pthread_t stopper;
         inner[0] = job_of(ex, post_third);
@@ -289,7 +277,6 @@ static void an_executor_ends_after_the_caller_task_and_what_it_left(void **state
 }
 
 enum { RUNNERS = 3, JOBS = 2000 };
-static struct chassis_executor *shared;
 static unsigned counted; /* by one at a time */
 static atomic_uint caller_tasks_run;
 
@@ -302,42 +289,38 @@ static void *run_many(void *data)
 {
     chassis_os_caller_runs_allow(true);
     for (unsigned i = 0; i < JOBS; i++) {
-        struct job job = job_of(shared, count);
-        chassis_dispatch(shared, &job.task);
+        struct job job = job_of(ex, count);
+        chassis_dispatch(ex, &job.task);
         if (chassis_os_caller_task_pending()) {
-            atomic_fetch_add(&caller_tasks_run, 1);
+            caller_tasks_run++;
             chassis_os_caller_task_run();
         }
-        test_wait_until(atomic_load(&job.ran));
+        test_wait_until(job.ran);
     }
     return NULL;
 }
 
 static void tasks_of_many_threads_run_one_at_a_time(void **state)
 {
-    pthread_t runners[RUNNERS];
-    shared = start();
-    for (unsigned i = 0; i < RUNNERS; i++) {
-        pthread_create(&runners[i], NULL, run_many, NULL);
-    }
-    for (unsigned i = 0; i < RUNNERS; i++) {
-        pthread_join(runners[i], NULL);
-    }
-    stop(shared);
+    start(state);
+    test_join(test_spawn(RUNNERS, run_many, NULL, 0));
+    stop(state);
     assert_int_equal(counted, RUNNERS * JOBS);
-    assert_int_not_equal(atomic_load(&caller_tasks_run), 0);
+    assert_int_not_equal(caller_tasks_run, 0);
 }
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, start, stop)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_caller_task_is_run_when_who_took_it_says_so),
-        cmocka_unit_test(without_allowing_caller_tasks_a_dispatch_is_a_post),
-        cmocka_unit_test(a_second_one_is_posted),
-        cmocka_unit_test(after_two_turns_the_rest_is_the_threads_own),
-        cmocka_unit_test(what_others_post_meanwhile_waits_for_its_end),
-        cmocka_unit_test(a_timer_set_by_a_caller_task_is_the_threads_own),
-        cmocka_unit_test(a_timer_that_is_due_meanwhile_waits),
+        TEST(a_caller_task_is_run_when_who_took_it_says_so),
+        TEST(without_allowing_caller_tasks_a_dispatch_is_a_post),
+        TEST(a_second_one_is_posted),
+        TEST(after_two_turns_the_rest_is_the_threads_own),
+        TEST(what_others_post_meanwhile_waits_for_its_end),
+        TEST(a_timer_set_by_a_caller_task_is_the_threads_own),
+        TEST(a_timer_that_is_due_meanwhile_waits),
         cmocka_unit_test(an_executor_ends_after_the_caller_task_and_what_it_left),
         cmocka_unit_test(tasks_of_many_threads_run_one_at_a_time),
     };

@@ -59,27 +59,21 @@ static int in_a_child(const char *dir, rlim_t hard)
 
 static void storage_finds_files_when_connections_took_all(void **state)
 {
-    char dir[256];
-    test_tmpdir(dir);
-    assert_int_equal(in_a_child(dir, 1024), 64);
-    assert_int_equal(in_a_child(dir, 100), 25);
-    test_rmtree(dir);
+    assert_int_equal(in_a_child(test_dir(), 1024), 64);
+    assert_int_equal(in_a_child(test_dir(), 100), 25);
 }
 
 static void a_directory_is_made_for_good(void **state)
 {
-    char dir[256], path[300];
     struct chassis_disk *disk = chassis_disk_posix();
-    test_tmpdir(dir);
-    snprintf(path, sizeof path, "%s/new/", dir);
+    char *path = test_path("new/");
     chassis_fault_arm("disk.mkdir.sync", 1);
     assert_int_equal(disk->ops->mkdir(disk, path), -EIO);
     chassis_fault_disarm();
-    assert_int_equal(disk->ops->mkdir(disk, path), 0);
+    assert_ok(disk->ops->mkdir(disk, path));
     chassis_fault_arm("disk.mkdir.sync", 1); /* who made it may have ended before the sync */
     assert_int_equal(disk->ops->mkdir(disk, path), -EIO);
     chassis_fault_disarm();
-    test_rmtree(dir);
 }
 
 static void a_path_is_in_its_parent(void **state)
@@ -87,7 +81,7 @@ static void a_path_is_in_its_parent(void **state)
     static const char *const paths[][2] = {{"a", "."},     {"a/", "."},   {"/a", "/"}, {"/", "/"},
                                            {"/a/b", "/a"}, {"a/b/", "a"}, {"", "."}};
     char parent[4096];
-    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(paths); i++) {
         chassis_disk_parent(paths[i][0], parent);
         assert_string_equal(parent, paths[i][1]);
     }
@@ -96,8 +90,8 @@ static void a_path_is_in_its_parent(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(storage_finds_files_when_connections_took_all),
-        cmocka_unit_test(a_directory_is_made_for_good),
+        TEST_IN_DIR(storage_finds_files_when_connections_took_all),
+        TEST_IN_DIR(a_directory_is_made_for_good),
         cmocka_unit_test(a_path_is_in_its_parent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,45 +1,16 @@
 #include "tests/test.h"
 
 #include <errno.h>
-#include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <unistd.h>
 
 #include "base/prng.h"
 #include "os/disk.h"
 #include "os/os.h"
 #include "os/timers.h"
-
-/* A latch the test's thread waits on. */
-struct latch {
-    pthread_mutex_t lock;
-    pthread_cond_t cond;
-    unsigned left;
-};
-static void latch_init(struct latch *l, unsigned n)
-{
-    pthread_mutex_init(&l->lock, NULL);
-    pthread_cond_init(&l->cond, NULL);
-    l->left = n;
-}
-static void latch_down(struct latch *l)
-{
-    pthread_mutex_lock(&l->lock);
-    l->left--;
-    pthread_cond_broadcast(&l->cond);
-    pthread_mutex_unlock(&l->lock);
-}
-static void latch_wait(struct latch *l)
-{
-    pthread_mutex_lock(&l->lock);
-    while (l->left != 0) {
-        pthread_cond_wait(&l->cond, &l->lock);
-    }
-    pthread_mutex_unlock(&l->lock);
-}
+#include "lib/system.h"
 
 struct item {
     struct chassis_task task;
@@ -49,7 +20,7 @@ enum { PRODUCERS = 4, PER_PRODUCER = 5000 };
 static struct chassis_executor *thread;
 static unsigned next_of[PRODUCERS];
 static struct item items[PRODUCERS][PER_PRODUCER];
-static struct latch all_ran;
+static atomic_uint producers_left;
 
 static void check_order(struct chassis_task *task)
 {
@@ -57,7 +28,7 @@ static void check_order(struct chassis_task *task)
     assert_true(chassis_is_current(thread));
     assert_int_equal(item->n, next_of[item->producer]++);
     if (item->n + 1 == PER_PRODUCER) {
-        latch_down(&all_ran);
+        producers_left--;
     }
 }
 
@@ -73,8 +44,8 @@ static void *produce(void *data)
 
 static void tasks_of_many_threads_run_in_the_order_each_posted_them(void **state)
 {
-    latch_init(&all_ran, PRODUCERS);
-    assert_int_equal(chassis_os_thread_start("order", &thread), 0);
+    producers_left = PRODUCERS;
+    assert_ok(chassis_os_thread_start("order", &thread));
     assert_false(chassis_is_current(thread));
     pthread_t producers[PRODUCERS];
     for (uintptr_t p = 0; p < PRODUCERS; p++) {
@@ -83,15 +54,15 @@ static void tasks_of_many_threads_run_in_the_order_each_posted_them(void **state
     for (unsigned p = 0; p < PRODUCERS; p++) {
         pthread_join(producers[p], NULL);
     }
-    latch_wait(&all_ran);
+    test_wait_until(producers_left == 0);
     chassis_os_thread_stop(thread);
 }
 
 static void stop_runs_what_is_queued(void **state)
 {
     memset(next_of, 0, sizeof next_of);
-    latch_init(&all_ran, PRODUCERS);
-    assert_int_equal(chassis_os_thread_start("stop", &thread), 0);
+    producers_left = PRODUCERS;
+    assert_ok(chassis_os_thread_start("stop", &thread));
     produce(NULL);
     chassis_os_thread_stop(thread);
     assert_int_equal(next_of[0], PER_PRODUCER);
@@ -100,7 +71,7 @@ static void stop_runs_what_is_queued(void **state)
 static struct {
     struct chassis_task start, deferred, posted;
     struct chassis_timer late, early, never;
-    struct latch done;
+    atomic_bool done;
     char order[16];
 } turn;
 
@@ -120,7 +91,7 @@ static void on_posted(struct chassis_task *task)
 static void on_late(struct chassis_timer *timer)
 {
     note('l');
-    latch_down(&turn.done);
+    turn.done = true;
 }
 static void on_early(struct chassis_timer *timer)
 {
@@ -149,28 +120,27 @@ static void on_start(struct chassis_task *task)
 
 static void a_turn_runs_tasks_then_the_deferred_and_timers_when_due(void **state)
 {
-    latch_init(&turn.done, 1);
     turn.start.run = on_start;
     turn.deferred.run = on_deferred;
     turn.posted.run = on_posted;
-    assert_int_equal(chassis_os_thread_start("turn", &thread), 0);
+    assert_ok(chassis_os_thread_start("turn", &thread));
     chassis_post(thread, &turn.start);
-    latch_wait(&turn.done);
+    test_wait_until(turn.done);
     chassis_os_thread_stop(thread);
     assert_string_equal(turn.order, "sdpel");
 }
 
-static struct latch pool_latch, pool_gate;
+static atomic_uint tasks_left, gate_closed;
 static void pool_work(struct chassis_task *task)
 {
-    latch_wait(&pool_gate);
-    latch_down(&pool_latch);
+    test_wait_until(gate_closed == 0);
+    tasks_left--;
 }
 
 static void meet(struct chassis_task *task)
 {
-    latch_down(&pool_latch);
-    latch_wait(&pool_latch);
+    tasks_left--;
+    test_wait_until(tasks_left == 0);
 }
 
 static void a_full_pool_refuses_and_a_permit_never_is(void **state)
@@ -181,9 +151,9 @@ static void a_full_pool_refuses_and_a_permit_never_is(void **state)
     for (unsigned i = 0; i < N + 3; i++) {
         tasks[i] = (struct chassis_task){.run = pool_work};
     }
-    latch_init(&pool_latch, N + 3);
-    latch_init(&pool_gate, 1);
-    assert_int_equal(chassis_os_pool_start("pool", 2, N, &pool), 0);
+    tasks_left = N + 3;
+    gate_closed = 1;
+    assert_ok(chassis_os_pool_start("pool", 2, N, &pool));
     unsigned accepted = 0;
     while (accepted < N + 2 && chassis_os_pool_try_post(pool, &tasks[accepted]) == 0) {
         accepted++;
@@ -194,8 +164,8 @@ static void a_full_pool_refuses_and_a_permit_never_is(void **state)
     }
     struct chassis_task refused = {.run = pool_work};
     assert_int_equal(chassis_os_pool_try_post(pool, &refused), CHASSIS_BUSY);
-    latch_down(&pool_gate);
-    latch_wait(&pool_latch);
+    gate_closed = 0;
+    test_wait_until(tasks_left == 0);
     chassis_os_pool_stop(pool);
 }
 
@@ -205,13 +175,13 @@ static void tasks_that_block_get_threads_of_their_own(void **state)
     enum { N = 12 };
     struct chassis_task tasks[N];
     struct chassis_pool *pool;
-    latch_init(&pool_latch, N);
+    tasks_left = N;
     assert_int_equal(chassis_os_pool_start_growing("pool", 2, N, N, &pool), 0);
     for (int i = 0; i < N; i++) {
         tasks[i] = (struct chassis_task){.run = meet};
         chassis_post(chassis_os_pool_executor(pool), &tasks[i]);
     }
-    latch_wait(&pool_latch);
+    test_wait_until(tasks_left == 0);
     chassis_os_pool_stop(pool);
 }
 
@@ -254,10 +224,8 @@ static void *ask_slice(void *data)
 
 static void on_low_latency_thread(struct chassis_task *task)
 {
-    pthread_t child;
     ask_slice(&slices.own);
-    assert_int_equal(pthread_create(&child, NULL, ask_slice, &slices.started), 0);
-    pthread_join(child, NULL);
+    test_join(test_spawn(1, ask_slice, &slices.started, 0));
 }
 
 static void a_low_latency_thread_has_a_short_slice_and_what_it_starts_has_not(void **state)
@@ -311,86 +279,79 @@ static int collect(const char *name, void *data)
 
 static void files_keep_what_was_written(void **state)
 {
-    char dir[256], path[300], sub[300], names[200] = "";
-    test_tmpdir(dir);
+    char sub[300], names[200] = "";
     struct chassis_disk *disk = chassis_disk_posix();
     struct chassis_file *file;
-    snprintf(path, sizeof path, "%s/b", dir);
+    char *path = test_path("b");
     assert_int_equal(disk->ops->open(disk, path, CHASSIS_DISK_READ, &file), -ENOENT);
     unsigned create = CHASSIS_DISK_WRITE | CHASSIS_DISK_CREATE | CHASSIS_DISK_EXCLUSIVE;
-    assert_int_equal(disk->ops->open(disk, path, create, &file), 0);
+    assert_ok(disk->ops->open(disk, path, create, &file));
     struct chassis_file *second;
     assert_int_equal(disk->ops->open(disk, path, create, &second), -EEXIST);
-    assert_int_equal(disk->ops->write(file, 10, "hello", 5), 0);
-    assert_int_equal(disk->ops->sync(file), 0);
+    assert_ok(disk->ops->write(file, 10, "hello", 5));
+    assert_ok(disk->ops->sync(file));
     uint64_t size;
-    assert_int_equal(disk->ops->size(file, &size), 0);
+    assert_ok(disk->ops->size(file, &size));
     assert_int_equal(size, 15);
     char got[20];
     size_t n;
-    assert_int_equal(disk->ops->read(file, 10, got, sizeof got, &n), 0);
+    assert_ok(disk->ops->read(file, 10, got, sizeof got, &n));
     assert_int_equal(n, 5);
     assert_memory_equal(got, "hello", 5);
-    assert_int_equal(disk->ops->truncate(file, 12), 0);
+    assert_ok(disk->ops->truncate(file, 12));
     disk->ops->close(file);
     struct stat st;
     assert_int_equal(stat(path, &st), 0);
     assert_int_equal(st.st_mode & 0777, 0600);
     assert_int_equal(st.st_size, 12);
 
-    snprintf(sub, sizeof sub, "%s/sub", dir);
-    assert_int_equal(disk->ops->mkdir(disk, sub), 0);
-    assert_int_equal(disk->ops->mkdir(disk, sub), 0);
-    snprintf(sub, sizeof sub, "%s/a", dir);
-    assert_int_equal(disk->ops->rename(disk, path, sub), 0);
-    assert_int_equal(chassis_disk_replace_file(disk, path, chassis_view_str("x"), NULL), 0);
-    assert_int_equal(disk->ops->dir_sync(disk, dir), 0);
-    assert_int_equal(disk->ops->list(disk, dir, collect, names), 0);
+    snprintf(sub, sizeof sub, "%s/sub", test_dir());
+    assert_ok(disk->ops->mkdir(disk, sub));
+    assert_ok(disk->ops->mkdir(disk, sub));
+    snprintf(sub, sizeof sub, "%s/a", test_dir());
+    assert_ok(disk->ops->rename(disk, path, sub));
+    assert_ok(chassis_disk_replace_file(disk, path, V("x"), NULL));
+    assert_ok(disk->ops->dir_sync(disk, test_dir()));
+    assert_ok(disk->ops->list(disk, test_dir(), collect, names));
     assert_string_equal(names, "a b ");
-    assert_int_equal(disk->ops->unlink(disk, sub), 0);
+    assert_ok(disk->ops->unlink(disk, sub));
     uint64_t space;
-    assert_int_equal(disk->ops->space(disk, dir, &space), 0);
+    assert_ok(disk->ops->space(disk, test_dir(), &space));
     assert_true(space > 0);
-    assert_int_equal(disk->ops->lock(disk, dir, &file), 0);
-    assert_int_equal(disk->ops->lock(disk, dir, &second), -EBUSY);
+    assert_ok(disk->ops->lock(disk, test_dir(), &file));
+    assert_int_equal(disk->ops->lock(disk, test_dir(), &second), -EBUSY);
     disk->ops->close(file);
-    assert_int_equal(disk->ops->lock(disk, dir, &second), 0);
+    assert_ok(disk->ops->lock(disk, test_dir(), &second));
     disk->ops->close(second);
-    test_rmtree(dir);
 }
 
 static void replace(void *data)
 {
     struct chassis_disk *disk = chassis_disk_posix();
     const char *path = data;
-    struct chassis_buf was = {0}, is = {0};
+    struct chassis_buf is = {0};
     bool armed = chassis_fault_armed;
     chassis_fault_armed = false;
-    assert_int_equal(chassis_disk_replace_file(disk, path, chassis_view_str("old"), NULL), 0);
+    assert_ok(chassis_disk_replace_file(disk, path, V("old"), NULL));
     chassis_fault_armed = armed;
     struct chassis_error err = {0};
-    int rc = chassis_disk_replace_file(disk, path, chassis_view_str("new"), &err);
+    int rc = chassis_disk_replace_file(disk, path, V("new"), &err);
     assert_true(rc == 0 || strstr(err.text, path) != NULL);
     chassis_fault_armed = false;
-    assert_int_equal(chassis_disk_read_file(disk, path, 100, &is, NULL), 0);
+    assert_ok(chassis_disk_read_file(disk, path, 100, &is, NULL));
     bool late = strcmp(chassis_fault_fired_at(), "disk.dir_sync") == 0;
-    assert_string_equal((char *)is.data, rc == 0 || late ? "new" : "old");
-    chassis_buf_fini(&was);
+    assert_string_equal(is.data, rc == 0 || late ? "new" : "old");
     chassis_buf_fini(&is);
 }
 
 static void a_failed_replace_leaves_the_old_file(void **state)
 {
-    char dir[256], path[300];
-    test_tmpdir(dir);
-    snprintf(path, sizeof path, "%s/value", dir);
+    char *path = test_path("value");
     assert_int_equal(test_each_fault("disk.", replace, path), 6);
     struct chassis_buf data = {0};
     struct chassis_error err = {0};
-    assert_int_equal(chassis_disk_read_file(chassis_disk_posix(), path, 2, &data, &err),
-                     CHASSIS_TOO_LARGE);
-    assert_non_null(strstr(err.text, "at most 2"));
-    test_rmtree(dir);
+    assert_error(chassis_disk_read_file(chassis_disk_posix(), path, 2, &data, &err), &err,
+                 CHASSIS_TOO_LARGE, "at most 2");
 }
 
 static void the_boot_id_is_a_uuid(void **state)
@@ -405,7 +366,6 @@ static void the_boot_id_is_a_uuid(void **state)
 
 static void a_wait_ends_at_its_deadline_on_the_monotonic_clock(void **state)
 {
-    (void)state;
     pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
     pthread_cond_t cond = PTHREAD_COND_INITIALIZER;
     uint64_t deadline_ns = chassis_os_monotonic_ns() + 20 * CHASSIS_NS_PER_MS;
@@ -429,8 +389,8 @@ int main(void)
         cmocka_unit_test(a_wait_ends_at_its_deadline_on_the_monotonic_clock),
         cmocka_unit_test(a_low_latency_thread_has_a_short_slice_and_what_it_starts_has_not),
         cmocka_unit_test(timers_come_in_order_whatever_is_cancelled),
-        cmocka_unit_test(files_keep_what_was_written),
-        cmocka_unit_test(a_failed_replace_leaves_the_old_file),
+        TEST_IN_DIR(files_keep_what_was_written),
+        TEST_IN_DIR(a_failed_replace_leaves_the_old_file),
         cmocka_unit_test(the_boot_id_is_a_uuid),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,6 +4,23 @@
 
 #include "os/sim.h"
 
+static struct chassis_sim *sim;
+static struct chassis_sim_host *host;
+static struct chassis_disk *disk;
+
+static void begin_sim(uint64_t seed)
+{
+    sim = chassis_sim_new(seed);
+    host = chassis_sim_host_new(sim, "a");
+    disk = chassis_sim_disk(host);
+}
+
+static void run_all(void)
+{
+    while (chassis_sim_step(sim)) {
+    }
+}
+
 struct player {
     struct chassis_task task;
     struct chassis_executor *self, *other;
@@ -27,31 +44,26 @@ static void play(struct chassis_task *task)
 
 static void trace_of(uint64_t seed, struct chassis_buf *ret_trace)
 {
-    struct chassis_sim *sim = chassis_sim_new(seed);
-    struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
+    begin_sim(seed);
     struct chassis_executor *x = chassis_sim_executor(host, "x", 0);
     struct chassis_executor *y = chassis_sim_executor(host, "y", 1000);
     struct player px = {{.run = play}, x, y, ret_trace, 'x', 100};
     struct player py = {{.run = play}, y, x, ret_trace, 'y', 100};
     chassis_post(x, &px.task);
     chassis_post(y, &py.task);
-    while (chassis_sim_step(sim)) {
-    }
+    run_all();
     chassis_sim_free(sim);
 }
 
 static void equal_seeds_give_equal_runs_and_others_differ(void **state)
 {
-    struct chassis_buf a = {0}, b = {0}, c = {0};
-    trace_of(1, &a);
-    trace_of(1, &b);
-    trace_of(2, &c);
-    assert_int_equal(a.len, 200);
-    assert_string_equal((char *)a.data, (char *)b.data);
-    assert_string_not_equal((char *)a.data, (char *)c.data);
-    chassis_buf_fini(&a);
-    chassis_buf_fini(&b);
-    chassis_buf_fini(&c);
+    struct chassis_buf *a = test_buf(), *b = test_buf(), *c = test_buf();
+    trace_of(1, a);
+    trace_of(1, b);
+    trace_of(2, c);
+    assert_int_equal(a->len, 200);
+    assert_string_equal(a->data, (char *)b->data);
+    assert_string_not_equal((char *)a->data, (char *)c->data);
 }
 
 struct dispatched {
@@ -89,14 +101,12 @@ static void what_is_dispatched_to_an_idle_executor_runs_at_once_or_later(void **
 {
     unsigned at_once = 0, later = 0;
     for (uint64_t seed = 1; seed <= 50; seed++) {
-        struct chassis_sim *sim = chassis_sim_new(seed);
-        struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
+        begin_sim(seed);
         struct dispatched d = {.first.run = dispatched_first, .second.run = dispatched_second};
         d.x = chassis_sim_executor(host, "x", 0);
         d.y = chassis_sim_executor(host, "y", 0);
         chassis_post(d.x, &d.first);
-        while (chassis_sim_step(sim)) {
-        }
+        run_all();
         assert_int_equal(d.at_once + d.later, 1);
         at_once += d.at_once;
         later += d.later;
@@ -109,8 +119,7 @@ static void what_is_dispatched_to_an_idle_executor_runs_at_once_or_later(void **
 static void a_million_tasks_take_less_than_a_second_or_so(void **state)
 {
     enum { N = 16 };
-    struct chassis_sim *sim = chassis_sim_new(3);
-    struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
+    begin_sim(3);
     struct player players[N];
     struct chassis_executor *ex[N];
     for (int i = 0; i < N; i++) {
@@ -121,8 +130,7 @@ static void a_million_tasks_take_less_than_a_second_or_so(void **state)
         chassis_post(ex[i], &players[i].task);
     }
     uint64_t begin = chassis_os_monotonic_ns();
-    while (chassis_sim_step(sim)) {
-    }
+    run_all();
     double seconds = (double)(chassis_os_monotonic_ns() - begin) / 1e9;
     print_message("%.1f million tasks/s\n", 2.0 / seconds);
     chassis_sim_free(sim);
@@ -167,8 +175,7 @@ static void w_cancel(void *data)
 static void virtual_time_passes_to_the_next_timer(void **state)
 {
     memset(&w, 0, sizeof w);
-    struct chassis_sim *sim = chassis_sim_new(3);
-    struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
+    begin_sim(3);
     w.ex = chassis_sim_executor(host, "e", 0);
     uint64_t begin = chassis_sim_now_ns(sim);
     chassis_sim_call(w.ex, w_arm, NULL);
@@ -189,8 +196,7 @@ static void virtual_time_passes_to_the_next_timer(void **state)
 static void a_crash_drops_tasks_and_timers_and_later_posts(void **state)
 {
     memset(&w, 0, sizeof w);
-    struct chassis_sim *sim = chassis_sim_new(3);
-    struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
+    begin_sim(3);
     w.ex = chassis_sim_executor(host, "e", 0);
     chassis_sim_call(w.ex, w_arm, NULL);
     chassis_post(w.ex, &w.task);
@@ -203,7 +209,7 @@ static void a_crash_drops_tasks_and_timers_and_later_posts(void **state)
     chassis_sim_free(sim);
 }
 
-static struct chassis_file *open_file(struct chassis_disk *disk, const char *path)
+static struct chassis_file *open_file(const char *path)
 {
     struct chassis_file *file = NULL;
     disk->ops->open(disk, path, CHASSIS_DISK_WRITE | CHASSIS_DISK_CREATE, &file);
@@ -215,15 +221,13 @@ static void what_was_synced_survives_and_the_rest_is_torn_at_sectors(void **stat
 {
     bool seen_none = false, seen_all = false, seen_torn = false, seen_killed = true;
     for (uint64_t seed = 0; seed < 400; seed++) {
-        struct chassis_sim *sim = chassis_sim_new(seed);
-        struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
-        struct chassis_disk *disk = chassis_sim_disk(host);
-        struct chassis_file *file = open_file(disk, "d/f");
+        begin_sim(seed);
+        struct chassis_file *file = open_file("d/f");
         uint8_t block[1536], got[4096];
         memset(block, 'a', sizeof block);
-        assert_int_equal(disk->ops->write(file, 0, block, sizeof block), 0);
-        assert_int_equal(disk->ops->sync(file), 0);
-        assert_int_equal(disk->ops->dir_sync(disk, "d"), 0);
+        assert_ok(disk->ops->write(file, 0, block, sizeof block));
+        assert_ok(disk->ops->sync(file));
+        assert_ok(disk->ops->dir_sync(disk, "d"));
         memset(block, 'b', sizeof block);
         disk->ops->write(file, 512, block, 1536);
         bool power = seed % 8 != 0;
@@ -231,8 +235,8 @@ static void what_was_synced_survives_and_the_rest_is_torn_at_sectors(void **stat
         size_t n;
         assert_int_equal(disk->ops->read(file, 0, got, sizeof got, &n), -EIO);
         disk->ops->close(file);
-        assert_int_equal(disk->ops->open(disk, "d/f", CHASSIS_DISK_READ, &file), 0);
-        assert_int_equal(disk->ops->read(file, 0, got, sizeof got, &n), 0);
+        assert_ok(disk->ops->open(disk, "d/f", CHASSIS_DISK_READ, &file));
+        assert_ok(disk->ops->read(file, 0, got, sizeof got, &n));
         unsigned b = 0;
         for (size_t s = 0; s < n / 512; s++) {
             for (size_t i = 1; i < 512; i++) {
@@ -251,13 +255,13 @@ static void what_was_synced_survives_and_the_rest_is_torn_at_sectors(void **stat
     assert_true(seen_none && seen_all && seen_torn && seen_killed);
 }
 
-static char first_of(struct chassis_disk *disk, const char *path)
+static char first_of(const char *path)
 {
     struct chassis_file *file;
     char got = 0;
     size_t n;
-    assert_int_equal(disk->ops->open(disk, path, CHASSIS_DISK_READ, &file), 0);
-    assert_int_equal(disk->ops->read(file, 0, &got, 1, &n), 0);
+    assert_ok(disk->ops->open(disk, path, CHASSIS_DISK_READ, &file));
+    assert_ok(disk->ops->read(file, 0, &got, 1, &n));
     disk->ops->close(file);
     return got;
 }
@@ -266,25 +270,23 @@ static void a_sync_after_a_failed_one_writes_only_what_is_written_again(void **s
 {
     unsigned lost = 0, written = 0;
     for (uint64_t seed = 0; seed < 200; seed++) {
-        struct chassis_sim *sim = chassis_sim_new(seed);
-        struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
-        struct chassis_disk *disk = chassis_sim_disk(host);
-        struct chassis_file *file = open_file(disk, "d/f");
+        begin_sim(seed);
+        struct chassis_file *file = open_file("d/f");
         bool again = seed % 2 == 0;
         disk->ops->write(file, 0, "a", 1);
-        assert_int_equal(disk->ops->sync(file), 0);
+        assert_ok(disk->ops->sync(file));
         disk->ops->dir_sync(disk, "d");
         disk->ops->write(file, 0, "b", 1);
         chassis_sim_disk_fail_sync(host, 1);
         assert_int_equal(disk->ops->sync(file), -EIO);
-        assert_int_equal(first_of(disk, "d/f"), 'b');
+        assert_int_equal(first_of("d/f"), 'b');
         if (again) {
             disk->ops->write(file, 0, "b", 1);
         }
-        assert_int_equal(disk->ops->sync(file), 0);
+        assert_ok(disk->ops->sync(file));
         disk->ops->close(file);
         chassis_sim_host_crash(host, true);
-        char left = first_of(disk, "d/f");
+        char left = first_of("d/f");
         lost += !again && left == 'a';
         written += again && left == 'b';
         chassis_sim_free(sim);
@@ -297,14 +299,12 @@ static void names_are_durable_only_after_a_directory_sync(void **state)
 {
     unsigned created = 0, renamed = 0, halves = 0;
     for (uint64_t seed = 0; seed < 200; seed++) {
-        struct chassis_sim *sim = chassis_sim_new(seed);
-        struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
-        struct chassis_disk *disk = chassis_sim_disk(host);
-        struct chassis_file *file = open_file(disk, "d/old");
+        begin_sim(seed);
+        struct chassis_file *file = open_file("d/old");
         disk->ops->close(file);
         disk->ops->dir_sync(disk, "d");
         disk->ops->rename(disk, "d/old", "d/moved");
-        file = open_file(disk, "d/new");
+        file = open_file("d/new");
         disk->ops->sync(file);
         disk->ops->close(file);
         chassis_sim_host_crash(host, true);
@@ -323,15 +323,13 @@ static void names_are_durable_only_after_a_directory_sync(void **state)
 
 static void a_full_disk_refuses_and_a_flipped_bit_is_there(void **state)
 {
-    struct chassis_sim *sim = chassis_sim_new(1);
-    struct chassis_sim_host *host = chassis_sim_host_new(sim, "a");
-    struct chassis_disk *disk = chassis_sim_disk(host);
+    begin_sim(1);
     chassis_sim_disk_limit(host, 1000);
-    struct chassis_file *file = open_file(disk, "d/f");
+    struct chassis_file *file = open_file("d/f");
     char data[600] = {0};
-    assert_int_equal(disk->ops->write(file, 0, data, 600), 0);
+    assert_ok(disk->ops->write(file, 0, data, 600));
     assert_int_equal(disk->ops->write(file, 600, data, 600), -ENOSPC);
-    assert_int_equal(disk->ops->write(file, 0, data, 600), 0);
+    assert_ok(disk->ops->write(file, 0, data, 600));
     uint64_t left;
     disk->ops->space(disk, "d", &left);
     assert_int_equal(left, 400);
@@ -342,10 +340,10 @@ static void a_full_disk_refuses_and_a_flipped_bit_is_there(void **state)
     disk->ops->read(file, 0, data, 600, &n);
     assert_int_equal(data[2], 2);
     struct chassis_file *lock, *second;
-    assert_int_equal(disk->ops->lock(disk, "d", &lock), 0);
+    assert_ok(disk->ops->lock(disk, "d", &lock));
     assert_int_equal(disk->ops->lock(disk, "d", &second), -EBUSY);
     chassis_sim_host_crash(host, false);
-    assert_int_equal(disk->ops->lock(disk, "d", &second), 0);
+    assert_ok(disk->ops->lock(disk, "d", &second));
     chassis_sim_free(sim);
 }
 

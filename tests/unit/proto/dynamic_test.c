@@ -17,7 +17,6 @@ static struct chassis_dynamic *load(void)
 
 static void json_goes_to_the_same_bytes_as_typed(void **state)
 {
-    (void)state;
     static const char *const texts[] = {
         "{\"fInt32\":-5,\"fSint64\":\"-7\",\"fFloat\":1.5,\"fString\":\"x\",\"fBytes\":\"AA==\","
         "\"fColor\":\"GREEN\",\"inner\":{\"number\":1},\"maybe\":0,\"text\":\"\","
@@ -28,32 +27,25 @@ static void json_goes_to_the_same_bytes_as_typed(void **state)
         "\"value\":null,\"list\":[{}],\"wrapped\":\"9\",\"mask\":\"a,bC\"}",
         "{\"nothing\":null}", "{\"chosen\":{}}"};
     struct chassis_dynamic *d = load();
-    const ProtobufCMessageDescriptor *type =
-        chassis_dynamic_message(d, chassis_view_str("draft.test.v1.All"));
+    const ProtobufCMessageDescriptor *type = chassis_dynamic_message(d, V("draft.test.v1.All"));
     assert_non_null(type);
     struct chassis_type_registry *types = chassis_type_registry_new();
     chassis_type_registry_add(types, ALL);
-    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        struct chassis_arena arena;
-        struct chassis_buf mine = {0}, typed = {0}, back = {0};
+    for (size_t i = 0; i < TEST_COUNT(texts); i++) {
+        struct chassis_buf *mine = test_buf(), *typed = test_buf(), *back = test_buf();
         struct chassis_error err = {0};
-        chassis_arena_init(&arena, NULL, 0, 1 << 20);
-        struct chassis_view json = chassis_view_str(texts[i]);
-        if (chassis_json_parse_bytes(type, json, chassis_dynamic_types(d), false, &arena, &mine,
-                                     &err) != 0 ||
-            chassis_json_print_bytes(type, chassis_buf_view(&mine), chassis_dynamic_types(d), &back,
+        struct chassis_view json = V(texts[i]);
+        if (chassis_json_parse_bytes(type, json, chassis_dynamic_types(d), false, arena_of(1 << 20),
+                                     mine, &err) != 0 ||
+            chassis_json_print_bytes(type, chassis_buf_view(mine), chassis_dynamic_types(d), back,
                                      &err) != 0) {
             fail_msg("%s", err.text);
         }
-        assert_int_equal(chassis_json_parse_bytes(ALL, json, types, false, &arena, &typed, &err),
-                         0);
-        assert_int_equal(mine.len, typed.len);
-        assert_memory_equal(mine.data, typed.data, mine.len);
-        assert_string_equal((const char *)back.data, texts[i]);
-        chassis_arena_fini(&arena);
-        chassis_buf_fini(&mine);
-        chassis_buf_fini(&typed);
-        chassis_buf_fini(&back);
+        assert_ok(
+            chassis_json_parse_bytes(ALL, json, types, false, arena_of(1 << 20), typed, &err));
+        assert_int_equal(mine->len, typed->len);
+        assert_memory_equal(mine->data, typed->data, mine->len);
+        assert_string_equal(back->data, texts[i]);
     }
     chassis_type_registry_free(types);
     chassis_dynamic_free(d);
@@ -61,7 +53,6 @@ static void json_goes_to_the_same_bytes_as_typed(void **state)
 
 static void methods_are_found_with_their_kind(void **state)
 {
-    (void)state;
     static const struct {
         const char *name;
         enum chassis_method_kind kind;
@@ -76,46 +67,40 @@ static void methods_are_found_with_their_kind(void **state)
     assert_null(chassis_dynamic_service_name(d, 1));
     for (size_t i = 0; i < 4; i++) {
         assert_string_equal(chassis_dynamic_method_name(d, 0, i), rows[i].name);
-        assert_int_equal(
-            chassis_dynamic_method(d, "draft.test.v1.Kinds", rows[i].name, &method, &err), 0);
+        assert_ok(chassis_dynamic_method(d, "draft.test.v1.Kinds", rows[i].name, &method, &err));
         assert_int_equal(method.kind, rows[i].kind);
         assert_string_equal(method.request->name, "draft.test.v1.All");
     }
     assert_string_equal(method.path, "/draft.test.v1.Kinds/Chat");
     assert_null(chassis_dynamic_method_name(d, 0, 4));
-    assert_int_equal(chassis_dynamic_method(d, "draft.test.v1.Kinds", "No", &method, &err),
-                     CHASSIS_NOT_FOUND);
-    assert_non_null(strstr(err.text, "it has: Unary, Default"));
-    assert_int_equal(chassis_dynamic_method(d, "No", "No", &method, &err), CHASSIS_NOT_FOUND);
-    assert_non_null(strstr(err.text, "draft.test.v1.Kinds"));
+    assert_error(chassis_dynamic_method(d, "draft.test.v1.Kinds", "No", &method, &err), &err,
+                 CHASSIS_NOT_FOUND, "it has: Unary, Default");
+    assert_error(chassis_dynamic_method(d, "No", "No", &method, &err), &err, CHASSIS_NOT_FOUND,
+                 "draft.test.v1.Kinds");
     chassis_dynamic_free(d);
 }
 
 static void a_missing_import_is_named(void **state)
 {
-    (void)state;
     struct chassis_dynamic *d = chassis_dynamic_new();
     struct chassis_error err = {0};
     assert_null(chassis_dynamic_missing(d));
-    assert_int_equal(chassis_dynamic_add_file(d, chassis_view(all_file.data, all_file.len), &err),
-                     0);
-    assert_int_equal(chassis_dynamic_link(d, &err), CHASSIS_NOT_FOUND);
-    assert_non_null(strstr(err.text, "google.protobuf."));
+    assert_ok(chassis_dynamic_add_file(d, chassis_view(all_file.data, all_file.len), &err));
+    assert_error(chassis_dynamic_link(d, &err), &err, CHASSIS_NOT_FOUND, "google.protobuf.");
     for (const char *name; (name = chassis_dynamic_missing(d)) != NULL;) {
         const struct chassis_file_descriptor *const *f = all_file.imports;
         while (strcmp((*f)->name, name) != 0) {
             f++;
         }
-        assert_int_equal(chassis_dynamic_add_file(d, chassis_view((*f)->data, (*f)->len), &err), 0);
+        assert_ok(chassis_dynamic_add_file(d, chassis_view((*f)->data, (*f)->len), &err));
     }
-    assert_int_equal(chassis_dynamic_link(d, &err), 0);
+    assert_ok(chassis_dynamic_link(d, &err));
     chassis_dynamic_free(d);
     chassis_dynamic_free(NULL);
 }
 
 static void damaged_descriptors_are_errors(void **state)
 {
-    (void)state;
     uint8_t *copy = malloc(all_file.len);
     for (size_t at = 0; at < all_file.len; at++) {
         struct chassis_dynamic *d = chassis_dynamic_new();
@@ -124,22 +109,18 @@ static void damaged_descriptors_are_errors(void **state)
         copy[at] ^= (uint8_t)(1 + at % 255);
         for (size_t i = 0; all_file.imports[i] != NULL; i++) {
             const struct chassis_file_descriptor *f = all_file.imports[i];
-            assert_int_equal(chassis_dynamic_add_file(d, chassis_view(f->data, f->len), &err), 0);
+            assert_ok(chassis_dynamic_add_file(d, chassis_view(f->data, f->len), &err));
         }
         if (chassis_dynamic_add_file(d, chassis_view(copy, all_file.len), &err) == 0 &&
             chassis_dynamic_link(d, &err) == 0) {
-            struct chassis_arena arena;
-            struct chassis_buf out = {0};
+            struct chassis_buf *out = test_buf();
             const ProtobufCMessageDescriptor *type =
-                chassis_dynamic_message(d, chassis_view_str("draft.test.v1.All"));
-            chassis_arena_init(&arena, NULL, 0, 1 << 16);
+                chassis_dynamic_message(d, V("draft.test.v1.All"));
             if (type != NULL) {
                 (void)chassis_json_parse_bytes(
-                    type, chassis_view_str("{\"byName\":{\"a\":1},\"value\":[null,{}],\"any\":{}}"),
-                    NULL, true, &arena, &out, &err);
+                    type, V("{\"byName\":{\"a\":1},\"value\":[null,{}],\"any\":{}}"), NULL, true,
+                    arena_of(1 << 16), out, &err);
             }
-            chassis_arena_fini(&arena);
-            chassis_buf_fini(&out);
         }
         chassis_dynamic_free(d);
     }

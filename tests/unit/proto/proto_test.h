@@ -12,4 +12,11 @@ int scan_tests(void);
 int json_tests(void);
 int dynamic_tests(void);
 
+static inline struct chassis_arena *arena_of(size_t limit)
+{
+    struct chassis_arena *arena = test_arena();
+    chassis_arena_init(arena, NULL, 0, limit);
+    return arena;
+}
+
 #endif

@@ -3,32 +3,25 @@
 
 static int decode(const void *bytes, size_t len, size_t memory, struct chassis_error *err)
 {
-    struct chassis_arena arena;
     ProtobufCMessage *message = NULL;
-    chassis_arena_init(&arena, NULL, 0, memory);
-    int rc = chassis_message_decode(ALL, chassis_view(bytes, len), NULL, &arena, &message, err);
+    int rc = chassis_message_decode(ALL, chassis_view(bytes, len), NULL, arena_of(memory), &message,
+                                    err);
     if (rc == 0) {
-        struct chassis_buf again = {0};
-        chassis_message_encode(message, &again);
-        assert_int_equal(chassis_message_size(message), again.len);
-        chassis_buf_fini(&again);
+        struct chassis_buf *again = test_buf();
+        chassis_message_encode(message, again);
+        assert_int_equal(chassis_message_size(message), again->len);
     }
-    chassis_arena_fini(&arena);
     return rc;
 }
 
 #define REFUSED(bytes, code, words)                                                                \
     do {                                                                                           \
         struct chassis_error e = {0};                                                              \
-        assert_int_equal(decode(bytes, sizeof(bytes) - 1, 1 << 20, &e), code);                     \
-        if (strstr(e.text, words) == NULL) {                                                       \
-            fail_msg("'%s' does not say '%s'", e.text, words);                                     \
-        }                                                                                          \
+        assert_error(decode(bytes, sizeof(bytes) - 1, 1 << 20, &e), &e, code, words);              \
     } while (0)
 
 static void malformed_bytes_are_refused_by_field(void **state)
 {
-    (void)state;
     REFUSED("\x72\x02\xc3\x28", CHASSIS_MALFORMED, "field 'f_string' is not valid UTF-8");
     REFUSED("\x72\x03\xed\xa0\x80", CHASSIS_MALFORMED, "UTF-8");     /* a surrogate */
     REFUSED("\x72\x02\xc0\x80", CHASSIS_MALFORMED, "UTF-8");         /* overlong */
@@ -52,18 +45,16 @@ static void malformed_bytes_are_refused_by_field(void **state)
 
 static void what_is_well_formed_is_taken(void **state)
 {
-    (void)state;
     struct chassis_error err = {0};
-    assert_int_equal(decode("", 0, 1 << 16, &err), 0);
-    assert_int_equal(decode("\x72\x02\xc3\xa4", 4, 1 << 16, &err), 0);
-    assert_int_equal(decode("\xb2\x01\x02\x01\x02\xb0\x01\x03", 8, 1 << 16, &err), 0);
-    assert_int_equal(decode("\xf8\x7f\x01", 3, 1 << 16, &err), 0); /* an unknown field */
+    assert_ok(decode("", 0, 1 << 16, &err));
+    assert_ok(decode("\x72\x02\xc3\xa4", 4, 1 << 16, &err));
+    assert_ok(decode("\xb2\x01\x02\x01\x02\xb0\x01\x03", 8, 1 << 16, &err));
+    assert_ok(decode("\xf8\x7f\x01", 3, 1 << 16, &err)); /* an unknown field */
 }
 
 /* By protobuf's rules they are unknown fields; protobuf-c refuses them. */
 static void groups_and_fields_of_another_type_are_passed_over(void **state)
 {
-    (void)state;
     static const struct {
         const char *bytes;
         size_t len;
@@ -75,13 +66,11 @@ static void groups_and_fields_of_another_type_are_passed_over(void **state)
         {"\x08\x05\xb8\x01\x01", 5},                      /* a number among strings */
         {"\x08\x05\x8a\x01\x05\x0b\x0c\x0a\x01\x01", 10}, /* both in a message within */
     };
-    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct chassis_arena arena;
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
         struct chassis_error err = {0};
         ProtobufCMessage *message = NULL;
-        chassis_arena_init(&arena, NULL, 0, 1 << 16);
         struct chassis_view bytes = chassis_view(rows[i].bytes, rows[i].len);
-        if (chassis_message_decode(ALL, bytes, NULL, &arena, &message, &err) != 0) {
+        if (chassis_message_decode(ALL, bytes, NULL, arena_of(1 << 16), &message, &err) != 0) {
             fail_msg("row %zu: %s", i, err.text);
         }
         const Draft__Test__V1__All *all = (const Draft__Test__V1__All *)(const void *)message;
@@ -89,16 +78,14 @@ static void groups_and_fields_of_another_type_are_passed_over(void **state)
         assert_string_equal(all->f_string, "");
         assert_int_equal(all->n_words, 0);
         assert_int_equal(all->inner != NULL, i == 5);
-        chassis_arena_fini(&arena);
     }
-    struct chassis_buf deep = {0};
+    struct chassis_buf *deep = test_buf();
     struct chassis_error err = {0};
     for (int i = 0; i < 20000; i++) {
-        chassis_buf_append_byte(&deep, i < 10000 ? 0x0b : 0x0c);
+        chassis_buf_append_byte(deep, i < 10000 ? 0x0b : 0x0c);
     }
-    assert_int_equal(decode(deep.data, deep.len, 1 << 16, &err), CHASSIS_MALFORMED);
-    assert_int_equal(decode(deep.data + 9940, 120, 1 << 16, &err), 0);
-    chassis_buf_fini(&deep);
+    assert_int_equal(decode(deep->data, deep->len, 1 << 16, &err), CHASSIS_MALFORMED);
+    assert_ok(decode(deep->data + 9940, 120, 1 << 16, &err));
 }
 
 static void nest(struct chassis_buf *out, unsigned levels)
@@ -120,15 +107,14 @@ static void nest(struct chassis_buf *out, unsigned levels)
 
 static void deep_nesting_is_refused_without_a_crash(void **state)
 {
-    (void)state;
     struct chassis_buf buf = {0};
     struct chassis_error err = {0};
     nest(&buf, 62);
-    assert_int_equal(decode(buf.data, buf.len, 1 << 20, &err), 0);
+    assert_ok(decode(buf.data, buf.len, 1 << 20, &err));
     chassis_buf_fini(&buf);
     nest(&buf, 64);
-    assert_int_equal(decode(buf.data, buf.len, 1 << 20, &err), CHASSIS_TOO_LARGE);
-    assert_non_null(strstr(err.text, "deeper than 64"));
+    assert_error(decode(buf.data, buf.len, 1 << 20, &err), &err, CHASSIS_TOO_LARGE,
+                 "deeper than 64");
     chassis_buf_fini(&buf);
     nest(&buf, 10000);
     assert_true(buf.len > 34000);
@@ -138,26 +124,22 @@ static void deep_nesting_is_refused_without_a_crash(void **state)
 
 static void amplification_is_bounded(void **state)
 {
-    (void)state;
-    struct chassis_buf buf = {0};
+    struct chassis_buf *buf = test_buf();
     struct chassis_error err = {0};
     for (int i = 0; i < 50000; i++) {
-        chassis_buf_append(&buf, "\xc2\x01\x00", 3); /* an empty inner: ~40 bytes each decoded */
+        chassis_buf_append(buf, "\xc2\x01\x00", 3); /* an empty inner: ~40 bytes each decoded */
     }
-    assert_int_equal(decode(buf.data, buf.len, 1 << 20, &err), CHASSIS_TOO_LARGE);
-    assert_non_null(strstr(err.text, "1048576"));
-    assert_int_equal(decode(buf.data, buf.len, 64 << 20, &err), 0);
+    assert_error(decode(buf->data, buf->len, 1 << 20, &err), &err, CHASSIS_TOO_LARGE, "1048576");
+    assert_ok(decode(buf->data, buf->len, 64 << 20, &err));
     for (int i = 0; i < 50001; i++) {
-        chassis_buf_append(&buf, "\xc2\x01\x00", 3);
+        chassis_buf_append(buf, "\xc2\x01\x00", 3);
     }
-    assert_int_equal(decode(buf.data, buf.len, 64 << 20, &err), CHASSIS_TOO_LARGE);
-    assert_non_null(strstr(err.text, "more than 100000 fields"));
-    chassis_buf_fini(&buf);
+    assert_error(decode(buf->data, buf->len, 64 << 20, &err), &err, CHASSIS_TOO_LARGE,
+                 "more than 100000 fields");
 }
 
 static void registry_finds_what_was_added(void **state)
 {
-    (void)state;
     struct chassis_type_registry *types = chassis_type_registry_new();
     static ProtobufCMessageDescriptor many[200];
     static char names[200][16];
@@ -168,10 +150,10 @@ static void registry_finds_what_was_added(void **state)
         chassis_type_registry_add(types, &many[i]);
     }
     for (int i = 0; i < 200; i++) {
-        assert_ptr_equal(chassis_type_registry_find(types, chassis_view_str(names[i])), &many[i]);
+        assert_ptr_equal(chassis_type_registry_find(types, V(names[i])), &many[i]);
     }
-    assert_null(chassis_type_registry_find(types, chassis_view_str("t.T200")));
-    assert_null(chassis_type_registry_find(types, chassis_view_str("")));
+    assert_null(chassis_type_registry_find(types, V("t.T200")));
+    assert_null(chassis_type_registry_find(types, V("")));
     chassis_type_registry_free(types);
     chassis_type_registry_free(NULL);
 }
@@ -180,27 +162,21 @@ static void registry_finds_what_was_added(void **state)
 static int decode_any(const char *value, size_t len, const struct chassis_type_registry *types,
                       struct chassis_error *err)
 {
-    struct chassis_arena arena;
     ProtobufCMessage *message = NULL;
     Google__Protobuf__Any any = GOOGLE__PROTOBUF__ANY__INIT;
     Draft__Test__V1__All all = DRAFT__TEST__V1__ALL__INIT;
-    struct chassis_buf encoded = {0};
+    struct chassis_buf *encoded = test_buf();
     struct chassis_decode_limits limits = {.types = types};
     any.type_url = (char[]){"x/draft.test.v1.All"};
     any.value = (ProtobufCBinaryData){len, (uint8_t *)(uintptr_t)value};
     all.any = &any;
-    chassis_message_encode(&all.base, &encoded);
-    chassis_arena_init(&arena, NULL, 0, 1 << 20);
-    int rc =
-        chassis_message_decode(ALL, chassis_buf_view(&encoded), &limits, &arena, &message, err);
-    chassis_arena_fini(&arena);
-    chassis_buf_fini(&encoded);
-    return rc;
+    chassis_message_encode(&all.base, encoded);
+    return chassis_message_decode(ALL, chassis_buf_view(encoded), &limits, arena_of(1 << 20),
+                                  &message, err);
 }
 
 static void texts_inside_an_any_are_checked_where_its_type_is_known(void **state)
 {
-    (void)state;
     static const char latin1[] = "\x72\x04"
                                  "caf\xe9",
                       utf8[] = "\x72\x05"
@@ -213,10 +189,9 @@ static void texts_inside_an_any_are_checked_where_its_type_is_known(void **state
     assert_string_equal(err.text, "field 'any.f_string' is not valid UTF-8");
     assert_int_equal(decode_any(inner, sizeof inner - 1, types, &err), CHASSIS_MALFORMED);
     chassis_error_clear(&err);
-    assert_int_equal(decode_any(utf8, sizeof utf8 - 1, types, &err), 0);
-    assert_int_equal(decode_any(latin1, sizeof latin1 - 1, NULL, &err), 0);
-    assert_int_equal(decode_any("\x05\x05", 2, types, &err),
-                     0); /* no text: whoever reads it knows */
+    assert_ok(decode_any(utf8, sizeof utf8 - 1, types, &err));
+    assert_ok(decode_any(latin1, sizeof latin1 - 1, NULL, &err));
+    assert_ok(decode_any("\x05\x05", 2, types, &err)); /* no text: whoever reads it knows */
     assert_int_equal(err.code, 0);
     chassis_type_registry_free(types);
 }

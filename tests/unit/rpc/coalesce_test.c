@@ -9,6 +9,7 @@
 #include <linux/tcp.h>
 #include <sys/socket.h>
 
+#include "lib/system.h"
 #include "rpc/coalesce.h"
 
 struct line {
@@ -18,12 +19,8 @@ struct line {
 static struct line line_open(void)
 {
     struct line line;
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof at;
-    int on = 1, listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(bind(listener, (struct sockaddr *)&at, sizeof at), 0);
-    assert_int_equal(listen(listener, 1), 0);
-    assert_int_equal(getsockname(listener, (struct sockaddr *)&at, &len), 0);
+    struct sockaddr_in at;
+    int on = 1, listener = test_listen(1, &at);
     line.to = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_int_equal(connect(line.to, (struct sockaddr *)&at, sizeof at), 0);
     line.from = accept(listener, NULL, NULL);

@@ -6,38 +6,45 @@
 
 static const char secret_text[] = "0123456789abcdef0123456789abcdef";
 
-static struct rpc_access *access_with(const char *secret)
+static struct rpc_access *guard;
+static struct chassis_error err;
+static char proof[CHASSIS_PROOF_MAX];
+
+static void access_with(const char *secret)
 {
-    const struct chassis_server_options options = {.cluster_secret = chassis_view_str(secret)};
-    return rpc_access_new(&options);
+    guard = rpc_access_new(&(struct chassis_server_options){.cluster_secret = V(secret)});
+}
+
+static int free_access(void **state)
+{
+    rpc_access_free(guard);
+    return 0;
+}
+
+static int check_proof(const char *text, const char *path, int64_t now_s)
+{
+    chassis_error_clear(&err);
+    return rpc_access_check_proof(guard, text, path, now_s, &err);
 }
 
 static void proof_made_with_the_secret_is_good_once(void **state)
 {
-    struct rpc_access *a = access_with(secret_text);
-    struct chassis_error err = {0};
-    char proof[CHASSIS_PROOF_MAX];
-    chassis_proof_make(chassis_view_str(secret_text), "/s/M", 1000, proof);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1000, &err), 0);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1000, &err), CHASSIS_UNAUTHENTICATED);
-    assert_non_null(strstr(err.text, "used before"));
-    rpc_access_free(a);
+    access_with(secret_text);
+    chassis_proof_make(V(secret_text), "/s/M", 1000, proof);
+    assert_ok(check_proof(proof, "/s/M", 1000));
+    assert_error(check_proof(proof, "/s/M", 1000), &err, CHASSIS_UNAUTHENTICATED, "used before");
 }
 
 static void proof_for_another_method_time_or_secret_is_refused(void **state)
 {
-    struct rpc_access *a = access_with(secret_text);
-    struct chassis_error err = {0};
-    char proof[CHASSIS_PROOF_MAX];
-    chassis_proof_make(chassis_view_str(secret_text), "/s/M", 1000, proof);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/Other", 1000, &err),
-                     CHASSIS_UNAUTHENTICATED);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1061, &err), CHASSIS_UNAUTHENTICATED);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 939, &err), CHASSIS_UNAUTHENTICATED);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1060, &err), 0);
-    chassis_proof_make(chassis_view_str("another secret"), "/s/M", 1000, proof);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1000, &err), CHASSIS_UNAUTHENTICATED);
-    rpc_access_free(a);
+    access_with(secret_text);
+    chassis_proof_make(V(secret_text), "/s/M", 1000, proof);
+    assert_int_equal(check_proof(proof, "/s/Other", 1000), CHASSIS_UNAUTHENTICATED);
+    assert_int_equal(check_proof(proof, "/s/M", 1061), CHASSIS_UNAUTHENTICATED);
+    assert_int_equal(check_proof(proof, "/s/M", 939), CHASSIS_UNAUTHENTICATED);
+    assert_ok(check_proof(proof, "/s/M", 1060));
+    chassis_proof_make(V("another secret"), "/s/M", 1000, proof);
+    assert_int_equal(check_proof(proof, "/s/M", 1000), CHASSIS_UNAUTHENTICATED);
 }
 
 static void malformed_proofs_are_refused(void **state)
@@ -45,53 +52,42 @@ static void malformed_proofs_are_refused(void **state)
     static const char *const bad[] = {"",           "v1.",
                                       "v1.1000",    "v2.1000.aa.bb",
                                       "v1.x.aa.bb", "v1.1000.00000000000000000000000000000000."};
-    struct rpc_access *a = access_with(secret_text);
-    struct chassis_error err = {0};
-    char proof[CHASSIS_PROOF_MAX];
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        assert_int_equal(rpc_access_check_proof(a, bad[i], "/s/M", 1000, &err),
-                         CHASSIS_UNAUTHENTICATED);
+    access_with(secret_text);
+    for (size_t i = 0; i < TEST_COUNT(bad); i++) {
+        assert_int_equal(check_proof(bad[i], "/s/M", 1000), CHASSIS_UNAUTHENTICATED);
     }
-    chassis_proof_make(chassis_view_str(secret_text), "/s/M", 1000, proof);
+    chassis_proof_make(V(secret_text), "/s/M", 1000, proof);
     for (size_t i = 0; proof[i] != '\0'; i++) { /* one character wrong anywhere */
         char kept = proof[i];
         proof[i] = kept == '0' ? '1' : '0';
-        assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1000, &err),
-                         CHASSIS_UNAUTHENTICATED);
+        assert_int_equal(check_proof(proof, "/s/M", 1000), CHASSIS_UNAUTHENTICATED);
         proof[i] = kept;
     }
-    rpc_access_free(a);
 }
 
 static void without_a_secret_nothing_proves(void **state)
 {
-    struct rpc_access *a = access_with("");
-    struct chassis_error err = {0};
-    char proof[CHASSIS_PROOF_MAX];
-    chassis_proof_make(chassis_view_str(""), "/s/M", 1000, proof);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1000, &err), CHASSIS_UNAUTHENTICATED);
-    rpc_access_free(a);
+    access_with("");
+    chassis_proof_make(V(""), "/s/M", 1000, proof);
+    assert_int_equal(check_proof(proof, "/s/M", 1000), CHASSIS_UNAUTHENTICATED);
 }
 
 static void many_proofs_are_remembered_and_bounded(void **state)
 {
-    struct rpc_access *a = access_with(secret_text);
-    struct chassis_error err = {0};
-    char proof[CHASSIS_PROOF_MAX];
+    access_with(secret_text);
     int rc = 0;
     unsigned n = 0;
     while (rc == 0 && n < 40000) {
-        chassis_proof_make(chassis_view_str(secret_text), "/s/M", 1000, proof);
-        rc = rpc_access_check_proof(a, proof, "/s/M", 1000, &err);
+        chassis_proof_make(V(secret_text), "/s/M", 1000, proof);
+        rc = check_proof(proof, "/s/M", 1000);
         n += rc == 0;
     }
     assert_int_equal(rc, CHASSIS_RESOURCE_EXHAUSTED);
     assert_int_equal(n, 32768);
     /* the window has moved on twice */
-    chassis_proof_make(chassis_view_str(secret_text), "/s/M", 1200, proof);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1200, &err), 0);
-    assert_int_equal(rpc_access_check_proof(a, proof, "/s/M", 1200, &err), CHASSIS_UNAUTHENTICATED);
-    rpc_access_free(a);
+    chassis_proof_make(V(secret_text), "/s/M", 1200, proof);
+    assert_ok(check_proof(proof, "/s/M", 1200));
+    assert_int_equal(check_proof(proof, "/s/M", 1200), CHASSIS_UNAUTHENTICATED);
 }
 
 static void retries_end_when_the_budget_is_spent(void **state)
@@ -136,14 +132,16 @@ static void recent_requests_come_newest_first(void **state)
     chassis_recent_free(r);
 }
 
+#define TEST(f) cmocka_unit_test_teardown(f, free_access)
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(proof_made_with_the_secret_is_good_once),
-        cmocka_unit_test(proof_for_another_method_time_or_secret_is_refused),
-        cmocka_unit_test(malformed_proofs_are_refused),
-        cmocka_unit_test(without_a_secret_nothing_proves),
-        cmocka_unit_test(many_proofs_are_remembered_and_bounded),
+        TEST(proof_made_with_the_secret_is_good_once),
+        TEST(proof_for_another_method_time_or_secret_is_refused),
+        TEST(malformed_proofs_are_refused),
+        TEST(without_a_secret_nothing_proves),
+        TEST(many_proofs_are_remembered_and_bounded),
         cmocka_unit_test(retries_end_when_the_budget_is_spent),
         cmocka_unit_test(waits_between_attempts_grow_to_a_second),
         cmocka_unit_test(recent_requests_come_newest_first),

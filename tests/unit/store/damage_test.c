@@ -38,18 +38,17 @@ static void fill(void)
     assert_int_equal(open_store(&store), 0);
     for (uint32_t i = 0; i < KEYS;) {
         struct chassis_txn *txn;
-        assert_int_equal(chassis_store_begin(store, true, &txn, NULL), 0);
+        assert_ok(chassis_store_begin(store, true, &txn, NULL));
         for (uint32_t end = i + 100; i < end; i++) {
             char key[32], value[64];
             uint32_t shuffled = i * 7919 % KEYS;
             memset(value, 'v', sizeof value);
-            assert_int_equal(
-                chassis_txn_put(txn, 0, key_of(shuffled, key), chassis_view(value, sizeof value)),
-                0);
+            assert_ok(
+                chassis_txn_put(txn, 0, key_of(shuffled, key), chassis_view(value, sizeof value)));
         }
-        assert_int_equal(chassis_txn_commit(txn, NULL), 0);
+        assert_ok(chassis_txn_commit(txn, NULL));
     }
-    assert_int_equal(chassis_store_sync(store, NULL), 0);
+    assert_ok(chassis_store_sync(store, NULL));
     chassis_store_close(store);
 }
 
@@ -94,7 +93,7 @@ static int look_apart(void)
     pid_t pid = fork();
     if (pid == 0) {
         const int fatal[] = {SIGSEGV, SIGBUS, SIGABRT, SIGFPE, SIGILL};
-        for (size_t i = 0; i < sizeof fatal / sizeof fatal[0]; i++) {
+        for (size_t i = 0; i < TEST_COUNT(fatal); i++) {
             signal(fatal[i], SIG_DFL); /* cmocka's would go on with the test here */
         }
         alarm(20); /* nor may it search for ever */
@@ -120,14 +119,13 @@ static void flip(const char *path, off_t at, unsigned bit)
 
 static void no_flipped_bit_hides_a_record(void **state)
 {
-    char path[300];
     struct stat st;
     struct chassis_prng prng;
     unsigned refused = 0;
     chassis_prng_init(&prng, 11);
     test_tmpdir(directory);
     fill();
-    snprintf(path, sizeof path, "%s/data.mdb", directory);
+    char *path = test_printf("%s/data.mdb", directory);
     assert_int_equal(stat(path, &st), 0);
     for (unsigned i = 0; i < FLIPS; i++) {
         /* Half of them where pages are bound together: their first bytes. */

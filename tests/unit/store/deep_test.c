@@ -29,7 +29,7 @@ static void check(struct chassis_txn *txn, uint32_t k)
     struct chassis_view value = {0};
     assert_int_equal(chassis_txn_get(txn, 0, key_of(k), &value),
                      lengths[k] != 0 ? 0 : CHASSIS_NOT_FOUND);
-    assert_true(chassis_view_eq(value, chassis_view(bytes, lengths[k])));
+    assert_view_equal(value, chassis_view(bytes, lengths[k]));
 }
 
 static void put(struct chassis_txn *txn, uint32_t k)
@@ -37,7 +37,7 @@ static void put(struct chassis_txn *txn, uint32_t k)
     lengths[k] = 4 + below(below(20) == 0 ? VALUE_MAX - 4 : 300);
     struct chassis_view value = chassis_view(bytes, lengths[k]);
     if (below(2) == 0 || chassis_txn_append(txn, 0, key_of(k), value) != 0) {
-        assert_int_equal(chassis_txn_put(txn, 0, key_of(k), value), 0);
+        assert_ok(chassis_txn_put(txn, 0, key_of(k), value));
     }
 }
 
@@ -58,7 +58,7 @@ static void change(struct chassis_txn *txn, uint32_t deletes_in_ten)
             check(txn, (k + KEYS - 20 + below(41)) % KEYS);
         }
         if (below(10 * STEPS) == 0) {
-            assert_int_equal(chassis_txn_clear(txn, 0), 0);
+            assert_ok(chassis_txn_clear(txn, 0));
             memset(lengths, 0, sizeof lengths);
         }
     }
@@ -77,10 +77,10 @@ static void runs_of_changes_match_an_array(void **state)
         .path = directory, .size_max_bytes = 1 << 26, .tables = tables, .n_tables = 1};
     assert_int_equal(chassis_repository_lmdb.open(&options, &store, NULL), 0);
     for (int round = 0; round < ROUNDS; round++) {
-        assert_int_equal(chassis_store_begin(store, true, &txn, NULL), 0);
+        assert_ok(chassis_store_begin(store, true, &txn, NULL));
         change(txn, deletes_in_ten[round % 7]);
-        assert_int_equal(chassis_txn_commit(txn, NULL), 0);
-        assert_int_equal(chassis_store_begin(store, false, &txn, NULL), 0);
+        assert_ok(chassis_txn_commit(txn, NULL));
+        assert_ok(chassis_store_begin(store, false, &txn, NULL));
         uint64_t count = 0;
         for (uint32_t k = 0; k < KEYS; k++) {
             check(txn, k);

@@ -42,28 +42,26 @@ static int teardown(void **state)
 static struct chassis_txn *begin(bool write)
 {
     struct chassis_txn *txn = NULL;
-    assert_int_equal(chassis_store_begin(store, write, &txn, NULL), 0);
+    assert_ok(chassis_store_begin(store, write, &txn, NULL));
     return txn;
 }
 static void commit(struct chassis_txn *txn)
 {
-    assert_int_equal(chassis_txn_commit(txn, NULL), 0);
+    assert_ok(chassis_txn_commit(txn, NULL));
 }
 static int put(struct chassis_txn *txn, unsigned table, const char *key, const char *value)
 {
-    return chassis_txn_put(txn, table, chassis_view_str(key), chassis_view_str(value));
+    return chassis_txn_put(txn, table, V(key), V(value));
 }
 static const char *get(struct chassis_txn *txn, unsigned table, const char *key)
 {
-    static char text[64];
     struct chassis_view value;
-    int rc = chassis_txn_get(txn, table, chassis_view_str(key), &value);
+    int rc = chassis_txn_get(txn, table, V(key), &value);
     if (rc != 0) {
         assert_int_equal(rc, CHASSIS_NOT_FOUND);
         return "-";
     }
-    snprintf(text, sizeof text, "%.*s", CHASSIS_VIEW_ARG(value));
-    return text;
+    return test_printf("%.*s", CHASSIS_VIEW_ARG(value));
 }
 
 static void a_commit_is_seen_and_an_abort_is_not(void **state)
@@ -75,7 +73,7 @@ static void a_commit_is_seen_and_an_abort_is_not(void **state)
     txn = begin(true);
     put(txn, 0, "a", "2");
     put(txn, 0, "b", "2");
-    assert_int_equal(chassis_txn_del(txn, 0, chassis_view_str("nothing")), CHASSIS_NOT_FOUND);
+    assert_int_equal(chassis_txn_del(txn, 0, V("nothing")), CHASSIS_NOT_FOUND);
     chassis_txn_abort(txn);
     txn = begin(false);
     assert_string_equal(get(txn, 0, "a"), "1");
@@ -105,7 +103,7 @@ static void a_reader_sees_one_moment_while_writers_go_on(void **state)
     assert_int_equal(chassis_txn_count(before, 1), 1);
     chassis_txn_abort(before);
     chassis_txn_abort(after);
-    assert_int_equal(chassis_txn_commit(during, NULL), 0);
+    assert_ok(chassis_txn_commit(during, NULL));
 }
 
 static void keys_have_a_size(void **state)
@@ -115,20 +113,20 @@ static void keys_have_a_size(void **state)
     struct chassis_view longest = chassis_view(big, CHASSIS_STORE_KEY_MAX);
     struct chassis_view too_long = chassis_view(big, sizeof big), value;
     struct chassis_txn *txn = begin(true);
-    struct chassis_view v = chassis_view_str("v"), none = chassis_view_str("");
-    assert_int_equal(chassis_txn_put(txn, 0, longest, v), 0);
+    struct chassis_view v = V("v"), none = V("");
+    assert_ok(chassis_txn_put(txn, 0, longest, v));
     assert_int_equal(chassis_txn_put(txn, 0, too_long, v), CHASSIS_TOO_LARGE);
     assert_int_equal(chassis_txn_append(txn, 0, too_long, v), CHASSIS_TOO_LARGE);
     assert_int_equal(chassis_txn_get(txn, 0, too_long, &value), CHASSIS_TOO_LARGE);
     assert_int_equal(chassis_txn_del(txn, 0, too_long), CHASSIS_TOO_LARGE);
     assert_int_equal(chassis_txn_put(txn, 0, none, v), CHASSIS_INVALID_ARGUMENT);
     assert_int_equal(chassis_txn_get(txn, 0, none, &value), CHASSIS_INVALID_ARGUMENT);
-    assert_int_equal(chassis_txn_get(txn, 0, longest, &value), 0);
+    assert_ok(chassis_txn_get(txn, 0, longest, &value));
     assert_int_equal(put(txn, 0, "empty", ""), 0);
-    assert_int_equal(chassis_txn_get(txn, 0, chassis_view_str("empty"), &value), 0);
+    assert_ok(chassis_txn_get(txn, 0, V("empty"), &value));
     assert_int_equal(value.len, 0);
     struct chassis_cursor *c;
-    assert_int_equal(chassis_cursor_open(txn, 0, &c), 0);
+    assert_ok(chassis_cursor_open(txn, 0, &c));
     assert_int_equal(chassis_cursor_seek(c, too_long, &value, &value), CHASSIS_TOO_LARGE);
     chassis_cursor_close(c);
     commit(txn);
@@ -138,16 +136,10 @@ static void append_takes_rising_keys_only(void **state)
 {
     struct chassis_txn *txn = begin(true);
     for (int i = 0; i < 5000; i++) {
-        char key[16];
-        snprintf(key, sizeof key, "%08d", i);
-        assert_int_equal(chassis_txn_append(txn, 2, chassis_view_str(key), chassis_view_str("v")),
-                         0);
+        assert_ok(chassis_txn_append(txn, 2, V(test_printf("%08d", i)), V("v")));
     }
-    assert_int_equal(
-        chassis_txn_append(txn, 2, chassis_view_str("00004999"), chassis_view_str("v")),
-        CHASSIS_INVALID_ARGUMENT);
-    assert_int_equal(chassis_txn_append(txn, 2, chassis_view_str("0"), chassis_view_str("v")),
-                     CHASSIS_INVALID_ARGUMENT);
+    assert_int_equal(chassis_txn_append(txn, 2, V("00004999"), V("v")), CHASSIS_INVALID_ARGUMENT);
+    assert_int_equal(chassis_txn_append(txn, 2, V("0"), V("v")), CHASSIS_INVALID_ARGUMENT);
     assert_int_equal(chassis_txn_count(txn, 2), 5000);
     commit(txn);
 }
@@ -155,14 +147,12 @@ static void append_takes_rising_keys_only(void **state)
 /* Where the cursor went, as "key=value", or the name of the error. */
 static const char *at(int rc, struct chassis_view key, struct chassis_view value)
 {
-    static char text[64];
     if (rc != 0) {
         return chassis_status_name(rc);
     }
-    snprintf(text, sizeof text, "%.*s=%.*s", CHASSIS_VIEW_ARG(key), CHASSIS_VIEW_ARG(value));
-    return text;
+    return test_printf("%.*s=%.*s", CHASSIS_VIEW_ARG(key), CHASSIS_VIEW_ARG(value));
 }
-#define SEEK(k) at(chassis_cursor_seek(c, chassis_view_str(k), &key, &value), key, value)
+#define SEEK(k) at(chassis_cursor_seek(c, V(k), &key, &value), key, value)
 #define NEXT()  at(chassis_cursor_next(c, &key, &value), key, value)
 #define PREV()  at(chassis_cursor_prev(c, &key, &value), key, value)
 #define LAST()  at(chassis_cursor_last(c, &key, &value), key, value)
@@ -172,7 +162,7 @@ static void a_cursor_walks_both_ways_and_turns_at_the_ends(void **state)
     struct chassis_view key = {0}, value = {0};
     struct chassis_cursor *c;
     struct chassis_txn *txn = begin(true);
-    assert_int_equal(chassis_cursor_open(txn, 0, &c), 0);
+    assert_ok(chassis_cursor_open(txn, 0, &c));
     assert_string_equal(NEXT(), "NOT_FOUND");
     assert_string_equal(LAST(), "NOT_FOUND");
     assert_string_equal(SEEK(""), "NOT_FOUND");
@@ -182,7 +172,7 @@ static void a_cursor_walks_both_ways_and_turns_at_the_ends(void **state)
     put(txn, 0, "f", "6");
     commit(txn);
     txn = begin(false);
-    assert_int_equal(chassis_cursor_open(txn, 0, &c), 0);
+    assert_ok(chassis_cursor_open(txn, 0, &c));
     assert_string_equal(NEXT(), "b=2"); /* from nowhere */
     assert_string_equal(SEEK("c"), "d=4");
     assert_string_equal(NEXT(), "f=6");
@@ -200,7 +190,7 @@ static void a_cursor_walks_both_ways_and_turns_at_the_ends(void **state)
     assert_string_equal(LAST(), "f=6");
     assert_string_equal(SEEK("d"), "d=4");
     chassis_cursor_close(c);
-    assert_int_equal(chassis_cursor_open(txn, 0, &c), 0);
+    assert_ok(chassis_cursor_open(txn, 0, &c));
     assert_string_equal(PREV(), "f=6"); /* from nowhere */
     chassis_cursor_close(c);
     chassis_txn_abort(txn);
@@ -215,20 +205,20 @@ static void a_cursor_goes_on_from_its_key_when_the_table_changes(void **state)
         char text[2] = {k, 0};
         put(txn, 0, text, text);
     }
-    assert_int_equal(chassis_cursor_open(txn, 0, &c), 0);
+    assert_ok(chassis_cursor_open(txn, 0, &c));
     assert_string_equal(SEEK("c"), "c=c");
-    chassis_txn_del(txn, 0, chassis_view_str("c"));
+    chassis_txn_del(txn, 0, V("c"));
     assert_string_equal(NEXT(), "d=d");
     put(txn, 0, "da", "new");
     assert_string_equal(NEXT(), "da=new");
-    chassis_txn_del(txn, 0, chassis_view_str("da"));
+    chassis_txn_del(txn, 0, V("da"));
     assert_string_equal(PREV(), "d=d");
-    chassis_txn_del(txn, 0, chassis_view_str("b"));
+    chassis_txn_del(txn, 0, V("b"));
     assert_string_equal(PREV(), "a=a");
     assert_string_equal(LAST(), "j=j");
-    chassis_txn_del(txn, 0, chassis_view_str("j"));
+    chassis_txn_del(txn, 0, V("j"));
     assert_string_equal(PREV(), "i=i");
-    chassis_txn_del(txn, 0, chassis_view_str("i"));
+    chassis_txn_del(txn, 0, V("i"));
     assert_string_equal(NEXT(), "NOT_FOUND");
     chassis_txn_clear(txn, 0);
     assert_string_equal(PREV(), "NOT_FOUND");
@@ -261,14 +251,14 @@ static void compare_all(struct chassis_txn *txn, const struct model *m)
     struct chassis_cursor *c;
     struct chassis_view key, value;
     uint64_t n = 0;
-    assert_int_equal(chassis_cursor_open(txn, 1, &c), 0);
+    assert_ok(chassis_cursor_open(txn, 1, &c));
     for (int i = 0; i < MODEL_KEYS; i++) {
         if (m->there[order[i]]) {
             char want[32];
             model_key(order[i], want);
             n++;
-            assert_int_equal(chassis_cursor_next(c, &key, &value), 0);
-            assert_true(chassis_view_eq(key, chassis_view_str(want)));
+            assert_ok(chassis_cursor_next(c, &key, &value));
+            assert_view_text(key, want);
             assert_true(value.len >= 4 && memcmp(value.data, &m->value[order[i]], 4) == 0);
         }
     }
@@ -277,8 +267,8 @@ static void compare_all(struct chassis_txn *txn, const struct model *m)
         if (m->there[order[i]]) {
             char want[32];
             model_key(order[i], want);
-            assert_int_equal(chassis_cursor_prev(c, &key, &value), 0);
-            assert_true(chassis_view_eq(key, chassis_view_str(want)));
+            assert_ok(chassis_cursor_prev(c, &key, &value));
+            assert_view_text(key, want);
         }
     }
     assert_int_equal(chassis_txn_count(txn, 1), n);
@@ -298,16 +288,14 @@ static void change_at_random(struct chassis_txn *txn, struct chassis_prng *prng,
             m->value[k] = (uint32_t)chassis_prng_next(prng);
             memcpy(bytes, &m->value[k], 4);
             size_t len = 4 + chassis_prng_below(prng, sizeof bytes - 4);
-            assert_int_equal(
-                chassis_txn_put(txn, 1, chassis_view_str(key), chassis_view(bytes, len)), 0);
+            assert_ok(chassis_txn_put(txn, 1, V(key), chassis_view(bytes, len)));
         } else {
-            assert_int_equal(chassis_txn_del(txn, 1, chassis_view_str(key)),
-                             m->there[k] ? 0 : CHASSIS_NOT_FOUND);
+            assert_int_equal(chassis_txn_del(txn, 1, V(key)), m->there[k] ? 0 : CHASSIS_NOT_FOUND);
             m->there[k] = false;
         }
     }
     if (chassis_prng_chance(prng, 0.02)) {
-        assert_int_equal(chassis_txn_clear(txn, 1), 0);
+        assert_ok(chassis_txn_clear(txn, 1));
         memset(m->there, 0, sizeof m->there);
     }
 }
@@ -370,26 +358,31 @@ static void a_full_store_says_so_and_stays_usable(void **state)
     assert_int_equal(put(txn, 0, "small", "fits"), 0);
     commit(txn);
     struct chassis_store_space space;
-    assert_int_equal(store->ops->space(store, &space), 0);
+    assert_ok(store->ops->space(store, &space));
     assert_int_equal(space.limit_bytes, 1 << 20);
     assert_in_range(space.used_bytes, 1, 100000);
 }
 
-static void what_a_reader_sees_is_no_free_space(void **state)
+static void put_two_megabytes(void)
 {
     static uint8_t value[2000];
-    struct chassis_store_space full, read, ended;
-    if (repository == &chassis_repository_memory) {
-        return; /* counts what is newest: it has no file to fill */
-    }
     struct chassis_txn *txn = begin(true);
     for (int i = 0; i < 1000; i++) {
         chassis_txn_put(txn, 0, chassis_view(&i, sizeof i), chassis_view(value, sizeof value));
     }
     commit(txn);
+}
+
+static void what_a_reader_sees_is_no_free_space(void **state)
+{
+    struct chassis_store_space full, read, ended;
+    if (repository == &chassis_repository_memory) {
+        return; /* counts what is newest: it has no file to fill */
+    }
+    put_two_megabytes();
     struct chassis_txn *reader = begin(false);
     store->ops->space(store, &full);
-    txn = begin(true);
+    struct chassis_txn *txn = begin(true);
     chassis_txn_clear(txn, 0);
     commit(txn);
     store->ops->space(store, &read);
@@ -401,16 +394,11 @@ static void what_a_reader_sees_is_no_free_space(void **state)
 
 static void deleted_data_is_free_space_again(void **state)
 {
-    static uint8_t value[2000];
     struct chassis_store_space empty, full, again;
     store->ops->space(store, &empty);
-    struct chassis_txn *txn = begin(true);
-    for (int i = 0; i < 1000; i++) {
-        chassis_txn_put(txn, 0, chassis_view(&i, sizeof i), chassis_view(value, sizeof value));
-    }
-    commit(txn);
+    put_two_megabytes();
     store->ops->space(store, &full);
-    txn = begin(true);
+    struct chassis_txn *txn = begin(true);
     chassis_txn_clear(txn, 0);
     commit(txn);
     txn = begin(true);
@@ -427,9 +415,9 @@ static void *read_all_the_time(void *data)
         struct chassis_txn *txn = begin(false);
         struct chassis_view a, b;
         uint64_t x = 0, y = 0;
-        if (chassis_txn_get(txn, 0, chassis_view_str("x"), &a) == 0) {
+        if (chassis_txn_get(txn, 0, V("x"), &a) == 0) {
             memcpy(&x, a.data, 8);
-            if (chassis_txn_get(txn, 1, chassis_view_str("x"), &b) == 0) {
+            if (chassis_txn_get(txn, 1, V("x"), &b) == 0) {
                 memcpy(&y, b.data, 8);
             }
             if (x != y) {
@@ -449,8 +437,8 @@ static void readers_on_other_threads_never_see_half_a_commit(void **state)
     }
     for (uint64_t i = 1; i < 2000; i++) {
         struct chassis_txn *txn = begin(true);
-        chassis_txn_put(txn, 0, chassis_view_str("x"), chassis_view(&i, sizeof i));
-        chassis_txn_put(txn, 1, chassis_view_str("x"), chassis_view(&i, sizeof i));
+        chassis_txn_put(txn, 0, V("x"), chassis_view(&i, sizeof i));
+        chassis_txn_put(txn, 1, V("x"), chassis_view(&i, sizeof i));
         commit(txn);
     }
     for (int i = 0; i < 3; i++) {
@@ -511,7 +499,7 @@ static void a_store_keeps_its_data_and_a_damaged_one_is_refused(void **state)
     struct chassis_txn *txn = begin(true);
     put(txn, 0, "a", "kept");
     commit(txn);
-    assert_int_equal(chassis_store_sync(store, NULL), 0);
+    assert_ok(chassis_store_sync(store, NULL));
     chassis_store_close(store);
     open_store();
     txn = begin(false);
@@ -519,17 +507,14 @@ static void a_store_keeps_its_data_and_a_damaged_one_is_refused(void **state)
     chassis_txn_abort(txn);
     chassis_store_close(store);
     store = NULL;
-    char path[300];
-    snprintf(path, sizeof path, "%s/data.mdb", directory);
-    int fd = open(path, O_WRONLY);
+    int fd = open(test_printf("%s/data.mdb", directory), O_WRONLY);
     static const char junk[8192] = "this is no store";
     assert_int_equal(pwrite(fd, junk, sizeof junk, 0), sizeof junk);
     close(fd);
     struct chassis_error err = {0};
     struct chassis_repository_options options = {
         .path = directory, .tables = tables, .n_tables = 3};
-    assert_int_equal(repository->open(&options, &store, &err), CHASSIS_CORRUPT);
-    assert_non_null(strstr(err.text, directory));
+    assert_error(repository->open(&options, &store, &err), &err, CHASSIS_CORRUPT, directory);
     options.path = "/proc/none/such";
     assert_int_equal(repository->open(&options, &store, &err), -ENOENT);
 }
