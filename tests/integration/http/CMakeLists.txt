@@ -1,5 +1,6 @@
 if(TARGET chassis_http)
     chassis_test(NAME http KIND integration SOURCES http_test.c DEPS http LIBS draft_proto_echo draft_proto_interop test_http)
+    chassis_test(NAME http_pages KIND integration SOURCES pages_test.c DEPS http LIBS draft_proto_echo draft_proto_interop test_http)
     chassis_test(NAME http_route KIND integration SOURCES route_test.c DEPS http LIBS test_http)
     chassis_test(NAME http_early KIND integration SOURCES early_test.c DEPS http LIBS test_http)
     target_link_options(test_integration_http_early PRIVATE LINKER:--wrap=pthread_mutex_unlock)

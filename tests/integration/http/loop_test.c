@@ -1,23 +1,13 @@
 /* Methods and routes that run on the loop, with real threads and over every transport. */
-#include "test.h"
-
-#include <stdatomic.h>
+#include "rig.h"
 
 #include <chassis/client.h>
-#include <chassis/http_route.h>
 
 #include "examples/echo/v1/echo.chassis.h"
-#include "http/http.h"
-#include "lib/raw_http.h"
 #include "loop/loop.h"
-#include "os/os.h"
-#include "rpc/server.h"
 
 static struct {
-    struct chassis_pool *workers;
     struct chassis_loop *loop;
-    struct chassis_server *server;
-    struct chassis_http *http;
     struct chassis_client *client;
     atomic_uint prepared, handled, ended;
 } world;
@@ -37,7 +27,7 @@ static void on_end(struct chassis_call *call, void *data)
 static int prepare(struct chassis_call *call, const void *request, struct chassis_error *err)
 {
     struct state *s = chassis_call_state(call);
-    assert_true(chassis_is_current(chassis_os_pool_executor(world.workers)));
+    assert_true(chassis_is_current(chassis_os_pool_executor(rig.workers)));
     s->word = strdup("prepared");
     chassis_call_on_end(call, on_end, s->word);
     world.prepared++;
@@ -70,8 +60,7 @@ static void speak(struct chassis_call *call, const Examples__Echo__V1__SpeakRequ
 static void count(const void *handlers, struct chassis_call *call, const void *request)
 {
     struct state *s = handle(call);
-    assert_true(
-        chassis_view_eq(chassis_call_encoded(call), chassis_view(&s->next, sizeof s->next)));
+    assert_view_equal(chassis_call_encoded(call), chassis_view(&s->next, sizeof s->next));
     s->next++;
 }
 
@@ -91,7 +80,7 @@ static void park(struct chassis_call *call, const struct chassis_http_request *r
 
 static int answer_parked(void *data)
 {
-    chassis_http_answer(parked, 201, NULL, chassis_view_str("late"));
+    chassis_http_answer(parked, 201, NULL, V("late"));
     return 0;
 }
 
@@ -111,43 +100,32 @@ static int setup(void **state)
         {.method = "GET", .path = "/park", .handle = park, ON_LOOP},
     };
     struct chassis_error err = {0};
-    char target[32];
     memset(&world, 0, sizeof world);
-    assert_int_equal(chassis_os_pool_start("worker", 2, 100, &world.workers), 0);
-    assert_int_equal(chassis_loop_start("loop", &world.loop, &err), 0);
+    assert_ok(chassis_loop_start("loop", &world.loop, &err));
     const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
     const struct chassis_server_options server = {.listeners = &listener,
                                                   .n_listeners = 1,
-                                                  .workers =
-                                                      chassis_os_pool_executor(world.workers),
+                                                  .workers = rig_workers(),
                                                   .loop = chassis_loop_executor(world.loop)};
     struct chassis_service echo = echo_service(&handlers, NULL), counter = {.type = &type};
     echo.options = counter.options = options;
-    assert_int_equal(chassis_server_new(&server, &world.server, &err), 0);
-    assert_int_equal(chassis_server_add(world.server, echo, &err), 0);
-    assert_int_equal(chassis_server_add(world.server, counter, &err), 0);
-    assert_int_equal(chassis_server_start(world.server, &err), 0);
-    const struct chassis_http_options http = {.address = "127.0.0.1:0",
-                                              .server = world.server,
-                                              .routes = routes,
-                                              .n_routes = 2,
-                                              .name = "test",
-                                              .version = "1"};
-    assert_int_equal(chassis_http_start(&http, &world.http, &err), 0);
-    snprintf(target, sizeof target, "127.0.0.1:%u", chassis_server_port(world.server, 0));
-    return chassis_client_new(&(struct chassis_client_options){.target = target}, &world.client,
-                              &err);
+    assert_ok(chassis_server_new(&server, &rig.server, NULL));
+    assert_ok(chassis_server_add(rig.server, echo, NULL));
+    assert_ok(chassis_server_add(rig.server, counter, NULL));
+    const struct chassis_http_options http = {
+        .routes = routes, .n_routes = 2, .name = "test", .version = "1"};
+    rig_start(http);
+    return chassis_client_new(
+        &(struct chassis_client_options){
+            .target = test_printf("127.0.0.1:%u", chassis_server_port(rig.server, 0))},
+        &world.client, &err);
 }
 
 static int teardown(void **state)
 {
-    test_wait_until(chassis_server_calls_in_flight(world.server) == 0);
+    test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
     chassis_client_free(world.client);
-    chassis_http_quiesce(world.http, 0);
-    chassis_server_drain(world.server, 0);
-    chassis_http_stop(world.http);
-    chassis_server_free(world.server);
-    chassis_os_pool_stop(world.workers);
+    rig_stop(state);
     chassis_loop_stop(world.loop);
     assert_int_equal(world.ended, world.prepared);
     return 0;
@@ -171,9 +149,8 @@ static void open_and_count(struct stream *s, uint32_t n, uint64_t timeout_ms)
                                                  .closed_after_half_close = true};
     struct chassis_error err = {0};
     s->code = 0;
-    assert_int_equal(chassis_stream_open_path(world.client, "/S/Count", &options, &handlers, s,
-                                              &s->stream, &err),
-                     0);
+    assert_ok(chassis_stream_open_path(world.client, "/S/Count", &options, &handlers, s, &s->stream,
+                                       &err));
     for (uint32_t i = 0; i < n; i++) {
         (void)chassis_stream_send_bytes(s->stream, chassis_view(&i, sizeof i));
     }
@@ -188,32 +165,25 @@ static int code_of(struct stream *s)
 static int get(const char *path)
 {
     unsigned before = world.handled;
-    int fd = raw_connect(chassis_http_port(world.http));
-    raw_send(fd, "GET", path, "", NULL, 0);
+    int fd = send_request("GET", path, "", NULL, 0);
     test_wait_until(world.handled > before);
     return fd;
 }
 
 static void json_is_answered_with_what_prepare_made(void **state)
 {
-    struct raw_answer a;
-    raw_call(chassis_http_port(world.http), "POST", echo_speak_method.path,
-             "Content-Type: application/json\r\n", "{}", &a);
-    assert_string_equal((const char *)a.body.data, "{\"output\":\"prepared\"}");
-    raw_free(&a);
+    ask(rig.port, "POST", echo_speak_method.path, "Content-Type: application/json\r\n", "{}");
+    assert_string_equal(last.body.data, "{\"output\":\"prepared\"}");
 }
 
 static void a_deadline_ends_calls_of_every_transport(void **state)
 {
-    struct raw_answer a;
     struct stream s;
     open_and_count(&s, 1, 500);
     chassis_stream_half_close(s.stream);
-    raw_call(chassis_http_port(world.http), "POST", echo_speak_method.path,
-             "Content-Type: application/json\r\nConnect-Timeout-Ms: 500\r\n",
-             "{\"input\":\"wait\"}", &a);
-    assert_int_equal(a.status, 504);
-    raw_free(&a);
+    expect("POST", echo_speak_method.path,
+           "Content-Type: application/json\r\nConnect-Timeout-Ms: 500\r\n", "{\"input\":\"wait\"}",
+           504, NULL);
     assert_int_equal(code_of(&s), CHASSIS_DEADLINE_EXCEEDED);
 }
 
@@ -222,7 +192,7 @@ static void messages_before_a_rejected_one_are_handled_in_order(void **state)
     static const char large[101];
     struct stream s;
     open_and_count(&s, 2000, 0);
-    assert_int_equal(chassis_stream_send_bytes(s.stream, chassis_view(large, sizeof large)), 0);
+    assert_ok(chassis_stream_send_bytes(s.stream, chassis_view(large, sizeof large)));
     chassis_stream_half_close(s.stream);
     assert_int_equal(code_of(&s), CHASSIS_RESOURCE_EXHAUSTED);
     assert_int_equal(world.handled, 2000);
@@ -244,23 +214,19 @@ static void clients_may_go_at_any_moment(void **state)
 static void a_drain_ends_streams_and_lets_single_answers_finish(void **state)
 {
     struct stream streams[20];
-    struct raw_answer a;
     int following = get("/follow"), waiting = get("/park");
     for (unsigned i = 0; i < 20; i++) {
         open_and_count(&streams[i], 200, 0);
         chassis_stream_half_close(streams[i].stream);
     }
     test_wait_until(world.handled > 100);
-    chassis_server_refuse(world.server);
+    chassis_server_refuse(rig.server);
     for (unsigned i = 0; i < 20; i++) {
         assert_int_equal(code_of(&streams[i]), CHASSIS_UNAVAILABLE);
     }
-    raw_read(following, &a); /* until the server closes */
-    raw_free(&a);
+    receive(following); /* until the server closes */
     chassis_loop_call(world.loop, answer_parked, NULL);
-    raw_read(waiting, &a);
-    assert_int_equal(a.status, 201);
-    raw_free(&a);
+    assert_int_equal(receive(waiting), 201);
 }
 
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -1,39 +1,22 @@
 /* HTTP routes of a service's own, over real sockets. */
-#include "test.h"
-
-#include <pthread.h>
-#include <stdatomic.h>
-#include <sys/socket.h>
-
-#include <chassis/http_route.h>
-
-#include "http/http.h"
-#include "os/os.h"
-#include "lib/raw_http.h"
-#include "rpc/server.h"
+#include "rig.h"
 
 static struct {
-    struct chassis_pool *workers;
-    struct chassis_server *server;
-    struct chassis_http *http;
-    uint16_t port;
-    pthread_mutex_t mutex;
-    struct chassis_call *waiting;
+    struct chassis_call *_Atomic waiting;
     atomic_uint cancelled, sent, refused;
 } world;
 
 /* "method path rest query body" of what came, and a header. */
 static void echo(struct chassis_call *call, const struct chassis_http_request *request)
 {
-    struct chassis_buf body = {0};
     const char *q = chassis_http_query(call, "q");
     const char *header = chassis_call_metadata(call, "x-word");
-    chassis_buf_printf(&body, "%s|%s|%s|%s|%s|%.*s|%s", request->method, request->path,
-                       request->rest, q != NULL ? q : "-", header != NULL ? header : "-",
-                       CHASSIS_VIEW_ARG(request->body), (const char *)chassis_call_data(call));
-    chassis_call_set_header(call, "x-count", chassis_view_str("1"));
-    chassis_http_answer(call, 202, "text/plain", chassis_buf_view(&body));
-    chassis_buf_fini(&body);
+    const char *body =
+        test_printf("%s|%s|%s|%s|%s|%.*s|%s", request->method, request->path, request->rest,
+                    q != NULL ? q : "-", header != NULL ? header : "-",
+                    CHASSIS_VIEW_ARG(request->body), (const char *)chassis_call_data(call));
+    chassis_call_set_header(call, "x-count", V("1"));
+    chassis_http_answer(call, 202, "text/plain", V(body));
 }
 
 static void refuse(struct chassis_call *call, const struct chassis_http_request *request)
@@ -48,37 +31,18 @@ static void silent(struct chassis_call *call, const struct chassis_http_request 
 
 static void on_cancel(struct chassis_call *call, void *data)
 {
-    pthread_mutex_lock(&world.mutex);
-    bool mine = world.waiting == call;
-    world.waiting = mine ? NULL : world.waiting;
-    pthread_mutex_unlock(&world.mutex);
-    atomic_fetch_add(&world.cancelled, 1);
+    struct chassis_call *expected = call;
+    bool mine = atomic_compare_exchange_strong(&world.waiting, &expected, NULL);
+    world.cancelled++;
     if (mine) {
         chassis_call_fail(call, CHASSIS_CANCELLED, "gone");
     }
 }
 
-static struct chassis_call *take_waiting(void)
-{
-    pthread_mutex_lock(&world.mutex);
-    struct chassis_call *call = world.waiting;
-    world.waiting = NULL;
-    pthread_mutex_unlock(&world.mutex);
-    return call;
-}
-
-static bool is_waiting(void)
-{
-    pthread_mutex_lock(&world.mutex);
-    bool is = world.waiting != NULL;
-    pthread_mutex_unlock(&world.mutex);
-    return is;
-}
-
 static struct chassis_call *wait_call(void)
 {
-    test_wait_until(is_waiting());
-    return take_waiting();
+    test_wait_until(world.waiting != NULL);
+    return atomic_exchange(&world.waiting, NULL);
 }
 
 static void park(struct chassis_call *call, const struct chassis_http_request *request)
@@ -87,9 +51,7 @@ static void park(struct chassis_call *call, const struct chassis_http_request *r
         chassis_http_begin(call, 200, "text/event-stream");
     }
     chassis_call_on_cancel(call, on_cancel, NULL);
-    pthread_mutex_lock(&world.mutex);
     world.waiting = call;
-    pthread_mutex_unlock(&world.mutex);
 }
 
 static void answer_late(struct chassis_call *call, void *in_pieces)
@@ -116,13 +78,13 @@ static void pour_on(struct chassis_call *call, void *data)
     for (; *left != 0; --*left) {
         int rc = chassis_call_send_bytes(call, chassis_view(kilobyte, sizeof kilobyte));
         if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
-            atomic_fetch_add(&world.refused, 1);
+            world.refused++;
             return;
         }
         if (rc != 0) {
             break;
         }
-        atomic_fetch_add(&world.sent, 1);
+        world.sent++;
     }
     chassis_call_finish(call);
 }
@@ -156,98 +118,56 @@ static const char *const origins[] = {"https://app.example"};
 
 static int setup(void **state)
 {
-    struct chassis_error err = {0};
     memset(&world, 0, sizeof world);
-    pthread_mutex_init(&world.mutex, NULL);
-    assert_int_equal(chassis_os_pool_start("worker", 2, 100, &world.workers), 0);
-    struct chassis_server_options server = {.workers = chassis_os_pool_executor(world.workers),
-                                            .queue_bytes_max = 64 * 1024};
-    assert_int_equal(chassis_server_new(&server, &world.server, &err), 0);
-    assert_int_equal(chassis_server_start(world.server, &err), 0);
-    struct chassis_http_options options = {.address = "127.0.0.1:0",
-                                           .server = world.server,
-                                           .routes = routes,
-                                           .n_routes = sizeof routes / sizeof routes[0],
+    struct chassis_server_options server = {.workers = rig_workers(), .queue_bytes_max = 64 * 1024};
+    assert_ok(chassis_server_new(&server, &rig.server, NULL));
+    struct chassis_http_options options = {.routes = routes,
+                                           .n_routes = TEST_COUNT(routes),
                                            .origins = origins,
                                            .n_origins = 1,
                                            .name = "test",
                                            .version = "1",
                                            .body_bytes_max = 100000,
                                            .call_timeout_ms = 300};
-    assert_int_equal(chassis_http_start(&options, &world.http, &err), 0);
-    world.port = chassis_http_port(world.http);
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    chassis_http_quiesce(world.http, 0);
-    chassis_server_drain(world.server, 2000);
-    chassis_http_stop(world.http);
-    chassis_server_free(world.server);
-    chassis_os_pool_stop(world.workers);
-    return 0;
-}
-
-static void expect(const char *method, const char *path, const char *headers, const char *body,
-                   int status, const char *answer)
-{
-    struct raw_answer a;
-    raw_call(world.port, method, path, headers, body, &a);
-    const char *got = a.body.len != 0 ? (const char *)a.body.data : "";
-    if (a.status != status || (answer != NULL && strcmp(got, answer) != 0)) {
-        fail_msg("%s %s: %d '%s'; expected %d '%s'", method, path, a.status, got, status,
-                 answer != NULL ? answer : "");
-    }
-    raw_free(&a);
+    return rig_start(options);
 }
 
 static void a_request_reaches_its_route_with_all_it_has(void **state)
 {
-    struct raw_answer a;
     expect("GET", "/things", "", NULL, 202, "GET|/things||-|-||one");
     expect("GET", "/things/a%20b/c?q=1%262&z", "X-Word: hi\r\n", NULL, 202,
            "GET|/things/a b/c|a b/c|1&2|hi||one");
     expect("POST", "/things/x", "Content-Type: text/plain\r\n", "body", 202,
            "POST|/things/x|x|-|-|body|one");
     expect("PUT", "/things/special/y", "", "z", 202, "PUT|/things/special/y|y|-|-|z|two");
-    raw_call(world.port, "GET", "/things", "", NULL, &a);
-    assert_string_equal(raw_header(&a, "x-count"), "1");
-    assert_string_equal(raw_header(&a, "Content-Type"), "text/plain");
-    raw_free(&a);
+    ask(rig.port, "GET", "/things", "", NULL);
+    assert_header("x-count", "1");
+    assert_header("Content-Type", "text/plain");
 }
 
 static void what_no_route_takes_is_told_so(void **state)
 {
-    struct raw_answer a;
     expect("GET", "/thingsx", "", NULL, 404, NULL);
-    raw_call(world.port, "DELETE", "/things/x", "", NULL, &a);
-    assert_int_equal(a.status, 405);
-    assert_non_null(strstr(raw_header(&a, "Allow"), "GET"));
-    assert_non_null(strstr(raw_header(&a, "Allow"), "POST"));
-    raw_free(&a);
-    raw_call(world.port, "GET", "/things/special", "", NULL, &a);
-    assert_int_equal(a.status, 405);
-    assert_string_equal(raw_header(&a, "Allow"), "PUT");
-    raw_free(&a);
+    expect("DELETE", "/things/x", "", NULL, 405, NULL);
+    assert_contains(raw_header(&last, "Allow"), "GET");
+    assert_contains(raw_header(&last, "Allow"), "POST");
+    expect("GET", "/things/special", "", NULL, 405, NULL);
+    assert_header("Allow", "PUT");
     expect("GET", "/livez", "", NULL, 200, "{\"status\":\"alive\"}\n"); /* the chassis' own */
 }
 
 static void failures_are_json_with_the_status_of_their_code(void **state)
 {
-    struct raw_answer a;
-    raw_call(world.port, "POST", "/refuse/this", "", "", &a);
-    assert_int_equal(a.status, 400);
-    assert_string_equal(raw_header(&a, "Content-Type"), "application/json");
-    assert_string_equal((const char *)a.body.data,
+    expect("POST", "/refuse/this", "", "", 400, NULL);
+    assert_header("Content-Type", "application/json");
+    assert_string_equal(last.body.data,
                         "{\"code\":\"failed_precondition\",\"message\":\"not \\\"this\\\"\"}");
-    raw_free(&a);
     expect("DELETE", "/silent", "", NULL, 204, "");
     expect("GET", "/operate", "", NULL, 401, NULL);
     expect("GET", "/hurry", "", NULL, 504,
            "{\"code\":\"deadline_exceeded\",\"message\":\"deadline "
            "exceeded\"}");
-    assert_int_equal(atomic_load(&world.cancelled), 1);
+    assert_int_equal(world.cancelled, 1);
 }
 
 static void an_answer_just_after_the_deadline_is_no_success(void **state)
@@ -259,138 +179,108 @@ static void an_answer_just_after_the_deadline_is_no_success(void **state)
 
 static void a_body_beyond_the_routes_limit_is_refused(void **state)
 {
-    char body[1002];
-    memset(body, 'x', sizeof body - 1);
-    body[1001] = '\0';
-    expect("POST", "/things", "", body, 413, NULL);
-    body[1000] = '\0';
-    expect("POST", "/things", "", body, 202, NULL);
+    expect("POST", "/things", "", test_repeat("x", 1001), 413, NULL);
+    expect("POST", "/things", "", test_repeat("x", 1000), 202, NULL);
 }
 
 static void an_answer_may_come_later_and_from_any_role(void **state)
 {
-    struct raw_answer a;
-    int fd = raw_connect(world.port);
-    raw_send(fd, "GET", "/park", "", NULL, 0);
-    chassis_http_answer(wait_call(), 201, NULL, chassis_view_str("late"));
-    raw_read(fd, &a);
-    assert_int_equal(a.status, 201);
-    assert_string_equal((const char *)a.body.data, "late");
-    raw_free(&a);
+    int fd = send_request("GET", "/park", "", NULL, 0);
+    chassis_http_answer(wait_call(), 201, NULL, V("late"));
+    assert_int_equal(receive(fd), 201);
+    assert_string_equal(last.body.data, "late");
 }
 
 static void pieces_are_seen_as_they_are_sent(void **state)
 {
     char room[4096] = "";
-    struct raw_answer a;
-    int fd = raw_connect(world.port);
-    raw_send(fd, "GET", "/park/begun", "", NULL, 0);
+    int fd = send_request("GET", "/park/begun", "", NULL, 0);
     raw_read_until(fd, room, sizeof room, "\r\n\r\n"); /* before there is any body */
-    assert_non_null(strstr(room, "200 OK"));
-    assert_non_null(strstr(room, "text/event-stream"));
+    assert_contains(room, "200 OK");
+    assert_contains(room, "text/event-stream");
     struct chassis_call *call = wait_call();
-    assert_int_equal(chassis_call_send_bytes(call, chassis_view_str("first")), 0);
+    assert_ok(chassis_call_send_bytes(call, V("first")));
     raw_read_until(fd, room, sizeof room, "first");
-    assert_int_equal(chassis_call_send_bytes(call, chassis_view_str("second")), 0);
+    assert_ok(chassis_call_send_bytes(call, V("second")));
     chassis_call_finish(call);
     raw_read_until(fd, room, sizeof room, "\n0\r\n\r\n");
-    assert_non_null(strstr(room, "second"));
+    assert_contains(room, "second");
     close(fd);
 
-    fd = raw_connect(world.port); /* broken off: no last chunk */
-    raw_send(fd, "GET", "/park/begun", "", NULL, 0);
+    fd = send_request("GET", "/park/begun", "", NULL, 0); /* broken off: no last chunk */
     chassis_call_fail(wait_call(), CHASSIS_INTERNAL, "broken");
-    raw_read(fd, &a);
-    assert_int_equal(a.body.len, 0);
-    assert_null(memmem(a.headers.data, a.headers.len, "broken", 6));
-    raw_free(&a);
+    receive(fd);
+    assert_int_equal(last.body.len, 0);
+    assert_null(memmem(last.headers.data, last.headers.len, "broken", 6));
 }
 
 static void a_client_that_goes_away_cancels_the_call(void **state)
 {
     for (int i = 0; i < 2; i++) {
-        unsigned before = atomic_load(&world.cancelled);
-        int fd = raw_connect(world.port);
-        raw_send(fd, "GET", i == 0 ? "/park" : "/park/begun", "", NULL, 0);
-        test_wait_until(is_waiting());
+        unsigned before = world.cancelled;
+        int fd = send_request("GET", i == 0 ? "/park" : "/park/begun", "", NULL, 0);
+        test_wait_until(world.waiting != NULL);
         close(fd);
-        test_wait_until(atomic_load(&world.cancelled) == before + 1);
-        assert_null(take_waiting());
+        test_wait_until(world.cancelled == before + 1);
+        assert_null(world.waiting);
     }
 }
 
 static void head_of_a_stream_is_its_headers(void **state)
 {
     char room[4096] = "";
-    int fd = raw_connect(world.port);
-    raw_send(fd, "HEAD", "/park/begun", "", NULL, 0);
+    int fd = send_request("HEAD", "/park/begun", "", NULL, 0);
     raw_read_until(fd, room, sizeof room, NULL);
     close(fd);
-    assert_non_null(strstr(room, "text/event-stream"));
+    assert_contains(room, "text/event-stream");
     assert_string_equal(strstr(room, "\r\n\r\n"), "\r\n\r\n"); /* and no last chunk */
-    test_wait_until(atomic_load(&world.cancelled) == 1);
+    test_wait_until(world.cancelled == 1);
 }
 
 static void a_slow_reader_is_bounded_and_loses_nothing(void **state)
 {
-    struct raw_answer a;
-    int fd = raw_connect(world.port);
-    raw_send(fd, "GET", "/pour", "", NULL, 0);
-    test_wait_until(atomic_load(&world.refused) != 0);
-    assert_true(atomic_load(&world.sent) < 65536);
-    raw_read(fd, &a);
-    assert_int_equal(a.status, 200);
-    assert_int_equal(a.body.len, 64 << 20);
-    raw_free(&a);
+    int fd = send_request("GET", "/pour", "", NULL, 0);
+    test_wait_until(world.refused != 0);
+    assert_true(world.sent < 65536);
+    assert_int_equal(receive(fd), 200);
+    assert_int_equal(last.body.len, 64 << 20);
 }
 
 static void browsers_may_call_from_allowed_origins(void **state)
 {
-    struct raw_answer a;
-    raw_call(world.port, "OPTIONS", "/things",
-             "Origin: https://app.example\r\nAccess-Control-Request-Method: POST\r\n"
-             "Access-Control-Request-Headers: ce-id\r\n",
-             NULL, &a);
-    assert_int_equal(a.status, 204);
-    assert_string_equal(raw_header(&a, "Access-Control-Allow-Headers"), "ce-id");
-    assert_non_null(strstr(raw_header(&a, "Access-Control-Allow-Methods"), "POST"));
-    raw_free(&a);
-    raw_call(world.port, "GET", "/things", "Origin: https://app.example\r\n", NULL, &a);
-    assert_string_equal(raw_header(&a, "Access-Control-Allow-Origin"), "https://app.example");
-    raw_free(&a);
-    raw_call(world.port, "GET", "/things", "Origin: https://evil.example\r\n", NULL, &a);
-    assert_null(raw_header(&a, "Access-Control-Allow-Origin"));
-    raw_free(&a);
+    expect("OPTIONS", "/things",
+           "Origin: https://app.example\r\nAccess-Control-Request-Method: POST\r\n"
+           "Access-Control-Request-Headers: ce-id\r\n",
+           NULL, 204, NULL);
+    assert_header("Access-Control-Allow-Headers", "ce-id");
+    assert_contains(raw_header(&last, "Access-Control-Allow-Methods"), "POST");
+    ask(rig.port, "GET", "/things", "Origin: https://app.example\r\n", NULL);
+    assert_header("Access-Control-Allow-Origin", "https://app.example");
+    ask(rig.port, "GET", "/things", "Origin: https://evil.example\r\n", NULL);
+    assert_null(raw_header(&last, "Access-Control-Allow-Origin"));
 }
 
 static void a_route_may_answer_options_that_are_no_preflight(void **state)
 {
-    struct raw_answer a;
-    raw_call(world.port, "OPTIONS", "/asked", "x-word: webhook\r\n", NULL, &a);
-    assert_int_equal(a.status, 202);
-    assert_non_null(strstr((const char *)a.body.data, "OPTIONS|/asked||-|webhook||two"));
-    raw_free(&a);
-    raw_call(world.port, "OPTIONS", "/asked",
-             "Origin: https://app.example\r\nAccess-Control-Request-Method: POST\r\n", NULL, &a);
-    assert_int_equal(a.status, 204);
-    assert_string_equal(raw_header(&a, "Allow"), "POST, OPTIONS");
-    raw_free(&a);
-    raw_call(world.port, "OPTIONS", "/things", "x-word: webhook\r\n", NULL, &a);
-    assert_int_equal(a.status, 204); /* no route for it */
-    raw_free(&a);
+    expect("OPTIONS", "/asked", "x-word: webhook\r\n", NULL, 202, NULL);
+    assert_contains(last.body.data, "OPTIONS|/asked||-|webhook||two");
+    expect("OPTIONS", "/asked",
+           "Origin: https://app.example\r\nAccess-Control-Request-Method: POST\r\n", NULL, 204,
+           NULL);
+    assert_header("Allow", "POST, OPTIONS");
+    expect("OPTIONS", "/things", "x-word: webhook\r\n", NULL, 204, NULL); /* no route for it */
 }
 
 static void stopping_cancels_what_lasts(void **state)
 {
-    int fd = raw_connect(world.port);
-    raw_send(fd, "GET", "/park/begun", "", NULL, 0);
-    test_wait_until(is_waiting());
-    chassis_http_quiesce(world.http, 0);
-    test_wait_until(atomic_load(&world.cancelled) == 1);
+    int fd = send_request("GET", "/park/begun", "", NULL, 0);
+    test_wait_until(world.waiting != NULL);
+    chassis_http_quiesce(rig.http, 0);
+    test_wait_until(world.cancelled == 1);
     close(fd);
 }
 
-#define TEST_OF(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define TEST_OF(f) cmocka_unit_test_setup_teardown(f, setup, rig_stop)
 
 int main(void)
 {

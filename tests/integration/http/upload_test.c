@@ -1,23 +1,12 @@
 /* Request bodies that a route gets in pieces, on workers, on the http thread and on the loop. */
-#include "test.h"
-
-#include <poll.h>
-#include <stdatomic.h>
-#include <sys/socket.h>
+#include "rig.h"
 
 #include "base/hash.h"
-#include "http/http.h"
-#include "lib/raw_http.h"
-#include "os/os.h"
-#include "rpc/server.h"
 
 enum { MIB = 1 << 20, PERIOD_MS = 500 };
 
 static struct {
-    struct chassis_pool *workers;
     struct chassis_executor *loop;
-    struct chassis_server *server;
-    struct chassis_http *http;
     struct chassis_call *_Atomic held;
     atomic_uint bytes, ended, whole;
 } world;
@@ -54,7 +43,7 @@ static void put_piece(struct chassis_call *call, struct chassis_view piece)
         chassis_call_hold(call);
         world.held = call;
     } else if (strcmp(sum->mode, "full") == 0) {
-        chassis_http_answer(call, 507, "text/plain", chassis_view_str("full"));
+        chassis_http_answer(call, 507, "text/plain", V("full"));
     }
 }
 
@@ -82,19 +71,14 @@ static const struct chassis_http_route routes[] = {
 static int start(uint32_t period_ms)
 {
     memset(&world, 0, sizeof world);
-    assert_int_equal(chassis_os_pool_start("worker", 2, 100, &world.workers), 0);
-    assert_int_equal(chassis_os_thread_start("loop", &world.loop), 0);
-    struct chassis_server_options server = {.workers = chassis_os_pool_executor(world.workers),
-                                            .loop = world.loop};
-    assert_int_equal(chassis_server_new(&server, &world.server, NULL), 0);
-    assert_int_equal(chassis_server_start(world.server, NULL), 0);
-    struct chassis_http_options options = {.address = "127.0.0.1:0",
-                                           .server = world.server,
-                                           .routes = routes,
-                                           .n_routes = sizeof routes / sizeof routes[0],
+    assert_ok(chassis_os_thread_start("loop", &world.loop));
+    struct chassis_server_options server = {.workers = rig_workers(), .loop = world.loop};
+    assert_ok(chassis_server_new(&server, &rig.server, NULL));
+    struct chassis_http_options options = {.routes = routes,
+                                           .n_routes = TEST_COUNT(routes),
                                            .upload_timeout_ms = period_ms,
                                            .idle_timeout_ms = 600000};
-    return chassis_http_start(&options, &world.http, NULL);
+    return rig_start(options);
 }
 
 static int patient(void **state)
@@ -109,18 +93,14 @@ static int impatient(void **state)
 
 static int teardown(void **state)
 {
-    chassis_http_quiesce(world.http, 0);
-    chassis_server_drain(world.server, 2000);
-    chassis_http_stop(world.http);
-    chassis_server_free(world.server);
+    rig_stop(state);
     chassis_os_thread_stop(world.loop);
-    chassis_os_pool_stop(world.workers);
     return 0;
 }
 
 static int head(int fd, const char *path, const char *mode, const char *headers)
 {
-    fd = fd >= 0 ? fd : raw_connect(chassis_http_port(world.http));
+    fd = fd >= 0 ? fd : raw_connect(rig.port);
     dprintf(fd, "PUT %s/%s HTTP/1.1\r\nHost: localhost\r\n%s\r\n\r\n", path, mode, headers);
     return fd;
 }
@@ -131,7 +111,7 @@ static uint32_t send_content(int fd, size_t len, uint32_t crc)
     return chassis_crc32c(crc, content, len);
 }
 
-static void expect(int fd, int status, uint32_t crc)
+static void expect_sum(int fd, int status, uint32_t crc)
 {
     struct raw_answer answer;
     raw_read_one(fd, &answer);
@@ -150,7 +130,7 @@ static void long_chunked_and_empty_bodies_arrive_on_one_connection(void **state)
         for (int n = 0; n < 6; n++) {
             crc = send_content(fd, MIB, crc);
         }
-        expect(fd, 201, crc);
+        expect_sum(fd, 201, crc);
         char room[100] = "";
         head(fd, paths[i], "", "Transfer-Encoding: chunked\r\nExpect: 100-continue");
         raw_read_until(fd, room, sizeof room, "100 Continue\r\n\r\n");
@@ -161,8 +141,8 @@ static void long_chunked_and_empty_bodies_arrive_on_one_connection(void **state)
             dprintf(fd, "\r\n");
         }
         dprintf(fd, "0\r\n\r\n");
-        expect(fd, 201, crc);
-        expect(head(fd, paths[i], "", "Content-Length: 0"), 201, 0);
+        expect_sum(fd, 201, crc);
+        expect_sum(head(fd, paths[i], "", "Content-Length: 0"), 201, 0);
         close(fd);
     }
 }
@@ -183,7 +163,7 @@ static void a_held_call_stops_the_sender_who_is_not_blamed_for_it(void **state)
     for (; left != 0; left -= 4096) {
         crc = send_content(fd, 4096, crc);
     }
-    expect(fd, 201, crc);
+    expect_sum(fd, 201, crc);
     close(fd);
 }
 
@@ -199,7 +179,7 @@ static void a_sender_below_the_minimum_rate_is_cut_off(void **state)
         assert_true(n < 600);
         send_content(fd, 1, 0);
     }
-    expect(fd, 408, 0);
+    expect_sum(fd, 408, 0);
     test_wait_until(world.ended == 1);
     close(fd);
 }
@@ -208,19 +188,19 @@ static void a_refusal_arrives_before_the_end_of_the_body(void **state)
 {
     for (size_t i = 0; i < 3; i++) {
         int fd = head(-1, paths[i], "denied", "Content-Length: 9\r\nExpect: 100-continue");
-        expect(fd, 403, 0);
+        expect_sum(fd, 403, 0);
         close(fd);
         fd = head(-1, paths[i], "denied", "Content-Length: 10000000000");
-        expect(fd, 403, 0);
+        expect_sum(fd, 403, 0);
         close(fd);
         fd = head(-1, paths[i], "full", "Content-Length: 10000000000");
         send_content(fd, MIB, 0);
-        expect(fd, 507, 0);
+        expect_sum(fd, 507, 0);
         close(fd);
     }
     int fd = head(-1, "/small", "", "Transfer-Encoding: chunked");
     dprintf(fd, "b\r\nhello world\r\n");
-    expect(fd, 413, 0);
+    expect_sum(fd, 413, 0);
     close(fd);
     test_wait_until(world.ended == 10);
     assert_int_equal(world.whole, 0);
@@ -244,20 +224,18 @@ static void a_body_that_breaks_off_is_never_whole(void **state)
     assert_int_equal(world.whole, 0);
 }
 
+#define TEST(f, setup) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
 int main(void)
 {
     for (size_t i = 0; i < MIB; i++) {
         content[i] = (uint8_t)(i % 251);
     }
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(long_chunked_and_empty_bodies_arrive_on_one_connection,
-                                        patient, teardown),
-        cmocka_unit_test_setup_teardown(a_held_call_stops_the_sender_who_is_not_blamed_for_it,
-                                        impatient, teardown),
-        cmocka_unit_test_setup_teardown(a_sender_below_the_minimum_rate_is_cut_off, impatient,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(a_refusal_arrives_before_the_end_of_the_body, patient,
-                                        teardown),
+        TEST(long_chunked_and_empty_bodies_arrive_on_one_connection, patient),
+        TEST(a_held_call_stops_the_sender_who_is_not_blamed_for_it, impatient),
+        TEST(a_sender_below_the_minimum_rate_is_cut_off, impatient),
+        TEST(a_refusal_arrives_before_the_end_of_the_body, patient),
         cmocka_unit_test_setup(a_body_that_breaks_off_is_never_whole, patient),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

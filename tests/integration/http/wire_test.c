@@ -1,35 +1,23 @@
 /* Requests as bytes: heads that others read in another way, bodies that nobody wants, clients that stop
  * sending, more connections than there is room for. */
-#include "test.h"
+#include "rig.h"
 
-#include <netinet/in.h>
 #include <pthread.h>
-#include <stdatomic.h>
-#include <sys/socket.h>
 
-#include <chassis/http_route.h>
 #include <examples/echo/v1/echo.chassis.h>
-
-#include "http/http.h"
-#include "os/os.h"
-#include "lib/raw_http.h"
-#include "rpc/server.h"
 
 #define SPEAK "/examples.echo.v1.EchoService/Speak"
 
 enum { CONNECTIONS_MAX = 8, BODY_MAX = 1000, BIG = 5 << 20 };
 
 static struct {
-    struct chassis_server *server;
-    struct chassis_http *http;
-    uint16_t port, admin;
     _Atomic(struct chassis_call *) waiting;
     atomic_uint cancelled, got;
 } world;
 
 static void on_cancel(struct chassis_call *call, void *data)
 {
-    atomic_fetch_add(&world.cancelled, 1);
+    world.cancelled++;
 }
 
 static void speak(struct chassis_call *call, const Examples__Echo__V1__SpeakRequest *req)
@@ -37,7 +25,7 @@ static void speak(struct chassis_call *call, const Examples__Echo__V1__SpeakRequ
     Examples__Echo__V1__SpeakResponse res = EXAMPLES__ECHO__V1__SPEAK_RESPONSE__INIT;
     if (strcmp(req->input, "wait") == 0) {
         chassis_call_on_cancel(call, on_cancel, NULL);
-        atomic_store(&world.waiting, call);
+        world.waiting = call;
         return;
     }
     res.output = req->input;
@@ -48,18 +36,16 @@ static void end_waiting(void)
 {
     Examples__Echo__V1__SpeakResponse res = EXAMPLES__ECHO__V1__SPEAK_RESPONSE__INIT;
     res.output = (char *)(uintptr_t) "late";
-    test_wait_until(atomic_load(&world.waiting) != NULL);
+    test_wait_until(world.waiting != NULL);
     echo_speak_reply(atomic_exchange(&world.waiting, NULL), &res);
 }
 
 /* "method path host" of what came. */
 static void tell(struct chassis_call *call, const struct chassis_http_request *request)
 {
-    struct chassis_buf body = {0};
-    atomic_fetch_add(&world.got, 1);
-    chassis_buf_printf(&body, "%s %s", request->method, request->path);
-    chassis_http_answer(call, 200, "text/plain", chassis_buf_view(&body));
-    chassis_buf_fini(&body);
+    world.got++;
+    const char *body = test_printf("%s %s", request->method, request->path);
+    chassis_http_answer(call, 200, "text/plain", V(body));
 }
 
 static const struct echo_handlers echo = {.speak = speak};
@@ -76,38 +62,20 @@ static const struct chassis_http_file files[] = {{"/main.js", "text/javascript",
 
 static int setup(void **state)
 {
-    struct chassis_error err = {0};
     memset(&world, 0, sizeof world);
     struct chassis_server_options server = {0};
-    assert_int_equal(chassis_server_new(&server, &world.server, &err), 0);
-    assert_int_equal(chassis_server_add(world.server, echo_service(&echo, NULL), &err), 0);
-    assert_int_equal(chassis_server_start(world.server, &err), 0);
-    struct chassis_http_options options = {.address = "127.0.0.1:0",
-                                           .admin_address = "127.0.0.1:0",
-                                           .server = world.server,
+    assert_ok(chassis_server_new(&server, &rig.server, NULL));
+    assert_ok(chassis_server_add(rig.server, echo_service(&echo, NULL), NULL));
+    struct chassis_http_options options = {.admin_address = "127.0.0.1:0",
                                            .routes = routes,
-                                           .n_routes = sizeof routes / sizeof routes[0],
+                                           .n_routes = TEST_COUNT(routes),
                                            .files = files,
                                            .n_files = 1,
                                            .name = "test",
                                            .version = "1",
                                            .body_bytes_max = BODY_MAX,
                                            .connections_max = CONNECTIONS_MAX};
-    assert_int_equal(chassis_http_start(&options, &world.http, &err), 0);
-    world.port = chassis_http_port(world.http);
-    world.admin = chassis_http_admin_port(world.http);
-    return 0;
-}
-
-static int teardown(void **state)
-{
-    if (world.http != NULL) {
-        chassis_http_quiesce(world.http, 0);
-    }
-    chassis_server_drain(world.server, 2000);
-    chassis_http_stop(world.http);
-    chassis_server_free(world.server);
-    return 0;
+    return rig_start(options);
 }
 
 /* Everything that comes back for these bytes, until the server closes. */
@@ -160,17 +128,17 @@ static void a_head_that_others_read_in_another_way_is_refused(void **state)
         LINE HOST "Host: localhost\r\n\r\n",
         "POST /small HTTP/1.0\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n",
     };
-    for (size_t i = 0; i < sizeof heads / sizeof heads[0]; i++) {
+    for (size_t i = 0; i < TEST_COUNT(heads); i++) {
         char bytes[512];
         int len = snprintf(bytes, sizeof bytes, "%s" NEXT, heads[i]);
-        const char *answer = talk(world.port, bytes, (size_t)len, false);
+        const char *answer = talk(rig.port, bytes, (size_t)len, false);
         if (strncmp(answer, "HTTP/1.1 400", 12) != 0 || count(answer, "HTTP/1.1 ") != 1) {
             fail_msg("%s: %s", heads[i], answer);
         }
     }
     static const char nul[] = LINE HOST "Transfer-Encoding: chunked\0x\r\n\r\n0\r\n\r\n";
-    assert_memory_equal(talk(world.port, nul, sizeof nul - 1, false), "HTTP/1.1 400", 12);
-    assert_int_equal(atomic_load(&world.got), 0);
+    assert_memory_equal(talk(rig.port, nul, sizeof nul - 1, false), "HTTP/1.1 400", 12);
+    assert_int_equal(world.got, 0);
 }
 
 static void a_plain_head_is_served(void **state)
@@ -182,8 +150,8 @@ static void a_plain_head_is_served(void **state)
         "GET /got?a=%20b HTTP/1.1\r\nCookie: a=b; c=\"d\"\r\nConnection: close\r\n" HOST "\r\n",
         "\r\nGET /got HTTP/1.1\r\nConnection: close\r\n" HOST "\r\n",
     };
-    for (size_t i = 0; i < sizeof heads / sizeof heads[0]; i++) {
-        const char *answer = talk(world.port, heads[i], strlen(heads[i]), false);
+    for (size_t i = 0; i < TEST_COUNT(heads); i++) {
+        const char *answer = talk(rig.port, heads[i], strlen(heads[i]), false);
         if (strstr(answer, " 200 OK") == NULL || strstr(answer, "GET /got") == NULL) {
             fail_msg("%s: %s", heads[i], answer);
         }
@@ -194,7 +162,7 @@ static void a_plain_head_is_served(void **state)
         chassis_buf_printf(&two, "X-Header-%d: some value of it\r\n", i);
     }
     chassis_buf_append_str(&two, "\r\n" NEXT);
-    assert_int_equal(count(talk(world.port, (char *)two.data, two.len, false), "GET /got"), 2);
+    assert_int_equal(count(talk(rig.port, (char *)two.data, two.len, false), "GET /got"), 2);
     chassis_buf_fini(&two);
 }
 
@@ -217,13 +185,12 @@ static void an_answer_before_the_body_is_read_reaches_the_client(void **state)
         {"POST", SPEAK, "Content-Type: application/json\r\nHost: evil.example\r\n", 403},
     };
     char *big = calloc(1, BIG);
-    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct chassis_buf head = {0};
-        struct raw_answer a;
+    for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         bool host = strstr(cases[i].headers, "Host:") != NULL;
-        chassis_buf_printf(&head, "%s %s HTTP/1.1\r\n%s%sContent-Length: %d\r\n\r\n",
-                           cases[i].method, cases[i].path, host ? "" : HOST, cases[i].headers, BIG);
-        int fd = raw_connect(world.port);
+        struct chassis_view head =
+            V(test_printf("%s %s HTTP/1.1\r\n%s%sContent-Length: %d\r\n\r\n", cases[i].method,
+                          cases[i].path, host ? "" : HOST, cases[i].headers, BIG));
+        int fd = raw_connect(rig.port);
         assert_int_equal(send(fd, head.data, head.len, MSG_NOSIGNAL), (ssize_t)head.len);
         for (ssize_t n = 0, sent = 0; sent < BIG; sent += n) {
             n = send(fd, big + sent, (size_t)(BIG - sent), MSG_NOSIGNAL);
@@ -232,11 +199,8 @@ static void an_answer_before_the_body_is_read_reaches_the_client(void **state)
             }
         }
         assert_int_equal(send(fd, NEXT, sizeof NEXT - 1, MSG_NOSIGNAL), sizeof NEXT - 1);
-        raw_read(fd, &a); /* two answers: the connection goes on */
-        assert_int_equal(a.status, cases[i].status);
-        assert_non_null(strstr((char *)a.body.data, "GET /got"));
-        raw_free(&a);
-        chassis_buf_fini(&head);
+        assert_int_equal(receive(fd), cases[i].status); /* two answers: the connection goes on */
+        assert_contains(last.body.data, "GET /got");
     }
     free(big);
 }
@@ -245,21 +209,20 @@ static void who_waits_for_leave_to_send_gets_the_answer_instead(void **state)
 {
     static const char request[] =
         LINE HOST "Content-Length: 5000000\r\nExpect: 100-continue\r\n\r\n";
-    const char *answer = talk(world.port, request, sizeof request - 1, false);
+    const char *answer = talk(rig.port, request, sizeof request - 1, false);
     assert_memory_equal(answer, "HTTP/1.1 413", 12);
 }
 
 static void check(const char *method, const char *path, int status, const char *header,
                   const char *value, const char *body)
 {
-    struct raw_answer a;
-    raw_call(world.port, method, path, "", NULL, &a);
-    const char *got = header != NULL ? raw_header(&a, header) : value;
-    if (a.status != status || got == NULL || strcmp(got, value) != 0 ||
-        (body != NULL && strcmp((char *)a.body.data, body) != 0)) {
-        fail_msg("%s %s: %d, %s: %s\n%s", method, path, a.status, header, got, (char *)a.body.data);
+    ask(rig.port, method, path, "", NULL);
+    const char *got = header != NULL ? raw_header(&last, header) : value;
+    if (last.status != status || got == NULL || strcmp(got, value) != 0 ||
+        (body != NULL && strcmp((char *)last.body.data, body) != 0)) {
+        fail_msg("%s %s: %d, %s: %s\n%s", method, path, last.status, header, got,
+                 (char *)last.body.data);
     }
-    raw_free(&a);
 }
 
 static void methods_are_told_apart(void **state)
@@ -272,16 +235,11 @@ static void methods_are_told_apart(void **state)
     check("POST", "/got", 405, "Allow", "GET, HEAD", NULL);
     check("POST", "/livez", 405, "Allow", "GET, HEAD", NULL);
     check("GET", SPEAK, 405, "Allow", "POST", NULL);
-    struct raw_answer a;
-    raw_call(world.admin, "GET", "/loglevel", "", NULL, &a);
-    assert_int_equal(a.status, 405);
-    assert_string_equal(raw_header(&a, "Allow"), "POST");
-    raw_free(&a);
-    raw_call(world.port, "GET", "/main.js", "If-None-Match: *\r\n", NULL, &a);
-    assert_int_equal(a.status, 304);
-    assert_string_equal(raw_header(&a, "Content-Length"), "5");
-    assert_int_equal(a.body.len, 0);
-    raw_free(&a);
+    assert_int_equal(ask(rig.admin, "GET", "/loglevel", "", NULL), 405);
+    assert_header("Allow", "POST");
+    expect("GET", "/main.js", "If-None-Match: *\r\n", NULL, 304, NULL);
+    assert_header("Content-Length", "5");
+    assert_int_equal(last.body.len, 0);
 }
 
 static void a_target_may_be_a_whole_url(void **state)
@@ -297,47 +255,44 @@ static void a_target_may_be_a_whole_url(void **state)
     "Content-Length: 16\r\n\r\n{\"input\":\"" input "\"}"
 static void a_client_that_only_stops_sending_gets_its_answer(void **state)
 {
-    const char *answer = talk(world.port, CALL("soon"), sizeof CALL("soon") - 1, true);
-    assert_non_null(strstr(answer, "{\"output\":\"soon\"}"));
+    const char *answer = talk(rig.port, CALL("soon"), sizeof CALL("soon") - 1, true);
+    assert_contains(answer, "{\"output\":\"soon\"}");
     for (int i = 0; i < 2; i++) { /* before the call is at it, and while it waits */
-        int fd = raw_connect(world.port);
+        int fd = raw_connect(rig.port);
         char room[4096] = "";
         assert_int_equal(send(fd, CALL("wait"), sizeof CALL("wait") - 1, MSG_NOSIGNAL),
                          sizeof CALL("wait") - 1);
         if (i == 1) {
-            test_wait_until(atomic_load(&world.waiting) != NULL);
+            test_wait_until(world.waiting != NULL);
         }
         shutdown(fd, SHUT_WR);
         raw_read_until(fd, room, sizeof room, "100 Continue\r\n\r\n"); /* the server has seen it */
-        assert_int_equal(atomic_load(&world.cancelled), 0);
+        assert_int_equal(world.cancelled, 0);
         end_waiting();
         raw_read_until(fd, room, sizeof room, NULL);
         close(fd);
-        assert_non_null(strstr(room, "{\"output\":\"late\"}"));
+        assert_contains(room, "{\"output\":\"late\"}");
     }
 }
 
 /* Whether a new connection is served, refused with a text, or not even taken. */
-static int ask(uint16_t port)
+static int liveness(uint16_t port)
 {
-    struct raw_answer a;
-    raw_call(port, "GET", "/livez", "", NULL, &a);
-    int status = a.status;
-    assert_true(status != 503 || strstr((char *)a.body.data, "too many connections") != NULL);
-    raw_free(&a);
+    int status = ask(port, "GET", "/livez", "", NULL);
+    assert_true(status != 503 || strstr((char *)last.body.data, "too many connections") != NULL);
     return status;
 }
 
 static void a_port_full_of_idle_connections_says_so_and_recovers(void **state)
 {
-    uint16_t ports[] = {world.port, world.admin};
+    uint16_t ports[] = {rig.port, rig.admin};
     for (int p = 0; p < 2; p++) {
         int idle[CONNECTIONS_MAX + 100]; /* more than libmicrohttpd takes */
         for (int i = 0; i < CONNECTIONS_MAX; i++) {
             idle[i] = raw_connect(ports[p]);
         }
         for (int i = 0; i < 5; i++) {
-            assert_int_equal(ask(ports[p]), 503);
+            assert_int_equal(liveness(ports[p]), 503);
         }
         for (int i = CONNECTIONS_MAX; i < CONNECTIONS_MAX + 100; i++) {
             idle[i] = raw_connect(ports[p]);
@@ -345,7 +300,7 @@ static void a_port_full_of_idle_connections_says_so_and_recovers(void **state)
         for (int i = 0; i < CONNECTIONS_MAX + 100; i++) {
             close(idle[i]);
         }
-        test_wait_until(ask(ports[p]) == 200);
+        test_wait_until(liveness(ports[p]) == 200);
     }
 }
 
@@ -357,7 +312,7 @@ static bool is_closed(uint16_t port)
 
 static void *end_while_it_stops(void *data)
 {
-    test_wait_until(is_closed(world.port));
+    test_wait_until(is_closed(rig.port));
     end_waiting();
     return NULL;
 }
@@ -365,21 +320,17 @@ static void *end_while_it_stops(void *data)
 /* What is left behind, the address sanitizer finds. */
 static void a_handler_that_outlives_its_deadline_and_the_server_leaves_nothing_behind(void **state)
 {
-    struct raw_answer a;
     pthread_t thread;
-    raw_call(world.port, "POST", SPEAK,
-             "Content-Type: application/json\r\nConnect-Timeout-Ms: 20\r\n", "{\"input\":\"wait\"}",
-             &a);
-    assert_int_equal(a.status, 504);
-    raw_free(&a);
-    assert_int_equal(pthread_create(&thread, NULL, end_while_it_stops, NULL), 0);
-    chassis_http_quiesce(world.http, 0);
-    chassis_http_stop(world.http);
-    world.http = NULL;
+    expect("POST", SPEAK, "Content-Type: application/json\r\nConnect-Timeout-Ms: 20\r\n",
+           "{\"input\":\"wait\"}", 504, NULL);
+    assert_ok(pthread_create(&thread, NULL, end_while_it_stops, NULL));
+    chassis_http_quiesce(rig.http, 0);
+    chassis_http_stop(rig.http);
+    rig.http = NULL;
     pthread_join(thread, NULL);
 }
 
-#define TEST_OF(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define TEST_OF(f) cmocka_unit_test_setup_teardown(f, setup, rig_stop)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
