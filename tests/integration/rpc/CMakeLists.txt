@@ -2,7 +2,7 @@ if(TARGET chassis_rpc)
     foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held rpc_tls rpc_certificates rpc_drain)
         string(REGEX REPLACE "^rpc_(.+)$" "\\1" file ${name})
         chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c rig.c DEPS rpc
-            LIBS draft_proto_wkt)
+            LIBS draft_proto_wkt test_http)
     endforeach()
     chassis_test(NAME rpc_silence KIND integration SOURCES silence_test.c tunnel.c rig.c DEPS rpc
         LIBS draft_proto_wkt)

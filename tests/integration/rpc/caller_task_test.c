@@ -2,135 +2,96 @@
  * that syncs. Calls go on meanwhile. */
 #include "rig.h"
 
+static struct rig rig;
+static struct result parked; /* shows where the queue is */
+static struct chassis_executor *queue, *blocking;
+
 struct slow {
     struct chassis_task start, task; /* on the queue; on the executor that blocks */
-    struct chassis_executor *ex;
-    pthread_mutex_t lock;
-    pthread_cond_t changed;
-    bool dispatched, running, done, may_end;
+    atomic_bool dispatched, running, done, may_end;
     bool caller_task;
 };
 
 static void run_slow(struct chassis_task *task)
 {
     struct slow *slow = chassis_container_of(task, struct slow, task);
-    pthread_mutex_lock(&slow->lock);
     slow->running = true;
-    pthread_cond_broadcast(&slow->changed);
-    while (!slow->may_end) {
-        pthread_cond_wait(&slow->changed, &slow->lock);
-    }
+    test_wait_until(slow->may_end);
     slow->done = true;
-    pthread_cond_broadcast(&slow->changed);
-    pthread_mutex_unlock(&slow->lock);
 }
 
 static void run_start(struct chassis_task *task)
 {
     struct slow *slow = chassis_container_of(task, struct slow, start);
-    chassis_dispatch(slow->ex, &slow->task);
-    pthread_mutex_lock(&slow->lock);
+    chassis_dispatch(blocking, &slow->task);
     slow->caller_task = chassis_os_caller_task_pending();
     slow->dispatched = true;
-    pthread_cond_broadcast(&slow->changed);
-    pthread_mutex_unlock(&slow->lock);
-}
-
-static void wait_for(struct slow *slow, const bool *what)
-{
-    pthread_mutex_lock(&slow->lock);
-    while (!*what) {
-        pthread_cond_wait(&slow->changed, &slow->lock);
-    }
-    pthread_mutex_unlock(&slow->lock);
 }
 
 static void slow_end(struct slow *slow)
 {
-    pthread_mutex_lock(&slow->lock);
     slow->may_end = true;
-    pthread_cond_broadcast(&slow->changed);
-    pthread_mutex_unlock(&slow->lock);
-    wait_for(slow, &slow->done);
+    test_wait_until(slow->done);
 }
 
 /* Something that blocks, dispatched by the queue's thread. Whether it was taken on as a caller-runs task. */
-static bool slow_start(struct slow *slow, struct chassis_executor *queue,
-                       struct chassis_executor *ex)
+static bool slow_start(struct slow *slow)
 {
-    memset(slow, 0, sizeof *slow);
-    pthread_mutex_init(&slow->lock, NULL);
-    pthread_cond_init(&slow->changed, NULL);
-    slow->start.run = run_start;
-    slow->task.run = run_slow;
-    slow->ex = ex;
+    *slow = (struct slow){.start.run = run_start, .task.run = run_slow};
     chassis_post(queue, &slow->start);
-    wait_for(slow, &slow->dispatched);
-    wait_for(slow, &slow->running);
+    test_wait_until(slow->dispatched);
+    test_wait_until(slow->running);
     return slow->caller_task;
 }
 
 /* Repeated until the executor was idle, as it is but for the moment of its start. */
-static void slow_start_as_caller_task(struct slow *slow, struct chassis_executor *queue,
-                                      struct chassis_executor *ex)
+static void slow_start_as_caller_task(struct slow *slow)
 {
-    while (!slow_start(slow, queue, ex)) {
+    while (!slow_start(slow)) {
         slow_end(slow);
     }
 }
 
-struct with {
-    struct rig rig;
-    struct result parked; /* shows where the queue is */
-    struct chassis_executor *queue, *ex;
-};
-
-static void with_start(struct with *w)
+static int setup(void **state)
 {
     const struct chassis_call_options options = {.timeout_ms = 600000};
-    rig_start(&w->rig, (struct chassis_server_options){.n_queues = 1});
-    result_init(&w->parked);
-    chassis_client_call_bytes(w->rig.client, "/draft.test.Probe/Park", chassis_view_str(""),
-                              &options, on_reply, &w->parked);
-    WAIT_UNTIL(probe_parked() == 1);
-    w->queue = probe_parked_on();
-    assert_int_equal(chassis_os_thread_start("slow", &w->ex), 0);
+    RIG_START(&rig, .n_queues = 1);
+    probe_park(rig.client, &options, &parked);
+    queue = probe_parked_on();
+    assert_ok(chassis_os_thread_start("slow", &blocking));
+    return 0;
 }
 
-static void with_stop(struct with *w)
+static int teardown(void **state)
 {
     probe_release();
-    result_wait(&w->parked);
-    assert_int_equal(w->parked.code, 0);
-    chassis_os_thread_stop(w->ex);
-    rig_stop(&w->rig);
+    assert_ok(result_wait(&parked));
+    chassis_os_thread_stop(blocking);
+    rig_stop(&rig);
+    return 0;
 }
 
-static void echo(struct with *w)
+static void echo(void)
 {
     struct result r;
     const struct chassis_call_options options = {.timeout_ms = 600000};
-    probe(w->rig.client, "Echo", "hello", &options, &r);
-    assert_int_equal(r.code, 0);
+    assert_ok(probe(rig.client, "Echo", "hello", &options, &r));
     assert_string_equal(r.first, "hello");
 }
 
 static void calls_are_answered_while_a_caller_task_keeps_the_thread(void **state)
 {
-    struct with w;
     struct slow slow;
-    with_start(&w);
     for (unsigned round = 0; round < 3; round++) {
-        slow_start_as_caller_task(&slow, w.queue, w.ex);
+        slow_start_as_caller_task(&slow);
         for (unsigned i = 0; i < 20; i++) {
-            echo(&w); /* for ever, if nobody stood in: client and server share the queue */
+            echo(); /* for ever, if nobody stood in: client and server share the queue */
         }
         slow_end(&slow);
         for (unsigned i = 0; i < 20; i++) {
-            echo(&w);
+            echo();
         }
     }
-    with_stop(&w);
 }
 
 struct releaser {
@@ -140,45 +101,41 @@ struct releaser {
 
 static void run_release(struct chassis_task *task)
 {
-    atomic_store(&chassis_container_of(task, struct releaser, task)->ran, true);
+    chassis_container_of(task, struct releaser, task)->ran = true;
 }
 
 static void what_is_posted_to_the_queue_meanwhile_is_run(void **state)
 {
-    struct with w;
     struct slow slow;
     struct releaser r = {.task.run = run_release};
-    with_start(&w);
-    slow_start_as_caller_task(&slow, w.queue, w.ex);
-    chassis_post(w.queue, &r.task);
-    WAIT_UNTIL(atomic_load(&r.ran));
+    slow_start_as_caller_task(&slow);
+    chassis_post(queue, &r.task);
+    test_wait_until(r.ran);
     slow_end(&slow);
-    with_stop(&w);
 }
 
 static void without_a_backup_poller_there_are_no_more_caller_tasks(void **state)
 {
-    struct with w;
     struct slow slow;
-    with_start(&w);
     chassis_fault_arm("rpc.backup_poller", 1);
-    slow_start_as_caller_task(&slow, w.queue, w.ex); /* this one was taken on before */
+    slow_start_as_caller_task(&slow); /* this one was taken on before */
     slow_end(&slow);
     assert_true(chassis_fault_disarm());
     for (unsigned i = 0; i < 20; i++) {
-        assert_false(slow_start(&slow, w.queue, w.ex));
-        echo(&w);
+        assert_false(slow_start(&slow));
+        echo();
         slow_end(&slow);
     }
-    with_stop(&w);
 }
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(calls_are_answered_while_a_caller_task_keeps_the_thread),
-        cmocka_unit_test(what_is_posted_to_the_queue_meanwhile_is_run),
-        cmocka_unit_test(without_a_backup_poller_there_are_no_more_caller_tasks),
+        TEST(calls_are_answered_while_a_caller_task_keeps_the_thread),
+        TEST(what_is_posted_to_the_queue_meanwhile_is_run),
+        TEST(without_a_backup_poller_there_are_no_more_caller_tasks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

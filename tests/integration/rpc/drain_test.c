@@ -1,9 +1,7 @@
 /* A server that goes while it is being called: what it did not run is run by another. */
 #include "rig.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
-#include <sys/socket.h>
+#include "lib/system.h"
 
 /* A chain of calls, each started by the reply to the one before. */
 struct chain {
@@ -34,7 +32,7 @@ static void chain_reply(const struct chassis_reply *reply, void *data)
 {
     struct chain *chain = data;
     struct load *load = chain->load;
-    atomic_fetch_add(&chain->done, 1);
+    chain->done++;
     pthread_mutex_lock(&load->lock);
     bool failed = reply->code != 0 && (!load->may_be_unavailable || is_broken_off(reply));
     if (failed && load->text[0] == '\0') {
@@ -42,8 +40,8 @@ static void chain_reply(const struct chassis_reply *reply, void *data)
                  reply->text);
     }
     pthread_mutex_unlock(&load->lock);
-    if (atomic_load(&load->stop)) {
-        atomic_fetch_sub(&load->running, 1);
+    if (load->stop) {
+        load->running--;
     } else {
         chain_call(chain);
     }
@@ -51,7 +49,7 @@ static void chain_reply(const struct chassis_reply *reply, void *data)
 
 static void chain_call(struct chain *chain)
 {
-    chassis_client_call_bytes(chain->load->client, "/draft.test.Probe/Echo", chassis_view_str("x"),
+    chassis_client_call_bytes(chain->load->client, "/draft.test.Probe/Echo", V("x"),
                               &chain->load->options, chain_reply, chain);
 }
 
@@ -61,7 +59,7 @@ static void load_start(struct load *load, struct chassis_client *client, bool id
     load->client = client;
     load->options.idempotent = idempotent;
     pthread_mutex_init(&load->lock, NULL);
-    atomic_store(&load->running, CHAINS);
+    load->running = CHAINS;
     for (unsigned i = 0; i < CHAINS; i++) {
         load->chains[i].load = load;
         chain_call(&load->chains[i]);
@@ -73,17 +71,17 @@ static void load_passes(struct load *load, unsigned n)
 {
     unsigned from[CHAINS];
     for (unsigned i = 0; i < CHAINS; i++) {
-        from[i] = atomic_load(&load->chains[i].done);
+        from[i] = load->chains[i].done;
     }
     for (unsigned i = 0; i < CHAINS; i++) {
-        test_wait_until(atomic_load(&load->chains[i].done) - from[i] >= n);
+        test_wait_until(load->chains[i].done - from[i] >= n);
     }
 }
 
 static void load_stop(struct load *load)
 {
-    atomic_store(&load->stop, true);
-    test_wait_until(atomic_load(&load->running) == 0);
+    load->stop = true;
+    test_wait_until(load->running == 0);
     assert_string_equal(load->text, "");
 }
 
@@ -91,15 +89,13 @@ static void drain_under_load(bool idempotent, bool told)
 {
     enum { ROUNDS = 20 };
     struct rig stays;
-    rig_start(&stays, (struct chassis_server_options){0});
+    RIG_START(&stays);
     for (unsigned round = 0; round < ROUNDS; round++) {
         struct rig goes;
         struct load load;
-        char target[160];
-        rig_start(&goes, (struct chassis_server_options){0});
-        snprintf(target, sizeof target, "%s,%s", goes.address, stays.address);
-        struct chassis_client *client =
-            rig_client(&goes, (struct chassis_client_options){.target = target, .attempts_max = 5});
+        RIG_START(&goes);
+        const char *target = test_printf("%s,%s", goes.address, stays.address);
+        struct chassis_client *client = RIG_CLIENT(&goes, .target = target, .attempts_max = 5);
         load_start(&load, client, idempotent);
         load_passes(&load, 5 + round);
         if (told) {
@@ -133,9 +129,8 @@ static void no_call_is_cancelled_by_a_server_that_goes(void **state)
     for (unsigned round = 0; round < ROUNDS; round++) {
         struct rig goes;
         struct load load;
-        rig_start(&goes, (struct chassis_server_options){0});
-        struct chassis_client *client =
-            rig_client(&goes, (struct chassis_client_options){.attempts_max = 1});
+        RIG_START(&goes);
+        struct chassis_client *client = RIG_CLIENT(&goes, .attempts_max = 1);
         load_start(&load, client, false);
         load.may_be_unavailable = true;
         load_passes(&load, 5 + round);
@@ -184,7 +179,7 @@ static void peer_serve(struct peer *p, int fd)
         open = len <= sizeof body && read_all(fd, body, len);
         if (open && head[3] == 1) {
             goaway[12] = (uint8_t)p->last_seen;
-            atomic_fetch_add(&p->calls, 1);
+            p->calls++;
             open = send(fd, goaway, sizeof goaway, 0) < 0;
         }
     }
@@ -206,16 +201,10 @@ static void *peer_main(void *arg)
 
 static void peer_start(struct peer *p, uint32_t last_seen)
 {
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof at;
-    memset(p, 0, sizeof *p);
-    p->last_seen = last_seen;
-    p->listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(bind(p->listener, (struct sockaddr *)&at, len), 0);
-    assert_int_equal(listen(p->listener, 8), 0);
-    assert_int_equal(getsockname(p->listener, (struct sockaddr *)&at, &len), 0);
+    struct sockaddr_in at;
+    *p = (struct peer){.last_seen = last_seen, .listener = test_listen(8, &at)};
     snprintf(p->address, sizeof p->address, "127.0.0.1:%u", ntohs(at.sin_port));
-    assert_int_equal(pthread_create(&p->thread, NULL, peer_main, p), 0);
+    assert_ok(pthread_create(&p->thread, NULL, peer_main, p));
 }
 
 static void peer_stop(struct peer *p)
@@ -230,15 +219,13 @@ static void call_by_way_of(uint32_t last_seen, struct result *ret)
 {
     struct rig rig;
     struct peer peer;
-    char target[160];
-    rig_start(&rig, (struct chassis_server_options){0});
+    RIG_START(&rig);
     peer_start(&peer, last_seen);
-    snprintf(target, sizeof target, "%s,%s", peer.address, rig.address);
-    struct chassis_client *client =
-        rig_client(&rig, (struct chassis_client_options){.target = target});
+    const char *target = test_printf("%s,%s", peer.address, rig.address);
+    struct chassis_client *client = RIG_CLIENT(&rig, .target = target);
     probe(client, "Echo", "once", NULL, ret);
-    assert_int_equal(atomic_load(&peer.calls), 1);
-    assert_int_equal(atomic_load(&probe_calls), ret->code == 0 ? 1 : 0);
+    assert_int_equal(peer.calls, 1);
+    assert_int_equal(probe_calls, ret->code == 0 ? 1 : 0);
     chassis_client_free(client);
     peer_stop(&peer);
     rig_stop(&rig);

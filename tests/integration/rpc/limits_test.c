@@ -1,242 +1,166 @@
 /* What the server refuses, drops and ends by itself. */
-#include "base/fault.h"
-#include "rig.h"
+#include "fixture.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
-#include <netinet/in.h>
 #include <sys/socket.h>
+
+#include "lib/raw_http.h"
+
+static struct result r; /* of the latest call */
 
 static void a_peer_listener_serves_peers_only(void **state)
 {
     const struct chassis_listener_options listeners[] = {
         {.address = "127.0.0.1:0"}, {.address = "127.0.0.1:0", .peer_only = true}};
-    struct rig rig;
-    struct result r;
     struct chassis_buf secret = {0};
-    char dir[256], path[300], address[64];
-    snprintf(path, sizeof path, "%s/secret", test_tmpdir(dir));
-    assert_int_equal(chassis_auth_secret_open(path, true, &secret, NULL), 0);
-    rig_start(&rig, (struct chassis_server_options){.listeners = listeners,
-                                                    .n_listeners = 2,
-                                                    .cluster_secret = chassis_buf_view(&secret)});
-    snprintf(address, sizeof address, "127.0.0.1:%u", chassis_server_port(rig.server, 1));
-    struct chassis_client *stranger =
-        rig_client(&rig, (struct chassis_client_options){.target = address});
-    struct chassis_client *member = rig_client(
-        &rig, (struct chassis_client_options){.target = address, .cluster_secret_file = path});
-    probe(member, "Peer", "from a node", NULL, &r);
-    assert_int_equal(r.code, 0);
+    char *path = test_path("secret");
+    assert_ok(chassis_auth_secret_open(path, true, &secret, NULL));
+    RIG_START(&rig, .listeners = listeners, .n_listeners = 2,
+              .cluster_secret = chassis_buf_view(&secret));
+    char *address = test_printf("127.0.0.1:%u", chassis_server_port(rig.server, 1));
+    struct chassis_client *stranger = RIG_CLIENT(&rig, .target = address);
+    struct chassis_client *member =
+        RIG_CLIENT(&rig, .target = address, .cluster_secret_file = path);
+    assert_ok(probe(member, "Peer", "from a node", NULL, &r));
     assert_string_equal(r.first, "from a node");
-    probe(member, "Echo", "", NULL, &r); /* whoever asks: it is not there */
-    assert_int_equal(r.code, CHASSIS_UNIMPLEMENTED);
-    probe(stranger, "Peer", "", NULL, &r);
-    assert_int_equal(r.code, CHASSIS_UNAUTHENTICATED);
-    assert_int_equal(atomic_load(&probe_calls), 1);
-    probe(rig.client, "Echo", "", NULL, &r);
-    assert_int_equal(r.code, 0);
+    /* whoever asks: it is not there */
+    assert_int_equal(probe(member, "Echo", "", NULL, &r), CHASSIS_UNIMPLEMENTED);
+    assert_int_equal(probe(stranger, "Peer", "", NULL, &r), CHASSIS_UNAUTHENTICATED);
+    assert_int_equal(probe_calls, 1);
+    assert_ok(probe(rig.client, "Echo", "", NULL, &r));
     chassis_client_free(stranger);
     chassis_client_free(member);
     chassis_buf_fini(&secret);
     rig_stop(&rig);
-    test_rmtree(dir);
-}
-
-static void park(struct chassis_client *client, const char *request, struct result *r)
-{
-    result_init(r);
-    chassis_client_call_bytes(client, "/draft.test.Probe/Park", chassis_view_str(request), NULL,
-                              on_reply, r);
 }
 
 static void request_bytes_in_flight_are_limited(void **state)
 {
-    struct rig rig;
-    struct result r, waits[3];
-    char request[301];
-    memset(request, 'x', 300);
-    request[300] = '\0';
-    rig_start(&rig, (struct chassis_server_options){.call_bytes_max = 1000});
+    struct result waits[3];
+    const char *request = test_repeat("x", 300);
+    RIG_START(&rig, .call_bytes_max = 1000);
     for (unsigned i = 0; i < 3; i++) {
-        park(rig.client, request, &waits[i]);
+        probe_start(rig.client, "Park", request, NULL, &waits[i]);
     }
     test_wait_until(probe_parked() == 3);
-    probe(rig.client, "Echo", request, NULL, &r);
-    assert_int_equal(r.code, CHASSIS_RESOURCE_EXHAUSTED);
-    assert_non_null(strstr(r.text, "the limit of 1000 bytes"));
-    probe(rig.client, "Echo", "small enough", NULL, &r);
-    assert_int_equal(r.code, 0);
+    assert_int_equal(probe(rig.client, "Echo", request, NULL, &r), CHASSIS_RESOURCE_EXHAUSTED);
+    assert_contains(r.text, "the limit of 1000 bytes");
+    assert_ok(probe(rig.client, "Echo", "small enough", NULL, &r));
     probe_release();
     for (unsigned i = 0; i < 3; i++) {
-        result_wait(&waits[i]);
-        assert_int_equal(waits[i].code, 0);
+        assert_ok(result_wait(&waits[i]));
     }
     test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
-    probe(rig.client, "Echo", request, NULL, &r); /* the permits came back, all of them */
-    assert_int_equal(r.code, 0);
-    rig_stop(&rig);
+    /* the permits came back, all of them */
+    assert_ok(probe(rig.client, "Echo", request, NULL, &r));
 }
 
 static void calls_in_flight_are_limited_and_permits_come_back(void **state)
 {
-    struct rig rig;
-    struct result r, wait;
-    rig_start(&rig, (struct chassis_server_options){.calls_max = 1});
+    struct result wait;
+    RIG_START(&rig, .calls_max = 1);
     for (unsigned i = 0; i < 20; i++) { /* refused calls keep no permit */
-        park(rig.client, "", &wait);
-        test_wait_until(probe_parked() == 1);
-        probe(rig.client, "Echo", "", NULL, &r);
-        assert_int_equal(r.code, CHASSIS_RESOURCE_EXHAUSTED);
-        assert_non_null(strstr(r.text, "1 calls are in flight"));
+        probe_park(rig.client, NULL, &wait);
+        assert_int_equal(probe(rig.client, "Echo", "", NULL, &r), CHASSIS_RESOURCE_EXHAUSTED);
+        assert_contains(r.text, "1 calls are in flight");
         probe_release();
-        result_wait(&wait);
-        assert_int_equal(wait.code, 0);
+        assert_ok(result_wait(&wait));
         test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
     }
-    rig_stop(&rig);
-}
-
-/* Open a stream to a method of one request, send none. */
-static struct chassis_client_stream *open_silent(struct rig *rig, const char *path,
-                                                 struct result *r)
-{
-    struct chassis_client_stream *stream;
-    result_init(r);
-    assert_int_equal(
-        chassis_stream_open_path(rig->client, path, NULL, &result_stream, r, &stream, NULL), 0);
-    return stream;
 }
 
 static void a_call_without_its_request_runs_nothing_and_leaves_nothing(void **state)
 {
     static const char *const paths[] = {"/draft.test.Probe/Rare", "/draft.test.Probe/Flood"};
-    struct rig rig;
-    struct result r;
-    rig_start(&rig, (struct chassis_server_options){0});
     for (unsigned i = 0; i < 2; i++) {
-        struct chassis_client_stream *stream = open_silent(&rig, paths[i], &r);
+        struct chassis_client_stream *stream = probe_open(rig.client, paths[i], NULL, &r);
         test_wait_until(chassis_server_calls_in_flight(rig.server) == 1);
         chassis_stream_cancel(stream);
-        result_wait(&r);
-        assert_int_equal(r.code, CHASSIS_CANCELLED);
+        assert_int_equal(result_wait(&r), CHASSIS_CANCELLED);
         test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
-        stream = open_silent(&rig, paths[i], &r);
+        stream = probe_open(rig.client, paths[i], NULL, &r);
         chassis_stream_half_close(stream);
-        result_wait(&r);
-        assert_int_equal(r.code, CHASSIS_UNIMPLEMENTED);
-        assert_non_null(strstr(r.text, "carries no request message"));
+        assert_int_equal(result_wait(&r), CHASSIS_UNIMPLEMENTED);
+        assert_contains(r.text, "carries no request message");
         test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
     }
-    assert_int_equal(atomic_load(&probe_calls), 0);
+    assert_int_equal(probe_calls, 0);
     assert_int_equal(probe_parked(), 0);
-    rig_stop(&rig);
 }
 
 static void a_rare_method_is_served_like_any_other(void **state)
 {
     const struct chassis_call_options short_time = {.timeout_ms = 100};
-    struct rig rig;
-    struct result r;
-    char *big = malloc(20001);
-    memset(big, 'x', 20000);
-    big[20000] = '\0';
-    rig_start(&rig, (struct chassis_server_options){.message_bytes_max = 10000});
-    probe(rig.client, "Rare", big, NULL, &r);
-    assert_int_equal(r.code, CHASSIS_RESOURCE_EXHAUSTED);
-    assert_non_null(strstr(r.text, "10000"));
+    char *big = test_repeat("x", 20000);
+    RIG_START(&rig, .message_bytes_max = 10000);
+    assert_int_equal(probe(rig.client, "Rare", big, NULL, &r), CHASSIS_RESOURCE_EXHAUSTED);
+    assert_contains(r.text, "10000");
     test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
-    assert_int_equal(atomic_load(&probe_calls), 0);
-    probe(rig.client, "Rare", "", &short_time, &r);
-    assert_int_equal(r.code, CHASSIS_DEADLINE_EXCEEDED);
-    test_wait_until(atomic_load(&probe_cancels) == 1);
+    assert_int_equal(probe_calls, 0);
+    assert_int_equal(probe(rig.client, "Rare", "", &short_time, &r), CHASSIS_DEADLINE_EXCEEDED);
+    test_wait_until(probe_cancels == 1);
     probe_release();
     test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
-    result_init(&r);
-    chassis_client_call_bytes(rig.client, "/draft.test.Probe/Rare", chassis_view_str("x"), NULL,
-                              on_reply, &r);
+    probe_start(rig.client, "Rare", "x", NULL, &r);
     test_wait_until(probe_parked() == 1);
     probe_release();
-    result_wait(&r);
-    assert_int_equal(r.code, 0);
-    free(big);
-    rig_stop(&rig);
+    assert_ok(result_wait(&r));
 }
 
 static void streams_of_a_connection_are_limited(void **state)
 {
     const struct chassis_call_options short_time = {.timeout_ms = 200};
-    struct rig rig;
-    struct result r, waits[2];
-    rig_start(&rig, (struct chassis_server_options){.streams_max = 2});
-    probe(rig.client, "Echo", "", NULL, &r); /* the limit is known to the client from here on */
-    assert_int_equal(r.code, 0);
-    park(rig.client, "", &waits[0]);
-    park(rig.client, "", &waits[1]);
+    struct result waits[2];
+    RIG_START(&rig, .streams_max = 2);
+    /* the limit is known to the client from here on */
+    assert_ok(probe(rig.client, "Echo", "", NULL, &r));
+    probe_start(rig.client, "Park", "", NULL, &waits[0]);
+    probe_start(rig.client, "Park", "", NULL, &waits[1]);
     test_wait_until(probe_parked() == 2);
-    probe(rig.client, "Echo", "", &short_time, &r); /* waits for a place on the connection */
-    assert_int_equal(r.code, CHASSIS_DEADLINE_EXCEEDED);
-    assert_int_equal(atomic_load(&probe_calls), 3);
+    /* waits for a place on the connection */
+    assert_int_equal(probe(rig.client, "Echo", "", &short_time, &r), CHASSIS_DEADLINE_EXCEEDED);
+    assert_int_equal(probe_calls, 3);
     probe_release();
     result_wait(&waits[0]);
     result_wait(&waits[1]);
-    probe(rig.client, "Echo", "", NULL, &r);
-    assert_int_equal(r.code, 0);
-    rig_stop(&rig);
+    assert_ok(probe(rig.client, "Echo", "", NULL, &r));
 }
 
 static void metadata_is_limited(void **state)
 {
-    char value[3001];
+    char *value = test_repeat("v", 3000);
     const struct chassis_metadata md = {"x-probe", value};
     const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-    struct rig rig;
-    struct result r, parked;
-    memset(value, 'v', 3000);
-    value[3000] = '\0';
-    rig_start(&rig, (struct chassis_server_options){.metadata_bytes_max = 2000});
-    park(rig.client, "", &parked);
-    test_wait_until(probe_parked() == 1);
-    probe(rig.client, "Echo", "", &options, &r);
-    assert_int_equal(r.code, CHASSIS_RESOURCE_EXHAUSTED);
-    assert_non_null(strstr(r.text, "limit of this server is 2000"));
-    assert_int_equal(atomic_load(&probe_calls), 1);
+    struct result parked;
+    RIG_START(&rig, .metadata_bytes_max = 2000);
+    probe_park(rig.client, NULL, &parked);
+    assert_int_equal(probe(rig.client, "Echo", "", &options, &r), CHASSIS_RESOURCE_EXHAUSTED);
+    assert_contains(r.text, "limit of this server is 2000");
+    assert_int_equal(probe_calls, 1);
     value[1000] = '\0';
-    probe(rig.client, "Echo", "", &options, &r);
-    assert_int_equal(r.code, 0);
+    assert_ok(probe(rig.client, "Echo", "", &options, &r));
     probe_release();
-    result_wait(&parked);
-    assert_int_equal(parked.code, 0);
-    rig_stop(&rig);
+    assert_ok(result_wait(&parked));
 }
 
 static void metadata_beyond_the_usual_limit_is_not_sent(void **state)
 {
-    static char value[16385];
-    const struct chassis_metadata md = {"x-probe", value};
+    const struct chassis_metadata md = {"x-probe", test_repeat("v", 16384)};
     const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-    struct rig rig;
-    struct result r, parked;
+    struct result parked;
     struct chassis_client_stream *s = NULL;
     struct chassis_error err = {0};
-    memset(value, 'v', sizeof value - 1);
-    rig_start(&rig, (struct chassis_server_options){0});
-    result_init(&parked);
-    chassis_client_call_bytes(rig.client, "/draft.test.Probe/Park", chassis_view_str(""), NULL,
-                              on_reply, &parked);
-    test_wait_until(probe_parked() == 1);
+    probe_park(rig.client, NULL, &parked);
     for (int i = 0; i < 10; i++) {
-        probe(rig.client, "Echo", "", &options, &r);
-        assert_int_equal(r.code, CHASSIS_RESOURCE_EXHAUSTED);
-        assert_non_null(strstr(r.text, "the limit is 16384"));
+        assert_int_equal(probe(rig.client, "Echo", "", &options, &r), CHASSIS_RESOURCE_EXHAUSTED);
+        assert_contains(r.text, "the limit is 16384");
     }
     assert_int_equal(chassis_stream_open_path(rig.client, "/draft.test.Probe/Chat", &options,
                                               &result_stream, &r, &s, &err),
                      CHASSIS_RESOURCE_EXHAUSTED);
-    assert_int_equal(atomic_load(&probe_calls), 1);
+    assert_int_equal(probe_calls, 1);
     probe_release(); /* calls beside it keep their connection */
-    result_wait(&parked);
-    assert_int_equal(parked.code, 0);
-    rig_stop(&rig);
+    assert_ok(result_wait(&parked));
 }
 
 /* What goes before the `len` bytes of a value. */
@@ -258,41 +182,27 @@ static size_t literal(uint8_t *out, const char *key, size_t len)
 /* A client that does not look at its metadata, as others do not. */
 static void sixty_kilobytes_of_metadata_cost_no_other_call(void **state)
 {
-    static char value[60001];
-    const struct chassis_metadata md = {"x-probe", value};
+    const struct chassis_metadata md = {"x-probe", test_repeat("v", 60000)};
     const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-    struct rig rig;
-    struct result r, parked;
-    memset(value, 'v', sizeof value - 1);
-    rig_start(&rig, (struct chassis_server_options){0});
-    park(rig.client, "", &parked);
-    test_wait_until(probe_parked() == 1);
+    struct result parked;
+    probe_park(rig.client, NULL, &parked);
     chassis_fault_arm("rpc.client.metadata", 1);
     probe(rig.client, "Echo", "", &options, &r);
     assert_true(chassis_fault_disarm());
     assert_int_equal(r.code, CHASSIS_RESOURCE_EXHAUSTED);
-    assert_non_null(strstr(r.text, "limit of this server is 16384"));
+    assert_contains(r.text, "limit of this server is 16384");
     assert_false(parked.done);
     probe_release();
-    result_wait(&parked);
-    assert_int_equal(parked.code, 0);
-    rig_stop(&rig);
+    assert_ok(result_wait(&parked));
 }
 
 /* The answer carries what the request did. */
 static void answers_may_have_as_much_metadata_as_requests(void **state)
 {
-    static char value[12001];
-    const struct chassis_metadata md = {"x-probe", value};
+    const struct chassis_metadata md = {"x-probe", test_repeat("v", 12000)};
     const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-    struct rig rig;
-    struct result r;
-    memset(value, 'v', sizeof value - 1);
-    rig_start(&rig, (struct chassis_server_options){0});
-    probe(rig.client, "Echo", "x", &options, &r);
-    assert_int_equal(r.code, 0);
-    assert_int_equal(atomic_load(&probe_calls), 1);
-    rig_stop(&rig);
+    assert_ok(probe(rig.client, "Echo", "x", &options, &r));
+    assert_int_equal(probe_calls, 1);
 }
 
 /* gRPC 1.51 ends the connection of whom sends more than it reads. Others do not notice. */
@@ -302,20 +212,13 @@ static void boundless_metadata_costs_its_own_connection(void **state)
     static const uint8_t begin[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0";
     static uint8_t block[VALUE + 64];
     uint8_t answer[4096];
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    struct rig rig;
     struct result parked;
-    rig_start(&rig, (struct chassis_server_options){.metadata_bytes_max = 2000});
-    result_init(&parked);
-    chassis_client_call_bytes(rig.client, "/draft.test.Probe/Park", chassis_view_str(""), NULL,
-                              on_reply, &parked);
-    test_wait_until(probe_parked() == 1);
+    RIG_START(&rig, .metadata_bytes_max = 2000);
+    probe_park(rig.client, NULL, &parked);
     size_t len = literal(block, "x-long", VALUE);
     memset(block + len, 'v', VALUE);
     len += VALUE;
-    at.sin_port = htons(chassis_server_port(rig.server, 0));
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(connect(fd, (struct sockaddr *)&at, sizeof at), 0);
+    int fd = raw_connect(chassis_server_port(rig.server, 0));
     assert_true(send(fd, begin, sizeof begin - 1, 0) > 0);
     assert_true(recv(fd, answer, sizeof answer, 0) > 0); /* its settings */
     for (size_t i = 0; i < len; i += FRAME) {            /* HEADERS, then CONTINUATION */
@@ -333,10 +236,8 @@ static void boundless_metadata_costs_its_own_connection(void **state)
     close(fd);
     assert_false(parked.done);
     probe_release();
-    result_wait(&parked);
-    assert_int_equal(parked.code, 0);
-    assert_int_equal(atomic_load(&probe_calls), 1);
-    rig_stop(&rig);
+    assert_ok(result_wait(&parked));
+    assert_int_equal(probe_calls, 1);
 }
 
 /* ---- a client written by hand, which falls silent ---- */
@@ -358,8 +259,7 @@ static size_t frame(uint8_t *out, uint8_t type, uint8_t flags, uint8_t stream, c
 #define EARLY "\x04\x17/draft.test.Probe/Early"
 #define FLOOD "\x04\x17/draft.test.Probe/Flood"
 
-static int raw_client(unsigned port, const char *path, const void *message, size_t message_len,
-                      bool whole)
+static int raw_client(const char *path, const void *message, size_t message_len, bool whole)
 {
     static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     static const char headers[] = "\x83\x86"  /* :method POST, :scheme http */
@@ -378,27 +278,24 @@ static int raw_client(unsigned port, const char *path, const void *message, size
     if (message_len != 0) {
         n += frame(out + n, 0, whole, 1, message, message_len);
     }
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
-    to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    assert_int_equal(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
+    int fd = raw_connect(chassis_server_port(rig.server, 0));
     assert_int_equal(write(fd, out, n), (ssize_t)n);
     return fd;
 }
 
-static int silent_client(unsigned port, const char *path)
+static int silent_client(const char *path)
 {
-    return raw_client(port, path, (const uint8_t[5]){0}, 5, true);
+    return raw_client(path, (const uint8_t[5]){0}, 5, true);
 }
 
 /* The status of a call without a message, as gRPC writes it. */
-static int status_without_message(unsigned port, const char *path)
+static int status_without_message(const char *path)
 {
     static const char key[] = "grpc-status";
     char answer[8192] = "";
     const char *found = NULL;
     size_t n = 0;
-    int fd = raw_client(port, path, NULL, 0, true);
+    int fd = raw_client(path, NULL, 0, true);
     while (found == NULL || found + sizeof key + 2 > answer + n) {
         ssize_t got = recv(fd, answer + n, sizeof answer - n - 1, 0);
         assert_true(got > 0);
@@ -412,56 +309,47 @@ static int status_without_message(unsigned port, const char *path)
 /* https://github.com/grpc/grpc/blob/master/doc/statuscodes.md: "request cardinality violation" */
 static void a_call_without_its_message_is_unimplemented(void **state)
 {
-    struct rig rig;
-    rig_start(&rig, (struct chassis_server_options){0});
-    unsigned port = chassis_server_port(rig.server, 0);
-    assert_int_equal(status_without_message(port, PARK), 12);
-    assert_int_equal(status_without_message(port, FLOOD), 12);
-    rig_stop(&rig);
+    assert_int_equal(status_without_message(PARK), 12);
+    assert_int_equal(status_without_message(FLOOD), 12);
 }
 
-static bool answer_has(const char *answer, size_t n, const char *text)
+static char heard[8192];
+
+/* Reads into `heard` until it contains `text`. Returns the number of bytes. */
+static size_t hear(int fd, const char *text)
 {
-    return memmem(answer, n, text, strlen(text)) != NULL;
+    size_t n = 0;
+    while (memmem(heard, n, text, strlen(text)) == NULL) {
+        ssize_t got = recv(fd, heard + n, sizeof heard - n, 0);
+        assert_true(got > 0);
+        n += (size_t)got;
+    }
+    return n;
 }
 
 /* "Early" sends its headers and waits; with a request that is not empty it sends 10,000 letters. */
 static void headers_leave_before_messages_and_those_are_compressed(void **state)
 {
-    struct rig rig;
-    char answer[8192];
-    size_t n = 0;
-    rig_start(&rig, (struct chassis_server_options){0});
-    unsigned port = chassis_server_port(rig.server, 0);
-    int fd = silent_client(port, EARLY);
-    while (!answer_has(answer, n, "x-early")) {
-        ssize_t got = recv(fd, answer + n, sizeof answer - n, 0);
-        assert_true(got > 0);
-        n += (size_t)got;
-    }
+    int fd = silent_client(EARLY);
+    hear(fd, "x-early");
     assert_int_equal(probe_parked(), 1);
     probe_release();
     close(fd);
-    fd = raw_client(port, EARLY, "\0\0\0\0\1x", 6, true);
-    for (n = 0; !answer_has(answer, n, "grpc-status");) {
-        ssize_t got = recv(fd, answer + n, sizeof answer - n, 0);
-        assert_true(got > 0);
-        n += (size_t)got;
-    }
-    assert_true(answer_has(answer, n, "grpc-encoding\4gzip"));
+    fd = raw_client(EARLY, "\0\0\0\0\1x", 6, true);
+    size_t n = hear(fd, "grpc-status");
+    assert_non_null(memmem(heard, n, "grpc-encoding\4gzip", 18));
     close(fd);
-    rig_stop(&rig);
 }
 
 /* A call of Park that sends 0.9 of the 4 MiB it promises. */
-static int half_sent(unsigned port)
+static int half_sent(void)
 {
     enum { PIECE = 0x4000, PIECES = 55 };
     static const uint8_t message[5] = {0, 0, 0x3f, 0xff, 0xff};
     static const uint8_t settings_ack[9] = {0, 0, 0, 4, 1};
     static const uint8_t piece[9 + PIECE] = {0, PIECE >> 8, 0, 0, 0, 0, 0, 0, 1};
     uint8_t settings[64];
-    int fd = raw_client(port, PARK, message, sizeof message, false);
+    int fd = raw_client(PARK, message, sizeof message, false);
     assert_true(recv(fd, settings, sizeof settings, MSG_PEEK) > 0);
     assert_int_equal(send(fd, settings_ack, sizeof settings_ack, 0), sizeof settings_ack);
     for (int i = 0; i < PIECES && send(fd, piece, sizeof piece, MSG_NOSIGNAL) > 0; i++) {
@@ -481,13 +369,11 @@ static bool is_reset(int fd)
 static void requests_that_never_become_whole_have_a_limit(void **state)
 {
     enum { CLIENTS = 40, MAX = 16 << 20 };
-    struct rig rig;
-    struct result r;
     int fds[CLIENTS];
     unsigned reset = 0;
-    rig_start(&rig, (struct chassis_server_options){.partial_bytes_max = MAX});
+    RIG_START(&rig, .partial_bytes_max = MAX);
     for (unsigned i = 0; i < CLIENTS; i++) {
-        fds[i] = half_sent(chassis_server_port(rig.server, 0));
+        fds[i] = half_sent();
     }
     for (int tries = 0; tries < 10000 && reset < CLIENTS / 2; tries++) {
         reset = 0;
@@ -500,21 +386,16 @@ static void requests_that_never_become_whole_have_a_limit(void **state)
     for (unsigned i = 0; i < CLIENTS; i++) {
         close(fds[i]);
     }
-    probe(rig.client, "Echo", "x", NULL, &r);
-    assert_int_equal(r.code, 0);
-    rig_stop(&rig);
+    assert_ok(probe(rig.client, "Echo", "x", NULL, &r));
 }
 
 static void a_port_outlives_an_error_of_accept(void **state)
 {
-    struct rig rig;
-    rig_start(&rig, (struct chassis_server_options){0});
     chassis_fault_arm("socket.accept", 1);
-    int fd = silent_client(chassis_server_port(rig.server, 0), "\x04\x02/x");
+    int fd = silent_client("\x04\x02/x");
     assert_int_equal(poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 10000), 1);
     assert_true(chassis_fault_disarm());
     close(fd);
-    rig_stop(&rig);
 }
 
 static void those_who_do_not_read_share_memory_and_go_first(void **state)
@@ -524,18 +405,14 @@ static void those_who_do_not_read_share_memory_and_go_first(void **state)
         MAX = 4 << 20,
         BESIDE = 128 << 10 /* of a call: gRPC's own, and sockets */
     };
-    struct rig rig;
-    struct result r;
     int fds[CLIENTS];
-    char *big = malloc((1 << 20) + 1);
-    memset(big, 'x', 1 << 20);
-    big[1 << 20] = '\0';
-    rig_start(&rig, (struct chassis_server_options){.call_bytes_max = MAX});
+    char *big = test_repeat("x", 1 << 20);
+    RIG_START(&rig, .call_bytes_max = MAX);
     for (unsigned i = 0; i < CLIENTS; i++) {
-        fds[i] = silent_client(chassis_server_port(rig.server, 0), FLOOD);
+        fds[i] = silent_client(FLOOD);
         test_wait_until(chassis_server_calls_in_flight(rig.server) == i + 1);
     }
-    assert_true(atomic_load(&probe_sent) < (MAX + CLIENTS * BESIDE) / 1024);
+    assert_true(probe_sent < (MAX + CLIENTS * BESIDE) / 1024);
     do { /* one who does read needs room: those who have stood for a second make it */
         probe(rig.client, "Echo", big, NULL, &r);
         assert_true(r.code == 0 || r.code == CHASSIS_RESOURCE_EXHAUSTED);
@@ -545,102 +422,66 @@ static void those_who_do_not_read_share_memory_and_go_first(void **state)
     for (unsigned i = 0; i < CLIENTS; i++) {
         close(fds[i]);
     }
-    free(big);
-    rig_stop(&rig);
 }
 
 static void a_client_that_stops_answering_is_dropped(void **state)
 {
-    struct rig rig;
     char bytes[512];
     ssize_t n;
-    rig_start(&rig,
-              (struct chassis_server_options){.keepalive_ms = 100, .keepalive_timeout_ms = 100});
-    int fd = silent_client(chassis_server_port(rig.server, 0), PARK);
+    RIG_START(&rig, .keepalive_ms = 100, .keepalive_timeout_ms = 100);
+    int fd = silent_client(PARK);
     test_wait_until(probe_parked() == 1);
-    test_wait_until(atomic_load(&probe_cancels) == 1); /* its call was told */
+    test_wait_until(probe_cancels == 1); /* its call was told */
     do {
         n = read(fd, bytes, sizeof bytes);
     } while (n > 0);
     assert_true(n == 0 || errno == ECONNRESET);
     close(fd);
-    rig_stop(&rig);
 }
 
 static void an_answering_client_outlives_the_keepalive(void **state)
 {
     const struct chassis_call_options options = {.timeout_ms = 600};
-    struct rig rig;
-    struct result r;
-    rig_start(&rig,
-              (struct chassis_server_options){.keepalive_ms = 100, .keepalive_timeout_ms = 100});
-    probe(rig.client, "Park", "", &options, &r); /* idle for six keepalives, then its deadline */
-    assert_int_equal(r.code, CHASSIS_DEADLINE_EXCEEDED);
-    probe(rig.client, "Echo", "", NULL, &r);
-    assert_int_equal(r.code, 0);
-    rig_stop(&rig);
+    RIG_START(&rig, .keepalive_ms = 100, .keepalive_timeout_ms = 100);
+    /* idle for six keepalives, then its deadline */
+    assert_int_equal(probe(rig.client, "Park", "", &options, &r), CHASSIS_DEADLINE_EXCEEDED);
+    assert_ok(probe(rig.client, "Echo", "", NULL, &r));
 }
 
 static void the_server_may_end_a_stream_in_the_middle(void **state)
 {
-    struct rig rig;
-    struct result r;
-    struct chassis_client_stream *s = NULL;
-    rig_start(&rig, (struct chassis_server_options){0});
-    result_init(&r);
-    assert_int_equal(chassis_stream_open_path(rig.client, "/draft.test.Probe/Refuse", NULL,
-                                              &result_stream, &r, &s, NULL),
-                     0);
-    assert_int_equal(chassis_stream_send_bytes(s, chassis_view_str("first")), 0);
-    result_wait(&r); /* the client's half was never closed */
-    assert_int_equal(r.code, CHASSIS_ABORTED);
+    struct chassis_client_stream *s = probe_open(rig.client, "Refuse", NULL, &r);
+    assert_ok(chassis_stream_send_bytes(s, V("first")));
+    assert_int_equal(result_wait(&r), CHASSIS_ABORTED); /* the client's half was never closed */
     assert_string_equal(r.text, "refused 'first'");
     assert_int_equal(r.messages, 1);
     assert_int_equal(r.times, 1);
     test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
-    rig_stop(&rig);
 }
 
 static void a_drain_out_of_time_cancels_streams(void **state)
 {
-    struct rig rig;
-    struct result r;
-    struct chassis_client_stream *s = NULL;
-    rig_start(&rig, (struct chassis_server_options){0});
-    result_init(&r);
-    assert_int_equal(chassis_stream_open_path(rig.client, "/draft.test.Probe/Chat", NULL,
-                                              &result_stream, &r, &s, NULL),
-                     0);
-    assert_int_equal(chassis_stream_send_bytes(s, chassis_view_str("hello")), 0);
+    struct chassis_client_stream *s = probe_open(rig.client, "Chat", NULL, &r);
+    assert_ok(chassis_stream_send_bytes(s, V("hello")));
     result_wait_messages(&r, 1);
     chassis_server_drain(rig.server, 20);
     result_wait(&r);
     assert_int_not_equal(r.code, 0);
-    rig_stop(&rig);
 }
 
 /* The handler of Chat asks for no cancellation: nobody else would end the call. */
 static void a_stream_whose_client_is_gone_leaves_nothing(void **state)
 {
-    struct rig rig;
-    struct result r;
-    struct chassis_client_stream *s = NULL;
-    rig_start(&rig, (struct chassis_server_options){0});
     for (int i = 0; i < 50; i++) {
-        result_init(&r);
-        assert_int_equal(chassis_stream_open_path(rig.client, "/draft.test.Probe/Chat", NULL,
-                                                  &result_stream, &r, &s, NULL),
-                         0);
-        assert_int_equal(chassis_stream_send_bytes(s, chassis_view_str("hello")), 0);
+        struct chassis_client_stream *s = probe_open(rig.client, "Chat", NULL, &r);
+        assert_ok(chassis_stream_send_bytes(s, V("hello")));
         if ((i & 1) == 0) {
             result_wait_messages(&r, 1);
         }
         chassis_stream_cancel(s);
-        result_wait(&r);
-        assert_int_equal(r.code, CHASSIS_CANCELLED);
+        assert_int_equal(result_wait(&r), CHASSIS_CANCELLED);
     }
     test_wait_until(chassis_server_calls_in_flight(rig.server) == 0);
-    rig_stop(&rig);
 }
 
 /* ---- every step of start and of a client's creation fails once ---- */
@@ -665,9 +506,7 @@ static void start_and_call(void *data)
         rc = chassis_client_new(&co, &client, &err);
     }
     if (rc == 0) {
-        struct result r;
-        probe(client, "Echo", "works", NULL, &r);
-        assert_int_equal(r.code, 0);
+        assert_ok(probe(client, "Echo", "works", NULL, &r));
         ++*complete;
     } else {
         assert_int_equal(rc, err.code);
@@ -689,27 +528,27 @@ static void each_failure_of_start_is_an_error_and_leaves_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_peer_listener_serves_peers_only),
-        cmocka_unit_test(request_bytes_in_flight_are_limited),
-        cmocka_unit_test(calls_in_flight_are_limited_and_permits_come_back),
-        cmocka_unit_test(a_call_without_its_request_runs_nothing_and_leaves_nothing),
-        cmocka_unit_test(a_rare_method_is_served_like_any_other),
-        cmocka_unit_test(streams_of_a_connection_are_limited),
-        cmocka_unit_test(metadata_is_limited),
-        cmocka_unit_test(metadata_beyond_the_usual_limit_is_not_sent),
-        cmocka_unit_test(sixty_kilobytes_of_metadata_cost_no_other_call),
-        cmocka_unit_test(answers_may_have_as_much_metadata_as_requests),
-        cmocka_unit_test(boundless_metadata_costs_its_own_connection),
-        cmocka_unit_test(a_call_without_its_message_is_unimplemented),
-        cmocka_unit_test(headers_leave_before_messages_and_those_are_compressed),
-        cmocka_unit_test(requests_that_never_become_whole_have_a_limit),
-        cmocka_unit_test(a_port_outlives_an_error_of_accept),
-        cmocka_unit_test(those_who_do_not_read_share_memory_and_go_first),
-        cmocka_unit_test(a_client_that_stops_answering_is_dropped),
-        cmocka_unit_test(an_answering_client_outlives_the_keepalive),
-        cmocka_unit_test(the_server_may_end_a_stream_in_the_middle),
-        cmocka_unit_test(a_drain_out_of_time_cancels_streams),
-        cmocka_unit_test(a_stream_whose_client_is_gone_leaves_nothing),
+        TEST_IN_DIR(a_peer_listener_serves_peers_only),
+        TEST_OWN_SERVER(request_bytes_in_flight_are_limited),
+        TEST_OWN_SERVER(calls_in_flight_are_limited_and_permits_come_back),
+        TEST(a_call_without_its_request_runs_nothing_and_leaves_nothing),
+        TEST_OWN_SERVER(a_rare_method_is_served_like_any_other),
+        TEST_OWN_SERVER(streams_of_a_connection_are_limited),
+        TEST_OWN_SERVER(metadata_is_limited),
+        TEST(metadata_beyond_the_usual_limit_is_not_sent),
+        TEST(sixty_kilobytes_of_metadata_cost_no_other_call),
+        TEST(answers_may_have_as_much_metadata_as_requests),
+        TEST_OWN_SERVER(boundless_metadata_costs_its_own_connection),
+        TEST(a_call_without_its_message_is_unimplemented),
+        TEST(headers_leave_before_messages_and_those_are_compressed),
+        TEST_OWN_SERVER(requests_that_never_become_whole_have_a_limit),
+        TEST(a_port_outlives_an_error_of_accept),
+        TEST_OWN_SERVER(those_who_do_not_read_share_memory_and_go_first),
+        TEST_OWN_SERVER(a_client_that_stops_answering_is_dropped),
+        TEST_OWN_SERVER(an_answering_client_outlives_the_keepalive),
+        TEST(the_server_may_end_a_stream_in_the_middle),
+        TEST(a_drain_out_of_time_cancels_streams),
+        TEST(a_stream_whose_client_is_gone_leaves_nothing),
         cmocka_unit_test(each_failure_of_start_is_an_error_and_leaves_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,7 +31,7 @@ static void release_run(struct chassis_task *task)
 {
     const struct release *r = chassis_container_of(task, struct release, task);
     released_here++;
-    chassis_call_reply_bytes(r->call, chassis_view_str("released"));
+    chassis_call_reply_bytes(r->call, V("released"));
 }
 
 struct chassis_call *probe_parked_call(void)
@@ -88,14 +88,14 @@ static void park_cancelled(struct chassis_call *call, void *data)
     }
     pthread_mutex_unlock(&lock);
     if (found) {
-        atomic_fetch_add(&probe_cancels, 1);
+        probe_cancels++;
         chassis_call_fail(call, CHASSIS_CANCELLED, "cancelled");
     }
 }
 
 static void park(const void *handlers, struct chassis_call *call, const void *request)
 {
-    atomic_fetch_add(&probe_calls, 1);
+    probe_calls++;
     pthread_mutex_lock(&lock);
     assert_true(n_parked < 64);
     parked[n_parked++] = call;
@@ -115,15 +115,15 @@ static void echo(const void *handlers, struct chassis_call *call, const void *re
 {
     const struct chassis_view *raw = request;
     const char *header = chassis_call_metadata(call, "x-probe");
-    atomic_fetch_add(&probe_calls, 1);
+    probe_calls++;
     const struct chassis_peer *peer = chassis_call_peer(call);
     pthread_mutex_lock(&lock);
     last_peer = *peer;
     snprintf(last_name, sizeof last_name, "%s", peer->name);
     pthread_mutex_unlock(&lock);
-    chassis_call_set_trailer(call, "x-trace", chassis_view_str(chassis_call_trace_id(call)));
+    chassis_call_set_trailer(call, "x-trace", V(chassis_call_trace_id(call)));
     if (header != NULL) {
-        chassis_call_set_header(call, "x-probe-back", chassis_view_str(header));
+        chassis_call_set_header(call, "x-probe-back", V(header));
     }
     chassis_call_reply_bytes(call, *raw);
 }
@@ -133,7 +133,7 @@ static void fail_as_asked(const void *handlers, struct chassis_call *call, const
 {
     const struct chassis_view *raw = request;
     char text[16];
-    atomic_fetch_add(&probe_calls, 1);
+    probe_calls++;
     snprintf(text, sizeof text, "%.*s", CHASSIS_VIEW_ARG(*raw));
     Google__Protobuf__StringValue detail = GOOGLE__PROTOBUF__STRING_VALUE__INIT;
     detail.value = "detail of it";
@@ -150,25 +150,25 @@ static void flood_on(struct chassis_call *call, void *data)
     while (*n < FLOOD) {
         int rc = chassis_call_send_bytes(call, chassis_view(kilobyte, sizeof kilobyte));
         unsigned queued = (unsigned)chassis_call_queued_bytes(call);
-        if (queued > atomic_load(&probe_bytes_peak)) {
-            atomic_store(&probe_bytes_peak, queued);
+        if (queued > probe_bytes_peak) {
+            probe_bytes_peak = queued;
         }
         if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
-            atomic_fetch_add(&probe_refused, 1);
+            probe_refused++;
             return;
         }
         if (rc != 0) {
             break;
         }
         ++*n;
-        atomic_fetch_add(&probe_sent, 1);
+        probe_sent++;
     }
     chassis_call_finish(call);
 }
 
 static void flood_cancelled(struct chassis_call *call, void *data)
 {
-    atomic_fetch_add(&probe_cancels, 1);
+    probe_cancels++;
     chassis_call_fail(call, CHASSIS_CANCELLED, "cancelled");
 }
 
@@ -190,7 +190,7 @@ static void pour(const void *handlers, struct chassis_call *call, const void *re
             chassis_call_fail(call, rc, "sent %u", i);
             return;
         }
-        atomic_fetch_add(&probe_sent, 1);
+        probe_sent++;
     }
     chassis_call_finish(call);
 }
@@ -199,7 +199,7 @@ static void early(const void *handlers, struct chassis_call *call, const void *r
 {
     char letters[10000];
     chassis_call_compress(call);
-    chassis_call_set_header(call, "x-early", chassis_view_str("1"));
+    chassis_call_set_header(call, "x-early", V("1"));
     if (((const struct chassis_view *)request)->len == 0) {
         park(handlers, call, request);
         chassis_call_send_headers(call);
@@ -238,7 +238,7 @@ static void end_at_drain(struct chassis_call *call, void *data)
 }
 static void chat_message(const void *handlers, struct chassis_call *call, const void *request)
 {
-    if (chassis_view_eq(*(const struct chassis_view *)request, chassis_view_str("until drain"))) {
+    if (chassis_view_eq(*(const struct chassis_view *)request, V("until drain"))) {
         chassis_call_on_drain(call, end_at_drain, NULL);
     }
     chassis_call_send_bytes(call, *(const struct chassis_view *)request);
@@ -250,7 +250,7 @@ static void chat_end(const void *handlers, struct chassis_call *call, const void
 /* Answers the first message, then ends the call while the client has more to say. */
 static void refuse_message(const void *handlers, struct chassis_call *call, const void *request)
 {
-    chassis_call_send_bytes(call, chassis_view_str("one answer"));
+    chassis_call_send_bytes(call, V("one answer"));
     chassis_call_fail(call, CHASSIS_ABORTED, "refused '%.*s'",
                       CHASSIS_VIEW_ARG(*(const struct chassis_view *)request));
 }
@@ -268,7 +268,7 @@ static void sum_end(const void *handlers, struct chassis_call *call, const void 
     const size_t *sum = chassis_call_state(call);
     char text[32];
     snprintf(text, sizeof text, "%zu", sum != NULL ? *sum : 0);
-    chassis_call_reply_bytes(call, chassis_view_str(text));
+    chassis_call_reply_bytes(call, V(text));
 }
 
 /* Encoded, typed as a StringValue: answered with the bytes that came. */
@@ -295,7 +295,7 @@ static void gather_flush(struct chassis_task *task)
     for (unsigned i = 0; i < g->n; i++) {
         char text[40];
         snprintf(text, sizeof text, "%s/%u", g->texts[i], g->turn);
-        assert_int_equal(chassis_call_send_bytes(g->call, chassis_view_str(text)), 0);
+        assert_ok(chassis_call_send_bytes(g->call, V(text)));
     }
     g->n = 0;
     if (g->over) {
@@ -327,47 +327,32 @@ static void gather_end(const void *handlers, struct chassis_call *call, const vo
 }
 
 #define SERVICE "draft.test.Probe"
-#define METHOD(n, k)                                                                               \
-    {                                                                                              \
-        .name = n, .path = "/" SERVICE "/" n, .service = SERVICE, .kind = k                        \
-    }
-#define TYPED(n, k)                                                                                \
-    {                                                                                              \
-        .name = n, .path = "/" SERVICE "/" n, .service = SERVICE, .kind = k,                       \
-        .request = (const void *)&google__protobuf__string_value__descriptor                       \
-    }
-static const struct chassis_method methods[] = {
-    METHOD("Echo", CHASSIS_UNARY),         METHOD("Fail", CHASSIS_UNARY),
-    METHOD("Park", CHASSIS_UNARY),         METHOD("Flood", CHASSIS_SERVER_STREAM),
-    METHOD("Chat", CHASSIS_BIDI_STREAM),   METHOD("Sum", CHASSIS_CLIENT_STREAM),
-    METHOD("Operate", CHASSIS_UNARY),      METHOD("Peer", CHASSIS_UNARY),
-    METHOD("Service", CHASSIS_UNARY),      METHOD("Small", CHASSIS_UNARY),
-    METHOD("Refuse", CHASSIS_BIDI_STREAM), TYPED("Bytes", CHASSIS_UNARY),
-    TYPED("Gather", CHASSIS_BIDI_STREAM),  METHOD("Rare", CHASSIS_UNARY),
-    METHOD("Pour", CHASSIS_SERVER_STREAM), METHOD("Early", CHASSIS_SERVER_STREAM),
-    METHOD("Tell", CHASSIS_UNARY),
-};
+#define METHOD(n, ...)                                                                             \
+    .method = (&(const struct chassis_method){                                                     \
+        .name = n, .path = "/" SERVICE "/" n, .service = SERVICE, __VA_ARGS__})
+#define TYPED .request = (const void *)&google__protobuf__string_value__descriptor
 static const struct chassis_method_binding bindings[] = {
-    {.method = &methods[0], .message = echo},
-    {.method = &methods[1], .message = fail_as_asked},
-    {.method = &methods[2], .message = park},
-    {.method = &methods[3], .message = flood},
-    {.method = &methods[4], .message = chat_message, .end = chat_end},
-    {.method = &methods[5], .message = sum_message, .end = sum_end},
-    {.method = &methods[6], .message = echo},
-    {.method = &methods[7], .message = echo},
-    {.method = &methods[8], .message = echo},
-    {.method = &methods[9], .message = echo},
-    {.method = &methods[10], .message = refuse_message},
-    {.method = &methods[11], .message = bytes},
-    {.method = &methods[12], .open = gather_open, .message = gather_message, .end = gather_end},
-    {.method = &methods[13], .message = park},
-    {.method = &methods[14], .message = pour},
-    {.method = &methods[15], .message = early},
-    {.method = &methods[16], .message = tell},
+    {METHOD("Echo", .kind = CHASSIS_UNARY), .message = echo},
+    {METHOD("Fail", .kind = CHASSIS_UNARY), .message = fail_as_asked},
+    {METHOD("Park", .kind = CHASSIS_UNARY), .message = park},
+    {METHOD("Flood", .kind = CHASSIS_SERVER_STREAM), .message = flood},
+    {METHOD("Chat", .kind = CHASSIS_BIDI_STREAM), .message = chat_message, .end = chat_end},
+    {METHOD("Sum", .kind = CHASSIS_CLIENT_STREAM), .message = sum_message, .end = sum_end},
+    {METHOD("Operate", .kind = CHASSIS_UNARY), .message = echo},
+    {METHOD("Peer", .kind = CHASSIS_UNARY), .message = echo},
+    {METHOD("Service", .kind = CHASSIS_UNARY), .message = echo},
+    {METHOD("Small", .kind = CHASSIS_UNARY), .message = echo},
+    {METHOD("Refuse", .kind = CHASSIS_BIDI_STREAM), .message = refuse_message},
+    {METHOD("Bytes", .kind = CHASSIS_UNARY, TYPED), .message = bytes},
+    {METHOD("Gather", .kind = CHASSIS_BIDI_STREAM, TYPED), .open = gather_open,
+     .message = gather_message, .end = gather_end},
+    {METHOD("Rare", .kind = CHASSIS_UNARY), .message = park},
+    {METHOD("Pour", .kind = CHASSIS_SERVER_STREAM), .message = pour},
+    {METHOD("Early", .kind = CHASSIS_SERVER_STREAM), .message = early},
+    {METHOD("Tell", .kind = CHASSIS_UNARY), .message = tell},
 };
 static const struct chassis_service_type type = {
-    .name = SERVICE, .methods = bindings, .n_methods = sizeof methods / sizeof methods[0]};
+    .name = SERVICE, .methods = bindings, .n_methods = TEST_COUNT(bindings)};
 static const struct chassis_method_options method_options[] = {
     {.method = "Operate", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Peer", .access = CHASSIS_ACCESS_PEER},
@@ -392,7 +377,7 @@ void rig_start(struct rig *rig, struct chassis_server_options options)
     struct chassis_error err = {0};
     const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
     *rig = (struct rig){0};
-    assert_int_equal(chassis_os_pool_start("worker", 4, 1024, &rig->pool), 0);
+    assert_ok(chassis_os_pool_start("worker", 4, 1024, &rig->pool));
     options.workers = chassis_os_pool_executor(rig->pool);
     if (options.listeners == NULL) {
         options.listeners = &listener;
@@ -409,11 +394,11 @@ void rig_start(struct rig *rig, struct chassis_server_options options)
     if (options.listeners[0].identity == NULL) {
         rig->client = rig_client(rig, (struct chassis_client_options){0});
     }
-    atomic_store(&probe_calls, 0);
-    atomic_store(&probe_cancels, 0);
-    atomic_store(&probe_sent, 0);
-    atomic_store(&probe_refused, 0);
-    atomic_store(&probe_bytes_peak, 0);
+    probe_calls = 0;
+    probe_cancels = 0;
+    probe_sent = 0;
+    probe_refused = 0;
+    probe_bytes_peak = 0;
 }
 
 struct chassis_client *rig_client(const struct rig *rig, struct chassis_client_options options)
@@ -494,21 +479,19 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
 static void on_writable(struct chassis_client_stream *stream, void *data)
 {
     struct result *r = data;
-    pthread_mutex_lock(&r->lock);
     r->writable++;
-    pthread_cond_broadcast(&r->changed);
-    pthread_mutex_unlock(&r->lock);
 }
 
 const struct chassis_stream_handlers result_stream = {on_message, on_writable, on_closed};
 
-void result_wait(struct result *r)
+int result_wait(struct result *r)
 {
     pthread_mutex_lock(&r->lock);
     while (!r->done) {
         pthread_cond_wait(&r->changed, &r->lock);
     }
     pthread_mutex_unlock(&r->lock);
+    return r->code;
 }
 
 void result_wait_messages(struct result *r, unsigned n)
@@ -520,12 +503,43 @@ void result_wait_messages(struct result *r, unsigned n)
     pthread_mutex_unlock(&r->lock);
 }
 
-void probe(struct chassis_client *client, const char *method, const char *request,
-           const struct chassis_call_options *options, struct result *ret)
+static const char *path_of(const char *method, char path[128])
+{
+    snprintf(path, 128, "%s%s", method[0] == '/' ? "" : "/" SERVICE "/", method);
+    return path;
+}
+
+void probe_start(struct chassis_client *client, const char *method, const char *request,
+                 const struct chassis_call_options *options, struct result *ret)
 {
     char path[128];
-    snprintf(path, sizeof path, "/draft.test.Probe/%s", method);
     result_init(ret);
-    chassis_client_call_bytes(client, path, chassis_view_str(request), options, on_reply, ret);
-    result_wait(ret);
+    chassis_client_call_bytes(client, path_of(method, path), V(request), options, on_reply, ret);
+}
+
+int probe(struct chassis_client *client, const char *method, const char *request,
+          const struct chassis_call_options *options, struct result *ret)
+{
+    probe_start(client, method, request, options, ret);
+    return result_wait(ret);
+}
+
+void probe_park(struct chassis_client *client, const struct chassis_call_options *options,
+                struct result *ret)
+{
+    unsigned before = probe_parked();
+    probe_start(client, "Park", "", options, ret);
+    test_wait_until(probe_parked() == before + 1);
+}
+
+struct chassis_client_stream *probe_open(struct chassis_client *client, const char *method,
+                                         const struct chassis_call_options *options,
+                                         struct result *ret)
+{
+    char path[128];
+    struct chassis_client_stream *stream = NULL;
+    result_init(ret);
+    assert_ok(chassis_stream_open_path(client, path_of(method, path), options, &result_stream, ret,
+                                       &stream, NULL));
+    return stream;
 }

@@ -26,26 +26,40 @@ void rig_start(struct rig *rig, struct chassis_server_options options);
 void rig_stop(struct rig *rig);
 struct chassis_client *rig_client(const struct rig *rig, struct chassis_client_options options);
 
+/* The same with the options as designated initializers. */
+#define RIG_START(rig, ...)  rig_start(rig, (struct chassis_server_options){__VA_ARGS__})
+#define RIG_CLIENT(rig, ...) rig_client(rig, (struct chassis_client_options){__VA_ARGS__})
+
 /* What came of a call or stream, waited for. */
 struct result {
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    bool done, not_run;
+    atomic_bool done;
+    bool not_run;
     int code;
-    unsigned messages, writable, times;
+    atomic_uint messages, writable, times;
     char text[256], trailer[128], first[64], details[256];
     char raw[1024]; /* the start of the first message of a stream */
     size_t details_len, raw_len;
 };
 void result_init(struct result *r);
-void result_wait(struct result *r);
+int result_wait(struct result *r); /* returns its code */
 void result_wait_messages(struct result *r, unsigned n);
 void on_reply(const struct chassis_reply *reply, void *data); /* data: struct result */
 extern const struct chassis_stream_handlers result_stream;    /* data: struct result */
 
-/* Unary call of "/draft.test.Probe/<method>" with raw bytes; waits. */
-void probe(struct chassis_client *client, const char *method, const char *request,
-           const struct chassis_call_options *options, struct result *ret);
+/* Calls with raw bytes. `method` is a method of draft.test.Probe, or a whole path.
+ * `probe` waits and returns the code. The others only start the call. */
+int probe(struct chassis_client *client, const char *method, const char *request,
+          const struct chassis_call_options *options, struct result *ret);
+void probe_start(struct chassis_client *client, const char *method, const char *request,
+                 const struct chassis_call_options *options, struct result *ret);
+struct chassis_client_stream *probe_open(struct chassis_client *client, const char *method,
+                                         const struct chassis_call_options *options,
+                                         struct result *ret);
+/* Calls "Park" and waits until the handler has the call. */
+void probe_park(struct chassis_client *client, const struct chassis_call_options *options,
+                struct result *ret);
 
 /* The probe service (raw bytes): what its handlers saw. */
 extern atomic_uint probe_calls, probe_cancels, probe_sent, probe_refused, probe_bytes_peak;
