@@ -2,19 +2,17 @@
 #ifndef DRAFT_CONSENSUS_RIG_H
 #define DRAFT_CONSENSUS_RIG_H
 
-#include <arpa/inet.h>
-#include <pthread.h>
 #include <stdatomic.h>
-#include <sys/socket.h>
 
 #include "test.h"
 
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/fault.h"
 #include "consensus/options.h"
 #include "consensus/transport_grpc.h"
 #include "rpc/server.h"
+#include "lib/system.h"
+#include "os/future.h"
 
 struct rig_node {
     char directory[300], name[8], address[64];
@@ -34,14 +32,14 @@ struct rig_node {
     uint32_t command_bytes_max;
     bool failed; /* a fault point, while it was opened */
 };
-struct rig {
+static struct {
     char root[256];
     unsigned n;
     struct rig_node nodes[3];
     char members[3][96];
     const char *member_list[3];
     uint64_t checkpoint_entries, checkpoint_bytes;
-};
+} rig;
 
 static const char *const rig_tables[] = {"values"};
 
@@ -49,7 +47,7 @@ static const char *const rig_tables[] = {"values"};
 static int rig_apply(void *data, struct chassis_txn *txn, const struct chassis_entry *entry,
                      struct chassis_buf *ret_result)
 {
-    atomic_store(&((struct rig_node *)data)->entry_version, entry->version);
+    ((struct rig_node *)data)->entry_version = entry->version;
     const uint8_t *eq = memchr(entry->command.data, '=', entry->command.len);
     if (entry->command.len > 1 && entry->command.data[0] == '-') {
         int rc =
@@ -72,7 +70,7 @@ static enum chassis_frees rig_frees(void *data, struct chassis_view command)
 }
 static void rig_leadership(void *data, bool leader, uint64_t term)
 {
-    atomic_store(&((struct rig_node *)data)->leading, leader);
+    ((struct rig_node *)data)->leading = leader;
 }
 static int rig_ask(void *data, uint64_t from, struct chassis_view question,
                    struct chassis_buf *ret_answer)
@@ -89,48 +87,33 @@ static const struct chassis_state_machine_ops rig_ops = {.apply = rig_apply,
 
 /* --- waiting: conditions, never a fixed time --------------------------------------------------- */
 
-static inline bool rig_wait(bool (*done)(void *), void *data, unsigned timeout_ms)
+static inline bool is_ready_within(unsigned i, unsigned timeout_ms)
 {
     uint64_t end = chassis_os_monotonic_ns() + timeout_ms * CHASSIS_NS_PER_MS;
-    while (!done(data)) {
-        if (chassis_os_monotonic_ns() > end) {
-            return false;
-        }
+    while (rig.nodes[i].ready == 0 && chassis_os_monotonic_ns() <= end) {
         poll(NULL, 0, 1);
     }
-    return true;
-}
-
-struct rig_done {
-    atomic_int done;
-};
-static inline bool rig_is_done(void *data)
-{
-    return atomic_load(&((struct rig_done *)data)->done) != 0;
-}
-static inline bool rig_is_ready(void *data)
-{
-    return atomic_load(&((struct rig_node *)data)->ready) != 0;
+    return rig.nodes[i].ready != 0;
 }
 
 struct rig_proposal {
-    struct rig_done done;
+    atomic_bool done;
     struct chassis_proposal p;
 };
 static inline void rig_proposed(struct chassis_proposal *p)
 {
-    atomic_store(&chassis_container_of(p, struct rig_proposal, p)->done.done, 1);
+    chassis_container_of(p, struct rig_proposal, p)->done = true;
 }
-static inline int rig_propose(struct rig_node *node, const char *command, const char *id,
-                              uint64_t timeout_ms, uint64_t *ret_index)
+static inline int rig_propose(unsigned i, const char *command, const char *id, uint64_t timeout_ms,
+                              uint64_t *ret_index)
 {
     struct rig_proposal *r = chassis_base_zalloc(sizeof *r);
     chassis_buf_append_str(&r->p.command, command);
-    r->p.request_id = chassis_view_str(id);
+    r->p.request_id = V(id);
     r->p.timeout_ns = timeout_ms * CHASSIS_NS_PER_MS;
     r->p.done = rig_proposed;
-    chassis_consensus_propose(node->node, &r->p);
-    assert_true(rig_wait(rig_is_done, &r->done, 20000));
+    chassis_consensus_propose(rig.nodes[i].node, &r->p);
+    test_wait_until(r->done);
     int status = r->p.status;
     if (ret_index != NULL && r->p.result.len == 8) {
         *ret_index = chassis_get_le64(r->p.result.data);
@@ -143,36 +126,41 @@ static inline int rig_propose(struct rig_node *node, const char *command, const 
     return status;
 }
 
+static inline int propose(unsigned i, const char *command)
+{
+    return rig_propose(i, command, "", 0, NULL);
+}
+
 struct rig_read {
-    struct rig_done done;
+    atomic_bool done;
     struct chassis_read r;
 };
 static inline void rig_read_done(struct chassis_read *r)
 {
-    atomic_store(&chassis_container_of(r, struct rig_read, r)->done.done, 1);
+    chassis_container_of(r, struct rig_read, r)->done = true;
 }
-static inline int rig_get(struct rig_node *node, const char *key, char out[64])
+/* The value after a linearizable read. Empty if the read fails or the key is missing. */
+static inline const char *get(unsigned i, const char *key)
 {
+    struct rig_node *node = &rig.nodes[i];
     struct rig_read *r = chassis_base_zalloc(sizeof *r);
     r->r.done = rig_read_done;
     chassis_consensus_read(node->node, &r->r);
-    assert_true(rig_wait(rig_is_done, &r->done, 20000));
+    test_wait_until(r->done);
     int status = r->r.status;
     free(r);
     if (status != 0) {
-        return status;
+        print_message("read: %s\n", chassis_status_name(status));
+        return "";
     }
     struct chassis_store *store = chassis_consensus_store_acquire(node->node);
     struct chassis_txn *txn;
     struct chassis_view v;
-    assert_int_equal(chassis_store_begin(store, false, &txn, NULL), 0);
-    status = chassis_txn_get(txn, 0, chassis_view_str(key), &v);
-    if (status == 0) {
-        snprintf(out, 64, "%.*s", CHASSIS_VIEW_ARG(v));
-    }
+    assert_ok(chassis_store_begin(store, false, &txn, NULL));
+    const char *value = chassis_txn_get(txn, 0, V(key), &v) == 0 ? test_text(v) : "";
     chassis_txn_abort(txn);
     chassis_consensus_store_release(node->node, store);
-    return status;
+    return value;
 }
 
 /* --- life -------------------------------------------------------------------------------------- */
@@ -181,37 +169,35 @@ static inline void rig_ready(int status, const char *text, void *data)
 {
     struct rig_node *node = data;
     snprintf(node->refusal, sizeof node->refusal, "%s", text);
-    atomic_store(&node->ready, status == 0 ? 1 : status);
+    node->ready = status == 0 ? 1 : status;
 }
 
-static inline int rig_start(struct rig *rig, unsigned i, struct chassis_error *err)
+static inline int rig_start(unsigned i, struct chassis_error *err)
 {
-    struct rig_node *n = &rig->nodes[i];
+    struct rig_node *n = &rig.nodes[i];
     char store[340];
-    atomic_store(&n->ready, 0);
-    atomic_store(&n->leading, 0);
-    assert_int_equal(chassis_os_thread_start("loop", &n->loop), 0);
-    assert_int_equal(chassis_os_thread_start("writer", &n->writer), 0);
-    assert_int_equal(chassis_os_thread_start("preparer", &n->preparer), 0);
-    assert_int_equal(chassis_os_thread_start("apply", &n->apply), 0);
-    assert_int_equal(chassis_os_pool_start("work", 1, 64, &n->workers), 0);
+    n->ready = 0;
+    n->leading = 0;
+    assert_ok(chassis_os_thread_start("loop", &n->loop));
+    assert_ok(chassis_os_thread_start("writer", &n->writer));
+    assert_ok(chassis_os_thread_start("preparer", &n->preparer));
+    assert_ok(chassis_os_thread_start("apply", &n->apply));
+    assert_ok(chassis_os_pool_start("work", 1, 64, &n->workers));
     snprintf(store, sizeof store, "%s/store", n->directory);
     n->machine = (struct chassis_state_machine){
         .ops = &n->ops, .data = n, .tables = rig_tables, .n_tables = 1};
     struct chassis_listener_options listener = {.address = n->address};
-    struct chassis_server_options so = {.listeners = &listener,
-                                        .n_listeners = 1,
-                                        .cluster_secret = chassis_view_str("a test's secret")};
+    struct chassis_server_options so = {
+        .listeners = &listener, .n_listeners = 1, .cluster_secret = V("a test's secret")};
     struct chassis_transport_grpc_options to = {.cluster_secret_file = NULL};
-    if (rig->n > 1) {
+    if (rig.n > 1) {
         to.cluster_secret_file = n->secret;
         struct chassis_buf value = {0};
-        assert_int_equal(chassis_auth_secret_open(n->secret, true, &value, err), 0);
+        assert_ok(chassis_auth_secret_open(n->secret, true, &value, err));
         so.cluster_secret = chassis_buf_view(&value);
         n->transport = chassis_transport_grpc_new(&to);
-        assert_int_equal(chassis_server_new(&so, &n->server, err), 0);
-        assert_int_equal(
-            chassis_server_add(n->server, chassis_transport_grpc_service(n->transport), err), 0);
+        assert_ok(chassis_server_new(&so, &n->server, err));
+        assert_ok(chassis_server_add(n->server, chassis_transport_grpc_service(n->transport), err));
         if (chassis_server_start(n->server, err) != 0) {
             print_message("%s\n", err->text);
             fail();
@@ -220,9 +206,9 @@ static inline int rig_start(struct rig *rig, unsigned i, struct chassis_error *e
     }
     struct chassis_consensus_options o = {
         .name = n->name,
-        .members = rig->member_list,
-        .n_members = rig->n,
-        .secret = chassis_view_str("a test's secret"),
+        .members = rig.member_list,
+        .n_members = rig.n,
+        .secret = V("a test's secret"),
         .directory = n->directory,
         .store_directory = store,
         .disk = chassis_disk_posix(),
@@ -239,8 +225,8 @@ static inline int rig_start(struct rig *rig, unsigned i, struct chassis_error *e
         .transport = n->transport,
         .election_ms = 300,
         .heartbeat_ms = 50,
-        .checkpoint_entries = rig->checkpoint_entries,
-        .checkpoint_bytes = rig->checkpoint_bytes,
+        .checkpoint_entries = rig.checkpoint_entries,
+        .checkpoint_bytes = rig.checkpoint_bytes,
         .trailing_entries = 8,
         .segment_bytes = 1 << 20,
         .reserve_bytes = 1 << 20,
@@ -255,22 +241,16 @@ static inline int rig_start(struct rig *rig, unsigned i, struct chassis_error *e
     return rc;
 }
 
-static inline void rig_closed(void *data)
+static inline void rig_stop(unsigned i)
 {
-    atomic_store(&((struct rig_done *)data)->done, 1);
-}
-
-static inline void rig_stop(struct rig *rig, unsigned i)
-{
-    struct rig_node *n = &rig->nodes[i];
+    struct rig_node *n = &rig.nodes[i];
     if (n->loop == NULL) {
         return;
     }
     if (n->node != NULL) {
-        struct rig_done *done = chassis_base_zalloc(sizeof *done);
-        chassis_consensus_close(n->node, rig_closed, done);
-        assert_true(rig_wait(rig_is_done, done, 20000));
-        free(done);
+        struct chassis_future *closed = chassis_future_new();
+        chassis_consensus_close(n->node, chassis_future_done, closed);
+        assert_ok(chassis_future_wait_for(closed, 20000, "", NULL));
         n->node = NULL;
     }
     if (n->server != NULL) {
@@ -290,42 +270,127 @@ static inline void rig_stop(struct rig *rig, unsigned i)
 
 static inline uint16_t rig_free_port(void)
 {
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof a;
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
-    assert_int_equal(bind(fd, (struct sockaddr *)&a, sizeof a), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &len), 0);
-    close(fd);
-    return ntohs(a.sin_port);
+    struct sockaddr_in address;
+    close(test_listen(0, &address));
+    return ntohs(address.sin_port);
 }
 
-static inline void rig_init(struct rig *rig, unsigned n)
+static inline void rig_init(unsigned n)
 {
-    memset(rig, 0, sizeof *rig);
+    memset(&rig, 0, sizeof rig);
     char root[256];
     test_tmpdir(root);
-    memcpy(rig->root, root, sizeof root);
-    rig->n = n;
-    rig->checkpoint_entries = 100000;
+    memcpy(rig.root, root, sizeof root);
+    rig.n = n;
+    rig.checkpoint_entries = 100000;
     for (unsigned i = 0; i < n; i++) {
-        struct rig_node *node = &rig->nodes[i];
+        struct rig_node *node = &rig.nodes[i];
         node->ops = rig_ops;
         snprintf(node->secret, sizeof node->secret, "%s/secret", root);
         node->port = rig_free_port();
         snprintf(node->name, sizeof node->name, "n%u", i + 1);
         snprintf(node->address, sizeof node->address, "127.0.0.1:%u", node->port);
         snprintf(node->directory, sizeof node->directory, "%.250s/n%u", root, i + 1);
-        snprintf(rig->members[i], sizeof rig->members[i], "n%u@127.0.0.1:%u", i + 1, node->port);
-        rig->member_list[i] = rig->members[i];
+        snprintf(rig.members[i], sizeof rig.members[i], "n%u@127.0.0.1:%u", i + 1, node->port);
+        rig.member_list[i] = rig.members[i];
     }
 }
 
-static inline void rig_fini(struct rig *rig)
+static inline int rig_fini(void **state)
 {
-    for (unsigned i = 0; i < rig->n; i++) {
-        rig_stop(rig, i);
+    for (unsigned i = 0; i < rig.n; i++) {
+        rig_stop(i);
     }
-    test_rmtree(rig->root);
+    test_rmtree(rig.root);
+    return 0;
 }
+
+static inline void start_one(unsigned i)
+{
+    struct chassis_error err = {0};
+    if (rig_start(i, &err) != 0) {
+        fail_msg("%s", err.text);
+    }
+}
+
+static inline void wait_ready(unsigned i)
+{
+    assert_true(is_ready_within(i, 20000));
+    assert_int_equal(rig.nodes[i].ready, 1);
+}
+
+static inline void start_all(void)
+{
+    for (unsigned i = 0; i < rig.n; i++) {
+        start_one(i);
+    }
+    for (unsigned i = 0; i < rig.n; i++) {
+        wait_ready(i);
+    }
+}
+
+static inline void start_cluster(unsigned n)
+{
+    rig_init(n);
+    start_all();
+}
+
+/* -1 unless exactly one node leads. */
+static inline int only_leader(void)
+{
+    int found = -1, leaders = 0;
+    for (unsigned i = 0; i < rig.n; i++) {
+        if (rig.nodes[i].node != NULL && rig.nodes[i].leading != 0) {
+            found = (int)i;
+            leaders++;
+        }
+    }
+    return leaders == 1 ? found : -1;
+}
+
+static inline unsigned leader(void)
+{
+    int found = -1;
+    test_wait_until(found >= 0 || (found = only_leader()) >= 0);
+    return (unsigned)found;
+}
+
+static inline struct chassis_consensus_status status_of(unsigned i)
+{
+    struct chassis_consensus_status status;
+    chassis_consensus_status(rig.nodes[i].node, &status);
+    return status;
+}
+
+static inline void on_checkpoint(int status, uint64_t index, void *future)
+{
+    chassis_future_complete(status, "", future);
+}
+
+static inline void checkpoint(unsigned i)
+{
+    struct chassis_future *written = chassis_future_new();
+    chassis_consensus_checkpoint(rig.nodes[i].node, on_checkpoint, written);
+    assert_ok(chassis_future_wait_for(written, 20000, "", NULL));
+}
+
+/* A path in the node's directory. */
+static inline const char *path_in(unsigned i, const char *name)
+{
+    return test_printf("%s/%s", rig.nodes[i].directory, name);
+}
+
+static inline int set_large(unsigned node, const char *key, size_t len)
+{
+    char *command = chassis_base_alloc(len + 1);
+    int n = snprintf(command, len, "%s=", key);
+    memset(command + n, 'x', len - (size_t)n);
+    command[len] = '\0';
+    int rc = propose(node, command);
+    free(command);
+    return rc;
+}
+
+#define TEST(f) cmocka_unit_test_teardown(f, rig_fini)
 
 #endif

@@ -1,0 +1,97 @@
+/* Stores that are nearly full. */
+#include "rig.h"
+
+static atomic_uint writers, acknowledged, refused;
+
+static void *fill(void *data)
+{
+    unsigned number = writers++;
+    for (unsigned i = 0; i < 8; i++) {
+        int rc = set_large(0, test_printf("w%u-%u", number, i), 900 << 10);
+        acknowledged += rc == 0;
+        refused += rc == CHASSIS_NO_SPACE;
+    }
+    return NULL;
+}
+
+static bool has_room(void)
+{
+    return status_of(0).room_everywhere == CHASSIS_ROOM_ENOUGH;
+}
+
+static void many_large_writers_fill_a_small_store_to_its_limit_and_no_further(void **state)
+{
+    rig_init(1);
+    rig.nodes[0].store_bytes_max = 32 << 20;
+    start_all();
+    test_join(test_spawn(32, fill, NULL, 0));
+    assert_int_equal(acknowledged + refused, 32 * 8);
+    assert_in_range(acknowledged, 30, 35); /* 90 % of 32 MiB, and one more */
+    struct chassis_consensus_status s = status_of(0);
+    assert_int_equal(s.room, CHASSIS_ROOM_LOW);
+    assert_in_range(s.store_used_bytes, 28 << 20, 31 << 20);
+    for (unsigned i = 0; i < 32 * 8 && !has_room(); i++) { /* deletions are accepted */
+        assert_ok(propose(0, test_printf("-w%u-%u", i / 8, i % 8)));
+    }
+    test_wait_until(has_room());
+    assert_ok(set_large(0, "again", 900 << 10));
+}
+
+static void deletions_get_through_followers_to_a_full_cluster(void **state)
+{
+    rig_init(3);
+    for (unsigned i = 0; i < 3; i++) {
+        rig.nodes[i].store_bytes_max = 32 << 20;
+    }
+    start_all();
+    unsigned follower = (leader() + 1) % 3;
+    int rc = 0, n = 0;
+    for (; rc == 0 && n < 100; n++) {
+        rc = set_large(follower, test_printf("k%d", n), 900 << 10);
+    }
+    assert_int_equal(rc, CHASSIS_NO_SPACE);
+    for (int i = 0; i < n - 1; i++) {
+        assert_ok(propose(follower, test_printf("-k%d", i)));
+    }
+    test_wait_until(has_room());
+}
+
+static void a_store_smaller_than_the_limits_need_is_refused(void **state)
+{
+    struct chassis_error err = {0};
+    rig_init(1);
+    rig.nodes[0].store_bytes_max = 28 << 20;
+    assert_error(rig_start(0, &err), &err, CHASSIS_CONFIG, "at least 29MiB");
+}
+
+static void a_member_with_a_small_store_is_not_filled_up(void **state)
+{
+    const char *value = test_repeat("x", 8000);
+    int rc = 0, accepted = 0;
+    start_cluster(3);
+    unsigned small = (leader() + 1) % 3;
+    rig_stop(small);
+    rig.nodes[small].store_bytes_max = 4 << 20;
+    rig.nodes[small].command_bytes_max = 256 << 10;
+    start_one(small);
+    assert_true(is_ready_within(small, 20000));
+    for (; accepted < 2000 && rc == 0; accepted++) {
+        rc = propose(leader(), test_printf("key%d=%s", accepted, value));
+    }
+    assert_int_equal(rc, CHASSIS_NO_SPACE);
+    assert_in_range(accepted, 100, 600);
+    assert_string_equal(get(small, "key10"), value); /* it still applies and reads */
+    assert_int_equal(propose(small, "a=1"), CHASSIS_NO_SPACE);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(many_large_writers_fill_a_small_store_to_its_limit_and_no_further),
+        TEST(deletions_get_through_followers_to_a_full_cluster),
+        TEST(a_store_smaller_than_the_limits_need_is_refused),
+        TEST(a_member_with_a_small_store_is_not_filled_up),
+    };
+    chassis_log_set_level("", getenv("VERBOSE") != NULL ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_ERROR);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
