@@ -80,13 +80,15 @@ static inline int ask(uint16_t port, const char *method, const char *path, const
 }
 
 /* A `wanted` body of NULL matches any. */
-static inline void expect(const char *method, const char *path, const char *headers,
-                          const char *body, int status, const char *wanted)
+#define expect(...) expect_at(__FILE__, __LINE__, __VA_ARGS__)
+static inline void expect_at(const char *file, int line, const char *method, const char *path,
+                             const char *headers, const char *body, int status, const char *wanted)
 {
     if (ask(rig.port, method, path, headers, body) != status ||
         (wanted != NULL && strcmp((char *)last.body.data, wanted) != 0)) {
-        fail_msg("%s %s: %d '%s'; expected %d '%s'", method, path, last.status,
-                 (char *)last.body.data, status, wanted != NULL ? wanted : "");
+        print_error("%s %s: %d '%s'; expected %d '%s'\n", method, path, last.status,
+                    (char *)last.body.data, status, wanted != NULL ? wanted : "");
+        _fail(file, line);
     }
 }
 

@@ -81,7 +81,7 @@ static void echo(void)
 
 static void calls_are_answered_while_a_caller_task_keeps_the_thread(void **state)
 {
-    struct slow slow;
+    static struct slow slow;
     for (unsigned round = 0; round < 3; round++) {
         slow_start_as_caller_task(&slow);
         for (unsigned i = 0; i < 20; i++) {
@@ -106,7 +106,7 @@ static void run_release(struct chassis_task *task)
 
 static void what_is_posted_to_the_queue_meanwhile_is_run(void **state)
 {
-    struct slow slow;
+    static struct slow slow;
     struct releaser r = {.task.run = run_release};
     slow_start_as_caller_task(&slow);
     chassis_post(queue, &r.task);
@@ -116,7 +116,7 @@ static void what_is_posted_to_the_queue_meanwhile_is_run(void **state)
 
 static void without_a_backup_poller_there_are_no_more_caller_tasks(void **state)
 {
-    struct slow slow;
+    static struct slow slow;
     chassis_fault_arm("rpc.backup_poller", 1);
     slow_start_as_caller_task(&slow); /* this one was taken on before */
     slow_end(&slow);

@@ -130,7 +130,7 @@ static void chat_close(struct chat *c)
 
 static void a_server_serves_its_new_certificate_and_keeps_its_callers(void **state)
 {
-    struct chat chat;
+    static struct chat chat;
     site_start(false);
     struct chassis_client *old = client_of("ca1.crt", NULL);
     chat_open(&chat, old);
@@ -176,7 +176,7 @@ static void broken_files_leave_a_server_as_it_was(void **state)
 
 static void an_authority_is_replaced_with_an_overlap(void **state)
 {
-    struct chat chat;
+    static struct chat chat;
     site_start(true);
     struct chassis_client *old = client_of("both.crt", "anna1");
     chat_open(&chat, old);
@@ -209,7 +209,7 @@ static const char *name_seen(struct chassis_client *client)
 
 static void a_client_shows_its_new_certificate_and_keeps_its_streams(void **state)
 {
-    struct chat chat;
+    static struct chat chat;
     site_start(false);
     rotate("me", "anna1");
     struct chassis_client *client = client_of("ca1.crt", "me");

@@ -8,7 +8,7 @@ static const struct chassis_call_options patient = {.timeout_ms = 600000};
 
 static void an_answer_to_an_idle_queue_leaves_on_the_thread_that_has_it(void **state)
 {
-    struct result r;
+    static struct result r;
     unsigned here = 0;
     while (here == 0) { /* the queue may have something to do just then */
         probe_park(rig.client, &patient, &r);
@@ -88,7 +88,7 @@ static void call_that_waits(struct chassis_task *task)
 static void a_timer_that_is_set_elsewhere_wakes_the_queues_thread(void **state)
 {
     struct chassis_resolver silent = {silent_start, silent_stop};
-    struct result parked;
+    static struct result parked;
     bool here = false;
     struct chassis_client *client =
         RIG_CLIENT(&rig, .target = "draft:///probe", .resolver = &silent);
@@ -159,7 +159,7 @@ static void what_a_deadline_defers_on_its_queue_is_run(void **state)
 {
     const struct chassis_call_options options = {.timeout_ms = 20};
     struct chassis_resolver silent = {silent_start, silent_stop};
-    struct result parked;
+    static struct result parked;
     RIG_START(&rig, .n_queues = 1);
     struct chassis_client *client =
         RIG_CLIENT(&rig, .target = "draft:///probe", .resolver = &silent);

@@ -1,4 +1,5 @@
-/* One rig for each test of a file. */
+/* One rig for each test of a file. Results are static: after a failed assertion, their calls end in
+ * the teardown. */
 #ifndef TESTS_INTEGRATION_RPC_FIXTURE_H
 #define TESTS_INTEGRATION_RPC_FIXTURE_H
 

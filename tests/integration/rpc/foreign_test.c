@@ -44,7 +44,7 @@ static void assert_still_waiting(void)
 
 static void cancelling_a_stream_at_once_spares_the_other_calls(void **state)
 {
-    struct result r[ROUNDS];
+    static struct result r[ROUNDS];
     start_waiting();
     for (unsigned i = 0; i < ROUNDS; i++) {
         struct chassis_client_stream *s = probe_open(client, "Hold", NULL, &r[i]);
@@ -60,7 +60,7 @@ static void cancelling_a_stream_at_once_spares_the_other_calls(void **state)
 static void a_deadline_that_is_over_at_once_spares_the_other_calls(void **state)
 {
     static const struct chassis_call_options options = {.timeout_ms = 1};
-    struct result r[ROUNDS];
+    static struct result r[ROUNDS];
     start_waiting();
     for (unsigned i = 0; i < ROUNDS; i++) {
         probe_start(client, "Hold", "x", &options, &r[i]);
@@ -151,7 +151,7 @@ static void repeated_and_binary_metadata_of_answers_is_whole(void **state)
 /* gRPC's status codes: a client that gets a wrong number of messages says UNIMPLEMENTED. */
 static void ok_without_a_message_is_unimplemented(void **state)
 {
-    struct result r;
+    static struct result r;
     assert_int_equal(probe(client, "Empty", "x", NULL, &r), CHASSIS_UNIMPLEMENTED);
 }
 

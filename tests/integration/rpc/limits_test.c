@@ -36,7 +36,7 @@ static void a_peer_listener_serves_peers_only(void **state)
 
 static void request_bytes_in_flight_are_limited(void **state)
 {
-    struct result waits[3];
+    static struct result waits[3];
     const char *request = test_repeat("x", 300);
     RIG_START(&rig, .call_bytes_max = 1000);
     for (unsigned i = 0; i < 3; i++) {
@@ -57,7 +57,7 @@ static void request_bytes_in_flight_are_limited(void **state)
 
 static void calls_in_flight_are_limited_and_permits_come_back(void **state)
 {
-    struct result wait;
+    static struct result wait;
     RIG_START(&rig, .calls_max = 1);
     for (unsigned i = 0; i < 20; i++) { /* refused calls keep no permit */
         probe_park(rig.client, NULL, &wait);
@@ -110,7 +110,7 @@ static void a_rare_method_is_served_like_any_other(void **state)
 static void streams_of_a_connection_are_limited(void **state)
 {
     const struct chassis_call_options short_time = {.timeout_ms = 200};
-    struct result waits[2];
+    static struct result waits[2];
     RIG_START(&rig, .streams_max = 2);
     /* the limit is known to the client from here on */
     assert_ok(probe(rig.client, "Echo", "", NULL, &r));
@@ -131,7 +131,7 @@ static void metadata_is_limited(void **state)
     char *value = test_repeat("v", 3000);
     const struct chassis_metadata md = {"x-probe", value};
     const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-    struct result parked;
+    static struct result parked;
     RIG_START(&rig, .metadata_bytes_max = 2000);
     probe_park(rig.client, NULL, &parked);
     assert_int_equal(probe(rig.client, "Echo", "", &options, &r), CHASSIS_RESOURCE_EXHAUSTED);
@@ -147,7 +147,7 @@ static void metadata_beyond_the_usual_limit_is_not_sent(void **state)
 {
     const struct chassis_metadata md = {"x-probe", test_repeat("v", 16384)};
     const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-    struct result parked;
+    static struct result parked;
     struct chassis_client_stream *s = NULL;
     struct chassis_error err = {0};
     probe_park(rig.client, NULL, &parked);
@@ -184,7 +184,7 @@ static void sixty_kilobytes_of_metadata_cost_no_other_call(void **state)
 {
     const struct chassis_metadata md = {"x-probe", test_repeat("v", 60000)};
     const struct chassis_call_options options = {.metadata = &md, .n_metadata = 1};
-    struct result parked;
+    static struct result parked;
     probe_park(rig.client, NULL, &parked);
     chassis_fault_arm("rpc.client.metadata", 1);
     probe(rig.client, "Echo", "", &options, &r);
@@ -212,7 +212,7 @@ static void boundless_metadata_costs_its_own_connection(void **state)
     static const uint8_t begin[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0";
     static uint8_t block[VALUE + 64];
     uint8_t answer[4096];
-    struct result parked;
+    static struct result parked;
     RIG_START(&rig, .metadata_bytes_max = 2000);
     probe_park(rig.client, NULL, &parked);
     size_t len = literal(block, "x-long", VALUE);

@@ -52,7 +52,7 @@ static struct chassis_client *fake_client(void)
 
 static void calls_and_streams_wait_for_the_first_endpoint(void **state)
 {
-    struct result calls[50], stream;
+    static struct result calls[50], stream;
     struct chassis_client *client = fake_client();
     assert_string_equal(fake.name, "probe");
     for (int i = 0; i < 50; i++) {
@@ -100,7 +100,7 @@ static void a_waiting_stream_can_be_cancelled(void **state)
 
 static void freeing_a_client_ends_what_waits(void **state)
 {
-    struct result call, stream;
+    static struct result call, stream;
     struct chassis_client *client = fake_client();
     probe_start(client, "Echo", "", NULL, &call);
     struct chassis_client_stream *s = probe_open(client, "Chat", NULL, &stream);
@@ -143,7 +143,7 @@ static void load_passes(struct load *load, unsigned n)
 static void endpoints_change_under_load_without_a_failed_call(void **state)
 {
     struct rig a, b;
-    struct result parked;
+    static struct result parked;
     RIG_START(&a);
     RIG_START(&b);
     struct load load = {.client = fake_client()};

@@ -73,6 +73,4 @@ struct chassis_executor *probe_parked_on(void); /* where the first of them belon
 void probe_last_peer(struct chassis_peer *ret, char name[128]);
 struct chassis_service probe_service(void);
 
-#define WAIT_UNTIL(condition) test_wait_until(condition)
-
 #endif

@@ -63,7 +63,7 @@ static void a_burst_is_handled_in_turns_and_answered_in_order(void **state)
 {
     const struct chassis_stream_handlers handlers = {on_answer, NULL, result_stream.closed};
     enum { N = 20000 };
-    struct answers a = {0};
+    static struct answers a = {0};
     struct chassis_client_stream *s;
     result_init(&a.result);
     assert_ok(chassis_stream_open_path(rig.client, "/draft.test.Probe/Gather", NULL, &handlers, &a,
@@ -142,7 +142,7 @@ static void the_tracestate_goes_on_with_the_trace(void **state)
     const struct chassis_metadata md[] = {{"tracestate", "congo=t61rcWkgMzE"},
                                           {"tracestate", "rojo=00f067aa0ba902b7"}};
     const struct chassis_call_options in = {.metadata = md, .n_metadata = 2};
-    struct result parked;
+    static struct result parked;
     probe_park(rig.client, &in, &parked);
     const struct chassis_call_options out = {.parent = probe_parked_call()};
     assert_ok(probe(rig.client, "Tell", "", &out, &r));
@@ -203,7 +203,7 @@ static void headers_are_read_before_the_first_message(void **state)
 
 static void a_call_can_be_cancelled(void **state)
 {
-    struct result calls[2];
+    static struct result calls[2];
     uint64_t id[2];
     for (unsigned i = 0; i < 2; i++) {
         const struct chassis_call_options options = {.ret_id = &id[i]};
@@ -248,7 +248,7 @@ static void slow_message(struct chassis_client_stream *stream, const void *messa
 static void slow_reader_is_bounded_and_loses_nothing(void **state)
 {
     const struct chassis_stream_handlers handlers = {slow_message, NULL, result_stream.closed};
-    struct slow slow;
+    static struct slow slow;
     struct chassis_client_stream *s;
     struct chassis_executor *thread;
     assert_ok(chassis_os_thread_start("reader", &thread));
@@ -276,7 +276,7 @@ static void a_loop_can_send_a_long_stream_to_a_slow_reader(void **state)
 {
     const struct chassis_stream_handlers handlers = {slow_message, NULL, result_stream.closed};
     const struct chassis_call_options in_time = {0}, short_time = {.timeout_ms = 300};
-    struct slow slow;
+    static struct slow slow;
     struct chassis_client_stream *s;
     struct chassis_executor *thread;
     assert_ok(chassis_os_thread_start("reader", &thread));
@@ -304,7 +304,7 @@ static void a_loop_can_send_a_long_stream_to_a_slow_reader(void **state)
 
 static void no_permit_left_is_resource_exhausted(void **state)
 {
-    struct result waits[4];
+    static struct result waits[4];
     RIG_START(&rig, .calls_max = 4);
     for (int i = 0; i < 4; i++) {
         probe_start(rig.client, "Park", "", NULL, &waits[i]);
@@ -327,7 +327,7 @@ static void *drain_main(void *arg)
 
 static void drain_finishes_what_runs_and_refuses_what_comes(void **state)
 {
-    struct result running;
+    static struct result running;
     pthread_t thread;
     probe_park(rig.client, NULL, &running);
     chassis_server_refuse(rig.server);
@@ -343,7 +343,7 @@ static void drain_finishes_what_runs_and_refuses_what_comes(void **state)
 
 static void drain_cancels_after_the_grace_time(void **state)
 {
-    struct result running;
+    static struct result running;
     probe_park(rig.client, NULL, &running);
     chassis_server_drain(rig.server, 50);
     result_wait(&running);
