@@ -55,6 +55,17 @@ test_in() {
     run_ctest "$1" "${options[@]}"
 }
 
+changes_test() {
+    local copy=$root/build/changes/source
+    local configure=(-G Ninja -S "$copy" -B build/changes -DCMAKE_BUILD_TYPE=Debug -DDRAFT_TESTS=OFF)
+    rm -rf "$copy"
+    tests/changes/apply.py "$copy" || die "the samples do not fit"
+    mkdir -p build/tmp "$copy/build"
+    ln -s "$root/build/deps" "$copy/build/deps"
+    build changes blueprint catalyst fuse dctl
+    run_script env DRAFT_BIN="$root/build/changes/bin" DRAFT_SOURCE="$copy" tests/changes/samples.py
+}
+
 cmd_test() {
     local preset=release pattern='' all_labels='.' sanitized='^(unit|fuzz|integration|sim)$'
     local threaded='^(unit|integration)$'
@@ -65,7 +76,7 @@ cmd_test() {
     fi
     while [ $# -gt 0 ]; do
         case $1 in
-        --asan | --tsan | --board) preset=${1#--} ;;
+        --asan | --tsan | --board | --changes) preset=${1#--} ;;
         --all) preset=all ;;
         --packages) usage_error "test: --packages goes alone" ;;
         --ci) preset=ci ;;
@@ -85,6 +96,7 @@ cmd_test() {
     asan) test_in asan "$sanitized" "$pattern" ;;
     tsan) test_in tsan "$threaded" "$pattern" ;;
     board) board_test ;;
+    changes) changes_test ;;
     arch) arch_test "$pattern" ;;
     ci)
         test_in release "$all_labels" "$pattern"

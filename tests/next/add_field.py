@@ -38,4 +38,5 @@ def main(source: pathlib.Path, out: pathlib.Path) -> None:
         (out / name).write_text(text, encoding="utf-8")
 
 
-main(pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2]))
+if __name__ == "__main__":
+    main(pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2]))
