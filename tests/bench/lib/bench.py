@@ -7,11 +7,13 @@ processes, raw samples in build/bench/*.json; a run with an error or a wrong ans
 from __future__ import annotations
 
 import json
+import math
 import os
 import statistics
 import subprocess
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -22,6 +24,9 @@ from processes import (BIN, SOURCE, TMP, Failed, Server, free_ports,  # noqa: E4
 ROUNDS = int(os.environ.get("DRAFT_BENCH_ROUNDS", "5"))
 SECONDS = float(os.environ.get("DRAFT_BENCH_SECONDS", "5"))
 WANT_JSON = "--json" in sys.argv
+# For comparing two builds: these peers get no load, and their figures are NaN.
+OURS_ONLY = "--ours-only" in sys.argv
+PEERS = ("etcd", "raft_uv", "jetstream", "redis", "bare", "cpp", "core")
 
 
 def progress(text: str) -> None:
@@ -63,7 +68,8 @@ def alternate(sides: Any, run: Callable[[str], Any],
     samples: dict[str, list[Any]] = {name: [] for name in sides}
     for number in range(rounds or ROUNDS):
         for name in sides:
-            samples[name].append(run(name))
+            left_out = OURS_ONLY and name in PEERS
+            samples[name].append(defaultdict(lambda: math.nan) if left_out else run(name))
         progress(f"round {number + 1} of {rounds or ROUNDS}")
     return samples
 
@@ -97,6 +103,8 @@ class Table:
         else:
             row.update(goal=goal)
         row.update(unit=unit, ratio=round(ratio, 3))
+        if OURS_ONLY:
+            row.update(lower_is_better=lower_is_better)
         self.rows.append((row, note))
         if samples is not None:
             self.samples[case] = samples
