@@ -23,7 +23,7 @@ EDITS = {
                          " .content_type = chassis_view_str(req->content_type),"),
                         (r"\.time_ns = r->time_ns,", " .content_type = r->content_type,"),
                         (r"meta->version = v->version;",
-                         " meta->content_type = bp_kv_text(arena, v->content_type);")],
+                         " meta->content_type = chassis_arena_text(arena, v->content_type);")],
 }
 
 

@@ -1,10 +1,5 @@
 #include "convert.h"
 
-char *bp_kv_text(struct chassis_arena *arena, struct chassis_view text)
-{
-    return chassis_arena_strndup(arena, text.data, text.len);
-}
-
 struct chassis_view bp_kv_key_of(const char *key)
 {
     return bp_kv_trim(chassis_view_str(key));
@@ -60,7 +55,7 @@ Google__Protobuf__Any *bp_kv_any(struct chassis_arena *arena, struct chassis_vie
 {
     Google__Protobuf__Any *any = chassis_arena_alloc(arena, sizeof *any);
     google__protobuf__any__init(any);
-    any->type_url = bp_kv_text(arena, kind);
+    any->type_url = chassis_arena_text(arena, kind);
     any->value.data = (uint8_t *)(uintptr_t)value.data;
     any->value.len = value.len;
     return any;
@@ -68,12 +63,11 @@ Google__Protobuf__Any *bp_kv_any(struct chassis_arena *arena, struct chassis_vie
 
 KV(Meta) * bp_kv_meta_of(struct chassis_arena *arena, const struct bp_kv_version *v)
 {
-    KV(Meta) *meta = chassis_arena_alloc(arena, sizeof *meta);
-    core__registry__key_value__v1__meta__init(meta);
+    KV(Meta) *meta = KV_NEW(arena, meta);
     meta->revision = v->at.revision;
     meta->created_revision = v->created;
     meta->version = v->version;
-    meta->actor = bp_kv_text(arena, v->actor);
+    meta->actor = chassis_arena_text(arena, v->actor);
     meta->time = chassis_arena_alloc(arena, sizeof *meta->time);
     google__protobuf__timestamp__init(meta->time);
     meta->time->seconds = v->time_ns / 1000000000;
@@ -93,11 +87,10 @@ KV(Meta) * bp_kv_result_meta(struct chassis_arena *arena, const struct bp_kv_res
 
 KV(Event) * bp_kv_event_message(struct chassis_arena *arena, const struct bp_kv_event *event)
 {
-    KV(Event) *e = chassis_arena_alloc(arena, sizeof *e);
-    core__registry__key_value__v1__event__init(e);
+    KV(Event) *e = KV_NEW(arena, event);
     e->type = event->version.deleted ? CORE__REGISTRY__KEY_VALUE__V1__EVENT__TYPE__DELETE
                                      : CORE__REGISTRY__KEY_VALUE__V1__EVENT__TYPE__PUT;
-    e->key = bp_kv_text(arena, event->version.key);
+    e->key = chassis_arena_text(arena, event->version.key);
     e->value = bp_kv_any(arena, event->kind, event->version.value);
     if (event->has_prev) {
         e->prev_value = bp_kv_any(arena, event->kind, event->prev_value);
@@ -114,8 +107,7 @@ const void *bp_kv_batch_message(struct chassis_arena *arena, const struct replic
         [REPLICA_FEED_SNAPSHOT] = CORE__REGISTRY__KEY_VALUE__V1__WATCH_RESPONSE__KIND__RESYNC,
         [REPLICA_FEED_RESYNC] = CORE__REGISTRY__KEY_VALUE__V1__WATCH_RESPONSE__KIND__RESYNC,
     };
-    KV(WatchResponse) *response = chassis_arena_alloc(arena, sizeof *response);
-    core__registry__key_value__v1__watch_response__init(response);
+    KV(WatchResponse) *response = KV_NEW(arena, watch_response);
     response->kind = kinds[batch->kind];
     response->revision = batch->revision;
     response->compact_revision = batch->floor;

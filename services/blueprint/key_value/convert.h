@@ -4,14 +4,17 @@
 #ifndef BP_KEY_VALUE_CONVERT_H
 #define BP_KEY_VALUE_CONVERT_H
 
+#include "base/view.h"
+#include "proto/new.h"
 #include "controller.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "replica/service.h"
 
-#define KV(name)      Core__Registry__KeyValue__V1__##name
+#define KV(name) Core__Registry__KeyValue__V1__##name
+#define KV_NEW(arena, name)                                                                        \
+    chassis_message_new(arena, &core__registry__key_value__v1__##name##__descriptor)
 #define KV_INIT(name) CORE__REGISTRY__KEY_VALUE__V1__##name##__INIT
 
-char *bp_kv_text(struct chassis_arena *arena, struct chassis_view text);
 Google__Protobuf__Any *bp_kv_any(struct chassis_arena *arena, struct chassis_view kind,
                                  struct chassis_view value);
 KV(Meta) * bp_kv_result_meta(struct chassis_arena *arena, const struct bp_kv_result *result);

@@ -34,12 +34,10 @@ static void add(struct bp_kv_page *page, const struct bp_kv_version *v)
         res->metas = metas;
         page->cap = cap;
     }
-    KV(ListResponse__ValuesEntry) *value = chassis_arena_alloc(page->arena, sizeof *value);
-    core__registry__key_value__v1__list_response__values_entry__init(value);
-    value->key = bp_kv_text(page->arena, v->key);
+    KV(ListResponse__ValuesEntry) *value = KV_NEW(page->arena, list_response__values_entry);
+    value->key = chassis_arena_text(page->arena, v->key);
     value->value = bp_kv_any(page->arena, page->range.kind, v->value);
-    KV(ListResponse__MetasEntry) *meta = chassis_arena_alloc(page->arena, sizeof *meta);
-    core__registry__key_value__v1__list_response__metas_entry__init(meta);
+    KV(ListResponse__MetasEntry) *meta = KV_NEW(page->arena, list_response__metas_entry);
     meta->key = value->key;
     meta->value = bp_kv_meta_of(page->arena, v);
     res->values[res->n_values++] = value;
@@ -180,8 +178,7 @@ static void reply_query(struct chassis_call *call, struct bp_kv_page *page)
     res.revision = page->revision;
     res.values = chassis_arena_alloc(page->arena, (page->res.n_values + 1) * sizeof *res.values);
     for (size_t i = 0; i < page->res.n_values; i++) {
-        KV(QueryResponse__ValuesEntry) *e = chassis_arena_alloc(page->arena, sizeof *e);
-        core__registry__key_value__v1__query_response__values_entry__init(e);
+        KV(QueryResponse__ValuesEntry) *e = KV_NEW(page->arena, query_response__values_entry);
         e->key = page->res.values[i]->key;
         e->value = page->res.values[i]->value;
         res.values[res.n_values++] = e;

@@ -23,7 +23,7 @@ static void reply_set(struct chassis_call *call, const void *result)
     const KV(SetRequest) *req = chassis_call_request(call);
     struct chassis_arena *arena = chassis_call_arena(call);
     KV(SetResponse) res = KV_INIT(SET_RESPONSE);
-    res.key = bp_kv_text(arena, bp_kv_key_of(req->key));
+    res.key = chassis_arena_text(arena, bp_kv_key_of(req->key));
     res.meta = bp_kv_result_meta(arena, result);
     key_value_set_reply(call, &res);
 }
@@ -33,7 +33,7 @@ static void reply_delete(struct chassis_call *call, const void *result)
     const KV(DeleteRequest) *req = chassis_call_request(call);
     struct chassis_arena *arena = chassis_call_arena(call);
     KV(DeleteResponse) res = KV_INIT(DELETE_RESPONSE);
-    res.key = bp_kv_text(arena, bp_kv_key_of(req->key));
+    res.key = chassis_arena_text(arena, bp_kv_key_of(req->key));
     res.meta = bp_kv_result_meta(arena, result);
     key_value_delete_reply(call, &res);
 }
@@ -166,29 +166,25 @@ static int txn_of(struct chassis_call *call, const KV(TxnRequest) * req, struct 
 static KV(OpResult) * op_result_of(struct chassis_arena *arena, const struct bp_kv_op *op,
                                    const struct bp_kv_result *result)
 {
-    KV(OpResult) *r = chassis_arena_alloc(arena, sizeof *r);
-    core__registry__key_value__v1__op_result__init(r);
+    KV(OpResult) *r = KV_NEW(arena, op_result);
     KV(Meta) *meta = result->found ? bp_kv_result_meta(arena, result) : NULL;
     switch ((enum bp_kv_op_type)op->type) {
     case BP_KV_OP_SET:
         r->result_case = CORE__REGISTRY__KEY_VALUE__V1__OP_RESULT__RESULT_SET;
-        r->set = chassis_arena_alloc(arena, sizeof *r->set);
-        core__registry__key_value__v1__set_response__init(r->set);
-        r->set->key = bp_kv_text(arena, op->key);
+        r->set = KV_NEW(arena, set_response);
+        r->set->key = chassis_arena_text(arena, op->key);
         r->set->meta = meta;
         break;
     case BP_KV_OP_DELETE:
         r->result_case = CORE__REGISTRY__KEY_VALUE__V1__OP_RESULT__RESULT_DELETE;
-        r->delete_ = chassis_arena_alloc(arena, sizeof *r->delete_);
-        core__registry__key_value__v1__delete_response__init(r->delete_);
-        r->delete_->key = bp_kv_text(arena, op->key);
+        r->delete_ = KV_NEW(arena, delete_response);
+        r->delete_->key = chassis_arena_text(arena, op->key);
         r->delete_->meta = meta;
         break;
     case BP_KV_OP_GET:
     case BP_KV_OP_TYPES:
         r->result_case = CORE__REGISTRY__KEY_VALUE__V1__OP_RESULT__RESULT_GET;
-        r->get = chassis_arena_alloc(arena, sizeof *r->get);
-        core__registry__key_value__v1__get_response__init(r->get);
+        r->get = KV_NEW(arena, get_response);
         r->get->value = result->found ? bp_kv_any(arena, op->kind, result->value) : NULL;
         r->get->meta = meta;
         break;

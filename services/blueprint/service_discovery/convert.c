@@ -3,41 +3,34 @@
 #include "base/utf8.h"
 #include "proto/timestamp.h"
 
-static char *text_of(struct chassis_arena *arena, struct chassis_view text)
-{
-    return chassis_arena_strndup(arena, text.data, text.len);
-}
-
 static void add_lists(SD(Process) * m, struct chassis_arena *arena, const struct bp_sd_process *p)
 {
     const struct bp_sd_metadata *metadata = p->details.metadata.items;
     m->metadata = chassis_arena_alloc(arena, (p->details.metadata.n + 1) * sizeof *m->metadata);
     for (size_t i = 0; i < p->details.metadata.n; i++) {
-        SD(Metadata) *e = chassis_arena_alloc(arena, sizeof *e);
-        core__registry__service_discovery__v1__metadata__init(e);
+        SD(Metadata) *e = SD_NEW(arena, metadata);
         e->pid = m->pid;
-        e->key = text_of(arena, metadata[i].key);
-        e->value = text_of(arena, metadata[i].value);
+        e->key = chassis_arena_text(arena, metadata[i].key);
+        e->value = chassis_arena_text(arena, metadata[i].value);
         m->metadata[m->n_metadata++] = e;
     }
     const struct bp_sd_text *services = p->details.services.items;
     m->rpc_services =
         chassis_arena_alloc(arena, (p->details.services.n + 1) * sizeof *m->rpc_services);
     for (size_t i = 0; i < p->details.services.n; i++) {
-        m->rpc_services[m->n_rpc_services++] = text_of(arena, services[i].text);
+        m->rpc_services[m->n_rpc_services++] = chassis_arena_text(arena, services[i].text);
     }
 }
 
 SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp_sd_process *p,
                                     int64_t last_seen_ns)
 {
-    SD(Process) *m = chassis_arena_alloc(arena, sizeof *m);
-    core__registry__service_discovery__v1__process__init(m);
-    m->pid = text_of(arena, p->pid);
-    m->name = text_of(arena, p->name);
-    m->group = text_of(arena, p->details.group);
-    m->ip_address = text_of(arena, p->details.address);
-    m->http_address = text_of(arena, p->details.http_address);
+    SD(Process) *m = SD_NEW(arena, process);
+    m->pid = chassis_arena_text(arena, p->pid);
+    m->name = chassis_arena_text(arena, p->name);
+    m->group = chassis_arena_text(arena, p->details.group);
+    m->ip_address = chassis_arena_text(arena, p->details.address);
+    m->http_address = chassis_arena_text(arena, p->details.http_address);
     m->process_kind = (SD(ProcessKind))p->details.kind;
     m->running_state = (SD(ProcessRunningState))p->details.running;
     m->health_state =
@@ -45,8 +38,7 @@ SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp
             ? CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_HEALTH_STATE__PROCESS_UNHEALTHY
             : (SD(ProcessHealthState))p->details.health;
     if (p->details.lat != 0 || p->details.lng != 0) {
-        m->location = chassis_arena_alloc(arena, sizeof *m->location);
-        core__registry__service_discovery__v1__geo_point__init(m->location);
+        m->location = SD_NEW(arena, geo_point);
         m->location->lat = p->details.lat;
         m->location->lng = p->details.lng;
     }
@@ -54,7 +46,7 @@ SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp
     m->left_time = chassis_timestamp(arena, p->left_ns);
     m->last_status_time = chassis_timestamp(arena, last_seen_ns);
     m->incarnation = p->incarnation;
-    m->reason = text_of(arena, p->reason);
+    m->reason = chassis_arena_text(arena, p->reason);
     add_lists(m, arena, p);
     return m;
 }
@@ -182,10 +174,9 @@ static int add_key(struct chassis_view key_id, struct chassis_view public_key, v
 {
     struct keys *keys = data;
     SD(ClusterDetails) *m = keys->message;
-    SD(NodeKey) *key = chassis_arena_alloc(keys->arena, sizeof *key);
-    core__registry__service_discovery__v1__node_key__init(key);
+    SD(NodeKey) *key = SD_NEW(keys->arena, node_key);
     struct chassis_view copy = chassis_arena_copy(keys->arena, public_key);
-    key->key_id = text_of(keys->arena, key_id);
+    key->key_id = chassis_arena_text(keys->arena, key_id);
     key->public_key = (ProtobufCBinaryData){copy.len, (uint8_t *)(uintptr_t)copy.data};
     m->node_keys[m->n_node_keys++] = key;
     return m->n_node_keys == BP_SD_KEYS_SENT ? 1 : 0;
@@ -212,14 +203,12 @@ SD(ClusterDetails) * bp_sd_cluster_message(struct bp_sd *sd, struct chassis_aren
 {
     struct chassis_consensus_status status;
     chassis_consensus_status(sd->options.consensus, &status);
-    SD(ClusterDetails) *m = chassis_arena_alloc(arena, sizeof *m);
-    core__registry__service_discovery__v1__cluster_details__init(m);
+    SD(ClusterDetails) *m = SD_NEW(arena, cluster_details);
     m->nodes = chassis_arena_alloc(arena, (status.n_members + 1) * sizeof *m->nodes);
     for (unsigned i = 0; i < status.n_members; i++) {
-        SD(Node) *node = chassis_arena_alloc(arena, sizeof *node);
-        core__registry__service_discovery__v1__node__init(node);
-        node->id = text_of(arena, chassis_view_str(status.members[i].name));
-        node->address = text_of(arena, chassis_view_str(status.members[i].service));
+        SD(Node) *node = SD_NEW(arena, node);
+        node->id = chassis_arena_strdup(arena, status.members[i].name);
+        node->address = chassis_arena_strdup(arena, status.members[i].service);
         node->leadership_status = status.leader_id == 0                      ? 0
                                   : status.members[i].id == status.leader_id ? 1
                                                                              : 2;
@@ -234,7 +223,7 @@ SD(ClusterDetails) * bp_sd_cluster_message(struct bp_sd *sd, struct chassis_aren
 static char *reason_of(struct chassis_arena *arena, const struct bp_sd_process *p)
 {
     return p->actor.len == 0
-               ? text_of(arena, p->reason)
+               ? chassis_arena_text(arena, p->reason)
                : chassis_arena_printf(arena, "%.*s (by %.*s)", CHASSIS_VIEW_ARG(p->reason),
                                       CHASSIS_VIEW_ARG(p->actor));
 }
@@ -242,8 +231,7 @@ static char *reason_of(struct chassis_arena *arena, const struct bp_sd_process *
 const void *bp_sd_event_message(struct chassis_arena *arena, const void *transition)
 {
     const struct bp_sd_transition *t = transition;
-    SD(ProcessEvent) *event = chassis_arena_alloc(arena, sizeof *event);
-    core__registry__service_discovery__v1__process_event__init(event);
+    SD(ProcessEvent) *event = SD_NEW(arena, process_event);
     event->type = (SD(ProcessEvent__Type))t->type;
     event->time = chassis_timestamp(arena, t->time_ns);
     event->revision = t->revision;

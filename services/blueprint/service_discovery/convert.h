@@ -4,11 +4,15 @@
 #ifndef BP_SERVICE_DISCOVERY_CONVERT_H
 #define BP_SERVICE_DISCOVERY_CONVERT_H
 
+#include "base/view.h"
+#include "proto/new.h"
 #include "../machine.h"
 #include "replica/service.h"
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
 
-#define SD(name)      Core__Registry__ServiceDiscovery__V1__##name
+#define SD(name) Core__Registry__ServiceDiscovery__V1__##name
+#define SD_NEW(arena, name)                                                                        \
+    chassis_message_new(arena, &core__registry__service_discovery__v1__##name##__descriptor)
 #define SD_INIT(name) CORE__REGISTRY__SERVICE_DISCOVERY__V1__##name##__INIT
 
 SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp_sd_process *p,

@@ -36,8 +36,7 @@ static int each_process(const struct bp_sd_process *process, void *data)
 {
     struct run *run = data;
     SD(QueryResponse) *res = &run->res;
-    SD(QueryResponse__DataEntry) *e = chassis_arena_alloc(run->arena, sizeof *e);
-    core__registry__service_discovery__v1__query_response__data_entry__init(e);
+    SD(QueryResponse__DataEntry) *e = SD_NEW(run->arena, query_response__data_entry);
     e->value = bp_sd_process_message(run->arena, process, last_of(run, process->pid));
     e->key = e->value->pid;
     size_t bytes = protobuf_c_message_get_packed_size(&e->base) + 8;

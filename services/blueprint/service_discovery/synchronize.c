@@ -18,8 +18,7 @@ static void add_token(struct bp_sd_sync *s, SD(ClusterDetails) * m)
         chassis_log_error(s->sd->log, "cannot renew a token", chassis_f_err(&err));
         return;
     }
-    m->token = chassis_arena_alloc(&s->arena, sizeof *m->token);
-    core__registry__service_discovery__v1__token__init(m->token);
+    m->token = SD_NEW(&s->arena, token);
     m->token->id = s->sd->key_id;
     m->token->jwt = token;
 }
