@@ -91,6 +91,33 @@ def dctl_tries_again_until_its_timeout(running):
             check([run.wait(10) for run in runs] == [4, 4], "and give up at the timeout")
 
 
+def dctl_passes_over_a_node_that_lost_its_data(running):
+    cluster = running.cluster(3)
+    wiped, other, last = cluster.nodes
+
+    def done(words):
+        result = dctl(cluster.endpoint, *words.split(), "-o", "json", "--cluster-secret", cluster.secret)
+        check(result.code == 0, f"{words} {result.err}")
+        return result
+
+    done("kv set old 1")
+    index = wait_for("a level cluster", cluster.level)
+    wiped.stop()
+    processes.rmtree(wiped.data)
+    wiped.spawn().listening()
+    running.echo(cluster)
+    check(done(f"cluster backup {cluster.directory}/1").json()["index"] >= index,
+          "the backup is not empty")
+    check(done("cluster status").json()["leader"], "the status names the leader")
+    for words in ("kv set new 2", "kv get new", "kv del old", "services watch --count 1",
+                  "cluster transfer"):
+        done(words)
+    last.kill()
+    wait_for("the loss of the quorum", lambda: not other.ready())
+    check(done(f"cluster backup {cluster.directory}/2").json()["index"] >= index,
+          "nor is it without a leader")
+
+
 main(a_member_leaves_a_frozen_node_within_the_ttl, routes_are_written_and_listed_whichever_node_is_frozen,
      watches_outlive_an_election_but_not_the_quorum, a_member_leaves_a_node_without_a_quorum,
-     dctl_tries_again_until_its_timeout)
+     dctl_tries_again_until_its_timeout, dctl_passes_over_a_node_that_lost_its_data)

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/array.h"
@@ -46,13 +47,45 @@ static void add_node(struct dctl *d, struct dctl_node *nodes, const node_status 
     dctl_add_u64(a, node, "cluster_level", n->cluster_level);
 }
 
+/* A node answers these commands from what it has, even if it is cut off or has lost its data.
+ * Of several nodes, take the first that knows a leader, else the one that has applied most. */
+static int choose_node(struct dctl *d, struct chassis_error *err)
+{
+    Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
+    Draft__Cluster__V1__StatusResponse *res;
+    const struct chassis_call_options options = {.timeout_ms = DCTL_ATTEMPT_MS};
+    req.local = true;
+    if (!dctl_connect(d, &cluster_status_method, err)) {
+        return err->code;
+    }
+    if (dctl_n_endpoints(d) == 1) {
+        return 0;
+    }
+    const char *best = d->target; /* all of them, if none answers */
+    uint64_t applied = 0;
+    char *rest = chassis_arena_strdup(&d->arena, d->target);
+    while (rest != NULL) {
+        const char *address = strsep(&rest, ",");
+        if (dctl_client_at(d, address, err) != 0 ||
+            DCTL_CALL(d, cluster_status, &options, &req, &res, err) != 0) {
+            chassis_error_clear(err);
+        } else if (res->leader[0] != '\0') {
+            return 0;
+        } else if (res->n_nodes != 0 && res->nodes[0]->applied > applied) {
+            applied = res->nodes[0]->applied;
+            best = address;
+        }
+    }
+    return dctl_client_at(d, best, err);
+}
+
 static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     static const char columns[] = "NODE=id,ADDRESS,ROLE,PID,TERM,APPLIED,RSS=rss_bytes,"
                                   "STORE=store_used_bytes,ROOM,VERSION,CLUSTER=cluster_version";
     Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
     Draft__Cluster__V1__StatusResponse *res;
-    if (DCTL_READ(d, cluster_status, &req, &res, err) != 0) {
+    if (choose_node(d, err) != 0 || DCTL_READ(d, cluster_status, &req, &res, err) != 0) {
         return err->code;
     }
     struct dctl_node *map = dctl_map(&d->arena);
@@ -91,7 +124,8 @@ static int cmd_transfer(struct dctl *d, int argc, char **argv, struct chassis_er
     if (argc != 0) {
         req.name = argv[0];
     }
-    if (go_to_leader(d, err) != 0 || DCTL_WRITE(d, cluster_transfer, &req, &res, err) != 0) {
+    if (choose_node(d, err) != 0 || go_to_leader(d, err) != 0 ||
+        DCTL_WRITE(d, cluster_transfer, &req, &res, err) != 0) {
         return err->code;
     }
     struct dctl_node *map = dctl_map(&d->arena);
@@ -197,7 +231,8 @@ static int cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_erro
     if (b.fd < 0) {
         return chassis_error_code(err, -errno, "create '%s'", part);
     }
-    int rc = dctl_follow(d, &cluster_backup_method, &req, &options, &follower, err);
+    int rc = choose_node(d, err);
+    rc = rc != 0 ? rc : dctl_follow(d, &cluster_backup_method, &req, &options, &follower, err);
     rc = rc != 0 ? rc : check_backup(&b, err);
     rc = rc != 0 ? rc : sync_and_rename(b.fd, part, argv[0], err);
     close(b.fd);

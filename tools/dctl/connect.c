@@ -1,6 +1,8 @@
 /* The client of a run. */
+#include <chassis/uuid.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -11,6 +13,7 @@
 #include "context.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "os/os.h"
+#include "rpc/failover.h"
 
 enum { TOKEN_BYTES_MAX = 4096, DEFAULT_TIMEOUT_MS = 10000 };
 
@@ -128,9 +131,33 @@ int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err
         err->code = err->code == CHASSIS_CONFIG ? CHASSIS_INVALID_ARGUMENT : err->code;
         return err->code;
     }
+    /* A node without a leader holds a call until its deadline. Leave time for the others. */
+    uint32_t share_ms = (uint32_t)MIN(options.timeout_ms / 5, UINT32_MAX);
+    rpc_client_set_attempt_timeout(client, MAX(share_ms, DCTL_ATTEMPT_MS));
     chassis_client_free(d->client);
     d->client = client;
+    d->target = target;
     return 0;
+}
+
+unsigned dctl_n_endpoints(const struct dctl *d)
+{
+    unsigned n = 1;
+    for (const char *p = d->target; p != NULL && *p != '\0'; p++) {
+        n += *p == ',';
+    }
+    return n;
+}
+
+const struct chassis_call_options *dctl_request_id(struct dctl *d)
+{
+    char *id = chassis_arena_alloc(&d->arena, CHASSIS_UUID_SIZE);
+    struct chassis_metadata *header = chassis_arena_alloc(&d->arena, sizeof *header);
+    struct chassis_call_options *options = chassis_arena_alloc(&d->arena, sizeof *options);
+    chassis_uuid(id);
+    *header = (struct chassis_metadata){"draft-request-id", id};
+    *options = (struct chassis_call_options){.metadata = header, .n_metadata = 1};
+    return options;
 }
 
 /* An environment variable; NULL if it is unset or empty. */
@@ -273,9 +300,10 @@ bool dctl_reconnect(struct dctl *d, struct dctl_reconnect *r, bool answered, int
 {
     r->resumable = r->resumable || answered;
     r->failures = answered ? 1 : r->failures + 1;
+    bool untried = r->failures < dctl_n_endpoints(d);
     if (rc == 0) {
         chassis_error_set(err, CHASSIS_UNAVAILABLE, "the server ended the stream");
-    } else if (!r->resumable || !dctl_worth_another_try(rc)) {
+    } else if (!(r->resumable || untried) || !dctl_worth_another_try(rc)) {
         return false;
     }
     if (r->failures == 1) {

@@ -9,21 +9,25 @@
 
 #include "output.h"
 
+enum { DCTL_ATTEMPT_MS = 1500 }; /* the least time that one of several nodes gets to answer */
+
 /* Makes d->client, unless there is one: of the service that has the method, or of Blueprint if
  * `method` is NULL. README.md says how a service is found. False after an error. */
 bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct chassis_error *err);
 /* A unary call by its generated name, such as key_value_get, within --timeout. Connects first. The
  * response lives in d->arena. A read may be sent again. */
 #define DCTL_READ(d, name, request, ret_response, err)                                             \
-    DCTL_CALL(d, name, true, request, ret_response, err)
+    DCTL_CALL(d, name, &(struct chassis_call_options){.idempotent = true}, request, ret_response,  \
+              err)
 #define DCTL_WRITE(d, name, request, ret_response, err)                                            \
-    DCTL_CALL(d, name, false, request, ret_response, err)
-#define DCTL_CALL(d, name, reads, request, ret_response, err)                                      \
+    DCTL_CALL(d, name, NULL, request, ret_response, err)
+#define DCTL_CALL(d, name, options, request, ret_response, err)                                    \
     (dctl_connect(d, &name##_method, err)                                                          \
-         ? name##_sync((d)->client, request,                                                       \
-                       &(struct chassis_call_options){.idempotent = (reads)}, &(d)->arena,         \
-                       ret_response, err)                                                          \
+         ? name##_sync((d)->client, request, options, &(d)->arena, ret_response, err)              \
          : dctl_code_of(err))
+/* Options with a new request id, so the write may be sent again. Only for methods that apply a
+ * repeated id once. */
+const struct chassis_call_options *dctl_request_id(struct dctl *d);
 /* err->code, in a form that static analysers can see is never 0. */
 static inline int dctl_code_of(const struct chassis_error *err)
 {
@@ -46,6 +50,8 @@ struct chassis_tls_files dctl_tls(void);
 int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err);
 /* From here on talk to the processes registered as `service` (services.c finds them). */
 int dctl_client_switch(struct dctl *d, const char *service, struct chassis_error *err);
+/* The number of addresses in d->target. */
+unsigned dctl_n_endpoints(const struct dctl *d);
 /* True if a call that failed with `code` is worth retrying. */
 bool dctl_worth_another_try(int code);
 /* --timeout, else `otherwise` (milliseconds; 0 = none for a stream, the client's for a call). */

@@ -86,6 +86,7 @@ struct dctl {
     unsigned documents;                /* written so far, for separators */
     uint32_t keepalive_ms;             /* of clients that are opened from now on; 0 = the default */
     struct chassis_client *client;
+    const char *target;   /* of the client: "host:port,…" */
     const char *left_out; /* which part of the context was ignored, and why; NULL = none */
 };
 

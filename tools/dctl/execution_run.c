@@ -225,7 +225,8 @@ static int cmd_create_or_run(struct dctl *d, int argc, char **argv, struct chass
     if (rc != 0) {
         return rc;
     }
-    if (DCTL_CALL(d, extensions_execution_service_create, true, &o.request, &e, err) != 0) {
+    const struct chassis_call_options repeatable = {.idempotent = true};
+    if (DCTL_CALL(d, extensions_execution_service_create, &repeatable, &o.request, &e, err) != 0) {
         return err->code;
     }
     if (o.wait || o.inputs.n != 0) {

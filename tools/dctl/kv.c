@@ -56,7 +56,7 @@ static int set(struct dctl *d, char *key, const char *argument, const uint64_t *
             CORE__REGISTRY__KEY_VALUE__V1__SET_REQUEST___EXPECTED_REVISION_EXPECTED_REVISION;
         req.expected_revision = *expected;
     }
-    int rc = DCTL_WRITE(d, key_value_set, &req, &res, err);
+    int rc = DCTL_CALL(d, key_value_set, dctl_request_id(d), &req, &res, err);
     return rc != 0 ? rc : written(d, res->key, res->meta);
 }
 
@@ -131,7 +131,7 @@ static int cmd_del(struct dctl *d, int argc, char **argv, struct chassis_error *
         req.expected_revision = dctl_number(d, "expect", 0);
     }
     if (dctl_kind(d, &req.value, err) != 0 ||
-        DCTL_WRITE(d, key_value_delete, &req, &res, err) != 0) {
+        DCTL_CALL(d, key_value_delete, dctl_request_id(d), &req, &res, err) != 0) {
         return err->code;
     }
     return written(d, res->key, res->meta);

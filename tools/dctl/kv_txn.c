@@ -176,7 +176,7 @@ static int cmd_txn(struct dctl *d, int argc, char **argv, struct chassis_error *
         dctl_fail(d, err);
         return DCTL_USAGE;
     }
-    if (DCTL_WRITE(d, key_value_txn, req, &res, err) != 0) {
+    if (DCTL_CALL(d, key_value_txn, dctl_request_id(d), req, &res, err) != 0) {
         return err->code;
     }
     struct dctl_node *map = dctl_map(&d->arena);

@@ -2,6 +2,7 @@
 #include "queries.h"
 
 #include "base/utf8.h"
+#include "rpc/failover.h"
 
 enum { WAIT_MS = 60000, WAIT_MARGIN_MS = 10000 };
 
@@ -154,8 +155,11 @@ static int cmd_wait(struct dctl *d, int argc, char **argv, struct chassis_error 
     req.timeout_ms = ms == 0 ? WAIT_MS : ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
     struct chassis_call_options options = {.timeout_ms = (uint64_t)req.timeout_ms + WAIT_MARGIN_MS,
                                            .idempotent = true};
-    if (!dctl_connect(d, &queries_resource_service_wait_method, err) ||
-        queries_resource_service_wait_sync(d->client, &req, &options, &d->arena, &res, err) != 0) {
+    if (!dctl_connect(d, &queries_resource_service_wait_method, err)) {
+        return err->code;
+    }
+    rpc_client_set_attempt_timeout(d->client, 0); /* this answer is meant to take long */
+    if (queries_resource_service_wait_sync(d->client, &req, &options, &d->arena, &res, err) != 0) {
         return err->code;
     }
     if (res->status != NULL && strcmp(res->status->state, "Running") != 0) {
