@@ -140,9 +140,17 @@ static void checkpointed(int status, uint64_t index, void *data)
 
 void replica_cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req)
 {
+    struct replica *replica = chassis_call_data(call);
+    struct chassis_consensus_status status;
+    chassis_consensus_status(chassis_consensus(replica->chassis), &status);
+    if (status.leader_id == 0 && status.applied <= 1) { /* entry 1 is the list of members */
+        chassis_call_fail(call, CHASSIS_UNAVAILABLE,
+                          "this node has no data and knows no leader: ask another");
+        return;
+    }
     struct backup *b = chassis_base_zalloc(sizeof *b);
     b->call = call;
-    b->replica = chassis_call_data(call);
+    b->replica = replica;
     b->fd = -1;
     b->task.run = run;
     chassis_consensus_checkpoint(chassis_consensus(b->replica->chassis), checkpointed, b);

@@ -108,6 +108,9 @@ def dctl_passes_over_a_node_that_lost_its_data(running):
     running.echo(cluster)
     check(done(f"cluster backup {cluster.directory}/1").json()["index"] >= index,
           "the backup is not empty")
+    alone = dctl(wiped.address, "cluster", "backup", f"{cluster.directory}/0",
+                 "--cluster-secret", cluster.secret)
+    check(alone.code == 4 and "has no data" in alone.err, f"the node itself gives none: {alone.err}")
     check(done("cluster status").json()["leader"], "the status names the leader")
     for words in ("kv set new 2", "kv get new", "kv del old", "services watch --count 1",
                   "cluster transfer"):
