@@ -3,10 +3,10 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/backoff.h"
 #include "base/utf8.h"
 #include "extension/internal.h"
 #include "os/os.h"
-#include "rpc/session.h"
 
 enum {
     TAKE_MAX = 8, /* so many of the largest jobs fit into an answer */
@@ -20,9 +20,14 @@ enum {
     NAME_MAX_BYTES = 128,
 };
 
-/* A call that is made again and again. */
+/* A call that is made again and again. Unlike a session, it gets the answer that a cancellation
+ * came too late for. That of a Take holds jobs. */
 struct long_poll {
-    struct session session;
+    struct chassis_agent *agent;
+    bool open, interrupted, paused;
+    uint64_t id;
+    struct chassis_timer pause;
+    struct backoff backoff;
     int logged; /* the last error in the log */
 };
 
@@ -32,6 +37,7 @@ struct chassis_agent {
     struct chassis_metadata authorization;
     struct chassis_logger *log;
     struct chassis_pool *pool;
+    struct chassis_prng prng;
     struct chassis_list jobs;
     unsigned n_jobs, n_progress_calls;
     struct long_poll take, beat;
@@ -41,7 +47,7 @@ struct chassis_agent {
     void *closed_data;
 };
 
-static void step(void *data);
+static void step(struct chassis_agent *a);
 
 #define JOB_OF(it) chassis_list_entry(it, struct chassis_job, link)
 
@@ -54,31 +60,46 @@ static struct chassis_call_options call_options(const struct chassis_agent *a, u
                                          .n_metadata = a->authorization.value != NULL};
 }
 
-static void poll_init(struct long_poll *p, struct chassis_agent *a, uint64_t pause_max_ms)
+static struct chassis_call_options poll_begin(struct long_poll *p, uint64_t timeout_ms)
 {
-    static const struct session_ops ops = {.connect = step};
-    p->session = (struct session){a->options.client, a->options.executor, &ops, a,
-                                  .backoff = {100, pause_max_ms, 0}};
+    struct chassis_call_options options = call_options(p->agent, timeout_ms);
+    options.ret_id = &p->id;
+    p->open = true;
+    p->interrupted = false;
+    return options;
 }
 
-static bool poll_is_due(const struct long_poll *p)
+static void poll_interrupt(struct long_poll *p)
 {
-    return !session_is_calling(&p->session) && !session_is_paused(&p->session);
+    if (p->open && !p->interrupted) {
+        p->interrupted = true;
+        chassis_client_cancel(p->agent->options.client, p->id);
+    }
+}
+
+static void poll_resume(struct chassis_timer *timer)
+{
+    struct long_poll *p = chassis_container_of(timer, struct long_poll, pause);
+    p->paused = false;
+    step(p->agent);
 }
 
 static void poll_end(struct long_poll *p, const struct chassis_reply *reply, const char *failure)
 {
-    const struct chassis_agent *a = p->session.data;
+    struct chassis_agent *a = p->agent;
+    p->open = false;
     if (reply->code == 0) {
-        session_succeeded(&p->session);
-    } else {
+        backoff_reset(&p->backoff);
+        p->logged = 0;
+    } else if (!p->interrupted) {
         if (p->logged != reply->code) {
             chassis_log_warn(a->log, failure, chassis_f_str("extension", a->options.extension.name),
                              chassis_f_str("error", reply->text), chassis_f_code(reply->code));
         }
-        session_fail(&p->session, reply->code, reply->text);
+        p->logged = reply->code;
+        p->paused = true;
+        chassis_post_after(a->options.executor, &p->pause, backoff_next_ns(&p->backoff, &a->prng));
     }
-    p->logged = reply->code;
 }
 
 /* ---- jobs ---- */
@@ -137,16 +158,15 @@ static void taken(const struct chassis_reply *reply, void *data)
         (kind == CHASSIS_CLASS_CALLER || kind == CHASSIS_CLASS_GONE)) {
         struct chassis_error why = {0};
         chassis_error_set(&why, reply->code, "%s", reply->text);
-        a->refused = true;
-        a->options.refused(&why, a->options.extension.data); /* it may close the agent */
-        return;
+        a->refused = a->take.interrupted = true;
+        a->options.refused(&why, a->options.extension.data);
     }
     poll_end(&a->take, reply, "cannot take jobs: trying again");
     for (size_t i = 0;
          res != NULL && i < res->n_jobs && a->n_jobs < a->options.extension.concurrency; i++) {
         job_add(a, res->jobs[i]);
-        if (a->beat_waits && session_is_calling(&a->beat.session)) {
-            session_stop(&a->beat.session);
+        if (a->beat_waits) {
+            poll_interrupt(&a->beat);
         }
     }
     step(a);
@@ -164,8 +184,8 @@ static void take(struct chassis_agent *a)
     req.n_priorities = a->options.n_priorities;
     req.max = room < TAKE_MAX ? room : TAKE_MAX;
     req.wait_ms = TAKE_WAIT_MS;
-    struct chassis_call_options options = call_options(a, TAKE_WAIT_MS + TAKE_SLACK_MS);
-    session_call(&a->take.session, &extensions_agent_service_take_method, &req, &options, taken);
+    struct chassis_call_options options = poll_begin(&a->take, TAKE_WAIT_MS + TAKE_SLACK_MS);
+    extensions_agent_service_take(a->options.client, &req, &options, taken, a);
 }
 
 /* ---- Beat ---- */
@@ -231,10 +251,9 @@ static void beat(struct chassis_agent *a)
     }
     if (req.n_running != 0) {
         struct chassis_call_options options =
-            call_options(a, (uint64_t)req.wait_ms + BEAT_SLACK_MS);
+            poll_begin(&a->beat, (uint64_t)req.wait_ms + BEAT_SLACK_MS);
         a->beat_waits = req.wait_ms != 0;
-        session_call(&a->beat.session, &extensions_agent_service_beat_method, &req, &options,
-                     beaten);
+        extensions_agent_service_beat(a->options.client, &req, &options, beaten, a);
     }
 }
 
@@ -272,6 +291,8 @@ static void send_progress(struct chassis_timer *timer)
 
 static void agent_free(struct chassis_agent *a)
 {
+    chassis_cancel(a->options.executor, &a->take.pause);
+    chassis_cancel(a->options.executor, &a->beat.pause);
     chassis_cancel(a->options.executor, &a->progress);
     chassis_cancel(a->options.executor, &a->grace);
     chassis_os_pool_stop(a->pool);
@@ -280,20 +301,19 @@ static void agent_free(struct chassis_agent *a)
 }
 
 /* Starts whatever is due. It may free the agent. */
-static void step(void *data)
+static void step(struct chassis_agent *a)
 {
-    struct chassis_agent *a = data;
     if (a->closed != NULL && a->n_jobs == 0) {
-        session_stop(&a->beat.session);
-        if (a->n_progress_calls == 0) {
+        poll_interrupt(&a->beat);
+        if (!a->take.open && !a->beat.open && a->n_progress_calls == 0) {
             agent_free(a);
         }
         return;
     }
-    if (poll_is_due(&a->beat)) {
+    if (!a->beat.open && !a->beat.paused) {
         beat(a);
     }
-    if (poll_is_due(&a->take) && !a->refused && a->closed == NULL &&
+    if (!a->take.open && !a->take.paused && !a->refused && a->closed == NULL &&
         a->n_jobs < a->options.extension.concurrency) {
         take(a);
     }
@@ -322,7 +342,7 @@ void chassis_agent_close(struct chassis_agent *a, uint64_t grace_ms, void (*clos
 {
     a->closed = closed;
     a->closed_data = data;
-    session_stop(&a->take.session);
+    poll_interrupt(&a->take);
     chassis_post_after(a->options.executor, &a->grace, grace_ms * CHASSIS_NS_PER_MS);
     step(a);
 }
@@ -360,19 +380,19 @@ int chassis_agent_open(const struct chassis_agent_options *options,
         .authorization = {"authorization", options->authorization},
         .log = chassis_log_module("agent"),
         .pool = pool,
+        .take = {.agent = a, .pause.run = poll_resume, .backoff = {100, 3000, 0}},
+        .beat = {.agent = a, .pause.run = poll_resume, .backoff = {100, 1000, 0}},
         .progress.run = send_progress,
         .grace.run = grace_over,
     };
     a->options.extension.concurrency = n;
+    chassis_prng_init(&a->prng, chassis_os_monotonic_ns());
     chassis_list_init(&a->jobs);
     set_name(a);
     chassis_log_info(a->log, "waiting for jobs",
                      chassis_f_str("extension", options->extension.name),
                      chassis_f_str("agent", a->name));
     *ret_agent = a;
-    poll_init(&a->take, a, 3000);
-    poll_init(&a->beat, a, 1000);
-    session_start(&a->take.session);
-    session_start(&a->beat.session);
+    step(a);
     return 0;
 }
