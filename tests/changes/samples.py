@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """Each sample works in the programs that were built with it."""
+import http.client
 import os
 import sys
 import threading
+import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
@@ -90,7 +92,8 @@ def catalyst_start(running):
 
 def fuse_rpc(running):
     entry = f"--service.entrypoint={running.cluster(1).addresses[0]}"
-    fuse = Client(running.service("fuse", [entry]).address)
+    service = running.service("fuse", [entry])
+    fuse = Client(service.address)
     route = {"name": "shop", "targets": [{"service": s, "weight": 1} for s in "abcd"]}
     fuse.unary(f"{NET}/AddRoute", net_pb.AddRouteRequest(route=route), net_pb.AddRouteResponse)
 
@@ -104,6 +107,14 @@ def fuse_rpc(running):
     check([t.weight for t in listed.routes[0].targets] == [2, 3, 4, 5], "none is lost")
     refused(lambda: set_weight("x", 1), "INVALID_ARGUMENT", "no service 'x'", "an unknown target")
     refused(lambda: set_weight("a", 10001), "INVALID_ARGUMENT", "10,000", "too large a weight")
+
+    def allows_get(method):
+        web = http.client.HTTPConnection(urllib.parse.urlsplit(service.url("/")).netloc, timeout=10)
+        web.request("GET", f"/draft.routing.v1.RoutingService/{method}?encoding=json&message=%7B%7D")
+        return web.getresponse().status != 405
+    check(not any(map(allows_get, ("SetWeight", "Rollback"))), "a GET changes nothing")
+    for method in ("GetRoute", "History", "Diff", "Explain", "ListProxies", "GetProxy"):
+        check(allows_get(method), f"{method} takes a GET")
 
 
 def dctl_verb(running):

@@ -310,14 +310,20 @@ static const struct routing_handlers routing = {
     .await_withdrawn = fuse_rpc_await_withdrawn,
 };
 
+/* Only methods that read are idempotent, for that allows HTTP GET. */
 static const struct chassis_method_options routing_options[] = {
-    {METHOD("Rollback"), .rare = true},
+    {METHOD("GetRoute"), .idempotent = true, .rare = true},
+    {METHOD("History"), .idempotent = true, .rare = true},
+    {METHOD("Diff"), .idempotent = true, .rare = true},
+    {METHOD("Explain"), .idempotent = true, .rare = true},
+    {METHOD("ListProxies"), .idempotent = true, .rare = true},
+    {METHOD("GetProxy"), .idempotent = true, .rare = true},
     {METHOD("Validate"), .idempotent = true, .rare = true, .state_bytes = sizeof(struct conversion),
      .prepare = prepare_validate},
     {METHOD("Watch"), .idempotent = true, .rare = true, .state_bytes = sizeof(struct fuse_watch)},
     {METHOD("AwaitWithdrawn"), .idempotent = true, .rare = true,
      .state_bytes = sizeof(struct fuse_withdrawal)},
-    {METHOD("*"), .idempotent = true, .rare = true},
+    {METHOD("*"), .rare = true},
     {0},
 };
 
