@@ -46,8 +46,8 @@ void dctl_group_name(struct dctl *d, const char *text, char **ret_stream, char *
 #define DCTL_QUIET_OPTION {"quiet", 'q', DCTL_FLAG, NULL, "Do not print each of them.", NULL, false}
 #define DCTL_FROM_OPTION \
     {"from", 0, DCTL_STRING, "PLACE", \
-     "new (default), earliest, a sequence, an RFC 3339 time, or how long ago (10m).", NULL, \
-     false}
+     "new (default), earliest, a sequence, an RFC 3339 time, or how long ago (10m). " \
+     "Or a field of the message Start, as NAME=NUMBER: sequence=7.", NULL, false}
 #define DCTL_DESCRIPTION_OPTION {"description", 0, DCTL_STRING, "TEXT", "For people.", NULL, false}
 #define DCTL_CONFIG_FILE_OPTION \
     {"file", 'f', DCTL_FILE, "FILE", \

@@ -220,7 +220,8 @@ const struct dctl_command dctl_groups_commands[] = {
      "gone\n"
      "is tried again.", 1, 1, groups_update_options, cmd_update},
     {"groups seek", "[STREAM/]GROUP PLACE", "Move a group; what is in flight is forgotten.",
-     "PLACE is new, earliest, a sequence, an RFC 3339 time, or how long ago (10m).", 2, 2, NULL,
+     "PLACE is new, earliest, a sequence, an RFC 3339 time, or how long ago (10m). "
+     "Or a field of the message Start, as NAME=NUMBER: sequence=7.", 2, 2, NULL,
      cmd_seek},
     {"groups delete", "[STREAM/]GROUP", "Remove a group.", NULL, 1, 1, NULL, cmd_delete},
     {0},
