@@ -211,16 +211,18 @@ static void freeing_a_client_does_not_wait_for_a_retry(void **state)
 /* Whatever the client is at when it goes: the answer on its way, or the wait for the next attempt. */
 static void calls_of_a_freed_client_are_cancelled_never_unavailable(void **state)
 {
-    const struct chassis_call_options idempotent = {.idempotent = true};
+    const struct chassis_call_options idempotent = {.idempotent = true, .timeout_ms = 7200 * 1000};
     for (unsigned i = 0; i < 400; i++) {
         struct chassis_client *client = RIG_CLIENT(&rig);
         probe_calls = 0;
+        chassis_fault_arm("rpc.client.retry.late", 1); /* the attempts cannot run out first */
         probe_start(client, "Fail", "14", &idempotent, &r);
         test_wait_until(probe_calls != 0);
         for (unsigned turn = 0; turn < i % 100 * 150; turn++) {
             (void)chassis_os_monotonic_ns(); /* a little later each time */
         }
         chassis_client_free(client);
+        chassis_fault_disarm();
         assert_true(r.done);
         assert_int_equal(r.code, CHASSIS_CANCELLED);
     }
