@@ -61,6 +61,8 @@ struct chassis_view test_read_file(const char *path);
 const char *test_write_file(const char *path, struct chassis_view content);
 /* Returns the command's exit code. */
 int test_shell(const char *format, ...) CHASSIS_PRINTF(1, 2);
+/* "127.0.0.1:PORT" that refuses connections: the program holds the port and never listens. */
+const char *test_dead_address(void);
 
 /* A fixture for a test or a group: one temporary directory, and paths in it. */
 int test_dir_setup(void **state);

@@ -1,4 +1,5 @@
 /* The functions of test.h. */
+#include <netinet/in.h>
 #include <pthread.h>
 #include <sys/wait.h>
 
@@ -162,4 +163,14 @@ int test_shell(const char *format, ...)
     int status = system(test_vprintf(format, args));
     va_end(args);
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+const char *test_dead_address(void)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof at;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_ok(bind(fd, (struct sockaddr *)&at, len));
+    assert_ok(getsockname(fd, (struct sockaddr *)&at, &len));
+    return test_printf("127.0.0.1:%u", ntohs(at.sin_port));
 }

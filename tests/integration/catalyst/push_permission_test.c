@@ -2,8 +2,6 @@
  * allows. */
 #include "hook.h"
 
-#include <netinet/in.h>
-
 static void nothing_is_posted_before_the_endpoint_allows_it(void **state)
 {
     rig_publish("s", 1, 10);
@@ -57,14 +55,9 @@ static void what_is_no_permission_is_said(void **state)
 
 static void an_endpoint_that_does_not_answer_is_unverified(void **state)
 {
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    int fd = socket(AF_INET, SOCK_STREAM, 0); /* holds a port and does not listen */
-    assert_ok(bind(fd, (struct sockaddr *)&at, sizeof at));
-    assert_ok(getsockname(fd, (struct sockaddr *)&at, &(socklen_t){sizeof at}));
-    group->push->url = test_printf("http://127.0.0.1:%u/hook", ntohs(at.sin_port));
+    group->push->url = test_printf("http://%s/hook", test_dead_address());
     push_group_create();
     test_wait_until(is_refused_with("no answer to OPTIONS: "));
-    close(fd);
 }
 
 static void it_is_asked_once_and_after_a_restart(void **state)

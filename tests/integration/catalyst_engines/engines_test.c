@@ -463,10 +463,11 @@ static void jetstream_killed_and_back_loses_nothing_acknowledged(void **unused)
 
 static void no_server_is_an_error_that_names_it(void **unused)
 {
-    engine_opened("nats", "nats://me:secret@127.0.0.1:1");
+    const char *address = test_dead_address();
+    engine_opened("nats", test_printf("nats://me:secret@%s", address));
     on_loop(open_stream, "nowhere");
     assert_int_equal(last_status, CHASSIS_UNAVAILABLE);
-    assert_non_null(strstr(last_error.text, "127.0.0.1:1"));
+    assert_contains(last_error.text, address);
     assert_null(strstr(last_error.text, "secret"));
     on_loop(close_engine, NULL);
 }
@@ -563,7 +564,9 @@ static void a_plugin_that_is_not_there_is_named(void **unused)
 static void a_plugin_of_another_version_is_refused(void **unused)
 {
     const struct cat_engine_plugin_options options = {
-        .version = CAT_ENGINE_PLUGIN_VERSION + 1, .url = "nats://127.0.0.1:1", .loop = loop};
+        .version = CAT_ENGINE_PLUGIN_VERSION + 1,
+        .url = test_printf("nats://%s", test_dead_address()),
+        .loop = loop};
     struct chassis_error err = {0};
     assert_int_equal(
         cat_engine_load(ENGINES_DIRECTORY, chassis_view_str("nats"), &options, &engine, &err),

@@ -81,7 +81,7 @@ static void another_member_list_is_refused(void **state)
     struct chassis_error err = {0};
     start_cluster(1);
     rig_stop(0);
-    rig.member_list[1] = "n2@127.0.0.1:1";
+    rig.member_list[1] = test_printf("n2@%s", test_dead_address());
     rig.n = 2;
     assert_error(rig_start(0, &err), &err, CHASSIS_CONFIG, "member list was fixed at first start");
 }

@@ -128,9 +128,9 @@ static void a_number_below_zero_is_a_value(void **state)
 static void an_endpoint_may_be_written_as_a_url(void **state)
 {
     RUN_OK("kv", "get", "color", "--endpoint", test_printf("http://%s/", endpoint));
-    RUN("kv", "get", "color", "--endpoint", test_printf("https://%s", dead_address()));
+    RUN("kv", "get", "color", "--endpoint", test_printf("https://%s", test_dead_address()));
     assert_contains(ran.err, "needs --ca");
-    RUN("kv", "get", "color", "--endpoint", test_printf("http://%s/x", dead_address()));
+    RUN("kv", "get", "color", "--endpoint", test_printf("http://%s/x", test_dead_address()));
     assert_contains(ran.err, "HOST:PORT is expected");
 }
 
@@ -300,7 +300,7 @@ static void call_reaches_a_server_by_its_registered_name(void **state)
     assert_contains(ran.out, "data: \"two\\nlines\"");
     RUN_OK("call", "KeyValueService/Get", "-d", GET("color"), "--through", endpoint, "--service",
            "platform");
-    RUN("call", "KeyValueService/Get", "-d", GET("color"), "--through", dead_address());
+    RUN("call", "KeyValueService/Get", "-d", GET("color"), "--through", test_dead_address());
     assert_int_equal(ran.exit, DCTL_UNAVAILABLE);
     RUN("call", "KeyValueService/Get", "--service", "nobody");
     assert_int_equal(ran.exit, DCTL_NOT_FOUND);
@@ -311,7 +311,7 @@ static void call_reaches_a_server_by_its_registered_name(void **state)
 static void an_instance_that_is_gone_is_passed_over(void **state)
 {
     RUN_OK("call", "KeyValueService/Get", "-d", GET("color"), "--endpoint",
-           test_printf("%s,%s,%s", dead_address(), dead_address(), endpoint));
+           test_printf("%s,%s,%s", test_dead_address(), test_dead_address(), endpoint));
 }
 
 static void call_shows_streams_and_the_status_they_end_with(void **state)

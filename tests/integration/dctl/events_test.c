@@ -378,7 +378,7 @@ static void dead_letters_are_shown_with_their_reason(void **state)
 
 static void an_endpoint_of_its_own_comes_before_the_registry(void **state)
 {
-    setenv("DRAFT_EVENTS_ENDPOINT", dead_address(), 1);
+    setenv("DRAFT_EVENTS_ENDPOINT", test_dead_address(), 1);
     RUN("streams", "get", "orders", "--timeout", "300ms");
     assert_int_equal(ran.exit, DCTL_UNAVAILABLE);
     RUN_OK("streams", "get", "orders", "--endpoint", fake_address(catalyst));

@@ -167,7 +167,7 @@ static void what_was_run_is_not_reported_as_not_run(void **state)
         assert_int_equal(result_wait(&r), CHASSIS_UNAVAILABLE);
         assert_false(r.not_run);
     }
-    struct chassis_client *nowhere = RIG_CLIENT(&rig, .target = "127.0.0.1:1");
+    struct chassis_client *nowhere = RIG_CLIENT(&rig, .target = test_dead_address());
     assert_int_equal(probe(nowhere, "Echo", "", NULL, &r), CHASSIS_UNAVAILABLE);
     assert_true(r.not_run);
     chassis_client_free(nowhere);

@@ -425,9 +425,8 @@ static void calls_go_round_and_past_a_dead_endpoint(void **state)
     struct rig a, b;
     RIG_START(&a);
     RIG_START(&b);
-    /* port 1 of loopback: nothing listens there */
-    struct chassis_client *client =
-        RIG_CLIENT(&a, .target = test_printf("127.0.0.1:1,%s,%s", a.address, b.address));
+    const char *target = test_printf("%s,%s,%s", test_dead_address(), a.address, b.address);
+    struct chassis_client *client = RIG_CLIENT(&a, .target = target);
     for (int i = 0; i < 20; i++) {
         assert_ok(probe(client, "Echo", "", NULL, &r));
     }

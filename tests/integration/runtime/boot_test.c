@@ -47,7 +47,7 @@ static unsigned count_entries(const char *path)
     return n;
 }
 
-static int boot(unsigned nth)
+static int boot(unsigned nth, const char *nobody)
 {
     static const struct echo_handlers handlers = {.speak = speak};
     static const struct chassis_runner runner = {.start = start, .stop = stop};
@@ -59,9 +59,9 @@ static int boot(unsigned nth)
                     (char *)"--service.network.bind_port=0",
                     (char *)"--service.network.http_port=0",
                     (char *)"--service.network.admin_port=0",
-                    (char *)"--service.entrypoint=127.0.0.1:1",
+                    test_printf("--service.entrypoint=%s", nobody),
                     (char *)"--service.logging.format=json",
-                    (char *)"--brokers.catalyst.url=http://127.0.0.1:1",
+                    test_printf("--brokers.catalyst.url=http://%s", nobody),
                     NULL};
     struct chassis *c = chassis_new("booting", 8, argv);
     chassis_with_broker(c, &chassis_broker_catalyst);
@@ -89,10 +89,11 @@ static void child(unsigned nth)
     }
     dup2(fd, 2);
     close(fd);
-    int result = boot(nth);
+    const char *nobody = test_dead_address();
+    int result = boot(nth, nobody);
     unsigned files = count_entries(FILES), tasks = count_entries(THREADS);
     if (result == 1) {
-        result = boot(nth);
+        result = boot(nth, nobody);
         for (int i = 0;
              i < 5000 && (count_entries(FILES) > files || count_entries(THREADS) > tasks); i++) {
             poll(NULL, 0, 1); /* gRPC ends threads of its own when it likes */
@@ -127,6 +128,7 @@ static void each_stage_that_fails_is_named_and_leaves_nothing(void **state)
     }
 }
 
+/* Only the route to each entrypoint is looked up. Nothing is sent. */
 static void on_all_addresses_others_are_told_one_that_leads_here(void **state)
 {
     static const char *const cases[][3] = {

@@ -131,11 +131,11 @@ static void a_lost_context_is_missed_only_where_it_is_needed(void **state)
     test_write_file("draft.yaml", V("environments: {production: {}}\n")); /* of another tool */
     RUN("kv", "list");
     assert_exit(DCTL_CONFIG, "draft.yaml:1: unknown key 'environments'");
-    RUN("kv", "list", "--endpoint", dead_address()); /* nobody listens there */
+    RUN("kv", "list", "--endpoint", test_dead_address()); /* nobody listens there */
     assert_exit(DCTL_UNAVAILABLE, "of the context was left out: ");
     test_write_file("draft.yaml",
                     V(test_printf("endpoint: %s\ncluster_secret: gone\nservices: [{wrong: x}]\n",
-                                  dead_address())));
+                                  test_dead_address())));
     RUN("kv", "list"); /* what runs here does not matter */
     assert_int_equal(ran.exit, DCTL_UNAVAILABLE);
     assert_int_equal(chdir(before), 0);

@@ -4,8 +4,6 @@
 
 #include "test.h"
 
-#include <netinet/in.h>
-
 #include "dctl.h"
 
 /* The last run. Its texts live until the next. */
@@ -43,17 +41,6 @@ static inline void check_exit(int wanted, const char *says, const char *file, in
 #define assert_exit(code, says) check_exit(code, says, __FILE__, __LINE__)
 #define RUN(...)                run_dctl((const char *const[]){__VA_ARGS__, NULL})
 #define RUN_OK(...)             (RUN(__VA_ARGS__), assert_exit(DCTL_OK, ""))
-
-/* A loopback address that refuses connections: the test holds its port and does not listen. */
-static inline const char *dead_address(void)
-{
-    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof a;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    assert_ok(bind(fd, (void *)&a, len));
-    assert_ok(getsockname(fd, (void *)&a, &len));
-    return test_printf("127.0.0.1:%u", ntohs(a.sin_port));
-}
 
 static inline unsigned lines_of(const char *text)
 {

@@ -153,7 +153,7 @@ static void exit_codes_tell_not_found_from_unavailable(void **state)
 
 static void nobody_listening_exits_with_4(void **state)
 {
-    RUN("kv", "get", "a", "--endpoint", dead_address(), "--timeout", "2s");
+    RUN("kv", "get", "a", "--endpoint", test_dead_address(), "--timeout", "2s");
     assert_exit(DCTL_UNAVAILABLE, "dctl: ");
 }
 
@@ -172,6 +172,6 @@ int main(void)
         cmocka_unit_test(exit_codes_tell_not_found_from_unavailable),
         cmocka_unit_test(nobody_listening_exits_with_4),
     };
-    setenv("DRAFT_ENDPOINT", dead_address(), 1);
+    setenv("DRAFT_ENDPOINT", test_dead_address(), 1);
     return cmocka_run_group_tests_name("dctl", tests, NULL, NULL);
 }
