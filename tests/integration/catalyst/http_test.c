@@ -209,8 +209,8 @@ static void each_refusal_of_a_batch_has_its_own_reason(void **state)
         "{\"index\":5,\"id\":\"f\",\"code\":\"invalid_argument\",\"message\":\"event_bytes_max: ",
     };
     STREAM("{'name':'small','takes':[{'type':'small.*'}],'eventBytesMax':70}");
-    STREAM("{'name':'full','takes':[{'type':'full'}],'eventsMax':1,'whenFull':'WHEN_FULL_REFUSE_"
-           "NEW'}");
+    STREAM("{'name':'full','takes':[{'type':'full'}],'eventsMax':1,"
+           "'whenFull':'WHEN_FULL_REFUSE_NEW'}");
     post_text("/events", JSON, EVENT("0", "full", "x"), 200, "\"accepted\":1");
     const char *batch = test_json("[%s,%s,%s,%s,%s,%s]", EVENT("a", "other", "x"),
                                   EVENT("b", "small.b", "0123456789012345678901234"),

@@ -122,6 +122,7 @@ static const char *envelope(uint8_t flags)
     assert_int_equal(last.body.data[0], flags);
     assert_true(last.body.len >= 5 + len);
     const char *text = test_text(chassis_view(last.body.data + 5, len));
+    assert_int_equal(strlen(text), len);
     chassis_buf_consume(&last.body, 5 + len);
     return text;
 }

@@ -69,7 +69,9 @@ static void a_burst_is_handled_in_turns_and_answered_in_order(void **state)
     assert_ok(chassis_stream_open_path(rig.client, "/draft.test.Probe/Gather", NULL, &handlers, &a,
                                        &s, NULL));
     for (unsigned i = 0; i < N;) {
-        int rc = chassis_stream_send_bytes(s, V(test_printf("%u", i)));
+        char text[16];
+        snprintf(text, sizeof text, "%u", i);
+        int rc = chassis_stream_send_bytes(s, V(text));
         assert_true(rc == 0 || rc == CHASSIS_RESOURCE_EXHAUSTED);
         i += rc == 0;
     }
