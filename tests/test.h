@@ -86,13 +86,15 @@ static inline void test_rmtree(const char *dir)
     assert_int_equal(system(command), 0);
 }
 
-/* Wait until the condition holds, looking every millisecond; fails after 30 s. */
+/* Wait until the condition holds once, looking every millisecond; fails after 30 s. */
 #define test_wait_until(condition)                                                                 \
     do {                                                                                           \
-        for (int test_wait_ = 0; !(condition) && test_wait_ < 30000; test_wait_++) {               \
+        for (int test_wait_ = 0; !(condition); test_wait_++) {                                     \
+            if (test_wait_ == 30000) {                                                             \
+                fail_msg("never true: %s", #condition);                                            \
+            }                                                                                      \
             poll(NULL, 0, 1);                                                                      \
         }                                                                                          \
-        assert_true(condition);                                                                    \
     } while (0)
 
 /* Run `body` once per fault point passage under `prefix`, failing passage 1, 2, 3 … until it passes

@@ -265,8 +265,7 @@ static void a_follower_with_a_store_over_half_full_is_caught_up_while_it_is_read
     rig_stop(away);
     assert_ok(propose(leader(), "seen=after"));
     for (unsigned i = 0; i < 60; i++) { /* until only a checkpoint helps */
-        bool rested = false;            /* once is enough */
-        test_wait_until(rested || (rested = at_rest()));
+        test_wait_until(at_rest());
         assert_ok(set_large(leader(), test_printf("k%u", i % 25), 900 << 10));
     }
     start_one(away);

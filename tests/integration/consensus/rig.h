@@ -351,7 +351,7 @@ static inline int only_leader(void)
 static inline unsigned leader(void)
 {
     int found = -1;
-    test_wait_until(found >= 0 || (found = only_leader()) >= 0);
+    test_wait_until((found = only_leader()) >= 0);
     return (unsigned)found;
 }
 

@@ -131,8 +131,7 @@ static void an_instance_with_errors_is_left_out_for_its_time(void **state)
         }
     }
     assert_in_range(failed, 2, 4);
-    bool back = false;
-    test_wait_until(back || (back = server_of("/") == 1));
+    test_wait_until(server_of("/") == 1);
     assert_in_range(now_ms() - ejected_ms, EJECTION_MS, 10 * EJECTION_MS);
 }
 
