@@ -220,7 +220,8 @@ static void attempt_over(struct unary *u)
         attempt_after(u, delay_ns);
         return;
     }
-    if (code == CHASSIS_UNAVAILABLE && here == GRPC_STATUS_CANCELLED) { /* in place of a retry */
+    /* In place of a retry. The cancellation may have come after `here` was read. */
+    if (code == CHASSIS_UNAVAILABLE && ended_here(u) == GRPC_STATUS_CANCELLED) {
         finish(u, CHASSIS_CANCELLED, "the call was cancelled");
         return;
     }
