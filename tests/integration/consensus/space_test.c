@@ -64,6 +64,16 @@ static void a_store_smaller_than_the_limits_need_is_refused(void **state)
     assert_error(rig_start(0, &err), &err, CHASSIS_CONFIG, "at least 29MiB");
 }
 
+/* A refusal may rest on an estimate and be taken back. It lasts once `node` has measured. */
+static bool refused_for_good(unsigned node, const char *value, int *accepted)
+{
+    bool measured = status_of(node).room != CHASSIS_ROOM_ENOUGH;
+    int rc = propose(leader(), test_printf("key%d=%s", *accepted, value));
+    assert_true(rc == 0 || rc == CHASSIS_NO_SPACE);
+    *accepted += rc == 0;
+    return measured && rc == CHASSIS_NO_SPACE;
+}
+
 static void a_member_with_a_small_store_is_not_filled_up(void **state)
 {
     const char *value = test_repeat("x", 8000);
@@ -80,6 +90,8 @@ static void a_member_with_a_small_store_is_not_filled_up(void **state)
     }
     assert_int_equal(rc, CHASSIS_NO_SPACE);
     assert_in_range(accepted, 100, 600);
+    test_wait_until(accepted > 600 || refused_for_good(small, value, &accepted));
+    assert_true(accepted <= 600);
     assert_string_equal(get(small, "key10"), value); /* it still applies and reads */
     assert_int_equal(propose(small, "a=1"), CHASSIS_NO_SPACE);
 }
