@@ -1,10 +1,13 @@
 /* State of the World: requests name everything the client wants, answers of clusters and listeners
  * carry everything it gets.
  *
- *   request ── nonce of an older answer ──────────▶ ignored: the next one carries the same
+ *   request ── nonce of an older answer ──────────▶ neither accepted nor refused
  *           ── latest nonce, error_detail ────────▶ refused
  *           ── latest nonce ──────────────────────▶ accepted
- *           └─ (both) names ──────────────────────▶ subscriptions
+ *           └─ (all) names ───────────────────────▶ subscriptions
+ *
+ * Names count whatever the nonce. A client forgets a resource as soon as it gives up its name. And
+ * older Envoys repeat the nonce of their last stream until they get an answer on the new one.
  *
  * version_info is "<newest revision>.<sum>". The sum covers the names and contents that the client
  * has, so it is the same on every Fuse and after a restart. A first request's version is trusted
@@ -102,7 +105,6 @@ static int on_request(struct fuse_xds_session *session, const void *message,
          answers = fuse_session_nonce_is_latest(sub, request->response_nonce);
     if (!first && !answers && request->response_nonce[0] != '\0') {
         chassis_counter_add(session->xds->metrics.stale_nonces, 1);
-        return 0;
     }
     bool star = false;
     int rc = subscribe(sub, request, &star, err);

@@ -233,6 +233,38 @@ static void names_resume_for_envoy_and_not_for_who_may_have_forgotten_them(void 
     client_gets(&c, FUSE_ENDPOINTS, "a", "", "a");
 }
 
+/* Older Envoys keep their nonce when they reconnect (envoyproxy/envoy#30155). */
+static void a_nonce_of_the_last_stream_does_not_hide_new_names(void **state)
+{
+    rig_instance(&rig, "a", "1", "10.0.0.1:1");
+    rig_instance(&rig, "b", "2", "10.0.0.2:1");
+    new_stream(FUSE_XDS_SOTW);
+    client_ask(&c, FUSE_ENDPOINTS, .names = "a");
+    const struct answer *old = client_expect(&c, FUSE_ENDPOINTS);
+    new_stream(FUSE_XDS_SOTW);
+    client_ask(&c, FUSE_CLUSTER, .names = "a");
+    client_gets(&c, FUSE_CLUSTER, "a", "", "a");
+    client_ask(&c, FUSE_ENDPOINTS, .names = "a", .version = old->version, .nonce = old->nonce);
+    client_quiet(&c);
+    client_ask(&c, FUSE_ENDPOINTS, .names = "a b", .version = old->version, .nonce = old->nonce);
+    client_gets(&c, FUSE_ENDPOINTS, "b", "", "a b");
+}
+
+static void a_name_given_up_while_an_answer_is_out_is_sent_again(void **state)
+{
+    rig_instance(&rig, "a", "1", "10.0.0.1:1");
+    rig_instance(&rig, "b", "2", "10.0.0.2:1");
+    new_stream(FUSE_XDS_SOTW);
+    client_ask(&c, FUSE_ENDPOINTS, .names = "a b");
+    const struct answer *first = client_expect(&c, FUSE_ENDPOINTS);
+    client_ask(&c, FUSE_ENDPOINTS, .names = "a b", .nonce = first->nonce);
+    rig_instance(&rig, "a", "3", "10.0.0.3:1");
+    rig_turn(&rig);
+    client_ask(&c, FUSE_ENDPOINTS, .names = "a", .nonce = first->nonce);
+    client_gets(&c, FUSE_ENDPOINTS, "a", "", "a b");
+    client_gets(&c, FUSE_ENDPOINTS, "b", "", "a b");
+}
+
 static void versions_are_the_same_at_every_fuse(void **state)
 {
     struct rig two;
@@ -405,6 +437,8 @@ int main(void)
         T(routes_wait_for_a_cluster_that_is_not_out_yet),
         T(a_new_stream_goes_on_where_the_last_one_ended),
         T(names_resume_for_envoy_and_not_for_who_may_have_forgotten_them),
+        T(a_nonce_of_the_last_stream_does_not_hide_new_names),
+        T(a_name_given_up_while_an_answer_is_out_is_sent_again),
         T(versions_are_the_same_at_every_fuse),
         T(a_name_given_up_and_asked_for_again_is_sent_again),
         T(a_client_that_reads_slowly_gets_the_newest_when_it_can),
