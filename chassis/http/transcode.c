@@ -217,15 +217,11 @@ enum MHD_Result http_rpc_begin(struct http_exchange *x)
     if (x->route == NULL) {
         chassis_buf_fini(&x->body);
     }
-    if (has_news(x)) {
-        return http_rpc_resumed(x);
-    }
-    if (deadline_ns != UINT64_MAX) {
+    if (deadline_ns != UINT64_MAX && !http_is_set(x, &x->ended)) {
         x->deadline.run = on_deadline;
         chassis_timers_arm(&x->http->timers, &x->deadline, deadline_ns);
     }
-    http_exchange_suspend(x);
-    return MHD_YES;
+    return http_rpc_resumed(x);
 }
 
 void http_add_call_headers(struct http_exchange *x, struct MHD_Response *response)

@@ -230,6 +230,14 @@ static void the_client_hears_of_its_deadline_though_the_handler_goes_on(void **s
     end_waiting_call();
 }
 
+static void a_stream_that_sends_at_once_ends_at_its_deadline(void **state)
+{
+    const char *headers = "Content-Type: application/connect+proto\r\nConnect-Timeout-Ms: 500\r\n";
+    receive(send_request("POST", "/grpc.health.v1.Health/Watch", headers, "\0\0\0\0\0", 5));
+    envelope(MESSAGE);
+    assert_contains(envelope(END_OF_STREAM), "deadline_exceeded");
+}
+
 static void a_client_that_hangs_up_cancels_its_call(void **state)
 {
     int fd = send_request("POST", SPEAK, JSON, "{\"input\":\"wait\"}", 16);
@@ -354,6 +362,7 @@ int main(void)
         TEST_OF(streams_from_the_client_are_told_to_use_grpc),
         TEST_OF(an_answer_may_come_later_from_another_thread),
         TEST_OF(the_client_hears_of_its_deadline_though_the_handler_goes_on),
+        TEST_OF(a_stream_that_sends_at_once_ends_at_its_deadline),
         TEST_OF(a_client_that_hangs_up_cancels_its_call),
         TEST_OF(a_stream_whose_client_hangs_up_is_cancelled),
         TEST_OF(browsers_of_allowed_origins_only_may_call),
