@@ -7,6 +7,10 @@ target_link_libraries(test_fakes PRIVATE draft_options
     PUBLIC chassis_rpc test_support draft_proto_key_value draft_proto_service_discovery
         draft_proto_cluster draft_proto_events draft_proto_routing)
 
+add_library(test_flags STATIC flags.c)
+target_include_directories(test_flags PUBLIC ${PROJECT_SOURCE_DIR}/tests)
+target_link_libraries(test_flags PRIVATE draft_options)
+
 add_executable(serve_fakes serve_fakes.c)
 target_link_libraries(serve_fakes PRIVATE draft_options test_fakes)
 

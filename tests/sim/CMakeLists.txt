@@ -1,3 +1,6 @@
+add_library(sim_runner STATIC runner.c)
+target_link_libraries(sim_runner PRIVATE draft_options PUBLIC test_flags chassis_os chassis_log)
+
 file(GLOB lists RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/*/CMakeLists.txt)
 foreach(list IN LISTS lists)
     get_filename_component(folder ${list} DIRECTORY)

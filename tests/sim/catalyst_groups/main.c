@@ -1,14 +1,10 @@
 /* Groups above broker, catalog and journal on a machine that is killed, loses power, is restarted and
- * has its disk filled, while members come, go, answer, fail and fall silent.
- *
- *     test_sim_catalyst_groups [--seeds N] [--seed X] [--keep FILE]
- *
- * DRAFT_SIM_TRACE=1 prints what happens. A failing seed prints itself with the command that runs it
- * again. */
+ * has its disk filled, while members come, go, answer, fail and fall silent. */
 #include <inttypes.h>
 
 #include "catalyst/event/build.h"
 #include "catalyst/groups/dead_letter.h"
+#include "sim/runner.h"
 #include "tests/unit/journal/rig.h"
 #include "truth.h"
 
@@ -41,8 +37,10 @@ static struct {
     unsigned first, n; /* events of the publish under way, 0 = none */
     bool published, publish_failed, done, replaying, quiet, trace;
     struct chassis_error err;
-    unsigned crashes;
 } w;
+static struct {
+    unsigned events, deliveries, redeliveries, acks, crashes, replayed;
+} total;
 
 static uint64_t below(uint64_t bound)
 {
@@ -59,10 +57,9 @@ void wrong(const char *format, ...)
     va_start(args, format);
     printf("seed %" PRIu64 " at %" PRIu64 " ms: ", w.seed, now_ns() / MS);
     vprintf(format, args);
-    printf("\nrun again: test_sim_catalyst_groups --seed %" PRIu64 "\n", w.seed);
+    printf("\n");
     va_end(args);
-    fflush(stdout);
-    _exit(1);
+    sim_runner_fail();
 }
 
 #define trace(...)                                                                                 \
@@ -137,7 +134,7 @@ static void stopped(bool orderly)
 static void crash(bool power)
 {
     trace("%s", power ? "loss of power" : "killed");
-    w.crashes++;
+    total.crashes++;
     rig_kill(&w.rig, power);
     cat_groups_abandon(w.groups);
     cat_broker_abandon(w.broker);
@@ -516,14 +513,14 @@ static void settle(void)
     }
 }
 
-static void run(uint64_t seed, bool trace_it)
+static bool passes(const struct sim_run *run)
 {
     memset(&w, 0, sizeof w);
-    w.seed = seed;
-    w.trace = trace_it;
+    w.seed = run->seed;
+    w.trace = run->trace;
     w.truth = calloc(1, sizeof *w.truth);
-    rig_init(&w.rig, seed, 1 << 20);
-    chassis_prng_init(&w.prng, seed);
+    rig_init(&w.rig, w.seed, 1 << 20);
+    chassis_prng_init(&w.prng, w.seed);
     start();
     make_all();
     uint64_t full_until = 0;
@@ -547,54 +544,26 @@ static void run(uint64_t seed, bool trace_it)
     for (unsigned i = 0; i < BATCH_MAX; i++) {
         chassis_buf_fini(&w.bytes[i]);
     }
+    total.events += w.truth->n_events;
+    total.deliveries += w.truth->n_deliveries;
+    total.redeliveries += w.truth->n_redeliveries;
+    total.acks += w.truth->n_acks;
+    total.replayed += w.truth->n_replayed;
+    free(w.truth);
+    return true;
 }
 
-/* Lines "catalyst_groups SEED NODES why". */
-static void run_kept(const char *path)
+static bool summary(void)
 {
-    char line[512];
-    uint64_t seed;
-    FILE *file = fopen(path, "re");
-    if (file == NULL) {
-        printf("sim: cannot read %s\n", path);
-        exit(1);
-    }
-    while (fgets(line, sizeof line, file) != NULL) {
-        if (sscanf(line, "catalyst_groups %" SCNu64, &seed) == 1) {
-            run(seed, false);
-            free(w.truth);
-        }
-    }
-    fclose(file);
+    printf("  %u events, %u deliveries (%u again, %u replayed), %u acknowledged, %u crashes\n",
+           total.events, total.deliveries, total.redeliveries, total.replayed, total.acks,
+           total.crashes);
+    return true;
 }
 
 int main(int argc, char **argv)
 {
-    uint64_t seeds = 25, one = 0;
-    for (int i = 1; i + 1 < argc; i += 2) {
-        if (strcmp(argv[i], "--seeds") == 0) {
-            seeds = strtoull(argv[i + 1], NULL, 10);
-        } else if (strcmp(argv[i], "--seed") == 0) {
-            one = strtoull(argv[i + 1], NULL, 10);
-        } else if (strcmp(argv[i], "--keep") == 0) {
-            run_kept(argv[i + 1]);
-        } else if (strcmp(argv[i], "--nodes") != 0) {
-            printf("sim: '%s' is unknown\n", argv[i]);
-            return 1;
-        }
-    }
-    unsigned events = 0, deliveries = 0, redeliveries = 0, acks = 0, crashes = 0, replayed = 0;
-    for (uint64_t seed = one != 0 ? one : 1; seed <= (one != 0 ? one : seeds); seed++) {
-        run(seed, getenv("DRAFT_SIM_TRACE") != NULL);
-        events += w.truth->n_events;
-        deliveries += w.truth->n_deliveries;
-        redeliveries += w.truth->n_redeliveries;
-        acks += w.truth->n_acks;
-        replayed += w.truth->n_replayed;
-        crashes += w.crashes;
-        free(w.truth);
-    }
-    printf("%u events, %u deliveries (%u again, %u replayed), %u acknowledged, %u crashes\n",
-           events, deliveries, redeliveries, replayed, acks, crashes);
-    return 0;
+    static const struct sim_runner runner = {
+        .name = "catalyst_groups", .seeds = 25, .passes = passes, .summary = summary};
+    return sim_runner_main(&runner, argc, argv);
 }

@@ -5,7 +5,7 @@ endif()
 add_library(draft_sim STATIC client.c cluster.c copies.c faults.c history.c network.c node.c program.c
     register.c stores.c verify.c)
 target_include_directories(draft_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(draft_sim PUBLIC chassis_consensus PRIVATE draft_options)
+target_link_libraries(draft_sim PUBLIC chassis_consensus sim_runner PRIVATE draft_options)
 chassis_test(NAME cluster KIND sim SOURCES main.c LIBS draft_sim DEPS consensus
     ARGS --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 chassis_test(NAME sim-history KIND unit SOURCES history_test.c LIBS draft_sim DEPS consensus)

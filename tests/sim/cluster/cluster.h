@@ -9,9 +9,10 @@
 
 #include "consensus/options.h"
 #include "os/sim.h"
+#include "sim/runner.h"
 #include "workload.h"
 
-enum { SIM_NODES_MAX = 5, SIM_CLIENTS_MAX = 8 };
+enum { SIM_CLIENTS_MAX = 8 };
 
 enum sim_fault {
     SIM_FAULT_KILL,       /* a killed process: everything written is there */

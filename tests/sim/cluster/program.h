@@ -1,15 +1,9 @@
-/* The main function of a simulation: many seeds, one again, the kept ones, injected bugs. */
+/* The main function of a simulated cluster with a workload. Its options are in runner.h. */
 #ifndef DRAFT_SIM_PROGRAM_H
 #define DRAFT_SIM_PROGRAM_H
 
 #include "cluster.h"
 
-struct sim_injected {
-    const char *name;
-    unsigned consensus; /* enum chassis_consensus_injected */
-    unsigned workload;  /* given to workload_new */
-    bool storm, grind;  /* of sim_config */
-};
 struct sim_program {
     const char *name; /* as `./dev sim` knows it */
     struct sim_workload *(*workload_new)(unsigned injected);

@@ -1,10 +1,12 @@
-/* test_sim_drasi_random [COUNT [FIRST]] runs so many seeds. One that fails is shortened and printed. */
+/* Events and rows must equal a fresh evaluation. A seed that fails is shortened and printed. */
 #include <inttypes.h>
 
 #include "random.h"
+#include "sim/runner.h"
 #include "test.h"
 
-static uint64_t first_seed = 1, seed_count = SEEDS;
+static struct trial total; /* its counts grow from seed to seed */
+static uint64_t n_seeds;
 
 static void shorten_and_tell(struct trial trial)
 {
@@ -23,56 +25,44 @@ static void shorten_and_tell(struct trial trial)
     fflush(stdout);
 }
 
-static void assert_passes(struct trial *trial)
+static bool passes(const struct sim_run *run)
 {
-    if (!world_passes(trial)) {
-        shorten_and_tell(*trial);
-        fail_msg("again: test_sim_drasi_random 1 %" PRIu64, trial->seed);
+    if (run->bug != NULL) {
+        bool ok = world_passes(&(struct trial){.seed = run->seed, .injected = run->bug->workload});
+        assert_true(ok || world_passes(&(struct trial){.seed = run->seed})); /* it was the bug */
+        return ok;
     }
+    n_seeds++;
+    total.seed = run->seed;
+    bool ok = world_passes(&total);
+    if (!ok) {
+        shorten_and_tell(total);
+    }
+    return ok;
 }
 
-static void events_and_rows_equal_a_fresh_evaluation(void **state)
+static bool summary(void)
 {
-    struct trial trial = {.seed = first_seed};
-    for (; trial.seed < first_seed + seed_count; trial.seed++) {
-        assert_passes(&trial);
-    }
-    printf("%" PRIu64 " seeds, %" PRIu64 " queries (%" PRIu64 " ended as too costly), %" PRIu64
-           " rows in events\n",
-           seed_count, trial.queries, trial.too_costly, trial.diffs);
-    assert_true(seed_count < 20 ||
-                (trial.diffs > STEPS * seed_count && trial.too_costly < trial.queries / 5));
-}
-
-static void seeds_that_failed_once_pass(void **state)
-{
-    assert_passes(&(struct trial){.seed = 94});  /* an OPTIONAL MATCH without a new place */
-    assert_passes(&(struct trial){.seed = 261}); /* the time of a node inside a chain */
-}
-
-static void an_injected_bug_of_each_operator_is_found(void **state)
-{
-    for (enum drs_injected bug = DRS_INJECTED_NONE + 1; bug < DRS_INJECTED_END; bug++) {
-        struct trial trial = {.seed = 1, .injected = bug};
-        while (world_passes(&trial)) {
-            assert_in_range(++trial.seed, 1, 50);
-        }
-        printf("bug %d is found by seed %" PRIu64 "\n", bug, trial.seed);
-        assert_passes(&(struct trial){.seed = trial.seed});
-    }
+    bool enough =
+        n_seeds < 20 || (total.diffs > STEPS * n_seeds && total.too_costly < total.queries / 5);
+    printf("  %" PRIu64 " queries (%" PRIu64 " ended as too costly), %" PRIu64
+           " rows in events%s\n",
+           total.queries, total.too_costly, total.diffs,
+           enough ? "" : ": FAILED, too little was tried");
+    return enough;
 }
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(events_and_rows_equal_a_fresh_evaluation),
-        cmocka_unit_test(seeds_that_failed_once_pass),
-        cmocka_unit_test(an_injected_bug_of_each_operator_is_found),
-    };
-    if (argc > 1) {
-        seed_count = strtoull(argv[1], NULL, 10);
-        first_seed = argc > 2 ? strtoull(argv[2], NULL, 10) : first_seed;
-        cmocka_set_test_filter("events_*");
+    static struct sim_injected bugs[DRS_INJECTED_END];
+    static struct sim_runner runner = {.name = "drasi_random",
+                                       .seeds = SEEDS,
+                                       .passes = passes,
+                                       .summary = summary,
+                                       .injected = bugs};
+    for (unsigned bug = DRS_INJECTED_NONE + 1; bug < DRS_INJECTED_END; bug++) {
+        bugs[runner.n_injected++] =
+            (struct sim_injected){test_printf("drs_injected %u", bug), .workload = bug};
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return sim_runner_main(&runner, argc, argv);
 }
