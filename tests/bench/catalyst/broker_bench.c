@@ -5,13 +5,13 @@
  *     bench_broker [DIRECTORY] [SECONDS]
  *     bench_broker DIRECTORY 0 streams      memory that 100,000 streams take
  */
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/assert.h"
+#include "bench/journal/rig.h"
 #include "catalyst/broker/broker.h"
 #include "catalyst/event/build.h"
 #include "os/os.h"
@@ -25,20 +25,13 @@ struct slot {
 };
 
 static struct {
-    struct chassis_executor *loop, *writer, *preparer, *worker;
-    struct chassis_journal *journal;
+    struct chassis_executor *worker;
     struct cat_broker *broker;
-    struct chassis_task task;
-    void (*fn)(void);
     struct slot *slots;
     unsigned outstanding, batch, running, n_readers;
     uint64_t next_id, published, delivered, deadline_ns, begin_ns, end_ns;
     double cpu_begin_s, cpu_end_s;
     struct cat_reader *readers[READERS_MAX];
-    bool dedupe;
-    pthread_mutex_t lock;
-    pthread_cond_t cond;
-    bool finished;
 } b;
 
 static int64_t wall_ns(void *data)
@@ -48,35 +41,7 @@ static int64_t wall_ns(void *data)
 
 static double thread_cpu_s(void)
 {
-    struct timespec t;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-    return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
-}
-
-static void finish(void)
-{
-    pthread_mutex_lock(&b.lock);
-    b.finished = true;
-    pthread_cond_signal(&b.cond);
-    pthread_mutex_unlock(&b.lock);
-}
-
-static void run_task(struct chassis_task *task)
-{
-    b.fn();
-}
-
-static void on_loop(void (*fn)(void))
-{
-    b.finished = false;
-    b.fn = fn;
-    b.task.run = run_task;
-    chassis_post(b.loop, &b.task);
-    pthread_mutex_lock(&b.lock);
-    while (!b.finished) {
-        pthread_cond_wait(&b.cond, &b.lock);
-    }
-    pthread_mutex_unlock(&b.lock);
+    return (double)clock_ns(CLOCK_THREAD_CPUTIME_ID) / 1e9;
 }
 
 /* The id of an event stands in its last 16 bytes of id: written over in place, so that making events
@@ -119,7 +84,7 @@ static void on_done(struct cat_publish *publish)
     } else if (--b.running == 0) {
         b.end_ns = chassis_os_monotonic_ns();
         b.cpu_end_s = thread_cpu_s();
-        finish();
+        rig_done();
     }
 }
 
@@ -139,7 +104,7 @@ static void on_pause(void *data, uint64_t next)
     if (data != NULL && next > *(uint64_t *)data) {
         b.end_ns = chassis_os_monotonic_ns();
         b.cpu_end_s = thread_cpu_s();
-        finish();
+        rig_done();
     }
 }
 
@@ -176,7 +141,7 @@ static void close_readers(void)
         cat_reader_close(b.readers[i]);
     }
     b.n_readers = 0;
-    finish();
+    rig_done();
 }
 
 static void run(const char *name, unsigned outstanding, unsigned batch, unsigned n_readers,
@@ -199,12 +164,12 @@ static void run(const char *name, unsigned outstanding, unsigned batch, unsigned
     b.n_readers = n_readers;
     b.published = b.delivered = 0;
     b.deadline_ns = chassis_os_monotonic_ns() + (uint64_t)(seconds * 1e9);
-    on_loop(start_run);
+    rig_run(start_run);
     double s = (double)(b.end_ns - b.begin_ns) / 1e9;
     printf("%-32s %10.0f events/s %8.3f us loop CPU per event %12.0f delivered/s\n", name,
            (double)b.published / s, (b.cpu_end_s - b.cpu_begin_s) * 1e6 / (double)b.published,
            (double)b.delivered / s);
-    on_loop(close_readers);
+    rig_run(close_readers);
     for (unsigned i = 0; i < outstanding; i++) {
         for (unsigned k = 0; k < batch; k++) {
             chassis_buf_fini(&b.slots[i].bytes[k]);
@@ -230,23 +195,23 @@ static void start_replay(void)
 static void replay(void)
 {
     b.n_readers = 1;
-    on_loop(start_replay);
+    rig_run(start_replay);
     double s = (double)(b.end_ns - b.begin_ns) / 1e9;
     printf("%-32s %10.0f events/s %8.3f us loop CPU per event\n", "replay, one reader",
            (double)b.delivered / s, (b.cpu_end_s - b.cpu_begin_s) * 1e6 / (double)b.delivered);
-    on_loop(close_readers);
+    rig_run(close_readers);
 }
 
 static void on_created(void *data, int status, const struct chassis_error *err)
 {
     CHASSIS_ASSERT(status == 0);
-    finish();
+    rig_done();
 }
 
 static void open_broker(void)
 {
-    struct cat_broker_options options = {.journal = b.journal,
-                                         .loop = b.loop,
+    struct cat_broker_options options = {.journal = rig.journal,
+                                         .loop = rig.options.owner,
                                          .workers = b.worker,
                                          .log = chassis_log_module("catalyst"),
                                          .wall_ns = wall_ns,
@@ -260,25 +225,15 @@ static void open_broker(void)
     cat_stream_create(b.broker, &config, on_created, NULL);
 }
 
-static struct chassis_journal_options journal_options;
-
 static void open_journal(void)
 {
-    struct chassis_error err = {0};
-    if (chassis_journal_open(&journal_options, &b.journal, &err) != 0) {
-        CHASSIS_PANIC("%s", err.text);
-    }
-    finish();
-}
-
-static void on_journal_closed(void *data)
-{
-    finish();
+    rig_open();
+    rig_done();
 }
 
 static void on_broker_closed(void *data)
 {
-    chassis_journal_close(b.journal, on_journal_closed, NULL);
+    rig_close();
 }
 
 static void close_broker(void)
@@ -312,7 +267,7 @@ static void on_many_done(struct cat_publish *publish)
 {
     CHASSIS_ASSERT(publish->status == 0);
     if (++many.done == STREAMS) {
-        finish();
+        rig_done();
     } else {
         publish_into_next();
     }
@@ -337,7 +292,7 @@ static void on_one_created(void *data, int status, const struct chassis_error *e
     CHASSIS_ASSERT(status == 0);
     if (++many.done == STREAMS) {
         many.done = 0;
-        finish();
+        rig_done();
     } else {
         create_next();
     }
@@ -367,29 +322,15 @@ static void create_many(void)
     }
 }
 
-static unsigned long anonymous_kb(void)
-{
-    unsigned long kb = 0;
-    char line[256];
-    FILE *file = fopen("/proc/self/smaps_rollup", "r");
-    while (file != NULL && fgets(line, sizeof line, file) != NULL) {
-        sscanf(line, "Anonymous: %lu", &kb);
-    }
-    if (file != NULL) {
-        fclose(file);
-    }
-    return kb;
-}
-
 static void memory(void)
 {
     unsigned long before = anonymous_kb();
     uint64_t begin = chassis_os_monotonic_ns();
-    on_loop(create_many);
+    rig_run(create_many);
     double s = (double)(chassis_os_monotonic_ns() - begin) / 1e9;
     unsigned long empty = anonymous_kb();
     make_event(&many.slot, 0);
-    on_loop(publish_into_next);
+    rig_run(publish_into_next);
     unsigned long used = anonymous_kb();
     printf("%-32s %10.0f created/s, %.0f B each; with an event, rule and limit %.0f B each\n",
            "100000 streams", STREAMS / s, (double)(empty - before) * 1024 / STREAMS,
@@ -399,30 +340,13 @@ static void memory(void)
 
 int main(int argc, char **argv)
 {
-    char directory[4096], path[4200];
     double seconds = argc > 2 ? atof(argv[2]) : 2;
-    snprintf(directory, sizeof directory, "%s/draft-bench-XXXXXX", argc > 1 ? argv[1] : "/var/tmp");
-    if (mkdtemp(directory) == NULL) {
-        perror(directory);
-        return 1;
-    }
-    chassis_log_set_level("", CHASSIS_LOG_WARN);
-    pthread_mutex_init(&b.lock, NULL);
-    pthread_cond_init(&b.cond, NULL);
-    chassis_os_thread_start("loop", &b.loop);
-    chassis_os_thread_start("journal", &b.writer);
-    chassis_os_thread_start("prepare", &b.preparer);
+    rig_init(argv[1]);
+    rig_start("journal");
+    rig.options.cache_bytes_per_stream = 1 << 20;
     chassis_os_thread_start("worker", &b.worker);
-    snprintf(path, sizeof path, "%s/journal", directory);
-    journal_options = (struct chassis_journal_options){.disk = chassis_disk_posix(),
-                                                       .directory = path,
-                                                       .owner = b.loop,
-                                                       .writer = b.writer,
-                                                       .preparer = b.preparer,
-                                                       .log = chassis_log_module("journal"),
-                                                       .cache_bytes_per_stream = 1 << 20};
-    on_loop(open_journal);
-    on_loop(open_broker);
+    rig_run(open_journal);
+    rig_run(open_broker);
     if (argc > 3 && strcmp(argv[3], "streams") == 0) {
         memory();
         seconds = 0;
@@ -430,9 +354,7 @@ int main(int argc, char **argv)
     if (seconds > 0) {
         run_all(seconds);
     }
-    on_loop(close_broker);
-    printf("%d B payload, synced before done, files in %s (removed)\n", PAYLOAD, directory);
-    char command[4300];
-    snprintf(command, sizeof command, "rm -rf -- '%s'", directory);
-    return system(command) == 0 ? 0 : 1;
+    rig_run(close_broker);
+    printf("%d B payload, synced before done, files in %s (removed)\n", PAYLOAD, rig.directory);
+    return rig_fini();
 }

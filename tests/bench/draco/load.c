@@ -56,8 +56,7 @@ static int ascending(const void *a, const void *b)
 
 static void measure(void (*step)(void), double seconds)
 {
-    puts("measuring");
-    fflush(stdout);
+    say("measuring");
     uint64_t began = now_ns(), now, moved = began;
     do {
         uint64_t before = load.ended;
@@ -69,25 +68,13 @@ static void measure(void (*step)(void), double seconds)
             die("%" PRIu64 " jobs do not end", load.created - load.ended);
         }
     } while (!load.stopping || load.ended != load.created);
-    puts("measured");
-    fflush(stdout);
+    say("measured");
     uint64_t *all = (void *)latencies.data;
     qsort(all, (size_t)load.ended, sizeof *all, ascending);
     printf("{\"ops\":%" PRIu64
            ",\"per_s\":%.1f,\"p50_ms\":%.3f,\"p99_ms\":%.3f,\"errors\":0,\"wrong\":0}\n",
            load.ended, (double)load.ended * 1e9 / (double)(now - began),
            (double)all[load.ended / 2] / 1e6, (double)all[load.ended * 99 / 100] / 1e6);
-}
-
-static char *option(char **argv, const char *name)
-{
-    static char none[] = "";
-    for (argv++; argv[0] != NULL && argv[1] != NULL; argv += 2) {
-        if (strcmp(argv[0], name) == 0) {
-            return argv[1];
-        }
-    }
-    return none;
 }
 
 int main(int argc, char **argv)
@@ -100,13 +87,24 @@ int main(int argc, char **argv)
                  {"fill", draco_fill},
                  {"take", draco_take},
                  {"cancel", draco_cancel}};
-    load.address = option(argv, "--address");
-    load.extension = option(argv, "--extension");
-    load.version = option(argv, "--version");
-    load.count = strtoull(option(argv, "--count"), NULL, 10);
+    static char none[] = "";
+    char *kind = none, *ignored;
+    double seconds = 0;
+    load.address = load.extension = load.version = none;
+    const struct flag flags[] = {
+        {"--kind", .text = &kind},
+        {"--address", .text = &load.address},
+        {"--extension", .text = &load.extension},
+        {"--version", .text = &load.version},
+        {"--count", .u64 = &load.count},
+        {"--seconds", .real = &seconds},
+        {"--http", .text = &ignored}, /* for load.mjs */
+        {0},
+    };
+    flags_parse(flags, argc, argv);
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        if (strcmp(kinds[i].name, option(argv, "--kind")) == 0) {
-            measure(kinds[i].step, strtod(option(argv, "--seconds"), NULL));
+        if (strcmp(kinds[i].name, kind) == 0) {
+            measure(kinds[i].step, seconds);
             return 0;
         }
     }

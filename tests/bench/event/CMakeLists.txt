@@ -1,4 +1,4 @@
 if(TARGET catalyst_filter)
     add_executable(bench_event event_bench.c)
-    target_link_libraries(bench_event PRIVATE draft_options catalyst_filter chassis_base)
+    target_link_libraries(bench_event PRIVATE draft_options bench_lib catalyst_filter chassis_base)
 endif()

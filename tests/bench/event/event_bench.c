@@ -2,9 +2,9 @@
  * that take it. One thread, warm caches; the fastest of nine runs of each. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/assert.h"
+#include "bench/lib/bench.h"
 #include "catalyst/event/build.h"
 #include "catalyst/event/json.h"
 #include "catalyst/event/subject.h"
@@ -20,13 +20,6 @@ struct bench {
     struct cat_subject_index *index;
     uint64_t sum; /* of results, so that nothing is left out */
 };
-
-static uint64_t now_ns(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000000U + (uint64_t)t.tv_nsec;
-}
 
 static void parse_small(struct bench *b)
 {

@@ -15,7 +15,6 @@
  * acknowledged.
  */
 #include <fcntl.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,16 +23,15 @@
 
 #include "side.h"
 
-enum { BUCKETS_PER_OCTAVE = 64, OCTAVES = 40, CONSUMERS_MAX = 1000, SENT_MAX = 1 << 16 };
+enum { CONSUMERS_MAX = 1000, SENT_MAX = 1 << 16 };
 
 static struct {
     const struct side *side;
-    const char *address, *stream, *what;
-    unsigned window, batch, consumers, first;
+    char *address, *stream, *what;
+    unsigned window, batch, consumers, first, payload;
     uint64_t events;
     double rate, seconds, warmup;
-    size_t payload;
-} options = {.stream = "bench",
+} options = {.stream = (char[]){"bench"},
              .window = 1000,
              .batch = 1,
              .consumers = 1,
@@ -45,7 +43,7 @@ static struct {
 static struct {
     bool measuring;
     uint64_t ops, wrong;
-    uint64_t histogram[BUCKETS_PER_OCTAVE * OCTAVES];
+    struct histogram latencies;
 } result;
 
 static struct producer producer;
@@ -84,38 +82,9 @@ void consumer_take(struct consumer *consumer, const uint8_t *data, size_t len)
 
 static void record(uint64_t ns)
 {
-    if (!result.measuring) {
-        return;
+    if (result.measuring) {
+        histogram_add(&result.latencies, ns);
     }
-    size_t b = (size_t)ns;
-    if (ns >= BUCKETS_PER_OCTAVE) {
-        unsigned octave = 63u - (unsigned)__builtin_clzll(ns) - 6u;
-        b = (size_t)(octave + 1) * BUCKETS_PER_OCTAVE + ((ns >> octave) & 63u);
-    }
-    result.histogram[b < BUCKETS_PER_OCTAVE * OCTAVES ? b : BUCKETS_PER_OCTAVE * OCTAVES - 1]++;
-}
-
-static double percentile_us(double quantile)
-{
-    uint64_t total = 0, seen = 0;
-    for (size_t i = 0; i < BUCKETS_PER_OCTAVE * OCTAVES; i++) {
-        total += result.histogram[i];
-    }
-    for (size_t i = 0; i < BUCKETS_PER_OCTAVE * OCTAVES; i++) {
-        seen += result.histogram[i];
-        if (total != 0 && (double)seen >= quantile * (double)total) {
-            size_t octave = i / BUCKETS_PER_OCTAVE;
-            uint64_t low = octave == 0 ? i : (64 + (uint64_t)(i % 64)) << (octave - 1);
-            return (double)low / 1000.0;
-        }
-    }
-    return 0;
-}
-
-static void say(const char *text) /* the driver reads the servers' CPU time at these lines */
-{
-    printf("%s\n", text);
-    fflush(stdout);
 }
 
 static void print_result(double seconds)
@@ -124,7 +93,8 @@ static void print_result(double seconds)
            "\"p50_us\":%.1f,\"p99_us\":%.1f,\"errors\":0,\"wrong\":%llu,\"durability\":\"%s\"}\n",
            options.side != NULL ? options.side->name : "bare", (unsigned long long)result.ops,
            (unsigned long long)result.ops, seconds, (double)result.ops / seconds,
-           percentile_us(0.5), percentile_us(0.99), (unsigned long long)result.wrong,
+           percentile_us(&result.latencies, 0.5), percentile_us(&result.latencies, 0.99),
+           (unsigned long long)result.wrong,
            options.side != NULL ? options.side->durability : "fdatasync each");
 }
 
@@ -440,58 +410,25 @@ static const struct side *find_side(const char *name)
 
 static void read_options(int argc, char **argv)
 {
-    static const struct option names[] = {
-        {"side", 1, NULL, 'S'},   {"address", 1, NULL, 'a'}, {"do", 1, NULL, 'd'},
-        {"stream", 1, NULL, 't'}, {"window", 1, NULL, 'w'},  {"batch", 1, NULL, 'b'},
-        {"events", 1, NULL, 'e'}, {"rate", 1, NULL, 'r'},    {"consumers", 1, NULL, 'c'},
-        {"first", 1, NULL, 'f'},  {"payload", 1, NULL, 'p'}, {"seconds", 1, NULL, 's'},
-        {"warmup", 1, NULL, 'u'}, {NULL, 0, NULL, 0},
+    char *side = NULL;
+    const struct flag flags[] = {
+        {"--side", .text = &side},
+        {"--do", .text = &options.what},
+        {"--address", .text = &options.address},
+        {"--stream", .text = &options.stream},
+        {"--window", .number = &options.window},
+        {"--batch", .number = &options.batch},
+        {"--consumers", .number = &options.consumers},
+        {"--first", .number = &options.first},
+        {"--payload", .number = &options.payload},
+        {"--events", .u64 = &options.events},
+        {"--rate", .real = &options.rate},
+        {"--seconds", .real = &options.seconds},
+        {"--warmup", .real = &options.warmup},
+        {0},
     };
-    for (int c; (c = getopt_long(argc, argv, "", names, NULL)) != -1;) {
-        switch (c) {
-        case 'S':
-            options.side = find_side(optarg);
-            break;
-        case 'a':
-            options.address = optarg;
-            break;
-        case 'd':
-            options.what = optarg;
-            break;
-        case 't':
-            options.stream = optarg;
-            break;
-        case 'w':
-            options.window = (unsigned)atoi(optarg);
-            break;
-        case 'b':
-            options.batch = (unsigned)atoi(optarg);
-            break;
-        case 'e':
-            options.events = (uint64_t)atoll(optarg);
-            break;
-        case 'r':
-            options.rate = atof(optarg);
-            break;
-        case 'c':
-            options.consumers = (unsigned)atoi(optarg);
-            break;
-        case 'f':
-            options.first = (unsigned)atoi(optarg);
-            break;
-        case 'p':
-            options.payload = (size_t)atoi(optarg);
-            break;
-        case 's':
-            options.seconds = atof(optarg);
-            break;
-        case 'u':
-            options.warmup = atof(optarg);
-            break;
-        default:
-            exit(2);
-        }
-    }
+    flags_parse(flags, argc, argv);
+    options.side = side != NULL ? find_side(side) : NULL;
     if (options.payload < 32 || options.payload > PAYLOAD_MAX || options.window > SENT_MAX ||
         options.batch == 0 || options.batch > options.window || options.consumers > CONSUMERS_MAX) {
         die("payload 32…%d, batch 1…window, window up to %d, consumers up to %d", PAYLOAD_MAX,

@@ -1,10 +1,10 @@
 /* Catalyst over bare HTTP/2 and hand-made protobuf: Producer.Produce for single events,
  * EventService.PublishStream for batches, EventService.Subscribe for consumers. */
-#include <nghttp2/nghttp2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "bench/lib/grpc.h"
 #include "side.h"
 
 enum { WINDOW = 16 * 1024 * 1024, CREDIT = 100000 };
@@ -27,24 +27,6 @@ struct grpc { /* one HTTP/2 connection with one stream at a time, or several una
 };
 
 /* ---- protobuf by hand ---- */
-
-static uint8_t *put_varint(uint8_t *p, uint64_t v)
-{
-    while (v >= 0x80) {
-        *p++ = (uint8_t)(v | 0x80);
-        v >>= 7;
-    }
-    *p++ = (uint8_t)v;
-    return p;
-}
-
-static uint8_t *put_block(uint8_t *p, unsigned field, const void *data, size_t len)
-{
-    p = put_varint(p, field << 3 | 2);
-    p = put_varint(p, len);
-    memcpy(p, data, len);
-    return p + len;
-}
 
 struct field {
     unsigned number;
@@ -197,13 +179,7 @@ static size_t parse(struct wire *wire, const uint8_t *data, size_t len)
 static struct grpc *grpc_open(struct wire *wire, const char *address)
 {
     struct grpc *g = calloc(1, sizeof *g);
-    nghttp2_session_callbacks *callbacks;
-    nghttp2_session_callbacks_new(&callbacks);
-    nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
-    nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
-    nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_close);
-    nghttp2_session_client_new(&g->session, callbacks, g);
-    nghttp2_session_callbacks_del(callbacks);
+    g->session = session_new(on_header, on_data, on_close, g);
     nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW},
                                          {NGHTTP2_SETTINGS_MAX_FRAME_SIZE, 1 << 20}};
     nghttp2_submit_settings(g->session, NGHTTP2_FLAG_NONE, settings, 2);
@@ -226,27 +202,15 @@ static void grpc_close(struct grpc *g)
     free(g);
 }
 
-#define HEADER(n, v)                                                                               \
-    {                                                                                              \
-        (uint8_t *)(uintptr_t)(n), (uint8_t *)(uintptr_t)(v), sizeof(n) - 1, strlen(v),            \
-            NGHTTP2_NV_FLAG_NONE                                                                   \
-    }
-
 static void grpc_start(struct grpc *g, const char *path,
                        void (*on_message)(void *, const uint8_t *, size_t), void *owner)
 {
-    const nghttp2_nv headers[] = {
-        HEADER(":method", "POST"), HEADER(":scheme", "http"),
-        HEADER(":path", path),     HEADER(":authority", g->authority),
-        HEADER("te", "trailers"),  HEADER("content-type", "application/grpc"),
-    };
     nghttp2_data_provider body = {.read_callback = read_body};
     g->on_message = on_message;
     g->owner = owner;
     g->half_closed = g->closed = g->deferred = false;
     g->status = -1;
-    g->stream_id = nghttp2_submit_request(g->session, NULL, headers,
-                                          sizeof headers / sizeof headers[0], &body, NULL);
+    g->stream_id = submit_call(g->session, g->authority, path, &body, NULL);
     if (g->stream_id < 0) {
         die("catalyst: %s", nghttp2_strerror(g->stream_id));
     }
@@ -264,12 +228,7 @@ static uint8_t *grpc_room(struct grpc *g, size_t max)
 
 static void grpc_sent(struct grpc *g, size_t len)
 {
-    uint8_t *prefix = g->body + g->body_len;
-    prefix[0] = 0;
-    prefix[1] = (uint8_t)(len >> 24);
-    prefix[2] = (uint8_t)(len >> 16);
-    prefix[3] = (uint8_t)(len >> 8);
-    prefix[4] = (uint8_t)len;
+    put_prefix(g->body + g->body_len, len);
     g->body_len += 5 + len;
 }
 

@@ -1,11 +1,6 @@
 #include "wire.h"
 
 #include <errno.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <arpa/inet.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -16,43 +11,9 @@
 static struct wire *wires;
 static int epoll_fd = -1;
 
-uint64_t now_ns(void)
-{
-    struct timespec ts;
-    clock_gettime(CLOCK_MONOTONIC, &ts);
-    return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec;
-}
-
-void die(const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    fprintf(stderr, "%s: ", program_invocation_short_name);
-    vfprintf(stderr, format, args);
-    fputc('\n', stderr);
-    va_end(args);
-    exit(1);
-}
-
 void wire_open(struct wire *wire, const char *address)
 {
-    char host[64];
-    snprintf(host, sizeof host, "%s", address);
-    char *colon = strrchr(host, ':');
-    struct sockaddr_in to = {.sin_family = AF_INET};
-    if (colon != NULL) {
-        *colon = '\0';
-    }
-    if (colon == NULL || inet_pton(AF_INET, host, &to.sin_addr) != 1) {
-        die("'%s' is not an IPv4 address and a port", address);
-    }
-    to.sin_port = htons((uint16_t)atoi(colon + 1));
-    wire->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (wire->fd < 0 || connect(wire->fd, (struct sockaddr *)&to, sizeof to) != 0) {
-        die("connect to '%s': %s", address, strerror(errno));
-    }
-    int on = 1;
-    setsockopt(wire->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    wire->fd = dial(address);
     if (epoll_fd < 0) {
         epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     }

@@ -6,9 +6,7 @@
 #ifndef DRAFT_TESTS_BENCH_WIRE_H
 #define DRAFT_TESTS_BENCH_WIRE_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "bench/lib/bench.h"
 
 struct wire {
     int fd;
@@ -22,10 +20,6 @@ struct wire {
     void *data;
     struct wire *next;
 };
-
-uint64_t now_ns(void);
-/* Print and end with 1. */
-void die(const char *format, ...) __attribute__((noreturn, format(printf, 1, 2)));
 
 void wire_open(struct wire *wire, const char *address);
 void wire_close(struct wire *wire);

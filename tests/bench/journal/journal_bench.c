@@ -10,28 +10,17 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "journal/journal.h"
 #include "os/os.h"
-#include "os/future.h"
+#include "rig.h"
 
 enum { PAYLOAD = 256, OUTSTANDING_MAX = 1024 };
 
 struct bench {
-    struct chassis_journal_options options;
-    struct chassis_journal *journal;
-    struct chassis_task start;
     struct chassis_journal_append appends[OUTSTANDING_MAX];
     unsigned outstanding, running;
     uint64_t next, done, begin_ns, end_ns;
-    struct chassis_future *finished;
 };
 static char payload[PAYLOAD];
-
-static void finish(void *data)
-{
-    struct bench *b = data;
-    chassis_future_done(b->finished);
-}
 
 static struct bench bench;
 
@@ -44,7 +33,7 @@ static void on_done(struct chassis_journal_append *a)
         submit(a);
     } else if (--bench.running == 0) {
         bench.end_ns = chassis_os_monotonic_ns();
-        chassis_journal_close(bench.journal, finish, &bench);
+        rig_close();
     }
 }
 
@@ -57,15 +46,15 @@ static void submit(struct chassis_journal_append *a)
     a->n_records = 1;
     a->done = on_done;
     struct chassis_error err = {0};
-    if (chassis_journal_append(bench.journal, a, &err) != 0) {
+    if (chassis_journal_append(rig.journal, a, &err) != 0) {
         CHASSIS_PANIC("%s", err.text);
     }
     if (record.index % 100000 == 0) {
-        chassis_journal_trim(bench.journal, 1, record.index - 50000);
+        chassis_journal_trim(rig.journal, 1, record.index - 50000);
     }
 }
 
-static void on_start(struct chassis_task *task)
+static void on_start(void)
 {
     bench.running = bench.outstanding;
     for (unsigned i = 0; i < bench.outstanding; i++) {
@@ -73,31 +62,18 @@ static void on_start(struct chassis_task *task)
     }
 }
 
-static double run(const char *directory, unsigned outstanding, double seconds)
+static double run(unsigned outstanding, double seconds)
 {
-    char path[4200];
-    snprintf(path, sizeof path, "%s/journal-%u", directory, outstanding);
+    char name[32];
+    snprintf(name, sizeof name, "journal-%u", outstanding);
     memset(&bench, 0, sizeof bench);
     bench.outstanding = outstanding;
-    bench.options.disk = chassis_disk_posix();
-    bench.options.directory = path;
-    bench.options.log = chassis_log_module("journal");
-    chassis_os_thread_start("loop", &bench.options.owner);
-    chassis_os_thread_start("journal", &bench.options.writer);
-    chassis_os_thread_start("prepare", &bench.options.preparer);
-    struct chassis_error err = {0};
-    if (chassis_journal_open(&bench.options, &bench.journal, &err) != 0) {
-        CHASSIS_PANIC("%s", err.text);
-    }
+    rig_start(name);
+    rig_open();
     bench.begin_ns = chassis_os_monotonic_ns();
     bench.end_ns = bench.begin_ns + (uint64_t)(seconds * 1e9);
-    bench.start.run = on_start;
-    bench.finished = chassis_future_new();
-    chassis_post(bench.options.owner, &bench.start);
-    chassis_future_wait(bench.finished);
-    chassis_os_thread_stop(bench.options.owner);
-    chassis_os_thread_stop(bench.options.writer);
-    chassis_os_thread_stop(bench.options.preparer);
+    rig_run(on_start);
+    rig_stop();
     return (double)bench.done / ((double)(bench.end_ns - bench.begin_ns) / 1e9);
 }
 
@@ -127,24 +103,16 @@ static double run_bare(const char *directory, double seconds)
 
 int main(int argc, char **argv)
 {
-    char directory[4096];
     static const unsigned cases[] = {1, 64, 256, 1024};
     double seconds = argc > 2 ? atof(argv[2]) : 2;
-    snprintf(directory, sizeof directory, "%s/draft-bench-XXXXXX", argc > 1 ? argv[1] : "/var/tmp");
-    if (mkdtemp(directory) == NULL) {
-        perror(directory);
-        return 1;
-    }
-    chassis_log_set_level("", CHASSIS_LOG_WARN);
+    rig_init(argv[1]);
     printf("%-28s %14s %10s\n", "case", "appends/s", "µs each");
-    double bare = run_bare(directory, seconds);
+    double bare = run_bare(rig.directory, seconds);
     printf("%-28s %14.0f %10.2f\n", "bare pwrite + fdatasync", bare, 1e6 / bare);
     for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        double rate = run(directory, cases[i], seconds);
+        double rate = run(cases[i], seconds);
         printf("journal, %4u outstanding    %14.0f %10.2f\n", cases[i], rate, 1e6 / rate);
     }
-    printf("256 B payload, files in %s (removed)\n", directory);
-    char command[4200];
-    snprintf(command, sizeof command, "rm -rf -- '%s'", directory);
-    return system(command) == 0 ? 0 : 1;
+    printf("256 B payload, files in %s (removed)\n", rig.directory);
+    return rig_fini();
 }

@@ -1,17 +1,14 @@
 #include "h2_load.h"
 
 #include <errno.h>
-#include <netdb.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <nghttp2/nghttp2.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
+
+#include "bench/lib/grpc.h"
 
 enum { BODY_MAX = 65536, WINDOW = 16 * 1024 * 1024 };
 
@@ -33,40 +30,6 @@ struct h2_client {
     unsigned under_way;
     int epoll;
 };
-
-uint64_t h2_now_ns(void)
-{
-    struct timespec ts;
-    clock_gettime(CLOCK_MONOTONIC, &ts);
-    return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec;
-}
-
-static int dial(const char *address, char authority[128])
-{
-    char host[128];
-    snprintf(host, sizeof host, "%s", address);
-    snprintf(authority, 128, "%s", address);
-    char *colon = strrchr(host, ':');
-    if (colon == NULL) {
-        fprintf(stderr, "h2_load: '%s' is not host:port\n", address);
-        exit(2);
-    }
-    *colon = '\0';
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
-    if (getaddrinfo(host, colon + 1, &hints, &found) != 0) {
-        fprintf(stderr, "h2_load: cannot resolve '%s'\n", address);
-        exit(1);
-    }
-    int fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0 || connect(fd, found->ai_addr, found->ai_addrlen) != 0) {
-        fprintf(stderr, "h2_load: connect to '%s': %s\n", address, strerror(errno));
-        exit(1);
-    }
-    freeaddrinfo(found);
-    int on = 1;
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    return fd;
-}
 
 static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const uint8_t *name,
                      size_t name_len, const uint8_t *value, size_t value_len, uint8_t flags,
@@ -148,13 +111,7 @@ static ssize_t read_body(nghttp2_session *session, int32_t stream_id, uint8_t *o
 
 static void open_session(struct h2_connection *c)
 {
-    nghttp2_session_callbacks *callbacks;
-    nghttp2_session_callbacks_new(&callbacks);
-    nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
-    nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
-    nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_close);
-    nghttp2_session_client_new(&c->session, callbacks, c);
-    nghttp2_session_callbacks_del(callbacks);
+    c->session = session_new(on_header, on_data, on_close, c);
     nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW}};
     nghttp2_submit_settings(c->session, NGHTTP2_FLAG_NONE, settings, 1);
     nghttp2_session_set_local_window_size(c->session, NGHTTP2_FLAG_NONE, 0, WINDOW);
@@ -169,7 +126,9 @@ struct h2_client *h2_client_open(const struct h2_options *options)
     for (unsigned i = 0; i < options->connections; i++) {
         struct h2_connection *c = &client->connections[i];
         c->client = client;
-        c->fd = dial(options->addresses[i % options->n_addresses], c->authority);
+        snprintf(c->authority, sizeof c->authority, "%s",
+                 options->addresses[i % options->n_addresses]);
+        c->fd = dial(c->authority);
         open_session(c);
         struct epoll_event event = {.events = EPOLLIN, .data.ptr = c};
         epoll_ctl(client->epoll, EPOLL_CTL_ADD, c->fd, &event);
@@ -211,12 +170,6 @@ static struct h2_request *take_request(struct h2_client *client)
     return request;
 }
 
-#define HEADER(n, v, vlen)                                                                         \
-    {                                                                                              \
-        (uint8_t *)(uintptr_t)(n), (uint8_t *)(uintptr_t)(v), sizeof(n) - 1, (vlen),               \
-            NGHTTP2_NV_FLAG_NO_COPY_NAME                                                           \
-    }
-
 void h2_client_start(struct h2_client *client)
 {
     struct h2_connection *c = &client->connections[0];
@@ -229,22 +182,12 @@ void h2_client_start(struct h2_client *client)
     request->connection = c;
     request->path = client->options.path;
     request->grpc_status = -1;
-    request->started_ns = h2_now_ns();
+    request->started_ns = now_ns();
     request->body_len = client->options.fill(request, request->body, client->options.data);
-    const nghttp2_nv headers[] = {
-        HEADER(":method", "POST", 4),
-        HEADER(":scheme", "http", 4),
-        HEADER(":path", request->path, strlen(request->path)),
-        HEADER(":authority", c->authority, strlen(c->authority)),
-        HEADER("te", "trailers", 8),
-        HEADER("content-type", "application/grpc", 16),
-    };
     nghttp2_data_provider body = {.source.ptr = request, .read_callback = read_body};
-    int32_t id = nghttp2_submit_request(c->session, NULL, headers,
-                                        sizeof headers / sizeof headers[0], &body, request);
+    int32_t id = submit_call(c->session, c->authority, request->path, &body, request);
     if (id < 0) {
-        fprintf(stderr, "h2_load: submit: %s\n", nghttp2_strerror(id));
-        exit(1);
+        die("submit: %s", nghttp2_strerror(id));
     }
     c->under_way++;
     client->under_way++;
@@ -262,8 +205,7 @@ static void flush(struct h2_connection *c)
                 break;
             }
             if ((size_t)n > sizeof c->out - c->out_len) {
-                fprintf(stderr, "h2_load: frame of %zd bytes\n", n);
-                exit(1);
+                die("frame of %zd bytes", n);
             }
             memcpy(c->out + c->out_len, piece, (size_t)n);
             c->out_len += (size_t)n;

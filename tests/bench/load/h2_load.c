@@ -10,18 +10,17 @@
  */
 #include "h2_load.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { BUCKETS_PER_OCTAVE = 64, OCTAVES = 40 };
+#include "bench/lib/grpc.h"
 
 struct run {
     const struct kind *kind;
     unsigned connections, outstanding;
     double rate, seconds, warmup;
-    size_t payload;
+    unsigned payload;
     uint64_t keys;
     uint64_t next_prefill; /* key to be written next; == keys when done */
     uint64_t random;
@@ -29,7 +28,7 @@ struct run {
     uint64_t ops, messages, errors, wrong;
     int last_status;
     uint64_t due_ns; /* open loop: when the request being filled should start; else 0 */
-    uint64_t histogram[BUCKETS_PER_OCTAVE * OCTAVES];
+    struct histogram latencies;
 };
 
 struct kind {
@@ -45,24 +44,6 @@ static uint64_t next_random(struct run *run)
     run->random ^= run->random >> 7;
     run->random ^= run->random << 17;
     return run->random;
-}
-
-static uint8_t *put_varint(uint8_t *p, uint64_t v)
-{
-    while (v >= 0x80) {
-        *p++ = (uint8_t)(v | 0x80);
-        v >>= 7;
-    }
-    *p++ = (uint8_t)v;
-    return p;
-}
-
-static uint8_t *put_block(uint8_t *p, unsigned field, const void *data, size_t len)
-{
-    p = put_varint(p, field << 3 | 2);
-    p = put_varint(p, len);
-    memcpy(p, data, len);
-    return p + len;
 }
 
 static size_t key_text(uint64_t key, char out[32])
@@ -172,33 +153,6 @@ static const struct kind *find_kind(const char *name)
     exit(2);
 }
 
-static size_t bucket_of(uint64_t ns)
-{
-    if (ns < BUCKETS_PER_OCTAVE) {
-        return (size_t)ns;
-    }
-    unsigned octave = 63u - (unsigned)__builtin_clzll(ns) - 6u;
-    size_t b = (size_t)(octave + 1) * BUCKETS_PER_OCTAVE + ((ns >> octave) & 63u);
-    return b < BUCKETS_PER_OCTAVE * OCTAVES ? b : BUCKETS_PER_OCTAVE * OCTAVES - 1;
-}
-
-static double percentile_us(const struct run *run, double quantile)
-{
-    uint64_t total = 0, seen = 0;
-    for (size_t i = 0; i < BUCKETS_PER_OCTAVE * OCTAVES; i++) {
-        total += run->histogram[i];
-    }
-    for (size_t i = 0; i < BUCKETS_PER_OCTAVE * OCTAVES; i++) {
-        seen += run->histogram[i];
-        if (total != 0 && (double)seen >= quantile * (double)total) {
-            size_t octave = i / BUCKETS_PER_OCTAVE;
-            uint64_t low = octave == 0 ? i : (64 + (uint64_t)(i % 64)) << (octave - 1);
-            return (double)low / 1000.0;
-        }
-    }
-    return 0;
-}
-
 static size_t fill(struct h2_request *request, uint8_t *out, void *data)
 {
     struct run *run = data;
@@ -209,11 +163,7 @@ static size_t fill(struct h2_request *request, uint8_t *out, void *data)
     const struct kind *kind =
         run->prefilling && run->kind->prefill != NULL ? find_kind(run->kind->prefill) : run->kind;
     size_t len = kind->encode(run, request->key, out + 5);
-    out[0] = 0;
-    out[1] = (uint8_t)(len >> 24);
-    out[2] = (uint8_t)(len >> 16);
-    out[3] = (uint8_t)(len >> 8);
-    out[4] = (uint8_t)len;
+    put_prefix(out, len);
     return len + 5;
 }
 
@@ -230,15 +180,14 @@ static void done(struct h2_request *request, void *data)
     if (run->measuring) {
         run->ops++;
         run->messages += request->messages;
-        run->histogram[bucket_of(h2_now_ns() - request->started_ns)]++;
+        histogram_add(&run->latencies, now_ns() - request->started_ns);
     }
 }
 
 static void check(int result)
 {
     if (result != 0) {
-        fprintf(stderr, "h2_load: a connection broke\n");
-        exit(1);
+        die("a connection broke");
     }
 }
 
@@ -252,8 +201,8 @@ static void drain(struct h2_client *client)
 /* Keep `outstanding` requests under way until the time is over. */
 static void closed_loop(struct run *run, struct h2_client *client, double seconds)
 {
-    uint64_t end = h2_now_ns() + (uint64_t)(seconds * 1e9);
-    while (h2_now_ns() < end) {
+    uint64_t end = now_ns() + (uint64_t)(seconds * 1e9);
+    while (now_ns() < end) {
         while (h2_client_under_way(client) < run->outstanding) {
             h2_client_start(client);
         }
@@ -264,9 +213,9 @@ static void closed_loop(struct run *run, struct h2_client *client, double second
 /* Start requests on schedule; what is late counts from when it should have started. */
 static void open_loop(struct run *run, struct h2_client *client, double seconds)
 {
-    uint64_t begin = h2_now_ns(), started = 0;
+    uint64_t begin = now_ns(), started = 0;
     for (;;) {
-        uint64_t now = h2_now_ns();
+        uint64_t now = now_ns();
         if (now - begin > (uint64_t)(seconds * 1e9)) {
             return;
         }
@@ -319,51 +268,26 @@ static struct run run = {.connections = 1,
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"kind", 1, NULL, 'k'},        {"address", 1, NULL, 'a'}, {"connections", 1, NULL, 'c'},
-        {"outstanding", 1, NULL, 'o'}, {"rate", 1, NULL, 'r'},    {"seconds", 1, NULL, 's'},
-        {"warmup", 1, NULL, 'w'},      {"payload", 1, NULL, 'p'}, {"keys", 1, NULL, 'n'},
-        {"prefill", 0, NULL, 'f'},     {NULL, 0, NULL, 0},
-    };
+    char *kind = NULL, *address = NULL;
     const char *addresses[16];
     struct h2_options h2 = {.addresses = addresses, .fill = fill, .done = done, .data = &run};
     bool want_prefill = false;
-    for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
-        switch (c) {
-        case 'k':
-            run.kind = find_kind(optarg);
-            break;
-        case 'a':
-            h2.n_addresses = split(optarg, addresses, 16);
-            break;
-        case 'c':
-            run.connections = (unsigned)atoi(optarg);
-            break;
-        case 'o':
-            run.outstanding = (unsigned)atoi(optarg);
-            break;
-        case 'r':
-            run.rate = atof(optarg);
-            break;
-        case 's':
-            run.seconds = atof(optarg);
-            break;
-        case 'w':
-            run.warmup = atof(optarg);
-            break;
-        case 'p':
-            run.payload = (size_t)atoi(optarg);
-            break;
-        case 'n':
-            run.keys = (uint64_t)atoll(optarg);
-            break;
-        case 'f':
-            want_prefill = true;
-            break;
-        default:
-            return 2;
-        }
-    }
+    const struct flag flags[] = {
+        {"--kind", .text = &kind},
+        {"--address", .text = &address},
+        {"--connections", .number = &run.connections},
+        {"--outstanding", .number = &run.outstanding},
+        {"--rate", .real = &run.rate},
+        {"--seconds", .real = &run.seconds},
+        {"--warmup", .real = &run.warmup},
+        {"--payload", .number = &run.payload},
+        {"--keys", .u64 = &run.keys},
+        {"--prefill", .given = &want_prefill},
+        {0},
+    };
+    flags_parse(flags, argc, argv);
+    run.kind = kind != NULL ? find_kind(kind) : NULL;
+    h2.n_addresses = address != NULL ? split(address, addresses, 16) : 0;
     if (run.kind == NULL || h2.n_addresses == 0 || run.payload < 16 || run.payload > 4000) {
         fprintf(stderr, "usage: h2_load --kind KIND --address HOST:PORT … (payload 16…4000)\n");
         return 2;
@@ -377,22 +301,20 @@ int main(int argc, char **argv)
     void (*loop)(struct run *, struct h2_client *, double) = run.rate > 0 ? open_loop : closed_loop;
     loop(&run, client, run.warmup);
     run.measuring = true;
-    uint64_t begin = h2_now_ns();
-    printf("measuring\n"); /* the driver reads the servers' CPU time now … */
-    fflush(stdout);
+    uint64_t begin = now_ns();
+    say("measuring");
     loop(&run, client, run.seconds);
     run.measuring = false;
-    double elapsed = (double)(h2_now_ns() - begin) / 1e9;
-    printf("measured\n"); /* … and now */
-    fflush(stdout);
+    double elapsed = (double)(now_ns() - begin) / 1e9;
+    say("measured");
     drain(client);
     h2_client_close(client);
     printf("{\"kind\":\"%s\",\"ops\":%llu,\"messages\":%llu,\"seconds\":%.4f,\"per_s\":%.1f,"
            "\"messages_per_s\":%.1f,\"p50_us\":%.1f,\"p99_us\":%.1f,\"errors\":%llu,"
            "\"last_status\":%d,\"wrong\":%llu}\n",
            run.kind->name, (unsigned long long)run.ops, (unsigned long long)run.messages, elapsed,
-           (double)run.ops / elapsed, (double)run.messages / elapsed, percentile_us(&run, 0.5),
-           percentile_us(&run, 0.99), (unsigned long long)run.errors, run.last_status,
-           (unsigned long long)run.wrong);
+           (double)run.ops / elapsed, (double)run.messages / elapsed,
+           percentile_us(&run.latencies, 0.5), percentile_us(&run.latencies, 0.99),
+           (unsigned long long)run.errors, run.last_status, (unsigned long long)run.wrong);
     return run.errors != 0 || run.wrong != 0;
 }

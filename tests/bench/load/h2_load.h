@@ -8,9 +8,7 @@
 #ifndef DRAFT_TESTS_BENCH_H2_LOAD_H
 #define DRAFT_TESTS_BENCH_H2_LOAD_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "bench/lib/bench.h"
 
 struct h2_client;
 struct h2_connection;
@@ -54,6 +52,5 @@ void h2_client_start(struct h2_client *client);
 /* Wait up to `timeout_ms` for I/O and handle it; -1 when a connection broke. */
 int h2_client_poll(struct h2_client *client, int timeout_ms);
 unsigned h2_client_under_way(const struct h2_client *client);
-uint64_t h2_now_ns(void);
 
 #endif

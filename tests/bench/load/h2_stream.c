@@ -2,9 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
-#include <nghttp2/nghttp2.h>
 #include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -14,7 +11,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <arpa/inet.h>
+#include "bench/lib/bench.h"
+#include "bench/lib/grpc.h"
 
 enum { WINDOW = 64 * 1024 * 1024, GRPC_PREFIX = 5 };
 
@@ -32,34 +30,6 @@ struct h2_stream {
 
 static int epoll = -1;
 static uint64_t received;
-
-static _Noreturn void die(const char *what, const char *why)
-{
-    fprintf(stderr, "h2_stream: %s: %s\n", what, why);
-    exit(1);
-}
-
-static int dial(const char *address)
-{
-    char host[64];
-    const char *colon = strrchr(address, ':');
-    struct sockaddr_in to = {.sin_family = AF_INET};
-    if (colon == NULL || (size_t)(colon - address) >= sizeof host) {
-        die(address, "not host:port");
-    }
-    snprintf(host, sizeof host, "%.*s", (int)(colon - address), address);
-    to.sin_port = htons((uint16_t)atoi(colon + 1));
-    if (inet_pton(AF_INET, host, &to.sin_addr) != 1) {
-        die(address, "not an IPv4 address");
-    }
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
-    if (fd < 0 || connect(fd, (const struct sockaddr *)&to, sizeof to) != 0) {
-        die(address, strerror(errno));
-    }
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    fcntl(fd, F_SETFL, O_NONBLOCK);
-    return fd;
-}
 
 static ssize_t read_body(nghttp2_session *session, int32_t id, uint8_t *to, size_t room,
                          uint32_t *flags, nghttp2_data_source *source, void *data)
@@ -120,7 +90,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, const
 
 static int on_close(nghttp2_session *session, int32_t id, uint32_t code, void *data)
 {
-    die("stream", "ended by the server");
+    die("stream: ended by the server");
 }
 
 static void flush(struct h2_stream *s)
@@ -134,50 +104,32 @@ static void flush(struct h2_stream *s)
                 struct pollfd p = {.fd = s->fd, .events = POLLOUT};
                 poll(&p, 1, 1000);
             } else if (wrote < 0) {
-                die("send", strerror(errno));
+                die("send: %s", strerror(errno));
             } else {
                 sent += wrote;
             }
         }
     }
     if (n < 0) {
-        die("HTTP/2", nghttp2_strerror((int)n));
+        die("HTTP/2: %s", nghttp2_strerror((int)n));
     }
 }
-
-#define HEADER(k, v)                                                                               \
-    {                                                                                              \
-        (uint8_t *)(uintptr_t)(k), (uint8_t *)(uintptr_t)(v), sizeof(k) - 1, strlen(v),            \
-            NGHTTP2_NV_FLAG_NONE                                                                   \
-    }
 
 struct h2_stream *h2_stream_open(const char *address, const char *path,
                                  h2_stream_message_cb message, void *data)
 {
     struct h2_stream *s = calloc(1, sizeof *s);
     s->fd = dial(address);
+    fcntl(s->fd, F_SETFL, O_NONBLOCK);
     s->message = message;
     s->data = data;
-    nghttp2_session_callbacks *callbacks;
-    nghttp2_session_callbacks_new(&callbacks);
-    nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
-    nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
-    nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_close);
-    nghttp2_session_client_new(&s->session, callbacks, s);
-    nghttp2_session_callbacks_del(callbacks);
+    s->session = session_new(on_header, on_data, on_close, s);
     nghttp2_settings_entry settings[] = {{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW},
                                          {NGHTTP2_SETTINGS_ENABLE_PUSH, 0}};
     nghttp2_submit_settings(s->session, NGHTTP2_FLAG_NONE, settings, 2);
     nghttp2_session_set_local_window_size(s->session, NGHTTP2_FLAG_NONE, 0, WINDOW);
-    const nghttp2_nv headers[] = {HEADER(":method", "POST"),
-                                  HEADER(":scheme", "http"),
-                                  HEADER(":path", path),
-                                  HEADER(":authority", address),
-                                  HEADER("content-type", "application/grpc"),
-                                  HEADER("te", "trailers")};
     const nghttp2_data_provider body = {.read_callback = read_body};
-    s->id = nghttp2_submit_request(s->session, NULL, headers, sizeof headers / sizeof headers[0],
-                                   &body, NULL);
+    s->id = submit_call(s->session, address, path, &body, NULL);
     flush(s);
     epoll = epoll >= 0 ? epoll : epoll_create1(EPOLL_CLOEXEC);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = s};
@@ -191,9 +143,7 @@ void h2_stream_send(struct h2_stream *s, const uint8_t *message, size_t len)
         s->out_cap = (s->out_len + len + GRPC_PREFIX) * 2;
         s->out = realloc(s->out, s->out_cap);
     }
-    const uint8_t prefix[GRPC_PREFIX] = {0, (uint8_t)(len >> 24), (uint8_t)(len >> 16),
-                                         (uint8_t)(len >> 8), (uint8_t)len};
-    memcpy(s->out + s->out_len, prefix, GRPC_PREFIX);
+    put_prefix(s->out + s->out_len, len);
     memcpy(s->out + s->out_len + GRPC_PREFIX, message, len);
     s->out_len += GRPC_PREFIX + len;
     nghttp2_session_resume_data(s->session, s->id);
@@ -211,11 +161,11 @@ void h2_streams_poll(int timeout_ms)
         struct h2_stream *s = events[i].data.ptr;
         ssize_t got = recv(s->fd, bytes, sizeof bytes, 0);
         if (got == 0 || (got < 0 && errno != EAGAIN)) {
-            die("recv", got == 0 ? "the server hung up" : strerror(errno));
+            die("recv: %s", got == 0 ? "the server hung up" : strerror(errno));
         }
         s->receiving = true;
         if (got > 0 && nghttp2_session_mem_recv(s->session, bytes, (size_t)got) < 0) {
-            die("HTTP/2", "the server broke the rules");
+            die("HTTP/2: the server broke the rules");
         }
         s->receiving = false;
         flush(s);

@@ -14,6 +14,7 @@
 #include <time.h>
 
 #include "../load/h2_stream.h"
+#include "bench/lib/bench.h"
 #include "core/registry/service_discovery/v1/service_discovery.pb-c.h"
 #include "envoy/service/discovery/v3/discovery.pb-c.h"
 
@@ -25,32 +26,19 @@ struct client {
     unsigned responses; /* since the mark */
 };
 static struct {
-    const char *fuse, *blueprint, *type, *group, *prefix, *pid, *token, *advertise;
+    char *fuse, *blueprint, *type, *group, *prefix, *pid, *token, *advertise;
     unsigned n_clients, n_names;
-} args = {.group = "bench", .n_clients = 1, .n_names = 1};
+} args = {.group = (char[]){"bench"}, .n_clients = 1, .n_names = 1};
 static struct client *clients;
 static struct h2_stream *registry;
 static unsigned marked, synced; /* clients that got a response, or all names */
 static uint64_t acked_ns, received_at_mark;
 
-static uint64_t unix_ns(void)
-{
-    struct timespec ts;
-    clock_gettime(CLOCK_REALTIME, &ts);
-    return (uint64_t)ts.tv_sec * 1000000000U + (uint64_t)ts.tv_nsec;
-}
-
-static _Noreturn void fail(const char *what)
-{
-    fprintf(stderr, "xds_load: %s\n", what);
-    exit(1);
-}
-
 static void send_message(struct h2_stream *stream, const ProtobufCMessage *message)
 {
     static uint8_t bytes[SENT_MAX];
     if (protobuf_c_message_get_packed_size(message) > sizeof bytes) {
-        fail("a request is too large");
+        die("a request is too large");
     }
     h2_stream_send(stream, bytes, protobuf_c_message_pack(message, bytes));
 }
@@ -61,14 +49,14 @@ static void on_response(struct h2_stream *stream, const uint8_t *bytes, size_t l
     Envoy__Service__Discovery__V3__DeltaDiscoveryResponse *response =
         envoy__service__discovery__v3__delta_discovery_response__unpack(NULL, len, bytes);
     if (response == NULL) {
-        fail("a response cannot be decoded");
+        die("a response cannot be decoded");
     }
     Envoy__Service__Discovery__V3__DeltaDiscoveryRequest ack =
         ENVOY__SERVICE__DISCOVERY__V3__DELTA_DISCOVERY_REQUEST__INIT;
     ack.type_url = response->type_url;
     ack.response_nonce = response->nonce;
     send_message(stream, &ack.base);
-    acked_ns = unix_ns();
+    acked_ns = clock_ns(CLOCK_REALTIME);
     if (c->answered < args.n_names) {
         c->answered += (unsigned)(response->n_resources + response->n_removed_resources);
         synced += c->answered >= args.n_names;
@@ -89,13 +77,13 @@ static void subscribe(struct client *c, unsigned number)
         ENVOY__SERVICE__DISCOVERY__V3__DELTA_DISCOVERY_REQUEST__INIT;
     snprintf(id, sizeof id, "bench-%u", number);
     node.id = id;
-    node.cluster = (char *)(uintptr_t)args.group;
+    node.cluster = args.group;
     for (unsigned i = 0; i < args.n_names; i++) {
         names[i] = malloc(strlen(args.prefix) + 16);
         sprintf(names[i], args.n_names == 1 ? "%s" : "%s%05u", args.prefix, i);
     }
     request.node = &node;
-    request.type_url = (char *)(uintptr_t)args.type;
+    request.type_url = args.type;
     request.n_resource_names_subscribe = args.n_names;
     request.resource_names_subscribe = names;
     c->stream = h2_stream_open(args.fuse,
@@ -113,9 +101,9 @@ static void report(bool healthy)
 {
     Core__Registry__ServiceDiscovery__V1__ClientDetails details =
         CORE__REGISTRY__SERVICE_DISCOVERY__V1__CLIENT_DETAILS__INIT;
-    details.pid = (char *)(uintptr_t)args.pid;
-    details.token = (char *)(uintptr_t)args.token;
-    details.advertise_address = (char *)(uintptr_t)args.advertise;
+    details.pid = args.pid;
+    details.token = args.token;
+    details.advertise_address = args.advertise;
     details.process_kind = 1;
     details.running_state = 3;
     details.health_state = healthy ? 1 : 2;
@@ -133,11 +121,11 @@ static void mark(void)
 
 static void wait_until(const unsigned *count)
 {
-    uint64_t end = unix_ns() + WAIT_S * 1000000000ULL;
+    uint64_t end = clock_ns(CLOCK_REALTIME) + WAIT_S * 1000000000ULL;
     while (*count < args.n_clients) {
         h2_streams_poll(100);
-        if (unix_ns() > end) {
-            fail("no answer");
+        if (clock_ns(CLOCK_REALTIME) > end) {
+            die("no answer");
         }
     }
 }
@@ -154,11 +142,11 @@ static void command(const char *line)
         wait_until(&marked);
     } else if (strncmp(line, "health ", 7) == 0) {
         mark();
-        sent_ns = unix_ns();
+        sent_ns = clock_ns(CLOCK_REALTIME);
         report(line[7] == '1');
         wait_until(&marked);
     } else {
-        fail("unknown command");
+        die("unknown command");
     }
     printf("{\"sent_ns\": %llu, \"acked_ns\": %llu, \"bytes\": %llu}\n",
            (unsigned long long)sent_ns, (unsigned long long)acked_ns,
@@ -168,32 +156,22 @@ static void command(const char *line)
 
 static void parse(int argc, char **argv)
 {
-    const struct {
-        const char *name;
-        const char **text;
-        unsigned *number;
-    } table[] = {
-        {"--fuse", &args.fuse, NULL},         {"--blueprint", &args.blueprint, NULL},
-        {"--type", &args.type, NULL},         {"--group", &args.group, NULL},
-        {"--name", &args.prefix, NULL},       {"--pid", &args.pid, NULL},
-        {"--token", &args.token, NULL},       {"--advertise", &args.advertise, NULL},
-        {"--clients", NULL, &args.n_clients}, {"--names", NULL, &args.n_names},
+    const struct flag flags[] = {
+        {"--fuse", .text = &args.fuse},
+        {"--blueprint", .text = &args.blueprint},
+        {"--type", .text = &args.type},
+        {"--group", .text = &args.group},
+        {"--pid", .text = &args.pid},
+        {"--token", .text = &args.token},
+        {"--advertise", .text = &args.advertise},
+        {"--name", .text = &args.prefix},
+        {"--clients", .number = &args.n_clients},
+        {"--names", .number = &args.n_names},
+        {0},
     };
-    for (int i = 1; i + 1 < argc; i += 2) {
-        size_t k = 0;
-        while (k < sizeof table / sizeof table[0] && strcmp(argv[i], table[k].name) != 0) {
-            k++;
-        }
-        if (k == sizeof table / sizeof table[0]) {
-            fail("unknown option");
-        } else if (table[k].text != NULL) {
-            *table[k].text = argv[i + 1];
-        } else {
-            *table[k].number = (unsigned)atoi(argv[i + 1]);
-        }
-    }
+    flags_parse(flags, argc, argv);
     if (args.fuse == NULL || args.type == NULL || args.prefix == NULL) {
-        fail("--fuse, --type and --name are needed");
+        die("--fuse, --type and --name are needed");
     }
 }
 
