@@ -1,6 +1,7 @@
 /* Any bytes, read as every message of Blueprint: no crash, and what decodes, encodes to something
  * that decodes to the same bytes again. Commands are applied as well: no input may end the process
  * (a newer version excepted, which is refused before). */
+#include "base/assert.h"
 #include "blueprint/key_value/model.h"
 #include "blueprint/service_discovery/model.h"
 #include "unit/replica/array_store.h"
@@ -33,18 +34,12 @@ static void round_trip(const struct record_layout *layout, struct chassis_view i
     struct chassis_arena arena;
     struct chassis_buf once = {0}, twice = {0};
     chassis_arena_init(&arena, NULL, 0, 16 << 20);
-    if (layout->size > sizeof message) {
-        abort();
-    }
+    CHASSIS_ASSERT(layout->size <= sizeof message);
     if (record_decode(layout, input, &arena, &message, NULL) == 0) {
         record_encode(layout, 1, &message, &once);
-        if (record_decode(layout, chassis_buf_view(&once), &arena, &message, NULL) != 0) {
-            abort();
-        }
+        CHASSIS_ASSERT(record_decode(layout, chassis_buf_view(&once), &arena, &message, NULL) == 0);
         record_encode(layout, 1, &message, &twice);
-        if (!chassis_view_eq(chassis_buf_view(&once), chassis_buf_view(&twice))) {
-            abort();
-        }
+        CHASSIS_ASSERT(chassis_view_eq(chassis_buf_view(&once), chassis_buf_view(&twice)));
     }
     chassis_buf_fini(&once);
     chassis_buf_fini(&twice);
@@ -56,15 +51,12 @@ static void apply(struct chassis_view input)
     struct chassis_store *store = array_store_of(&bp_schema);
     struct chassis_txn *txn;
     struct chassis_buf result = {0};
-    if (chassis_store_begin(store, true, &txn, NULL) != 0) {
-        abort();
-    }
+    CHASSIS_ASSERT(chassis_store_begin(store, true, &txn, NULL) == 0);
     for (int i = 0; i < 2; i++) { /* twice: the second meets what the first left */
         struct chassis_entry entry = {.time_ns = 1000 + i, .command = input, .version = 1};
         chassis_buf_clear(&result);
-        if (replica_apply(&bp_schema, txn, &entry, &result) == CHASSIS_INTERNAL) {
-            abort(); /* a refusal after a write */
-        }
+        /* That would be a refusal after a write. */
+        CHASSIS_ASSERT(replica_apply(&bp_schema, txn, &entry, &result) != CHASSIS_INTERNAL);
     }
     chassis_txn_commit(txn, NULL);
     chassis_buf_fini(&result);

@@ -2,13 +2,12 @@
  * encodes to something that decodes to the same bytes again. */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "catalyst/groups/codec.h"
 
 static void check(const struct chassis_buf *once, const struct chassis_buf *twice)
 {
-    if (!chassis_view_eq(chassis_buf_view(once), chassis_buf_view(twice))) {
-        abort();
-    }
+    CHASSIS_ASSERT(chassis_view_eq(chassis_buf_view(once), chassis_buf_view(twice)));
 }
 
 static void read_group(struct chassis_view input)
@@ -18,9 +17,7 @@ static void read_group(struct chassis_view input)
     struct chassis_buf once = {0}, twice = {0};
     if (cat_group_row_decode(input, &lists, &row, NULL) == 0) {
         cat_group_row_encode(&row, &once);
-        if (cat_group_row_decode(chassis_buf_view(&once), &lists, &again, NULL) != 0) {
-            abort();
-        }
+        CHASSIS_ASSERT(cat_group_row_decode(chassis_buf_view(&once), &lists, &again, NULL) == 0);
         cat_group_row_encode(&again, &twice);
         check(&once, &twice);
     }
@@ -42,10 +39,8 @@ static void read_place(struct chassis_view input, bool ordered)
             cat_state_row_encode(&consumer, &ranges, 5, wall_ms, &rows[i]);
             cat_state_seek(&consumer, 1);
             cat_ranges_fini(&ranges);
-            if (cat_state_row_decode(chassis_buf_view(&rows[i]), 5, wall_ms, &consumer, &ranges,
-                                     NULL)) {
-                abort();
-            }
+            CHASSIS_ASSERT(cat_state_row_decode(chassis_buf_view(&rows[i]), 5, wall_ms, &consumer,
+                                                &ranges, NULL) == 0);
         }
         check(&rows[0], &rows[1]);
     }

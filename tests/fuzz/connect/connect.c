@@ -5,17 +5,11 @@
 
 #include <chassis/arena.h>
 
+#include "base/assert.h"
 #include "base/base64.h"
 #include "http/connect.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
-
-static void require(bool condition)
-{
-    if (!condition) {
-        abort();
-    }
-}
 
 /* What is opened is the whole body but its head, and is what an envelope of it opens to again. */
 static void envelope(struct chassis_view body)
@@ -23,14 +17,14 @@ static void envelope(struct chassis_view body)
     struct chassis_view message, again;
     struct chassis_error err = {0};
     if (connect_open_envelope(body, &message, &err) != 0) {
-        require(err.code != 0 && err.text[0] != '\0');
+        CHASSIS_ASSERT(err.code != 0 && err.text[0] != '\0');
         return;
     }
-    require(message.len + CONNECT_ENVELOPE_HEAD == body.len);
+    CHASSIS_ASSERT(message.len + CONNECT_ENVELOPE_HEAD == body.len);
     struct chassis_buf out = {0};
     connect_envelope(0, message, &out);
-    require(connect_open_envelope(chassis_buf_view(&out), &again, &err) == 0);
-    require(chassis_view_eq(message, again));
+    CHASSIS_ASSERT(connect_open_envelope(chassis_buf_view(&out), &again, &err) == 0);
+    CHASSIS_ASSERT(chassis_view_eq(message, again));
     chassis_buf_fini(&out);
 }
 
@@ -38,8 +32,8 @@ static void timeout(const char *text)
 {
     uint64_t ms;
     if (connect_parse_timeout(text, &ms)) {
-        require(strlen(text) >= 1 && strlen(text) <= 10 && ms <= 9999999999U);
-        require(strtoull(text, NULL, 10) == ms);
+        CHASSIS_ASSERT(strlen(text) >= 1 && strlen(text) <= 10 && ms <= 9999999999U);
+        CHASSIS_ASSERT(strtoull(text, NULL, 10) == ms);
     }
 }
 
@@ -47,8 +41,8 @@ static void content_type(const char *text)
 {
     struct connect_request request = {0}, again = {0};
     if (connect_parse_content_type(text, &request)) {
-        require(connect_parse_content_type(connect_content_type(&request), &again));
-        require(request.json == again.json && request.stream == again.stream);
+        CHASSIS_ASSERT(connect_parse_content_type(connect_content_type(&request), &again));
+        CHASSIS_ASSERT(request.json == again.json && request.stream == again.stream);
     }
 }
 
@@ -56,10 +50,10 @@ static void base64(struct chassis_view text)
 {
     struct chassis_buf raw = {0}, encoded = {0}, again = {0};
     if (connect_base64_decode(text, &raw) == 0) {
-        require(raw.len <= text.len);
+        CHASSIS_ASSERT(raw.len <= text.len);
         base64_encode(chassis_buf_view(&raw), BASE64_UNPADDED, &encoded);
-        require(connect_base64_decode(chassis_buf_view(&encoded), &again) == 0);
-        require(chassis_view_eq(chassis_buf_view(&raw), chassis_buf_view(&again)));
+        CHASSIS_ASSERT(connect_base64_decode(chassis_buf_view(&encoded), &again) == 0);
+        CHASSIS_ASSERT(chassis_view_eq(chassis_buf_view(&raw), chassis_buf_view(&again)));
     }
     chassis_buf_fini(&raw);
     chassis_buf_fini(&encoded);
@@ -71,12 +65,12 @@ static void json_string(const char *text)
 {
     struct chassis_buf out = {0};
     connect_json_string(text, &out);
-    require(out.len >= 2 && out.data[0] == '"' && out.data[out.len - 1] == '"');
+    CHASSIS_ASSERT(out.len >= 2 && out.data[0] == '"' && out.data[out.len - 1] == '"');
     for (size_t i = 1; i + 1 < out.len; i++) {
-        require(out.data[i] >= 0x20 && out.data[i] != '"');
+        CHASSIS_ASSERT(out.data[i] >= 0x20 && out.data[i] != '"');
         if (out.data[i] == '\\') {
             i++;
-            require(i + 1 < out.len);
+            CHASSIS_ASSERT(i + 1 < out.len);
         }
     }
     chassis_buf_fini(&out);

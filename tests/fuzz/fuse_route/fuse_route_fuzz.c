@@ -4,21 +4,15 @@
  */
 #include <stdlib.h>
 
+#include "base/assert.h"
 #include "fuse/control_plane/convert.h"
 #include "fuse/control_plane/regex.h"
-
-static void want(bool condition)
-{
-    if (!condition) {
-        abort();
-    }
-}
 
 /* Nothing that was accepted can leave the line or the quotes it is written into. */
 static void check_text(const char *text, const char *forbidden)
 {
     for (const char *c = text; *c != '\0'; c++) {
-        want(*c >= ' ' && *c <= '~' && strchr(forbidden, *c) == NULL);
+        CHASSIS_ASSERT(*c >= ' ' && *c <= '~' && strchr(forbidden, *c) == NULL);
     }
 }
 
@@ -28,7 +22,8 @@ static void check_matches(const struct fuse_named_match *matches, unsigned n, co
     for (unsigned i = 0; i < n; i++) {
         check_text(matches[i].name, strict);
         check_text(matches[i].value.text, matches[i].value.regex != NULL ? "" : forbidden);
-        want((matches[i].value.kind == FUSE_MATCH_REGEX) == (matches[i].value.regex != NULL));
+        CHASSIS_ASSERT((matches[i].value.kind == FUSE_MATCH_REGEX) ==
+                       (matches[i].value.regex != NULL));
     }
 }
 
@@ -42,12 +37,12 @@ static void check_route(const struct fuse_route *r)
     check_text(r->hash_name, " \"'\\#${}()");
     check_matches(r->headers, r->n_headers, "");
     check_matches(r->queries, r->n_queries, " \"\\#{}");
-    want(r->n_targets != 0 && r->n_targets <= FUSE_LIST_MAX);
-    want((r->path_kind == FUSE_PATH_REGEX) == (r->path_regex != NULL));
+    CHASSIS_ASSERT(r->n_targets != 0 && r->n_targets <= FUSE_LIST_MAX);
+    CHASSIS_ASSERT((r->path_kind == FUSE_PATH_REGEX) == (r->path_regex != NULL));
     for (unsigned i = 0; i < r->n_targets; i++) {
         check_text(r->targets[i].service, strict);
         check_text(r->targets[i].host, strict);
-        want((*r->targets[i].service != '\0') != (*r->targets[i].host != '\0'));
+        CHASSIS_ASSERT((*r->targets[i].service != '\0') != (*r->targets[i].host != '\0'));
     }
 }
 
@@ -55,15 +50,15 @@ static void read_route(struct chassis_view input)
 {
     struct fuse_problems problems = {0}, none = {0};
     struct fuse_route *r = fuse_route_of_bytes(input, &problems);
-    want((r == NULL) == (problems.n_errors != 0));
+    CHASSIS_ASSERT((r == NULL) == (problems.n_errors != 0));
     if (r == NULL) {
         return;
     }
     check_route(r);
     struct fuse_route *again = fuse_route_of_bytes(r->encoded, &none);
-    want(again != NULL && none.n_errors == 0);
-    want(chassis_view_eq(r->encoded, again->encoded));
-    want(fuse_route_conditions(r) == fuse_route_conditions(again));
+    CHASSIS_ASSERT(again != NULL && none.n_errors == 0);
+    CHASSIS_ASSERT(chassis_view_eq(r->encoded, again->encoded));
+    CHASSIS_ASSERT(fuse_route_conditions(r) == fuse_route_conditions(again));
     fuse_route_unref(again);
     fuse_route_unref(r);
 }
@@ -72,7 +67,7 @@ static void read_regex(const uint8_t *data, size_t size)
 {
     char *pattern = malloc(size + 1);
     struct fuse_regex *regex = NULL;
-    want(pattern != NULL);
+    CHASSIS_ASSERT(pattern != NULL);
     if (size != 0) {
         memcpy(pattern, data, size);
     }

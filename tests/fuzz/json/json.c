@@ -8,6 +8,7 @@
 #include <google/protobuf/struct.pb-c.h>
 #include <google/protobuf/timestamp.pb-c.h>
 
+#include "base/assert.h"
 #include "proto/message.h"
 
 static const ProtobufCMessageDescriptor *const all[] = {
@@ -51,12 +52,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     if (chassis_json_parse_bytes(type, chassis_buf_view(&text), types, false, &arena, &again,
                                  &err) == 0) {
-        if (chassis_json_print_bytes(type, chassis_buf_view(&again), types, &third, &err) != 0 ||
-            !chassis_view_eq(chassis_buf_view(&text), chassis_buf_view(&third))) {
-            abort();
-        }
-    } else if (err.code != CHASSIS_TOO_LARGE) {
-        abort();
+        CHASSIS_ASSERT(
+            chassis_json_print_bytes(type, chassis_buf_view(&again), types, &third, &err) == 0);
+        CHASSIS_ASSERT(chassis_view_eq(chassis_buf_view(&text), chassis_buf_view(&third)));
+    } else {
+        CHASSIS_ASSERT(err.code == CHASSIS_TOO_LARGE);
     }
 out:
     chassis_arena_fini(&arena);

@@ -6,6 +6,7 @@
 #include <google/protobuf/descriptor.pb-c.h>
 #include <google/protobuf/struct.pb-c.h>
 
+#include "base/assert.h"
 #include "proto/message.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -32,18 +33,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     int scanned = chassis_message_scan(type, bytes, NULL, &room, &known, NULL);
     chassis_buf_fini(&room);
     int decoded = chassis_message_decode(type, bytes, NULL, &arena, &message, &err);
-    if (scanned != 0 && decoded == 0) {
-        abort();
-    }
+    CHASSIS_ASSERT(scanned == 0 || decoded != 0);
     if (decoded == 0) {
         struct chassis_buf again = {0};
         struct chassis_arena second;
         chassis_message_encode(message, &again);
         chassis_arena_init(&second, NULL, 0, 4 << 20);
-        if (chassis_message_decode(type, chassis_buf_view(&again), NULL, &second, &message, &err) !=
-            0) {
-            abort();
-        }
+        CHASSIS_ASSERT(chassis_message_decode(type, chassis_buf_view(&again), NULL, &second,
+                                              &message, &err) == 0);
         chassis_arena_fini(&second);
         chassis_buf_fini(&again);
     }

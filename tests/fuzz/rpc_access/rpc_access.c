@@ -9,6 +9,7 @@
 
 #include <chassis/log.h>
 
+#include "base/assert.h"
 #include "metrics/trace.h"
 #include "rpc/access.h"
 #include "rpc/grpc_env.h"
@@ -57,9 +58,8 @@ static void op_end(struct chassis_call *call, const struct chassis_outcome *outc
     code = outcome->code;
     const struct chassis_pair *headers = chassis_call_headers(call, &n);
     for (size_t i = 0; i < n; i++) { /* what goes out is fit for a header */
-        if (strlen(headers[i].key) == 0 || memchr(headers[i].key, '\n', strlen(headers[i].key))) {
-            abort();
-        }
+        CHASSIS_ASSERT(strlen(headers[i].key) != 0);
+        CHASSIS_ASSERT(memchr(headers[i].key, '\n', strlen(headers[i].key)) == NULL);
     }
 }
 
@@ -77,9 +77,8 @@ static void answer(const void *handlers, struct chassis_call *call, const void *
     handled++;
     chassis_call_set_header(call, name, lines[VALUE]);
     chassis_call_set_trailer(call, name, lines[VALUE]);
-    if (strlen(chassis_call_trace_id(call)) != 32 || strlen(chassis_call_traceparent(call)) != 55) {
-        abort();
-    }
+    CHASSIS_ASSERT(strlen(chassis_call_trace_id(call)) == 32);
+    CHASSIS_ASSERT(strlen(chassis_call_traceparent(call)) == 55);
     chassis_call_reply_bytes(call, *(const struct chassis_view *)request);
 }
 
@@ -123,10 +122,9 @@ static struct chassis_server *server_open(void)
         .cluster_secret = {(const uint8_t *)"0123456789abcdef0123456789abcdef", 32}};
     struct chassis_server *server = NULL;
     struct chassis_service service = {.type = &type, .options = options};
-    if (chassis_server_new(&o, &server, NULL) != 0 ||
-        chassis_server_add(server, service, NULL) != 0 || chassis_server_start(server, NULL) != 0) {
-        abort();
-    }
+    CHASSIS_ASSERT(chassis_server_new(&o, &server, NULL) == 0);
+    CHASSIS_ASSERT(chassis_server_add(server, service, NULL) == 0);
+    CHASSIS_ASSERT(chassis_server_start(server, NULL) == 0);
     return server;
 }
 
@@ -163,9 +161,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         chassis_call_start(call);
         chassis_call_deliver(call, rest);
         bool may = i == 0 || (i == 1 && token); /* nobody can make a proof by chance */
-        if (ends != 1 || (code == 0) != (handled == 1) || (handled != 0 && !may)) {
-            abort();
-        }
+        CHASSIS_ASSERT(ends == 1);
+        CHASSIS_ASSERT((code == 0) == (handled == 1));
+        CHASSIS_ASSERT(handled == 0 || may);
         chassis_call_release(call);
     }
     return 0;
