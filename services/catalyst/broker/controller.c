@@ -132,21 +132,25 @@ static void on_change(struct cat_commit *commit)
 
 /* ---- commits ---- */
 
+/* A creation also saves the counter of streams. An update also saves the floor, because the new
+ * limits may not remove the same events after a restart. */
 static int commit_config(struct cat_stream_change *c, const struct cat_stream_config *config,
                          struct chassis_error *err)
 {
     struct chassis_buf row = {0};
-    struct cat_number_key key = cat_number_key(STREAM_COUNTER);
-    struct cat_number_row next = cat_number_row(c->broker->next_number);
-    struct cat_stream_row as = {c->stream->number, (uint64_t)c->stream->created_ns, *config};
+    const struct stream *s = c->stream;
+    bool creates = c->apply == created;
+    struct cat_number_key key = cat_number_key(creates ? STREAM_COUNTER : s->number);
+    struct cat_number_row value = cat_number_row(creates ? c->broker->next_number : s->first);
+    struct cat_stream_row as = {s->number, (uint64_t)s->created_ns, *config};
     cat_row_encode(&cat_stream_row_layout, &as, &row);
     struct cat_change changes[2] = {
         {CAT_ROW_STREAM, config->name, chassis_buf_view(&row)},
-        {CAT_ROW_COUNTER, chassis_view(key.bytes, sizeof key), chassis_view(&next, sizeof next)},
+        {creates ? CAT_ROW_COUNTER : CAT_ROW_FLOOR, chassis_view(&key, sizeof key),
+         chassis_view(&value, sizeof value)},
     };
     c->commit.done = on_change;
-    int rc = cat_catalog_commit(c->broker->catalog, changes, c->apply == created ? 2 : 1,
-                                &c->commit, err);
+    int rc = cat_catalog_commit(c->broker->catalog, changes, 2, &c->commit, err);
     chassis_buf_fini(&row);
     return rc;
 }

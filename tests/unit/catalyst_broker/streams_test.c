@@ -25,6 +25,20 @@ static void removed_events_stay_removed_when_the_limit_is_lifted(void **state)
     fixture_end();
 }
 
+static void a_crash_right_after_a_lifted_limit_brings_no_event_back(void **state)
+{
+    fixture_begin(1, 1 << 20);
+    struct cat_stream_config config = named("s");
+    config.events_max = 2;
+    assert_int_equal(stream_create(&config), 0);
+    publish_many("s", 1, 10, 10);
+    config.events_max = 0;
+    change_to(&config);
+    fixture_reopen(true);
+    assert_int_equal(info_of("s").log.first, 9);
+    fixture_end();
+}
+
 static void a_lowered_limit_holds_at_once(void **state)
 {
     fixture_begin(1, 1 << 20);
@@ -539,6 +553,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(removed_events_stay_removed_when_the_limit_is_lifted),
+        cmocka_unit_test(a_crash_right_after_a_lifted_limit_brings_no_event_back),
         cmocka_unit_test(a_lowered_limit_holds_at_once),
         cmocka_unit_test(the_largest_event_and_what_happens_when_full_can_change),
         cmocka_unit_test(changed_rules_count_from_then_on),
