@@ -176,7 +176,7 @@ struct cat_state_rules cat_group_rules(const struct cat_group_config *c)
     };
     const uint32_t *backoff_ms = c->backoff_ms.items;
     for (size_t i = 0; i < c->backoff_ms.n; i++) {
-        rules.backoff_ns[i] = backoff_ms[i] * CHASSIS_NS_PER_MS;
+        rules.backoff_ms[i] = backoff_ms[i];
     }
     return rules;
 }

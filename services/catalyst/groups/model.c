@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include <chassis/executor.h>
+
 #include "base/assert.h"
 
 static bool sooner(const void *a, const void *b)
@@ -342,7 +344,7 @@ static uint64_t backoff(const struct cat_state *p, const struct cat_entry *e)
     if (n == 0 || e->attempts == 0) {
         return 0;
     }
-    return p->rules.backoff_ns[e->attempts <= n ? e->attempts - 1u : n - 1];
+    return p->rules.backoff_ms[e->attempts <= n ? e->attempts - 1u : n - 1] * CHASSIS_NS_PER_MS;
 }
 
 /* A delivery failed: retries after a delay, or makes the entry DEAD. */

@@ -82,7 +82,7 @@ struct cat_entry {
 
 struct cat_state_rules {
     uint64_t ack_wait_ns;
-    uint64_t backoff_ns[CAT_STATE_BACKOFF_MAX];
+    uint32_t backoff_ms[CAT_STATE_BACKOFF_MAX];
     uint32_t n_backoff, deliveries_max, in_flight_max;
     bool ordered;
 };

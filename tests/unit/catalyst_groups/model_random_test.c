@@ -7,6 +7,7 @@
 #include "test.h"
 
 enum { EVENTS = 4000, KEYS = 6, HOLDERS = 4, STEPS = 6000, SEEDS = 16 };
+#define MS UINT64_C(1000000)
 enum row_state { UNSEEN, DONE, BLOCKED, WAITING, READY, FETCHING, IN_FLIGHT, DEAD, LATER, STORING };
 
 struct row {
@@ -87,7 +88,8 @@ static void ref_done(struct world *w, struct row *r)
 static uint64_t ref_backoff(const struct world *w, const struct row *r)
 {
     uint32_t n = w->consumer.rules.n_backoff;
-    return n == 0 ? 0 : w->consumer.rules.backoff_ns[r->attempts <= n ? r->attempts - 1 : n - 1];
+    return n == 0 ? 0
+                  : w->consumer.rules.backoff_ms[r->attempts <= n ? r->attempts - 1 : n - 1] * MS;
 }
 
 static void ref_give_back(struct world *w, struct row *r, uint64_t delay, unsigned cause)
@@ -223,7 +225,7 @@ static void op_take(struct world *w)
     uint64_t s = w->next;
     struct row *r = &w->rows[s];
     *r = (struct row){.key = (uint32_t)below(w, KEYS), .turn = ++w->turns};
-    r->due = below(w, 8) == 0 ? w->now + below(w, 300) : 0;
+    r->due = below(w, 8) == 0 ? w->now + below(w, 300) * MS : 0;
     bool busy = first_of_key(w, r) != NULL;
     w->next++;
     assert_int_equal(cat_state_key_busy(&w->consumer, r->key), busy);
@@ -255,8 +257,8 @@ static void op_fetch(struct world *w)
     compare_all(w);
     switch (below(w, 8)) {
     case 0:
-        cat_state_fetch_failed(&w->consumer, e, w->now, 50);
-        ref_wait(w, r, w->now + 50);
+        cat_state_fetch_failed(&w->consumer, e, w->now, 50 * MS);
+        ref_wait(w, r, w->now + 50 * MS);
         break;
     case 1: /* it is gone */
         cat_state_done(&w->consumer, e, w->now);
@@ -284,7 +286,7 @@ static void op_answer(struct world *w)
     struct cat_holder *holder = &w->holders[h];
     switch (below(w, 5)) {
     case 0: {
-        uint64_t delay = below(w, 2) * (1 + below(w, 200));
+        uint64_t delay = below(w, 2) * (1 + below(w, 200)) * MS;
         assert_int_equal(cat_state_nack(&w->consumer, holder, s, w->now, delay, reason), mine);
         if (mine) {
             ref_give_back(w, r, delay != 0 ? delay : ref_backoff(w, r), CAT_CAUSE_NACKED);
@@ -354,9 +356,9 @@ static void op_bury(struct world *w)
     assert_int_equal(e->cause, r->cause);
     r->state = STORING;
     if (below(w, 4) == 0) {
-        cat_state_store_failed(&w->consumer, e, w->now, 20);
+        cat_state_store_failed(&w->consumer, e, w->now, 20 * MS);
         r->state = LATER;
-        r->due = w->now + 20;
+        r->due = w->now + 20 * MS;
     } else {
         cat_state_done(&w->consumer, e, w->now);
         ref_done(w, r);
@@ -464,7 +466,7 @@ static void step(struct world *w)
     } else if (kind < 916) {
         op_seek(w);
     } else {
-        w->now += below(w, 30);
+        w->now += below(w, 30) * MS;
         ref_expire(w);
         cat_state_expire(&w->consumer, w->now);
     }
@@ -475,7 +477,7 @@ static void drain(struct world *w)
 {
     for (unsigned rounds = 0; w->consumer.n_entries != 0; rounds++) {
         assert_true(rounds < 20000);
-        w->now += 10;
+        w->now += 10 * MS;
         ref_expire(w);
         cat_state_expire(&w->consumer, w->now);
         op_fetch(w);
@@ -497,8 +499,8 @@ static void run(uint64_t seed, bool ordered)
     struct world *w = calloc(1, sizeof *w);
     chassis_prng_init(&w->prng, seed);
     struct cat_state_rules rules = {
-        .ack_wait_ns = 40 + below(w, 200),
-        .backoff_ns = {5, 0, 60},
+        .ack_wait_ns = (40 + below(w, 200)) * MS,
+        .backoff_ms = {5, 0, 60},
         .n_backoff = (uint32_t)below(w, 4),
         .deliveries_max = 1 + (uint32_t)below(w, 5),
         .in_flight_max = 1 + (uint32_t)below(w, 30),
