@@ -35,7 +35,8 @@ int dctl_start_parse(struct dctl *d, const char *text, Draft__Events__V1__Start 
     }
     if (dctl_parse_number(text, &start->sequence) == 0) {
         start->at_case = DRAFT__EVENTS__V1__START__AT_SEQUENCE;
-    } else if (text_parse_timestamp(chassis_view_str(text), &seconds, &nanos) && seconds >= 0) {
+    } else if (text_parse_timestamp(chassis_view_str(text), &seconds, &nanos) && seconds >= 0 &&
+               (uint64_t)seconds < UINT64_MAX / 1000000000) {
         start->at_case = DRAFT__EVENTS__V1__START__AT_TIME_NS;
         start->time_ns = (uint64_t)seconds * 1000000000 + (uint64_t)nanos;
     } else if (dctl_parse_duration_ms(text, &ms) == 0 && ms < now_ns() / 1000000) {

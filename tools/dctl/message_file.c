@@ -49,7 +49,8 @@ field_of(struct chassis_arena *a, const ProtobufCMessageDescriptor *type, struct
     int64_t seconds;
     int32_t nanos;
     if (f == NULL && node->kind == DCTL_TEXT &&
-        text_parse_timestamp(node->text, &seconds, &nanos) && seconds >= 0) {
+        text_parse_timestamp(node->text, &seconds, &nanos) && seconds >= 0 &&
+        (uint64_t)seconds < UINT64_MAX / 1000000000) {
         const char *key = chassis_arena_printf(a, "%s_ns", node->key);
         f = protobuf_c_message_descriptor_get_field_by_name(type, key);
         if (f != NULL) {

@@ -259,6 +259,8 @@ static void consume_knows_places_by_word_number_and_time(void **state)
     assert_contains(fake_field(catalyst, "Subscribe", -1, "start"), "timeNs");
     RUN("events", "consume", "--from", "yesterday");
     assert_exit(DCTL_USAGE, "not 'yesterday'");
+    RUN("events", "consume", "--until-end", "--from", "2600-01-01T00:00:00Z");
+    assert_exit(DCTL_USAGE, "not '2600-");
 }
 
 static void a_member_acknowledges_what_it_printed_and_no_more(void **state)
