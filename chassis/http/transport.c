@@ -120,10 +120,11 @@ static int print_encoded(struct http_exchange *x, struct chassis_view encoded,
         return chassis_error_set(err, CHASSIS_UNIMPLEMENTED,
                                  "this method's answer has no JSON form: use application/proto");
     }
+    static const struct chassis_decode_limits wide = {.fields_max = CHASSIS_ANSWER_FIELDS_MAX};
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, DECODE_ARENA_MAX);
     ProtobufCMessage *message;
-    int rc = chassis_message_decode(chassis_message_descriptor(type), encoded, NULL, &arena,
+    int rc = chassis_message_decode(chassis_message_descriptor(type), encoded, &wide, &arena,
                                     &message, err);
     rc = rc == 0 ? chassis_json_print(message, x->http->types, out, err) : rc;
     chassis_arena_fini(&arena);

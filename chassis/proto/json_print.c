@@ -564,31 +564,37 @@ static int print_message(struct printer *p, const ProtobufCMessageDescriptor *ty
     return rc;
 }
 
-int chassis_json_print_bytes(const ProtobufCMessageDescriptor *type, struct chassis_view encoded,
-                             const struct chassis_type_registry *types, struct chassis_buf *out,
-                             struct chassis_error *err)
+static int scan_and_print(struct printer p, const ProtobufCMessageDescriptor *type,
+                          struct chassis_view encoded, const struct chassis_decode_limits *limits)
 {
-    struct printer p = {types, out, err};
-    size_t before = out->len;
+    size_t before = p.out->len;
     struct chassis_buf room = {0};
-    int rc = chassis_message_scan(type, encoded, NULL, &room, &encoded, err);
+    int rc = chassis_message_scan(type, encoded, limits, &room, &encoded, p.err);
     if (rc == 0) {
         rc = print_message(&p, type, encoded, 1);
     }
     chassis_buf_fini(&room);
     if (rc != 0) {
-        out->len = before;
+        p.out->len = before;
     }
     return rc;
+}
+
+int chassis_json_print_bytes(const ProtobufCMessageDescriptor *type, struct chassis_view encoded,
+                             const struct chassis_type_registry *types, struct chassis_buf *out,
+                             struct chassis_error *err)
+{
+    return scan_and_print((struct printer){types, out, err}, type, encoded, NULL);
 }
 
 int chassis_json_print(const ProtobufCMessage *message, const struct chassis_type_registry *types,
                        struct chassis_buf *out, struct chassis_error *err)
 {
+    static const struct chassis_decode_limits wide = {.fields_max = CHASSIS_ANSWER_FIELDS_MAX};
     struct chassis_buf encoded = {0};
     chassis_message_encode(message, &encoded);
-    int rc =
-        chassis_json_print_bytes(message->descriptor, chassis_buf_view(&encoded), types, out, err);
+    int rc = scan_and_print((struct printer){types, out, err}, message->descriptor,
+                            chassis_buf_view(&encoded), &wide);
     chassis_buf_fini(&encoded);
     return rc;
 }

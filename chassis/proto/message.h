@@ -23,6 +23,8 @@ struct chassis_decode_limits {
     /* Strings inside an Any of these types are validated too. NULL = do not look inside. */
     const struct chassis_type_registry *types;
 };
+/* For answers, which may hold what many requests brought. */
+enum { CHASSIS_ANSWER_FIELDS_MAX = 2000000 };
 
 static inline const ProtobufCMessageDescriptor *
 chassis_message_descriptor(const struct chassis_message_type *type)

@@ -12,6 +12,7 @@ import threading
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from e2e import (ALL, Client, Failed, check, dctl, echo_pb, events_pb, grpc, kv_pb, main,  # noqa: E402
                  note, plain, sd_pb, status_of, stored, wait_for)
+from processes import http  # noqa: E402
 
 ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "24" if ALL else "6"))
 EVENTS, STREAM = "draft.events.v1", "blueprint"
@@ -295,6 +296,22 @@ def dctl_speaks_with_the_real_broker(running):
     check(dctl(catalyst.address, "streams", "get", "orders").code == 3, "and removed")
 
 
+def an_answer_in_json_may_have_more_fields_than_a_request(running):
+    catalyst = running.service("catalyst")
+
+    def call(method, **request):
+        url = catalyst.url(f"/{EVENTS}.StreamService/{method}")
+        return http(url, json.dumps(request).encode(), {"content-type": "application/json"}, 60)
+
+    for n in range(400):
+        takes = [{"source": str(n), "type": str(i), "subject": "x"} for i in range(64)]
+        call("Create", config={"name": f"s{n}", "takes": takes})
+    status, _, body = call("List", limit=1000)
+    check(status == 200 and len(json.loads(body)["streams"]) == 401,
+          f"a page of more than 100,000 fields: {status}")
+
+
 main(every_change_of_blueprint_is_stored_once_and_in_order,
      a_stream_that_was_deleted_is_made_again, no_change_is_lost_to_a_full_stream_or_an_odd_key,
-     what_echo_is_told_arrives_at_audit_whoever_is_killed, dctl_speaks_with_the_real_broker)
+     what_echo_is_told_arrives_at_audit_whoever_is_killed, dctl_speaks_with_the_real_broker,
+     an_answer_in_json_may_have_more_fields_than_a_request)
