@@ -1,4 +1,4 @@
-/* A durable change of one stream. Operations are made of these steps, here and in rpc/streams.c.
+/* A durable change of one stream. Operations are made of these steps, here or in a handler.
  *
  *     begin ─▶ commit rows ─▶ they are durable: `apply` changes the memory ─▶ `done`
  *        └───▶ abort ─▶ `done`

@@ -1,5 +1,5 @@
-/* A durable change of one consumer group. Operations are made of these steps, here and in
- * rpc/groups.c.
+/* A durable change of one consumer group. Operations are made of these steps, here or in a
+ * handler.
  *
  *     begin ─▶ change work.group->consumer (model.h) ─▶ commit ─▶ it is durable: `done`
  *        └───▶ end ─▶ `done`
