@@ -3,10 +3,10 @@
 import os
 import re
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, client, dctl, main, processes, run, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import check, client, dctl, main, processes, run, wait_for
+from frozen import flip
 
 
 def cluster_id(cluster):
@@ -137,7 +137,7 @@ def a_node_from_another_backup_is_refused(running):
     wait_for("readiness of two", lambda: fresh.nodes[0].ready() and fresh.nodes[1].ready(), 20)
     check(not fresh.nodes[2].ready(), "the third stays outside")
     done = run([f"{processes.BIN}/blueprint", "--restore", old, "--raft.node-id=a",
-                "--raft.members=a@127.0.0.1:1,b@127.0.0.1:2,c@127.0.0.1:3",
+                "--raft.members=" + ",".join(f"{name}@{processes.held_address()}" for name in "abc"),
                 f"--service.data_directory={fresh.directory}/bare"])
     check("raft.secret_file" in done.err, f"without the secret: {done.err.strip()}")
 
@@ -159,14 +159,6 @@ def a_watch_survives_a_restart_but_not_a_restore(running):
     cluster.start()
     wait_for("the end of the watch", lambda: not watch.alive())
     check(watch.stop() == 1 and "restored" in watch.tail(), f"it says why: {watch.tail(1)}")
-
-
-def flip(path, at):
-    with open(path, "r+b") as f:
-        f.seek(at)
-        byte = f.read(1)[0]
-        f.seek(at)
-        f.write(bytes([byte ^ 0x10]))
 
 
 main(a_new_cluster_starts_from_a_backup, damaged_or_foreign_files_are_refused,

@@ -8,12 +8,11 @@ import json
 import os
 import socket
 import struct
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (VALUE, Client, check, client, cluster_pb, dctl, kv_pb, main,  # noqa: E402
-                 plain, processes, raft_pb, refused, run, sd_pb, status_of, text_of, wait_for)
+import lib  # noqa: F401
+from e2e import (VALUE, Client, check, client, cluster_pb, dctl, kv_pb, main, plain, processes, raft_pb,
+                 refused, run, sd_pb, status_of, text_of, wait_for)
 
 INVALID, MIB = "INVALID_ARGUMENT", 1 << 20
 KV, SD = Client.KV, Client.SD

@@ -5,13 +5,11 @@ import os
 import re
 import shutil
 import signal
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (Client, check, client, dctl, grpc, kv_pb, main, run,  # noqa: E402
-                 sd_pb, wait_for)
+import lib  # noqa: F401
+from e2e import Client, check, client, dctl, grpc, kv_pb, main, run, sd_pb, wait_for
 
 SD = "core.registry.service_discovery.v1.ServiceDiscoveryService"
 

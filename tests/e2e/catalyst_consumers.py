@@ -2,13 +2,10 @@
 """A thousand consumers of one stream, of whom two are stuck: everybody else gets every event, the
 stuck ones cost little memory, and when one of them reads again it is told what it has missed."""
 import asyncio
-import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (CHANNEL, Client, Failed, check, events_pb, grpc, main, note,  # noqa: E402
-                 processes, raw)
+import lib  # noqa: F401
+from e2e import CHANNEL, Client, Failed, check, events_pb, grpc, main, note, processes, raw
 
 CONSUMERS, CONNECTIONS = 1000, 10
 SMALL, LARGE = 200, 3000  # events; the large ones have 10 KB each

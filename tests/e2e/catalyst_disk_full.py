@@ -3,12 +3,11 @@
 on, and when there is room again it recovers by itself. On a small tmpfs, so it needs the right to
 mount."""
 import json
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import Failed, check, dctl, main, note, processes, wait_for  # noqa: E402
-from small_disk import MIB, Small  # noqa: E402
+import lib  # noqa: F401
+from e2e import Failed, check, dctl, main, note, processes, wait_for
+from small_disk import MIB, Small
+from streams import ids
 
 FLAGS = ["--catalyst.journal.segment-bytes=4MiB", "--catalyst.journal.reserve-bytes=16MiB"]
 TEXT = "v" * 50000
@@ -36,20 +35,6 @@ def publish_until_refused(catalyst, acked, most=4000):
     raise Failed(f"{most} events of 50 KB were taken: the disk never filled")
 
 
-def stored(catalyst, stream="default"):
-    done = dctl(catalyst.address, "events", "consume", stream, "--from", "earliest", "--until-end", "-o",
-                "json")
-    if done.code != 0:
-        raise Failed(done.err)
-    return [int(json.loads(line)["event"]["id"]) for line in done.out.splitlines()]
-
-
-def group_takes(catalyst, count):
-    done = dctl(catalyst.address, "events", "consume", "--group", "g", "--from", "earliest",
-                "--count", str(count), "-o", "json")
-    return [int(json.loads(line)["event"]["id"]) for line in done.out.splitlines()]
-
-
 def events_are_refused_and_taken_again(running):
     directory = processes.workdir("catalyst-full")
     small = running.add(Small(f"{directory}/small", 160 * MIB, 90 * MIB))
@@ -61,19 +46,21 @@ def events_are_refused_and_taken_again(running):
     check(status in (429, 503, 507) and ("disk" in text or "space" in text),
           f"after {len(acked)} events: {status} {text[:200]}")
     check(catalyst.alive() and len(acked) > 20, "the service lives")
-    check(stored(catalyst) == acked, "all that was acknowledged is read, and nothing else")
-    took = group_takes(catalyst, 10)
+    check(ids(catalyst, "default") == acked, "all that was acknowledged is read, and nothing else")
+    done = dctl(catalyst.address, "events", "consume", "--group", "g", "--from", "earliest",
+                "--count", "10", "-o", "json")
+    took = [int(json.loads(line)["event"]["id"]) for line in done.out.splitlines()]
     check(took == acked[:10], f"a group takes its events on a full disk: {took}")
     catalyst.kill()
     catalyst.start(60)
-    check(stored(catalyst) == acked, "kill -9 on a full disk: the same is there")
+    check(ids(catalyst, "default") == acked, "kill -9 on a full disk: the same is there")
     small.free()
     note("90 MB are free again")
     first = len(acked)
     wait_for("an event to be taken", lambda: publish(catalyst, first)[0] == 200, 30, every=0.1)
     acked.append(first)
     publish_until_refused(catalyst, acked)
-    check(stored(catalyst) == acked, f"it took {len(acked) - first} more by itself")
+    check(ids(catalyst, "default") == acked, f"it took {len(acked) - first} more by itself")
     purged = dctl(catalyst.address, "streams", "purge", "default")
     check(purged.code == 0, "the stream is purged on a full disk" + purged.err)
     wait_for("an event to be taken", lambda: publish(catalyst, len(acked))[0] == 200, 30, every=0.1)
@@ -98,7 +85,7 @@ def retention_makes_room(running):
             return publish(catalyst, number)[0] == 200
         wait_for("room", taken, 30)
     check(True, f"takes 200 MB of events, {again - 4000} of them not at once")
-    kept = stored(catalyst, "short")
+    kept = ids(catalyst, "short")
     check(kept[-1] == 3999 and kept == list(range(kept[0], 4000)) and len(kept) > 200,
           f"keeps the newest {len(kept)}")
 

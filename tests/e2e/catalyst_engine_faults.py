@@ -1,15 +1,12 @@
 #!/usr/bin/python3
 """Streams in JetStream and Kafka when those servers drop, refuse, forget or fail to answer."""
-import json
-import os
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-import kafka_broker as kafka  # noqa: E402
-from e2e import (Failed, actors_pb, check, client, dctl, events_pb, grpc, main,  # noqa: E402
-                 processes, status_of, wait_for)
-from nats_server import Nats  # noqa: E402
+import lib  # noqa: F401
+import kafka_broker as kafka
+from e2e import actors_pb, check, client, dctl_ok, events_pb, grpc, main, processes, status_of, wait_for
+from nats_server import Nats
+from streams import ids, wait_for_stream
 
 EVENTS = "draft.events.v1.EventService"
 
@@ -20,10 +17,7 @@ class Stream:
         self.dctl("streams", "create", name, "--backend", backend, *options)
 
     def dctl(self, *words):
-        done = dctl(self.catalyst.address, *words, "--timeout", "30s")
-        if done.code != 0:
-            raise Failed(f"dctl {' '.join(words)}: {done.err}")
-        return done
+        return dctl_ok(self.catalyst.address, *words, "--timeout", "30s")
 
     def publish(self, numbers, size=lambda n: 1000, attributes=None):
         """The answer to one batch. If the call fails, that is its one refusal."""
@@ -41,14 +35,12 @@ class Stream:
         wait_for("the acknowledgement", lambda: not self.publish(numbers, **options).refusals)
 
     def numbers(self, *options):
-        done = self.dctl("events", "consume", self.name, "--from", "earliest", "-o", "json",
-                         *(options or ["--until-end"]))
-        return [int(json.loads(line)["event"]["id"]) for line in done.out.splitlines()]
+        return ids(self.catalyst, self.name, *options)
 
     def restart(self):
         self.catalyst.stop()
         self.catalyst.start()
-        wait_for("the stream", lambda: dctl(self.catalyst.address, "streams", "get", self.name).code == 0)
+        wait_for_stream(self.catalyst, self.name)
 
 
 def started(running, backend, url, *options):
@@ -97,7 +89,7 @@ def readers_go_on_behind_what_the_server_dropped(running):
 
 def one_of_several_nats_servers_is_enough(running):
     nats = running.add(Nats()).start()
-    far = started(running, "nats", f"nats://127.0.0.1:{processes.free_port()}, {nats.url}")
+    far = started(running, "nats", f"nats://{processes.held_address()}, {nats.url}")
     check(far.publish([1]).accepted == 1, "URLs are separated by commas")
 
 

@@ -1,43 +1,31 @@
 #!/usr/bin/python3
 """A stream that lives in a real nats-server: same calls, same answers, over restarts of either."""
 import json
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, dctl, main, processes, wait_for  # noqa: E402
-from nats_server import Nats  # noqa: E402
+import lib  # noqa: F401
+from e2e import check, dctl, main, processes
+from nats_server import Nats
+from streams import consumed, post_batch, wait_for_stream
 
 
-def produce(catalyst, stream, first, n):
-    events = [{"specversion": "1.0", "id": str(i), "source": "/e2e", "type": "far.made",
-               "data": {"n": i}} for i in range(first, first + n)]
-    status, _, body = processes.http(
-        catalyst.url("/events"), data=json.dumps(events).encode(),
-        headers={"content-type": "application/cloudevents-batch+json"}, method="POST")
-    if status != 200:
-        raise processes.Failed(f"POST /events: {status} {body.decode()}")
+def produce(catalyst, first, n):
+    post_batch(catalyst, "far.made", {i: {"n": i} for i in range(first, first + n)})
 
 
 def numbers(catalyst, *options):
-    done = dctl(catalyst.address, "events", "consume", "far", "--from", "earliest", "--until-end",
-                "-o", "json", *options)
-    if done.code != 0:
-        raise processes.Failed(done.err)
-    return [json.loads(line)["event"]["data"]["n"] for line in done.out.splitlines()]
+    return [event["data"]["n"] for event in consumed(catalyst, "far", "--until-end", *options)]
 
 
 def a_stream_in_jetstream(running):
     nats = running.add(Nats()).start()
-    catalyst = running.service(
-        "catalyst", [f"--catalyst.engines.nats.url=nats://127.0.0.1:{nats.port}"])
+    catalyst = running.service("catalyst", [f"--catalyst.engines.nats.url={nats.url}"])
     made = dctl(catalyst.address, "streams", "create", "far", "--backend", "nats", "--take",
                 "type=far.>")
     check(made.code == 0, "a stream with backend nats is made" + made.err)
-    produce(catalyst, "far", 0, 100)
+    produce(catalyst, 0, 100)
     check(numbers(catalyst) == list(range(100)), "100 events come back in order")
     check(numbers(catalyst, "--sql", "id IN ('7', '9')") == [7, 9], "filters work on them")
-    produce(catalyst, "far", 95, 10)
+    produce(catalyst, 95, 10)
     check(numbers(catalyst) == list(range(105)), "what was stored before is not stored again")
     group = dctl(catalyst.address, "events", "consume", "far", "--group", "g", "--from", "earliest",
                  "--count", "105", "-o", "json")
@@ -46,20 +34,19 @@ def a_stream_in_jetstream(running):
     nats.server.stop()
     nats.start()
     catalyst.start()
-    wait_for("the stream", lambda: dctl(catalyst.address, "streams", "get", "far").code == 0)
+    wait_for_stream(catalyst, "far")
     check(numbers(catalyst) == list(range(105)), "they are there after both were restarted")
     check(dctl(catalyst.address, "groups", "get", "far/g", "-o", "json").json()["lag"] == 0,
           "and the group has done all of them")
-    produce(catalyst, "far", 105, 1)
+    produce(catalyst, 105, 1)
     check(numbers(catalyst) == list(range(106)), "and the stream goes on")
 
 
 def a_stream_whose_server_is_not_there_yet(running):
     nats = running.add(Nats()).start()
-    catalyst = running.service(
-        "catalyst", [f"--catalyst.engines.nats.url=nats://127.0.0.1:{nats.port}"])
+    catalyst = running.service("catalyst", [f"--catalyst.engines.nats.url={nats.url}"])
     dctl(catalyst.address, "streams", "create", "far", "--backend", "nats", "--take", "type=far.>")
-    produce(catalyst, "far", 0, 5)
+    produce(catalyst, 0, 5)
     group = ("events", "consume", "far", "--group", "g", "--from", "earliest", "-o", "json",
              "--timeout", "20s", "--count")
     check(dctl(catalyst.address, *group, "5").out.count("\n") == 5, "a group takes five events")
@@ -77,9 +64,9 @@ def a_stream_whose_server_is_not_there_yet(running):
                 "--timeout", "5s")
     check(done.code == 4 and "away" in done.err, f"reading it says so: {done.err.strip()}")
     nats.start()
-    wait_for("the stream", lambda: dctl(catalyst.address, "streams", "get", "far").code == 0)
+    wait_for_stream(catalyst, "far")
     check(numbers(catalyst) == list(range(5)), "when its server is there it opens by itself")
-    produce(catalyst, "far", 5, 1)
+    produce(catalyst, 5, 1)
     check(numbers(catalyst) == list(range(6)), "and goes on; nothing of it went elsewhere")
     found = dctl(catalyst.address, *group, "1")
     check(found.code == 0 and json.loads(found.out)["event"]["id"] == "5",

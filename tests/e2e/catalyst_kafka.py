@@ -2,15 +2,14 @@
 """A stream that lives in Kafka, through Catalyst's own calls: produced with acknowledgements,
 subscribed to, in a group, over restarts and a kill -9 of Catalyst. The cluster is librdkafka's mock,
 three brokers in a process of its own, since Debian has no Kafka."""
-import json
 import os
 import subprocess
 import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (Client, Failed, actors_pb, check, dctl, events_pb, grpc, main,  # noqa: E402
-                 processes, wait_for)
+import lib  # noqa: F401
+from e2e import Client, Failed, actors_pb, check, dctl, events_pb, grpc, main, processes, wait_for
+from streams import ids, wait_for_stream
 
 PRODUCE = "core.message_broker.actors.v1.Producer/Produce"
 SUBSCRIBE = "draft.events.v1.EventService/Subscribe"
@@ -81,9 +80,7 @@ class Subscription:
                         if delivery.event.text_data != f"event {delivery.event.id}":
                             raise Failed(f"not what was sent: {delivery.event}")
                     self.more.notify_all()
-        except grpc.RpcError as error:
-            self.error = error
-        except Failed as error:
+        except (grpc.RpcError, Failed) as error:
             self.error = error
 
     def wait(self, n):
@@ -111,19 +108,6 @@ def in_order(n):
     return [(i + 1, i) for i in range(n)]
 
 
-def stored(catalyst):
-    """All there is, by number."""
-    done = dctl(catalyst.address, "events", "consume", "far", "--from", "earliest", "--until-end",
-                "-o", "json", "--timeout", "30s")
-    if done.code != 0:
-        raise Failed(done.err)
-    return [int(json.loads(line)["event"]["id"]) for line in done.out.splitlines()]
-
-
-def wait_for_stream(catalyst):
-    wait_for("the stream", lambda: dctl(catalyst.address, "streams", "get", "far").code == 0, 60)
-
-
 def started(running, kafka):
     catalyst = running.service("catalyst", [f"--catalyst.engines.kafka.url={kafka.servers}"])
     made = dctl(catalyst.address, "streams", "create", "far", "--backend", "kafka", "--take",
@@ -145,22 +129,18 @@ def a_stream_in_kafka(running):
     check(subscribed(client, 300) == in_order(300), "and so is one that comes later")
     check(acknowledged(produce(client, range(290, 310))) == list(range(290, 310)),
           "events that are sent again are acknowledged")
-    check(stored(catalyst) == list(range(310)), "and not stored again")
-    group = ("events", "consume", "far", "--group", "g", "--from", "earliest", "-o", "json",
-             "--timeout", "30s", "--count")
-    check(dctl(catalyst.address, *group, "310").out.count("\n") == 310,
-          "a group is given each of them")
+    check(ids(catalyst, "far") == list(range(310)), "and not stored again")
+    group = ("far", "--group", "g", "--count")
+    check(len(ids(catalyst, *group, "310")) == 310, "a group is given each of them")
     client.close()
     catalyst.stop()
     catalyst.start()
-    wait_for_stream(catalyst)
+    wait_for_stream(catalyst, "far", 60)
     client = Client(catalyst.address)
     check(subscribed(client, 310) == in_order(310), "they are there after a restart of Catalyst")
     check(acknowledged(produce(client, range(300, 320))) == list(range(300, 320)) and
-          stored(catalyst) == list(range(320)), "which still knows what it had")
-    found = dctl(catalyst.address, *group, "10")
-    check([json.loads(line)["event"]["id"] for line in found.out.splitlines()] ==
-          [str(n) for n in range(310, 320)], f"and where its group stood {found.err}")
+          ids(catalyst, "far") == list(range(320)), "which still knows what it had")
+    check(ids(catalyst, *group, "10") == list(range(310, 320)), "and where its group stood")
     client.close()
 
 
@@ -185,14 +165,14 @@ def killed_while_producing(running):
             pass
         client.close()
         catalyst.start()
-        wait_for_stream(catalyst)
-        kept = stored(catalyst)
+        wait_for_stream(catalyst, "far", 60)
+        kept = ids(catalyst, "far")
         check(kept[:done] == list(range(done)) and kept == list(range(len(kept))),
               f"{done} were acknowledged, {len(kept)} are there, each once and in order")
     client = Client(catalyst.address)
     check(acknowledged(produce(client, range(done, done + 100))) == list(range(done, done + 100)),
           "those without an answer are sent again")
-    kept = stored(catalyst)
+    kept = ids(catalyst, "far")
     check(kept == list(range(max(len(kept), done + 100))), "and stored once")
     client.close()
 
@@ -207,7 +187,7 @@ def what_kafka_does_not_take_is_refused(running):
     check(answers[0].refusal.code == grpc.StatusCode.PERMISSION_DENIED.value[0],
           f"the broker refuses one: {answers[0].refusal.text}")
     wait_for("the topic", lambda: acknowledged(produce(client, [5])) == [5])
-    check(stored(catalyst) == list(range(6)), "sent again it is stored, once")
+    check(ids(catalyst, "far") == list(range(6)), "sent again it is stored, once")
     kafka.say("down")
     answers = produce(client, [6])
     check(len(answers) == 1 and answers[0].HasField("refusal"),
@@ -222,8 +202,8 @@ def what_kafka_does_not_take_is_refused(running):
              grpc.StatusCode.UNAVAILABLE.value[0])
     check(True, "started without brokers Catalyst refuses what the stream takes")
     kafka.say("up")
-    wait_for_stream(catalyst)
-    check(acknowledged(produce(client, [6])) == [6] and stored(catalyst) == list(range(7)),
+    wait_for_stream(catalyst, "far", 60)
+    check(acknowledged(produce(client, [6])) == [6] and ids(catalyst, "far") == list(range(7)),
           "it opens when they are back, and nothing of it went elsewhere")
     client.close()
 

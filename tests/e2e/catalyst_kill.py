@@ -6,12 +6,11 @@ and what it cannot digest stands once in its dead letters.
 Rounds: 10, with DRAFT_ALL=1 30, or DRAFT_E2E_ROUNDS."""
 import os
 import queue
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (ALL, Client, Failed, actors_pb, check, events_pb, grpc, main,  # noqa: E402
-                 note, wait_for)
+import lib  # noqa: F401
+from e2e import ALL, Client, Failed, actors_pb, check, events_pb, grpc, main, note, wait_for
+from worker import Worker
 
 ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "30" if ALL else "10"))
 STREAM, GROUP, TYPE = "orders", "billing", "shop.order"
@@ -23,43 +22,27 @@ GONE = ("UNAVAILABLE", "CANCELLED", "DEADLINE_EXCEEDED", "UNKNOWN", "INTERNAL")
 EVENTS = "draft.events.v1"
 
 
-class Worker(threading.Thread):
-    """A thread that opens its stream again until told to stop; what ends it otherwise is kept."""
+class Streamer(Worker):
+    """Opens its stream again, on a new channel, whenever it breaks."""
 
     def __init__(self, address):
-        super().__init__(daemon=True)
-        self.address = address
-        self.stopping = threading.Event()
-        self.error, self.stream, self.breaks = None, None, 0
+        super().__init__()
+        self.address, self.breaks = address, 0
 
-    def run(self):
+    def step(self):
+        client = Client(self.address)
         try:
-            while not self.stopping.is_set():
-                client = Client(self.address)
-                try:
-                    self.step(client)
-                except grpc.RpcError as error:
-                    if error.code().name not in GONE and not self.stopping.is_set():
-                        raise
-                    self.breaks += 1
-                    self.stopping.wait(0.05)
-                finally:
-                    client.close()
-        except BaseException as error:  # pylint: disable=broad-except
-            self.error = error
-
-    def finish(self):
-        self.stopping.set()
-        if self.stream:
-            self.stream.cancel()
-        self.join(30)
-        if self.is_alive():
-            raise Failed(f"{type(self).__name__} hangs")
-        if self.error:
-            raise self.error
+            self.follow(client)
+        except grpc.RpcError as error:
+            if error.code().name not in GONE and not self.stopping.is_set():
+                raise
+            self.breaks += 1
+            self.stopping.wait(0.05)
+        finally:
+            client.close()
 
 
-class Writer(Worker):
+class Writer(Streamer):
     """Pipelined single events with rising numbers; what was not acknowledged before the connection
     broke is sent again under the same ids."""
 
@@ -75,7 +58,7 @@ class Writer(Worker):
         made.attributes["partitionkey"].ce_string = f"{self.key}.{n % KEYS}"
         return actors_pb.ProduceRequest(message=made)
 
-    def step(self, client):
+    def follow(self, client):
         room = threading.Semaphore(WINDOW)
         first = self.acked
 
@@ -97,14 +80,14 @@ class Writer(Worker):
             room.release()
 
 
-class Subscriber(Worker):
+class Subscriber(Streamer):
     """Follows the stream from where it stood."""
 
     def __init__(self, address):
         super().__init__(address)
         self.next, self.seen = 1, {}
 
-    def step(self, client):
+    def follow(self, client):
         requests = queue.Queue()
         requests.put(events_pb.SubscribeRequest(
             stream=STREAM, start=events_pb.Start(sequence=self.next), credit=1000))
@@ -130,7 +113,7 @@ class Subscriber(Worker):
         self.next += 1
 
 
-class Member(Worker):
+class Member(Streamer):
     """One member of the group; refuses poison, acknowledges the rest."""
 
     lock = threading.Lock()
@@ -138,7 +121,7 @@ class Member(Worker):
     delivered = []  # (boot, key, n, attempt) in the order the members had them
     boot = 0        # counts the lives of the server
 
-    def step(self, client):
+    def follow(self, client):
         requests = queue.Queue()
         requests.put(events_pb.JoinRequest(stream=STREAM, group=GROUP, credit=50))
         self.stream = client.bidi(f"{EVENTS}.GroupService/Join", iter(requests.get, None),

@@ -3,12 +3,11 @@
 handed over on request and on drain while clients go on writing."""
 import os
 import signal
-import sys
-import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import Client, Failed, check, client, dctl, grpc, main, note, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import Failed, check, client, dctl, grpc, main, note, wait_for
+from worker import Worker
 
 # 16 MiB of log are kept behind a checkpoint: values of 200 KB get past that soon.
 SMALL = ["--raft.checkpoint_entries=500", "--raft.checkpoint_size=4MiB", "--raft.segment_size=1MiB"]
@@ -86,24 +85,15 @@ def with_its_data_lost(running):
     equal(cluster, "after a node's store was removed")
 
 
-class Steady(threading.Thread):
+class Steady(Worker):
     """One client that retries with the same request id, so a write is never done twice."""
 
     def __init__(self, addresses):
-        super().__init__(daemon=True)
-        self.clients = [Client(a) for a in addresses]
-        self.stopping, self.error = threading.Event(), None
+        super().__init__(addresses)
         self.done, self.retries, self.longest = 0, 0, 0.0
         self.key = f"steady/{os.urandom(4).hex()}"
 
-    def run(self):
-        try:
-            while not self.stopping.is_set():
-                self.one()
-        except BaseException as error:  # pylint: disable=broad-except
-            self.error = error
-
-    def one(self):
+    def step(self):
         began, token = time.monotonic(), os.urandom(16).hex()
         while True:
             try:
@@ -120,14 +110,6 @@ class Steady(threading.Thread):
             raise Failed(f"write {self.done} was counted as version {answer.meta.version}: "
                          "one was lost or done twice")
         self.longest = max(self.longest, time.monotonic() - began)
-
-    def finish(self):
-        self.stopping.set()
-        self.join(30)
-        for c in self.clients:
-            c.close()
-        if self.error:
-            raise self.error
 
 
 def leadership_moves_on_request(running):

@@ -1,14 +1,11 @@
 #!/usr/bin/python3
 """The fakes of tests/lib answer and refuse as the services do: the same requests go to both."""
-import os
 import queue
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-import grpc  # noqa: E402
-from e2e import (VALUE, check, events_pb, kv_pb, main, net_pb, processes, raw,  # noqa: E402
-                 routing_pb, sd_pb)
-from google.protobuf import json_format, symbol_database  # noqa: E402
+import lib  # noqa: F401
+import grpc
+from e2e import VALUE, check, events_pb, kv_pb, main, net_pb, processes, raw, routing_pb, sd_pb
+from google.protobuf import json_format, symbol_database
 
 METHODS = {f"{s.name.removesuffix('Service')}/{m.name}": m
            for pb in (kv_pb, sd_pb, events_pb, net_pb, routing_pb)

@@ -5,11 +5,9 @@ import json
 import os
 import pathlib
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (check, client, counter_pb, dctl, main, processes, refused, run,  # noqa: E402
-                 status_of, stored, wait_for)
+import lib  # noqa: F401
+from e2e import check, client, counter_pb, dctl, main, processes, refused, run, status_of, stored, wait_for
 
 SERVICE = "examples.counter.v1.CounterService"
 NAME = "visits-of-the-front-page"

@@ -4,26 +4,22 @@ refuses to start and names file and offset; in the store, which is a cache, it i
 and never served. A torn tail after kill -9 starts with everything acknowledged."""
 import os
 import random
-import shutil
 import signal
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (ALL, Failed, check, client, grpc, main, processes, run,  # noqa: E402
-                 wait_for)
+import lib  # noqa: F401
+from e2e import ALL, Failed, check, client, grpc, main, processes, run, wait_for
+from frozen import Frozen, journal_records
 
 FLAGS = ["--raft.checkpoint_entries=300", "--raft.segment_size=1MiB"]
 WRITES = 1000
 STORE_FLIPS = 120 if ALL else 40
 
 
-class Frozen:
-    """A node that was stopped, and a copy of its data to begin from again and again."""
-
+class Blueprint(Frozen):
     def __init__(self, running, how):
         self.cluster = running.cluster(1, FLAGS)
-        self.node = self.cluster.nodes[0]
+        super().__init__(self.cluster.nodes[0])
         self.written = {}
         with client(self.node.address) as c:
             for i in range(WRITES):
@@ -34,9 +30,7 @@ class Frozen:
                 c.delete(f"k/{i}")
                 del self.written[f"k/{i}"]
         wait_for("the journal at rest", self.at_rest)
-        self.node.stop(how)
-        self.copy = f"{self.cluster.directory}/frozen"
-        shutil.copytree(self.node.data, self.copy)
+        self.freeze(how)
 
     def at_rest(self):
         """The idle mark is written and synced. Killed in between, it would rightly be a torn tail."""
@@ -46,39 +40,9 @@ class Frozen:
         with open(f"{folder}/high-water", "rb") as f:
             return length == 0 and struct.pack("<Q", at + 64) in f.read()
 
-    def thaw(self):
-        self.node.kill()
-        shutil.rmtree(self.node.data)
-        shutil.copytree(self.copy, self.node.data)
-        open(self.node.log, "wb").close()
-
-    def path(self, name):
-        return f"{self.node.data}/{name}"
-
     def files(self, folder, start):
         return sorted(f"{folder}/{n}" for n in os.listdir(f"{self.copy}/{folder}")
                       if n.startswith(start) or n.endswith(start))
-
-    def flip(self, name, offset):
-        with open(self.path(name), "r+b") as f:
-            f.seek(offset)
-            byte = f.read(1)[0]
-            f.seek(offset)
-            f.write(bytes([byte ^ 0x10]))
-
-    def refuses(self, name, text):
-        """It ends by itself with a code that is not 0, naming the file and an offset."""
-        self.node.spawn()
-        try:
-            wait_for("the node's end", lambda: not self.node.alive(), 20)
-        except Failed:
-            state = "ready" if self.node.listening().ready() else "not ready"
-            raise Failed(f"{text}: the node started ({state})") from None
-        code, log = self.node.server.process.returncode, self.node.tail(100)
-        base = os.path.basename(name)
-        check(code > 0 and base in log and "offset" in log,
-              f"{text}: ends with {code}, its log {'names' if base in log else 'does not name'} "
-              f"'{base}' and {'an' if 'offset' in log else 'no'} offset")
 
     def records(self):
         with client(self.node.address) as c:
@@ -95,21 +59,8 @@ def differing(found, wanted):
     return [k for k in set(found) | set(wanted) if found.get(k) != wanted.get(k)]
 
 
-def journal_records(path):
-    """(offset, length) of each record of a segment, as chassis/journal/format.h tells."""
-    found = []
-    with open(path, "rb") as f:
-        data = f.read()
-    at = 512
-    while at + 64 <= len(data) and data[at:at + 4] == b"JDRC":
-        length = struct.unpack_from("<I", data, at + 20)[0]
-        found.append((at, length))
-        at += (64 + length + 7) & ~7
-    return found
-
-
 def durable_files(running, how):
-    frozen = Frozen(running, how)
+    frozen = Blueprint(running, how)
     frozen.thaw()
     frozen.all_there("undamaged")
     folder = "consensus/journal"
@@ -155,7 +106,7 @@ def a_flipped_byte_after_kill_9_is_refused(running):
 
 
 def a_torn_tail_starts_with_everything_acknowledged(running):
-    frozen = Frozen(running, signal.SIGKILL)
+    frozen = Blueprint(running, signal.SIGKILL)
     folder = "consensus/journal"
     filled = [(s, journal_records(f"{frozen.copy}/{s}")) for s in frozen.files(folder, ".seg")]
     name, records = [(s, r) for s, r in filled if r][-1]
@@ -195,7 +146,7 @@ def verify(frozen, *words):
 
 
 def damage_that_verify_finds(running):
-    frozen = Frozen(running, signal.SIGTERM)
+    frozen = Blueprint(running, signal.SIGTERM)
     frozen.thaw()
     done = verify(frozen)
     check(done.code == 0 and "sound" in done.out, f"verify of sound data: {done.out.strip()[-60:]}")
@@ -260,7 +211,7 @@ def read_or_error(frozen, seen):
 
 
 def store_flips(running, how):
-    frozen = Frozen(running, how)
+    frozen = Blueprint(running, how)
     size = os.path.getsize(f"{frozen.copy}/consensus/store/data.mdb")
     chance = random.Random(20240601)
     outcomes = {}

@@ -6,10 +6,9 @@ import json
 import os
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import Done, check, dctl, grpc, main, processes, routing_pb, run, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import Done, check, dctl, grpc, main, processes, routing_pb, run, wait_for
 
 OK, FAILED, USAGE, NOT_FOUND, UNAVAILABLE, CONFIG = range(6)
 DCTL = f"{processes.BIN}/dctl"

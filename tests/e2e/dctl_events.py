@@ -6,10 +6,9 @@ import os
 import pty
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import Failed, check, dctl, main, processes, run, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import Failed, check, dctl, dctl_ok, main, processes, run, wait_for
 
 EVENTS = 20
 VOLATILE = {"rate", "joined_time", "address", "delivered", "redelivered", "in_flight", "consumers"}
@@ -20,10 +19,7 @@ class Broker:
         self.address = running.service("catalyst").address
 
     def ask(self, *words, **options):
-        done = dctl(self.address, *words, **options)
-        if done.code != 0:
-            raise Failed(f"dctl {' '.join(words)}: {done.code} {done.err}")
-        return done
+        return dctl_ok(self.address, *words, **options)
 
     def json(self, *words, **options):
         return self.ask(*words, "-o", "json", **options).json()

@@ -1,13 +1,9 @@
 #!/usr/bin/python3
 """A full disk: writes are refused before they harm anything, reads go on, and when there is room
 again the node recovers by itself. On a small tmpfs, so it needs the right to mount."""
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (Failed, check, client, grpc, main, note, processes, status_of,  # noqa: E402
-                 text_of, wait_for)
-from small_disk import MIB, Small  # noqa: E402
+import lib  # noqa: F401
+from e2e import Failed, check, client, grpc, main, note, processes, status_of, text_of, wait_for
+from small_disk import MIB, Small
 
 FLAGS = ["--raft.segment_size=1MiB", "--raft.reserve=16MiB", "--raft.checkpoint_size=4MiB",
          "--raft.store_size=16GiB"]  # not fitted: the disk shall fill first

@@ -3,48 +3,42 @@
 killed; what echo publishes arrives at audit; dctl produces, consumes and cares for dead letters.
 
 Rounds: 6, with DRAFT_ALL=1 24, or DRAFT_E2E_ROUNDS."""
+import functools
 import json
 import os
 import random
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (ALL, Client, Failed, check, dctl, echo_pb, events_pb, grpc, kv_pb, main,  # noqa: E402
-                 note, plain, sd_pb, status_of, stored, wait_for)
-from processes import http  # noqa: E402
+import lib  # noqa: F401
+from e2e import (ALL, Client, Failed, check, dctl, dctl_ok, events_pb, grpc, kv_pb, main, note, plain, sd_pb,
+                 status_of, stored, wait_for)
+from processes import http
+from worker import Worker
 
 ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "24" if ALL else "6"))
 EVENTS, STREAM = "draft.events.v1", "blueprint"
-SPEAK = "examples.echo.v1.EchoService/Speak"
 PASSING = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "ABORTED", "RESOURCE_EXHAUSTED", "CANCELLED",
            "NOT_FOUND", "UNKNOWN")
 
 
-class Writer(threading.Thread):
+class Writer(Worker):
     """Puts, deletions, transactions of three and registrations, at any node that answers."""
 
     def __init__(self, addresses, number):
-        super().__init__(daemon=True)
-        self.clients = [Client(a) for a in addresses]
+        super().__init__(addresses)
         self.number, self.n, self.acked = number, 0, {}
-        self.stopping, self.error = threading.Event(), None
 
-    def run(self):
+    def step(self):
+        self.n += 1
         try:
-            while not self.stopping.is_set():
-                self.n += 1
-                try:
-                    self.step(self.clients[(self.n // 50) % len(self.clients)])
-                except grpc.RpcError as error:
-                    if error.code().name not in PASSING:
-                        raise
-                    self.n += 50
-                    self.stopping.wait(0.02)
-        except BaseException as error:  # pylint: disable=broad-except
-            self.error = error
+            self.write(self.clients[(self.n // 50) % len(self.clients)])
+        except grpc.RpcError as error:
+            if error.code().name not in PASSING:
+                raise
+            self.n += 50
+            self.stopping.wait(0.02)
 
-    def step(self, client):
+    def write(self, client):
         key = f"w{self.number}/{self.n % 40}"
         what = self.n % 10
         if what == 7:
@@ -62,14 +56,6 @@ class Writer(threading.Thread):
                 sd_pb.InitializeResponse, 5)
         else:
             self.acked[client.set(key, str(self.n), seconds=5).meta.revision] = (key, str(self.n))
-
-    def finish(self):
-        self.stopping.set()
-        self.join(30)
-        for client in self.clients:
-            client.close()
-        if self.error:
-            raise self.error
 
 
 def place(event_id):
@@ -212,9 +198,9 @@ def what_echo_is_told_arrives_at_audit_whoever_is_killed(running):
     audit = running.service("audit", [url])
     client = Client(echo.address)
     for n in range(300):
-        answer = client.unary(SPEAK, echo_pb.SpeakRequest(input=f"word {n}"), echo_pb.SpeakResponse)
-        if answer.output != f"word {n}":
-            raise Failed(f"echo answers {answer.output!r}")
+        answer = client.speak(f"word {n}")
+        if answer != f"word {n}":
+            raise Failed(f"echo answers {answer!r}")
         if n in (100, 200):
             victim = catalyst if n == 100 else audit
             victim.kill()
@@ -242,13 +228,7 @@ def what_echo_is_told_arrives_at_audit_whoever_is_killed(running):
 
 def dctl_speaks_with_the_real_broker(running):
     catalyst = running.service("catalyst")
-
-    def ask(*words, **options):
-        done = dctl(catalyst.address, *words, **options)
-        if done.code != 0:
-            raise Failed(f"dctl {' '.join(words)}: {done.code} {done.err}")
-        return done
-
+    ask = functools.partial(dctl_ok, catalyst.address)
     ask("streams", "create", "orders", "--take", "type=order.>", "--max-age", "7d")
     ask("streams", "create", "orders", "--take", "type=order.>", "--max-age", "7d")
     lines = "".join(json.dumps({"id": str(n), "source": "/shop", "type": "order.placed",

@@ -1,12 +1,9 @@
 #!/usr/bin/python3
 """A sync that fails, on a real file system. It ends the process; the kernel goes on to return what was
 not written and counts it as written. What the next process acknowledges must survive a loss of power."""
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, client, main, note, processes, status_of, wait_for  # noqa: E402
-from small_disk import MIB, Failing  # noqa: E402
+import lib  # noqa: F401
+from e2e import check, client, main, note, processes, status_of, wait_for
+from small_disk import MIB, Failing
 
 FLAGS = ["--raft.segment_size=1MiB", "--raft.reserve=4MiB", "--raft.store_size=32MiB"]
 LARGE = "v" * 60000

@@ -1,14 +1,12 @@
 #!/usr/bin/python3
 """Draco and Drasi beside the other services, and the mistakes of someone who is new to them."""
 import json
-import os
 import pathlib
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from draco import start_one  # noqa: E402
-from drasi import WARM, room, single, with_rooms  # noqa: E402
-from e2e import check, dctl, main, processes, run, wait_for  # noqa: E402
+import lib  # noqa: F401
+from draco import start_one
+from drasi import WARM, room, single, with_rooms
+from e2e import check, dctl, main, processes, run, wait_for
 
 
 def dctl_finds_the_service_of_a_command(running):

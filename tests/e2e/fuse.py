@@ -1,38 +1,33 @@
 #!/usr/bin/python3
 """Fuse as real clients meet it: gRPC's Python client and dctl, over a real Blueprint. Routes, their
 versions, why a request goes where it goes, watches, several Fuses, and who is killed meanwhile."""
-import json
-import os
 import queue
 import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (Client, check, client, dctl, main, net_pb, refused, routing_pb, run,  # noqa: E402
-                 sd_pb, status_of, text_of, wait_for)
-from processes import free_port, http, rmtree, workdir  # noqa: E402
+import lib  # noqa: F401
+from e2e import (Client, check, client, dctl, main, net_pb, refused, routing_pb, run, sd_pb, status_of,
+                 text_of, wait_for)
+from processes import free_port, http
+from registered import Registered, bearer
+from routing import NET, ROUTING, list_proxies, xds_bootstrap
+from traffic import by_http
 
-NET = "core.control_plane.networking.v1.NetworkingService"
-ROUTING = "draft.routing.v1.RoutingService"
 EVENT = routing_pb.RouteEvent
 OK, INVALID = 1, 3
 
 
-def entry(cluster):
-    return "--service.entrypoint=" + ",".join(f"http://{a}" for a in cluster.addresses)
-
-
 def start_fuse(running, cluster, flags=(), **options):
-    return running.service("fuse", [entry(cluster), "--service.report_interval=200ms", *flags],
-                           **options)
+    return running.member("fuse", cluster, ["--service.report_interval=200ms", *flags], **options)
 
 
 class Fuse(Client):
     """The RPCs of one Fuse."""
 
     def add(self, name="", prefix="", service="echo", expected=None, metadata=None, **fields):
-        match = net_pb.RouteMatch(prefix=prefix, host=fields.pop("host", ""))
+        match = net_pb.RouteMatch(prefix=prefix, host=fields.pop("host", ""),
+                                  query_matches=fields.pop("queries", ()))
         route = net_pb.Route(name=name, match=match, **fields)
         if service:
             route.targets.add(service=service, weight=1)
@@ -279,15 +274,9 @@ def a_slow_watcher_costs_nothing_and_catches_up(running):
 
     def fat(name, prefix):
         """A route of some 8 KiB."""
-        route = net_pb.Route(name=name, match=net_pb.RouteMatch(prefix=prefix))
-        route.targets.add(service="echo", weight=1)
-        for i in range(16):
-            match = route.match.query_matches.add(name=f"q{i}")
-            match.value.exact = "x" * 500
-        answer = fuse.unary(f"{NET}/AddRoute", net_pb.AddRouteRequest(route=route),
-                            net_pb.AddRouteResponse)
-        if answer.code != OK:
-            raise AssertionError(list(answer.problems))
+        queries = [{"name": f"q{i}", "value": {"exact": "x" * 500}} for i in range(16)]
+        fuse.added(name, prefix, queries=queries)
+
     for i in range(50):
         fat(f"r{i:02}", f"/r{i:02}")
     slow = fuse.server_stream(f"{ROUTING}/Watch", routing_pb.WatchRequest(), EVENT, 120)
@@ -467,28 +456,17 @@ def a_route_may_leave_out_who_it_is_from(running):
     refused(lambda: fuse.add("x", "/x"), ["UNAUTHENTICATED", "PERMISSION_DENIED"], "",
             "a stranger's route")
     with client(cluster.addresses[0]) as blueprint:
-        identity = blueprint.unary(f"{Client.SD}/Initialize", sd_pb.InitializeRequest(
-            name="unit", nonce=os.urandom(16).hex()), sd_pb.InitializeResponse).process_identity
-        reports = queue.Queue()
-        stream = blueprint.bidi(f"{Client.SD}/Synchronize", iter(reports.get, None),
-                                sd_pb.ClusterDetails)
-        reports.put(sd_pb.ClientDetails(
-            pid=identity.pid, token=identity.token.jwt, running_state=3, health_state=1,
-            process_kind=1, advertise_address="127.0.0.1:9",
-            metadata=[sd_pb.Metadata(key="draft.group", value="domain")]))
-        next(stream)
-        bearer = (("authorization", f"Bearer {identity.token.jwt}"),)
+        unit = Registered(blueprint, "unit", metadata=[{"key": "draft.group", "value": "domain"}])
 
         def added():
-            code, answer = status_of(lambda: fuse.add("", "/x", service="", metadata=bearer))
+            code, answer = status_of(lambda: fuse.add("", "/x", service="", metadata=bearer(unit.token)))
             return answer if code == "OK" and answer.code == OK else None
         answer = wait_for("a route without name and target", added)
         check(answer.name == "domain-unit", f"it is named after its service: {answer.name}")
         got = fuse.unary(f"{ROUTING}/GetRoute", routing_pb.GetRouteRequest(name="domain-unit"),
-                         routing_pb.RouteState, metadata=bearer)
+                         routing_pb.RouteState, metadata=bearer(unit.token))
         check(got.route.targets[0].service == "unit", "and goes to it")
-        reports.put(None)
-        stream.cancel()
+        unit.end()
 
 
 XDS_CLIENT = """
@@ -503,27 +481,19 @@ for _ in range(int(sys.argv[1])):
 def data_planes_are_programmed(running):
     cluster = running.cluster(1)
     echo = running.echo(cluster)
-    edge, work = free_port(), workdir("edge")
+    edge, work = free_port(), running.directory("edge")
     node = start_fuse(running, cluster, [
         f"--fuse.listener.port={edge}", "--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true",
         f"--fuse.haproxy.directory={work}"])
     fuse = Fuse(node.address)
     wait_for("echo's routes", lambda: "default-echo" in fuse.names())
-    bootstrap = json.dumps({
-        "xds_servers": [{"server_uri": node.address, "channel_creds": [{"type": "insecure"}],
-                         "server_features": ["xds_v3"]}],
-        "node": {"id": "unit", "cluster": "group"}})
+    bootstrap = xds_bootstrap(node.address, id="unit", cluster="group")
     done = run([sys.executable, "-c", XDS_CLIENT, "50"],
                env={"GRPC_XDS_BOOTSTRAP_CONFIG": bootstrap})
     check(done.code == 0, f"gRPC's own client finds a service by xds:///, 50 times {done.err[-400:]}")
 
-    def through():
-        status, _, body = http(f"http://127.0.0.1:{edge}/examples.echo.v1.EchoService/Speak",
-                               b'{"input":"hi"}', {"content-type": "application/json"})
-        return status == 200 and json.loads(body)["output"] == "hi"
-    wait_for("HAProxy to serve echo's route", through)
-    proxies = fuse.unary(f"{ROUTING}/ListProxies", routing_pb.ListProxiesRequest(),
-                         routing_pb.ListProxiesResponse)
+    wait_for("HAProxy to serve echo's route", lambda: by_http(f"127.0.0.1:{edge}")("hi") is None)
+    proxies = list_proxies(node)
     check([p.id for p in proxies.proxies] == ["haproxy"] and proxies.total == 1,
           "HAProxy is listed among the proxies")
     pid = next(e.pid for e in fuse.route("default-echo").targets[0].endpoints)
@@ -535,7 +505,6 @@ def data_planes_are_programmed(running):
     check(waiting == [True], "who leaves is told when no proxy sends to it any more")
     ends_well(node)
     check(http(f"http://127.0.0.1:{edge}/")[0] == 0, "HAProxy ends with its Fuse, if so configured")
-    rmtree(work)
 
 
 main(routes_have_a_life, why_a_request_goes_where_it_goes, watchers_see_every_change,

@@ -1,17 +1,14 @@
 #!/usr/bin/python3
 """gRPC requests that never become whole stay near the memory budget. Healthy clients go on."""
 import contextlib
-import os
 import socket
 import ssl
 import struct
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (Client, actors_pb, check, client, grpc, main, processes, run,  # noqa: E402
-                 status_of, wait_for)
+import lib  # noqa: F401
+from e2e import Client, actors_pb, check, client, grpc, main, processes, run, status_of, wait_for
 
 MIB = 1 << 20
 BUDGET = 64 * MIB

@@ -3,18 +3,15 @@
 over from, Blueprint's leader killed."""
 import os
 import socket
-import sys
 import time
 from http.client import HTTPConnection
+from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (check, client, dctl, main, net_pb, note, processes, routing_pb,  # noqa: E402
-                 wait_for)
-from processes import free_port, http  # noqa: E402
-from traffic import SPEAK, Traffic, by_grpc, by_http, served  # noqa: E402
-
-NET = "core.control_plane.networking.v1.NetworkingService"
-ROUTING = "draft.routing.v1.RoutingService"
+import lib  # noqa: F401
+from e2e import SPEAK, check, dctl, main, note, routing_pb, wait_for
+from processes import free_port, http
+from routing import add_route, list_proxies
+from traffic import Traffic, by_grpc, by_http, served
 
 
 class Entry:
@@ -36,10 +33,11 @@ class Entry:
             self.fuse.start()
         self.fuse.stop()
 
+    def add(self, name, path, **match):
+        add_route(self.fuse, name, {"path": path, **match}, prefix_rewrite=f"/{SPEAK}")
+
     def proxy(self):
-        with client(self.fuse.address) as c:
-            proxies = c.unary(f"{ROUTING}/ListProxies", routing_pb.ListProxiesRequest(),
-                              routing_pb.ListProxiesResponse).proxies
+        proxies = list_proxies(self.fuse).proxies
         return next((p for p in proxies if p.kind == routing_pb.Proxy.HAPROXY), None)
 
     def in_sync(self):
@@ -78,18 +76,8 @@ def a_thousand_route_changes_while_traffic_flows(running):
     entry.open()
     before = entry.proxy()
     traffic = running.add(Traffic(entry.address))
-    with client(entry.fuse.address) as c:
-        call = c.channel.unary_unary(f"/{NET}/AddRoute",
-                                     net_pb.AddRouteRequest.SerializeToString,
-                                     net_pb.AddRouteResponse.FromString)
-        for i in range(1000):
-            request = net_pb.AddRouteRequest()
-            request.route.name = f"r{i % 200}"
-            request.route.match.path = f"/change/{i}"
-            request.route.prefix_rewrite = f"/{SPEAK}"
-            request.route.targets.add(service="echo")
-            if call(request, timeout=10).code != net_pb.OK:
-                raise AssertionError(f"change {i} was refused")
+    for i in range(1000):
+        entry.add(f"r{i % 200}", f"/change/{i}")
     wait_for("the last change at work", lambda: status(entry.address, "/change/999") == 200)
     entry.in_sync()
     check([status(entry.address, f"/change/{i}") for i in (0, 799, 800, 999)]
@@ -170,42 +158,29 @@ exec haproxy "$@"
 
 
 def a_route_haproxy_refuses_is_kept_away_and_the_rest_goes_on(running):
-    directory = processes.workdir("picky")
+    directory = running.directory("picky")
     program = f"{directory}/haproxy"
-    with open(program, "w", encoding="ascii") as f:
-        f.write(PICKY)
+    Path(program).write_text(PICKY)
     os.chmod(program, 0o755)
     entry = Entry(running, flags=[f"--fuse.haproxy.program={program}"])
     running.echo(entry.cluster)
     entry.open()
 
-    def add(name, path, header=""):
-        request = net_pb.AddRouteRequest()
-        request.route.name, request.route.match.path = name, path
-        if header:
-            request.route.match.headers.key = header
-        request.route.prefix_rewrite = f"/{SPEAK}"
-        request.route.targets.add(service="echo")
-        with client(entry.fuse.address) as c:
-            c.unary(f"{NET}/AddRoute", request, net_pb.AddRouteResponse)
-
     def quarantines():
         return dctl(entry.fuse.address, "routes", "get", "guilty", "-o",
                     "json").json()["status"]["quarantines"]
-    add("guilty", "/bad", "x-poison")
-    add("innocent", "/fine")
+    entry.add("guilty", "/bad", headers={"key": "x-poison"})
+    entry.add("innocent", "/fine")
     wait_for("the quarantine", quarantines)
     [found] = quarantines()
     check("poison: not with me" in found["text"] and found["proxy"] == "haproxy",
           f"dctl shows who refused it and its words: {found['proxy']}: {found['text'][:80]!r}")
     wait_for("the other route", lambda: status(entry.address, "/fine") == 200)
     check(status(entry.address, "/bad", {"x-poison": "1"}) == 404, "the rest is served without it")
-    add("guilty", "/mended")
+    entry.add("guilty", "/mended")
     wait_for("the mended route", lambda: status(entry.address, "/mended") == 200)
     wait_for("no quarantine", lambda: not quarantines())
     check(True, "its next version is released")
-    entry.remove()
-    processes.rmtree(directory)
 
 
 if __name__ == "__main__":

@@ -4,51 +4,14 @@ is half-applied, every watcher sees every change once and in order, services com
 
 Rounds: 10, with DRAFT_ALL=1 30, or DRAFT_E2E_ROUNDS."""
 import os
-import sys
-import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (ALL, Client, Failed, check, client, grpc, kv_pb, main, note, plain,  # noqa: E402
-                 text_of, wait_for)
+import lib  # noqa: F401
+from e2e import ALL, Client, Failed, check, client, grpc, kv_pb, main, note, plain, text_of, wait_for
+from worker import Worker
 
 ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "30" if ALL else "10"))
 WRITERS = 4
 COUNTERS = 3
-
-
-class Worker(threading.Thread):
-    """A thread that goes on until told to stop; what ends it otherwise is kept."""
-
-    def __init__(self, addresses):
-        super().__init__(daemon=True)
-        self.clients = [Client(a) for a in addresses]
-        self.stopping = threading.Event()
-        self.error = None
-        self.turn = 0
-
-    def run(self):
-        try:
-            while not self.stopping.is_set():
-                self.step()
-        except BaseException as error:  # pylint: disable=broad-except
-            self.error = error
-
-    def client(self):
-        return self.clients[self.turn % len(self.clients)]
-
-    def finish(self):
-        self.stopping.set()
-        self.interrupt()
-        self.join(30)
-        if self.is_alive():
-            raise Failed(f"{type(self).__name__} hangs")
-        for c in self.clients:
-            c.close()
-        if self.error:
-            raise self.error
-
-    def interrupt(self):
-        pass
 
 
 class Writer(Worker):
@@ -120,7 +83,7 @@ class Watcher(Worker):
 
     def __init__(self, addresses):
         super().__init__(addresses)
-        self.seen, self.revision, self.breaks, self.stream = [], 0, 0, None
+        self.seen, self.revision, self.breaks = [], 0, 0
 
     def step(self):
         try:
@@ -144,10 +107,6 @@ class Watcher(Worker):
             raise Failed(f"revision {event.meta.revision} of '{event.key}' came after {last}")
         self.seen.append((event.meta.revision, event.key))
         self.revision = max(self.revision, event.meta.revision - 1)
-
-    def interrupt(self):
-        if self.stream:
-            self.stream.cancel()
 
 
 def healthy(cluster, pid):

@@ -1,13 +1,11 @@
 """What goes into the packages, without building them: man pages, units, dctl probe."""
 import json
-import os
 import re
 import subprocess
-import sys
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, dctl, main, processes, run  # noqa: E402
+import lib  # noqa: F401
+from e2e import check, dctl, main, processes, run
 
 BIN, DEBIAN = processes.BIN, Path(processes.SOURCE, "debian")
 SERVICES = ("blueprint", "catalyst", "fuse", "draco", "drasi")

@@ -3,10 +3,9 @@
 others refuse it. Where nobody remembers, the nodes come to differ, and those that do stop."""
 import os
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, client, main, status_of, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import check, client, main, status_of, wait_for
 
 WRITES = 500
 
@@ -14,11 +13,6 @@ WRITES = 500
 def put(source, target):
     shutil.rmtree(target, ignore_errors=True)
     shutil.copytree(source, target)
-
-
-def logged(node, text):
-    with open(node.log, encoding="utf-8", errors="replace") as f:
-        return text in f.read()
 
 
 def met(node, other):
@@ -60,8 +54,8 @@ def an_old_copy_is_refused(running):
     a, b, c, newest = with_an_old_copy(running)
     b.spawn().listening()
     c.spawn().listening()
-    wait_for("the refusal", lambda: logged(c, "older copy of its data"))
-    wait_for("the word of it", lambda: logged(b, "this node is refused"))
+    wait_for("the refusal", lambda: "older copy of its data" in c.output())
+    wait_for("the word of it", lambda: "this node is refused" in b.output())
     check(not b.ready() and not c.ready(), "c refuses b, both say why, and neither is ready")
     a.start()
     c.wait_ready()
@@ -86,7 +80,7 @@ def a_node_that_differs_stops(running):
     a.spawn()
     wait_for("the end of a node", lambda: not a.alive() or not c.alive())
     ended = a if not a.alive() else c
-    check(logged(ended, "nodes that differ"), f"{ended.name} stops and says why")
+    check("nodes that differ" in ended.output(), f"{ended.name} stops and says why")
 
 
 main(an_old_copy_is_refused, a_node_that_differs_stops)

@@ -5,10 +5,9 @@ import os
 import resource
 import select
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, client, main, note, processes, status_of, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import check, client, main, note, processes, status_of, wait_for
 
 FLAGS = ["--raft.segment_size=1MiB", "--raft.reserve=4MiB"]
 LIMIT = 400

@@ -2,13 +2,11 @@
 """Clients of a node that is frozen, has no quorum, restarts or is gone."""
 import contextlib
 import json
-import os
 import signal
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import Client, check, client, dctl, main, processes, refused, sd_pb, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import Client, check, client, dctl, main, processes, refused, sd_pb, wait_for
 
 
 @contextlib.contextmanager

@@ -4,54 +4,20 @@ ours. Processes that fall silent, tokens and who accepts them, events, health, m
 import base64
 import json
 import os
-import queue
 import secrets
 import signal
 import subprocess
-import sys
 import time
+from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (VALUE, Client, Failed, check, client, dctl, echo_pb, kv_pb, main,  # noqa: E402
-                 processes, refused, sd_pb, status_of, text_of, wait_for)
-from processes import pause  # noqa: E402
+import lib  # noqa: F401
+from e2e import (VALUE, Client, Failed, check, client, dctl, kv_pb, main, processes, refused, sd_pb,
+                 status_of, text_of, wait_for)
+from processes import pause
+from registered import Session, bearer, finalize, initialize
 
 SD = Client.SD
-SPEAK = "examples.echo.v1.EchoService/Speak"
 EVENT, RUNNING, HEALTHY = sd_pb.ProcessEvent, 3, 1
-
-
-def initialize(c, name="unit"):
-    request = sd_pb.InitializeRequest(name=name, nonce=secrets.token_hex(16))
-    return c.unary(f"{SD}/Initialize", request, sd_pb.InitializeResponse).process_identity
-
-
-def bearer(token):
-    return (("authorization", f"Bearer {token}"),)
-
-
-def finalize(c, pid, token=None):
-    return c.unary(f"{SD}/Finalize", sd_pb.FinalizeRequest(pid=pid), sd_pb.FinalizeResponse,
-                   metadata=bearer(token) if token else None)
-
-
-class Session:
-    """A Synchronize stream that reports when it is told to."""
-
-    def __init__(self, c, identity):
-        self.pid, self.token, self.reports = identity.pid, identity.token.jwt, queue.Queue()
-        self.stream = c.bidi(f"{SD}/Synchronize", iter(self.reports.get, None),
-                             sd_pb.ClusterDetails)
-
-    def report(self, **fields):
-        self.reports.put(sd_pb.ClientDetails(**{
-            "pid": self.pid, "running_state": RUNNING, "health_state": HEALTHY, "process_kind": 1,
-            "token": self.token, "advertise_address": "127.0.0.1:9", **fields}))
-        return next(self.stream)
-
-    def end(self):
-        self.reports.put(None)
-        self.stream.cancel()
 
 
 class Events:
@@ -91,8 +57,7 @@ def sign(directory, key, claims, key_id=None):
     head = {"alg": "EdDSA", "typ": "JWT", "kid": key_id or public[:16].hex()}
     text = encode(json.dumps(head).encode()) + "." + encode(json.dumps(claims).encode())
     path = os.path.join(directory, "to-be-signed")
-    with open(path, "w", encoding="ascii") as f:
-        f.write(text)
+    Path(path).write_text(text)
     return text + "." + encode(openssl("pkeyutl", "-sign", "-rawin", "-inkey", key, "-in", path))
 
 
@@ -115,8 +80,7 @@ def a_service_accepts_registered_processes_only(running):
                              name="caller")
     with client(guarded.address) as c:
         def speak(token=None):
-            return c.unary(SPEAK, echo_pb.SpeakRequest(input="peer:"), echo_pb.SpeakResponse,
-                           metadata=bearer(token) if token else None).output
+            return c.speak("peer:", metadata=bearer(token) if token else None)
         for node in cluster.nodes:
             with client(node.address) as blueprint:
                 token = initialize(blueprint).token.jwt
@@ -147,8 +111,7 @@ def a_service_accepts_registered_processes_only(running):
 
     def called():
         with client(caller.address) as c:
-            return status_of(lambda: c.unary(
-                SPEAK, echo_pb.SpeakRequest(input="call:peer:"), echo_pb.SpeakResponse).output)
+            return status_of(lambda: c.speak("call:peer:"))
     wait_for("a call of a registered service", lambda: called() == ("OK", " service plain"))
     check(True, "the clients of a registered service send its token")
 

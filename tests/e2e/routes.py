@@ -6,12 +6,11 @@ import http.client
 import json
 import os
 import signal
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import Client, check, echo_pb, grpc, main, processes, run, status_of, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import Client, check, echo_pb, grpc, main, processes, run, status_of, wait_for
 
 ECHO = "/examples.echo.v1.EchoService/"
 

@@ -6,20 +6,13 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 import threading
+from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from certificates import authority  # noqa: E402
-from e2e import (Client, check, client, dctl, echo_pb, grpc, main,  # noqa: E402
-                 processes, run, status_of, wait_for)
-from processes import http  # noqa: E402
-
-SPEAK = "examples.echo.v1.EchoService/Speak"
-
-
-def speak(c, text="hello", seconds=10):
-    return c.unary(SPEAK, echo_pb.SpeakRequest(input=text), echo_pb.SpeakResponse, seconds).output
+import lib  # noqa: F401
+from certificates import authority
+from e2e import SPEAK, Client, check, client, dctl, grpc, main, processes, run, status_of, wait_for
+from processes import http
 
 
 def a_drain_finishes_calls_and_says_so(running):
@@ -81,7 +74,7 @@ def a_request_half_sent_is_answered(running):
 
 
 def configuration_mistakes_are_all_told(running):
-    directory = processes.workdir("config")
+    directory = running.directory("config")
     path = f"{directory}/config.yaml"
     with open(path, "w", encoding="utf-8") as f:
         f.write("service:\n  nmae: x\n  drain_grace: soon\n  network:\n    bind_port: 99999\n"
@@ -94,15 +87,13 @@ def configuration_mistakes_are_all_told(running):
     check(done.code == 2 or done.code == 1, f"and ends with {done.code}")
     done = run([f"{processes.BIN}/echo", "--config", path])
     check(done.code != 0 and "nmae" in done.out + done.err, "it does not start with it either")
-    with open(path, "w", encoding="utf-8") as f:
-        f.write("service:\n  name: x\n")
+    Path(path).write_text("service:\n  name: x\n")
     done = run([f"{processes.BIN}/echo", "--config", path, "--check-config"])
     check(done.code == 0, f"a good file: {done.code} {(done.out + done.err).strip()}")
     done = run([f"{processes.BIN}/echo", "--config", path, "--print-config"],
                env={"DRAFT_SERVICE_DOMAIN": "from-env"})
     check("from-env" in done.out and "config.yaml:2" in done.out and "DRAFT_SERVICE_DOMAIN" in
           done.out, "--print-config tells where each value came from")
-    processes.rmtree(directory)
     echo = running.service("echo")
     second = processes.service("echo", directory=echo.directory, name="second",
                                ports={"rpc": echo.ports["rpc"]})
@@ -118,7 +109,7 @@ def pages_for_machines_and_operators(running):
     echo = running.echo(cluster)
     for thing in (node, echo):
         with client(thing.address) as c:
-            status_of(lambda: speak(c))
+            status_of(lambda: c.speak("hello"))
         status, headers, text = http(thing.url("/metrics"))
         check(status == 200 and "text/plain" in headers["content-type"],
               f"/metrics of {thing.name}")
@@ -179,7 +170,7 @@ def read(path):
 
 
 def tls_and_mtls(running):
-    directory = processes.workdir("tls")
+    directory = running.directory("tls")
     authority(directory)
 
     def files(name):
@@ -194,9 +185,9 @@ def tls_and_mtls(running):
            f"--service.network.tls.key={directory}/server.key"]
     echo = running.add(processes.service("echo", tls)).spawn().listening()
     with client(f"localhost:{echo.ports['rpc']}", credentials=credentials()) as c:
-        check("hello" in speak(c), "TLS: a call by a client that trusts the authority")
+        check("hello" in c.speak("hello"), "TLS: a call by a client that trusts the authority")
     with client(echo.address) as c:
-        check(status_of(lambda: speak(c))[0] == "UNAVAILABLE", "plaintext gets no answer")
+        check(status_of(lambda: c.speak("hello"))[0] == "UNAVAILABLE", "plaintext gets no answer")
     done = run(["curl", "-sS", "--cacert", f"{directory}/ca.pem", "-d", '{"input":"x"}', "-H",
                 "content-type: application/json",
                 f"https://localhost:{echo.ports['http']}/{SPEAK}"])
@@ -205,9 +196,9 @@ def tls_and_mtls(running):
         *tls, f"--service.network.tls.ca={directory}/ca.pem",
         "--service.network.tls.client_required=true"], name="mutual")).spawn().listening()
     with client(f"localhost:{mutual.ports['rpc']}", credentials=credentials("stranger")) as c:
-        check("hello" in speak(c), "mTLS: a call with a certificate of the authority")
+        check("hello" in c.speak("hello"), "mTLS: a call with a certificate of the authority")
     with client(f"localhost:{mutual.ports['rpc']}", credentials=credentials()) as c:
-        check(status_of(lambda: speak(c))[0] == "UNAVAILABLE", "without one: refused")
+        check(status_of(lambda: c.speak("hello"))[0] == "UNAVAILABLE", "without one: refused")
     secured = running.add(processes.Cluster(1, [
         *tls, f"--service.network.tls.ca={directory}/ca.pem", "--service.env=production",
         "--service.network.operators=operator"], start=False))
@@ -227,7 +218,6 @@ def tls_and_mtls(running):
                seconds=10)
     check(done.code != 0 and "server.key" in done.out + done.err,
           "a private key that others can read is refused")
-    processes.rmtree(directory)
 
 
 main(a_drain_finishes_calls_and_says_so, a_request_half_sent_is_answered,

@@ -2,12 +2,11 @@
 """Small machines: the profile, a partition of 64 MiB, the store in memory. Needs the right to mount."""
 import glob
 import os
-import sys
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, client, dctl, main, processes, run, status_of, wait_for  # noqa: E402
-from small_disk import MIB, Partition, private_mounts  # noqa: E402
+import lib  # noqa: F401
+from e2e import check, client, dctl, main, processes, run, status_of, wait_for
+from small_disk import MIB, Partition, private_mounts
 
 SMALL = ["--service.profile=small"]
 VALUE = "v" * 50000

@@ -4,10 +4,9 @@ import concurrent.futures
 import json
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import check, client, dctl, main, note, processes, run, status_of, wait_for  # noqa: E402
+import lib  # noqa: F401
+from e2e import check, client, dctl, main, note, processes, run, status_of, wait_for
 
 VALUE = "v" * 900000
 FLAGS = ["--raft.store_size=32MiB"]

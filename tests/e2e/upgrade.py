@@ -7,12 +7,10 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (VALUE, Client, Failed, check, client, dctl, main, note, processes,  # noqa: E402
-                 run, status_of, wait_for)
+import lib  # noqa: F401
+from e2e import VALUE, Client, Failed, check, client, dctl, main, note, processes, run, status_of, wait_for
 
 RELEASE = "6492e35"
 FLAGS = ["--raft.segment_size=1MiB", "--raft.checkpoint_size=1MiB"]

@@ -2,21 +2,18 @@
 """Proxyless gRPC clients nobody here wrote on `xds:///…` of a real Fuse: Debian's Python and Ruby
 (C core) and npm's grpc-js-xds. Instances that come, go and turn unhealthy, weights, a service that is
 not there yet, Fuse and Blueprint's leader killed."""
-import json
 import os
 import subprocess
-import sys
+from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import (Failed, check, client, main, net_pb, note,  # noqa: E402
-                 routing_pb, wait_for)
-from processes import SOURCE  # noqa: E402
-from registered import Registered  # noqa: E402
-from traffic import served  # noqa: E402
+import lib  # noqa: F401
+from e2e import Failed, check, client, main, note, wait_for
+from processes import SOURCE
+from registered import Registered
+from routing import add_route, list_proxies, xds_bootstrap
+from traffic import served
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-NET = "core.control_plane.networking.v1.NetworkingService"
-ROUTING = "draft.routing.v1.RoutingService"
 
 
 class Foreign:
@@ -24,10 +21,7 @@ class Foreign:
 
     def __init__(self, argv, directory, fuse, name):
         bootstrap = os.path.join(directory, f"{name}.json")
-        with open(bootstrap, "w", encoding="ascii") as f:
-            json.dump({"xds_servers": [{"server_uri": fuse, "server_features": ["xds_v3"],
-                                        "channel_creds": [{"type": "insecure"}]}],
-                       "node": {"id": name, "cluster": "", "locality": {}}}, f)
+        Path(bootstrap).write_text(xds_bootstrap(fuse, id=name, cluster="", locality={}))
         self.name = name
         self.errors = open(os.path.join(directory, f"{name}.log"), "w", encoding="utf-8")
         self.child = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
@@ -81,27 +75,13 @@ class World:
                    "grpc-js": [f"{HERE}/clients/run.sh", "xds_calls.mjs", SOURCE]}[kind]
         return self.running.add(Foreign([*program, target], self.directory, fuse, kind))
 
-    def add_route(self, name, **fields):
-        request = net_pb.AddRouteRequest()
-        request.route.name = name
-        request.route.enable_http2 = True
-        targets = fields.pop("targets")
-        for key, value in fields.items():
-            setattr(request.route.match, key, value)
-        for service, weight in targets.items():
-            request.route.targets.add(service=service, weight=weight)
-        with client(self.fuse.address) as c:
-            answer = c.unary(f"{NET}/AddRoute", request, net_pb.AddRouteResponse)
-        check(answer.code == net_pb.OK, f"route {name} added {list(answer.problems)}")
-
-    def proxies(self):
-        with client(self.fuse.address) as c:
-            return c.unary(f"{ROUTING}/ListProxies", routing_pb.ListProxiesRequest(),
-                           routing_pb.ListProxiesResponse).proxies
+    def split(self, old, new):
+        targets = [{"service": "echo-old", "weight": old}, {"service": "echo-new", "weight": new}]
+        add_route(self.fuse, "split", {"host": "shop", "prefix": "/"}, targets, enable_http2=True)
 
     def in_sync(self):
         """Every proxy has acknowledged what Fuse knows."""
-        wait_for("all proxies in sync", lambda: all(p.in_sync for p in self.proxies()))
+        wait_for("all proxies in sync", lambda: all(p.in_sync for p in list_proxies(self.fuse).proxies))
 
 
 def shares(echoes, foreign, n):
@@ -145,18 +125,16 @@ def clients_follow_weights(running):
     with client(world.cluster.endpoint) as registry:
         Registered(registry, "echo-old", old.address)
         Registered(registry, "echo-new", new.address)
-        world.add_route("split", host="shop", prefix="/", targets={"echo-old": 90, "echo-new": 10})
+        world.split(90, 10)
         for kind in KINDS:
             foreign = world.foreign(kind, "xds:///shop")
             got = shares([old, new], foreign, 500)
             check(15 <= got[1] <= 100, f"{kind}: 90 to 10 is {got}")
-            world.add_route("split", host="shop", prefix="/",
-                            targets={"echo-old": 0, "echo-new": 100})
+            world.split(0, 100)
             wait_for("all calls at the new one",
                      lambda f=foreign: shares([old, new], f, 20) == [0, 20])
             note(f"{kind}: all at the new one")
-            world.add_route("split", host="shop", prefix="/",
-                            targets={"echo-old": 90, "echo-new": 10})
+            world.split(90, 10)
             world.in_sync()
 
 

@@ -2,18 +2,14 @@
 """Fuse's xDS as a scripted client sees it over real processes: a restarted Fuse gives the same bytes
 and resends nothing, node groups see their routes, names that come later, and a proxy that refuses a
 route gets all the others, while dctl shows which and why."""
-import os
 import queue
-import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
-from e2e import Client, Failed, check, client, dctl, main, net_pb, wait_for  # noqa: E402
-from processes import http  # noqa: E402
-from registered import Registered  # noqa: E402
-from xds import xds_messages  # noqa: E402
+import lib  # noqa: F401
+from e2e import Client, Failed, check, client, dctl, main, net_pb, wait_for
+from registered import Registered
+from routing import NET, add_route
+from xds import xds_messages
 
-NET = "core.control_plane.networking.v1.NetworkingService"
 ADS = "envoy.service.discovery.v3.AggregatedDiscoveryService"
 URL = "type.googleapis.com/"
 CDS, EDS = "envoy.config.cluster.v3.Cluster", "envoy.config.endpoint.v3.ClusterLoadAssignment"
@@ -65,12 +61,12 @@ class Proxy:
         self.requests.put(answer)
         return response
 
-    def until(self, what, condition):
-        for _ in range(1000):
+    def until(self, what, condition, most=1000):
+        for _ in range(most):
             if condition():
                 return
             self.turn()
-        raise Failed(f"{what}: 1,000 responses and not yet")
+        raise Failed(f"{what}: {most} responses and not yet")
 
     def has(self, kind, *names):
         self.until(f"{kind} {names}", lambda: all((kind, n) in self.have for n in names))
@@ -94,16 +90,7 @@ class World:
         return self.running.add(Proxy(self.fuse.address, **options))
 
     def add(self, name, service="echo", groups=(), **match):
-        request = net_pb.AddRouteRequest()
-        request.route.name, request.route.enable_http2 = name, True
-        request.route.groups.extend(groups)
-        request.route.targets.add(service=service)
-        for key, value in match.items():
-            setattr(request.route.match, key, value)
-        with client(self.fuse.address) as c:
-            answer = c.unary(f"{NET}/AddRoute", request, net_pb.AddRouteResponse)
-        if answer.code != net_pb.OK:
-            raise Failed(f"route {name}: {list(answer.problems)}")
+        add_route(self.fuse, name, match, [{"service": service}], groups=groups, enable_http2=True)
 
     def delete(self, name):
         with client(self.fuse.address) as c:
@@ -127,8 +114,8 @@ def a_restarted_fuse_gives_the_same_bytes_and_resends_nothing(running):
     world = World(running)
     hosts = [f"h{i}" for i in range(20)]
     with client(world.cluster.endpoint) as registry:
-        kept = [Registered(registry, "echo", f"127.0.0.1:{7000 + i}") for i in range(3)]
-        kept += [Registered(registry, "other", "127.0.0.1:7100")]
+        kept = [Registered(registry, "echo") for _ in range(3)]
+        kept += [Registered(registry, "other")]
         for i, host in enumerate(hosts):
             world.add(f"r{i}", service=["echo", "other"][i % 2], host=host, prefix=f"/{i}")
             world.add(f"s{i}", host=host, path=f"/exact/{i}")
@@ -153,18 +140,13 @@ def a_restarted_fuse_gives_the_same_bytes_and_resends_nothing(running):
         check(not extra, f"a client that resumes gets only what changed: {sorted(third.sent)}")
 
 
-def metric(service, name):
-    found = re.search(rf"^{name} (\d+)", http(service.url("/metrics"))[2].decode(), re.M)
-    return int(found[1]) if found else 0
-
-
 def changes_behind_an_unanswered_response_come_as_one(running):
     world = World(running)
     world.add("only", host="shop", prefix="/0")
     proxy = world.proxy()
     proxy.ask(RDS, ["shop"])
     response = next(proxy.stream)  # not acknowledged yet
-    before = metric(world.fuse, "fuse_xds_coalesced_total")
+    before = world.fuse.metric("fuse_xds_coalesced_total") or 0
     for i in range(1, 6):
         world.add("only", host="shop", prefix=f"/{i}")
     proxy.requests.put(Request(type_url=response.type_url, response_nonce=response.nonce))
@@ -172,13 +154,13 @@ def changes_behind_an_unanswered_response_come_as_one(running):
     [virtual_host] = Routes.FromString(proxy.have[(RDS, "shop")][1]).virtual_hosts
     check([r.match.prefix for r in virtual_host.routes] == ["/5"],
           "five changes behind it come as one response with the newest state")
-    check(metric(world.fuse, "fuse_xds_coalesced_total") > before, "and the metric counts them")
+    check(world.fuse.metric("fuse_xds_coalesced_total") > before, "and the metric counts them")
 
 
 def groups_see_their_own_routes_and_names_may_come_later(running):
     world = World(running)
     with client(world.cluster.endpoint) as registry:
-        kept = Registered(registry, "echo", "127.0.0.1:7000")
+        kept = Registered(registry, "echo")
         world.add("all", host="shop", prefix="/all")
         world.add("inner", host="shop", prefix="/inner", groups=["inner"])
         inner, outer = world.proxy(group="inner", node="a"), world.proxy(group="outer", node="b")
@@ -205,7 +187,7 @@ def a_refused_route_is_kept_away_and_the_rest_goes_on(running):
     def refuses(resource):
         return "prefix /bad: not with me" if b"/bad" in resource.resource.value else None
     with client(world.cluster.endpoint) as registry:
-        kept = Registered(registry, "echo", "127.0.0.1:7000")
+        kept = Registered(registry, "echo")
         for i in range(16):
             world.add(f"r{i}", host="shop", prefix=f"/good/{i}")
         proxy = world.proxy(group="edge", refuses=refuses)
@@ -216,7 +198,7 @@ def a_refused_route_is_kept_away_and_the_rest_goes_on(running):
 
         def shown():
             return dctl(world.fuse.address, "routes", "get", "guilty", "-o", "json").json()["status"]
-        wait_for_turns(proxy, lambda: shown()["quarantines"])
+        proxy.until("the quarantine", lambda: shown()["quarantines"], 100)
         [found] = shown()["quarantines"]
         check(found["group"] == "edge" and "prefix /bad: not with me" in found["text"],
               f"dctl shows who refused it and its words: {found['proxy']}: {found['text']}")
@@ -233,15 +215,6 @@ def a_refused_route_is_kept_away_and_the_rest_goes_on(running):
         wait_for("no quarantine", lambda: not shown()["quarantines"])
         check(True, "a new version is released")
         kept.leave()
-
-
-def wait_for_turns(proxy, condition):
-    """The proxy takes what comes until the condition holds."""
-    for _ in range(100):
-        if condition():
-            return
-        proxy.turn()
-    raise Failed("100 responses and not yet")
 
 
 if __name__ == "__main__":

@@ -66,6 +66,14 @@ def free_ports(n: int) -> list[int]:
     return [free_port() for _ in range(n)]
 
 
+def held_address() -> str:
+    """An address that refuses connections. Its port stays bound until this process ends."""
+    held = socket.socket()
+    held.bind(("127.0.0.1", 0))
+    CLAIMS.append(held)
+    return f"127.0.0.1:{held.getsockname()[1]}"
+
+
 def pause(seconds: float) -> None:
     """Between two polls, and while something idle is measured."""
     threading.Event().wait(seconds)
@@ -246,6 +254,18 @@ class Service:
 
     def alive(self) -> bool:
         return self.server is not None and self.server.alive()
+
+    def metric(self, name: str, port: str = "http") -> float | None:
+        """`name` includes the labels."""
+        status, _, page = http(f"http://127.0.0.1:{self.ports[port]}/metrics")
+        if status != 200:
+            raise Failed(f"/metrics of {self.name}: status {status}")
+        rows = (line.rpartition(" ") for line in page.decode().splitlines())
+        return next((float(value) for key, _, value in rows if key == name), None)
+
+    def output(self) -> str:
+        with open(self.log, encoding="utf-8", errors="replace") as f:
+            return f.read()
 
     def tail(self, lines: int = 15) -> str:
         return self.server.tail(lines) if self.server else ""

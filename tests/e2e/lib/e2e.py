@@ -1,4 +1,4 @@
-"""What every end-to-end test shares: checks that print a line, dctl, and gRPC calls made with
+"""What every test of real processes shares: checks that print a line, dctl, and gRPC calls made with
 Debian's python3-grpcio, a client nobody here wrote, over messages that protoc generates."""
 import atexit
 import contextlib
@@ -16,6 +16,7 @@ from processes import Failed, wait_for  # noqa: E402,F401
 
 ALL = os.environ.get("DRAFT_ALL") == "1"
 VALUE = "type.googleapis.com/core.registry.key_value.v1.Value"
+SPEAK = "examples.echo.v1.EchoService/Speak"
 PROTOS = ["core/registry/key_value/v1/key_value.proto", "draft/cluster/v1/cluster.proto",
           "core/registry/service_discovery/v1/service_discovery.proto",
           "core/consensus/raft/v1/raft.proto", "examples/echo/v1/echo.proto",
@@ -85,10 +86,13 @@ class Running:
     def service(self, program, flags=(), **options):
         return self.add(processes.service(program, flags, **options)).start()
 
-    def echo(self, cluster, flags=(), **options):
+    def member(self, program, cluster, flags=(), **options):
+        """A service that registers with the cluster."""
         entry = ",".join(f"http://{a}" for a in cluster.addresses)
-        return self.service("echo", [f"--service.entrypoint={entry}",
-                                     "--service.report_interval=500ms", *flags], **options)
+        return self.service(program, [f"--service.entrypoint={entry}", *flags], **options)
+
+    def echo(self, cluster, flags=(), **options):
+        return self.member("echo", cluster, ["--service.report_interval=500ms", *flags], **options)
 
     def show(self):
         for thing in self.things:
@@ -154,6 +158,14 @@ def dctl(endpoint, *words, **options):
     return run([f"{processes.BIN}/dctl", *words, *where], **options)
 
 
+def dctl_ok(endpoint, *words, **options):
+    """The case fails unless dctl ends with 0."""
+    done = dctl(endpoint, *words, **options)
+    if done.code != 0:
+        raise Failed(f"dctl {' '.join(words)}: {done.code} {done.err}")
+    return done
+
+
 # --- gRPC ---------------------------------------------------------------------------------------
 
 CHANNEL = [("grpc.initial_reconnect_backoff_ms", 50), ("grpc.min_reconnect_backoff_ms", 2000),
@@ -189,6 +201,9 @@ class Client:
 
     def close(self):
         self.channel.close()
+
+    def speak(self, text, **options):
+        return self.unary(SPEAK, echo_pb.SpeakRequest(input=text), echo_pb.SpeakResponse, **options).output
 
     # key_value
     KV = "core.registry.key_value.v1.KeyValueService"

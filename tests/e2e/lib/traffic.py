@@ -1,13 +1,13 @@
 """A steady load through one address: JSON over kept-alive HTTP/1.1 and gRPC, each answer checked."""
+import collections
 import http.client
 import json
 import re
 import threading
 import time
 
-from e2e import Client, check, echo_pb, grpc, note, processes
+from e2e import SPEAK, Client, check, grpc, note, processes, wait_for
 
-SPEAK = "examples.echo.v1.EchoService/Speak"
 COUNTER = re.compile(r'^draft_rpc_server_handled_total\{method="[^"]*/Speak",code="OK"\} (\d+)', re.M)
 
 
@@ -36,12 +36,11 @@ def by_http(address, path=f"/{SPEAK}"):
 
 
 def by_grpc(address):
-    client = Client(address)
+    client = Client(address, options=[("grpc.enable_retries", 0)])
 
     def call(text):
         try:
-            output = client.unary(SPEAK, echo_pb.SpeakRequest(input=text),
-                                  echo_pb.SpeakResponse).output
+            output = client.speak(text)
             return None if output == text else f"answered {output!r}"
         except grpc.RpcError as error:
             return f"{error.code().name} {error.details()}"
@@ -51,8 +50,9 @@ def by_grpc(address):
 class Traffic:
     """Threads that call until `stop`; all failures are kept."""
 
-    def __init__(self, address, ways=(by_http, by_grpc), threads=2):
-        self.calls, self.failures, self.slowest = 0, [], 0.0
+    def __init__(self, address, ways=(by_http, by_grpc), threads=2, pause=0):
+        self.calls, self.failures, self.slowest = collections.Counter(), [], 0.0  # calls by thread
+        self.pause = pause
         self.ended = threading.Event()
         self.lock = threading.Lock()
         self.threads = [threading.Thread(target=self.run, args=(way, address, f"{way.__name__}-{i}"))
@@ -62,15 +62,20 @@ class Traffic:
 
     def run(self, way, address, name):
         call, i = way(address), 0
-        while not self.ended.is_set():
+        while not self.ended.wait(self.pause):
             began = time.monotonic()
             failure = call(f"{name} {i}")
             with self.lock:
-                self.calls += 1
+                self.calls[threading.current_thread()] += 1
                 self.slowest = max(self.slowest, time.monotonic() - began)
                 if failure:
                     self.failures.append(f"{name}: {failure}")
             i += 1
+
+    def wait_more(self, n=50):
+        """Until every thread had n more answers."""
+        goals = {thread: self.calls[thread] + n for thread in self.threads}
+        wait_for("the load", lambda: all(self.calls[thread] >= goal for thread, goal in goals.items()), 60)
 
     def stop(self):
         self.ended.set()
@@ -83,6 +88,6 @@ class Traffic:
         self.stop()
         for failure in self.failures[:5]:
             note(failure)
-        check(self.calls > 0 and not self.failures,
-              f"{text}: {len(self.failures)} of {self.calls} requests failed, "
+        check(self.calls and not self.failures,
+              f"{text}: {len(self.failures)} of {self.calls.total()} requests failed, "
               f"the slowest took {self.slowest:.2f} s")

@@ -1,41 +1,32 @@
 """What the programs say about their configuration."""
 import os
 import re
-import subprocess
+from pathlib import Path
 
-import probe
-from probe import expect, expect_in, p
+from probe import expect, expect_in, p  # first: it sets the path
+from e2e import main, run
 
 PROGRAMS = ("blueprint", "echo", "crud", "probe_service")
 
 
 def ask(program, *flags, cwd="/", env=None):
     """(exit code, standard output, standard error)"""
-    done = subprocess.run([f"{p.BIN}/{program}", *flags], capture_output=True, text=True, cwd=cwd,
-                          env={**os.environ, **(env or {})}, check=False, timeout=20)
-    return done.returncode, done.stdout, done.stderr
+    done = run([f"{p.BIN}/{program}", *flags], seconds=20, env=env, cwd=cwd)
+    return done.code, done.out, done.err
 
 
-class Folder:
-    def __init__(self, things, text):
-        self.path = p.workdir("config")
-        with open(f"{self.path}/config.yaml", "w", encoding="utf-8") as f:
-            f.write(text)
-        things.append(self)
-
-    def tail(self, _):
-        return ""
-
-    def remove(self):
-        p.rmtree(self.path)
+def with_config(running, text):
+    folder = running.directory("config")
+    Path(folder, "config.yaml").write_text(text)
+    return folder
 
 
 def the_version_is_the_service_s_own(_):
     expect("version", ask("probe_service", "--version")[1], "probe 4.5.6\n")
 
 
-def every_mistake_is_told_at_once_with_its_line(things):
-    folder = Folder(things, """service:
+def every_mistake_is_told_at_once_with_its_line(running):
+    folder = with_config(running, """service:
   netwrk:
     bind_port: 1
   network:
@@ -43,7 +34,7 @@ def every_mistake_is_told_at_once_with_its_line(things):
     http_prot: 1
   drain_grace: fast
 """)
-    code, _, text = ask("echo", "--check-config", "--service.workers=none", cwd=folder.path,
+    code, _, text = ask("echo", "--check-config", "--service.workers=none", cwd=folder,
                         env={"DRAFT_SERVICE_LOGGING_LEVL": "info"})
     expect("exit code", code, 2)
     for wanted in (r"config.yaml:3: .*service.netwrk.*did you mean 'service.network'",
@@ -55,34 +46,33 @@ def every_mistake_is_told_at_once_with_its_line(things):
         assert re.search(wanted, text), f"{wanted} is not in:\n{text}"
 
 
-def keys_that_do_not_fit_one_another_are_told_with_their_line(things):
-    folder = Folder(things, "raft:\n  heartbeat: 900ms\n  members: [a, b@c:1]\n")
-    code, _, text = ask("echo", "--check-config", "--service.network.tls.key=/k", cwd=folder.path)
+def keys_that_do_not_fit_one_another_are_told_with_their_line(running):
+    folder = with_config(running, "raft:\n  heartbeat: 900ms\n  members: [a, b@c:1]\n")
+    code, _, text = ask("echo", "--check-config", "--service.network.tls.key=/k", cwd=folder)
     expect("exit code", code, 2)
     expect_in("heartbeat", "config.yaml:2: raft.heartbeat", text)
     expect_in("members", "config.yaml:3: raft.members: 'a' must be name@host:port", text)
     expect_in("certificate", "certificate and key belong together", text)
 
 
-def what_is_printed_loads_again_as_the_same(things):
-    folder = Folder(things, "service:\n  name: 'a: \"b\" #c'\n  entrypoint: [http://x:1, y:2]\n")
+def what_is_printed_loads_again_as_the_same(running):
+    folder = with_config(running, "service:\n  name: 'a: \"b\" #c'\n  entrypoint: [http://x:1, y:2]\n")
     for program in PROGRAMS:
         code, first, text = ask(program, "--print-config", "--config", "config.yaml",
-                                "--service.drain_grace=90s", cwd=folder.path)
+                                "--service.drain_grace=90s", cwd=folder)
         expect(f"exit code of {program}: {text}", code, 0)
         expect_in("origin of a flag", "# --service.drain_grace", first)
-        with open(f"{folder.path}/printed.yaml", "w", encoding="utf-8") as f:
-            f.write(first)
+        Path(f"{folder}/printed.yaml").write_text(first)
         expect("it checks", ask(program, "--check-config", "--config", "printed.yaml",
-                                cwd=folder.path)[0], 0)
-        second = ask(program, "--print-config", "--config", "printed.yaml", cwd=folder.path)[1]
+                                cwd=folder)[0], 0)
+        second = ask(program, "--print-config", "--config", "printed.yaml", cwd=folder)[1]
 
         def values(text):
             return [re.sub(r"  # \S+$", "", line) for line in text.splitlines()]
         expect(f"what {program} prints the second time", values(second), values(first))
 
 
-def help_is_grouped_and_lists_every_key(things):
+def help_is_grouped_and_lists_every_key(running):
     for program in PROGRAMS:
         code, text, _ = ask(program, "--help")
         expect("exit code", code, 0)
@@ -94,7 +84,7 @@ def help_is_grouped_and_lists_every_key(things):
             expect_in(f"help of {program}", f"--{key} <", text)
 
 
-def an_unknown_flag_is_told_the_nearest(things):
+def an_unknown_flag_is_told_the_nearest(running):
     for flag, nearest in (("--service.network.bind_prot=1", "service.network.bind_port"),
                           ("--hepl", "--help"), ("--chekc-config", "--check-config"),
                           ("--raft.node_id=x", "raft.node-id")):
@@ -103,59 +93,54 @@ def an_unknown_flag_is_told_the_nearest(things):
         expect_in(flag, f"did you mean '{nearest}'", text)
 
 
-def passwords_in_urls_are_not_shown(things):
-    for flags in (["--brokers.catalyst.url=http://me:hush@127.0.0.1:1"],
-                  ["--service.entrypoint=http://me:hush@127.0.0.1:1"],
-                  ["--secrets.main.url=http://me:hush@127.0.0.1:1"]):
+def passwords_in_urls_are_not_shown(running):
+    address = p.held_address()
+    for key in ("brokers.catalyst.url", "service.entrypoint", "secrets.main.url"):
+        flags = [f"--{key}=http://me:hush@{address}"]
         code, _, told = ask("echo", "--service.network.bind_port=0", "--service.network.http_port=0",
                             "--service.network.admin_port=0", *flags)
-        assert code != 0 and "http://***@127.0.0.1:1" in told and "hush" not in told, told
+        assert code != 0 and f"http://***@{address}" in told and "hush" not in told, told
         code, printed, _ = ask("echo", "--print-config", *flags)
         assert "hush" not in printed, printed
 
 
-def the_log_names_the_file_and_another_services_is_refused(things):
-    folder = Folder(things, "service:\n  name: greet\n  domain: shops\n")
+def the_log_names_the_file_and_another_services_is_refused(running):
+    folder = with_config(running, "service:\n  name: greet\n  domain: shops\n")
     for flags in ((), ("--config", "config.yaml")):  # a renamed service keeps its file
-        service = p.service("echo", flags, directory=folder.path)
-        things.append(service)
-        service.start()
-        with open(service.log, encoding="utf-8") as f:
-            expect(f"lines about the file with {flags}",
-                   len(re.findall(r"configuration read.*config\.yaml", f.read())), 1)
+        service = running.add(p.service("echo", flags, directory=folder)).start()
+        expect(f"lines about the file with {flags}",
+               len(re.findall(r"configuration read.*config\.yaml", service.output())), 1)
         service.stop()
         os.unlink(service.log)
-    code, printed, told = ask("blueprint", "--print-config", cwd=folder.path)
+    code, printed, told = ask("blueprint", "--print-config", cwd=folder)
     expect("exit code", code, 2)
     expect_in("standard error", "made for 'greet', not for blueprint: --config", told)
-    code, printed, _ = ask("blueprint", "--print-config", "--config", "/dev/null", cwd=folder.path)
+    code, printed, _ = ask("blueprint", "--print-config", "--config", "/dev/null", cwd=folder)
     assert code == 0 and "shops" not in printed, printed
     for own in ("blueprint: {registry: {ttl: 20s}}", "blueprint.registry.ttl: 20s",
                 "raft: {node-id: a}", "service.network: {bind_port: 2221}"):
-        folder = Folder(things, f"service: {{name: kv, domain: shops}}\n{own}\n")
-        expect_in(own, "shops", ask("blueprint", "--print-config", cwd=folder.path)[1])
+        folder = with_config(running, f"service: {{name: kv, domain: shops}}\n{own}\n")
+        expect_in(own, "shops", ask("blueprint", "--print-config", cwd=folder)[1])
     for port, code in ((2220, 0), (2221, 2)):
-        folder = Folder(things, f"service: {{name: bus, network: {{bind_port: {port}}}}}\nraft: {{}}\n")
-        expect(f"Catalyst with port {port}", ask("catalyst", "--print-config", cwd=folder.path)[0], code)
+        folder = with_config(running, f"service: {{name: bus, network: {{bind_port: {port}}}}}\nraft: {{}}\n")
+        expect(f"Catalyst with port {port}", ask("catalyst", "--print-config", cwd=folder)[0], code)
 
 
-def offline_commands_read_the_same_configuration(things):
-    folder = Folder(things, "blueprint:\n  registry: {ttl: 20s}\nraft: {}\n")
-    node = p.Service("blueprint", ["--config", "config.yaml"], directory=folder.path)
-    things.append(node)
-    node.start()
+def offline_commands_read_the_same_configuration(running):
+    folder = with_config(running, "blueprint:\n  registry: {ttl: 20s}\nraft: {}\n")
+    node = running.add(p.Service("blueprint", ["--config", "config.yaml"], directory=folder)).start()
     node.stop()
     words = ("--config", "config.yaml", f"--service.data_directory={node.data}")
-    code, told, err = ask("blueprint", "--verify", *words, cwd=folder.path)
+    code, told, err = ask("blueprint", "--verify", *words, cwd=folder)
     expect(f"exit code of --verify: {told}{err}", code, 0)
     for given in (["--restore", "/none"], ["--restore=/none"]):
-        code, _, err = ask("blueprint", *given, *words, cwd=folder.path)
+        code, _, err = ask("blueprint", *given, *words, cwd=folder)
         expect_in(f"{given}", "not restored", err)
 
 
-probe.run([the_version_is_the_service_s_own, every_mistake_is_told_at_once_with_its_line,
-           keys_that_do_not_fit_one_another_are_told_with_their_line,
-           what_is_printed_loads_again_as_the_same, help_is_grouped_and_lists_every_key,
-           an_unknown_flag_is_told_the_nearest,
-           offline_commands_read_the_same_configuration, passwords_in_urls_are_not_shown,
-           the_log_names_the_file_and_another_services_is_refused])
+main(the_version_is_the_service_s_own, every_mistake_is_told_at_once_with_its_line,
+     keys_that_do_not_fit_one_another_are_told_with_their_line,
+     what_is_printed_loads_again_as_the_same, help_is_grouped_and_lists_every_key,
+     an_unknown_flag_is_told_the_nearest,
+     offline_commands_read_the_same_configuration, passwords_in_urls_are_not_shown,
+     the_log_names_the_file_and_another_services_is_refused)

@@ -4,9 +4,10 @@ import os
 import re
 import signal
 import time
+from pathlib import Path
 
-import probe
-from probe import Later, Probe, expect, expect_in, p
+from probe import Later, Probe, expect, expect_in, p  # first: it sets the path
+from e2e import SPEAK, dctl, main
 
 
 def in_flight(service, text, call):
@@ -18,13 +19,8 @@ def in_flight(service, text, call):
     return later, path
 
 
-def release(path):
-    with open(path, "w", encoding="ascii"):
-        pass
-
-
-def calls_in_flight_are_answered_and_new_ones_refused(things):
-    service = probe.started(Probe("--service.workers=4", "--service.drain_grace=20s"), things)
+def calls_in_flight_are_answered_and_new_ones_refused(running):
+    service = running.add(Probe("--service.workers=4", "--service.drain_grace=20s")).start()
     grpc, grpc_file = in_flight(service, "wait:a", service.grpc)
     json_, json_file = in_flight(service, "wait:b", service.json)
     service.server.process.send_signal(signal.SIGTERM)
@@ -37,15 +33,15 @@ def calls_in_flight_are_answered_and_new_ones_refused(things):
     expect("exit code of a new gRPC call", code, 4)
     expect_in("refusal by gRPC", "shutting down", text)
     assert service.alive() and grpc.is_alive() and json_.is_alive()
-    release(grpc_file)
-    release(json_file)
+    Path(grpc_file).touch()
+    Path(json_file).touch()
     expect_in("answer by gRPC", "waited", grpc.result()[1])
     expect("answer by JSON", json_.result(), (200, {"output": "waited"}))
     expect("exit code", service.server.process.wait(20), 0)
 
 
-def a_second_signal_ends_at_once(things):
-    service = probe.started(Probe("--service.drain_grace=60s"), things)
+def a_second_signal_ends_at_once(running):
+    service = running.add(Probe("--service.drain_grace=60s")).start()
     in_flight(service, "wait:a", service.json)
     service.server.process.send_signal(signal.SIGTERM)
     p.wait_for("503 of /readyz", lambda: p.http(service.url("/readyz"))[0] == 503, 2)
@@ -58,23 +54,23 @@ def a_second_signal_ends_at_once(things):
     expect_in("log", "second signal", service.output())
 
 
-def a_signal_that_comes_twice_at_once_drains(things):
+def a_signal_that_comes_twice_at_once_drains(running):
     """As timeout(1) sends it: to the process and to its group."""
     for number in (signal.SIGTERM, signal.SIGHUP):
-        service = probe.started(Probe("--service.drain_grace=20s"), things)
+        service = running.add(Probe("--service.drain_grace=20s")).start()
         call, path = in_flight(service, f"wait:{number.name}", service.json)
         service.server.process.send_signal(number)
         service.server.process.send_signal(signal.SIGTERM)
         p.wait_for("503 of /readyz", lambda: p.http(service.url("/readyz"))[0] == 503, 2)
-        release(path)
+        Path(path).touch()
         expect("answer", call.result(), (200, {"output": "waited"}))
         expect("exit code", service.server.process.wait(20), 0)
 
 
-def a_hang_up_is_ignored_where_it_was_at_the_start(things):
+def a_hang_up_is_ignored_where_it_was_at_the_start(running):
     before = signal.signal(signal.SIGHUP, signal.SIG_IGN)  # as nohup(1) does
     try:
-        service = probe.started(Probe(), things)
+        service = running.add(Probe()).start()
     finally:
         signal.signal(signal.SIGHUP, before)
     service.server.process.send_signal(signal.SIGHUP)
@@ -83,32 +79,30 @@ def a_hang_up_is_ignored_where_it_was_at_the_start(things):
     expect("exit code", service.stop(), 0)
 
 
-def calls_that_are_open_are_named(things):
-    service = probe.started(Probe("--service.drain_grace=100ms"), things)
+def calls_that_are_open_are_named(running):
+    service = running.add(Probe("--service.drain_grace=100ms")).start()
     call, path = in_flight(service, "deaf:a", service.json)
-    with open(service.port_file, encoding="utf-8") as f:
-        admin = json.load(f)["admin"]
-    page = json.loads(p.http(f"http://127.0.0.1:{admin}/requests?format=json",
+    page = json.loads(p.http(f"http://127.0.0.1:{service.ports['admin']}/requests?format=json",
                              headers={"accept": "application/json"})[2])
-    expect("open calls", [c["method"] for c in page["open"]], ["/" + probe.PATH])
+    expect("open calls", [c["method"] for c in page["open"]], ["/" + SPEAK])
     service.server.process.send_signal(signal.SIGTERM)
     p.wait_for("its name in the log", lambda: re.search(
-        r'did not end within the grace time.*"/' + re.escape(probe.PATH), service.output()))
-    release(path)
+        r'did not end within the grace time.*"/' + re.escape(SPEAK), service.output()))
+    Path(path).touch()
     call.result()
     expect("exit code", service.server.process.wait(20), 0)
 
 
-def handlers_that_block_at_the_same_time_are_all_served(things):
-    service = probe.started(Probe(), things)
+def handlers_that_block_at_the_same_time_are_all_served(running):
+    service = running.add(Probe()).start()
     calls = [in_flight(service, f"wait:{i}", service.json) for i in range(8)]  # each has begun
     for call, path in calls:
-        release(path)
+        Path(path).touch()
         expect("answer", call.result(), (200, {"output": "waited"}))
 
 
-def after_the_grace_time_calls_are_cancelled(things):
-    service = probe.started(Probe("--service.workers=4", "--service.drain_grace=300ms"), things)
+def after_the_grace_time_calls_are_cancelled(running):
+    service = running.add(Probe("--service.workers=4", "--service.drain_grace=300ms")).start()
     grpc, grpc_file = in_flight(service, "wait:a", service.grpc)
     json_, json_file = in_flight(service, "wait:b", service.json)
     service.server.process.send_signal(signal.SIGTERM)
@@ -118,25 +112,23 @@ def after_the_grace_time_calls_are_cancelled(things):
     assert json_.result()[0] != 200, json_.answer
 
 
-def a_handler_deaf_to_cancellation_does_not_keep_the_process(things):
-    service = probe.started(Probe("--service.drain_grace=100ms"), things)
+def a_handler_deaf_to_cancellation_does_not_keep_the_process(running):
+    service = running.add(Probe("--service.drain_grace=100ms")).start()
     in_flight(service, "deaf:a", service.json)
     service.server.process.send_signal(signal.SIGTERM)
     expect("exit code", service.server.process.wait(20), 1)
     expect_in("log", "ending without them", service.output())
 
 
-def the_registry_is_left_before_calls_are_refused(things):
-    cluster = p.Cluster(1)
-    things.append(cluster)
-    service = probe.started(Probe(f"--service.entrypoint={cluster.endpoint}",
-                                  "--service.drain_grace=20s"), things)
+def the_registry_is_left_before_calls_are_refused(running):
+    cluster = running.cluster(1)
+    service = running.add(Probe(f"--service.entrypoint={cluster.endpoint}",
+                                "--service.drain_grace=20s")).start()
 
     def listed():
-        done = p.subprocess.run([f"{p.BIN}/dctl", "services", "list", "-o", "json", "--endpoint",
-                                 cluster.endpoint], capture_output=True, text=True, check=False)
-        return re.findall(r'"running_state": *"([a-z]+)"|"state": *"([a-z]+)"', done.stdout) \
-            if '"probe"' in done.stdout else None
+        done = dctl(cluster.endpoint, "services", "list", "-o", "json")
+        return re.findall(r'"running_state": *"([a-z]+)"|"state": *"([a-z]+)"', done.out) \
+            if '"probe"' in done.out else None
 
     p.wait_for("registration", listed)
     later, path = in_flight(service, "wait:a", service.json)
@@ -144,23 +136,22 @@ def the_registry_is_left_before_calls_are_refused(things):
     p.wait_for("refusal", lambda: service.json("new")[0] == 503, 10, every=0.002)
     output = service.output()
     assert '"left"' in output, output  # Finalize was answered before the first refusal
-    release(path)
+    Path(path).touch()
     expect("answer", later.result(), (200, {"output": "waited"}))
     expect("exit code", service.server.process.wait(20), 0)
 
 
-def a_blueprint_that_is_away_does_not_hold_up_the_drain(things):
-    port = p.free_ports(1)[0]
-    service = probe.started(Probe(f"--service.entrypoint=127.0.0.1:{port}"), things)
+def a_blueprint_that_is_away_does_not_hold_up_the_drain(running):
+    service = running.add(Probe(f"--service.entrypoint={p.held_address()}")).start()
     begin = time.monotonic()
     expect("exit code", service.stop(), 0)
     assert time.monotonic() - begin < 5, "the drain took too long"
 
 
-probe.run([calls_in_flight_are_answered_and_new_ones_refused, a_second_signal_ends_at_once,
-           a_signal_that_comes_twice_at_once_drains, a_hang_up_is_ignored_where_it_was_at_the_start,
-           calls_that_are_open_are_named, handlers_that_block_at_the_same_time_are_all_served,
-           after_the_grace_time_calls_are_cancelled,
-           a_handler_deaf_to_cancellation_does_not_keep_the_process,
-           the_registry_is_left_before_calls_are_refused,
-           a_blueprint_that_is_away_does_not_hold_up_the_drain])
+main(calls_in_flight_are_answered_and_new_ones_refused, a_second_signal_ends_at_once,
+     a_signal_that_comes_twice_at_once_drains, a_hang_up_is_ignored_where_it_was_at_the_start,
+     calls_that_are_open_are_named, handlers_that_block_at_the_same_time_are_all_served,
+     after_the_grace_time_calls_are_cancelled,
+     a_handler_deaf_to_cancellation_does_not_keep_the_process,
+     the_registry_is_left_before_calls_are_refused,
+     a_blueprint_that_is_away_does_not_hold_up_the_drain)

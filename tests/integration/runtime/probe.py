@@ -1,16 +1,13 @@
 """What the tests of the runtime share: the probe service (probe_service.c), calls to it by gRPC and
-by JSON, and running the cases of a file."""
+by JSON, and a cluster over mTLS."""
 import json
 import os
-import subprocess
 import sys
 import threading
-import traceback
 
-sys.path.insert(0, os.path.join(os.environ["DRAFT_SOURCE"], "tests", "lib"))
-import processes as p  # noqa: E402
-
-PATH = "examples.echo.v1.EchoService/Speak"
+sys.path.insert(0, os.path.join(os.environ["DRAFT_SOURCE"], "tests", "e2e", "lib"))
+from certificates import Files  # noqa: E402
+from e2e import SPEAK, dctl, processes as p  # noqa: E402
 
 
 class Probe(p.Service):
@@ -22,21 +19,49 @@ class Probe(p.Service):
 
     def json(self, text, seconds=20.0, base=None):
         """(status, answer) of a JSON call."""
-        status, _, body = p.http((base or self.url("/")) + PATH,
+        status, _, body = p.http((base or self.url("/")) + SPEAK,
                                  json.dumps({"input": text}).encode(),
                                  {"content-type": "application/json"}, seconds)
         return status, json.loads(body) if body else None
 
     def grpc(self, text, *flags, timeout="20s"):
         """(exit code, what dctl printed) of a gRPC call."""
-        done = subprocess.run([f"{p.BIN}/dctl", "call", PATH, "-d", json.dumps({"input": text}),
-                               "--endpoint", self.address, "--timeout", timeout, "-o", "json",
-                               *flags], capture_output=True, text=True, check=False)
-        return done.returncode, done.stdout + done.stderr
+        done = dctl(self.address, "call", SPEAK, "-d", json.dumps({"input": text}), "--timeout", timeout,
+                    "-o", "json", *flags)
+        return done.code, done.out + done.err
 
-    def output(self):
-        with open(self.log, encoding="utf-8", errors="replace") as f:
-            return f.read()
+
+class TlsCluster(p.Cluster):
+    """Three nodes over mTLS. Each has a second port for its peers."""
+
+    def __init__(self, authority, flags=()):
+        super().__init__(3, flags, start=False)
+        self.operator = Files(self.directory, "operator", authority, "operator")
+        self.peer_ports = p.free_ports(3)
+        members = ",".join(f"{n.name}@localhost:{port}" for n, port in zip(self.nodes, self.peer_ports))
+        for node, port in zip(self.nodes, self.peer_ports):
+            node.files = Files(self.directory, node.name, authority, f"node-{node.name}")
+            node.flags = [f for f in node.flags if "raft.members" not in f and "level=" not in f]
+            node.flags += [f"--raft.members={members}", f"--raft.port={port}", "--raft.scheme=https",
+                           "--service.network.operator_loopback=never",
+                           "--service.network.operators=operator",
+                           "--service.network.peers=node-a,node-b,node-c", *node.files.flags()]
+
+    def start(self):
+        for node in self.nodes:
+            node.spawn().listening()
+        return self
+
+    def dctl(self, *words, flags=None, endpoint=None):
+        return dctl(endpoint or self.endpoint, *words, "--timeout", "20s", *(flags or self.operator.client()))
+
+    def rows(self, node):
+        done = self.dctl("cluster", "status", "-o", "json", endpoint=node.address)
+        return done.json()["nodes"] if done.code == 0 else []
+
+    def leader_name(self):
+        return next((row["id"] for node in self.living() for row in self.rows(node)
+                     if row["role"] == "leader"), None)
 
 
 class Later(threading.Thread):
@@ -64,27 +89,3 @@ def expect(what, got, wanted):
 def expect_in(what, part, whole):
     if part not in whole:
         raise p.Failed(f"{what}: {part!r} is not in:\n{whole}")
-
-
-def run(cases):
-    """Each case is a function; those that take a parameter get a list for things to remove."""
-    failed = 0
-    for case in cases:
-        started = []
-        try:
-            case(started)
-            print(f"ok   {case.__name__}", flush=True)
-        except Exception:  # pylint: disable=broad-except
-            failed += 1
-            print(f"FAIL {case.__name__}", flush=True)
-            traceback.print_exc()
-            for thing in started:
-                print(thing.tails() if hasattr(thing, "tails") else thing.tail(40), flush=True)
-        for thing in reversed(started):
-            thing.remove()
-    sys.exit(1 if failed else 0)
-
-
-def started(thing, things):
-    things.append(thing)
-    return thing.start()

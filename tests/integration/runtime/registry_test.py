@@ -1,21 +1,18 @@
 """A service and real Blueprints that are killed, forget everything or move; and callers that find
 instances by name while those come and go."""
 import json
-import subprocess
 import threading
 
-import probe
-from probe import Probe, expect, p
+from probe import Probe, expect, p  # first: it sets the path
+from e2e import SPEAK, dctl, main
 
 
 def processes(endpoint, name="probe"):
     """What Blueprint knows of a name: {pid: row}; None when it does not answer."""
-    done = subprocess.run([f"{p.BIN}/dctl", "services", "list", "-o", "json", "--endpoint",
-                           endpoint, "--timeout", "2s"], capture_output=True, text=True,
-                          check=False)
-    if done.returncode != 0:
+    done = dctl(endpoint, "services", "list", "-o", "json", "--timeout", "2s")
+    if done.code != 0:
         return None
-    rows = json.loads(done.stdout)
+    rows = done.json()
     rows = rows if isinstance(rows, list) else rows.get("services", rows.get("processes", []))
     return {row["pid"]: row for row in rows if row["name"] == name}
 
@@ -33,13 +30,6 @@ def registered(endpoint, but=(), name="probe", count=1):
     return p.wait_for(f"{count} registered '{name}'", look, 60)
 
 
-def metric(service, name):
-    for line in p.http(service.url("/metrics"))[2].decode().splitlines():
-        if line.startswith(name + " "):
-            return float(line.split()[1])
-    return None
-
-
 def node_of(service):
     """The Blueprint node that the last report went to, as the log says."""
     node = None
@@ -52,11 +42,10 @@ def node_of(service):
     return node
 
 
-def a_service_outlives_each_node_it_talks_to(things):
-    cluster = p.Cluster(3)
-    things.append(cluster)
-    service = probe.started(Probe(f"--service.entrypoint={cluster.addresses[0]}",
-                                  "--service.report_interval=200ms"), things)
+def a_service_outlives_each_node_it_talks_to(running):
+    cluster = running.cluster(3)
+    service = running.add(Probe(f"--service.entrypoint={cluster.addresses[0]}",
+                                "--service.report_interval=200ms")).start()
     pids = registered(cluster.endpoint)
     for _ in range(3):
         victim = next(n for n in cluster.nodes if n.address == node_of(service))
@@ -64,17 +53,16 @@ def a_service_outlives_each_node_it_talks_to(things):
         rest = ",".join(n.address for n in cluster.living())
         p.wait_for("another node", lambda v=victim: node_of(service) != v.address)
         p.wait_for("a report that is answered",
-                   lambda: metric(service, "chassis_registry_registered") == 1)
+                   lambda: service.metric("chassis_registry_registered") == 1)
         expect("identity after the loss of a node", registered(rest), pids)
         victim.start()
         p.wait_for("a leader", cluster.leader)
 
 
-def a_service_registers_anew_where_it_is_forgotten(things):
-    first = p.Cluster(1)
-    things.append(first)
-    service = probe.started(Probe(f"--service.entrypoint={first.endpoint}",
-                                  "--service.report_interval=200ms"), things)
+def a_service_registers_anew_where_it_is_forgotten(running):
+    first = running.cluster(1)
+    service = running.add(Probe(f"--service.entrypoint={first.endpoint}",
+                                "--service.report_interval=200ms")).start()
     old = registered(first.endpoint)
     first.nodes[0].kill()
     p.rmtree(first.nodes[0].data)
@@ -84,12 +72,11 @@ def a_service_registers_anew_where_it_is_forgotten(things):
     assert service.ready()
 
 
-def a_service_follows_to_a_blueprint_elsewhere(things):
-    first, second = p.Cluster(1), p.Cluster(1)
-    things += [first, second]
+def a_service_follows_to_a_blueprint_elsewhere(running):
+    first, second = running.cluster(1), running.cluster(1)
     entrypoints = f"{first.endpoint},{second.endpoint}"
-    service = probe.started(Probe(f"--service.entrypoint={entrypoints}",
-                                  "--service.report_interval=200ms"), things)
+    service = running.add(Probe(f"--service.entrypoint={entrypoints}",
+                                "--service.report_interval=200ms")).start()
     here = next(c for c in (first, second) if c.endpoint == p.wait_for(
         "registration", lambda: node_of(service)))
     there = second if here is first else first
@@ -98,21 +85,20 @@ def a_service_follows_to_a_blueprint_elsewhere(things):
     registered(there.endpoint)
 
 
-def callers_by_name_follow_instances_without_a_failed_call(things):
-    cluster = p.Cluster(3)
-    things.append(cluster)
+def callers_by_name_follow_instances_without_a_failed_call(running):
+    cluster = running.cluster(3)
     entrypoint = f"--service.entrypoint={cluster.endpoint}"
-    caller = probe.started(Probe(entrypoint, "--probe.target=echo"), things)
+    caller = running.add(Probe(entrypoint, "--probe.target=echo")).start()
 
     def echo():
-        return probe.started(p.service("echo", [entrypoint]), things)
+        return running.add(p.service("echo", [entrypoint])).start()
 
     echos = [echo()]
     registered(cluster.endpoint, name="echo")
     for state in ("a=1,\tb=2", "a=\xe9"):  # HTTP takes both, gRPC neither
         headers = {"content-type": "application/json", "tracestate": state,
                    "traceparent": f"00-{'1' * 32}-{'2' * 16}-01"}
-        assert p.http(caller.url("/") + probe.PATH, b'{"input":"call:x"}', headers, 20)[0] == 200, state
+        assert p.http(caller.url("/") + SPEAK, b'{"input":"call:x"}', headers, 20)[0] == 200, state
     stop, failures, calls = threading.Event(), [], [0]
 
     def keep_calling():
@@ -139,7 +125,7 @@ def callers_by_name_follow_instances_without_a_failed_call(things):
     expect("failed calls", failures, [])
 
 
-probe.run([a_service_outlives_each_node_it_talks_to,
-           a_service_registers_anew_where_it_is_forgotten,
-           a_service_follows_to_a_blueprint_elsewhere,
-           callers_by_name_follow_instances_without_a_failed_call])
+main(a_service_outlives_each_node_it_talks_to,
+     a_service_registers_anew_where_it_is_forgotten,
+     a_service_follows_to_a_blueprint_elsewhere,
+     callers_by_name_follow_instances_without_a_failed_call)

@@ -7,9 +7,9 @@ import shutil
 import ssl
 import subprocess
 
-import probe
+from probe import Probe, expect, expect_in, p  # first: it sets the path
 from certificates import Authority, Files, bundle, place
-from probe import Probe, expect, expect_in, p
+from e2e import SPEAK, main
 
 
 def serial_of(path):
@@ -34,7 +34,7 @@ class Connection:
         if self.serial is None:
             self.http.connect()
             self.serial = int(self.http.sock.getpeercert()["serialNumber"], 16)
-        self.http.request("POST", "/" + probe.PATH, json.dumps({"input": text}),
+        self.http.request("POST", "/" + SPEAK, json.dumps({"input": text}),
                           {"content-type": "application/json"})
         answer = self.http.getresponse()
         body = answer.read().decode()
@@ -65,30 +65,26 @@ def asked_for(service):
 
 
 class Served(Probe):
-    def __init__(self, things, *flags):
-        self.directory = p.workdir("rotation")
+    def __init__(self, running, *flags):
+        self.directory = running.directory("rotation")
         self.authority = Authority(self.directory, "first")
         self.next = Authority(self.directory, "next")
         self.files = Files(self.directory, "probe", self.authority, "probe-server")
         super().__init__("--service.network.operator_loopback=never", *self.files.flags(), *flags,
                          directory=self.directory)
-        self.own_directory = True
-        things.append(self)
+        running.add(self)
         self.start()
 
     def ready(self):
         return p.http(f"http://127.0.0.1:{self.ports['admin']}/readyz")[0] == 200
 
-    def metric(self, name, file):
+    def of_file(self, name, file):
         """By the admin port, which is plain."""
-        status, _, body = p.http(f"http://127.0.0.1:{self.ports['admin']}/metrics")
-        expect("status of /metrics", status, 200)
-        found = re.search(rf'^{name}{{file="{re.escape(file)}"}} (\d+)$', body.decode(), re.M)
-        return int(found.group(1)) if found else None
+        return self.metric(f'{name}{{file="{file}"}}', "admin")
 
 
-def both_ports_serve_the_new_certificate(things):
-    service = Served(things)
+def both_ports_serve_the_new_certificate(running):
+    service = Served(running)
     files, first = service.files, service.authority.ca
     kept = Connection(service, first)
     expect("a call before", kept.speak("peer:"), (200, " public encrypted"))
@@ -107,18 +103,18 @@ def both_ports_serve_the_new_certificate(things):
     date = subprocess.run(["date", "-u", "-d", end, "+%s"], capture_output=True, text=True,
                           check=True)
     expect("the end that is shown",
-           service.metric("chassis_certificate_not_after_seconds", files.certificate),
+           service.of_file("chassis_certificate_not_after_seconds", files.certificate),
            int(date.stdout))
 
 
-def broken_files_change_nothing_and_are_named(things):
-    service = Served(things)
+def broken_files_change_nothing_and_are_named(running):
+    service = Served(running)
     files, first = service.files, service.authority.ca
     serial, _ = serial_of(files.certificate)
     other = service.next.issue("other", "DNS:localhost", "IP:127.0.0.1")[0]
 
     def refused():
-        return service.metric("chassis_certificate_refused", files.certificate) == 1
+        return service.of_file("chassis_certificate_refused", files.certificate) == 1
 
     def good():
         answer = attempt(service, first)
@@ -141,8 +137,8 @@ def broken_files_change_nothing_and_are_named(things):
     good()
 
 
-def an_authority_is_replaced_with_an_overlap(things):
-    service = Served(things)
+def an_authority_is_replaced_with_an_overlap(running):
+    service = Served(running)
     files = service.files
     anna, bert = service.authority.issue("anna"), service.next.issue("bert")
     kept = Connection(service, service.authority.ca, anna)
@@ -168,5 +164,5 @@ def an_authority_is_replaced_with_an_overlap(things):
     kept.close()
 
 
-probe.run([both_ports_serve_the_new_certificate, broken_files_change_nothing_and_are_named,
-           an_authority_is_replaced_with_an_overlap])
+main(both_ports_serve_the_new_certificate, broken_files_change_nothing_and_are_named,
+     an_authority_is_replaced_with_an_overlap)

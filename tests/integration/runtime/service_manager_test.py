@@ -4,52 +4,50 @@ import os
 import signal
 import socket
 import subprocess
+from pathlib import Path
 
-import probe
-from probe import Probe, expect, expect_in, p
+from probe import Probe, expect, expect_in, p  # first: it sets the path
+from e2e import main, note
 
 
 class Manager:
     """The other end of NOTIFY_SOCKET."""
 
-    def __init__(self, things, abstract=False):
-        self.directory = p.workdir("manager")
+    def __init__(self, running, abstract=False):
+        self.directory = running.directory("manager")
         path = f"draft-{os.getpid()}" if abstract else f"{self.directory}/notify"
         self.address = ("@" if abstract else "") + path
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.socket.bind("\0" + path if abstract else path)
         self.socket.settimeout(20)
         self.heard = []
-        things.append(self)
+        running.add(self)
 
     def wait(self, wanted):
         """Listen until something is said; where in the order it was."""
         while wanted not in self.heard:
             self.heard += self.socket.recv(4096).decode().split("\n")
+            note(f"heard: {self.heard}")
         return self.heard.index(wanted)
-
-    def tail(self, _):
-        return f"heard: {self.heard}"
 
     def remove(self):
         self.socket.close()
-        p.rmtree(self.directory)
 
 
-def it_says_ready_then_stopping(things):
+def it_says_ready_then_stopping(running):
     for abstract in (False, True):
-        manager = Manager(things, abstract)
-        service = probe.started(Probe(env={"NOTIFY_SOCKET": manager.address}), things)
+        manager = Manager(running, abstract)
+        service = running.add(Probe(env={"NOTIFY_SOCKET": manager.address})).start()
         ready = manager.wait("READY=1")
         assert "WATCHDOG=1" not in manager.heard, manager.heard
         expect("exit code", service.stop(), 0)
         assert manager.wait("STOPPING=1") > ready, manager.heard
 
 
-def it_beats_the_watchdog_while_its_loop_runs(things):
-    manager = Manager(things)
-    service = probe.started(Probe(env={"NOTIFY_SOCKET": manager.address,
-                                       "WATCHDOG_USEC": "200000"}), things)
+def it_beats_the_watchdog_while_its_loop_runs(running):
+    manager = Manager(running)
+    service = running.add(Probe(env={"NOTIFY_SOCKET": manager.address,
+                                     "WATCHDOG_USEC": "200000"})).start()
     for _ in range(4):
         manager.wait("WATCHDOG=1")
         manager.heard.remove("WATCHDOG=1")
@@ -65,21 +63,21 @@ def it_beats_the_watchdog_while_its_loop_runs(things):
     manager.wait("WATCHDOG=1")
 
 
-def a_watchdog_of_another_process_is_left_alone(things):
-    manager = Manager(things)
-    service = probe.started(Probe(env={"NOTIFY_SOCKET": manager.address, "WATCHDOG_PID": "1",
-                                       "WATCHDOG_USEC": "20000"}), things)
+def a_watchdog_of_another_process_is_left_alone(running):
+    manager = Manager(running)
+    service = running.add(Probe(env={"NOTIFY_SOCKET": manager.address, "WATCHDOG_PID": "1",
+                                     "WATCHDOG_USEC": "20000"})).start()
     manager.wait("READY=1")
     service.stop()
     manager.wait("STOPPING=1")
     assert "WATCHDOG=1" not in manager.heard, manager.heard
 
 
-def a_boot_that_fails_never_says_ready(things):
-    manager = Manager(things)
+def a_boot_that_fails_never_says_ready(running):
+    manager = Manager(running)
     service = Probe("--service.network.bind_address=203.0.113.1", "--service.network.plaintext=true",
                     env={"NOTIFY_SOCKET": manager.address})
-    things.append(service)
+    running.add(service)
     service.spawn()
     expect("exit code", service.server.process.wait(20), 1)
     expect_in("which stage", "listen: ", service.output())
@@ -91,8 +89,8 @@ def a_boot_that_fails_never_says_ready(things):
     assert "READY=1" not in manager.heard, manager.heard
 
 
-def levels_change_while_it_runs(things):
-    service = probe.started(Probe(), things)
+def levels_change_while_it_runs(running):
+    service = running.add(Probe()).start()
     admin = f"http://127.0.0.1:{service.ports['admin']}/loglevel"
 
     def records():
@@ -114,9 +112,9 @@ def levels_change_while_it_runs(things):
                                            method="POST")[0], 404)
 
 
-def a_log_nobody_reads_costs_records_not_the_service(things):
+def a_log_nobody_reads_costs_records_not_the_service(running):
     service = Probe("--service.logging.level=trace", "--service.logging.format=json")
-    things.append(service)
+    running.add(service)
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
     os.makedirs(service.directory, exist_ok=True)
@@ -140,31 +138,26 @@ def a_log_nobody_reads_costs_records_not_the_service(things):
     expect("exit code", service.stop(), 0)
 
 
-def a_copy_of_the_cluster_secret_proves_an_operator(things):
-    folder = p.workdir("proof")
+def a_copy_of_the_cluster_secret_proves_an_operator(running):
+    folder = running.directory("proof")
     secret = f"{folder}/cluster-secret"
-    with open(secret, "w", encoding="ascii") as f:
-        f.write("0123456789abcdef" * 4 + "\n")
+    Path(secret).write_text("0123456789abcdef" * 4 + "\n")
     os.chmod(secret, 0o600)
     closed = ("--service.network.operator_loopback=never",)
-    service = Probe(*closed, f"--raft.secret_file={secret}", directory=folder)
-    things.append(service)
-    service.start()
+    service = running.add(Probe(*closed, f"--raft.secret_file={secret}", directory=folder)).start()
     code, text = service.grpc("peer:", "--cluster-secret", secret)
     expect("with the secret: " + text, (code, " peer plain" in text), (0, True))
     expect("without", " public plain" in service.grpc("peer:")[1], True)
 
 
-def secrets_come_from_files_and_the_environment(things):
-    folder = p.workdir("secrets")
+def secrets_come_from_files_and_the_environment(running):
+    folder = running.directory("secrets")
     service = Probe(f"--secrets.files.url=file://{folder}", "--secrets.variables.url=env:TEST_S_",
                     env={"TEST_S_TOKEN": "from the environment"}, directory=folder)
-    service.own_directory = True
     for name, mode in (("password", 0o600), ("open", 0o644)):
-        with open(f"{folder}/{name}", "w", encoding="ascii") as f:
-            f.write("from a file")
+        Path(f"{folder}/{name}").write_text("from a file")
         os.chmod(f"{folder}/{name}", mode)
-    probe.started(service, things)
+    running.add(service).start()
     expect("a file", service.json("secret:password"), (200, {"output": "from a file"}))
     expect("a variable", service.json("secret:TOKEN"), (200, {"output": "from the environment"}))
     status, answer = service.json("secret:open")
@@ -175,16 +168,15 @@ def secrets_come_from_files_and_the_environment(things):
     assert "from a file" not in service.output() + str(answer), "a secret in the log"
 
 
-def metrics_are_clean_and_complete(things):
-    cluster = p.Cluster(1, ["--service.logging.level=info"])
-    things.append(cluster)
+def metrics_are_clean_and_complete(running):
+    cluster = running.cluster(1, ["--service.logging.level=info"])
     entrypoint = f"--service.entrypoint={cluster.endpoint}"
     services = [Probe(entrypoint), p.service("echo", [entrypoint]), p.service("crud", [entrypoint])]
     common = ["process_resident_memory_bytes", "process_cpu_seconds_total", "process_open_fds",
               "draft_rpc_server_", "chassis_http_requests_total", "chassis_http_connections"]
     wanted = {"blueprint": common + ["chassis_consensus_", "chassis_journal_"]}
     for service in services:
-        probe.started(service, things)
+        running.add(service).start()
         wanted[service.name] = common + ["chassis_registry_registered"]
     for service in [*cluster.nodes, *services]:
         text = p.http(service.url("/metrics"))[2]
@@ -196,8 +188,8 @@ def metrics_are_clean_and_complete(things):
             expect_in(f"metrics of {service.program}", name, text.decode())
 
 
-probe.run([it_says_ready_then_stopping, it_beats_the_watchdog_while_its_loop_runs,
-           a_watchdog_of_another_process_is_left_alone, a_boot_that_fails_never_says_ready,
-           levels_change_while_it_runs, a_log_nobody_reads_costs_records_not_the_service,
-           a_copy_of_the_cluster_secret_proves_an_operator,
-           secrets_come_from_files_and_the_environment, metrics_are_clean_and_complete])
+main(it_says_ready_then_stopping, it_beats_the_watchdog_while_its_loop_runs,
+     a_watchdog_of_another_process_is_left_alone, a_boot_that_fails_never_says_ready,
+     levels_change_while_it_runs, a_log_nobody_reads_costs_records_not_the_service,
+     a_copy_of_the_cluster_secret_proves_an_operator,
+     secrets_come_from_files_and_the_environment, metrics_are_clean_and_complete)

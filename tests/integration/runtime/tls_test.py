@@ -2,13 +2,12 @@
 import json
 import os
 import ssl
-import subprocess
 import urllib.error
 import urllib.request
 
-import probe
-from certificates import Authority
-from probe import Probe, expect, expect_in, p
+from probe import Probe, TlsCluster, expect, expect_in, p  # first: it sets the path
+from certificates import Authority, Files
+from e2e import SPEAK, main
 
 
 class TlsProbe(Probe):
@@ -31,22 +30,20 @@ class TlsProbe(Probe):
             return 0, str(error)
 
     def speak(self, text, client=None):
-        status, body = self.https("/" + probe.PATH, json.dumps({"input": text}).encode(), client)
+        status, body = self.https("/" + SPEAK, json.dumps({"input": text}).encode(), client)
         return (status, json.loads(body)["output"]) if status == 200 else (status, body)
 
     def ready(self):
         return self.https("/livez")[0] == 200
 
 
-def serve(things, *flags):
-    directory = p.workdir("tls")
+def serve(running, *flags):
+    directory = running.directory("tls")
     service = TlsProbe("--service.network.operator_loopback=never", *flags, directory=directory)
-    service.own_directory = True
     service.authority = Authority(directory)
     service.stranger = Authority(directory, "stranger")
-    service.flags += service.authority.flags("probe-server")
-    things.append(service)
-    return service
+    service.flags += Files(directory, "probe", service.authority, "probe-server").flags()
+    return running.add(service)
 
 
 def peer_by_grpc(service, flags):
@@ -54,8 +51,8 @@ def peer_by_grpc(service, flags):
     return json.loads(text)["output"] if code == 0 else text
 
 
-def grpc_and_https_know_who_calls(things):
-    service = serve(things, "--service.network.operators=alice").start()
+def grpc_and_https_know_who_calls(running):
+    service = serve(running, "--service.network.operators=alice").start()
     authority = service.authority
     alice, bob = authority.issue("alice"), authority.issue("bob")
     ca = ["--ca", authority.ca]
@@ -69,8 +66,8 @@ def grpc_and_https_know_who_calls(things):
     expect("HTTPS as somebody", service.speak("peer:", bob), (200, "bob public encrypted"))
 
 
-def the_first_name_that_is_no_address_counts_for_grpc_and_https(things):
-    service = serve(things, "--service.network.operators=ops").start()
+def the_first_name_that_is_no_address_counts_for_grpc_and_https(running):
+    service = serve(running, "--service.network.operators=ops").start()
     for before in (["IP:192.0.2.7", "IP:2001:db8::7"], ["DNS:192.0.2.7"]):
         client = service.authority.issue("ops", before=before)
         expect("HTTPS", service.speak("peer:", client), (200, "ops operator encrypted"))
@@ -78,8 +75,8 @@ def the_first_name_that_is_no_address_counts_for_grpc_and_https(things):
                                               "--key", client[1]]), "ops operator encrypted")
 
 
-def strangers_and_plaintext_are_refused(things):
-    service = serve(things, "--service.network.operators=alice").start()
+def strangers_and_plaintext_are_refused(running):
+    service = serve(running, "--service.network.operators=alice").start()
     false_alice = service.stranger.issue("alice")
     server_only = service.authority.issue("alice", purpose="serverAuth")
     for what, client in (("another authority", false_alice), ("no client's", server_only)):
@@ -96,8 +93,8 @@ def strangers_and_plaintext_are_refused(things):
     expect("still served", service.speak("peer:"), (200, " public encrypted"))
 
 
-def a_client_certificate_can_be_required(things):
-    service = serve(things, "--service.network.tls.client_required=true")
+def a_client_certificate_can_be_required(running):
+    service = serve(running, "--service.network.tls.client_required=true")
     service.ready = lambda: service.https("/livez", None, alice)[0] == 200
     alice = service.authority.issue("alice")
     service.start()
@@ -108,8 +105,8 @@ def a_client_certificate_can_be_required(things):
                                                "--key", alice[1]]), "alice public encrypted")
 
 
-def bad_tls_files_are_named(things):
-    service = serve(things)
+def bad_tls_files_are_named(running):
+    service = serve(running)
     other = service.authority.issue("other")[1]
     os.chmod(other, 0o644)
     service.spawn([f"--service.network.tls.key={other}"])
@@ -121,48 +118,16 @@ def bad_tls_files_are_named(things):
     expect_in("what is wrong", "does not belong to certificate", service.output())
 
 
-def plaintext_beyond_this_machine_is_refused(things):
-    service = Probe("--service.network.bind_address=0.0.0.0")
-    things.append(service)
-    service.spawn()
+def plaintext_beyond_this_machine_is_refused(running):
+    service = running.add(Probe("--service.network.bind_address=0.0.0.0")).spawn()
     assert service.server.process.wait(10) != 0, "it serves plaintext to everybody"
     expect_in("what is wrong", "TLS", service.output())
 
 
-def three_nodes_over_mtls_elect_and_replicate(things):
-    cluster = p.Cluster(3, start=False)
-    things.append(cluster)
-    authority = Authority(cluster.directory)
-    stranger = Authority(cluster.directory, "stranger")
-    peer_ports = p.free_ports(3)
-    members = ",".join(f"{n.name}@localhost:{port}" for n, port in zip(cluster.nodes, peer_ports))
-    operator = authority.client("operator")
-    for node, port in zip(cluster.nodes, peer_ports):
-        node.flags = [f for f in node.flags if "raft.members" not in f]
-        node.flags += [f"--raft.members={members}", f"--raft.port={port}",
-                       "--raft.scheme=https", "--service.network.operator_loopback=never",
-                       "--service.network.operators=operator",
-                       "--service.network.peers=node-a,node-b,node-c",
-                       *authority.flags(f"node-{node.name}")]
-        node.spawn()
-    for node in cluster.nodes:
-        node.listening()
-
-    def dctl(*arguments, flags=tuple(operator), endpoint=None):
-        return subprocess.run([f"{p.BIN}/dctl", *arguments, "--endpoint",
-                               endpoint or cluster.endpoint, "--timeout", "20s", *flags],
-                              capture_output=True, text=True, check=False, timeout=60)
-
-    def status(node):
-        done = dctl("cluster", "status", "-o", "json", endpoint=node.address)
-        return json.loads(done.stdout) if done.returncode == 0 else None
-
-    def leader():
-        for node in cluster.living():
-            for row in (status(node) or {}).get("nodes", []):
-                if row["role"] == "leader":
-                    return row["id"]
-        return None
+def three_nodes_over_mtls_elect_and_replicate(running):
+    directory = running.directory("authorities")
+    authority, stranger = Authority(directory), Authority(directory, "stranger")
+    cluster = running.add(TlsCluster(authority)).start()
 
     def known(row, node):
         """What it says of itself, and the address that clients can use; not the peers' port."""
@@ -171,42 +136,42 @@ def three_nodes_over_mtls_elect_and_replicate(things):
                 and row["address"] == f"localhost:{node.ports['rpc']}")
 
     def all_known(node):
-        rows = (status(node) or {}).get("nodes", [])
+        rows = cluster.rows(node)
         return len(rows) == 3 and all(map(known, rows, cluster.nodes))
 
-    first = p.wait_for("a leader", leader, 40)
+    first = p.wait_for("a leader", cluster.leader_name, 40)
     for node in cluster.nodes:
         p.wait_for(f"all that {node.name} tells of the others", lambda: all_known(node), 40)
     urls = [f"https://localhost:{node.ports['rpc']}" for node in cluster.nodes]
     p.wait_for("a record of where the leader is",
-               lambda: dctl("kv", "get", "leader").stdout.strip() in urls, 40)
-    done = dctl("kv", "set", "greeting", "over mTLS")
-    expect("exit code of a write: " + done.stderr, done.returncode, 0)
+               lambda: cluster.dctl("kv", "get", "leader").out.strip() in urls, 40)
+    done = cluster.dctl("kv", "set", "greeting", "over mTLS")
+    expect("exit code of a write: " + done.err, done.code, 0)
     next(n for n in cluster.nodes if n.name == first).kill()
-    p.wait_for("another leader", lambda: leader() not in (None, first), 40)
+    p.wait_for("another leader", lambda: cluster.leader_name() not in (None, first), 40)
 
     def away():
-        rows = (status(cluster.living()[0]) or {}).get("nodes", [])
+        rows = cluster.rows(cluster.living()[0])
         return [row["id"] for row in rows if not row["connected"]]
 
     p.wait_for("one node shown as away", lambda: away() == [first], 40)
     for node in cluster.living():
-        done = dctl("kv", "get", "greeting", endpoint=node.address)
-        expect("what a node has", done.stdout.strip(), "over mTLS")
+        done = cluster.dctl("kv", "get", "greeting", endpoint=node.address)
+        expect("what a node has", done.out.strip(), "over mTLS")
 
     # The second port is for peers: neither operators nor strangers get anything there.
     living = cluster.living()[0]
-    port = peer_ports[cluster.nodes.index(living)]
-    done = dctl("kv", "get", "greeting", endpoint=f"localhost:{port}")
-    assert done.returncode != 0, "the peers' port serves operators"
+    port = cluster.peer_ports[cluster.nodes.index(living)]
+    done = cluster.dctl("kv", "get", "greeting", endpoint=f"localhost:{port}")
+    assert done.code != 0, "the peers' port serves operators"
     for flags in (stranger.client("node-b"), authority.client("nobody")):
-        done = dctl("cluster", "transfer", flags=flags, endpoint=living.address)
-        assert done.returncode != 0, "a stranger moves leadership"
+        done = cluster.dctl("cluster", "transfer", flags=flags, endpoint=living.address)
+        assert done.code != 0, "a stranger moves leadership"
 
 
-probe.run([grpc_and_https_know_who_calls,
-           the_first_name_that_is_no_address_counts_for_grpc_and_https,
-           strangers_and_plaintext_are_refused,
-           a_client_certificate_can_be_required, bad_tls_files_are_named,
-           plaintext_beyond_this_machine_is_refused,
-           three_nodes_over_mtls_elect_and_replicate])
+main(grpc_and_https_know_who_calls,
+     the_first_name_that_is_no_address_counts_for_grpc_and_https,
+     strangers_and_plaintext_are_refused,
+     a_client_certificate_can_be_required, bad_tls_files_are_named,
+     plaintext_beyond_this_machine_is_refused,
+     three_nodes_over_mtls_elect_and_replicate)
