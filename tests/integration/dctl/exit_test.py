@@ -8,18 +8,12 @@ import sys
 import tempfile
 import threading
 
+sys.path.insert(0, os.path.join(os.environ["DRAFT_SOURCE"], "tests", "e2e", "lib"))
+from certificates import Authority  # noqa: E402
+
 DCTL = os.path.join(os.environ["DRAFT_BIN"], "dctl")
 RUNS, AT_ONCE = 12, 4
 failures = []
-
-
-def authority(folder):
-    path = os.path.join(folder, "ca.pem")
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
-                    "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", "/CN=nobody",
-                    "-keyout", os.path.join(folder, "ca.key"), "-out", path], check=True,
-                   capture_output=True)
-    return path
 
 
 def listen():
@@ -50,7 +44,7 @@ def give_up(port, ca, first):
 
 
 with tempfile.TemporaryDirectory() as place:
-    pem, at = authority(place), listen()
+    pem, at = Authority(place).ca, listen()
     threads = [threading.Thread(target=give_up, args=(at, pem, k)) for k in range(AT_ONCE)]
     for thread in threads:
         thread.start()

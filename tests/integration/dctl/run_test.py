@@ -3,12 +3,14 @@
 import os
 import re
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.environ["DRAFT_SOURCE"], "tests", "lib"))
+from processes import free_port, wait_for  # noqa: E402
 
 DCTL = os.path.join(os.environ["DRAFT_BIN"], "dctl")
 DEADLINE = 30
@@ -36,7 +38,6 @@ class Run:
         with open(path, "w", encoding="utf-8") as f:
             f.write(yaml)
         self.lines = []
-        self.changed = threading.Condition()
         self.process = subprocess.Popen([DCTL, "run", "-f", path, *arguments], text=True,
                                         stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         self.reader = threading.Thread(target=self.read, daemon=True)
@@ -44,22 +45,13 @@ class Run:
 
     def read(self):
         for line in self.process.stdout:
-            with self.changed:
-                self.lines.append(line.rstrip("\n"))
-                self.changed.notify_all()
+            self.lines.append(line.rstrip("\n"))
 
     def find(self, pattern):
         return [i for i, line in enumerate(self.lines) if re.search(pattern, line)]
 
     def wait(self, pattern, count=1):
-        end = time.monotonic() + DEADLINE
-        with self.changed:
-            while len(self.find(pattern)) < count:
-                left = end - time.monotonic()
-                if left <= 0 or self.process.poll() is not None and not self.reader.is_alive():
-                    raise AssertionError(f"never printed: {pattern}\n" + "\n".join(self.lines))
-                self.changed.wait(min(left, 0.5))
-            return self.find(pattern)[count - 1]
+        return wait_for(f"the line {pattern}", lambda: self.find(pattern)[count - 1:], DEADLINE)[0]
 
     def stop(self, number=signal.SIGINT):
         self.process.send_signal(number)
@@ -70,16 +62,12 @@ class Run:
     def __enter__(self):
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, failure, *_):
+        if failure:
+            print("\n".join(self.lines))
         if self.process.poll() is None:
             self.process.kill()
             self.process.wait()
-
-
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
 
 
 def starts_in_order_of_health_and_drains_in_reverse(folder):
@@ -106,9 +94,7 @@ services:
         assert run.wait(r"worker +\| up") > healthy
         run.wait(r"third +\| up")
         run.wait(r"^3 services are healthy")
-        end = time.monotonic() + DEADLINE
-        while not os.path.exists(ready):
-            assert time.monotonic() < end, "no ready file"
+        wait_for("the ready file", lambda: os.path.exists(ready), DEADLINE)
         assert run.stop() == 0
         third, worker = run.find(r"third +\| bye")[0], run.find(r"worker +\| bye")[0]
         web = run.find(r"web +\| -- ended")[0]
