@@ -65,11 +65,28 @@ def a_limit_on_bytes_holds(running):
         wait_for("the server to drop the others", lambda: first_there() == 31)
         far.restart()
         far.store(range(50, 55))
-        check(far.numbers() == list(range(35, 55)), "after a restart, too")
+        wait_for("the same after a restart", lambda: far.numbers() == list(range(35, 55)))
         full = Stream(far.catalyst, backend, "--max-bytes", "20KiB", "--when-full", "refuse-new", name="full")
         full.store(range(15))
         answer = full.publish(range(15, 30))
         check(answer.accepted == 5 and "bytes_max" in answer.refusals[0].text, "or new events are refused")
+
+
+def a_limit_on_bytes_keeps_small_events_behind_large_ones(running):
+    urls = {backend: f"--catalyst.engines.{backend}.url={url}" for backend, url, *_ in both(running)}
+    catalyst = running.service("catalyst", list(urls.values()))
+    for backend in ("journal", *urls):
+        s = Stream(catalyst, backend, name=backend)
+        s.store(range(40), size=lambda n: 60000)
+        s.store(range(40, 340), size=lambda n: 200)
+        s.dctl("streams", "update", backend, "--max-bytes", "120000")
+        wait_for("the new limit", lambda: s.numbers()[0] >= 40)
+        check(s.numbers() == list(range(40, 340)), f"{backend}: all that fit are kept")
+        s.restart()
+        s.store([340], size=lambda n: 60000)
+        wait_for("the limit after a restart", lambda: s.numbers()[0] > 40)
+        small, each = len(s.numbers()) - 1, 288 if backend == "journal" else 222
+        check(abs(small - 60000 // each) <= 2, f"{small} small events fit beside a large one")
 
 
 def readers_go_on_behind_what_the_server_dropped(running):
@@ -239,7 +256,8 @@ def groups_miss_nothing_after_a_server_lost_events(running):
         check(far.numbers("--group", "g", "--count", "8") == list(range(10, 18)), "and the group gets all")
 
 
-main(a_limit_on_bytes_holds, readers_go_on_behind_what_the_server_dropped,
+main(a_limit_on_bytes_holds, a_limit_on_bytes_keeps_small_events_behind_large_ones,
+     readers_go_on_behind_what_the_server_dropped,
      one_of_several_nats_servers_is_enough, nats_is_used_again_after_it_refused_the_login,
      what_nats_stored_after_the_timeout_stands_once, an_event_too_large_for_nats_is_refused_alone,
      kafka_keeps_events_for_as_long_as_catalyst_says, names_do_not_collide_in_kafka, kafka_answers_strangely,

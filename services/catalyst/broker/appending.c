@@ -72,6 +72,7 @@ static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
         return;
     }
     s->n_batches++;
+    s->bytes_in_flight += batch->bytes;
     s->newest = batch;
     chassis_list_append(&b->in_flight, &batch->link);
     if (batch->append.first_sequence != 0) {
@@ -122,6 +123,7 @@ static void stored_in_a_row(struct batch *batch)
     }
     count(s, batch->append.clock_ns, batch->n, batch->bytes);
     cat_readers_stored(s, batch, first);
+    cat_sizes_stored(s, batch);
 }
 
 /* Only CHASSIS_TOO_LARGE is the event's fault. Any other error is a failure of the stream. */
@@ -212,6 +214,7 @@ static void on_appended(struct cat_append *append, int status, const struct chas
     struct stream *s = batch->stream;
     struct cat_broker *b = s->broker;
     chassis_list_remove(&batch->link);
+    s->bytes_in_flight -= batch->bytes;
     if (s->newest == batch) {
         s->newest = NULL;
     }

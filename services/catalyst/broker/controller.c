@@ -26,6 +26,7 @@ void cat_stream_free_if_unused(struct stream *s)
     chassis_list_remove(&s->dirty);
     cat_dedupe_free(s->dedupe);
     free(s->age);
+    free(s->sizes);
     free(s->held);
     free(s->config);
     free(s);
@@ -65,6 +66,7 @@ static void created(struct cat_stream_change *c)
     if (c->stream->phase == STREAM_MAKING) {
         cat_model_show(c->broker, c->stream);
         cat_retention_arm(c->stream);
+        cat_sizes_check(c->stream);
     }
 }
 
@@ -96,6 +98,7 @@ static void deleted(struct cat_stream_change *c)
     cat_model_forget(b, s);
     s->phase = STREAM_DELETED;
     cat_retention_disarm(s);
+    cat_sizes_stop(s);
     chassis_list_remove(&s->dirty);
     chassis_list_append(&b->deleting, &s->dirty);
     cat_readers_end(b, s, CHASSIS_NOT_FOUND, &err);

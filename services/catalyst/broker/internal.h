@@ -75,6 +75,8 @@ struct stream {
     double rate;
     int64_t rate_ns;
     struct chassis_timer *age; /* only with a limit on age */
+    struct sizes *sizes;       /* only with a limit on bytes */
+    size_t bytes_in_flight;
     struct cat_broker *broker;
 };
 
@@ -132,7 +134,7 @@ struct cat_broker {
     struct chassis_list changes;       /* of streams, under way */
     uint32_t n_unavailable, n_opening; /* unavailable.c */
     struct chassis_timer unavailable;
-    bool closing, engines_closing;
+    bool loaded, closing, engines_closing;
     struct chassis_task close_task, draining;
     void (*closed)(void *data);
     void *closed_data;
@@ -270,7 +272,7 @@ void cat_retention_check(struct stream *s);
 /* The stream ends at `readable`, though its floor or its groups may be further. */
 void cat_retention_rewind(struct stream *s);
 /* For CAT_REFUSE_NEW: the limit that one more event of `bytes` would exceed, or NULL. */
-const char *cat_retention_refuses(const struct stream *s, size_t bytes);
+const char *cat_retention_refuses(struct stream *s, size_t bytes);
 /* Call when the stream or its age limit is new. */
 void cat_retention_arm(struct stream *s);
 void cat_retention_disarm(struct stream *s);
@@ -278,5 +280,13 @@ void cat_retention_free(struct stream *s); /* as disarm, but the loop is gone */
 /* Readers see nothing before `first` any more; space is given back later. */
 void cat_retention_raise(struct stream *s, uint64_t first);
 void cat_retention_flush(struct cat_broker *b);
+
+/* sizes.c */
+/* Follows the stream's configuration and bounds, and removes what exceeds its limit on bytes. */
+void cat_sizes_check(struct stream *s);
+void cat_sizes_stored(struct stream *s, const struct batch *batch);
+/* Whether `more` bytes, beyond those stored and in flight, would exceed the limit. */
+bool cat_sizes_exceeded(struct stream *s, uint64_t more);
+void cat_sizes_stop(struct stream *s);
 
 #endif

@@ -55,20 +55,11 @@ static void know_last_time(struct journal_log *log, const struct chassis_journal
 
 /* ---- appending ---- */
 
-static void log_free(struct journal_log *log)
-{
-    if (log->size_index != NULL) {
-        cat_size_index_fini(log->size_index);
-        free(log->size_index);
-    }
-    free(log);
-}
-
 static void log_free_if_closed(struct journal_log *log)
 {
     if (log->closing && log->n_puts == 0) {
         chassis_list_remove(&log->link);
-        log_free(log);
+        free(log);
     }
 }
 
@@ -161,9 +152,6 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
     chassis_list_append(&engine->puts, &put->link);
     log->n_puts++;
     log->last_time_ns = append->time_ns;
-    for (uint32_t i = 0; i < append->n_events && log->size_index != NULL; i++) {
-        cat_size_index_add(log->size_index, (append->events[i].len + RECORD_OVERHEAD) & ~(size_t)7);
-    }
     append->first_sequence = s.last_index + 1;
     if (engine->cap_records > RECORDS_KEPT_MAX) {
         free(engine->records);
@@ -203,17 +191,9 @@ static struct cat_log_state journal_log_state(struct cat_log *base)
     };
 }
 
-/* The size index is built at the first call, so only streams with a size limit have one. */
-static uint64_t journal_log_at_bytes(struct cat_log *base, uint64_t bytes_max)
+static size_t stored_size(size_t len)
 {
-    struct journal_log *log = log_of(base);
-    struct chassis_journal_stream s = bounds(log);
-    if (log->size_index == NULL) {
-        log->size_index = chassis_base_alloc(sizeof *log->size_index);
-        cat_size_index_init(log->size_index, s.first_index, s.last_index, s.bytes, bytes_max / 32);
-    }
-    uint64_t sequence = cat_size_index_at(log->size_index, bytes_max);
-    return sequence > s.first_index ? sequence : s.first_index;
+    return (len + RECORD_OVERHEAD) & ~(size_t)7;
 }
 
 /* The first record of this time or later; last + 1 if there is none. */
@@ -268,9 +248,6 @@ static void journal_log_trim(struct cat_log *base, uint64_t through)
 {
     struct journal_log *log = log_of(base);
     chassis_journal_trim(log->engine->journal, log->number, through);
-    if (log->size_index != NULL) {
-        cat_size_index_trim(log->size_index, through + 1);
-    }
 }
 
 /* ---- open and close ---- */
@@ -301,7 +278,7 @@ static const struct cat_log_ops log_ops = {
     .at_time = journal_log_at_time,
     .since = journal_log_since,
     .state = journal_log_state,
-    .at_bytes = journal_log_at_bytes,
+    .stored_size = stored_size,
     .trim = journal_log_trim,
     .time_of = journal_log_time_of,
     .set_interval = journal_log_set_interval,
@@ -356,7 +333,7 @@ void cat_journal_engine_abandon(struct cat_log_engine *base)
     }
     chassis_list_foreach_safe (link, &engine->logs) {
         struct journal_log *log = chassis_list_entry(link, struct journal_log, link);
-        log_free(log);
+        free(log);
     }
     engine_free(engine);
 }

@@ -17,7 +17,6 @@
 
 #include "base/list.h"
 #include "catalyst/broker/log.h"
-#include "catalyst/broker/size_index.h"
 #include "journal/journal.h"
 
 /* Reads that would block run on `workers`. `begun_ns` is the start of the broker's clock. */
@@ -84,7 +83,6 @@ struct journal_log {
     bool times_known, closing;
     int64_t ahead_ns;                    /* lead of record times over the broker's clock */
     int64_t last_time_ns, first_time_ns; /* wall clock */
-    struct size_index *size_index;       /* NULL until first needed */
     uint64_t first_time_of;              /* the sequence that first_time_ns belongs to */
 };
 

@@ -162,6 +162,16 @@ static void broker_free(struct cat_broker *b)
     free(b);
 }
 
+static void stop_timers(struct cat_broker *b)
+{
+    for (uint32_t i = 0; i < b->n_streams; i++) {
+        cat_retention_disarm(b->sorted[i]);
+        cat_sizes_stop(b->sorted[i]);
+    }
+    cat_retention_fini(b);
+    chassis_cancel(b->loop, &b->unavailable);
+}
+
 static void on_close_task(struct chassis_task *task);
 
 int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_broker,
@@ -193,9 +203,11 @@ int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_
     int rc = load(b, err);
     rc = rc == 0 ? make_default(b, err) : rc;
     if (rc < 0) {
+        stop_timers(b);
         cat_broker_abandon(b);
         return rc;
     }
+    b->loaded = true;
     chassis_log_info(b->log, "broker open", chassis_f_u64("streams", b->n_streams));
     *ret_broker = b;
     return 0;
@@ -255,10 +267,8 @@ void cat_broker_close(struct cat_broker *b, void (*closed)(void *data), void *da
     for (uint32_t i = 0; i < b->n_streams; i++) {
         cat_rebuild_cancel(b->sorted[i]);
         cat_publish_release(b->sorted[i], CHASSIS_SHUTTING_DOWN, &err);
-        cat_retention_disarm(b->sorted[i]);
     }
-    cat_retention_fini(b);
-    chassis_cancel(b->loop, &b->unavailable);
+    stop_timers(b);
     b->draining.run = on_drain;
     chassis_defer(b->loop, &b->draining);
     cat_broker_close_if_idle(b);

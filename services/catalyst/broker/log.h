@@ -114,8 +114,8 @@ struct cat_log_ops {
     void (*since)(struct cat_log *log, int64_t clock_ns,
                   void (*found)(void *data, int status, uint64_t sequence), void *data);
     struct cat_log_state (*state)(struct cat_log *log);
-    /* Estimates the first sequence to retain so that at most `bytes_max` remain; <= last + 1. */
-    uint64_t (*at_bytes)(struct cat_log *log, uint64_t bytes_max);
+    /* The bytes that an event of `len` takes, with its bookkeeping. NULL = `len`. */
+    size_t (*stored_size)(size_t len);
     /* Events up to `through` are not needed any more. Cheap; may act later. */
     void (*trim)(struct cat_log *log, uint64_t through);
     /* When a readable event was stored; 0 = unknown. NULL if only `state` has times. */

@@ -128,19 +128,16 @@ void cat_retention_check(struct stream *s)
 {
     const struct cat_stream_config *c = &s->config->is;
     uint64_t end = s->readable + 1;
+    cat_sizes_check(s);
     if (c->when_full == CAT_REFUSE_NEW) {
         return; /* excess events were refused; a timer enforces the age limit */
     }
     if (c->events_max != 0 && end > s->first && end - s->first > c->events_max) {
         cat_retention_raise(s, end - c->events_max);
     }
-    if (c->bytes_max != 0) {
-        uint64_t first = s->log->ops->at_bytes(s->log, c->bytes_max);
-        cat_retention_raise(s, first < end ? first : end);
-    }
 }
 
-const char *cat_retention_refuses(const struct stream *s, size_t bytes)
+const char *cat_retention_refuses(struct stream *s, size_t bytes)
 {
     const struct cat_stream_config *c = &s->config->is;
     uint64_t gathered = s->log->pending_events + (s->gathering != NULL ? s->gathering->n : 0);
@@ -148,13 +145,7 @@ const char *cat_retention_refuses(const struct stream *s, size_t bytes)
     if (c->events_max != 0 && s->last + 1 - s->first + gathered >= c->events_max) {
         return "events_max";
     }
-    if (c->bytes_max == 0) {
-        return NULL;
-    }
-    uint64_t more = bytes + gathered_bytes + s->log->pending_bytes;
-    bool full =
-        more > c->bytes_max || s->log->ops->at_bytes(s->log, c->bytes_max - more) > s->first;
-    return full ? "bytes_max" : NULL;
+    return cat_sizes_exceeded(s, bytes + gathered_bytes) ? "bytes_max" : NULL;
 }
 
 /* ---- ages ---- */

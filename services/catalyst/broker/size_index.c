@@ -1,28 +1,14 @@
 #include "catalyst/broker/size_index.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/assert.h"
-
-void cat_size_index_init(struct size_index *w, uint64_t first, uint64_t last, uint64_t bytes,
-                         uint64_t spacing)
+void cat_size_index_init(struct size_index *w, uint64_t first, uint64_t spacing)
 {
-    w->marks = chassis_base_alloc(SIZE_INDEX_MARKS * sizeof *w->marks);
     w->marks[0] = (struct size_mark){first, 0};
     w->n = 1;
-    w->bytes = bytes;
-    w->last = last;
+    w->bytes = 0;
+    w->last = first - 1;
     w->spacing = w->spacing_min = spacing != 0 ? spacing : 1;
-    if (last >= first) {
-        w->marks[w->n++] = (struct size_mark){last + 1, bytes};
-    }
-}
-
-void cat_size_index_fini(struct size_index *w)
-{
-    free(w->marks);
-    *w = (struct size_index){0};
 }
 
 /* Drops every second mark, but keeps the first and the last. */

@@ -15,16 +15,14 @@ struct size_mark {
     uint64_t sequence, bytes; /* bytes counted before the sequence */
 };
 struct size_index {
-    struct size_mark *marks; /* NULL until first needed */
+    struct size_mark marks[SIZE_INDEX_MARKS];
     uint32_t n;
     uint64_t bytes, last;          /* total bytes, counted through sequence `last` */
     uint64_t spacing, spacing_min; /* of the marks, in bytes */
 };
 
-/* Starts with the events first … last, which take `bytes` together. */
-void cat_size_index_init(struct size_index *size_index, uint64_t first, uint64_t last,
-                         uint64_t bytes, uint64_t spacing);
-void cat_size_index_fini(struct size_index *size_index);
+/* Starts empty. The next event is `first`. */
+void cat_size_index_init(struct size_index *size_index, uint64_t first, uint64_t spacing);
 /* Counts one more event at the end. */
 void cat_size_index_add(struct size_index *size_index, uint64_t bytes);
 /* The events before `first` were removed. */

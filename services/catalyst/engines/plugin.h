@@ -15,7 +15,7 @@
 #include "catalyst/broker/log.h"
 
 /* Increment when the ABI of log.h or of this file changes. */
-enum { CAT_ENGINE_PLUGIN_VERSION = 4 };
+enum { CAT_ENGINE_PLUGIN_VERSION = 5 };
 
 struct cat_engine_plugin_options {
     uint32_t version; /* CAT_ENGINE_PLUGIN_VERSION of the service */

@@ -179,9 +179,6 @@ static void drop_before(struct remote_log *log, uint64_t first)
     double kept = (double)(state->last + 1 - first) / (double)(state->last + 1 - state->first);
     state->bytes = (uint64_t)((double)state->bytes * kept);
     state->first = first;
-    if (log->size_index.marks != NULL) {
-        cat_size_index_trim(&log->size_index, first);
-    }
 }
 
 /* Returns the status of a read without events, and sets where to continue. */
@@ -265,18 +262,6 @@ static struct cat_log_state log_state(struct cat_log *base)
     return ((struct remote_log *)base)->state;
 }
 
-static uint64_t log_at_bytes(struct cat_log *base, uint64_t bytes_max)
-{
-    struct remote_log *log = (struct remote_log *)base;
-    const struct cat_log_state *state = &log->state;
-    if (log->size_index.marks == NULL) {
-        cat_size_index_init(&log->size_index, state->first, state->last, state->bytes,
-                            bytes_max / 32);
-    }
-    uint64_t sequence = cat_size_index_at(&log->size_index, bytes_max);
-    return sequence > state->first ? sequence : state->first;
-}
-
 static void log_trim(struct cat_log *base, uint64_t through)
 {
     struct remote_log *log = (struct remote_log *)base;
@@ -318,7 +303,6 @@ void cat_remote_release(struct remote_log *log)
 static void log_gone(struct remote_log *log)
 {
     struct engine *engine = log->engine;
-    cat_size_index_fini(&log->size_index);
     free(log);
     engine->n_logs--;
     engine_release(engine);
@@ -343,7 +327,6 @@ static const struct cat_log_ops log_ops = {
     .cancel = log_cancel,
     .at_time = log_at_time,
     .state = log_state,
-    .at_bytes = log_at_bytes,
     .trim = log_trim,
     .close = log_close,
     .destroy = log_destroy,

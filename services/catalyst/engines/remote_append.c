@@ -171,9 +171,6 @@ static void grow(struct remote_log *log, uint64_t last, size_t bytes, int64_t ti
     for (; !log->log.lost && log->state.last < last; log->state.readable = ++log->state.last) {
         log->state.bytes += bytes;
         log->state.last_time_ns = time_ns;
-        if (log->size_index.marks != NULL) {
-            cat_size_index_add(&log->size_index, bytes);
-        }
     }
 }
 
@@ -188,7 +185,6 @@ static void lose(struct remote_log *log, uint64_t last, struct chassis_error *er
         log->log.lost = true;
         log->state.last = log->state.readable = last;
         log->state.first = log->state.first <= last ? log->state.first : last + 1;
-        cat_size_index_fini(&log->size_index);
     }
 }
 

@@ -3,7 +3,6 @@
 #define CAT_ENGINES_REMOTE_LOG_H
 
 #include "base/list.h"
-#include "catalyst/broker/size_index.h"
 #include "catalyst/engines/remote.h"
 
 struct engine {
@@ -25,7 +24,6 @@ struct remote_log {
     struct engine *engine;
     struct cat_backend_stream *stream;
     struct cat_log_state state;
-    struct size_index size_index;
     struct chassis_list appends; /* in their order */
     unsigned n_jobs;             /* with the storer or the manager */
     bool unsure;                 /* an append failed: the server may have more than `state` says */

@@ -174,7 +174,7 @@ static void size_index_find_what_fits_a_limit(void **state)
     chassis_prng_init(&prng, 8);
     struct size_index w = {0};
     uint64_t trimmed = 1;
-    cat_size_index_init(&w, 1, 0, 0, LIMIT / 32);
+    cat_size_index_init(&w, 1, LIMIT / 32);
     for (unsigned i = 1; i <= N; i++) {
         sizes[i] = i / 2000 % 2 == 0 ? 100 : 5000 + chassis_prng_below(&prng, 3000);
         cat_size_index_add(&w, sizes[i]);
@@ -193,7 +193,6 @@ static void size_index_find_what_fits_a_limit(void **state)
     }
     assert_true(cat_size_index_at(&w, UINT64_MAX) <= trimmed);
     assert_int_equal(cat_size_index_at(&w, 0), N + 1);
-    cat_size_index_fini(&w);
 }
 
 static _Alignas(16) struct cat_selection rules[CAT_SELECTIONS_MAX];

@@ -314,18 +314,11 @@ static struct cat_log_state fake_state(struct cat_log *log)
 {
     return (struct cat_log_state){.first = 1, .last = 5, .readable = 5, .first_time_ns = 1};
 }
-static uint64_t fake_at_bytes(struct cat_log *log, uint64_t bytes_max)
-{
-    return 1;
-}
 static void fake_trim(struct cat_log *log, uint64_t through)
 {
 }
-static const struct cat_log_ops slow_log = {.read = fake_read,
-                                            .at_time = fake_at_time,
-                                            .state = fake_state,
-                                            .at_bytes = fake_at_bytes,
-                                            .trim = fake_trim};
+static const struct cat_log_ops slow_log = {
+    .read = fake_read, .at_time = fake_at_time, .state = fake_state, .trim = fake_trim};
 
 static void each_refused_event_is_told_why_and_the_others_are_stored(void **state)
 {
