@@ -96,7 +96,7 @@ static void everything_ends_when_names_are_given(void **state)
     client_quiet(&c);
 }
 
-static void a_request_with_an_old_nonce_is_ignored_whatever_it_says(void **state)
+static void a_request_with_an_old_nonce_neither_accepts_nor_refuses(void **state)
 {
     rig_instance(&rig, "a", "1", "10.0.0.1:1");
     rig_instance(&rig, "b", "2", "10.0.0.2:1");
@@ -429,7 +429,7 @@ int main(void)
         T(answers_of_clusters_carry_all_that_of_endpoints_what_changed),
         T(nothing_asked_for_first_means_everything),
         T(everything_ends_when_names_are_given),
-        T(a_request_with_an_old_nonce_is_ignored_whatever_it_says),
+        T(a_request_with_an_old_nonce_neither_accepts_nor_refuses),
         T(one_answer_a_type_is_out_and_the_newest_follows),
         T(what_changes_back_before_it_is_sent_is_not_sent),
         T(a_refusal_is_an_error_detail_and_is_not_answered_until_something_changes),
