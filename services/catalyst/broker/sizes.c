@@ -26,7 +26,7 @@ static uint64_t stored_size(const struct stream *s, size_t len)
 static void count_from(struct sizes *z, uint64_t first)
 {
     z->bytes_max = z->stream->config->is.bytes_max;
-    cat_size_index_init(&z->index, first, z->bytes_max / (SIZE_INDEX_MARKS / 2));
+    cat_size_index_init(&z->index, first, z->bytes_max);
 }
 
 static void drop_excess(struct sizes *z)
@@ -42,9 +42,6 @@ static void count(struct sizes *z, uint64_t sequence, size_t len)
 {
     if (sequence != z->index.last + 1 || sequence > z->stream->readable) {
         return;
-    }
-    if (z->index.n == SIZE_INDEX_MARKS) {
-        drop_excess(z); /* frees marks, so that the index stays as fine as it is */
     }
     cat_size_index_add(&z->index, stored_size(z->stream, len));
 }
@@ -151,6 +148,7 @@ bool cat_sizes_exceeded(struct stream *s, uint64_t more)
     if (z == NULL) {
         return false;
     }
-    more += s->bytes_in_flight + (s->last - s->readable) * stored_size(s, 0) + uncounted_bytes(s);
+    uint64_t n_coming = s->last - s->readable + (s->gathering != NULL ? s->gathering->n : 0) + 1;
+    more += s->bytes_in_flight + n_coming * stored_size(s, 0) + uncounted_bytes(s);
     return more > z->bytes_max || cat_size_index_at(&z->index, z->bytes_max - more) > s->first;
 }

@@ -8,3 +8,4 @@ chassis_test(NAME catalyst-broker-model KIND unit SOURCES model_test.c fixture.c
     LIBS catalyst_broker)
 chassis_test(NAME catalyst-broker-parts KIND unit SOURCES parts_test.c LIBS catalyst_broker)
 chassis_test(NAME catalyst-streams KIND unit SOURCES streams_test.c fixture.c LIBS catalyst_broker)
+chassis_test(NAME catalyst-sizes KIND unit SOURCES sizes_test.c fixture.c LIBS catalyst_broker)

@@ -174,7 +174,7 @@ static void size_index_find_what_fits_a_limit(void **state)
     chassis_prng_init(&prng, 8);
     struct size_index w = {0};
     uint64_t trimmed = 1;
-    cat_size_index_init(&w, 1, LIMIT / 32);
+    cat_size_index_init(&w, 1, LIMIT);
     for (unsigned i = 1; i <= N; i++) {
         sizes[i] = i / 2000 % 2 == 0 ? 100 : 5000 + chassis_prng_below(&prng, 3000);
         cat_size_index_add(&w, sizes[i]);
@@ -183,15 +183,15 @@ static void size_index_find_what_fits_a_limit(void **state)
             for (uint64_t k = first; k <= i; k++) {
                 bytes += sizes[k];
             }
-            assert_true(bytes <= LIMIT + LIMIT / 4);
-            assert_true(first == trimmed || bytes + LIMIT / 4 >= LIMIT);
+            assert_true(bytes <= LIMIT + LIMIT / 30);
+            assert_true(first == trimmed || bytes + sizes[first - 1] > LIMIT);
             if (i % 388 == 0) { /* behind, as floors are */
                 trimmed = first;
                 cat_size_index_trim(&w, first);
             }
         }
     }
-    assert_true(cat_size_index_at(&w, UINT64_MAX) <= trimmed);
+    assert_true(cat_size_index_at(&w, UINT64_MAX) < cat_size_index_at(&w, LIMIT));
     assert_int_equal(cat_size_index_at(&w, 0), N + 1);
 }
 
