@@ -92,7 +92,7 @@ static void a_configuration_is_what_it_always_was(void **state)
     if (getenv("DRAFT_GOLDEN") != NULL) {
         test_write_file(path, V(render_all()));
     }
-    struct chassis_buf *golden = test_buf();
+    struct chassis_buf *golden = test_alloc(sizeof *golden);
     assert_ok(chassis_disk_read_file(chassis_disk_posix(), path, 1 << 20, golden, NULL));
     assert_view_text(chassis_buf_view(golden), render_all());
 }
