@@ -21,20 +21,9 @@ static struct {
     struct chassis_timer *running;
     pthread_cond_t ran;
     _Atomic uint64_t next_ns; /* none is due before; UINT64_MAX = there is none */
-    grpc_channel *lame;       /* never changes its state: watching it wakes the queue */
-    struct rpc_tag wake_tag;
-    bool waking;
 } env = {.lock = PTHREAD_MUTEX_INITIALIZER, .ran = PTHREAD_COND_INITIALIZER};
 
 /* ---- timers ---- */
-
-/* Runs only to end the wait of the queue's thread. */
-static void on_wake(struct rpc_tag *tag, bool ok)
-{
-    pthread_mutex_lock(&env.lock);
-    env.waking = false;
-    pthread_mutex_unlock(&env.lock);
-}
 
 /* Under the lock. The queue's thread waits until `next_ns` at most, so an earlier timer must wake
  * it. Stopping a timer leaves `next_ns` unchanged. */
@@ -45,12 +34,8 @@ static void timer_arm(struct chassis_timer *timer, uint64_t due_ns)
         return;
     }
     atomic_store(&env.next_ns, due_ns);
-    if (!env.waking && !rpc_client_on_queue()) {
-        env.waking = true;
-        rpc_tag_set(&env.wake_tag, on_wake);
-        grpc_channel_watch_connectivity_state(
-            env.lame, grpc_channel_check_connectivity_state(env.lame, 0),
-            gpr_inf_past(GPR_CLOCK_MONOTONIC), env.queue->cq, &env.wake_tag);
+    if (!rpc_client_on_queue()) {
+        rpc_queue_wake(env.queue);
     }
 }
 
@@ -124,18 +109,16 @@ static int env_open(struct chassis_error *err)
     env.queue = chassis_base_zalloc(sizeof *env.queue);
     rpc_queue_init(env.queue);
     env.queue->timers = timers_run;
-    env.lame = grpc_lame_client_channel_create("timer", GRPC_STATUS_UNAVAILABLE, "timer");
     atomic_store(&env.next_ns, UINT64_MAX);
-    env.waking = false;
     return rpc_queue_start(env.queue, "cq0", err);
 }
 
-static void env_close(struct rpc_queue *queue, grpc_channel *lame)
+static void *env_close(void *queue)
 {
-    grpc_channel_destroy(lame);
     rpc_queue_fini(queue);
     free(queue);
     rpc_grpc_unref();
+    return NULL;
 }
 
 int rpc_client_env_ref(struct chassis_error *err)
@@ -148,38 +131,23 @@ int rpc_client_env_ref(struct chassis_error *err)
         struct rpc_queue *queue = env.queue;
         queue->timers = NULL;
         env.queue = NULL;
-        env_close(queue, env.lame);
+        env_close(queue);
     }
     pthread_mutex_unlock(&env.lock);
     return rc;
 }
 
-struct last { /* to be freed after the last user */
-    struct rpc_queue *queue;
-    grpc_channel *lame;
-};
-
-static void *last_main(void *arg)
-{
-    struct last *last = arg;
-    env_close(last->queue, last->lame);
-    free(last);
-    return NULL;
-}
-
 /* A thread cannot join itself. If the last unref is in a callback, a detached thread cleans up. */
 void rpc_client_env_unref(void)
 {
-    struct last *last = NULL;
+    struct rpc_queue *last = NULL;
     bool own = rpc_client_on_queue();
     pthread_mutex_lock(&env.lock);
     CHASSIS_ASSERT(env.refs > 0);
     if (--env.refs == 0) {
         CHASSIS_ASSERT(env.channels == NULL && env.timers.n == 0);
         chassis_timers_fini(&env.timers);
-        last = chassis_base_alloc(sizeof *last);
-        last->queue = env.queue;
-        last->lame = env.lame;
+        last = env.queue;
         env.queue = NULL;
     }
     pthread_mutex_unlock(&env.lock);
@@ -187,11 +155,11 @@ void rpc_client_env_unref(void)
         return;
     }
     if (!own) {
-        last_main(last);
+        env_close(last);
         return;
     }
     pthread_t thread;
-    int rc = pthread_create(&thread, NULL, last_main, last);
+    int rc = pthread_create(&thread, NULL, env_close, last);
     CHASSIS_ASSERT(rc == 0);
     pthread_detach(thread);
 }

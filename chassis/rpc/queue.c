@@ -9,8 +9,6 @@
 #include "rpc/coalesce.h"
 #include "rpc/grpc_env.h"
 
-static void queue_ring(struct rpc_queue *queue);
-
 enum { IN_A_ROW = 256 };
 
 static void tag_run(struct rpc_tag *tag, bool ok)
@@ -85,7 +83,7 @@ static void run_on(struct rpc_queue *queue, struct rpc_tag *tag, bool ok)
             }
         }
         if (queue->deferred.n != 0) { /* deferred again: run in a later iteration */
-            queue_ring(queue);
+            rpc_queue_wake(queue);
         }
         tag = aside_get(queue);
         ok = tag != NULL && tag->ok;
@@ -125,7 +123,7 @@ static void ring_locked(struct rpc_queue *queue)
     }
 }
 
-static void queue_ring(struct rpc_queue *queue)
+void rpc_queue_wake(struct rpc_queue *queue)
 {
     pthread_mutex_lock(&queue->inbox_lock);
     ring_locked(queue);
@@ -168,7 +166,7 @@ static uint64_t run_timers(struct rpc_queue *queue)
         aside_put(queue, completed);
     }
     if (queue->aside != NULL || queue->deferred.n != 0) {
-        queue_ring(queue);
+        rpc_queue_wake(queue);
     }
     return next_ns;
 }
@@ -191,7 +189,7 @@ static void queue_dispatch(struct chassis_executor *ex, struct chassis_task *tas
     queue->dispatched = task;
     run_on(queue, &queue->dispatch_tag, true);
     if (run_timers(queue) < queue->until_ns) {
-        queue_ring(queue); /* its thread would wait too long */
+        rpc_queue_wake(queue); /* its thread would wait too long */
     }
     current = NULL;
     pthread_mutex_unlock(&queue->owner);

@@ -70,6 +70,8 @@ bool rpc_queue_step(struct rpc_queue *queue, uint64_t until_ns);
 void rpc_queue_leave(struct rpc_queue *queue);
 /* The queue that this thread is running, or NULL. */
 struct rpc_queue *rpc_queue_current(void);
+/* Ends the wait of the queue's thread, which then looks at its timers. Any thread. */
+void rpc_queue_wake(struct rpc_queue *queue);
 /* On the queue's thread, inside a tag: whether the batch of `tag`, started just now, is complete
  * already. Then its `run` will not be called. */
 bool rpc_queue_take(struct rpc_queue *queue, struct rpc_tag *tag, bool *ret_ok);
