@@ -28,6 +28,12 @@ if(CMAKE_SIZEOF_VOID_P EQUAL 4)
     # pass them one, nor a struct that holds one (ADR 034).
     add_compile_definitions(_FILE_OFFSET_BITS=64 _TIME_BITS=64)
 endif()
+# Packed relocations take about 130 kB off each program. Not every architecture's linker has them.
+include(CheckLinkerFlag)
+check_linker_flag(C "-Wl,--fatal-warnings,-z,pack-relative-relocs" DRAFT_HAS_RELR)
+if(DRAFT_HAS_RELR)
+    add_link_options(-Wl,-z,pack-relative-relocs)
+endif()
 if(DRAFT_WERROR)
     target_compile_options(draft_options INTERFACE -Werror)
 endif()

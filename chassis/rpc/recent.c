@@ -18,7 +18,9 @@ struct chassis_recent {
 
 struct chassis_recent *chassis_recent_new(void)
 {
-    struct chassis_recent *r = chassis_base_zalloc(sizeof *r);
+    /* The entries stay untouched, so they take no memory until they are used. */
+    struct chassis_recent *r = chassis_base_alloc(sizeof *r);
+    r->recent.next = r->recent.n = r->slow.next = r->slow.n = 0;
     pthread_mutex_init(&r->lock, NULL);
     return r;
 }

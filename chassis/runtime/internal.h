@@ -143,6 +143,7 @@ struct chassis {
 
     /* readiness; owner: loop, but for what the mutex guards */
     struct chassis_timer poll, watchdog, overdue;
+    bool was_ready;       /* ever; of the loop */
     uint64_t watchdog_ns; /* 0 = systemd does not watch */
 
     pthread_mutex_t mutex; /* guards what follows */

@@ -1,6 +1,8 @@
 /* Readiness: polls all checks on the loop. The result goes to gRPC health, /readyz, the registry
  * and the service manager. */
 
+#include <malloc.h>
+
 #include "http/connect.h"
 #include "os/future.h"
 #include "runtime/internal.h"
@@ -32,6 +34,10 @@ static void check(void *data)
     struct chassis *c = data;
     struct chassis_buf json = {0};
     bool ready = run_checks(c, &json);
+    if (ready && !c->was_ready) {
+        c->was_ready = true;
+        malloc_trim(0); /* gives back what only the start needed, such as buffers of the replay */
+    }
     pthread_mutex_lock(&c->mutex);
     ready = ready && c->life.state <= LIFE_READY;
     bool changed = ready != c->ready;
