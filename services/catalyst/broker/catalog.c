@@ -291,9 +291,10 @@ static void save_before_removal(struct cat_catalog *c, const struct cat_change *
 {
     for (size_t i = 0; i < n && c->save != NULL; i++) {
         if (changes[i].kind == CAT_ROW_FLOOR) {
+            bool was_urgent = c->urgent;
             c->urgent = true;
             c->save(c->save_data);
-            c->urgent = false;
+            c->urgent = was_urgent;
             return;
         }
     }
