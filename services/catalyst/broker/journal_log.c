@@ -296,7 +296,7 @@ static void engine_open(struct cat_log_engine *base, const struct cat_log_option
     log->base.ops = &log_ops;
     log->engine = engine;
     log->number = options->number;
-    log->durability = options->durability;
+    log->durability = (uint8_t)options->durability;
     log->interval_ms = options->interval_ms;
     chassis_list_append(&engine->logs, &log->link);
     opened(data, &log->base, NULL);

@@ -77,9 +77,9 @@ struct journal_log {
     struct chassis_list link;
     struct journal_engine *engine;
     uint32_t number;
-    enum cat_durability durability;
     uint32_t interval_ms;
     uint32_t n_puts;
+    uint8_t durability; /* an enum cat_durability; small, as every stream has a log */
     bool times_known, closing;
     int64_t ahead_ns;                    /* lead of record times over the broker's clock */
     int64_t last_time_ns, first_time_ns; /* wall clock */
