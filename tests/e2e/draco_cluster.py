@@ -29,8 +29,8 @@ def any_instance_answers_any_call(running):
     wait_for("the agent", lambda: len(b.call("AgentService/List")["agents"]) == 2)
     made = b.create(pdf)
     jobs = waiting.result(20)
-    check(b.call("AgentService/List")["agents"][1]["running"] == 1,
-          "a waiting agent gets work from elsewhere")
+    check(ids(jobs) == ids([made]), "a waiting agent gets work from elsewhere")
+    wait_for("the leader to hear of it", lambda: b.call("AgentService/List")["agents"][1].get("running") == 1)
     beat = POOL.submit(a.beat, jobs, "beating", waitMs=5000)
     wait_for("its heartbeat", lambda: len(b.call("AgentService/List")["agents"]) == 3)
     b.on("Cancel", made)
