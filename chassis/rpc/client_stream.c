@@ -214,9 +214,9 @@ static void read_start(struct chassis_client_stream *s)
     if (!go) {
         return;
     }
-    grpc_op op = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &s->incoming};
+    grpc_op receive = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &s->incoming};
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
-    rpc_start_batch(s->call, &op, 1, &s->read_tag);
+    rpc_start_batch(s->call, &receive, 1, &s->read_tag);
 }
 
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok)

@@ -381,8 +381,8 @@ static void op_read(struct chassis_call *call)
     if (!go) {
         return;
     }
-    grpc_op op = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &g->incoming};
-    rpc_start_batch(g->call, &op, 1, &g->read_tag);
+    grpc_op receive = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &g->incoming};
+    rpc_start_batch(g->call, &receive, 1, &g->read_tag);
 }
 
 static void on_close(struct rpc_tag *tag, bool ok)
@@ -481,9 +481,9 @@ static struct rpc_grpc_call *call_take(struct rpc_slot *slot, grpc_call *call)
 
 static void start_close(struct rpc_grpc_call *g)
 {
-    grpc_op op = {.op = GRPC_OP_RECV_CLOSE_ON_SERVER,
-                  .data.recv_close_on_server.cancelled = &g->cancelled};
-    rpc_start_batch(g->call, &op, 1, &g->close_tag);
+    grpc_op receive = {.op = GRPC_OP_RECV_CLOSE_ON_SERVER,
+                       .data.recv_close_on_server.cancelled = &g->cancelled};
+    rpc_start_batch(g->call, &receive, 1, &g->close_tag);
 }
 
 void rpc_grpc_call_accept(struct rpc_slot *slot, const struct chassis_server_method *method,
