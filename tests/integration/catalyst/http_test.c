@@ -1,6 +1,8 @@
 /* CloudEvents over HTTP: every mode of POST, refusals, server-sent events; RPCs as JSON. */
 #include "rig.h"
 
+#include "loop/loop.h"
+
 #include <sys/socket.h>
 
 #include "lib/raw_http.h"
@@ -354,11 +356,17 @@ static void a_browser_that_comes_back_gets_a_delayed_event_it_had_not_seen(void 
     close(fd);
 }
 
+static int shorten_heartbeat(void *data)
+{
+    rig.service.heartbeat_ms = 50;
+    return 0;
+}
+
 static void followers_hear_that_the_connection_is_alive(void **state)
 {
     char room[4096] = "";
     rig_stream("s");
-    rig.service.heartbeat_ms = 50;
+    assert_ok(chassis_loop_call(rig.uv, shorten_heartbeat, NULL));
     int fd = get("/events/s?type=none", "");
     raw_read_until(fd, room, sizeof room, "id: 0\n\n");
     char *begun = strstr(room, "id: 0\n\n") + 7;

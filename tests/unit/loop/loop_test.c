@@ -288,6 +288,11 @@ static void a_child_can_be_signalled_with_its_whole_group(void **state)
     test_wait_until(r.done >= 1);
     assert_int_equal(r.signal, SIGTERM);
 }
+static int kill_it(void *data)
+{
+    chassis_child_kill(((struct run *)data)->child, SIGKILL);
+    return 0;
+}
 static void a_child_may_open_as_many_files_as_the_parent_at_its_start(void **state)
 {
     const char *const argv[] = {"sleep", "1000", NULL};
@@ -303,7 +308,7 @@ static void a_child_may_open_as_many_files_as_the_parent_at_its_start(void **sta
     assert_ok(prlimit(chassis_child_pid(r.child), RLIMIT_NOFILE, NULL, &got));
     assert_int_equal(got.rlim_cur, 200);
     assert_int_equal(got.rlim_max, before.rlim_max);
-    chassis_child_kill(r.child, SIGKILL);
+    assert_ok(chassis_loop_call(*state, kill_it, &r));
     test_wait_until(r.done >= 1);
 }
 static void a_program_that_is_not_there_is_a_clear_error(void **state)
