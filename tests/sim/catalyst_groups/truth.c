@@ -125,7 +125,9 @@ void truth_answered(struct truth *t, unsigned group, int member, uint64_t sequen
 {
     struct row *r = row_of(t, group, sequence);
     const struct group_rules *rules = &t->groups[group];
-    if (r == NULL || r->member != member || t->now_ns >= r->deadline_ns) {
+    /* At the deadline itself, the answer or the timer may come first. */
+    if (r == NULL || r->member != member || t->now_ns > r->deadline_ns ||
+        (t->now_ns == r->deadline_ns && rc != 0)) {
         return; /* late by its own doing; whether it counted shows in what comes next */
     }
     if (rc != 0) {
