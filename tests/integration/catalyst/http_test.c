@@ -1,11 +1,10 @@
 /* CloudEvents over HTTP: every mode of POST, refusals, server-sent events; RPCs as JSON. */
 #include "rig.h"
 
-#include "loop/loop.h"
-
 #include <sys/socket.h>
 
 #include "lib/raw_http.h"
+#include "loop/loop.h"
 #include "catalyst/event/build.h"
 
 #define BINARY(id)                                                                                 \
@@ -356,9 +355,9 @@ static void a_browser_that_comes_back_gets_a_delayed_event_it_had_not_seen(void 
     close(fd);
 }
 
-static int shorten_heartbeat(void *data)
+static int set_heartbeat(void *ms)
 {
-    rig.service.heartbeat_ms = 50;
+    rig.service.heartbeat_ms = *(uint32_t *)ms;
     return 0;
 }
 
@@ -366,14 +365,14 @@ static void followers_hear_that_the_connection_is_alive(void **state)
 {
     char room[4096] = "";
     rig_stream("s");
-    assert_ok(chassis_loop_call(rig.uv, shorten_heartbeat, NULL));
+    assert_ok(chassis_loop_call(rig.uv, set_heartbeat, &(uint32_t){50}));
     int fd = get("/events/s?type=none", "");
     raw_read_until(fd, room, sizeof room, "id: 0\n\n");
     char *begun = strstr(room, "id: 0\n\n") + 7;
     raw_read_until(fd, begun, sizeof room / 2, ":\n\n");
     rig_publish("s", 1, 3); /* none for this one: it comes back behind them */
     raw_read_until(fd, begun, sizeof room / 2, "id: 3\n\n");
-    rig.service.heartbeat_ms = 0;
+    assert_ok(chassis_loop_call(rig.uv, set_heartbeat, &(uint32_t){0}));
     close(fd);
 }
 
