@@ -164,7 +164,7 @@ static void replay_one(struct walk *w, uint64_t sequence, const struct cat_event
                        const struct cat_dead_letter *letter)
 {
     struct cat_group *g = w->work.group;
-    const struct cat_entry *e = cat_state_find(&g->consumer, letter->sequence);
+    struct cat_entry *e = cat_state_find(&g->consumer, letter->sequence);
     bool storing = e != NULL && (e->state == CAT_ENTRY_DEAD || e->state == CAT_ENTRY_STORING);
     bool full = false;
     if (w->err.code != 0 || storing) { /* a dead letter that is still being stored stays */
@@ -183,6 +183,9 @@ static void replay_one(struct walk *w, uint64_t sequence, const struct cat_event
                           "group '%.*s' has no room for more now: go on when some are done",
                           CHASSIS_VIEW_ARG(g->config.name));
     } else {
+        if (e != NULL) { /* a crash brought it back; its next dead letter needs a new id too */
+            e->letter = sequence;
+        }
         removed(w, sequence);
     }
 }
