@@ -1,6 +1,7 @@
 #include "truth.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 static struct row *row_of(struct truth *t, unsigned group, uint64_t sequence)
 {
@@ -56,14 +57,19 @@ static void check_attempt(struct truth *t, unsigned group, unsigned event, uint3
 {
     struct row *r = &t->rows[group][event];
     if (r->replayable && attempt == 1) {
-        *r = (struct row){.member = -1, .acked = r->acked, .buried = true, .replayed = true};
+        *r = (struct row){.member = -1,
+                          .acked = r->acked,
+                          .buried = true,
+                          .replayed = true,
+                          .attempts_before = MAX(r->attempts, r->attempts_before)};
         t->n_replayed++;
     } else if (r->done_ns != 0 && !r->forgiven) {
         wrong("group %u: event %u again (attempt %u), done since %llu ms (%s)", group, event,
               attempt, (unsigned long long)((t->now_ns - r->done_ns) / CHASSIS_NS_PER_MS),
               r->dying ? "given up" : "acknowledged");
     }
-    if (r->uncertain || r->forgiven || r->replayable ? attempt > r->attempts + 1
+    uint32_t most = r->uncertain ? MAX(r->attempts, r->attempts_before) : r->attempts;
+    if (r->uncertain || r->forgiven || r->replayable ? attempt > most + 1
                                                      : attempt != r->attempts + 1) {
         wrong("group %u: event %u: attempt %u after %u", group, event, attempt, r->attempts);
     }

@@ -18,7 +18,8 @@ enum { EVENTS_MAX = 3000, GROUPS = 4, KEYS = 6 };
 
 struct row { /* of one event in one group */
     unsigned attempts;
-    int member; /* -1 = in flight at nobody */
+    uint32_t attempts_before; /* the most before a replay; a stop may lose an unsaved replay */
+    int member;               /* -1 = in flight at nobody */
     uint64_t deadline_ns, not_before_ns;
     uint64_t changed_ns; /* last delivery or negative answer */
     uint64_t done_ns;    /* acknowledged or given up; 0 = neither */
