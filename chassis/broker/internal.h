@@ -14,7 +14,7 @@
 #include "base/list.h"
 #include "draft/events/v1/events.chassis.h"
 #include "os/future.h"
-#include "rpc/session.h"
+#include "rpc/client/session.h"
 
 enum {
     BROKER_EVENT_BYTES_MAX = 1 << 20, /* the wire's limit of one event */

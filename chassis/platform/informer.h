@@ -13,7 +13,7 @@
 #define CHASSIS_PLATFORM_INFORMER_H
 
 #include "core/registry/service_discovery/v1/service_discovery.pb-c.h"
-#include "rpc/session.h"
+#include "rpc/client/session.h"
 
 struct informer_meta {
     uint64_t revision, created_revision;

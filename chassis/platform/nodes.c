@@ -1,6 +1,6 @@
 /* The nodes of Blueprint: the entrypoints, and those that Blueprint named last. */
 #include "platform/registry_impl.h"
-#include "rpc/failover.h"
+#include "rpc/client/failover.h"
 
 static int parse_entrypoint(const char *url, char ret_address[HOST_SIZE], struct chassis_error *err)
 {

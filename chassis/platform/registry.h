@@ -16,7 +16,7 @@
 #include <chassis/chassis.h>
 
 #include "auth/auth.h"
-#include "rpc/resolver.h"
+#include "rpc/client/resolver.h"
 
 struct chassis_registry;
 

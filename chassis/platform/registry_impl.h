@@ -12,7 +12,7 @@
 #include "os/os.h"
 #include "platform/blueprint.h"
 #include "platform/registry.h"
-#include "rpc/session.h"
+#include "rpc/client/session.h"
 
 enum { REGISTRY_NODES_MAX = 16, REGISTRY_KEYS_MAX = 64 };
 

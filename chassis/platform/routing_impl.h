@@ -15,8 +15,8 @@
 #include "base/host_port.h"
 #include "os/future.h"
 #include "platform/routing.h"
-#include "rpc/resolver.h"
-#include "rpc/session.h"
+#include "rpc/client/resolver.h"
+#include "rpc/client/session.h"
 
 enum { ROUTING_ROUTES_MAX = 64, ROUTING_FUSES_MAX = 16 };
 

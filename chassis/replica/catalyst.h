@@ -6,7 +6,7 @@
 #define CHASSIS_REPLICA_CATALYST_H
 
 #include "replica/publish.h"
-#include "rpc/session.h"
+#include "rpc/client/session.h"
 
 struct replica_catalyst {
     struct replica_sink sink;

@@ -2,10 +2,15 @@ if(NOT TARGET chassis_auth)
     return()
 endif()
 chassis_module(NAME rpc LAYER 3
-    SOURCES accept.c access.c coalesce.c call.c call_info.c channel.c client.c client_call.c client_headers.c client_op.c client_open.c
-            client_reply.c client_stream.c deliver.c deliver_loop.c
-            grpc_call.c grpc_env.c grpc_peer.c grpc_pool.c grpc_read.c grpc_server.c disconnect.c health.c inflow.c interceptors.c
-            listen.c memory.c open_calls.c queue.c quota.c recent.c reflection.c
-            retry.c user.c server.c session.c backup_poller.c window.c
+    SOURCES access.c call.c call_info.c deliver.c deliver_loop.c health.c interceptors.c
+            listen.c memory.c open_calls.c recent.c reflection.c server.c user.c
+
+            backup_poller.c grpc_call.c grpc_env.c grpc_peer.c grpc_pool.c grpc_read.c grpc_server.c
+            queue.c quota.c
+
+            client/channel.c client/client.c client/client_call.c client/client_headers.c client/client_op.c
+            client/client_open.c client/client_reply.c client/client_stream.c client/retry.c client/session.c
+
+            socket/accept.c socket/coalesce.c socket/disconnect.c socket/inflow.c socket/window.c
     DEPS base log metrics os proto auth
     LIBS outside::grpc draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)

@@ -10,10 +10,10 @@
 #include "base/fault.h"
 #include "os/future.h"
 #include "os/os.h"
-#include "rpc/accept.h"
-#include "rpc/channel.h"
+#include "rpc/socket/accept.h"
+#include "rpc/client/channel.h"
 #include "rpc/grpc_call.h"
-#include "rpc/disconnect.h"
+#include "rpc/socket/disconnect.h"
 #include "rpc/grpc_env.h"
 #include "rpc/listen.h"
 

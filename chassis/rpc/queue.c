@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/fault.h"
 #include "os/os.h"
-#include "rpc/coalesce.h"
+#include "rpc/socket/coalesce.h"
 #include "rpc/grpc_env.h"
 
 enum { IN_A_ROW = 256 };

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "rpc/blocking.h"
-#include "rpc/failover.h"
+#include "rpc/client/failover.h"
 #include "runtime/internal.h"
 
 /* These functions cannot return an error. Exceeding a limit is a bug in the service, and shows at

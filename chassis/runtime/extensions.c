@@ -3,7 +3,7 @@
 #include "config/keys.h"
 #include "extension/agent.h"
 #include "os/future.h"
-#include "rpc/failover.h"
+#include "rpc/client/failover.h"
 #include "runtime/internal.h"
 
 enum { EXTENSIONS_MAX = 32 };

@@ -1,7 +1,7 @@
 #include "runtime/registered.h"
 
 #include "os/future.h"
-#include "rpc/resolver.h"
+#include "rpc/client/resolver.h"
 #include "runtime/internal.h"
 
 /* Only the first list counts. */

@@ -13,7 +13,7 @@
 #include "draco.h"
 #include "os/files.h"
 #include "os/future.h"
-#include "rpc/failover.h"
+#include "rpc/client/failover.h"
 #include "supervisor.h"
 
 /* ---- run ---- */

@@ -14,7 +14,7 @@
 #include "context.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "os/os.h"
-#include "rpc/failover.h"
+#include "rpc/client/failover.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10000 };
 

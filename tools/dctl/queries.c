@@ -2,7 +2,7 @@
 #include "queries.h"
 
 #include "base/utf8.h"
-#include "rpc/failover.h"
+#include "rpc/client/failover.h"
 
 enum { WAIT_MS = 60000, WAIT_MARGIN_MS = 10000 };
 

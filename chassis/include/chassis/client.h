@@ -31,7 +31,7 @@ struct chassis_tls_files {
     const char *server_name;            /* to expect in the server's certificate; NULL = the host */
 };
 
-struct chassis_resolver; /* rpc/resolver.h; the registry module implements it */
+struct chassis_resolver; /* rpc/client/resolver.h; the registry module implements it */
 
 struct chassis_client_options {
     const char *target;

@@ -1,7 +1,7 @@
 /* A queue whose thread waits may be run by whoever has something for it. */
 #include "fixture.h"
 
-#include "rpc/resolver.h"
+#include "rpc/client/resolver.h"
 #include "lib/system.h"
 
 static const struct chassis_call_options patient = {.timeout_ms = 600000};

@@ -1,7 +1,7 @@
 /* Clients of a name: endpoints that come late, change, and go. */
 #include "fixture.h"
 
-#include "rpc/resolver.h"
+#include "rpc/client/resolver.h"
 
 static struct result r; /* of the latest call */
 

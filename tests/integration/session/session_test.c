@@ -1,11 +1,11 @@
 /* A session against a server that sends three numbers on every stream and then ends it. */
-#include "rpc/session.h"
+#include "rpc/client/session.h"
 
 #include <stdatomic.h>
 
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "loop/loop.h"
-#include "rpc/resolver.h"
+#include "rpc/client/resolver.h"
 #include "rpc/server.h"
 #include "test.h"
 

@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 
 #include "lib/system.h"
-#include "rpc/coalesce.h"
+#include "rpc/socket/coalesce.h"
 
 struct line {
     int from, to;

@@ -2,7 +2,7 @@
 
 #include "rpc/access.h"
 #include "rpc/recent.h"
-#include "rpc/retry.h"
+#include "rpc/client/retry.h"
 
 static const char secret_text[] = "0123456789abcdef0123456789abcdef";
 

@@ -8,7 +8,7 @@
 #include "proto/check.h"
 #include "proto/message.h"
 #include "rpc/blocking.h"
-#include "rpc/client_impl.h"
+#include "rpc/client/client_impl.h"
 #include "rpc/transport.h"
 
 struct unary {

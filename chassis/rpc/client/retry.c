@@ -1,4 +1,4 @@
-#include "rpc/retry.h"
+#include "rpc/client/retry.h"
 
 #include <chassis/executor.h>
 

@@ -1,4 +1,4 @@
-#include "rpc/accept.h"
+#include "rpc/socket/accept.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -14,7 +14,7 @@
 #include "base/fault.h"
 #include "os/files.h"
 #include "os/os.h"
-#include "rpc/inflow.h"
+#include "rpc/socket/inflow.h"
 
 enum {
     RESERVE_SHARE = 20, /* of the limit: a twentieth */

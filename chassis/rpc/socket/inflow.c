@@ -1,5 +1,5 @@
 #undef _TIME_BITS /* it would rename recvmsg, and gRPC would not call ours */
-#include "rpc/inflow.h"
+#include "rpc/socket/inflow.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -12,7 +12,7 @@
 #include "base/assert.h"
 #include "base/host_port.h"
 #include "os/os.h"
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 #include "rpc/grpc_call.h"
 
 enum {

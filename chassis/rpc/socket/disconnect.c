@@ -1,4 +1,4 @@
-#include "rpc/disconnect.h"
+#include "rpc/socket/disconnect.h"
 
 #include <arpa/inet.h>
 #include <dirent.h>
@@ -18,7 +18,7 @@
 
 #include "base/host_port.h"
 #include "os/os.h"
-#include "rpc/accept.h"
+#include "rpc/socket/accept.h"
 
 struct numbers {
     int *fds;

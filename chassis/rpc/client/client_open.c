@@ -1,6 +1,6 @@
 /* Opens client streams: resolves the target and starts the first batches. */
 #include "base/assert.h"
-#include "rpc/client_stream.h"
+#include "rpc/client/client_stream.h"
 #include "rpc/grpc_env.h"
 
 static void stream_start(struct chassis_client_stream *s)

@@ -11,7 +11,7 @@
 
 #include <grpc/slice_buffer.h>
 
-#include "rpc/client_impl.h"
+#include "rpc/client/client_impl.h"
 
 struct chassis_client_stream {
     struct rpc_client_op op;

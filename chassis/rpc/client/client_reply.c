@@ -1,6 +1,6 @@
 /* What the server sends beside messages, and what it means. For unary calls and streams. */
 #include "base/view.h"
-#include "rpc/client_impl.h"
+#include "rpc/client/client_impl.h"
 #include "rpc/grpc_env.h"
 #include "rpc/transport.h"
 

@@ -10,7 +10,7 @@
  */
 #include "base/fault.h"
 #include "os/os.h"
-#include "rpc/client_impl.h"
+#include "rpc/client/client_impl.h"
 #include "rpc/transport.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* Clients: endpoints, picking, ejection, lifecycle. */
-#include "rpc/client_impl.h"
+#include "rpc/client/client_impl.h"
 
 #include <errno.h>
 #include <stdio.h>

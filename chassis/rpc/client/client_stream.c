@@ -5,7 +5,7 @@
 #include "os/os.h"
 #include "proto/check.h"
 #include "proto/message.h"
-#include "rpc/client_stream.h"
+#include "rpc/client/client_stream.h"
 
 enum { QUEUE_MAX = 1 << 20 };
 

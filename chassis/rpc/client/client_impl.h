@@ -16,10 +16,10 @@
 
 #include "base/list.h"
 #include "base/prng.h"
-#include "rpc/channel.h"
-#include "rpc/failover.h"
-#include "rpc/resolver.h"
-#include "rpc/retry.h"
+#include "rpc/client/channel.h"
+#include "rpc/client/failover.h"
+#include "rpc/client/resolver.h"
+#include "rpc/client/retry.h"
 
 struct rpc_endpoint {
     char *address; /* without a scheme */

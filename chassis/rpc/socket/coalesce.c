@@ -1,5 +1,5 @@
 #undef _TIME_BITS /* it would rename sendmsg, and gRPC would not call ours */
-#include "rpc/coalesce.h"
+#include "rpc/socket/coalesce.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -8,7 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "rpc/window.h"
+#include "rpc/socket/window.h"
 
 enum {
     SOCKETS_MAX = 64,

@@ -7,7 +7,7 @@
 #include "os/os.h"
 #include "rpc/access.h"
 #include "rpc/call_impl.h"
-#include "rpc/client_impl.h"
+#include "rpc/client/client_impl.h"
 
 enum {
     FIXED_BYTES = 512, /* headers that gRPC adds */

@@ -1,9 +1,9 @@
-#include "rpc/session.h"
+#include "rpc/client/session.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "rpc/failover.h"
+#include "rpc/client/failover.h"
 
 /* What the client's callbacks get. It lives until the last of them, which may outlast the session. */
 struct session_handle {

@@ -1,4 +1,4 @@
-#include "rpc/window.h"
+#include "rpc/socket/window.h"
 
 #include <errno.h>
 #include <netinet/in.h>

@@ -1,4 +1,4 @@
-#include "rpc/channel.h"
+#include "rpc/client/channel.h"
 
 #include <grpc/grpc_security.h>
 #include <grpc/support/time.h>
