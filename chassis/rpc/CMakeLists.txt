@@ -5,6 +5,8 @@ chassis_module(NAME rpc LAYER 3
     SOURCES access.c call.c call_info.c deliver.c deliver_loop.c health.c interceptors.c
             listen.c memory.c open_calls.c recent.c reflection.c server.c user.c
 
+            child.c
+
             backup_poller.c grpc_call.c grpc_env.c grpc_peer.c grpc_pool.c grpc_read.c grpc_server.c
             queue.c quota.c
 

@@ -42,6 +42,7 @@ void chassis_call_unref(struct chassis_call *call)
         return;
     }
     CHASSIS_ASSERT(atomic_load(&call->ended));
+    rpc_children_fini(call);
     rpc_intercept_release(call);
     if (call->ops->freed != NULL) {
         call->ops->freed(call->transport);
@@ -165,6 +166,7 @@ static void call_fail_text(struct chassis_call *call, int code, const char *text
         rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER,
                       chassis_view_str(CHASSIS_TRAILER_LEAVING));
     }
+    rpc_children_relay(call, code);
     const char *kept = chassis_arena_strdup(&call->arena, text);
     call->outcome.code = code != 0 ? code : CHASSIS_UNKNOWN;
     call->outcome.text = kept != NULL ? kept : chassis_status_text(code);

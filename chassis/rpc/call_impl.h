@@ -12,6 +12,7 @@
 
 #include "base/list.h"
 #include "metrics/trace.h"
+#include "rpc/child.h"
 #include "rpc/recent.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
@@ -116,6 +117,7 @@ struct chassis_call {
     struct chassis_status_detail *details;
     size_t n_details, details_cap;
     struct chassis_outcome outcome;
+    struct rpc_children children;
 
     struct chassis_arena arena;            /* of the call */
     struct chassis_arena message_arena;    /* of one message of a stream from the client */

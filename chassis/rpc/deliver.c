@@ -342,6 +342,7 @@ void chassis_call_cancel(struct chassis_call *call)
 {
     pthread_mutex_lock(&call->lock);
     atomic_store_explicit(&call->cancelled, true, memory_order_release);
+    rpc_children_cancel(call);
     pthread_cond_broadcast(&call->changed);
     if (rpc_on_loop(call)) {
         rpc_loop_unlock(call);

@@ -176,6 +176,11 @@ void chassis_call_finish(struct chassis_call *call);
 void chassis_call_fail(struct chassis_call *call, int code, const char *format, ...)
     CHASSIS_PRINTF(3, 4);
 void chassis_call_fail_error(struct chassis_call *call, const struct chassis_error *err);
+/* The same for the failure of another service or a database. It passes on the details of the call
+ * that failed last, if that had the status of `err`. The failure counts as relayed: callers neither
+ * retry it nor avoid this instance. The two functions above do that only if a call or query made for
+ * `call` has failed with their status. */
+void chassis_call_fail_from(struct chassis_call *call, const struct chassis_error *err);
 
 /* Streams: no further message is handled between hold and resume. Call hold inside a handler.
  * On the loop the present message also stays valid, and the chassis does not end the stream.

@@ -8,6 +8,7 @@
 #include "proto/check.h"
 #include "proto/message.h"
 #include "rpc/blocking.h"
+#include "rpc/child.h"
 #include "rpc/client/client_impl.h"
 #include "rpc/transport.h"
 
@@ -408,6 +409,7 @@ struct waiter {
     void *response;
     int code;
     struct chassis_error *err;
+    struct chassis_call *parent;
 };
 
 /* The waiting thread's arena is used here: it does nothing else meanwhile. */
@@ -416,6 +418,7 @@ static void sync_done(const struct chassis_reply *reply, void *data)
     struct waiter *w = data;
     int code = reply->code;
     if (code != 0) {
+        rpc_call_child_failed(w->parent, code, reply->details);
         chassis_error_set(w->err, code, "%s",
                           reply->text[0] != '\0' ? reply->text : chassis_status_text(code));
     } else {
@@ -454,6 +457,7 @@ int chassis_client_call_sync(struct chassis_client *client, const struct chassis
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "call of '%s' " RPC_CANNOT_BLOCK,
                                  method->path);
     }
+    w.parent = (struct chassis_call *)(uintptr_t)o.parent;
     w.ended = chassis_future_new();
     /* The raw form: the answer is decoded once, into the caller's arena. */
     o.idempotent = o.idempotent || method->idempotency != CHASSIS_IDEMPOTENCY_UNKNOWN;
