@@ -35,6 +35,7 @@ struct chassis_fetch_request {
     /* It gets a connection of its own. When a kept one breaks, libcurl sends the request again. */
     bool at_most_once;
     bool proxy_loopback; /* the environment's proxy is used for this machine, too */
+    bool no_proxy;       /* it is not used at all */
     /* `ca` is trusted beside the system's authorities. `server_name` is not used. */
     struct chassis_tls_files tls;
     void (*done)(struct chassis_fetch_request *request);

@@ -198,8 +198,8 @@ int fetch_transfer_begin(struct fetch_transfer *t, const char *user_agent)
         SET(t, LOW_SPEED_TIME, (long)(r->stalled_s != 0 ? r->stalled_s : STALLED_S));
     }
     char host[CHASSIS_FETCH_HOST_MAX];
-    if (!r->proxy_loopback && chassis_fetch_host(r->url, host, NULL, NULL) == 0 &&
-        chassis_fetch_is_loopback(host)) {
+    if (r->no_proxy || (!r->proxy_loopback && chassis_fetch_host(r->url, host, NULL, NULL) == 0 &&
+                        chassis_fetch_is_loopback(host))) {
         SET(t, PROXY, ""); /* a proxy would reach its own machine */
     }
     if (r->at_most_once) {

@@ -1,20 +1,13 @@
-/* Health probes: see probe.h. The HTTP page is fetched by a worker thread with plain sockets: one
- * GET (RFC 9112) whose status line is all that matters. */
-#include <errno.h>
-#include <fcntl.h>
-#include <netdb.h>
-#include <poll.h>
+/* Health probes: see probe.h. A worker thread fetches the HTTP page. */
 #include <stdlib.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <chassis/client.h>
 
 #include "base/assert.h"
+#include "fetch/fetch.h"
 #include "grpc/health/v1/health.chassis.h"
 #include "os/os.h"
 #include "probe.h"
-#include "base/host_port.h"
 
 enum { PROBE_MS = 1000 };
 
@@ -24,7 +17,7 @@ struct dctl_probe {
     struct chassis_client *client; /* gRPC */
     struct chassis_pool *pool;     /* HTTP */
     struct chassis_task fetch, answer;
-    char problem[160]; /* of the fetch; empty = healthy */
+    char problem[256]; /* of the fetch; empty = healthy */
     dctl_probe_cb done;
     void *data;
 };
@@ -87,70 +80,22 @@ static void on_tcp(int status, void *data)
     p->done(status == 0 ? NULL : chassis_status_text(status), p->data);
 }
 
-/* Wait until `fd` is ready for `events`; false after the time. */
-static bool ready(int fd, short events)
-{
-    struct pollfd one = {.fd = fd, .events = events};
-    return poll(&one, 1, PROBE_MS) == 1;
-}
-
-static int connect_to(const char *address)
-{
-    struct host_port to;
-    char port[8];
-    if (!host_port_parse(address, &to)) {
-        return -1;
-    }
-    snprintf(port, sizeof port, "%u", to.port);
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
-    if (getaddrinfo(to.host, port, &hints, &list) != 0) {
-        return -1;
-    }
-    int fd = -1;
-    for (const struct addrinfo *a = list; a != NULL && fd < 0; a = a->ai_next) {
-        int problem = 0;
-        socklen_t len = sizeof problem;
-        fd = socket(a->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-        if (fd >= 0 && connect(fd, a->ai_addr, a->ai_addrlen) != 0 &&
-            (errno != EINPROGRESS || !ready(fd, POLLOUT) ||
-             getsockopt(fd, SOL_SOCKET, SO_ERROR, &problem, &len) != 0 || problem != 0)) {
-            close(fd);
-            fd = -1;
-        }
-    }
-    freeaddrinfo(list);
-    return fd;
-}
-
 static void fetch(struct chassis_task *task)
 {
     struct dctl_probe *p = chassis_container_of(task, struct dctl_probe, fetch);
-    char text[512];
-    int status = 0;
-    int fd = connect_to(p->service->health_address);
-    if (fd < 0) {
-        snprintf(p->problem, sizeof p->problem, "no connection to %s", p->service->health_address);
-    } else {
-        int n =
-            snprintf(text, sizeof text, "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n",
-                     p->service->health_path, p->service->health_address);
-        ssize_t got = -1;
-        if (n < (int)sizeof text && send(fd, text, (size_t)n, MSG_NOSIGNAL) == n &&
-            ready(fd, POLLIN)) {
-            got = recv(fd, text, sizeof text - 1, 0);
-        }
-        text[got > 0 ? got : 0] = '\0';
-        bool answered = sscanf(text, "HTTP/1.%*1d %3d", &status) == 1;
-        close(fd);
-        p->problem[0] = '\0';
-        if (!answered) {
-            snprintf(p->problem, sizeof p->problem, "no HTTP answer from %s",
-                     p->service->health_address);
-        } else if (status != 200) {
-            snprintf(p->problem, sizeof p->problem, "%s answers %d", p->service->health_path,
-                     status);
-        }
+    struct chassis_buf url = {0};
+    chassis_buf_printf(&url, "http://%s%s", p->service->health_address, p->service->health_path);
+    struct chassis_fetch_request request = {
+        .url = (const char *)url.data, .timeout_ms = PROBE_MS, .no_proxy = true};
+    p->problem[0] = '\0';
+    if (chassis_fetch_run(&request, NULL) != 0) {
+        snprintf(p->problem, sizeof p->problem, "no HTTP answer from %s: %s",
+                 p->service->health_address, chassis_error_text(&request.error));
+    } else if (request.status != 200) {
+        snprintf(p->problem, sizeof p->problem, "%s answers %u", p->service->health_path,
+                 request.status);
     }
+    chassis_buf_fini(&url);
     chassis_post(chassis_loop_executor(p->loop), &p->answer);
 }
 
