@@ -44,6 +44,9 @@ struct chassis_auth_claims {
 int chassis_auth_token_sign(const struct chassis_auth_key *key,
                             const struct chassis_auth_claims *claims,
                             char ret_token[CHASSIS_AUTH_TOKEN_MAX], struct chassis_error *err);
+/* The token in the value of an `authorization` header (RFC 6750). NULL if the header is NULL or has
+ * another scheme. */
+const char *chassis_auth_bearer(const char *header);
 /* Parses a token without verifying it, to find key_id and process. */
 int chassis_auth_token_peek(const char *token, struct chassis_auth_claims *ret_claims,
                             struct chassis_error *err);

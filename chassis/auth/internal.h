@@ -45,18 +45,4 @@ bool chassis_auth_verify(const uint8_t public_key[CHASSIS_AUTH_PUBLIC_KEY_LEN],
 /* From 32 raw bytes, for test vectors. */
 struct chassis_auth_key *chassis_auth_key_from_seed(const uint8_t seed[32]);
 
-/* Reads one flat JSON object of strings, integers and booleans. Nesting, floating point, duplicate
- * members and trailing input are refused. The caller looks members up by name. */
-struct auth_member {
-    char name[32];
-    bool is_text;
-    char text[256];
-    int64_t number; /* of a number; 0 or 1 of a boolean */
-};
-enum { CHASSIS_AUTH_MEMBERS_MAX = 16 };
-int chassis_auth_json_read(struct chassis_view json,
-                           struct auth_member ret_members[CHASSIS_AUTH_MEMBERS_MAX]);
-/* Appends a quoted JSON string. CHASSIS_INVALID_ARGUMENT if `text` is not UTF-8. */
-int chassis_auth_json_text(const char *text, struct chassis_buf *out);
-
 #endif

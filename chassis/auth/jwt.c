@@ -170,29 +170,28 @@ int chassis_jwt_parse(struct chassis_view token, struct chassis_arena *arena,
     const uint8_t *first = token.len != 0 ? memchr(token.data, '.', token.len) : NULL;
     const uint8_t *last = first != NULL ? memrchr(token.data, '.', token.len) : NULL;
     struct chassis_view header_json, claims_json;
-    struct chassis_jwt_object header;
     struct chassis_jwt jwt;
     if (first == last || !decode(token.data, first, arena, &header_json) ||
         !decode(first + 1, last, arena, &claims_json) ||
         !decode(last + 1, token.data + token.len, arena, &jwt.signature)) {
         return REFUSE(err, "it is no JWT of three parts in base64url");
     }
-    if (!jose_object_parse(header_json, arena, &header) ||
+    if (!jose_object_parse(header_json, arena, &jwt.header) ||
         !jose_object_parse(claims_json, arena, &jwt.claims)) {
         return REFUSE(err, "header and claims must be JSON objects of at most %d different names",
                       CHASSIS_JWT_CLAIMS_MAX);
     }
     jwt.signed_text = chassis_view(token.data, (size_t)(last - token.data));
-    jwt.key_id = jose_text(&header, "kid");
-    jwt.type = jose_text(&header, "typ");
-    jwt.algorithm = jose_text(&header, "alg");
+    jwt.key_id = jose_text(&jwt.header, "kid");
+    jwt.type = jose_text(&jwt.header, "typ");
+    jwt.algorithm = jose_text(&jwt.header, "alg");
     if (jose_is(jwt.algorithm, "Ed25519")) { /* the newer name, of RFC 9864 */
         jwt.algorithm = chassis_view_str("EdDSA");
     }
     if (!jose_algorithm_known(jwt.algorithm)) {
         return REFUSE(err, "its algorithm is not RS, PS or ES with 256, 384 or 512, or EdDSA");
     }
-    if (jose_member(&header, "crit").len != 0) {
+    if (jose_member(&jwt.header, "crit").len != 0) {
         return REFUSE(err, "the header 'crit' is not supported");
     }
     *ret_jwt = jwt;

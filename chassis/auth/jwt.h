@@ -70,7 +70,7 @@ struct chassis_jwt_object {
 struct chassis_jwt {
     struct chassis_view algorithm, key_id, type; /* id and type may be empty */
     struct chassis_view signed_text, signature;
-    struct chassis_jwt_object claims;
+    struct chassis_jwt_object header, claims;
 };
 struct chassis_jwt_rules {
     const char *issuer, *audience; /* NULL: any */

@@ -1,12 +1,15 @@
 /* Tokens: JWT (RFC 7519) with alg EdDSA (RFC 8037) and no other. */
 #include <stdio.h>
+#include <strings.h>
 
 #include "auth/internal.h"
+#include "auth/jose.h"
 #include "base/base64.h"
+#include "base/json_text.h"
+#include "base/utf8.h"
 
 enum { SKEW_S = 60 };
 
-/* A parsed header.payload.signature. The parts are decoded and their syntax is validated. */
 struct parts {
     struct chassis_view signed_text; /* "header.payload", verbatim */
     uint8_t signature[CHASSIS_AUTH_SIGNATURE_LEN];
@@ -18,90 +21,58 @@ static int bad(struct chassis_error *err, const char *what)
     return chassis_error_set(err, CHASSIS_UNAUTHENTICATED, "token refused: %s", what);
 }
 
-static const struct auth_member *member_find(const struct auth_member *members, const char *name)
-{
-    for (size_t i = 0; i < CHASSIS_AUTH_MEMBERS_MAX; i++) {
-        if (strcmp(members[i].name, name) == 0) {
-            return &members[i];
-        }
-    }
-    return NULL;
-}
-
 /* Copies a string member. False if it is missing, empty or too long. */
-static bool text_of(const struct auth_member *members, const char *name, char *out, size_t size)
+static bool text_of(const struct chassis_jwt_object *object, const char *name, char *out,
+                    size_t size)
 {
-    const struct auth_member *m = member_find(members, name);
-    return m != NULL && m->is_text && m->text[0] != '\0' &&
-           snprintf(out, size, "%s", m->text) < (int)size;
-}
-
-static bool number_of(const struct auth_member *members, const char *name, int64_t *ret_number)
-{
-    const struct auth_member *m = member_find(members, name);
-    if (m == NULL || m->is_text || m->number < 0) {
+    struct chassis_view text = jose_text(object, name);
+    if (text.len == 0 || text.len >= size || memchr(text.data, '\0', text.len) != NULL) {
         return false;
     }
-    *ret_number = m->number;
+    memcpy(out, text.data, text.len);
+    out[text.len] = '\0';
     return true;
 }
 
-static int decode_json(struct chassis_view text, struct auth_member *ret_members)
+/* Digits only: no sign, fraction or exponent. */
+static bool number_of(const struct chassis_jwt_object *object, const char *name,
+                      int64_t *ret_number)
 {
-    struct chassis_buf json = {0};
-    int rc = base64_decode(text, BASE64_STRICT_URL, &json)
-                 ? chassis_auth_json_read(chassis_buf_view(&json), ret_members)
-                 : CHASSIS_MALFORMED;
-    chassis_buf_fini(&json);
-    return rc;
+    struct lexer l = jose_lexer(jose_member(object, name), object->arena);
+    struct chassis_view text;
+    bool good = lex_number(&l, &text) == 0;
+    for (size_t i = 0; good && i < text.len; i++) {
+        good = text.data[i] >= '0' && text.data[i] <= '9';
+    }
+    return good && text_parse_i64(text, 0, INT64_MAX, ret_number);
 }
 
-/* Accepts only the three members we write. "crit", "jwk" and "x5u" are not supported. */
-static int read_header(struct chassis_view text, struct chassis_auth_claims *claims,
-                       struct chassis_error *err)
+/* The header may have only the three members that we write. */
+static int read_parts(const struct chassis_jwt *jwt, struct parts *parts, struct chassis_error *err)
 {
-    struct auth_member members[CHASSIS_AUTH_MEMBERS_MAX];
-    if (decode_json(text, members) != 0) {
-        return bad(err, "malformed header");
-    }
-    char alg[8], typ[8];
-    if (!text_of(members, "alg", alg, sizeof alg) || strcmp(alg, "EdDSA") != 0) {
+    struct chassis_auth_claims *claims = &parts->claims;
+    int64_t incarnation;
+    if (!jose_is(jose_text(&jwt->header, "alg"), "EdDSA")) {
         return bad(err, "algorithm is not EdDSA");
     }
-    if (!text_of(members, "typ", typ, sizeof typ) || strcmp(typ, "JWT") != 0 ||
-        !text_of(members, "kid", claims->key_id, sizeof claims->key_id) ||
-        members[3].name[0] != '\0') {
+    if (jwt->header.n != 3 || !jose_is(jwt->type, "JWT") ||
+        !text_of(&jwt->header, "kid", claims->key_id, sizeof claims->key_id)) {
         return bad(err, "unexpected header");
     }
-    return 0;
-}
-
-static int read_claims(struct chassis_view text, struct chassis_auth_claims *claims,
-                       struct chassis_error *err)
-{
-    struct auth_member members[CHASSIS_AUTH_MEMBERS_MAX];
-    int64_t incarnation;
-    if (decode_json(text, members) != 0 ||
-        !text_of(members, "sub", claims->process, sizeof claims->process) ||
-        !text_of(members, "name", claims->name, sizeof claims->name) ||
-        !number_of(members, "inc", &incarnation) || !number_of(members, "iat", &claims->issued_s) ||
-        !number_of(members, "exp", &claims->expires_s)) {
+    if (!text_of(&jwt->claims, "sub", claims->process, sizeof claims->process) ||
+        !text_of(&jwt->claims, "name", claims->name, sizeof claims->name) ||
+        !number_of(&jwt->claims, "inc", &incarnation) ||
+        !number_of(&jwt->claims, "iat", &claims->issued_s) ||
+        !number_of(&jwt->claims, "exp", &claims->expires_s)) {
         return bad(err, "malformed claims");
     }
-    claims->incarnation = (uint64_t)incarnation;
-    return 0;
-}
-
-static int read_signature(struct chassis_view text, uint8_t *signature, struct chassis_error *err)
-{
-    struct chassis_buf bytes = {0};
-    bool good =
-        base64_decode(text, BASE64_STRICT_URL, &bytes) && bytes.len == CHASSIS_AUTH_SIGNATURE_LEN;
-    if (good) {
-        memcpy(signature, bytes.data, CHASSIS_AUTH_SIGNATURE_LEN);
+    if (jwt->signature.len != CHASSIS_AUTH_SIGNATURE_LEN) {
+        return bad(err, "malformed signature");
     }
-    chassis_buf_fini(&bytes);
-    return good ? 0 : bad(err, "malformed signature");
+    claims->incarnation = (uint64_t)incarnation;
+    memcpy(parts->signature, jwt->signature.data, CHASSIS_AUTH_SIGNATURE_LEN);
+    parts->signed_text = jwt->signed_text;
+    return 0;
 }
 
 static int take_apart(const char *token, struct parts *parts, struct chassis_error *err)
@@ -111,20 +82,13 @@ static int take_apart(const char *token, struct parts *parts, struct chassis_err
     if (len == CHASSIS_AUTH_TOKEN_MAX) {
         return bad(err, "longer than 1023 bytes");
     }
-    const char *first = strchr(token, '.');
-    const char *second = first != NULL ? strchr(first + 1, '.') : NULL;
-    if (second == NULL || strchr(second + 1, '.') != NULL) {
-        return bad(err, "not three parts");
-    }
-    parts->signed_text = chassis_view(token, (size_t)(second - token));
-    int rc = read_header(chassis_view(token, (size_t)(first - token)), &parts->claims, err);
-    if (rc == 0) {
-        rc =
-            read_claims(chassis_view(first + 1, (size_t)(second - first - 1)), &parts->claims, err);
-    }
-    if (rc == 0) {
-        rc = read_signature(chassis_view_str(second + 1), parts->signature, err);
-    }
+    _Alignas(max_align_t) uint8_t memory[2 * CHASSIS_AUTH_TOKEN_MAX];
+    struct chassis_arena arena;
+    struct chassis_jwt jwt;
+    chassis_arena_init(&arena, memory, sizeof memory, 0);
+    int rc = chassis_jwt_parse(chassis_view(token, len), &arena, &jwt, err);
+    rc = rc == 0 ? read_parts(&jwt, parts, err) : rc;
+    chassis_arena_fini(&arena);
     return rc;
 }
 
@@ -161,15 +125,24 @@ int chassis_auth_token_verify(const char *token,
     return 0;
 }
 
+static int write_text(const char *text, struct chassis_buf *out)
+{
+    if (!chassis_utf8_valid(chassis_view_str(text))) {
+        return CHASSIS_INVALID_ARGUMENT;
+    }
+    text_print_string(chassis_view_str(text), out);
+    return 0;
+}
+
 static int write_json(const struct chassis_auth_claims *claims, struct chassis_buf *header,
                       struct chassis_buf *payload)
 {
     chassis_buf_append_str(header, "{\"alg\":\"EdDSA\",\"typ\":\"JWT\",\"kid\":");
     chassis_buf_append_str(payload, "{\"sub\":");
-    int rc = chassis_auth_json_text(claims->key_id, header);
-    rc = rc == 0 ? chassis_auth_json_text(claims->process, payload) : rc;
+    int rc = write_text(claims->key_id, header);
+    rc = rc == 0 ? write_text(claims->process, payload) : rc;
     chassis_buf_append_str(payload, ",\"name\":");
-    rc = rc == 0 ? chassis_auth_json_text(claims->name, payload) : rc;
+    rc = rc == 0 ? write_text(claims->name, payload) : rc;
     chassis_buf_append_str(header, "}");
     chassis_buf_printf(payload, ",\"inc\":%llu,\"iat\":%lld,\"exp\":%lld}",
                        (unsigned long long)claims->incarnation, (long long)claims->issued_s,
@@ -209,4 +182,13 @@ int chassis_auth_token_sign(const struct chassis_auth_key *key,
     chassis_buf_fini(&payload);
     chassis_buf_fini(&token);
     return rc;
+}
+
+const char *chassis_auth_bearer(const char *header)
+{
+    const size_t len = strlen("bearer ");
+    if (header == NULL || strncasecmp(header, "bearer ", len) != 0) {
+        return NULL;
+    }
+    return header + len + strspn(header + len, " ");
 }

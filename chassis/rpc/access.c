@@ -310,10 +310,9 @@ static const char *keep(struct chassis_call *call, const char *text)
 static void resolve_token(struct rpc_access *a, struct chassis_call *call,
                           struct chassis_error *err)
 {
-    const char *header = chassis_call_metadata(call, "authorization");
+    const char *bearer = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
     struct chassis_auth_claims claims = {0};
-    if (header == NULL || strncasecmp(header, "bearer ", 7) != 0 ||
-        token_check(a, header + 7, &claims, err) != 0) {
+    if (bearer == NULL || token_check(a, bearer, &claims, err) != 0) {
         return;
     }
     raise(&call->peer, CHASSIS_ACCESS_SERVICE);

@@ -1,5 +1,4 @@
 /* The access token of a call: its scopes and claims. */
-#include <strings.h>
 #include <time.h>
 
 #include "auth/jose.h"
@@ -16,8 +15,8 @@ static int verify(struct chassis_call *call, struct chassis_error *err)
                    : chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
                                        "token refused: it has expired");
     }
-    const char *header = chassis_call_metadata(call, "authorization");
-    if (header == NULL || strncasecmp(header, "bearer ", 7) != 0) {
+    const char *bearer = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
+    if (bearer == NULL) {
         return chassis_error_set(
             err, CHASSIS_UNAUTHENTICATED,
             "this call needs an access token: send 'authorization: Bearer TOKEN'");
@@ -31,7 +30,7 @@ static int verify(struct chassis_call *call, struct chassis_error *err)
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
                                  "the call's memory limit is reached");
     }
-    struct chassis_view text = chassis_view_str(header + 7 + strspn(header + 7, " "));
+    struct chassis_view text = chassis_view_str(bearer);
     int rc = o->verify_user(o->verify_token_data, text, &call->arena, token, err);
     call->user = rc == 0 ? token : NULL;
     return rc;

@@ -1,7 +1,5 @@
 #include "rpc.h"
 
-#include <strings.h>
-
 #include "base/prng.h"
 #include "convert.h"
 
@@ -70,7 +68,7 @@ static void reply_finalized(struct chassis_call *call, const void *result)
 static int finalize(struct chassis_call *call, struct chassis_error *err)
 {
     const SD(FinalizeRequest) *req = chassis_call_request(call);
-    const char *token = chassis_call_metadata(call, "authorization") + strlen("bearer ");
+    const char *token = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
     struct chassis_auth_claims claims;
     int r = bp_sd_authenticate(bp_sd_of(call), token, chassis_view_str(req->pid), &claims, err);
     if (r == 0) {
@@ -102,9 +100,9 @@ static void rpc_finalize(struct chassis_call *call, const SD(FinalizeRequest) * 
 {
     struct chassis_error err = {0};
     struct chassis_view pid = chassis_view_str(req->pid);
-    const char *header = chassis_call_metadata(call, "authorization");
+    const char *bearer = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
     int r = bp_sd_check_pid(pid, &err);
-    if (r == 0 && (header == NULL || strncasecmp(header, "bearer ", 7) != 0)) {
+    if (r == 0 && bearer == NULL) {
         r = chassis_error_set(&err, CHASSIS_UNAUTHENTICATED,
                               "only process '%s' itself may end: send its token, as Initialize "
                               "or Synchronize gave it, as 'authorization: Bearer …'",

@@ -1,7 +1,6 @@
 /* DeviceService and DeviceAdminService. */
+#include "auth/auth.h"
 #include "catalyst/rpc/devices.h"
-
-#include <strings.h>
 
 #include "catalyst/rpc/reply.h"
 #include "draft/device/v1/admin.chassis.h"
@@ -68,9 +67,9 @@ static bool authenticate(struct chassis_call *call, struct cat_identity *ret_ide
     if (p->tls) {
         return cat_identity_parse(chassis_view_str(chassis_call_peer(call)->name), ret_identity);
     }
-    const char *header = chassis_call_metadata(call, "authorization");
-    return header != NULL && strncasecmp(header, "Bearer ", 7) == 0 &&
-           cat_identity_of_token(chassis_buf_view(&p->secret), header + 7, ret_identity);
+    const char *bearer = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
+    return bearer != NULL &&
+           cat_identity_of_token(chassis_buf_view(&p->secret), bearer, ret_identity);
 }
 
 static void exchange(struct chassis_call *call, const DEV(ExchangeRequest) * req)

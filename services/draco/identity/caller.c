@@ -1,7 +1,6 @@
 /* From the credentials of a call to its caller. */
 #include <ctype.h>
 #include <pthread.h>
-#include <strings.h>
 #include <time.h>
 
 #include "draco/catalog/model.h"
@@ -220,10 +219,11 @@ static int from_credentials(struct chassis_call *call, struct draco_caller *call
     if (header == NULL) {
         return from_peer(call, caller, err);
     }
-    if (strncasecmp(header, "bearer ", 7) != 0) {
+    const char *bearer = chassis_auth_bearer(header);
+    if (bearer == NULL) {
         return REFUSE(err, "the header 'authorization' must be 'Bearer TOKEN'");
     }
-    struct chassis_view token = chassis_view_str(header + 7 + strspn(header + 7, " "));
+    struct chassis_view token = chassis_view_str(bearer);
     int r = chassis_jwt_parse(token, chassis_call_arena(call), &jwt, err);
     if (r != 0) {
         return r;

@@ -1,7 +1,6 @@
 #include "drasi/node/access.h"
 
 #include <stdio.h>
-#include <strings.h>
 
 #include "runtime/origin.h"
 #include "verifier/verifier.h"
@@ -30,9 +29,9 @@ int drs_access_start(struct drs_node *node, struct chassis *c, struct chassis_er
 static int verify_token(struct drs_node *node, struct chassis_call *call,
                         struct chassis_access_token *ret_token, struct chassis_error *err)
 {
-    const char *header = chassis_call_metadata(call, "authorization");
+    const char *bearer = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
     struct chassis_jwt jwt;
-    if (header == NULL || strncasecmp(header, "bearer ", 7) != 0) {
+    if (bearer == NULL) {
         return chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
                                  "send a bearer token, or call as an operator");
     }
@@ -41,7 +40,7 @@ static int verify_token(struct drs_node *node, struct chassis_call *call,
                                  "the token is of no registered process, and drasi.auth.keys is "
                                  "not set, nor a URL in drasi.auth.issuer");
     }
-    struct chassis_view text = chassis_view_str(header + 7 + strspn(header + 7, " "));
+    struct chassis_view text = chassis_view_str(bearer);
     int rc = chassis_jwt_parse(text, chassis_call_arena(call), &jwt, err);
     return rc == 0 ? chassis_verifier_check(node->verifier, text, &jwt, ret_token, err) : rc;
 }
