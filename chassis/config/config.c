@@ -250,11 +250,11 @@ int chassis_config_load(const struct chassis_config_source *source,
     if (file != NULL) {
         chassis_config_take_file(config, file, NULL);
     } else if (access("./config.yaml", F_OK) == 0) {
-        chassis_config_take_file(config, "./config.yaml", source->name);
+        chassis_config_take_file(config, "./config.yaml", source);
     }
     chassis_config_take_environment(config, environment);
     chassis_config_take_flags(config, source->argc, source->argv);
-    chassis_config_take_profile(config);
+    chassis_config_take_profile(config, source->small);
     check_required(config);
     if (config->n_problems != 0) {
         int rc = report(config, err);

@@ -80,11 +80,13 @@ bool chassis_config_is_section(const struct chassis_config *config, const char *
 void chassis_config_assign(struct chassis_config *config, struct config_entry *entry,
                            const char *text, const char *origin);
 
-/* If `program` is given, a file that belongs to another program is skipped. */
-void chassis_config_take_file(struct chassis_config *config, const char *path, const char *program);
+/* If `owner` has a name, a file that belongs to another program is refused. */
+void chassis_config_take_file(struct chassis_config *config, const char *path,
+                              const struct chassis_config_source *owner);
 void chassis_config_take_environment(struct chassis_config *config, char **environment);
 void chassis_config_take_flags(struct chassis_config *config, int argc, char **argv);
 /* Call last. It changes only keys that no source has set. */
-void chassis_config_take_profile(struct chassis_config *config);
+void chassis_config_take_profile(struct chassis_config *config,
+                                 const struct chassis_config_pair *own);
 
 #endif

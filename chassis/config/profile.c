@@ -10,11 +10,6 @@ static const struct chassis_config_pair small[] = {
     {"service.limits.connections", "64"},
     {"raft.store_size", "64MiB"},
     {"raft.checkpoint_size", "4MiB"},
-    {"blueprint.history.revisions", "1000"},
-    {"catalyst.journal.segment-bytes", "4MiB"},
-    {"catalyst.journal.cache-bytes", "64KiB"},
-    {"catalyst.publish-bytes-max", "4MiB"},
-    {"catalyst.dedupe-events-max", "65536"},
     {NULL, NULL},
 };
 /* Not for the nodes of a cluster, which exchange larger messages. */
@@ -30,7 +25,7 @@ static const struct chassis_config_pair small_member[] = {{"raft.segment_size", 
 
 static void take(struct chassis_config *config, const struct chassis_config_pair *pair)
 {
-    for (; pair->name != NULL; pair++) {
+    for (; pair != NULL && pair->name != NULL; pair++) {
         struct config_entry *entry = chassis_config_find(config, pair->name);
         if (entry != NULL && strcmp(entry->origin, "default") == 0) {
             chassis_config_assign(config, entry, pair->value, "profile small");
@@ -38,13 +33,15 @@ static void take(struct chassis_config *config, const struct chassis_config_pair
     }
 }
 
-void chassis_config_take_profile(struct chassis_config *config)
+void chassis_config_take_profile(struct chassis_config *config,
+                                 const struct chassis_config_pair *own)
 {
     const struct config_entry *profile = chassis_config_find(config, "service.profile");
     if (profile == NULL || profile->text == NULL || strcmp(profile->text, "small") != 0) {
         return;
     }
     take(config, small);
+    take(config, own);
     const struct config_entry *members = chassis_config_find(config, "raft.members");
     if (members == NULL || members->value.is.list.n <= 1) {
         take(config, small_alone);

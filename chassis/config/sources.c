@@ -163,16 +163,18 @@ static bool has_section(const struct chassis_yaml_node *root, const char *name)
 
 /* True if the file belongs to this program despite a different service.name. */
 static bool is_own(struct chassis_config *config, const struct chassis_yaml_node *root,
-                   const char *program)
+                   const struct chassis_config_source *owner)
 {
     const struct config_entry *own = chassis_config_find(config, "service.network.bind_port");
     const char *port = own != NULL && own->text != NULL ? text_of(root, own->name) : NULL;
-    return has_section(root, program) || (port != NULL && strcmp(port, own->text) == 0) ||
-           (strcmp(program, "blueprint") == 0 && has_section(root, "raft"));
+    return has_section(root, owner->name) || (port != NULL && strcmp(port, own->text) == 0) ||
+           (owner->section != NULL && has_section(root, owner->section));
 }
 
-void chassis_config_take_file(struct chassis_config *config, const char *path, const char *program)
+void chassis_config_take_file(struct chassis_config *config, const char *path,
+                              const struct chassis_config_source *owner)
 {
+    const char *program = owner != NULL ? owner->name : NULL;
     struct chassis_error err = {0};
     struct chassis_yaml *yaml = NULL;
     if (chassis_yaml_load(path, &yaml, &err) != 0) {
@@ -182,7 +184,7 @@ void chassis_config_take_file(struct chassis_config *config, const char *path, c
     const struct chassis_yaml_node *root = chassis_yaml_root(yaml);
     const char *service = program != NULL ? text_of(root, "service.name") : NULL;
     config->file.path = chassis_arena_strdup(&config->arena, path);
-    if (service != NULL && strcasestr(service, program) == NULL && !is_own(config, root, program)) {
+    if (service != NULL && strcasestr(service, program) == NULL && !is_own(config, root, owner)) {
         chassis_config_problem(config,
                                "%s: made for '%.128s', not for %s: --config %s takes it, "
                                "--config /dev/null starts without it",

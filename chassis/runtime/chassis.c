@@ -155,6 +155,16 @@ void chassis_runtime_with_platform_service(struct chassis *c, const char *port)
     chassis_runtime_with_default(c, "service.network.bind_port", port);
 }
 
+void chassis_runtime_with_own_section(struct chassis *c, const char *section)
+{
+    c->own_section = section;
+}
+
+void chassis_runtime_with_small_defaults(struct chassis *c, const struct chassis_config_pair *pairs)
+{
+    c->small_defaults = pairs;
+}
+
 void chassis_runtime_with_type(struct chassis *c, const ProtobufCMessageDescriptor *type)
 {
     ROOM(c->n_more_types, RUNTIME_TYPES_MAX);

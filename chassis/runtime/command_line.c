@@ -192,7 +192,9 @@ static bool load(struct chassis *c, int argc, char **argv)
                                            .structs = c->structs,
                                            .argc = argc,
                                            .argv = argv,
-                                           .name = c->platform ? c->name : NULL};
+                                           .name = c->platform ? c->name : NULL,
+                                           .section = c->own_section,
+                                           .small = c->small_defaults};
     int rc = chassis_config_load(&source, &c->config, &problems, &err);
     if (rc == 0) {
         c->settings.name = c->settings.name != NULL ? c->settings.name : c->name;

@@ -77,6 +77,8 @@ struct runtime_cluster; /* cluster.c: the consensus node with its threads and tr
 struct chassis {
     const char *name;
     bool platform; /* one of Draft's own services */
+    const char *own_section;
+    const struct chassis_config_pair *small_defaults;
     int argc;
     char **argv;
     struct chassis_logger *log;

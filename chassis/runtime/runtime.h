@@ -19,6 +19,11 @@ struct chassis_loop;
 /* One of Draft's own services, with its default gRPC port. People start these in the folder of a
  * service of their own. So it refuses that service's config.yaml, and marks its data directory. */
 void chassis_runtime_with_platform_service(struct chassis *c, const char *port);
+/* A config.yaml with this section is the service's own, whatever its service.name. */
+void chassis_runtime_with_own_section(struct chassis *c, const char *section);
+/* Defaults of the service's own keys under `service.profile: small`, up to a NULL name. Borrowed. */
+void chassis_runtime_with_small_defaults(struct chassis *c,
+                                         const struct chassis_config_pair *pairs);
 /* Registers a message type for use inside an Any in JSON. */
 void chassis_runtime_with_type(struct chassis *c, const ProtobufCMessageDescriptor *type);
 /* HTTP on bind_port + `offset` instead of + 1, unless configured. */

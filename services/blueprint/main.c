@@ -40,9 +40,16 @@ static void stop(struct chassis *c, void *data)
     bp_blueprint_stop(&blueprint);
 }
 
+static const struct chassis_config_pair small_defaults[] = {
+    {"blueprint.history.revisions", "1000"},
+    {NULL, NULL},
+};
+
 static void setup(struct chassis *c, struct replica *replica)
 {
     chassis_runtime_with_platform_service(c, "2221");
+    chassis_runtime_with_own_section(c, "raft");
+    chassis_runtime_with_small_defaults(c, small_defaults);
     chassis_runtime_with_http_offset(c, 100);
     chassis_with_config(c, bp_kv_config, &kv);
     chassis_with_config(c, bp_sd_config, &sd);

@@ -223,10 +223,19 @@ static void stop_threads(void)
     }
 }
 
+static const struct chassis_config_pair small_defaults[] = {
+    {"catalyst.journal.segment-bytes", "4MiB"},
+    {"catalyst.journal.cache-bytes", "64KiB"},
+    {"catalyst.publish-bytes-max", "4MiB"},
+    {"catalyst.dedupe-events-max", "65536"},
+    {NULL, NULL},
+};
+
 int main(int argc, char **argv)
 {
     struct chassis *c = chassis_new("catalyst", argc, argv);
     chassis_runtime_with_platform_service(c, "2220");
+    chassis_runtime_with_small_defaults(c, small_defaults);
     chassis_runtime_with_http_offset(c, 100);
     chassis_runtime_with_header_bytes(c, HEADER_BYTES_MAX);
     chassis_with_config(c, cat_broker_keys, &config.broker);

@@ -16,8 +16,10 @@ def the_profile_changes_only_defaults(running):
     out = run([f"{processes.BIN}/catalyst", "--service.workers=2", *SMALL, "--print-config"]).out
     check("service.workers: 2  # --service.workers" in out, "a key that is set stays")
     out += run([f"{processes.BIN}/blueprint", *SMALL, "--print-config"]).out
-    with open(f"{processes.SOURCE}/chassis/config/profile.c", encoding="utf-8") as f:
-        rows = [line.split('"')[1:4:2] for line in f if line.startswith('    {"')]
+    rows = []
+    for source in ("chassis/config/profile.c", "services/blueprint/main.c", "services/catalyst/main.c"):
+        with open(f"{processes.SOURCE}/{source}", encoding="utf-8") as f:
+            rows += [line.split('"')[1:4:2] for line in f if line.startswith('    {"')]
     missing = [key for key, value in rows if f"{key}: {value}  # profile small" not in out]
     check(rows and not missing, f"every key of the profile exists and is applied; missing: {missing}")
 

@@ -70,9 +70,12 @@ struct chassis_config_source {
     int argc;
     char **argv;
     /* The service's name. An implicit ./config.yaml is refused unless its service.name contains
-     * this name, it has a section of this name (Blueprint: or `raft`), or it has the default
+     * this name, it has a section of this name or of the name `section`, or it has the default
      * bind_port. NULL = accept every file. */
     const char *name;
+    const char *section; /* may be NULL */
+    /* The service's own defaults under `service.profile: small`, up to a NULL name. May be NULL. */
+    const struct chassis_config_pair *small;
 };
 /* CHASSIS_CONFIG with every problem, one per line, in `ret_problems` (may be NULL). */
 int chassis_config_load(const struct chassis_config_source *source,
