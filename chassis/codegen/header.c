@@ -195,6 +195,29 @@ static void message(struct codegen *g, const char *full_name, struct chassis_buf
                        "    return rc;\n"
                        "}\n",
                        lower, type, lower, type);
+    chassis_buf_printf(
+        out,
+        "static inline int %s__to_json(\n"
+        "    const %s *message, struct chassis_buf *out, struct chassis_error *err)\n"
+        "{\n"
+        "    return chassis_to_json(message, out, err);\n"
+        "}\n",
+        lower, type);
+    chassis_buf_printf(
+        out,
+        "static inline int %s__from_json(\n"
+        "    struct chassis_view json, struct chassis_arena *arena,\n"
+        "    %s **ret_message, struct chassis_error *err)\n"
+        "{\n"
+        "    void *message = NULL;\n"
+        "    int rc = chassis_from_json(&%s__descriptor, json,\n"
+        "                               CHASSIS_JSON_REFUSE_UNKNOWN, arena, &message, err);\n"
+        "    if (rc == 0) {\n"
+        "        *ret_message = (%s *)message;\n"
+        "    }\n"
+        "    return rc;\n"
+        "}\n",
+        lower, type, lower, type);
 }
 
 /* Skips map entries: protobuf generates those types, and they are never stored. */
@@ -240,7 +263,8 @@ void codegen_header(struct codegen *g, const struct codegen_file *file, struct c
                        "\n/* %s and its imports, serialised: for reflection and JSON. */\n"
                        "extern const struct chassis_file_descriptor %s;\n",
                        file->proto->name, file->symbol);
-    chassis_buf_append_str(out, "\n/* --- messages as bytes: <chassis/message.h> --- */\n");
+    chassis_buf_append_str(out,
+                           "\n/* --- messages as bytes and as JSON: <chassis/message.h> --- */\n");
     messages(g, file->proto->package != NULL ? file->proto->package : "", file->proto->message_type,
              file->proto->n_message_type, out);
     for (size_t i = 0; i < file->n_services; i++) {

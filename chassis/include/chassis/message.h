@@ -1,8 +1,10 @@
-/* Messages (protobuf-c structs) as bytes, for what a service stores or sends on. Generated code wraps
- * these two with the types of each message:
+/* Messages (protobuf-c structs) as bytes and as JSON, for what a service stores or sends on.
+ * Generated code wraps these functions with the types of each message:
  *
  *     examples__crud__v1__name__encode(&name, &buf);
  *     rc = examples__crud__v1__name__decode(view, arena, &name, &err);
+ *     rc = examples__crud__v1__name__to_json(&name, &buf, &err);
+ *     rc = examples__crud__v1__name__from_json(view, arena, &name, &err);
  *
  * Invariants: no input makes decode crash or allocate more than the arena's limit; strings that come
  * out are valid UTF-8 without NUL.
@@ -21,5 +23,19 @@ void chassis_encode(const void *message, struct chassis_buf *out);
  * a text that names the field. */
 int chassis_decode(const void *descriptor, struct chassis_view encoded, struct chassis_arena *arena,
                    void **ret_message, struct chassis_error *err);
+
+/* Appends protobuf's standard JSON to `out`. CHASSIS_MALFORMED for a message that has no JSON form,
+ * such as one with a string that is not UTF-8; `out` is then as it was. */
+int chassis_to_json(const void *message, struct chassis_buf *out, struct chassis_error *err);
+
+/* What to do with a field or an enum name that the contract does not have. */
+enum chassis_json_unknown {
+    CHASSIS_JSON_REFUSE_UNKNOWN, /* as …__from_json does */
+    CHASSIS_JSON_IGNORE_UNKNOWN,
+};
+/* CHASSIS_MALFORMED or CHASSIS_TOO_LARGE with a text that names the place and the field. */
+int chassis_from_json(const void *descriptor, struct chassis_view json,
+                      enum chassis_json_unknown unknown, struct chassis_arena *arena,
+                      void **ret_message, struct chassis_error *err);
 
 #endif

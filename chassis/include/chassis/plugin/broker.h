@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include <chassis/arena.h>
 #include <chassis/buf.h>
 #include <chassis/client.h>
 #include <chassis/error.h>
@@ -159,5 +160,15 @@ int chassis_subscribe(struct chassis_broker *broker, const char *type,
 void chassis_unsubscribe(struct chassis_subscription *subscription);
 /* The value of an attribute of an event, empty if it has none. */
 struct chassis_view chassis_event_attribute(const struct chassis_event *event, const char *name);
+
+/* Makes `message` (a protobuf-c struct) the data of the event, as JSON that lives in `arena`, and
+ * sets the content type. Errors as of chassis_to_json. */
+int chassis_event_set(struct chassis_event *event, const void *message, struct chassis_arena *arena,
+                      struct chassis_error *err);
+/* Reads the data into `message`, which was initialised with its …__INIT. What it then points to
+ * lives in `arena`. The content type says whether the data is JSON (also if there is none) or
+ * protobuf. Unknown fields are ignored. All errors are of CHASSIS_CLASS_CALLER. */
+int chassis_event_get(const struct chassis_event *event, void *message, struct chassis_arena *arena,
+                      struct chassis_error *err);
 
 #endif

@@ -1,0 +1,61 @@
+/* Messages as the data of events. */
+#include <chassis/plugin/broker.h>
+
+#include "base/view.h"
+#include "proto/message.h"
+
+int chassis_event_set(struct chassis_event *event, const void *message, struct chassis_arena *arena,
+                      struct chassis_error *err)
+{
+    struct chassis_buf json = {0};
+    int rc = chassis_to_json(message, &json, err);
+    char *copy = rc == 0 ? chassis_arena_strndup(arena, json.data, json.len) : NULL;
+    if (copy != NULL) {
+        event->data = chassis_view(copy, json.len);
+        event->content_type = chassis_view_str("application/json");
+    } else if (rc == 0) {
+        rc = chassis_error_set(err, CHASSIS_TOO_LARGE,
+                               "the event's %zu bytes of JSON do not fit into the arena", json.len);
+    }
+    chassis_buf_fini(&json);
+    return rc;
+}
+
+/* Whether a media type is "…/format", "…/x-format" or "…+format", with any parameters. */
+static bool has_format(struct chassis_view type, const char *format)
+{
+    size_t end = 0, len = strlen(format);
+    while (end < type.len && type.data[end] != ';' && type.data[end] != ' ') {
+        end++;
+    }
+    return end > len && strchr("/+-", type.data[end - len - 1]) != NULL &&
+           chassis_view_is_nocase(chassis_view(type.data + end - len, len), format);
+}
+
+int chassis_event_get(const struct chassis_event *event, void *message, struct chassis_arena *arena,
+                      struct chassis_error *err)
+{
+    const ProtobufCMessageDescriptor *type = ((const ProtobufCMessage *)message)->descriptor;
+    struct chassis_view content = event->content_type;
+    void *read = NULL;
+    int rc;
+    if (type == NULL) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "the message for an event's data lacks its …__INIT");
+    }
+    if (content.len == 0 || has_format(content, "json")) {
+        rc = chassis_from_json(type, event->data, CHASSIS_JSON_IGNORE_UNKNOWN, arena, &read, err);
+    } else if (has_format(content, "protobuf") || has_format(content, "proto")) {
+        rc = chassis_decode(type, event->data, arena, &read, err);
+    } else {
+        rc = chassis_error_set(err, CHASSIS_MALFORMED, "'%.*s' is neither JSON nor protobuf",
+                               CHASSIS_VIEW_ARG(content));
+    }
+    if (rc != 0) {
+        chassis_error_wrap(err, "data of event '%.*s' as %s", CHASSIS_VIEW_ARG(event->type),
+                           type->name);
+        return chassis_status_class(rc) == CHASSIS_CLASS_CALLER ? rc : CHASSIS_MALFORMED;
+    }
+    memcpy(message, read, type->sizeof_message);
+    return 0;
+}

@@ -1,0 +1,63 @@
+/* JSON of messages and the data of events, as a service's author uses them. */
+#include "proto_test.h"
+
+#include <chassis/plugin/broker.h>
+
+#include "all.chassis.h"
+
+static void a_message_goes_to_json_and_back(void **state)
+{
+    Draft__Test__V1__All all = DRAFT__TEST__V1__ALL__INIT, *back = NULL;
+    struct chassis_buf *out = test_buf();
+    struct chassis_error err = {0};
+    all.f_string = test_printf("a \"b\"");
+    all.f_int64 = 7;
+    assert_ok(draft__test__v1__all__to_json(&all, out, &err));
+    assert_contains((char *)out->data, "\"fInt64\":\"7\"");
+    assert_ok(draft__test__v1__all__from_json(V(test_printf("\xef\xbb\xbf%s\r\n", out->data)),
+                                              arena_of(0), &back, &err));
+    assert_string_equal(back->f_string, all.f_string);
+    assert_error(draft__test__v1__all__from_json(V("{\"txet\":1}"), arena_of(0), &back, &err), &err,
+                 CHASSIS_MALFORMED, "no field 'txet'");
+    all.f_string = test_printf("\xff");
+    assert_error(draft__test__v1__all__to_json(&all, out, &err), &err, CHASSIS_MALFORMED,
+                 "f_string");
+}
+
+static void an_event_carries_a_message(void **state)
+{
+    Draft__Test__V1__All all = DRAFT__TEST__V1__ALL__INIT, got = DRAFT__TEST__V1__ALL__INIT;
+    struct chassis_event event = {.type = V("order.placed")};
+    struct chassis_error err = {0};
+    all.f_int64 = 7;
+    assert_error(chassis_event_set(&event, &all, arena_of(4), &err), &err, CHASSIS_TOO_LARGE, "");
+    assert_ok(chassis_event_set(&event, &all, arena_of(0), &err));
+    assert_view_text(event.data, "{\"fInt64\":\"7\"}");
+    assert_view_text(event.content_type, "application/json");
+
+    event.data = V("{\"newer\":[1],\"fInt64\":8}");
+    event.content_type = V("application/vnd.shop+JSON; charset=utf-8");
+    assert_ok(chassis_event_get(&event, &got, arena_of(0), &err));
+    assert_int_equal(got.f_int64, 8);
+
+    struct chassis_buf *bytes = test_buf();
+    chassis_encode(&all, bytes);
+    event.data = chassis_buf_view(bytes);
+    assert_error(chassis_event_get(&event, &got, arena_of(0), &err), &err, CHASSIS_MALFORMED,
+                 "event 'order.placed'");
+    event.content_type = V("application/x-protobuf");
+    assert_ok(chassis_event_get(&event, &got, arena_of(0), &err));
+    assert_int_equal(got.f_int64, 7);
+    event.content_type = V("text/xml");
+    assert_error(chassis_event_get(&event, &got, arena_of(0), &err), &err, CHASSIS_MALFORMED,
+                 "'text/xml' is neither");
+}
+
+int public_tests(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_message_goes_to_json_and_back),
+        cmocka_unit_test(an_event_carries_a_message),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
