@@ -2,9 +2,8 @@
 #include "auth/auth.h"
 #include "base/assert.h"
 #include "replica/internal.h"
-#include "rpc/deliver.h"
 
-enum { REQUEST_ID_MAX = 64, MARGIN_MAX_MS = 250 };
+enum { REQUEST_ID_MAX = 64 };
 
 static struct replica *serving;
 
@@ -23,27 +22,10 @@ struct replica *replica_of(struct chassis_call *call)
     return serving;
 }
 
-/* Slightly shorter than the caller's deadline, so the caller gets the real error. 0 = default. */
-static uint64_t timeout_ns(struct chassis_call *call)
-{
-    const uint64_t margin_max = MARGIN_MAX_MS * CHASSIS_NS_PER_MS;
-    uint64_t left = chassis_call_time_left_ns(call);
-    if (left == UINT64_MAX) {
-        return 0;
-    }
-    uint64_t margin = left / 8 < margin_max ? left / 8 : margin_max;
-    return left - margin != 0 ? left - margin : 1;
-}
-
 /* In the call's arena, so it is gone when the call ends. */
 struct job {
     uint8_t scoped_id[CHASSIS_AUTH_MAC_LEN];
-    struct chassis_call *call;
-    union {
-        struct chassis_proposal proposal;
-        struct chassis_read barrier;
-    };
-    const struct record_layout *result;
+    struct replica_step step;
     void (*reply)(struct chassis_call *call, const void *result);
     void (*then)(struct chassis_call *call);
     replica_read_fn read;
@@ -56,53 +38,17 @@ static struct job *job_new(struct chassis_call *call)
         chassis_call_fail(call, CHASSIS_RESOURCE_EXHAUSTED, "the call's memory limit is reached");
         return NULL;
     }
-    job->call = call;
+    job->step.call = call;
     return job;
 }
 
-void replica_fail(struct chassis_call *call, struct chassis_proposal *p)
+static void written(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
-    struct chassis_buf refusal = chassis_buf_move(&p->result);
-    if (refusal.len != 0) {
-        chassis_call_fail(call, p->status, "%.*s", CHASSIS_VIEW_ARG(chassis_buf_view(&refusal)));
+    if (err != NULL) {
+        chassis_call_fail_error(step->call, err);
     } else {
-        if (p->error.code == 0) {
-            chassis_error_code(&p->error, p->status, "propose the change");
-        }
-        chassis_call_fail_error(call, &p->error);
+        chassis_container_of(step, struct job, step)->reply(step->call, result);
     }
-    chassis_buf_fini(&refusal);
-}
-
-static void written(struct chassis_proposal *p)
-{
-    struct job *job = chassis_container_of(p, struct job, proposal);
-    if (p->status != 0) {
-        replica_fail(job->call, p);
-        return;
-    }
-    struct chassis_buf encoded = chassis_buf_move(&p->result);
-    union record_any result;
-    if (job->result == NULL) {
-        job->reply(job->call, NULL);
-    } else if (record_decode_trusted(job->result, chassis_buf_view(&encoded),
-                                     chassis_call_arena(job->call), &result, &p->error) == 0) {
-        job->reply(job->call, &result);
-    } else {
-        chassis_call_fail_error(job->call, &p->error);
-    }
-    chassis_buf_fini(&encoded);
-}
-
-/* A call on the loop can be ended while it waits, so its job has a reference. */
-static void written_on_loop(struct chassis_proposal *p)
-{
-    struct chassis_call *call = chassis_container_of(p, struct job, proposal)->call;
-    if (!chassis_call_ended(call)) {
-        written(p);
-    }
-    chassis_buf_fini(&p->result);
-    chassis_call_unref(call);
 }
 
 void replica_write(struct chassis_call *call, const struct record_layout *layout,
@@ -121,74 +67,47 @@ void replica_write_scoped(struct chassis_call *call, const char *scope,
         return;
     }
     const struct replica_command *c = replica_schema_command(r->schema, layout->id);
-    CHASSIS_ASSERT(c != NULL && strcmp(c->layout->name, layout->name) == 0);
+    CHASSIS_ASSERT(c != NULL);
     struct job *job = job_new(call);
     if (job == NULL) {
         return;
     }
-    struct chassis_proposal *p = &job->proposal;
-    if (!c->idempotent) {
-        p->request_id = chassis_view_str(chassis_call_metadata(call, "draft-request-id"));
-    }
-    if (p->request_id.len > REQUEST_ID_MAX) {
+    struct chassis_view id =
+        chassis_view_str(c->idempotent ? NULL : chassis_call_metadata(call, "draft-request-id"));
+    if (id.len > REQUEST_ID_MAX) {
         chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT,
-                          "draft-request-id has %zu bytes, the limit is %d", p->request_id.len,
+                          "draft-request-id has %zu bytes, the limit is %d", id.len,
                           REQUEST_ID_MAX);
         return;
     }
-    if (scope != NULL && p->request_id.len != 0) {
-        chassis_auth_mac(chassis_view_str(scope), p->request_id, job->scoped_id);
-        p->request_id = chassis_view(job->scoped_id, sizeof job->scoped_id);
+    if (scope != NULL && id.len != 0) {
+        chassis_auth_mac(chassis_view_str(scope), id, job->scoped_id);
+        id = chassis_view(job->scoped_id, sizeof job->scoped_id);
     }
-    if (replica_encode(r->consensus, layout, command, &p->command, &p->error) != 0) {
-        chassis_buf_fini(&p->command);
-        chassis_call_fail_error(call, &p->error);
-        return;
-    }
-    job->result = c->result;
     job->reply = reply;
-    p->timeout_ns = timeout_ns(call);
-    p->early = !c->reply_on_worker;
-    p->executor = c->reply_on_worker ? chassis_workers(r->chassis) : chassis_call_executor(call);
-    p->done = written;
-    if (rpc_on_loop(call)) {
-        chassis_call_ref(call);
-        p->executor = r->loop;
-        p->done = written_on_loop;
-    }
-    chassis_consensus_propose(r->consensus, p);
+    job->step.request_id = id;
+    job->step.done = written;
+    replica_step_write(r, &job->step, layout, command);
 }
 
 static int run_read(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct job *job = data;
-    return job->read(job->call, txn, err);
+    return job->read(job->step.call, txn, err);
 }
 
-static void passed(struct chassis_read *barrier)
+static void passed(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
-    struct job *job = chassis_container_of(barrier, struct job, barrier);
-    struct replica *r = chassis_call_data(job->call);
-    struct chassis_error err = {0};
-    if (barrier->status != 0) {
-        if (barrier->error.code == 0) {
-            chassis_error_code(&barrier->error, barrier->status, "linearizable read");
-        }
-        chassis_call_fail_error(job->call, &barrier->error);
+    struct job *job = chassis_container_of(step, struct job, step);
+    struct replica *r = chassis_call_data(step->call);
+    struct chassis_error unread = {0};
+    if (err != NULL) {
+        chassis_call_fail_error(step->call, err);
     } else if (job->then != NULL) {
-        job->then(job->call);
-    } else if (replica_store_read(r->consensus, run_read, job, &err) != 0) {
-        chassis_call_fail_error(job->call, &err);
+        job->then(step->call);
+    } else if (replica_store_read(r->consensus, run_read, job, &unread) != 0) {
+        chassis_call_fail_error(step->call, &unread);
     }
-}
-
-static void passed_on_loop(struct chassis_read *barrier)
-{
-    struct chassis_call *call = chassis_container_of(barrier, struct job, barrier)->call;
-    if (!chassis_call_ended(call)) {
-        passed(barrier);
-    }
-    chassis_call_unref(call);
 }
 
 static void start(struct chassis_call *call, bool stale, void (*then)(struct chassis_call *call),
@@ -204,19 +123,12 @@ static void start(struct chassis_call *call, bool stale, void (*then)(struct cha
     }
     job->then = then;
     job->read = read;
+    job->step.done = passed;
     if (stale) {
-        passed(&job->barrier);
-        return;
+        passed(&job->step, NULL, NULL);
+    } else {
+        replica_step_barrier(r, &job->step);
     }
-    job->barrier.timeout_ns = timeout_ns(call);
-    job->barrier.executor = chassis_workers(r->chassis);
-    job->barrier.done = passed;
-    if (rpc_on_loop(call)) {
-        chassis_call_ref(call);
-        job->barrier.executor = r->loop;
-        job->barrier.done = passed_on_loop;
-    }
-    chassis_consensus_read(r->consensus, &job->barrier);
 }
 
 void replica_barrier(struct chassis_call *call, void (*then)(struct chassis_call *call))

@@ -47,7 +47,8 @@ void replica_stop(struct replica *replica);
  * CHASSIS_FAILED_PRECONDITION if it uses a newer field, CHASSIS_INVALID_ARGUMENT beyond a bound. */
 int replica_encode(struct chassis_consensus *consensus, const struct record_layout *layout,
                    const void *record, struct chassis_buf *out, struct chassis_error *err);
-/* Propose a command of the node itself. `done` runs on `executor`, also if it cannot be encoded. */
+/* Propose a command of the node itself; requests use step.h. `done` runs on `executor`, also if
+ * it cannot be encoded. */
 void replica_propose(struct chassis_consensus *consensus, struct chassis_proposal *proposal,
                      const struct record_layout *layout, const void *command,
                      struct chassis_executor *executor,

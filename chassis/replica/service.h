@@ -1,5 +1,5 @@
 /* The replicated-service kit: the main function, and calls that write, read and watch.
- * docs/guide/replicated-service.md builds a service with it.
+ * docs/guide/replicated-service.md builds a service with it. step.h is for work of several steps.
  *
  * Invariants: RPC services are registered with the struct replica as their data.
  * A function below that fails ends the call with the reason.
@@ -12,7 +12,7 @@
 
 #include <chassis/chassis.h>
 
-#include "replica/replica.h"
+#include "replica/step.h"
 
 /* Serve, or do --verify [--repair] or --restore FILE [--restore-id ID]. Returns the exit code.
  * `setup` adds the service's own parts. Its runners start before the replica and stop after it. */
@@ -34,8 +34,6 @@ void replica_barrier(struct chassis_call *call, void (*then)(struct chassis_call
 typedef int (*replica_read_fn)(struct chassis_call *call, struct chassis_txn *txn,
                                struct chassis_error *err);
 void replica_read(struct chassis_call *call, bool stale, replica_read_fn read);
-/* For streams that propose by themselves: end the call with the reason, and free the result. */
-void replica_fail(struct chassis_call *call, struct chassis_proposal *proposal);
 
 struct replica_watch_options {
     const struct replica_history *history;

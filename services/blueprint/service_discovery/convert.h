@@ -43,8 +43,7 @@ struct bp_sd_sync {
     bool same;                         /* the report equals the stored state */
     struct chassis_arena arena;
     struct bp_sd_report report;
-    struct chassis_proposal proposal;
-    struct chassis_read read;
+    struct replica_step step;
 };
 int bp_sd_sync_prepare(struct chassis_call *call, const void *message, struct chassis_error *err);
 void bp_sd_sync_message(struct chassis_call *call, const SD(ClientDetails) * req);

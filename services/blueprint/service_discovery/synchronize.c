@@ -33,15 +33,14 @@ static void answer(struct bp_sd_sync *s)
     chassis_call_resume(s->call);
 }
 
-static void recorded(struct chassis_proposal *proposal)
+static void recorded(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
-    struct bp_sd_sync *s = chassis_container_of(proposal, struct bp_sd_sync, proposal);
-    if (proposal->status != 0) {
-        replica_fail(s->call, proposal);
-        return;
+    struct bp_sd_sync *s = chassis_container_of(step, struct bp_sd_sync, step);
+    if (err != NULL) {
+        chassis_call_fail_error(s->call, err);
+    } else {
+        answer(s);
     }
-    chassis_buf_fini(&proposal->result);
-    answer(s);
 }
 
 static int compare(struct chassis_txn *txn, void *data, struct chassis_error *err)
@@ -63,12 +62,13 @@ static int compare(struct chassis_txn *txn, void *data, struct chassis_error *er
 
 static void handle(struct bp_sd_sync *s);
 
-static void refreshed(struct chassis_read *read)
+static void refreshed(struct replica_step *step, const void *result,
+                      const struct chassis_error *err)
 {
-    struct bp_sd_sync *s = chassis_container_of(read, struct bp_sd_sync, read);
-    if (read->status != 0) {
-        chassis_error_code(&read->error, read->status, "look up the process");
-        chassis_call_fail_error(s->call, &read->error);
+    struct bp_sd_sync *s = chassis_container_of(step, struct bp_sd_sync, step);
+    if (err != NULL) {
+        chassis_call_fail(s->call, err->code, "look up the process: %s",
+                          chassis_status_text(err->code));
         return;
     }
     s->refreshed = true;
@@ -85,8 +85,8 @@ static void handle(struct bp_sd_sync *s)
     r = r == 0 ? replica_store_read(o->consensus, compare, s, &err) : r;
     if (r == CHASSIS_NOT_FOUND && !s->refreshed) {
         /* Another node may have registered the process or the key a moment ago. */
-        s->read = (struct chassis_read){.executor = o->loop, .done = refreshed};
-        chassis_consensus_read(o->consensus, &s->read);
+        s->step = (struct replica_step){.done = refreshed};
+        replica_step_barrier(chassis_call_data(s->call), &s->step);
     } else if (r != 0) {
         if (r == CHASSIS_NOT_FOUND && s->claims.process[0] == '\0') {
             err.code = CHASSIS_UNAUTHENTICATED; /* no node has the key that signed it */
@@ -96,8 +96,8 @@ static void handle(struct bp_sd_sync *s)
         answer(s);
     } else {
         s->report.incarnation = s->claims.incarnation;
-        replica_propose(o->consensus, &s->proposal, &bp_sd_report_layout, &s->report, o->loop,
-                        recorded);
+        s->step = (struct replica_step){.done = recorded, .visible = true};
+        replica_step_write(chassis_call_data(s->call), &s->step, &bp_sd_report_layout, &s->report);
     }
 }
 

@@ -15,7 +15,7 @@ struct draco_taker_group {
     bool hurried;  /* one of those that wait may be */
     uint64_t work; /* at most so many jobs are there */
     struct chassis_task task;
-    struct chassis_proposal proposal;
+    struct replica_step step;
     size_t n_waiters;
     struct draco_waiter waiters[];
 };
@@ -41,20 +41,12 @@ static void release(struct draco_taker *t, const struct draco_grant *grants, siz
 }
 
 /* Grants fill the demands in order. Those left over keep their place at the front. */
-static void taken(struct chassis_proposal *p)
+static void taken(struct replica_step *step, const void *record, const struct chassis_error *err)
 {
-    struct draco_taker_group *g = chassis_container_of(p, struct draco_taker_group, proposal);
+    struct draco_taker_group *g = chassis_container_of(step, struct draco_taker_group, step);
     struct chassis_list *front = g->waiting.next;
-    struct chassis_error err = {0};
-    struct draco_taken result = {0};
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    if (p->status != 0) {
-        draco_proposal_error(p, &err);
-    } else {
-        record_decode_trusted(&draco_taken_layout, chassis_buf_view(&p->result), &arena, &result,
-                              &err);
-    }
+    const struct draco_taken result =
+        record != NULL ? *(const struct draco_taken *)record : (struct draco_taken){0};
     const struct draco_grant *grants = result.grants.items;
     for (size_t i = 0, end = 0; !chassis_list_empty(&g->proposed); i++) {
         struct draco_taker *t = taker_of(g->proposed.next);
@@ -64,15 +56,13 @@ static void taken(struct chassis_proposal *p)
         }
         if (end != first) {
             release(t, grants + first, end - first, NULL);
-        } else if (err.code != 0) {
-            release(t, NULL, 0, &err);
+        } else if (err != NULL) {
+            release(t, NULL, 0, draco_step_error(step, err));
         } else {
             chassis_list_remove(&t->link);
             chassis_list_append(front, &t->link);
         }
     }
-    chassis_arena_fini(&arena);
-    chassis_buf_fini(&p->result);
     schedule(g);
 }
 
@@ -155,8 +145,8 @@ static void propose(struct draco_taker_group *g)
         }
     }
     if (command.demands.n != 0) {
-        replica_propose(replica->consensus, &g->proposal, &draco_take_layout, &command,
-                        replica->loop, taken);
+        g->step = (struct replica_step){.done = taken, .visible = true};
+        replica_step_write(replica, &g->step, &draco_take_layout, &command);
     }
 }
 

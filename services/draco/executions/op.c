@@ -6,10 +6,9 @@
 #include "base/utf8.h"
 #include "draco/draco.h"
 #include "draco/executions/convert.h"
-#include "rpc/deliver.h"
 #include "runtime/runtime.h"
 
-enum { MARGIN_MS = 250, CONSENSUS_MS = 10000 };
+enum { CONSENSUS_MS = 10000 };
 
 static const char *base_url(struct draco *d)
 {
@@ -31,7 +30,9 @@ struct draco_op *draco_op_own(struct draco *draco, struct chassis_arena *arena, 
     struct draco_op *op = chassis_arena_zalloc(arena, sizeof *op);
     op->draco = draco;
     op->base_url = base_url(draco);
-    op->executor = draco->replica.loop;
+    op->step.executor = draco->replica.loop;
+    op->step.timeout_ms = CONSENSUS_MS;
+    op->step.arena = arena;
     op->arena = arena;
     op->done = done;
     op->data = data;
@@ -43,11 +44,9 @@ struct draco_op *draco_op_new(struct chassis_call *call, const struct draco_call
 {
     struct draco_op *op = draco_op_own(draco_of(chassis_call_data(call)),
                                        chassis_call_answer_arena(call), done, NULL);
-    op->call = call;
+    op->call = op->step.call = call;
     op->caller = caller;
-    if (!rpc_on_loop(call) && chassis_call_executor(call) != NULL) {
-        op->executor = chassis_call_executor(call);
-    }
+    op->step.executor = replica_call_executor(&op->draco->replica, call);
     return op;
 }
 
@@ -119,37 +118,34 @@ bool draco_op_target(struct draco_op *op, const char *execution_id)
     return false;
 }
 
-/* At most `ms`, and a little less than the caller waits, so that it gets an answer. */
-static uint64_t time_ns(const struct draco_op *op, uint64_t ms)
+/* False if the step has failed or the instance has stopped. The operation has ended then. */
+static bool succeeded(struct draco_op *op, const struct chassis_error *err)
 {
-    uint64_t left = op->call != NULL ? chassis_call_time_left_ns(op->call) : UINT64_MAX;
-    left -= left / 8 < MARGIN_MS * CHASSIS_NS_PER_MS ? left / 8 : MARGIN_MS * CHASSIS_NS_PER_MS;
-    return left < ms * CHASSIS_NS_PER_MS ? left + 1 : ms * CHASSIS_NS_PER_MS;
+    if (err != NULL) {
+        op->error = *draco_step_error(&op->step, err);
+        draco_op_end(op);
+        return false;
+    }
+    return draco_op_goes_on(op);
 }
 
 /* --- reading --- */
 
-static void passed(struct chassis_read *barrier)
+static void passed(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
-    struct draco_op *op = chassis_container_of(barrier, struct draco_op, barrier);
+    struct draco_op *op = chassis_container_of(step, struct draco_op, step);
     op->fresh = true;
-    if (barrier->status != 0) {
-        draco_op_fail(op, barrier->status, "%s",
-                      barrier->error.code != 0 ? barrier->error.text
-                                               : chassis_status_text(barrier->status));
-    } else if (draco_op_goes_on(op)) {
+    if (succeeded(op, err)) {
         op->next(op);
     }
 }
 
 void draco_op_barrier(struct draco_op *op, draco_step next)
 {
-    struct replica *r = &op->draco->replica;
     if (draco_op_goes_on(op)) {
         op->next = next;
-        op->barrier =
-            (struct chassis_read){time_ns(op, CONSENSUS_MS), op->executor, .done = passed};
-        chassis_consensus_read(r->consensus, &op->barrier);
+        op->step.done = passed;
+        replica_step_barrier(&op->draco->replica, &op->step);
     }
 }
 
@@ -224,18 +220,12 @@ int draco_op_load_whole(struct chassis_txn *txn, void *data, struct chassis_erro
 
 /* --- writing --- */
 
-void draco_proposal_error(const struct chassis_proposal *p, struct chassis_error *err)
+const struct chassis_error *draco_step_error(const struct replica_step *step,
+                                             const struct chassis_error *err)
 {
-    if (p->result.len != 0) {
-        chassis_error_set(err, p->status, "%.*s", CHASSIS_VIEW_ARG(chassis_buf_view(&p->result)));
-    } else if (p->status == CHASSIS_ALREADY_EXISTS) { /* consensus keeps small results only */
-        chassis_error_set(err, CHASSIS_OUTCOME_UNKNOWN,
-                          "the change was made, but its answer is lost");
-    } else if (p->error.code != 0) {
-        *err = p->error;
-    } else {
-        chassis_error_code(err, p->status, "propose the change");
-    }
+    static const struct chassis_error lost = {
+        .code = CHASSIS_OUTCOME_UNKNOWN, .text = "the change was made, but its answer is lost"};
+    return step->result_lost ? &lost : err;
 }
 
 static void read_instead(struct draco_op *op)
@@ -245,28 +235,19 @@ static void read_instead(struct draco_op *op)
     }
 }
 
-static void proposed(struct chassis_proposal *p)
+static void proposed(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
-    struct draco_op *op = chassis_container_of(p, struct draco_op, proposal);
-    int r = p->status;
-    if (op->once && r == CHASSIS_ALREADY_EXISTS) { /* a repetition, whose result was not kept */
-        chassis_buf_fini(&p->result);
+    struct draco_op *op = chassis_container_of(step, struct draco_op, step);
+    if (op->once && step->result_lost) {
         op->after_reading = op->next;
         draco_op_barrier(op, read_instead);
         return;
     }
-    if (r == 0 && p->result.len != 0) {
-        struct chassis_view result = chassis_arena_copy(op->arena, chassis_buf_view(&p->result));
-        r = record_decode_trusted(&draco_execution_layout, result, op->arena, &op->execution,
-                                  &op->error);
-    } else if (r != 0) {
-        draco_proposal_error(p, &op->error);
+    if (result != NULL) {
+        op->execution = *(const struct draco_execution *)result;
     }
-    chassis_buf_fini(&p->result);
     op->fresh = false;
-    if (r != 0) {
-        draco_op_end(op);
-    } else if (draco_op_goes_on(op)) {
+    if (succeeded(op, err)) {
         op->next(op);
     }
 }
@@ -293,26 +274,18 @@ void draco_op_propose(struct draco_op *op, const struct record_layout *layout, c
                       draco_step next)
 {
     struct replica *r = &op->draco->replica;
-    struct chassis_proposal *p = &op->proposal;
+    struct chassis_buf encoded = {0};
     if (!draco_op_goes_on(op)) {
         return;
     }
-    op->next = next;
-    *p = (struct chassis_proposal){.timeout_ns = time_ns(op, CONSENSUS_MS),
-                                   .executor = op->executor,
-                                   .early = true,
-                                   .done = proposed};
-    chassis_buf_reserve(&p->command, 256);
-    if (replica_encode(r->consensus, layout, command, &p->command, &op->error) == 0) {
-        if (op->once) {
-            chassis_auth_mac(chassis_buf_view(&p->command), request_id(op), op->request_id);
-            p->request_id = chassis_view(op->request_id, sizeof op->request_id);
-        }
-        chassis_consensus_propose(r->consensus, p);
-    } else {
-        chassis_buf_fini(&p->command);
-        draco_op_end(op);
+    if (op->once && replica_encode(r->consensus, layout, command, &encoded, NULL) == 0) {
+        chassis_auth_mac(chassis_buf_view(&encoded), request_id(op), op->request_id);
+        op->step.request_id = chassis_view(op->request_id, sizeof op->request_id);
     }
+    chassis_buf_fini(&encoded);
+    op->next = next;
+    op->step.done = proposed;
+    replica_step_write(r, &op->step, layout, command);
 }
 
 /* --- waiting --- */
@@ -325,10 +298,10 @@ static void arrived(struct chassis_task *task)
 
 void draco_op_to_loop(struct draco_op *op, draco_step next)
 {
-    op->executor = op->draco->replica.loop;
+    op->step.executor = op->draco->replica.loop;
     op->next = next;
     op->task = (struct chassis_task){.run = arrived};
-    chassis_post(op->executor, &op->task);
+    chassis_post(op->step.executor, &op->task);
 }
 
 void draco_op_stop_waiting(struct draco_op *op)
@@ -384,7 +357,7 @@ static void allow_interruption(struct draco_op *op)
     struct interruption *i = chassis_arena_alloc(chassis_call_arena(op->call), sizeof *i);
     op->interrupted = i == NULL;
     if (i != NULL) {
-        *i = (struct interruption){{.run = interrupt}, op->call, op->executor, op, false};
+        *i = (struct interruption){{.run = interrupt}, op->call, op->step.executor, op, false};
         chassis_call_on_cancel(op->call, on_interrupt, i);
         chassis_call_on_drain(op->call, on_interrupt, i);
     }
@@ -397,5 +370,6 @@ void draco_op_wait(struct draco_op *op, uint32_t wait_ms, draco_step next)
     }
     op->interrupt = next;
     op->timer.run = waited;
-    chassis_post_after(op->executor, &op->timer, op->interrupted ? 0 : time_ns(op, wait_ms));
+    uint64_t wait_ns = op->interrupted ? 0 : wait_ms * CHASSIS_NS_PER_MS;
+    chassis_post_after(op->step.executor, &op->timer, replica_call_patience_ns(op->call, wait_ns));
 }

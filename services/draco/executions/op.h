@@ -34,7 +34,6 @@ struct draco_op {
     /* The rest is private. */
     struct draco *draco;
     const struct draco_caller *caller;
-    struct chassis_executor *executor; /* of the step after a barrier or a proposal */
     draco_step done, next, interrupt, after_reading;
     const void *message;
     void *state;
@@ -54,11 +53,8 @@ struct draco_op {
     bool has_request, with_token, interrupted;
     uint8_t request_id[CHASSIS_AUTH_MAC_LEN];
     EXT(Job) *job;
-    union {
-        struct chassis_proposal proposal;
-        struct chassis_read barrier;
-        struct chassis_task task;
-    };
+    struct replica_step step; /* the operation goes on at its executor */
+    struct chassis_task task;
     struct chassis_timer timer;
     struct draco_waiter waiter;
 };
@@ -109,7 +105,8 @@ int draco_op_load_whole(struct chassis_txn *txn, void *data, struct chassis_erro
 /* Let the operation be about this execution. False if it cannot exist for the caller. */
 bool draco_op_target(struct draco_op *op, const char *execution_id);
 
-/* Why a proposal has failed. */
-void draco_proposal_error(const struct chassis_proposal *proposal, struct chassis_error *err);
+/* The error of a step as clients are to see it. NULL stays NULL. */
+const struct chassis_error *draco_step_error(const struct replica_step *step,
+                                             const struct chassis_error *err);
 
 #endif

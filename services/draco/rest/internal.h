@@ -21,7 +21,7 @@ struct rest_state {
     struct draco_catalog_path path;
     enum rest_level level;
     EXT(SearchRequest) search;
-    struct chassis_proposal proposal;
+    struct replica_step step;
     unsigned status;
     struct chassis_buf out;
     struct draco_warnings warnings; /* they go out with the answer */

@@ -151,24 +151,16 @@ static int print_path(struct chassis_txn *txn, void *state, struct chassis_error
 
 /* ---- changes ---- */
 
-static void changed(struct chassis_proposal *p)
+static void changed(struct replica_step *step, const void *path, const struct chassis_error *err)
 {
-    struct rest_state *s = chassis_container_of(p, struct rest_state, proposal);
-    struct chassis_error err = {0};
+    struct rest_state *s = chassis_container_of(step, struct rest_state, step);
     bool created = s->status == 201;
-    if (p->status != 0) {
-        draco_proposal_error(p, &err);
-    } else {
-        record_decode_trusted(&draco_catalog_path_layout,
-                              chassis_arena_copy(s->arena, chassis_buf_view(&p->result)), NULL,
-                              &s->path, &err);
-    }
-    chassis_buf_fini(&p->result);
-    if (!created && (err.code == 0 || err.code == CHASSIS_NOT_FOUND)) {
+    if (!created && (err == NULL || err->code == CHASSIS_NOT_FOUND)) {
         rest_answer(s->call, 200, &s->out);
-    } else if (err.code != 0) {
-        rest_fail(s->call, 0, &err);
+    } else if (err != NULL) {
+        rest_fail(s->call, 0, draco_step_error(step, err));
     } else {
+        s->path = *(const struct draco_catalog_path *)path;
         s->level++;
         chassis_call_set_header(s->call, "location",
                                 chassis_view_str(rest_url(s, "", &s->path, s->level)));
@@ -178,9 +170,8 @@ static void changed(struct chassis_proposal *p)
 
 static void propose(struct rest_state *s, const struct record_layout *layout, const void *command)
 {
-    struct replica *replica = chassis_call_data(s->call);
-    replica_propose(replica->consensus, &s->proposal, layout, command,
-                    chassis_workers(replica->chassis), changed);
+    s->step = (struct replica_step){.done = changed, .call = s->call, .arena = s->arena};
+    replica_step_write(chassis_call_data(s->call), &s->step, layout, command);
 }
 
 static int post_part(struct rest_state *s, struct chassis_view body, struct chassis_error *err)

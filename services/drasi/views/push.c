@@ -112,32 +112,25 @@ static void move(struct drs_push *to, struct drs_push *from)
     *from = (struct drs_push){0};
 }
 
-static void fail_if_partial(struct drs_push_stream *s)
+static void fail_if_partial(struct drs_push_stream *s, const struct drs_changed *result)
 {
-    struct chassis_error *err = &s->proposal.error;
-    struct drs_changed result;
-    struct chassis_arena arena;
-    chassis_arena_init(&arena, NULL, 0, 0);
-    if (record_decode_trusted(&drs_changed_layout, chassis_buf_view(&s->proposal.result), &arena,
-                              &result, err) != 0 ||
-        drs_push_outcome(&result, err) != 0) {
-        chassis_error_wrap(err, "of the next %zu changes", s->proposed.n);
-        chassis_call_fail_error(s->call, err);
+    struct chassis_error err;
+    if (drs_push_outcome(result, &err) != 0) {
+        chassis_error_wrap(&err, "of the next %zu changes", s->proposed.n);
+        chassis_call_fail_error(s->call, &err);
     }
-    chassis_arena_fini(&arena);
 }
 
-static void applied(struct chassis_proposal *proposal)
+static void applied(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
-    struct drs_push_stream *s = chassis_container_of(proposal, struct drs_push_stream, proposal);
+    struct drs_push_stream *s = chassis_container_of(step, struct drs_push_stream, step);
     struct chassis_call *call = s->call;
     s->busy = false;
-    if (!chassis_call_ended(call) && proposal->status != 0) {
-        replica_fail(call, proposal);
+    if (!chassis_call_ended(call) && err != NULL) {
+        chassis_call_fail_error(call, err);
     } else if (!chassis_call_ended(call)) {
-        fail_if_partial(s);
+        fail_if_partial(s, result);
     }
-    chassis_buf_fini(&proposal->result);
     if (chassis_call_ended(call)) {
         drs_push_fini(&s->proposed);
     } else {
@@ -146,24 +139,20 @@ static void applied(struct chassis_proposal *proposal)
     chassis_call_unref(call);
 }
 
+/* A push is within all bounds, so `applied` runs later. The stream has its own reference to the
+ * call, because it frees the push also when the call has ended. */
 static void propose(struct drs_push_stream *s)
 {
-    struct replica *replica = chassis_call_data(s->call);
-    struct chassis_proposal *p = &s->proposal;
     struct drs_changes command;
     struct drs_write *writes = command_of(&s->proposed, &command);
-    *p = (struct chassis_proposal){
-        .request_id = chassis_view(s->proposed.id, s->proposed.has_id ? sizeof s->proposed.id : 0),
-        .executor = replica->loop,
-        .early = true,
-        .done = applied};
-    int rc =
-        replica_encode(replica->consensus, &drs_changes_layout, &command, &p->command, &p->error);
-    CHASSIS_ASSERT(rc == 0); /* a push is within all bounds */
-    free(writes);
+    s->step = (struct replica_step){
+        .done = applied,
+        .request_id = chassis_view(s->proposed.id, s->proposed.has_id ? sizeof s->proposed.id : 0)};
     s->busy = true;
     chassis_call_ref(s->call);
-    chassis_consensus_propose(replica->consensus, p);
+    replica_step_write(chassis_call_data(s->call), &s->step, &drs_changes_layout, &command);
+    free(writes);
+    CHASSIS_ASSERT(s->busy);
 }
 
 /* False if some wait for room. */

@@ -48,7 +48,7 @@ struct drs_push_stream {
     /* Its own. */
     struct chassis_call *call;
     struct drs_push proposed, next, overflow;
-    struct chassis_proposal proposal;
+    struct replica_step step;
     bool busy, held, closing;
     struct chassis_error error;
 };

@@ -106,33 +106,37 @@ static void back_on_loop(void *data)
     drs_node_work_done(node);
 }
 
-static void passed(struct chassis_read *barrier)
+static void read_store(struct drs_request *r, bool stale)
 {
-    struct drs_request *r = chassis_container_of(barrier, struct drs_request, barrier);
     r->work = (struct chassis_work){read_on_worker, back_on_loop, .data = r};
     if (chassis_call_ended(r->call) || !r->node->running) {
         chassis_error_code(&r->error, CHASSIS_SHUTTING_DOWN, "read");
         read_done(r);
         return;
     }
-    if (barrier->status != 0) {
+    r->stale = stale;
+    if (stale) {
         chassis_call_set_header(r->call, "draft-stale", chassis_view_str("true"));
     }
     drs_node_work(r->node, &r->work);
 }
 
+static void passed(struct replica_step *step, const void *result, const struct chassis_error *err)
+{
+    read_store(chassis_container_of(step, struct drs_request, step), err != NULL);
+}
+
+/* The step does not know the call: a short deadline is no reason for a stale answer. */
 void drs_request_read(struct drs_request *r, drs_step_fn then)
 {
     ref(r);
     r->then = then;
-    r->barrier = (struct chassis_read){.timeout_ns = DRS_LEADERLESS_S * CHASSIS_NS_PER_S,
-                                       .executor = r->node->replica.loop,
-                                       .done = passed};
     if (drs_node_cut_off(r->node)) {
-        r->barrier.status = CHASSIS_NO_QUORUM;
-        passed(&r->barrier);
+        read_store(r, true);
     } else {
-        chassis_consensus_read(r->node->replica.consensus, &r->barrier);
+        r->step =
+            (struct replica_step){.done = passed, .timeout_ms = DRS_LEADERLESS_S * UINT64_C(1000)};
+        replica_step_barrier(&r->node->replica, &r->step);
     }
 }
 

@@ -41,11 +41,12 @@ struct drs_request {
     struct chassis_timer timer;
     unsigned http_status;
     struct chassis_buf answer;
+    bool stale; /* for `read`: there was no majority */
     /* Its own. */
     unsigned refs;
     bool started;
     drs_step_fn then;
-    struct chassis_read barrier;
+    struct replica_step step;
     struct chassis_work work;
     struct chassis_error error;
 };

@@ -421,8 +421,7 @@ static int read_start(struct drs_request *r, struct chassis_txn *txn, struct cha
                                  "watch query '%s' from its rows",
                                  r->name);
     }
-    return chassis_error_set(err,
-                             r->barrier.status != 0 ? CHASSIS_UNAVAILABLE : CHASSIS_OUT_OF_RANGE,
+    return chassis_error_set(err, r->stale ? CHASSIS_UNAVAILABLE : CHASSIS_OUT_OF_RANGE,
                              "query '%s' is only at sequence %" PRIu64 ": watch it from its rows",
                              r->name, progress.sequence);
 }
