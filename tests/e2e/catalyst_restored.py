@@ -197,5 +197,23 @@ def a_delayed_event_across_a_restart(running):
     check(text_of(reader.log).count("<3>") == 1, "dctl gets it, and repeats no other")
 
 
+def a_delayed_event_that_is_removed_is_a_gap(running):
+    catalyst = running.service("catalyst")
+    publish(catalyst, [1])
+    with client(catalyst.address) as c:
+        request = events_pb.SubscribeRequest(start=events_pb.Start(earliest=True)).SerializeToString()
+        call = c.channel.stream_stream(f"/{EVENTS}/Subscribe")(iter([request]), timeout=30)
+        responses = map(events_pb.SubscribeResponse.FromString, call)
+        publish_delayed(catalyst, 2, 5000)
+        publish(catalyst, [3])
+        next(r for r in responses if 3 in [d.sequence for d in r.deliveries])
+        dctl_ok(catalyst.address, "streams", "purge", "default")
+        told = next(r for r in responses if r.HasField("gap"))
+        call.cancel()
+    check((told.gap.from_sequence, told.gap.to_sequence, told.next_sequence) == (2, 3, 4),
+          "the reader is told, and its position does not go back")
+
+
 main(positions_of_every_protocol, readers_that_reconnect, a_stream_made_anew,
-     positions_before_a_delayed_event, a_delayed_event_across_a_restart)
+     positions_before_a_delayed_event, a_delayed_event_across_a_restart,
+     a_delayed_event_that_is_removed_is_a_gap)

@@ -103,6 +103,9 @@ static enum offer offer(struct cat_reader *r, struct stream *s, const struct cat
         (timed == 0 || (!event->has_notbefore && event->delay_ms <= 0))) {
         return OFFER_DONE;
     }
+    if (r->o.filter != NULL && !cat_filter_matches(r->o.filter, event, &b->scratch)) {
+        return OFFER_DONE;
+    }
     if (timed != 0) {
         if (event->has_expirytime &&
             cat_timestamp_ns(event->expirytime) <= cat_clock_wall(&b->clock)) {
@@ -113,9 +116,6 @@ static enum offer offer(struct cat_reader *r, struct stream *s, const struct cat
         if (due > broker_now(b)) {
             return put_off(r, s, stored, due, event->has_notbefore);
         }
-    }
-    if (r->o.filter != NULL && !cat_filter_matches(r->o.filter, event, &b->scratch)) {
-        return OFFER_DONE;
     }
     int refused = r->o.ops->event(r->o.data, stream_name(s), stored, event);
     if (r->closed) {
@@ -196,6 +196,7 @@ static int on_read_event(struct cat_read *read, const struct cat_log_event *stor
     if (r->reading_delayed && stored->sequence != read->from) {
         return -1; /* the due event was removed */
     }
+    r->found = true;
     enum offer result = offer(r, s, stored, NULL);
     if (result == OFFER_CLOSED) {
         return -1;
@@ -226,6 +227,17 @@ static void gap(struct cat_reader *r, const struct stream *s, uint64_t *next, ui
     }
 }
 
+/* The earliest delayed event was removed from its stream before it was due. */
+static void miss_delayed(struct cat_reader *r)
+{
+    struct delayed_event e = r->delayed.heap[0];
+    const struct stream *s = cat_model_by_number(r->broker, e.stream);
+    cat_delayed_pop(&r->delayed);
+    if (s != NULL) {
+        gap(r, s, &e.sequence, e.sequence + 1);
+    }
+}
+
 static void on_read_done(struct cat_read *read, int status, uint64_t next,
                          const struct chassis_error *err)
 {
@@ -236,7 +248,11 @@ static void on_read_done(struct cat_read *read, int status, uint64_t next,
         return;
     }
     if (r->reading_delayed && !r->refused && (status == 0 || status == CHASSIS_NOT_FOUND)) {
-        cat_delayed_pop(&r->delayed);
+        if (r->found) {
+            cat_delayed_pop(&r->delayed);
+        } else {
+            miss_delayed(r);
+        }
     }
     if (status < 0 && status != CHASSIS_NOT_FOUND) {
         end_reader(r, status, err);
@@ -259,7 +275,7 @@ static void start_read(struct cat_reader *r, struct stream *s, uint64_t from, bo
     }
     r->reading = true;
     r->reading_delayed = delayed;
-    r->refused = false;
+    r->refused = r->found = false;
     r->broker->n_reading++;
     r->read.from = from;
     r->read.events_max = delayed ? 1 : READ_EVENTS;
@@ -269,7 +285,7 @@ static void start_read(struct cat_reader *r, struct stream *s, uint64_t from, bo
     s->log->ops->read(s->log, &r->read);
 }
 
-/* Starts reading a delayed event that is due. False if there is none. */
+/* Starts reading a delayed event that is due. False if the reader may read on. */
 static bool run_delayed(struct cat_reader *r)
 {
     while (r->delayed.n != 0 && r->delayed.heap[0].due_ns <= broker_now(r->broker)) {
@@ -280,7 +296,11 @@ static bool run_delayed(struct cat_reader *r)
             start_read(r, s, e.sequence, true);
             return true;
         }
-        cat_delayed_pop(&r->delayed); /* gone meanwhile */
+        miss_delayed(r);
+        if (r->closed || r->ended) {
+            return true;
+        }
+        arm(r);
     }
     return false;
 }

@@ -18,6 +18,7 @@ struct cat_reader {
     bool all_streams, awake, resolved, closed, ended;
     bool orphaned; /* closed while its start is being resolved */
     bool reading, reading_delayed, refused, paused;
+    bool found;           /* the present read has met an event */
     struct stream *reads; /* where `read` was used last */
     struct cat_read read;
     struct delayed delayed;

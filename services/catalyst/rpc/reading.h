@@ -27,6 +27,13 @@ bool cat_reading_open(struct cat_reading *r, struct cat_reader_options options);
 /* Append to `out`: a Delivery; `next_sequence` and `epoch` of a SubscribeResponse or ReadResponse. */
 void cat_reading_put_event(struct cat_reading *r, const struct cat_log_event *stored);
 void cat_reading_put_position(struct cat_reading *r, uint64_t next);
+/* Adds a gap to the one that waits to be sent, if any (`*to` 0 = none). */
+static inline void cat_gap_merge(uint64_t *from, uint64_t *to, uint64_t new_from, uint64_t new_to)
+{
+    bool forward = *from < *to && new_from < new_to;
+    *from = *to == 0 || (forward && new_from < *from) ? new_from : *from;
+    *to = forward && new_to < *to ? *to : new_to;
+}
 /* Sends `out`. False: there is no room until on_writable. */
 static inline bool cat_reading_send(struct cat_reading *r)
 {

@@ -90,8 +90,7 @@ static void on_pause(void *data, uint64_t next)
 static void on_gap(void *data, struct chassis_view stream, uint64_t from, uint64_t to)
 {
     struct follower *f = data;
-    f->gap_from = f->gap_to != 0 ? f->gap_from : from;
-    f->gap_to = to;
+    cat_gap_merge(&f->gap_from, &f->gap_to, from, to);
     send_gap(f);
 }
 

@@ -133,10 +133,9 @@ static void on_gap(void *data, struct chassis_view stream, uint64_t from, uint64
 {
     struct subscription *s = data;
     flush(s);
-    s->gap_from = s->gap_to != 0 ? s->gap_from : from;
-    s->gap_to = to;
+    cat_gap_merge(&s->gap_from, &s->gap_to, from, to);
     if (!s->blocked) {
-        s->next = to < from ? cat_reader_next(s->r.reader) : to;
+        s->next = cat_reader_next(s->r.reader);
         flush(s);
     }
 }
