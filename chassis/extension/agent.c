@@ -7,6 +7,7 @@
 #include "base/utf8.h"
 #include "extension/internal.h"
 #include "os/os.h"
+#include "rpc/context.h"
 
 enum {
     TAKE_MAX = 8, /* so many of the largest jobs fit into an answer */
@@ -125,8 +126,33 @@ static void job_add(struct chassis_agent *a, const EXT(Job) *message)
     a->n_jobs++;
 }
 
+/* The deadline is by Draco's clock. One that seems to have passed is left to Draco. */
+static struct chassis_call *context_new(const struct chassis_job *job)
+{
+    const Google__Protobuf__Timestamp *until = job->message->expiration_date_time_utc;
+    int64_t now_s = chassis_wall_ns(chassis_clock_posix()) / (int64_t)CHASSIS_NS_PER_S;
+    bool has = until != NULL && until->seconds >= now_s;
+    return chassis_context_new(&(struct chassis_context_options){
+        .kind = "job",
+        .name = job->options->extension.name,
+        .timeout_ms = has ? (uint64_t)(until->seconds - now_s + 1) * 1000 : 0,
+        .loop = job->options->executor,
+        .data = job->options->extension.data});
+}
+
+static void job_stop(struct chassis_job *job)
+{
+    job->stopped = true;
+    if (job->context != NULL) {
+        chassis_call_cancel(job->context);
+    }
+}
+
 static void job_free(struct chassis_job *job)
 {
+    if (job->context != NULL) {
+        chassis_context_end(job->context, job->error.code); /* if the work was not begun */
+    }
     job->agent->n_jobs--;
     chassis_list_remove(&job->link);
     pthread_mutex_destroy(&job->lock);
@@ -257,12 +283,13 @@ static void beaten(const struct chassis_reply *reply, void *data)
         }
         if (is_lost(job, reply, now_ns)) {
             job->lost = true;
-            job->stopped = true;
+            job_stop(job);
             job->abandoned = true;
         }
         job->leased_ns = reply->code == 0 ? now_ns : job->leased_ns;
         if (job->state == JOB_CONFIRMING && reply->code == 0 && !job->lost) {
             job->state = JOB_RUNNING;
+            job->context = context_new(job);
             job->work = (struct chassis_work){job_work, job_ended, .data = job};
             chassis_work_post(&job->work, chassis_os_pool_executor(a->pool), a->options.executor);
         } else if (job->state == JOB_CONFIRMING && job->stopped) {
@@ -369,7 +396,7 @@ static void grace_over(struct chassis_timer *timer)
     struct chassis_agent *a = chassis_container_of(timer, struct chassis_agent, grace);
     chassis_list_foreach (it, &a->jobs) {
         struct chassis_job *job = JOB_OF(it);
-        job->stopped = true;
+        job_stop(job);
         job->abandoned = job->lost || a->grace_over;
     }
     if (!a->grace_over) {
@@ -384,7 +411,11 @@ void chassis_agent_close(struct chassis_agent *a, uint64_t grace_ms, void (*clos
     a->closed = closed;
     a->closed_data = data;
     chassis_list_foreach (it, &a->jobs) {
-        JOB_OF(it)->draining = true;
+        struct chassis_job *job = JOB_OF(it);
+        job->draining = true;
+        if (job->context != NULL) {
+            chassis_context_drain(job->context);
+        }
     }
     poll_interrupt(&a->take);
     chassis_post_after(a->options.executor, &a->grace, grace_ms * CHASSIS_NS_PER_MS);

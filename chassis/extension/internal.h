@@ -26,10 +26,11 @@ struct chassis_job {
     const struct chassis_agent_options *options;
     struct chassis_call_options call;
     EXT(Job) *message;
-    atomic_bool draining;  /* the agent was told to stop */
-    atomic_bool stopped;   /* lost, or the agent's grace time is over */
-    atomic_bool lost;      /* Draco no longer counts on this attempt */
-    atomic_bool abandoned; /* lost, or the extra time for uploads is over too */
+    struct chassis_call *context; /* chassis_current() of the work; NULL before it runs */
+    atomic_bool draining;         /* the agent was told to stop */
+    atomic_bool stopped;          /* lost, or the agent's grace time is over */
+    atomic_bool lost;             /* Draco no longer counts on this attempt */
+    atomic_bool abandoned;        /* lost, or the extra time for uploads is over too */
 
     /* The executor's. */
     struct chassis_agent *agent;

@@ -15,6 +15,7 @@
 #include "extension/object.h"
 #include "os/os.h"
 #include "os/files.h"
+#include "rpc/context.h"
 
 enum {
     WALK_FILES_MAX = 16,
@@ -251,7 +252,11 @@ static int run(struct chassis_job *job)
 {
     const struct chassis_extension *extension = &job->options->extension;
     job->outcome = WORK_BEGUN;
+    struct chassis_call *before = chassis_current_swap(job->context);
     int rc = extension->run(job, extension->data);
+    chassis_current_swap(before);
+    chassis_call_ref(job->context); /* the agent may still cancel it */
+    chassis_context_end(job->context, rc);
     return rc != 0 && rc != CHASSIS_INVALID_ARGUMENT && job->draining ? CHASSIS_CANCELLED : rc;
 }
 

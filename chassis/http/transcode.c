@@ -170,11 +170,13 @@ static uint64_t deadline_of(struct http_exchange *x)
 {
     const char *text = http_header(x, "Connect-Timeout-Ms");
     bool lasts = x->connect.stream || (x->route != NULL && http_route_lasts(x));
-    uint64_t ms = lasts ? 0 : x->http->options.call_timeout_ms;
+    uint64_t own_ms = x->rpc->timeout_ms;
+    uint64_t ms = own_ms != 0 || lasts ? own_ms : x->http->options.call_timeout_ms;
     if (text != NULL) {
         connect_parse_timeout(text, &ms);
         ms = ms != 0 ? ms : 1;
     }
+    ms = own_ms != 0 && own_ms < ms ? own_ms : ms;
     return ms != 0 ? x->began_ns + ms * CHASSIS_NS_PER_MS : UINT64_MAX;
 }
 

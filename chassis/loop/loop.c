@@ -9,6 +9,7 @@
 
 #include "base/fault.h"
 #include "loop/internal.h"
+#include "os/current.h"
 #include "os/os.h"
 #include "os/future.h"
 
@@ -179,8 +180,10 @@ static void loop_dispatch(struct chassis_executor *ex, struct chassis_task *task
     }
     current_loop = loop;
     CHASSIS_ASSERT(!task->queued);
+    struct chassis_call *call = chassis_current_swap(NULL);
     task->run(task);
     loop_run_deferred(loop);
+    chassis_current_swap(call);
     (void)idle_ms(loop, &until_ms);
     if (until_ms < loop->until_ms) { /* the thread would sleep too long */
         wake(loop);

@@ -9,6 +9,10 @@
 
 /* True on the thread that runs callbacks. */
 bool rpc_client_on_queue(void);
+/* For a function that is about to block: CHASSIS_FAILED_PRECONDITION on `loop` (may be NULL), on the
+ * queue, and in code of a method that must not block. `what` begins the text: "chassis_sql". */
+int chassis_check_may_block(struct chassis_executor *loop, const char *what,
+                            struct chassis_error *err);
 /* Where the client's resolver works. Call it before the client's first call. */
 void rpc_client_set_resolving_loop(struct chassis_client *client, struct chassis_executor *loop);
 

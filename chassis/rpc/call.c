@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "os/os.h"
 #include "proto/check.h"
+#include "rpc/context.h"
 #include "rpc/deliver.h"
 #include "rpc/interceptors.h"
 #include "rpc/server_impl.h"
@@ -20,6 +21,11 @@ struct chassis_call *chassis_call_new(struct chassis_server *server,
     chassis_arena_init(&call->arena, call->first, shared ? RPC_FIRST_OWN : RPC_FIRST,
                        server->options.arena_bytes_max);
     rpc_deliver_init(call);
+    uint64_t own_ns = rpc_deadline_after(call->started_ns, method->timeout_ms);
+    if (own_ns < deadline_ns && ops->expire != NULL) {
+        call->deadline_ns = own_ns;
+        rpc_expiry_start(call, server->options.loop);
+    }
     return call;
 }
 
@@ -51,10 +57,14 @@ void chassis_call_unref(struct chassis_call *call)
         chassis_log_free(call->logger);
     }
     free(atomic_load(&call->bad_answer));
+    rpc_deliver_fini(call);
     chassis_arena_fini(&call->arena);
     chassis_arena_fini(&call->answer_arena);
-    rpc_deliver_fini(call);
-    rpc_server_call_put(call);
+    if (chassis_call_is_context(call)) {
+        rpc_call_free(call);
+    } else {
+        rpc_server_call_put(call);
+    }
 }
 
 void chassis_call_release(struct chassis_call *call)
@@ -87,6 +97,7 @@ static bool call_begin_end(struct chassis_call *call, bool must)
         atomic_store_explicit(&call->ended, true, memory_order_release);
         call->on_cancel = NULL;
         call->on_writable = NULL;
+        rpc_expiry_stop(call);
         pthread_cond_broadcast(&call->changed);
     }
     pthread_mutex_unlock(&call->lock);
@@ -194,6 +205,15 @@ void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *e
 {
     if (call_begin_end(call, false)) {
         call_fail_text(call, err->code, chassis_error_text(err));
+    }
+}
+
+void rpc_call_end_once(struct chassis_call *call, int code, const char *text)
+{
+    if (call_begin_end(call, false)) {
+        call->outcome.code = code;
+        call->outcome.text = text;
+        call_end(call);
     }
 }
 

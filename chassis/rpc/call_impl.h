@@ -44,6 +44,12 @@ struct rpc_loop_call {
     bool first_in_use; /* the handler has seen `first` */
 };
 
+/* cancel.c. Guarded by the call's lock. */
+struct rpc_watchers {
+    struct chassis_cancel_watch *first, *running;
+    pthread_t thread; /* of `running` */
+};
+
 struct chassis_call {
     /* these outlive the call: the object goes back to the server's pool */
     struct chassis_server *server;
@@ -80,7 +86,9 @@ struct chassis_call {
     void *on_drain_data;
     bool drained; /* on_drain has run or is posted */
     struct rpc_loop_call loop;
-    bool seen; /* the method's code has run; only the present step touches this */
+    struct rpc_watchers watchers;
+    struct rpc_expiry *expiry; /* NULL: the deadline needs no timer of ours */
+    bool seen;                 /* the method's code has run; only the present step touches this */
     struct chassis_error *_Atomic bad_answer; /* the first one, which decides the status */
 
     struct chassis_task task;       /* runs steps on a worker or the loop */
@@ -92,6 +100,9 @@ struct chassis_call {
     void *state;
 
     uint64_t started_ns, deadline_ns;
+    atomic_uint_fast64_t waited_ns; /* as reported by chassis_call_waited */
+    enum chassis_priority priority;
+    bool priority_known;
     size_t metadata_bytes;         /* of the request, as HTTP/2 counts them; gRPC only */
     size_t permit_bytes;           /* of the request */
     atomic_size_t unsent;          /* of answers, as counted by memory.c */
@@ -139,12 +150,20 @@ static inline bool rpc_call_is_small(const struct chassis_server_method *method)
            (kind == CHASSIS_CLIENT_STREAM || kind == CHASSIS_BIDI_STREAM);
 }
 
+/* `timeout_ms` 0 = no deadline. */
+static inline uint64_t rpc_deadline_after(uint64_t now_ns, uint64_t timeout_ms)
+{
+    bool has = timeout_ms != 0 && timeout_ms < (UINT64_MAX - now_ns) / CHASSIS_NS_PER_MS;
+    return has ? now_ns + timeout_ms * CHASSIS_NS_PER_MS : UINT64_MAX;
+}
+
 /* For a call found in the server's list, under its lock. False: the call is being freed. */
 bool rpc_call_try_ref(struct chassis_call *call);
 /* Under the lock: waits until no other thread runs a callback of the call. */
 void rpc_call_await_callback(struct chassis_call *call);
 /* Ends the call on this thread, unless it has ended. */
 void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *err);
+void rpc_call_end_once(struct chassis_call *call, int code, const char *text); /* 0 is fine */
 /* False if this message (NULL: bytes) or an earlier one cannot be sent. The call ends with INTERNAL. */
 bool rpc_call_check_answer(struct chassis_call *call, const void *message);
 void rpc_pairs_set(struct chassis_call *call, struct rpc_pairs *pairs, const char *key,

@@ -3,6 +3,7 @@
 #include "base/view.h"
 #include "os/os.h"
 #include "proto/message.h"
+#include "rpc/rank.h"
 #include "rpc/server_impl.h"
 #include "base/wire.h"
 
@@ -91,6 +92,32 @@ uint64_t chassis_call_time_left_ns(const struct chassis_call *call)
     }
     uint64_t now = chassis_os_monotonic_ns();
     return now < call->deadline_ns ? call->deadline_ns - now : 0;
+}
+
+enum chassis_priority chassis_call_priority(const struct chassis_call *call)
+{
+    struct chassis_call *own = (struct chassis_call *)(uintptr_t)call;
+    struct chassis_view value;
+    if (call->priority_known) {
+        return call->priority;
+    }
+    if (call->ops->header(own, CHASSIS_PRIORITY_HEADER, &value)) {
+        if (chassis_view_is(value, "low")) {
+            own->priority = CHASSIS_PRIORITY_LOW;
+        } else if (chassis_view_is(value, "high") &&
+                   chassis_call_peer(call)->access != CHASSIS_ACCESS_PUBLIC) {
+            own->priority = CHASSIS_PRIORITY_HIGH;
+        }
+    }
+    own->priority_known = true;
+    return call->priority;
+}
+
+void chassis_call_waited(struct chassis_call *call, uint64_t waited_ns)
+{
+    if (call != NULL) {
+        atomic_fetch_add_explicit(&call->waited_ns, waited_ns, memory_order_relaxed);
+    }
 }
 
 const char *chassis_call_metadata(const struct chassis_call *call, const char *key)

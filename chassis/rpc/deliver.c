@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "proto/message.h"
+#include "rpc/context.h"
 #include "rpc/interceptors.h"
 #include "rpc/server_impl.h"
 
@@ -89,6 +90,7 @@ static void step_run(struct chassis_call *call)
         rpc_call_fail_once(call, &late);
     }
     call->seen = true;
+    struct chassis_call *before = chassis_current_swap(call);
     enum rpc_step step = call->step;
     const struct chassis_method_binding *b = call->method->binding;
     chassis_invoke_fn fn = step == RPC_STEP_OPEN  ? b->open
@@ -105,6 +107,7 @@ static void step_run(struct chassis_call *call)
     if (fn != NULL && !atomic_load_explicit(&call->ended, memory_order_acquire)) {
         fn(call->method->service->handlers, call, call->request);
     }
+    chassis_current_swap(before);
     step_done(call, step);
     chassis_call_unref(call);
 }
@@ -330,7 +333,9 @@ static void run_callback(struct chassis_call *call, call_cb *cb, void *const *da
         call->in_callback = true;
         call->callback_thread = pthread_self();
         pthread_mutex_unlock(&call->lock);
+        struct chassis_call *before = chassis_current_swap(call);
         fn(call, arg);
+        chassis_current_swap(before);
         pthread_mutex_lock(&call->lock);
         call->in_callback = false;
         pthread_cond_broadcast(&call->changed);
@@ -344,6 +349,7 @@ void chassis_call_cancel(struct chassis_call *call)
     atomic_store_explicit(&call->cancelled, true, memory_order_release);
     rpc_children_cancel(call);
     pthread_cond_broadcast(&call->changed);
+    rpc_watchers_notify(call);
     if (rpc_on_loop(call)) {
         rpc_loop_unlock(call);
         return;
@@ -380,6 +386,9 @@ void chassis_call_on_cancel(struct chassis_call *call, void (*cb)(struct chassis
     if (!now) {
         call->on_cancel = cb;
         call->on_cancel_data = data;
+    }
+    if (!now && cb != NULL && chassis_call_is_context(call)) {
+        rpc_expiry_start(call, rpc_context_loop(call));
     }
     if (rpc_on_loop(call)) {
         rpc_loop_unlock(call);
@@ -436,10 +445,15 @@ void chassis_call_resume(struct chassis_call *call)
 
 /* ---- drain ---- */
 
+void rpc_deliver_run_on_drain(struct chassis_call *call)
+{
+    run_callback(call, &call->on_drain, &call->on_drain_data, true);
+}
+
 static void drain_task(struct chassis_task *task)
 {
     struct chassis_call *call = chassis_container_of(task, struct chassis_call, drain_task);
-    run_callback(call, &call->on_drain, &call->on_drain_data, true);
+    rpc_deliver_run_on_drain(call);
     chassis_call_unref(call);
 }
 
@@ -448,6 +462,10 @@ static void drain_and_unlock(struct chassis_call *call)
 {
     if (rpc_on_loop(call)) {
         rpc_loop_unlock(call);
+        return;
+    }
+    if (chassis_call_is_context(call)) {
+        rpc_context_drain_unlock(call);
         return;
     }
     bool due = atomic_load(&call->server->refusing) && call->on_drain != NULL && !call->drained &&

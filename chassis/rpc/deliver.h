@@ -32,6 +32,18 @@ void rpc_deliver_end_cancelled(struct chassis_call *call);
 bool rpc_deliver_is_too_late(const struct chassis_call *call, struct chassis_error *ret_why);
 /* The server has begun to refuse calls. */
 void rpc_deliver_drain(struct chassis_server *server);
+void rpc_deliver_run_on_drain(struct chassis_call *call);
+
+/* cancel.c; all under the call's lock, which the first releases meanwhile. */
+void rpc_watchers_notify(struct chassis_call *call);
+/* At the deadline `loop` (may be NULL) runs the transport's `expire`, unless the call has ended. */
+void rpc_expiry_start(struct chassis_call *call, struct chassis_executor *loop);
+void rpc_expiry_stop(struct chassis_call *call);
+
+/* context.c */
+struct chassis_executor *rpc_context_loop(const struct chassis_call *call);
+/* Releases the call's lock, and runs on_drain if that is due. */
+void rpc_context_drain_unlock(struct chassis_call *call);
 
 /* The request is in call->request, or a stream from the client was admitted. */
 void rpc_loop_start(struct chassis_call *call);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "os/current.h"
 #include "rpc/deliver.h"
 #include "rpc/interceptors.h"
 #include "rpc/server_impl.h"
@@ -273,6 +274,7 @@ void rpc_loop_run(struct chassis_task *task)
     struct chassis_call *call = chassis_container_of(task, struct chassis_call, task);
     /* Then yield to other calls. A message takes two steps. A drain is never delayed. */
     uint64_t steps_max = 2 * (uint64_t)call->method->read_ahead + 1;
+    struct chassis_call *before = chassis_current_swap(call);
     pthread_mutex_lock(&call->lock);
     for (uint64_t n = 0; n < steps_max || drain_is_due(call); n++) {
         enum step step = next_step(call);
@@ -281,6 +283,7 @@ void rpc_loop_run(struct chassis_task *task)
         }
         run_step(call, step);
     }
+    chassis_current_swap(before);
     call->loop.executor = NULL;
     rpc_loop_unlock(call);
     chassis_call_unref(call);

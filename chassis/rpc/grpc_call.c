@@ -333,6 +333,14 @@ static void op_drop(struct chassis_call *call)
 
 /* ---- cancellation ---- */
 
+/* The close of the call follows, and with it on_close. */
+static void op_expire(struct chassis_call *call)
+{
+    const struct rpc_grpc_call *g = chassis_call_transport(call);
+    grpc_call_cancel_with_status(g->call, GRPC_STATUS_DEADLINE_EXCEEDED,
+                                 "the time that this method allows has passed", NULL);
+}
+
 static void on_close(struct rpc_tag *tag, bool ok)
 {
     struct rpc_grpc_call *g = chassis_container_of(tag, struct rpc_grpc_call, close_tag);
@@ -408,6 +416,7 @@ static const struct chassis_transport_ops grpc_ops = {
     .encode = op_encode,
     .end = op_end,
     .drop = op_drop,
+    .expire = op_expire,
     .freed = op_freed,
 };
 

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "os/current.h"
 #include "os/os.h"
 #include "rpc/socket/coalesce.h"
 #include "rpc/grpc_env.h"
@@ -187,10 +188,12 @@ static void queue_dispatch(struct chassis_executor *ex, struct chassis_task *tas
     }
     current = queue;
     queue->dispatched = task;
+    struct chassis_call *call = chassis_current_swap(NULL);
     run_on(queue, &queue->dispatch_tag, true);
     if (run_timers(queue) < queue->until_ns) {
         rpc_queue_wake(queue); /* its thread would wait too long */
     }
+    chassis_current_swap(call);
     current = NULL;
     pthread_mutex_unlock(&queue->owner);
 }

@@ -184,6 +184,8 @@ static struct chassis_server_method *method_new(struct chassis_server *server,
         m->idempotent = m->idempotent || o->idempotent;
         m->encoded = o->encoded;
         m->rare = o->rare;
+        m->never_shed = o->never_shed;
+        m->timeout_ms = o->timeout_ms;
         if (o->request_bytes_max != 0 && o->request_bytes_max < m->request_bytes_max) {
             m->request_bytes_max = o->request_bytes_max;
         }
@@ -330,7 +332,7 @@ void chassis_server_drain(struct chassis_server *server, uint64_t grace_ms)
     }
 }
 
-static void call_free(struct chassis_call *call)
+void rpc_call_free(struct chassis_call *call)
 {
     pthread_mutex_destroy(&call->lock);
     pthread_cond_destroy(&call->changed);
@@ -341,7 +343,7 @@ static void pool_free(struct chassis_call *pool)
 {
     for (struct chassis_call *call; (call = pool) != NULL;) {
         pool = call->next_free;
-        call_free(call);
+        rpc_call_free(call);
     }
 }
 
@@ -382,7 +384,7 @@ struct chassis_recent *chassis_server_recent(struct chassis_server *server)
 
 /* ---- the pool of call objects ---- */
 
-static struct chassis_call *call_make(struct chassis_server *server, bool small)
+struct chassis_call *rpc_call_alloc(struct chassis_server *server, bool small)
 {
     struct chassis_call *call =
         chassis_base_alloc(sizeof *call + (small ? RPC_FIRST_OWN : RPC_FIRST));
@@ -406,7 +408,7 @@ struct chassis_call *rpc_server_call_get(struct chassis_server *server,
         server->pool[small] = call->next_free;
         server->pool_n[small]--;
     } else {
-        call = call_make(server, small);
+        call = rpc_call_alloc(server, small);
     }
     call->method = method;
     call->ops = ops;
@@ -445,6 +447,6 @@ void rpc_server_call_put(struct chassis_call *call)
     }
     pthread_mutex_unlock(&server->pool_lock); /* the server may be gone from here on */
     if (!keep) {
-        call_free(call);
+        rpc_call_free(call);
     }
 }

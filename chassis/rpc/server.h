@@ -47,6 +47,8 @@ struct chassis_server_method {
     bool idempotent;
     bool encoded;
     bool rare;
+    bool never_shed;
+    uint32_t timeout_ms;
     size_t request_bytes_max;
     struct chassis_method_metrics *metrics; /* rpc's own */
 };

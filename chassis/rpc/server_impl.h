@@ -58,6 +58,8 @@ struct chassis_server {
     pthread_cond_t idle; /* signalled when the last call went; waits use pool_lock */
 };
 
+struct chassis_call *rpc_call_alloc(struct chassis_server *server, bool small); /* zeroed */
+void rpc_call_free(struct chassis_call *call);
 /* Fills in the call's constant fields first, so that readers of `open` can use them. */
 struct chassis_call *rpc_server_call_get(struct chassis_server *server,
                                          const struct chassis_server_method *method,

@@ -105,6 +105,9 @@ struct chassis_transport_ops {
     void (*cork)(struct chassis_call *call, bool on);
     /* Discards the queued data and sends nothing more. Any thread. */
     void (*drop)(struct chassis_call *call);
+    /* The method's timeout_ms has passed: tells the client, and cancels the call. On the loop.
+     * NULL: the transport minds the deadline that it gives to chassis_call_new by itself. */
+    void (*expire)(struct chassis_call *call);
     /* The call object is gone (after release): free what is the transport's own. May be NULL. */
     void (*freed)(void *transport);
 };

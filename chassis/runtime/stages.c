@@ -5,6 +5,7 @@
 
 #include "config/warnings.h"
 #include "os/future.h"
+#include "rpc/context.h"
 #include "runtime/hung.h"
 #include "runtime/internal.h"
 
@@ -251,13 +252,25 @@ static void stop_runners(void *data)
     }
 }
 
+static int prepare_runner(struct chassis *c, const struct chassis_runner *r,
+                          struct chassis_error *err)
+{
+    struct chassis_call *call =
+        chassis_context_new(&(struct chassis_context_options){.kind = "prepare", .data = r->data});
+    struct chassis_call *before = chassis_current_swap(call);
+    int rc = r->prepare(c, r->data, err);
+    chassis_current_swap(before);
+    chassis_context_end(call, rc);
+    return rc;
+}
+
 int stage_runners(struct chassis *c, struct chassis_error *err)
 {
     struct runner_call call = {c, err};
     int rc = chassis_loop_call(c->loop, start_runners, &call);
     for (unsigned i = 0; rc == 0 && i < c->n_runners; i++) {
         struct chassis_runner *r = &c->runners[i];
-        rc = r->prepare != NULL ? r->prepare(c, r->data, err) : 0;
+        rc = r->prepare != NULL ? prepare_runner(c, r, err) : 0;
     }
     if (rc != 0) {
         unstage_runners(c);

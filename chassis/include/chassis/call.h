@@ -64,6 +64,18 @@ struct chassis_peer {
     const char *actor;          /* what audit records show: name, process or address */
 };
 
+/* In overload, low calls are refused first and high ones last. The header is `draft-priority`. */
+enum chassis_priority {
+    CHASSIS_PRIORITY_NORMAL,
+    CHASSIS_PRIORITY_LOW,
+    CHASSIS_PRIORITY_HIGH, /* not for callers of class public */
+};
+
+/* The call that this thread handles, or NULL. An event handler, a schedule's run, background work, a
+ * job and a runner's `prepare` and `ready` have one, too. The chassis ends those. They have no
+ * request and no metadata, and their peer is empty. */
+struct chassis_call *chassis_current(void);
+
 const struct chassis_method *chassis_call_method(const struct chassis_call *call);
 /* The `data` the service was registered with. */
 void *chassis_call_data(const struct chassis_call *call);
@@ -99,6 +111,11 @@ int chassis_call_check_scope(struct chassis_call *call, const char *scope,
                              struct chassis_error *err);
 /* Nanoseconds until the deadline; 0 when it has passed, UINT64_MAX when there is none. */
 uint64_t chassis_call_time_left_ns(const struct chassis_call *call);
+enum chassis_priority chassis_call_priority(const struct chassis_call *call);
+/* Reports that the call has waited in a queue of the service, as for a connection of a pool. That time
+ * counts as waiting, not as work: when it grows too long, further calls are refused. Any thread, before
+ * the call ends. NULL is fine. */
+void chassis_call_waited(struct chassis_call *call, uint64_t waited_ns);
 /* A request header by its lower-case name, NULL if absent. */
 const char *chassis_call_metadata(const struct chassis_call *call, const char *key);
 /* All request headers in order, including repeated ones. "-bin" values are raw bytes. */

@@ -31,6 +31,7 @@
 #include <chassis/executor.h>
 #include <chassis/extension.h>
 #include <chassis/http_route.h>
+#include <chassis/interceptor.h>
 #include <chassis/log.h>
 #include <chassis/message.h>
 #include <chassis/metrics.h>
@@ -39,6 +40,7 @@
 #include <chassis/plugin/repository.h>
 #include <chassis/plugin/secret_store.h>
 #include <chassis/route.h>
+#include <chassis/schedule.h>
 #include <chassis/service.h>
 #include <chassis/uuid.h>
 
@@ -77,12 +79,14 @@ void chassis_with_http_route(struct chassis *c, const struct chassis_http_route 
 /* `start` runs on the loop once everything is open and before READY, so it must not block.
  * `prepare` may block: it runs on the main thread after every `start`, before the first call
  * arrives. Non-zero from either ends the boot with `err`. `stop` runs on the loop while draining,
- * after the last call ended. Each may be NULL. */
+ * after the last call ended. `ready` runs once on a worker when the service has become ready, as
+ * background work (<chassis/schedule.h>). Each may be NULL. */
 struct chassis_runner {
     int (*start)(struct chassis *c, void *data, struct chassis_error *err);
     void (*stop)(struct chassis *c, void *data);
     void *data;
     int (*prepare)(struct chassis *c, void *data, struct chassis_error *err);
+    void (*ready)(struct chassis *c, void *data);
 };
 void chassis_with_runner(struct chassis *c, const struct chassis_runner *runner);
 /* Further readiness: READY only when all return true. Polled on the loop. */

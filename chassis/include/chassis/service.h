@@ -113,6 +113,10 @@ struct chassis_method_options {
     /* The caller needs an access token of service.identity.issuer with this scope, beside `access`.
      * "" = with any scope; NULL = no token is needed. */
     const char *scope;
+    /* The longest time for a call; a caller may allow less. 0 = what the caller allows, or if it
+     * names no time: 60 s for a unary call by HTTP, else no limit. */
+    uint32_t timeout_ms;
+    bool never_shed; /* not refused for overload: for what keeps a caller alive, as heartbeats do */
 };
 
 /* A service as registered: the generated type, the author's handlers, options and data. */
