@@ -13,6 +13,7 @@ chassis_module(NAME rpc LAYER 3
 
             client/channel.c client/client.c client/client_call.c client/client_headers.c client/client_op.c
             client/client_open.c client/client_reply.c client/client_stream.c client/retry.c client/session.c
+            client/stream_states.c
 
             socket/accept.c socket/coalesce.c socket/disconnect.c socket/inflow.c socket/window.c
     DEPS base log metrics os proto auth

@@ -71,8 +71,12 @@ static void stream_fail(struct chassis_client_stream *s)
     rpc_client_op_over(&s->op, true);
     pthread_mutex_lock(&s->lock);
     s->local_code = s->error.code;
-    s->status_done = s->broken = true;
-    s->sending = s->reading = s->headers_wait = false;
+    rpc_stream_move_send(s, SEND_ENDED);
+    rpc_stream_move_read(s, READ_ENDED);
+    rpc_stream_move_notice(&s->status_notice, NOTICE_DUE);
+    if (s->headers_notice == NOTICE_AWAITED) {
+        rpc_stream_move_notice(&s->headers_notice, NOTICE_NONE);
+    }
     grpc_slice_buffer_reset_and_unref(&s->queue);
     rpc_stream_events_post(s);
 }
@@ -81,7 +85,7 @@ static void stream_fail(struct chassis_client_stream *s)
 static void let_go(struct chassis_client_stream *s)
 {
     pthread_mutex_lock(&s->lock);
-    bool held = s->held;
+    bool held = rpc_stream_is_held(s);
     pthread_mutex_unlock(&s->lock);
     if (held) {
         chassis_log_warn(s->op.client->log, "a stream was neither half-closed nor cancelled",
@@ -124,12 +128,11 @@ static int stream_open(struct chassis_client *client, const struct chassis_metho
     s->deadline_ns = rpc_client_deadline(client, options, true);
     s->handlers = *handlers;
     s->data = data;
-    s->held = (method != NULL && method->kind == CHASSIS_SERVER_STREAM) ||
-              (options != NULL && options->closed_after_half_close);
-    s->sending = true; /* the headers */
-    s->reading = true; /* nothing closes before both first batches are started */
+    s->holds = (method != NULL && method->kind == CHASSIS_SERVER_STREAM) ||
+               (options != NULL && options->closed_after_half_close);
+    s->status_notice = NOTICE_AWAITED;
     s->report_headers = options != NULL ? options->on_headers : NULL;
-    s->headers_wait = s->report_headers != NULL;
+    s->headers_notice = s->report_headers != NULL ? NOTICE_AWAITED : NOTICE_NONE;
     rpc_received_init(&s->received, &s->arena);
     s->outgoing.type = GRPC_BB_RAW;
     s->outgoing.data.raw.compression = GRPC_COMPRESS_NONE;

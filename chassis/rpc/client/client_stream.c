@@ -83,6 +83,7 @@ static void event_message(struct chassis_client_stream *s)
     pthread_mutex_lock(&s->lock);
     grpc_byte_buffer_destroy(s->message);
     s->message = NULL;
+    rpc_stream_move_read(s, READ_UNDER_WAY);
     pthread_mutex_unlock(&s->lock);
     read_start(s);
 }
@@ -94,32 +95,42 @@ static void event_headers(struct chassis_client_stream *s)
     s->report_headers(s, headers, n, s->data);
 }
 
-/* Under the lock. */
-static bool can_close(const struct chassis_client_stream *s)
+/* These and event_next: under the lock. */
+static bool has_status(const struct chassis_client_stream *s)
 {
-    return s->status_done && !s->held && !s->reading && !s->sending && !s->headers_wait &&
-           s->message == NULL && !s->closed;
+    return s->status_notice != NOTICE_AWAITED;
 }
 
-/* The next event that is due. Under the lock. */
+static bool message_is_due(const struct chassis_client_stream *s)
+{
+    return s->read == READ_ARRIVED && s->headers_notice == NOTICE_NONE;
+}
+
+static bool can_close(const struct chassis_client_stream *s)
+{
+    return s->status_notice == NOTICE_DUE && s->headers_notice == NOTICE_NONE &&
+           !rpc_stream_is_held(s) && s->read == READ_ENDED &&
+           (s->send == SEND_IDLE || s->send == SEND_ENDED);
+}
+
 static enum event event_next(struct chassis_client_stream *s)
 {
-    if (s->have_headers) {
-        s->have_headers = s->headers_wait = false;
+    if (s->headers_notice == NOTICE_DUE) {
+        rpc_stream_move_notice(&s->headers_notice, NOTICE_NONE);
         return EVENT_HEADERS;
     }
-    if (s->have_message && !s->headers_wait) {
-        s->have_message = false;
+    if (message_is_due(s)) {
+        rpc_stream_move_read(s, READ_HANDLING);
         return EVENT_MESSAGE;
     }
-    if (s->have_writable) {
-        s->have_writable = false;
-        if (!s->status_done || s->held) { /* else no send is possible */
+    if (s->writable_notice == NOTICE_DUE) {
+        rpc_stream_move_notice(&s->writable_notice, NOTICE_NONE);
+        if (!has_status(s) || rpc_stream_is_held(s)) { /* else no send is possible */
             return EVENT_WRITABLE;
         }
     }
     if (can_close(s)) {
-        s->closed = true;
+        rpc_stream_move_notice(&s->status_notice, NOTICE_NONE);
         return EVENT_CLOSED;
     }
     return EVENT_NONE;
@@ -174,8 +185,8 @@ static void events_start(struct chassis_client_stream *s)
 
 void rpc_stream_events_post(struct chassis_client_stream *s)
 {
-    bool due = s->have_headers || (s->have_message && !s->headers_wait) || s->have_writable ||
-               can_close(s);
+    bool due = s->headers_notice == NOTICE_DUE || message_is_due(s) ||
+               s->writable_notice == NOTICE_DUE || can_close(s);
     bool post = due && !s->task_posted;
     s->task_posted = s->task_posted || post;
     pthread_mutex_unlock(&s->lock);
@@ -191,7 +202,7 @@ void rpc_stream_on_headers(struct rpc_tag *tag, bool ok)
     struct chassis_client_stream *s =
         chassis_container_of(tag, struct chassis_client_stream, headers_tag);
     pthread_mutex_lock(&s->lock);
-    s->have_headers = true;
+    rpc_stream_move_notice(&s->headers_notice, NOTICE_DUE);
     rpc_stream_events_post(s);
 }
 
@@ -200,23 +211,14 @@ void rpc_stream_on_read(struct rpc_tag *tag, bool ok)
     struct chassis_client_stream *s =
         chassis_container_of(tag, struct chassis_client_stream, read_tag);
     pthread_mutex_lock(&s->lock);
-    s->reading = false;
     s->message = s->incoming;
     s->incoming = NULL;
-    s->read_ended = s->message == NULL;
-    s->have_message = s->message != NULL;
+    rpc_stream_move_read(s, s->message != NULL ? READ_ARRIVED : READ_ENDED);
     rpc_stream_events_post(s);
 }
 
 static void read_start(struct chassis_client_stream *s)
 {
-    pthread_mutex_lock(&s->lock);
-    bool go = !s->reading && !s->read_ended;
-    s->reading = s->reading || go;
-    pthread_mutex_unlock(&s->lock);
-    if (!go) {
-        return;
-    }
     grpc_op receive = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &s->incoming};
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
     rpc_start_batch(s->call, &receive, 1, &s->read_tag);
@@ -228,20 +230,28 @@ void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
         chassis_container_of(tag, struct chassis_client_stream, status_tag);
     rpc_client_op_over(&s->op, true);
     pthread_mutex_lock(&s->lock);
-    s->status_done = true;
-    s->have_writable = s->have_writable || s->held; /* wakes a waiting sender */
-    s->broken = true;
+    rpc_stream_move_notice(&s->status_notice, NOTICE_DUE);
+    if (rpc_stream_is_held(s) && s->writable_notice != NOTICE_DUE) {
+        rpc_stream_move_notice(&s->writable_notice, NOTICE_DUE); /* wakes a waiting sender */
+    }
     rpc_stream_events_post(s);
 }
 
 /* ---- sending ---- */
+
+/* Under the lock. */
+static bool batch_is_due(const struct chassis_client_stream *s)
+{
+    return s->send == SEND_IDLE && !has_status(s) &&
+           (s->queue.count != 0 || s->opener == OPENER_HALF_CLOSED);
+}
 
 /* Fills `ops` with the next batch. Returns their count, or 0 if none may start. Under the lock. */
 static size_t batch_fill(struct chassis_client_stream *s, grpc_op ops[2])
 {
     size_t n = 0;
     memset(ops, 0, 2 * sizeof ops[0]);
-    if (s->sending || s->broken || (s->queue.count == 0 && (!s->half_close || s->half_closed))) {
+    if (!batch_is_due(s)) {
         return 0;
     }
     if (s->queue.count != 0) {
@@ -252,11 +262,11 @@ static size_t batch_fill(struct chassis_client_stream *s, grpc_op ops[2])
         ops[n].data.send_message.send_message = &s->outgoing;
         ops[n++].flags = s->queue.count != 0 ? GRPC_WRITE_BUFFER_HINT : 0;
     }
-    if (s->half_close && s->queue.count == 0) {
+    bool last = s->opener == OPENER_HALF_CLOSED && s->queue.count == 0;
+    if (last) {
         ops[n++].op = GRPC_OP_SEND_CLOSE_FROM_CLIENT;
-        s->half_closed = true;
     }
-    s->sending = true;
+    rpc_stream_move_send(s, last ? SEND_LAST : SEND_MESSAGE);
     rpc_tag_set(&s->send_tag, rpc_stream_on_sent);
     return n;
 }
@@ -265,15 +275,13 @@ static size_t batch_fill(struct chassis_client_stream *s, grpc_op ops[2])
 static void sent(struct chassis_client_stream *s, bool ok)
 {
     grpc_slice_buffer_reset_and_unref(&s->outgoing.data.raw.slice_buffer);
-    s->sending = false;
     s->sending_len = 0;
-    s->broken = s->broken || !ok;
-    if (s->broken) {
+    rpc_stream_move_send(s, ok && s->send != SEND_LAST ? SEND_IDLE : SEND_ENDED);
+    if (s->send == SEND_ENDED || has_status(s)) {
         grpc_slice_buffer_reset_and_unref(&s->queue);
     }
-    if (s->want_writable && s->queue.length * 2 <= QUEUE_MAX) {
-        s->want_writable = false;
-        s->have_writable = true;
+    if (s->writable_notice == NOTICE_AWAITED && s->queue.length * 2 <= QUEUE_MAX) {
+        rpc_stream_move_notice(&s->writable_notice, NOTICE_DUE);
     }
 }
 
@@ -304,20 +312,18 @@ void rpc_stream_on_sent(struct rpc_tag *tag, bool ok)
 {
     struct chassis_client_stream *s =
         chassis_container_of(tag, struct chassis_client_stream, send_tag);
-    if (!s->headers_sent) { /* touched here only */
-        s->headers_sent = true;
+    if (s->send == SEND_HEADERS) { /* nobody changes it while a batch is under way */
         s->received.unsent = !ok;
         rpc_client_op_sent(&s->op);
     }
     pthread_mutex_lock(&s->lock);
     sent(s, ok);
-    bool more = !s->broken && (s->queue.count != 0 || (s->half_close && !s->half_closed));
-    if (!more) {
+    if (!batch_is_due(s)) {
         rpc_stream_events_post(s);
         return;
     }
     /* A due event must be posted too. The stream cannot close while the next batch is under way. */
-    bool due = s->have_writable && !s->task_posted;
+    bool due = s->writable_notice == NOTICE_DUE && !s->task_posted;
     if (!due) {
         send_next(s);
         return;
@@ -334,10 +340,12 @@ static int send_message(struct chassis_client_stream *s, const void *message,
     int rc = 0;
     pthread_mutex_lock(&s->lock);
     size_t queued = s->queue.length + s->sending_len;
-    if (s->broken || s->half_close || s->cancelled) {
+    if (s->send == SEND_ENDED || has_status(s) || s->opener != OPENER_OPEN) {
         rc = CHASSIS_CANCELLED;
     } else if (queued != 0 && queued + GRPC_SLICE_LENGTH(slice) > QUEUE_MAX) {
-        s->want_writable = true;
+        if (s->writable_notice == NOTICE_NONE) {
+            rpc_stream_move_notice(&s->writable_notice, NOTICE_AWAITED);
+        }
         rc = CHASSIS_RESOURCE_EXHAUSTED;
     }
     if (rc != 0) {
@@ -375,22 +383,17 @@ int chassis_stream_send_bytes(struct chassis_client_stream *stream, struct chass
 void chassis_stream_half_close(struct chassis_client_stream *stream)
 {
     pthread_mutex_lock(&stream->lock);
-    stream->half_close = true;
-    bool over = stream->held && stream->status_done;
-    stream->held = false;
-    if (over) {
-        rpc_stream_events_post(stream);
-    } else {
-        send_next(stream);
+    if (stream->opener == OPENER_OPEN) {
+        rpc_stream_move_opener(stream, OPENER_HALF_CLOSED);
     }
+    send_next(stream);
 }
 
 void chassis_stream_cancel(struct chassis_client_stream *stream)
 {
     pthread_mutex_lock(&stream->lock);
-    stream->cancelled = true;
-    bool over = stream->held && stream->status_done;
-    stream->held = false;
+    bool over = rpc_stream_is_held(stream) && has_status(stream);
+    rpc_stream_move_opener(stream, OPENER_CANCELLED);
     if (over) {
         rpc_stream_events_post(stream);
         return;

@@ -2,8 +2,8 @@
  *
  * Invariants: one batch of sends and one read at a time; a message is handed over only after the
  * handler of the one before returned; `closed` comes after the last message, with nothing under way.
- * Until the call exists (the target is being resolved) `sending` and `reading` stand for its first
- * batches: messages queue up, and nothing closes.
+ * Until the call exists (the target is being resolved) SEND_HEADERS and READ_UNDER_WAY stand for its
+ * first batches: messages queue up, and nothing closes. Only stream_states.c changes a state.
  * The client's lock guards `op`, the stream's own lock the rest.
  */
 #ifndef CHASSIS_RPC_CLIENT_STREAM_H
@@ -12,6 +12,30 @@
 #include <grpc/slice_buffer.h>
 
 #include "rpc/client/client_impl.h"
+
+/*   HEADERS ──▶ IDLE ◀──▶ MESSAGE ── it failed ──┐
+ *      │          └─────▶ LAST ──────────────────┼──▶ ENDED
+ *      └──────────────────────────── it failed ──┘
+ */
+enum stream_send {
+    SEND_HEADERS,
+    SEND_IDLE,
+    SEND_MESSAGE,
+    SEND_LAST, /* the batch under way has the half-close */
+    SEND_ENDED,
+};
+
+/*   UNDER_WAY ──▶ ARRIVED ──▶ HANDLING ──▶ UNDER_WAY …
+ *       └── no message came ──▶ ENDED
+ */
+enum stream_read { READ_UNDER_WAY, READ_ARRIVED, READ_HANDLING, READ_ENDED };
+
+/* What the opener has said:  OPEN ──▶ HALF_CLOSED ──▶ CANCELLED, or OPEN ──▶ CANCELLED */
+enum stream_opener { OPENER_OPEN, OPENER_HALF_CLOSED, OPENER_CANCELLED };
+
+/* The callback for the status:  AWAITED ──▶ DUE ──▶ NONE. So for the headers, if they are asked for.
+ * `writable` begins with NONE, goes round again and again, and may be due without being awaited. */
+enum stream_notice { NOTICE_NONE, NOTICE_AWAITED, NOTICE_DUE };
 
 struct chassis_client_stream {
     struct rpc_client_op op;
@@ -31,11 +55,11 @@ struct chassis_client_stream {
     pthread_mutex_t lock;
     struct chassis_task task; /* runs the events that are due, on the executor */
     bool task_posted;
-    bool have_message, have_writable, status_done, closed;
-    bool held; /* `closed` waits for the opener's half-close or cancel */
-    bool headers_sent;
-    bool headers_wait, have_headers; /* on_headers is pending; headers arrived */
-    bool reading, read_ended, sending, half_close, half_closed, broken, want_writable, cancelled;
+    bool holds; /* `closed` waits for the opener's half-close or cancel */
+    enum stream_send send;
+    enum stream_read read;
+    enum stream_opener opener;
+    enum stream_notice status_notice, headers_notice, writable_notice;
     grpc_byte_buffer *incoming, *message;
     grpc_slice_buffer queue;   /* messages that wait to be sent, a slice each */
     grpc_byte_buffer outgoing; /* the one in the batch under way */
@@ -45,6 +69,17 @@ struct chassis_client_stream {
     int local_code; /* a message that could not be decoded */
     struct chassis_error error;
 };
+
+/* Each asserts that the move is allowed. Under the lock. */
+void rpc_stream_move_send(struct chassis_client_stream *s, enum stream_send to);
+void rpc_stream_move_read(struct chassis_client_stream *s, enum stream_read to);
+void rpc_stream_move_opener(struct chassis_client_stream *s, enum stream_opener to);
+void rpc_stream_move_notice(enum stream_notice *notice, enum stream_notice to);
+
+static inline bool rpc_stream_is_held(const struct chassis_client_stream *s)
+{
+    return s->holds && s->opener == OPENER_OPEN;
+}
 
 /* gRPC completions. They run on the queue's thread. */
 void rpc_stream_on_sent(struct rpc_tag *tag, bool ok);
