@@ -351,7 +351,6 @@ int chassis_client_new(const struct chassis_client_options *o, struct chassis_cl
         return rc;
     }
     struct chassis_client *client = chassis_base_zalloc(sizeof *client);
-    uint64_t seed;
     client->log = chassis_log_module("rpc.client");
     client->target = chassis_base_strdup(o->target != NULL ? o->target : "");
     client->executor = o->executor;
@@ -369,8 +368,7 @@ int chassis_client_new(const struct chassis_client_options *o, struct chassis_cl
     pthread_cond_init(&client->changed, NULL);
     chassis_list_init(&client->active);
     rpc_budget_init(&client->budget, chassis_os_monotonic_ns());
-    chassis_base_random_bytes(&seed, sizeof seed);
-    chassis_prng_init(&client->prng, seed);
+    chassis_prng_init(&client->prng, rpc_channel_seed());
     if (o->token != NULL) {
         struct chassis_buf text = {0};
         chassis_buf_printf(&text, "Bearer %s", o->token);

@@ -47,10 +47,8 @@ static void attempt_fini(struct unary *u)
     rpc_received_clear(&u->received);
     grpc_byte_buffer_destroy(u->response);
     u->response = NULL;
-    if (u->call != NULL) {
-        grpc_call_unref(u->call);
-        u->call = NULL;
-    }
+    rpc_channel_call_free(u->call);
+    u->call = NULL;
 }
 
 static void unary_free(struct unary *u)
@@ -111,8 +109,7 @@ static bool attempt_timed_out(struct unary *u)
         u->given_up = rpc_client_op_may_reset(&u->op) &&
                       rpc_budget_take(&client->budget, chassis_os_monotonic_ns());
         if (u->given_up) {
-            grpc_call_cancel_with_status(u->call, GRPC_STATUS_UNAVAILABLE,
-                                         "the server does not answer", NULL);
+            rpc_channel_cancel(u->call, GRPC_STATUS_UNAVAILABLE, "the server does not answer");
         }
     }
     pthread_mutex_unlock(&client->lock);
@@ -267,7 +264,7 @@ static void attempt_batches(struct unary *u)
     };
     atomic_store(&u->parts, 2);
     rpc_tag_set(&u->send_tag, on_sent);
-    if (rpc_queue_start_batch(rpc_client_env_queue(), u->call, send, 3, &u->send_tag, &ok)) {
+    if (rpc_channel_batch_now(u->call, send, 3, &u->send_tag, &ok)) {
         u->received.unsent = !ok;
         rpc_client_op_sent(&u->op);
         atomic_fetch_sub(&u->parts, 1);
@@ -279,7 +276,7 @@ static void attempt_batches(struct unary *u)
     };
     grpc_call *call = u->call;
     rpc_tag_set(&u->tag, on_received); /* hands `u` over */
-    rpc_start_batch(call, receive, 3, &u->tag);
+    rpc_channel_batch(call, receive, 3, &u->tag);
     grpc_byte_buffer_destroy(message);
 }
 
@@ -321,8 +318,7 @@ static void attempt(struct unary *u)
     rc = rc != 0 ? rc : rpc_client_pick(client, u->avoid, &u->endpoint, &u->error);
     if (rc == 0) {
         u->attempts++;
-        u->call =
-            rpc_client_op_call(&u->op, u->endpoint->channel->channel, u->path, attempt_deadline(u));
+        u->call = rpc_client_op_call(&u->op, u->endpoint->channel, u->path, attempt_deadline(u));
     }
     bool wait = rc == CHASSIS_BUSY;
     if (wait) {

@@ -75,13 +75,13 @@ struct rpc_client_op {
     uint64_t id;
     /* Ends a wait or a running call. It is expired early when the awaited event comes. */
     struct chassis_timer timer;
-    grpc_call *call;         /* NULL while none is under way */
-    grpc_channel *channel;   /* of `call` */
-    grpc_status_code ending; /* reason to end; OK = none */
-    bool sent;               /* the headers went out */
-    bool kept;               /* an ended stream, not yet released */
-    bool cancelled;          /* the client is being freed */
-    bool unresolved;         /* waits for the resolver's first result */
+    grpc_call *call;             /* NULL while none is under way */
+    struct rpc_channel *channel; /* of `call` */
+    grpc_status_code ending;     /* reason to end; OK = none */
+    bool sent;                   /* the headers went out */
+    bool kept;                   /* an ended stream, not yet released */
+    bool cancelled;              /* the client is being freed */
+    bool unresolved;             /* waits for the resolver's first result */
 };
 
 /* The headers every call carries, and the caller's own. */
@@ -157,8 +157,8 @@ int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op
                              uint64_t deadline_ns, struct chassis_error *err);
 
 /* A new call, under way from now on; the caller owns it. Under the client's lock. */
-grpc_call *rpc_client_op_call(struct rpc_client_op *op, grpc_channel *channel, const char *path,
-                              uint64_t deadline_ns);
+grpc_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
+                              const char *path, uint64_t deadline_ns);
 /* The call's headers were sent. */
 void rpc_client_op_sent(struct rpc_client_op *op);
 /* Whether gRPC may reset the call under way now. Under the client's lock. */

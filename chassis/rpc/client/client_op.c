@@ -62,15 +62,15 @@ int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op
 
 static void end_now(struct rpc_client_op *op)
 {
-    grpc_call_cancel_with_status(
-        op->call, op->ending,
-        op->ending == GRPC_STATUS_DEADLINE_EXCEEDED ? "Deadline Exceeded" : "CANCELLED", NULL);
+    rpc_channel_cancel(op->call, op->ending,
+                       op->ending == GRPC_STATUS_DEADLINE_EXCEEDED ? "Deadline Exceeded"
+                                                                   : "CANCELLED");
 }
 
 /* Without a connection the headers are not on their way. */
 bool rpc_client_op_may_reset(const struct rpc_client_op *op)
 {
-    return op->sent || grpc_channel_check_connectivity_state(op->channel, 0) != GRPC_CHANNEL_READY;
+    return op->sent || !rpc_channel_is_connected(op->channel);
 }
 
 static void end(struct rpc_client_op *op, grpc_status_code status)
@@ -107,14 +107,10 @@ void rpc_client_op_close(struct rpc_client_op *op)
 
 /* ---- progress ---- */
 
-grpc_call *rpc_client_op_call(struct rpc_client_op *op, grpc_channel *channel, const char *path,
-                              uint64_t deadline_ns)
+grpc_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
+                              const char *path, uint64_t deadline_ns)
 {
-    grpc_slice method = grpc_slice_from_copied_string(path);
-    op->call =
-        grpc_channel_create_call(channel, NULL, GRPC_PROPAGATE_DEFAULTS, rpc_client_env_queue()->cq,
-                                 method, NULL, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
-    grpc_slice_unref(method);
+    op->call = rpc_channel_call(channel, op->client->target, path);
     op->channel = channel;
     op->sent = false;
     if (deadline_ns != UINT64_MAX) {

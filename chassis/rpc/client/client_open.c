@@ -16,14 +16,14 @@ static void stream_start(struct chassis_client_stream *s)
     rpc_tag_set(&s->send_tag, rpc_stream_on_sent);
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
     rpc_tag_set(&s->status_tag, rpc_stream_on_status);
-    rpc_start_batch(s->call, &status, 1, &s->status_tag);
-    rpc_start_batch(s->call, &headers, 1, &s->send_tag);
+    rpc_channel_batch(s->call, &status, 1, &s->status_tag);
+    rpc_channel_batch(s->call, &headers, 1, &s->send_tag);
     bool apart = s->report_headers != NULL; /* else they come with the first message */
     if (apart) {
         rpc_tag_set(&s->headers_tag, rpc_stream_on_headers);
-        rpc_start_batch(s->call, ops, 1, &s->headers_tag);
+        rpc_channel_batch(s->call, ops, 1, &s->headers_tag);
     }
-    rpc_start_batch(s->call, ops + apart, 2 - apart, &s->read_tag);
+    rpc_channel_batch(s->call, ops + apart, 2 - apart, &s->read_tag);
 }
 
 /* Creates the call. While the target is unresolved it returns 0 without one; on_timer retries. */
@@ -38,7 +38,7 @@ static int stream_connect(struct chassis_client_stream *s, bool *ret_wait,
                  ? chassis_error_set(err, CHASSIS_CANCELLED, "the stream was cancelled")
                  : rpc_client_pick(client, NULL, &s->endpoint, err);
     if (rc == 0) {
-        call = rpc_client_op_call(&s->op, s->endpoint->channel->channel, s->path, s->deadline_ns);
+        call = rpc_client_op_call(&s->op, s->endpoint->channel, s->path, s->deadline_ns);
     }
     *ret_wait = rc == CHASSIS_BUSY;
     if (*ret_wait) {

@@ -22,9 +22,7 @@ void rpc_stream_free(struct chassis_client_stream *s)
     free(s->path);
     grpc_byte_buffer_destroy(s->message);
     rpc_received_clear(&s->received);
-    if (s->call != NULL) {
-        grpc_call_unref(s->call);
-    }
+    rpc_channel_call_free(s->call);
     rpc_metadata_fini(s->headers.items, s->headers.n);
     chassis_arena_fini(&s->arena);
     chassis_arena_fini(&s->message_arena);
@@ -221,7 +219,7 @@ static void read_start(struct chassis_client_stream *s)
 {
     grpc_op receive = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &s->incoming};
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
-    rpc_start_batch(s->call, &receive, 1, &s->read_tag);
+    rpc_channel_batch(s->call, &receive, 1, &s->read_tag);
 }
 
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
@@ -299,8 +297,11 @@ static void send_next(struct chassis_client_stream *s)
         }
         grpc_call *call = s->call;
         pthread_mutex_unlock(&s->lock);
-        if (!rpc_queue_start_batch(here ? rpc_client_env_queue() : NULL, call, ops, n, &s->send_tag,
-                                   &ok)) {
+        if (!here) {
+            rpc_channel_batch(call, ops, n, &s->send_tag);
+            return;
+        }
+        if (!rpc_channel_batch_now(call, ops, n, &s->send_tag, &ok)) {
             return;
         }
         pthread_mutex_lock(&s->lock);
