@@ -14,8 +14,5 @@ foreach(list IN LISTS lists)
 endforeach()
 
 # The state machine and its leader know no calls. The simulation runs these very objects.
-draco_part(core index.c leader.c schema.c agents/heartbeats.c
-    executions/edit.c executions/grant.c executions/model.c executions/queue.c executions/read.c
-    executions/upkeep.c
-    LIBS draco_catalog draco_identity)
-chassis_service(NAME draco SOURCES main.c events.c LIBS draco_agents draco_catalog_rpc draco_rest draco_web)
+draco_part(core schema.c LIBS draco_executions draco_identity draco_leader)
+chassis_service(NAME draco SOURCES main.c LIBS draco_agents draco_rest draco_web)

@@ -1,2 +1,1 @@
-draco_part(agents after.c beat.c gateway.c rpc.c take.c takers.c
-    LIBS draco_executions draco_http_json)
+draco_part(agents after.c gateway.c LIBS draco_rpc draco_http_json)

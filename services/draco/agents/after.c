@@ -1,8 +1,8 @@
 /* The hooks that follow attempts. Their rows stay until the leader has called them. */
-#include "draco/agents/agents.h"
+#include "draco/rpc/agents.h"
 #include "base/bytes.h"
-#include "draco/draco.h"
-#include "draco/executions/convert.h"
+#include "draco/node/node.h"
+#include "draco/rpc/convert.h"
 #include "draco/hooks/hooks.h"
 
 enum { CALLS_MAX = 128, PERIOD_MS = 200, TIME_LEN = 8 };

@@ -2,12 +2,12 @@
 #include <poll.h>
 #include <stdlib.h>
 
-#include "draco/agents/agents.h"
-#include "draco/agents/takers.h"
+#include "draco/rpc/agents.h"
+#include "draco/rpc/takers.h"
 #include "base/assert.h"
-#include "draco/draco.h"
-#include "draco/executions/calls.h"
-#include "draco/executions/convert.h"
+#include "draco/node/node.h"
+#include "draco/rpc/executions.h"
+#include "draco/rpc/convert.h"
 #include "draco/http_json/http_json.h"
 #include "loop/loop.h"
 #include "runtime/runtime.h"

@@ -1,2 +1,1 @@
-draco_part(executions calls.c changes.c convert.c job.c list.c op.c report.c rpc.c
-    LIBS draco_core draco_hooks draco_objects)
+draco_part(executions edit.c grant.c model.c queue.c read.c upkeep.c LIBS draco_catalog)

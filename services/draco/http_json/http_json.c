@@ -7,7 +7,7 @@
 #include "draco/identity/keys.h"
 #include "draco/io/io.h"
 #include "draco/io/report.h"
-#include "draco/rest/json.h"
+#include "draco/json/json.h"
 #include "base/view.h"
 
 enum {

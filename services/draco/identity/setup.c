@@ -1,7 +1,7 @@
 /* Configuration, start and stop, and the thread that follows the key files. */
 #include <stdatomic.h>
 
-#include "draco/identity/internal.h"
+#include "draco/identity/setup.h"
 #include "os/future.h"
 #include "os/os.h"
 #include "rpc/access.h"

@@ -2,7 +2,7 @@
 #include <stdatomic.h>
 
 #include "draco/catalog/catalog.h"
-#include "draco/identity/internal.h"
+#include "draco/identity/setup.h"
 #include "base/view.h"
 
 struct survey {

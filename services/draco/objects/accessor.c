@@ -5,7 +5,7 @@
 #include "base/json_text.h"
 #include "draco/catalog/catalog.h"
 #include "draco/identity/identity.h"
-#include "draco/objects/internal.h"
+#include "draco/objects/storage.h"
 #include "runtime/registered.h"
 #include "runtime/runtime.h"
 

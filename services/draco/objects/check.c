@@ -2,7 +2,7 @@
 #include <sys/stat.h>
 
 #include "base/json_text.h"
-#include "draco/objects/internal.h"
+#include "draco/objects/storage.h"
 #include "extension/object.h"
 #include "runtime/runtime.h"
 

@@ -1,6 +1,6 @@
 /* Puts accessors into an Execution or a Job. RSA signatures are made off the loop. */
 #include "draco/io/services.h"
-#include "draco/objects/internal.h"
+#include "draco/objects/storage.h"
 
 enum { URL_LIFETIME_S = 3600, ACCESSOR_BYTES_MAX = 16 * 1024 };
 

@@ -2,7 +2,7 @@
 #include <ctype.h>
 
 #include "draco/identity/identity.h"
-#include "draco/objects/internal.h"
+#include "draco/objects/storage.h"
 #include "os/disk.h"
 #include "replica/store.h"
 #include "runtime/runtime.h"

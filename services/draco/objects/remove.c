@@ -4,7 +4,7 @@
  * execution is gone, and an id is never used again. So it needs no expiry.
  */
 #include "draco/identity/identity.h"
-#include "draco/objects/internal.h"
+#include "draco/objects/storage.h"
 #include "extension/object.h"
 #include "os/files.h"
 #include "runtime/runtime.h"

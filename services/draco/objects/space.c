@@ -4,7 +4,7 @@
 
 #include <chassis/metrics.h>
 
-#include "draco/objects/internal.h"
+#include "draco/objects/storage.h"
 #include "runtime/runtime.h"
 
 enum {

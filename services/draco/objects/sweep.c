@@ -6,7 +6,7 @@
 #include <dirent.h>
 #include <fnmatch.h>
 
-#include "draco/objects/internal.h"
+#include "draco/objects/storage.h"
 #include "os/future.h"
 #include "os/os.h"
 #include "replica/store.h"

@@ -1,7 +1,7 @@
 /* /catalog: what clients see of extensions. */
 #include "base/json_text.h"
-#include "draco/catalog/convert.h"
-#include "draco/catalog/search.h"
+#include "draco/rpc/convert_catalog.h"
+#include "draco/rpc/search.h"
 #include "draco/rest/internal.h"
 #include "base/view.h"
 

@@ -2,8 +2,8 @@
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "draco/catalog/catalog.h"
-#include "draco/catalog/fields.h"
-#include "draco/executions/calls.h"
+#include "draco/json/fields.h"
+#include "draco/rpc/executions.h"
 #include "draco/rest/internal.h"
 #include "base/view.h"
 

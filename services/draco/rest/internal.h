@@ -6,10 +6,10 @@
 #ifndef DRACO_REST_INTERNAL_H
 #define DRACO_REST_INTERNAL_H
 
-#include "draco/catalog/warnings.h"
+#include "draco/rpc/warnings.h"
 #include "draco/identity/identity.h"
 #include "extension/proto.h"
-#include "draco/rest/json.h"
+#include "draco/json/json.h"
 #include "draco/rest/path.h"
 
 /* The state of a call. One of /execution uses only the first two members and the warnings. */

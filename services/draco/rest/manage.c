@@ -2,10 +2,10 @@
 #include <ctype.h>
 #include <strings.h>
 
-#include "draco/catalog/convert.h"
-#include "draco/catalog/fields.h"
-#include "draco/catalog/validate.h"
-#include "draco/executions/op.h"
+#include "draco/rpc/convert_catalog.h"
+#include "draco/json/fields.h"
+#include "draco/rpc/validate.h"
+#include "draco/rpc/op.h"
 #include "draco/rest/internal.h"
 #include "base/json_text.h"
 

@@ -6,7 +6,7 @@
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "draco/catalog/values.h"
-#include "draco/draco.h"
+#include "draco/node/node.h"
 #include "draco/rest/internal.h"
 #include "http/connect.h"
 

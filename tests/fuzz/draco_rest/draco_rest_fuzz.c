@@ -1,10 +1,10 @@
 /* Each line is tried as a path, as a search, and as the body of every REST request.
  * What is valid goes into a catalog. What the catalog then prints can be published again. */
 #include "base/assert.h"
-#include "draco/catalog/convert.h"
-#include "draco/catalog/search.h"
-#include "draco/catalog/validate.h"
-#include "draco/rest/json.h"
+#include "draco/rpc/convert_catalog.h"
+#include "draco/rpc/search.h"
+#include "draco/rpc/validate.h"
+#include "draco/json/json.h"
 #include "draco/rest/path.h"
 #include "unit/draco_catalog/fixture.h"
 

@@ -2,7 +2,7 @@
 #ifndef DRACO_SIM_WORLD_H
 #define DRACO_SIM_WORLD_H
 
-#include "draco/leader.h"
+#include "draco/node/leader.h"
 #include "program.h"
 #include "rig.h"
 

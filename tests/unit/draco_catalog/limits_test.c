@@ -2,7 +2,7 @@
 #include "test.h"
 
 #include "draco/catalog/model.h"
-#include "draco/catalog/search.h"
+#include "draco/rpc/search.h"
 #include "draco/identity/model.h"
 #include "unit/draco_catalog/fixture.h"
 

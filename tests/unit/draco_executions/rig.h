@@ -2,7 +2,7 @@
 #ifndef DRACO_TEST_RIG_H
 #define DRACO_TEST_RIG_H
 
-#include "draco/agents/heartbeats.h"
+#include "draco/node/heartbeats.h"
 
 #define RIG_TEXT(literal)                                                                          \
     {                                                                                              \

@@ -1,9 +1,0 @@
-/* ExtensionService. Threads: its methods run on workers. */
-#ifndef DRACO_CATALOG_RPC_H
-#define DRACO_CATALOG_RPC_H
-
-#include "replica/service.h"
-
-void draco_catalog_setup(struct chassis *c, struct replica *replica);
-
-#endif

@@ -1,0 +1,1 @@
+draco_part(json parse.c print.c)

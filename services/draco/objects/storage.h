@@ -1,0 +1,103 @@
+/* What the files of this folder share. */
+#ifndef DRACO_OBJECTS_STORAGE_H
+#define DRACO_OBJECTS_STORAGE_H
+
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "config/keys.h"
+#include "draco/io/io.h"
+#include "draco/objects/objects.h"
+#include "draco/objects/s3.h"
+#include "draco/objects/url.h"
+#include "extension/proto.h"
+
+/* clang-format off */
+#define OBJECTS_KEYS(KEY) \
+    KEY(directory, STRING, "draco.objects.directory", NULL, "Where file/v1 keeps files; default: objects in the data directory.") \
+    KEY(shared, BOOL, "draco.objects.shared", "false", "All instances see the same directory.") \
+    KEY(bytes_max, SIZE, "draco.objects.bytes-max", "1GiB", "Size limit of objects without maxBytes, bytes.", .min = 1, .max = 1LL << 50) \
+    KEY(reserve_bytes, SIZE, "draco.objects.reserve", "0", "Disk space that uploads leave free, bytes; 0 = a tenth of the disk, at most 512MiB.") \
+    KEY(output_reserve_bytes, SIZE, "draco.objects.output-reserve", "0", "Further disk space that inputs leave free for outputs, bytes; 0 = a tenth of the disk, at most 1GiB.") \
+    KEY(sweep_ms, DURATION, "draco.objects.sweep-interval", "1h", "Time between two searches for files whose execution is gone.", .min = 100, .max = 604800000) \
+    KEY(restore_grace_ms, DURATION, "draco.objects.restore-grace", "24h", "Time in which a new or restored cluster deletes no file.", .min = 0, .max = 31536000000) \
+    KEY(s3_url, STRING, "draco.s3.url", NULL, "URL of the bucket of s3/v1.") \
+    KEY(s3_region, STRING, "draco.s3.region", "us-east-1", "Region of the bucket.") \
+    KEY(s3_secret, STRING, "draco.s3.secret", NULL, "Name of the secret that holds ID:KEY for the bucket.") \
+    KEY(smb_share, STRING, "draco.smb.share", NULL, "Share of smb/v1, as a UNC path.") \
+    KEY(smb_mount, STRING, "draco.smb.mount", NULL, "Where that share is mounted; without it uploads are not checked.")
+/* clang-format on */
+
+enum { OBJECTS_BARRIER_S = 4 }; /* less than a shutdown waits for a cancelled call */
+
+/* Constant from the runner's start on. */
+extern struct objects {
+    CONFIG_FIELDS(OBJECTS_KEYS)
+    struct chassis *chassis;
+    struct draco_objects_store store;
+    struct draco_s3 s3;
+    char node[DRACO_OBJECTS_NODE_SIZE];
+    char root[PATH_MAX / 2];
+    char partial[PATH_MAX]; /* this instance's folder of uploads under way */
+} draco_objects;
+
+static inline bool objects_is_set(const char *text)
+{
+    return text != NULL && text[0] != '\0';
+}
+
+/* objects.c */
+/* False: the call was answered with 403. `ret_node` is the instance that the URL names. */
+bool objects_admit(struct chassis_call *call, const struct chassis_http_request *request,
+                   struct draco_url_grant *ret_grant, const char **ret_node);
+void objects_refuse(struct chassis_call *call, unsigned status, const char *format, ...)
+    CHASSIS_PRINTF(3, 4);
+void objects_file_path(const char *root, const struct draco_url_grant *grant,
+                       char ret_path[PATH_MAX]);
+/* From this node's store. */
+int objects_read_state(const char *execution_id, struct draco_objects_state *ret_state,
+                       struct chassis_error *err);
+
+/* accessor.c */
+enum objects_provider { OBJECTS_FILE, OBJECTS_S3, OBJECTS_SMB, OBJECTS_SERVICE };
+enum objects_provider objects_provider_of(const char *name);
+/* Whether the files of file/v1 that belong to this instance can be opened here. */
+bool objects_are_here(const char *node);
+struct draco_objects_home objects_copy_home(struct chassis_arena *arena,
+                                            const struct draco_objects_home *home);
+/* Appends the URL or the UNC path, and sets the expiry that it has. A URL for `head` is for that method. */
+int objects_locate(enum objects_provider provider, const struct draco_objects_home *home,
+                   struct draco_url_grant *grant, bool head, struct chassis_buf *out,
+                   struct chassis_error *err);
+int objects_accessor(struct chassis_arena *arena, enum objects_provider provider,
+                     const struct draco_objects_home *home, struct draco_url_grant grant,
+                     char **ret_json, struct chassis_error *err);
+
+/* Appends "http://" or "https://" and the address. */
+void objects_append_instance(struct chassis_view address, struct chassis_buf *out);
+
+/* upload.c, download.c, remove.c */
+extern const struct chassis_http_route objects_upload_route, objects_download_route,
+    objects_remove_route;
+/* An upload to the object's folder may have been accepted, and is not renamed yet. It may block. */
+bool objects_commit_pending(const struct draco_url_grant *grant);
+
+/* space.c */
+/* -ENOSPC unless so many more bytes leave the reserve free. It may block. */
+int objects_check_space(bool output, uint64_t bytes);
+/* Any thread. Around writes, so that the check notices when none of them ends. */
+void objects_write_begin(void);
+void objects_write_end(void);
+/* On the loop. The HTTP status of a request to the bucket; 0 = there was no answer. */
+void objects_note_bucket(unsigned status);
+void objects_space_start(void);
+void objects_space_stop(void);
+
+/* sweep.c */
+void objects_sweep_start(void);
+void objects_sweep_stop(void);
+
+#endif

@@ -1,0 +1,43 @@
+/* ExecutionService. */
+#include "draco/rpc/executions.h"
+#include "draco/rpc/list.h"
+
+#define HANDLER(name, Request, roles)                                                              \
+    static void on_##name(struct chassis_call *call, const EXT(Request) *request)                  \
+    {                                                                                              \
+        struct draco_op *op = draco_op_rpc(call, roles);                                           \
+        if (op != NULL) {                                                                          \
+            draco_executions_##name(op, request);                                                  \
+        }                                                                                          \
+    }
+HANDLER(create, Request, DRACO_CLIENT)
+HANDLER(continue, ContinueRequest, DRACO_CLIENT)
+HANDLER(get, ExecutionId, DRACO_CLIENT)
+HANDLER(report, ReportRequest, 0)
+HANDLER(cancel, ExecutionId, DRACO_CLIENT)
+HANDLER(retry, ExecutionId, DRACO_CLIENT)
+HANDLER(delete, ExecutionId, DRACO_CLIENT)
+
+struct chassis_service draco_execution_service(struct replica *replica)
+{
+    static const struct extensions_execution_service_handlers handlers = {
+        .create = on_create,
+        .continue_ = on_continue,
+        .get = on_get,
+        .report = on_report,
+        .cancel = on_cancel,
+        .retry = on_retry,
+        .list = draco_executions_list,
+        .watch = draco_executions_watch,
+        .delete = on_delete,
+    };
+    static const struct chassis_method_options options[] = {
+        {"Create", .runs_on = CHASSIS_ON_QUEUE},
+        {"Report", .runs_on = CHASSIS_ON_QUEUE},
+        {"*", .runs_on = CHASSIS_ON_LOOP, .rare = true},
+        {0},
+    };
+    struct chassis_service service = extensions_execution_service_service(&handlers, replica);
+    service.options = options;
+    return service;
+}

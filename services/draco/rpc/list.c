@@ -1,0 +1,341 @@
+#include "draco/rpc/list.h"
+
+#include <strings.h>
+
+#include "base/hex.h"
+#include "draco/node/node.h"
+#include "draco/rpc/convert.h"
+#include "proto/message.h"
+#include "draco/catalog/catalog.h"
+
+enum {
+    PAGE_ROWS = 100,
+    PAGE_BYTES = 1 << 20,
+    SLICE_ROWS = 1000,
+    CHECK_MS = 1000,
+    LEADERLESS_CHECKS = 5
+};
+
+/* How far a listing has come. */
+struct position {
+    uint8_t below[DRACO_KEY_LEN]; /* smaller keys are still to be listed */
+    bool listed, announced;
+    struct replica_position next; /* of the log; revision 0 before the first page */
+};
+
+struct listing {
+    struct draco_op *op;
+    const EXT(ListRequest) *request;
+    uint32_t status;
+    bool one, watch, idle, blocked;
+    unsigned leaderless;
+    struct position at;
+    struct chassis_timer timer;
+    /* The page. */
+    struct chassis_arena arena;
+    EXT(ListResponse) page;
+    EXT(Execution) *rows[PAGE_ROWS];
+    size_t bytes;
+    char token[2 * DRACO_KEY_LEN + 1];
+};
+
+static bool is_full(const struct listing *l)
+{
+    return l->page.n_executions == PAGE_ROWS || l->bytes >= PAGE_BYTES ||
+           l->arena.used >= 4 * PAGE_BYTES;
+}
+
+/* `before` is the status before the change, or 0. */
+static bool matches(const struct listing *l, const struct draco_summary *s, uint32_t before)
+{
+    const char *extension = l->request->extension_id, *suffix = l->request->id_suffix;
+    size_t len = strlen(suffix);
+    if (len > s->id.len || memcmp(s->id.data + s->id.len - len, suffix, len) != 0) {
+        return false;
+    }
+    if ((l->status != 0 && s->status != l->status && before != l->status) ||
+        (l->request->dead && !s->dead && before != DRACO_FAILED && before != DRACO_TIMED_OUT) ||
+        (l->one && !chassis_view_eq(s->id, l->op->id.text))) {
+        return false;
+    }
+    if (extension[0] != '\0' &&
+        (strlen(extension) != DRACO_UUID_LEN ||
+         strncasecmp(extension, (const char *)s->id.data, DRACO_UUID_LEN) != 0)) {
+        return false;
+    }
+    return draco_caller_sees(l->op->caller, draco_id_of(s).tenant);
+}
+
+/* Results belong to the newest revision, so an older one is shown without them. */
+static int add(struct listing *l, struct chassis_txn *txn, const struct draco_summary *s,
+               uint64_t revision, struct chassis_error *err)
+{
+    struct draco_op row = {.draco = l->op->draco,
+                           .base_url = l->op->base_url,
+                           .arena = &l->arena,
+                           .id = draco_id_of(s)};
+    int r = draco_read_execution(txn, &row.id, row.arena, &row.execution, err);
+    r = r == 0 ? draco_op_load(txn, &row, err) : r;
+    if (r != 0 && r != CHASSIS_NOT_FOUND) {
+        return r;
+    }
+    if (row.execution.revision != revision) {
+        row.execution = (struct draco_execution){0};
+    }
+    row.execution.now = *s;
+    EXT(Execution) *m = l->rows[l->page.n_executions++] = draco_execution_message(&row);
+    struct draco_objects_home home = draco_home(&row);
+    if (l->request->without_results) {
+        m->result_data = "";
+        for (size_t i = 0; i < m->n_validation_errors; i++) {
+            m->validation_errors[i]->error_data = "";
+        }
+    }
+    draco_objects_fill_execution(row.arena, m, &home, NULL, NULL);
+    l->bytes += chassis_message_size(&m->base);
+    return 0;
+}
+
+/* What has changed since a watch began is left to the log. */
+static int consider(struct listing *l, struct chassis_txn *txn, struct chassis_view key,
+                    struct chassis_error *err)
+{
+    struct chassis_arena scratch;
+    struct draco_execution e;
+    chassis_arena_init(&scratch, NULL, 0, 0);
+    int r = replica_store_get(txn, &draco_executions, key, &scratch, &e, err);
+    chassis_arena_fini(&scratch);
+    if (l->one &&
+        (r == CHASSIS_NOT_FOUND || (r == 0 && !chassis_view_eq(e.now.id, l->op->id.text)))) {
+        return draco_no_execution(l->op->id.text, err);
+    }
+    bool wanted =
+        r == 0 && (!l->watch || e.revision < l->at.next.revision) && matches(l, &e.now, 0);
+    return wanted ? add(l, txn, &e.now, e.revision, err) : r;
+}
+
+/* Backwards through the smallest table that has all matches. Its keys end with KEY. */
+static int read_rows(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct draco_op *op = data;
+    struct listing *l = op->state;
+    if (l->one) {
+        l->at.listed = true;
+        return consider(l, txn, draco_id_key(&op->id), err);
+    }
+    const struct replica_table *table = l->request->dead ? &draco_dead : &draco_executions;
+    struct chassis_view from = chassis_view(l->at.below, DRACO_KEY_LEN);
+    struct replica_key key;
+    if (!l->request->dead && (op->caller->roles & DRACO_OPERATOR) == 0) {
+        table = &draco_tenants;
+        from = draco_name_key(&key, op->caller->tenant, from);
+    }
+    struct chassis_view prefix = chassis_view(from.data, from.len - DRACO_KEY_LEN);
+    struct replica_scan s = replica_scan_begin(txn, table, from);
+    int r = 0;
+    if (s.more || s.status == CHASSIS_NOT_FOUND) {
+        s.status = (s.more ? chassis_cursor_prev : chassis_cursor_last)(s.cursor, &s.key, &s.value);
+    }
+    for (unsigned n = 0; r == 0; n++) {
+        l->at.listed = s.status != 0 || !chassis_view_starts_with(s.key, prefix);
+        if (l->at.listed || n == SLICE_ROWS || is_full(l)) {
+            break;
+        }
+        memcpy(l->at.below, s.key.data + prefix.len, DRACO_KEY_LEN);
+        r = consider(l, txn, chassis_view(l->at.below, DRACO_KEY_LEN), err);
+        s.status = chassis_cursor_prev(s.cursor, &s.key, &s.value);
+    }
+    return replica_scan_end(&s, r, err);
+}
+
+static void new_page(struct listing *l)
+{
+    chassis_arena_fini(&l->arena);
+    chassis_arena_init(&l->arena, NULL, 0, 0);
+    l->page = (EXT(ListResponse))EXT_INIT(LIST_RESPONSE);
+    l->page.executions = l->rows;
+    l->bytes = 0;
+}
+
+static EXT(ListResponse) *page(struct listing *l)
+{
+    hex_encode(l->at.below, l->at.listed ? 0 : DRACO_KEY_LEN, l->token);
+    l->page.next_page_token = l->token;
+    return &l->page;
+}
+
+static void rewind_to_newest(struct listing *l, uint64_t revision)
+{
+    l->at = (struct position){.next.revision = revision};
+    memset(l->at.below, 0xff, DRACO_KEY_LEN);
+}
+
+static void on_end(struct chassis_call *call, void *data)
+{
+    struct listing *l = data;
+    chassis_cancel(l->op->draco->replica.loop, &l->timer);
+    draco_op_stop_waiting(l->op);
+    chassis_arena_fini(&l->arena);
+}
+
+/* NULL: the call has ended. */
+static struct listing *listing_new(struct chassis_call *call, const EXT(ListRequest) *m)
+{
+    struct draco_op *op = draco_op_rpc(call, DRACO_CLIENT);
+    if (op == NULL) {
+        return NULL;
+    }
+    struct listing *l = op->state = chassis_arena_zalloc(op->arena, sizeof *l);
+    l->op = op;
+    l->request = m;
+    l->one = m->execution_id[0] != '\0';
+    rewind_to_newest(l, 0);
+    new_page(l);
+    chassis_call_on_end(call, on_end, l);
+    if (draco_status_parse(m->status, &l->status, &op->error) != 0) {
+        draco_op_end(op);
+        return NULL;
+    }
+    if (m->page_token[0] != '\0' &&
+        (strlen(m->page_token) != sizeof l->token - 1 ||
+         !hex_decode(m->page_token, DRACO_KEY_LEN, HEX_LOWER_CASE, l->at.below))) {
+        draco_op_fail(op, CHASSIS_INVALID_ARGUMENT,
+                      "'page_token' is not the next_page_token of a page");
+        return NULL;
+    }
+    return !l->one || draco_op_target(op, m->execution_id) ? l : NULL;
+}
+
+static void list(struct draco_op *op)
+{
+    struct listing *l = op->state;
+    if (!draco_op_read(op, read_rows, NULL)) {
+        return;
+    }
+    if (l->at.listed || is_full(l) || op->interrupted) {
+        draco_op_answer(op, page(l));
+    } else {
+        draco_op_wait(op, 1, list);
+    }
+}
+
+void draco_executions_list(struct chassis_call *call, const EXT(ListRequest) *request)
+{
+    struct listing *l = listing_new(call, request);
+    if (l != NULL) {
+        draco_op_barrier(l->op, list);
+    }
+}
+
+/* --- watch --- */
+
+static int read_log(struct listing *l, struct chassis_txn *txn, uint64_t revision,
+                    struct chassis_error *err)
+{
+    struct replica_scan s = replica_scan_begin_at(txn, &draco_log, l->at.next);
+    int r = 0;
+    for (unsigned n = 0; r == 0 && s.more && n < SLICE_ROWS && !is_full(l);
+         replica_scan_next(&s), n++) {
+        struct draco_event e;
+        r = replica_store_decode(s.table, s.key, s.value, NULL, &e, err);
+        if (r == 0 && matches(l, &e.now, e.before)) {
+            r = add(l, txn, &e.now, replica_position_of(s.key).revision, err);
+        }
+    }
+    l->idle = !s.more;
+    l->at.next = s.more ? replica_position_of(s.key) : (struct replica_position){revision + 1, 0};
+    return replica_scan_end(&s, r, err);
+}
+
+static int read_next(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct draco_op *op = data;
+    struct listing *l = op->state;
+    uint64_t revision = 0, floor = 0;
+    int r = draco_caller_check(txn, op->caller, err);
+    r = r == 0 ? replica_store_counter(txn, &draco_meta, REPLICA_COUNTER_REVISION, &revision, err)
+               : r;
+    r = r == 0 ? replica_history_floor(&draco_schema, &draco_history, txn, &floor, err) : r;
+    if (r != 0 || l->idle || l->blocked) {
+        return r;
+    }
+    if (l->at.next.revision <= floor) {
+        rewind_to_newest(l, revision + 1);
+    }
+    return l->at.listed ? read_log(l, txn, revision, err) : read_rows(txn, op, err);
+}
+
+/* The last page of what is there is sent even if it is empty. */
+static void step(struct listing *l)
+{
+    struct position before = l->at;
+    if (!draco_op_read(l->op, read_next, NULL)) {
+        return;
+    }
+    if (l->page.n_executions != 0 || l->at.listed != l->at.announced) {
+        l->at.announced = l->at.listed;
+        if (chassis_call_send(l->op->call, page(l)) != 0) {
+            l->at = before;
+            l->blocked = true;
+            l->idle = false;
+        }
+    }
+    new_page(l);
+    chassis_post_after(l->op->draco->replica.loop, &l->timer,
+                       (l->idle || l->blocked ? CHECK_MS : 1) * CHASSIS_NS_PER_MS);
+}
+
+static void on_timer(struct chassis_timer *timer)
+{
+    struct listing *l = chassis_container_of(timer, struct listing, timer);
+    struct chassis_consensus_status status;
+    chassis_consensus_status(l->op->draco->replica.consensus, &status);
+    l->leaderless = l->idle && status.leader_id == 0 ? l->leaderless + 1 : 0;
+    if (l->leaderless >= LEADERLESS_CHECKS) {
+        draco_op_fail(l->op, CHASSIS_UNAVAILABLE,
+                      "this instance knows no leader: watch at another one");
+    } else {
+        step(l);
+    }
+}
+
+static void on_change(void *data)
+{
+    struct listing *l = data;
+    if (!l->idle) {
+        return;
+    }
+    if (l->op->waiter.revision > l->at.next.revision) {
+        l->at.next = (struct replica_position){l->op->waiter.revision, 0};
+    }
+    l->idle = false;
+    step(l);
+}
+
+static void on_writable(struct chassis_call *call, void *data)
+{
+    struct listing *l = data;
+    l->blocked = false;
+    step(l);
+}
+
+static void watch(struct draco_op *op)
+{
+    struct listing *l = op->state;
+    l->watch = true;
+    l->timer.run = on_timer;
+    chassis_call_on_writable(op->call, on_writable, l);
+    draco_changes_add(&op->draco->changes, &op->waiter,
+                      l->one ? draco_id_key(&op->id) : DRACO_TOPIC_ALL, on_change, l);
+    chassis_post_after(op->draco->replica.loop, &l->timer, 0);
+    chassis_call_resume(op->call);
+}
+
+void draco_executions_watch(struct chassis_call *call, const EXT(ListRequest) *request)
+{
+    struct listing *l = listing_new(call, request);
+    if (l != NULL) {
+        chassis_call_hold(call);
+        draco_op_barrier(l->op, watch);
+    }
+}

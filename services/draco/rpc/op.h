@@ -1,0 +1,112 @@
+/* An operation: the work for one call, or a piece of work that Draco does by itself.
+ *
+ * Invariants: `done` runs once, perhaps before the function that began the work returns.
+ * Threads: the loop. Methods and routes need `.runs_on = CHASSIS_ON_LOOP` and the replica as data.
+ * Create and Report may also run with CHASSIS_ON_QUEUE. They come to the loop only to wait.
+ * Ownership: the operation and its answer are in the arena. Requests must live until `done`.
+ */
+#ifndef DRACO_RPC_OP_H
+#define DRACO_RPC_OP_H
+
+#include "auth/auth.h"
+#include "draco/node/changes.h"
+#include "draco/executions/read.h"
+#include "draco/identity/identity.h"
+#include "extension/proto.h"
+
+enum { DRACO_WAIT_MAX_MS = 50000 };
+
+struct draco;
+struct draco_op;
+typedef void (*draco_step)(struct draco_op *op);
+
+struct draco_op {
+    /* May be set before the work begins. */
+    const char *base_url; /* of status URLs; at first draco.public-url, else this instance */
+    bool sign;            /* accessors get RSA signatures */
+    void *data;
+    /* For `done`. */
+    struct chassis_call *call; /* NULL: Draco's own work */
+    struct chassis_arena *arena;
+    struct chassis_error error; /* code 0: there is an answer */
+    void *answer;
+    struct draco_execution execution;
+    /* The rest is private. */
+    struct draco *draco;
+    const struct draco_caller *caller;
+    draco_step done, next, interrupt, after_reading;
+    const void *message;
+    void *state;
+    struct draco_id id;
+    struct draco_request request;
+    struct draco_definition definition;
+    const char *address; /* of the instance that has the files */
+    const char *others;  /* as in draco_objects_home */
+    uint64_t objects;    /* those that the message names */
+    uint32_t attempt, wait_ms;
+    bool fresh;    /* a barrier has passed */
+    bool loaded;   /* request and definition */
+    bool repeated; /* an earlier call has created or continued the execution */
+    bool unseen;   /* Create has made it, and no answer has named it yet */
+    bool once;     /* the caller's request id counts for the proposal */
+    bool renews;   /* a report sets a new deadline */
+    bool has_request, with_token, interrupted;
+    uint8_t request_id[CHASSIS_AUTH_MAC_LEN];
+    EXT(Job) *job;
+    struct replica_step step; /* the operation goes on at its executor */
+    struct chassis_task task;
+    struct chassis_timer timer;
+    struct draco_waiter waiter;
+};
+
+/* `done` has to end the call. */
+struct draco_op *draco_op_new(struct chassis_call *call, const struct draco_caller *caller,
+                              draco_step done);
+/* For an RPC: the answer or the error ends the call. NULL: the caller has none of the `roles`.
+ * With `roles` 0 nobody is identified. */
+struct draco_op *draco_op_rpc(struct chassis_call *call, unsigned roles);
+struct draco_op *draco_op_own(struct draco *draco, struct chassis_arena *arena, draco_step done,
+                              void *data);
+
+/* --- steps; a failure ends the operation --- */
+
+void draco_op_answer(struct draco_op *op, void *answer);
+/* With op->error. */
+void draco_op_end(struct draco_op *op);
+/* False if the instance has stopped. */
+bool draco_op_goes_on(struct draco_op *op);
+void draco_op_fail(struct draco_op *op, int code, const char *format, ...) CHASSIS_PRINTF(3, 4);
+/* Go on when this instance has every change that was acknowledged. */
+void draco_op_barrier(struct draco_op *op, draco_step next);
+/* Run `read` on this instance's store, with the operation as data. True if it succeeded.
+ * The store may be behind, so the first failure leads to a barrier and to `again`, if given. */
+bool draco_op_read(struct draco_op *op,
+                   int (*read)(struct chassis_txn *txn, void *data, struct chassis_error *err),
+                   draco_step again);
+/* The result, if the command has one, becomes op->execution. The store may show it only later. */
+void draco_op_propose(struct draco_op *op, const struct record_layout *layout, const void *command,
+                      draco_step next);
+/* Whether the call has a draft-request-id. If so, a repetition of it changes nothing. */
+bool draco_op_once(struct draco_op *op);
+/* Whether all instances know the commands and fields of DRACO_VERSION_2. */
+bool draco_op_version_2(const struct draco_op *op);
+/* Go on on the loop, and stay there. */
+void draco_op_to_loop(struct draco_op *op, draco_step next);
+/* Run `next` after `wait_ms`, or when the call is cancelled or drained. Also before its deadline. */
+void draco_op_wait(struct draco_op *op, uint32_t wait_ms, draco_step next);
+void draco_op_stop_waiting(struct draco_op *op);
+/* False if `value` is beyond `max`. The operation has ended then. */
+bool draco_op_within(struct draco_op *op, const char *field, size_t value, size_t max);
+/* Read the request and the definition of op->execution. `data` is the operation. */
+int draco_op_load(struct chassis_txn *txn, void *data, struct chassis_error *err);
+/* The same after reading the execution op->id. */
+int draco_op_load_whole(struct chassis_txn *txn, void *data, struct chassis_error *err);
+
+/* Let the operation be about this execution. False if it cannot exist for the caller. */
+bool draco_op_target(struct draco_op *op, const char *execution_id);
+
+/* The error of a step as clients are to see it. NULL stays NULL. */
+const struct chassis_error *draco_step_error(const struct replica_step *step,
+                                             const struct chassis_error *err);
+
+#endif
