@@ -18,5 +18,5 @@ add_library(drasi_naive STATIC operators/naive.c operators/naive_graph.c operato
     operators/naive_history.c operators/naive_match.c)
 target_link_libraries(drasi_naive PRIVATE draft_options PUBLIC drasi_language)
 
-chassis_service(NAME drasi SOURCES main.c LIBS drasi_views drs_web)
+chassis_service(NAME drasi SOURCES main.c LIBS drasi_rpc drs_web)
 set_target_properties(drasi PROPERTIES ENABLE_EXPORTS TRUE) # for plugins

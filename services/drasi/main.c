@@ -1,5 +1,5 @@
 /* Drasi: continuous queries over changing data. */
-#include "drasi/views/views.h"
+#include "drasi/rpc/rpc.h"
 #include "drasi/web/web.h"
 #include "runtime/runtime.h"
 

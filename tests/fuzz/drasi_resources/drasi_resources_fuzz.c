@@ -1,7 +1,7 @@
 /* A resource file, or a change as JSON. A stored specification must read back as itself. */
 #include "base/assert.h"
 #include "drasi/resources/resources.h"
-#include "drasi/views/changes.h"
+#include "drasi/rpc/changes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

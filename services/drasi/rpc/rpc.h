@@ -2,8 +2,8 @@
  *
  * Threads: the main thread, before the chassis runs.
  */
-#ifndef DRASI_VIEWS_VIEWS_H
-#define DRASI_VIEWS_VIEWS_H
+#ifndef DRASI_RPC_RPC_H
+#define DRASI_RPC_RPC_H
 
 #include "drasi/node/node.h"
 

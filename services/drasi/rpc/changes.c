@@ -1,4 +1,4 @@
-#include "drasi/views/changes.h"
+#include "drasi/rpc/changes.h"
 
 #include "base/json_text.h"
 

@@ -5,12 +5,12 @@
  *
  * Threads: streams are on the loop. Ownership: functions that get a push empty it.
  */
-#ifndef DRASI_VIEWS_PUSH_H
-#define DRASI_VIEWS_PUSH_H
+#ifndef DRASI_RPC_PUSH_H
+#define DRASI_RPC_PUSH_H
 
 #include "auth/auth.h"
 #include "drasi/node/access.h"
-#include "drasi/views/changes.h"
+#include "drasi/rpc/changes.h"
 
 enum { DRS_PUSH_BYTES_MAX = 1 << 20, DRS_PUSH_READ_AHEAD = 32 };
 

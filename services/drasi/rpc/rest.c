@@ -1,8 +1,8 @@
 /* The REST routes. Paths and bodies are those of the original. */
 #include "base/json_text.h"
-#include "drasi/views/push.h"
-#include "drasi/views/request.h"
-#include "drasi/views/views.h"
+#include "drasi/rpc/push.h"
+#include "drasi/rpc/request.h"
+#include "drasi/rpc/rpc.h"
 
 enum { SPEC_BYTES_MAX = 1 << 20, BATCH_BYTES_MAX = 2 << 20 };
 

@@ -1,7 +1,7 @@
 /* drasi.v1.SourceService, for clients of the original. A bad change gets an answer, not a status. */
 #include "base/utf8.h"
-#include "drasi/views/push.h"
-#include "drasi/views/views.h"
+#include "drasi/rpc/push.h"
+#include "drasi/rpc/rpc.h"
 
 #define V1(name)      Drasi__V1__##name
 #define V1_INIT(name) DRASI__V1__##name##__INIT

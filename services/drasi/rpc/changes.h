@@ -3,8 +3,8 @@
  * Invariants: a change that comes out is valid. Errors are CHASSIS_INVALID_ARGUMENT.
  * Threads: any. Ownership: a change borrows from the input and the arena.
  */
-#ifndef DRASI_VIEWS_CHANGES_H
-#define DRASI_VIEWS_CHANGES_H
+#ifndef DRASI_RPC_CHANGES_H
+#define DRASI_RPC_CHANGES_H
 
 #include "drasi/formats/formats.h"
 #include "drasi/v1/drasi.chassis.h"

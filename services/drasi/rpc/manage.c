@@ -1,5 +1,5 @@
 /* Applying, showing, deleting and waiting for resources. */
-#include "drasi/views/request.h"
+#include "drasi/rpc/request.h"
 
 enum { CLEANUP_WAIT_MS = 5000 };
 

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "base/hex.h"
-#include "drasi/views/request.h"
+#include "drasi/rpc/request.h"
 #include "http/connect.h"
 
 enum {

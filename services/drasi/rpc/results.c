@@ -4,8 +4,8 @@
 #include "base/json_text.h"
 #include "drasi/language/review.h"
 #include "drasi/operators/naive.h"
-#include "drasi/views/changes.h"
-#include "drasi/views/request.h"
+#include "drasi/rpc/changes.h"
+#include "drasi/rpc/request.h"
 
 enum { PAGE_BYTES_MAX = 3 << 20 }; /* gRPC clients take 4 MiB by default */
 

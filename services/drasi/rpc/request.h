@@ -6,8 +6,8 @@
  * Threads: drs_request_init and the operations run in `prepare`, `read` on a worker, all else on the loop.
  * Ownership: it is the state of its call.
  */
-#ifndef DRASI_VIEWS_REQUEST_H
-#define DRASI_VIEWS_REQUEST_H
+#ifndef DRASI_RPC_REQUEST_H
+#define DRASI_RPC_REQUEST_H
 
 #include "drasi/node/access.h"
 #include "drasi/resources/resources.h"

@@ -1,4 +1,4 @@
-#include "drasi/views/request.h"
+#include "drasi/rpc/request.h"
 
 static void unref(struct drs_request *r)
 {

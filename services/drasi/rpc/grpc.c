@@ -1,7 +1,7 @@
 /* The services of draft.queries.v1. */
-#include "drasi/views/push.h"
-#include "drasi/views/request.h"
-#include "drasi/views/views.h"
+#include "drasi/rpc/push.h"
+#include "drasi/rpc/request.h"
+#include "drasi/rpc/rpc.h"
 
 static int about(struct drs_request *r, const char *kind, const char *name,
                  struct chassis_error *err)

@@ -1,4 +1,4 @@
-#include "drasi/views/push.h"
+#include "drasi/rpc/push.h"
 
 #include <stdio.h>
 #include <stdlib.h>
