@@ -1,13 +1,18 @@
 # What `cmake --install` puts where: enough to build and run a service outside this tree.
 #
 #   bin/            protoc-gen-chassis, dctl and the platform's services
-#   include/        chassis/…, and chassis/wkt/google/protobuf/….pb-c.h
+#   include/        chassis/…, and chassis/wkt/google/protobuf/….pb-c.h, and in chassis/platform/ the
+#                   headers of the platform's contracts
 #   lib/draft/      plugins of the services
-#   lib/            libchassis.a, chassis/libraft.a, pkgconfig/chassis.pc, cmake/chassis/
+#   lib/            libchassis.a, chassis/libraft.a and libplatform.a, pkgconfig/chassis.pc, cmake/chassis/
 #   share/chassis/  proto/: the contracts; device/: the sources of the device library
 #   share/          man pages, and the completions of dctl
 #   share/doc/draft LICENSE, NOTICE
+#
+# The component "library" is also installed into the build folder, which is then a prefix like any
+# other: find_package(chassis) finds it when its bin/ is on the PATH.
 include(GNUInstallDirs)
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME library)
 set(DRAFT_SERVICE_PREFIX "" CACHE STRING "In front of the installed names of the services")
 
 get_property(CHASSIS_OUTSIDE GLOBAL PROPERTY CHASSIS_LIBS)
@@ -25,7 +30,8 @@ list(JOIN CHASSIS_PKGS " " CHASSIS_PKGS)
 set(package ${CMAKE_INSTALL_LIBDIR}/cmake/chassis)
 file(RELATIVE_PATH CHASSIS_PC_UP "/${CMAKE_INSTALL_LIBDIR}/pkgconfig" "/")
 configure_file(cmake/chassis.pc.in chassis.pc @ONLY)
-configure_file(cmake/chassisConfig.cmake.in chassisConfig.cmake @ONLY)
+file(REMOVE ${PROJECT_BINARY_DIR}/chassisConfig.cmake) # find_package would prefer it
+configure_file(cmake/chassisConfig.cmake.in package/chassisConfig.cmake @ONLY)
 include(CMakePackageConfigHelpers)
 write_basic_package_version_file(chassisConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
 
@@ -41,13 +47,32 @@ install(FILES ${RAFT_LIBRARY} DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
 install(DIRECTORY chassis/include/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/wkt.gen/google
     DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis/wkt FILES_MATCHING PATTERN "*.pb-c.h")
+get_target_property(platform draft_contracts INTERFACE_LINK_LIBRARIES)
+list(TRANSFORM platform REPLACE ".+" "$<TARGET_OBJECTS:\\0>" OUTPUT_VARIABLE objects)
+add_library(platform_installed STATIC ${objects})
+set_target_properties(platform_installed PROPERTIES OUTPUT_NAME platform LINKER_LANGUAGE C)
+install(TARGETS platform_installed ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
+foreach(contract IN LISTS platform)
+    install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/${contract}.gen/
+        DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis/platform FILES_MATCHING PATTERN "*.h")
+endforeach()
 file(REAL_PATH proto contracts) # in a package build it is a link
 install(DIRECTORY ${contracts}/ DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis/proto
     FILES_MATCHING PATTERN "*.proto")
 install(FILES ${PROJECT_BINARY_DIR}/chassis.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
-install(FILES ${PROJECT_BINARY_DIR}/chassisConfig.cmake
+install(FILES ${PROJECT_BINARY_DIR}/package/chassisConfig.cmake
     ${PROJECT_BINARY_DIR}/chassisConfigVersion.cmake cmake/Proto.cmake cmake/Service.cmake
     DESTINATION ${package})
+if(NOT IS_ABSOLUTE "${CMAKE_INSTALL_LIBDIR}")
+    add_custom_target(package_in_build ALL VERBATIM
+        COMMAND ${CMAKE_COMMAND} -E env --unset=DESTDIR sh -c [["$0" "$@" >/dev/null]] ${CMAKE_COMMAND}
+            --install ${PROJECT_BINARY_DIR} --component library --prefix ${PROJECT_BINARY_DIR})
+else()
+    add_custom_target(package_in_build)
+endif()
+add_dependencies(package_in_build chassis_installed platform_installed protoc-gen-chassis)
+
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME programs)
 install(FILES LICENSE NOTICE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY chassis/device DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis
     FILES_MATCHING PATTERN "*.[ch]")
@@ -82,7 +107,7 @@ foreach(service blueprint catalyst fuse draco drasi)
     install_printed(${CMAKE_INSTALL_MANDIR}/man8/${name}.8 ${service} ${name} --man)
 endforeach()
 add_custom_target(installed) # all that is installed
-add_dependencies(installed chassis_installed protoc-gen-chassis dctl blueprint catalyst fuse draco drasi)
+add_dependencies(installed package_in_build dctl blueprint catalyst fuse draco drasi)
 # The services look in lib/draft, whatever the system calls its folder of libraries.
 foreach(plugin catalyst-engine-nats catalyst-engine-kafka drasi-postgres)
     if(TARGET ${plugin})

@@ -54,6 +54,14 @@ chassis_proto(TARGET draft_proto_rpc_status PROTOS google/rpc/status.proto)
 chassis_proto(TARGET draft_proto_interop SERVICES PREFIX interop
     PROTOS grpc/testing/empty.proto grpc/testing/messages.proto grpc/testing/test.proto)
 
+# chassis::platform: the clients of the platform's services, for programs outside the tree.
+set(contracts key_value service_discovery cluster actors events networking routing routing_policy
+    extensions queries)
+list(TRANSFORM contracts PREPEND draft_proto_)
+add_library(draft_contracts INTERFACE)
+target_link_libraries(draft_contracts INTERFACE ${contracts})
+add_library(chassis::platform ALIAS draft_contracts)
+
 # Our subset of xDS v3: the messages, then each service under its own prefix (all of them have one
 # method per form of the protocol, and one prefix can be used once).
 chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_status PROTOS

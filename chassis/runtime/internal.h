@@ -111,7 +111,8 @@ struct chassis {
     struct runtime_extensions *extensions;
     int (*start_agents)(struct chassis *c, struct chassis_error *err);
     void (*stop_agents)(struct chassis *c);
-    struct chassis_secret_store *secret_store; /* the author's own */
+    struct runtime_record_watches *record_watches; /* one block; NULL = none */
+    struct chassis_secret_store *secret_store;     /* the author's own */
     struct chassis_log_sink *log_sink;
     struct chassis_http_route routes[RUNTIME_ROUTES_MAX];
     unsigned n_routes;

@@ -173,6 +173,7 @@ void runtime_free(struct chassis *c)
     }
     free(c->metadata);
     free(c->extensions);
+    free(c->record_watches);
     free(c->group);
     free(c->files);
     free(c->own_table);

@@ -39,6 +39,7 @@
 #include <chassis/plugin/log_sink.h>
 #include <chassis/plugin/repository.h>
 #include <chassis/plugin/secret_store.h>
+#include <chassis/records.h>
 #include <chassis/route.h>
 #include <chassis/schedule.h>
 #include <chassis/service.h>
