@@ -9,8 +9,10 @@
 
 #include "config/keys.h"
 #include "base/assert.h"
+#include "base/hash.h"
 #include "base/utf8.h"
 #include "draft/routing/v1/routing.chassis.h"
+#include "fuse/haproxy/render.h"
 #include "os/disk.h"
 #include "proto/timestamp.h"
 
@@ -20,7 +22,7 @@
     KEY(program, STRING, "fuse.haproxy.program", "haproxy", "The program.")                        \
     KEY(directory, STRING, "fuse.haproxy.directory", NULL,                                         \
         "Its files and sockets, at most 80 bytes; empty = the folder \"haproxy\" of the data "     \
-        "directory.")                                                                              \
+        "directory, or one in /tmp if that is too long.")                                          \
     KEY(group, STRING, "fuse.haproxy.group", "haproxy", "Its node group.")                         \
     KEY(max_connections, INT, "fuse.haproxy.max_connections", "50000",                             \
         "Connections of clients it takes at a time; fewer where fewer files may be open.",         \
@@ -99,6 +101,25 @@ static bool looking_up(void *data)
     return fuse_lookups_pending(local->core->lookups);
 }
 
+/* Paths of sockets are short. A data directory that is too deep gets a folder in /tmp, always the
+ * same one, which nobody else may have made. */
+static int shorten(char path[PATH_MAX], struct chassis_error *err)
+{
+    struct stat st;
+    unsigned long long hash = chassis_fnv1a(path, strlen(path));
+    snprintf(path, PATH_MAX, "/tmp/draft-haproxy-%u-%016llx", (unsigned)geteuid(), hash);
+    if ((mkdir(path, 0700) != 0 && errno != EEXIST) || lstat(path, &st) != 0) {
+        return chassis_error_code(err, -errno, "make '%s'; set fuse.haproxy.directory", path);
+    }
+    if (!S_ISDIR(st.st_mode) || st.st_uid != geteuid() || (st.st_mode & 077) != 0) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "'%s' is not a folder of this user alone: remove it, or set "
+                                 "fuse.haproxy.directory",
+                                 path);
+    }
+    return 0;
+}
+
 /* Returns the absolute path of HAProxy's directory. Creates it if it is missing. */
 static int directory_of(const char *data_directory, char ret_path[PATH_MAX],
                         struct chassis_error *err)
@@ -116,6 +137,9 @@ static int directory_of(const char *data_directory, char ret_path[PATH_MAX],
     }
     n = snprintf(ret_path, PATH_MAX, "%s%s%s", text[0] != '/' ? base : "",
                  text[0] != '/' ? "/" : "", text);
+    if (!own && n > FUSE_PLAN_DIRECTORY_MAX) {
+        return shorten(ret_path, err);
+    }
     return n < PATH_MAX ? 0
                         : chassis_error_set(err, CHASSIS_CONFIG,
                                             "fuse.haproxy.directory '%.200s': too long", text);

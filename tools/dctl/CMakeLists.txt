@@ -5,6 +5,7 @@ add_library(dctl_core STATIC
     events_consume.c events_produce.c groups.c help.c json.c kv.c kv_txn.c kv_watch.c listing.c main.c message.c message_file.c meter.c
     options.c output.c probe.c probe_command.c project.c proxies.c queries.c queries_results.c sources_push.c reflect.c
     route_add.c route_explain.c route_file.c route_options.c route_show.c routes.c run.c services.c streams.c supervisor.c systemd.c value.c)
+target_sources(dctl_core PRIVATE builder.c instance.c project_environment.c stamp.c supervisor_output.c)
 target_compile_definitions(dctl_core PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 target_include_directories(dctl_core PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(dctl_core PRIVATE draft_options)
@@ -14,3 +15,18 @@ target_link_libraries(dctl_core PUBLIC draft_proto_key_value draft_proto_service
 target_link_libraries(dctl_core PUBLIC chassis_extension)
 add_executable(dctl program.c)
 target_link_libraries(dctl PRIVATE draft_options dctl_core)
+
+# What dctl new writes: templates/a.b.in becomes the text dctl_template_a_b.
+file(GLOB templates CONFIGURE_DEPENDS templates/*.in)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${templates})
+set(texts "")
+foreach(template IN LISTS templates)
+    get_filename_component(name ${template} NAME_WLE)
+    string(MAKE_C_IDENTIFIER ${name} name)
+    file(READ ${template} bytes HEX)
+    string(REGEX REPLACE ".." "\\\\x\\0" bytes "${bytes}")
+    string(APPEND texts "static const char dctl_template_${name}[] = \"${bytes}\";\n")
+endforeach()
+file(CONFIGURE OUTPUT templates.h CONTENT "@texts@" @ONLY)
+target_include_directories(dctl_core SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+target_sources(dctl_core PRIVATE new.c new_entry.c new_plan.c)

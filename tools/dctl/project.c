@@ -2,11 +2,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/array.h"
 #include "base/spelling.h"
+#include "base/view.h"
 #include "config/yaml.h"
 #include "project.h"
 #include "base/host_port.h"
@@ -138,12 +137,12 @@ static int read_command(const struct reading *r, const struct chassis_yaml_node 
     return count != 0 ? 0 : wrong(r, n, "no program for service", s->name);
 }
 
-static int read_environment(const struct reading *r, const struct chassis_yaml_node *service,
-                            struct dctl_service *s)
+static int read_environment(const struct reading *r, const struct chassis_yaml_node *owner,
+                            const char *name, const char *const **ret_list)
 {
-    const struct chassis_yaml_node *map = chassis_yaml_get(service, "environment");
+    const struct chassis_yaml_node *map = chassis_yaml_get(owner, "environment");
     if (map != NULL && map->kind != CHASSIS_YAML_MAP) {
-        return wrong(r, map, "not a map of names and values: environment of", s->name);
+        return wrong(r, map, "not a map of names and values: environment of", name);
     }
     const char **list =
         chassis_arena_zalloc(r->arena, ((map != NULL ? map->n : 0) + 1) * sizeof *list);
@@ -156,7 +155,31 @@ static int read_environment(const struct reading *r, const struct chassis_yaml_n
         list[count++] =
             chassis_arena_printf(r->arena, "%s=%s", n->key, n->text != NULL ? n->text : "");
     }
-    s->environment = list;
+    *ret_list = list;
+    return 0;
+}
+
+static int read_build(const struct reading *r, const struct chassis_yaml_node *owner,
+                      const char *name, struct dctl_build *build)
+{
+    const struct chassis_yaml_node *command = chassis_yaml_get(owner, "build");
+    const struct chassis_yaml_node *watch = chassis_yaml_get(owner, "watch");
+    if (command != NULL && (command->kind != CHASSIS_YAML_SCALAR || command->text == NULL)) {
+        return wrong(r, command, "not a command for the shell: build of", name);
+    }
+    if (watch != NULL && watch->kind != CHASSIS_YAML_SEQUENCE) {
+        return wrong(r, watch, "not a list of files, folders and patterns: watch of", name);
+    }
+    const char **list =
+        chassis_arena_zalloc(r->arena, ((watch != NULL ? watch->n : 0) + 1) * sizeof *list);
+    *build = (struct dctl_build){text(r, owner, "build", NULL), list};
+    for (const struct chassis_yaml_node *n = watch != NULL ? watch->first : NULL; n != NULL;
+         n = n->next) {
+        if (n->kind != CHASSIS_YAML_SCALAR || n->text == NULL || n->text[0] == '\0') {
+            return wrong(r, n, "not a file, folder or pattern in watch of", name);
+        }
+        *list++ = chassis_arena_strdup(r->arena, n->text);
+    }
     return 0;
 }
 
@@ -210,6 +233,48 @@ static int read_restart(const struct reading *r, const struct chassis_yaml_node 
     return 0;
 }
 
+/* The text of a key that is there, even if it is a list or a map. */
+static const char *word_of(const struct chassis_yaml_node *n)
+{
+    return n->kind == CHASSIS_YAML_SCALAR && n->text != NULL ? n->text : "";
+}
+
+/* `ports`, `instances` and `once`, after `health` and `restart`. */
+static int read_mode(const struct reading *r, const struct chassis_yaml_node *service,
+                     struct dctl_service *s)
+{
+    const struct chassis_yaml_node *ports = chassis_yaml_get(service, "ports");
+    const struct chassis_yaml_node *instances = chassis_yaml_get(service, "instances");
+    const struct chassis_yaml_node *once = chassis_yaml_get(service, "once");
+    uint64_t n = 1;
+    if (ports != NULL && strcasecmp(word_of(ports), "auto") != 0) {
+        return wrong(r, ports, "ports can only be auto, not", word_of(ports));
+    }
+    if (instances != NULL &&
+        (!chassis_view_decimal(chassis_view_str(word_of(instances)), DCTL_INSTANCES_MAX, &n) ||
+         n == 0)) {
+        return wrong(r, instances, "instances must be 1 to 32, not", word_of(instances));
+    }
+    if (once != NULL && !chassis_yaml_bool(word_of(once), &s->once)) {
+        return wrong(r, once, "once must be true or false, not", word_of(once));
+    }
+    s->auto_ports = ports != NULL;
+    s->instances = (unsigned)n;
+    if (s->health != DCTL_HEALTH_NONE && (s->auto_ports || n > 1)) {
+        return wrong(r, chassis_yaml_get(service, "health"),
+                     "one address of health fits neither instances nor ports: auto, which finds "
+                     "the health itself; service",
+                     s->name);
+    }
+    if (s->once &&
+        (s->health != DCTL_HEALTH_NONE || n > 1 || chassis_yaml_get(service, "restart") != NULL)) {
+        return wrong(r, once, "a step with once has no health, instances or restart; service",
+                     s->name);
+    }
+    s->restart = s->once ? DCTL_RESTART_NEVER : s->restart;
+    return 0;
+}
+
 /* The bit of the named service; 0 unless it is defined earlier in the file. This prevents
  * cycles. */
 static uint64_t bit_of(const struct dctl_project *p, const char *name)
@@ -248,7 +313,8 @@ static int read_service(const struct reading *r, const struct chassis_yaml_node 
                         struct dctl_project *p)
 {
     static const char *const known[] = {"name",  "command", "directory", "environment", "health",
-                                        "after", "restart", "domain",    NULL};
+                                        "after", "restart", "domain",    "ports",       "instances",
+                                        "once",  "build",   "watch",     NULL};
     if (p->n_services == DCTL_SERVICES_MAX) {
         return wrong(r, n, "at most 64 services; one too many in", r->file);
     }
@@ -264,10 +330,18 @@ static int read_service(const struct reading *r, const struct chassis_yaml_node 
     }
     int rc = check_keys(r, n, known);
     rc = rc != 0 ? rc : read_command(r, n, s);
-    rc = rc != 0 ? rc : read_environment(r, n, s);
+    rc = rc != 0 ? rc : read_environment(r, n, s->name, &s->environment);
     rc = rc != 0 ? rc : read_health(r, n, s);
     rc = rc != 0 ? rc : read_restart(r, n, s);
+    rc = rc != 0 ? rc : read_mode(r, n, s);
+    rc = rc != 0 ? rc : read_build(r, n, s->name, &s->build);
     rc = rc != 0 ? rc : read_after(r, n, p, s);
+    if (rc == 0 && (p->environment != NULL || s->auto_ports)) {
+        if (s->name[0] == '.' || strchr(s->name, '/') != NULL) {
+            return wrong(r, n, "a data directory cannot be called like the service", s->name);
+        }
+        dctl_service_complete(r->arena, p, s);
+    }
     p->n_services += rc == 0;
     return rc;
 }
@@ -304,6 +378,9 @@ static int read_context(const struct reading *r, const struct chassis_yaml_node 
                                         "queries_endpoint",
                                         "cluster_secret",
                                         "tls",
+                                        "environment",
+                                        "build",
+                                        "watch",
                                         "services",
                                         NULL};
     static const char *const known_tls[] = {"ca", "certificate", "key", "server_name", NULL};
@@ -338,7 +415,10 @@ static int read_services(const struct reading *r, const struct chassis_yaml_node
                          struct dctl_project *p)
 {
     const struct chassis_yaml_node *services = chassis_yaml_get(root, "services");
-    int rc = 0;
+    int rc = read_build(r, root, p->context.name, &p->build);
+    if (rc == 0 && chassis_yaml_get(root, "environment") != NULL) {
+        rc = read_environment(r, root, p->context.name, &p->environment);
+    }
     for (const struct chassis_yaml_node *n = services != NULL ? services->first : NULL;
          rc == 0 && n != NULL; n = n->next) {
         rc = read_service(r, n, p);
@@ -379,14 +459,15 @@ static void find_variables(const struct reading *r, const struct chassis_yaml_no
 {
     const struct chassis_yaml_node *services = chassis_yaml_get(root, "services");
     for (const struct chassis_yaml_node *n = root->first; n != NULL; n = n->next) {
-        if (n != services && !chassis_yaml_is_for_anchors(n->key)) {
+        if (n != services && strcmp(n->key, "build") != 0 && !chassis_yaml_is_for_anchors(n->key)) {
             warn_of_variables(r, n, &p->context);
         }
     }
     const struct chassis_yaml_node *service = services != NULL ? services->first : NULL;
     for (unsigned i = 0; i < p->n_services && service != NULL; i++, service = service->next) {
         for (const struct chassis_yaml_node *n = service->first; n != NULL; n = n->next) {
-            if (strcmp(n->key, "command") != 0 || !runs_a_script(p->services[i].argv)) {
+            if (strcmp(n->key, "build") != 0 &&
+                (strcmp(n->key, "command") != 0 || !runs_a_script(p->services[i].argv))) {
                 warn_of_variables(r, n, &p->context);
             }
         }
@@ -436,42 +517,4 @@ int dctl_project_context(struct chassis_arena *arena, const char *file, struct d
         *ret = project->context;
     }
     return rc;
-}
-
-const char *dctl_service_path(const struct dctl_service *s)
-{
-    for (const char *const *variable = s->environment; *variable != NULL; variable++) {
-        if (strncmp(*variable, "PATH=", 5) == 0) {
-            return *variable + 5;
-        }
-    }
-    return NULL;
-}
-
-static const char *absolute(struct chassis_arena *arena, const struct dctl_service *s,
-                            const char *path)
-{
-    return path[0] == '/' ? path : chassis_arena_printf(arena, "%s/%s", s->directory, path);
-}
-
-const char *dctl_service_program(struct chassis_arena *arena, const struct dctl_service *s,
-                                 const char *platform)
-{
-    if (strchr(s->argv[0], '/') != NULL) {
-        return absolute(arena, s, s->argv[0]);
-    }
-    const char *own = dctl_service_path(s), *inherited = getenv("PATH");
-    char *folders =
-        chassis_arena_printf(arena, "%s%s%s:%s", own != NULL ? own : "", own != NULL ? ":" : "",
-                             platform, inherited != NULL ? inherited : DCTL_SYSTEM_PATH);
-    for (const char *folder; (folder = strsep(&folders, ":")) != NULL;) {
-        struct stat st;
-        const char *file = absolute(
-            arena, s,
-            chassis_arena_printf(arena, "%s/%s", folder[0] != '\0' ? folder : ".", s->argv[0]));
-        if (stat(file, &st) == 0 && S_ISREG(st.st_mode) && access(file, X_OK) == 0) {
-            return file;
-        }
-    }
-    return NULL;
 }

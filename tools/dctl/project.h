@@ -9,7 +9,7 @@
 
 #include "context.h"
 
-enum { DCTL_SERVICES_MAX = 64, DCTL_WORDS_MAX = 64 };
+enum { DCTL_SERVICES_MAX = 64, DCTL_WORDS_MAX = 64, DCTL_INSTANCES_MAX = 32 };
 
 enum dctl_restart {
     DCTL_RESTART_ALWAYS,
@@ -24,6 +24,12 @@ enum dctl_health {
     DCTL_HEALTH_TCP,
 };
 
+/* Of the project or of one service. */
+struct dctl_build {
+    const char *command;      /* for sh -c; NULL = none */
+    const char *const *watch; /* patterns, see stamp.h; ends with NULL */
+};
+
 struct dctl_service {
     const char *name, *domain, *directory;
     const char *const *argv;        /* ends with NULL */
@@ -34,12 +40,18 @@ struct dctl_service {
     const char *health_address; /* "host:port" */
     const char *health_path;    /* HTTP: "/readyz" */
     uint64_t after;             /* bit i: service i must be healthy first */
+    unsigned instances;
+    bool auto_ports; /* free ports, and health by the port file */
+    bool once;       /* a set-up step; `restart` is NEVER */
+    struct dctl_build build;
 };
 
 struct dctl_project {
     struct dctl_context context; /* root is the folder of the file */
     struct dctl_service services[DCTL_SERVICES_MAX];
     unsigned n_services;
+    const char *const *environment; /* of the top; each service has it too. NULL = no such key */
+    struct dctl_build build;
 };
 
 /* Sets the fields about health, which borrow `url`. False if it is no URL of a health check. */
@@ -50,6 +62,16 @@ int dctl_project_load(struct chassis_arena *arena, const char *file, struct dctl
 /* Reads only the context, not the services. */
 int dctl_project_context(struct chassis_arena *arena, const char *file, struct dctl_context *ret,
                          struct chassis_error *err);
+
+/* project_environment.c */
+/* `base` with the variables of `over`, which win. All three end with NULL. */
+const char *const *dctl_environment_merge(struct chassis_arena *arena, const char *const *base,
+                                          const char *const *over);
+/* Puts the project's variables and what `dctl run` adds below the service's own. */
+void dctl_service_complete(struct chassis_arena *arena, const struct dctl_project *p,
+                           struct dctl_service *s);
+/* The file that a program on the chassis would read. It need not exist. */
+const char *dctl_service_config_file(struct chassis_arena *arena, const struct dctl_service *s);
 
 #define DCTL_SYSTEM_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 /* PATH of the service's `environment`; NULL without. */

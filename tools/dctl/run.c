@@ -85,27 +85,38 @@ static int emit_units(struct dctl *d, const struct dctl_project *project, const 
         .dctl = own_program(d),
         .path = platform_folder(d),
     };
-    if (options.directory == NULL || dctl_flag(d, "ready-file")) {
-        return dctl_usage(d, "--emit needs --to DIRECTORY and takes no --ready-file");
+    if (options.directory == NULL || dctl_flag(d, "ready-file") || dctl_flag(d, "watch")) {
+        return dctl_usage(d, "--emit needs --to DIRECTORY and takes no --ready-file or --watch");
     }
     return dctl_systemd_emit(d, project, &options);
 }
 
-static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+static int load(struct dctl *d, const char *file, struct dctl_project **ret_project,
+                struct chassis_error *err)
 {
     struct dctl_project *project = chassis_arena_alloc(&d->arena, sizeof *project);
+    int rc = dctl_project_load(&d->arena, file, project, err);
+    if (rc == 0) {
+        select_services(d, project);
+        *ret_project = project;
+    }
+    return rc;
+}
+
+static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    struct dctl_project *project;
     const char *file = dctl_field_or(d, "file", dctl_context_upward(d));
     if (file == NULL) {
-        return dctl_usage(d, "no draft.yaml here or above: make one with dctl context init, or "
+        return dctl_usage(d, "no draft.yaml here or above: make one with dctl new, or "
                              "name one with --file");
     }
-    if (dctl_project_load(&d->arena, file, project, err) != 0) {
+    if (load(d, file, &project, err) != 0) {
         return err->code;
     }
     if (project->context.warnings != NULL) {
         dctl_printf(d->err, "%s", project->context.warnings);
     }
-    select_services(d, project);
     if (project->n_services == 0) {
         return dctl_usage(d, "'%s' has no such services", file);
     }
@@ -116,10 +127,11 @@ static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *
         return dctl_usage(d, "--to and --user need --emit systemd");
     }
     struct dctl_supervisor_options options = {
-        .services = project->services,
-        .n_services = project->n_services,
+        .project = project,
+        .file = file,
         .ready_file = dctl_string(d, "ready-file"),
         .path = platform_folder(d),
+        .reload = dctl_flag(d, "watch") ? load : NULL,
     };
     return dctl_supervise(d, &options);
 }
@@ -132,6 +144,8 @@ static const struct dctl_option run_options[] = {
      false},
     {"services", 0, DCTL_STRING, "A,B", "Only these services.", NULL, false},
     {"domains", 0, DCTL_STRING, "A,B", "Only the services of these domains.", NULL, false},
+    {"watch", 'w', DCTL_FLAG, NULL,
+     "After each change: build, and restart the services that it has changed.", NULL, false},
     {"ready-file", 0, DCTL_FILE, "FILE",
      "Exists while every service is healthy.", NULL, false},
     {"emit", 0, DCTL_CHOICE, "systemd",
@@ -144,8 +158,8 @@ static const struct dctl_option run_options[] = {
 
 const struct dctl_command dctl_run_commands[] = {
     {"run", "", "Run the services of a draft.yaml and show their output.",
-     "Each starts when those before it (or named in its `after`) are healthy, is restarted with\n"
-     "growing pauses when it ends, and is stopped in reverse order by Ctrl-C.", 0, 0,
+     "After the `build`, each starts when those before it (or named in its `after`) are healthy, is\n"
+     "restarted with growing pauses when it ends, and is stopped in reverse order by Ctrl-C.", 0, 0,
      run_options, cmd_run},
     {0},
 };

@@ -1,13 +1,15 @@
-/* Running the services of a project: start in order of health, restart with growing pauses, merge
- * their output, stop in reverse order.
+/* Running the services of a project: build, start in order of health, restart with growing pauses,
+ * merge their output, replace what has changed, stop in reverse order. Each instance:
  *
  *     WAITING --all of `after` are healthy--> STARTING --probe--> HEALTHY
- *        ^                                        |                  |
- *        |                                        +----- it ends ----+
- *     (pause) <--to be restarted-- ENDED <--------------+
+ *      ^   ^                                      |                  |
+ *      |   +-- PAUSING <--to be restarted-- it ends <----------------+
+ *      |                                          |                  |
+ *      |                                        ENDED <-- STOPPING <-+ changed, removed or drained
+ *      +-------------------changed--------------------------+
  *
  * Threads: everything on the loop; dctl_supervise is called on the main thread and waits there.
- * Ownership: the services belong to the caller and outlive the call.
+ * Ownership: projects live in the arena of dctl, which the loop uses meanwhile.
  */
 #ifndef DCTL_SUPERVISOR_H
 #define DCTL_SUPERVISOR_H
@@ -18,14 +20,17 @@
 enum { DCTL_GRACE_MS = 15000 }; /* between SIGTERM and SIGKILL */
 
 struct dctl_supervisor_options {
-    const struct dctl_service *services;
-    unsigned n_services;
+    const struct dctl_project *project;
+    const char *file;       /* that it came from */
     const char *ready_file; /* there while all are healthy; NULL = none */
     const char *path;       /* put before PATH of the services */
+    /* Reads the project again. NULL = nothing is watched. */
+    int (*reload)(struct dctl *d, const char *file, struct dctl_project **ret_project,
+                  struct chassis_error *err);
 };
-/* Runs until all services have ended for good, or SIGINT, SIGTERM or SIGHUP has stopped them. An
- * ignored SIGHUP (nohup) stays ignored. Returns the exit code: 1 if a service failed and was not
- * restarted. */
+/* Runs until SIGINT, SIGTERM or SIGHUP has stopped all services or, if nothing is watched, they have
+ * ended for good. An ignored SIGHUP (nohup) stays ignored. Returns the exit code: 1 if the build
+ * failed, or a service failed and was not restarted. */
 int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options);
 /* Calls `stop` on the loop for each of those signals. Ignores SIGPIPE. */
 int dctl_on_stop(struct chassis_loop *loop, void (*stop)(int signal, void *data), void *data,

@@ -164,7 +164,9 @@ static void put_dependencies(struct emitter *e, struct chassis_buf *out, uint64_
 {
     for (unsigned i = 0; i < e->project->n_services; i++) {
         if ((services >> i & 1) != 0) {
-            chassis_buf_printf(out, "Wants=%s\nAfter=%s\n", e->units[i].name, e->units[i].name);
+            chassis_buf_printf(out, "%s=%s\nAfter=%s\n",
+                               e->project->services[i].once ? "Requires" : "Wants",
+                               e->units[i].name, e->units[i].name);
         }
     }
 }
@@ -185,12 +187,21 @@ static int make_service(struct emitter *e, unsigned at)
             "service '%s': no program '%s' is in PATH: install it, or write its path", s->name,
             s->argv[0]);
     }
+    if (s->instances > 1) {
+        return chassis_error_set(&e->err, CHASSIS_CONFIG,
+                                 "service '%s': a unit is one process: in the place of "
+                                 "`instances`, write a service for each",
+                                 s->name);
+    }
     e->units[at].name = chassis_arena_printf(e->arena, "%s-%s.service", project, name);
     chassis_buf_printf(
         out, HEADER "[Unit]\nDescription=%s of %s\nPartOf=%s.target\nAfter=network.target\n", name,
         project, project);
     put_dependencies(e, out, s->after);
-    chassis_buf_printf(out, "StartLimitIntervalSec=0\n\n[Service]\nType=exec\nUser=%s",
+    chassis_buf_printf(out, "StartLimitIntervalSec=0\n\n[Service]\nType=%s\nUser=%s",
+                       s->once         ? "oneshot\nRemainAfterExit=yes"
+                       : s->auto_ports ? "notify"
+                                       : "exec",
                        e->options->user);
     if (put_directory(e, out, s) != 0 || put_environment(e, out, s) != 0) {
         return e->err.code;

@@ -1,4 +1,5 @@
 chassis_test(NAME dctl KIND unit SOURCES table_test.c LIBS dctl_core)
+chassis_test(NAME dctl_new KIND unit SOURCES new_test.c LIBS dctl_core)
 chassis_test(NAME dctl_output KIND unit SOURCES output_test.c LIBS dctl_core)
 chassis_test(NAME dctl_project KIND unit SOURCES project_test.c LIBS dctl_core)
 chassis_test(NAME dctl_routes KIND unit SOURCES routes_test.c LIBS dctl_core)

@@ -74,11 +74,48 @@ static void mistakes_are_named_with_their_line(void **state)
         {"services:\n  - {name: a, command: x, health: 'ftp://h:1'}\n", "'ftp://h:1'"},
         {"services:\n  - {name: a, command: x, restart: maybe}\n", "'maybe'"},
         {"services:\n  - name: a\n    command: \"x 'y\"\n", "a quote is not closed"},
+        {"services:\n  - {name: a, command: x, ports: 80}\n", "only be auto, not '80'"},
+        {"services:\n  - {name: a, command: x, instances: 0}\n", "1 to 32, not '0'"},
+        {"services:\n  - {name: a, command: x, instances: 2, health: 'tcp://h:1'}\n",
+         "fits neither"},
+        {"services:\n  - {name: a, command: x, once: true, restart: always}\n", "with once has no"},
+        {"services:\n  - {name: ../a, command: x, ports: auto}\n", "a data directory cannot"},
+        {"build: [make, all]\n", ":1: not a command for the shell"},
+        {"watch: src\n", ":1: not a list of files"},
     };
     for (size_t i = 0; i < TEST_COUNT(cases); i++) {
         assert_int_not_equal(load(cases[i].text), 0);
         assert_contains(err.text, cases[i].says);
     }
+}
+
+static const char *variables_of(unsigned service)
+{
+    const char *all = " ";
+    for (const char *const *one = p.services[service].environment; *one != NULL; one++) {
+        all = test_printf("%s%s ", all, *one);
+    }
+    return all;
+}
+
+static void variables_are_added_only_where_the_file_asks(void **state)
+{
+    assert_ok(
+        load("services:\n  - {name: a, command: x}\n  - {name: b, command: x, ports: auto}\n"));
+    assert_string_equal(variables_of(0), " "); /* its data stays where it was */
+    assert_contains(variables_of(1), "/data/b ");
+    assert_contains(variables_of(1), " DRAFT_SERVICE_NETWORK_BIND_PORT=0 ");
+
+    test_write_file(test_path("b.yaml"), V("service:\n  data-directory: mine\n"));
+    assert_ok(load("endpoint: [h:1, h:2]\ntls: {ca: ca.pem}\nenvironment: {A: top, B: top}\n"
+                   "services:\n"
+                   "  - {name: a, command: x, environment: {B: own}}\n"
+                   "  - {name: b, command: x --config b.yaml}\n"));
+    assert_contains(variables_of(0), " A=top B=own ");
+    assert_lacks(variables_of(0), "B=top");
+    assert_contains(variables_of(0), " DRAFT_SERVICE_ENTRYPOINT=https://h:1,https://h:2 ");
+    assert_contains(variables_of(0), "/data/a ");
+    assert_lacks(variables_of(1), "DATA_DIRECTORY");
 }
 
 static void a_command_is_split_as_a_shell_splits_it(void **state)
@@ -167,6 +204,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_project_is_read_with_defaults),
         TEST(mistakes_are_named_with_their_line),
+        TEST(variables_are_added_only_where_the_file_asks),
         TEST(a_command_is_split_as_a_shell_splits_it),
         TEST(a_new_project_shows_what_a_service_looks_like),
         TEST(a_lost_context_is_missed_only_where_it_is_needed),

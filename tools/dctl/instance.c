@@ -1,0 +1,286 @@
+/* One process under the supervisor: its start, its health, its end. See supervisor.h. */
+#include <limits.h>
+#include <signal.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/backoff.h"
+#include "supervisor_impl.h"
+
+enum {
+    PAUSE_FIRST_MS = 250,
+    PAUSE_MAX_MS = 30000,
+    STABLE_MS = 30000, /* a service that ran this long is restarted without a growing pause */
+    COMPLAIN_MS = 10000,
+    SETTLE_MS = 500, /* for a replaced instance to register, before the next one leaves */
+};
+
+static void arm(struct instance *in, chassis_timer_fn run, uint64_t ms)
+{
+    in->timer.run = run;
+    chassis_post_after(in->s->executor, &in->timer, ms * CHASSIS_NS_PER_MS);
+}
+
+static void end_turn(struct instance *in)
+{
+    if (in->s->in_turn == in) {
+        in->s->in_turn = NULL;
+    }
+}
+
+static const char *port_file(const struct instance *in, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%s/data/%s.%u.ports", in->s->project->context.root, in->service->name,
+             in->number);
+    return out;
+}
+
+/* False while the service has not written them. */
+static bool read_ports(struct instance *in)
+{
+    char path[PATH_MAX];
+    FILE *f = fopen(port_file(in, path), "re");
+    if (f == NULL) {
+        return false;
+    }
+    bool read = fscanf(f, "{\"rpc\":%5u,\"http\":%5u,\"admin\":%5u", &in->ports.rpc,
+                       &in->ports.http, &in->ports.admin) == 3;
+    fclose(f);
+    snprintf(in->check->address, sizeof in->check->address, "127.0.0.1:%u",
+             in->ports.admin != 0 ? in->ports.admin : in->ports.http);
+    return read;
+}
+
+static void on_settled(struct chassis_timer *timer)
+{
+    struct instance *in = chassis_container_of(timer, struct instance, timer);
+    end_turn(in);
+    supervisor_step(in->s);
+}
+
+static void become_healthy(struct instance *in)
+{
+    unsigned long long ms = supervisor_ms_since(in->s, in->started_ns);
+    in->state = INSTANCE_HEALTHY;
+    in->was_healthy = true;
+    if (in->check->service.auto_ports) {
+        voice_say(&in->voice, "healthy after %llu ms; ports: gRPC %u, HTTP %u, admin %u", ms,
+                  in->ports.rpc, in->ports.http, in->ports.admin);
+    } else {
+        voice_say(&in->voice, "healthy after %llu ms", ms);
+    }
+    if (in->s->in_turn == in && in->service->instances > 1) {
+        arm(in, on_settled, SETTLE_MS);
+    } else {
+        end_turn(in);
+    }
+}
+
+static void on_probe_time(struct chassis_timer *timer);
+
+static void on_probed(const char *problem, void *data)
+{
+    struct instance *in = data;
+    in->probing = false;
+    if (in->state == INSTANCE_STARTING && !in->s->draining) {
+        if (problem == NULL) {
+            become_healthy(in);
+        } else {
+            if (supervisor_ms_since(in->s, in->complained_ns) >= COMPLAIN_MS) {
+                in->complained_ns = chassis_now_ns(in->s->executor);
+                voice_say(&in->voice, "not healthy yet: %s", problem);
+                end_turn(in);
+            }
+            arm(in, on_probe_time, DCTL_PROBE_EVERY_MS);
+        }
+    }
+    supervisor_step(in->s);
+}
+
+static void on_probe_time(struct chassis_timer *timer)
+{
+    struct instance *in = chassis_container_of(timer, struct instance, timer);
+    if (in->check->service.auto_ports && !read_ports(in)) {
+        on_probed("it has written no port file; ports: auto is for programs on the chassis", in);
+    } else {
+        in->probing = true;
+        dctl_probe_start(in->check->probe, on_probed, in);
+    }
+}
+
+static void on_pause_over(struct chassis_timer *timer)
+{
+    struct instance *in = chassis_container_of(timer, struct instance, timer);
+    in->state = INSTANCE_WAITING;
+    supervisor_step(in->s);
+}
+
+static void pause_or_end(struct instance *in, bool failed)
+{
+    struct supervisor *s = in->s;
+    enum dctl_restart policy = in->service->restart;
+    end_turn(in);
+    if (policy == DCTL_RESTART_NEVER || (policy == DCTL_RESTART_ON_FAILURE && !failed)) {
+        in->state = INSTANCE_ENDED;
+        in->failed = failed;
+        in->was_healthy = !failed; /* a job that is done */
+        if (failed && in->service->once && s->n_projects == 1) {
+            voice_say(&in->voice, "this step has failed: stopping everything");
+            supervisor_drain(s);
+        } else if (failed) {
+            voice_say(&in->voice, "failed for good: the project is not ready");
+        }
+        return;
+    }
+    in->restarts = supervisor_ms_since(s, in->started_ns) >= STABLE_MS ? 0 : in->restarts + 1;
+    uint64_t pause = backoff_ceiling(PAUSE_FIRST_MS, PAUSE_MAX_MS, in->restarts);
+    voice_say(&in->voice, "starting it again in %.1f s", (double)pause / 1000);
+    in->state = INSTANCE_PAUSING;
+    arm(in, on_pause_over, pause);
+}
+
+static void on_exited(struct chassis_child *child, int exit_code, int signal, void *data)
+{
+    struct instance *in = data;
+    char path[PATH_MAX];
+    in->child = NULL;
+    chassis_cancel(in->s->executor, &in->timer);
+    if (in->check->service.auto_ports) {
+        unlink(port_file(in, path));
+    }
+    if (signal != 0) {
+        voice_say(&in->voice, "ended by signal %d (%s)", signal, strsignal(signal));
+    } else {
+        voice_say(&in->voice, "ended with exit code %d", exit_code);
+    }
+    if (in->s->draining || in->fate == FATE_REMOVE) {
+        in->state = INSTANCE_ENDED;
+    } else if (in->state == INSTANCE_STOPPING) {
+        in->state = INSTANCE_WAITING;
+    } else {
+        pause_or_end(in, exit_code != 0 || signal != 0);
+    }
+    supervisor_step(in->s);
+}
+
+static void on_line(struct chassis_child *child, enum chassis_child_stream stream,
+                    struct chassis_view line, void *data)
+{
+    voice_print(&((struct instance *)data)->voice, false, line);
+}
+
+/* A service with a PATH of its own still finds the platform's programs. */
+static const char *const *words_of(const struct instance *in, struct chassis_arena *arena)
+{
+    const char *const *argv = in->service->argv;
+    const char *program = dctl_service_path(in->service) != NULL
+                              ? dctl_service_program(arena, in->service, in->s->options->path)
+                              : NULL;
+    if (program == NULL) {
+        return argv;
+    }
+    const char **words = chassis_arena_zalloc(arena, (DCTL_WORDS_MAX + 1) * sizeof *words);
+    for (unsigned i = 0; argv[i] != NULL; i++) {
+        words[i] = i == 0 ? program : argv[i];
+    }
+    return words;
+}
+
+/* Also makes room for the port file, which may be left from a process that was killed. */
+static const char *const *environment_of(const struct instance *in, struct chassis_arena *arena)
+{
+    char path[PATH_MAX];
+    const char *added[2] = {0};
+    if (in->service->auto_ports) {
+        mkdir(chassis_arena_printf(arena, "%s/data", in->s->project->context.root), 0755);
+        unlink(port_file(in, path));
+        added[0] = chassis_arena_printf(arena, "DRAFT_SERVICE_NETWORK_PORT_FILE=%s", path);
+    }
+    return supervisor_environment(in->s, arena,
+                                  dctl_environment_merge(arena, in->service->environment, added));
+}
+
+static bool same_health(const struct dctl_service *a, const struct dctl_service *b)
+{
+    return a->auto_ports == b->auto_ports &&
+           strcmp(a->health_url != NULL ? a->health_url : "",
+                  b->health_url != NULL ? b->health_url : "") == 0;
+}
+
+static int prepare_check(struct instance *in, struct chassis_error *err)
+{
+    if (in->check != NULL && same_health(&in->check->service, in->service)) {
+        return 0;
+    }
+    struct health_check *check = chassis_arena_alloc(&in->s->d->arena, sizeof *check);
+    *check = (struct health_check){.service = *in->service, .older = in->check};
+    if (check->service.auto_ports) {
+        check->service.health = DCTL_HEALTH_HTTP;
+        check->service.health_address = check->address;
+        check->service.health_path = "/readyz";
+    }
+    int rc = dctl_probe_new(in->s->loop, &check->service, &check->probe, err);
+    in->check = rc == 0 ? check : in->check;
+    return rc;
+}
+
+void instance_start(struct instance *in)
+{
+    struct chassis_error err = {0};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    struct chassis_child_options options = {
+        .argv = words_of(in, &arena),
+        .environment = environment_of(in, &arena),
+        .directory = in->service->directory,
+        .own_group = true,
+        .line = on_line,
+        .exited = on_exited,
+        .data = in,
+    };
+    in->started_ns = in->complained_ns = chassis_now_ns(in->s->executor);
+    in->state = INSTANCE_STARTING;
+    in->fate = FATE_KEEP;
+    int rc = prepare_check(in, &err);
+    rc = rc != 0 ? rc : chassis_child_spawn(in->s->loop, &options, &in->child, &err);
+    chassis_arena_fini(&arena);
+    if (rc != 0) {
+        in->child = NULL;
+        voice_say(&in->voice, "cannot be started: %s", chassis_error_text(&err));
+        pause_or_end(in, true);
+        return;
+    }
+    voice_say(&in->voice, "started as process %d", (int)chassis_child_pid(in->child));
+    if (!in->service->once) {
+        arm(in, on_probe_time, 1);
+    }
+}
+
+static void on_grace_over(struct chassis_timer *timer)
+{
+    struct instance *in = chassis_container_of(timer, struct instance, timer);
+    voice_say(&in->voice, "does not end by itself; killing it");
+    chassis_child_kill(in->child, SIGKILL);
+}
+
+void instance_stop(struct instance *in)
+{
+    if (in->state == INSTANCE_STOPPING) {
+        return;
+    }
+    voice_say(&in->voice, "%s",
+              in->s->draining           ? "stopping"
+              : in->fate == FATE_REMOVE ? "no longer in the project: stopping"
+                                        : "has changed: restarting");
+    in->state = INSTANCE_STOPPING;
+    chassis_child_kill(in->child, SIGTERM);
+    arm(in, on_grace_over, DCTL_GRACE_MS);
+}
+
+void instance_fini(struct instance *in)
+{
+    for (const struct health_check *check = in->check; check != NULL; check = check->older) {
+        dctl_probe_free(check->probe);
+    }
+}
