@@ -144,6 +144,7 @@ static void group_free(struct cat_group *g)
     free_waits(g->makers);
     free_waits(g->savers);
     cat_state_fini(&g->consumer);
+    chassis_heap_fini(&g->pulled.in_flight);
     cat_ranges_fini(&g->replayed);
     chassis_heap_fini(&g->able);
     cat_filter_free(g->filter);

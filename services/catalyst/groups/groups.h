@@ -188,6 +188,29 @@ int cat_member_answer(struct cat_member *member, const struct cat_answer *answer
 /* `done` runs when the answers so far are durable, or saving fails. Not after the member left. */
 void cat_member_save(struct cat_member *member, cat_done_cb done, void *data);
 
+/* ---- events in flight at no member ---- */
+
+struct cat_token { /* names one delivery */
+    uint64_t era, sequence;
+    uint32_t attempt;
+};
+/* Within `deliver`. */
+struct cat_token cat_member_token(struct cat_member *member, uint64_t sequence, uint32_t attempt);
+/* The group is still reading stored events, which the member may get. */
+bool cat_member_is_being_served(const struct cat_member *member);
+/* The member leaves, but its events stay in flight until they are answered by token or time out. */
+void cat_member_hand_over(struct cat_member *member);
+
+struct cat_token_answer {
+    struct cat_token token;
+    struct cat_answer answer; /* without `sequence` and `through` */
+    bool stale;               /* result: the delivery is not in flight */
+};
+/* Unless it fails at once, `done` runs when the answers are durable, perhaps before the return. */
+int cat_group_answer(struct cat_groups *groups, struct chassis_view stream,
+                     struct chassis_view name, struct cat_token_answer *answers, size_t n,
+                     cat_done_cb done, void *data, struct chassis_error *err);
+
 /* ---- dead letters ---- */
 
 /* The name of a group's dead-letter stream, into `buf`. */

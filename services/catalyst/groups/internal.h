@@ -78,6 +78,8 @@ struct cat_group {
     struct chassis_heap able; /* members with credit */
     uint64_t credit, served;
     struct chassis_list unflushed; /* struct cat_member, flush_link */
+    struct cat_holder pulled;      /* events that members have handed over */
+    uint64_t token_base;           /* random; 0 until the first token */
 
     struct cat_filter *filter;
     struct cat_reader *reader;
@@ -218,6 +220,9 @@ void cat_groups_follow_wall_clock(struct cat_groups *all);
 void cat_group_deliver(struct cat_group *group, struct cat_entry *entry,
                        const struct cat_log_event *stored);
 void cat_group_flush(struct cat_group *group);
+/* Returns how many events of the holder the answer applied to. */
+uint32_t cat_group_take_answer(struct cat_group *g, struct cat_holder *holder,
+                               const struct cat_answer *a);
 /* Notifies every member. No member may leave meanwhile. */
 void cat_group_notify_gap(struct cat_group *group, uint64_t from, uint64_t to);
 /* Call when the members' events in flight changed other than by their answers. */

@@ -214,10 +214,9 @@ void cat_member_lose(struct cat_member *m)
 
 /* ---- answers ---- */
 
-/* Returns how many events the answer applied to. */
-static uint32_t answer(struct cat_member *m, const struct cat_answer *a)
+uint32_t cat_group_take_answer(struct cat_group *g, struct cat_holder *holder,
+                               const struct cat_answer *a)
 {
-    struct cat_group *g = m->group;
     uint64_t now = cat_groups_now(g->all);
     uint32_t n = 0;
     uint64_t delay_ns =
@@ -226,22 +225,22 @@ static uint32_t answer(struct cat_member *m, const struct cat_answer *a)
     reason.len = reason.len < CAT_REASON_MAX ? reason.len : CAT_REASON_MAX;
     switch (a->kind) {
     case CAT_ACK:
-        n = a->through ? cat_state_ack_through(&g->consumer, &m->holder, a->sequence, now)
-                       : cat_state_ack(&g->consumer, &m->holder, a->sequence, now);
+        n = a->through ? cat_state_ack_through(&g->consumer, holder, a->sequence, now)
+                       : cat_state_ack(&g->consumer, holder, a->sequence, now);
         cat_group_measure(g, CAT_MEASURE_ACKS, n);
         break;
     case CAT_NACK:
-        n = cat_state_nack(&g->consumer, &m->holder, a->sequence, now, delay_ns, reason);
+        n = cat_state_nack(&g->consumer, holder, a->sequence, now, delay_ns, reason);
         cat_group_measure(g, CAT_MEASURE_NACKS, n);
         break;
     case CAT_DEFER:
-        n = cat_state_defer(&g->consumer, &m->holder, a->sequence, now, delay_ns);
+        n = cat_state_defer(&g->consumer, holder, a->sequence, now, delay_ns);
         break;
     case CAT_TERM:
-        n = cat_state_term(&g->consumer, &m->holder, a->sequence, reason);
+        n = cat_state_term(&g->consumer, holder, a->sequence, reason);
         break;
     case CAT_IN_PROGRESS:
-        n = cat_state_progress(&g->consumer, &m->holder, a->sequence, now);
+        n = cat_state_progress(&g->consumer, holder, a->sequence, now);
         break;
     }
     return n;
@@ -252,7 +251,7 @@ int cat_member_answer(struct cat_member *m, const struct cat_answer *a)
     if (m->group == NULL) {
         return CHASSIS_NOT_FOUND;
     }
-    if (answer(m, a) == 0) {
+    if (cat_group_take_answer(m->group, &m->holder, a) == 0) {
         return a->through && a->kind == CAT_ACK ? 0 : CHASSIS_NOT_FOUND;
     }
     if (a->kind != CAT_IN_PROGRESS) {

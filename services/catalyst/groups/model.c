@@ -525,6 +525,16 @@ uint32_t cat_state_release(struct cat_state *p, struct cat_holder *holder, bool 
     return n;
 }
 
+void cat_state_hand_over(struct cat_holder *from, struct cat_holder *to)
+{
+    for (struct cat_entry *e; (e = chassis_heap_top(&from->in_flight)) != NULL;) {
+        chassis_heap_remove(&from->in_flight, &by_sequence, e);
+        chassis_heap_put(&to->in_flight, &by_sequence, e);
+        e->holder = to;
+    }
+    from->suspect = NULL;
+}
+
 /* ---- dead letters ---- */
 
 struct cat_entry *cat_state_store_dead(struct cat_state *p)

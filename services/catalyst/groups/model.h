@@ -198,6 +198,8 @@ bool cat_state_progress(struct cat_state *consumer, struct cat_holder *holder, u
 /* Makes all entries of the holder READY for others, or DEAD. Returns their count.
  * Any of them may have crashed a holder that was `lost`, so they become suspects. */
 uint32_t cat_state_release(struct cat_state *consumer, struct cat_holder *holder, bool lost);
+/* Moves all entries of one holder to another. They stay in flight, with their deadlines. */
+void cat_state_hand_over(struct cat_holder *from, struct cat_holder *to);
 
 /* ---- dead letters ---- */
 

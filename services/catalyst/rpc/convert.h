@@ -82,7 +82,12 @@ void cat_rpc_read(struct chassis_call *call, const EV(ReadRequest) * req);
 extern const struct chassis_method_options cat_join_options;
 void cat_join_message(struct chassis_call *call, const EV(JoinRequest) * req);
 void cat_join_end(struct chassis_call *call);
+int cat_answer_of(const EV(Answer) * from, struct cat_answer *ret_to, struct chassis_error *err);
 /* Resumes a call that was held while its consumer group was created. False: the call has failed. */
 bool cat_join_resume(struct chassis_call *call, int status, const struct chassis_error *err);
+
+extern const struct chassis_method_options cat_pull_options;
+void cat_rpc_pull(struct chassis_call *call, const EV(PullRequest) * req);
+void cat_rpc_answer(struct chassis_call *call, const EV(AnswerRequest) * req);
 
 #endif

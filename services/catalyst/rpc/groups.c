@@ -1,4 +1,4 @@
-/* GroupService. Join is in join.c. */
+/* GroupService. Join is in join.c, Pull and Answer are in pull.c. */
 #include "catalyst/rpc/reply.h"
 #include "catalyst/rpc/start.h"
 
@@ -113,9 +113,13 @@ static const struct events_group_service_handlers handlers = {
     .delete = delete,
     .seek = seek,
     .join = {.message = cat_join_message, .end = cat_join_end},
+    .pull = cat_rpc_pull,
+    .answer = cat_rpc_answer,
 };
 static struct chassis_method_options options[] = {
-    {.method = "Join"}, /* filled in below */
+    {.method = "Join"}, /* these two are filled in below */
+    {.method = "Pull"},
+    {.method = "Answer", .access = CHASSIS_ACCESS_SERVICE, .runs_on = CHASSIS_ON_LOOP},
     {.method = "Get", CAT_READ_ONLY},
     {.method = "List", CAT_READ_ONLY},
     {.method = "*", .access = CHASSIS_ACCESS_OPERATOR, .runs_on = CHASSIS_ON_LOOP},
@@ -126,6 +130,7 @@ struct chassis_service cat_group_service(struct cat_service *data)
 {
     struct chassis_service service = events_group_service_service(&handlers, data);
     options[0] = cat_join_options;
+    options[1] = cat_pull_options;
     service.options = options;
     return service;
 }

@@ -148,7 +148,7 @@ static const struct cat_member_ops member_ops = {deliver, send_all, ended, gap};
 
 /* ---- answers ---- */
 
-static int answer_of(const EV(Answer) * from, struct cat_answer *ret_to, struct chassis_error *err)
+int cat_answer_of(const EV(Answer) * from, struct cat_answer *ret_to, struct chassis_error *err)
 {
     *ret_to = (struct cat_answer){.sequence = from->sequence,
                                   .kind = (enum cat_answer_kind)from->kind,
@@ -187,7 +187,10 @@ static int validate_answers(const EV(JoinRequest) * req, struct chassis_error *e
     int rc = 0;
     for (size_t i = 0; i < req->n_answers && rc == 0; i++) {
         struct cat_answer a;
-        rc = answer_of(req->answers[i], &a, err);
+        rc = req->answers[i]->token[0] == '\0'
+                 ? cat_answer_of(req->answers[i], &a, err)
+                 : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                     "field 'answers.token' is for the call Answer");
     }
     return rc;
 }
@@ -198,7 +201,7 @@ static void apply(struct member *m, const EV(JoinRequest) * req)
     m->credit += req->credit;
     for (size_t i = 0; i < req->n_answers; i++) {
         struct cat_answer a;
-        answer_of(req->answers[i], &a, NULL);
+        cat_answer_of(req->answers[i], &a, NULL);
         if (cat_member_answer(m->member, &a) == CHASSIS_NOT_FOUND) {
             chassis_buf_append_varint(&m->stale, a.sequence);
         }
