@@ -4,7 +4,7 @@
 #   include/        chassis/…, and chassis/wkt/google/protobuf/….pb-c.h, and in chassis/platform/ the
 #                   headers of the platform's contracts
 #   lib/draft/      plugins of the services
-#   lib/            libchassis.a, chassis/libraft.a and libplatform.a, pkgconfig/chassis.pc, cmake/chassis/
+#   lib/            libchassis.a, chassis/libraft.a, libplatform.a and libchassis_test.a, pkgconfig/, cmake/chassis/
 #   share/chassis/  proto/: the contracts; device/: the sources of the device library
 #   share/          man pages, and the completions of dctl
 #   share/doc/draft LICENSE, NOTICE
@@ -29,7 +29,9 @@ list(JOIN CHASSIS_PKGS " " CHASSIS_PKGS)
 
 set(package ${CMAKE_INSTALL_LIBDIR}/cmake/chassis)
 file(RELATIVE_PATH CHASSIS_PC_UP "/${CMAKE_INSTALL_LIBDIR}/pkgconfig" "/")
+get_target_property(CHASSIS_TEST_OPTIONS chassis_test_kit INTERFACE_LINK_OPTIONS)
 configure_file(cmake/chassis.pc.in chassis.pc @ONLY)
+configure_file(cmake/chassis-test.pc.in chassis-test.pc @ONLY)
 file(REMOVE ${PROJECT_BINARY_DIR}/chassisConfig.cmake) # find_package would prefer it
 configure_file(cmake/chassisConfig.cmake.in package/chassisConfig.cmake @ONLY)
 include(CMakePackageConfigHelpers)
@@ -37,13 +39,16 @@ write_basic_package_version_file(chassisConfigVersion.cmake COMPATIBILITY AnyNew
 
 get_property(modules GLOBAL PROPERTY CHASSIS_MODULES)
 list(TRANSFORM modules REPLACE ".+" "$<TARGET_FILE:chassis_\\0>")
-add_custom_command(OUTPUT libchassis.a
+add_custom_command(OUTPUT libchassis.a libchassis_test.a
     COMMAND ${PROJECT_SOURCE_DIR}/cmake/hide-symbols.sh ${CMAKE_NM} ${CMAKE_OBJCOPY}
-        $<TARGET_FILE:chassis> libchassis.a ${modules}
-    DEPENDS chassis cmake/hide-symbols.sh VERBATIM)
+        $<TARGET_FILE:chassis> libchassis.a ${modules} $<TARGET_FILE:chassis_test_kit>
+    COMMAND ${CMAKE_OBJCOPY} --redefine-syms=libchassis.a.names $<TARGET_FILE:chassis_test_kit>
+        libchassis_test.a
+    DEPENDS chassis chassis_test_kit cmake/hide-symbols.sh VERBATIM)
 add_custom_target(chassis_installed ALL DEPENDS libchassis.a)
 install(FILES ${PROJECT_BINARY_DIR}/libchassis.a DESTINATION ${CMAKE_INSTALL_LIBDIR})
-install(FILES ${RAFT_LIBRARY} DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
+install(FILES ${RAFT_LIBRARY} ${PROJECT_BINARY_DIR}/libchassis_test.a
+    DESTINATION ${CMAKE_INSTALL_LIBDIR}/chassis)
 install(DIRECTORY chassis/include/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/wkt.gen/google
     DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis/wkt FILES_MATCHING PATTERN "*.pb-c.h")
@@ -59,7 +64,8 @@ endforeach()
 file(REAL_PATH proto contracts) # in a package build it is a link
 install(DIRECTORY ${contracts}/ DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis/proto
     FILES_MATCHING PATTERN "*.proto")
-install(FILES ${PROJECT_BINARY_DIR}/chassis.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
+install(FILES ${PROJECT_BINARY_DIR}/chassis.pc ${PROJECT_BINARY_DIR}/chassis-test.pc
+    DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 install(FILES ${PROJECT_BINARY_DIR}/package/chassisConfig.cmake
     ${PROJECT_BINARY_DIR}/chassisConfigVersion.cmake cmake/Proto.cmake cmake/Service.cmake
     DESTINATION ${package})

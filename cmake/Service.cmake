@@ -2,10 +2,11 @@
 #
 # An executable on the whole chassis: SOURCES are compiled with the code made from PROTOS (see
 # Proto.cmake, PREFIX too). The version is that of the CMake project. LIBS are libraries, also those of messages that PROTOS import. Works inside the tree and, as part of the package "chassis", outside.
+# TESTS files… are tests with <chassis/test.h>. They become the program n_test.
 include_guard(GLOBAL)
 
 function(chassis_service)
-    cmake_parse_arguments(ARG "" "NAME;PREFIX" "SOURCES;PROTOS;LIBS" ${ARGN})
+    cmake_parse_arguments(ARG "" "NAME;PREFIX" "SOURCES;PROTOS;LIBS;TESTS" ${ARGN})
     if(NOT ARG_NAME OR NOT ARG_SOURCES OR ARG_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR
             "chassis_service(NAME n SOURCES files… [PROTOS files…] [PREFIX p] [LIBS …]): got '${ARGN}'")
@@ -28,4 +29,24 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
         target_link_libraries(${ARG_NAME} PRIVATE draft_options)
     endif()
     target_link_libraries(${ARG_NAME} PRIVATE ${ARG_LIBS} chassis::chassis)
+    if(ARG_TESTS)
+        chassis_service_tests(${ARG_NAME} ${ARG_TESTS})
+    endif()
+endfunction()
+
+# The program n_test: the objects of the service n with its tests, as a test of CTest.
+function(chassis_service_tests name)
+    set(test ${name}_test)
+    add_executable(${test} ${ARGN} $<TARGET_OBJECTS:${name}>)
+    target_link_libraries(${test} PRIVATE chassis::test $<TARGET_PROPERTY:${name},LINK_LIBRARIES>)
+    foreach(property INCLUDE_DIRECTORIES COMPILE_DEFINITIONS COMPILE_OPTIONS LINK_OPTIONS)
+        set_property(TARGET ${test} APPEND PROPERTY ${property} $<TARGET_PROPERTY:${name},${property}>)
+    endforeach()
+    add_dependencies(${test} ${name})
+    if(NOT DRAFT_TREE)
+        add_test(NAME ${test} COMMAND ${test})
+    elseif(DRAFT_TESTS)
+        add_test(NAME unit/${test} COMMAND ${test})
+        chassis_test_properties(unit ${test} "")
+    endif()
 endfunction()

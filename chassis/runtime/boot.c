@@ -9,11 +9,7 @@ static int stage_agents(struct chassis *c, struct chassis_error *err)
 }
 
 /* Runners start before the listeners, so no call arrives before the service is set up. */
-static const struct stage {
-    const char *name;
-    int (*start)(struct chassis *c, struct chassis_error *err);
-    void (*stop)(struct chassis *c); /* NULL = nothing to close */
-} stages[] = {
+static const struct runtime_stage stages[] = {
     {"log", stage_log, NULL},
     {"loop", stage_loop, unstage_loop},
     {"secrets", stage_secrets, unstage_secrets},
@@ -38,12 +34,22 @@ static const struct stage {
 };
 enum { N_STAGES = sizeof stages / sizeof stages[0] };
 
+static const struct runtime_stage *stage_at(const struct chassis *c, unsigned i)
+{
+    for (const struct runtime_stage *s = c->other_stages; s != NULL && s->name != NULL; s++) {
+        if (strcmp(s->name, stages[i].name) == 0) {
+            return s;
+        }
+    }
+    return &stages[i];
+}
+
 static void close_from(struct chassis *c, unsigned n)
 {
     while (n-- > 0) {
-        if (stages[n].stop != NULL) {
+        if (stage_at(c, n)->stop != NULL) {
             chassis_log_debug(c->log, "closing", chassis_f_str("stage", stages[n].name));
-            stages[n].stop(c);
+            stage_at(c, n)->stop(c);
         }
     }
 }
@@ -63,7 +69,7 @@ int runtime_boot(struct chassis *c, struct chassis_error *err)
         if (rc == 0 && CHASSIS_FAULT("runtime.stage")) {
             rc = chassis_error_set(err, CHASSIS_INTERNAL, "fault injected");
         }
-        rc = rc == 0 ? stages[i].start(c, err) : rc;
+        rc = rc == 0 ? stage_at(c, i)->start(c, err) : rc;
         if (rc != 0) {
             chassis_error_wrap(err, "%s", stages[i].name);
             chassis_config_redact_error(err);

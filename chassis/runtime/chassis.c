@@ -415,6 +415,8 @@ bool chassis_runtime_pid(struct chassis *c, char ret_pid[64])
     struct chassis_registry_status status = {.pid = ""};
     if (c->registry != NULL) {
         chassis_registry_status(c->registry, &status);
+    } else if (c->in_memory && c->wants_registration) {
+        status = (struct chassis_registry_status){.state = REGISTRY_MEMBER, .pid = "test"};
     }
     snprintf(ret_pid, 64, "%s", status.pid);
     return status.state == REGISTRY_MEMBER && status.pid[0] != '\0';

@@ -72,6 +72,12 @@ struct runtime_shared_client {
     struct chassis_client *client; /* one of `clients` */
 };
 
+struct runtime_stage {
+    const char *name;
+    int (*start)(struct chassis *c, struct chassis_error *err);
+    void (*stop)(struct chassis *c); /* NULL = nothing to close */
+};
+
 struct runtime_cluster; /* cluster.c: the consensus node with its threads and transport */
 
 struct chassis {
@@ -82,6 +88,9 @@ struct chassis {
     int argc;
     char **argv;
     struct chassis_logger *log;
+    /* Of the test kit: stages in the place of those with their names, up to a NULL name. */
+    const struct runtime_stage *other_stages;
+    bool in_memory; /* under the test kit: nothing outside the process is used */
 
     /* parts added by chassis_with_* */
     struct chassis_service services[RUNTIME_SERVICES_MAX];

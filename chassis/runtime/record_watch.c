@@ -190,6 +190,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
                                          .log = chassis_log_module("records"),
                                          .kind = w->selection.kind,
                                          .prefix = w->selection.prefix,
+                                         .silence_ms = c->in_memory ? UINT32_MAX : 0,
                                          .ops = &ops,
                                          .data = w,
                                      });

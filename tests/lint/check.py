@@ -23,10 +23,10 @@ FUNCTION_LINES_MAX = 70
 
 # Which folder or file (a regular expression on the path) may include an outside header.
 OUTSIDE = {
-    r"uv(/|\.h)": r"chassis/loop/",
+    r"uv(/|\.h)": r"chassis/(loop/|testing/kit/uv\.c$)",
     r"lmdb\.h": r"chassis/store/lmdb\w*\.[ch]$",
     r"raft(/|\.h)": r"chassis/consensus/",
-    r"grpc/": r"chassis/rpc/",
+    r"grpc/": r"chassis/(rpc/|testing/kit/grpc\.c$)",
     r"openssl/": r"chassis/auth/",
     r"yaml\.h": r"chassis/config/",
     r"jansson\.h": r"tests/",

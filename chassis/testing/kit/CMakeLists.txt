@@ -1,0 +1,19 @@
+# chassis::test, the library of <chassis/test.h>.
+set(wrappers grpc.c libc.c main.c uv.c)
+add_library(chassis_test_kit STATIC EXCLUDE_FROM_ALL ${wrappers}
+    blueprint.c calls.c catalyst.c exchange.c fakes.c match.c service.c threads.c)
+add_library(chassis::test ALIAS chassis_test_kit)
+target_link_libraries(chassis_test_kit PRIVATE draft_options PUBLIC chassis::chassis)
+
+# The linker's option for each WRAP(type, name, …) and WRAP_TIME(type, name, symbol64, …).
+set(options -Wl)
+foreach(file IN LISTS wrappers)
+    file(READ ${file} text)
+    string(REGEX MATCHALL "\nWRAP\\([^,]+, [a-z0-9_]+|\nWRAP_TIME\\([^,]+, [a-z0-9_]+, [a-z0-9_]+"
+        found "${text}")
+    list(TRANSFORM found REPLACE "\nWRAP[^,]+" "")
+    list(TRANSFORM found REPLACE ", " ",--wrap=")
+    string(APPEND options ${found})
+endforeach()
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${wrappers})
+target_link_options(chassis_test_kit INTERFACE ${options})

@@ -1,0 +1,69 @@
+/* The test kit from inside. One process runs one test with one seed, so its state is global. */
+#ifndef CHASSIS_TESTING_KIT_KIT_H
+#define CHASSIS_TESTING_KIT_KIT_H
+
+#define CHASSIS_TEST_NO_MACROS
+#include <chassis/test.h>
+
+#include "base/assert.h"
+#include "testing/kit/exchange.h"
+#include "testing/kit/threads.h"
+
+#define KIT_SUFFIX ".test:1" /* of the address that a name resolves to */
+#define KIT_TOKEN  "token-of-the-test-kit"
+
+struct chassis_test {
+    const char *name; /* of the service */
+    struct chassis_arena arena;
+    struct chassis *c; /* NULL until it starts */
+    const char *doing; /* what the test waits for, as a complaint; NULL = not known */
+};
+extern struct chassis_test kit;
+
+/* main.c */
+#define kit_fail(...) chassis_test_fail(&kit, __VA_ARGS__)
+/* Fails with `what`, and both values on lines of their own. */
+_Noreturn void kit_differs(const char *what, const char *expected, const char *actual);
+/* Fails with `doing`. */
+_Noreturn void kit_stuck(void);
+struct chassis_log_sink *kit_log_sink(void);
+
+/* service.c */
+/* Starts the service unless it runs. */
+struct chassis *service_running(void);
+void service_stop(void);
+/* Lets a moment pass, in which all that is under way without a timer comes to its end. */
+void service_settle(void);
+int service_verify_token(void *data, const char *token, struct chassis_auth_claims *ret_claims,
+                         struct chassis_error *err);
+int service_verify_user(void *data, struct chassis_view text, struct chassis_arena *arena,
+                        struct chassis_access_token *ret_token, struct chassis_error *err);
+/* The name in the certificate of a caller of this class, or NULL. */
+const char *service_certificate(enum chassis_access access);
+
+/* calls.c */
+void calls_cancel_all(void);
+const char *calls_json(const struct chassis_message_type *type, struct chassis_view encoded);
+/* `what` names the JSON in a failure. */
+struct chassis_view calls_encode(const struct chassis_message_type *type, const char *json,
+                                 const char *what);
+
+/* match.c: NULL if `json` matches, else the path of the first difference. `type` may be NULL. */
+const char *match_difference(const char *json, const char *pattern,
+                             const struct chassis_message_type *type);
+void match_or_fail(const char *what, const char *json, const char *pattern,
+                   const struct chassis_message_type *type);
+
+/* fakes.c */
+void fakes_open(void);
+void fakes_close(void);
+struct chassis_executor *fakes_loop(void);
+const char *fakes_name_of(const char *address);
+/* Decides what becomes of a call that the service makes. */
+void fakes_route(struct exchange *ex);
+
+/* catalyst.c, blueprint.c */
+void catalyst_open(void);
+void blueprint_open(void);
+
+#endif
