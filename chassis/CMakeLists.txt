@@ -2,8 +2,8 @@
 add_subdirectory(base)      # L0
 foreach(module log metrics os                        # L1
                config loop store proto auth record   # L2
-               fetch
-               journal rpc verifier                  # L3
+               fetch trace
+               journal rpc verifier otlp             # L3
                http consensus broker platform        # L4
                extension
                runtime                               # L5

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "broker/internal.h"
+#include "broker/tracing.h"
 #include "rpc/blocking.h"
 
 int chassis_publish(struct chassis_broker *broker, const struct chassis_event *event,
@@ -9,7 +10,7 @@ int chassis_publish(struct chassis_broker *broker, const struct chassis_event *e
                     void *data, struct chassis_error *err)
 {
     return broker != NULL
-               ? broker->ops->publish(broker, event, options, done, data, err)
+               ? broker_publish_traced(broker, event, options, done, data, err)
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                    "no broker is configured: brokers.<kind>.url names one");
 }

@@ -1,5 +1,6 @@
 /* Received events. Each is kept until its handler has returned and its answer is sent. */
 #include "broker/subscription.h"
+#include "broker/tracing.h"
 
 typedef Draft__Events__V1__JoinRequest join_request;
 typedef Draft__Events__V1__SubscribeRequest subscribe_request;
@@ -65,7 +66,7 @@ void received_run_worker(struct chassis_task *task)
     r->begun = true;
     pthread_mutex_unlock(&b->mutex);
     chassis_counter_add(b->received, 1);
-    r->result = s->handler(&r->event, s->data);
+    r->result = broker_run_handler(&r->event, s->group, s->handler, s->data);
     if (r->result != 0) {
         chassis_counter_add(b->failed, 1);
         chassis_log_debug(b->log, "a handler did not take an event", chassis_f_str("what", s->what),

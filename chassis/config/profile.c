@@ -8,6 +8,7 @@ static const struct chassis_config_pair small[] = {
     {"service.workers_max", "8"},
     {"service.limits.calls", "256"},
     {"service.limits.connections", "64"},
+    {"service.tracing.memory", "128KiB"},
     {"raft.store_size", "64MiB"},
     {"raft.checkpoint_size", "4MiB"},
     {NULL, NULL},

@@ -8,6 +8,7 @@
 #include "base/host_port.h"
 #include "base/view.h"
 #include "http/internal.h"
+#include "rpc/span.h"
 
 enum { DECODE_ARENA_MAX = 64 * 1024 * 1024, HTTP_PEER_ADDRESS_SIZE = HOST_PORT_SIZE + 8 };
 
@@ -107,7 +108,14 @@ void http_snapshot_headers(struct http_exchange *x)
     if (!x->have_headers) {
         size_t n;
         const struct chassis_pair *pairs = chassis_call_headers(x->call, &n);
+        struct chassis_pair id = {CHASSIS_TRACE_ID_HEADER, {0}};
+        char text[33];
         snapshot_pairs(x, "", pairs, n);
+        if (rpc_span_trace(x->call) != NULL) {
+            chassis_trace_id_text(rpc_span_trace(x->call), text);
+            id.value = chassis_view_str(text);
+            snapshot_pairs(x, "", &id, 1);
+        }
         x->have_headers = true;
     }
 }

@@ -1,6 +1,8 @@
 /* Modules, levels, loggers, and delivery of records to the sink. */
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -9,6 +11,7 @@
 #include <chassis/plugin/log_sink.h>
 
 #include "base/assert.h"
+#include "log/observer.h"
 #include "log/render.h"
 
 struct chassis_log_module {
@@ -35,6 +38,7 @@ static struct rule *rules;
 
 static pthread_mutex_t sink_lock = PTHREAD_MUTEX_INITIALIZER; /* sink and everything in it */
 static struct chassis_log_sink *sink;
+static _Atomic(const struct chassis_log_observer *) observer;
 
 static int64_t now_ns(void)
 {
@@ -211,10 +215,40 @@ const char *chassis_log_level_name(enum chassis_log_level level)
     return level_names[level];
 }
 
+void chassis_log_observe(const struct chassis_log_observer *new_observer)
+{
+    atomic_store(&observer, new_observer);
+}
+
+static bool names_a_trace(const struct chassis_log_record *record)
+{
+    static const char key[] = "\"trace_id\":";
+    for (size_t i = 0; i < record->n_fields; i++) {
+        if (record->fields[i].key != NULL && strcmp(record->fields[i].key, "trace_id") == 0) {
+            return true;
+        }
+    }
+    return record->inherited.len != 0 &&
+           memmem(record->inherited.data, record->inherited.len, key, sizeof key - 1) != NULL;
+}
+
+/* Adds the ids of this thread's trace to the inherited fields, which then lie in `text`. */
+static void add_trace(const struct chassis_log_observer *o, struct chassis_log_record *record,
+                      char *text, size_t size)
+{
+    char trace_id[33], span_id[17];
+    if (o->trace(trace_id, span_id) && !names_a_trace(record)) {
+        snprintf(text, size, "%.*s,\"trace_id\":\"%s\",\"span_id\":\"%s\"",
+                 CHASSIS_VIEW_ARG(record->inherited), trace_id, span_id);
+        record->inherited = chassis_view_str(text);
+    }
+}
+
 void chassis_log_write(struct chassis_logger *log, enum chassis_log_level level,
                        const char *message, const struct chassis_log_field *fields, size_t n)
 {
-    char json[CHASSIS_LOG_RECORD_MAX];
+    char json[CHASSIS_LOG_RECORD_MAX], inherited[CHASSIS_LOG_INHERITED_MAX + 80];
+    const struct chassis_log_observer *o = atomic_load(&observer);
     int saved_errno = errno; /* callers may log before they read errno */
     struct chassis_log_record record = {
         .time_ns = now_ns(),
@@ -225,7 +259,13 @@ void chassis_log_write(struct chassis_logger *log, enum chassis_log_level level,
         .n_fields = n,
         .inherited = chassis_buf_view(&log->fields),
     };
+    if (o != NULL) {
+        add_trace(o, &record, inherited, sizeof inherited);
+    }
     fill_json(&record, json);
+    if (o != NULL) {
+        o->keep(&record);
+    }
     pthread_mutex_lock(&sink_lock);
     sink->write(sink, &record);
     pthread_mutex_unlock(&sink_lock);

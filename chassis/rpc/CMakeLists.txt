@@ -3,7 +3,7 @@ if(NOT TARGET chassis_auth)
 endif()
 chassis_module(NAME rpc LAYER 3
     SOURCES access.c call.c call_info.c deliver.c deliver_loop.c health.c interceptors.c
-            listen.c memory.c open_calls.c recent.c reflection.c server.c user.c
+            listen.c memory.c open_calls.c recent.c reflection.c server.c span.c user.c
             blocking.c cancel.c context.c
 
             child.c
@@ -16,5 +16,5 @@ chassis_module(NAME rpc LAYER 3
             client/stream_states.c
 
             socket/accept.c socket/coalesce.c socket/disconnect.c socket/inflow.c socket/window.c
-    DEPS base log metrics os proto auth
+    DEPS base log metrics os proto auth trace
     LIBS outside::grpc draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)

@@ -50,6 +50,7 @@ void chassis_call_unref(struct chassis_call *call)
     CHASSIS_ASSERT(atomic_load(&call->ended));
     rpc_children_fini(call);
     rpc_intercept_release(call);
+    rpc_span_release(call);
     if (call->ops->freed != NULL) {
         call->ops->freed(call->transport);
     }

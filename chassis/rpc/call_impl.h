@@ -15,6 +15,7 @@
 #include "rpc/child.h"
 #include "rpc/recent.h"
 #include "rpc/server.h"
+#include "rpc/span.h"
 #include "rpc/transport.h"
 
 enum {
@@ -115,6 +116,7 @@ struct chassis_call {
     atomic_uint messages_out;
 
     struct chassis_trace trace;
+    struct rpc_span span;
     char trace_text[33], traceparent[56]; /* empty until asked for */
 
     bool peer_known;

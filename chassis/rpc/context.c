@@ -87,7 +87,6 @@ struct chassis_call *chassis_context_new(const struct chassis_context_options *o
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, no_server_init);
     struct chassis_call *call = rpc_call_alloc(&no_server, true);
-    struct chassis_trace from;
     call->ops = &context_ops;
     call->started_ns = chassis_os_monotonic_ns();
     call->deadline_ns = rpc_deadline_after(call->started_ns, o->timeout_ms);
@@ -95,11 +94,7 @@ struct chassis_call *chassis_context_new(const struct chassis_context_options *o
     atomic_init(&call->refs, 1);
     chassis_arena_init(&call->arena, call->first, RPC_FIRST_OWN, ARENA_BYTES_MAX);
     describe(call, chassis_arena_alloc(&call->arena, sizeof(struct context)), o);
-    if (chassis_trace_parse(o->traceparent, &from) == 0) {
-        chassis_trace_child(&from, &call->trace);
-    } else {
-        chassis_trace_new(&call->trace);
-    }
+    rpc_span_begin(call, o->traceparent);
     return call;
 }
 

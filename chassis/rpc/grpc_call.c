@@ -19,8 +19,9 @@ static void op_freed(void *transport)
 struct batch {
     grpc_op ops[4];
     size_t n;
-    grpc_metadata headers[CHASSIS_RPC_PAIRS_MAX], trailers[CHASSIS_RPC_PAIRS_MAX + 1];
+    grpc_metadata headers[CHASSIS_RPC_PAIRS_MAX + 1], trailers[CHASSIS_RPC_PAIRS_MAX + 2];
     size_t n_headers, n_trailers;
+    bool status_alone; /* the answer has neither headers nor messages */
     grpc_slice text;
 };
 
@@ -30,6 +31,18 @@ static grpc_op *batch_op(struct batch *b, grpc_op_type type)
     memset(op, 0, sizeof *op);
     op->op = type;
     return op;
+}
+
+static size_t add_trace_id(grpc_metadata *to, const struct rpc_grpc_call *g)
+{
+    if (g->core == NULL || g->core->span.tracing == RPC_TRACE_NOT_BEGUN) {
+        return 0;
+    }
+    char id[33]; /* the call's own text may be in the making on another thread */
+    chassis_trace_id_text(&g->core->trace, id);
+    *to = (grpc_metadata){.key = grpc_slice_from_static_string(CHASSIS_TRACE_ID_HEADER),
+                          .value = grpc_slice_from_copied_buffer(id, sizeof id - 1)};
+    return 1;
 }
 
 static void batch_headers(struct batch *b, struct rpc_grpc_call *g)
@@ -45,6 +58,9 @@ static void batch_headers(struct batch *b, struct rpc_grpc_call *g)
     for (size_t i = 0; i < n; i++) {
         b->headers[b->n_headers++] = rpc_metadata_of(pairs[i].key, pairs[i].value);
     }
+    /* A status alone must stay one frame: clients and proxies retry only such an answer. */
+    b->status_alone = n == 0 && g->queue.count == 0 && g->outcome != NULL;
+    b->n_headers += b->status_alone ? 0 : add_trace_id(b->headers + b->n_headers, g);
     if (g->core != NULL && g->core->compress) {
         op->data.send_initial_metadata.maybe_compression_level.is_set = 1;
         op->data.send_initial_metadata.maybe_compression_level.level = GRPC_COMPRESS_LEVEL_MED;
@@ -70,6 +86,7 @@ static void batch_status(struct batch *b, struct rpc_grpc_call *g)
         (status == GRPC_STATUS_CANCELLED || status == GRPC_STATUS_UNAVAILABLE)) {
         b->trailers[b->n_trailers++] = rpc_metadata_of(OWN_STATUS_TRAILER, chassis_view_str("1"));
     }
+    b->n_trailers += b->status_alone ? add_trace_id(b->trailers + b->n_trailers, g) : 0;
     op->data.send_status_from_server.trailing_metadata_count = b->n_trailers;
     op->data.send_status_from_server.trailing_metadata = b->trailers;
     op->data.send_status_from_server.status = (grpc_status_code)status;
@@ -106,6 +123,7 @@ static _Thread_local struct rpc_grpc_call *corked;
 static bool send_next(struct rpc_grpc_call *g, struct batch *b)
 {
     b->n = b->n_headers = b->n_trailers = 0;
+    b->status_alone = false;
     b->text = grpc_empty_slice();
     if (g->sending_batch || g->status_sent ||
         (g->queue.count == 0 && g->outcome == NULL && !g->headers_due)) {

@@ -15,13 +15,8 @@
 static int trace_begin(struct chassis_call *call, struct chassis_error *err)
 {
     struct chassis_view header;
-    struct chassis_trace from;
-    if (call->ops->header(call, "traceparent", &header) &&
-        chassis_trace_parse(header, &from) == 0) {
-        chassis_trace_child(&from, &call->trace);
-    } else {
-        chassis_trace_new(&call->trace);
-    }
+    bool given = call->ops->header(call, "traceparent", &header);
+    rpc_span_begin(call, given ? header : chassis_view(NULL, 0));
     return 0;
 }
 
@@ -210,6 +205,7 @@ int rpc_intercept_begin(struct chassis_call *call, struct chassis_error *err)
 void rpc_intercept_end(struct chassis_call *call)
 {
     uint64_t duration_ns = chassis_os_monotonic_ns() - call->started_ns;
+    rpc_span_end(call, duration_ns); /* also of a context, which passes no interceptor */
     for (unsigned i = call->begun; i-- > 0;) {
         if (table[i].end != NULL) {
             table[i].end(call, duration_ns);

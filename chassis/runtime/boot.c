@@ -14,6 +14,7 @@ static const struct runtime_stage stages[] = {
     {"loop", stage_loop, unstage_loop},
     {"secrets", stage_secrets, unstage_secrets},
     {"tls", stage_tls, unstage_tls},
+    {"tracing", stage_tracing, unstage_tracing},
     {"users", stage_users, unstage_users},
     {"workers", stage_workers, unstage_workers},
     {"repositories", stage_repositories, unstage_repositories},

@@ -147,6 +147,7 @@ struct chassis {
     struct chassis_tls_files tls_files;
     const struct chassis_tls_files *tls; /* for clients; NULL without an identity */
     struct chassis_verifier *verifier;   /* of users' tokens; NULL = none */
+    struct otlp_exporter *exporter;      /* NULL = spans are not exported */
     struct chassis_loop *loop;
     struct chassis_pool *workers;
     struct chassis_executor *closing; /* limits the time for closing */
@@ -219,6 +220,11 @@ int stage_repositories(struct chassis *c, struct chassis_error *err);
 void unstage_repositories(struct chassis *c);
 int stage_runners(struct chassis *c, struct chassis_error *err);
 void unstage_runners(struct chassis *c);
+
+/* tracing.c, process.c */
+int stage_tracing(struct chassis *c, struct chassis_error *err);
+void unstage_tracing(struct chassis *c);
+struct chassis_service runtime_process_service(struct chassis *c);
 
 /* users.c */
 int stage_users(struct chassis *c, struct chassis_error *err);

@@ -91,6 +91,7 @@ int stage_server(struct chassis *c, struct chassis_error *err)
     for (unsigned i = 0; rc == 0 && i < c->n_more_types; i++) {
         chassis_type_registry_add(types, c->more_types[i]);
     }
+    rc = rc == 0 ? chassis_server_add(c->server, runtime_process_service(c), err) : rc;
     rc = rc == 0 ? cluster_add_services(c, err) : rc;
     if (rc != 0) {
         unstage_server(c);
@@ -246,7 +247,8 @@ int stage_register(struct chassis *c, struct chassis_error *err)
     size_t n_names = 0;
     for (size_t i = 0; i < n; i++) {
         const char *name = services[i]->type->name;
-        if (strncmp(name, "grpc.", 5) != 0) { /* health and reflection: everybody has them */
+        if (strncmp(name, "grpc.", 5) != 0 && strncmp(name, "draft.process.", 14) != 0) {
+            /* not those that everybody has */
             names[n_names++] = name;
         }
     }

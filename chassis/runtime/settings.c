@@ -59,6 +59,7 @@ int chassis_settings_check(const struct chassis_settings *s, struct chassis_buf 
     check_members(s, problems);
     check_log_modules(s, problems);
     settings_check_urls(s, problems);
+    settings_check_tracing(s, problems);
     if ((s->tls_certificate == NULL) != (s->tls_key == NULL)) {
         chassis_buf_append_str(
             problems, "service.network.tls.certificate: certificate and key belong together\n");

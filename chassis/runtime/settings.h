@@ -40,6 +40,13 @@ enum settings_store {
     KEY(log_format, ENUM, "service.logging.format", "auto", "How records are written; auto: console on a terminal, else json.", .choices = CONFIG_CHOICES("auto", "console", "json")) /* enum settings_log_format */ \
     KEY(log_modules, LIST, "service.logging.modules", NULL, "Levels of single modules, as module=level.") \
     \
+    KEY(tracing_rate, INT, "service.tracing.rate", "10", "New traces that are sampled in a second. Slow and failed calls are kept anyway.", .min = 0, .max = 1000000) \
+    KEY(tracing_slow_ms, DURATION, "service.tracing.slow", "100ms", "A span that takes this long is kept; 0 = none is kept for its time.", .min = 0, .max = 86400000) \
+    KEY(tracing_bytes, SIZE, "service.tracing.memory", "1MiB", "Most memory for spans; log records get half as much again. 0 = none are kept.", .min = 0, .max = 64LL << 20) \
+    KEY(tracing_url, STRING, "service.tracing.url", NULL, "Collector that gets the kept spans by OTLP over HTTP: http://host:4318.") \
+    KEY(tracing_headers, LIST, "service.tracing.headers", NULL, "Headers for the collector, as name=value.", .flags = CHASSIS_CONFIG_SECRET) \
+    KEY(tracing_interval_ms, DURATION, "service.tracing.interval", "5s", "Longest time that a span waits for its export.", .min = 10, .max = 3600000) \
+    \
     KEY(bind_address, STRING, "service.network.bind_address", "127.0.0.1", "Address that gRPC and HTTP listen on.") \
     KEY(bind_port, INT, "service.network.bind_port", "8090", "gRPC port; 0 = any free one.", .min = 0, .max = 65535) \
     KEY(http_port, INT, "service.network.http_port", "-1", "HTTP port; 0 = any free one, -1 = bind_port + 1.", .min = -1, .max = 65535) \
@@ -99,6 +106,9 @@ int chassis_settings_check(const struct chassis_settings *s, struct chassis_buf 
 
 /* Peers have a listener of their own. */
 bool settings_peer_listener(const struct chassis_settings *s);
+
+/* tracing.c */
+void settings_check_tracing(const struct chassis_settings *s, struct chassis_buf *problems);
 
 /* urls.c: the keys that name other services. */
 void settings_check_urls(const struct chassis_settings *s, struct chassis_buf *problems);

@@ -43,6 +43,7 @@
 #include <chassis/route.h>
 #include <chassis/schedule.h>
 #include <chassis/service.h>
+#include <chassis/trace.h>
 #include <chassis/uuid.h>
 
 struct chassis;

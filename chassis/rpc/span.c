@@ -1,0 +1,207 @@
+#include "rpc/span.h"
+
+#include "base/bytes.h"
+#include "base/view.h"
+#include "os/os.h"
+#include "rpc/context.h"
+#include "rpc/server_impl.h"
+#include "trace/store.h"
+
+enum { STATE_BYTES_MAX = 2048 }; /* W3C Trace Context asks for at least 512 */
+
+/* ---- the call's own span ---- */
+
+static bool is_housekeeping(const struct chassis_server_method *method)
+{
+    const char *path = method->method->path;
+    return method->access == CHASSIS_ACCESS_PEER ||
+           (path[1] == 'g' && (strncmp(path, "/grpc.health.", 13) == 0 ||
+                               strncmp(path, "/grpc.reflection.", 17) == 0)) ||
+           (path[1] == 'd' && strncmp(path, "/draft.process.", 15) == 0);
+}
+
+/* An HTTP route, whose path begins with its verb, is a stream to the chassis even if it gives one
+ * answer. Those that last are the ones on the loop. */
+static bool lasts(const struct chassis_call *call)
+{
+    const struct chassis_method *method = call->method->method;
+    return method->path[0] == '/'
+               ? method->kind != CHASSIS_UNARY
+               : method->kind == CHASSIS_SERVER_STREAM && call->method->runs_on == CHASSIS_ON_LOOP;
+}
+
+void rpc_span_begin(struct chassis_call *call, struct chassis_view traceparent)
+{
+    struct chassis_trace from;
+    call->span.tracing = is_housekeeping(call->method) ? RPC_TRACE_IDS_ONLY : RPC_TRACE_SPANS;
+    if (traceparent.len != 0 && chassis_trace_parse(traceparent, &from) == 0) {
+        chassis_trace_child(&from, &call->trace);
+        memcpy(call->span.parent_id, from.span_id, sizeof from.span_id);
+    } else if (call->span.tracing == RPC_TRACE_SPANS) {
+        trace_store_begin_trace(call->started_ns, &call->trace);
+    } else {
+        chassis_trace_new(&call->trace);
+    }
+}
+
+static struct chassis_span *own_span(struct chassis_call *call)
+{
+    struct chassis_span *span = atomic_load(&call->span.made), *other = NULL;
+    if (span != NULL || call->span.tracing != RPC_TRACE_SPANS) {
+        return span;
+    }
+    const struct chassis_method *method = call->method->method;
+    enum trace_kind kind = TRACE_SERVER;
+    if (chassis_call_is_context(call)) {
+        kind = strcmp(method->service, "event") == 0 ? TRACE_CONSUMER : TRACE_INTERNAL;
+    }
+    span = trace_span_root(&call->trace, call->span.parent_id, kind,
+                           method->path[0] == '/' ? "Recv." : "", method->path);
+    span->start_ns = call->started_ns;
+    if (lasts(call)) {
+        trace_span_lasts(span);
+    }
+    if (!atomic_compare_exchange_strong(&call->span.made, &other, span)) {
+        trace_span_unref(span);
+        return other;
+    }
+    return span;
+}
+
+static bool is_kept(const struct chassis_call *call, int code, uint64_t duration_ns)
+{
+    return (call->trace.flags & CHASSIS_TRACE_SAMPLED) ||
+           trace_is_notable(code, duration_ns, lasts(call));
+}
+
+struct chassis_span *rpc_span_if_kept(struct chassis_call *call, int code)
+{
+    bool wanted = atomic_load(&call->span.made) != NULL ||
+                  is_kept(call, code, chassis_os_monotonic_ns() - call->started_ns);
+    return wanted && !chassis_call_ended(call) ? own_span(call) : NULL;
+}
+
+static void describe(struct chassis_call *call, struct chassis_span *span)
+{
+    uint64_t waited_ns = atomic_load_explicit(&call->waited_ns, memory_order_relaxed);
+    if (waited_ns != 0) {
+        chassis_span_set_number(span, "draft.waited_ns", (int64_t)waited_ns);
+    }
+    if (!chassis_call_is_context(call)) {
+        chassis_span_set_text(span, "draft.transport", call->ops->name);
+    }
+}
+
+void rpc_span_end(struct chassis_call *call, uint64_t duration_ns)
+{
+    struct chassis_span *span = atomic_load(&call->span.made);
+    if (span == NULL && is_kept(call, call->outcome.code, duration_ns)) {
+        span = own_span(call);
+    }
+    if (span != NULL) {
+        describe(call, span);
+        chassis_span_end(trace_span_ref(span), call->outcome.code);
+    }
+}
+
+void rpc_span_release(struct chassis_call *call)
+{
+    trace_span_unref(atomic_load_explicit(&call->span.made, memory_order_acquire));
+}
+
+/* ---- below it ---- */
+
+static uint64_t work_of(const struct chassis_call *call)
+{
+    return call != NULL ? chassis_get_le64(call->trace.span_id) : 0;
+}
+
+struct chassis_span *rpc_span_parent(const struct chassis_call *call)
+{
+    struct chassis_span *span = trace_span_innermost(work_of(call));
+    return span != NULL || call == NULL ? span : own_span((struct chassis_call *)(uintptr_t)call);
+}
+
+const struct chassis_trace *rpc_span_trace(const struct chassis_call *call)
+{
+    const struct chassis_span *span = trace_span_innermost(work_of(call));
+    if (span != NULL) {
+        return &span->trace;
+    }
+    return call != NULL && call->span.tracing != RPC_TRACE_NOT_BEGUN ? &call->trace : NULL;
+}
+
+static struct chassis_span *begin(enum trace_kind kind, const char *name)
+{
+    const struct chassis_call *call = chassis_current();
+    struct chassis_span *span = trace_span_child(rpc_span_parent(call), kind, "", name);
+    if (span == NULL && call == NULL && kind == TRACE_INTERNAL) {
+        struct chassis_trace trace;
+        trace_store_begin_trace(chassis_os_monotonic_ns(), &trace);
+        span = trace_span_root(&trace, NULL, kind, "", name);
+    }
+    if (span != NULL) {
+        trace_span_enter(span, work_of(call));
+    }
+    return span;
+}
+
+struct chassis_span *chassis_span_begin(const char *name)
+{
+    return begin(TRACE_INTERNAL, name);
+}
+
+struct chassis_span *chassis_span_begin_client(const char *name)
+{
+    return begin(TRACE_CLIENT, name);
+}
+
+bool chassis_traceparent(char ret_header[CHASSIS_TRACEPARENT_SIZE])
+{
+    const struct chassis_trace *trace = rpc_span_trace(chassis_current());
+    if (trace != NULL) {
+        chassis_trace_format(trace, ret_header);
+    }
+    return trace != NULL;
+}
+
+/* ---- tracestate ---- */
+
+/* Other bytes could end a header, or make gRPC refuse the call. */
+static bool is_printable(struct chassis_view text)
+{
+    for (size_t i = 0; i < text.len; i++) {
+        if ((text.data[i] < 0x20 && text.data[i] != '\t') || text.data[i] > 0x7e) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void rpc_span_state(const struct chassis_call *call, struct chassis_buf *out)
+{
+    struct chassis_view key, value;
+    size_t before = out->len;
+    if (call == NULL || chassis_get_le64(call->span.parent_id) == 0) {
+        return;
+    }
+    if (call->span.state != NULL) {
+        chassis_buf_append_str(out, call->span.state);
+    }
+    for (size_t at = 0; call->ops->header_at(call, at, &key, &value); at++) {
+        if (value.len != 0 && chassis_view_is(key, "tracestate") && is_printable(value)) {
+            chassis_buf_printf(out, "%s%.*s", out->len != before ? "," : "",
+                               CHASSIS_VIEW_ARG(value));
+        }
+    }
+    for (size_t i = before; i < out->len; i++) { /* HTTP allows tabs, gRPC does not */
+        out->data[i] = out->data[i] == '\t' ? ' ' : out->data[i];
+    }
+}
+
+void rpc_span_set_state(struct chassis_call *call, struct chassis_view state)
+{
+    if (state.len != 0 && state.len <= STATE_BYTES_MAX && is_printable(state)) {
+        call->span.state = chassis_arena_text(&call->arena, state);
+    }
+}

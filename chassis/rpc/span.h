@@ -1,0 +1,47 @@
+/* The span of a call that is served, or of a context.
+ *
+ * A call has only its ids until it needs a span: for a child, or because it is kept. So most calls
+ * allocate nothing.
+ * Threads: any that may use the call.
+ */
+#ifndef CHASSIS_RPC_SPAN_H
+#define CHASSIS_RPC_SPAN_H
+
+#include <chassis/call.h>
+
+#include "trace/span.h"
+
+#define CHASSIS_TRACE_ID_HEADER "draft-trace-id"
+
+enum rpc_tracing {
+    RPC_TRACE_NOT_BEGUN,
+    RPC_TRACE_IDS_ONLY, /* health checks and the like, which would fill the rings */
+    RPC_TRACE_SPANS,
+};
+
+struct rpc_span { /* in the call, beside its `trace` */
+    struct chassis_span *_Atomic made;
+    uint8_t parent_id[8];
+    enum rpc_tracing tracing;
+    const char *state; /* of a context: its tracestate, or NULL */
+};
+
+/* Sets the call's trace. An empty or malformed `traceparent` begins a new one. */
+void rpc_span_begin(struct chassis_call *call, struct chassis_view traceparent);
+void rpc_span_end(struct chassis_call *call, uint64_t duration_ns);
+void rpc_span_release(struct chassis_call *call);
+/* The call's span, if it would be kept were the call to end now with `code`. Else NULL. */
+struct chassis_span *rpc_span_if_kept(struct chassis_call *call, int code);
+
+/* The parent for a new span of `call`: the innermost span of this thread for it, else its own.
+ * With `call` NULL only the former. NULL if there is none. Borrowed. */
+struct chassis_span *rpc_span_parent(const struct chassis_call *call);
+/* The ids of that parent, without making a span. `call` NULL and no span: NULL. */
+const struct chassis_trace *rpc_span_trace(const struct chassis_call *call);
+
+/* Appends the call's tracestate, if it came with a valid traceparent. NULL is fine. */
+void rpc_span_state(const struct chassis_call *call, struct chassis_buf *out);
+/* Gives a context its tracestate, which is copied. */
+void rpc_span_set_state(struct chassis_call *call, struct chassis_view state);
+
+#endif

@@ -1,0 +1,114 @@
+/* Spans in the wire format of proto/opentelemetry/proto/trace/v1/trace.proto. */
+#include "base/utf8.h"
+#include "base/wire.h"
+#include "os/os.h"
+#include "trace/span.h"
+
+/* clang-format off: the numbers of fields */
+enum {
+    TRACE_ID = 1,
+    SPAN_ID,
+    PARENT_ID = 4,
+    NAME,
+    KIND,
+    START,
+    END,
+    ATTRIBUTES,
+    DROPPED,
+    STATUS = 15,
+    FLAGS
+};
+enum { KEY = 1, VALUE };
+enum { VALUE_STRING = 1, VALUE_INT = 3 };
+enum { STATUS_MESSAGE = 2, STATUS_CODE, STATUS_IS_ERROR = 2 };
+/* clang-format on */
+
+/* One string that is not UTF-8 would make a reader refuse all spans of the message. */
+static void append_string(struct chassis_buf *out, uint32_t number, const char *text)
+{
+    struct chassis_view view = chassis_view_str(text);
+    struct chassis_buf mended = {0};
+    if (!chassis_utf8_valid(view)) {
+        for (size_t at = 0; at < view.len;) {
+            size_t len = chassis_utf8_len(view.data + at, view.len - at);
+            chassis_buf_append(&mended, len != 0 ? text + at : "\xef\xbf\xbd", len != 0 ? len : 3);
+            at += len != 0 ? len : 1;
+        }
+        view = chassis_buf_view(&mended);
+    }
+    wire_append_bytes(out, number, view);
+    chassis_buf_fini(&mended);
+}
+
+static void append_fixed(struct chassis_buf *out, uint32_t number, enum wire_type type,
+                         uint64_t value)
+{
+    uint8_t bytes[8];
+    chassis_put_le64(bytes, value);
+    wire_append_tag(out, number, type);
+    chassis_buf_append(out, bytes, type == WIRE_FIXED64 ? 8 : 4);
+}
+
+/* Takes `value`, an AnyValue. */
+static void append_pair(struct chassis_buf *out, uint32_t number, const char *key,
+                        struct chassis_buf *value)
+{
+    struct chassis_buf pair = {0};
+    append_string(&pair, KEY, key);
+    wire_append_bytes(&pair, VALUE, chassis_buf_view(value));
+    wire_append_bytes(out, number, chassis_buf_view(&pair));
+    chassis_buf_fini(&pair);
+    chassis_buf_fini(value);
+}
+
+void trace_encode_attribute(struct chassis_buf *out, uint32_t number, const char *key,
+                            const char *text)
+{
+    struct chassis_buf value = {0};
+    append_string(&value, VALUE_STRING, text);
+    append_pair(out, number, key, &value);
+}
+
+static void append_attributes(const struct chassis_span *span, struct chassis_buf *out)
+{
+    const char *p = (const char *)span->texts.data, *end = p + span->texts.len;
+    for (p += strlen(p) + 1; p < end;) {
+        const char *key = p;
+        p += strlen(key) + 1;
+        if (*p++ == 't') {
+            trace_encode_attribute(out, ATTRIBUTES, key, p);
+            p += strlen(p) + 1;
+        } else {
+            struct chassis_buf value = {0};
+            uint64_t number;
+            memcpy(&number, p, sizeof number);
+            p += sizeof number;
+            wire_append_varint(&value, VALUE_INT, number);
+            append_pair(out, ATTRIBUTES, key, &value);
+        }
+    }
+    wire_append_nonzero(out, DROPPED, span->attributes_dropped);
+}
+
+void trace_span_encode(const struct chassis_span *span, struct chassis_buf *out)
+{
+    uint64_t to_wall = (uint64_t)chassis_wall_ns(chassis_clock_posix()) - chassis_os_monotonic_ns();
+    wire_append_bytes(out, TRACE_ID, chassis_view(span->trace.trace_id, 16));
+    wire_append_bytes(out, SPAN_ID, chassis_view(span->trace.span_id, 8));
+    if (chassis_get_le64(span->parent_id) != 0) {
+        wire_append_bytes(out, PARENT_ID, chassis_view(span->parent_id, 8));
+    }
+    append_string(out, NAME, (const char *)span->texts.data);
+    wire_append_varint(out, KIND, span->kind);
+    append_fixed(out, START, WIRE_FIXED64, span->start_ns + to_wall);
+    append_fixed(out, END, WIRE_FIXED64, span->end_ns + to_wall);
+    append_attributes(span, out);
+    if (span->code != 0) { /* only its name: the text of an error may quote users' data */
+        struct chassis_buf status = {0};
+        append_string(&status, STATUS_MESSAGE, chassis_status_name(span->code));
+        wire_append_varint(&status, STATUS_CODE, STATUS_IS_ERROR);
+        wire_append_bytes(out, STATUS, chassis_buf_view(&status));
+        chassis_buf_fini(&status);
+    }
+    append_fixed(out, FLAGS, WIRE_FIXED32, span->trace.flags);
+}

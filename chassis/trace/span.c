@@ -1,0 +1,270 @@
+#include "trace/span.h"
+
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "os/os.h"
+#include "trace/store.h"
+
+/* ---- beginning ---- */
+
+/* A text ends at a NUL, and is not cut inside a character. */
+static void append_text(struct chassis_buf *out, struct chassis_view text)
+{
+    size_t len = text.len != 0 ? strnlen((const char *)text.data, text.len) : 0;
+    if (len > TRACE_TEXT_MAX) {
+        len = TRACE_TEXT_MAX;
+        while (len > TRACE_TEXT_MAX - 3 && (text.data[len] & 0xc0) == 0x80) {
+            len--;
+        }
+    }
+    chassis_buf_append(out, text.data, len);
+    chassis_buf_append_byte(out, 0);
+}
+
+static struct chassis_span *span_new(enum trace_kind kind, const char *prefix, const char *name)
+{
+    enum { USUAL_BYTES = 160 };
+    struct chassis_span *span = chassis_base_alloc(sizeof *span);
+    *span = (struct chassis_span){.kind = kind,
+                                  .start_ns = chassis_os_monotonic_ns(),
+                                  .refs = 1,
+                                  .lock = PTHREAD_MUTEX_INITIALIZER};
+    bool is_path = prefix[0] != '\0' && name != NULL && name[0] == '/';
+    chassis_buf_reserve(&span->texts, USUAL_BYTES);
+    chassis_buf_append_str(&span->texts, prefix);
+    append_text(&span->texts, chassis_view_str(is_path ? name + 1 : name));
+    char *slash = is_path ? strchr((char *)span->texts.data, '/') : NULL;
+    if (slash != NULL) {
+        *slash = '.'; /* as in gRPC's proposal A72 */
+    }
+    return span;
+}
+
+struct chassis_span *trace_span_root(const struct chassis_trace *trace, const uint8_t *parent_id,
+                                     enum trace_kind kind, const char *prefix, const char *name)
+{
+    struct chassis_span *span = span_new(kind, prefix, name);
+    span->trace = *trace;
+    if (parent_id != NULL) {
+        memcpy(span->parent_id, parent_id, sizeof span->parent_id);
+    }
+    return span;
+}
+
+struct chassis_span *trace_span_child(struct chassis_span *parent, enum trace_kind kind,
+                                      const char *prefix, const char *name)
+{
+    if (parent == NULL) {
+        return NULL;
+    }
+    struct chassis_span *span = span_new(kind, prefix, name);
+    chassis_trace_child(&parent->trace, &span->trace);
+    memcpy(span->parent_id, parent->trace.span_id, sizeof span->parent_id);
+    span->root = trace_span_ref(parent->root != NULL ? parent->root : parent);
+    return span;
+}
+
+void trace_span_lasts(struct chassis_span *span)
+{
+    if (span != NULL) {
+        span->lasting = true;
+        span->fate = TRACE_DROPPED;
+    }
+}
+
+/* ---- attributes ---- */
+
+static bool begin_attribute(struct chassis_span *span, const char *key, uint8_t type)
+{
+    if (span == NULL) {
+        return false;
+    }
+    if (span->texts.len >= TRACE_ATTRIBUTE_BYTES_MAX) {
+        span->attributes_dropped++;
+        return false;
+    }
+    append_text(&span->texts, chassis_view_str(key));
+    chassis_buf_append_byte(&span->texts, type);
+    return true;
+}
+
+void trace_span_set_view(struct chassis_span *span, const char *key, struct chassis_view value)
+{
+    if (begin_attribute(span, key, 't')) {
+        append_text(&span->texts, value);
+    }
+}
+
+void chassis_span_set_text(struct chassis_span *span, const char *key, const char *value)
+{
+    trace_span_set_view(span, key, chassis_view_str(value));
+}
+
+void chassis_span_set_number(struct chassis_span *span, const char *key, int64_t value)
+{
+    if (begin_attribute(span, key, 'n')) {
+        chassis_buf_append(&span->texts, &value, sizeof value);
+    }
+}
+
+/* ---- references ---- */
+
+struct chassis_span *trace_span_ref(struct chassis_span *span)
+{
+    if (span != NULL) {
+        atomic_fetch_add_explicit(&span->refs, 1, memory_order_relaxed);
+    }
+    return span;
+}
+
+static void span_free(struct chassis_span *span)
+{
+    chassis_buf_fini(&span->texts);
+    free(span);
+}
+
+static void release_waiting(struct chassis_span *waiting, bool keep)
+{
+    while (waiting != NULL) {
+        struct chassis_span *next = waiting->next_waiting;
+        if (keep) {
+            trace_store_add(waiting);
+        }
+        span_free(waiting);
+        waiting = next;
+    }
+}
+
+void trace_span_unref(struct chassis_span *span)
+{
+    while (span != NULL && atomic_fetch_sub_explicit(&span->refs, 1, memory_order_acq_rel) == 1) {
+        struct chassis_span *root = span->root;
+        release_waiting(span->waiting, false);
+        span_free(span);
+        span = root;
+    }
+}
+
+/* ---- the spans of a thread ---- */
+
+static _Thread_local struct chassis_span *innermost; /* a reference */
+static pthread_key_t thread_end;
+
+static void leave_innermost(void)
+{
+    struct chassis_span *span = innermost;
+    innermost = span->outer;
+    trace_span_unref(span);
+}
+
+/* Spans that another thread has ended, or will end, may still be here. */
+static void leave_all(void *unused)
+{
+    while (innermost != NULL) {
+        leave_innermost();
+    }
+}
+
+static void watch_thread_ends(void)
+{
+    CHASSIS_ASSERT(pthread_key_create(&thread_end, leave_all) == 0);
+}
+
+static void leave_ended(void)
+{
+    while (innermost != NULL && atomic_load(&innermost->ended)) {
+        leave_innermost();
+    }
+}
+
+struct chassis_span *trace_span_innermost(uint64_t work)
+{
+    leave_ended();
+    return innermost != NULL && innermost->work == work ? innermost : NULL;
+}
+
+void trace_span_enter(struct chassis_span *span, uint64_t work)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, watch_thread_ends);
+    pthread_setspecific(thread_end, &thread_end);
+    if (trace_span_innermost(work) == NULL) {
+        leave_all(NULL);
+    }
+    span->work = work;
+    span->outer = innermost;
+    innermost = trace_span_ref(span);
+}
+
+/* ---- the end ---- */
+
+bool trace_is_notable(int code, uint64_t duration_ns, bool lasting)
+{
+    if (lasting) {
+        return code != 0 && code != CHASSIS_CANCELLED && code != CHASSIS_SHUTTING_DOWN;
+    }
+    return (code != 0 && code != CHASSIS_CANCELLED) || duration_ns >= trace_store_slow_ns();
+}
+
+/* Others may still refer to the span itself, and it refers to its root. */
+static struct chassis_span *copy_to_wait(struct chassis_span *span)
+{
+    struct chassis_span *copy = chassis_base_alloc(sizeof *copy);
+    *copy = (struct chassis_span){.trace = span->trace,
+                                  .kind = span->kind,
+                                  .start_ns = span->start_ns,
+                                  .end_ns = span->end_ns,
+                                  .code = span->code,
+                                  .lasting = span->lasting,
+                                  .texts = chassis_buf_move(&span->texts),
+                                  .attributes_dropped = span->attributes_dropped};
+    memcpy(copy->parent_id, span->parent_id, sizeof copy->parent_id);
+    return copy;
+}
+
+static void end_unsampled(struct chassis_span *span)
+{
+    struct chassis_span *root = span->root != NULL ? span->root : span, *waiting = NULL;
+    bool notable = trace_is_notable(span->code, span->end_ns - span->start_ns, span->lasting);
+    pthread_mutex_lock(&root->lock);
+    if (root->fate == TRACE_UNDECIDED && (notable || span == root)) {
+        root->fate = notable ? TRACE_KEPT : TRACE_DROPPED;
+        waiting = root->waiting;
+        root->waiting = NULL;
+    } else if (root->fate == TRACE_UNDECIDED && root->n_waiting == TRACE_WAITING_MAX) {
+        root->left_out++;
+    } else if (root->fate == TRACE_UNDECIDED) {
+        struct chassis_span *copy = copy_to_wait(span);
+        copy->next_waiting = root->waiting;
+        root->waiting = copy;
+        root->n_waiting++;
+    }
+    bool keep = notable || root->fate == TRACE_KEPT;
+    uint32_t left_out = span == root ? root->left_out : 0;
+    pthread_mutex_unlock(&root->lock);
+    release_waiting(waiting, keep);
+    if (keep && left_out != 0) {
+        chassis_span_set_number(span, "draft.spans_left_out", left_out);
+    }
+    if (keep) {
+        trace_store_add(span);
+    }
+}
+
+void chassis_span_end(struct chassis_span *span, int code)
+{
+    if (span == NULL) {
+        return;
+    }
+    span->code = code;
+    span->end_ns = chassis_os_monotonic_ns();
+    if (span->trace.flags & CHASSIS_TRACE_SAMPLED) {
+        trace_store_add(span);
+    } else {
+        end_unsampled(span);
+    }
+    atomic_store(&span->ended, true);
+    leave_ended();
+    trace_span_unref(span);
+}
