@@ -61,7 +61,7 @@ void http_exchange_suspend(struct http_exchange *x)
 {
     x->suspended = true;
     MHD_suspend_connection(x->connection);
-    uint32_t peer_closed = x->half_closed ? 0 : EPOLLRDHUP; /* errors are always reported */
+    uint32_t peer_closed = x->client == HTTP_CLIENT_HALF_CLOSED ? 0 : EPOLLRDHUP;
     struct epoll_event ev = {.events = peer_closed | EPOLLONESHOT, .data.ptr = x};
     epoll_ctl(x->http->epoll_fd, EPOLL_CTL_ADD, x->fd, &ev);
 }
@@ -82,12 +82,13 @@ static bool may_still_read(struct http_exchange *x)
 {
     static const char probe[] = "HTTP/1.1 100 Continue\r\n\r\n";
     bool tls = x->listener->tls;
-    bool answered = x->phase != HTTP_CALLING || http_is_set(x, &x->begun);
-    if (tls || answered || x->half_closed || x->old ||
+    bool answered = x->phase != HTTP_CALLING || http_is_now(x, http_begun);
+    if (tls || answered || x->client != HTTP_CLIENT_OPEN || x->old ||
         send(x->fd, probe, sizeof probe - 1, MSG_DONTWAIT | MSG_NOSIGNAL) != sizeof probe - 1) {
         return false;
     }
-    x->half_closed = x->last = true;
+    http_move_client(x, HTTP_CLIENT_HALF_CLOSED);
+    x->last = true;
     struct epoll_event ev = {.events = EPOLLONESHOT, .data.ptr = x};
     epoll_ctl(x->http->epoll_fd, EPOLL_CTL_MOD, x->fd, &ev);
     /* libmicrohttpd would read again before asking for the answer, see the end and close. If the
@@ -106,25 +107,17 @@ void http_exchange_event(struct http_exchange *x, uint32_t events)
 
 void http_exchange_hung_up(struct http_exchange *x)
 {
-    x->client_gone = true;
+    http_move_client(x, HTTP_CLIENT_GONE);
     if (x->phase == HTTP_UPLOAD) {
         shutdown(x->fd, SHUT_RDWR); /* libmicrohttpd waits for more of the body */
     }
     pthread_mutex_lock(&x->mutex);
-    x->cut = true;
+    http_cut(x);
     pthread_mutex_unlock(&x->mutex);
     if (x->call != NULL) {
         chassis_call_cancel(x->call);
     }
     http_exchange_resume(x);
-}
-
-bool http_is_set(struct http_exchange *x, const bool *flag)
-{
-    pthread_mutex_lock(&x->mutex);
-    bool set = *flag;
-    pthread_mutex_unlock(&x->mutex);
-    return set;
 }
 
 const char *http_header(const struct http_exchange *x, const char *name)
@@ -146,7 +139,7 @@ static enum MHD_Result send_answer(struct http_exchange *x)
 {
     struct MHD_Response *response = x->response;
     x->response = NULL;
-    x->phase = HTTP_ANSWERING;
+    http_move_phase(x, HTTP_ANSWERING);
     enum MHD_Result result = MHD_queue_response(x->connection, x->response_status, response);
     MHD_destroy_response(response);
     return result;
@@ -176,7 +169,7 @@ enum MHD_Result http_queue(struct http_exchange *x, unsigned status, struct MHD_
     /* Wait for the body: a client that is cut off while sending misses the answer (RFC 9112, 9.6).
      * A client that waits for "100 Continue" is answered at once. */
     if ((x->phase == HTTP_HEAD && !http_expects_continue(x)) || x->phase == HTTP_BODY) {
-        x->phase = HTTP_DECIDED;
+        http_move_phase(x, HTTP_DECIDED);
         return MHD_YES;
     }
     return send_answer(x);
@@ -357,7 +350,7 @@ static enum MHD_Result on_whole(struct http_exchange *x)
     if (x->phase == HTTP_DECIDED) {
         return send_answer(x);
     }
-    x->phase = HTTP_WHOLE;
+    http_move_phase(x, HTTP_WHOLE);
     if (x->rpc != NULL) {
         return http_rpc_begin(x);
     }
@@ -386,11 +379,15 @@ enum MHD_Result http_on_request(void *data, struct MHD_Connection *connection, c
         const char *fault =
             nul ? "a path must not contain %00" : http_head_fault(x, method, version);
         if (fault != NULL) {
-            x->phase = HTTP_WHOLE; /* the body's end is unknown, so stop reading */
+            /* The body's end is unknown, so none is read. */
+            http_move_phase(x, HTTP_BODY);
+            http_move_phase(x, HTTP_WHOLE);
             return http_answer_text(x, 400, "%s", fault);
         }
         enum MHD_Result result = on_head(x);
-        x->phase = x->phase == HTTP_HEAD ? HTTP_BODY : x->phase;
+        if (x->phase == HTTP_HEAD) {
+            http_move_phase(x, HTTP_BODY);
+        }
         return result;
     }
     if (*upload_size != 0) {

@@ -1,11 +1,6 @@
 /* What the files of this module share; included by no other module.
  *
- * An exchange is one HTTP request and its answer:
- *
- *   HEAD --> BODY --> WHOLE --> CALLING --ops->end, deadline, client gone--> ANSWERING --written--> gone
- *    |        |                (suspended)                                     ^
- *    +--------+--page, file, refusal--> DECIDED --whole body-------------------+
- *
+ * An exchange is one HTTP request and its answer. states.h has its states.
  * A server stream answers while its call runs. Its connection is suspended when there is nothing to
  * write. The connection and the call each hold a reference to the exchange.
  */
@@ -25,6 +20,7 @@
 #include "base/list.h"
 #include "http/connect.h"
 #include "http/http.h"
+#include "http/states.h"
 #include "os/os.h"
 #include "os/queue.h"
 #include "os/timers.h"
@@ -95,23 +91,12 @@ struct chassis_http {
     uint64_t grace_ms;
 };
 
-enum http_phase {
-    HTTP_HEAD,
-    HTTP_BODY,
-    HTTP_UPLOAD,  /* instead of BODY and WHOLE: the call has begun and gets the body in pieces */
-    HTTP_DECIDED, /* the answer is ready; the rest of the body is read and discarded */
-    HTTP_WHOLE,
-    HTTP_CALLING,
-    HTTP_ANSWERING,
-};
-
 struct http_upload {
     uint32_t bytes_per_s_min; /* 0 = the body is not streamed */
-    bool opened;              /* libmicrohttpd has gone on to the body */
-    bool answered;            /* before the end of the body */
-    uint64_t bytes;           /* read so far */
-    uint64_t bytes_due;       /* at the end of this period */
-    uint64_t left_ns;         /* of this period, when reading stopped */
+    enum http_upload_state state;
+    uint64_t bytes;     /* read so far */
+    uint64_t bytes_due; /* at the end of this period */
+    uint64_t left_ns;   /* of this period, when reading stopped */
 };
 
 struct http_exchange {
@@ -121,20 +106,18 @@ struct http_exchange {
     struct MHD_Connection
         *connection; /* NULL once closed. All fields up to `refs`: http thread only */
     enum http_phase phase;
+    enum http_client_state client;
     bool suspended;
-    bool holds_call; /* a ref for the call is held */
     int fd;
     char *method, *path;
     char *authority;               /* of a target that is a whole URL; "" = none */
     bool old;                      /* HTTP/1.0 */
-    bool half_closed;              /* the client sends nothing more, but reads */
     bool last;                     /* close the connection after this exchange */
     struct MHD_Response *response; /* to be sent; or NULL */
     unsigned response_status;
     uint64_t began_ns;
     struct chassis_buf body;
     size_t body_max;
-    bool client_gone, deadline_passed;
     size_t body_reserved;  /* bytes taken from the memory limit of all calls */
     uint64_t body_came_ns; /* when the last piece arrived */
     struct chassis_timer deadline;
@@ -154,28 +137,53 @@ struct http_exchange {
     atomic_uint refs;
     struct chassis_task news; /* in http->inbox, holds a ref */
 
-    pthread_mutex_t mutex;          /* guards what follows */
+    pthread_mutex_t mutex; /* guards what follows */
+    enum http_call_state call_state;
+    enum http_headers_state headers_state;
+    enum http_output_state output;
     struct chassis_buf out;         /* unary: the body. stream: envelopes not yet written */
     struct chassis_buf answer;      /* unary: the body, from `encode` to `end` */
     size_t out_begin;               /* bytes of `out` already written */
     struct chassis_buf out_headers; /* key NUL value NUL … */
-    bool have_headers;
-    bool headers_due;      /* send the headers before the first message */
-    unsigned status;       /* of a route's answer; 0 = none yet */
-    bool begun;            /* the route's answer comes in pieces */
-    bool wants_piece;      /* ops->read was called */
-    uint64_t answer_bytes; /* of a route's answer in pieces, or MHD_SIZE_UNKNOWN */
-    bool ended;            /* ops->end was called */
-    bool cut;              /* we ended the answer ourselves: deadline, or the client is gone */
-    bool freed;            /* ops->freed was called */
-    bool dropped;          /* ops->drop was called: the connection is to be closed */
-    bool refused_send;     /* notify the call when there is room */
-    int code;              /* the call's final status */
+    unsigned status;                /* of a route's answer; 0 = none yet */
+    bool wants_piece;               /* ops->read was called */
+    uint64_t answer_bytes;          /* of a route's answer in pieces, or MHD_SIZE_UNKNOWN */
+    bool refused_send;              /* notify the call when there is room */
+    int code;                       /* the call's final status */
 };
 
+/* Under the lock, or through http_is_now. */
+static inline bool http_ended(const struct http_exchange *x)
+{
+    return x->call_state >= HTTP_CALL_ENDED;
+}
+static inline bool http_is_cut(const struct http_exchange *x)
+{
+    return x->output != HTTP_OUTPUT_OPEN;
+}
+/* A route's answer comes in pieces. */
+static inline bool http_begun(const struct http_exchange *x)
+{
+    return x->route != NULL && x->headers_state == HTTP_HEADERS_DUE;
+}
+static inline bool http_wants_piece(const struct http_exchange *x)
+{
+    return x->wants_piece;
+}
+/* Under the lock. */
+static inline void http_cut(struct http_exchange *x)
+{
+    if (!http_is_cut(x)) {
+        http_move_output(x, HTTP_OUTPUT_CUT);
+    }
+}
+
+/* states.c: asks `is` under the lock. */
+bool http_is_now(struct http_exchange *x, bool (*is)(const struct http_exchange *x));
+
 /* server.c */
-/* Notifies the http thread of an event. For `ended` and `freed`, call it under the exchange's lock.
- * The http thread may see those flags by itself and release the exchange, so the inbox must take
+/* Notifies the http thread of an event. For a move of the call, call it under the exchange's lock.
+ * The http thread may see that move by itself and release the exchange, so the inbox must take
  * its reference first. */
 void http_wake(struct http_exchange *x);
 bool http_on_thread(const struct chassis_http *http);
@@ -192,8 +200,6 @@ void http_exchange_suspend(struct http_exchange *x);
 void http_exchange_resume(struct http_exchange *x);
 void http_exchange_event(struct http_exchange *x, uint32_t events); /* while it is suspended */
 void http_exchange_hung_up(struct http_exchange *x);
-/* Reads one of the flags that the lock guards. */
-bool http_is_set(struct http_exchange *x, const bool *flag);
 const char *http_header(const struct http_exchange *x, const char *name);
 const char *http_query(const struct http_exchange *x, const char *name);
 /* Takes ownership of `body`. NULL = out of memory. */

@@ -254,12 +254,13 @@ static void set_status(struct chassis_call *call, unsigned status, const char *c
         chassis_call_set_header(call, "content-type", chassis_view_str(content_type));
     }
     pthread_mutex_lock(&x->mutex);
-    CHASSIS_ASSERT(x->status == 0 || !x->begun);
-    if (!x->cut) { /* else the client is gone, or an error such as the deadline is its answer */
+    CHASSIS_ASSERT(x->status == 0 || !http_begun(x));
+    if (!http_is_cut(
+            x)) { /* else the client is gone, or an error such as the deadline is its answer */
         x->status = status;
-        x->begun = begin;
         if (begin) {
             http_snapshot_headers(x);
+            http_move_headers(x, HTTP_HEADERS_DUE);
         }
     }
     pthread_mutex_unlock(&x->mutex);
@@ -280,7 +281,7 @@ void chassis_http_begin(struct chassis_call *call, unsigned status, const char *
 void chassis_http_begin_sized(struct chassis_call *call, unsigned status, const char *content_type,
                               uint64_t bytes)
 {
-    of(call)->answer_bytes = bytes; /* read only after `begun` was seen under the lock */
+    of(call)->answer_bytes = bytes; /* read only after HTTP_HEADERS_DUE was seen under the lock */
     set_status(call, status, content_type, true);
     http_wake_unless_here(of(call));
 }

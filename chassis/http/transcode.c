@@ -120,20 +120,20 @@ static void on_deadline(struct chassis_timer *timer)
         return;
     }
     pthread_mutex_lock(&x->mutex);
-    x->deadline_passed = !x->ended;
-    if (x->deadline_passed && !x->cut) {
-        x->cut = true;
+    bool passed = !http_ended(x);
+    if (passed && !http_is_cut(x)) {
+        http_cut(x);
         x->code = CHASSIS_DEADLINE_EXCEEDED;
         struct chassis_outcome outcome = {.code = x->code, .text = "deadline exceeded"};
         if (x->connect.stream) {
             http_end_stream(&outcome, &x->out);
-        } else if (!x->begun) {
+        } else if (!http_begun(x)) {
             x->status = x->route != NULL ? connect_http_status(x->code) : 0;
             connect_error_json(x->code, outcome.text, NULL, 0, &x->out);
         }
     }
     pthread_mutex_unlock(&x->mutex);
-    if (x->deadline_passed) {
+    if (passed) {
         chassis_call_cancel(x->call);
         http_exchange_resume(x);
     }
@@ -183,8 +183,8 @@ static uint64_t deadline_of(struct http_exchange *x)
 static bool has_news(struct http_exchange *x)
 {
     pthread_mutex_lock(&x->mutex);
-    bool news = x->ended || x->cut || x->out.len != x->out_begin ||
-                ((x->begun || x->headers_due) && x->phase == HTTP_CALLING);
+    bool news = http_ended(x) || http_is_cut(x) || x->out.len != x->out_begin ||
+                (x->headers_state == HTTP_HEADERS_DUE && x->phase == HTTP_CALLING);
     pthread_mutex_unlock(&x->mutex);
     return news;
 }
@@ -195,8 +195,7 @@ void http_call_new(struct http_exchange *x, uint64_t deadline_ns)
                                               : x->connect.connect ? &http_ops_connect
                                                                    : &http_ops_json;
     x->call = chassis_call_new(x->http->options.server, x->rpc, ops, x, deadline_ns);
-    x->phase = HTTP_CALLING;
-    x->holds_call = true;
+    http_move_call(x, HTTP_CALL_RUNNING); /* no other thread knows the exchange yet */
     x->http->n_calls++;
     atomic_fetch_add(&x->refs, 1);
     http_copy_request(x);
@@ -206,6 +205,7 @@ enum MHD_Result http_rpc_begin(struct http_exchange *x)
 {
     struct chassis_error err = {0};
     uint64_t deadline_ns = deadline_of(x);
+    http_move_phase(x, HTTP_CALLING);
     http_call_new(x, deadline_ns);
     x->in_begin = true;
     chassis_call_start(x->call);
@@ -219,7 +219,7 @@ enum MHD_Result http_rpc_begin(struct http_exchange *x)
     if (x->route == NULL) {
         chassis_buf_fini(&x->body);
     }
-    if (deadline_ns != UINT64_MAX && !http_is_set(x, &x->ended)) {
+    if (deadline_ns != UINT64_MAX && !http_is_now(x, http_ended)) {
         x->deadline.run = on_deadline;
         chassis_timers_arm(&x->http->timers, &x->deadline, deadline_ns);
     }
@@ -240,7 +240,7 @@ void http_add_call_headers(struct http_exchange *x, struct MHD_Response *respons
 static ssize_t read_stream(void *data, uint64_t position, char *room, size_t max)
 {
     struct http_exchange *x = data;
-    if (x->client_gone) {
+    if (x->client == HTTP_CLIENT_GONE) {
         return MHD_CONTENT_READER_END_WITH_ERROR;
     }
     pthread_mutex_lock(&x->mutex);
@@ -255,8 +255,8 @@ static ssize_t read_stream(void *data, uint64_t position, char *room, size_t max
         }
     }
     chassis_call_unsent(x->call, x->out.len - x->out_begin);
-    bool over = x->ended || x->cut;
-    bool broken = over && x->begun && x->code != 0; /* the answer must not look complete */
+    bool over = http_ended(x) || http_is_cut(x);
+    bool broken = over && http_begun(x) && x->code != 0; /* the answer must not look complete */
     bool writable =
         x->refused_send && !over && x->out.len - x->out_begin < chassis_call_queue_max(x->call) / 2;
     x->refused_send = x->refused_send && !writable;
@@ -312,7 +312,7 @@ static enum MHD_Result answer_whole(struct http_exchange *x)
                                 code != 0 ? "application/json" : connect_content_type(&x->connect));
     }
     pthread_mutex_lock(&x->mutex);
-    if (x->ended) {
+    if (http_ended(x)) {
         http_add_call_headers(x, response);
     }
     pthread_mutex_unlock(&x->mutex);
@@ -321,14 +321,14 @@ static enum MHD_Result answer_whole(struct http_exchange *x)
 
 enum MHD_Result http_rpc_resumed(struct http_exchange *x)
 {
-    if (x->client_gone) {
+    if (x->client == HTTP_CLIENT_GONE) {
         return MHD_NO;
     }
     if (!has_news(x)) {
         http_exchange_suspend(x);
         return MHD_YES;
     }
-    if (http_is_set(x, &x->begun) || x->connect.stream) {
+    if (http_is_now(x, http_begun) || x->connect.stream) {
         return answer_stream(x);
     }
     chassis_timers_cancel(&x->http->timers, &x->deadline);
@@ -337,7 +337,7 @@ enum MHD_Result http_rpc_resumed(struct http_exchange *x)
 
 static void release_when_over(struct http_exchange *x)
 {
-    if (http_is_set(x, &x->ended) && x->connection == NULL && x->call != NULL) {
+    if (http_is_now(x, http_ended) && x->connection == NULL && x->call != NULL) {
         struct chassis_call *call = x->call;
         x->call = NULL;
         chassis_timers_cancel(&x->http->timers, &x->deadline);
@@ -355,13 +355,15 @@ void http_rpc_news(struct http_exchange *x)
         http_exchange_resume(x);
     }
     pthread_mutex_lock(&x->mutex);
-    bool freed = x->freed, dropped = x->dropped;
+    bool freed = x->call_state == HTTP_CALL_FREED, dropped = x->output == HTTP_OUTPUT_DROPPED;
+    if (freed) {
+        http_move_call(x, HTTP_CALL_FORGOTTEN);
+    }
     pthread_mutex_unlock(&x->mutex);
     if (dropped && x->connection != NULL) {
         shutdown(x->fd, SHUT_RDWR); /* libmicrohttpd sees the end and closes */
     }
-    if (freed && x->holds_call) {
-        x->holds_call = false;
+    if (freed) {
         x->http->n_calls--;
         http_exchange_unref(x); /* the caller holds another */
     }
@@ -373,8 +375,8 @@ void http_rpc_closed(struct http_exchange *x)
         return;
     }
     pthread_mutex_lock(&x->mutex);
-    bool ended = x->ended;
-    x->cut = true;
+    bool ended = http_ended(x);
+    http_cut(x);
     pthread_mutex_unlock(&x->mutex);
     if (!ended) {
         chassis_call_cancel(x->call);
@@ -392,8 +394,8 @@ void http_rpc_give_up(struct http_exchange *x)
         http_exchange_hung_up(x);
         return;
     }
-    x->client_gone = true;
-    if (!http_is_set(x, &x->ended)) {
+    http_move_client(x, HTTP_CLIENT_GONE);
+    if (!http_is_now(x, http_ended)) {
         chassis_call_cancel(x->call);
         return;
     }

@@ -57,7 +57,7 @@ static void op_send_headers(struct chassis_call *call)
     }
     pthread_mutex_lock(&x->mutex);
     http_snapshot_headers(x);
-    x->headers_due = true;
+    http_move_headers(x, HTTP_HEADERS_DUE);
     pthread_mutex_unlock(&x->mutex);
     http_wake_unless_here(x);
 }
@@ -105,7 +105,7 @@ static void snapshot_pairs(struct http_exchange *x, const char *prefix,
 
 void http_snapshot_headers(struct http_exchange *x)
 {
-    if (!x->have_headers) {
+    if (x->headers_state == HTTP_HEADERS_OPEN) {
         size_t n;
         const struct chassis_pair *pairs = chassis_call_headers(x->call, &n);
         struct chassis_pair id = {CHASSIS_TRACE_ID_HEADER, {0}};
@@ -116,7 +116,7 @@ void http_snapshot_headers(struct http_exchange *x)
             id.value = chassis_view_str(text);
             snapshot_pairs(x, "", &id, 1);
         }
-        x->have_headers = true;
+        http_move_headers(x, HTTP_HEADERS_TAKEN);
     }
 }
 
@@ -168,9 +168,9 @@ static int enqueue(struct chassis_call *call, struct chassis_view data)
     size_t len = data.len + (x->route == NULL ? CONNECT_ENVELOPE_HEAD : 0);
     int rc = 0;
     pthread_mutex_lock(&x->mutex);
-    CHASSIS_ASSERT(x->route == NULL || x->begun || x->cut);
+    CHASSIS_ASSERT(x->route == NULL || http_begun(x) || http_is_cut(x));
     size_t before = queued(x);
-    if (x->cut || x->ended) {
+    if (http_is_cut(x) || http_ended(x)) {
         rc = CHASSIS_CANCELLED;
     } else if (before != 0 && before + len > chassis_call_queue_max(call)) {
         x->refused_send = true;
@@ -303,7 +303,7 @@ static void end_unary(struct http_exchange *x, const struct chassis_outcome *out
 static void end_route(struct http_exchange *x, const struct chassis_outcome *outcome)
 {
     x->code = outcome->code;
-    if (x->code != 0 && !x->begun) {
+    if (x->code != 0 && !http_begun(x)) {
         x->status = connect_http_status(x->code);
         connect_error_json(x->code, outcome->text, outcome->details, outcome->n_details, &x->out);
     } else if (x->code == 0 && outcome->has_answer) {
@@ -316,7 +316,7 @@ static void op_end(struct chassis_call *call, const struct chassis_outcome *outc
 {
     struct http_exchange *x = of(call);
     pthread_mutex_lock(&x->mutex);
-    if (!x->cut) {
+    if (!http_is_cut(x)) {
         http_snapshot_headers(x);
         if (x->route != NULL) {
             end_route(x, outcome);
@@ -328,7 +328,7 @@ static void op_end(struct chassis_call *call, const struct chassis_outcome *outc
         chassis_call_unsent(call, queued(x)); /* a unary answer counts until it is written */
     }
     chassis_buf_fini(&x->answer);
-    x->ended = true;
+    http_move_call(x, HTTP_CALL_ENDED);
     http_wake_unless_here(x);
     pthread_mutex_unlock(&x->mutex);
 }
@@ -337,7 +337,7 @@ static void op_drop(struct chassis_call *call)
 {
     struct http_exchange *x = of(call);
     pthread_mutex_lock(&x->mutex);
-    x->cut = x->dropped = true;
+    http_move_output(x, HTTP_OUTPUT_DROPPED);
     chassis_buf_fini(&x->out);
     x->out_begin = 0;
     http_wake(x);
@@ -348,7 +348,7 @@ static void op_freed(void *transport)
 {
     struct http_exchange *x = transport;
     pthread_mutex_lock(&x->mutex);
-    x->freed = true;
+    http_move_call(x, HTTP_CALL_FREED);
     http_wake(x);
     pthread_mutex_unlock(&x->mutex);
 }

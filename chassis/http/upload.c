@@ -25,9 +25,10 @@ static void answer_early(struct http_exchange *x)
     struct MHD_Response *head = MHD_create_response_from_buffer(0, NULL, MHD_RESPMEM_PERSISTENT);
     struct chassis_buf text = {0};
     CHASSIS_ASSERT(head != NULL);
-    x->upload.answered = x->last = true;
+    http_move_upload(x, HTTP_UPLOAD_ANSWERED);
+    x->last = true;
     pthread_mutex_lock(&x->mutex);
-    bool broken = x->begun && x->code != 0;
+    bool broken = http_begun(x) && x->code != 0;
     if (x->code != 0) {
         MHD_add_response_header(head, MHD_HTTP_HEADER_CONTENT_TYPE, "application/json");
     }
@@ -53,8 +54,8 @@ static void answer_early(struct http_exchange *x)
 static void refuse(struct http_exchange *x, int code, unsigned status, const char *why)
 {
     pthread_mutex_lock(&x->mutex);
-    if (!x->ended) {
-        x->cut = true;
+    if (!http_ended(x)) {
+        http_cut(x);
         x->code = code;
         x->status = status;
         connect_error_json(code, why, NULL, 0, &x->out);
@@ -97,7 +98,7 @@ static void on_period_over(struct chassis_timer *timer)
     if (x->upload.bytes >= x->upload.bytes_due) {
         start_period(x);
         start_reading(x);
-    } else if (!x->client_gone) {
+    } else if (x->client != HTTP_CLIENT_GONE) {
         refuse(x, CHASSIS_DEADLINE_EXCEEDED, 408,
                "the request body comes too slowly: try again on a faster connection");
     }
@@ -112,7 +113,7 @@ static void deliver(struct http_exchange *x)
     x->in_begin = true;
     while (x->call != NULL && (x->body.len != 0 || whole)) {
         pthread_mutex_lock(&x->mutex);
-        bool wanted = x->wants_piece && !x->cut;
+        bool wanted = x->wants_piece && !http_is_cut(x);
         x->wants_piece = false;
         pthread_mutex_unlock(&x->mutex);
         if (!wanted) {
@@ -132,15 +133,16 @@ static void deliver(struct http_exchange *x)
 void http_upload_news(struct http_exchange *x)
 {
     deliver(x);
-    if (x->phase != HTTP_UPLOAD || x->connection == NULL || x->upload.answered) {
+    if (x->phase != HTTP_UPLOAD || x->connection == NULL ||
+        x->upload.state == HTTP_UPLOAD_ANSWERED) {
         return;
     }
     bool full = x->body.len >= PIECE_BYTES;
-    if (x->client_gone || http_is_set(x, &x->cut)) {
+    if (x->client == HTTP_CLIENT_GONE || http_is_now(x, http_is_cut)) {
         http_exchange_hung_up(x);
-    } else if (!x->upload.opened) {
+    } else if (x->upload.state == HTTP_UPLOAD_AT_HEAD) {
         http_exchange_resume(x);
-    } else if (http_is_set(x, &x->ended)) {
+    } else if (http_is_now(x, http_ended)) {
         answer_early(x);
     } else if (full && !x->suspended) {
         http_upload_stop_reading(x);
@@ -153,15 +155,14 @@ void http_upload_news(struct http_exchange *x)
 /* libmicrohttpd stays at the head, and holds "100 Continue" back, until the route asks for a piece. */
 static enum MHD_Result at_head(struct http_exchange *x)
 {
-    if (http_is_set(x, &x->ended)) {
+    if (http_is_now(x, http_ended)) {
         if (http_expects_continue(x)) {
-            x->phase = HTTP_CALLING;
+            http_move_phase(x, HTTP_CALLING);
             return http_rpc_resumed(x);
         }
-        x->upload.opened = true;
         answer_early(x);
-    } else if (http_is_set(x, &x->wants_piece)) {
-        x->upload.opened = true;
+    } else if (http_is_now(x, http_wants_piece)) {
+        http_move_upload(x, HTTP_UPLOAD_READING);
         start_period(x);
         start_reading(x);
     } else {
@@ -172,7 +173,7 @@ static enum MHD_Result at_head(struct http_exchange *x)
 
 enum MHD_Result http_upload_begin(struct http_exchange *x)
 {
-    x->phase = HTTP_UPLOAD;
+    http_move_phase(x, HTTP_UPLOAD);
     x->deadline.run = on_period_over;
     http_socket_whole(x->connection); /* the minimum rate replaces the time limit */
     x->in_begin = true;
@@ -183,15 +184,15 @@ enum MHD_Result http_upload_begin(struct http_exchange *x)
 
 enum MHD_Result http_upload_step(struct http_exchange *x, const char *data, size_t len)
 {
-    if (x->client_gone || x->upload.answered) {
-        return x->client_gone || len == 0 ? MHD_NO : MHD_YES;
+    if (x->client == HTTP_CLIENT_GONE || x->upload.state == HTTP_UPLOAD_ANSWERED) {
+        return x->client == HTTP_CLIENT_GONE || len == 0 ? MHD_NO : MHD_YES;
     }
-    if (!x->upload.opened) {
+    if (x->upload.state == HTTP_UPLOAD_AT_HEAD) {
         return at_head(x);
     }
     if (len == 0) {
         http_upload_stop_reading(x);
-        x->phase = HTTP_CALLING;
+        http_move_phase(x, HTTP_CALLING);
         deliver(x);
         return http_rpc_resumed(x);
     }

@@ -20,7 +20,7 @@ static _Thread_local struct http_exchange *answered; /* by this thread, not yet 
 int __wrap_pthread_mutex_unlock(pthread_mutex_t *mutex)
 {
     struct http_exchange *x = answered;
-    bool end = x != NULL && mutex == &x->mutex && x->ended;
+    bool end = x != NULL && mutex == &x->mutex && http_ended(x);
     int rc = __real_pthread_mutex_unlock(mutex);
     if (end) {
         answered = NULL;
