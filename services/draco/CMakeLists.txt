@@ -13,6 +13,6 @@ foreach(list IN LISTS lists)
     add_subdirectory(${folder})
 endforeach()
 
-# The state machine and its leader know no calls. The simulation runs these very objects.
+# The state machine and its leader. The simulation runs these very objects.
 draco_part(core schema.c LIBS draco_executions draco_identity draco_leader)
 chassis_service(NAME draco SOURCES main.c LIBS draco_agents draco_rest draco_web)

@@ -1,47 +1,9 @@
-/* Draco's tables. Their numbers are stored.
- *
- * So is the identifier of each record. It is never reused. Executions and agents have 20 to 39 for
- * commands, 110 to 127 for results and questions, and 150 to 169 for rows.
- * 63, 128 and 129 are the kit's. The others are for the catalog and for identity.
- *
- * KEY stands for the 16 bytes of an execution's UUID. Numbers in keys are big-endian.
- */
+/* Draco's state machine: the tables and commands of all its parts. */
 #ifndef DRACO_SCHEMA_H
 #define DRACO_SCHEMA_H
 
-#include "replica/schema.h"
+#include "draco/executions/tables.h"
 
-enum draco_table {
-    DRACO_TABLE_META,        /* counters by name; '#' → totals */
-    DRACO_TABLE_EXTENSIONS,  /* id → extension */
-    DRACO_TABLE_VERSIONS,    /* extension, id → version */
-    DRACO_TABLE_NAMES,       /* name, NUL, extension → see catalog/model.h */
-    DRACO_TABLE_TOKENS,      /* id → agent token */
-    DRACO_TABLE_SIGNERS,     /* member → the signing keys that it has */
-    DRACO_TABLE_EXECUTIONS,  /* KEY → what changes */
-    DRACO_TABLE_REQUESTS,    /* KEY → what the client sent */
-    DRACO_TABLE_DEFINITIONS, /* version, hash → what executions were created with */
-    DRACO_TABLE_QUEUE,       /* see executions/queue.h */
-    DRACO_TABLE_TIMERS,      /* time, KEY */
-    DRACO_TABLE_LEASES,      /* KEY → lease */
-    DRACO_TABLE_HOOKS,       /* time, KEY, attempt → hook that is owed */
-    DRACO_TABLE_IDEMPOTENCY, /* tenant, NUL, idempotency key → KEY and hash */
-    DRACO_TABLE_TENANTS,     /* tenant, NUL, KEY */
-    DRACO_TABLE_DEAD,        /* KEY of each dead letter */
-    DRACO_TABLE_COUNTS,      /* 't' tenant → queued; profile → running */
-    DRACO_TABLE_LOG,         /* position → event */
-    DRACO_TABLE_INSTANCES,   /* name → HTTP address */
-};
-
-/* From this cluster version on, commands follow the rules of docs/adr/054 and 055. */
-enum { DRACO_VERSION_2 = 2 };
-
-#define DRACO_COUNTER_FLOOR "floor" /* the log is gone up to this revision */
-
-extern const struct replica_table draco_meta, draco_executions, draco_requests, draco_definitions,
-    draco_queue, draco_timers, draco_leases, draco_hooks, draco_idempotency, draco_tenants,
-    draco_dead, draco_counts, draco_log, draco_instances;
-extern const struct replica_history draco_history;
 extern const struct replica_schema draco_schema;
 
 #endif

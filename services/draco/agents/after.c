@@ -1,9 +1,9 @@
 /* The hooks that follow attempts. Their rows stay until the leader has called them. */
-#include "draco/rpc/agents.h"
 #include "base/bytes.h"
+#include "draco/agents/agents.h"
+#include "draco/hooks/hooks.h"
 #include "draco/node/node.h"
 #include "draco/rpc/convert.h"
-#include "draco/hooks/hooks.h"
 
 enum { CALLS_MAX = 128, PERIOD_MS = 200, TIME_LEN = 8 };
 

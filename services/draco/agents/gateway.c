@@ -2,16 +2,17 @@
 #include <poll.h>
 #include <stdlib.h>
 
-#include "draco/rpc/agents.h"
-#include "draco/rpc/takers.h"
 #include "base/assert.h"
-#include "draco/node/node.h"
-#include "draco/rpc/executions.h"
-#include "draco/rpc/convert.h"
+#include "draco/agents/agents.h"
 #include "draco/http_json/http_json.h"
+#include "draco/io/report.h"
+#include "draco/node/node.h"
+#include "draco/rpc/agents.h"
+#include "draco/rpc/convert.h"
+#include "draco/rpc/executions.h"
+#include "draco/rpc/takers.h"
 #include "loop/loop.h"
 #include "runtime/runtime.h"
-#include "draco/io/report.h"
 
 enum {
     ATTEMPTS_MAX = 512, /* at one instance */
@@ -245,7 +246,7 @@ void draco_gateway_stop(void)
     draco_takers_hurry(&gateway.taker);
     chassis_list_foreach_safe (it, &gateway.attempts) {
         struct draco_op *op = chassis_list_entry(it, struct attempt, link)->op;
-        if (op->interrupt != NULL) {
+        if (op->after_wait != NULL) {
             draco_op_goes_on(op);
         }
     }

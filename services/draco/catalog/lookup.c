@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "draco/catalog/model.h"
-#include "draco/schema.h"
+#include "draco/tables/tables.h"
 
 const struct replica_table draco_extensions = {DRACO_TABLE_EXTENSIONS, "extensions",
                                                .layout = &draco_extension_layout};

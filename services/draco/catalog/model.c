@@ -1,7 +1,7 @@
 /* Changes of the catalog. Pure. Each command checks everything before its first write. */
 #include "draco/catalog/model.h"
 
-#include "draco/schema.h"
+#include "draco/tables/tables.h"
 
 #define COUNTER_EXTENSIONS "extensions" /* removed ones included */
 #define COUNTER_CLAIMS     "claims"

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/hex.h"
+#include "base/json_text.h"
 #include "base/prng.h"
 
 enum { PART = DRACO_UUID_LEN + 1, UUID_GROUPS = 5 };
@@ -152,4 +153,15 @@ int draco_check_pending(const struct draco_execution *e, struct chassis_error *e
                : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                    "[E115]: the execution is %s and does not wait for inputs",
                                    draco_status_name(e->now.status));
+}
+
+void draco_pairs_print(struct record_list pairs, struct chassis_buf *out)
+{
+    const struct draco_pair *items = pairs.items;
+    chassis_buf_append_byte(out, '{');
+    for (size_t i = 0; i < pairs.n; i++) {
+        text_print_key(items[i].key, out);
+        text_print_string(items[i].value, out);
+    }
+    chassis_buf_append_byte(out, '}');
 }

@@ -7,9 +7,11 @@
 #define DRACO_EXECUTIONS_READ_H
 
 #include "draco/executions/records.h"
-#include "draco/schema.h"
+#include "draco/executions/tables.h"
 
 #define DRACO_TOTALS_KEY chassis_view("#", 1)
+
+enum { DRACO_PROGRESS_SCALE = 1000000 }; /* of `progress` in a summary */
 
 /* The views point into the text. */
 struct draco_id {
@@ -40,6 +42,8 @@ static inline bool draco_is_running(uint32_t status)
 {
     return status == DRACO_PROCESSING || status == DRACO_DIRECT;
 }
+/* Append a JSON object. */
+void draco_pairs_print(struct record_list pairs, struct chassis_buf *out);
 
 /* As replica_store_get, but the record is in the arena and outlives the transaction. */
 int draco_read(struct chassis_txn *txn, const struct replica_table *table, struct chassis_view key,

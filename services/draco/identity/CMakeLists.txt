@@ -1,1 +1,1 @@
-draco_part(identity keys.c model.c setup.c signers.c LIBS draco_catalog chassis_verifier)
+draco_part(identity caller.c keys.c model.c setup.c signers.c LIBS draco_catalog chassis_verifier)

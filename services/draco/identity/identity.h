@@ -1,15 +1,16 @@
-/* Who calls, and what that caller may do. Every handler begins with draco_authorize.
+/* Callers, and what they may do. rpc/authenticate.h finds the caller of a call.
  *
- * Invariants: a process has one identity module. A bad agent token or OIDC token is refused, also
- * where a call without one would pass.
+ * Invariants: a process has one identity module.
  * Threads: any; nothing blocks. Ownership: a caller lives in the arena of its call.
  */
 #ifndef DRACO_IDENTITY_IDENTITY_H
 #define DRACO_IDENTITY_IDENTITY_H
 
+#include <chassis/chassis.h>
+
 #include "draco/catalog/records.h"
 #include "draco/identity/keys.h"
-#include "replica/service.h"
+#include "replica/replica.h"
 
 /* Bits. A publisher is a client, too. An operator has all four. */
 enum draco_role { DRACO_CLIENT = 1, DRACO_PUBLISHER = 2, DRACO_AGENT = 4, DRACO_OPERATOR = 8 };
@@ -34,11 +35,7 @@ void draco_identity_setup(struct chassis *c, struct replica *replica);
 struct draco_keys *draco_identity_keys(void);
 bool draco_identity_has_issuer(void);
 
-/* The caller must have one of `roles`. CHASSIS_UNAUTHENTICATED, CHASSIS_PERMISSION_DENIED. */
-int draco_identify(struct chassis_call *call, unsigned roles,
-                   const struct draco_caller **ret_caller, struct chassis_error *err);
-/* The same. NULL: the call has been ended with the reason. */
-const struct draco_caller *draco_authorize(struct chassis_call *call, unsigned roles);
+bool draco_is_tenant(struct chassis_view text);
 /* For calls that wait or stream: CHASSIS_UNAUTHENTICATED once the token is expired or revoked. */
 int draco_caller_check(struct chassis_txn *txn, const struct draco_caller *caller,
                        struct chassis_error *err);

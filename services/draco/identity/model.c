@@ -1,6 +1,6 @@
 #include "draco/identity/model.h"
 
-#include "draco/schema.h"
+#include "draco/tables/tables.h"
 
 /* A revoked token keeps its row until no instance can take it for a new one. */
 enum { REVOKED_KEEP_S = 3600 };

@@ -1,4 +1,5 @@
-/* What the files of this folder share.
+/* The configuration and state of identity, for this folder and
+ * for the calls in rpc/ that check and make tokens.
  *
  * Threads: the thread `identity` reads key files and chooses the signing key. The rest
  * is constant from the start on, or has a lock.

@@ -5,10 +5,10 @@
 #include "base/amount.h"
 #include "base/json_lex.h"
 #include "base/json_text.h"
-#include "draco/json/fields.h"
-#include "extension/proto.h"
-#include "draco/json/json.h"
 #include "base/view.h"
+#include "draco/json/fields.h"
+#include "draco/json/json.h"
+#include "extension/proto.h"
 #include "proto/new.h"
 
 enum { ITEMS_MAX = 1024, ENTRIES_MAX = 64, MEMORY_MAX = 16 << 20 };

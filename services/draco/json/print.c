@@ -2,8 +2,8 @@
 #include "base/json_lex.h"
 #include "base/json_text.h"
 #include "draco/json/fields.h"
-#include "extension/proto.h"
 #include "draco/json/json.h"
+#include "extension/proto.h"
 
 static bool is_among(const char *name, const char *const *names)
 {

@@ -102,7 +102,7 @@ static int read_changes(struct chassis_txn *txn, void *data, struct chassis_erro
     struct draco_totals totals;
     uint64_t floor = 0;
     int r = draco_read_totals(txn, &totals, err);
-    r = r == 0 ? replica_history_floor(&draco_schema, &draco_history, txn, &floor, err) : r;
+    r = r == 0 ? replica_history_floor(c->replica->schema, &draco_history, txn, &floor, err) : r;
     if (r != 0) {
         return r;
     }

@@ -3,9 +3,9 @@
 #include <ctype.h>
 
 #include "base/json_text.h"
-#include "draco/catalog/catalog.h"
-#include "draco/rpc/convert.h"
 #include "base/view.h"
+#include "draco/catalog/catalog.h"
+#include "draco/executions/read.h"
 
 static struct chassis_view data_of(struct chassis_arena *arena, const struct draco_summary *s,
                                    struct chassis_view tenant, struct record_list properties)

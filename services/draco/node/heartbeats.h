@@ -8,8 +8,8 @@
 #ifndef DRACO_NODE_HEARTBEATS_H
 #define DRACO_NODE_HEARTBEATS_H
 
-#include "draco/node/index.h"
 #include "draco/executions/read.h"
+#include "draco/node/index.h"
 
 enum {
     DRACO_FIRST_BEAT_MS = 5000,

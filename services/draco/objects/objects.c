@@ -1,7 +1,7 @@
-/* Configuration and start, and what the routes share. */
+/* Configuration and start, paths, and what may be written. */
 #include <ctype.h>
 
-#include "draco/identity/identity.h"
+#include "draco/executions/read.h"
 #include "draco/objects/storage.h"
 #include "os/disk.h"
 #include "replica/store.h"
@@ -10,40 +10,6 @@
 
 struct objects draco_objects;
 CONFIG_TABLE(draco_objects_config, objects, OBJECTS_KEYS);
-
-void objects_refuse(struct chassis_call *call, unsigned status, const char *format, ...)
-{
-    struct chassis_buf text = {0};
-    va_list args;
-    va_start(args, format);
-    chassis_buf_vprintf(&text, format, args);
-    va_end(args);
-    chassis_buf_append_byte(&text, '\n');
-    chassis_http_answer(call, status, "text/plain; charset=utf-8", chassis_buf_view(&text));
-    chassis_buf_fini(&text);
-}
-
-bool objects_admit(struct chassis_call *call, const struct chassis_http_request *request,
-                   struct draco_url_grant *ret_grant, const char **ret_node)
-{
-    struct chassis_error err = {0};
-    struct draco_url url = {
-        .method = request->method,
-        .path = chassis_arena_strdup(chassis_call_answer_arena(call), request->rest),
-        .m = chassis_http_query(call, "m"),
-        .a = chassis_http_query(call, "a"),
-        .e = chassis_http_query(call, "e"),
-        .n = chassis_http_query(call, "n"),
-        .k = chassis_http_query(call, "k"),
-        .s = chassis_http_query(call, "s"),
-    };
-    if (draco_url_verify(draco_identity_keys(), &url, time(NULL), ret_grant, &err) != 0) {
-        objects_refuse(call, 403, "%s", err.text);
-        return false;
-    }
-    *ret_node = url.path;
-    return true;
-}
 
 void objects_file_path(const char *root, const struct draco_url_grant *grant,
                        char ret_path[PATH_MAX])
@@ -62,7 +28,17 @@ struct lookup {
 static int look_up(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct lookup *lookup = data;
-    return draco_objects.store.state(txn, lookup->execution_id, lookup->state, err);
+    struct chassis_view text = chassis_view_str(lookup->execution_id);
+    struct draco_execution e = {0};
+    struct chassis_arena arena;
+    struct draco_id id;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int r = draco_id_parse(text, &id) ? draco_read_execution(txn, &id, &arena, &e, err)
+                                      : draco_no_execution(text, err);
+    chassis_arena_fini(&arena);
+    *lookup->state = (struct draco_objects_state){e.now.status == DRACO_PENDING,
+                                                  draco_is_running(e.now.status), e.now.attempt};
+    return r;
 }
 
 int objects_read_state(const char *execution_id, struct draco_objects_state *ret_state,
@@ -167,13 +143,9 @@ static void stop(struct chassis *c, void *data)
     objects_sweep_stop();
 }
 
-void draco_objects_setup(struct chassis *c, const struct draco_objects_store *store)
+void draco_objects_setup(struct chassis *c)
 {
     draco_objects.chassis = c;
-    draco_objects.store = *store;
     chassis_with_config(c, draco_objects_config, &draco_objects);
-    chassis_with_http_route(c, &objects_upload_route);
-    chassis_with_http_route(c, &objects_download_route);
-    chassis_with_http_route(c, &objects_remove_route);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
 }

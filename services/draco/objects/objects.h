@@ -13,25 +13,8 @@
 
 #include "extension/proto.h"
 
-/* What may be written. The number of an attempt is never used twice. */
-struct draco_objects_state {
-    bool inputs_open;  /* the execution waits for inputs */
-    bool outputs_open; /* `attempt` has not ended */
-    uint32_t attempt;
-};
-
-/* What this module reads of the state machine, on its own threads. */
-struct draco_objects_store {
-    /* CHASSIS_NOT_FOUND if there is no such execution. */
-    int (*state)(struct chassis_txn *txn, const char *execution_id,
-                 struct draco_objects_state *ret_state, struct chassis_error *err);
-    /* When this cluster id was first seen, in nanoseconds since 1970; 0 = not yet. */
-    int (*first_seen)(struct chassis_txn *txn, const uint8_t cluster_id[16], int64_t *ret_ns,
-                      struct chassis_error *err);
-};
-
-/* Adds the keys draco.objects, draco.s3 and draco.smb, the routes and a runner. */
-void draco_objects_setup(struct chassis *c, const struct draco_objects_store *store);
+/* Adds the keys draco.objects, draco.s3 and draco.smb, and a runner. */
+void draco_objects_setup(struct chassis *c);
 
 /* The name of this instance in URLs. An execution keeps that of the instance that created it. */
 const char *draco_objects_node(void);

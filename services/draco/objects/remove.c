@@ -29,8 +29,7 @@ static struct chassis_view signed_text(struct chassis_arena *arena, const char *
     return chassis_view_str(chassis_arena_printf(arena, "draco-delete-v1\n%s", execution_id));
 }
 
-/* It blocks. */
-static int remove_folder(const char *execution_id, struct chassis_error *err)
+int objects_remove_folder(const char *execution_id, struct chassis_error *err)
 {
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/%.255s", draco_objects.root, execution_id);
@@ -38,28 +37,16 @@ static int remove_folder(const char *execution_id, struct chassis_error *err)
     return rc != 0 ? chassis_error_code(err, rc, "the files stay until a later sweep") : 0;
 }
 
-static void on_delete(struct chassis_call *call, const struct chassis_http_request *request)
+bool objects_removal_signed(struct chassis_arena *arena, const char *execution_id,
+                            struct chassis_view key, struct chassis_view mac)
 {
-    const char *slash = strchr(request->rest, '/');
-    struct chassis_error err;
-    if (slash == NULL || !draco_keys_mac_valid(
-                             draco_identity_keys(), chassis_view_str(chassis_http_query(call, "k")),
-                             signed_text(chassis_call_answer_arena(call), slash + 1),
-                             chassis_view_str(chassis_http_query(call, "s")))) {
-        objects_refuse(call, 403, "only instances remove files: delete the execution");
-    } else if (remove_folder(slash + 1, &err) != 0) {
-        objects_refuse(call, 500, "%s", err.text);
-    } else {
-        chassis_http_answer(call, 204, NULL, chassis_view(NULL, 0));
-    }
+    return draco_keys_mac_valid(draco_identity_keys(), key, signed_text(arena, execution_id), mac);
 }
-
-const struct chassis_http_route objects_remove_route = {"DELETE", "/objects", .handle = on_delete};
 
 static void remove_here(void *op)
 {
     struct removal *r = op;
-    remove_folder(r->execution_id, &r->io.error);
+    objects_remove_folder(r->execution_id, &r->io.error);
 }
 
 /* ---- in a bucket, or at another instance ---- */

@@ -1,4 +1,4 @@
-/* What the files of this folder share. */
+/* Where files are kept. For this folder, and for the routes of /objects in rest/. */
 #ifndef DRACO_OBJECTS_STORAGE_H
 #define DRACO_OBJECTS_STORAGE_H
 
@@ -37,7 +37,6 @@ enum { OBJECTS_BARRIER_S = 4 }; /* less than a shutdown waits for a cancelled ca
 extern struct objects {
     CONFIG_FIELDS(OBJECTS_KEYS)
     struct chassis *chassis;
-    struct draco_objects_store store;
     struct draco_s3 s3;
     char node[DRACO_OBJECTS_NODE_SIZE];
     char root[PATH_MAX / 2];
@@ -49,15 +48,17 @@ static inline bool objects_is_set(const char *text)
     return text != NULL && text[0] != '\0';
 }
 
+/* What may be written. The number of an attempt is never used twice. */
+struct draco_objects_state {
+    bool inputs_open;  /* the execution waits for inputs */
+    bool outputs_open; /* `attempt` has not ended */
+    uint32_t attempt;
+};
+
 /* objects.c */
-/* False: the call was answered with 403. `ret_node` is the instance that the URL names. */
-bool objects_admit(struct chassis_call *call, const struct chassis_http_request *request,
-                   struct draco_url_grant *ret_grant, const char **ret_node);
-void objects_refuse(struct chassis_call *call, unsigned status, const char *format, ...)
-    CHASSIS_PRINTF(3, 4);
 void objects_file_path(const char *root, const struct draco_url_grant *grant,
                        char ret_path[PATH_MAX]);
-/* From this node's store. */
+/* From this node's store. CHASSIS_NOT_FOUND if there is no such execution. */
 int objects_read_state(const char *execution_id, struct draco_objects_state *ret_state,
                        struct chassis_error *err);
 
@@ -79,11 +80,12 @@ int objects_accessor(struct chassis_arena *arena, enum objects_provider provider
 /* Appends "http://" or "https://" and the address. */
 void objects_append_instance(struct chassis_view address, struct chassis_buf *out);
 
-/* upload.c, download.c, remove.c */
-extern const struct chassis_http_route objects_upload_route, objects_download_route,
-    objects_remove_route;
-/* An upload to the object's folder may have been accepted, and is not renamed yet. It may block. */
-bool objects_commit_pending(const struct draco_url_grant *grant);
+/* remove.c */
+/* Whether another instance has signed its request to remove the files of this execution. */
+bool objects_removal_signed(struct chassis_arena *arena, const char *execution_id,
+                            struct chassis_view key, struct chassis_view mac);
+/* It blocks. */
+int objects_remove_folder(const char *execution_id, struct chassis_error *err);
 
 /* space.c */
 /* -ENOSPC unless so many more bytes leave the reserve free. It may block. */

@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <fnmatch.h>
 
+#include "draco/executions/read.h"
 #include "draco/objects/storage.h"
 #include "os/future.h"
 #include "os/os.h"
@@ -43,9 +44,12 @@ static int read_grace(struct chassis_txn *txn, void *data, struct chassis_error 
 {
     struct sweep *s = data;
     struct chassis_consensus_status status;
-    int64_t seen_ns = 0;
+    struct draco_totals totals;
     chassis_consensus_status(chassis_consensus(draco_objects.chassis), &status);
-    int rc = draco_objects.store.first_seen(txn, status.cluster_id, &seen_ns, err);
+    int rc = draco_read_totals(txn, &totals, err);
+    bool seen = chassis_view_eq(totals.cluster_id,
+                                chassis_view(status.cluster_id, sizeof status.cluster_id));
+    int64_t seen_ns = seen ? (int64_t)(totals.first_seen_ms * CHASSIS_NS_PER_MS) : 0;
     s->in_grace = seen_ns == 0 || chassis_wall_ns(chassis_clock_posix()) - seen_ns <
                                       (int64_t)(draco_objects.restore_grace_ms * CHASSIS_NS_PER_MS);
     return rc;

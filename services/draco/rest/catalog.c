@@ -1,9 +1,9 @@
 /* /catalog: what clients see of extensions. */
 #include "base/json_text.h"
+#include "base/view.h"
+#include "draco/rest/internal.h"
 #include "draco/rpc/convert_catalog.h"
 #include "draco/rpc/search.h"
-#include "draco/rest/internal.h"
-#include "base/view.h"
 
 static void open_member(const char *name, char bracket, struct chassis_buf *out)
 {

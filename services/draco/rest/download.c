@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/json_text.h"
-#include "draco/objects/storage.h"
+#include "draco/rest/objects.h"
 
 enum { PIECE_BYTES = 64 * 1024, PIECES_PER_TASK = 16, COMMIT_WAIT_MS = 2 };
 

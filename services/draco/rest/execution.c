@@ -1,11 +1,11 @@
 /* /execution. The work is that of the RPCs; here requests are read and answers printed. */
 #include "base/json_text.h"
 #include "base/utf8.h"
+#include "base/view.h"
 #include "draco/catalog/catalog.h"
 #include "draco/json/fields.h"
-#include "draco/rpc/executions.h"
 #include "draco/rest/internal.h"
-#include "base/view.h"
+#include "draco/rpc/executions.h"
 
 static bool begins(const char *text, const char *prefix)
 {

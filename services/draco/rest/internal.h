@@ -6,11 +6,11 @@
 #ifndef DRACO_REST_INTERNAL_H
 #define DRACO_REST_INTERNAL_H
 
-#include "draco/rpc/warnings.h"
-#include "draco/identity/identity.h"
-#include "extension/proto.h"
 #include "draco/json/json.h"
 #include "draco/rest/path.h"
+#include "draco/rpc/authenticate.h"
+#include "draco/rpc/warnings.h"
+#include "extension/proto.h"
 
 /* The state of a call. One of /execution uses only the first two members and the warnings. */
 struct rest_state {

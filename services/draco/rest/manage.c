@@ -2,12 +2,12 @@
 #include <ctype.h>
 #include <strings.h>
 
-#include "draco/rpc/convert_catalog.h"
-#include "draco/json/fields.h"
-#include "draco/rpc/validate.h"
-#include "draco/rpc/op.h"
-#include "draco/rest/internal.h"
 #include "base/json_text.h"
+#include "draco/json/fields.h"
+#include "draco/rest/internal.h"
+#include "draco/rpc/convert_catalog.h"
+#include "draco/rpc/op.h"
+#include "draco/rpc/validate.h"
 
 static const struct {
     const char *noun;  /* in the names of links */

@@ -8,6 +8,7 @@
 #include "draco/catalog/values.h"
 #include "draco/node/node.h"
 #include "draco/rest/internal.h"
+#include "draco/rest/objects.h"
 #include "http/connect.h"
 
 static bool is_authority(const char *text)
@@ -177,6 +178,9 @@ void draco_rest_setup(struct chassis *c, struct replica *replica)
         {"GET", "/Execution", .handle = rest_execution},
         {"POST", "/Execution", .handle = rest_execution},
         {"PUT", "/Execution", .handle = rest_execution},
+        objects_upload_route,
+        objects_download_route,
+        objects_remove_route,
     };
     for (size_t i = 0; i < sizeof routes / sizeof *routes; i++) {
         routes[i].data = replica;

@@ -11,8 +11,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "draco/objects/storage.h"
+#include "draco/rest/objects.h"
 #include "os/disk.h"
+#include "replica/step.h"
 
 enum {
     SPACE_CHECK_BYTES = 1 << 20,
@@ -29,7 +30,8 @@ struct upload {
     int lock_fd;
     void (*step)(struct upload *u);
     struct chassis_task task, clean_up;
-    struct chassis_read barrier;
+    struct replica_step barrier;
+    int barrier_status;
 };
 
 static void run_step(struct chassis_task *task)
@@ -50,27 +52,31 @@ static void hold_for(struct upload *u, void (*step)(struct upload *u))
     u->task.run = run_step;
 }
 
-static void on_barrier(struct chassis_read *barrier)
+static void on_barrier(struct replica_step *barrier, const void *result,
+                       const struct chassis_error *err)
 {
-    run_step(&chassis_container_of(barrier, struct upload, barrier)->task);
+    struct upload *u = chassis_container_of(barrier, struct upload, barrier);
+    u->barrier_status = err != NULL ? err->code : 0;
+    run_step(&u->task);
 }
 
 /* The step sees every change of the execution that has been acknowledged. */
 static void after_barrier(struct upload *u, void (*step)(struct upload *u))
 {
     hold_for(u, step);
-    u->barrier = (struct chassis_read){.timeout_ns = OBJECTS_BARRIER_S * CHASSIS_NS_PER_S,
+    u->barrier = (struct replica_step){.done = on_barrier,
                                        .executor = draco_io_threads(),
-                                       .done = on_barrier};
-    chassis_consensus_read(chassis_consensus(draco_objects.chassis), &u->barrier);
+                                       .timeout_ms = OBJECTS_BARRIER_S * UINT64_C(1000)};
+    replica_step_barrier(chassis_call_data(u->call), &u->barrier);
 }
 
 /* False: the call was answered. */
 static bool may_write(struct upload *u)
 {
     struct draco_objects_state state = {0};
-    int rc = u->barrier.status;
-    rc = rc == 0 ? objects_read_state(u->grant.execution_id, &state, &u->barrier.error) : rc;
+    struct chassis_error unread;
+    int rc = u->barrier_status;
+    rc = rc == 0 ? objects_read_state(u->grant.execution_id, &state, &unread) : rc;
     if (rc == CHASSIS_NOT_FOUND) {
         objects_refuse(u->call, 404, "[E110]: execution '%s' does not exist",
                        u->grant.execution_id);

@@ -1,5 +1,6 @@
 /* AgentService. */
 #include "draco/rpc/agents.h"
+#include "draco/rpc/rpc.h"
 #include "draco/rpc/tokens.h"
 
 static void take(struct chassis_call *call, const EXT(TakeRequest) *request)

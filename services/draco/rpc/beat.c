@@ -1,11 +1,11 @@
 /* The calls that ask the leader: Beat and List. */
 #include <stdlib.h>
 
-#include "draco/rpc/agents.h"
 #include "base/assert.h"
-#include "draco/node/node.h"
-#include "draco/rpc/convert.h"
 #include "base/view.h"
+#include "draco/node/node.h"
+#include "draco/rpc/agents.h"
+#include "draco/rpc/convert.h"
 
 enum { BEAT_WAIT_MAX_MS = 5000, ASK_PAUSE_MS = 50, ASK_MS = 3000 };
 
@@ -63,6 +63,7 @@ struct watched {
 
 struct beat {
     struct question question;
+    const EXT(BeatRequest) *request;
     struct draco_beat record;
     struct draco_heard heard;
     struct watched *attempts;
@@ -73,7 +74,7 @@ static int find_stops(struct chassis_txn *txn, void *data, struct chassis_error 
 {
     struct draco_op *op = data;
     struct beat *b = op->state;
-    const EXT(BeatRequest) *m = op->message;
+    const EXT(BeatRequest) *m = b->request;
     int r = 0;
     for (size_t i = 0; r == 0 && i < m->n_running; i++) {
         bool holds = false;
@@ -120,14 +121,14 @@ static void confirm(struct draco_op *op)
     if (!draco_op_read(op, find_stops, NULL)) {
         return;
     }
-    if (b->answer.n_stop != 0 || op->wait_ms == 0) {
+    if (b->answer.n_stop != 0 || b->request->wait_ms == 0) {
         draco_op_answer(op, &b->answer);
         return;
     }
     for (struct watched *w = b->attempts; w < b->attempts + b->record.running.n; w++) {
         draco_changes_add(&op->draco->changes, &w->waiter, draco_id_key(&w->id), changed, w);
     }
-    draco_op_wait(op, op->wait_ms, waited);
+    draco_op_wait(op, b->request->wait_ms, waited);
 }
 
 static void heard(struct draco_op *op)
@@ -140,7 +141,7 @@ static int select_allowed(struct chassis_txn *txn, void *data, struct chassis_er
 {
     struct draco_op *op = data;
     struct beat *b = op->state;
-    const EXT(BeatRequest) *m = op->message;
+    const EXT(BeatRequest) *m = b->request;
     struct draco_attempt *running =
         chassis_arena_zalloc(op->arena, (m->n_running + 1) * sizeof *running);
     struct chassis_view allowed = {0};
@@ -190,16 +191,15 @@ void draco_agents_beat(struct draco_op *op, const EXT(BeatRequest) *m)
         !draco_op_within(op, "wait_ms", m->wait_ms, BEAT_WAIT_MAX_MS)) {
         return;
     }
-    struct beat *b = op->state = chassis_arena_alloc(op->arena, sizeof *b);
+    struct beat *b = draco_op_begin(op, sizeof *b);
     *b = (struct beat){
         .question = {op, &draco_beat_layout, &draco_heard_layout, &b->record, &b->heard,
                      .next = heard},
+        .request = m,
         .attempts = chassis_arena_zalloc(op->arena, (m->n_running + 1) * sizeof *b->attempts),
         .answer = EXT_INIT(BEAT_RESPONSE),
     };
     b->answer.stop = chassis_arena_alloc(op->arena, (m->n_running + 1) * sizeof(void *));
-    op->message = m;
-    op->wait_ms = m->wait_ms;
     authorize(op);
 }
 
@@ -245,7 +245,7 @@ static void listed(struct draco_op *op)
 void draco_agents_list(struct draco_op *op)
 {
     struct draco_roster *roster = chassis_arena_zalloc(op->arena, sizeof *roster);
-    struct question *q = op->state = chassis_arena_alloc(op->arena, sizeof *q);
+    struct question *q = draco_op_begin(op, sizeof *q);
     *q = (struct question){op,     &draco_roster_layout, &draco_roster_layout, roster,
                            roster, .next = listed};
     draco_op_barrier(op, ask);

@@ -1,12 +1,11 @@
 #include "draco/rpc/convert.h"
 
 #include "base/json_lex.h"
-#include "base/json_text.h"
-#include "draco/catalog/catalog.h"
-#include "draco/rpc/convert_catalog.h"
-#include "draco/node/node.h"
-#include "draco/json/fields.h"
 #include "base/view.h"
+#include "draco/catalog/catalog.h"
+#include "draco/json/fields.h"
+#include "draco/node/node.h"
+#include "draco/rpc/convert_catalog.h"
 
 static void *pointers(struct chassis_arena *arena, size_t n)
 {
@@ -28,17 +27,6 @@ Google__Protobuf__Timestamp *draco_time_message(struct chassis_arena *arena, uin
     m->seconds = (int64_t)(ms / 1000);
     m->nanos = (int32_t)(ms % 1000 * CHASSIS_NS_PER_MS);
     return m;
-}
-
-void draco_pairs_print(struct record_list pairs, struct chassis_buf *out)
-{
-    const struct draco_pair *items = pairs.items;
-    chassis_buf_append_byte(out, '{');
-    for (size_t i = 0; i < pairs.n; i++) {
-        text_print_key(items[i].key, out);
-        text_print_string(items[i].value, out);
-    }
-    chassis_buf_append_byte(out, '}');
 }
 
 struct draco_objects_home draco_home(struct draco_op *op)

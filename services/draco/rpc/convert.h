@@ -5,10 +5,8 @@
 #ifndef DRACO_RPC_CONVERT_H
 #define DRACO_RPC_CONVERT_H
 
-#include "draco/rpc/op.h"
 #include "draco/objects/objects.h"
-
-enum { DRACO_PROGRESS_SCALE = 1000000 };
+#include "draco/rpc/op.h"
 
 /* Both are without accessors, keys and signatures. */
 EXT(Execution) *draco_execution_message(struct draco_op *op);
@@ -22,8 +20,6 @@ struct draco_objects_home draco_home(struct draco_op *op);
 char *draco_string(struct chassis_arena *arena, struct chassis_view text);
 /* NULL for 0. */
 Google__Protobuf__Timestamp *draco_time_message(struct chassis_arena *arena, uint64_t ms);
-/* Append a JSON object. */
-void draco_pairs_print(struct record_list pairs, struct chassis_buf *out);
 
 /* The set of the objects with these names. CHASSIS_INVALID_ARGUMENT names the unknown ones. */
 int draco_object_set(struct record_list objects, char *const *names, size_t n, uint64_t *ret_set,

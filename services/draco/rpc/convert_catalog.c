@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "draco/json/fields.h"
 #include "draco/catalog/values.h"
+#include "draco/json/fields.h"
 
 void *draco_list_message(struct chassis_arena *arena, const ProtobufCMessageDescriptor *type,
                          const struct record_layout *layout, struct record_list list, size_t *ret_n)

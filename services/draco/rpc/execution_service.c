@@ -1,6 +1,7 @@
 /* ExecutionService. */
 #include "draco/rpc/executions.h"
 #include "draco/rpc/list.h"
+#include "draco/rpc/rpc.h"
 
 #define HANDLER(name, Request, roles)                                                              \
     static void on_##name(struct chassis_call *call, const EXT(Request) *request)                  \

@@ -5,7 +5,7 @@
  *
  * The answer is an Execution. Its `token` is a signed direct job. Errors begin with their "[E1xx]: ".
  * Create and Continue wait for the end of an http-json/sync/v1 execution.
- * Threads and ownership: see executions/op.h.
+ * Threads and ownership: see op.h.
  */
 #ifndef DRACO_RPC_EXECUTIONS_H
 #define DRACO_RPC_EXECUTIONS_H
@@ -24,8 +24,5 @@ void draco_executions_delete(struct draco_op *op, const EXT(ExecutionId) *reques
 void draco_executions_report(struct draco_op *op, const EXT(ReportRequest) *request);
 /* A report of Draco itself on op->attempt. With the status Processing it gives up the lease. */
 void draco_executions_settle(struct draco_op *op, const EXT(ReportRequest) *request);
-
-/* All of ExecutionService. */
-struct chassis_service draco_execution_service(struct replica *replica);
 
 #endif

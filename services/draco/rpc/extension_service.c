@@ -1,10 +1,11 @@
+/* ExtensionService. */
 #include "draco/rpc/rpc.h"
 
+#include "draco/rpc/authenticate.h"
 #include "draco/rpc/convert_catalog.h"
 #include "draco/rpc/search.h"
 #include "draco/rpc/validate.h"
 #include "draco/rpc/warnings.h"
-#include "draco/identity/identity.h"
 
 struct state {
     const struct draco_caller *caller;
@@ -129,7 +130,7 @@ static void deactivate(struct chassis_call *call, const EXT(ExtensionId) *reques
     }
 }
 
-void draco_catalog_setup(struct chassis *c, struct replica *replica)
+struct chassis_service draco_extension_service(struct replica *replica)
 {
     static const struct extensions_extension_service_handlers handlers = {publish, get, search,
                                                                           deactivate};
@@ -137,5 +138,5 @@ void draco_catalog_setup(struct chassis *c, struct replica *replica)
         {"*", .rare = true, .state_bytes = sizeof(struct state)}, {0}};
     struct chassis_service service = extensions_extension_service_service(&handlers, replica);
     service.options = options;
-    chassis_with_rpc_handler(c, service);
+    return service;
 }

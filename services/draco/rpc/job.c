@@ -1,16 +1,23 @@
 #include "draco/rpc/job.h"
 
 #include "base/json_text.h"
-#include "draco/rpc/executions.h"
-#include "draco/rpc/convert.h"
 #include "draco/hooks/hooks.h"
 #include "draco/io/report.h"
+#include "draco/rpc/convert.h"
+#include "draco/rpc/executions.h"
+
+struct preparation {
+    struct draco_op *op;
+    bool repeated;
+    draco_step next;
+};
 
 /* A direct execution has no further attempt. */
-static void withhold(struct draco_op *op, EXT(ReportRequest) *report)
+static void withhold(struct preparation *p, EXT(ReportRequest) *report)
 {
+    struct draco_op *op = p->op;
     bool again = strcmp(report->status, "Queued") == 0;
-    if (op->repeated) { /* the job may be out already */
+    if (p->repeated) { /* the job may be out already */
         draco_op_fail(op, again ? CHASSIS_UNAVAILABLE : CHASSIS_FAILED_PRECONDITION,
                       "execution '%s' exists, but its job cannot be given again: %s",
                       op->job->execution_id, report->status_message);
@@ -55,13 +62,14 @@ static int add_report_key(struct draco_op *op, struct chassis_error *err)
 
 static void filled(void *data, const struct chassis_error *err)
 {
-    struct draco_op *op = data;
+    struct preparation *p = data;
+    struct draco_op *op = p->op;
     if (!draco_op_goes_on(op)) {
         return;
     }
     if (err == NULL &&
         (op->execution.policy.direct ? sign_direct : add_report_key)(op, &op->error) == 0) {
-        op->next(op);
+        p->next(op);
         return;
     }
     err = err != NULL ? err : &op->error;
@@ -69,26 +77,28 @@ static void filled(void *data, const struct chassis_error *err)
     EXT(ReportRequest) *report =
         draco_report_message(op->arena, again ? "Queued" : "Failed", err->text);
     report->not_started = again; /* an outage of the provider must not use up a whole queue */
-    withhold(op, report);
+    withhold(p, report);
 }
 
 static void hooked(void *data, EXT(ReportRequest) *report)
 {
-    struct draco_op *op = data;
+    struct preparation *p = data;
+    struct draco_op *op = p->op;
     if (report != NULL) {
-        withhold(op, report);
+        withhold(p, report);
     } else if (draco_op_goes_on(op)) {
         struct draco_objects_home home = draco_home(op);
         home.sign = op->execution.policy.direct || op->execution.policy.model != DRACO_MODEL_AGENT;
-        draco_objects_fill_job(op->arena, op->job, &home, filled, op);
+        draco_objects_fill_job(op->arena, op->job, &home, filled, p);
     }
 }
 
-void draco_job_prepare(struct draco_op *op, draco_step next)
+void draco_job_prepare(struct draco_op *op, bool repeated, draco_step next)
 {
-    op->next = next;
+    struct preparation *p = chassis_arena_alloc(op->arena, sizeof *p);
+    *p = (struct preparation){op, repeated, next};
     op->attempt = op->execution.now.attempt;
     op->job = draco_job_message(op);
     draco_hooks_before(op->arena, op->job, draco_services_message(op), op->definition.services.n,
-                       hooked, op);
+                       hooked, p);
 }

@@ -5,7 +5,8 @@
 #include "draco/rpc/op.h"
 
 /* Sets op->job for the present attempt of the loaded execution, then runs `next`.
- * If the job must not leave, the attempt is ended instead, and the operation as that of a report. */
-void draco_job_prepare(struct draco_op *op, draco_step next);
+ * If the job must not leave, the attempt is ended instead, and the operation as that of a report.
+ * If `repeated`, an earlier call may have handed the job out: then only the operation fails. */
+void draco_job_prepare(struct draco_op *op, bool repeated, draco_step next);
 
 #endif

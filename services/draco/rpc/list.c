@@ -3,10 +3,10 @@
 #include <strings.h>
 
 #include "base/hex.h"
+#include "draco/catalog/catalog.h"
 #include "draco/node/node.h"
 #include "draco/rpc/convert.h"
 #include "proto/message.h"
-#include "draco/catalog/catalog.h"
 
 enum {
     PAGE_ROWS = 100,
@@ -185,7 +185,7 @@ static struct listing *listing_new(struct chassis_call *call, const EXT(ListRequ
     if (op == NULL) {
         return NULL;
     }
-    struct listing *l = op->state = chassis_arena_zalloc(op->arena, sizeof *l);
+    struct listing *l = draco_op_begin(op, sizeof *l);
     l->op = op;
     l->request = m;
     l->one = m->execution_id[0] != '\0';
@@ -255,7 +255,8 @@ static int read_next(struct chassis_txn *txn, void *data, struct chassis_error *
     int r = draco_caller_check(txn, op->caller, err);
     r = r == 0 ? replica_store_counter(txn, &draco_meta, REPLICA_COUNTER_REVISION, &revision, err)
                : r;
-    r = r == 0 ? replica_history_floor(&draco_schema, &draco_history, txn, &floor, err) : r;
+    r = r == 0 ? replica_history_floor(op->draco->replica.schema, &draco_history, txn, &floor, err)
+               : r;
     if (r != 0 || l->idle || l->blocked) {
         return r;
     }

@@ -1,35 +1,18 @@
 #include "draco/rpc/op.h"
 
-#include <pthread.h>
-#include <stdio.h>
-
+#include "auth/auth.h"
 #include "base/utf8.h"
 #include "draco/node/node.h"
 #include "draco/rpc/convert.h"
-#include "runtime/runtime.h"
 
 enum { CONSENSUS_MS = 10000 };
-
-static const char *base_url(struct draco *d)
-{
-    struct chassis *c = d->replica.chassis;
-    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    pthread_mutex_lock(&lock);
-    if (d->base_url[0] == '\0') {
-        const char *tls = chassis_runtime_settings(c)->tls_certificate;
-        snprintf(d->base_url, sizeof d->base_url, "%s://%s",
-                 tls != NULL && tls[0] != '\0' ? "https" : "http", chassis_http_address(c));
-    }
-    pthread_mutex_unlock(&lock);
-    return d->base_url;
-}
 
 struct draco_op *draco_op_own(struct draco *draco, struct chassis_arena *arena, draco_step done,
                               void *data)
 {
     struct draco_op *op = chassis_arena_zalloc(arena, sizeof *op);
     op->draco = draco;
-    op->base_url = base_url(draco);
+    op->base_url = draco_base_url(draco);
     op->step.executor = draco->replica.loop;
     op->step.timeout_ms = CONSENSUS_MS;
     op->step.arena = arena;
@@ -64,6 +47,12 @@ struct draco_op *draco_op_rpc(struct chassis_call *call, unsigned roles)
 {
     const struct draco_caller *caller = roles != 0 ? draco_authorize(call, roles) : NULL;
     return roles == 0 || caller != NULL ? draco_op_new(call, caller, reply) : NULL;
+}
+
+void *draco_op_begin(struct draco_op *op, size_t state_bytes)
+{
+    op->state = chassis_arena_zalloc(op->arena, state_bytes);
+    return op->state;
 }
 
 void draco_op_end(struct draco_op *op)
@@ -193,13 +182,13 @@ int draco_op_load(struct chassis_txn *txn, void *data, struct chassis_error *err
     draco_definition_key(&key, op->id.version, op->execution.policy.definition);
     int r = draco_read(txn, &draco_definitions, replica_key_view(&key), op->arena, &op->definition,
                        err);
-    if (r == 0 && !op->has_request) {
+    if (r == 0 && op->loaded == DRACO_LOADED_NOTHING) {
         r = draco_read(txn, &draco_requests, draco_id_key(&op->id), op->arena, &op->request, err);
     }
     if (r != 0) {
         return r == CHASSIS_NOT_FOUND ? draco_no_execution(op->id.text, err) : r;
     }
-    op->loaded = true;
+    op->loaded = DRACO_LOADED_ALL;
     if (op->definition.inputs.n + op->definition.outputs.n == 0) {
         return 0;
     }
@@ -228,19 +217,24 @@ const struct chassis_error *draco_step_error(const struct replica_step *step,
     return step->result_lost ? &lost : err;
 }
 
-static void read_instead(struct draco_op *op)
+static void read_instead(struct replica_step *step, const void *result,
+                         const struct chassis_error *err)
 {
-    if (draco_op_read(op, draco_op_load_whole, NULL)) {
-        op->after_reading(op);
+    struct draco_op *op = chassis_container_of(step, struct draco_op, step);
+    op->fresh = true;
+    if (succeeded(op, err) && draco_op_read(op, draco_op_load_whole, NULL)) {
+        op->next(op);
     }
 }
 
 static void proposed(struct replica_step *step, const void *result, const struct chassis_error *err)
 {
     struct draco_op *op = chassis_container_of(step, struct draco_op, step);
-    if (op->once && step->result_lost) {
-        op->after_reading = op->next;
-        draco_op_barrier(op, read_instead);
+    if (step->result_lost && step->request_id.len != 0) { /* a repetition */
+        if (draco_op_goes_on(op)) {
+            step->done = read_instead;
+            replica_step_barrier(&op->draco->replica, step);
+        }
         return;
     }
     if (result != NULL) {
@@ -252,40 +246,49 @@ static void proposed(struct replica_step *step, const void *result, const struct
     }
 }
 
-static struct chassis_view request_id(const struct draco_op *op)
+static void propose(struct draco_op *op, struct chassis_view request_id,
+                    const struct record_layout *layout, const void *command, draco_step next)
 {
-    return chassis_view_str(chassis_call_metadata(op->call, "draft-request-id"));
+    if (draco_op_goes_on(op)) {
+        op->next = next;
+        op->step.done = proposed;
+        op->step.request_id = request_id;
+        replica_step_write(&op->draco->replica, &op->step, layout, command);
+    }
 }
 
-bool draco_op_once(struct draco_op *op)
+void draco_op_propose(struct draco_op *op, const struct record_layout *layout, const void *command,
+                      draco_step next)
 {
-    op->once = request_id(op).len != 0;
-    return op->once;
+    propose(op, chassis_view(NULL, 0), layout, command, next);
+}
+
+/* A request id counts for one command only. That names the execution, which the caller may see.
+ * So no tenant gets the answer of another. */
+void draco_op_propose_once(struct draco_op *op, const struct record_layout *layout,
+                           const void *command, draco_step next)
+{
+    struct chassis_view id = draco_op_request_id(op);
+    if (id.len != 0 && !op->draco->stopped) {
+        uint8_t *mac = chassis_arena_alloc(op->arena, CHASSIS_AUTH_MAC_LEN);
+        struct chassis_buf encoded = {0};
+        /* If this fails, so does the step. */
+        (void)replica_encode(op->draco->replica.consensus, layout, command, &encoded, NULL);
+        chassis_auth_mac(chassis_buf_view(&encoded), id, mac);
+        chassis_buf_fini(&encoded);
+        id = chassis_view(mac, CHASSIS_AUTH_MAC_LEN);
+    }
+    propose(op, id, layout, command, next);
+}
+
+struct chassis_view draco_op_request_id(const struct draco_op *op)
+{
+    return chassis_view_str(chassis_call_metadata(op->call, "draft-request-id"));
 }
 
 bool draco_op_version_2(const struct draco_op *op)
 {
     return chassis_consensus_version(op->draco->replica.consensus) >= DRACO_VERSION_2;
-}
-
-/* A request id counts for one command only. That names the execution, which the caller may see.
- * So no tenant gets the answer of another. */
-void draco_op_propose(struct draco_op *op, const struct record_layout *layout, const void *command,
-                      draco_step next)
-{
-    struct replica *r = &op->draco->replica;
-    struct chassis_buf encoded = {0};
-    if (!draco_op_goes_on(op)) {
-        return;
-    }
-    if (op->once && replica_encode(r->consensus, layout, command, &encoded, NULL) == 0) {
-        chassis_auth_mac(chassis_buf_view(&encoded), request_id(op), op->request_id);
-        op->step.request_id = chassis_view(op->request_id, sizeof op->request_id);
-    }
-    chassis_buf_fini(&encoded);
-    op->next = next;
-    op->step.done = proposed;
-    replica_step_write(r, &op->step, layout, command);
 }
 
 /* --- waiting --- */
@@ -306,8 +309,8 @@ void draco_op_to_loop(struct draco_op *op, draco_step next)
 
 void draco_op_stop_waiting(struct draco_op *op)
 {
-    if (op->interrupt != NULL) {
-        op->interrupt = NULL;
+    if (op->after_wait != NULL) {
+        op->after_wait = NULL;
         chassis_cancel(op->draco->replica.loop, &op->timer);
     }
     draco_changes_remove(&op->draco->changes, &op->waiter);
@@ -316,7 +319,7 @@ void draco_op_stop_waiting(struct draco_op *op)
 static void waited(struct chassis_timer *timer)
 {
     struct draco_op *op = chassis_container_of(timer, struct draco_op, timer);
-    draco_step next = op->interrupt;
+    draco_step next = op->after_wait;
     draco_op_stop_waiting(op);
     next(op);
 }
@@ -335,7 +338,7 @@ static void interrupt(struct chassis_task *task)
     struct interruption *i = chassis_container_of(task, struct interruption, task);
     if (!chassis_call_ended(i->call)) {
         i->op->interrupted = true;
-        if (i->op->interrupt != NULL) {
+        if (i->op->after_wait != NULL) {
             chassis_post_after(i->loop, &i->op->timer, 0);
         }
     }
@@ -368,7 +371,7 @@ void draco_op_wait(struct draco_op *op, uint32_t wait_ms, draco_step next)
     if (op->call != NULL && op->timer.run == NULL) {
         allow_interruption(op);
     }
-    op->interrupt = next;
+    op->after_wait = next;
     op->timer.run = waited;
     uint64_t wait_ns = op->interrupted ? 0 : wait_ms * CHASSIS_NS_PER_MS;
     chassis_post_after(op->step.executor, &op->timer, replica_call_patience_ns(op->call, wait_ns));

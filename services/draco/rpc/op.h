@@ -1,5 +1,8 @@
 /* An operation: the work for one call, or a piece of work that Draco does by itself.
  *
+ * Its steps are functions that end by naming the next one. What only one kind of operation needs is
+ * in a struct of that kind's file, to which `state` points.
+ *
  * Invariants: `done` runs once, perhaps before the function that began the work returns.
  * Threads: the loop. Methods and routes need `.runs_on = CHASSIS_ON_LOOP` and the replica as data.
  * Create and Report may also run with CHASSIS_ON_QUEUE. They come to the loop only to wait.
@@ -8,10 +11,9 @@
 #ifndef DRACO_RPC_OP_H
 #define DRACO_RPC_OP_H
 
-#include "auth/auth.h"
-#include "draco/node/changes.h"
 #include "draco/executions/read.h"
-#include "draco/identity/identity.h"
+#include "draco/node/changes.h"
+#include "draco/rpc/authenticate.h"
 #include "extension/proto.h"
 
 enum { DRACO_WAIT_MAX_MS = 50000 };
@@ -20,43 +22,43 @@ struct draco;
 struct draco_op;
 typedef void (*draco_step)(struct draco_op *op);
 
+/* What an operation has beside the row of its execution. */
+enum draco_loaded { DRACO_LOADED_NOTHING, DRACO_LOADED_REQUEST, DRACO_LOADED_ALL };
+
 struct draco_op {
-    /* May be set before the work begins. */
+    /* Who asks. The last three may be set before the work begins. */
+    struct draco *draco;
+    struct chassis_call *call; /* NULL: Draco's own work */
+    const struct draco_caller *caller;
+    struct chassis_arena *arena;
     const char *base_url; /* of status URLs; at first draco.public-url, else this instance */
     bool sign;            /* accessors get RSA signatures */
     void *data;
-    /* For `done`. */
-    struct chassis_call *call; /* NULL: Draco's own work */
-    struct chassis_arena *arena;
+    /* The end. */
+    draco_step done;
     struct chassis_error error; /* code 0: there is an answer */
     void *answer;
-    struct draco_execution execution;
-    /* The rest is private. */
-    struct draco *draco;
-    const struct draco_caller *caller;
-    draco_step done, next, interrupt, after_reading;
-    const void *message;
-    void *state;
+    /* The execution that it is about. */
     struct draco_id id;
+    struct draco_execution execution;
+    enum draco_loaded loaded;
     struct draco_request request;
     struct draco_definition definition;
     const char *address; /* of the instance that has the files */
     const char *others;  /* as in draco_objects_home */
-    uint64_t objects;    /* those that the message names */
-    uint32_t attempt, wait_ms;
-    bool fresh;    /* a barrier has passed */
-    bool loaded;   /* request and definition */
-    bool repeated; /* an earlier call has created or continued the execution */
-    bool unseen;   /* Create has made it, and no answer has named it yet */
-    bool once;     /* the caller's request id counts for the proposal */
-    bool renews;   /* a report sets a new deadline */
-    bool has_request, with_token, interrupted;
-    uint8_t request_id[CHASSIS_AUTH_MAC_LEN];
+    uint32_t attempt;
     EXT(Job) *job;
+    /* How far it has come. */
+    void *state;
+    draco_step next;
     struct replica_step step; /* the operation goes on at its executor */
     struct chassis_task task;
+    bool fresh; /* a barrier has passed since the last command */
+    /* Waiting. */
+    draco_step after_wait; /* NULL: it does not wait */
     struct chassis_timer timer;
     struct draco_waiter waiter;
+    bool interrupted; /* the call was cancelled or drained */
 };
 
 /* `done` has to end the call. */
@@ -70,6 +72,8 @@ struct draco_op *draco_op_own(struct draco *draco, struct chassis_arena *arena, 
 
 /* --- steps; a failure ends the operation --- */
 
+/* Sets op->state to so many zeroed bytes, and returns it. */
+void *draco_op_begin(struct draco_op *op, size_t state_bytes);
 void draco_op_answer(struct draco_op *op, void *answer);
 /* With op->error. */
 void draco_op_end(struct draco_op *op);
@@ -86,8 +90,11 @@ bool draco_op_read(struct draco_op *op,
 /* The result, if the command has one, becomes op->execution. The store may show it only later. */
 void draco_op_propose(struct draco_op *op, const struct record_layout *layout, const void *command,
                       draco_step next);
-/* Whether the call has a draft-request-id. If so, a repetition of it changes nothing. */
-bool draco_op_once(struct draco_op *op);
+/* The same, but a repetition of a call with a request id changes nothing. */
+void draco_op_propose_once(struct draco_op *op, const struct record_layout *layout,
+                           const void *command, draco_step next);
+/* The call's draft-request-id; may be empty. */
+struct chassis_view draco_op_request_id(const struct draco_op *op);
 /* Whether all instances know the commands and fields of DRACO_VERSION_2. */
 bool draco_op_version_2(const struct draco_op *op);
 /* Go on on the loop, and stay there. */

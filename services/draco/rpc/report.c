@@ -1,131 +1,67 @@
-/* Reports: who may send one, and what it may say. */
-#include "draco/rpc/executions.h"
+/* Report: who sends it → what it says → look for the outputs → propose → answer. */
 #include "draco/rpc/convert.h"
+#include "draco/rpc/executions.h"
 
 enum { ATTEMPTS_TRIED = 128 };            /* the key of an older attempt counts as wrong */
 #define SECONDS_MAX INT64_C(253402214399) /* the year 9999 */
 
-/* The report stands, also if the provider fails. */
-static void renewed(void *data, const struct chassis_error *err)
-{
-    struct draco_op *op = data;
-    EXT(Execution) *m = draco_execution_message(op);
-    m->token = err == NULL ? op->job : NULL;
-    draco_op_answer(op, m);
-}
+struct report {
+    const EXT(ReportRequest) *request;
+    bool own; /* Draco itself sends it */
+    struct draco_report command;
+};
 
-/* A report key gives no right to read. So a new deadline renews only the accessors of outputs. */
-static void reported(struct draco_op *op)
-{
-    if (!op->renews || op->execution.now.attempt != op->attempt ||
-        !draco_is_running(op->execution.now.status)) {
-        draco_op_answer(op, draco_execution_message(op));
-        return;
-    }
-    struct draco_objects_home home = draco_home(op);
-    op->job = draco_job_message(op);
-    op->job->request_parameters = op->job->execution_parameters = "";
-    op->job->n_input_objects = 0;
-    draco_objects_fill_job(op->arena, op->job, &home, renewed, op);
-}
-
-static bool take_errors(struct draco_op *op, const EXT(ReportRequest) *m, struct draco_report *c)
-{
-    if (!draco_op_within(op, "validation_errors", m->n_validation_errors, DRACO_LIST_MAX)) {
-        return false;
-    }
-    struct draco_validation_error *all =
-        chassis_arena_alloc(op->arena, (m->n_validation_errors + 1) * sizeof *all);
-    for (size_t i = 0; i < m->n_validation_errors; i++) {
-        const EXT(Error) *e = m->validation_errors[i];
-        if (!draco_op_json(op, "error_data", e->error_data)) {
-            return false;
-        }
-        all[i] = (struct draco_validation_error){
-            chassis_view_str(e->error_id), chassis_view_str(e->error_code),
-            chassis_view_str(e->error_message), chassis_view_str(e->error_data)};
-    }
-    c->validation_errors = (struct record_list){all, m->n_validation_errors};
-    return true;
-}
-
+static void authorize(struct draco_op *op);
+static int read_attempt(struct chassis_txn *txn, void *data, struct chassis_error *err);
+static int check_agent(struct chassis_txn *txn, struct draco_op *op, struct chassis_error *err);
+static int check_key(struct draco_op *op, const char *key, struct chassis_error *err);
+static void make_command(struct draco_op *op);
+static bool take_errors(struct draco_op *op, const EXT(ReportRequest) *m, struct draco_report *c);
+static enum draco_setback setback_of(const struct draco_op *op);
 static int take_numbers(const EXT(ReportRequest) *m, struct draco_report *c,
-                        struct chassis_error *err)
-{
-    const Google__Protobuf__Timestamp *t = m->execution_timeout_date_time_utc;
-    if (m->_percent_complete_case != 0) {
-        if (!(m->percent_complete >= 0 && m->percent_complete <= 100)) {
-            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                     "'percent_complete' must be from 0 to 100");
-        }
-        c->progress = (uint32_t)(m->percent_complete * DRACO_PROGRESS_SCALE + 1.5);
-    }
-    if (t != NULL) {
-        if (t->seconds <= 0 || t->seconds > SECONDS_MAX || t->nanos < 0) {
-            return chassis_error_set(
-                err, CHASSIS_INVALID_ARGUMENT,
-                "'execution_timeout_date_time_utc' must be between the years 1970 and 9999");
-        }
-        c->deadline_ms = (uint64_t)t->seconds * 1000 + (uint64_t)t->nanos / CHASSIS_NS_PER_MS;
-    }
-    return 0;
-}
+                        struct chassis_error *err);
+static void check_outputs(struct draco_op *op);
+static void propose(void *data, const struct chassis_error *err);
+static void reported(struct draco_op *op);
+static void renewed(void *data, const struct chassis_error *err);
 
-/* A storage that cannot be asked must not cost finished work. */
-static void checked(void *data, const struct chassis_error *err)
+void draco_executions_report(struct draco_op *op, const EXT(ReportRequest) *request)
 {
-    struct draco_op *op = data;
-    if (err != NULL && err->code == CHASSIS_INVALID_ARGUMENT) {
-        draco_op_fail(op, err->code, "%s", err->text);
-    } else {
-        draco_op_propose(op, &draco_report_layout, op->state, reported);
-    }
-}
-
-static void check_outputs(struct draco_op *op, const struct draco_report *c)
-{
-    op->state = memcpy(chassis_arena_alloc(op->arena, sizeof *c), c, sizeof *c);
-    draco_op_check_objects(op, c->attempt, c->outputs, checked);
-}
-
-static void propose(struct draco_op *op, const EXT(ReportRequest) *m, bool own)
-{
-    struct draco_report c = {
-        .execution_id = op->id.text,
-        .attempt = op->attempt,
-        .status_message = chassis_view_str(m->status_message),
-        .result_data = chassis_view_str(m->result_data),
-        .release = own,
-    };
-    if (!draco_op_within(op, "provided_output_objects", m->n_provided_output_objects,
-                         DRACO_LIST_MAX) ||
-        !draco_op_json(op, "result_data", m->result_data) || !take_errors(op, m, &c)) {
-        return;
-    }
-    if (draco_op_version_2(op)) {
-        c.retry_after_ms = m->retry_after_ms < DRACO_RETRY_AFTER_MAX_MS ? m->retry_after_ms
-                                                                        : DRACO_RETRY_AFTER_MAX_MS;
-        c.setback = m->not_started   ? DRACO_NOT_STARTED
-                    : m->stopped     ? DRACO_STOPPED
-                    : m->interrupted ? DRACO_INTERRUPTED
-                                     : DRACO_BUSY;
-    }
-    if (draco_status_parse(m->status, &c.status, &op->error) != 0 ||
-        take_numbers(m, &c, &op->error) != 0 ||
-        draco_object_set(op->definition.outputs, m->provided_output_objects,
-                         m->n_provided_output_objects, &c.outputs, &op->error) != 0) {
-        draco_op_end(op);
-    } else if (c.outputs != 0 && c.attempt == op->execution.now.attempt &&
-               draco_is_running(op->execution.now.status)) {
-        check_outputs(op, &c);
-    } else {
-        draco_op_propose(op, &draco_report_layout, &c, reported);
+    struct report *report = draco_op_begin(op, sizeof *report);
+    report->request = request;
+    op->caller = NULL; /* agents work for all tenants */
+    if (draco_op_target(op, request->execution_id)) {
+        authorize(op);
     }
 }
 
 void draco_executions_settle(struct draco_op *op, const EXT(ReportRequest) *request)
 {
-    propose(op, request, true);
+    struct report *report = draco_op_begin(op, sizeof *report);
+    report->request = request;
+    report->own = true;
+    make_command(op);
+}
+
+/* --- who sends it, and for which attempt --- */
+
+static void authorize(struct draco_op *op)
+{
+    if (draco_op_read(op, read_attempt, authorize)) {
+        make_command(op);
+    }
+}
+
+static int read_attempt(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct draco_op *op = data;
+    const struct report *report = op->state;
+    int r = draco_read_execution(txn, &op->id, op->arena, &op->execution, err);
+    if (r == 0) {
+        r = op->execution.policy.direct ? check_agent(txn, op, err)
+                                        : check_key(op, report->request->status_update_key, err);
+    }
+    return r == 0 ? draco_op_load(txn, op, err) : r;
 }
 
 static int check_agent(struct chassis_txn *txn, struct draco_op *op, struct chassis_error *err)
@@ -153,31 +89,143 @@ static int check_key(struct draco_op *op, const char *key, struct chassis_error 
                              "the report key is wrong: send the statusUpdateKey of the job");
 }
 
-static int read_attempt(struct chassis_txn *txn, void *data, struct chassis_error *err)
+/* --- what it says --- */
+
+static void make_command(struct draco_op *op)
+{
+    struct report *report = op->state;
+    const EXT(ReportRequest) *m = report->request;
+    struct draco_report *c = &report->command;
+    *c = (struct draco_report){
+        .execution_id = op->id.text,
+        .attempt = op->attempt,
+        .status_message = chassis_view_str(m->status_message),
+        .result_data = chassis_view_str(m->result_data),
+        .release = report->own,
+    };
+    if (!draco_op_within(op, "provided_output_objects", m->n_provided_output_objects,
+                         DRACO_LIST_MAX) ||
+        !draco_op_json(op, "result_data", m->result_data) || !take_errors(op, m, c)) {
+        return;
+    }
+    if (draco_op_version_2(op)) {
+        c->retry_after_ms = m->retry_after_ms < DRACO_RETRY_AFTER_MAX_MS ? m->retry_after_ms
+                                                                         : DRACO_RETRY_AFTER_MAX_MS;
+        c->setback = setback_of(op);
+    }
+    if (draco_status_parse(m->status, &c->status, &op->error) != 0 ||
+        take_numbers(m, c, &op->error) != 0 ||
+        draco_object_set(op->definition.outputs, m->provided_output_objects,
+                         m->n_provided_output_objects, &c->outputs, &op->error) != 0) {
+        draco_op_end(op);
+    } else {
+        check_outputs(op);
+    }
+}
+
+static bool take_errors(struct draco_op *op, const EXT(ReportRequest) *m, struct draco_report *c)
+{
+    if (!draco_op_within(op, "validation_errors", m->n_validation_errors, DRACO_LIST_MAX)) {
+        return false;
+    }
+    struct draco_validation_error *all =
+        chassis_arena_alloc(op->arena, (m->n_validation_errors + 1) * sizeof *all);
+    for (size_t i = 0; i < m->n_validation_errors; i++) {
+        const EXT(Error) *e = m->validation_errors[i];
+        if (!draco_op_json(op, "error_data", e->error_data)) {
+            return false;
+        }
+        all[i] = (struct draco_validation_error){
+            chassis_view_str(e->error_id), chassis_view_str(e->error_code),
+            chassis_view_str(e->error_message), chassis_view_str(e->error_data)};
+    }
+    c->validation_errors = (struct record_list){all, m->n_validation_errors};
+    return true;
+}
+
+static enum draco_setback setback_of(const struct draco_op *op)
+{
+    const struct report *report = op->state;
+    const EXT(ReportRequest) *m = report->request;
+    return m->not_started   ? DRACO_NOT_STARTED
+           : m->stopped     ? DRACO_STOPPED
+           : m->interrupted ? DRACO_INTERRUPTED
+                            : DRACO_BUSY;
+}
+
+static int take_numbers(const EXT(ReportRequest) *m, struct draco_report *c,
+                        struct chassis_error *err)
+{
+    const Google__Protobuf__Timestamp *t = m->execution_timeout_date_time_utc;
+    if (m->_percent_complete_case != 0) {
+        if (!(m->percent_complete >= 0 && m->percent_complete <= 100)) {
+            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                     "'percent_complete' must be from 0 to 100");
+        }
+        c->progress = (uint32_t)(m->percent_complete * DRACO_PROGRESS_SCALE + 1.5);
+    }
+    if (t != NULL) {
+        if (t->seconds <= 0 || t->seconds > SECONDS_MAX || t->nanos < 0) {
+            return chassis_error_set(
+                err, CHASSIS_INVALID_ARGUMENT,
+                "'execution_timeout_date_time_utc' must be between the years 1970 and 9999");
+        }
+        c->deadline_ms = (uint64_t)t->seconds * 1000 + (uint64_t)t->nanos / CHASSIS_NS_PER_MS;
+    }
+    return 0;
+}
+
+/* --- the change --- */
+
+static bool attempt_runs(const struct draco_op *op)
+{
+    return op->execution.now.attempt == op->attempt && draco_is_running(op->execution.now.status);
+}
+
+static void check_outputs(struct draco_op *op)
+{
+    const struct report *report = op->state;
+    if (report->command.outputs != 0 && attempt_runs(op)) {
+        draco_op_check_objects(op, op->attempt, report->command.outputs, propose);
+    } else {
+        propose(op, NULL);
+    }
+}
+
+/* A storage that cannot be asked must not cost finished work. */
+static void propose(void *data, const struct chassis_error *err)
 {
     struct draco_op *op = data;
-    const EXT(ReportRequest) *m = op->message;
-    int r = draco_read_execution(txn, &op->id, op->arena, &op->execution, err);
-    if (r == 0) {
-        r = op->execution.policy.direct ? check_agent(txn, op, err)
-                                        : check_key(op, m->status_update_key, err);
-    }
-    return r == 0 ? draco_op_load(txn, op, err) : r;
-}
-
-static void authorize(struct draco_op *op)
-{
-    if (draco_op_read(op, read_attempt, authorize)) {
-        propose(op, op->message, false);
+    const struct report *report = op->state;
+    if (err != NULL && err->code == CHASSIS_INVALID_ARGUMENT) {
+        draco_op_fail(op, err->code, "%s", err->text);
+    } else {
+        draco_op_propose(op, &draco_report_layout, &report->command, reported);
     }
 }
 
-void draco_executions_report(struct draco_op *op, const EXT(ReportRequest) *request)
+/* --- the answer --- */
+
+/* A report key gives no right to read. So a new deadline renews only the accessors of outputs. */
+static void reported(struct draco_op *op)
 {
-    op->message = request;
-    op->renews = request->execution_timeout_date_time_utc != NULL;
-    op->caller = NULL; /* agents work for all tenants */
-    if (draco_op_target(op, request->execution_id)) {
-        authorize(op);
+    const struct report *report = op->state;
+    if (report->own || report->command.deadline_ms == 0 || !attempt_runs(op)) {
+        draco_op_answer(op, draco_execution_message(op));
+        return;
     }
+    struct draco_objects_home home = draco_home(op);
+    op->job = draco_job_message(op);
+    op->job->request_parameters = op->job->execution_parameters = "";
+    op->job->n_input_objects = 0;
+    draco_objects_fill_job(op->arena, op->job, &home, renewed, op);
+}
+
+/* The report stands, also if the provider fails. */
+static void renewed(void *data, const struct chassis_error *err)
+{
+    struct draco_op *op = data;
+    EXT(Execution) *m = draco_execution_message(op);
+    m->token = err == NULL ? op->job : NULL;
+    draco_op_answer(op, m);
 }

@@ -1,9 +1,11 @@
-/* ExtensionService. Threads: its methods run on workers. */
+/* The RPC services. Threads: ExtensionService runs on workers; op.h has those of the other two. */
 #ifndef DRACO_RPC_RPC_H
 #define DRACO_RPC_RPC_H
 
 #include "replica/service.h"
 
-void draco_catalog_setup(struct chassis *c, struct replica *replica);
+struct chassis_service draco_extension_service(struct replica *replica);
+struct chassis_service draco_execution_service(struct replica *replica);
+struct chassis_service draco_agent_service(struct replica *replica);
 
 #endif

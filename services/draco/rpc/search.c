@@ -6,8 +6,8 @@
 #include <wctype.h>
 
 #include "base/utf8.h"
-#include "draco/rpc/convert_catalog.h"
 #include "draco/catalog/model.h"
+#include "draco/rpc/convert_catalog.h"
 
 /* Results come in this order, and by name within each. */
 enum rank { SAME_NAME, IN_NAME, ELSEWHERE, RANKS };

@@ -1,12 +1,13 @@
 /* The call Take. */
-#include "draco/rpc/agents.h"
-#include "draco/rpc/takers.h"
 #include "draco/catalog/catalog.h"
 #include "draco/node/node.h"
+#include "draco/rpc/agents.h"
+#include "draco/rpc/takers.h"
 
 enum { IDLE_MS = 100 }; /* an agent that waits so long is made known to the leader */
 
 struct take {
+    const EXT(TakeRequest) *request;
     struct draco_taker taker;
     struct draco_filter filter;
     bool last_look, slow;
@@ -18,8 +19,7 @@ struct take {
 
 static void renew(struct take *t)
 {
-    const EXT(TakeRequest) *m = t->taker.op->message;
-    draco_agents_renew(t->taker.op->draco, m->agent, t->jobs, t->n);
+    draco_agents_renew(t->taker.op->draco, t->request->agent, t->jobs, t->n);
 }
 
 static void on_renewal(struct chassis_timer *timer)
@@ -103,15 +103,16 @@ static void granted(struct draco_taker *taker, const struct draco_grant *grants,
 
 static void idle(struct draco_op *op)
 {
-    renew(op->state);
-    draco_op_wait(op, op->wait_ms - IDLE_MS, hurry);
+    struct take *t = op->state;
+    renew(t);
+    draco_op_wait(op, t->request->wait_ms - IDLE_MS, hurry);
 }
 
 static int resolve(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct draco_op *op = data;
     struct take *t = op->state;
-    const EXT(TakeRequest) *m = op->message;
+    const EXT(TakeRequest) *m = t->request;
     struct draco_text *ids = chassis_arena_alloc(op->arena, m->n_extensions * sizeof *ids);
     for (size_t i = 0; i < m->n_extensions; i++) {
         struct draco_extension extension;
@@ -139,10 +140,10 @@ static void join(struct draco_op *op)
         return;
     }
     draco_takers_add(op->draco, &t->taker, &t->filter);
-    if (op->wait_ms > IDLE_MS) {
+    if (t->request->wait_ms > IDLE_MS) {
         draco_op_wait(op, IDLE_MS, idle);
     } else {
-        draco_op_wait(op, op->wait_ms, hurry);
+        draco_op_wait(op, t->request->wait_ms, hurry);
     }
 }
 
@@ -176,14 +177,13 @@ void draco_agents_take(struct draco_op *op, const EXT(TakeRequest) *m)
         !draco_op_within(op, "wait_ms", m->wait_ms, DRACO_WAIT_MAX_MS)) {
         return;
     }
-    struct take *t = op->state = chassis_arena_alloc(op->arena, sizeof *t);
+    struct take *t = draco_op_begin(op, sizeof *t);
     *t = (struct take){
+        .request = m,
         .taker = {{chassis_view_str(m->agent), m->max != 0 ? m->max : 1}, op, .done = granted},
         .renewal.run = on_renewal,
         .answer = EXT_INIT(TAKE_RESPONSE),
     };
-    op->message = m;
-    op->wait_ms = m->wait_ms;
     if (check(m, &t->filter.priorities, &op->error) != 0) {
         draco_op_end(op);
     } else {

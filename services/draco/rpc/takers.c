@@ -1,10 +1,10 @@
 #include "draco/rpc/takers.h"
 
 #include "base/assert.h"
-#include "draco/node/node.h"
-#include "draco/rpc/job.h"
 #include "draco/executions/queue.h"
+#include "draco/node/node.h"
 #include "draco/objects/objects.h"
+#include "draco/rpc/job.h"
 
 struct draco_taker_group {
     struct draco_entry entry; /* by the encoded filter */
@@ -237,6 +237,6 @@ void draco_grant_prepare(struct draco_op *op, const struct draco_grant *grant, d
     memcpy(op->id.key, grant->key.data, DRACO_KEY_LEN);
     op->attempt = grant->attempt;
     if (draco_op_read(op, read_grant, NULL)) {
-        draco_job_prepare(op, next);
+        draco_job_prepare(op, false, next);
     }
 }

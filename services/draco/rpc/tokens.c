@@ -6,8 +6,9 @@
 
 #include "draco/catalog/model.h"
 #include "draco/identity/setup.h"
-#include "proto/timestamp.h"
+#include "draco/rpc/authenticate.h"
 #include "draco/rpc/convert_catalog.h"
+#include "proto/timestamp.h"
 
 enum { DAY_S = 86400, USUAL_DAYS = 90, DAYS_MAX = 366 };
 

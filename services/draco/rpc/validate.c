@@ -5,8 +5,8 @@
 
 #include <chassis/uuid.h>
 
-#include "draco/rpc/convert_catalog.h"
 #include "draco/json/fields.h"
+#include "draco/rpc/convert_catalog.h"
 
 enum { TAG_MAX = 64, ATTEMPTS = 3, EXPIRATION_S = 3600, KEEP_S = 7 * 86400 };
 

@@ -1,6 +1,7 @@
 /* The input is a series of steps: a byte for the time that passes, and a block with a command.
  * Each block is also read as an id, a heartbeat and a row of every table. */
 #include "base/bytes.h"
+#include "draco/schema.h"
 #include "rig.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "draco/schema.h"
 #include "world.h"
 
 #define INSTANCE(pointer, member) chassis_container_of(pointer, struct instance, member)

@@ -3,6 +3,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "draco/catalog/model.h"
+#include "draco/schema.h"
 
 struct rig rig;
 

@@ -1,0 +1,25 @@
+#include "draco/executions/tables.h"
+
+#include "draco/executions/records.h"
+
+#define TABLE(name, number, record)                                                                \
+    const struct replica_table draco_##name = {DRACO_TABLE_##number, #name,                        \
+                                               .layout = &record##_layout}
+
+const struct replica_table draco_meta = {DRACO_TABLE_META, "meta", &replica_counter_layout, '#',
+                                         &draco_totals_layout};
+TABLE(executions, EXECUTIONS, draco_execution);
+TABLE(requests, REQUESTS, draco_request);
+TABLE(definitions, DEFINITIONS, draco_definition);
+TABLE(queue, QUEUE, replica_counter);
+TABLE(timers, TIMERS, replica_counter);
+TABLE(leases, LEASES, draco_lease);
+TABLE(hooks, HOOKS, draco_hook);
+TABLE(idempotency, IDEMPOTENCY, draco_original);
+TABLE(tenants, TENANTS, replica_counter);
+TABLE(dead, DEAD, replica_counter);
+TABLE(counts, COUNTS, replica_counter);
+TABLE(log, LOG, draco_event);
+TABLE(instances, INSTANCES, replica_text);
+
+const struct replica_history draco_history = {&draco_log, .floor = DRACO_COUNTER_FLOOR};

@@ -1,0 +1,15 @@
+/* The tables of executions, and their log. */
+#ifndef DRACO_EXECUTIONS_TABLES_H
+#define DRACO_EXECUTIONS_TABLES_H
+
+#include "draco/tables/tables.h"
+#include "replica/schema.h"
+
+#define DRACO_COUNTER_FLOOR "floor" /* the log is gone up to this revision */
+
+extern const struct replica_table draco_meta, draco_executions, draco_requests, draco_definitions,
+    draco_queue, draco_timers, draco_leases, draco_hooks, draco_idempotency, draco_tenants,
+    draco_dead, draco_counts, draco_log, draco_instances;
+extern const struct replica_history draco_history;
+
+#endif
