@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "drasi/postgres/plugin.h"
+#include "drasi/connectors/postgres.h"
 #include "os/plugins.h"
 
 /* libpq cannot be told to ignore them all. Those that each connection overrides stay, as a secret

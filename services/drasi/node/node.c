@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "drasi/connectors/secret_hosts.h"
-#include "drasi/node/access.h"
 #include "drasi/resources/resources.h"
 #include "os/os.h"
 #include "runtime/runtime.h"
+#include "verifier/verifier.h"
 
 /* Consensus shares the loop, so listeners give it back after this long. */
 enum { ROUND_MS = 2 };
@@ -169,6 +169,28 @@ static void every_second(struct chassis_timer *timer)
     chassis_post_after(node->replica.loop, timer, CHASSIS_NS_PER_S);
 }
 
+/* Only if drasi.auth says where the keys of tokens are. */
+static int start_verifier(struct drs_node *node, struct chassis *c, struct chassis_error *err)
+{
+    const struct drs_options *o = &node->options;
+    const struct chassis_verifier_options options = {
+        .name = "drasi.auth",
+        .issuer = o->issuer,
+        .audiences = o->audiences,
+        .keys = o->keys,
+        .keys_name = "keys",
+        .ca = o->auth_ca,
+        .tenants = o->tenants,
+        .scope_claim = o->scope_claim,
+        .strict_type = o->strict_type,
+        .id_tokens = o->id_tokens,
+    };
+    bool discovery = o->issuer != NULL && strstr(o->issuer, "://") != NULL;
+    return o->keys.n != 0 || discovery
+               ? chassis_runtime_verifier_start(c, &options, &node->verifier, err)
+               : 0;
+}
+
 /* ---- life ---- */
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -181,7 +203,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     if (drs_secret_hosts_validate(node->options.secret_hosts, err) != 0) {
         return chassis_error_wrap(err, "drasi.secret-hosts");
     }
-    if (drs_access_start(node, c, err) != 0) {
+    if (start_verifier(node, c, err) != 0) {
         return err->code;
     }
     chassis_runtime_add_metadata(c, "container", node->options.container);

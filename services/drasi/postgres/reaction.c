@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "drasi/postgres/connection.h"
-#include "drasi/postgres/plugin.h"
+#include "drasi/connectors/postgres.h"
 #include "drasi/postgres/text.h"
 #include "drasi/connectors/reactions/deliver.h"
 

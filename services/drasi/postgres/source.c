@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "drasi/postgres/plugin.h"
+#include "drasi/connectors/postgres.h"
 
 enum { SLOT_WAIT_MS = 3000, PAUSE_MS = 20 };
 

@@ -9,7 +9,7 @@
 #define DRASI_RPC_PUSH_H
 
 #include "auth/auth.h"
-#include "drasi/node/access.h"
+#include "drasi/rpc/access.h"
 #include "drasi/rpc/changes.h"
 
 enum { DRS_PUSH_BYTES_MAX = 1 << 20, DRS_PUSH_READ_AHEAD = 32 };

@@ -9,7 +9,7 @@
 #ifndef DRASI_RPC_REQUEST_H
 #define DRASI_RPC_REQUEST_H
 
-#include "drasi/node/access.h"
+#include "drasi/rpc/access.h"
 #include "drasi/resources/resources.h"
 
 enum { DRS_PAGE_ROWS = 1000, DRS_WAIT_MAX_MS = 300000, DRS_WAIT_DEFAULT_MS = 60000 };

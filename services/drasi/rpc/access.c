@@ -1,30 +1,9 @@
-#include "drasi/node/access.h"
+#include "drasi/rpc/access.h"
 
 #include <stdio.h>
 
 #include "runtime/origin.h"
 #include "verifier/verifier.h"
-
-int drs_access_start(struct drs_node *node, struct chassis *c, struct chassis_error *err)
-{
-    const struct drs_options *o = &node->options;
-    const struct chassis_verifier_options options = {
-        .name = "drasi.auth",
-        .issuer = o->issuer,
-        .audiences = o->audiences,
-        .keys = o->keys,
-        .keys_name = "keys",
-        .ca = o->auth_ca,
-        .tenants = o->tenants,
-        .scope_claim = o->scope_claim,
-        .strict_type = o->strict_type,
-        .id_tokens = o->id_tokens,
-    };
-    bool discovery = o->issuer != NULL && strstr(o->issuer, "://") != NULL;
-    return o->keys.n != 0 || discovery
-               ? chassis_runtime_verifier_start(c, &options, &node->verifier, err)
-               : 0;
-}
 
 static int verify_token(struct drs_node *node, struct chassis_call *call,
                         struct chassis_access_token *ret_token, struct chassis_error *err)

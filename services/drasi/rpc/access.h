@@ -2,8 +2,8 @@
  *
  * Threads: any. Ownership: a caller lives as long as its call.
  */
-#ifndef DRASI_NODE_ACCESS_H
-#define DRASI_NODE_ACCESS_H
+#ifndef DRASI_RPC_ACCESS_H
+#define DRASI_RPC_ACCESS_H
 
 #include "drasi/node/node.h"
 
@@ -16,8 +16,6 @@ struct drs_caller {
     int64_t expires_s; /* 0: it has no such token */
 };
 
-/* Starts the verifier of tokens, if drasi.auth says where their keys are. */
-int drs_access_start(struct drs_node *node, struct chassis *c, struct chassis_error *err);
 /* CHASSIS_UNAUTHENTICATED. */
 int drs_authenticate(struct chassis_call *call, struct drs_caller *ret_caller,
                      struct chassis_error *err);

@@ -2,8 +2,8 @@
  *
  * Ownership: it is loaded when the first connector needs it, and never unloaded.
  */
-#ifndef DRS_POSTGRES_PLUGIN_H
-#define DRS_POSTGRES_PLUGIN_H
+#ifndef DRS_CONNECTORS_POSTGRES_H
+#define DRS_CONNECTORS_POSTGRES_H
 
 #include "drasi/connectors/connector.h"
 
