@@ -20,8 +20,6 @@ static struct {
     struct fuse_handshakes handshakes;
     bool started;
     struct fuse_static_set *statics;
-    void (*closed)(void *data);
-    void *closed_data;
 } node;
 
 static int64_t wall_ns(void *data)
@@ -150,31 +148,39 @@ static enum chassis_check_state check_watch(void *data, struct chassis_buf *ret_
     return node.started ? fuse_core_check(&node.core, ret_why) : CHASSIS_CHECK_OK;
 }
 
-static void on_statics_stopped(void *data)
+/* The closers also run after a start that failed, so their parts may be missing. */
+
+static void close_statics(void *data, void (*closed)(void *closed_data), void *closed_data)
 {
-    fuse_statics_close(node.statics);
-    node.statics = NULL;
-    node.closed(node.closed_data);
+    if (node.statics != NULL) {
+        fuse_statics_close(node.statics);
+        node.statics = NULL;
+    }
+    closed(closed_data);
 }
 
-static void on_core_stopped(void *data)
+/* The handshakes listen to the model, so both stop in the same turn of the loop. */
+static void close_core(void *data, void (*closed)(void *closed_data), void *closed_data)
 {
-    node.started = false;
-    fuse_statics_stop(node.statics, on_statics_stopped, NULL);
-}
-
-static void on_haproxy_closed(void *data)
-{
-    fuse_handshakes_stop(&node.handshakes);
-    fuse_core_stop(&node.core, on_core_stopped, NULL);
-}
-
-static void close_all(void *data, void (*closed)(void *closed_data), void *closed_data)
-{
-    node.closed = closed;
-    node.closed_data = closed_data;
     if (node.started) {
-        fuse_local_haproxy_close(&node.local, on_haproxy_closed, NULL);
+        node.started = false;
+        fuse_handshakes_stop(&node.handshakes);
+        fuse_core_stop(&node.core, closed, closed_data);
+    } else {
+        closed(closed_data);
+    }
+}
+
+static void close_haproxy(void *data, void (*closed)(void *closed_data), void *closed_data)
+{
+    fuse_local_haproxy_close(&node.local, closed, closed_data);
+}
+
+/* A change of the files would reach all other parts, so the watch ends first. */
+static void close_watch(void *data, void (*closed)(void *closed_data), void *closed_data)
+{
+    if (node.started) {
+        fuse_statics_stop(node.statics, closed, closed_data);
     } else {
         closed(closed_data);
     }
@@ -191,7 +197,10 @@ int main(int argc, char **argv)
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_with_readiness(c, "blueprint", synced, NULL);
     chassis_with_check(c, "blueprint_watch", check_watch, NULL);
-    chassis_runtime_with_closer(c, close_all, NULL);
+    chassis_runtime_with_closer(c, close_statics, NULL); /* runs last */
+    chassis_runtime_with_closer(c, close_core, NULL);
+    chassis_runtime_with_closer(c, close_haproxy, NULL);
+    chassis_runtime_with_closer(c, close_watch, NULL);
     chassis_with_rpc_handler(c, fuse_networking_service(&node.core.rpc));
     chassis_with_rpc_handler(c, fuse_routing_service(&node.core.rpc));
     fuse_xds_services(&node.core.xds, services);
