@@ -45,7 +45,7 @@ struct fuse_withdrawal {
     uint64_t due_ns;
 };
 
-/* --- messages (messages.c); all live in the arena, which has no limit --- */
+/* --- messages (rpc_messages.c); all live in the arena, which has no limit --- */
 
 ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
                                           const struct fuse_problems *problems, size_t *ret_n);
