@@ -1,3 +1,7 @@
+# The PostgreSQL plugin takes it from the service.
+add_library(drasi_postgres_text STATIC postgres_text.c)
+target_link_libraries(drasi_postgres_text PRIVATE draft_options PUBLIC drasi_language chassis_base)
+
 add_library(drasi_connectors STATIC catalyst.c connector.c connectors.c kinds.c postgres.c secret_hosts.c
     sources/blueprint.c sources/catalyst.c sources/feed.c sources/message.c
     reactions/catalyst.c reactions/deliver.c reactions/grpc.c reactions/log.c)

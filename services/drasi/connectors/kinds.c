@@ -5,7 +5,7 @@
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "drasi/connectors/catalyst.h"
-#include "drasi/postgres/text.h"
+#include "drasi/connectors/postgres_text.h"
 #include "drasi/connectors/sources/message.h"
 
 enum { NAMES_MAX = 256, PROPERTIES_MAX = 16 };

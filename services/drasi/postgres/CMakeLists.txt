@@ -1,6 +1,6 @@
-# What needs no libpq. The service has it, too.
-add_library(drasi_postgres_text STATIC text.c pgoutput.c)
-target_link_libraries(drasi_postgres_text PRIVATE draft_options PUBLIC drasi_language chassis_base)
+# It needs no libpq, so tests can always link it.
+add_library(drasi_pgoutput STATIC pgoutput.c)
+target_link_libraries(drasi_pgoutput PRIVATE draft_options PUBLIC drasi_postgres_text)
 
 pkg_check_modules(LIBPQ QUIET IMPORTED_TARGET libpq)
 if(NOT LIBPQ_FOUND)

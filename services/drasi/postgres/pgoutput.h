@@ -6,7 +6,7 @@
 #ifndef DRS_POSTGRES_PGOUTPUT_H
 #define DRS_POSTGRES_PGOUTPUT_H
 
-#include "drasi/postgres/text.h"
+#include "drasi/connectors/postgres_text.h"
 
 enum pg_message_kind {
     PG_IGNORED, /* a type, an origin, or a message of an application */

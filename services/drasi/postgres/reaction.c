@@ -4,7 +4,7 @@
 
 #include "drasi/postgres/connection.h"
 #include "drasi/connectors/postgres.h"
-#include "drasi/postgres/text.h"
+#include "drasi/connectors/postgres_text.h"
 #include "drasi/connectors/reactions/deliver.h"
 
 enum command { ADDED, UPDATED, DELETED, RESET, COMMANDS };

@@ -3,8 +3,8 @@
  * Invariants: any input is safe. Threads: any.
  * Ownership: results borrow from the input and from the arena, which has no limit.
  */
-#ifndef DRS_POSTGRES_TEXT_H
-#define DRS_POSTGRES_TEXT_H
+#ifndef DRS_CONNECTORS_POSTGRES_TEXT_H
+#define DRS_CONNECTORS_POSTGRES_TEXT_H
 
 #include "drasi/language/value.h"
 

@@ -1,4 +1,4 @@
-#include "drasi/postgres/text.h"
+#include "drasi/connectors/postgres_text.h"
 
 #include <ctype.h>
 #include <inttypes.h>
