@@ -50,7 +50,22 @@ SLEEP = re.compile(r"\b(sleep|usleep|nanosleep)\b *\(|^ *sleep [0-9]")
 # Servers of tests that have to pause because their contract says so (interval_us of grpc.testing).
 MAY_PAUSE = ("tests/interop/server/test_service.c",)
 RELEASED = re.compile(r"tests/compat/[0-9a-f]{7}/")  # users' programs, kept as they were written
-GENERATED_MESSAGES = re.compile(r"\.pb-c\.h$")
+GENERATED_MESSAGES = re.compile(r"\.(pb-c|chassis)\.h$|^extension/proto\.h$")
+# The files of each service (a regular expression on the path within it) that may know calls, and the
+# further ones that may know protobuf because they are clients or write a format. Other services get "".
+SHAPES = {
+    "": (r"rpc/|(\w+/)?rpc\w*\.[ch]$", r"$"),
+    "blueprint": (r"raft\.[ch]$|events\.c$|\w+/(rpc|convert|list|query|synchronize)\.[ch]$", r"$"),
+    "catalyst": (r"rpc/", r"$"),
+    "draco": (r"(rpc|rest|agents)/", r"(hooks|http_json|io|json|objects)/"),
+    "drasi": (r"rpc/", r"(connectors|formats)/"),
+    "fuse": (r"(control_plane|xds)/rpc\w*\.[ch]$",
+             r"xds/|control_plane/(convert\w*|proxies)\.[ch]$|local_haproxy\.c$"),
+}
+WIRING = re.compile(r"services/(\w+/main\.c|fuse/core\.[ch])$")
+CALL = re.compile(r"\bstruct chassis_call\b|\bchassis_call_\w+\(")
+BELOW_THE_STEP = re.compile(r'\bchassis_consensus_propose\b|"rpc/deliver\.h"')
+BELOW_THE_STEP_FOR_CALLS = re.compile(r"\b(replica_propose|chassis_consensus_read)\(")
 
 
 def files(root: str, folders: Iterable[str], endings: tuple[str, ...]) -> Iterator[tuple[str, str]]:
@@ -140,17 +155,68 @@ def check_order(root: str) -> Iterator[str]:
                     yield f"{path}:{number}: includes \"{header}\", a higher part in {readme}"
 
 
-def check_messages(root: str) -> Iterator[str]:
-    """Models, controllers and codecs of services are free of protobuf."""
+def service_files(root: str) -> Iterator[tuple[str, str, str, str]]:
+    """The path, the full path, the service and the path within it."""
     for path, full in files(root, ["services"], (".c", ".h")):
-        if re.search(r"/(model|controller|codec|watch|record|command)\w*\.[ch]$", path):
-            for number, _, header in includes(full):
-                if GENERATED_MESSAGES.search(header):
-                    yield f"{path}:{number}: only the view (rpc*.c) may include {header}"
-        if re.match(r"services/catalyst/(?!rpc/)\w+/", path):
-            for number, _, header in includes(full):
-                if re.search(r"\.(pb-c|chassis)\.h$|^chassis/call\.h$|\brpc/", header):
-                    yield f"{path}:{number}: only catalyst/rpc/ may include {header}"
+        _, service, within = path.split("/", 2)
+        yield path, full, service, within
+
+
+def own_includes(root: str, full: str, service: str) -> Iterator[tuple[int, str]]:
+    """The headers of its own service that a file includes, as paths within the service."""
+    top = os.path.join(root, "services", service)
+    for number, _, header in includes(full):
+        for base in (os.path.dirname(full), os.path.dirname(top)):
+            found = os.path.normpath(os.path.join(base, header))
+            if found.startswith(top + "/") and os.path.isfile(found):
+                yield number, os.path.relpath(found, top)
+                break
+
+
+def check_messages(root: str) -> Iterator[str]:
+    """Calls and protobuf stay where SHAPES has them. Models, controllers and codecs know neither."""
+    for path, full, service, within in service_files(root):
+        calls, messages = SHAPES.get(service, SHAPES[""])
+        inner = re.search(r"/(model|controller|codec|record|command)\w*\.[ch]$", path)
+        if WIRING.match(path) or (re.match(calls, within) and not inner):
+            continue
+        for number, line in enumerate(lines(full), 1):
+            if CALL.search(line):
+                yield f"{path}:{number}: only {calls} may know calls"
+        for number, header in own_includes(root, full, service):
+            if re.match(calls, header):
+                yield f"{path}:{number}: only {calls} may include {header}"
+        for number, _, header in includes(full):
+            if GENERATED_MESSAGES.search(header) and (inner or not re.match(messages, within)):
+                yield f"{path}:{number}: this part may not know protobuf, but includes {header}"
+
+
+def check_steps(root: str) -> Iterator[str]:
+    """Services propose through the kit, and their calls propose and read by replica_step."""
+    for path, full, service, within in service_files(root):
+        of_calls = re.match(SHAPES.get(service, SHAPES[""])[0], within) \
+            and not path.startswith("services/draco/agents/")  # it runs operations, but gets no call
+        for number, line in enumerate(lines(full), 1):
+            found = BELOW_THE_STEP.search(line) or (of_calls and BELOW_THE_STEP_FOR_CALLS.search(line))
+            if found:
+                yield f"{path}:{number}: use replica/step.h instead of {found.group().rstrip('(')}"
+
+
+def check_folders(root: str) -> Iterator[str]:
+    """No folders of a service include each other, also not by way of others."""
+    uses: dict[str, dict[str, str]] = {}  # folder → the folders that it includes → where
+    for path, full, service, within in service_files(root):
+        for number, header in own_includes(root, full, service):
+            here, there = (f"{service}/{os.path.dirname(p).split('/')[0]}" for p in (within, header))
+            if here != there and there != "blueprint/":  # its two APIs share schema.h and machine.h
+                uses.setdefault(here, {}).setdefault(there, f"{path}:{number}")
+    for here, used in uses.items():
+        for there, place in used.items():
+            reached = [there]
+            for folder in reached:
+                reached += [other for other in uses.get(folder, {}) if other not in reached]
+            if here in reached:
+                yield f"{place}: {here} includes {there}, which needs {here}"
 
 
 def check_sources(root: str) -> Iterator[str]:
@@ -233,7 +299,16 @@ PLANTED = {
                ("services/s/b.c", '#include "services/t/model.h"\n'),
                ("services/s/kv/c.c", '#include "../../t/model.h"\n')],
     "messages": [("services/s/kv/model.c", '#include "core/kv.pb-c.h"\n'),
-                 ("services/catalyst/broker/a.c", '#include "catalyst/rpc/convert.h"\n')],
+                 ("services/catalyst/broker/a.c", '#include "catalyst/rpc/convert.h"\n'),
+                 ("services/draco/node/a.c", '#include "extension/proto.h"\n'),
+                 ("services/draco/objects/a.c", "void f(struct chassis_call *call);\n"),
+                 ("services/s/rpc/controller.c", "    chassis_call_finish(call);\n")],
+    "steps": [("services/s/kv/leader.c", "    chassis_consensus_propose(node, p);\n"),
+              ("services/s/rpc/a.c", '#include "rpc/deliver.h"\n'),
+              ("services/s/rpc/b.c", "    chassis_consensus_read(node, read);\n"),
+              ("services/s/rpc/c.c", "    replica_propose(node, p, layout, command, loop, done);\n")],
+    "folders": [("services/catalyst/broker/b.c", '#include "catalyst/groups/a.h"\n'),
+                ("services/catalyst/broker/c.c", '#include "../rpc/convert.h"\n')],
     "sources": [("services/s/a/CMakeLists.txt", "add_library(a STATIC a.c\n    ../b/b.c)\n"),
                 ("services/s/b/CMakeLists.txt", "add_library(b STATIC ../main.c)\n"),
                 ("services/t/CMakeLists.txt", "add_library(t STATIC two/below/a.c)\n"),
@@ -259,6 +334,9 @@ CLEAN = {
     "chassis/include/chassis/b.h": "#include <stdint.h>\n\n#include <chassis/a.h>\n",
     "services/s/kv/rpc.c": '#include "core/kv.pb-c.h"\n\n#include "../model.h"\n',
     "services/s/CMakeLists.txt": "add_library(s main.c kv/rpc.c ${CMAKE_BINARY_DIR}/a/b.c) # ../t/a.c\n",
+    "services/catalyst/broker/a.h": "int a;\n",
+    "services/catalyst/groups/a.h": '#include "catalyst/broker/a.h"\n',
+    "services/catalyst/rpc/convert.h": '#include "catalyst/groups/a.h"\n',
     "services/t/model.h": "/* XXXXXX as in mkdtemp is no unfinished word */\n",
     "tests/unit/b.c": "/* waits; never sleeps */\n",
 }
