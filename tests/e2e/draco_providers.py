@@ -47,6 +47,39 @@ def s3rver_takes_urls_that_equal_those_of_aws(running):
           "a provider without settings names its key")
 
 
+def delete_removes_the_outputs_of_every_attempt_from_the_bucket(running):
+    port, secrets, files = processes.free_port(), running.directory("secrets"), running.directory("s3")
+    store = Foreign(running, [*S3, "serve", files, str(port)], port)
+    write_private(f"{secrets}/bucket", "S3RVER:S3RVER\n")
+    node = draco(running, f"--secrets.main.url=file://{secrets}", "--draco.s3.secret=bucket",
+                 f"--draco.s3.url=http://127.0.0.1:{port}/jobs")
+    hub, names = Hub(node), [f"out{i}" for i in range(10)]
+
+    def failed(attempts):
+        it = Run(node, objectProvider="s3/v1", version={"outputObjects": [{"name": n} for n in names]})
+        put(it.url(), b"x")
+        it.go_on()
+        for attempt in range(attempts):
+            if attempt != 0:
+                hub.on("Retry", it.created)
+            job = it.take()
+            for name in names:
+                put(job["files"][name]["url"], b"x")
+            it.report(job, "Failed")
+        return it.created
+
+    def stored():
+        return sum(name.endswith("_S3rver_object") for _, _, found in os.walk(files) for name in found)
+    first, second = failed(4), failed(1)
+    check(stored() == 41 + 11, f"each attempt has outputs of its own: {stored()}")
+    for folder, _, _ in os.walk(files):  # s3rver fails when two requests remove the same empty folder
+        write_private(f"{folder}/keep", "")
+    answer = hub.on("Delete", first)
+    check(answer == {} and stored() == 11, f"only those of the other execution stay: {stored()} {answer}")
+    store.stop()
+    check("stay in the bucket" in hub.on("Delete", second)["warnings"][0], "a store that is down")
+
+
 def a_silent_bucket_is_named_and_dctl_gives_up(running):
     secrets = running.directory("secrets")
     write_private(f"{secrets}/bucket", "id:key\n")
@@ -408,7 +441,7 @@ def a_sync_extension_answers_the_call_if_its_host_is_allowed(running):
 
 main(s3rver_takes_urls_that_equal_those_of_aws, smbd_serves_the_paths, a_provider_serves_its_own_accessors,
      dctl_and_agents_follow_the_method_and_headers_of_an_accessor,
-     a_silent_bucket_is_named_and_dctl_gives_up,
+     a_silent_bucket_is_named_and_dctl_gives_up, delete_removes_the_outputs_of_every_attempt_from_the_bucket,
      hooks_are_called_and_may_refuse, hooks_may_be_slow_missing_or_unimplemented,
      a_repeated_create_does_not_end_a_direct_execution, a_job_is_posted_once,
      each_answer_of_an_extension_has_its_effect, a_sync_extension_answers_the_call_if_its_host_is_allowed)

@@ -7,21 +7,33 @@
 #include "draco/objects/storage.h"
 #include "extension/object.h"
 #include "os/files.h"
+#include "os/os.h"
 #include "runtime/runtime.h"
 
-enum { TIMEOUT_MS = 5000, LIFETIME_S = 900 };
+enum { TIMEOUT_MS = 5000, TOTAL_S = 60, LIFETIME_S = 900, AT_ONCE = 16 };
 
 struct item {
     struct chassis_fetch_request request;
+    struct chassis_buf url;
     struct removal *removal;
+};
+
+/* The objects in a bucket are numbered: the inputs, then the outputs of each attempt from the last. */
+struct bucket {
+    const char **names; /* of the inputs, then of the outputs */
+    size_t n_inputs, n_outputs;
+    uint32_t attempts;
+    uint64_t next, end;
+    uint64_t until_ns;
 };
 
 struct removal {
     struct draco_io io;
     const char *execution_id;
     const char *where; /* for the error */
-    size_t n_items;
-    struct item items[];
+    struct draco_objects_home home;
+    struct bucket bucket;
+    struct item items[AT_ONCE];
 };
 
 static struct chassis_view signed_text(struct chassis_arena *arena, const char *execution_id)
@@ -51,75 +63,120 @@ static void remove_here(void *op)
 
 /* ---- in a bucket, or at another instance ---- */
 
+static void remove_next(struct item *item);
+
+/* A store that gives no answer is not asked again. */
 static void on_answer(struct chassis_fetch_request *request)
 {
-    struct removal *r = chassis_container_of(request, struct item, request)->removal;
+    struct item *item = chassis_container_of(request, struct item, request);
+    struct removal *r = item->removal;
     struct chassis_error why = request->error;
     if (request->status / 100 != 2) {
         if (request->status != 0) {
             chassis_object_refusal(request, &why);
+        } else {
+            r->bucket.next = r->bucket.end;
         }
         chassis_error_set(&r->io.error, CHASSIS_UNAVAILABLE, "the files stay %s: %s", r->where,
                           why.text);
     }
     chassis_fetch_request_fini(request);
+    chassis_buf_fini(&item->url);
+    remove_next(item);
     draco_io_finish(r);
 }
 
-static void send_all(void *op)
+static void send_delete(struct item *item, struct chassis_tls_files tls)
+{
+    struct removal *r = item->removal;
+    item->request = (struct chassis_fetch_request){.method = "DELETE",
+                                                   .url = (const char *)item->url.data,
+                                                   .answer_bytes_max = CHASSIS_OBJECT_REFUSAL_MAX,
+                                                   .timeout_ms = TIMEOUT_MS,
+                                                   .tls = tls,
+                                                   .done = on_answer};
+    if (draco_io_fetch(&item->request, &r->io.error) == 0) {
+        r->io.n_parts++;
+    } else {
+        chassis_buf_fini(&item->url);
+    }
+}
+
+static void remove_next(struct item *item)
+{
+    struct removal *r = item->removal;
+    struct bucket *b = &r->bucket;
+    if (b->next == b->end || r->io.abandoned) {
+        return;
+    }
+    if (chassis_os_monotonic_ns() > b->until_ns) {
+        chassis_error_set(&r->io.error, CHASSIS_UNAVAILABLE,
+                          "files of earlier attempts stay in the bucket: %d s were not enough",
+                          TOTAL_S);
+        return;
+    }
+    uint64_t i = b->next++;
+    struct draco_url_grant grant = {.execution_id = r->execution_id, .output = i >= b->n_inputs};
+    if (grant.output) {
+        grant.attempt = b->attempts - (uint32_t)((i - b->n_inputs) / b->n_outputs);
+        i = b->n_inputs + (i - b->n_inputs) % b->n_outputs;
+    }
+    grant.name = b->names[i];
+    struct chassis_buf path = {0};
+    draco_url_grant_path(&grant, '/', &path);
+    draco_s3_presign(&draco_objects.s3, "DELETE", (const char *)path.data, time(NULL) - 1,
+                     time(NULL) + LIFETIME_S, &item->url);
+    chassis_buf_fini(&path);
+    send_delete(item, (struct chassis_tls_files){0});
+}
+
+static void start_in_bucket(void *op)
 {
     struct removal *r = op;
-    for (size_t i = 0; i < r->n_items; i++) {
-        r->io.n_parts += draco_io_fetch(&r->items[i].request, &r->io.error) == 0;
+    for (size_t i = 0; i < AT_ONCE; i++) {
+        r->items[i].removal = r;
+        remove_next(&r->items[i]);
     }
     draco_io_finish(r);
 }
 
-/* It takes `url`. */
-static struct chassis_fetch_request *add(struct removal *r, struct chassis_buf *url)
+/* Nobody knows which attempts have written which outputs, so all are tried. */
+static void remove_in_bucket(struct removal *r, const struct draco_objects_all *all)
 {
-    struct item *item = &r->items[r->n_items++];
-    *item = (struct item){{.method = "DELETE",
-                           .url = chassis_arena_strndup(&r->io.arena, url->data, url->len),
-                           .answer_bytes_max = CHASSIS_OBJECT_REFUSAL_MAX,
-                           .timeout_ms = TIMEOUT_MS,
-                           .done = on_answer},
-                          r};
-    chassis_buf_fini(url);
-    return &item->request;
+    size_t n = all->n_inputs + all->n_outputs;
+    r->where = "in the bucket";
+    r->bucket = (struct bucket){
+        .names = chassis_arena_alloc(&r->io.arena, n * sizeof(char *)),
+        .n_inputs = all->n_inputs,
+        .n_outputs = all->n_outputs,
+        .attempts = all->attempt,
+        .end = all->n_inputs + (uint64_t)all->attempt * all->n_outputs,
+        .until_ns = chassis_os_monotonic_ns() + TOTAL_S * CHASSIS_NS_PER_S,
+    };
+    for (size_t i = 0; i < n; i++) {
+        const EXT(Object) *object =
+            i < all->n_inputs ? all->inputs[i] : all->outputs[i - all->n_inputs];
+        r->bucket.names[i] = chassis_arena_strdup(&r->io.arena, object->name);
+    }
+    draco_io_start(&r->io, start_in_bucket);
 }
 
-static void add_instance(struct removal *r, const struct draco_objects_home *home)
+static void start_at_instance(void *op)
 {
     const struct chassis_settings *s = chassis_runtime_settings(draco_objects.chassis);
-    struct chassis_buf url = {0};
+    struct removal *r = op;
+    struct item *item = &r->items[0];
     struct draco_mac mac;
-    r->where = chassis_arena_printf(&r->io.arena, "on instance '%s' until its sweep", home->node);
     if (draco_keys_mac(draco_identity_keys(), signed_text(&r->io.arena, r->execution_id), &mac,
                        &r->io.error) == 0) {
-        objects_append_instance(chassis_view_str(home->address), &url);
-        chassis_buf_printf(&url, "/objects/%s/%s?k=%s&s=%s", home->node, r->execution_id, mac.key,
-                           mac.text);
-        add(r, &url)->tls =
-            (struct chassis_tls_files){.certificate = s->tls_certificate, .key = s->tls_key};
+        item->removal = r;
+        objects_append_instance(chassis_view_str(r->home.address), &item->url);
+        chassis_buf_printf(&item->url, "/objects/%s/%s?k=%s&s=%s", r->home.node, r->execution_id,
+                           mac.key, mac.text);
+        send_delete(
+            item, (struct chassis_tls_files){.certificate = s->tls_certificate, .key = s->tls_key});
     }
-}
-
-static void add_bucket(struct removal *r, const struct draco_objects_all *all)
-{
-    r->where = "in the bucket";
-    for (size_t i = 0; i < all->n_inputs + (all->attempt != 0 ? all->n_outputs : 0); i++) {
-        bool output = i >= all->n_inputs;
-        const EXT(Object) *object = output ? all->outputs[i - all->n_inputs] : all->inputs[i];
-        struct draco_url_grant grant = {r->execution_id, object->name, output,
-                                        .attempt = all->attempt};
-        struct chassis_buf path = {0}, url = {0};
-        draco_url_grant_path(&grant, '/', &path);
-        draco_s3_presign(&draco_objects.s3, "DELETE", (const char *)path.data, time(NULL) - 1,
-                         time(NULL) + LIFETIME_S, &url);
-        chassis_buf_fini(&path);
-        add(r, &url);
-    }
+    draco_io_finish(r);
 }
 
 void draco_objects_remove(const struct draco_objects_all *all,
@@ -140,15 +197,16 @@ void draco_objects_remove(const struct draco_objects_all *all,
         done(data, &err);
         return;
     }
-    struct removal *r = draco_io_new(sizeof *r + n * sizeof(struct item), done, data);
+    struct removal *r = draco_io_new(sizeof *r, done, data);
     r->execution_id = chassis_arena_strdup(&r->io.arena, all->execution_id);
     if (provider == OBJECTS_S3) {
-        add_bucket(r, all);
+        remove_in_bucket(r, all);
     } else if (!objects_are_here(home->node) && objects_is_set(home->address)) {
-        add_instance(r, home);
+        r->home = objects_copy_home(&r->io.arena, home);
+        r->where =
+            chassis_arena_printf(&r->io.arena, "on instance '%s' until its sweep", home->node);
+        draco_io_start(&r->io, start_at_instance);
     } else {
         draco_io_start_work(&r->io, remove_here, draco_io_finish);
-        return;
     }
-    draco_io_start(&r->io, send_all);
 }
