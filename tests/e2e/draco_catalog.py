@@ -50,9 +50,10 @@ def all_mistakes_are_in_one_answer(running):
 def versions_are_numbers_and_do_not_change(running):
     hub = start_one(running)
     for number in ("9.0", "10.0", "9.10.1", "9.2"):
-        pdf = hub.publish("pdf", {"extensionSettings": {"a": "1", "b": "2"}}, version=number)
+        pdf = hub.publish("pdf", {"attempts": 3, "extensionSettings": {"a": "1", "b": "2"}}, version=number)
     check([v["version"] for v in pdf["versions"]] == ["10.0", "9.10.1", "9.2", "9.0"], "newest first")
-    check(hub.publish("pdf", {"extensionSettings": {"b": "2", "a": "1"}}, version="9.2") == pdf
+    check(hub.publish("pdf", {"extensionSettings": {"b": "2", "a": "1"}}, version="9.2")["versions"]
+          == pdf["versions"]
           and hub.call(PUBLISH, **pdf) == pdf, "the same content again changes nothing")
     for number in ("9.0", "09.0.0"):
         refuses(lambda: hub.call(PUBLISH, name="pdf", versions=[{"version": "11.0"}, {"version": number}]),

@@ -126,6 +126,9 @@ def publish_warns_of_what_will_not_work_as_meant(running):
     done = desk.ok("extensions publish -f -",
                    stdin=EXTENSION.replace("1.0", "2.0") % (1, "attempts: 0, objectProvider: fille/v1"))
     check(":8: 'attempts: 0'" in done.err and "'fille/v1'" in done.err, done.err)
+    check(done.err.count("attempts") == 1 and desk.ok(
+        "extensions publish -f -", stdin=EXTENSION.replace("1.0", "3.0") % (1, "")).err == "",
+        "dctl knows whether the 0 was written")
     check([e["owner"] for e in desk.json("extensions search")] == ["default"]
           and desk.json("extensions get default/pdf")["name"] == "pdf", "the catalog has the owner")
     profile = {"name": "default", "executionModel": "http-json/sync/v1", "attempts": 0,
@@ -135,6 +138,8 @@ def publish_warns_of_what_will_not_work_as_meant(running):
     check(len(warnings) == 3 and all(word in text for word, text in
                                      zip(("'attempts'", "draco.s3.url", "draco.http.hosts"), warnings)),
           json.dumps(warnings))
+    zero, one = (hub.publish(f"grpc{n}", {"attempts": n}).get("warnings", []) for n in (0, 1))
+    check(len(zero) == 1 and "'attempts'" in zero[0] and "'default'" in zero[0] and one == [], f"gRPC: {zero}")
 
 
 def rest_names_the_members_that_it_ignores(running):

@@ -65,7 +65,13 @@ static int print_extension(struct dctl *d, const EXT(Extension) *extension)
     EXT(Extension) shown = *extension;
     shown.n_versions = d->format == DCTL_TABLE ? 0 : shown.n_versions;
     shown.n_warnings = 0;
-    dctl_draco_warn(d, extension->warnings, extension->n_warnings);
+    for (size_t i = 0; i < extension->n_warnings; i++) {
+        /* Draco cannot see whether the 0 was written. read_numbers has warned if it was. */
+        if (!chassis_view_starts_with(chassis_view_str(extension->warnings[i]),
+                                      chassis_view_str("'attempts' is 0 or not set"))) {
+            dctl_draco_warn(d, &extension->warnings[i], 1);
+        }
+    }
     dctl_print(d, dctl_draco_node(a, &shown), NULL);
     for (size_t i = shown.n_versions; i < extension->n_versions; i++) {
         const EXT(Version) *v = extension->versions[i];

@@ -85,6 +85,7 @@ static void publish(struct chassis_call *call, const EXT(Extension) *request)
     } else {
         s->warnings.arena = chassis_call_answer_arena(call);
         draco_warn_of_profiles(&s->warnings, &request->base);
+        draco_warn_of_attempts(&s->warnings, request);
         replica_write(call, &draco_publish_layout, &command, changed);
     }
 }

@@ -76,6 +76,23 @@ void draco_warn_of_profiles(struct draco_warnings *w, const ProtobufCMessage *me
     }
 }
 
+void draco_warn_of_attempts(struct draco_warnings *w, const EXT(Extension) *m)
+{
+    for (size_t i = 0; i < m->n_versions; i++) {
+        for (size_t k = 0; k < m->versions[i]->n_profiles; k++) {
+            const EXT(Profile) *p = m->versions[i]->profiles[k];
+            if (p->attempts == 0 && strcasecmp(p->execution_mode, "Direct") != 0 &&
+                strcasecmp(p->execution_model, draco_model_name(DRACO_MODEL_HTTP_SYNC)) != 0) {
+                draco_warn(w,
+                           "'attempts' is 0 or not set in profile '%s', so failed work is "
+                           "repeated; write 1 for no repetition",
+                           p->name);
+                return;
+            }
+        }
+    }
+}
+
 int draco_warn_of_name(struct draco_warnings *w, struct chassis_txn *txn,
                        const struct draco_extension *e, struct chassis_error *err)
 {

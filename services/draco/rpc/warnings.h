@@ -24,6 +24,9 @@ void draco_warn(struct draco_warnings *warnings, const char *format, ...) CHASSI
 /* About an Extension, a Version or a Profile as it was sent. Other messages give none.
  * It may ask the registry, so it blocks. */
 void draco_warn_of_profiles(struct draco_warnings *warnings, const ProtobufCMessage *message);
+/* For protobuf, where a 0 cannot be told from no value. It names the first profile whose default
+ * repeats work. dctl knows this warning by its first words. */
+void draco_warn_of_attempts(struct draco_warnings *warnings, const EXT(Extension) *extension);
 /* About the name of an extension that is stored. */
 int draco_warn_of_name(struct draco_warnings *warnings, struct chassis_txn *txn,
                        const struct draco_extension *extension, struct chassis_error *err);
