@@ -9,7 +9,7 @@
     KEY(audiences, LIST, "service.identity.audience", NULL, "Audiences, of which those tokens must have one; required with an issuer.") \
     KEY(jwks, LIST, "service.identity.jwks", NULL, "Files or URLs of the issuer's public keys; default: what its OpenID configuration names.") \
     KEY(ca, STRING, "service.identity.ca", NULL, "PEM file of further authorities for the issuer's URLs.") \
-    KEY(tenants, LIST, "service.identity.tenants", NULL, "Values of the claim tid that are accepted; none = all.") \
+    KEY(tenants, LIST, "service.identity.tenants", NULL, "Values of the claim tid that are accepted; none = all, but an issuer that stands for many tenants needs a list.") \
     KEY(scope_claim, STRING, "service.identity.scope_claim", NULL, "Claim with the scopes; default: scope, else scp.") \
     KEY(id_tokens, BOOL, "service.identity.id_tokens", "false", "Accept ID tokens too, for an issuer whose access tokens look like them.") \
     KEY(strict_type, BOOL, "service.identity.strict_type", "false", "Accept only tokens of the type at+jwt (RFC 9068).")

@@ -27,7 +27,7 @@ enum draco_default_role { DRACO_DEFAULT_CLIENT, DRACO_DEFAULT_NONE, DRACO_DEFAUL
     KEY(roles_claim, STRING, "draco.identity.roles-claim", "roles", "Claim with the roles; a nested one as realm_access.roles.") \
     KEY(default_role, ENUM, "draco.identity.default-role", "client", "Role of a token whose claim names none.", .choices = CONFIG_CHOICES("client", "none", "publisher")) /* enum draco_default_role */ \
     KEY(ca, STRING, "draco.identity.ca", "", "PEM file of further authorities for the issuer's URLs.") \
-    KEY(tenants, LIST, "draco.identity.tenants", NULL, "Values of the claim tid that are accepted; none = all.") \
+    KEY(tenants, LIST, "draco.identity.tenants", NULL, "Values of the claim tid that are accepted; none = all, but an issuer that stands for many tenants needs a list.") \
     KEY(id_tokens, BOOL, "draco.identity.id-tokens", "false", "Accept ID tokens too, for an issuer whose access tokens look like them.") \
     KEY(strict_type, BOOL, "draco.identity.strict-type", "false", "Accept only OIDC tokens of the type at+jwt (RFC 9068).")
 /* clang-format on */

@@ -21,7 +21,7 @@
     KEY(issuer, STRING, "drasi.auth.issuer", NULL, "The claim iss that tokens must have; unset = any.") \
     KEY(audiences, LIST, "drasi.auth.audience", "drasi,api://drasi", "Audiences, of which tokens must have one.") \
     KEY(auth_ca, STRING, "drasi.auth.ca", NULL, "PEM file of further authorities for the issuer's URLs.") \
-    KEY(tenants, LIST, "drasi.auth.tenants", NULL, "Values of the claim tid that are accepted; none = all.") \
+    KEY(tenants, LIST, "drasi.auth.tenants", NULL, "Values of the claim tid that are accepted; none = all, but an issuer that stands for many tenants needs a list.") \
     KEY(scope_claim, STRING, "drasi.auth.scope-claim", NULL, "Claim with the scopes; default: scope, else scp.") \
     KEY(id_tokens, BOOL, "drasi.auth.id-tokens", "false", "Accept ID tokens too, for an issuer whose access tokens look like them.") \
     KEY(strict_type, BOOL, "drasi.auth.strict-type", "false", "Accept only tokens of the type at+jwt (RFC 9068).") \
