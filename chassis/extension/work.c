@@ -205,6 +205,7 @@ static int send_report(struct chassis_job *job, EXT(ReportRequest) *report,
 {
     for (unsigned failures = 0;; failures++) {
         EXT(Execution) *execution;
+        job->call.detached = true; /* a cancelled job is reported, too */
         job->call.timeout_ms = job->abandoned ? LAST_REPORT_MS : 0;
         int rc = extensions_execution_service_report_sync(job->options->client, report, &job->call,
                                                           &job->arena, &execution, err);

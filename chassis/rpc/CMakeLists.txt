@@ -13,7 +13,8 @@ chassis_module(NAME rpc LAYER 3
 
             client/channel.c client/client.c client/client_call.c client/client_headers.c client/client_op.c
             client/client_open.c client/client_reply.c client/client_stream.c client/retry.c client/session.c
-            client/stream_states.c
+            client/balancer.c client/client_lane.c client/client_metrics.c client/client_sync.c client/cost.c
+            client/ejection.c client/hedge.c client/outgoing.c client/stream_states.c client/throttle.c
 
             socket/accept.c socket/coalesce.c socket/disconnect.c socket/inflow.c socket/window.c
     DEPS base log metrics os proto auth trace

@@ -250,7 +250,8 @@ static bool pair_legal(const char *key, struct chassis_view value)
 {
     size_t n = strlen(key);
     bool binary = n > 4 && strcmp(key + n - 4, "-bin") == 0;
-    bool legal = n != 0 && strncmp(key, "grpc-", 5) != 0;
+    bool legal =
+        n != 0 && (strncmp(key, "grpc-", 5) != 0 || strcmp(key, "grpc-retry-pushback-ms") == 0);
     for (size_t i = 0; i < n && legal; i++) {
         char c = key[i];
         legal =

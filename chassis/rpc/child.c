@@ -26,6 +26,15 @@ static pthread_mutex_t *lock_of(const struct chassis_call *call)
     return &locks[(uintptr_t)call / 64 % LOCKS];
 }
 
+struct chassis_call *rpc_inherit_from(const struct chassis_call *parent, bool detached, bool blocks,
+                                      bool *ret_bound)
+{
+    struct chassis_call *from = (struct chassis_call *)(uintptr_t)parent;
+    from = from == NULL && !detached ? chassis_current() : from;
+    *ret_bound = parent != NULL || (from != NULL && blocks && !chassis_call_ended(from));
+    return from;
+}
+
 /* ---- cancellation ---- */
 
 /* After the deadline the children end by their own, which is no later and gives the right status. */

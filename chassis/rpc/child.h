@@ -27,6 +27,11 @@ struct rpc_child {
     void (*cancel)(struct rpc_child *child);
 };
 
+/* The call whose trace new work continues, or NULL. `ret_bound`: the work is also its child, with its
+ * deadline. Work that does not block may be meant to outlive a handler, so it must name `parent`. */
+struct chassis_call *rpc_inherit_from(const struct chassis_call *parent, bool detached, bool blocks,
+                                      bool *ret_bound);
+
 /* `child` is zeroed. `cancel` runs when the parent is cancelled, at once if it has been. It must not
  * block, nor call a function of this file. */
 void rpc_child_begin(struct rpc_child *child, struct chassis_call *parent,

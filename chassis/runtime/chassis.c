@@ -4,6 +4,7 @@
 
 #include "rpc/blocking.h"
 #include "rpc/client/failover.h"
+#include "rpc/client/policies.h"
 #include "runtime/internal.h"
 
 /* These functions cannot return an error. Exceeding a limit is a bug in the service, and shows at
@@ -294,6 +295,31 @@ static int blueprint_client(struct chassis *c, struct chassis_client **ret_clien
     return rc;
 }
 
+void chassis_with_client_interceptor(struct chassis *c,
+                                     const struct chassis_client_interceptor *interceptor)
+{
+    chassis_buf_append(&c->client_interceptors, interceptor, sizeof *interceptor);
+}
+
+/* The platform's own clients are not subject to the author's policies. */
+static int authors_client(struct chassis *c, const char *target, struct chassis_client **ret_client,
+                          struct chassis_error *err)
+{
+    const struct chassis_settings *s = &c->settings;
+    const struct chassis_client_options policies = {
+        .attempts_max = (uint32_t)s->client_attempts,
+        .retries_percent = s->client_retries != 0 ? (int)s->client_retries : -1,
+        .hedges_percent = s->client_hedges != 0 ? (int)s->client_hedges : -1,
+        .interceptors = (const void *)c->client_interceptors.data,
+        .n_interceptors = c->client_interceptors.len / sizeof *policies.interceptors,
+    };
+    int rc = chassis_runtime_client(c, target, NULL, ret_client, err);
+    if (rc == 0) {
+        rpc_client_set_policies(*ret_client, &policies);
+    }
+    return rc;
+}
+
 int chassis_client(struct chassis *c, const char *target, struct chassis_client **ret_client,
                    struct chassis_error *err)
 {
@@ -308,9 +334,8 @@ int chassis_client(struct chassis *c, const char *target, struct chassis_client 
     }
     if (i == c->n_shared) {
         struct chassis_client *client = NULL;
-        rc = strcmp(target, "blueprint") == 0
-                 ? blueprint_client(c, &client, err)
-                 : chassis_runtime_client(c, target, NULL, &client, err);
+        rc = strcmp(target, "blueprint") == 0 ? blueprint_client(c, &client, err)
+                                              : authors_client(c, target, &client, err);
         if (rc == 0) {
             c->shared[c->n_shared++] =
                 (struct runtime_shared_client){chassis_base_strdup(target), client};

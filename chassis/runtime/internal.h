@@ -78,6 +78,7 @@ struct runtime_stage {
     void (*stop)(struct chassis *c); /* NULL = nothing to close */
 };
 
+struct chassis_fetch_request;
 struct runtime_cluster; /* cluster.c: the consensus node with its threads and transport */
 
 struct chassis {
@@ -184,6 +185,14 @@ struct chassis {
     unsigned polls_missed; /* looks of the main thread since the loop's last poll */
     struct chassis_client *clients[RUNTIME_CLIENTS_MAX];
     unsigned n_clients, n_clients_opening;
+
+    struct chassis_buf client_interceptors; /* struct chassis_client_interceptor */
+    /* Set by the first chassis_fetch, so that other services do not link it. Under `shared_mutex`. */
+    struct runtime_fetch *fetch;
+    void (*free_fetch)(struct runtime_fetch *fetch);
+    /* In tests: makes each attempt in place of libcurl. */
+    void (*fetch_instead)(struct chassis_fetch_request *request, void *data);
+    void *fetch_instead_data;
 
     pthread_mutex_t shared_mutex; /* guards the clients of chassis_client */
     struct runtime_shared_client shared[RUNTIME_CLIENTS_MAX];

@@ -173,6 +173,10 @@ void runtime_free(struct chassis *c)
     }
     free(c->metadata);
     free(c->extensions);
+    chassis_buf_fini(&c->client_interceptors);
+    if (c->fetch != NULL) {
+        c->free_fetch(c->fetch);
+    }
     free(c->record_watches);
     free(c->group);
     free(c->files);

@@ -36,6 +36,10 @@ enum settings_store {
     KEY(workers, INT, "service.workers", "2", "Threads that run handlers which may block, at least.", .min = 1, .max = 256) \
     KEY(workers_max, INT, "service.workers_max", "64", "Most such threads: they are added while calls wait and processors are idle.", .min = 1, .max = 1024) \
     \
+    KEY(client_attempts, INT, "service.clients.attempts", "3", "Most attempts of a call of another service, or of an HTTP request.", .min = 1, .max = 100) \
+    KEY(client_retries, INT, "service.clients.retries", "10", "Retries that a client may make, in percent of its calls, beyond 10 a second; 0 = none.", .min = 0, .max = 1000) \
+    KEY(client_hedges, INT, "service.clients.hedges", "5", "Second attempts of slow calls without side effects, in percent of a client's calls; 0 = none.", .min = 0, .max = 100) \
+    \
     KEY(log_level, ENUM, "service.logging.level", "info", "Records below this level are not written.", .choices = CONFIG_CHOICES("trace", "debug", "info", "warn", "error", "fatal", "off")) /* enum chassis_log_level */ \
     KEY(log_format, ENUM, "service.logging.format", "auto", "How records are written; auto: console on a terminal, else json.", .choices = CONFIG_CHOICES("auto", "console", "json")) /* enum settings_log_format */ \
     KEY(log_modules, LIST, "service.logging.modules", NULL, "Levels of single modules, as module=level.") \

@@ -1,8 +1,11 @@
 /* Calling other services.
  *
  * A client addresses one service, by fixed addresses ("127.0.0.1:2221,127.0.0.1:2222") or by a
- * registered name ("draft:///echo"). It balances round-robin over the healthy endpoints and retries
- * within a budget. Every unary call has a deadline, never later than that of the parent call.
+ * registered name ("draft:///echo"). It prefers the endpoints that answer quickly, leaves out those
+ * that fail, and retries within a budget: docs/guide/calling.md. Every unary call has a deadline.
+ *
+ * A blocking call inherits deadline, cancellation, priority and trace from chassis_current(). A call
+ * with a callback and a stream inherit the trace only, unless they name a `parent`.
  *
  * Invariants: `done` runs exactly once per call; a method that is not idempotent is retried only if
  * it was never sent or carries a request id.
@@ -33,6 +36,27 @@ struct chassis_tls_files {
 
 struct chassis_resolver; /* rpc/client/resolver.h; the registry module implements it */
 
+/* Code of your own around every call and stream that a client makes. Interceptors begin in their
+ * order and end in the reverse order. Neither function may block. Each may be NULL. */
+struct chassis_outgoing; /* the call; valid inside the two functions */
+struct chassis_client_interceptor {
+    const char *name;
+    /* On the caller's thread, once for all attempts. Non-zero fails the call with `err`. */
+    int (*begin)(struct chassis_outgoing *call, void *data, struct chassis_error *err);
+    /* Once for each call that this interceptor began, before the caller learns of its end. */
+    void (*end)(struct chassis_outgoing *call, int code, uint64_t duration_ns, void *data);
+    void *data;
+};
+const char *chassis_outgoing_path(const struct chassis_outgoing *call);
+const char *chassis_outgoing_target(const struct chassis_outgoing *call);
+/* Only in `begin`. Both are copied. */
+void chassis_outgoing_add_metadata(struct chassis_outgoing *call, const char *key,
+                                   struct chassis_view value);
+struct chassis;
+/* For the clients of chassis_client(), except "blueprint". Copied; the name is borrowed. */
+void chassis_with_client_interceptor(struct chassis *c,
+                                     const struct chassis_client_interceptor *interceptor);
+
 struct chassis_client_options {
     const char *target;
     const struct chassis_tls_files *tls; /* NULL = plaintext, except for https:// */
@@ -54,6 +78,10 @@ struct chassis_client_options {
     /* Without `tls`: PEM file of the authorities for https:// endpoints; NULL = the system's. */
     const char *ca;
     const char *target_key; /* the setting that `target` comes from, for errors; may be NULL */
+    /* Further attempts, in percent of the calls. 0 = 10 and 5; negative = none. */
+    int retries_percent, hedges_percent;
+    const struct chassis_client_interceptor *interceptors; /* copied */
+    size_t n_interceptors;
 };
 enum { CHASSIS_KEEPALIVE_MS = 30000 }; /* for servers made with the chassis */
 int chassis_client_new(const struct chassis_client_options *options,
@@ -66,7 +94,7 @@ struct chassis_metadata {
 };
 struct chassis_call_options {
     uint64_t timeout_ms; /* 0 = the client's */
-    /* Deadline and trace context are taken from it; may be NULL. */
+    /* Deadline, cancellation, priority and trace are taken from it; may be NULL. */
     const struct chassis_call *parent;
     bool idempotent; /* may be retried after it was sent */
     const struct chassis_metadata *metadata;
@@ -84,6 +112,7 @@ struct chassis_call_options {
      * runs like the stream's handlers. The headers live as long as the stream. */
     void (*on_headers)(struct chassis_client_stream *stream, const struct chassis_pair *headers,
                        size_t n, void *data);
+    bool detached; /* nothing is taken from chassis_current() */
 };
 
 struct chassis_reply {

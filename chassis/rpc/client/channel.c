@@ -7,9 +7,7 @@
 #include <sys/param.h>
 
 #include "base/assert.h"
-#include "base/prng.h"
 #include "os/os.h"
-#include "rpc/client/seam.h"
 #include "rpc/grpc_env.h"
 
 enum { KEEPALIVE_TIMEOUT_MS = 5000 };
@@ -25,25 +23,12 @@ static struct {
     _Atomic uint64_t next_ns; /* none is due before; UINT64_MAX = there is none */
 } env = {.lock = PTHREAD_MUTEX_INITIALIZER, .ran = PTHREAD_COND_INITIALIZER};
 
-static const struct rpc_client_seam *seam;
-
-void rpc_client_take_over(const struct rpc_client_seam *by)
-{
-    CHASSIS_ASSERT(env.refs == 0 && env.channels == NULL);
-    seam = by;
-}
-
 /* ---- timers ---- */
 
 /* Under the lock. The queue's thread waits until `next_ns` at most, so an earlier timer must wake
  * it. Stopping a timer leaves `next_ns` unchanged. */
 static void timer_arm(struct chassis_timer *timer, uint64_t due_ns)
 {
-    if (seam != NULL) {
-        uint64_t now_ns = chassis_os_monotonic_ns();
-        chassis_post_after(seam->queue, timer, MIN(due_ns - MIN(due_ns, now_ns), UINT64_MAX / 4));
-        return;
-    }
     chassis_timers_arm(&env.timers, timer, due_ns);
     if (due_ns >= atomic_load(&env.next_ns)) {
         return;
@@ -72,10 +57,6 @@ void rpc_timer_expire(struct chassis_timer *timer)
 
 void rpc_timer_stop(struct chassis_timer *timer)
 {
-    if (seam != NULL) {
-        chassis_cancel(seam->queue, timer);
-        return;
-    }
     pthread_mutex_lock(&env.lock);
     chassis_timers_cancel(&env.timers, timer);
     while (env.running == timer && !rpc_client_on_queue()) {
@@ -142,9 +123,6 @@ static void *env_close(void *queue)
 
 int rpc_client_env_ref(struct chassis_error *err)
 {
-    if (seam != NULL) {
-        return 0;
-    }
     pthread_mutex_lock(&env.lock);
     int rc = env.refs == 0 ? env_open(err) : 0;
     if (rc == 0) {
@@ -162,9 +140,6 @@ int rpc_client_env_ref(struct chassis_error *err)
 /* A thread cannot join itself. If the last unref is in a callback, a detached thread cleans up. */
 void rpc_client_env_unref(void)
 {
-    if (seam != NULL) {
-        return;
-    }
     struct rpc_queue *last = NULL;
     bool own = rpc_client_on_queue();
     pthread_mutex_lock(&env.lock);
@@ -196,9 +171,6 @@ struct rpc_queue *rpc_client_env_queue(void)
 
 bool rpc_client_on_queue(void)
 {
-    if (seam != NULL) {
-        return chassis_is_current(seam->queue);
-    }
     return env.queue != NULL && rpc_queue_current() == env.queue;
 }
 
@@ -270,8 +242,7 @@ struct rpc_channel *rpc_channel_acquire(const struct rpc_channel_options *o)
     if (c == NULL) {
         c = chassis_base_zalloc(sizeof *c);
         c->key = chassis_base_strdup((const char *)key.data);
-        c->address = chassis_base_strdup(o->address);
-        c->channel = seam == NULL ? channel_create(o) : NULL;
+        c->channel = channel_create(o);
         c->next = env.channels;
         env.channels = c;
     }
@@ -294,76 +265,8 @@ void rpc_channel_release(struct rpc_channel *channel)
     }
     pthread_mutex_unlock(&env.lock);
     if (last) {
-        if (channel->channel != NULL) {
-            grpc_channel_destroy(channel->channel);
-        }
-        free(channel->address);
+        grpc_channel_destroy(channel->channel);
         free(channel->key);
         free(channel);
     }
-}
-
-/* ---- calls ---- */
-
-grpc_call *rpc_channel_call(struct rpc_channel *channel, const char *target, const char *path)
-{
-    if (seam != NULL) {
-        return seam->call_new(target, channel->address, path);
-    }
-    grpc_slice method = grpc_slice_from_copied_string(path);
-    grpc_call *call =
-        grpc_channel_create_call(channel->channel, NULL, GRPC_PROPAGATE_DEFAULTS, env.queue->cq,
-                                 method, NULL, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
-    grpc_slice_unref(method);
-    return call;
-}
-
-bool rpc_channel_is_connected(struct rpc_channel *channel)
-{
-    return seam != NULL ||
-           grpc_channel_check_connectivity_state(channel->channel, 0) == GRPC_CHANNEL_READY;
-}
-
-void rpc_channel_batch(grpc_call *call, const grpc_op *ops, size_t n, struct rpc_tag *tag)
-{
-    if (seam != NULL) {
-        seam->start_batch(call, ops, n, tag);
-    } else {
-        rpc_start_batch(call, ops, n, tag);
-    }
-}
-
-bool rpc_channel_batch_now(grpc_call *call, const grpc_op *ops, size_t n, struct rpc_tag *tag,
-                           bool *ret_ok)
-{
-    if (seam != NULL) {
-        seam->start_batch(call, ops, n, tag);
-        return false;
-    }
-    return rpc_queue_start_batch(env.queue, call, ops, n, tag, ret_ok);
-}
-
-void rpc_channel_cancel(grpc_call *call, grpc_status_code status, const char *text)
-{
-    if (seam != NULL) {
-        seam->cancel(call, status, text);
-    } else {
-        grpc_call_cancel_with_status(call, status, text, NULL);
-    }
-}
-
-void rpc_channel_call_free(grpc_call *call)
-{
-    if (call != NULL) {
-        (seam != NULL ? seam->call_free : grpc_call_unref)(call);
-    }
-}
-
-uint64_t rpc_channel_seed(void)
-{
-    uint64_t seed = seam != NULL ? seam->seed : 0;
-    if (seam == NULL) {
-        chassis_base_random_bytes(&seed, sizeof seed);
-    }
-    return seed;
 }

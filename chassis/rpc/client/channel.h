@@ -14,8 +14,8 @@
 
 struct rpc_channel {
     struct rpc_channel *next;
-    grpc_channel *channel; /* NULL under a seam */
-    char *address, *key;
+    grpc_channel *channel;
+    char *key;
     unsigned refs;
 };
 
@@ -43,16 +43,5 @@ void rpc_timer_stop(struct chassis_timer *timer);
 
 struct rpc_channel *rpc_channel_acquire(const struct rpc_channel_options *options);
 void rpc_channel_release(struct rpc_channel *channel);
-
-/* All that clients ask of gRPC, or of the seam that stands for it (seam.h). */
-grpc_call *rpc_channel_call(struct rpc_channel *channel, const char *target, const char *path);
-bool rpc_channel_is_connected(struct rpc_channel *channel);
-void rpc_channel_batch(grpc_call *call, const grpc_op *ops, size_t n, struct rpc_tag *tag);
-/* True: the batch is complete already, and its tag will not run. */
-bool rpc_channel_batch_now(grpc_call *call, const grpc_op *ops, size_t n, struct rpc_tag *tag,
-                           bool *ret_ok);
-void rpc_channel_cancel(grpc_call *call, grpc_status_code status, const char *text);
-void rpc_channel_call_free(grpc_call *call); /* NULL is fine */
-uint64_t rpc_channel_seed(void);             /* for a client's random numbers */
 
 #endif

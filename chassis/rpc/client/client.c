@@ -9,18 +9,16 @@
 #include <chassis/plugin/secret_store.h>
 
 #include "base/assert.h"
-#include "base/backoff.h"
 #include "base/fault.h"
 #include "base/host_port.h"
 #include "os/os.h"
 #include "rpc/access.h"
+#include "rpc/client/policies.h"
 #include "rpc/transport.h"
 
 enum {
     ENDPOINTS_MAX = 256,
-    EJECT_AFTER = 3,
-    SILENT_MS = 10000,
-    LEAVING_MS = 5000,             /* how long to avoid a draining server */
+    METHODS_MAX = 64,
     FOREIGN_KEEPALIVE_MS = 330000, /* gRPC servers take a ping every five minutes by default */
 };
 
@@ -84,7 +82,8 @@ const char *rpc_client_advice(const struct chassis_client *client,
                               const struct rpc_endpoint *endpoint, const struct rpc_result *result,
                               struct chassis_arena *arena)
 {
-    if (!result->never_run || result->leaving || !endpoint->https || client->always_tls) {
+    if (!result->never_run || result->verdict != RPC_UNREACHABLE || !endpoint->https ||
+        client->always_tls) {
         return NULL;
     }
     return chassis_arena_printf(
@@ -103,7 +102,7 @@ static void endpoints_set(struct chassis_client *client, const struct chassis_en
         const char *address = without_scheme(endpoints[i].address);
         bool https = host_port_scheme(chassis_view_str(endpoints[i].address)) == URL_TLS;
         struct rpc_endpoint *old =
-            endpoint_find(client->endpoints, client->n_endpoints, address, https);
+            endpoint_find(client->balancer.endpoints, client->balancer.n, address, https);
         if (endpoint_find(list, kept, address, https) != NULL) {
             continue;
         }
@@ -112,12 +111,12 @@ static void endpoints_set(struct chassis_client *client, const struct chassis_en
         }
         list[kept++] = old != NULL ? old : endpoint_new(client, address, https);
     }
-    for (size_t i = 0; i < client->n_endpoints; i++) {
-        endpoint_unref(client->endpoints[i]);
+    for (size_t i = 0; i < client->balancer.n; i++) {
+        endpoint_unref(client->balancer.endpoints[i]);
     }
-    free(client->endpoints);
-    client->endpoints = list;
-    client->n_endpoints = kept;
+    free(client->balancer.endpoints);
+    client->balancer.endpoints = list;
+    client->balancer.n = kept;
 }
 
 static void on_endpoints(const struct chassis_endpoint *endpoints, size_t n, const char *why,
@@ -140,74 +139,72 @@ static void on_endpoints(const struct chassis_endpoint *endpoints, size_t n, con
     pthread_mutex_unlock(&client->lock);
 }
 
-static uint64_t out_until_ns(const struct rpc_endpoint *e)
-{
-    return MAX(MAX(e->ejected_until_ns, e->leaving_until_ns), e->silent_until_ns);
-}
-
-void rpc_endpoint_silent(struct rpc_endpoint *endpoint)
-{
-    endpoint->silent_until_ns = chassis_os_monotonic_ns() + SILENT_MS * CHASSIS_NS_PER_MS;
-}
-
 void rpc_client_set_attempt_timeout(struct chassis_client *client, uint32_t ms)
 {
+    client->of_nodes = true;
     client->attempt_ms = ms;
 }
 
-int rpc_client_pick(struct chassis_client *client, const struct rpc_endpoint *avoid,
-                    struct rpc_endpoint **ret_endpoint, struct chassis_error *err)
+int rpc_client_pick(struct chassis_client *client, enum rpc_way way,
+                    const struct rpc_endpoint *avoid, uint64_t now_ns,
+                    struct rpc_choice *ret_choice, struct chassis_error *err)
 {
     if (!client->resolved) {
         return chassis_error_set(err, CHASSIS_BUSY, "'%s' is not resolved yet", client->target);
     }
-    if (client->n_endpoints == 0) {
+    if (client->balancer.n == 0) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE, "nothing is known to serve '%s'%s%s",
                                  client->target, client->why[0] != '\0' ? ": " : "", client->why);
     }
-    uint64_t now_ns = chassis_os_monotonic_ns();
-    struct rpc_endpoint *best = client->endpoints[client->next_endpoint % client->n_endpoints];
-    for (size_t i = 0; i < client->n_endpoints; i++) {
-        struct rpc_endpoint *e =
-            client->endpoints[(client->next_endpoint + i) % client->n_endpoints];
-        bool healthy = out_until_ns(e) <= now_ns;
-        if (healthy && e != avoid) {
-            best = e;
-            client->next_endpoint = (client->next_endpoint + i + 1) % client->n_endpoints;
-            break;
-        }
-        /* If all are ejected, take the one whose ejection ends first. */
-        if (best == avoid || (e != avoid && out_until_ns(e) < out_until_ns(best))) {
-            best = e;
-        }
-    }
-    best->refs++;
-    *ret_endpoint = best;
+    *ret_choice = rpc_balancer_choose(&client->balancer, way, avoid, now_ns);
+    ret_choice->endpoint->refs++;
     return 0;
 }
 
-void rpc_client_report(struct chassis_client *client, struct rpc_endpoint *endpoint,
+static void log_breaker(const struct chassis_client *client, const char *address, bool open,
+                        int code)
+{
+    if (open) {
+        chassis_log_warn(client->log, "an instance fails most calls: it is left out",
+                         chassis_f_str("target", client->name), chassis_f_str("instance", address),
+                         chassis_f_code(code));
+    } else {
+        chassis_log_info(client->log, "an instance is used again",
+                         chassis_f_str("target", client->name), chassis_f_str("instance", address));
+    }
+}
+
+void rpc_client_report(struct chassis_client *client, struct rpc_choice *choice,
                        const struct rpc_result *result)
 {
-    int code = result->code;
+    struct rpc_endpoint *endpoint = choice->endpoint;
+    uint64_t now_ns = chassis_os_monotonic_ns();
     pthread_mutex_lock(&client->lock);
-    if (result->leaving) {
-        endpoint->leaving_until_ns = chassis_os_monotonic_ns() + LEAVING_MS * CHASSIS_NS_PER_MS;
-    } else if (code == CHASSIS_UNAVAILABLE) {
-        endpoint->failures++;
-        bool alone = client->n_endpoints <= 1;
-        if (!alone && (endpoint->failures >= EJECT_AFTER || endpoint->failures == 1)) {
-            uint64_t ns = backoff_ceiling(50, 6400, endpoint->failures - 1) * CHASSIS_NS_PER_MS;
-            double jitter = 0.75 + 0.5 * chassis_prng_unit(&client->prng);
-            endpoint->ejected_until_ns =
-                chassis_os_monotonic_ns() + (uint64_t)((double)ns * jitter);
-        }
-    } else if (code != CHASSIS_CANCELLED && code != CHASSIS_DEADLINE_EXCEEDED) {
-        endpoint->failures = 0;
-        endpoint->ejected_until_ns = endpoint->silent_until_ns = 0;
+    bool was_open = endpoint->ejection.breaker != RPC_BREAKER_CLOSED;
+    rpc_balancer_learn(&client->balancer, choice, result->verdict, now_ns);
+    if (was_open != (endpoint->ejection.breaker != RPC_BREAKER_CLOSED)) {
+        pthread_mutex_unlock(&client->lock); /* a log sink may make calls */
+        log_breaker(client, endpoint->address, !was_open, result->code);
+        pthread_mutex_lock(&client->lock);
     }
+    choice->endpoint = NULL;
     endpoint_unref(endpoint);
     pthread_mutex_unlock(&client->lock);
+}
+
+struct rpc_method *rpc_client_method(struct chassis_client *client, const char *path)
+{
+    struct rpc_method **at = &client->methods;
+    unsigned i = 0;
+    for (; *at != NULL && i < METHODS_MAX && strcmp((*at)->path, path) != 0; i++) {
+        at = &(*at)->next;
+    }
+    if (*at == NULL) {
+        path = i < METHODS_MAX ? path : "other";
+        *at = chassis_base_zalloc(sizeof **at + strlen(path) + 1);
+        memcpy((*at)->path, path, strlen(path) + 1);
+    }
+    return *at;
 }
 
 /* ---- lifecycle ---- */
@@ -222,9 +219,9 @@ static void on_identity(void *data)
     if (!client->closed && client->tls != tls) {
         old = client->tls;
         client->tls = tls;
-        for (size_t i = 0; i < client->n_endpoints; i++) {
-            struct rpc_endpoint *former = client->endpoints[i];
-            client->endpoints[i] = endpoint_new(client, former->address, former->https);
+        for (size_t i = 0; i < client->balancer.n; i++) {
+            struct rpc_endpoint *former = client->balancer.endpoints[i];
+            client->balancer.endpoints[i] = endpoint_new(client, former->address, former->https);
             endpoint_unref(former);
         }
     }
@@ -312,15 +309,22 @@ static int open_target(struct chassis_client *client, struct chassis_error *err)
 
 static void client_destroy(struct chassis_client *client)
 {
+    rpc_target_remove_client(client);
+    for (struct rpc_method *m = client->methods, *next; m != NULL; m = next) {
+        next = m->next;
+        free(m->hedge);
+        free(m);
+    }
+    free(client->interceptors);
     if (client->identity != NULL) {
         chassis_auth_watch_stop(&client->watch);
         chassis_auth_identity_unref(client->tls);
         chassis_auth_identity_close(client->identity);
     }
-    for (size_t i = 0; i < client->n_endpoints; i++) {
-        endpoint_unref(client->endpoints[i]);
+    for (size_t i = 0; i < client->balancer.n; i++) {
+        endpoint_unref(client->balancer.endpoints[i]);
     }
-    free(client->endpoints);
+    free(client->balancer.endpoints);
     free(client->target);
     free(client->target_key);
     free(client->authorization);
@@ -343,6 +347,26 @@ void rpc_client_unref(struct chassis_client *client)
     }
 }
 
+static unsigned percent_of(int option, unsigned standard)
+{
+    return option == 0 ? standard : option < 0 ? 0 : (unsigned)MIN(option, 100000);
+}
+
+void rpc_client_set_policies(struct chassis_client *client, const struct chassis_client_options *o)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    client->attempts_max = o->attempts_max != 0 ? o->attempts_max : 3;
+    rpc_budget_init(&client->retries, percent_of(o->retries_percent, 10), RPC_RETRIES_PER_S,
+                    now_ns);
+    rpc_budget_init(&client->hedges, percent_of(o->hedges_percent, 5), 0, now_ns);
+    if (o->n_interceptors != 0) {
+        free(client->interceptors);
+        size_t bytes = o->n_interceptors * sizeof *o->interceptors;
+        client->interceptors = memcpy(chassis_base_alloc(bytes), o->interceptors, bytes);
+        client->n_interceptors = o->n_interceptors;
+    }
+}
+
 int chassis_client_new(const struct chassis_client_options *o, struct chassis_client **ret_client,
                        struct chassis_error *err)
 {
@@ -355,7 +379,6 @@ int chassis_client_new(const struct chassis_client_options *o, struct chassis_cl
     client->target = chassis_base_strdup(o->target != NULL ? o->target : "");
     client->executor = o->executor;
     client->timeout_ms = o->timeout_ms != 0 ? o->timeout_ms : 10000;
-    client->attempts_max = o->attempts_max != 0 ? o->attempts_max : 3;
     client->response_bytes_max = o->response_bytes_max != 0 ? o->response_bytes_max : 4UL << 20;
     client->keepalive_ms = o->keepalive_ms != 0            ? o->keepalive_ms
                            : is_registered(client->target) ? CHASSIS_KEEPALIVE_MS
@@ -367,8 +390,12 @@ int chassis_client_new(const struct chassis_client_options *o, struct chassis_cl
     pthread_mutex_init(&client->lock, NULL);
     pthread_cond_init(&client->changed, NULL);
     chassis_list_init(&client->active);
-    rpc_budget_init(&client->budget, chassis_os_monotonic_ns());
-    chassis_prng_init(&client->prng, rpc_channel_seed());
+    chassis_list_init(&client->of_target);
+    client->name = client->target + (is_registered(client->target) ? sizeof scheme - 1 : 0);
+    uint64_t seed;
+    chassis_base_random_bytes(&seed, sizeof seed);
+    chassis_prng_init(&client->balancer.prng, seed);
+    rpc_client_set_policies(client, o);
     if (o->token != NULL) {
         struct chassis_buf text = {0};
         chassis_buf_printf(&text, "Bearer %s", o->token);
@@ -389,6 +416,8 @@ int chassis_client_new(const struct chassis_client_options *o, struct chassis_cl
         client_destroy(client);
         return rc;
     }
+    client->metrics = rpc_target(client->name);
+    rpc_target_add_client(client->metrics, client);
     *ret_client = client;
     return 0;
 }

@@ -1,383 +1,445 @@
-/* Unary calls: attempts, retries, the answer. */
+/* The course of a unary call: throttling, attempts, retries, the hedge, the answer. */
+#include "rpc/client/client_call.h"
+
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "base/fault.h"
-#include "os/future.h"
 #include "os/os.h"
 #include "proto/check.h"
 #include "proto/message.h"
-#include "rpc/blocking.h"
-#include "rpc/child.h"
-#include "rpc/client/client_impl.h"
-#include "rpc/transport.h"
 
-struct unary {
-    struct rpc_client_op op;
-    struct rpc_tag send_tag, tag; /* the attempt's two batches */
-    atomic_uint parts;            /* batches under way */
-    grpc_call *call;
-    struct chassis_task task;            /* the callback, on the caller's executor */
-    const struct chassis_method *method; /* NULL: raw bytes */
-    char *path;
-    grpc_slice request;
-    struct rpc_headers headers;
-    uint64_t deadline_ns;
-    unsigned attempts;
-    bool idempotent, failed; /* failed: with `error`, before anything could be started */
-    bool direct;             /* direct: the callback runs on the queue whatever the executor */
-    bool timed, given_up;    /* the attempt has its own timeout; it expired */
-    chassis_reply_cb done;
-    void *data;
-    struct chassis_arena arena;
+static void attempt(struct rpc_unary *u);
 
-    struct rpc_endpoint *endpoint, *avoid; /* avoid: only compared */
-    struct rpc_received received;
-    grpc_byte_buffer *response;
-    struct rpc_bytes bytes;
-    struct chassis_error error;
-};
+static struct chassis_client *client_of(const struct rpc_unary *u)
+{
+    return u->main.op.client;
+}
 
-static void attempt(struct unary *u);
+static bool is_running(const struct rpc_lane *lane)
+{
+    return lane != NULL && lane->attempt.choice.endpoint != NULL;
+}
 
 /* ---- the end ---- */
 
-static void attempt_fini(struct unary *u)
+static void unary_unref(struct rpc_unary *u)
 {
-    rpc_received_clear(&u->received);
-    grpc_byte_buffer_destroy(u->response);
-    u->response = NULL;
-    rpc_channel_call_free(u->call);
-    u->call = NULL;
-}
-
-static void unary_free(struct unary *u)
-{
-    struct chassis_client *client = u->op.client;
+    if (atomic_fetch_sub(&u->refs, 1) != 1) {
+        return;
+    }
+    struct chassis_client *client = client_of(u);
+    rpc_client_leave(&u->main.op);
     rpc_bytes_fini(&u->bytes);
-    attempt_fini(u);
-    rpc_metadata_fini(u->headers.items, u->headers.n);
+    rpc_lane_clear(&u->main);
+    if (u->hedge != NULL) {
+        rpc_lane_clear(u->hedge);
+        rpc_metadata_fini(u->hedge_headers.items, u->hedge_headers.n);
+    }
+    rpc_outgoing_fini(&u->out);
     grpc_slice_unref(u->request);
     chassis_arena_fini(&u->arena);
-    free(u->path);
-    rpc_client_leave(&u->op);
     free(u);
     rpc_client_unref(client);
 }
 
-static void call_back(struct unary *u)
+static void call_back(struct chassis_task *task)
 {
-    u->done(&u->received.reply, u->data);
-    unary_free(u);
+    struct rpc_unary *u = chassis_container_of(task, struct rpc_unary, task);
+    u->done(&u->decided->received.reply, u->data);
+    unary_unref(u);
 }
 
-static void task_run(struct chassis_task *task)
+static void finish(struct rpc_lane *lane, int code, const char *text)
 {
-    call_back(chassis_container_of(task, struct unary, task));
-}
-
-/* On the queue's thread. */
-static void finish(struct unary *u, int code, const char *text)
-{
-    u->received.reply.code = code;
-    u->received.reply.text = text;
-    if (u->op.client->executor != NULL && !u->direct) {
-        u->task.run = task_run;
-        chassis_post(u->op.client->executor, &u->task);
+    struct rpc_unary *u = lane->u;
+    struct chassis_executor *executor = client_of(u)->executor;
+    u->decided = lane;
+    lane->received.reply.code = code;
+    lane->received.reply.text = text;
+    rpc_outgoing_end(&u->out, code, lane->received.reply.details);
+    if (executor != NULL && u->out.form != RPC_BLOCKING) {
+        u->task.run = call_back;
+        chassis_post(executor, &u->task);
     } else {
-        call_back(u);
+        call_back(&u->task);
     }
+}
+
+static void succeed(struct rpc_lane *lane)
+{
+    struct rpc_unary *u = lane->u;
+    rpc_bytes_init(&u->bytes, lane->response);
+    lane->received.reply.encoded = u->bytes.view;
+    if (lane->response == NULL) { /* the code that gRPC specifies */
+        finish(lane, CHASSIS_UNIMPLEMENTED, "the server sent status OK without a message");
+        return;
+    }
+    if (u->response_type != NULL) {
+        ProtobufCMessage *message;
+        int rc = chassis_message_decode(chassis_message_descriptor(u->response_type), u->bytes.view,
+                                        rpc_client_decode_limits(client_of(u)), &u->arena, &message,
+                                        &u->error);
+        if (rc != 0) {
+            chassis_error_wrap(&u->error, "response of '%s'", u->out.path);
+            finish(lane, CHASSIS_INTERNAL, u->error.text);
+            return;
+        }
+        lane->received.reply.message = message;
+    }
+    finish(lane, 0, "");
 }
 
 /* Defers the failure: the callback must not run inside the function that starts the call. */
-static void fail_later(struct unary *u)
+static void fail_later(struct rpc_unary *u)
 {
     u->failed = true;
-    rpc_timer_start(&u->op.timer, 0);
+    rpc_timer_start(&u->main.op.timer, 0);
 }
 
-/* True if the timer was the attempt's own. Without budget for a retry the attempt goes on. */
-static bool attempt_timed_out(struct unary *u)
-{
-    struct chassis_client *client = u->op.client;
-    pthread_mutex_lock(&client->lock);
-    bool due = u->timed && u->op.call != NULL && u->op.ending == GRPC_STATUS_OK;
-    u->timed = false;
-    if (due) {
-        rpc_endpoint_silent(u->endpoint);
-        rpc_timer_start(&u->op.timer, u->deadline_ns);
-        u->given_up = rpc_client_op_may_reset(&u->op) &&
-                      rpc_budget_take(&client->budget, chassis_os_monotonic_ns());
-        if (u->given_up) {
-            rpc_channel_cancel(u->call, GRPC_STATUS_UNAVAILABLE, "the server does not answer");
-        }
-    }
-    pthread_mutex_unlock(&client->lock);
-    return due;
-}
+/* ---- after an attempt ---- */
 
-/* The attempt timed out, a wait for a retry or the resolver ended, or a failure was deferred. */
-static void on_timer(struct chassis_timer *timer)
+/* Whether another attempt could do better, and is safe. */
+static bool is_worth_a_retry(const struct rpc_unary *u, const struct rpc_result *r, bool other)
 {
-    struct unary *u = chassis_container_of(timer, struct unary, op.timer);
-    if (u->failed) {
-        finish(u, u->error.code, u->error.text);
-    } else if (!attempt_timed_out(u) && !rpc_client_op_due(&u->op)) {
-        rpc_client_headers_renew(u->op.client, u->path, u->deadline_ns, &u->headers);
-        attempt(u);
-    }
-}
-
-/* ---- attempts ---- */
-
-/* Starts the timer under the lock, so that a cancellation can expire it. */
-static void attempt_after(struct unary *u, uint64_t delay_ns)
-{
-    struct chassis_client *client = u->op.client;
-    pthread_mutex_lock(&client->lock);
-    bool ending = u->op.ending != GRPC_STATUS_OK;
-    rpc_timer_start(&u->op.timer, ending ? 0 : chassis_os_monotonic_ns() + delay_ns);
-    pthread_mutex_unlock(&client->lock);
-}
-
-static void succeed(struct unary *u)
-{
-    rpc_bytes_init(&u->bytes, u->response);
-    u->received.reply.encoded = u->bytes.view;
-    if (u->response == NULL) { /* the code that gRPC specifies */
-        finish(u, CHASSIS_UNIMPLEMENTED, "the server sent status OK without a message");
-        return;
-    }
-    if (u->method != NULL && u->method->response != NULL) {
-        ProtobufCMessage *message;
-        int rc = chassis_message_decode(chassis_message_descriptor(u->method->response),
-                                        u->bytes.view, rpc_client_decode_limits(u->op.client),
-                                        &u->arena, &message, &u->error);
-        if (rc != 0) {
-            chassis_error_wrap(&u->error, "response of '%s'", u->path);
-            finish(u, CHASSIS_INTERNAL, u->error.text);
-            return;
-        }
-        u->received.reply.message = message;
-    }
-    finish(u, 0, "");
-}
-
-/* Whether, and after how long, to try again. */
-static bool retry(struct unary *u, int code, bool never_run, uint64_t *ret_delay_ns)
-{
-    struct chassis_client *client = u->op.client;
-    if (code != CHASSIS_UNAVAILABLE || (!never_run && !u->idempotent) ||
-        u->attempts >= client->attempts_max) {
+    if (r->pushback == RPC_PUSHBACK_NEVER || u->attempts >= client_of(u)->attempts_max) {
         return false;
     }
-    uint64_t now_ns = chassis_os_monotonic_ns();
-    pthread_mutex_lock(&client->lock);
-    bool go =
-        u->op.ending == GRPC_STATUS_OK && (u->given_up || rpc_budget_take(&client->budget, now_ns));
-    uint64_t delay_ns = rpc_retry_delay_ns(u->attempts + 1, chassis_prng_unit(&client->prng));
-    if (CHASSIS_FAULT("rpc.client.retry.late")) {
-        delay_ns = 3600 * CHASSIS_NS_PER_S;
+    if (r->verdict == RPC_EXCUSED) { /* overload: one other instance, or when it says */
+        return r->never_run && (r->pushback == RPC_PUSHBACK_WAIT || (other && u->refusals == 1));
     }
-    bool other = client->n_endpoints > 1;
-    pthread_mutex_unlock(&client->lock);
-    if (other && u->attempts == 1) {
-        delay_ns = 0; /* the first retry goes to another endpoint: nothing to wait for */
-    }
-    *ret_delay_ns = delay_ns;
-    return go && (u->deadline_ns == UINT64_MAX || now_ns + delay_ns < u->deadline_ns);
+    return r->code == CHASSIS_UNAVAILABLE && (r->never_run || u->repeatable != RPC_ONLY_UNSENT);
 }
 
-/* GRPC_STATUS_OK unless it was cancelled here or its deadline has passed. */
-static grpc_status_code ended_here(struct unary *u)
+/* Starts the timer of the next attempt, if there is to be one. That is under the lock, so that a
+ * cancellation can expire it. */
+static bool retry(struct rpc_lane *lane, const struct rpc_result *result)
 {
-    pthread_mutex_lock(&u->op.client->lock);
-    grpc_status_code ending = u->op.ending;
-    pthread_mutex_unlock(&u->op.client->lock);
+    struct rpc_unary *u = lane->u;
+    struct chassis_client *client = client_of(u);
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    pthread_mutex_lock(&client->lock);
+    bool other = client->balancer.n > 1;
+    uint64_t delay_ns =
+        rpc_retry_delay_ns(u->attempts + 1, chassis_prng_unit(&client->balancer.prng));
+    if (result->pushback == RPC_PUSHBACK_WAIT) {
+        delay_ns = result->pushback_ms * CHASSIS_NS_PER_MS;
+    } else if (other && u->attempts == 1) {
+        delay_ns = 0; /* the first retry goes to another endpoint: nothing to wait for */
+    } else if (result->code == CHASSIS_UNAVAILABLE && CHASSIS_FAULT("rpc.client.retry.late")) {
+        delay_ns = 3600 * CHASSIS_NS_PER_S;
+    }
+    bool wanted = is_worth_a_retry(u, result, other) && u->main.op.ending == GRPC_STATUS_OK &&
+                  now_ns + delay_ns < u->out.deadline_ns;
+    bool paid = wanted && (lane->given_up || rpc_budget_take(&client->retries, now_ns));
+    if (paid) {
+        rpc_timer_start(&u->main.op.timer, now_ns + delay_ns);
+    }
+    pthread_mutex_unlock(&client->lock);
+    if (wanted && !paid) {
+        rpc_target_count_failed_fast(client->metrics, RPC_NO_BUDGET);
+    }
+    return paid;
+}
+
+/* The lane decides the call. Returns why that was ended here, if it was. */
+static grpc_status_code decide(struct rpc_lane *lane, struct rpc_lane *other,
+                               const struct rpc_result *result)
+{
+    struct rpc_unary *u = lane->u;
+    struct chassis_client *client = client_of(u);
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    pthread_mutex_lock(&client->lock);
+    grpc_status_code ending = lane->op.ending;
+    if (is_running(other)) {
+        atomic_fetch_add(&u->refs, 1);
+        rpc_client_op_end(&other->op, GRPC_STATUS_CANCELLED);
+    }
+    if (result->verdict != RPC_CANCELLED) {
+        bool refused = result->verdict == RPC_EXCUSED && result->never_run;
+        rpc_throttle_count(&client->throttles[u->out.priority], refused, now_ns);
+    }
+    if (u->out.method->hedge != NULL && result->verdict == RPC_SERVED) {
+        rpc_hedge_count(u->out.method->hedge, now_ns - u->out.started_ns);
+    }
+    pthread_mutex_unlock(&client->lock);
     return ending;
 }
 
-/* Both parts are complete. */
-static void attempt_over(struct unary *u)
+void rpc_unary_attempt_over(struct rpc_lane *lane)
 {
-    grpc_status_code here = ended_here(u);
-    rpc_client_op_over(&u->op, false);
-    struct rpc_result result = rpc_received_result(&u->received, here != GRPC_STATUS_OK);
-    int code = result.code;
-    uint64_t delay_ns;
-    u->avoid = u->endpoint;
-    const char *address = chassis_arena_strdup(&u->arena, u->endpoint->address);
-    u->received.reply.endpoint = address != NULL ? address : "";
-    u->received.reply.not_run = result.never_run && !u->given_up;
-    const char *advice = rpc_client_advice(u->op.client, u->endpoint, &result, &u->arena);
-    rpc_client_report(u->op.client, u->endpoint, &result);
-    u->endpoint = NULL;
-    if (code == 0) {
-        succeed(u);
+    struct rpc_unary *u = lane->u;
+    struct rpc_lane *other = lane == &u->main ? u->hedge : &u->main;
+    struct chassis_reply *reply = &lane->received.reply;
+    const struct rpc_endpoint *endpoint = lane->attempt.choice.endpoint;
+    bool ended_here = rpc_client_op_over(&lane->op, false) != GRPC_STATUS_OK;
+    struct rpc_result result = rpc_received_result(&lane->received, ended_here);
+    if (u->decided != NULL) {
+        rpc_attempt_end(&u->out, &lane->attempt, &result);
+        unary_unref(u);
         return;
     }
-    if (retry(u, code, result.never_run, &delay_ns)) {
-        attempt_fini(u);
-        attempt_after(u, delay_ns);
-        return;
+    const char *address = chassis_arena_strdup(&u->arena, endpoint->address);
+    const char *advice = rpc_client_advice(client_of(u), endpoint, &result, &u->arena);
+    reply->endpoint = address != NULL ? address : "";
+    reply->not_run = result.never_run && !lane->given_up && u->hedge == NULL;
+    u->avoid = endpoint;
+    u->refusals += result.verdict == RPC_EXCUSED && result.never_run;
+    rpc_attempt_end(&u->out, &lane->attempt, &result);
+    if (result.verdict != RPC_SERVED && !ended_here) {
+        if (is_running(other)) {
+            return; /* that one may do better */
+        }
+        if (retry(lane, &result)) {
+            rpc_lane_clear(&u->main);
+            return;
+        }
     }
-    /* In place of a retry. The cancellation may have come after `here` was read. */
-    if (code == CHASSIS_UNAVAILABLE && ended_here(u) == GRPC_STATUS_CANCELLED) {
-        finish(u, CHASSIS_CANCELLED, "the call was cancelled");
-        return;
-    }
-    rpc_received_keep_status(&u->received);
-    rpc_received_advise(&u->received, advice);
-    finish(u, code,
-           result.broken_off ? "the server broke the call off: it may be shutting down"
-                             : u->received.reply.text);
-}
-
-static void on_sent(struct rpc_tag *tag, bool ok)
-{
-    struct unary *u = chassis_container_of(tag, struct unary, send_tag);
-    u->received.unsent = !ok;
-    rpc_client_op_sent(&u->op);
-    if (atomic_fetch_sub(&u->parts, 1) == 1) {
-        attempt_over(u);
+    grpc_status_code ending = decide(lane, other, &result);
+    if (result.code == 0) {
+        succeed(lane);
+    } else if (result.code == CHASSIS_UNAVAILABLE && ending == GRPC_STATUS_CANCELLED) {
+        finish(lane, CHASSIS_CANCELLED, "the call was cancelled"); /* in place of a retry */
+    } else {
+        rpc_received_keep_status(&lane->received);
+        rpc_received_advise(&lane->received, advice);
+        finish(lane, result.code,
+               result.broken_off ? "the server broke the call off: it may be shutting down"
+                                 : reply->text);
     }
 }
 
-static void on_received(struct rpc_tag *tag, bool ok)
+/* ---- beginning an attempt ---- */
+
+/* The lane has its endpoint. Under the client's lock. */
+static void lane_open(struct rpc_lane *lane, enum rpc_attempt_kind kind, uint64_t due_ns)
 {
-    struct unary *u = chassis_container_of(tag, struct unary, tag);
-    if (atomic_fetch_sub(&u->parts, 1) == 1) {
-        attempt_over(u);
-    }
+    struct rpc_unary *u = lane->u;
+    lane->attempt.kind = kind;
+    lane->attempt.before = u->attempts++;
+    lane->given_up = false;
+    lane->call =
+        rpc_client_op_call(&lane->op, lane->attempt.choice.endpoint->channel, u->out.path, due_ns);
 }
 
-/* Two batches, so that we learn when the headers were sent. That is usually at once. */
-static void attempt_batches(struct unary *u)
+/* When the main lane's timer is due, and why. Under the client's lock. */
+static uint64_t set_alarm(struct rpc_unary *u, uint64_t now_ns)
 {
-    bool ok;
-    grpc_byte_buffer *message = grpc_raw_byte_buffer_create(&u->request, 1);
-    const grpc_op send[] = {
-        {.op = GRPC_OP_SEND_INITIAL_METADATA,
-         .data.send_initial_metadata = {.count = u->headers.n, .metadata = u->headers.items}},
-        {.op = GRPC_OP_SEND_MESSAGE, .data.send_message = {message}},
-        {.op = GRPC_OP_SEND_CLOSE_FROM_CLIENT},
-    };
-    atomic_store(&u->parts, 2);
-    rpc_tag_set(&u->send_tag, on_sent);
-    if (rpc_channel_batch_now(u->call, send, 3, &u->send_tag, &ok)) {
-        u->received.unsent = !ok;
-        rpc_client_op_sent(&u->op);
-        atomic_fetch_sub(&u->parts, 1);
+    const struct chassis_client *c = client_of(u);
+    struct rpc_method *method = u->out.method;
+    uint64_t after_ns = UINT64_MAX;
+    if (c->balancer.n > 1 && u->repeatable != RPC_ONLY_UNSENT &&
+        u->attempts + 1 < c->attempts_max) {
+        if (c->attempt_ms != 0) {
+            after_ns = c->attempt_ms * CHASSIS_NS_PER_MS;
+        } else if (u->repeatable == RPC_NO_SIDE_EFFECTS && u->attempts == 0 &&
+                   rpc_client_way(c) == RPC_BY_COST && c->hedges.call_milli != 0) {
+            method->hedge =
+                method->hedge != NULL ? method->hedge : chassis_base_zalloc(sizeof *method->hedge);
+            after_ns = rpc_hedge_delay_ns(method->hedge);
+        }
     }
-    const grpc_op receive[] = {
-        {.op = GRPC_OP_RECV_INITIAL_METADATA, .data.recv_initial_metadata = {&u->received.initial}},
-        {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message = {&u->response}},
-        rpc_received_status_op(&u->received),
-    };
-    grpc_call *call = u->call;
-    rpc_tag_set(&u->tag, on_received); /* hands `u` over */
-    rpc_channel_batch(call, receive, 3, &u->tag);
-    grpc_byte_buffer_destroy(message);
+    bool early = after_ns < u->out.deadline_ns - now_ns;
+    u->main.alarm = !early ? ALARM_NONE : c->attempt_ms != 0 ? ALARM_SILENT : ALARM_HEDGE;
+    return early ? now_ns + after_ns : u->out.deadline_ns;
 }
 
 /* Under the client's lock. */
-static int attempt_check(struct unary *u)
+static int attempt_check(struct rpc_unary *u, uint64_t now_ns)
 {
-    if (u->op.cancelled) {
+    struct chassis_client *client = client_of(u);
+    struct rpc_throttle *throttle = &client->throttles[u->out.priority];
+    if (client->closed) {
         return chassis_error_set(&u->error, CHASSIS_CANCELLED, "the client was closed");
     }
-    if (u->op.ending != GRPC_STATUS_OK) {
+    if (u->main.op.ending != GRPC_STATUS_OK) {
         return chassis_error_set(&u->error, CHASSIS_CANCELLED, "the call was cancelled");
     }
-    if (u->op.client->resolved && u->deadline_ns <= chassis_os_monotonic_ns()) {
+    if (client->resolved && u->out.deadline_ns <= now_ns) {
         return chassis_error_set(&u->error, CHASSIS_DEADLINE_EXCEEDED, "Deadline Exceeded");
+    }
+    /* By the trace's rank, as servers do, so that the calls of one request share their fate. */
+    u->throttled = u->attempts == 0 && rpc_throttle_sees_overload(throttle, now_ns) &&
+                   rpc_client_way(client) == RPC_BY_COST &&
+                   !rpc_throttle_admits(
+                       throttle, (double)rpc_trace_rank(u->out.trace.trace_id) / RPC_RANKS, now_ns);
+    if (u->throttled) {
+        return chassis_error_set(&u->error, CHASSIS_RESOURCE_EXHAUSTED,
+                                 "'%s' is overloaded: %.0f %% of the calls are not sent now",
+                                 client->name, 100 * rpc_throttle_share(throttle, now_ns));
     }
     return 0;
 }
 
-/* Under the client's lock. */
-static uint64_t attempt_deadline(struct unary *u)
+/* The next attempt of the main lane. A failure to start is reported through the queue. */
+static void attempt(struct rpc_unary *u)
 {
-    const struct chassis_client *c = u->op.client;
-    uint64_t ns = UINT64_MAX;
-    if (c->attempt_ms != 0 && u->idempotent && c->n_endpoints > 1 &&
-        u->attempts < c->attempts_max) {
-        ns = chassis_os_monotonic_ns() + c->attempt_ms * CHASSIS_NS_PER_MS;
-    }
-    u->timed = ns < u->deadline_ns;
-    u->given_up = false;
-    return u->timed ? ns : u->deadline_ns;
-}
-
-/* Picks an endpoint and starts the attempt. A failure to start is reported through the queue. */
-static void attempt(struct unary *u)
-{
-    struct chassis_client *client = u->op.client;
+    struct chassis_client *client = client_of(u);
+    struct rpc_lane *lane = &u->main;
+    uint64_t now_ns = chassis_os_monotonic_ns();
     pthread_mutex_lock(&client->lock);
-    int rc = attempt_check(u);
-    rc = rc != 0 ? rc : rpc_client_pick(client, u->avoid, &u->endpoint, &u->error);
+    if (u->out.method == NULL) {
+        u->out.method = rpc_client_method(client, u->out.path);
+    }
+    int rc = attempt_check(u, now_ns);
     if (rc == 0) {
-        u->attempts++;
-        u->call = rpc_client_op_call(&u->op, u->endpoint->channel, u->path, attempt_deadline(u));
+        rc = rpc_client_pick(client, rpc_client_way(client), u->avoid, now_ns,
+                             &lane->attempt.choice, &u->error);
+    }
+    if (rc == 0) {
+        lane_open(lane, u->attempts == 0 ? RPC_FIRST_ATTEMPT : RPC_RETRY, set_alarm(u, now_ns));
     }
     bool wait = rc == CHASSIS_BUSY;
     if (wait) {
-        rc = rpc_client_wait_resolved(client, &u->op, u->deadline_ns, &u->error);
+        rc = rpc_client_wait_resolved(client, &lane->op, u->out.deadline_ns, &u->error);
     }
     pthread_mutex_unlock(&client->lock);
     if (rc != 0) {
         fail_later(u);
     } else if (!wait) {
-        attempt_batches(u);
+        rpc_attempt_begin(&u->out, &lane->attempt, &u->out.headers);
+        rpc_lane_send(lane, &u->out.headers);
     }
 }
 
-/* The request is `message`, or `encoded` if that is NULL. */
-static void unary_start(struct chassis_client *client, const struct chassis_method *method,
-                        const char *path, const void *message, struct chassis_view encoded,
-                        const struct chassis_call_options *options, bool direct,
-                        chassis_reply_cb done, void *data)
+/* ---- timers ---- */
+
+static void on_hedge_timer(struct chassis_timer *timer)
 {
-    struct unary *u = chassis_base_zalloc(sizeof *u);
-    u->method = method;
-    u->path = chassis_base_strdup(path);
-    u->direct = direct;
+    rpc_client_op_due(chassis_container_of(timer, struct rpc_client_op, timer));
+}
+
+/* False: no hedge is to be sent. Under the client's lock. */
+static bool hedge_open(struct rpc_unary *u, uint64_t now_ns)
+{
+    struct chassis_client *client = client_of(u);
+    const struct rpc_endpoint *slow = u->main.attempt.choice.endpoint;
+    /* An attempt that has not been handed to gRPC is slow because of this process. */
+    if (atomic_load(&u->main.parts) == 0 ||
+        rpc_throttle_sees_overload(&client->throttles[u->out.priority], now_ns) ||
+        !rpc_balancer_has_other(&client->balancer, slow, now_ns) ||
+        !rpc_budget_take(&client->hedges, now_ns)) {
+        return false;
+    }
+    struct rpc_lane *lane = u->hedge = chassis_arena_zalloc(&u->arena, sizeof *lane);
+    rpc_lane_init(lane, u);
+    lane->op.client = client;
+    lane->op.timer.run = on_hedge_timer;
+    u->main.op.beside = &lane->op;
+    rpc_client_pick(client, RPC_BY_COST, slow, now_ns, &lane->attempt.choice, NULL);
+    lane_open(lane, RPC_HEDGE, u->out.deadline_ns);
+    return true;
+}
+
+/* Without budget for a retry the attempt goes on. Under the client's lock. */
+static void give_up(struct rpc_lane *lane, uint64_t now_ns)
+{
+    rpc_ejection_silent(&lane->attempt.choice.endpoint->ejection, now_ns);
+    lane->given_up =
+        rpc_client_op_may_reset(&lane->op) && rpc_budget_take(&lane->op.client->retries, now_ns);
+    if (lane->given_up) {
+        grpc_call_cancel_with_status(lane->call, GRPC_STATUS_UNAVAILABLE,
+                                     "the server does not answer", NULL);
+    }
+}
+
+/* True if the timer was the alarm of a running attempt. */
+static bool alarm_rang(struct rpc_unary *u)
+{
+    struct chassis_client *client = client_of(u);
+    struct rpc_lane *lane = &u->main;
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    pthread_mutex_lock(&client->lock);
+    bool running = lane->op.call != NULL && lane->op.ending == GRPC_STATUS_OK;
+    enum lane_alarm alarm = running ? lane->alarm : ALARM_NONE;
+    lane->alarm = ALARM_NONE;
+    if (alarm != ALARM_NONE) {
+        rpc_timer_start(&lane->op.timer, u->out.deadline_ns);
+    }
+    if (alarm == ALARM_SILENT) {
+        give_up(lane, now_ns);
+    }
+    bool hedged = alarm == ALARM_HEDGE && hedge_open(u, now_ns);
+    pthread_mutex_unlock(&client->lock);
+    if (hedged) {
+        u->hedge_headers = rpc_headers_copy(&u->out.headers, &u->arena);
+        rpc_attempt_begin(&u->out, &u->hedge->attempt, &u->hedge_headers);
+        rpc_lane_send(u->hedge, &u->hedge_headers);
+    }
+    return alarm != ALARM_NONE;
+}
+
+/* An alarm, the deadline, the end of a wait for a retry or the resolver, or a deferred failure. */
+static void on_timer(struct chassis_timer *timer)
+{
+    struct rpc_unary *u = chassis_container_of(timer, struct rpc_unary, main.op.timer);
+    if (u->throttled) {
+        u->main.received.reply.not_run = true;
+        rpc_target_count_failed_fast(client_of(u)->metrics, RPC_THROTTLED);
+    }
+    if (u->failed) {
+        finish(&u->main, u->error.code, u->error.text);
+    } else if (!alarm_rang(u) && !rpc_client_op_due(&u->main.op)) {
+        attempt(u);
+    }
+}
+
+/* ---- the beginning ---- */
+
+static enum rpc_repeatable repeatable(const struct rpc_unary *u,
+                                      const struct chassis_method *method,
+                                      const struct chassis_call_options *options)
+{
+    enum chassis_idempotency level =
+        method != NULL ? method->idempotency : CHASSIS_IDEMPOTENCY_UNKNOWN;
+    if (level == CHASSIS_NO_SIDE_EFFECTS) {
+        return RPC_NO_SIDE_EFFECTS;
+    }
+    return level == CHASSIS_IDEMPOTENT || (options != NULL && options->idempotent) ||
+                   u->out.has_request_id
+               ? RPC_IDEMPOTENT
+               : RPC_ONLY_UNSENT;
+}
+
+void rpc_unary_start(struct chassis_client *client, const struct rpc_request *r,
+                     const struct chassis_call_options *options, chassis_reply_cb done, void *data)
+{
+    struct rpc_unary *u = chassis_base_zalloc(sizeof *u);
+    atomic_init(&u->refs, 1);
+    u->response_type = r->method != NULL && r->form != RPC_BLOCKING ? r->method->response : NULL;
     u->done = done;
     u->data = data;
-    u->deadline_ns = rpc_client_deadline(client, options, false);
-    u->idempotent = (options != NULL && options->idempotent) ||
-                    (method != NULL && method->idempotency != CHASSIS_IDEMPOTENCY_UNKNOWN) ||
-                    rpc_has_header(options, "draft-request-id");
-    rpc_received_init(&u->received, &u->arena);
     u->bytes.slice = grpc_empty_slice();
     chassis_arena_init(&u->arena, NULL, 0, 64UL << 20);
-    bool open = rpc_client_enter(client, &u->op, on_timer);
+    rpc_lane_init(&u->main, u);
+    rpc_client_enter(client, &u->main.op, on_timer);
     if (options != NULL && options->ret_id != NULL) {
-        *options->ret_id = u->op.id;
+        *options->ret_id = u->main.op.id;
     }
-    int rc = rpc_client_headers(client, path, options, u->deadline_ns, &u->arena, &u->headers,
-                                &u->error);
-    if (rc == 0 && message != NULL && chassis_message_check(message, &u->error) != 0) {
+    u->out.op = &u->main.op;
+    u->out.arena = &u->arena;
+    u->out.path = chassis_arena_strdup(&u->arena, r->path);
+    u->out.form = r->form;
+    int rc = rpc_outgoing_begin(&u->out, options, &u->error);
+    if (rc == 0 && r->message != NULL && chassis_message_check(r->message, &u->error) != 0) {
         u->error.code = CHASSIS_INVALID_ARGUMENT; /* as the server would answer */
-        rc = chassis_error_wrap(&u->error, "request of '%s'", path);
+        rc = chassis_error_wrap(&u->error, "request of '%s'", r->path);
     }
-    u->request = rc == 0 ? rpc_slice_of(message, encoded) : grpc_empty_slice();
-    if (!open) {
-        rc = chassis_error_set(&u->error, CHASSIS_CANCELLED, "the client is closed");
-    }
+    u->request = rc == 0 ? rpc_slice_of(r->message, r->encoded) : grpc_empty_slice();
+    u->repeatable = repeatable(u, r->method, options);
     if (rc != 0) {
         fail_later(u);
-        return;
+    } else {
+        attempt(u);
     }
-    attempt(u);
 }
 
 void chassis_client_call(struct chassis_client *client, const struct chassis_method *method,
                          const void *request, const struct chassis_call_options *options,
                          chassis_reply_cb done, void *data)
 {
-    unary_start(client, method, method->path, request, chassis_view(NULL, 0), options, false, done,
-                data);
+    const struct rpc_request r = {method, method->path, request, .form = RPC_WITH_CALLBACK};
+    rpc_unary_start(client, &r, options, done, data);
 }
 
 void chassis_client_call_bytes(struct chassis_client *client, const char *path,
@@ -385,7 +447,8 @@ void chassis_client_call_bytes(struct chassis_client *client, const char *path,
                                const struct chassis_call_options *options, chassis_reply_cb done,
                                void *data)
 {
-    unary_start(client, NULL, path, NULL, request, options, false, done, data);
+    const struct rpc_request r = {.path = path, .encoded = request, .form = RPC_WITH_CALLBACK};
+    rpc_unary_start(client, &r, options, done, data);
 }
 
 /* Who takes larger responses than the default also takes more fields and levels. */
@@ -393,75 +456,4 @@ const struct chassis_decode_limits *rpc_client_decode_limits(const struct chassi
 {
     static const struct chassis_decode_limits wide = {.depth_max = 128, .fields_max = 2000000};
     return client->response_bytes_max > 4UL << 20 ? &wide : NULL;
-}
-
-/* ---- blocking ---- */
-
-struct waiter {
-    struct chassis_future *ended;
-    const struct chassis_method *method;
-    const struct chassis_decode_limits *limits;
-    struct chassis_arena *arena;
-    void *response;
-    int code;
-    struct chassis_error *err;
-    struct chassis_call *parent;
-};
-
-/* The waiting thread's arena is used here: it does nothing else meanwhile. */
-static void sync_done(const struct chassis_reply *reply, void *data)
-{
-    struct waiter *w = data;
-    int code = reply->code;
-    if (code != 0) {
-        rpc_call_child_failed(w->parent, code, reply->details);
-        chassis_error_set(w->err, code, "%s",
-                          reply->text[0] != '\0' ? reply->text : chassis_status_text(code));
-    } else {
-        ProtobufCMessage *message = NULL;
-        code = chassis_message_decode(chassis_message_descriptor(w->method->response),
-                                      reply->encoded, w->limits, w->arena, &message, w->err);
-        w->response = message;
-    }
-    w->code = code;
-    chassis_future_done(w->ended);
-}
-
-void rpc_client_set_resolving_loop(struct chassis_client *client, struct chassis_executor *loop)
-{
-    client->resolving_loop = loop;
-}
-
-/* The queue brings every answer. The loop finds the endpoints of a name. */
-static bool would_wait_for_itself(struct chassis_client *client)
-{
-    pthread_mutex_lock(&client->lock);
-    struct chassis_executor *loop = client->resolved ? NULL : client->resolving_loop;
-    pthread_mutex_unlock(&client->lock);
-    return rpc_client_on_queue() || (loop != NULL && chassis_is_current(loop));
-}
-
-int chassis_client_call_sync(struct chassis_client *client, const struct chassis_method *method,
-                             const void *request, const struct chassis_call_options *options,
-                             struct chassis_arena *arena, void **ret_response,
-                             struct chassis_error *err)
-{
-    struct waiter w = {
-        .method = method, .limits = rpc_client_decode_limits(client), .arena = arena, .err = err};
-    struct chassis_call_options o = options != NULL ? *options : (struct chassis_call_options){0};
-    if (would_wait_for_itself(client)) {
-        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "call of '%s' " RPC_CANNOT_BLOCK,
-                                 method->path);
-    }
-    w.parent = (struct chassis_call *)(uintptr_t)o.parent;
-    w.ended = chassis_future_new();
-    /* The raw form: the answer is decoded once, into the caller's arena. */
-    o.idempotent = o.idempotent || method->idempotency != CHASSIS_IDEMPOTENCY_UNKNOWN;
-    unary_start(client, NULL, method->path, request, chassis_view(NULL, 0), &o, true, sync_done,
-                &w);
-    chassis_future_wait(w.ended);
-    if (w.code == 0 && ret_response != NULL) {
-        *ret_response = w.response;
-    }
-    return w.code;
 }

@@ -1,4 +1,4 @@
-/* Headers and deadlines of client calls. */
+/* The headers of calls that are made. */
 #include <stdio.h>
 #include <time.h>
 
@@ -7,28 +7,33 @@
 #include "os/os.h"
 #include "rpc/access.h"
 #include "rpc/call_impl.h"
-#include "rpc/client/client_impl.h"
+#include "rpc/client/outgoing.h"
 
 enum {
-    FIXED_BYTES = 512, /* headers that gRPC adds */
-    OWN_MAX = 5,       /* headers that are added here */
+    FIXED_BYTES = 512, /* headers that gRPC adds, and that of a later attempt */
+    OWN_MAX = 7,       /* headers that are added here */
 };
 
-/* ---- headers ---- */
-
-bool rpc_has_header(const struct chassis_call_options *options, const char *key)
+struct chassis_view rpc_options_header(const struct chassis_call_options *options, const char *key)
 {
-    for (size_t i = 0; options != NULL && i < options->n_metadata; i++) {
+    for (size_t i = 0; i < options->n_metadata; i++) {
         if (strcmp(options->metadata[i].key, key) == 0) {
-            return true;
+            return chassis_view_str(options->metadata[i].value != NULL ? options->metadata[i].value
+                                                                       : "");
         }
     }
-    for (size_t i = 0; options != NULL && i < options->n_headers; i++) {
+    for (size_t i = 0; i < options->n_headers; i++) {
         if (strcmp(options->headers[i].key, key) == 0) {
-            return true;
+            return options->headers[i].value.data != NULL ? options->headers[i].value
+                                                          : chassis_view_str("");
         }
     }
-    return false;
+    return chassis_view(NULL, 0);
+}
+
+static bool has_header(const struct chassis_call_options *options, const char *key)
+{
+    return rpc_options_header(options, key).data != NULL;
 }
 
 /* False for an illegal header, for which gRPC would refuse the whole call. */
@@ -53,17 +58,12 @@ static void add_own(const struct chassis_client *client, const char *key, struct
     }
 }
 
-static void add_traceparent(const struct chassis_call *parent, struct rpc_headers *ret)
+static void add_traceparent(const struct chassis_trace *trace, struct rpc_headers *ret)
 {
-    struct chassis_trace own;
     char text[CHASSIS_TRACE_PARENT_LEN + 1];
-    if (parent != NULL) {
-        chassis_trace_child(&parent->trace, &own);
-    } else {
-        chassis_trace_new(&own);
-    }
-    chassis_trace_format(&own, text);
-    add(ret, "traceparent", chassis_view_str(text));
+    chassis_trace_format(trace, text);
+    ret->traceparent = &ret->items[ret->n++];
+    *ret->traceparent = rpc_metadata_of("traceparent", chassis_view_str(text));
 }
 
 /* Forwards the parent's tracestate headers, but only with a valid traceparent (W3C Trace Context).
@@ -97,7 +97,7 @@ static void add_authorization(const struct chassis_client *client,
                               const struct chassis_call_options *options, struct rpc_headers *ret)
 {
     struct chassis_buf text = {0};
-    if (rpc_has_header(options, "authorization")) {
+    if (has_header(options, "authorization")) {
         return;
     }
     if (client->authorization != NULL) {
@@ -133,25 +133,27 @@ static void set_timeout(uint64_t deadline_ns, grpc_metadata *md)
     *md = rpc_metadata_of("grpc-timeout", chassis_view_str(text));
 }
 
-int rpc_client_headers(struct chassis_client *client, const char *path,
-                       const struct chassis_call_options *options, uint64_t deadline_ns,
-                       struct chassis_arena *arena, struct rpc_headers *ret,
-                       struct chassis_error *err)
+int rpc_outgoing_headers(struct chassis_outgoing *out, const struct chassis_call_options *o,
+                         struct chassis_call *from, struct chassis_error *err)
 {
-    static const struct chassis_call_options none;
-    const struct chassis_call_options *o = options != NULL ? options : &none;
-    ret->items =
-        chassis_arena_alloc(arena, (o->n_metadata + o->n_headers + OWN_MAX) * sizeof *ret->items);
+    const struct chassis_client *client = out->op->client;
+    const char *path = out->path;
+    struct rpc_headers *ret = &out->headers;
+    ret->items = chassis_arena_alloc(out->arena,
+                                     (o->n_metadata + o->n_headers + OWN_MAX) * sizeof *ret->items);
     ret->n = 0;
     if (client->secret.len != 0) {
         ret->proof = &ret->items[ret->n++];
         set_proof(client, path, ret->proof);
     }
-    if (deadline_ns != UINT64_MAX) {
+    if (out->deadline_ns != UINT64_MAX) {
         ret->timeout = &ret->items[ret->n++];
-        set_timeout(deadline_ns, ret->timeout);
+        set_timeout(out->deadline_ns, ret->timeout);
     }
-    add_traceparent(o->parent, ret);
+    add_traceparent(&out->trace, ret);
+    if (out->priority != CHASSIS_PRIORITY_NORMAL && !has_header(o, CHASSIS_PRIORITY_HEADER)) {
+        add(ret, CHASSIS_PRIORITY_HEADER, chassis_view_str(rpc_priority_name(out->priority)));
+    }
     add_authorization(client, o, ret);
     for (size_t i = 0; i < o->n_metadata; i++) {
         add_own(client, o->metadata[i].key, chassis_view_str(o->metadata[i].value), ret);
@@ -167,41 +169,49 @@ int rpc_client_headers(struct chassis_client *client, const char *path,
                                  "send less",
                                  path, size, RPC_METADATA_BYTES);
     }
-    if (o->parent != NULL && !rpc_has_header(o, "tracestate")) {
-        add_tracestate((struct chassis_call *)(uintptr_t)o->parent, RPC_METADATA_BYTES - size, ret);
+    /* The transport of a call that has ended may be gone. */
+    if (from != NULL && !chassis_call_ended(from) && !has_header(o, "tracestate")) {
+        add_tracestate(from, RPC_METADATA_BYTES - size, ret);
     }
     return 0;
 }
 
-void rpc_client_headers_renew(struct chassis_client *client, const char *path, uint64_t deadline_ns,
-                              struct rpc_headers *headers)
+void rpc_headers_renew(const struct chassis_outgoing *out, unsigned attempts_before,
+                       struct rpc_headers *headers)
 {
     if (headers->proof != NULL) {
         rpc_metadata_fini(headers->proof, 1);
-        set_proof(client, path, headers->proof);
+        set_proof(out->op->client, out->path, headers->proof);
     }
     if (headers->timeout != NULL) {
         rpc_metadata_fini(headers->timeout, 1);
-        set_timeout(deadline_ns, headers->timeout);
+        set_timeout(out->deadline_ns, headers->timeout);
     }
+    if (attempts_before == 0) {
+        return;
+    }
+    char text[12];
+    snprintf(text, sizeof text, "%u", attempts_before);
+    if (headers->attempts != NULL) {
+        rpc_metadata_fini(headers->attempts, 1);
+    } else {
+        headers->attempts = &headers->items[headers->n++];
+    }
+    *headers->attempts = rpc_metadata_of("grpc-previous-rpc-attempts", chassis_view_str(text));
 }
 
-/* ---- deadline ---- */
-
-uint64_t rpc_client_deadline(const struct chassis_client *client,
-                             const struct chassis_call_options *options, bool stream)
+struct rpc_headers rpc_headers_copy(const struct rpc_headers *from, struct chassis_arena *arena)
 {
-    uint64_t now_ns = chassis_os_monotonic_ns();
-    uint64_t ms = options != NULL ? options->timeout_ms : 0;
-    ms = ms == 0 && !stream ? client->timeout_ms : ms;
-    uint64_t deadline = ms != 0 && ms < UINT64_MAX / 2 / CHASSIS_NS_PER_MS
-                            ? now_ns + ms * CHASSIS_NS_PER_MS
-                            : UINT64_MAX;
-    if (options != NULL && options->parent != NULL) {
-        uint64_t left = chassis_call_time_left_ns(options->parent);
-        if (left != UINT64_MAX && now_ns + left < deadline) {
-            deadline = now_ns + left;
-        }
+    struct rpc_headers to = {.items = chassis_arena_alloc(arena, (from->n + 1) * sizeof *to.items),
+                             .n = from->n};
+    for (size_t i = 0; i < from->n; i++) {
+        const grpc_metadata *item = &from->items[i];
+        to.items[i] =
+            (grpc_metadata){.key = grpc_slice_ref(item->key), .value = grpc_slice_ref(item->value)};
+        to.proof = item == from->proof ? &to.items[i] : to.proof;
+        to.timeout = item == from->timeout ? &to.items[i] : to.timeout;
+        to.attempts = item == from->attempts ? &to.items[i] : to.attempts;
+        to.traceparent = item == from->traceparent ? &to.items[i] : to.traceparent;
     }
-    return deadline;
+    return to;
 }

@@ -9,36 +9,44 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/param.h>
 
 #include <chassis/client.h>
 #include <chassis/log.h>
 #include <chassis/metrics.h>
 
 #include "base/list.h"
-#include "base/prng.h"
+#include "rpc/client/balancer.h"
 #include "rpc/client/channel.h"
+#include "rpc/client/client_metrics.h"
 #include "rpc/client/failover.h"
+#include "rpc/client/hedge.h"
 #include "rpc/client/resolver.h"
 #include "rpc/client/retry.h"
+#include "rpc/client/throttle.h"
+#include "rpc/rank.h"
 
-struct rpc_endpoint {
-    char *address; /* without a scheme */
-    bool https;
-    struct rpc_channel *channel;
-    unsigned refs;     /* the list and each call on it */
-    unsigned failures; /* in a row */
-    uint64_t ejected_until_ns;
-    uint64_t silent_until_ns;  /* it did not answer in time */
-    uint64_t leaving_until_ns; /* it said that it is shutting down */
+/* What a client keeps of a method that it has called. It lives as long as the client. */
+struct rpc_method {
+    struct rpc_method *next;
+    struct chassis_histogram *_Atomic seconds;
+    struct rpc_hedge *hedge; /* NULL until a call could be hedged */
+    char path[];
 };
 
 struct chassis_client {
     struct chassis_logger *log;
     char *target;
+    const char *name; /* the target without "draft:///" */
+    struct rpc_target *metrics;
+    struct chassis_list of_target;
+    struct chassis_client_interceptor *interceptors;
+    size_t n_interceptors;
     struct chassis_executor *executor;
     uint64_t timeout_ms;
     uint32_t attempts_max;
     uint32_t attempt_ms; /* 0 = until the deadline */
+    bool of_nodes;       /* of a replicated service: see failover.h */
     size_t response_bytes_max;
     uint32_t keepalive_ms;
     char *authorization; /* "Bearer …"; NULL = none */
@@ -59,11 +67,11 @@ struct chassis_client {
     unsigned refs; /* the owner and each active call */
     bool closed, resolved;
     const struct chassis_auth_tls *tls; /* the version that the endpoints use */
-    struct rpc_endpoint **endpoints;
-    size_t n_endpoints, next_endpoint;
-    char why[256]; /* why there are no endpoints */
-    struct rpc_budget budget;
-    struct chassis_prng prng;
+    struct rpc_balancer balancer;       /* with the endpoints */
+    char why[256];                      /* why there are no endpoints */
+    struct rpc_budget retries, hedges;
+    struct rpc_throttle throttles[RPC_PRIORITIES];
+    struct rpc_method *methods;
     struct chassis_list active; /* struct rpc_client_op */
     uint64_t last_id;           /* of an op */
 };
@@ -73,15 +81,16 @@ struct rpc_client_op {
     struct chassis_list link;
     struct chassis_client *client;
     uint64_t id;
+    struct rpc_client_op *beside; /* its hedge, which is cancelled with it; not in `active` */
     /* Ends a wait or a running call. It is expired early when the awaited event comes. */
     struct chassis_timer timer;
-    grpc_call *call;             /* NULL while none is under way */
-    struct rpc_channel *channel; /* of `call` */
-    grpc_status_code ending;     /* reason to end; OK = none */
-    bool sent;                   /* the headers went out */
-    bool kept;                   /* an ended stream, not yet released */
-    bool cancelled;              /* the client is being freed */
-    bool unresolved;             /* waits for the resolver's first result */
+    grpc_call *call;         /* NULL while none is under way */
+    grpc_channel *channel;   /* of `call` */
+    grpc_status_code ending; /* reason to end; OK = none */
+    bool sent;               /* the headers went out */
+    bool kept;               /* an ended stream, not yet released */
+    bool cancelled;          /* the client is being freed */
+    bool unresolved;         /* waits for the resolver's first result */
 };
 
 /* The headers every call carries, and the caller's own. */
@@ -89,21 +98,10 @@ struct rpc_headers {
     grpc_metadata *items;
     size_t n;
     grpc_metadata *proof, *timeout; /* of the items: made anew for every attempt; NULL = none */
+    grpc_metadata *attempts;        /* the same; a later attempt appends it */
+    grpc_metadata *traceparent;
 };
-/* Larger headers give CHASSIS_RESOURCE_EXHAUSTED. Release the items also after a failure. */
 enum { RPC_METADATA_BYTES = 16 << 10 };
-int rpc_client_headers(struct chassis_client *client, const char *path,
-                       const struct chassis_call_options *options, uint64_t deadline_ns,
-                       struct chassis_arena *arena, struct rpc_headers *ret_headers,
-                       struct chassis_error *err);
-/* Before another attempt: a proof may be used once, and less time is left. */
-void rpc_client_headers_renew(struct chassis_client *client, const char *path, uint64_t deadline_ns,
-                              struct rpc_headers *headers);
-/* Whether the caller sends a header of this name. */
-bool rpc_has_header(const struct chassis_call_options *options, const char *key);
-/* Absolute (monotonic) deadline; UINT64_MAX = none. */
-uint64_t rpc_client_deadline(const struct chassis_client *client,
-                             const struct chassis_call_options *options, bool stream);
 
 /* Headers and status of an attempt as gRPC reports them, and the reply that shows them. */
 struct rpc_received {
@@ -115,11 +113,14 @@ struct rpc_received {
     struct chassis_reply reply;
 };
 /* The interpretation of the status. */
+enum rpc_pushback { RPC_PUSHBACK_NONE, RPC_PUSHBACK_WAIT, RPC_PUSHBACK_NEVER };
 struct rpc_result {
-    int code;        /* a chassis status */
-    bool never_run;  /* may be sent again whatever the method */
-    bool leaving;    /* the server is shutting down */
-    bool broken_off; /* by the other side without a status of its own */
+    int code; /* a chassis status */
+    enum rpc_verdict verdict;
+    bool never_run;             /* may be sent again whatever the method */
+    bool broken_off;            /* by the other side without a status of its own */
+    enum rpc_pushback pushback; /* what the server says about a retry (gRPC's proposal A6) */
+    uint64_t pushback_ms;
 };
 void rpc_received_init(struct rpc_received *r, struct chassis_arena *arena); /* `r` is zeroed */
 /* After each attempt: frees gRPC's part. */
@@ -134,21 +135,26 @@ struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancell
 
 /* 0 and an endpoint with a reference; CHASSIS_BUSY: not resolved yet; CHASSIS_UNAVAILABLE. Under the
  * client's lock. `avoid` (may be NULL) is taken only if there is no other. */
-int rpc_client_pick(struct chassis_client *client, const struct rpc_endpoint *avoid,
-                    struct rpc_endpoint **ret_endpoint, struct chassis_error *err);
+int rpc_client_pick(struct chassis_client *client, enum rpc_way way,
+                    const struct rpc_endpoint *avoid, uint64_t now_ns,
+                    struct rpc_choice *ret_choice, struct chassis_error *err);
+/* For its unary calls. */
+static inline enum rpc_way rpc_client_way(const struct chassis_client *client)
+{
+    return client->of_nodes ? RPC_IN_TURN : RPC_BY_COST;
+}
+/* Under the client's lock. */
+struct rpc_method *rpc_client_method(struct chassis_client *client, const char *path);
 /* Advice for a call that did not reach `endpoint`. NULL = there is none. */
 const char *rpc_client_advice(const struct chassis_client *client,
                               const struct rpc_endpoint *endpoint, const struct rpc_result *result,
                               struct chassis_arena *arena);
-/* Under the client's lock. */
-void rpc_endpoint_silent(struct rpc_endpoint *endpoint);
-/* Records a call's result for the endpoint and drops the reference. */
-void rpc_client_report(struct chassis_client *client, struct rpc_endpoint *endpoint,
+/* Records an attempt's result. Drops the reference, and takes the endpoint out of `choice`. */
+void rpc_client_report(struct chassis_client *client, struct rpc_choice *choice,
                        const struct rpc_result *result);
 
-/* Enter and leave `active`; false: the client is closed. `resume` runs on the queue's thread when the
- * timer is due. */
-bool rpc_client_enter(struct chassis_client *client, struct rpc_client_op *op,
+/* Enter and leave `active`. `resume` runs on the queue's thread when the timer is due. */
+void rpc_client_enter(struct chassis_client *client, struct rpc_client_op *op,
                       chassis_timer_fn resume);
 void rpc_client_leave(struct rpc_client_op *op);
 /* Call under the client's lock, after rpc_client_pick returned CHASSIS_BUSY. On 0, `resume` runs at
@@ -163,14 +169,16 @@ grpc_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *chan
 void rpc_client_op_sent(struct rpc_client_op *op);
 /* Whether gRPC may reset the call under way now. Under the client's lock. */
 bool rpc_client_op_may_reset(const struct rpc_client_op *op);
+/* Ends the running call, or the wait before it, but not `beside`. Under the client's lock. */
+void rpc_client_op_end(struct rpc_client_op *op, grpc_status_code status);
 /* Cancels the running call, or the wait before it. */
 void rpc_client_op_cancel(struct rpc_client_op *op);
 /* The client is being freed. Under its lock. */
 void rpc_client_op_close(struct rpc_client_op *op);
 /* Call first in the timer's callback. True if the timer belonged to a running call. */
 bool rpc_client_op_due(struct rpc_client_op *op);
-/* gRPC is done with the call. `kept`: it is a stream. On the queue's thread. */
-void rpc_client_op_over(struct rpc_client_op *op, bool kept);
+/* gRPC is done with the call. `kept`: it is a stream. Returns `ending`. On the queue's thread. */
+grpc_status_code rpc_client_op_over(struct rpc_client_op *op, bool kept);
 void rpc_client_unref(struct chassis_client *client);
 /* For its responses. NULL stands for the defaults. */
 const struct chassis_decode_limits *rpc_client_decode_limits(const struct chassis_client *client);

@@ -23,19 +23,18 @@ static uint64_t after_ms(uint64_t ms)
     return chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
 }
 
-bool rpc_client_enter(struct chassis_client *client, struct rpc_client_op *op,
+void rpc_client_enter(struct chassis_client *client, struct rpc_client_op *op,
                       chassis_timer_fn resume)
 {
     op->client = client;
     op->timer.run = resume;
     pthread_mutex_lock(&client->lock);
-    bool open = !client->closed;
     client->refs++;
     op->id = ++client->last_id;
     chassis_list_append(&client->active, &op->link);
-    rpc_budget_call(&client->budget);
+    rpc_budget_call(&client->retries);
+    rpc_budget_call(&client->hedges);
     pthread_mutex_unlock(&client->lock);
-    return open;
 }
 
 void rpc_client_leave(struct rpc_client_op *op)
@@ -62,18 +61,18 @@ int rpc_client_wait_resolved(struct chassis_client *client, struct rpc_client_op
 
 static void end_now(struct rpc_client_op *op)
 {
-    rpc_channel_cancel(op->call, op->ending,
-                       op->ending == GRPC_STATUS_DEADLINE_EXCEEDED ? "Deadline Exceeded"
-                                                                   : "CANCELLED");
+    grpc_call_cancel_with_status(
+        op->call, op->ending,
+        op->ending == GRPC_STATUS_DEADLINE_EXCEEDED ? "Deadline Exceeded" : "CANCELLED", NULL);
 }
 
 /* Without a connection the headers are not on their way. */
 bool rpc_client_op_may_reset(const struct rpc_client_op *op)
 {
-    return op->sent || !rpc_channel_is_connected(op->channel);
+    return op->sent || grpc_channel_check_connectivity_state(op->channel, 0) != GRPC_CHANNEL_READY;
 }
 
-static void end(struct rpc_client_op *op, grpc_status_code status)
+void rpc_client_op_end(struct rpc_client_op *op, grpc_status_code status)
 {
     if (op->ending != GRPC_STATUS_OK || op->kept) {
         return;
@@ -85,6 +84,14 @@ static void end(struct rpc_client_op *op, grpc_status_code status)
         end_now(op);
     } else {
         rpc_timer_start(&op->timer, after_ms(HEADERS_MS));
+    }
+}
+
+static void cancel(struct rpc_client_op *op)
+{
+    rpc_client_op_end(op, GRPC_STATUS_CANCELLED);
+    if (op->beside != NULL) {
+        rpc_client_op_end(op->beside, GRPC_STATUS_CANCELLED);
     }
 }
 
@@ -101,7 +108,7 @@ void rpc_client_op_close(struct rpc_client_op *op)
     if (op->kept) {
         wait_abandoned(op);
     } else {
-        end(op, GRPC_STATUS_CANCELLED);
+        cancel(op);
     }
 }
 
@@ -110,8 +117,12 @@ void rpc_client_op_close(struct rpc_client_op *op)
 grpc_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *channel,
                               const char *path, uint64_t deadline_ns)
 {
-    op->call = rpc_channel_call(channel, op->client->target, path);
-    op->channel = channel;
+    grpc_slice method = grpc_slice_from_copied_string(path);
+    op->call = grpc_channel_create_call(channel->channel, NULL, GRPC_PROPAGATE_DEFAULTS,
+                                        rpc_client_env_queue()->cq, method, NULL,
+                                        gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+    grpc_slice_unref(method);
+    op->channel = channel->channel;
     op->sent = false;
     if (deadline_ns != UINT64_MAX) {
         rpc_timer_start(&op->timer, deadline_ns);
@@ -132,7 +143,7 @@ void rpc_client_op_sent(struct rpc_client_op *op)
 void rpc_client_op_cancel(struct rpc_client_op *op)
 {
     pthread_mutex_lock(&op->client->lock);
-    end(op, GRPC_STATUS_CANCELLED);
+    cancel(op);
     pthread_mutex_unlock(&op->client->lock);
 }
 
@@ -142,7 +153,7 @@ void chassis_client_cancel(struct chassis_client *client, uint64_t id)
     chassis_list_foreach (it, &client->active) {
         struct rpc_client_op *op = chassis_list_entry(it, struct rpc_client_op, link);
         if (op->id == id) {
-            end(op, GRPC_STATUS_CANCELLED);
+            cancel(op);
             break;
         }
     }
@@ -154,7 +165,7 @@ bool rpc_client_op_due(struct rpc_client_op *op)
     pthread_mutex_lock(&op->client->lock);
     bool under_way = op->call != NULL;
     if (under_way && op->ending == GRPC_STATUS_OK) {
-        end(op, GRPC_STATUS_DEADLINE_EXCEEDED);
+        rpc_client_op_end(op, GRPC_STATUS_DEADLINE_EXCEEDED);
     } else if (under_way) {
         end_now(op);
     }
@@ -162,7 +173,7 @@ bool rpc_client_op_due(struct rpc_client_op *op)
     return under_way;
 }
 
-void rpc_client_op_over(struct rpc_client_op *op, bool kept)
+grpc_status_code rpc_client_op_over(struct rpc_client_op *op, bool kept)
 {
     pthread_mutex_lock(&op->client->lock);
     rpc_timer_stop(&op->timer); /* on the queue's thread: does not wait */
@@ -171,5 +182,7 @@ void rpc_client_op_over(struct rpc_client_op *op, bool kept)
     if (kept && op->cancelled) {
         wait_abandoned(op);
     }
+    grpc_status_code ending = op->ending;
     pthread_mutex_unlock(&op->client->lock);
+    return ending;
 }

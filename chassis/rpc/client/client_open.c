@@ -1,14 +1,16 @@
 /* Opens client streams: resolves the target and starts the first batches. */
 #include "base/assert.h"
+#include "os/os.h"
 #include "rpc/client/client_stream.h"
 #include "rpc/grpc_env.h"
 
 static void stream_start(struct chassis_client_stream *s)
 {
+    rpc_attempt_begin(&s->out, &s->attempt, &s->out.headers);
     const grpc_op status = rpc_received_status_op(&s->received);
-    const grpc_op headers = {
-        .op = GRPC_OP_SEND_INITIAL_METADATA,
-        .data.send_initial_metadata = {.count = s->headers.n, .metadata = s->headers.items}};
+    const grpc_op headers = {.op = GRPC_OP_SEND_INITIAL_METADATA,
+                             .data.send_initial_metadata = {.count = s->out.headers.n,
+                                                            .metadata = s->out.headers.items}};
     const grpc_op ops[] = {
         {.op = GRPC_OP_RECV_INITIAL_METADATA, .data.recv_initial_metadata = {&s->received.initial}},
         {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message = {&s->incoming}},
@@ -16,14 +18,14 @@ static void stream_start(struct chassis_client_stream *s)
     rpc_tag_set(&s->send_tag, rpc_stream_on_sent);
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
     rpc_tag_set(&s->status_tag, rpc_stream_on_status);
-    rpc_channel_batch(s->call, &status, 1, &s->status_tag);
-    rpc_channel_batch(s->call, &headers, 1, &s->send_tag);
+    rpc_start_batch(s->call, &status, 1, &s->status_tag);
+    rpc_start_batch(s->call, &headers, 1, &s->send_tag);
     bool apart = s->report_headers != NULL; /* else they come with the first message */
     if (apart) {
         rpc_tag_set(&s->headers_tag, rpc_stream_on_headers);
-        rpc_channel_batch(s->call, ops, 1, &s->headers_tag);
+        rpc_start_batch(s->call, ops, 1, &s->headers_tag);
     }
-    rpc_channel_batch(s->call, ops + apart, 2 - apart, &s->read_tag);
+    rpc_start_batch(s->call, ops + apart, 2 - apart, &s->read_tag);
 }
 
 /* Creates the call. While the target is unresolved it returns 0 without one; on_timer retries. */
@@ -36,13 +38,15 @@ static int stream_connect(struct chassis_client_stream *s, bool *ret_wait,
     int rc = client->closed ? chassis_error_set(err, CHASSIS_CANCELLED, "the client is closed")
              : s->op.ending != GRPC_STATUS_OK
                  ? chassis_error_set(err, CHASSIS_CANCELLED, "the stream was cancelled")
-                 : rpc_client_pick(client, NULL, &s->endpoint, err);
+                 : rpc_client_pick(client, RPC_IN_TURN, NULL, chassis_os_monotonic_ns(),
+                                   &s->attempt.choice, err);
     if (rc == 0) {
-        call = rpc_client_op_call(&s->op, s->endpoint->channel, s->path, s->deadline_ns);
+        call = rpc_client_op_call(&s->op, s->attempt.choice.endpoint->channel, s->out.path,
+                                  s->out.deadline_ns);
     }
     *ret_wait = rc == CHASSIS_BUSY;
     if (*ret_wait) {
-        rc = rpc_client_wait_resolved(client, &s->op, s->deadline_ns, err);
+        rc = rpc_client_wait_resolved(client, &s->op, s->out.deadline_ns, err);
     }
     if (rc == 0 && ret_stream != NULL) {
         *ret_stream = s; /* callbacks may come before the opening function returns */
@@ -59,8 +63,8 @@ static int stream_connect(struct chassis_client_stream *s, bool *ret_wait,
 void rpc_stream_avoid_endpoint(struct chassis_client_stream *s)
 {
     pthread_mutex_lock(&s->op.client->lock);
-    if (s->endpoint != NULL) {
-        rpc_endpoint_silent(s->endpoint);
+    if (s->attempt.choice.endpoint != NULL) {
+        rpc_ejection_silent(&s->attempt.choice.endpoint->ejection, chassis_os_monotonic_ns());
     }
     pthread_mutex_unlock(&s->op.client->lock);
 }
@@ -89,7 +93,7 @@ static void let_go(struct chassis_client_stream *s)
     pthread_mutex_unlock(&s->lock);
     if (held) {
         chassis_log_warn(s->op.client->log, "a stream was neither half-closed nor cancelled",
-                         chassis_f_str("method", s->path));
+                         chassis_f_str("method", s->out.path));
         chassis_stream_cancel(s);
     }
 }
@@ -111,8 +115,6 @@ static void on_timer(struct chassis_timer *timer)
     if (rc != 0) {
         stream_fail(s);
     } else if (!wait) {
-        /* A proof made before the wait may be too old by now. */
-        rpc_client_headers_renew(s->op.client, s->path, s->deadline_ns, &s->headers);
         stream_start(s);
     }
 }
@@ -124,8 +126,6 @@ static int stream_open(struct chassis_client *client, const struct chassis_metho
 {
     struct chassis_client_stream *s = chassis_base_zalloc(sizeof *s);
     s->method = method;
-    s->path = chassis_base_strdup(path);
-    s->deadline_ns = rpc_client_deadline(client, options, true);
     s->handlers = *handlers;
     s->data = data;
     s->holds = (method != NULL && method->kind == CHASSIS_SERVER_STREAM) ||
@@ -139,13 +139,18 @@ static int stream_open(struct chassis_client *client, const struct chassis_metho
     grpc_slice_buffer_init(&s->outgoing.data.raw.slice_buffer);
     grpc_slice_buffer_init(&s->queue);
     pthread_mutex_init(&s->lock, NULL);
-    chassis_arena_init(&s->arena, NULL, 0, 1UL << 20);
+    chassis_arena_init(&s->arena, NULL, 0, 64UL << 20);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
     rpc_client_enter(client, &s->op, on_timer);
     bool wait = false;
-    int rc = rpc_client_headers(client, path, options, s->deadline_ns, &s->arena, &s->headers, err);
+    s->out = (struct chassis_outgoing){.op = &s->op,
+                                       .arena = &s->arena,
+                                       .path = chassis_arena_strdup(&s->arena, path),
+                                       .form = RPC_STREAM};
+    int rc = rpc_outgoing_begin(&s->out, options, err);
     rc = rc != 0 ? rc : stream_connect(s, &wait, ret_stream, err);
     if (rc != 0) {
+        rpc_outgoing_end(&s->out, rc, chassis_view(NULL, 0));
         rpc_stream_free(s);
     } else if (!wait) {
         stream_start(s);

@@ -1,5 +1,6 @@
 /* What the server sends beside messages, and what it means. For unary calls and streams. */
 #include "base/view.h"
+#include "rpc/child.h"
 #include "rpc/client/client_impl.h"
 #include "rpc/grpc_env.h"
 #include "rpc/transport.h"
@@ -101,21 +102,63 @@ static bool gives_no_cause(const struct rpc_received *r)
     return text.len == 0 || chassis_view_is_nocase(text, "cancelled");
 }
 
+/* A value that is negative or no number forbids a retry. */
+static void read_pushback(const struct rpc_received *r, struct rpc_result *result)
+{
+    struct chassis_view text = metadata_view(&r->trailing, "grpc-retry-pushback-ms");
+    if (text.data != NULL) {
+        result->pushback = chassis_view_decimal(text, INT32_MAX, &result->pushback_ms)
+                               ? RPC_PUSHBACK_WAIT
+                               : RPC_PUSHBACK_NEVER;
+    }
+}
+
+static enum rpc_verdict verdict_of(int code, bool bare)
+{
+    switch (code) {
+    case CHASSIS_UNAVAILABLE:
+        return bare ? RPC_UNREACHABLE : RPC_UNAVAILABLE;
+    case CHASSIS_DEADLINE_EXCEEDED:
+        return RPC_LATE;
+    case CHASSIS_INTERNAL:
+    case CHASSIS_DATA_LOSS:
+        return RPC_FAILED;
+    case CHASSIS_CANCELLED:
+        return RPC_CANCELLED;
+    default:
+        return RPC_SERVED;
+    }
+}
+
 /* gRPC's own statuses have no metadata; those of a chassis handler always have. A gRPC server that
  * shuts down cancels late calls. That looks like any aborted call, so they may have run. */
 struct rpc_result rpc_received_result(const struct rpc_received *r, bool cancelled)
 {
-    bool bare = r->initial.count == 0 && r->trailing.count == 0;
-    struct chassis_view trailer = metadata_view(&r->trailing, CHASSIS_NOT_RUN_TRAILER);
     struct rpc_result result = {.code = chassis_status_from_grpc((int)r->status)};
-    if (result.code == CHASSIS_UNAVAILABLE) {
-        result.leaving = trailer.data != NULL || (bare && is_beyond_goaway(r));
-        result.never_run = !chassis_view_is(trailer, CHASSIS_TRAILER_LEAVING) &&
-                           (result.leaving || (bare && r->unsent));
-    } else if (result.code == CHASSIS_CANCELLED && !cancelled && bare && gives_no_cause(r)) {
+    if (result.code == 0) {
+        return result;
+    }
+    bool bare = r->initial.count == 0 && r->trailing.count == 0;
+    struct chassis_view not_run = metadata_view(&r->trailing, CHASSIS_NOT_RUN_TRAILER);
+    if (result.code == CHASSIS_CANCELLED && !cancelled && bare && gives_no_cause(r)) {
         result.code = CHASSIS_UNAVAILABLE;
         result.broken_off = true;
     }
+    result.verdict = verdict_of(result.code, bare);
+    if (result.code == CHASSIS_UNAVAILABLE && !result.broken_off) {
+        bool leaving = not_run.data != NULL || (bare && is_beyond_goaway(r));
+        result.verdict = leaving ? RPC_LEAVING : result.verdict;
+        result.never_run =
+            !chassis_view_is(not_run, CHASSIS_TRAILER_LEAVING) && (leaving || (bare && r->unsent));
+    } else if (result.code == CHASSIS_RESOURCE_EXHAUSTED && chassis_view_is(not_run, "1")) {
+        result.verdict = RPC_EXCUSED;
+        result.never_run = true;
+    }
+    if (result.verdict != RPC_SERVED && not_run.data == NULL &&
+        metadata_view(&r->trailing, CHASSIS_RELAYED_TRAILER).data != NULL) {
+        result.verdict = RPC_EXCUSED;
+    }
+    read_pushback(r, &result);
     return result;
 }
 

@@ -19,11 +19,12 @@ void rpc_stream_free(struct chassis_client_stream *s)
     rpc_client_leave(&s->op);
     grpc_slice_buffer_destroy(&s->queue);
     grpc_slice_buffer_destroy(&s->outgoing.data.raw.slice_buffer);
-    free(s->path);
     grpc_byte_buffer_destroy(s->message);
     rpc_received_clear(&s->received);
-    rpc_channel_call_free(s->call);
-    rpc_metadata_fini(s->headers.items, s->headers.n);
+    if (s->call != NULL) {
+        grpc_call_unref(s->call);
+    }
+    rpc_outgoing_fini(&s->out);
     chassis_arena_fini(&s->arena);
     chassis_arena_fini(&s->message_arena);
     pthread_mutex_destroy(&s->lock);
@@ -41,14 +42,16 @@ static void event_closed(struct chassis_client_stream *s)
         reply->code = s->local_code;
         reply->text = s->error.text;
     }
-    if (s->endpoint != NULL) {
-        reply->endpoint = chassis_arena_strdup(&s->arena, s->endpoint->address);
+    const struct rpc_endpoint *endpoint = s->attempt.choice.endpoint;
+    if (endpoint != NULL) {
+        reply->endpoint = chassis_arena_strdup(&s->arena, endpoint->address);
         struct rpc_result result = rpc_received_result(&s->received, true);
         reply->not_run = result.never_run;
         rpc_received_advise(&s->received,
-                            rpc_client_advice(s->op.client, s->endpoint, &result, &s->arena));
-        rpc_client_report(s->op.client, s->endpoint, &result);
+                            rpc_client_advice(s->op.client, endpoint, &result, &s->arena));
+        rpc_attempt_end(&s->out, &s->attempt, &result);
     }
+    rpc_outgoing_end(&s->out, reply->code, reply->details);
     if (s->handlers.closed != NULL) {
         s->handlers.closed(s, reply, s->data);
     }
@@ -219,7 +222,7 @@ static void read_start(struct chassis_client_stream *s)
 {
     grpc_op receive = {.op = GRPC_OP_RECV_MESSAGE, .data.recv_message.recv_message = &s->incoming};
     rpc_tag_set(&s->read_tag, rpc_stream_on_read);
-    rpc_channel_batch(s->call, &receive, 1, &s->read_tag);
+    rpc_start_batch(s->call, &receive, 1, &s->read_tag);
 }
 
 void rpc_stream_on_status(struct rpc_tag *tag, bool ok)
@@ -297,11 +300,8 @@ static void send_next(struct chassis_client_stream *s)
         }
         grpc_call *call = s->call;
         pthread_mutex_unlock(&s->lock);
-        if (!here) {
-            rpc_channel_batch(call, ops, n, &s->send_tag);
-            return;
-        }
-        if (!rpc_channel_batch_now(call, ops, n, &s->send_tag, &ok)) {
+        if (!rpc_queue_start_batch(here ? rpc_client_env_queue() : NULL, call, ops, n, &s->send_tag,
+                                   &ok)) {
             return;
         }
         pthread_mutex_lock(&s->lock);
@@ -366,8 +366,9 @@ int chassis_stream_send(struct chassis_client_stream *stream, const void *messag
     if (chassis_message_check(message, &err) != 0) {
         pthread_mutex_lock(&stream->lock);
         if (stream->local_code == 0) { /* `closed` tells, also if the result is ignored */
-            stream->local_code = chassis_error_set(&stream->error, CHASSIS_INVALID_ARGUMENT,
-                                                   "request of '%s': %s", stream->path, err.text);
+            stream->local_code =
+                chassis_error_set(&stream->error, CHASSIS_INVALID_ARGUMENT, "request of '%s': %s",
+                                  stream->out.path, err.text);
         }
         pthread_mutex_unlock(&stream->lock);
         rpc_client_op_cancel(&stream->op);

@@ -11,7 +11,7 @@
 
 #include <grpc/slice_buffer.h>
 
-#include "rpc/client/client_impl.h"
+#include "rpc/client/outgoing.h"
 
 /*   HEADERS ──▶ IDLE ◀──▶ MESSAGE ── it failed ──┐
  *      │          └─────▶ LAST ──────────────────┼──▶ ENDED
@@ -45,12 +45,10 @@ struct chassis_client_stream {
     void (*report_headers)(struct chassis_client_stream *stream, const struct chassis_pair *headers,
                            size_t n, void *data); /* may be NULL */
     void *data;
-    struct rpc_endpoint *endpoint;
-    struct rpc_headers headers;
+    struct chassis_outgoing out;
+    struct rpc_attempt attempt;
     struct chassis_arena arena, message_arena;
     grpc_call *call; /* NULL until the target is resolved */
-    char *path;
-    uint64_t deadline_ns;
 
     pthread_mutex_t lock;
     struct chassis_task task; /* runs the events that are due, on the executor */

@@ -10,7 +10,9 @@
 enum { RPC_KEEPALIVE_SHORT_MS = 6000 }; /* servers of the chassis take a ping every 5 s */
 
 /* An idempotent call without an answer after `ms` is retried at another endpoint. Its last attempt
- * waits until the deadline. Before the first call. */
+ * waits until the deadline. Before the first call.
+ * This is for the nodes of a replicated service, which differ by role. The client takes them in turn,
+ * and does without costs, breakers, hedges and throttling. */
 void rpc_client_set_attempt_timeout(struct chassis_client *client, uint32_t ms);
 /* On the client's executor, before the stream's `closed`. */
 void rpc_stream_avoid_endpoint(struct chassis_client_stream *stream);

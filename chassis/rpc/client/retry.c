@@ -4,9 +4,10 @@
 
 #include "base/backoff.h"
 
-void rpc_budget_init(struct rpc_budget *budget, uint64_t now_ns)
+void rpc_budget_init(struct rpc_budget *budget, unsigned percent, unsigned per_s, uint64_t now_ns)
 {
-    *budget = (struct rpc_budget){.milli = RPC_BUDGET_PER_S * 1000, .last_ns = now_ns};
+    per_s = percent != 0 ? per_s : 0;
+    *budget = (struct rpc_budget){per_s * 1000ULL, now_ns, percent * 10, per_s};
 }
 
 static void add(struct rpc_budget *budget, uint64_t milli)
@@ -17,14 +18,14 @@ static void add(struct rpc_budget *budget, uint64_t milli)
 
 void rpc_budget_call(struct rpc_budget *budget)
 {
-    add(budget, RPC_BUDGET_CALL_MILLI);
+    add(budget, budget->call_milli);
 }
 
 bool rpc_budget_take(struct rpc_budget *budget, uint64_t now_ns)
 {
     uint64_t ms = now_ns > budget->last_ns ? (now_ns - budget->last_ns) / CHASSIS_NS_PER_MS : 0;
     budget->last_ns += ms * CHASSIS_NS_PER_MS;
-    add(budget, ms > 3600 * 1000 ? RPC_BUDGET_MAX * 1000ULL : ms * RPC_BUDGET_PER_S);
+    add(budget, ms * budget->per_s);
     if (budget->milli < 1000) {
         return false;
     }

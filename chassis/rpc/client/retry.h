@@ -1,5 +1,6 @@
-/* The retry budget of a client: a token bucket. Each call puts in a tenth of a token, time puts in
- * ten a second, a retry takes one: when a service is down, retries add at most about 10 % load.
+/* The budget of a client for further attempts: a token bucket. Each call puts in a part of a token,
+ * time may put in more, an attempt takes one. With a tenth, retries add about 10 % load to a service
+ * that is down.
  *
  * Threads: the owner guards it.
  */
@@ -12,11 +13,13 @@
 struct rpc_budget {
     uint64_t milli;   /* thousandths of a token */
     uint64_t last_ns; /* when time was last counted */
+    uint32_t call_milli, per_s;
 };
 
-enum { RPC_BUDGET_MAX = 100, RPC_BUDGET_PER_S = 10, RPC_BUDGET_CALL_MILLI = 100 };
+enum { RPC_BUDGET_MAX = 100, RPC_RETRIES_PER_S = 10 };
 
-void rpc_budget_init(struct rpc_budget *budget, uint64_t now_ns);
+/* It begins with the tokens of one second. With `percent` 0 it never has any. */
+void rpc_budget_init(struct rpc_budget *budget, unsigned percent, unsigned per_s, uint64_t now_ns);
 void rpc_budget_call(struct rpc_budget *budget);
 /* Take a token; false when there is none: do not retry. */
 bool rpc_budget_take(struct rpc_budget *budget, uint64_t now_ns);

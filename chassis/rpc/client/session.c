@@ -137,6 +137,7 @@ void session_call(struct session *s, const struct chassis_method *method, const 
     s->call_handle = handle_new(s);
     s->call_handle->client = s->client;
     s->call_handle->done = done;
+    o.detached = true;
     o.ret_id = &s->call_handle->id;
     chassis_client_call(s->client, method, request, &o, on_reply, s->call_handle);
 }
@@ -173,11 +174,12 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
 bool session_open(struct session *s, const struct chassis_method *method, const void *first)
 {
     static const struct chassis_stream_handlers handlers = {on_message, on_writable, on_closed};
+    static const struct chassis_call_options detached = {.detached = true};
     struct chassis_error err = {0};
     CHASSIS_ASSERT(s->stream == NULL);
     s->stream_handle = handle_new(s);
-    int rc =
-        chassis_stream_open(s->client, method, NULL, &handlers, s->stream_handle, &s->stream, &err);
+    int rc = chassis_stream_open(s->client, method, &detached, &handlers, s->stream_handle,
+                                 &s->stream, &err);
     if (rc != 0) {
         free(s->stream_handle);
         session_fail(s, rc, chassis_error_text(&err));

@@ -429,7 +429,7 @@ static void calls_go_round_and_past_a_dead_endpoint(void **state)
     RIG_START(&b);
     const char *target = test_printf("%s,%s,%s", test_dead_address(), a.address, b.address);
     struct chassis_client *client = RIG_CLIENT(&a, .target = target);
-    for (int i = 0; i < 20; i++) {
+    for (int i = 0; i < 60; i++) { /* even one that seems slow gets five of these */
         assert_ok(probe(client, "Echo", "", NULL, &r));
     }
     struct chassis_recent_entry entries[64];

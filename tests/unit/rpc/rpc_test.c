@@ -94,7 +94,7 @@ static void retries_end_when_the_budget_is_spent(void **state)
 {
     struct rpc_budget budget;
     unsigned n = 0;
-    rpc_budget_init(&budget, 0);
+    rpc_budget_init(&budget, 10, RPC_RETRIES_PER_S, 0);
     while (rpc_budget_take(&budget, 0)) {
         n++;
     }

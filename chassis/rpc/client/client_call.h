@@ -1,0 +1,77 @@
+/* A unary call from inside the module: its course (client_call.c), its attempts on the wire
+ * (client_lane.c) and the blocking form (client_sync.c).
+ *
+ * Attempts run in two lanes. The main lane makes the first attempt and the retries, one after the
+ * other. The hedge lane makes at most one attempt, beside one of those. The first lane with a final
+ * answer decides the call, and the other is cancelled.
+ *
+ * Invariants: the callback does not wait for a cancelled lane, and that lane no longer uses the arena.
+ * Threads: the first attempt begins on the caller's thread. All else runs on the queue's.
+ */
+#ifndef CHASSIS_RPC_CLIENT_CALL_H
+#define CHASSIS_RPC_CLIENT_CALL_H
+
+#include "rpc/client/outgoing.h"
+
+/* What a lane's timer means when it is due before the deadline. */
+enum lane_alarm { ALARM_NONE, ALARM_SILENT, ALARM_HEDGE };
+
+struct rpc_lane {
+    struct rpc_client_op op;
+    struct rpc_unary *u;
+    struct rpc_attempt attempt;
+    struct rpc_tag send_tag, tag; /* the attempt's two batches */
+    atomic_uint parts;            /* batches under way */
+    grpc_call *call;
+    enum lane_alarm alarm;
+    bool given_up; /* for silence; the retry is paid for */
+    struct rpc_received received;
+    grpc_byte_buffer *response;
+};
+
+enum rpc_repeatable {
+    RPC_ONLY_UNSENT,
+    RPC_IDEMPOTENT,
+    RPC_NO_SIDE_EFFECTS, /* may also be hedged */
+};
+
+struct rpc_unary {
+    struct chassis_outgoing out;
+    struct rpc_lane main, *hedge;
+    struct rpc_headers hedge_headers;
+    const struct rpc_lane *decided;                   /* the lane with the reply; NULL = none yet */
+    atomic_uint refs;                                 /* the callback, and a cancelled lane */
+    struct chassis_task task;                         /* the callback, on the caller's executor */
+    const struct chassis_message_type *response_type; /* NULL: raw bytes */
+    grpc_slice request;
+    enum rpc_repeatable repeatable;
+    unsigned attempts, refusals;
+    bool failed;    /* with `error`, before an attempt could be started */
+    bool throttled; /* that was the reason */
+    chassis_reply_cb done;
+    void *data;
+    struct chassis_arena arena;
+    const struct rpc_endpoint *avoid; /* only compared */
+    struct rpc_bytes bytes;
+    struct chassis_error error;
+};
+
+struct rpc_request {
+    const struct chassis_method *method; /* NULL: by `path` alone */
+    const char *path;
+    const void *message; /* or, if NULL, `encoded` */
+    struct chassis_view encoded;
+    enum rpc_form form; /* RPC_BLOCKING: `done` runs on the queue, and gets no decoded message */
+};
+void rpc_unary_start(struct chassis_client *client, const struct rpc_request *request,
+                     const struct chassis_call_options *options, chassis_reply_cb done, void *data);
+/* Both batches of the lane's attempt are complete. */
+void rpc_unary_attempt_over(struct rpc_lane *lane);
+
+void rpc_lane_init(struct rpc_lane *lane, struct rpc_unary *u);
+/* Starts the batches of the attempt. The call may be over when it returns. */
+void rpc_lane_send(struct rpc_lane *lane, struct rpc_headers *headers);
+/* After each attempt: frees gRPC's part. */
+void rpc_lane_clear(struct rpc_lane *lane);
+
+#endif
