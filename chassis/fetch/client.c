@@ -9,7 +9,7 @@
 
 enum { POLL_MS = 60000, CONNECTIONS_MAX = 1024, KEPT_MAX = 64 };
 
-struct chassis_fetch {
+struct chassis_fetcher {
     struct chassis_executor *executor;
     const char *user_agent;
     CURLM *multi;
@@ -36,7 +36,7 @@ static void run_done(struct chassis_task *task)
     r->done(r);
 }
 
-static void end(struct chassis_fetch *f, struct fetch_transfer *t, CURLcode code)
+static void end(struct chassis_fetcher *f, struct fetch_transfer *t, CURLcode code)
 {
     fetch_curl.multi_remove_handle(f->multi, t->easy);
     fetch_transfer_end(t, code);
@@ -52,7 +52,7 @@ static void end(struct chassis_fetch *f, struct fetch_transfer *t, CURLcode code
     free(t);
 }
 
-static void begin(struct chassis_fetch *f, struct chassis_fetch_request *r)
+static void begin(struct chassis_fetcher *f, struct chassis_fetch_request *r)
 {
     struct fetch_transfer *t = chassis_base_zalloc(sizeof *t);
     t->request = r;
@@ -65,7 +65,7 @@ static void begin(struct chassis_fetch *f, struct chassis_fetch_request *r)
 }
 
 /* False: the client is closed. */
-static bool take_inbox(struct chassis_fetch *f)
+static bool take_inbox(struct chassis_fetcher *f)
 {
     pthread_mutex_lock(&f->lock);
     struct chassis_fetch_request *all = f->inbox;
@@ -92,7 +92,7 @@ static bool take_inbox(struct chassis_fetch *f)
 
 static void *thread_main(void *data)
 {
-    struct chassis_fetch *f = data;
+    struct chassis_fetcher *f = data;
     while (take_inbox(f)) {
         int running, left;
         fetch_curl.multi_perform(f->multi, &running);
@@ -114,7 +114,7 @@ static void *thread_main(void *data)
 
 /* ---- the interface ---- */
 
-void chassis_fetch_send(struct chassis_fetch *f, struct chassis_fetch_request *request)
+void chassis_fetch_send(struct chassis_fetcher *f, struct chassis_fetch_request *request)
 {
     CHASSIS_ASSERT(!f->stop);
     request->next = NULL;
@@ -126,7 +126,7 @@ void chassis_fetch_send(struct chassis_fetch *f, struct chassis_fetch_request *r
     fetch_curl.multi_wakeup(f->multi);
 }
 
-static void raise_flag(struct chassis_fetch *f, bool *flag)
+static void raise_flag(struct chassis_fetcher *f, bool *flag)
 {
     pthread_mutex_lock(&f->lock);
     *flag = true;
@@ -134,13 +134,13 @@ static void raise_flag(struct chassis_fetch *f, bool *flag)
     fetch_curl.multi_wakeup(f->multi);
 }
 
-void chassis_fetch_cancel(struct chassis_fetch *f, struct chassis_fetch_request *request)
+void chassis_fetch_cancel(struct chassis_fetcher *f, struct chassis_fetch_request *request)
 {
     atomic_store(&request->cancelled, true);
     raise_flag(f, &f->any_cancelled);
 }
 
-static void fetch_free(struct chassis_fetch *f)
+static void fetch_free(struct chassis_fetcher *f)
 {
     fetch_curl.multi_cleanup(f->multi);
     pthread_mutex_destroy(&f->lock);
@@ -149,7 +149,7 @@ static void fetch_free(struct chassis_fetch *f)
 
 static void run_stopped(struct chassis_task *task)
 {
-    struct chassis_fetch *f = chassis_container_of(task, struct chassis_fetch, stopped);
+    struct chassis_fetcher *f = chassis_container_of(task, struct chassis_fetcher, stopped);
     void (*closed)(void *data) = f->closed;
     void *data = f->closed_data;
     pthread_join(f->thread, NULL);
@@ -159,7 +159,7 @@ static void run_stopped(struct chassis_task *task)
     }
 }
 
-void chassis_fetch_close(struct chassis_fetch *f, void (*closed)(void *data), void *data)
+void chassis_fetch_close(struct chassis_fetcher *f, void (*closed)(void *data), void *data)
 {
     f->closed = closed;
     f->closed_data = data;
@@ -167,13 +167,13 @@ void chassis_fetch_close(struct chassis_fetch *f, void (*closed)(void *data), vo
 }
 
 int chassis_fetch_open(struct chassis_executor *executor, const char *user_agent,
-                       struct chassis_fetch **ret_fetch, struct chassis_error *err)
+                       struct chassis_fetcher **ret_fetch, struct chassis_error *err)
 {
     int rc = fetch_load(err);
     if (rc != 0) {
         return rc;
     }
-    struct chassis_fetch *f = chassis_base_zalloc(sizeof *f);
+    struct chassis_fetcher *f = chassis_base_zalloc(sizeof *f);
     f->executor = executor;
     f->user_agent = user_agent;
     f->inbox_last = &f->inbox;

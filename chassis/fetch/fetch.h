@@ -36,6 +36,9 @@ struct chassis_fetch_request {
     bool at_most_once;
     bool proxy_loopback; /* the environment's proxy is used for this machine, too */
     bool no_proxy;       /* it is not used at all */
+    /* Only public addresses are contacted, directly and by a connection of its own. Without one the
+     * error is CHASSIS_PERMISSION_DENIED. */
+    bool public_only;
     /* `ca` is trusted beside the system's authorities. `server_name` is not used. */
     struct chassis_tls_files tls;
     void (*done)(struct chassis_fetch_request *request);
@@ -45,6 +48,7 @@ struct chassis_fetch_request {
     /* CHASSIS_UNAVAILABLE, DEADLINE_EXCEEDED, CANCELLED, TOO_LARGE, INVALID_ARGUMENT, or -errno of a
      * file. The text has neither the query nor the password of the URL. */
     struct chassis_error error;
+    bool unsent;             /* no connection was made */
     uint32_t retry_after_ms; /* of the header Retry-After, at most a day; 0 = none */
     struct chassis_buf answer;
 
@@ -60,20 +64,35 @@ void chassis_fetch_request_fini(struct chassis_fetch_request *request);
 const char *chassis_fetch_header(const struct chassis_fetch_request *request, const char *name);
 
 /* Many requests at once, on one thread of the client's own. Connections are kept for further ones. */
-struct chassis_fetch;
+struct chassis_fetcher;
 /* `user_agent` is borrowed. CHASSIS_NOT_FOUND: libcurl is not installed. */
 int chassis_fetch_open(struct chassis_executor *executor, const char *user_agent,
-                       struct chassis_fetch **ret_fetch, struct chassis_error *err);
-void chassis_fetch_send(struct chassis_fetch *fetch, struct chassis_fetch_request *request);
+                       struct chassis_fetcher **ret_fetch, struct chassis_error *err);
+void chassis_fetch_send(struct chassis_fetcher *fetch, struct chassis_fetch_request *request);
 /* For a request whose `done` has not run. It runs soon, with CHASSIS_CANCELLED or with the answer. */
-void chassis_fetch_cancel(struct chassis_fetch *fetch, struct chassis_fetch_request *request);
+void chassis_fetch_cancel(struct chassis_fetcher *fetch, struct chassis_fetch_request *request);
 /* Cancels all requests. Nothing may be sent afterwards. The executor must run until `closed`, which
  * may be NULL. */
-void chassis_fetch_close(struct chassis_fetch *fetch, void (*closed)(void *data), void *data);
+void chassis_fetch_close(struct chassis_fetcher *fetch, void (*closed)(void *data), void *data);
 
 /* One request on the calling thread, which blocks. `done` is not used. It ends within a second when
  * `stop` (may be NULL) becomes true. Returns the code of the request's `error`. */
 int chassis_fetch_run(struct chassis_fetch_request *request, const atomic_bool *stop);
+
+/* For blocking requests, one at a time, on any thread. It keeps their connections. */
+struct chassis_fetch_handle;
+int chassis_fetch_handle_new(struct chassis_fetch_handle **ret_handle, struct chassis_error *err);
+void chassis_fetch_handle_free(struct chassis_fetch_handle *handle); /* NULL is fine */
+/* As chassis_fetch_run. */
+int chassis_fetch_handle_run(struct chassis_fetch_handle *handle,
+                             struct chassis_fetch_request *request);
+/* From another thread, also before the request runs. It ends at once, now and when it is run again. */
+void chassis_fetch_handle_cancel(struct chassis_fetch_handle *handle,
+                                 struct chassis_fetch_request *request);
+
+struct sockaddr;
+/* False for loopback, private, link-local and all other addresses of a special purpose. */
+bool chassis_fetch_is_public(const struct sockaddr *address);
 
 /* The host that a request for `url` would connect to, in lower case. An IPv6 address has no brackets.
  * Check lists of allowed hosts with this, because parsers of URLs disagree. `ret_port` may be NULL.

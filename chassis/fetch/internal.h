@@ -31,7 +31,8 @@ struct fetch_transfer {
     CURL *easy;
     struct curl_slist *headers;
     FILE *body, *answer;
-    uint64_t file_bytes; /* received for `answer` */
+    uint64_t file_bytes;                         /* received for `answer` */
+    unsigned addresses_refused, addresses_tried; /* with `public_only` */
     struct chassis_list link;
     char error[CURL_ERROR_SIZE];
 };

@@ -106,10 +106,15 @@ void fetch_transfer_end(struct fetch_transfer *t, CURLcode code)
     struct chassis_fetch_request *r = t->request;
     if (code == CURLE_OK) {
         receive("", 1, 0, t); /* an empty body makes an empty file */
+    } else if (t->addresses_refused != 0 && t->addresses_tried == 0) {
+        chassis_error_set(&r->error, CHASSIS_PERMISSION_DENIED, "its host has no public address");
     } else if (r->error.code == 0) {
         chassis_error_set(&r->error, code_of(code), "%s",
                           t->error[0] != '\0' ? t->error : fetch_curl.easy_strerror(code));
     }
+    long sent = 0; /* a request on a kept connection that broke is tried on a new one */
+    fetch_curl.easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
+    r->unsent = sent == 0 && (code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST);
     if (t->answer != NULL && fclose(t->answer) != 0 && r->error.code == 0) {
         chassis_error_code(&r->error, -errno, "write '%s'", r->answer_path);
     }
@@ -165,6 +170,18 @@ static int set_body(struct fetch_transfer *t, const char *method)
     return 0;
 }
 
+/* libcurl asks for each address that it is about to connect to, after the lookup. */
+static curl_socket_t open_if_public(void *transfer, curlsocktype purpose, struct curl_sockaddr *to)
+{
+    struct fetch_transfer *t = transfer;
+    if (!chassis_fetch_is_public(&to->addr)) {
+        t->addresses_refused++;
+        return CURL_SOCKET_BAD;
+    }
+    t->addresses_tried++;
+    return socket(to->family, to->socktype | SOCK_CLOEXEC, to->protocol);
+}
+
 int fetch_transfer_begin(struct fetch_transfer *t, const char *user_agent)
 {
     struct chassis_fetch_request *r = t->request;
@@ -202,7 +219,12 @@ int fetch_transfer_begin(struct fetch_transfer *t, const char *user_agent)
                         chassis_fetch_is_loopback(host))) {
         SET(t, PROXY, ""); /* a proxy would reach its own machine */
     }
-    if (r->at_most_once) {
+    if (r->public_only) { /* a proxy or a kept connection would go round the check */
+        SET(t, PROXY, "");
+        SET(t, OPENSOCKETFUNCTION, open_if_public);
+        SET(t, OPENSOCKETDATA, t);
+    }
+    if (r->at_most_once || r->public_only) {
         SET(t, FRESH_CONNECT, 1L);
         SET(t, FORBID_REUSE, 1L);
         SET(t, TCP_KEEPALIVE, 1L);

@@ -25,7 +25,7 @@ enum state {
 
 struct otlp_exporter {
     struct chassis_executor *executor;
-    struct chassis_fetch *fetch;
+    struct chassis_fetcher *fetch;
     struct chassis_buf url, headers, resource, scope, body;
     struct chassis_fetch_request request;
     uint64_t interval_ms;
@@ -287,7 +287,7 @@ int otlp_exporter_open(const struct otlp_options *o, struct otlp_exporter **ret_
                        struct chassis_error *err)
 {
     char host[CHASSIS_FETCH_HOST_MAX];
-    struct chassis_fetch *fetch = NULL;
+    struct chassis_fetcher *fetch = NULL;
     int rc = chassis_fetch_host(o->url, host, NULL, err);
     rc = rc == 0 ? chassis_fetch_open(o->executor, "draft-otlp", &fetch, err) : rc;
     if (rc != 0) {

@@ -26,8 +26,8 @@ enum { CAT_PUSH_ASKED_MAX = 256 /* concurrent handshakes, over all groups */ };
 struct cat_push {
     struct cat_push_options options;
     char origin[256];
-    struct cat_groups *groups;    /* NULL before start */
-    struct chassis_fetch *client; /* NULL until a group needs it */
+    struct cat_groups *groups;      /* NULL before start */
+    struct chassis_fetcher *client; /* NULL until a group needs it */
     struct chassis_list pushers;
     struct chassis_list waiting; /* pushers queued for a handshake */
     uint32_t asked;

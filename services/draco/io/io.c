@@ -12,7 +12,7 @@ enum { THREADS_MAX = 16 };
 static struct {
     struct chassis *chassis;
     struct chassis_pool *pool;
-    struct chassis_fetch *fetch;
+    struct chassis_fetcher *fetch;
     void (*closed)(void *data);
     void *closed_data;
     bool stopped;

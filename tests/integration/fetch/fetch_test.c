@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 static struct chassis_executor *executor;
-static struct chassis_fetch *fetch;
+static struct chassis_fetcher *fetch;
 static struct chassis_future *future;
 static struct chassis_fetch_request r;
 static int listener;
