@@ -139,7 +139,8 @@ def publish_warns_of_what_will_not_work_as_meant(running):
                                      zip(("'attempts'", "draco.s3.url", "draco.http.hosts"), warnings)),
           json.dumps(warnings))
     zero, one = (hub.publish(f"grpc{n}", {"attempts": n}).get("warnings", []) for n in (0, 1))
-    check(len(zero) == 1 and "'attempts'" in zero[0] and "'default'" in zero[0] and one == [], f"gRPC: {zero}")
+    check(len(zero) == 1 and "'attempts'" in zero[0] and "'default'" in zero[0] and one == [],
+          f"gRPC: {zero}")
 
 
 def rest_names_the_members_that_it_ignores(running):
