@@ -67,7 +67,7 @@ def a_stop_of_all_processes_gives_the_job_back(running):
         check(agent.process.wait(30) == 0 and hub.get(made)["status"] == "Queued", f"a command that {name}")
 
 
-def a_stop_costs_no_attempt(running):
+def a_stop_costs_no_attempt_unless_work_must_not_run_twice(running):
     hub, desk = start(running)
 
     def stop_during(name, attempt):
@@ -80,9 +80,8 @@ def a_stop_costs_no_attempt(running):
         stop_during("twice", attempt)
         check(hub.get(twice)["status"] == "Queued", f"stop {attempt} gives the job back")
     stop_during("once", 1)
-    check(hub.get(once)["status"] == "Queued", "also with one attempt")
-    desk.agent("once", "kill -9 $$")
-    check(end_of(hub, once) == ("Failed", 2, True), "which is left, and no other")
+    check(end_of(hub, once) == ("Failed", 1, True) and "a stop ended" in hub.get(once)["statusMessage"],
+          "with one attempt it is a dead letter that names the stop")
     desk.agent("twice", "[ $ATTEMPT = 4 ] || kill -9 $$")
     check(end_of(hub, twice) == ("Succeeded", 4, False), "the other has both attempts left")
 
@@ -211,7 +210,7 @@ def a_refused_create_leaves_nothing(running):
 
 
 main(a_broken_agent_costs_no_attempt_and_pauses, a_stop_of_all_processes_gives_the_job_back,
-     a_stop_costs_no_attempt,
+     a_stop_costs_no_attempt_unless_work_must_not_run_twice,
      an_agent_in_c_tells_that_it_cannot_start_its_program,
      signals_and_deadlines_are_tried_again_and_failures_are_dead_letters, a_missing_required_output_fails,
      retry_after_and_the_pause_of_the_profile_are_kept, inputs_leave_room_for_outputs_and_deleting_makes_room,

@@ -203,8 +203,7 @@ static uint64_t pause_ms(const struct draco_edit *x, enum draco_setback setback)
                            x->e.spent - 1);
 }
 
-/* With `attempts: 1`, work that may still be running is not begun again. rpc/report.c sends the stop
- * of an agent as DRACO_NOT_STARTED then. */
+/* `attempts: 1` promises that work which has begun does not run again. */
 static bool is_free(const struct draco_edit *x, enum draco_setback setback)
 {
     return x->e.returns < RETURNS_MAX &&

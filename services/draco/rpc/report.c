@@ -143,15 +143,10 @@ static bool take_errors(struct draco_op *op, const EXT(ReportRequest) *m, struct
     return true;
 }
 
-/* With `attempts: 1` the command counts DRACO_STOPPED. That is right only for Draco's own stop,
- * which the extension may outlive. An agent has ended the work before it reports. */
 static enum draco_setback setback_of(const struct draco_op *op)
 {
     const struct report *report = op->state;
     const EXT(ReportRequest) *m = report->request;
-    if (m->stopped && !report->own && op->execution.policy.attempts == 1) {
-        return DRACO_NOT_STARTED;
-    }
     return m->not_started   ? DRACO_NOT_STARTED
            : m->stopped     ? DRACO_STOPPED
            : m->interrupted ? DRACO_INTERRUPTED
