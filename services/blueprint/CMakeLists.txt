@@ -16,4 +16,8 @@ add_library(blueprint_rpc STATIC
 target_link_libraries(blueprint_rpc PRIVATE draft_options PUBLIC blueprint_core
     draft_proto_key_value draft_proto_service_discovery draft_proto_raft draft_proto_networking
     draft_proto_routing)
-chassis_service(NAME blueprint SOURCES main.c LIBS blueprint_rpc)
+
+add_library(blueprint_dns STATIC dns/controller.c dns/message.c dns/zone.c)
+target_link_libraries(blueprint_dns PRIVATE draft_options PUBLIC blueprint_core chassis_loop)
+
+chassis_service(NAME blueprint SOURCES main.c LIBS blueprint_rpc blueprint_dns)

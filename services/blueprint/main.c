@@ -3,6 +3,7 @@
 
 #include "core/control_plane/networking/v1/networking.pb-c.h"
 #include "core/registry/key_value/v1/key_value.pb-c.h"
+#include "dns/controller.h"
 #include "draft/routing/v1/routing.pb-c.h"
 #include "events.h"
 #include "raft.h"
@@ -15,6 +16,8 @@
 static struct blueprint blueprint;
 static struct bp_kv_options kv;
 static struct bp_sd_options sd;
+static struct bp_dns_options dns_options;
+static struct bp_dns dns;
 static struct chassis_auth_key *key;
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -35,6 +38,19 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     return 0;
 }
 
+static int start_dns(struct chassis *c, void *data, struct chassis_error *err)
+{
+    if (dns_options.address == NULL || dns_options.address[0] == '\0') {
+        dns_options.address = chassis_runtime_settings(c)->bind_address;
+    }
+    return bp_dns_start(&dns, &dns_options, &blueprint.sd, err);
+}
+
+static void stop_dns(struct chassis *c, void *data)
+{
+    bp_dns_stop(&dns);
+}
+
 static void stop(struct chassis *c, void *data)
 {
     bp_blueprint_stop(&blueprint);
@@ -53,11 +69,13 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_runtime_with_http_offset(c, 100);
     chassis_with_config(c, bp_kv_config, &kv);
     chassis_with_config(c, bp_sd_config, &sd);
+    chassis_with_config(c, bp_dns_config, &dns_options);
     chassis_runtime_with_type(c, &core__registry__key_value__v1__value__descriptor);
     chassis_runtime_with_type(c, &core__control_plane__networking__v1__route__descriptor);
     chassis_runtime_with_type(c, &draft__routing__v1__route_version__descriptor);
     chassis_runtime_with_type(c, &draft__routing__v1__quarantine__descriptor);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
+    chassis_with_runner(c, &(struct chassis_runner){.start = start_dns, .stop = stop_dns});
     chassis_with_rpc_handler(c, bp_kv_service(replica));
     chassis_with_rpc_handler(c, bp_sd_service(replica));
     chassis_with_rpc_handler(c, bp_raft_service(replica));

@@ -183,6 +183,9 @@ class Server:
         except OSError:
             return ""
 
+    def remove(self) -> None:
+        self.stop()
+
 
 def http(url: str, data: bytes | None = None, headers: dict[str, str] | None = None,
          seconds: float = 5.0, method: str | None = None) -> tuple[int, Any, bytes]:

@@ -1,5 +1,6 @@
 #include "lookup.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 
 #include "base/assert.h"
@@ -13,7 +14,7 @@ struct bp_lookup_node {
     struct chassis_table_link link; /* first */
     struct chassis_view key;        /* stored after the struct */
 };
-/* A name, group or RPC service; the first byte of its key says which. */
+/* A name, domain, group or RPC service; the first byte of its key says which. */
 struct term {
     struct bp_lookup_node node;
     struct chassis_list members;
@@ -85,6 +86,9 @@ static struct chassis_view term_key(struct replica_key *key, enum bp_sd_filter_t
     key->len = 0;
     replica_key_append(key, &first, 1);
     replica_key_append(key, text.data, text.len < most ? text.len : most);
+    for (size_t i = 1; type == BP_SD_FILTER_DOMAIN && i < key->len; i++) {
+        key->data[i] = (uint8_t)tolower(key->data[i]);
+    }
     return replica_key_view(key);
 }
 
@@ -113,8 +117,18 @@ static int remember(const struct bp_sd_process *process, void *data)
     if (p != NULL) {
         forget(l, p);
     }
+    const struct chassis_view name = process->name;
+    size_t n_domains = 1;
+    for (size_t i = 0; i < name.len; i++) {
+        n_domains += name.data[i] == '.';
+    }
     p = (struct process *)add(&l->processes, process->pid,
-                              sizeof *p + (2 + n) * sizeof(struct member));
+                              sizeof *p + (2 + n_domains + n) * sizeof(struct member));
+    for (size_t i = 0; i < name.len; i++) {
+        if (i == 0 || name.data[i - 1] == '.') {
+            join(l, p, BP_SD_FILTER_DOMAIN, chassis_view(name.data + i, name.len - i));
+        }
+    }
     join(l, p, BP_SD_FILTER_NAME, process->name);
     join(l, p, BP_SD_FILTER_GROUP, process->details.group);
     for (size_t i = 0; i < n; i++) {

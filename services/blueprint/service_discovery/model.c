@@ -1,5 +1,7 @@
 #include "model.h"
 
+#include <strings.h>
+
 #include "../key_value/model.h"
 #include "base/assert.h"
 #include "base/bytes.h"
@@ -38,6 +40,21 @@ bool bp_sd_details_equal(const struct bp_sd_details *a, const struct bp_sd_detai
            texts_equal(&a->services, &b->services) && metadata_equal(&a->metadata, &b->metadata);
 }
 
+bool bp_sd_is_healthy(const struct bp_sd_process *process)
+{
+    return process->details.running == BP_SD_RUNNING && process->details.health == BP_SD_HEALTHY;
+}
+
+static bool is_in_domain(struct chassis_view name, struct chassis_view domain)
+{
+    if (name.len < domain.len || domain.len == 0) {
+        return false;
+    }
+    const char *end = (const char *)name.data + name.len - domain.len;
+    return (name.len == domain.len || end[-1] == '.') &&
+           strncasecmp(end, (const char *)domain.data, domain.len) == 0;
+}
+
 bool bp_sd_matches(const struct bp_sd_filter *filter, const struct bp_sd_process *process)
 {
     switch (filter->type) {
@@ -49,6 +66,8 @@ bool bp_sd_matches(const struct bp_sd_filter *filter, const struct bp_sd_process
         return chassis_view_eq(filter->text, process->details.group);
     case BP_SD_FILTER_NAME:
         return chassis_view_eq(filter->text, process->name);
+    case BP_SD_FILTER_DOMAIN:
+        return is_in_domain(process->name, filter->text);
     case BP_SD_FILTER_SERVICE: {
         const struct bp_sd_text *services = process->details.services.items;
         for (size_t i = 0; i < process->details.services.n; i++) {

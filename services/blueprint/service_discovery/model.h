@@ -31,6 +31,8 @@ int bp_sd_key_each(struct chassis_txn *txn,
 /* The public half of a node's key. CHASSIS_NOT_FOUND. */
 int bp_sd_key_get(struct chassis_txn *txn, struct chassis_view key_id,
                   uint8_t ret_public[BP_SD_PUBLIC_KEY_LEN], struct chassis_error *err);
+/* Whether it should get requests. */
+bool bp_sd_is_healthy(const struct bp_sd_process *process);
 /* Whether two reports say the same. */
 bool bp_sd_details_equal(const struct bp_sd_details *a, const struct bp_sd_details *b);
 
@@ -40,6 +42,7 @@ enum bp_sd_filter_type {
     BP_SD_FILTER_GROUP,
     BP_SD_FILTER_NAME,
     BP_SD_FILTER_SERVICE, /* serves this RPC service */
+    BP_SD_FILTER_DOMAIN,  /* its name is this, or ends in "." and this; case does not matter */
 };
 struct bp_sd_filter {
     enum bp_sd_filter_type type;
