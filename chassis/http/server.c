@@ -13,6 +13,7 @@
 #include "base/fault.h"
 #include "base/hash.h"
 #include "http/internal.h"
+#include "rpc/overload/shed.h"
 
 enum { HTTP_STACK_BYTES = 1024 * 1024, EVENTS_MAX = 64, REFUSED_MAX = 32, LISTEN_AGAIN_MS = 100 };
 
@@ -212,6 +213,7 @@ static void iterate(struct chassis_http *http, bool *ret_stop)
     *ret_stop = run_inbox(http);
     run_timers(http);
     run_daemons(http);
+    rpc_shed_thread_caught_up();
 }
 
 static void *http_main(void *data)

@@ -55,11 +55,15 @@ void chassis_os_low_latency(void);
 struct chassis_pool;
 int chassis_os_pool_start(const char *name, unsigned n_threads, struct chassis_pool **ret_pool);
 /* Starts with `n_least` threads. Adds one, up to `n_most`, when a task has waited 5 ms while this
- * process used less than 80 % of its processors. An extra thread ends after 10 s of idleness. */
+ * process used less than 80 % of its processors, unless the pool has a runnable thread for each of
+ * them. An extra thread ends after 10 s of idleness. */
 int chassis_os_pool_start_growing(const char *name, unsigned n_least, unsigned n_most,
                                   struct chassis_pool **ret_pool);
 /* The pool as an executor whose post never refuses: for work already bounded by a permit. */
 struct chassis_executor *chassis_os_pool_executor(struct chassis_pool *pool);
+/* Whether tasks that go on waiting will get another thread. False if the executor is no pool. */
+bool chassis_os_pool_can_grow(struct chassis_executor *executor);
+unsigned chassis_os_pool_threads(struct chassis_pool *pool); /* that run tasks */
 void chassis_os_pool_stop(struct chassis_pool *pool);
 
 #endif

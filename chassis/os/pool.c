@@ -2,14 +2,17 @@
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/assert.h"
 #include "base/fault.h"
 #include "os/os.h"
 #include "os/queue.h"
+#include "os/runnable.h"
 
 enum {
     WAITED_MS = 5,     /* a task that waits this long gets a new thread, if CPU is free */
@@ -20,6 +23,7 @@ enum {
 struct worker {
     struct chassis_pool *pool;
     pthread_t thread;
+    _Atomic pid_t id; /* while it takes tasks, else 0 */
     bool watches;
     enum { WORKER_NONE, WORKER_RUNS, WORKER_ENDED } state; /* ended: to be joined */
 };
@@ -29,6 +33,7 @@ struct chassis_pool {
     char name[16];
     unsigned n_least, n_most;
     struct worker *workers; /* n_most */
+    atomic_bool can_grow;
 
     pthread_mutex_t lock;
     pthread_cond_t wake, backlog;
@@ -90,6 +95,7 @@ static void watch_if_needed(struct chassis_pool *pool)
     }
     worker->watches = true;
     pool->watched = worker_start(worker) == 0; /* on failure, the existing threads continue */
+    atomic_store(&pool->can_grow, pool->watched);
 }
 
 static void pool_post(struct chassis_executor *ex, struct chassis_task *task)
@@ -161,6 +167,17 @@ static unsigned processors(void)
     return sched_getaffinity(0, sizeof set, &set) == 0 ? (unsigned)CPU_COUNT(&set) : 1;
 }
 
+/* On a machine that is busy with others, or under a quota, the process gets less than its processors.
+ * More threads would then only take time from the one that receives calls. */
+static bool enough_are_runnable(const struct chassis_pool *pool, unsigned wanted)
+{
+    for (unsigned i = 0; i < pool->n_most && wanted != 0; i++) {
+        pid_t id = atomic_load(&pool->workers[i].id);
+        wanted -= id != 0 && chassis_os_thread_is_runnable(id);
+    }
+    return wanted == 0;
+}
+
 /* True if a queued task waits for WAITED_MS while processors are idle. Under the lock. */
 static bool thread_is_missing(struct chassis_pool *pool)
 {
@@ -168,10 +185,13 @@ static bool thread_is_missing(struct chassis_pool *pool)
     pthread_mutex_unlock(&pool->lock);
     const struct timespec pause = {.tv_nsec = WAITED_MS * 1000000L};
     clock_nanosleep(CLOCK_MONOTONIC, 0, &pause, NULL);
-    uint64_t time = (chassis_os_monotonic_ns() - since) * processors();
+    unsigned n = processors();
+    uint64_t time = (chassis_os_monotonic_ns() - since) * n;
     used = processor_ns() - used;
+    bool helps = used * 100 < time * BUSY_PERCENT && !enough_are_runnable(pool, n);
+    atomic_store(&pool->can_grow, helps);
     pthread_mutex_lock(&pool->lock);
-    return pool->popped < newest && used * 100 < time * BUSY_PERCENT;
+    return pool->popped < newest && helps;
 }
 
 /* True: this thread becomes a worker. False: it ends for lack of a backlog. Under the lock. */
@@ -188,6 +208,7 @@ static bool watch(struct chassis_pool *pool)
         pool->watcher_sleeps = false;
     }
     pool->watched = false;
+    atomic_store(&pool->can_grow, !missing || pool->n_threads < pool->n_most);
     return missing || pool->stopping;
 }
 
@@ -216,7 +237,9 @@ static void *pool_main(void *data)
     struct chassis_pool *pool = worker->pool;
     current_pool = pool;
     pthread_mutex_lock(&pool->lock);
-    for (bool more = !worker->watches || watch(pool); more;) {
+    bool more = !worker->watches || watch(pool);
+    atomic_store(&worker->id, gettid());
+    while (more) {
         struct chassis_task *task = chassis_queue_pop(&pool->queue);
         if (task != NULL) {
             pool->popped++;
@@ -228,6 +251,7 @@ static void *pool_main(void *data)
             more = !pool->stopping && wait_for_task(pool);
         }
     }
+    atomic_store(&worker->id, 0);
     worker->state = WORKER_ENDED;
     pool->n_threads--;
     pthread_mutex_unlock(&pool->lock);
@@ -274,6 +298,20 @@ int chassis_os_pool_start_growing(const char *name, unsigned n_least, unsigned n
 struct chassis_executor *chassis_os_pool_executor(struct chassis_pool *pool)
 {
     return &pool->base;
+}
+
+bool chassis_os_pool_can_grow(struct chassis_executor *executor)
+{
+    return executor != NULL && executor->ops == &pool_ops &&
+           atomic_load_explicit(&pool_of(executor)->can_grow, memory_order_relaxed);
+}
+
+unsigned chassis_os_pool_threads(struct chassis_pool *pool)
+{
+    pthread_mutex_lock(&pool->lock);
+    unsigned n = pool->n_threads - pool->watched;
+    pthread_mutex_unlock(&pool->lock);
+    return n;
 }
 
 void chassis_os_pool_stop(struct chassis_pool *pool)

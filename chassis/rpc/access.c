@@ -366,6 +366,7 @@ void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct 
     }
     if (peer->name[0] != '\0' && names_have(a->operators, peer->name)) {
         raise(peer, CHASSIS_ACCESS_OPERATOR);
+        call->proved_operator = true;
     }
     if (peer->name[0] != '\0' && names_have(a->peers, peer->name)) {
         raise(peer, CHASSIS_ACCESS_PEER);
@@ -377,6 +378,7 @@ void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct 
                                                 (int64_t)time(NULL), err) == 0) {
         raise(peer, CHASSIS_ACCESS_PEER);
     }
+    call->proved_operator = call->proved_operator || peer->access == CHASSIS_ACCESS_PEER;
 }
 
 const char *rpc_access_name(enum chassis_access access)

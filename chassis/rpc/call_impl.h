@@ -13,6 +13,7 @@
 #include "base/list.h"
 #include "metrics/trace.h"
 #include "rpc/child.h"
+#include "rpc/overload/shed.h"
 #include "rpc/recent.h"
 #include "rpc/server.h"
 #include "rpc/span.h"
@@ -102,6 +103,9 @@ struct chassis_call {
 
     uint64_t started_ns, deadline_ns;
     atomic_uint_fast64_t waited_ns; /* as reported by chassis_call_waited */
+    uint64_t queued_ns;             /* waited before the handler */
+    struct rpc_shed_call shed;
+    struct rpc_decision *decision; /* NULL until the author's interceptors begin */
     enum chassis_priority priority;
     bool priority_known;
     size_t metadata_bytes;         /* of the request, as HTTP/2 counts them; gRPC only */
@@ -120,6 +124,7 @@ struct chassis_call {
     char trace_text[33], traceparent[56]; /* empty until asked for */
 
     bool peer_known;
+    bool proved_operator; /* or peer: by a certificate or the secret, not by its address */
     struct chassis_peer peer;
     const struct chassis_access_token *user; /* NULL: none has been verified */
     struct chassis_logger *logger;           /* child, made on first use */

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "proto/message.h"
 #include "rpc/context.h"
+#include "rpc/decide.h"
 #include "rpc/interceptors.h"
 #include "rpc/server_impl.h"
 
@@ -71,11 +72,15 @@ static void step_done(struct chassis_call *call, enum rpc_step step)
     }
 }
 
-bool rpc_deliver_is_too_late(const struct chassis_call *call, struct chassis_error *ret_why)
+bool rpc_deliver_is_too_late(struct chassis_call *call, struct chassis_error *ret_why)
 {
+    if (rpc_shed_take(call, ret_why) != 0) {
+        return true;
+    }
     if (call->seen || !chassis_call_cancelled(call)) {
         return false;
     }
+    rpc_shed_skip(call);
     bool expired = call->deadline_ns != UINT64_MAX && chassis_call_time_left_ns(call) == 0;
     chassis_error_set(ret_why, expired ? CHASSIS_DEADLINE_EXCEEDED : CHASSIS_CANCELLED,
                       "'%s' was not begun: %s while it waited", call->method->method->path,
@@ -108,6 +113,7 @@ static void step_run(struct chassis_call *call)
         fn(call->method->service->handlers, call, call->request);
     }
     chassis_current_swap(before);
+    rpc_shed_ran(call);
     step_done(call, step);
     chassis_call_unref(call);
 }
@@ -139,6 +145,7 @@ static void step_dispatch(struct chassis_call *call, enum rpc_step step, const v
 {
     call->step = step;
     call->request = request;
+    rpc_shed_queue(call);
     if (rpc_on_loop(call)) {
         rpc_loop_start(call);
         return;
@@ -174,16 +181,26 @@ void chassis_call_start(struct chassis_call *call)
             return;
         }
     }
-    if (!rpc_client_streams(call)) {
-        return;
+    if (rpc_client_streams(call) && rpc_decide(call, (struct rpc_input){.kind = RPC_INPUT_OPEN})) {
+        rpc_deliver_open(call);
     }
+}
+
+void rpc_deliver_open(struct chassis_call *call)
+{
     if (rpc_on_loop(call)) {
         rpc_loop_start(call);
-    } else if (m->binding->open != NULL) {
-        call->busy = true;
+        return;
+    }
+    bool has_open = call->method->binding->open != NULL;
+    pthread_mutex_lock(&call->lock);
+    bool go = !chassis_call_ended(call);
+    call->busy = go && has_open;
+    call->reading = go && !has_open;
+    pthread_mutex_unlock(&call->lock);
+    if (go && has_open) {
         step_dispatch(call, RPC_STEP_OPEN, NULL);
-    } else {
-        call->reading = true;
+    } else if (go) {
         call->ops->read(call);
     }
 }
@@ -252,7 +269,8 @@ void chassis_call_deliver(struct chassis_call *call, struct chassis_view encoded
         rpc_loop_message(call, encoded);
         return;
     }
-    if (!deliver_begin(call, false)) {
+    if (!rpc_decide(call, (struct rpc_input){RPC_INPUT_BYTES, encoded, NULL}) ||
+        !deliver_begin(call, false)) {
         return;
     }
     struct chassis_error err;
@@ -271,7 +289,8 @@ void chassis_call_deliver(struct chassis_call *call, struct chassis_view encoded
 void chassis_call_deliver_message(struct chassis_call *call, const void *message, size_t bytes)
 {
     struct chassis_error err;
-    if (!deliver_begin(call, false)) {
+    if (!rpc_decide(call, (struct rpc_input){RPC_INPUT_MESSAGE, {.len = bytes}, message}) ||
+        !deliver_begin(call, false)) {
         return;
     }
     chassis_error_clear(&err);

@@ -28,8 +28,11 @@ int rpc_deliver_decode(const struct chassis_call *call, struct chassis_arena *ar
                        struct chassis_view *bytes, const void **ret_request,
                        struct chassis_error *err);
 void rpc_deliver_end_cancelled(struct chassis_call *call);
-/* Whether the call expired or was cancelled before its method saw it. It is then not begun. */
-bool rpc_deliver_is_too_late(const struct chassis_call *call, struct chassis_error *ret_why);
+/* A stream from the client has passed all interceptors. */
+void rpc_deliver_open(struct chassis_call *call);
+/* Whether the call expired, was cancelled or has waited too long before its method saw it. It is then
+ * not begun. */
+bool rpc_deliver_is_too_late(struct chassis_call *call, struct chassis_error *ret_why);
 /* The server has begun to refuse calls. */
 void rpc_deliver_drain(struct chassis_server *server);
 void rpc_deliver_run_on_drain(struct chassis_call *call);

@@ -148,6 +148,7 @@ static void run_handler(struct chassis_call *call, chassis_invoke_fn handler)
     if (handler != NULL) {
         handler(call->method->service->handlers, call, call->request);
     }
+    rpc_shed_ran(call);
     pthread_mutex_lock(&call->lock);
 }
 
@@ -182,6 +183,7 @@ static void run_prepare(struct chassis_call *call)
     call->loop.preparing = true;
     rpc_loop_unlock(call);
     int rc = call->method->prepare(call, call->request, &err);
+    rpc_shed_ran(call);
     pthread_mutex_lock(&call->lock);
     call->loop.preparing = false;
     call->prepared = true;

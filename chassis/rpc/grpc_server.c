@@ -88,7 +88,15 @@ static void on_slot(struct rpc_tag *tag, bool ok)
         rpc_inflow_message(slot->listener, call, NULL);
         rpc_grpc_call_accept(slot, slot->method, call, rpc_deadline_from(slot->deadline), payload);
     }
+    if (!rpc_shed_thread_is_behind()) {
+        slot_arm(slot);
+        return;
+    }
+    rpc_queue_peek(slot->queue, &slot->tag);
     slot_arm(slot);
+    if (!rpc_queue_peek(slot->queue, &slot->tag)) { /* no further call waits inside gRPC */
+        rpc_shed_thread_caught_up();
+    }
 }
 
 static struct rpc_slot *slot_new(struct rpc_listener *listener, struct rpc_queue *queue,

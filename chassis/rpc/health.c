@@ -191,6 +191,7 @@ static const struct chassis_method_options options[] = {
      .access = CHASSIS_ACCESS_PUBLIC,
      .runs_on = CHASSIS_ON_QUEUE,
      .idempotent = true,
+     .never_shed = true,
      .request_bytes_max = 4096},
     {.method = NULL},
 };

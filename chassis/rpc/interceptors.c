@@ -7,6 +7,7 @@
 #include "base/utf8.h"
 #include "metrics/trace.h"
 #include "os/os.h"
+#include "rpc/decide.h"
 #include "rpc/recent.h"
 #include "rpc/server_impl.h"
 
@@ -187,6 +188,8 @@ static const struct interceptor table[] = {
     {"limits", limits_begin, NULL, limits_release},
     {"deadline", deadline_begin, NULL, NULL},
     {"access", access_begin, NULL, NULL},
+    {"overload", rpc_shed_arrive, rpc_shed_end, rpc_shed_release},
+    {"author", NULL, rpc_decide_end, NULL}, /* begun by deliver.c */
 };
 enum { N_INTERCEPTORS = sizeof table / sizeof table[0] };
 

@@ -105,6 +105,16 @@ bool rpc_queue_take(struct rpc_queue *queue, struct rpc_tag *tag, bool *ret_ok)
     return false;
 }
 
+bool rpc_queue_peek(struct rpc_queue *queue, const struct rpc_tag *tag)
+{
+    struct rpc_tag *completed = cached(queue);
+    grpc_completion_queue_thread_local_cache_init(queue->cq);
+    if (completed != NULL) {
+        aside_put(queue, completed);
+    }
+    return completed == tag;
+}
+
 static _Thread_local struct rpc_queue *current;
 
 struct rpc_queue *rpc_queue_current(void)

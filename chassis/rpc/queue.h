@@ -75,6 +75,9 @@ void rpc_queue_wake(struct rpc_queue *queue);
 /* On the queue's thread, inside a tag: whether the batch of `tag`, started just now, is complete
  * already. Then its `run` will not be called. */
 bool rpc_queue_take(struct rpc_queue *queue, struct rpc_tag *tag, bool *ret_ok);
+/* The same, but its `run` follows as usual. The cache holds one completion, so call this before the
+ * batch is started, too. */
+bool rpc_queue_peek(struct rpc_queue *queue, const struct rpc_tag *tag);
 
 /* Start a batch from another thread. True: it is complete already and its `run` will not be called,
  * so that the queue's thread is not woken. On a queue's thread, or with NULL, always false. */

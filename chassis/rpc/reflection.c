@@ -267,6 +267,7 @@ static const struct chassis_method_options options[] = {
     {.method = "*",
      .access = CHASSIS_ACCESS_PUBLIC,
      .runs_on = CHASSIS_ON_QUEUE,
+     .never_shed = true,
      .request_bytes_max = 65536},
     {.method = NULL},
 };

@@ -57,6 +57,7 @@ int chassis_server_new(const struct chassis_server_options *options,
     server->log = chassis_log_module("rpc");
     server->access = rpc_access_new(options);
     server->recent = chassis_recent_new();
+    server->shed = rpc_shed_new(options);
     server->in_flight = chassis_gauge("draft_rpc_server_in_flight", "Calls being served.", NULL, 0);
     server->refused =
         chassis_counter("draft_rpc_server_refused_total",
@@ -193,6 +194,8 @@ static struct chassis_server_method *method_new(struct chassis_server *server,
     if (m->runs_on == CHASSIS_ON_WORKER && server->options.workers == NULL) {
         m->runs_on = CHASSIS_ON_QUEUE;
     }
+    m->intercepted = server->options.n_interceptors != 0 && m->access != CHASSIS_ACCESS_PEER &&
+                     strncmp(binding->method->path, "/grpc.", 6) != 0;
     m->metrics = chassis_arena_zalloc(&server->arena, sizeof *m->metrics);
     m->metrics->seconds =
         chassis_histogram("draft_rpc_server_seconds",
@@ -362,6 +365,7 @@ void chassis_server_free(struct chassis_server *server)
     rpc_health_free(server->health);
     rpc_access_free(server->access);
     chassis_recent_free(server->recent);
+    rpc_shed_free(server->shed);
     pthread_mutex_destroy(&server->pool_lock);
     pthread_cond_destroy(&server->idle);
     free(server);
@@ -375,6 +379,11 @@ unsigned chassis_server_calls_in_flight(const struct chassis_server *server)
 void chassis_server_set_serving(struct chassis_server *server, const char *service, bool serving)
 {
     rpc_health_set(server->health, service, serving);
+}
+
+bool chassis_server_was_overloaded(const struct chassis_server *server, uint64_t ms)
+{
+    return rpc_shed_lately(server->shed, ms);
 }
 
 struct chassis_recent *chassis_server_recent(struct chassis_server *server)

@@ -23,6 +23,7 @@
 
 #include <chassis/error.h>
 #include <chassis/executor.h>
+#include <chassis/interceptor.h>
 #include <chassis/service.h>
 
 #include "auth/auth.h"
@@ -48,6 +49,7 @@ struct chassis_server_method {
     bool encoded;
     bool rare;
     bool never_shed;
+    bool intercepted; /* by the author's interceptors */
     uint32_t timeout_ms;
     size_t request_bytes_max;
     struct chassis_method_metrics *metrics; /* rpc's own */
@@ -89,6 +91,13 @@ struct chassis_server_options {
     uint32_t keepalive_ms;     /* 0 = 30,000 */
     uint32_t keepalive_timeout_ms; /* 0 = 5,000 */
     uint32_t slow_ms;              /* calls at least this long are kept as slow; 0 = 100 */
+
+    /* Overload: overload/README.md. */
+    uint32_t wait_ms;     /* calls that wait longer may be refused; 0 = 20 */
+    bool waits_for_ever;  /* none is refused because of waiting */
+    uint32_t caller_rate; /* calls a second; 0 = no limit */
+    const struct chassis_interceptor *interceptors; /* borrowed; a later decision needs `loop` */
+    size_t n_interceptors;
 
     /* Bearer tokens: 0 and the claims, or CHASSIS_UNAUTHENTICATED with the reason. Runs on the
      * transport's thread: must not block. NULL = tokens are not known here. */
@@ -155,6 +164,9 @@ size_t chassis_server_open_calls(struct chassis_server *server, struct chassis_o
 /* Logs one warning for each unary call older than `age_ms`: its handler probably forgot to end it.
  * Call this periodically. */
 void chassis_server_name_late_calls(struct chassis_server *server, uint64_t age_ms);
+
+/* Whether calls were refused for overload within the last `ms`. */
+bool chassis_server_was_overloaded(const struct chassis_server *server, uint64_t ms);
 
 /* Recent and slow requests (rpc/recent.h). */
 struct chassis_recent *chassis_server_recent(struct chassis_server *server);

@@ -11,12 +11,14 @@
 #include "base/list.h"
 #include "rpc/access.h"
 #include "rpc/call_impl.h"
+#include "rpc/overload/queue.h"
 
 enum { RPC_GRPC_CODES = 17, RPC_FREE_CALLS_MAX = 256 };
 
 struct chassis_method_metrics {
     _Atomic(struct chassis_counter *) handled[RPC_GRPC_CODES]; /* by gRPC code, made on first use */
     struct chassis_histogram *seconds;
+    struct overload_method overload;
 };
 
 struct rpc_listener; /* one gRPC server */
@@ -39,6 +41,7 @@ struct chassis_server {
     struct rpc_access *access;
     struct chassis_recent *recent;
     struct rpc_health *health;
+    struct rpc_shed *shed;
     struct rpc_grpc *grpc; /* NULL until started with listeners */
     bool started, drained;
     atomic_bool refusing;

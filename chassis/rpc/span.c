@@ -83,7 +83,8 @@ struct chassis_span *rpc_span_if_kept(struct chassis_call *call, int code)
 
 static void describe(struct chassis_call *call, struct chassis_span *span)
 {
-    uint64_t waited_ns = atomic_load_explicit(&call->waited_ns, memory_order_relaxed);
+    uint64_t waited_ns =
+        call->queued_ns + atomic_load_explicit(&call->waited_ns, memory_order_relaxed);
     if (waited_ns != 0) {
         chassis_span_set_number(span, "draft.waited_ns", (int64_t)waited_ns);
     }

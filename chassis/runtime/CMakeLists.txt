@@ -8,6 +8,7 @@ chassis_module(NAME runtime LAYER 5
             fetch.c
     DEPS base log metrics os config loop store journal proto auth fetch verifier trace otlp rpc http consensus broker platform extension
     LIBS draft_proto_process)
+target_sources(chassis_runtime PRIVATE background.c claim.c schedules.c when.c)
 target_sources(chassis_runtime PRIVATE record_watch.c records.c)
 target_sources(chassis_runtime PRIVATE process.c tracing.c)
 target_compile_definitions(chassis_runtime PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")

@@ -8,6 +8,21 @@ static int stage_agents(struct chassis *c, struct chassis_error *err)
     return c->start_agents != NULL ? c->start_agents(c, err) : 0;
 }
 
+static int stage_schedules(struct chassis *c, struct chassis_error *err)
+{
+    if (c->schedules != NULL) {
+        c->schedules_ops->start(c);
+    }
+    return 0;
+}
+
+static void unstage_schedules(struct chassis *c)
+{
+    if (c->schedules != NULL) {
+        c->schedules_ops->stop(c);
+    }
+}
+
 /* Runners start before the listeners, so no call arrives before the service is set up. */
 static const struct runtime_stage stages[] = {
     {"log", stage_log, NULL},
@@ -31,6 +46,7 @@ static const struct runtime_stage stages[] = {
     {"ready", stage_ready, unstage_ready},
     {"register", stage_register, NULL},
     {"routes", stage_routes, unstage_routes},
+    {"schedules", stage_schedules, unstage_schedules},
     {"agents", stage_agents, NULL},
 };
 enum { N_STAGES = sizeof stages / sizeof stages[0] };

@@ -25,6 +25,7 @@ struct chassis *chassis_new(const char *name, int argc, char **argv)
     pthread_mutex_init(&c->mutex, NULL);
     pthread_mutex_init(&c->shared_mutex, NULL);
     pthread_cond_init(&c->changed, NULL);
+    background_init(&c->background);
     c->tables[0] = chassis_settings_table;
     c->structs[0] = &c->settings;
     c->n_tables = 1;
@@ -42,6 +43,12 @@ void chassis_with_rpc_handler(struct chassis *c, struct chassis_service service)
 {
     ROOM(c->n_services, RUNTIME_SERVICES_MAX);
     c->services[c->n_services++] = service;
+}
+
+void chassis_with_interceptor(struct chassis *c, const struct chassis_interceptor *interceptor)
+{
+    ROOM(c->n_interceptors, RUNTIME_INTERCEPTORS_MAX);
+    c->interceptors[c->n_interceptors++] = *interceptor;
 }
 
 void chassis_with_consensus(struct chassis *c, const struct chassis_state_machine *machine)
@@ -154,6 +161,8 @@ void chassis_runtime_with_platform_service(struct chassis *c, const char *port)
 {
     c->platform = true;
     chassis_runtime_with_default(c, "service.network.bind_port", port);
+    /* All services depend on these, and their callers bring bursts: only a long jam is overload. */
+    chassis_runtime_with_default(c, "service.limits.wait", "1s");
 }
 
 void chassis_runtime_with_own_section(struct chassis *c, const char *section)

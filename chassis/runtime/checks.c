@@ -79,8 +79,20 @@ static enum chassis_check_state check_log(void *data, struct chassis_buf *ret_wh
     return CHASSIS_CHECK_DEGRADED;
 }
 
+/* The service stays ready: without it the other instances would get more. */
+static enum chassis_check_state check_overload(void *server, struct chassis_buf *ret_why)
+{
+    enum { LATELY_MS = 5000 };
+    if (!chassis_server_was_overloaded(server, LATELY_MS)) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why, "more calls come than can be served, so some are refused");
+    return CHASSIS_CHECK_DEGRADED;
+}
+
 void checks_add(struct chassis *c)
 {
+    chassis_with_check(c, "overload", check_overload, c->server);
     chassis_with_check(c, "log", check_log,
                        chassis_counter("chassis_log_dropped_records_total",
                                        "Log records that could not be written.", NULL, 0));

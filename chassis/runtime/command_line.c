@@ -199,6 +199,9 @@ static bool load(struct chassis *c, int argc, char **argv)
     if (rc == 0) {
         c->settings.name = c->settings.name != NULL ? c->settings.name : c->name;
         rc = chassis_settings_check(&c->settings, &problems);
+        if (c->schedules != NULL && c->schedules_ops->check(c, &problems) != 0) {
+            rc = CHASSIS_CONFIG;
+        }
         add_places(c->config, &problems);
     }
     if (rc != 0) {

@@ -16,6 +16,7 @@
 #include "platform/registry.h"
 #include "platform/routing.h"
 #include "rpc/server.h"
+#include "runtime/background.h"
 #include "runtime/life.h"
 #include "runtime/runtime.h"
 
@@ -24,6 +25,7 @@ enum {
     RUNTIME_ROUTES_MAX = 64,
     RUNTIME_TABLES_MAX = 64,
     RUNTIME_RUNNERS_MAX = 32,
+    RUNTIME_INTERCEPTORS_MAX = 32,
     RUNTIME_CHECKS_MAX = 48, /* 32 for the service, the rest for the chassis */
     RUNTIME_CLOSERS_MAX = 8,
     RUNTIME_TYPES_MAX = 64,
@@ -96,6 +98,10 @@ struct chassis {
     /* parts added by chassis_with_* */
     struct chassis_service services[RUNTIME_SERVICES_MAX];
     unsigned n_services;
+    struct chassis_interceptor interceptors[RUNTIME_INTERCEPTORS_MAX];
+    unsigned n_interceptors;
+    struct runtime_schedules *schedules; /* one block; NULL = none */
+    const struct runtime_schedules_ops *schedules_ops;
     const struct chassis_config_key *tables[RUNTIME_TABLES_MAX + 1];
     void *structs[RUNTIME_TABLES_MAX + 1];
     unsigned n_tables;
@@ -176,6 +182,7 @@ struct chassis {
     pthread_mutex_t mutex; /* guards what follows */
     pthread_cond_t changed;
     struct life life;
+    struct runtime_background background;
     bool stop_asked, ready, cluster_ready;
     bool stuck;         /* a check says so; only the loop writes it */
     bool failed;        /* the process ends with 1 */

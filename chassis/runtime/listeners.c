@@ -62,6 +62,11 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
         .calls_max = (uint32_t)s->calls_max,
         .call_bytes_max = s->call_bytes_max,
         .partial_bytes_max = s->grpc_bytes_max,
+        .wait_ms = (uint32_t)s->wait_ms,
+        .waits_for_ever = s->wait_ms == 0,
+        .caller_rate = (uint32_t)s->caller_rate,
+        .interceptors = c->interceptors,
+        .n_interceptors = c->n_interceptors,
         .verify_token = verify_by_registry,
         .verify_token_data = c,
         .verify_user = users_verify,
@@ -167,6 +172,10 @@ int stage_http(struct chassis *c, struct chassis_error *err)
 
 void unstage_http(struct chassis *c)
 {
+    if (c->life.state == LIFE_BOOT) { /* there was no drain, and requests may be under way */
+        chassis_server_refuse(c->server);
+        chassis_http_quiesce(c->http, c->settings.drain_grace_ms);
+    }
     chassis_http_stop(c->http);
     c->http = NULL;
 }

@@ -125,7 +125,8 @@ static void check(void *data)
     struct findings f = {0};
     run_checks(c, &f);
     bool ready = f.worst < CHASSIS_CHECK_FAILING;
-    if (ready && !c->was_ready) {
+    bool first = ready && !c->was_ready;
+    if (first) {
         c->was_ready = true;
         malloc_trim(0); /* gives back what only the start needed, such as buffers of the replay */
     }
@@ -154,6 +155,9 @@ static void check(void *data)
         c->log, ready ? "ready" : "not ready", chassis_f_str("checks", text),
         chassis_f_u64("since_start_ms", (chassis_os_monotonic_ns() - c->booted_ns) / 1000000));
     notify_send(ready ? "STATUS=ready" : "STATUS=not ready");
+    if (first && ready) {
+        background_announce_ready(c);
+    }
 }
 
 static void on_poll(struct chassis_timer *timer)

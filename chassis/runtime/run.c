@@ -114,6 +114,9 @@ static void drain(struct chassis *c)
     if (c->stop_agents != NULL) {
         c->stop_agents(c); /* while the registry still vouches for this process */
     }
+    if (c->schedules != NULL) {
+        c->schedules_ops->stop(c); /* likewise */
+    }
     bool left = true;
     if (c->registry != NULL) {
         chassis_registry_leave(c->registry);
@@ -126,6 +129,7 @@ static void drain(struct chassis *c)
     chassis_http_quiesce(c->http, RUNTIME_WITHDRAW_MS + grace_ms);
     routes_withdraw(c, left);
     chassis_server_refuse(c->server);
+    background_drain(c);
     chassis_os_call(chassis_loop(c), watch_overdue, c);
     chassis_http_quiesce(c->http, grace_ms);
     if (c->registry != NULL && c->wants_registration) {
@@ -177,6 +181,8 @@ void runtime_free(struct chassis *c)
     if (c->fetch != NULL) {
         c->free_fetch(c->fetch);
     }
+    free(c->schedules);
+    background_fini(&c->background);
     free(c->record_watches);
     free(c->group);
     free(c->files);

@@ -73,6 +73,8 @@ enum settings_store {
     KEY(call_bytes_max, SIZE, "service.limits.call_bytes", "64MiB", "Memory that requests and unsent answers may take, all calls together.", .min = 1LL << 20, .max = 64LL << 30) \
     KEY(grpc_bytes_max, SIZE, "service.limits.grpc_bytes", "0", "Memory that a gRPC port may hold for connections and unread bytes before it resets streams, healthy ones too; 0 = a third of what the process may use.", .min = 0, .max = 64LL << 30) \
     KEY(calls_max, INT, "service.limits.calls", "16384", "Calls in flight.", .min = 1, .max = 10000000) \
+    KEY(wait_ms, DURATION, "service.limits.wait", "20ms", "Time that calls may wait in overload before they are refused; more where handlers are slow. 0 = none is refused because of waiting.", .min = 0, .max = 600000) \
+    KEY(caller_rate, INT, "service.limits.caller_rate", "0", "Calls a second of one caller (certificate, process or address); 0 = no limit.", .min = 0, .max = 10000000) \
     KEY(connections_max, INT, "service.limits.connections", "1024", "HTTP connections of each listener; those beyond get 503.", .min = 1, .max = 1000000) \
     \
     KEY(node_id, STRING, "raft.node-id", NULL, "Name of this node in its cluster.") \

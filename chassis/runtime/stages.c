@@ -155,16 +155,31 @@ void unstage_tls(struct chassis *c)
     c->identity = NULL;
 }
 
+static void show_workers(int64_t (*read)(void *pool), struct chassis_pool *pool)
+{
+    chassis_gauge_fn("chassis_workers", "Worker threads.", NULL, 0, read, pool);
+}
+
+static int64_t count_workers(void *pool)
+{
+    return chassis_os_pool_threads(pool);
+}
+
 int stage_workers(struct chassis *c, struct chassis_error *err)
 {
     unsigned least = (unsigned)c->settings.workers, most = (unsigned)c->settings.workers_max;
     int rc =
         chassis_os_pool_start_growing("worker", least, most > least ? most : least, &c->workers);
-    return rc == 0 ? 0 : chassis_error_code(err, rc, "start the worker threads");
+    if (rc != 0) {
+        return chassis_error_code(err, rc, "start the worker threads");
+    }
+    show_workers(count_workers, c->workers);
+    return 0;
 }
 
 void unstage_workers(struct chassis *c)
 {
+    show_workers(NULL, NULL);
     chassis_os_pool_stop(c->workers);
     c->workers = NULL;
 }
@@ -292,7 +307,9 @@ static void begin_closing(void *data)
 void unstage_runners(struct chassis *c)
 {
     chassis_server_refuse(c->server); /* a boot that failed has had no drain to end its streams */
+    background_finish(c);
     chassis_os_call(chassis_loop(c), stop_runners, c);
+    background_finish(c); /* what they have started */
     while (c->n_closers > 0) {
         struct closing k = {c->closers[--c->n_closers], chassis_future_new()};
         chassis_os_call(chassis_loop(c), begin_closing, &k);

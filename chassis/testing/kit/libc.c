@@ -274,6 +274,12 @@ WRAP(unsigned, sleep, (unsigned s))
     return 0;
 }
 
+/* The others wait for their turn, whatever the kernel says of them. */
+WRAP(bool, chassis_os_thread_is_runnable, (pid_t thread))
+{
+    return !threads_active() && real_chassis_os_thread_is_runnable(thread);
+}
+
 WRAP(int, sched_yield, (void))
 {
     if (!threads_active()) {

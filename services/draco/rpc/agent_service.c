@@ -39,7 +39,7 @@ struct chassis_service draco_agent_service(struct replica *replica)
     };
     static const struct chassis_method_options options[] = {
         {"Take", .runs_on = CHASSIS_ON_LOOP},
-        {"Beat", .runs_on = CHASSIS_ON_LOOP},
+        {"Beat", .runs_on = CHASSIS_ON_LOOP, .never_shed = true},
         {"List", .runs_on = CHASSIS_ON_LOOP, .rare = true},
         {"*", .rare = true},
         {0},
