@@ -1,4 +1,5 @@
-# chassis_proto(TARGET t PROTOS a/b.proto … [SERVICES] [PREFIX p] [IMPORTS dirs…] [LIBS targets…])
+# chassis_proto(TARGET t PROTOS a/b.proto … [SERVICES] [PREFIX p] [IMPORTS dirs…] [LIBS targets…]
+#               [OPENAPI name])
 #
 # Makes the static library t from .proto files: message code by protobuf-c (a/b.pb-c.h) and, with
 # SERVICES, handlers, clients and descriptors by protoc-gen-chassis (a/b.chassis.h). Linking t gives
@@ -9,6 +10,8 @@
 # with several it is followed by the service's name. Without it: package and service in snake case. A
 # prefix can be used once. A list of protos that another target has compiled already is not compiled
 # again: t then stands for that target.
+#
+# OPENAPI writes name.openapi.json, which describes the services of PROTOS, into the build folder.
 #
 # Works inside the tree and after installation. What it needs, each settable before the include:
 #   CHASSIS_PROTOC_GEN    the plugin: a target or a path
@@ -105,11 +108,40 @@ function(_chassis_proto_check target prefix sources)
     endif()
 endfunction()
 
+# protoc writes no file of dependencies for several inputs. The code is remade whenever a contract
+# or one of its imports changes, so the document follows the code.
+function(_chassis_proto_document_after document code)
+    if(document)
+        add_custom_command(OUTPUT "${document}" APPEND DEPENDS ${code})
+    endif()
+endfunction()
+
 function(chassis_proto)
-    cmake_parse_arguments(ARG "SERVICES" "TARGET;PREFIX" "PROTOS;IMPORTS;LIBS" ${ARGN})
+    cmake_parse_arguments(ARG "SERVICES" "TARGET;PREFIX;OPENAPI" "PROTOS;IMPORTS;LIBS" ${ARGN})
     if(NOT ARG_TARGET OR NOT ARG_PROTOS OR ARG_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR "chassis_proto(TARGET t PROTOS files… [SERVICES] [PREFIX p] "
-            "[IMPORTS dirs…] [LIBS targets…]): got '${ARGN}'")
+            "[IMPORTS dirs…] [LIBS targets…] [OPENAPI name]): got '${ARGN}'")
+    endif()
+    set(roots ${ARG_IMPORTS} ${CMAKE_CURRENT_SOURCE_DIR} ${CHASSIS_PROTO_ROOT}
+        ${PROTOBUF_SYSTEM_ROOT})
+    list(REMOVE_DUPLICATES roots)
+    list(TRANSFORM roots PREPEND "-I" OUTPUT_VARIABLE includes)
+    if(TARGET ${CHASSIS_PROTOC_GEN})
+        set(plugin "$<TARGET_FILE:${CHASSIS_PROTOC_GEN}>")
+    else()
+        set(plugin "${CHASSIS_PROTOC_GEN}")
+    endif()
+    set(document "")
+    if(ARG_OPENAPI)
+        set(document "${CMAKE_CURRENT_BINARY_DIR}/${ARG_OPENAPI}.openapi.json")
+        set(options "document=${ARG_OPENAPI}")
+        if(PROJECT_VERSION)
+            string(APPEND options ",version=${PROJECT_VERSION}")
+        endif()
+        add_custom_command(OUTPUT "${document}"
+            COMMAND ${PROTOC_EXECUTABLE} --plugin=protoc-gen-chassis=${plugin} ${includes}
+                "--chassis_out=${options}:${CMAKE_CURRENT_BINARY_DIR}" ${ARG_PROTOS}
+            DEPENDS ${CHASSIS_PROTOC_GEN} COMMENT "OpenAPI ${ARG_OPENAPI}" VERBATIM)
     endif()
     _chassis_proto_find_compiled("${ARG_PROTOS}" "${ARG_SERVICES}" compiled)
     if(compiled)
@@ -120,7 +152,8 @@ function(chassis_proto)
                     "${ARG_PROTOS} already, with another PREFIX than '${ARG_PREFIX}'")
             endif()
         endif()
-        add_library(${ARG_TARGET} INTERFACE)
+        add_library(${ARG_TARGET} INTERFACE ${document})
+        _chassis_proto_document_after("${document}" ${compiled})
         target_link_libraries(${ARG_TARGET} INTERFACE ${compiled})
         return()
     endif()
@@ -135,15 +168,6 @@ function(chassis_proto)
     list(APPEND options "protoc-gen-c=${PROTOC_GEN_C_EXECUTABLE}")
     list(JOIN options "," options)
 
-    set(roots ${ARG_IMPORTS} ${CMAKE_CURRENT_SOURCE_DIR} ${CHASSIS_PROTO_ROOT}
-        ${PROTOBUF_SYSTEM_ROOT})
-    list(REMOVE_DUPLICATES roots)
-    list(TRANSFORM roots PREPEND "-I" OUTPUT_VARIABLE includes)
-    if(TARGET ${CHASSIS_PROTOC_GEN})
-        set(plugin "$<TARGET_FILE:${CHASSIS_PROTOC_GEN}>")
-    else()
-        set(plugin "${CHASSIS_PROTOC_GEN}")
-    endif()
     set(out "${CMAKE_CURRENT_BINARY_DIR}/${ARG_TARGET}.gen")
     file(MAKE_DIRECTORY "${out}")
     set(sources "")
@@ -164,11 +188,16 @@ function(chassis_proto)
             list(APPEND checked "${source}")
             list(APPEND made "${out}/${base}.chassis.c" "${out}/${base}.chassis.h")
         endif()
+        # The platform's own contracts are in every program, which their descriptions would enlarge.
+        set(more ",openapi")
+        if(source STREQUAL "${CHASSIS_PROTO_ROOT}/${proto}" AND NOT proto MATCHES "^examples/")
+            set(more "")
+        endif()
         list(SORT made) # as in protoc's file of dependencies; else Ninja generates them at each build
         string(REPLACE "/" "_" stamp "${base}")
         add_custom_command(OUTPUT ${made}
             COMMAND ${PROTOC_EXECUTABLE} --plugin=protoc-gen-chassis=${plugin} ${includes}
-                "--chassis_out=${options}:${out}" "--dependency_out=${out}/${stamp}.d" ${proto}
+                "--chassis_out=${options}${more}:${out}" "--dependency_out=${out}/${stamp}.d" ${proto}
             DEPENDS ${source} ${CHASSIS_PROTOC_GEN}
             DEPFILE "${out}/${stamp}.d"
             COMMENT "protoc ${proto}" VERBATIM)
@@ -176,7 +205,8 @@ function(chassis_proto)
         set_property(GLOBAL PROPERTY "CHASSIS_PROTO_OWNER${DRAFT_TREE}_${ARG_SERVICES}_${proto}" ${ARG_TARGET})
     endforeach()
     _chassis_proto_check(${ARG_TARGET} "${ARG_PREFIX}" "${checked}")
-    add_library(${ARG_TARGET} STATIC ${sources})
+    add_library(${ARG_TARGET} STATIC ${sources} ${document})
+    _chassis_proto_document_after("${document}" "${sources}")
     target_include_directories(${ARG_TARGET} SYSTEM PUBLIC "$<BUILD_INTERFACE:${out}>")
     target_include_directories(${ARG_TARGET} PUBLIC "$<BUILD_INTERFACE:${CHASSIS_INCLUDE_DIR}>")
     target_link_libraries(${ARG_TARGET} PUBLIC ${CHASSIS_PROTO_WKT} ${ARG_LIBS})

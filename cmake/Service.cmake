@@ -2,6 +2,7 @@
 #
 # An executable on the whole chassis: SOURCES are compiled with the code made from PROTOS (see
 # Proto.cmake, PREFIX too). The version is that of the CMake project. LIBS are libraries, also those of messages that PROTOS import. Works inside the tree and, as part of the package "chassis", outside.
+# n.openapi.json in the build folder describes the services of PROTOS.
 # TESTS files… are tests with <chassis/test.h>. They become the program n_test.
 include_guard(GLOBAL)
 
@@ -22,7 +23,7 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
     endif()
     if(ARG_PROTOS)
         chassis_proto(TARGET ${ARG_NAME}_proto PROTOS ${ARG_PROTOS} SERVICES PREFIX "${ARG_PREFIX}"
-            LIBS ${ARG_LIBS})
+            OPENAPI ${ARG_NAME} LIBS ${ARG_LIBS})
         target_link_libraries(${ARG_NAME} PRIVATE ${ARG_NAME}_proto)
     endif()
     if(DRAFT_TREE)

@@ -15,12 +15,20 @@
 #include <chassis/buf.h>
 #include <chassis/service.h>
 
+struct codegen_type; /* contract.h */
+struct codegen_binding;
+
 struct codegen {
     const Google__Protobuf__Compiler__CodeGeneratorRequest *request;
     struct chassis_arena arena;
-    const char *prefix;       /* option "prefix=", "" without */
-    const char *protoc_gen_c; /* option "protoc-gen-c=": the generator of message code */
-    bool services;            /* option "services" */
+    const char *prefix;             /* option "prefix=", "" without */
+    const char *protoc_gen_c;       /* option "protoc-gen-c=": the generator of message code */
+    bool services;                  /* option "services" */
+    bool openapi;                   /* option "openapi" */
+    const char *document, *version; /* options "document=" and "version="; NULL without */
+    struct codegen_type *types;     /* of all files, by name */
+    size_t n_types;
+    unsigned walks; /* through the types, so far */
 };
 
 /* What the templates need to know of one method. */
@@ -33,6 +41,9 @@ struct codegen_method {
     const char *request_descriptor, *response_descriptor;
     enum chassis_method_kind kind;
     enum chassis_idempotency idempotency;
+    const Google__Protobuf__MethodDescriptorProto *proto;
+    struct codegen_binding *bindings;
+    size_t n_bindings;
 };
 static inline bool streams_in(const struct codegen_method *m)
 {

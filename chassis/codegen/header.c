@@ -1,5 +1,5 @@
 /* The text of <file>.chassis.h. */
-#include "codegen.h"
+#include "contract.h"
 
 #include <ctype.h>
 
@@ -220,8 +220,26 @@ static void message(struct codegen *g, const char *full_name, struct chassis_buf
         lower, type, lower, type);
 }
 
+static void validator(struct codegen *g, const struct codegen_file *file, const char *full_name,
+                      struct chassis_buf *out)
+{
+    const char *name =
+        full_name[0] == '.' ? full_name : chassis_arena_printf(&g->arena, ".%s", full_name);
+    const char *rules = codegen_rules_symbol(g, file, codegen_type(g, name));
+    if (rules != NULL) {
+        chassis_buf_printf(out,
+                           "extern const struct chassis_message_rules %s;\n"
+                           "static inline int %s__validate(\n"
+                           "    const %s *message, struct chassis_error *err)\n"
+                           "{\n"
+                           "    return chassis_validate(&%s, message, err);\n"
+                           "}\n",
+                           rules, codegen_lower_name(g, name), codegen_type_name(g, name), rules);
+    }
+}
+
 /* Skips map entries: protobuf generates those types, and they are never stored. */
-static void messages(struct codegen *g, const char *scope,
+static void messages(struct codegen *g, const struct codegen_file *file, const char *scope,
                      Google__Protobuf__DescriptorProto **types, size_t n, struct chassis_buf *out)
 {
     for (size_t i = 0; i < n; i++) {
@@ -231,7 +249,8 @@ static void messages(struct codegen *g, const char *scope,
         }
         const char *name = chassis_arena_printf(&g->arena, "%s.%s", scope, t->name);
         message(g, name, out);
-        messages(g, name, t->nested_type, t->n_nested_type, out);
+        validator(g, file, name, out);
+        messages(g, file, name, t->nested_type, t->n_nested_type, out);
     }
 }
 
@@ -250,12 +269,15 @@ void codegen_header(struct codegen *g, const struct codegen_file *file, struct c
     if (file->n_services != 0) {
         chassis_buf_append_str(out, "#include <chassis/call.h>\n#include <chassis/client.h>\n");
     }
-    chassis_buf_printf(
-        out,
-        "#include <chassis/message.h>\n#include <chassis/service.h>\n\n#include \"%s.pb-c.h\"\n",
-        file->base);
+    chassis_buf_printf(out,
+                       "#include <chassis/contract.h>\n#include <chassis/message.h>\n"
+                       "#include <chassis/service.h>\n\n#include \"%s.pb-c.h\"\n",
+                       file->base);
     for (size_t i = 0; file->n_services != 0 && i < file->proto->n_dependency; i++) {
         const char *dependency = file->proto->dependency[i];
+        if (codegen_only_options(g, file->proto, i)) {
+            continue;
+        }
         chassis_buf_printf(out, "#include \"%.*s.pb-c.h\"\n", (int)strlen(dependency) - 6,
                            dependency);
     }
@@ -265,8 +287,8 @@ void codegen_header(struct codegen *g, const struct codegen_file *file, struct c
                        file->proto->name, file->symbol);
     chassis_buf_append_str(out,
                            "\n/* --- messages as bytes and as JSON: <chassis/message.h> --- */\n");
-    messages(g, file->proto->package != NULL ? file->proto->package : "", file->proto->message_type,
-             file->proto->n_message_type, out);
+    messages(g, file, file->proto->package != NULL ? file->proto->package : "",
+             file->proto->message_type, file->proto->n_message_type, out);
     for (size_t i = 0; i < file->n_services; i++) {
         const struct codegen_service *s = &file->services[i];
         chassis_buf_printf(out, "\n/* --- %s --- */\n\n", s->full_name);

@@ -4,8 +4,8 @@
  * parts: the message code from protoc-gen-c, our files, and the feature flag for proto3 `optional`.
  * protoc-gen-c supports that feature but does not declare it. The parts are concatenated, which is
  * how protobuf merges messages.
- * Options, separated by commas: services, prefix=NAME, protoc-gen-c=PATH. */
-#include "codegen.h"
+ * README.md explains the options. */
+#include "contract.h"
 
 #include <errno.h>
 #include <spawn.h>
@@ -14,7 +14,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/assert.h"
+#include "base/array.h"
+#include "proto/openapi.h"
+
+#define OPTIONS "services, openapi, prefix=NAME, protoc-gen-c=PATH, document=NAME, version=TEXT"
 
 extern char **environ;
 
@@ -55,26 +58,49 @@ static void write_all(FILE *file, const struct chassis_buf *bytes)
     }
 }
 
-/* The request for protoc-gen-c omits our options and the services. Its service code would be
- * unused, and does not compile for a method called Default. */
-static void pack_request(Google__Protobuf__Compiler__CodeGeneratorRequest request,
-                         struct chassis_buf *out)
+static Google__Protobuf__FileDescriptorProto *
+for_message_code(struct codegen *g, const Google__Protobuf__FileDescriptorProto *file)
 {
-    size_t *n_services = chassis_base_zalloc((request.n_proto_file + 1) * sizeof *n_services);
-    for (size_t i = 0; i < request.n_proto_file; i++) {
-        n_services[i] = request.proto_file[i]->n_service;
-        request.proto_file[i]->n_service = 0;
+    Google__Protobuf__FileDescriptorProto *copy = chassis_arena_alloc(&g->arena, sizeof *copy);
+    size_t room = file->n_dependency + 1;
+    *copy = *file;
+    copy->n_service = copy->n_dependency = copy->n_public_dependency = copy->n_weak_dependency = 0;
+    copy->dependency = chassis_arena_alloc(&g->arena, room * sizeof *copy->dependency);
+    copy->public_dependency =
+        chassis_arena_alloc(&g->arena, room * sizeof *copy->public_dependency);
+    for (size_t i = 0; i < file->n_dependency; i++) {
+        bool is_public = false;
+        for (size_t k = 0; k < file->n_public_dependency; k++) {
+            is_public = is_public || (size_t)file->public_dependency[k] == i;
+        }
+        if (codegen_only_options(g, file, i)) {
+            continue;
+        }
+        if (is_public) {
+            copy->public_dependency[copy->n_public_dependency++] = (int32_t)copy->n_dependency;
+        }
+        copy->dependency[copy->n_dependency++] = file->dependency[i];
     }
+    return copy;
+}
+
+/* The request for protoc-gen-c omits our options and the services. Its service code would be
+ * unused, and does not compile for a method called Default. It also omits the imports of options:
+ * nobody compiles those files, so their headers do not exist. */
+static void pack_request(struct codegen *g, struct chassis_buf *out)
+{
+    Google__Protobuf__Compiler__CodeGeneratorRequest request = *g->request;
     request.parameter = NULL;
-    codegen_pack(&request.base, out);
+    request.proto_file =
+        chassis_arena_alloc(&g->arena, (request.n_proto_file + 1) * sizeof(void *));
     for (size_t i = 0; i < request.n_proto_file; i++) {
-        request.proto_file[i]->n_service = n_services[i];
+        request.proto_file[i] = for_message_code(g, g->request->proto_file[i]);
     }
-    free(n_services);
+    codegen_pack(&request.base, out);
 }
 
 /* The request goes through a file, so that neither side waits for the other with a full pipe. */
-static void message_code(const struct codegen *g, struct chassis_buf *out)
+static void message_code(struct codegen *g, struct chassis_buf *out)
 {
     struct chassis_buf request = {0};
     FILE *in = tmpfile();
@@ -82,7 +108,7 @@ static void message_code(const struct codegen *g, struct chassis_buf *out)
     if (in == NULL || pipe(pipes) != 0) {
         die("cannot make a temporary file or pipe");
     }
-    pack_request(*g->request, &request);
+    pack_request(g, &request);
     write_all(in, &request);
     chassis_buf_fini(&request);
     if (lseek(fileno(in), 0, SEEK_SET) != 0) {
@@ -123,15 +149,19 @@ static int parse_options(struct codegen *g, struct chassis_error *err)
     for (char *o = strtok_r(text, ",", &save); o != NULL; o = strtok_r(NULL, ",", &save)) {
         if (strcmp(o, "services") == 0) {
             g->services = true;
+        } else if (strcmp(o, "openapi") == 0) {
+            g->openapi = true;
+        } else if (strncmp(o, "document=", 9) == 0) {
+            g->document = o + 9;
+        } else if (strncmp(o, "version=", 8) == 0) {
+            g->version = o + 8;
         } else if (strncmp(o, "prefix=", 7) == 0) {
             g->prefix = o + 7;
         } else if (strncmp(o, "protoc-gen-c=", 13) == 0) {
             g->protoc_gen_c = o + 13;
         } else {
             return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                     "no such option '%s' (services, prefix=NAME, "
-                                     "protoc-gen-c=PATH)",
-                                     o);
+                                     "no such option '%s' (" OPTIONS ")", o);
         }
     }
     return 0;
@@ -153,27 +183,60 @@ static void add_file(struct codegen *g, const char *base, const char *suffix,
     chassis_buf_fini(content);
 }
 
-static int generate(struct codegen *g, struct chassis_buf *response, struct chassis_error *err)
+static int read_file(struct codegen *g, const char *name, struct codegen_file *ret_file,
+                     struct chassis_error *err)
 {
-    for (size_t i = 0; g->services && i < g->request->n_file_to_generate; i++) {
-        const Google__Protobuf__FileDescriptorProto *proto =
-            codegen_find_file(g, g->request->file_to_generate[i]);
-        struct codegen_file file;
-        if (proto == NULL) {
-            return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "protoc did not send '%s'",
-                                     g->request->file_to_generate[i]);
-        }
-        int rc = codegen_file_init(g, proto, &file, err);
-        if (rc != 0) {
-            return chassis_error_wrap(err, "%s", proto->name);
-        }
+    const Google__Protobuf__FileDescriptorProto *proto = codegen_find_file(g, name);
+    if (proto == NULL) {
+        chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "protoc did not send '%s'", name);
+        return CHASSIS_INVALID_ARGUMENT;
+    }
+    int rc = codegen_file_init(g, proto, ret_file, err);
+    rc = rc == 0 ? codegen_read_rules(g, ret_file, err) : rc;
+    rc = rc == 0 ? codegen_read_bindings(g, ret_file, err) : rc;
+    if (rc != 0) {
+        chassis_error_wrap(err, "%s", name);
+    }
+    return rc;
+}
+
+static void write_code(struct codegen *g, struct chassis_buf *response, struct chassis_error *err)
+{
+    struct codegen_file file;
+    message_code(g, response);
+    for (size_t i = 0; g->services && i < g->request->n_file_to_generate &&
+                       read_file(g, g->request->file_to_generate[i], &file, err) == 0;
+         i++) {
         struct chassis_buf text = {0};
         codegen_header(g, &file, &text);
         add_file(g, file.base, ".chassis.h", &text, response);
         codegen_source(g, &file, &text);
         add_file(g, file.base, ".chassis.c", &text, response);
     }
-    return 0;
+}
+
+/* One OpenAPI file for the services of all files. */
+static void write_document(struct codegen *g, struct chassis_buf *response,
+                           struct chassis_error *err)
+{
+    struct openapi_entry *entries = NULL;
+    struct codegen_file file;
+    size_t n = 0, cap = 0;
+    for (size_t i = 0; i < g->request->n_file_to_generate &&
+                       read_file(g, g->request->file_to_generate[i], &file, err) == 0;
+         i++) {
+        for (size_t s = 0; s < file.n_services; s++) {
+            const struct chassis_openapi *api = codegen_openapi(g, &file, s);
+            for (const struct chassis_openapi_operation *o = api->operations; o->rpc != NULL; o++) {
+                entries = array_grow(entries, &cap, n + 1, sizeof *entries);
+                entries[n++] = (struct openapi_entry){api, o, NULL};
+            }
+        }
+    }
+    struct chassis_buf text = {0};
+    openapi_write(g->document, g->version != NULL ? g->version : "0", entries, n, &text);
+    add_file(g, g->document, ".openapi.json", &text, response);
+    free(entries);
 }
 
 static void add_error(char *text, struct chassis_buf *response)
@@ -189,7 +252,7 @@ int main(int argc, char **argv)
     if (argc > 1) {
         fprintf(stderr,
                 "usage: protoc --plugin=%s --chassis_out=OPTIONS:DIR FILE.proto\n"
-                "options: services, prefix=NAME, protoc-gen-c=PATH\n",
+                "options: " OPTIONS "\n",
                 argv[0]);
         return 2;
     }
@@ -205,8 +268,8 @@ int main(int argc, char **argv)
     g.request = request;
     chassis_arena_init(&g.arena, NULL, 0, 0);
     if (parse_options(&g, &err) == 0) {
-        message_code(&g, &response);
-        generate(&g, &response, &err);
+        codegen_index_types(&g);
+        (g.document != NULL ? write_document : write_code)(&g, &response, &err);
     }
     if (err.code != 0) {
         add_error(err.text, &response);
@@ -215,6 +278,7 @@ int main(int argc, char **argv)
     chassis_buf_append(&response, proto3_optional, sizeof proto3_optional);
     write_all(stdout, &response);
     google__protobuf__compiler__code_generator_request__free_unpacked(request, NULL);
+    free(g.types);
     chassis_arena_fini(&g.arena);
     chassis_buf_fini(&input);
     chassis_buf_fini(&response);

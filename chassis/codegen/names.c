@@ -148,6 +148,7 @@ static void method_init(struct codegen *g, const struct codegen_service *service
                         struct codegen_method *m)
 {
     const char *snake = codegen_snake(g, proto->name);
+    m->proto = proto;
     m->name = proto->name;
     m->member = member_name(g, snake);
     m->symbol = chassis_arena_printf(&g->arena, "%s_%s", service->prefix, snake);

@@ -1,5 +1,5 @@
 /* The text of <file>.chassis.c: methods, thunks, bindings and the serialised descriptors. */
-#include "codegen.h"
+#include "contract.h"
 
 #include "base/assert.h"
 
@@ -11,7 +11,7 @@ static const char *const kind_names[] = {
 };
 
 static void method_data(const struct codegen_service *s, const struct codegen_method *m,
-                        struct chassis_buf *out)
+                        const char *rules, struct chassis_buf *out)
 {
     chassis_buf_printf(out,
                        "const struct chassis_method %s_method = {\n"
@@ -33,6 +33,10 @@ static void method_data(const struct codegen_service *s, const struct codegen_me
                            m->idempotency == CHASSIS_IDEMPOTENT ? "CHASSIS_IDEMPOTENT"
                                                                 : "CHASSIS_NO_SIDE_EFFECTS");
     }
+    if (rules != NULL) {
+        chassis_buf_printf(out, "    .rules = &%s,\n", rules);
+    }
+    codegen_bindings_source(m, out);
     chassis_buf_append_str(out, "};\n");
 }
 
@@ -63,10 +67,10 @@ static void thunk(const struct codegen_service *s, const struct codegen_method *
 }
 
 static void method_code(const struct codegen_service *s, const struct codegen_method *m,
-                        struct chassis_buf *out)
+                        const char *rules, struct chassis_buf *out)
 {
     chassis_buf_append_byte(out, '\n');
-    method_data(s, m, out);
+    method_data(s, m, rules, out);
     thunk(s, m, "message", out);
     if (streams_in(m)) {
         thunk(s, m, "open", out);
@@ -81,7 +85,7 @@ static void method_code(const struct codegen_service *s, const struct codegen_me
 }
 
 static void service_data(const struct codegen_file *file, const struct codegen_service *s,
-                         struct chassis_buf *out)
+                         bool openapi, struct chassis_buf *out)
 {
     if (s->n_methods != 0) {
         chassis_buf_printf(out, "\nstatic const struct chassis_method_binding %s_bindings[] = {\n",
@@ -105,6 +109,9 @@ static void service_data(const struct codegen_file *file, const struct codegen_s
                        s->prefix, s->full_name);
     if (s->n_methods != 0) {
         chassis_buf_printf(out, "    .methods = %s_bindings,\n", s->prefix);
+    }
+    if (openapi) {
+        chassis_buf_printf(out, "    .openapi = &%s__openapi,\n", s->prefix);
     }
     chassis_buf_printf(out, "    .n_methods = %zu,\n    .file = &%s,\n};\n", s->n_methods,
                        file->symbol);
@@ -176,11 +183,16 @@ void codegen_source(struct codegen *g, const struct codegen_file *file, struct c
                        file->proto->name, file->base);
     bool *written = chassis_arena_zalloc(&g->arena, g->request->n_proto_file + 1); /* by index */
     descriptor(g, file->proto->name, file->symbol, written, out);
+    codegen_rules_source(g, file, out);
     for (size_t i = 0; i < file->n_services; i++) {
         const struct codegen_service *s = &file->services[i];
         for (size_t m = 0; m < s->n_methods; m++) {
-            method_code(s, &s->methods[m], out);
+            const struct codegen_type *request = codegen_type(g, s->methods[m].proto->input_type);
+            method_code(s, &s->methods[m], codegen_rules_symbol(g, file, request), out);
         }
-        service_data(file, s, out);
+        if (g->openapi) {
+            codegen_openapi_source(codegen_openapi(g, file, i), s->prefix, out);
+        }
+        service_data(file, s, g->openapi, out);
     }
 }

@@ -35,7 +35,7 @@ static void page_begin(struct http_exchange *x, struct chassis_buf *out, const c
     chassis_buf_printf(
         out,
         " %s</h1><p><a href=/>index</a> · <a href=/requests>requests</a> · <a href=/config>"
-        "configuration</a> · <a href=/metrics>metrics</a></p>",
+        "configuration</a> · <a href=/metrics>metrics</a> · <a href=/openapi.json>OpenAPI</a></p>",
         title);
 }
 
@@ -294,6 +294,7 @@ static const struct {
     {"/", page_index, 0},
     {"/requests", page_requests, 0},
     {"/config", page_config, 0},
+    {"/openapi.json", http_openapi_page, 0},
     {"/loglevel", page_loglevel, 4096},
 };
 

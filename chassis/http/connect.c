@@ -2,8 +2,10 @@
 
 #include "base/base64.h"
 #include "base/bytes.h"
+#include "base/json_text.h"
 #include "base/utf8.h"
 #include "base/view.h"
+#include "base/wire.h"
 
 static const struct {
     const char *text;
@@ -75,6 +77,27 @@ unsigned connect_http_status(int status)
     return codes[chassis_status_to_grpc(status)].status;
 }
 
+/* Connect's member "debug" is a detail as JSON, for clients without a protobuf library. */
+static void debug_bad_request(struct chassis_view encoded, struct chassis_buf *out)
+{
+    static const char *const names[] = {"field", "description", "reason"};
+    struct chassis_reader all = chassis_reader(encoded);
+    chassis_buf_append_str(out, ",\"debug\":{\"fieldViolations\":[");
+    for (struct wire_field violation; wire_read(&all, &violation);) {
+        struct chassis_reader one = chassis_reader(violation.bytes);
+        text_print_comma(out);
+        chassis_buf_append_byte(out, '{');
+        for (struct wire_field part; wire_read(&one, &part);) {
+            if (part.number <= 3 && chassis_utf8_valid(part.bytes)) {
+                text_print_key(chassis_view_str(names[part.number - 1]), out);
+                text_print_string(part.bytes, out);
+            }
+        }
+        chassis_buf_append_byte(out, '}');
+    }
+    chassis_buf_append_str(out, "]}");
+}
+
 void connect_error_json(int status, const char *text, const struct chassis_status_detail *details,
                         size_t n_details, struct chassis_buf *out)
 {
@@ -93,7 +116,11 @@ void connect_error_json(int status, const char *text, const struct chassis_statu
         connect_json_string(type, out);
         chassis_buf_append_str(out, ",\"value\":\"");
         base64_encode(details[i].value, BASE64_UNPADDED, out);
-        chassis_buf_append_str(out, "\"}");
+        chassis_buf_append_byte(out, '"');
+        if (strcmp(type, "google.rpc.BadRequest") == 0) {
+            debug_bad_request(details[i].value, out);
+        }
+        chassis_buf_append_byte(out, '}');
     }
     chassis_buf_append_str(out, n_details != 0 ? "]}" : "}");
 }

@@ -81,6 +81,14 @@ bool http_foreign_host(const struct http_exchange *x)
            !(valid && is_own_name(at.host)) && !host_of_allowed_origin(x, authority);
 }
 
+bool http_foreign_origin(const struct http_exchange *x)
+{
+    const char *origin = http_header(x, "Origin"), *host = http_host(x);
+    const char *scheme_end = origin != NULL ? strstr(origin, "://") : NULL;
+    bool own = scheme_end != NULL && host != NULL && strcasecmp(scheme_end + 3, host) == 0;
+    return origin != NULL && !own && !origin_allowed(&x->http->options, origin);
+}
+
 enum MHD_Result http_preflight(struct http_exchange *x)
 {
     struct MHD_Response *response =
@@ -89,6 +97,7 @@ enum MHD_Result http_preflight(struct http_exchange *x)
     const char *headers = http_header(x, "Access-Control-Request-Headers");
     struct chassis_buf methods = {0};
     http_route_methods(x, &methods);
+    http_rest_methods(x, &methods);
     bool route = methods.len != 0;
     if (!route || strstr((const char *)methods.data, "OPTIONS") == NULL) {
         chassis_buf_append_str(&methods, route ? ", OPTIONS" : "GET, HEAD, POST, OPTIONS");

@@ -260,10 +260,15 @@ bool http_is_get(const struct http_exchange *x)
 
 static enum MHD_Result no_page(struct http_exchange *x)
 {
-    if (x->listener->admin || strcmp(x->method, "POST") != 0) {
+    bool post = strcmp(x->method, "POST") == 0;
+    char text[320];
+    if (x->listener->admin || (!post && x->http->n_rests == 0)) {
         return http_answer_text(x, 404, "no such page: '%s'", x->path);
     }
-    char text[320];
+    if (!post) {
+        snprintf(text, sizeof text, "no such path: '%.255s'", x->path);
+        return http_answer_error(x, CHASSIS_NOT_FOUND, 404, text);
+    }
     snprintf(text, sizeof text, "no method '%.255s' is served here", x->path);
     return http_answer_error(x, CHASSIS_UNIMPLEMENTED, 404, text);
 }
@@ -318,7 +323,8 @@ static enum MHD_Result on_head(struct http_exchange *x)
             "is one, add http://%s to service.network.origins",
             http_host(x), http_host(x));
     }
-    if (strcmp(x->method, "OPTIONS") == 0 && !http_route_takes_options(x)) {
+    if (strcmp(x->method, "OPTIONS") == 0 && !http_route_takes_options(x) &&
+        !http_rest_takes_options(x)) {
         return http_preflight(x);
     }
     enum MHD_Result result;
@@ -329,8 +335,8 @@ static enum MHD_Result on_head(struct http_exchange *x)
     if (x->rpc != NULL) {
         return http_rpc_accept(x);
     }
-    bool known =
-        http_page(x, &result) || http_route_accept(x, &result) || http_web_file(x, &result);
+    bool known = http_page(x, &result) || http_rest_accept(x, &result) ||
+                 http_route_accept(x, &result) || http_web_file(x, &result);
     return known ? result : no_page(x);
 }
 
@@ -362,6 +368,7 @@ static char nul_in_path; /* its address is the first state of such a request */
 /* The target is not decoded yet. Afterwards the path would seem to end at the NUL. */
 void *http_on_target(void *data, const char *target, struct MHD_Connection *connection)
 {
+    http_socket_keep_target(connection, target != NULL ? target : "");
     const char *nul = target != NULL ? strstr(target, "%00") : NULL;
     return nul != NULL && nul < target + strcspn(target, "?") ? &nul_in_path : NULL;
 }

@@ -56,8 +56,10 @@ struct http_socket {
     struct http_tls *tls;       /* its credentials; NULL = plaintext */
     enum http_identity identity;
     struct chassis_auth_caller caller;
+    struct chassis_buf target; /* of the present request, not decoded; kept only for REST */
 };
 
+struct http_rest;  /* rest.c */
 struct http_route; /* route.c */
 struct http_tls;   /* tls.c */
 
@@ -68,7 +70,9 @@ struct chassis_http {
     struct chassis_type_registry *own_types; /* or NULL */
     uint64_t *etags;                         /* one per file */
     struct http_route **routes;              /* one per route, longest path first */
-    struct http_listener listeners[2];       /* public, admin */
+    struct http_rest *rests;                 /* one per REST binding */
+    size_t n_rests;
+    struct http_listener listeners[2]; /* public, admin */
     pthread_t thread;
     int epoll_fd, wake_fd;
     struct chassis_list exchanges; /* this and the next two: http thread only */
@@ -89,6 +93,13 @@ struct chassis_http {
     struct chassis_queue inbox; /* exchanges with pending events */
     bool quiesce, stop;
     uint64_t grace_ms;
+};
+
+/* How a REST answer separates the messages of a stream. */
+enum http_frames {
+    HTTP_FRAMES_NONE, /* it is no such answer */
+    HTTP_FRAMES_LINES,
+    HTTP_FRAMES_EVENTS,
 };
 
 struct http_upload {
@@ -124,7 +135,9 @@ struct http_exchange {
     struct http_upload upload;
     const struct chassis_server_method *rpc; /* NULL = a page or file */
     const struct http_route *route;          /* NULL for an RPC */
-    struct chassis_http_request request;     /* of a route */
+    const struct http_rest *rest;            /* the binding of a REST call; or NULL */
+    enum http_frames frames;
+    struct chassis_http_request request; /* of a route */
     struct chassis_pair *query;
     size_t n_query;
     struct connect_request connect;
@@ -165,6 +178,12 @@ static inline bool http_is_cut(const struct http_exchange *x)
 static inline bool http_begun(const struct http_exchange *x)
 {
     return x->route != NULL && x->headers_state == HTTP_HEADERS_DUE;
+}
+/* The same for every kind of answer. A REST stream that fails at once gets a whole one. */
+static inline bool http_in_pieces(const struct http_exchange *x)
+{
+    return x->connect.stream || http_begun(x) ||
+           (x->frames != HTTP_FRAMES_NONE && x->headers_state == HTTP_HEADERS_DUE);
 }
 static inline bool http_wants_piece(const struct http_exchange *x)
 {
@@ -252,6 +271,8 @@ void http_socket_event(void *data, struct MHD_Connection *connection, void **soc
 void http_socket_head(struct MHD_Connection *connection);  /* a request's head has arrived */
 void http_socket_whole(struct MHD_Connection *connection); /* its body has arrived */
 void http_socket_idle(struct MHD_Connection *connection);  /* it is answered */
+void http_socket_keep_target(struct MHD_Connection *connection, const char *target);
+const char *http_socket_target(const struct http_exchange *x); /* "" without REST */
 /* False: there are too many connections. */
 bool http_socket_admitted(const struct http_exchange *x);
 /* The name is "" without a valid certificate or pre-shared key. It lives as long as the
@@ -271,6 +292,10 @@ void http_tls_unref(struct http_tls *tls); /* NULL is fine */
 
 /* transcode.c: calls */
 enum MHD_Result http_rpc_accept(struct http_exchange *x); /* the head is here */
+enum MHD_Result http_unsupported_type(struct http_exchange *x, const char *types,
+                                      const char *first);
+/* Refuses a wrong time limit, and a body that is too long for the method. */
+enum MHD_Result http_rpc_check_limits(struct http_exchange *x);
 /* Refuse a body whose Content-Length is over the limit. */
 enum MHD_Result http_check_length(struct http_exchange *x, size_t limit);
 enum MHD_Result http_rpc_begin(struct http_exchange *x); /* the body is here */
@@ -283,7 +308,8 @@ void http_rpc_closed(struct http_exchange *x); /* the connection is gone or answ
 void http_rpc_give_up(struct http_exchange *x);
 
 /* transport.c: the transport's operations */
-extern const struct chassis_transport_ops http_ops_json, http_ops_connect, http_ops_route;
+extern const struct chassis_transport_ops http_ops_json, http_ops_connect, http_ops_route,
+    http_ops_rest;
 /* Copies the headers or the parameters of the query into the arena of the call. */
 struct chassis_pair *http_copy_pairs(struct http_exchange *x, enum MHD_ValueKind kind,
                                      size_t *ret_n);
@@ -308,14 +334,36 @@ bool http_route_lasts(const struct http_exchange *x);
 bool http_route_takes_options(const struct http_exchange *x);
 /* Appends the methods of the routes with this path ("GET, POST"), if any. */
 void http_route_methods(const struct http_exchange *x, struct chassis_buf *out);
+/* The length of the path of the route that would take the request; 0 = none would. */
+size_t http_route_reach(const struct http_exchange *x);
+
+/* rest.c; the first four as those of routes */
+int http_rest_init(struct chassis_http *http, struct chassis_error *err);
+bool http_rest_accept(struct http_exchange *x, enum MHD_Result *ret_result);
+bool http_rest_takes_options(const struct http_exchange *x);
+void http_rest_methods(const struct http_exchange *x, struct chassis_buf *out);
+int http_rest_deliver(struct http_exchange *x, struct chassis_error *err);
+/* Cuts a printed answer down to the binding's response_body, if there is one. */
+void http_rest_select(const struct http_exchange *x, struct chassis_buf *json);
+void http_rest_stream_headers(const struct http_exchange *x, struct MHD_Response *response);
+void http_rest_frame(const struct http_exchange *x, struct chassis_view json,
+                     struct chassis_buf *out);
+void http_rest_end_stream(const struct http_exchange *x, const struct chassis_outcome *outcome,
+                          struct chassis_buf *out);
+
+/* openapi.c */
+enum MHD_Result http_openapi_page(struct http_exchange *x);
 
 /* cors.c */
+/* Whether the request comes from a page of another site that is not allowed. */
+bool http_foreign_origin(const struct http_exchange *x);
 /* Whether a request from this machine names a host that is not this machine (DNS rebinding). */
 bool http_foreign_host(const struct http_exchange *x);
 enum MHD_Result http_preflight(struct http_exchange *x);
 void http_cors_headers(const struct http_exchange *x, struct MHD_Response *response);
 
 /* pages.c, admin.c, web.c: false when the path is none of theirs */
+bool http_is_page(const char *path);
 bool http_page(struct http_exchange *x, enum MHD_Result *ret_result);
 bool http_admin_page(struct http_exchange *x, enum MHD_Result *ret_result);
 bool http_web_file(struct http_exchange *x, enum MHD_Result *ret_result);

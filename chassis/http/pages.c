@@ -58,6 +58,16 @@ static const struct {
     {"/metrics", page_metrics},
 };
 
+bool http_is_page(const char *path)
+{
+    for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++) {
+        if (strcmp(pages[i].path, path) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool http_page(struct http_exchange *x, enum MHD_Result *ret_result)
 {
     for (size_t i = 0; i < sizeof pages / sizeof pages[0]; i++) {

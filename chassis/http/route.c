@@ -144,6 +144,14 @@ bool http_route_takes_options(const struct http_exchange *x)
     return !preflight && !x->listener->admin && find(x, x->method, &len) != NULL;
 }
 
+size_t http_route_reach(const struct http_exchange *x)
+{
+    size_t len;
+    bool found = find(x, x->method, &len) != NULL ||
+                 (strcmp(x->method, "HEAD") == 0 && find(x, "GET", &len) != NULL);
+    return found ? len : 0;
+}
+
 void http_route_methods(const struct http_exchange *x, struct chassis_buf *out)
 {
     size_t len;

@@ -309,6 +309,7 @@ static void http_free(struct chassis_http *http)
     pthread_mutex_destroy(&http->mutex);
     http_tls_close(http);
     http_routes_fini(http);
+    free(http->rests);
     free(http->etags);
     free(http);
 }
@@ -370,6 +371,7 @@ int chassis_http_start(const struct chassis_http_options *options, struct chassi
     make_metrics(http);
     collect_types(http);
     int rc = http_routes_init(http, err);
+    rc = rc == 0 ? http_rest_init(http, err) : rc;
     rc = rc == 0 && http->options.identity != NULL ? http_tls_open(http, err) : rc;
     rc = rc == 0 ? open_listeners(http, err) : rc;
     rc = rc == 0 ? start_thread(http, err) : rc;

@@ -74,9 +74,25 @@ void http_socket_event(void *data, struct MHD_Connection *connection, void **soc
         l->http->closed = true;
         chassis_timers_cancel(&s->http->timers, &s->timer);
         http_tls_unref(s->tls); /* GnuTLS no longer uses the credentials */
+        chassis_buf_fini(&s->target);
         free(s);
         *socket_state = NULL;
     }
+}
+
+void http_socket_keep_target(struct MHD_Connection *connection, const char *target)
+{
+    struct http_socket *s = socket_of(connection);
+    if (s->http->n_rests != 0) {
+        chassis_buf_clear(&s->target);
+        chassis_buf_append_str(&s->target, target);
+    }
+}
+
+const char *http_socket_target(const struct http_exchange *x)
+{
+    const struct http_socket *s = socket_of(x->connection);
+    return s->target.len != 0 ? (const char *)s->target.data : "";
 }
 
 bool http_socket_admitted(const struct http_exchange *x)

@@ -8,8 +8,7 @@
 
 enum { STREAM_BLOCK_BYTES = 16 * 1024, SIZED_BLOCK_BYTES = 64 * 1024 };
 
-static enum MHD_Result unsupported_type(struct http_exchange *x, const char *types,
-                                        const char *first)
+enum MHD_Result http_unsupported_type(struct http_exchange *x, const char *types, const char *first)
 {
     const char *type = http_header(x, MHD_HTTP_HEADER_CONTENT_TYPE);
     return http_answer_hint(x, 415, "Accept-Post", types,
@@ -57,9 +56,10 @@ static enum MHD_Result accept_post(struct http_exchange *x)
     bool known = connect_parse_content_type(http_header(x, "Content-Type"), &x->connect);
     if (!known || x->connect.stream != (kind != CHASSIS_UNARY)) {
         return kind == CHASSIS_UNARY
-                   ? unsupported_type(x, "application/json, application/proto", "application/json")
-                   : unsupported_type(x, "application/connect+json, application/connect+proto",
-                                      "application/connect+json");
+                   ? http_unsupported_type(x, "application/json, application/proto",
+                                           "application/json")
+                   : http_unsupported_type(x, "application/connect+json, application/connect+proto",
+                                           "application/connect+json");
     }
     const char *version = http_header(x, "Connect-Protocol-Version");
     x->connect.connect = version != NULL || x->connect.stream;
@@ -90,6 +90,20 @@ enum MHD_Result http_check_length(struct http_exchange *x, size_t limit)
     return http_answer_error(x, CHASSIS_RESOURCE_EXHAUSTED, 413, text);
 }
 
+enum MHD_Result http_rpc_check_limits(struct http_exchange *x)
+{
+    const char *timeout = http_header(x, "Connect-Timeout-Ms");
+    uint64_t ms;
+    if (timeout != NULL && !connect_parse_timeout(timeout, &ms)) {
+        return http_answer_error(x, CHASSIS_INVALID_ARGUMENT, 0,
+                                 "Connect-Timeout-Ms must be 1 to 10 digits");
+    }
+    size_t max = x->rpc->request_bytes_max;
+    size_t limit = x->http->options.body_bytes_max;
+    x->body_max = (max != 0 && max < limit ? max : limit) + CONNECT_ENVELOPE_HEAD;
+    return http_check_length(x, x->body_max - CONNECT_ENVELOPE_HEAD);
+}
+
 enum MHD_Result http_rpc_accept(struct http_exchange *x)
 {
     bool post = strcmp(x->method, "POST") == 0;
@@ -98,19 +112,7 @@ enum MHD_Result http_rpc_accept(struct http_exchange *x)
         return http_wrong_method(x, can_get ? "GET, HEAD, POST" : "POST");
     }
     enum MHD_Result result = post ? accept_post(x) : accept_get(x);
-    const char *timeout = http_header(x, "Connect-Timeout-Ms");
-    uint64_t ms;
-    if (x->phase == HTTP_HEAD && timeout != NULL && !connect_parse_timeout(timeout, &ms)) {
-        result = http_answer_error(x, CHASSIS_INVALID_ARGUMENT, 0,
-                                   "Connect-Timeout-Ms must be 1 to 10 digits");
-    }
-    if (x->phase != HTTP_HEAD) {
-        return result; /* answered */
-    }
-    size_t max = x->rpc->request_bytes_max;
-    size_t limit = x->http->options.body_bytes_max;
-    x->body_max = (max != 0 && max < limit ? max : limit) + CONNECT_ENVELOPE_HEAD;
-    return http_check_length(x, x->body_max - CONNECT_ENVELOPE_HEAD);
+    return x->phase == HTTP_HEAD ? http_rpc_check_limits(x) : result;
 }
 
 static void on_deadline(struct chassis_timer *timer)
@@ -127,6 +129,8 @@ static void on_deadline(struct chassis_timer *timer)
         struct chassis_outcome outcome = {.code = x->code, .text = "deadline exceeded"};
         if (x->connect.stream) {
             http_end_stream(&outcome, &x->out);
+        } else if (x->rest != NULL && http_in_pieces(x)) {
+            http_rest_end_stream(x, &outcome, &x->out);
         } else if (!http_begun(x)) {
             x->status = x->route != NULL ? connect_http_status(x->code) : 0;
             connect_error_json(x->code, outcome.text, NULL, 0, &x->out);
@@ -169,7 +173,8 @@ static int deliver(struct http_exchange *x, struct chassis_error *err)
 static uint64_t deadline_of(struct http_exchange *x)
 {
     const char *text = http_header(x, "Connect-Timeout-Ms");
-    bool lasts = x->connect.stream || (x->route != NULL && http_route_lasts(x));
+    bool lasts = x->connect.stream || x->frames != HTTP_FRAMES_NONE ||
+                 (x->route != NULL && http_route_lasts(x));
     uint64_t own_ms = x->rpc->timeout_ms;
     uint64_t ms = own_ms != 0 || lasts ? own_ms : x->http->options.call_timeout_ms;
     if (text != NULL) {
@@ -192,6 +197,7 @@ static bool has_news(struct http_exchange *x)
 void http_call_new(struct http_exchange *x, uint64_t deadline_ns)
 {
     const struct chassis_transport_ops *ops = x->route != NULL     ? &http_ops_route
+                                              : x->rest != NULL    ? &http_ops_rest
                                               : x->connect.connect ? &http_ops_connect
                                                                    : &http_ops_json;
     x->call = chassis_call_new(x->http->options.server, x->rpc, ops, x, deadline_ns);
@@ -212,7 +218,7 @@ enum MHD_Result http_rpc_begin(struct http_exchange *x)
     http_body_unreserve(x);
     if (x->route != NULL) {
         http_route_deliver(x); /* keeps the body */
-    } else if (deliver(x, &err) != 0) {
+    } else if ((x->rest != NULL ? http_rest_deliver : deliver)(x, &err) != 0) {
         chassis_call_reject(x->call, &err);
     }
     x->in_begin = false;
@@ -283,7 +289,9 @@ static enum MHD_Result answer_stream(struct http_exchange *x)
         /* Otherwise libmicrohttpd sends a final chunk although there is no body. */
         MHD_set_response_options(response, MHD_RF_HTTP_1_0_COMPATIBLE_STRICT, MHD_RO_END);
     }
-    if (x->route == NULL) {
+    if (x->rest != NULL) {
+        http_rest_stream_headers(x, response);
+    } else if (x->route == NULL) {
         MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE,
                                 connect_content_type(&x->connect));
     }
@@ -328,7 +336,7 @@ enum MHD_Result http_rpc_resumed(struct http_exchange *x)
         http_exchange_suspend(x);
         return MHD_YES;
     }
-    if (http_is_now(x, http_begun) || x->connect.stream) {
+    if (http_is_now(x, http_in_pieces)) {
         return answer_stream(x);
     }
     chassis_timers_cancel(&x->http->timers, &x->deadline);

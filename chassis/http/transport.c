@@ -142,17 +142,19 @@ static int print_encoded(struct http_exchange *x, struct chassis_view encoded,
 static int encode(struct http_exchange *x, const void *message, struct chassis_view encoded,
                   struct chassis_buf *out, struct chassis_error *err)
 {
-    if (message == NULL) {
-        if (x->connect.json) {
-            return print_encoded(x, encoded, out, err);
-        }
-        chassis_buf_append_view(out, encoded);
-        return 0;
-    }
     if (x->connect.json) {
-        return chassis_json_print(message, x->http->types, out, err);
+        int rc = message != NULL ? chassis_json_print(message, x->http->types, out, err)
+                                 : print_encoded(x, encoded, out, err);
+        if (rc == 0) {
+            http_rest_select(x, out);
+        }
+        return rc;
     }
-    chassis_message_encode(message, out);
+    if (message != NULL) {
+        chassis_message_encode(message, out);
+    } else {
+        chassis_buf_append_view(out, encoded);
+    }
     return 0;
 }
 
@@ -179,6 +181,9 @@ static int enqueue(struct chassis_call *call, struct chassis_view data)
         http_snapshot_headers(x);
         if (x->route != NULL) {
             chassis_buf_append_view(&x->out, data);
+        } else if (x->frames != HTTP_FRAMES_NONE) {
+            http_move_headers(x, HTTP_HEADERS_DUE);
+            http_rest_frame(x, data, &x->out);
         } else {
             connect_envelope(0, data, &x->out);
         }
@@ -276,7 +281,7 @@ static int op_encode(struct chassis_call *call, const struct chassis_outcome *ou
                      struct chassis_error *err)
 {
     struct http_exchange *x = of(call);
-    bool unary = x->route == NULL && !x->connect.stream;
+    bool unary = x->route == NULL && !x->connect.stream && x->frames == HTTP_FRAMES_NONE;
     int rc = unary ? encode(x, outcome->message, outcome->encoded, &x->answer, err) : 0;
     if (rc == 0) {
         chassis_call_count_out(call, unary ? x->answer.len : outcome->encoded.len);
@@ -322,6 +327,9 @@ static void op_end(struct chassis_call *call, const struct chassis_outcome *outc
             end_route(x, outcome);
         } else if (x->connect.stream) {
             http_end_stream(outcome, &x->out);
+        } else if (x->frames != HTTP_FRAMES_NONE && (outcome->code == 0 || http_in_pieces(x))) {
+            http_move_headers(x, HTTP_HEADERS_DUE);
+            http_rest_end_stream(x, outcome, &x->out);
         } else {
             end_unary(x, outcome);
         }
@@ -363,6 +371,7 @@ static void op_freed(void *transport)
 const struct chassis_transport_ops http_ops_json = HTTP_OPS("json");
 const struct chassis_transport_ops http_ops_connect = HTTP_OPS("connect");
 const struct chassis_transport_ops http_ops_route = HTTP_OPS("http");
+const struct chassis_transport_ops http_ops_rest = HTTP_OPS("rest");
 
 struct copying {
     struct chassis_arena *arena;

@@ -1,4 +1,5 @@
 /* Finding a Fuse; opening and closing its client. */
+#include "base/array.h"
 #include "base/fault.h"
 #include "platform/blueprint.h"
 #include "platform/routing_impl.h"
@@ -171,6 +172,7 @@ static void free_all(struct chassis_routing *r)
     chassis_arena_fini(&r->arena);
     chassis_buf_fini(&r->blueprint_target);
     pthread_mutex_destroy(&r->mutex);
+    free(r->routes);
     free(r);
 }
 
@@ -200,8 +202,9 @@ int chassis_routing_open(const struct chassis_routing_options *options,
 int chassis_routing_add(struct chassis_routing *r, const struct chassis_route *route,
                         struct chassis_error *err)
 {
-    CHASSIS_ASSERT(r->n_routes < ROUTING_ROUTES_MAX);
+    r->routes = array_grow(r->routes, &r->routes_cap, r->n_routes + 1, sizeof *r->routes);
     struct routing_route *added = &r->routes[r->n_routes];
+    *added = (struct routing_route){0};
     int rc = routing_build(r, route, &added->message, &added->own, err);
     for (unsigned i = 0; rc == 0 && i < r->n_routes; i++) {
         if (strcmp(r->routes[i].message->name, added->message->name) == 0) {

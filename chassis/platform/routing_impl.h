@@ -18,7 +18,7 @@
 #include "rpc/client/resolver.h"
 #include "rpc/client/session.h"
 
-enum { ROUTING_ROUTES_MAX = 64, ROUTING_FUSES_MAX = 16 };
+enum { ROUTING_FUSES_MAX = 16 };
 
 typedef Core__ControlPlane__Networking__V1__Route routing_message;
 
@@ -43,7 +43,8 @@ struct chassis_routing {
     struct chassis_routing_options options;
     struct chassis_tls_files tls;
     struct chassis_buf blueprint_target;
-    struct routing_route routes[ROUTING_ROUTES_MAX];
+    struct routing_route *routes;
+    size_t routes_cap;
     unsigned n_routes;
     struct session session; /* runs the rounds of routes.c, then those of withdraw.c */
     unsigned at;            /* the route being worked on */

@@ -355,8 +355,8 @@ static int check_once(struct parser *p, const ProtobufCMessageDescriptor *type,
     return 0;
 }
 
-static int parse_member(struct parser *p, const ProtobufCMessageDescriptor *type,
-                        struct chassis_view key, uint8_t *seen, unsigned depth)
+int parse_member(struct parser *p, const ProtobufCMessageDescriptor *type, struct chassis_view key,
+                 uint8_t *seen, unsigned depth)
 {
     const ProtobufCFieldDescriptor *field = schema_find_field(type, key);
     if (field == NULL) {

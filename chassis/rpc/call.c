@@ -205,6 +205,7 @@ void chassis_call_fail_error(struct chassis_call *call, const struct chassis_err
 void rpc_call_fail_once(struct chassis_call *call, const struct chassis_error *err)
 {
     if (call_begin_end(call, false)) {
+        rpc_rules_add_detail(call, err->code);
         call_fail_text(call, err->code, chassis_error_text(err));
     }
 }

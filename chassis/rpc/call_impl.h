@@ -134,6 +134,7 @@ struct chassis_call {
     bool compress;
     struct chassis_status_detail *details;
     size_t n_details, details_cap;
+    struct chassis_buf bad_request; /* of a message that broke a rule; set under the lock */
     struct chassis_outcome outcome;
     struct rpc_children children;
 

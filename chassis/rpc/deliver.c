@@ -134,6 +134,9 @@ void rpc_deliver_init(struct chassis_call *call)
 
 void rpc_deliver_fini(struct chassis_call *call)
 {
+    if (call->bad_request.data != NULL) {
+        chassis_buf_fini(&call->bad_request);
+    }
     if (rpc_on_loop(call)) {
         rpc_loop_fini(call);
     } else if (rpc_client_streams(call)) {
@@ -234,12 +237,14 @@ static bool deliver_begin(struct chassis_call *call, bool end)
     return go;
 }
 
-int rpc_deliver_decode(const struct chassis_call *call, struct chassis_arena *arena,
+int rpc_deliver_decode(struct chassis_call *call, struct chassis_arena *arena,
                        struct chassis_view *bytes, const void **ret_request,
                        struct chassis_error *err)
 {
     const struct chassis_message_type *type = call->method->method->request;
-    if (type == NULL || call->method->encoded) {
+    bool has_rules = call->method->method->rules != NULL;
+    bool raw = type == NULL || call->method->encoded;
+    if (raw) {
         /* A message that is handled before the transport goes on needs no copy. */
         if (!rpc_client_streams(call) || call->method->runs_on != CHASSIS_ON_QUEUE) {
             *bytes = chassis_arena_copy(arena, *bytes);
@@ -248,7 +253,9 @@ int rpc_deliver_decode(const struct chassis_call *call, struct chassis_arena *ar
             }
         }
         *ret_request = type == NULL ? bytes : NULL;
-        return 0;
+        if (!has_rules) {
+            return 0;
+        }
     }
     ProtobufCMessage *message;
     struct chassis_decode_limits limits = {.types = call->server->options.types};
@@ -258,8 +265,8 @@ int rpc_deliver_decode(const struct chassis_call *call, struct chassis_arena *ar
         chassis_error_wrap(err, "request of '%s'", call->method->method->path);
         return rc;
     }
-    *ret_request = message;
-    return 0;
+    *ret_request = raw ? NULL : message;
+    return has_rules ? rpc_rules_check(call, message, err) : 0;
 }
 
 void chassis_call_deliver(struct chassis_call *call, struct chassis_view encoded)
@@ -294,7 +301,8 @@ void chassis_call_deliver_message(struct chassis_call *call, const void *message
         return;
     }
     chassis_error_clear(&err);
-    if (!message_admit(call, bytes, &err)) {
+    if (!message_admit(call, bytes, &err) ||
+        (call->method->method->rules != NULL && rpc_rules_check(call, message, &err) != 0)) {
         chassis_call_reject(call, &err);
         return;
     }

@@ -24,9 +24,12 @@ void rpc_deliver_init(struct chassis_call *call);
 void rpc_deliver_fini(struct chassis_call *call);
 /* Makes the handler's argument of `*bytes`. For a method that takes bytes, `*bytes` becomes a copy
  * in `arena` if it has to outlive the transport's buffer. */
-int rpc_deliver_decode(const struct chassis_call *call, struct chassis_arena *arena,
+int rpc_deliver_decode(struct chassis_call *call, struct chassis_arena *arena,
                        struct chassis_view *bytes, const void **ret_request,
                        struct chassis_error *err);
+/* rules.c: for a method with rules. The violations become a detail of the call's failure. */
+int rpc_rules_check(struct chassis_call *call, const void *message, struct chassis_error *err);
+void rpc_rules_add_detail(struct chassis_call *call, int code); /* while the call is being ended */
 void rpc_deliver_end_cancelled(struct chassis_call *call);
 /* A stream from the client has passed all interceptors. */
 void rpc_deliver_open(struct chassis_call *call);

@@ -3,7 +3,7 @@ if(NOT TARGET chassis_http OR NOT TARGET chassis_platform OR NOT TARGET chassis_
     return()
 endif()
 chassis_module(NAME runtime LAYER 5
-    SOURCES boot.c brokers.c chassis.c checks.c cluster.c cluster_checks.c command_line.c fit.c hung.c life.c listeners.c notify.c ready.c reachable.c
+    SOURCES boot.c brokers.c chassis.c checks.c cluster.c cluster_checks.c contract_routes.c command_line.c fit.c hung.c life.c listeners.c notify.c ready.c reachable.c
             extensions.c origin.c registered.c routes.c run.c settings.c stages.c urls.c users.c
             fetch.c
     DEPS base log metrics os config loop store journal proto auth fetch verifier trace otlp rpc http consensus broker platform extension

@@ -116,6 +116,8 @@ struct chassis {
     unsigned n_subscriptions;
     struct chassis_route edge_routes[RUNTIME_EDGE_ROUTES_MAX]; /* added at Fuse */
     unsigned n_edge_routes;
+    const struct chassis_service_type *routed[RUNTIME_SERVICES_MAX]; /* chassis_with_routes_of */
+    unsigned n_routed;
     struct chassis_runner runners[RUNTIME_RUNNERS_MAX];
     unsigned n_runners, n_runners_started;
     struct runtime_check checks[RUNTIME_CHECKS_MAX];
@@ -267,6 +269,9 @@ int stage_brokers(struct chassis *c, struct chassis_error *err);
 void unstage_brokers(struct chassis *c);
 int stage_subscriptions(struct chassis *c, struct chassis_error *err);
 void unstage_subscriptions(struct chassis *c);
+
+/* contract_routes.c */
+int contract_routes_add(struct chassis *c, struct chassis_error *err);
 
 /* routes.c */
 int stage_routes(struct chassis *c, struct chassis_error *err);

@@ -21,13 +21,13 @@ int stage_routes(struct chassis *c, struct chassis_error *err)
     bool address = s->fuse_address != NULL && s->fuse_address[0] != '\0';
     bool member = c->registry != NULL && c->wants_registration;
     if (!address && c->registry == NULL) {
-        if (c->n_edge_routes != 0) {
+        if (c->n_edge_routes + c->n_routed != 0) {
             chassis_log_info(c->log,
                              "not routed: neither service.entrypoint nor fuse.address is set");
         }
         return 0;
     }
-    if (c->n_edge_routes == 0 && !member) {
+    if (c->n_edge_routes + c->n_routed == 0 && !member) {
         return 0;
     }
     struct chassis_routing_options options = {
@@ -50,6 +50,7 @@ int stage_routes(struct chassis *c, struct chassis_error *err)
     for (unsigned i = 0; rc == 0 && i < c->n_edge_routes; i++) {
         rc = chassis_routing_add(c->routing, &c->edge_routes[i], err);
     }
+    rc = rc == 0 ? contract_routes_add(c, err) : rc;
     if (rc != 0) {
         unstage_routes(c);
         return rc;

@@ -117,6 +117,8 @@ void chassis_register(struct chassis *c, const char *group,
 /* Keep a route to this service registered with Fuse while the process runs: <chassis/route.h>.
  * `route` is copied, its strings borrowed. */
 void chassis_with_route(struct chassis *c, const struct chassis_route *route);
+/* The routes for all that `service` answers: its gRPC calls, its JSON calls and its REST paths. */
+void chassis_with_routes_of(struct chassis *c, struct chassis_service service);
 /* Blocks; returns the process' exit code: 0 drained, 1 failed, 2 wrong configuration or usage. */
 int chassis_run(struct chassis *c);
 /* Begin draining, as SIGTERM does. From any thread. */

@@ -13,6 +13,10 @@
 
 struct chassis_call;
 struct chassis_error;
+/* <chassis/contract.h> */
+struct chassis_message_rules;
+struct chassis_openapi;
+struct chassis_rest_binding;
 
 enum chassis_method_kind {
     CHASSIS_UNARY,
@@ -49,6 +53,9 @@ struct chassis_method {
     const struct chassis_message_type *response;
     size_t handler_offset; /* of the handler(s) in the generated struct of handlers */
     enum chassis_idempotency idempotency;
+    const struct chassis_message_rules *rules; /* of the request; NULL = none */
+    const struct chassis_rest_binding *rest;
+    size_t n_rest;
 };
 
 /* How the generated struct stores handlers; the generator gives each its true types, and calls go
@@ -80,6 +87,7 @@ struct chassis_service_type {
     const struct chassis_method_binding *methods;
     size_t n_methods;
     const struct chassis_file_descriptor *file;
+    const struct chassis_openapi *openapi; /* may be NULL */
 };
 
 /* Where the code of a method runs. <chassis/call.h> has the rules for each. */

@@ -1,0 +1,166 @@
+/* What the generator knows of a contract beyond names: its types, comments and options.
+ *
+ * Threads: one. Ownership: as in codegen.h.
+ */
+#ifndef CHASSIS_CODEGEN_CONTRACT_H
+#define CHASSIS_CODEGEN_CONTRACT_H
+
+#include <chassis/contract.h>
+
+#include "base/wire.h"
+#include "codegen.h"
+#include "proto/template.h"
+#include "proto/value.h"
+
+typedef Google__Protobuf__FieldDescriptorProto field_proto;
+#define FIELD_TYPE(name) GOOGLE__PROTOBUF__FIELD_DESCRIPTOR_PROTO__TYPE__TYPE_##name
+
+struct rule {
+    struct chassis_rule is;
+    const char *json; /* the operands, with commas between them */
+};
+
+/* As struct chassis_value_rules. */
+struct value_rules {
+    struct rule *rules;
+    size_t n_rules;
+    enum value_kind kind;
+    bool required, skip_zero;
+    struct codegen_type *message; /* to check in turn; NULL if the value is none, or is ignored */
+    const char *examples;         /* as `json` of a rule; NULL = none */
+};
+
+struct field_rules {
+    struct value_rules field, keys, items;
+};
+
+enum rules_state {
+    RULES_UNREAD,
+    RULES_NONE,   /* neither the message has rules, nor one within it */
+    RULES_NEEDED, /* one of them has */
+};
+
+/* A message or an enum. */
+struct codegen_type {
+    const char *name; /* ".shop.v1.Order" */
+    const Google__Protobuf__DescriptorProto *message;
+    const Google__Protobuf__EnumDescriptorProto *enumeration;
+    const Google__Protobuf__FileDescriptorProto *file;
+    const char *place; /* in the file, for codegen_comment */
+    enum rules_state state;
+    struct field_rules *fields; /* one for each of the message */
+    struct chassis_oneof_rule *oneofs;
+    size_t n_oneofs;
+    unsigned visited; /* by the walk of this number */
+};
+
+struct codegen_binding {
+    struct chassis_rest_binding is;
+    struct path_template path;
+};
+
+/* ---- types.c ---- */
+void codegen_index_types(struct codegen *g);
+struct codegen_type *codegen_type(const struct codegen *g, const char *name); /* ".a.B", or NULL */
+/* The message or enum of a field; NULL for a scalar. */
+struct codegen_type *codegen_type_of(const struct codegen *g, const field_proto *field);
+const field_proto *codegen_field(const struct codegen_type *type, struct chassis_view name);
+/* The entry type of a map; NULL for other fields. */
+struct codegen_type *codegen_map_entry(const struct codegen *g, const field_proto *field);
+bool codegen_is_repeated(const field_proto *field);
+bool codegen_has_presence(const struct codegen_type *type, const field_proto *field);
+/* The field that a google.protobuf.…Value wraps; else `field`. */
+const field_proto *codegen_unwrap(const struct codegen *g, const field_proto *field);
+/* Whether a path or a query can hold a value of the field as one text. */
+bool codegen_is_leaf(const struct codegen *g, const field_proto *field);
+/* `place` is the path of SourceCodeInfo: "6.0.2.1." is the second method. "" if there is none. */
+const char *codegen_comment(struct codegen *g, const Google__Protobuf__FileDescriptorProto *file,
+                            const char *place);
+/* Appends a string literal of C. */
+void codegen_literal(struct chassis_view text, struct chassis_buf *out);
+
+/* ---- options.c: an option's message, read by the descriptors that protoc sent ---- */
+struct option_field {
+    const char *name;
+    const field_proto *field; /* NULL for an extension */
+    struct wire_field wire;
+};
+struct option {
+    struct option_field *fields; /* in the order of their numbers */
+    size_t n;
+};
+/* The extension with this full name in `options`, which may be NULL. Empty if it is not there. */
+struct option codegen_option(struct codegen *g, const void *options, const char *extension);
+/* The message in `n` fields of one number, merged. */
+struct option codegen_option_within(struct codegen *g, const struct option_field *fields, size_t n);
+/* How many fields from `at` on have its number. */
+size_t codegen_option_run(struct option option, size_t at);
+/* Whether `file` needs only the options of this import, and so no C code of it. */
+bool codegen_only_options(const struct codegen *g,
+                          const Google__Protobuf__FileDescriptorProto *file, size_t dependency);
+
+/* ---- scalar_rules.c ---- */
+/* "string" for a field that StringRules are for; NULL if there are no such rules. */
+const char *codegen_rules_name(const struct codegen *g, const field_proto *field);
+/* Adds one rule of the `group` ("string", "repeated"), given `n` times. */
+int codegen_add_rule(struct codegen *g, const char *group, const struct option_field *given,
+                     size_t n, struct value_rules *to, struct chassis_error *err);
+/* Joins a lower bound with an upper one that lies below it. */
+void codegen_join_bounds(struct codegen *g, struct value_rules *rules);
+int codegen_no_such_rule(const char *group, const char *name, struct chassis_error *err);
+
+/* ---- rules.c ---- */
+/* Reads the rules of the file's messages, of those of its methods, and of all within them. */
+int codegen_read_rules(struct codegen *g, const struct codegen_file *file,
+                       struct chassis_error *err);
+
+bool codegen_has_rules(const struct value_rules *rules);
+bool codegen_field_has_rules(const struct field_rules *rules);
+
+/* ---- rules_source.c ---- */
+/* The name of the type's table; NULL if it needs none. */
+const char *codegen_rules_symbol(struct codegen *g, const struct codegen_file *file,
+                                 const struct codegen_type *type);
+void codegen_rules_source(struct codegen *g, const struct codegen_file *file,
+                          struct chassis_buf *out);
+
+/* ---- bindings.c ---- */
+int codegen_read_bindings(struct codegen *g, struct codegen_file *file, struct chassis_error *err);
+void codegen_bindings_source(const struct codegen_method *m, struct chassis_buf *out);
+/* The type that has the last field of "a.b.c", and that field. NULL if there is none. */
+const field_proto *codegen_field_at(const struct codegen *g, struct codegen_type **type,
+                                    struct chassis_view path);
+
+/* ---- json_schema.c ---- */
+struct schemas {
+    struct codegen *g;
+    struct codegen_type **used; /* those that a $ref names */
+    size_t n, cap;
+    unsigned walk;
+};
+/* Fields that are left out: those of `path` whose names begin with `prefix` ("", "book."). */
+struct bound {
+    const struct path_template *path;
+    const char *prefix;
+};
+enum binding_extent { NOT_BOUND, PARTLY_BOUND, BOUND };
+enum binding_extent schema_bound(struct codegen *g, struct bound bound, const field_proto *field);
+const char *schema_name_of(struct codegen *g, const field_proto *field); /* in JSON */
+/* The field's comment, and the rules that its schema cannot state. */
+void schema_of_field(struct schemas *s, struct codegen_type *type, const field_proto *field,
+                     struct bound bound, struct chassis_buf *out);
+void schema_of_message(struct schemas *s, struct codegen_type *type, struct bound bound,
+                       struct chassis_buf *out);
+/* What a $ref to the type leads to. */
+void schema_define(struct schemas *s, struct codegen_type *type, struct chassis_buf *out);
+/* Whether a request without the field breaks a rule. */
+bool schema_is_needed(const struct codegen_type *type, const field_proto *field);
+void schema_text(const char *key, const char *text, struct chassis_buf *out); /* unless empty */
+
+/* ---- openapi.c ---- */
+const struct chassis_openapi *codegen_openapi(struct codegen *g, const struct codegen_file *file,
+                                              size_t service);
+void codegen_openapi_source(const struct chassis_openapi *api, const char *prefix,
+                            struct chassis_buf *out);
+
+#endif

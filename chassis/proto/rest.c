@@ -1,0 +1,390 @@
+/* The body becomes wire bytes first. Parameters are then sorted by their fields and worked in, one
+ * level of messages at a time. Appending them would leave the merging to protobuf-c, which lets an
+ * earlier value replace a later zero. */
+#include "proto/rest.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/json_text.h"
+#include "base/utf8.h"
+#include "base/view.h"
+#include "proto/json_parse.h"
+#include "proto/wire.h"
+
+enum { FIELDS_DEEP_MAX = 16 };
+
+struct parameter {
+    const ProtobufCFieldDescriptor *fields[FIELDS_DEEP_MAX]; /* from the request to the value */
+    unsigned n_fields;
+    bool in_path;
+    size_t order;
+    const char *name, *value; /* decoded */
+};
+
+struct reader {
+    const ProtobufCMessageDescriptor *type;
+    struct chassis_arena *arena;
+    struct chassis_error *err;
+    struct parameter *parameters;
+    size_t n, cap;
+};
+
+static int refuse(struct reader *r, const struct parameter *p, const char *why)
+{
+    return chassis_error_set(r->err, CHASSIS_INVALID_ARGUMENT, "%s '%s': %s",
+                             p->in_path ? "path parameter" : "query parameter", p->name, why);
+}
+
+/* ---- collecting ---- */
+
+static enum schema_form form_of(const ProtobufCFieldDescriptor *field)
+{
+    return field->type == PROTOBUF_C_TYPE_MESSAGE ? schema_form(field->descriptor) : FORM_PLAIN;
+}
+
+/* Its value can be written as one text. */
+static bool is_leaf(const ProtobufCFieldDescriptor *field)
+{
+    enum schema_form form = form_of(field);
+    return field->type != PROTOBUF_C_TYPE_MESSAGE || form == FORM_WRAPPER ||
+           form == FORM_TIMESTAMP || form == FORM_DURATION || form == FORM_FIELD_MASK;
+}
+
+static int resolve(struct reader *r, struct parameter *p)
+{
+    const ProtobufCMessageDescriptor *type = r->type;
+    for (const char *at = p->name; p->n_fields < FIELDS_DEEP_MAX;) {
+        size_t len = strcspn(at, ".");
+        const ProtobufCFieldDescriptor *field =
+            type != NULL ? schema_find_field(type, chassis_view(at, len)) : NULL;
+        if (field == NULL) {
+            return refuse(r, p, "the request has no such field");
+        }
+        p->fields[p->n_fields++] = field;
+        if (!is_leaf(field) &&
+            (field->label == PROTOBUF_C_LABEL_REPEATED || form_of(field) != FORM_PLAIN)) {
+            return refuse(r, p, "a map, a list of messages or free JSON cannot be a parameter");
+        }
+        if (at[len] == '\0') {
+            return is_leaf(field) ? 0 : refuse(r, p, "is a message: name one of its fields");
+        }
+        type = is_leaf(field) ? NULL : field->descriptor;
+        at += len + 1;
+    }
+    return refuse(r, p, "is nested deeper than 16 fields");
+}
+
+/* NULL if it is no text. */
+static const char *decoded(struct reader *r, struct chassis_view text, enum url_part part)
+{
+    struct chassis_buf plain = {0};
+    bool valid = url_decode(text, part, &plain) && chassis_utf8_valid(chassis_buf_view(&plain));
+    const char *kept = valid ? chassis_arena_text(r->arena, chassis_buf_view(&plain)) : NULL;
+    chassis_buf_fini(&plain);
+    return kept;
+}
+
+static int add(struct reader *r, struct chassis_view name, struct chassis_view value,
+               enum url_part part)
+{
+    struct parameter p = {.in_path = part != URL_QUERY, .order = r->n};
+    p.name = decoded(r, name, part);
+    p.value = decoded(r, value, part);
+    if (p.name == NULL || p.value == NULL) {
+        p.name = p.name != NULL ? p.name : "?";
+        return refuse(r, &p, "is not percent-encoded UTF-8 without NUL");
+    }
+    int rc = resolve(r, &p);
+    if (rc == 0) {
+        r->parameters = array_grow(r->parameters, &r->cap, r->n + 1, sizeof p);
+        r->parameters[r->n++] = p;
+    }
+    return rc;
+}
+
+static int add_path(struct reader *r, const struct rest_request *request)
+{
+    const struct path_template *t = request->pattern;
+    struct chassis_view values[TEMPLATE_SEGMENTS_MAX];
+    bool matches = template_match(t, request->path, values);
+    CHASSIS_ASSERT(matches);
+    int rc = 0;
+    for (unsigned i = 0; rc == 0 && i < t->n_variables; i++) {
+        rc = add(r, t->variables[i].field, values[i],
+                 template_is_multiple(t, &t->variables[i]) ? URL_SEGMENTS : URL_SEGMENT);
+    }
+    return rc;
+}
+
+/* Takes the text before `separator` off `rest`, and the separator. */
+static struct chassis_view take_until(struct chassis_view *rest, char separator)
+{
+    const uint8_t *found = memchr(rest->data, separator, rest->len);
+    struct chassis_view taken =
+        chassis_view(rest->data, found != NULL ? (size_t)(found - rest->data) : rest->len);
+    size_t len = taken.len + (found != NULL);
+    *rest = chassis_view(rest->data + len, rest->len - len);
+    return taken;
+}
+
+static int add_query(struct reader *r, struct chassis_view query, const char *body)
+{
+    while (query.len != 0) {
+        struct chassis_view value = take_until(&query, '&');
+        if (value.len == 0) {
+            continue;
+        }
+        struct chassis_view name = take_until(&value, '=');
+        int rc = add(r, name, value, URL_QUERY);
+        if (rc != 0) {
+            return rc;
+        }
+        const struct parameter *p = &r->parameters[r->n - 1];
+        if (strcmp(body, "*") == 0 || strcmp(body, p->fields[0]->name) == 0) {
+            return refuse(r, p, "this field belongs into the body");
+        }
+    }
+    return 0;
+}
+
+static int by_fields(const void *first, const void *second)
+{
+    const struct parameter *a = first, *b = second;
+    for (unsigned i = 0; i < a->n_fields && i < b->n_fields; i++) {
+        if (a->fields[i] != b->fields[i]) {
+            return a->fields[i]->id < b->fields[i]->id ? -1 : 1;
+        }
+    }
+    return (a->order > b->order) - (a->order < b->order);
+}
+
+/* ---- values ---- */
+
+/* Writes a parameter's text as the JSON that its field takes. */
+static void as_json(const ProtobufCFieldDescriptor *field, const char *text,
+                    struct chassis_buf *out)
+{
+    enum schema_form form = form_of(field);
+    ProtobufCType type =
+        form == FORM_WRAPPER
+            ? ((const ProtobufCMessageDescriptor *)field->descriptor)->fields[0].type
+            : field->type;
+    struct chassis_view view = chassis_view_str(text);
+    if (type == PROTOBUF_C_TYPE_BOOL &&
+        (chassis_view_is_nocase(view, "true") || chassis_view_is_nocase(view, "false"))) {
+        chassis_buf_append_str(out, view.len == 4 ? "true" : "false");
+    } else if (type == PROTOBUF_C_TYPE_ENUM && text_is_number(view)) {
+        chassis_buf_append_view(out, view);
+    } else if (form == FORM_FIELD_MASK) { /* may also name the fields as the contract does */
+        struct chassis_buf camel = {0};
+        for (const char *p = text; *p != '\0'; p++) {
+            bool joint = p[0] == '_' && p[1] >= 'a' && p[1] <= 'z';
+            p += joint;
+            chassis_buf_append_byte(&camel, (uint8_t)(joint ? toupper(*p) : *p));
+        }
+        text_print_string(chassis_buf_view(&camel), out);
+        chassis_buf_fini(&camel);
+    } else {
+        text_print_string(view, out);
+    }
+}
+
+static int write_value(struct reader *r, const struct parameter *p, struct chassis_buf *out)
+{
+    const ProtobufCFieldDescriptor *field = p->fields[p->n_fields - 1];
+    struct chassis_buf json = {0};
+    struct chassis_error why = {0};
+    as_json(field, p->value, &json);
+    struct parser parser = {.l = lex_init(chassis_buf_view(&json), r->arena, &why), .out = out};
+    int rc = parse_one(&parser, field, true, p->n_fields);
+    chassis_buf_fini(&json);
+    if (rc == 0) {
+        return 0;
+    }
+    /* The line, the column and the field are those of our own JSON. */
+    const char *text = why.text;
+    for (int i = 0; i < 2 && strstr(text, ": ") != NULL; i++) {
+        text = i == 0 || strncmp(text, "field '", 7) == 0 ? strstr(text, ": ") + 2 : text;
+    }
+    return refuse(r, p, text);
+}
+
+/* ---- messages; `group` are `n` sorted parameters whose first `depth` fields are the same ---- */
+
+static int write_message(struct reader *r, const ProtobufCMessageDescriptor *type,
+                         struct chassis_view body, const struct parameter *group, size_t n,
+                         unsigned depth, struct chassis_buf *out);
+
+static int write_field(struct reader *r, struct chassis_view body, const struct parameter *group,
+                       size_t n, unsigned depth, struct chassis_buf *out)
+{
+    const ProtobufCFieldDescriptor *field = group->fields[depth];
+    int rc = 0;
+    if (is_leaf(field)) {
+        if (n > 1 && field->label != PROTOBUF_C_LABEL_REPEATED) {
+            return refuse(r, &group[1], group->in_path ? "is in the path" : "is given twice");
+        }
+        for (size_t i = 0; rc == 0 && i < n; i++) {
+            rc = write_value(r, &group[i], out);
+        }
+        return rc;
+    }
+    struct chassis_reader reader = chassis_reader(body);
+    struct chassis_view inner = {0};
+    for (struct wire_field wire; wire_read(&reader, &wire);) {
+        inner = wire.number == field->id ? wire.bytes : inner;
+    }
+    wire_append_tag(out, field->id, WIRE_BYTES);
+    size_t begin = parse_block_begin(out);
+    rc = write_message(r, field->descriptor, inner, group, n, depth + 1, out);
+    parse_block_end(out, begin);
+    return rc;
+}
+
+/* The first parameter for `field`, or for another member of its oneof. */
+static const struct parameter *rival(const ProtobufCFieldDescriptor *field,
+                                     const struct parameter *group, size_t n, unsigned depth)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (group[i].fields[depth] == field || schema_same_oneof(group[i].fields[depth], field)) {
+            return &group[i];
+        }
+    }
+    return NULL;
+}
+
+/* Copies the fields of the body that no parameter sets. */
+static int copy_body(struct reader *r, const ProtobufCMessageDescriptor *type,
+                     struct chassis_view body, const struct parameter *group, size_t n,
+                     unsigned depth, struct chassis_buf *out)
+{
+    struct chassis_reader reader = chassis_reader(body);
+    const ProtobufCFieldDescriptor *field = NULL;
+    const struct parameter *p = NULL;
+    const uint8_t *from = reader.next;
+    unsigned hint = 0;
+    for (struct wire_field wire; wire_read(&reader, &wire); from = reader.next) {
+        if (field == NULL || field->id != wire.number) {
+            field = wire_find(type, wire.number, &hint);
+            p = rival(field, group, n, depth);
+        }
+        if (p == NULL) {
+            chassis_buf_append(out, from, (size_t)(reader.next - from));
+        } else if (p->fields[depth] != field) {
+            return refuse(r, p, "the body sets another member of its oneof");
+        }
+    }
+    return 0;
+}
+
+static int write_message(struct reader *r, const ProtobufCMessageDescriptor *type,
+                         struct chassis_view body, const struct parameter *group, size_t n,
+                         unsigned depth, struct chassis_buf *out)
+{
+    int rc = copy_body(r, type, body, group, n, depth, out);
+    for (size_t first = 0, end; rc == 0 && first < n; first = end) {
+        const ProtobufCFieldDescriptor *field = group[first].fields[depth];
+        for (end = first + 1; end < n && group[end].fields[depth] == field;) {
+            end++;
+        }
+        rc = rival(field, group, first, depth) != NULL
+                 ? refuse(r, &group[first], "another member of its oneof is given too")
+                 : write_field(r, body, group + first, end - first, depth, out);
+    }
+    return rc;
+}
+
+static int read_body(struct reader *r, const struct rest_request *request,
+                     const struct chassis_type_registry *types, struct chassis_buf *out)
+{
+    const char *name = request->binding->body;
+    struct parser p = {.l = lex_init(request->body, r->arena, r->err), .types = types, .out = out};
+    if (lex_at_end(&p.l)) {
+        return 0;
+    }
+    if (name[0] == '\0') {
+        return lex_take(&p.l, '{') && lex_take(&p.l, '}') && lex_at_end(&p.l)
+                   ? 0
+                   : chassis_error_set(r->err, CHASSIS_INVALID_ARGUMENT,
+                                       "this path takes no body: give the fields in the query");
+    }
+    int rc;
+    if (name[0] == '*') {
+        rc = parse_message(&p, r->type, 1);
+    } else {
+        uint8_t *seen = chassis_base_zalloc(r->type->n_fields);
+        rc = parse_member(&p, r->type, chassis_view_str(name), seen, 1);
+        free(seen);
+    }
+    return rc != 0 || lex_at_end(&p.l) ? rc
+                                       : lex_fail(&p.l, CHASSIS_MALFORMED, "text after the value");
+}
+
+int rest_read(const ProtobufCMessageDescriptor *type, const struct rest_request *request,
+              const struct chassis_type_registry *types, struct chassis_arena *scratch,
+              struct chassis_buf *out, struct chassis_error *err)
+{
+    struct reader r = {.type = type, .arena = scratch, .err = err};
+    struct chassis_buf body = {0};
+    int rc = add_path(&r, request);
+    rc = rc == 0 ? add_query(&r, request->query, request->binding->body) : rc;
+    rc = rc == 0 ? read_body(&r, request, types, r.n != 0 ? &body : out) : rc;
+    if (rc == 0 && r.n != 0) {
+        qsort(r.parameters, r.n, sizeof *r.parameters, by_fields);
+        rc = write_message(&r, type, chassis_buf_view(&body), r.parameters, r.n, 0, out);
+    }
+    chassis_buf_fini(&body);
+    free(r.parameters);
+    return rc;
+}
+
+/* ---- response_body ---- */
+
+static void print_unset(const ProtobufCMessageDescriptor *type,
+                        const ProtobufCFieldDescriptor *field, struct chassis_buf *out)
+{
+    const ProtobufCEnumValue *name =
+        field->type == PROTOBUF_C_TYPE_ENUM
+            ? protobuf_c_enum_descriptor_get_value(field->descriptor, 0)
+            : NULL;
+    bool text = field->type == PROTOBUF_C_TYPE_STRING || field->type == PROTOBUF_C_TYPE_BYTES;
+    bool wide = field->type == PROTOBUF_C_TYPE_INT64 || field->type == PROTOBUF_C_TYPE_UINT64 ||
+                field->type == PROTOBUF_C_TYPE_SINT64 || field->type == PROTOBUF_C_TYPE_FIXED64 ||
+                field->type == PROTOBUF_C_TYPE_SFIXED64;
+    if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+        chassis_buf_append_str(out, schema_map_entry(type, field) != NULL ? "{}" : "[]");
+    } else if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
+        chassis_buf_append_str(out, form_of(field) == FORM_PLAIN ? "{}" : "null");
+    } else if (text || wide || name != NULL) {
+        chassis_buf_printf(out, "\"%s\"", name != NULL ? name->name : wide ? "0" : "");
+    } else {
+        chassis_buf_append_str(out, field->type == PROTOBUF_C_TYPE_BOOL ? "false" : "0");
+    }
+}
+
+void rest_keep_field(const ProtobufCMessageDescriptor *type, const char *name,
+                     struct chassis_buf *json)
+{
+    const ProtobufCFieldDescriptor *field = schema_find_field(type, chassis_view_str(name));
+    struct chassis_buf kept = {0};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    struct lexer l = lex_init(chassis_buf_view(json), &arena, NULL);
+    bool more = lex_take(&l, '{');
+    for (struct chassis_view key; more && lex_string(&l, &key) == 0 && lex_take(&l, ':');) {
+        const uint8_t *value = l.p;
+        more = lex_skip_verbatim(&l) == 0;
+        if (schema_find_field(type, key) == field) {
+            chassis_buf_append(&kept, value, (size_t)(l.p - value));
+        }
+        more = more && kept.len == 0 && lex_take(&l, ',');
+    }
+    if (kept.len == 0) {
+        print_unset(type, field, &kept);
+    }
+    chassis_arena_fini(&arena);
+    chassis_buf_fini(json);
+    *json = kept;
+}

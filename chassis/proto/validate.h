@@ -1,0 +1,25 @@
+/* Checks a message against the rules of its contract (<chassis/contract.h>), as protovalidate does.
+ *
+ * Invariants: time grows with the size of the message, times its logarithm for `unique` and the size
+ * of a map. Descriptions quote no string or bytes of the message, which may be a secret. Paths quote
+ * the beginning of map keys.
+ * Threads: any.
+ */
+#ifndef CHASSIS_PROTO_VALIDATE_H
+#define CHASSIS_PROTO_VALIDATE_H
+
+#include <chassis/buf.h>
+#include <chassis/contract.h>
+
+#define VALIDATE_DETAIL_TYPE "type.googleapis.com/google.rpc.BadRequest"
+
+enum {
+    VALIDATE_VIOLATIONS_MAX = 20,
+    VALIDATE_DETAIL_BYTES_MAX = 4000, /* gRPC clients take 8 KiB of trailers */
+};
+
+/* As chassis_validate. On failure the empty `bad_request` gets an encoded google.rpc.BadRequest. */
+int validate_message(const struct chassis_message_rules *rules, const void *message,
+                     struct chassis_buf *bad_request, struct chassis_error *err);
+
+#endif
