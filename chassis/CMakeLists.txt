@@ -5,9 +5,9 @@ foreach(module log metrics os                        # L1
                fetch trace
                journal rpc verifier otlp             # L3
                http consensus broker platform        # L4
-               extension
+               extension cache
                runtime                               # L5
-               replica                               # L6
+               replica sql                           # L6
                codegen)                              # a tool of the build
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/CMakeLists.txt)
         add_subdirectory(${module})

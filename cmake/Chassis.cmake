@@ -76,6 +76,7 @@ function(chassis_umbrella)
     endforeach()
     add_library(chassis STATIC ${objects})
     add_library(chassis::chassis ALIAS chassis)
+    add_library(chassis::replica ALIAS chassis) # installed, it adds the headers of chassis/replica
     if(NOT PROJECT_IS_TOP_LEVEL) # the other project may use the prefixes of our contracts
         add_custom_command(TARGET chassis POST_BUILD VERBATIM
             COMMAND ${PROJECT_SOURCE_DIR}/cmake/hide-symbols.sh ${CMAKE_NM} ${CMAKE_OBJCOPY}

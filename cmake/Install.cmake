@@ -2,7 +2,7 @@
 #
 #   bin/            protoc-gen-chassis, dctl and the platform's services
 #   include/        chassis/…, and chassis/wkt/google/protobuf/….pb-c.h, and in chassis/platform/ the
-#                   headers of the platform's contracts
+#                   headers of the platform's contracts; in chassis/replicated/ the kit for such services
 #   lib/draft/      plugins of the services
 #   lib/            libchassis.a, chassis/libraft.a, libplatform.a and libchassis_test.a, pkgconfig/, cmake/chassis/
 #   share/chassis/  proto/: the contracts; device/: the sources of the device library
@@ -39,12 +39,14 @@ write_basic_package_version_file(chassisConfigVersion.cmake COMPATIBILITY AnyNew
 
 get_property(modules GLOBAL PROPERTY CHASSIS_MODULES)
 list(TRANSFORM modules REPLACE ".+" "$<TARGET_FILE:chassis_\\0>")
-add_custom_command(OUTPUT libchassis.a libchassis_test.a
+add_custom_command(OUTPUT libchassis.a libchassis_test.a record.h
     COMMAND ${PROJECT_SOURCE_DIR}/cmake/hide-symbols.sh ${CMAKE_NM} ${CMAKE_OBJCOPY}
         $<TARGET_FILE:chassis> libchassis.a ${modules} $<TARGET_FILE:chassis_test_kit>
     COMMAND ${CMAKE_OBJCOPY} --redefine-syms=libchassis.a.names $<TARGET_FILE:chassis_test_kit>
         libchassis_test.a
-    DEPENDS chassis chassis_test_kit cmake/hide-symbols.sh VERBATIM)
+    COMMAND ${PROJECT_SOURCE_DIR}/cmake/replica-header.sh libchassis.a.names
+        ${PROJECT_SOURCE_DIR}/chassis/record/record.h record.h
+    DEPENDS chassis chassis_test_kit cmake/hide-symbols.sh cmake/replica-header.sh VERBATIM)
 add_custom_target(chassis_installed ALL DEPENDS libchassis.a)
 install(FILES ${PROJECT_BINARY_DIR}/libchassis.a DESTINATION ${CMAKE_INSTALL_LIBDIR})
 install(FILES ${RAFT_LIBRARY} ${PROJECT_BINARY_DIR}/libchassis_test.a
@@ -52,6 +54,12 @@ install(FILES ${RAFT_LIBRARY} ${PROJECT_BINARY_DIR}/libchassis_test.a
 install(DIRECTORY chassis/include/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 install(DIRECTORY ${PROJECT_BINARY_DIR}/proto/wkt.gen/google
     DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/chassis/wkt FILES_MATCHING PATTERN "*.pb-c.h")
+set(kit ${CMAKE_INSTALL_INCLUDEDIR}/chassis/replicated)
+foreach(header feed publish replica schema service step store)
+    install(FILES chassis/replica/${header}.h DESTINATION ${kit}/replica)
+endforeach()
+install(FILES chassis/base/list.h DESTINATION ${kit}/replica/base) # only feed.h finds it there
+install(FILES ${PROJECT_BINARY_DIR}/record.h DESTINATION ${kit}/record)
 get_target_property(platform draft_contracts INTERFACE_LINK_LIBRARIES)
 list(TRANSFORM platform REPLACE ".+" "$<TARGET_OBJECTS:\\0>" OUTPUT_VARIABLE objects)
 add_library(platform_installed STATIC ${objects})
@@ -67,8 +75,8 @@ install(DIRECTORY ${contracts}/ DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis/pro
 install(FILES ${PROJECT_BINARY_DIR}/chassis.pc ${PROJECT_BINARY_DIR}/chassis-test.pc
     DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 install(FILES ${PROJECT_BINARY_DIR}/package/chassisConfig.cmake
-    ${PROJECT_BINARY_DIR}/chassisConfigVersion.cmake cmake/Proto.cmake cmake/Service.cmake
-    DESTINATION ${package})
+    ${PROJECT_BINARY_DIR}/chassisConfigVersion.cmake cmake/Migrations.cmake cmake/Proto.cmake
+    cmake/Service.cmake DESTINATION ${package})
 if(NOT IS_ABSOLUTE "${CMAKE_INSTALL_LIBDIR}")
     add_custom_target(package_in_build ALL VERBATIM
         COMMAND ${CMAKE_COMMAND} -E env --unset=DESTDIR sh -c [["$0" "$@" >/dev/null]] ${CMAKE_COMMAND}
@@ -115,7 +123,8 @@ endforeach()
 add_custom_target(installed) # all that is installed
 add_dependencies(installed package_in_build dctl blueprint catalyst fuse draco drasi)
 # The services look in lib/draft, whatever the system calls its folder of libraries.
-foreach(plugin catalyst-engine-nats catalyst-engine-kafka drasi-postgres)
+foreach(plugin catalyst-engine-nats catalyst-engine-kafka drasi-postgres sql-sqlite sql-postgres
+        cache-redis)
     if(TARGET ${plugin})
         install(TARGETS ${plugin} LIBRARY DESTINATION lib/draft)
         add_dependencies(installed ${plugin})

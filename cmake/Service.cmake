@@ -4,10 +4,12 @@
 # Proto.cmake, PREFIX too). The version is that of the CMake project. LIBS are libraries, also those of messages that PROTOS import. Works inside the tree and, as part of the package "chassis", outside.
 # n.openapi.json in the build folder describes the services of PROTOS.
 # TESTS files… are tests with <chassis/test.h>. They become the program n_test.
+# MIGRATIONS dir holds the migrations of its SQL databases.
 include_guard(GLOBAL)
+include(${CMAKE_CURRENT_LIST_DIR}/Migrations.cmake)
 
 function(chassis_service)
-    cmake_parse_arguments(ARG "" "NAME;PREFIX" "SOURCES;PROTOS;LIBS;TESTS" ${ARGN})
+    cmake_parse_arguments(ARG "" "NAME;PREFIX;MIGRATIONS" "SOURCES;PROTOS;LIBS;TESTS" ${ARGN})
     if(NOT ARG_NAME OR NOT ARG_SOURCES OR ARG_UNPARSED_ARGUMENTS)
         message(FATAL_ERROR
             "chassis_service(NAME n SOURCES files… [PROTOS files…] [PREFIX p] [LIBS …]): got '${ARGN}'")
@@ -21,6 +23,7 @@ const char chassis_service_version[] = \"${PROJECT_VERSION}\";
 ")
         target_sources(${ARG_NAME} PRIVATE ${version_file})
     endif()
+    chassis_migrations(TARGET ${ARG_NAME} DIRECTORY "${ARG_MIGRATIONS}")
     if(ARG_PROTOS)
         chassis_proto(TARGET ${ARG_NAME}_proto PROTOS ${ARG_PROTOS} SERVICES PREFIX "${ARG_PREFIX}"
             OPENAPI ${ARG_NAME} LIBS ${ARG_LIBS})

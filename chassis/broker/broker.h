@@ -13,5 +13,8 @@ int chassis_broker_target(const char *url, char *ret_target, size_t size,
 /* Encodes a CloudEvent. Fails with CHASSIS_INVALID_ARGUMENT or CHASSIS_TOO_LARGE. */
 int broker_encode(const struct chassis_event *event, const char *source, struct chassis_buf *out,
                   struct chassis_error *err);
+/* The reverse. `ret_event` starts zeroed, and points into the arena. */
+int broker_decode_bytes(struct chassis_view encoded, struct chassis_arena *arena,
+                        struct chassis_event *ret_event, struct chassis_error *err);
 
 #endif

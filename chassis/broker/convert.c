@@ -5,6 +5,7 @@
 
 #include <chassis/uuid.h>
 
+#include "proto/message.h"
 #include "base/json_text.h"
 #include "base/utf8.h"
 #include "base/view.h"
@@ -230,4 +231,16 @@ void broker_decode(const cloud_event *from, struct chassis_arena *a, struct chas
     if (from->data_case == DATA(PROTO_DATA) && to->content_type.len == 0) {
         to->content_type = chassis_view_str("application/protobuf");
     }
+}
+
+int broker_decode_bytes(struct chassis_view encoded, struct chassis_arena *arena,
+                        struct chassis_event *ret_event, struct chassis_error *err)
+{
+    ProtobufCMessage *message = NULL;
+    int rc = chassis_message_decode(&core__message_broker__actors__v1__cloud_event__descriptor,
+                                    encoded, NULL, arena, &message, err);
+    if (rc == 0) {
+        broker_decode((const cloud_event *)message, arena, ret_event);
+    }
+    return rc;
 }

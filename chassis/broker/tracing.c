@@ -101,7 +101,9 @@ int broker_run_handler(const struct chassis_event *event, const char *group,
         .data = data});
     rpc_span_set_state(call, chassis_event_attribute(event, "tracestate"));
     struct chassis_call *before = chassis_current_swap(call);
-    int rc = handler(event, data);
+    struct chassis_event given = *event;
+    given.group = chassis_view_str(group != NULL ? group : "");
+    int rc = handler(&given, data);
     chassis_current_swap(before);
     struct chassis_span *span = rpc_span_if_kept(call, rc);
     if (span != NULL) {

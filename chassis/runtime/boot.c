@@ -23,6 +23,35 @@ static void unstage_schedules(struct chassis *c)
     }
 }
 
+static int stage_databases(struct chassis *c, struct chassis_error *err)
+{
+    return c->databases != NULL ? c->databases->open(c, err) : 0;
+}
+
+static void unstage_databases(struct chassis *c)
+{
+    if (c->databases != NULL) {
+        c->databases->close(c);
+    }
+}
+
+static int stage_outboxes(struct chassis *c, struct chassis_error *err)
+{
+    return c->databases != NULL ? c->databases->start(c, err) : 0;
+}
+
+static void unstage_outboxes(struct chassis *c)
+{
+    if (c->databases != NULL) {
+        c->databases->stop(c);
+    }
+}
+
+static int stage_caches(struct chassis *c, struct chassis_error *err)
+{
+    return c->caches != NULL ? c->open_caches(c, err) : 0;
+}
+
 /* Runners start before the listeners, so no call arrives before the service is set up. */
 static const struct runtime_stage stages[] = {
     {"log", stage_log, NULL},
@@ -33,10 +62,13 @@ static const struct runtime_stage stages[] = {
     {"users", stage_users, unstage_users},
     {"workers", stage_workers, unstage_workers},
     {"repositories", stage_repositories, unstage_repositories},
+    {"databases", stage_databases, unstage_databases},
+    {"caches", stage_caches, NULL},
     {"consensus", stage_cluster, unstage_cluster},
     {"rpc", stage_server, unstage_server},
     {"registry", stage_registry, unstage_registry},
     {"brokers", stage_brokers, unstage_brokers},
+    {"outboxes", stage_outboxes, unstage_outboxes},
     {"runners", stage_runners, unstage_runners},
     {"listen", stage_listen, NULL},
     {"http", stage_http, unstage_http},
@@ -96,6 +128,10 @@ int runtime_boot(struct chassis *c, struct chassis_error *err)
         chassis_log_debug(
             c->log, "stage done", chassis_f_str("stage", stages[i].name),
             chassis_f_u64("since_start_us", (chassis_os_monotonic_ns() - c->booted_ns) / 1000));
+        if (stages[i].start == stage_databases && runtime_only_migrates(c)) {
+            close_from(c, i + 1);
+            break;
+        }
     }
     return 0;
 }

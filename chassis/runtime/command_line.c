@@ -21,12 +21,13 @@ static const struct {
     {"--print-config", "print every key with its value and where it came from, end"},
     {"--config-reference", "print the table of all keys as Markdown, end"},
     {"--man", "print the manual page, end"},
+    {"--migrate", "run the migrations of the service's SQL databases, end"},
     {"--config FILE", "instead of $DRAFT_CONFIG or ./config.yaml"},
     {"--KEY=VALUE", "any key below; also as variable: service.name is DRAFT_SERVICE_NAME"},
 };
 
 struct flags {
-    bool help, version, check, print, reference, man;
+    bool help, version, check, print, reference, man, migrate;
 };
 
 /* Take our own flags out of the arguments; the rest is the configuration's. */
@@ -44,6 +45,7 @@ static struct flags take_flags(int argc, char **argv, char **ret_argv, int *ret_
         {"--print-config", &flags.print},
         {"--config-reference", &flags.reference},
         {"--man", &flags.man},
+        {"--migrate", &flags.migrate},
     };
     int n = 0;
     for (int i = 0; i < argc; i++) {
@@ -239,7 +241,13 @@ int runtime_load(struct chassis *c)
     } else if (flags.check) {
         fputs(chassis_config_warnings(c->config), stderr);
         printf("configuration is good\n");
+    } else if (flags.migrate && c->databases == NULL) {
+        fprintf(stderr, "%s: --migrate: this service has no SQL database\n", c->name);
+        result = 2;
     } else {
+        if (flags.migrate) {
+            c->databases->migrate_only = true;
+        }
         result = -1;
     }
     if (out.len != 0) {

@@ -2,6 +2,7 @@
 #ifndef CHASSIS_RUNTIME_INTERNAL_H
 #define CHASSIS_RUNTIME_INTERNAL_H
 
+#include <limits.h>
 #include <pthread.h>
 #include <stdlib.h>
 
@@ -17,6 +18,7 @@
 #include "platform/routing.h"
 #include "rpc/server.h"
 #include "runtime/background.h"
+#include "runtime/databases.h"
 #include "runtime/life.h"
 #include "runtime/runtime.h"
 
@@ -129,6 +131,11 @@ struct chassis {
     struct runtime_extensions *extensions;
     int (*start_agents)(struct chassis *c, struct chassis_error *err);
     void (*stop_agents)(struct chassis *c);
+    /* Likewise set by chassis_database and chassis_cache. */
+    struct runtime_databases *databases;
+    struct runtime_caches *caches;
+    int (*open_caches)(struct chassis *c, struct chassis_error *err);
+    void (*free_caches)(struct chassis *c);
     struct runtime_record_watches *record_watches; /* one block; NULL = none */
     struct chassis_secret_store *secret_store;     /* the author's own */
     struct chassis_log_sink *log_sink;
@@ -217,12 +224,21 @@ int runtime_load(struct chassis *c);
 const char *runtime_origin(const struct chassis_config *config, const char *key, size_t len);
 const char *runtime_version(void); /* the service's own, else Draft's */
 
+static inline bool runtime_only_migrates(const struct chassis *c)
+{
+    return c->databases != NULL && c->databases->migrate_only;
+}
+
 /* run.c */
 void runtime_free(struct chassis *c);
 
 /* boot.c */
+/* With --migrate it ends after the databases, and closes again. */
 int runtime_boot(struct chassis *c, struct chassis_error *err);
 void runtime_unboot(struct chassis *c); /* undoes the started stages in reverse order */
+
+/* plugins.c */
+void runtime_plugin_path(const char *file, char out[PATH_MAX]);
 
 /* stages.c */
 int stage_log(struct chassis *c, struct chassis_error *err);

@@ -181,6 +181,12 @@ void runtime_free(struct chassis *c)
     if (c->fetch != NULL) {
         c->free_fetch(c->fetch);
     }
+    if (c->databases != NULL) {
+        c->databases->free(c);
+    }
+    if (c->caches != NULL) {
+        c->free_caches(c);
+    }
     free(c->schedules);
     background_fini(&c->background);
     free(c->record_watches);
@@ -208,16 +214,18 @@ static int serve(struct chassis *c)
     int rc = runtime_boot(c, &err);
     hung_limit_end(&limit);
     notify_start_end(starting);
-    if (rc != 0) {
-        bool stopped = rc == CHASSIS_CANCELLED;
-        if (stopped) {
+    if (rc != 0 || runtime_only_migrates(c)) {
+        bool stopped = rc == CHASSIS_CANCELLED && !runtime_only_migrates(c);
+        if (rc == 0) {
+            chassis_log_info(c->log, "the databases are up to date");
+        } else if (stopped) {
             chassis_log_info(c->log, "stopped while booting");
         } else {
             chassis_log_fatal(c->log, "cannot start", chassis_f_err(&err), chassis_f_code(rc));
         }
         move_to(c, LIFE_CLOSING);
         move_to(c, LIFE_DONE);
-        return stopped ? 0 : rc == CHASSIS_CONFIG ? 2 : 1;
+        return rc == 0 || stopped ? 0 : rc == CHASSIS_CONFIG ? 2 : 1;
     }
     move_to(c, LIFE_READY);
     notify_send("READY=1");

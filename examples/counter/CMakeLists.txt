@@ -1,1 +1,2 @@
-chassis_service(NAME counter SOURCES main.c PROTOS examples/counter/v1/counter.proto PREFIX counter)
+chassis_service(NAME counter SOURCES main.c PROTOS examples/counter/v1/counter.proto PREFIX counter
+    LIBS chassis::replica)

@@ -4,14 +4,15 @@ add_library(dctl_core STATIC
     call.c cluster.c commands.c completion.c connect.c context.c devices.c dlq.c document.c duplex.c event.c event_ask.c
     events_consume.c events_produce.c groups.c help.c json.c kv.c kv_txn.c kv_watch.c listing.c main.c message.c message_file.c meter.c
     options.c output.c probe.c probe_command.c project.c proxies.c queries.c queries_results.c sources_push.c reflect.c
-    route_add.c route_explain.c route_file.c route_options.c route_show.c routes.c run.c services.c streams.c supervisor.c systemd.c value.c)
+    route_add.c route_explain.c route_file.c route_options.c route_show.c routes.c run.c services.c streams.c supervisor.c systemd.c
+    trace.c trace_ask.c trace_tree.c value.c)
 target_sources(dctl_core PRIVATE builder.c instance.c project_environment.c stamp.c supervisor_output.c)
 target_compile_definitions(dctl_core PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 target_include_directories(dctl_core PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(dctl_core PRIVATE draft_options)
 target_link_libraries(dctl_core PUBLIC draft_proto_key_value draft_proto_service_discovery
     draft_proto_cluster draft_proto_events draft_proto_routing draft_proto_health draft_proto_reflection draft_proto_crud
-    draft_proto_device_admin draft_proto_queries chassis_rpc chassis_config chassis_loop)
+    draft_proto_process draft_proto_device_admin draft_proto_queries chassis_rpc chassis_config chassis_loop)
 target_link_libraries(dctl_core PUBLIC chassis_extension)
 add_executable(dctl program.c)
 target_link_libraries(dctl PRIVATE draft_options dctl_core)

@@ -1,6 +1,8 @@
 /* dctl call: any method of any kind, described by the server itself. */
 #include <string.h>
 
+#include "base/hex.h"
+#include "base/prng.h"
 #include "connect.h"
 #include "output.h"
 #include "reflect.h"
@@ -65,7 +67,8 @@ static int read_requests(struct dctl *d, struct calling *c, struct chassis_error
 static int read_headers(struct dctl *d, struct chassis_call_options *options,
                         struct chassis_error *err)
 {
-    struct chassis_metadata *list = chassis_arena_zalloc(&d->arena, HEADERS_MAX * sizeof *list);
+    struct chassis_metadata *list =
+        chassis_arena_zalloc(&d->arena, (HEADERS_MAX + 1) * sizeof *list);
     const char *header;
     for (unsigned i = 0; (header = dctl_repeated(d, "header", i)) != NULL; i++) {
         const char *colon = strchr(header, ':');
@@ -78,6 +81,15 @@ static int read_headers(struct dctl *d, struct chassis_call_options *options,
         list[i] = (struct chassis_metadata){dctl_lower(&d->arena, key),
                                             colon + 1 + strspn(colon + 1, " ")};
         options->n_metadata = i + 1;
+    }
+    if (dctl_flag(d, "trace")) {
+        uint8_t ids[16 + 8];
+        char hex[2 * sizeof ids + 1];
+        chassis_base_random_bytes(ids, sizeof ids);
+        hex_encode(ids, sizeof ids, hex);
+        list[options->n_metadata++] = (struct chassis_metadata){
+            "traceparent", chassis_arena_printf(&d->arena, "00-%.32s-%s-01", hex, hex + 32)};
+        fprintf(stderr, "trace %.32s\n", hex);
     }
     options->metadata = list;
     return 0;
@@ -208,6 +220,8 @@ static const struct dctl_option call_options[] = {
      "Send the call there, such as the entry port of a proxy; the method is described by the "
      "service or the endpoint.", NULL, false},
     {"header", 'H', DCTL_STRING, "KEY: VALUE", "Metadata to send.", NULL, true},
+    {"trace", 0, DCTL_FLAG, NULL, "Have the call's trace kept, and print its id on standard error.",
+     NULL, false},
     {"list", 'l', DCTL_FLAG, NULL, "List services, or the methods of SERVICE.", NULL, false},
     {0},
 };

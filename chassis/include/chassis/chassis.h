@@ -23,6 +23,7 @@
 
 #include <chassis/arena.h>
 #include <chassis/buf.h>
+#include <chassis/cache.h>
 #include <chassis/call.h>
 #include <chassis/client.h>
 #include <chassis/config.h>
@@ -43,6 +44,7 @@
 #include <chassis/route.h>
 #include <chassis/schedule.h>
 #include <chassis/service.h>
+#include <chassis/sql.h>
 #include <chassis/trace.h>
 #include <chassis/uuid.h>
 

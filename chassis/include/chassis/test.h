@@ -55,6 +55,14 @@ void chassis_test_delay(struct chassis_test *t, const char *name, uint64_t ms);
 void chassis_test_called(struct chassis_test *t, const char *name,
                          const struct chassis_method *method, const char *request, unsigned times);
 
+/* From now on chassis_fetch gets this answer. `url` matches exactly, or as a prefix if it ends in
+ * '*'. For faults, losses and delays the name is the URL's host, with its port if it has one. */
+void chassis_test_http(struct chassis_test *t, const char *method, const char *url, unsigned status,
+                       const char *body);
+/* So far `times` such requests were sent. Returns the body of the last one. */
+const char *chassis_test_fetched(struct chassis_test *t, const char *method, const char *url,
+                                 unsigned times);
+
 /* ---- calls of the service ---- */
 
 /* Who makes the next calls; at first CHASSIS_ACCESS_PUBLIC. `claims` is the JSON object of a user's
@@ -89,7 +97,7 @@ const char *chassis_test_finish(struct chassis_test *t, struct chassis_test_call
 
 /* ---- events, data, time ---- */
 
-/* The event arrives. Returns when every subscriber has handled it once. After a failure it is
+/* The event arrives. Returns when every consumer group has handled it once. After a failure it is
  * delivered again as time advances. The same id can be given twice, as a second delivery. */
 void chassis_test_event(struct chassis_test *t, const struct chassis_event *event);
 /* The service has published `times` events of `type` so far. Returns the data of the last one. */
@@ -145,6 +153,8 @@ struct chassis_test *chassis_test_at(struct chassis_test *t, const char *file, i
 #define chassis_test_answer(t, ...)       chassis_test_answer(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_fault(t, ...)        chassis_test_fault(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_called(t, ...)       chassis_test_called(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_http(t, ...)         chassis_test_http(CHASSIS_TEST_AT(t), __VA_ARGS__)
+#define chassis_test_fetched(t, ...)      chassis_test_fetched(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_caller(t, ...)       chassis_test_caller(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_call(t, ...)         chassis_test_call(CHASSIS_TEST_AT(t), __VA_ARGS__)
 #define chassis_test_start(t, ...)        chassis_test_start(CHASSIS_TEST_AT(t), __VA_ARGS__)

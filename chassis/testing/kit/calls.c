@@ -118,18 +118,15 @@ static const struct chassis_method *find_method(struct chassis *c, const char *n
 {
     const struct chassis_method *found = NULL;
     struct chassis_buf known = {0};
-    for (size_t i = 0; i < chassis_server_method_count(c->server); i++) {
-        const struct chassis_method *m = chassis_server_method_at(c->server, i)->method;
-        bool built_in = strncmp(m->service, "grpc.", 5) == 0;
-        if (m->request == NULL || (built_in && strchr(name, '/') == NULL) ||
-            chassis_server_find(c->server, chassis_view_str(m->path)) == NULL) {
-            continue;
+    for (unsigned s = 0; s < c->n_services; s++) {
+        for (size_t i = 0; i < c->services[s].type->n_methods; i++) {
+            const struct chassis_method *m = c->services[s].type->methods[i].method;
+            if (fits(m->path, name) && found != NULL) {
+                kit_fail("'%s' is '%s' or '%s': write which", name, found->path + 1, m->path + 1);
+            }
+            found = fits(m->path, name) ? m : found;
+            chassis_buf_printf(&known, " %s", m->name);
         }
-        if (fits(m->path, name) && found != NULL) {
-            kit_fail("'%s' is '%s' or '%s': write which", name, found->path + 1, m->path + 1);
-        }
-        found = fits(m->path, name) ? m : found;
-        chassis_buf_printf(&known, " %s", m->name);
     }
     if (found == NULL) {
         kit_fail("the service has no method '%s', but:%s", name,

@@ -18,7 +18,7 @@ static struct {
     uint64_t latency_max_ns;
 } exchanges;
 
-static uint64_t latency_ns(void)
+uint64_t exchanges_latency_ns(void)
 {
     return chassis_prng_below(threads_prng(), exchanges.latency_max_ns + 1);
 }
@@ -176,7 +176,7 @@ static void op_end(struct chassis_call *call, const struct chassis_outcome *outc
     }
     ex->served.outcome = outcome;
     ex->state = EXCHANGE_RETURNING;
-    ex->due_ns = threads_now_ns() + latency_ns();
+    ex->due_ns = threads_now_ns() + exchanges_latency_ns();
     exchange_look(ex);
 }
 
@@ -360,7 +360,7 @@ struct exchange *exchange_new(const char *name, const char *path)
 
 void exchange_start(struct exchange *ex)
 {
-    ex->due_ns = threads_now_ns() + ex->delay_ns + latency_ns();
+    ex->due_ns = threads_now_ns() + ex->delay_ns + exchanges_latency_ns();
     exchange_look(ex);
 }
 

@@ -69,6 +69,7 @@ void exchanges_open(uint64_t latency_max_ns);
 /* After all servers and clients are gone. */
 void exchanges_close(void);
 struct chassis_list *exchanges_all(void);
+uint64_t exchanges_latency_ns(void); /* of one way */
 
 struct exchange *exchange_new(const char *name, const char *path);
 void exchange_add_pair(struct exchange *ex, struct exchange_pairs *pairs, struct chassis_view key,

@@ -153,14 +153,28 @@ static bool serves(struct chassis_server *server, const char *path)
     return server != NULL && chassis_server_find(server, chassis_view_str(path)) != NULL;
 }
 
-void fakes_route(struct exchange *ex)
+struct fate fakes_next_fate(const char *name)
 {
-    struct other *o = other_of(ex->name);
-    const struct fake *f = o->fakes;
-    ex->delay_ns = o->delay_ns;
+    struct other *o = other_of(name);
+    struct fate fate = {.delay_ns = o->delay_ns};
     if (o->faults != 0) {
         o->faults--;
-        ex->fault = o->fault;
+        fate.fault = o->fault;
+    } else if (o->losses != 0) {
+        o->losses--;
+        fate.loses_answer = true;
+    }
+    return fate;
+}
+
+void fakes_route(struct exchange *ex)
+{
+    const struct fake *f = other_of(ex->name)->fakes;
+    struct fate fate = fakes_next_fate(ex->name);
+    ex->delay_ns = fate.delay_ns;
+    ex->fault = fate.fault;
+    ex->loses_answer = fate.loses_answer;
+    if (fate.fault != 0) {
         return;
     }
     while (f != NULL &&
@@ -177,10 +191,6 @@ void fakes_route(struct exchange *ex)
         kit_fail("%s was called at '%s', which has no fake for it: see chassis_test_answer and "
                  "chassis_test_serve",
                  ex->path + 1, ex->name);
-    }
-    if (o->losses != 0) {
-        o->losses--;
-        ex->loses_answer = true;
     }
 }
 

@@ -59,8 +59,19 @@ void fakes_open(void);
 void fakes_close(void);
 struct chassis_executor *fakes_loop(void);
 const char *fakes_name_of(const char *address);
+struct fate {
+    uint64_t delay_ns;
+    int fault;
+    bool loses_answer;
+};
+/* What the test has planned for the next call to `name`. */
+struct fate fakes_next_fate(const char *name);
 /* Decides what becomes of a call that the service makes. */
 void fakes_route(struct exchange *ex);
+
+/* http.c */
+struct chassis_fetch_request;
+void http_attempt(struct chassis_fetch_request *r, void *data);
 
 /* catalyst.c, blueprint.c */
 void catalyst_open(void);

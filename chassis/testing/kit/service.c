@@ -246,6 +246,7 @@ static void configure(struct chassis *c)
     }
     c->log_sink = kit_log_sink();
     c->other_stages = stages;
+    c->fetch_instead = http_attempt;
     c->in_memory = true;
 }
 

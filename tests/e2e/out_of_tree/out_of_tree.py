@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Services outside the tree, built against an installed chassis: one with CMake's find_package and
 with nothing but pkg-config, protoc and cc; and the crud example, which proves that the examples need
-public headers only. With the argument `source`: built with Draft's sources from git, without ./dev.
+public headers only; a replicated service, and a test with the test kit.
+With the argument `source`: built with Draft's sources from git, without ./dev.
 All are run and called."""
 import glob
 import json
@@ -68,6 +69,29 @@ def crud(prefix, work):
     return os.path.join(build, "crud")
 
 
+def replicated(prefix, work):
+    """The counter example with the build file of its guide."""
+    source, build = os.path.join(work, "counter-source"), os.path.join(work, "counter")
+    draft = os.environ["DRAFT_SOURCE"]
+    shutil.copytree(f"{draft}/examples/counter", source)
+    shutil.copytree(f"{draft}/proto/examples/counter", f"{source}/examples/counter")
+    with open(f"{draft}/docs/guide/replicated-service.md", encoding="utf-8") as guide, \
+            open(f"{source}/CMakeLists.txt", "w", encoding="utf-8") as f:
+        f.write(re.search(r"```cmake\n(.*?)```", guide.read(), re.S).group(1))
+    run("cmake", "-G", "Ninja", "-S", source, "-B", build, f"-DCMAKE_PREFIX_PATH={prefix}",
+        "-DCMAKE_C_FLAGS=-Wall -Werror")
+    run("cmake", "--build", build)
+    return os.path.join(build, "counter")
+
+
+def test_kit(prefix, work):
+    """A test with <chassis/test.h>, built by pkg-config's flags."""
+    env = dict(os.environ, PKG_CONFIG_PATH=":".join(glob.glob(f"{prefix}/lib*/**/pkgconfig", recursive=True)))
+    flags = run("pkg-config", "--cflags", "--libs", "chassis-test", env=env).split()
+    run("cc", "-std=c17", "-o", f"{work}/kit_test", f"{HERE}/kit_test.c", *flags)
+    assert run(f"{work}/kit_test", "--seeds", "2").endswith("1 passed, 0 failed")
+
+
 def from_source(work):
     """FetchContent and plain cmake, from a repository that holds the files of this tree as they are."""
     source, origin = os.environ["DRAFT_SOURCE"], f"{work}/draft.git"
@@ -120,6 +144,12 @@ def create_and_read(port):
     assert read == {"id": made, **name}, read
 
 
+def count(port):
+    for expected in ("2", "4"):
+        added = post(port, "examples.counter.v1.CounterService/Add", {"name": "visits", "amount": 2})
+        assert added["value"] == expected, added
+
+
 def call(program, work, talk):
     """Start it on free ports, talk to it as JSON, stop it."""
     ports = os.path.join(work, "ports.json")
@@ -166,9 +196,10 @@ def main():
         with open(f"{work}/service/main.c", "a", encoding="utf-8") as f:
             f.write("int session_start = 1, record_encode = 1; /* also names inside the chassis */\n")
         for build, talk in ((with_cmake, greet), (with_pkg_config, greet),
-                            (crud, create_and_read)):
+                            (crud, create_and_read), (replicated, count)):
             print(build.__name__, flush=True)
             call(build(prefix, work), work, talk)
+        test_kit(prefix, work)
 
 
 main()

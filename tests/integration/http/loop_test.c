@@ -92,7 +92,7 @@ static int setup(void **state)
     static const struct chassis_method method = {
         .name = "Count", .path = "/S/Count", .service = "S", .kind = CHASSIS_BIDI_STREAM};
     static const struct chassis_method_binding binding = {.method = &method, .message = count};
-    static const struct chassis_service_type type = {"S", &binding, 1, NULL};
+    static const struct chassis_service_type type = {"S", &binding, 1, NULL, NULL};
     static const struct chassis_method_options options[] = {
         {.method = "*", ON_LOOP, .read_ahead = 16, .request_bytes_max = 100}, {0}};
     static const struct chassis_http_route routes[] = {

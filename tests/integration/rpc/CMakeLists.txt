@@ -1,4 +1,4 @@
-foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held rpc_tls rpc_certificates rpc_drain)
+foreach(name rpc rpc_dispatch rpc_caller_task rpc_limits rpc_resolver rpc_held rpc_tls rpc_calling rpc_certificates rpc_drain)
     string(REGEX REPLACE "^rpc_(.+)$" "\\1" file ${name})
     chassis_test(NAME ${name} KIND integration SOURCES ${file}_test.c rig.c DEPS rpc
         LIBS draft_proto_wkt test_http)

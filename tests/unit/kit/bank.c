@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include <chassis/fetch.h>
 #include <chassis/records.h>
 
 struct bank bank = {.cents = 100};
@@ -134,6 +135,21 @@ static void try(struct chassis_call *call, const order *req)
     chassis_secret_wipe(&secret);
 }
 
+static void rate(struct chassis_call *call, const order *req)
+{
+    struct chassis_fetch request = {.method = req->how,
+                                    .url = "https://rates.invalid/eur?day=1",
+                                    .body = chassis_view_str("hello")};
+    struct chassis_error err = {0};
+    struct chassis_view body;
+    unsigned status;
+    if (chassis_fetch(bank.c, &request, chassis_call_arena(call), &status, &body, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+    } else {
+        reply(call, status, (const char *)body.data);
+    }
+}
+
 static void count(struct chassis_call *call, const order *req)
 {
     account res = KIT__V1__ACCOUNT__INIT;
@@ -206,6 +222,7 @@ void setup(struct chassis *c)
         .whoami = whoami,
         .misbehave = misbehave,
         .try = try,
+        .rate = rate,
         .count = count,
         .sum = {.message = sum_message, .end = sum_end},
     };

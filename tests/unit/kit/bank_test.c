@@ -184,6 +184,23 @@ static void records_are_in_memory(struct chassis_test *t)
     chassis_arena_fini(&arena);
 }
 
+static void http_requests_are_faked(struct chassis_test *t)
+{
+    const char *get = "{\"how\":\"GET\"}", *post = "{\"how\":\"POST\"}";
+    chassis_test_http(t, "GET", "https://rates.invalid/*", 200, "1.08");
+    chassis_test_http(t, "POST", "https://rates.invalid/eur?day=1", 404, NULL);
+    chassis_test_lose(t, "rates.invalid", 1);
+    chassis_test_call(t, "Rate", get, 0, "{\"cents\":200,\"ownerName\":\"1.08\"}");
+    chassis_test_fetched(t, "GET", "https://rates.invalid/eur*", 2);
+    chassis_test_lose(t, "rates.invalid", 1);
+    chassis_test_call(t, "Rate", post, CHASSIS_UNAVAILABLE, NULL);
+    chassis_test_fault(t, "rates.invalid", CHASSIS_UNAVAILABLE, 1);
+    chassis_test_call(t, "Rate", post, 0, "{\"cents\":404}");
+    chassis_test_check(t, strcmp(chassis_test_fetched(t, "POST", "*", 3), "hello") == 0);
+    chassis_test_delay(t, "rates.invalid", 11000);
+    chassis_test_call(t, "Rate", get, CHASSIS_DEADLINE_EXCEEDED, NULL);
+}
+
 static void a_day_passes_at_once(struct chassis_test *t)
 {
     chassis_test_advance(t, 24 * 3600 * 1000 + 1000);
@@ -196,4 +213,4 @@ CHASSIS_TEST_MAIN(setup, answers_match_in_part, settings_reach_the_service,
                   a_lock_may_be_held_across_a_call, many_handlers_block_at_once,
                   streams_run_both_ways, events_come_again_after_a_failure,
                   events_wait_out_a_failure_of_the_broker, records_are_in_memory,
-                  a_day_passes_at_once)
+                  http_requests_are_faked, a_day_passes_at_once)

@@ -99,6 +99,11 @@ static void no_fake(struct chassis_test *t)
     chassis_test_call(t, "Withdraw", "{\"cents\":1}", 0, NULL);
 }
 
+static void no_http_fake(struct chassis_test *t)
+{
+    chassis_test_call(t, "Rate", "{\"how\":\"GET\"}", 0, NULL);
+}
+
 static void no_subscriber(struct chassis_test *t)
 {
     chassis_test_event(t, &(struct chassis_event){.type = chassis_view_str("money.lost")});
@@ -123,5 +128,5 @@ static void order_of_calls(struct chassis_test *t)
 
 CHASSIS_TEST_MAIN(setup, race, narrow_race, deadlock, no_answer, no_end_after_the_deadline,
                   endless_loop, crash, wrong_status, wrong_text, wrong_default, wrong_length,
-                  misspelt_pattern, unknown_method, unknown_key, late_key, no_fake, no_subscriber,
-                  not_published, order_of_calls)
+                  misspelt_pattern, unknown_method, unknown_key, late_key, no_fake, no_http_fake,
+                  no_subscriber, not_published, order_of_calls)

@@ -188,7 +188,7 @@ static int serve(enum chassis_method_kind kind, struct chassis_method_options op
         (struct chassis_method){.name = "M", .path = "/S/M", .service = "S", .kind = kind};
     world.binding =
         (struct chassis_method_binding){&world.method, on_open, on_message, on_client_end, NULL};
-    world.type = (struct chassis_service_type){"S", &world.binding, 1, NULL};
+    world.type = (struct chassis_service_type){"S", &world.binding, 1, NULL, NULL};
     world.options[0] = options;
     world.options[0].method = "*";
     world.options[0].state_bytes += sizeof(unsigned);

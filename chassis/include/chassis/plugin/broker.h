@@ -49,6 +49,7 @@ struct chassis_event {
      * deliveries including this one. */
     uint64_t sequence, stored_ns;
     uint32_t attempt;
+    struct chassis_view group; /* the consumer group that received it; empty = none */
 };
 
 struct chassis_broker;

@@ -1,0 +1,16 @@
+/* The boot stages of chassis/sql. chassis_database sets them, so that other services link no SQL. */
+#ifndef CHASSIS_RUNTIME_DATABASES_H
+#define CHASSIS_RUNTIME_DATABASES_H
+
+#include <chassis/chassis.h>
+
+struct runtime_databases {
+    int (*open)(struct chassis *c, struct chassis_error *err); /* and migrate */
+    void (*close)(struct chassis *c);
+    int (*start)(struct chassis *c, struct chassis_error *err); /* the work between the calls */
+    void (*stop)(struct chassis *c);
+    void (*free)(struct chassis *c);
+    bool migrate_only; /* --migrate: the boot ends after `open` */
+};
+
+#endif

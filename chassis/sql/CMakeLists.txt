@@ -1,0 +1,20 @@
+chassis_module(NAME sql LAYER 6
+    SOURCES database.c events.c fields.c health.c keeper.c message.c migrate.c migration_files.c pool.c
+        relay.c result.c scan.c service.c statement.c times.c transaction.c wait.c
+    DEPS base log metrics os proto auth trace rpc broker runtime)
+
+# A service exports nothing, so an engine has its own copy of what it uses of the chassis.
+function(sql_engine name package)
+    pkg_check_modules(SQL_${name} QUIET IMPORTED_TARGET ${package})
+    if(NOT SQL_${name}_FOUND)
+        message(STATUS "no sql-${name}.so: ${package} is not installed")
+        return()
+    endif()
+    add_library(sql-${name} MODULE times.c ${ARGN})
+    set_target_properties(sql-${name} PROPERTIES PREFIX "" C_VISIBILITY_PRESET hidden
+        LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/draft)
+    target_link_options(sql-${name} PRIVATE -Wl,--exclude-libs,ALL)
+    target_link_libraries(sql-${name} PRIVATE draft_options chassis_base chassis_os m PkgConfig::SQL_${name})
+endfunction()
+sql_engine(sqlite sqlite3>=3.38 engines/sqlite.c)
+sql_engine(postgres libpq engines/postgres.c engines/postgres_errand.c engines/postgres_values.c)

@@ -1,0 +1,138 @@
+/* Opening a database: its engine, its pools, the first connection. */
+#include <dlfcn.h>
+#include <stdio.h>
+
+#include "base/array.h"
+#include "base/backoff.h"
+#include "sql/internal.h"
+
+enum { BOOT_PAUSE_FIRST_MS = 50, BOOT_PAUSE_MAX_MS = 2000 };
+
+static const char *engine_of(const char *url)
+{
+    static const struct {
+        const char *scheme, *engine;
+    } schemes[] = {
+        {"sqlite:", "sqlite"}, {"postgres://", "postgres"}, {"postgresql://", "postgres"}};
+    for (size_t i = 0; i < ARRAY_LEN(schemes); i++) {
+        if (strncmp(url, schemes[i].scheme, strlen(schemes[i].scheme)) == 0) {
+            return schemes[i].engine;
+        }
+    }
+    return NULL;
+}
+
+/* An engine stays loaded: its threads may outlive the database. */
+static int load_engine(struct sql_database *db, struct chassis_error *err)
+{
+    const char *name = engine_of(db->url);
+    if (name == NULL) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "databases.%s.url must begin with sqlite: or postgres://",
+                                 db->name);
+    }
+    char path[PATH_MAX];
+    if (db->settings.engines != NULL) {
+        snprintf(path, sizeof path, "%s/sql-%s.so", db->settings.engines, name);
+    } else {
+        runtime_plugin_path(chassis_arena_printf(&db->memory, "sql-%s.so", name), path);
+    }
+    void *library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    db->engine = library != NULL ? dlsym(library, SQL_ENGINE_SYMBOL) : NULL;
+    if (db->engine == NULL) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG,
+            "load the engine: %s; install the package draft-sql-%s, put the "
+            "file into ../lib/draft of the program, or set databases.%s.engines",
+            dlerror(), name, db->name);
+    }
+    return 0;
+}
+
+static int choose_url(struct sql_database *db, struct chassis_error *err)
+{
+    static const char memory[] = "sqlite::memory:";
+    db->url = db->c->in_memory ? memory : db->settings.url;
+    if (db->url == NULL || db->url[0] == '\0') {
+        const char *directory = db->c->settings.data_directory;
+        struct chassis_disk *disk = chassis_disk_posix();
+        int rc = disk->ops->mkdir(disk, directory);
+        if (rc != 0) {
+            return chassis_error_code(err, rc, "make the data directory '%s'", directory);
+        }
+        db->url = chassis_arena_printf(&db->memory, "sqlite://%s/%s.sqlite", directory, db->name);
+    }
+    db->in_memory = strcmp(db->url, memory) == 0 || strcmp(db->url, "sqlite://:memory:") == 0;
+    return 0;
+}
+
+bool sql_boot_stopped(struct sql_database *db)
+{
+    pthread_mutex_lock(&db->c->mutex);
+    bool asked = db->c->stop_asked;
+    pthread_mutex_unlock(&db->c->mutex);
+    return asked;
+}
+
+static int wait_for_database(struct sql_database *db, struct chassis_error *err)
+{
+    struct sql_wait wait = sql_wait_for(db, db->settings.wait_ms, sql_boot_stopped);
+    struct chassis_error last = {0};
+    for (unsigned attempt = 0;; attempt++) {
+        struct sql_slot *slot = NULL;
+        int rc = sql_take(db->writers, &wait, &slot, err);
+        if (rc == 0) {
+            sql_give(slot);
+            return 0;
+        }
+        if (rc == CHASSIS_UNAVAILABLE) {
+            if (strcmp(err->text, last.text) != 0) {
+                chassis_log_warn(db->log, "waiting for the database",
+                                 chassis_f_str("database", db->name), chassis_f_err(err));
+            }
+            last = *err;
+            rc = sql_pause(&wait, backoff_ceiling(BOOT_PAUSE_FIRST_MS, BOOT_PAUSE_MAX_MS, attempt) *
+                                      CHASSIS_NS_PER_MS);
+        }
+        if (rc == CHASSIS_DEADLINE_EXCEEDED) {
+            *err = last.code != 0 ? last : *err;
+            return chassis_error_wrap(err, "no connection within databases.%s.wait", db->name);
+        }
+        if (rc != 0) {
+            return err->code = rc;
+        }
+    }
+}
+
+int sql_open(struct sql_database *db, struct chassis_error *err)
+{
+    int rc = choose_url(db, err);
+    rc = rc == 0 ? load_engine(db, err) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    sql_health_init(db);
+    /* Each connection to ":memory:" has a database of its own. */
+    sql_pool_init(&db->pool, db, db->in_memory ? 1 : (size_t)db->settings.connections);
+    sql_pool_init(&db->sole_writer, db, 1);
+    sql_pool_init(&db->locks, db, 1);
+    db->writers = db->engine->remote || db->in_memory ? &db->pool : &db->sole_writer;
+    rc = wait_for_database(db, err);
+    if (rc == 0) {
+        sql_observe(db, 0);
+        chassis_error_clear(err);
+    }
+    return rc;
+}
+
+void sql_close(struct sql_database *db)
+{
+    db->open = false;
+    sql_keeper_free(db);
+    if (db->writers != NULL) {
+        sql_pool_fini(&db->locks);
+        sql_pool_fini(&db->pool);
+        sql_pool_fini(&db->sole_writer);
+        db->writers = NULL;
+    }
+}

@@ -1,0 +1,79 @@
+/* What an engine implements: lib/draft/sql-NAME.so exports SQL_ENGINE_SYMBOL.
+ *
+ * A service links the chassis statically and may meet the engines of a later release. So any change
+ * to this file needs a new number in the symbol, and the engines keep exporting the old one.
+ *
+ * Invariants: `err` gets the database's own text, never a password. CHASSIS_UNAVAILABLE means that
+ * the statement had no effect, CHASSIS_OUTCOME_UNKNOWN that the connection was lost after it was sent.
+ * Threads: a connection is used by one thread at a time.
+ */
+#ifndef CHASSIS_SQL_ENGINE_H
+#define CHASSIS_SQL_ENGINE_H
+
+#include <chassis/sql.h>
+
+#define SQL_ENGINE_SYMBOL "chassis_sql_engine_1"
+
+struct sql_connection;
+
+enum sql_connection_state {
+    SQL_CONNECTING,
+    SQL_IDLE,
+    SQL_IN_TRANSACTION,
+    SQL_BROKEN, /* it can only be closed */
+};
+
+struct sql_limit {
+    /* The milliseconds to wait before asking again, or the status with which to give up. */
+    int (*check)(struct sql_limit *limit);
+    bool abandon; /* giving up breaks the connection and sends no request to cancel */
+};
+
+/* Takes a result, and copies it. A status other than 0 ends the statement. */
+struct sql_rows {
+    int (*column)(struct sql_rows *rows, const char *name);
+    int (*cell)(struct sql_rows *rows, struct chassis_sql_value value);
+    uint64_t changed;
+};
+
+struct sql_address {
+    const char *url;
+    const char *password; /* NULL = as the URL says */
+    const char *service;
+};
+
+struct sql_engine {
+    const char *name;
+    bool remote; /* it has a server; if not, it has one writer */
+
+    /* Does not block. CHASSIS_CONFIG: the URL is wrong. */
+    int (*open)(const struct sql_address *address, struct sql_connection **ret_connection,
+                struct chassis_error *err);
+    /* Waits while SQL_CONNECTING. After the limit a later call may go on waiting.
+     * CHASSIS_UNAVAILABLE: another attempt may succeed. */
+    int (*connect)(struct sql_connection *connection, struct sql_limit *limit,
+                   struct chassis_error *err);
+    void (*close)(struct sql_connection *connection);
+    enum sql_connection_state (*state)(struct sql_connection *connection);
+
+    int (*execute)(struct sql_connection *connection, const struct chassis_sql_query *query,
+                   struct sql_limit *limit, struct sql_rows *rows, struct chassis_error *err);
+    /* Any number of statements without values. `rows` may be NULL. After a failure `ret_offset` is
+     * the byte of the mistake, or SIZE_MAX. */
+    int (*script)(struct sql_connection *connection, const char *text, struct sql_limit *limit,
+                  struct sql_rows *rows, size_t *ret_offset, struct chassis_error *err);
+
+    /* One lock among all processes. CHASSIS_BUSY: another connection has it. The connection does
+     * nothing else until `unlock`. A server may take it away after `hold_ms`; 0 = never. */
+    int (*lock)(struct sql_connection *connection, uint32_t key, uint32_t hold_ms,
+                struct sql_limit *limit, struct chassis_error *err);
+    void (*unlock)(struct sql_connection *connection, struct sql_limit *limit);
+
+    const char *begin;
+    const char *find_table; /* returns a row if the table $1 exists */
+    const char *begin_migration;
+    const char *check_migration; /* before COMMIT; its rows name tables with broken references */
+    const char *end_migration;   /* after the transaction; this and the last may be NULL */
+};
+
+#endif

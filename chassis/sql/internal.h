@@ -1,0 +1,208 @@
+/* Databases, from inside the module. */
+#ifndef CHASSIS_SQL_INTERNAL_H
+#define CHASSIS_SQL_INTERNAL_H
+
+#include <stdatomic.h>
+
+#include <chassis/sql.h>
+
+#include "base/list.h"
+#include "runtime/internal.h"
+#include "sql/engine.h"
+
+enum {
+    SQL_LOOK_MS = 50, /* how soon a wait notices a cancellation */
+    SQL_RESULT_BYTES_MAX = 64 << 20,
+};
+
+enum sql_migrate { SQL_MIGRATE_RUN, SQL_MIGRATE_CHECK, SQL_MIGRATE_OFF };
+
+struct sql_settings {
+    const char *url, *password_secret, *engines;
+    int64_t connections;
+    int migrate;
+    uint64_t timeout_ms, wait_ms, migrate_timeout_ms;
+};
+
+/* The right to one connection. */
+struct sql_slot {
+    struct chassis_list link;
+    struct sql_pool *pool;
+    struct sql_connection *connection; /* NULL = not open */
+    uint64_t opened_ns, used_ns;
+};
+
+struct sql_pool {
+    struct sql_database *db;
+    struct sql_slot *slots;
+    size_t size;
+    pthread_mutex_t mutex;
+    struct chassis_list idle;    /* the last used first, those without a connection last */
+    struct chassis_list waiters; /* in order of arrival */
+};
+
+struct chassis_sql {
+    struct sql_database *db;
+    struct sql_transaction *txn; /* NULL = the database itself */
+};
+
+struct sql_transaction {
+    struct chassis_sql handle;
+    struct sql_slot *slot;
+    struct sql_transaction *outer; /* of the same thread, in another database */
+    struct chassis_error failure;  /* of the first statement that failed */
+    bool published;
+};
+
+struct sql_metrics {
+    struct chassis_histogram *seconds, *wait_seconds;
+    struct chassis_gauge *open, *busy, *up;
+    struct chassis_counter *retries;
+};
+
+struct sql_database {
+    struct chassis_sql handle;
+    struct sql_database *next;
+    struct chassis *c;
+    const char *name;
+    struct chassis_arena memory; /* of the name, the keys and the URL */
+    struct sql_settings settings;
+    struct chassis_logger *log;
+
+    /* From the boot on. */
+    const struct sql_engine *engine;
+    const char *url;
+    bool in_memory;
+    atomic_bool open;
+    struct sql_pool pool, sole_writer, locks;
+    struct sql_pool *writers; /* `sole_writer` for a file of SQLite, else `pool` */
+    struct sql_metrics metrics;
+    struct sql_keeper *keeper;
+
+    atomic_int outage;                   /* the status that showed it; 0 = none */
+    _Atomic uint64_t answered_ns;        /* the last sign of life */
+    _Atomic uint64_t lost_ns;            /* when a connection was last found broken */
+    _Atomic uint64_t log_second, logged; /* failures in the log, of the present second */
+};
+
+/* How long one piece of work may wait. */
+struct sql_wait {
+    struct sql_limit limit;
+    struct sql_database *db;
+    struct chassis_call *call; /* may be NULL */
+    uint64_t until_ns;
+    bool (*stop)(struct sql_database *db); /* may be NULL */
+};
+
+/* Collects a result in an arena. */
+struct sql_collector {
+    struct sql_rows rows;
+    struct chassis_arena *arena; /* NULL = rows are dropped */
+    struct chassis_buf columns, cells;
+    size_t bytes;
+};
+
+/* wait.c */
+/* The thread's call, unless that has ended. */
+struct chassis_call *sql_call(void);
+/* Until the timeout of the database, and no longer than the thread's call. */
+struct sql_wait sql_wait_of_call(struct sql_database *db);
+/* For work that no call can end. `stop` may be NULL. */
+struct sql_wait sql_wait_for(struct sql_database *db, uint64_t ms,
+                             bool (*stop)(struct sql_database *db));
+int sql_wait_status(struct sql_wait *wait); /* 0 while there is time */
+int sql_pause(struct sql_wait *wait, uint64_t ns);
+/* A random pause that grows with the attempt. */
+int sql_pause_before_retry(struct sql_wait *wait, unsigned attempt);
+int64_t sql_now_ms(void); /* since the epoch */
+
+/* pool.c. Here and below, `why` gets the database's own text. */
+void sql_pool_init(struct sql_pool *pool, struct sql_database *db, size_t size);
+void sql_pool_fini(struct sql_pool *pool);
+/* A slot with an open connection. */
+int sql_take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret_slot,
+             struct chassis_error *why);
+/* Rolls back what is open. */
+void sql_give(struct sql_slot *slot);
+void sql_disconnect(struct sql_slot *slot);
+/* `rows` may be NULL. */
+int sql_script(struct sql_slot *slot, const char *text, struct sql_wait *wait,
+               struct sql_rows *rows, struct chassis_error *why);
+/* The lock of this name among all processes. CHASSIS_BUSY: another has it. */
+int sql_lock(const char *name, uint32_t hold_ms, struct sql_wait *wait, struct sql_slot **ret_slot,
+             struct chassis_error *why);
+void sql_unlock(struct sql_slot *slot);
+
+/* health.c */
+void sql_health_init(struct sql_database *db);
+/* Notes what the status of a request says about the database. */
+void sql_observe(struct sql_database *db, int code);
+/* Logs `why`, counts the failure, and tells `err` and the thread's call the status. */
+int sql_report(struct sql_database *db, const char *statement, int code,
+               const struct chassis_error *why, struct chassis_error *err);
+/* The same for a mistake of the service's author. The caller gets `why`, too. */
+int sql_report_mistake(struct sql_database *db, const struct chassis_error *why,
+                       struct chassis_error *err);
+enum chassis_check_state sql_check(void *db, struct chassis_buf *ret_why);
+
+/* result.c */
+void sql_collector_init(struct sql_collector *k, struct chassis_arena *arena);
+/* Frees the collector. `ret_result` is written if `rc` is 0, and may be NULL. */
+int sql_collector_finish(struct sql_collector *k, int rc, struct chassis_sql_result *ret_result,
+                         struct chassis_error *why);
+bool sql_value_i64(const struct chassis_sql_value *value, int64_t *ret_number);
+
+/* statement.c */
+/* Whether this thread may use the database now. */
+int sql_check_use(const struct chassis_sql *sql, struct chassis_error *err);
+/* `arena`, or that of the thread's call. */
+int sql_arena(struct chassis_arena **arena, struct chassis_error *err);
+/* A statement as a transaction of its own, without span and log. `arena` NULL = drop the rows. */
+int sql_run(struct sql_wait *wait, struct chassis_sql_query query, struct chassis_arena *arena,
+            struct chassis_sql_result *ret_result, struct chassis_error *why);
+int sql_has_table(struct sql_wait *wait, const char *name, bool *ret_has,
+                  struct chassis_error *why);
+
+/* transaction.c */
+bool sql_in_transaction(const struct sql_database *db); /* on this thread */
+/* Whether work that failed like this in its `attempt` (from 1) should run again. */
+bool sql_may_retry(struct sql_wait *wait, int code, unsigned attempt);
+
+/* database.c */
+int sql_open(struct sql_database *db, struct chassis_error *err);
+void sql_close(struct sql_database *db);
+bool sql_boot_stopped(struct sql_database *db);
+
+/* migrate.c. `files` may be NULL. */
+int sql_migrate(struct sql_database *db, const struct chassis_sql_migration *files,
+                struct chassis_error *err);
+
+/* keeper.c: the work between the calls */
+int sql_keeper_start(struct sql_database *db, struct chassis_error *err);
+void sql_keeper_stop(struct sql_database *db);
+void sql_keeper_free(struct sql_database *db); /* after the brokers are closed */
+bool sql_keeper_stopped(struct sql_database *db);
+void sql_keeper_wake(struct sql_database *db);
+/* After a commit with events. */
+void sql_keeper_committed(struct sql_database *db);
+void sql_keeper_problems(struct sql_database *db, struct chassis_buf *ret_why);
+/* Whether the service can have an outbox and an inbox. */
+bool sql_keeper_has_events(const struct sql_database *db);
+
+/* relay.c: the keeper calls these one at a time, but for the last two */
+struct sql_relay *sql_relay_new(struct sql_database *db);
+void sql_relay_free(struct sql_relay *relay);
+enum sql_relay_state {
+    SQL_RELAY_EMPTY,
+    SQL_RELAY_MORE,       /* the next step has work at once */
+    SQL_RELAY_PUBLISHING, /* the broker's answer wakes the keeper */
+    SQL_RELAY_WAITING,    /* events wait: for another process, the database or their next attempt */
+};
+enum sql_relay_state sql_relay_step(struct sql_relay *relay);
+void sql_relay_committed(struct sql_relay *relay);
+void sql_relay_problems(struct sql_relay *relay, struct chassis_buf *ret_why);
+
+/* events.c: CHASSIS_BUSY = there is more to remove. */
+int sql_inbox_purge(struct sql_wait *wait, struct chassis_error *why);
+
+#endif

@@ -1,0 +1,176 @@
+/* Rows as messages. */
+#include "base/view.h"
+#include "proto/new.h"
+#include "proto/schema.h"
+#include "sql/fields.h"
+#include "sql/internal.h"
+
+static int arena_full(struct chassis_error *why)
+{
+    return chassis_error_set(why, CHASSIS_RESOURCE_EXHAUSTED, "the result fills its arena");
+}
+
+static int fill(const struct chassis_sql_result *result, size_t row, struct chassis_arena *arena,
+                ProtobufCMessage *message, struct chassis_error *why)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < result->n_columns; i++) {
+        rc = sql_set_field(message, result->columns[i], &result->cells[row * result->n_columns + i],
+                           arena, why);
+    }
+    return rc;
+}
+
+static int new_message(const struct chassis_sql_result *result, size_t row,
+                       const ProtobufCMessageDescriptor *type, struct chassis_arena *arena,
+                       void **ret_message, struct chassis_error *why)
+{
+    ProtobufCMessage *message = chassis_message_new(arena, type);
+    int rc = message != NULL ? fill(result, row, arena, message, why) : arena_full(why);
+    if (rc == 0) {
+        *ret_message = message;
+    }
+    return rc;
+}
+
+int chassis_sql_message(const struct chassis_sql_result *result, size_t row, const void *descriptor,
+                        struct chassis_arena *arena, void **ret_message, struct chassis_error *err)
+{
+    int rc = row < result->n_rows ? sql_arena(&arena, err)
+                                  : chassis_error_set(err, CHASSIS_NOT_FOUND, "not found");
+    return rc == 0 ? new_message(result, row, descriptor, arena, ret_message, err) : rc;
+}
+
+static int not_found(const ProtobufCMessageDescriptor *type, struct chassis_error *err)
+{
+    return chassis_error_set(err, CHASSIS_NOT_FOUND, "%s not found", type->short_name);
+}
+
+int chassis_sql_get(struct chassis_sql *db, struct chassis_sql_query query,
+                    struct chassis_arena *arena, void *message, struct chassis_error *err)
+{
+    struct chassis_sql_result result = {0};
+    struct chassis_error why = {0};
+    int rc = sql_arena(&arena, err);
+    rc = rc == 0 ? chassis_sql(db, query, arena, &result, err) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    if (result.n_rows == 0) {
+        return not_found(((const ProtobufCMessage *)message)->descriptor, err);
+    }
+    return fill(&result, 0, arena, message, &why) == 0 ? 0 : sql_report_mistake(db->db, &why, err);
+}
+
+static int fill_list(const struct chassis_sql_result *result, struct chassis_arena *arena,
+                     ProtobufCMessage *message, const char *name, struct chassis_error *why)
+{
+    const ProtobufCFieldDescriptor *field =
+        schema_find_field(message->descriptor, chassis_view_str(name));
+    if (field == NULL || field->label != PROTOBUF_C_LABEL_REPEATED) {
+        return chassis_error_set(why, CHASSIS_INTERNAL, "%s has no repeated field '%s'",
+                                 message->descriptor->name, name);
+    }
+    bool by_name =
+        field->type == PROTOBUF_C_TYPE_MESSAGE && schema_form(field->descriptor) == FORM_PLAIN;
+    size_t size = sql_value_size(field);
+    char *items = chassis_arena_zalloc(arena, result->n_rows * size + 1);
+    int rc = items != NULL ? 0 : arena_full(why);
+    for (size_t row = 0; rc == 0 && row < result->n_rows; row++) {
+        void *place = items + row * size;
+        if (by_name) {
+            rc = new_message(result, row, field->descriptor, arena, (void **)place, why);
+        } else if (result->n_columns != 1 ||
+                   !sql_set_value(field, &result->cells[row], arena, place)) {
+            rc = chassis_error_set(why, CHASSIS_INTERNAL,
+                                   "%s.%s takes one column of its type, without NULL",
+                                   message->descriptor->name, name);
+        }
+    }
+    if (rc == 0) {
+        memcpy((char *)message + field->offset, (const void *)&items, sizeof items);
+        memcpy((char *)message + field->quantifier_offset, &result->n_rows, sizeof(size_t));
+    }
+    return rc;
+}
+
+int chassis_sql_list(struct chassis_sql *db, struct chassis_sql_query query,
+                     struct chassis_arena *arena, void *message, const char *field,
+                     struct chassis_error *err)
+{
+    struct chassis_sql_result result = {0};
+    struct chassis_error why = {0};
+    int rc = sql_arena(&arena, err);
+    rc = rc == 0 ? chassis_sql(db, query, arena, &result, err) : rc;
+    if (rc == 0 && fill_list(&result, arena, message, field, &why) != 0) {
+        return sql_report_mistake(db->db, &why, err);
+    }
+    return rc;
+}
+
+static int send_row(struct chassis_call *call, struct chassis_sql *db,
+                    const struct chassis_sql_result *result, size_t row, bool stream,
+                    struct chassis_error *err)
+{
+    struct chassis_error why = {0};
+    struct chassis_arena arena;
+    uint8_t room[1024];
+    void *message = NULL;
+    chassis_arena_init(&arena, room, sizeof room, 0);
+    int rc =
+        new_message(result, row, chassis_message_descriptor(chassis_call_method(call)->response),
+                    &arena, &message, &why);
+    if (rc != 0) {
+        sql_report_mistake(db->db, &why, err);
+    } else if (!stream) {
+        chassis_call_reply(call, message);
+    } else if ((rc = chassis_call_send(call, message)) != 0) {
+        chassis_error_code(err, rc, "send a row");
+    }
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+static int answer(struct chassis_call *call, struct chassis_sql *db,
+                  const struct chassis_sql_result *result, struct chassis_error *err)
+{
+    const struct chassis_method *method = chassis_call_method(call);
+    if (method->kind == CHASSIS_UNARY || method->kind == CHASSIS_CLIENT_STREAM) {
+        bool found = result->n_columns != 0 ? result->n_rows != 0 : result->changed != 0;
+        if (!found) {
+            return result->n_columns != 0
+                       ? not_found(chassis_message_descriptor(method->response), err)
+                       : chassis_error_set(err, CHASSIS_NOT_FOUND, "not found");
+        }
+        return send_row(call, db, result, 0, false, err);
+    }
+    int rc = 0;
+    for (size_t row = 0; rc == 0 && row < result->n_rows; row++) {
+        rc = send_row(call, db, result, row, true, err);
+    }
+    if (rc == 0) {
+        chassis_call_finish(call);
+    }
+    return rc;
+}
+
+void chassis_sql_reply(struct chassis_call *call, struct chassis_sql *db,
+                       struct chassis_sql_query query)
+{
+    struct chassis_sql_result result = {0};
+    struct chassis_error err = {0};
+    struct chassis_arena arena;
+    uint8_t room[1024];
+    const struct chassis_method *method = chassis_call_method(call);
+    if (method == NULL || method->response == NULL || (db != NULL && db->txn != NULL)) {
+        chassis_call_fail(call, CHASSIS_INTERNAL,
+                          "chassis_sql_reply answers only RPCs, and not within a transaction");
+        return;
+    }
+    chassis_arena_init(&arena, room, sizeof room, 0);
+    int rc = chassis_sql(db, query, &arena, &result, &err);
+    if (rc != 0 || answer(call, db, &result, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+    }
+    chassis_arena_fini(&arena);
+}

@@ -1,0 +1,168 @@
+#include "sql/migration_files.h"
+
+#include "auth/auth.h"
+#include "base/hex.h"
+#include "base/text.h"
+#include "base/view.h"
+#include "sql/scan.h"
+
+enum { NUMBER_MAX = 9999 };
+
+/* The files of one number. */
+struct choice {
+    const struct chassis_sql_migration *common, *own, *other;
+};
+
+struct chassis_view sql_migration_database(const char *path)
+{
+    const char *slash = strchr(path, '/');
+    return slash != NULL ? chassis_view(path, (size_t)(slash - path)) : chassis_view_str("main");
+}
+
+size_t sql_line_at(const char *text, size_t offset)
+{
+    size_t line = 1;
+    for (size_t i = 0; i < offset; i++) {
+        line += text[i] == '\n';
+    }
+    return line;
+}
+
+/* NUMBER_name.sql or NUMBER_name.ENGINE.sql. */
+static int parse_name(const char *path, uint64_t *ret_number, struct chassis_view *ret_engine,
+                      struct chassis_error *err)
+{
+    const char *slash = strchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
+    const char *dot = strchr(name, '.'), *last = strrchr(name, '.');
+    size_t digits = strspn(name, "0123456789");
+    *ret_engine =
+        dot != last ? chassis_view(dot + 1, (size_t)(last - dot - 1)) : chassis_view("", 0);
+    if (!chassis_view_decimal(chassis_view(name, digits), NUMBER_MAX, ret_number) ||
+        *ret_number == 0 || name[digits] != '_' || last == NULL || strcasecmp(last, ".sql") != 0 ||
+        (dot != last && !chassis_view_is(*ret_engine, "sqlite") &&
+         !chassis_view_is(*ret_engine, "postgres"))) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "migration '%s' needs a name such as 0001_name.sql, "
+                                 "0001_name.sqlite.sql or 0001_name.postgres.sql, from 1 to %d",
+                                 path, NUMBER_MAX);
+    }
+    return 0;
+}
+
+static bool says_no_transaction(const char *text)
+{
+    static const char words[] = "no transaction";
+    text += strspn(text, " \t\n");
+    if (strncmp(text, "--", 2) != 0) {
+        return false;
+    }
+    text += 2 + strspn(text + 2, " \t");
+    return strncasecmp(text, words, strlen(words)) == 0 &&
+           strchr("\n", text[strlen(words) + strspn(text + strlen(words), " \t")]) != NULL;
+}
+
+/* A COMMIT would leave half a step behind. END also closes the body of a trigger, so it only counts
+ * after its BEGIN. */
+static int check_statements(const struct sql_step *step, struct chassis_error *err)
+{
+    const char *p = sql_statement_begin(step->text);
+    for (; step->in_transaction && p != NULL; p = sql_statement_begin(sql_statement_end(p))) {
+        if (sql_kind_of(p) == SQL_CONTROLS && strncasecmp(p, "END", 3) != 0) {
+            return chassis_error_set(err, CHASSIS_CONFIG,
+                                     "%s:%zu: a migration runs in a transaction already: remove "
+                                     "this statement, or make '-- no transaction' the first line",
+                                     step->path, sql_line_at(step->text, (size_t)(p - step->text)));
+        }
+    }
+    return 0;
+}
+
+static int read_step(const struct chassis_sql_migration *file, struct chassis_arena *arena,
+                     struct sql_step *step, struct chassis_error *err)
+{
+    struct chassis_buf text = {0};
+    char hex[2 * CHASSIS_AUTH_MAC_LEN + 1];
+    uint8_t hash[CHASSIS_AUTH_MAC_LEN];
+    chassis_buf_append(&text, file->data, file->len);
+    if (chassis_text_decode(file->path, &text, err) != 0) {
+        chassis_buf_fini(&text);
+        return err->code = CHASSIS_CONFIG;
+    }
+    chassis_text_unify_lines(&text);
+    while (text.len != 0 && strchr(" \t\n", text.data[text.len - 1]) != NULL) {
+        text.len--;
+    }
+    step->path = file->path;
+    step->text = chassis_arena_text(arena, chassis_buf_view(&text));
+    chassis_buf_fini(&text);
+    chassis_auth_sha256(chassis_view_str(step->text), hash);
+    hex_encode(hash, sizeof hash, hex);
+    step->checksum = chassis_arena_strdup(arena, hex);
+    step->in_transaction = !says_no_transaction(step->text);
+    return check_statements(step, err);
+}
+
+/* `choices` has room for `n` numbers. A higher one leaves a gap below it. */
+static int sort_files(const struct chassis_sql_migration *files, const char *database,
+                      const char *engine, struct choice *choices, size_t n, size_t *ret_highest,
+                      struct chassis_error *err)
+{
+    for (const struct chassis_sql_migration *f = files; f < files + n; f++) {
+        struct chassis_view its_engine;
+        uint64_t number = 0;
+        if (!chassis_view_is(sql_migration_database(f->path), database)) {
+            continue;
+        }
+        if (parse_name(f->path, &number, &its_engine, err) != 0) {
+            return CHASSIS_CONFIG;
+        }
+        size_t place = number < n + 1 ? (size_t)number : n + 1;
+        *ret_highest = place > *ret_highest ? place : *ret_highest;
+        if (place > n) {
+            continue;
+        }
+        struct choice *c = &choices[place - 1];
+        const struct chassis_sql_migration **slot = its_engine.len == 0 ? &c->common
+                                                    : chassis_view_is(its_engine, engine)
+                                                        ? &c->own
+                                                        : &c->other;
+        if (*slot != NULL) {
+            return chassis_error_set(err, CHASSIS_CONFIG,
+                                     "migrations '%s' and '%s' have the same number", (*slot)->path,
+                                     f->path);
+        }
+        *slot = f;
+    }
+    return 0;
+}
+
+int sql_migration_steps(const struct chassis_sql_migration *files, const char *database,
+                        const char *engine, struct chassis_arena *arena,
+                        struct sql_steps *ret_steps, struct chassis_error *err)
+{
+    size_t n = 0, highest = 0;
+    while (files != NULL && files[n].path != NULL) {
+        n++;
+    }
+    struct choice *choices = chassis_arena_zalloc(arena, (n + 1) * sizeof *choices);
+    struct sql_step *steps = chassis_arena_zalloc(arena, (n + 1) * sizeof *steps);
+    int rc = n != 0 ? sort_files(files, database, engine, choices, n, &highest, err) : 0;
+    for (size_t i = 0; rc == 0 && i < highest; i++) {
+        const struct choice *c = &choices[i];
+        if (c->own != NULL || c->common != NULL) {
+            rc = read_step(c->own != NULL ? c->own : c->common, arena, &steps[i], err);
+        } else if (c->other != NULL) {
+            rc = chassis_error_set(err, CHASSIS_CONFIG,
+                                   "migration '%s' has no file for %s: add one, which may be empty",
+                                   c->other->path, engine);
+        } else {
+            rc = chassis_error_set(err, CHASSIS_CONFIG,
+                                   "migration %zu is missing: numbers begin at 1 and have no gaps",
+                                   i + 1);
+        }
+    }
+    if (rc == 0) {
+        *ret_steps = (struct sql_steps){steps, highest};
+    }
+    return rc;
+}

@@ -1,0 +1,256 @@
+/* Pools of connections. Threads get them in the order in which they asked. */
+#include "base/hash.h"
+#include "sql/internal.h"
+
+enum {
+    TRUST_MS = 1000,         /* a connection idle for longer is tested before it is used */
+    TIDY_MS = 2000,          /* for that test, a rollback and an unlock */
+    LIFE_MS = 30 * 60 * 1000 /* so that a new password, address or column type takes effect */
+};
+
+struct waiter {
+    struct chassis_list link;
+    pthread_cond_t granted;
+    struct sql_slot *slot;
+};
+
+void sql_pool_init(struct sql_pool *pool, struct sql_database *db, size_t size)
+{
+    *pool = (struct sql_pool){.db = db, .size = size};
+    pool->slots = chassis_base_zalloc(size * sizeof *pool->slots);
+    pthread_mutex_init(&pool->mutex, NULL);
+    chassis_list_init(&pool->idle);
+    chassis_list_init(&pool->waiters);
+    for (size_t i = 0; i < size; i++) {
+        pool->slots[i].pool = pool;
+        chassis_list_append(&pool->idle, &pool->slots[i].link);
+    }
+}
+
+void sql_disconnect(struct sql_slot *slot)
+{
+    struct sql_database *db = slot->pool->db;
+    if (slot->connection != NULL) {
+        db->engine->close(slot->connection);
+        slot->connection = NULL;
+        chassis_gauge_add(db->metrics.open, -1);
+    }
+}
+
+void sql_pool_fini(struct sql_pool *pool)
+{
+    for (size_t i = 0; i < pool->size; i++) {
+        sql_disconnect(&pool->slots[i]);
+    }
+    pthread_mutex_destroy(&pool->mutex);
+    free(pool->slots);
+}
+
+/* Under the mutex. NULL after the limit, whose status is then in `ret_status`. */
+static struct sql_slot *wait_for_slot(struct sql_pool *pool, struct sql_wait *wait, int *ret_status)
+{
+    struct waiter waiter = {.slot = NULL};
+    int ms = 0;
+    pthread_cond_init(&waiter.granted, NULL);
+    chassis_list_append(&pool->waiters, &waiter.link);
+    while (waiter.slot == NULL && (ms = wait->limit.check(&wait->limit)) > 0) {
+        chassis_os_cond_wait_until(&waiter.granted, &pool->mutex,
+                                   chassis_os_monotonic_ns() + (uint64_t)ms * CHASSIS_NS_PER_MS);
+    }
+    chassis_list_remove(&waiter.link);
+    pthread_cond_destroy(&waiter.granted);
+    *ret_status = ms;
+    return waiter.slot;
+}
+
+static int acquire(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret_slot)
+{
+    struct sql_slot *slot;
+    uint64_t waited_ns = 0;
+    int status = 0;
+    pthread_mutex_lock(&pool->mutex);
+    if (!chassis_list_empty(&pool->idle)) {
+        slot = chassis_list_entry(pool->idle.next, struct sql_slot, link);
+        chassis_list_remove(&slot->link);
+    } else {
+        uint64_t since_ns = chassis_os_monotonic_ns();
+        slot = wait_for_slot(pool, wait, &status);
+        waited_ns = chassis_os_monotonic_ns() - since_ns;
+    }
+    pthread_mutex_unlock(&pool->mutex);
+    chassis_histogram_observe(pool->db->metrics.wait_seconds, (double)waited_ns / 1e9);
+    if (waited_ns != 0) {
+        chassis_call_waited(wait->call, waited_ns);
+    }
+    if (slot == NULL) {
+        return status;
+    }
+    chassis_gauge_add(pool->db->metrics.busy, 1);
+    *ret_slot = slot;
+    return 0;
+}
+
+static void release(struct sql_slot *slot)
+{
+    struct sql_pool *pool = slot->pool;
+    chassis_gauge_add(pool->db->metrics.busy, -1);
+    pthread_mutex_lock(&pool->mutex);
+    if (!chassis_list_empty(&pool->waiters)) {
+        struct waiter *first = chassis_list_entry(pool->waiters.next, struct waiter, link);
+        chassis_list_remove(&first->link);
+        first->slot = slot;
+        pthread_cond_signal(&first->granted);
+    } else if (slot->connection != NULL) {
+        chassis_list_prepend(&pool->idle, &slot->link);
+    } else {
+        chassis_list_append(&pool->idle, &slot->link);
+    }
+    pthread_mutex_unlock(&pool->mutex);
+}
+
+int sql_script(struct sql_slot *slot, const char *text, struct sql_wait *wait,
+               struct sql_rows *rows, struct chassis_error *why)
+{
+    size_t offset;
+    return wait->db->engine->script(slot->connection, text, &wait->limit, rows, &offset, why);
+}
+
+/* A server that restarts closes its connections, which `state` sees. One whose machine has crashed
+ * says nothing until something is sent. */
+static bool is_usable(struct sql_slot *slot, const struct sql_wait *wait)
+{
+    struct sql_database *db = wait->db;
+    enum sql_connection_state state = db->engine->state(slot->connection);
+    if (!db->engine->remote) {
+        return state != SQL_BROKEN;
+    }
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (state == SQL_BROKEN || now_ns - slot->opened_ns > LIFE_MS * CHASSIS_NS_PER_MS) {
+        return false;
+    }
+    if (state == SQL_CONNECTING ||
+        (now_ns - slot->used_ns < TRUST_MS * CHASSIS_NS_PER_MS && slot->used_ns > db->lost_ns)) {
+        return true;
+    }
+    struct chassis_error why = {0};
+    struct sql_wait test = *wait;
+    uint64_t until_ns = now_ns + TIDY_MS * CHASSIS_NS_PER_MS;
+    test.until_ns = until_ns < test.until_ns ? until_ns : test.until_ns;
+    test.limit.abandon = true;
+    return sql_script(slot, ";", &test, NULL, &why) == 0;
+}
+
+static int open_slot(struct sql_slot *slot, struct chassis_error *why)
+{
+    struct sql_database *db = slot->pool->db;
+    struct sql_address address = {.url = db->url, .service = db->c->settings.name};
+    struct chassis_buf password = {0};
+    if (db->settings.password_secret != NULL && db->engine->remote) {
+        if (chassis_secret(db->c, db->settings.password_secret, &password, why) != 0) {
+            chassis_error_wrap(why, "databases.%s.password_secret", db->name);
+            return why->code = CHASSIS_PERMISSION_DENIED;
+        }
+        address.password = (const char *)password.data;
+    }
+    int rc = db->engine->open(&address, &slot->connection, why);
+    chassis_secret_wipe(&password);
+    if (rc != 0) {
+        return chassis_error_wrap(why, "databases.%s.url", db->name);
+    }
+    slot->opened_ns = chassis_os_monotonic_ns();
+    chassis_gauge_add(db->metrics.open, 1);
+    return 0;
+}
+
+static int connect_slot(struct sql_slot *slot, struct sql_wait *wait, struct chassis_error *why)
+{
+    struct sql_database *db = wait->db;
+    if (slot->connection != NULL && !is_usable(slot, wait)) {
+        sql_disconnect(slot);
+    }
+    bool fresh = slot->connection == NULL;
+    int rc = fresh ? open_slot(slot, why) : 0;
+    if (rc == 0 &&
+        (fresh || (db->engine->remote && db->engine->state(slot->connection) == SQL_CONNECTING))) {
+        rc = db->engine->connect(slot->connection, &wait->limit, why);
+        if (rc == CHASSIS_UNAVAILABLE && !fresh) { /* an attempt that its caller left long ago */
+            sql_disconnect(slot);
+            rc = open_slot(slot, why);
+            rc = rc == 0 ? db->engine->connect(slot->connection, &wait->limit, why) : rc;
+        }
+    }
+    return rc;
+}
+
+int sql_take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret_slot,
+             struct chassis_error *why)
+{
+    struct sql_slot *slot = NULL;
+    int rc = sql_wait_status(wait);
+    rc = rc == 0 ? acquire(pool, wait, &slot) : rc;
+    if (slot == NULL) {
+        return chassis_error_code(why, rc, "wait for one of %zu connections", pool->size);
+    }
+    rc = sql_wait_status(wait);
+    if (rc != 0) {
+        release(slot);
+        return chassis_error_code(why, rc, "wait for one of %zu connections", pool->size);
+    }
+    rc = connect_slot(slot, wait, why);
+    if (rc == 0) {
+        *ret_slot = slot;
+        return 0;
+    }
+    sql_give(slot);
+    if (rc != CHASSIS_DEADLINE_EXCEEDED && rc != CHASSIS_CANCELLED) {
+        sql_observe(pool->db, CHASSIS_UNAVAILABLE);
+        /* Only the boot cares whether another attempt can succeed. */
+        rc = why->code = pool->db->open ? CHASSIS_UNAVAILABLE : rc;
+    }
+    return rc;
+}
+
+void sql_give(struct sql_slot *slot)
+{
+    struct sql_database *db = slot->pool->db;
+    enum sql_connection_state state =
+        slot->connection != NULL ? db->engine->state(slot->connection) : SQL_BROKEN;
+    if (state == SQL_IN_TRANSACTION) {
+        struct chassis_error why = {0};
+        struct sql_wait wait = sql_wait_for(db, TIDY_MS, NULL);
+        wait.limit.abandon = true;
+        state = sql_script(slot, "ROLLBACK", &wait, NULL, &why) == 0 ? SQL_IDLE : SQL_BROKEN;
+    }
+    slot->used_ns = chassis_os_monotonic_ns();
+    if (state == SQL_BROKEN) {
+        sql_disconnect(slot);
+        db->lost_ns = slot->used_ns;
+    }
+    release(slot);
+}
+
+int sql_lock(const char *name, uint32_t hold_ms, struct sql_wait *wait, struct sql_slot **ret_slot,
+             struct chassis_error *why)
+{
+    struct sql_slot *slot = NULL;
+    int rc = sql_take(&wait->db->locks, wait, &slot, why);
+    if (rc != 0) {
+        return rc;
+    }
+    uint32_t key = chassis_crc32c(0, name, strlen(name));
+    rc = wait->db->engine->lock(slot->connection, key, hold_ms, &wait->limit, why);
+    if (rc != 0) {
+        sql_give(slot);
+        return rc;
+    }
+    *ret_slot = slot;
+    return 0;
+}
+
+void sql_unlock(struct sql_slot *slot)
+{
+    struct sql_wait wait = sql_wait_for(slot->pool->db, TIDY_MS, NULL);
+    wait.limit.abandon = true;
+    wait.db->engine->unlock(slot->connection, &wait.limit);
+    sql_give(slot);
+}

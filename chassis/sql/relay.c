@@ -1,0 +1,293 @@
+/* From the outbox to the broker: lock, read a batch, publish it, delete it, unlock.
+ *
+ * A process that finds the lock taken does nothing, because the holder looks again after unlocking.
+ * A batch whose deletion is lost is published again, with the same ids. */
+#include <inttypes.h>
+
+#include "broker/broker.h"
+#include "sql/internal.h"
+
+enum {
+    BATCH_EVENTS = 256,
+    BATCH_BYTES = 4 << 20,
+    HOLD_MS = 5000,    /* of the lock, while the broker does not answer */
+    FROZEN_MS = 30000, /* after which the server takes the lock from a process that stands still */
+    MEASURE_MS = 900,
+    RETRY_MIN_MS = 1000, /* for an event that the broker has refused */
+    RETRY_MAX_MS = 60000,
+    LATE_MS = 10000,
+};
+
+struct sent {
+    struct sql_relay *relay;
+    int64_t n, stored_ms;
+    int status;
+};
+
+struct sql_relay {
+    struct sql_database *db;
+    struct chassis_broker *broker; /* NULL = it has no URL */
+    struct chassis_buf lock_name;
+    struct sql_slot *lock; /* NULL = not held */
+    uint64_t locked_ns, measured_ns;
+    struct sent batch[BATCH_EVENTS];
+    size_t n_batch;
+    atomic_size_t unanswered;
+    atomic_bool wanted;           /* the table may have events that are due */
+    struct chassis_error failure; /* of the last step */
+    atomic_bool failing;
+    struct chassis_gauge *events, *age;
+    struct chassis_counter *published, *refused;
+};
+
+struct sql_relay *sql_relay_new(struct sql_database *db)
+{
+    struct chassis_label name = {"name", db->name};
+    struct sql_relay *r = chassis_base_zalloc(sizeof *r);
+    r->db = db;
+    r->broker = db->c->brokers[0].broker;
+    chassis_buf_printf(&r->lock_name, "outbox of %s", db->c->name);
+    r->events =
+        chassis_gauge("chassis_sql_outbox_events", "Events that wait in the outbox.", &name, 1);
+    r->age = chassis_gauge("chassis_sql_outbox_age_seconds",
+                           "How long the oldest event has waited in the outbox.", &name, 1);
+    r->published = chassis_counter("chassis_sql_outbox_published_total",
+                                   "Events of the outbox that the broker has taken.", &name, 1);
+    r->refused =
+        chassis_counter("chassis_sql_outbox_refused_total",
+                        "Times that the broker has refused an event of the outbox.", &name, 1);
+    return r;
+}
+
+static void unlock(struct sql_relay *r)
+{
+    if (r->lock != NULL) {
+        sql_unlock(r->lock);
+        r->lock = NULL;
+    }
+}
+
+void sql_relay_free(struct sql_relay *r)
+{
+    if (r != NULL) {
+        unlock(r);
+        chassis_buf_fini(&r->lock_name);
+        free(r);
+    }
+}
+
+void sql_relay_committed(struct sql_relay *r)
+{
+    r->wanted = true;
+}
+
+static void on_answer(int status, const char *text, void *data)
+{
+    struct sent *sent = data;
+    struct sql_relay *r = sent->relay;
+    sent->status = status;
+    if (status == 0) {
+        chassis_counter_add(r->published, 1);
+    } else if (status != CHASSIS_SHUTTING_DOWN) {
+        chassis_counter_add(r->refused, 1);
+        chassis_log_warn(r->db->log, "the broker refuses an event: it stays in the outbox",
+                         chassis_f_str("database", r->db->name), chassis_f_i64("n", sent->n),
+                         chassis_f_code(status), chassis_f_str("error", text));
+    }
+    if (--r->unanswered == 0) {
+        sql_keeper_wake(r->db);
+    }
+}
+
+/* False: the broker's client is full, and the event is no part of the batch. */
+static bool publish(struct sql_relay *r, const struct chassis_sql_value *row,
+                    struct chassis_arena *arena)
+{
+    struct sent *sent = &r->batch[r->n_batch];
+    struct chassis_error err = {0};
+    struct chassis_event event = {0};
+    *sent = (struct sent){r, row[0].i64, row[1].i64, 0};
+    r->unanswered++;
+    int rc = broker_decode_bytes(row[2].view, arena, &event, &err);
+    rc = rc == 0 ? chassis_publish(r->broker, &event, NULL, on_answer, sent, &err) : rc;
+    if (rc == CHASSIS_RESOURCE_EXHAUSTED) {
+        r->unanswered--;
+        return false;
+    }
+    r->n_batch++;
+    if (rc != 0) {
+        on_answer(rc, err.text, sent);
+    }
+    return true;
+}
+
+/* `ret_idle`: the outbox has nothing that is due. */
+static int send_batch(struct sql_relay *r, struct sql_wait *wait, bool *ret_idle,
+                      struct chassis_error *why)
+{
+    struct chassis_sql_result rows = {0};
+    struct chassis_arena arena;
+    int rc = sql_lock((const char *)r->lock_name.data, FROZEN_MS, wait, &r->lock, why);
+    if (rc != 0) {
+        return rc == CHASSIS_BUSY ? 0 : rc;
+    }
+    r->locked_ns = chassis_os_monotonic_ns();
+    chassis_arena_init(&arena, NULL, 0, 0);
+    rc =
+        sql_run(wait,
+                CHASSIS_SQL("SELECT n, stored_ms, event FROM draft_outbox WHERE n IN (SELECT n FROM"
+                            " (SELECT n, sum(size) OVER (ORDER BY n) - size AS start FROM"
+                            " (SELECT n, length(event) AS size FROM draft_outbox"
+                            " WHERE service = $1 AND retry_ms <= $2 ORDER BY n LIMIT $3) a) b"
+                            " WHERE start < $4) ORDER BY n",
+                            r->db->c->name, sql_now_ms(), BATCH_EVENTS, BATCH_BYTES),
+                &arena, &rows, why);
+    r->unanswered = 1; /* this function */
+    for (size_t i = 0; i < rows.n_rows && publish(r, &rows.cells[i * rows.n_columns], &arena);) {
+        i++;
+    }
+    r->unanswered--;
+    chassis_arena_fini(&arena);
+    if (r->n_batch == 0) {
+        unlock(r);
+    }
+    *ret_idle = rc == 0 && rows.n_rows == 0;
+    return rc;
+}
+
+/* The longer a refused event has waited, the rarer its attempts. Later events pass it. */
+static void write_outcome(const struct sql_relay *r, struct chassis_buf *script)
+{
+    int64_t now_ms = sql_now_ms();
+    chassis_buf_append_str(script, "BEGIN; DELETE FROM draft_outbox WHERE n IN (NULL");
+    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+        if (s->status == 0) {
+            chassis_buf_printf(script, ",%" PRId64, s->n);
+        }
+    }
+    chassis_buf_append_str(script, ");");
+    for (const struct sent *s = r->batch; s < r->batch + r->n_batch; s++) {
+        int64_t age_ms = now_ms - s->stored_ms;
+        age_ms = age_ms < RETRY_MIN_MS   ? RETRY_MIN_MS
+                 : age_ms > RETRY_MAX_MS ? RETRY_MAX_MS
+                                         : age_ms;
+        if (s->status != 0) {
+            chassis_buf_printf(
+                script, "UPDATE draft_outbox SET retry_ms = %" PRId64 " WHERE n = %" PRId64 ";",
+                now_ms + age_ms, s->n);
+        }
+    }
+    chassis_buf_append_str(script, "COMMIT");
+}
+
+/* If it fails, the batch stays for the next step. */
+static int settle_batch(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
+{
+    struct sql_slot *slot = NULL;
+    int rc = sql_take(r->db->writers, wait, &slot, why);
+    if (rc == 0) {
+        struct chassis_buf script = {0};
+        write_outcome(r, &script);
+        rc = sql_script(slot, (const char *)script.data, wait, NULL, why);
+        chassis_buf_fini(&script);
+        sql_give(slot);
+    }
+    r->n_batch = rc == 0 ? 0 : r->n_batch;
+    unlock(r);
+    return rc;
+}
+
+/* Counting takes as long as the outbox is, so while it is being emptied it is done once a second. */
+static int look(struct sql_relay *r, struct sql_wait *wait, struct chassis_error *why)
+{
+    struct chassis_sql_result rows = {0};
+    struct chassis_arena arena;
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    int64_t now_ms = sql_now_ms();
+    const char *service = r->db->c->name;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int rc = sql_run(wait,
+                     CHASSIS_SQL("SELECT 1 FROM draft_outbox WHERE service = $1 AND retry_ms <= $2"
+                                 " LIMIT 1",
+                                 service, now_ms),
+                     &arena, &rows, why);
+    bool due = rows.n_rows != 0;
+    if (rc == 0 && (now_ns - r->measured_ns >= MEASURE_MS * CHASSIS_NS_PER_MS ||
+                    (!due && (r->db->in_memory || chassis_gauge_value(r->events) != 0)))) {
+        rc = sql_run(wait,
+                     CHASSIS_SQL("SELECT count(*), coalesce(min(stored_ms), $2) FROM draft_outbox"
+                                 " WHERE service = $1",
+                                 service, now_ms),
+                     &arena, &rows, why);
+        if (rc == 0) {
+            r->measured_ns = chassis_os_monotonic_ns();
+            chassis_gauge_set(r->events, rows.cells[0].i64);
+            chassis_gauge_set(r->age,
+                              rows.cells[1].i64 < now_ms ? (now_ms - rows.cells[1].i64) / 1000 : 0);
+        }
+    }
+    if (due) {
+        r->wanted = true;
+    }
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+static int step(struct sql_relay *r, enum sql_relay_state *ret_state, struct chassis_error *why)
+{
+    struct sql_wait wait = sql_wait_for(r->db, r->db->settings.timeout_ms, sql_keeper_stopped);
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (r->unanswered != 0) {
+        *ret_state = SQL_RELAY_PUBLISHING;
+        if (now_ns - r->locked_ns > HOLD_MS * CHASSIS_NS_PER_MS) {
+            unlock(r); /* another process may reach the broker */
+        }
+        return now_ns - r->measured_ns >= MEASURE_MS * CHASSIS_NS_PER_MS ? look(r, &wait, why) : 0;
+    }
+    int rc = r->n_batch != 0 ? settle_batch(r, &wait, why) : 0;
+    if (rc == 0 && (!r->wanted || r->broker == NULL ||
+                    now_ns - r->measured_ns >= MEASURE_MS * CHASSIS_NS_PER_MS)) {
+        rc = look(r, &wait, why);
+    }
+    if (rc != 0 || r->broker == NULL || !atomic_exchange(&r->wanted, false)) {
+        bool empty = rc == 0 && !r->wanted && chassis_gauge_value(r->events) == 0;
+        *ret_state = empty ? SQL_RELAY_EMPTY : SQL_RELAY_WAITING;
+        return rc;
+    }
+    bool idle = false;
+    rc = send_batch(r, &wait, &idle, why);
+    *ret_state = r->unanswered != 0        ? SQL_RELAY_PUBLISHING
+                 : r->n_batch != 0 || idle ? SQL_RELAY_MORE
+                                           : SQL_RELAY_WAITING;
+    return rc;
+}
+
+enum sql_relay_state sql_relay_step(struct sql_relay *r)
+{
+    struct chassis_error why = {0};
+    enum sql_relay_state state = SQL_RELAY_WAITING;
+    int rc = step(r, &state, &why);
+    if (rc != 0 && rc != CHASSIS_CANCELLED && strcmp(why.text, r->failure.text) != 0) {
+        chassis_log_warn(r->db->log, "the outbox cannot be relayed",
+                         chassis_f_str("database", r->db->name), chassis_f_code(rc),
+                         chassis_f_err(&why));
+    }
+    r->failure = rc != 0 ? why : (struct chassis_error){0};
+    r->failing = rc != 0;
+    return state;
+}
+
+void sql_relay_problems(struct sql_relay *r, struct chassis_buf *ret_why)
+{
+    int64_t events = chassis_gauge_value(r->events);
+    if (r->failing) {
+        chassis_buf_append_str(ret_why, "the outbox cannot be relayed: the log says why");
+    } else if (events != 0 && r->broker == NULL) {
+        chassis_buf_printf(ret_why, "%" PRId64 " events wait in the outbox: set brokers.%s.url",
+                           events, r->db->c->brokers[0].plugin->kind);
+    } else if (chassis_gauge_value(r->age) * 1000 >= LATE_MS) {
+        chassis_buf_printf(ret_why,
+                           "%" PRId64 " events wait in the outbox, the oldest for %" PRId64 " s",
+                           events, chassis_gauge_value(r->age));
+    }
+}

@@ -1,0 +1,138 @@
+#include "sql/scan.h"
+
+#include "base/view.h"
+
+static bool is_letter(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || (unsigned char)c >= 0x80;
+}
+
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+static const char *after_comment(const char *p)
+{
+    unsigned depth = 0;
+    do {
+        bool opens = p[0] == '/' && p[1] == '*', closes = p[0] == '*' && p[1] == '/';
+        depth = depth + opens - closes;
+        p += opens || closes ? 2 : 1;
+    } while (depth != 0 && *p != '\0');
+    return p;
+}
+
+static const char *after_space(const char *p)
+{
+    for (;;) {
+        p += strspn(p, " \t\r\n\f");
+        if (p[0] == '-' && p[1] == '-') {
+            p += strcspn(p, "\n");
+        } else if (p[0] == '/' && p[1] == '*') {
+            p = after_comment(p);
+        } else {
+            return p;
+        }
+    }
+}
+
+static const char *after_quotes(const char *p, bool escapes)
+{
+    char quote = *p++;
+    while (*p != '\0' && (*p != quote || p[1] == quote)) {
+        p += *p == quote || (escapes && *p == '\\' && p[1] != '\0') ? 2 : 1;
+    }
+    return p + (*p != '\0');
+}
+
+/* PostgreSQL's $tag$ … $tag$. */
+static const char *after_dollar(const char *p)
+{
+    size_t len = 1;
+    while (is_letter(p[len]) || (len > 1 && is_digit(p[len]))) {
+        len++;
+    }
+    if (p[len++] != '$') {
+        return p + 1;
+    }
+    const char *end = strchr(p + len, '$');
+    while (end != NULL && strncmp(end, p, len) != 0) {
+        end = strchr(end + 1, '$');
+    }
+    return end != NULL ? end + len : p + strlen(p);
+}
+
+/* A word, a quoted text or one other character. Empty at the end. */
+static struct chassis_view next_token(const char **at)
+{
+    const char *begin = after_space(*at), *p = begin;
+    if ((*p == 'E' || *p == 'e') && p[1] == '\'') {
+        p = after_quotes(p + 1, true);
+    } else if (is_letter(*p)) {
+        while (is_letter(*p) || is_digit(*p) || *p == '$') {
+            p++;
+        }
+    } else if (*p == '\'' || *p == '"' || *p == '`') {
+        p = after_quotes(p, false);
+    } else if (*p == '$') {
+        p = after_dollar(p);
+    } else if (*p != '\0') {
+        p++;
+    }
+    *at = p;
+    return chassis_view(begin, (size_t)(p - begin));
+}
+
+static bool is_one_of(struct chassis_view token, const char *const *words)
+{
+    while (*words != NULL && !chassis_view_is_nocase(token, *words)) {
+        words++;
+    }
+    return *words != NULL;
+}
+
+static bool statement_has(const char *p, const char *const *words)
+{
+    struct chassis_view token;
+    do {
+        token = next_token(&p);
+    } while (token.len != 0 && token.data[0] != ';' && !is_one_of(token, words));
+    return is_one_of(token, words);
+}
+
+enum sql_kind sql_kind_of(const char *statement)
+{
+    static const char *const reads[] = {"SELECT", "VALUES", "TABLE", "SHOW", NULL};
+    static const char *const writes[] = {"INTO", "UPDATE", "DELETE", NULL};
+    static const char *const controls[] = {"BEGIN", "START", "COMMIT", "END", "ABORT", NULL};
+    static const char *const to[] = {"TO", NULL};
+    struct chassis_view first = next_token(&statement);
+    if (chassis_view_is_nocase(first, "WITH")) {
+        return statement_has(statement, writes) ? SQL_WRITES : SQL_READS;
+    }
+    if (chassis_view_is_nocase(first, "ROLLBACK")) {
+        return statement_has(statement, to) ? SQL_ROLLS_BACK_TO : SQL_CONTROLS;
+    }
+    return is_one_of(first, reads)      ? SQL_READS
+           : is_one_of(first, controls) ? SQL_CONTROLS
+                                        : SQL_WRITES;
+}
+
+const char *sql_statement_begin(const char *text)
+{
+    text = after_space(text);
+    while (*text == ';') {
+        text = after_space(text + 1);
+    }
+    return *text != '\0' ? text : NULL;
+}
+
+const char *sql_statement_end(const char *statement)
+{
+    struct chassis_view token;
+    do {
+        token = next_token(&statement);
+    } while (token.len != 0 && token.data[0] != ';');
+    return (const char *)token.data;
+}

@@ -1,0 +1,21 @@
+/* As much of SQL's syntax as it takes to find statements and their first words. Threads: any. */
+#ifndef CHASSIS_SQL_SCAN_H
+#define CHASSIS_SQL_SCAN_H
+
+#include <stddef.h>
+
+enum sql_kind {
+    SQL_READS, /* unless it calls a function that writes */
+    SQL_WRITES,
+    SQL_CONTROLS, /* begins or ends a transaction */
+    SQL_ROLLS_BACK_TO,
+};
+enum sql_kind sql_kind_of(const char *statement);
+
+/* The first word of the next statement, after comments and semicolons; NULL if there is none. */
+const char *sql_statement_begin(const char *text);
+/* The semicolon that ends it, or the end of the text. It does not know the bodies of SQLite's
+ * triggers, which have semicolons too. */
+const char *sql_statement_end(const char *statement);
+
+#endif

@@ -1,0 +1,244 @@
+/* Single statements. */
+#include <chassis/trace.h>
+
+#include "base/utf8.h"
+#include "rpc/blocking.h"
+#include "sql/internal.h"
+#include "sql/scan.h"
+#include "sql/times.h"
+
+enum { VALUES_MAX = 32766 }; /* SQLite's limit, the lower one */
+
+int sql_check_use(const struct chassis_sql *sql, struct chassis_error *err)
+{
+    struct chassis_error why = {0};
+    if (sql == NULL || !sql->db->open) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "the database is not open: call chassis_database before "
+                                 "chassis_run, and use it from a runner's `prepare` on");
+    }
+    if (sql->txn == NULL && sql_in_transaction(sql->db)) {
+        chassis_error_set(&why, CHASSIS_INTERNAL,
+                          "it is used within one of its transactions: pass `txn` in its place");
+        return sql_report_mistake(sql->db, &why, err);
+    }
+    return chassis_check_may_block(chassis_loop(sql->db->c), "chassis_sql", err);
+}
+
+int sql_arena(struct chassis_arena **arena, struct chassis_error *err)
+{
+    if (*arena == NULL && sql_call() == NULL) {
+        return chassis_error_set(
+            err, CHASSIS_INTERNAL,
+            "a result needs an arena: this thread has no call, or it has ended");
+    }
+    *arena = *arena != NULL ? *arena : chassis_call_answer_arena(sql_call());
+    return 0;
+}
+
+static const char *fault_of(const struct chassis_sql_value *v)
+{
+    bool has_view = v->type == CHASSIS_SQL_TEXT || v->type == CHASSIS_SQL_BYTES;
+    if (has_view && v->view.len > SQL_RESULT_BYTES_MAX / 2) {
+        return "is larger than 32 MiB";
+    }
+    if (v->type == CHASSIS_SQL_TEXT && v->view.len != 0 && !chassis_utf8_valid(v->view)) {
+        return "is a text that has a NUL or is not UTF-8";
+    }
+    if (v->type == CHASSIS_SQL_U64 && v->u64 > INT64_MAX) {
+        return "is above the largest integer of SQL";
+    }
+    if (v->type == CHASSIS_SQL_TIME && !sql_time_valid(v->time_us)) {
+        return "is no time of the years 1 to 9999";
+    }
+    return NULL;
+}
+
+static int check_query(const struct chassis_sql_query *query, struct chassis_error *why)
+{
+    if (query->text == NULL || sql_statement_begin(query->text) == NULL) {
+        return chassis_error_set(why, CHASSIS_INTERNAL, "the statement is empty");
+    }
+    if (sql_kind_of(query->text) == SQL_CONTROLS) {
+        return chassis_error_set(why, CHASSIS_INTERNAL,
+                                 "only chassis_sql_transaction begins and ends transactions");
+    }
+    if (query->n_values > VALUES_MAX) {
+        return chassis_error_set(why, CHASSIS_INVALID_ARGUMENT, "%zu values, at most %d",
+                                 query->n_values, VALUES_MAX);
+    }
+    for (size_t i = 0; i < query->n_values; i++) {
+        const char *fault = fault_of(&query->values[i]);
+        if (fault != NULL) {
+            return chassis_error_set(why, CHASSIS_INVALID_ARGUMENT, "value $%zu %s", i + 1, fault);
+        }
+    }
+    return 0;
+}
+
+struct request {
+    struct sql_wait *wait;
+    struct chassis_sql_query query;
+    struct chassis_arena *arena;
+    struct chassis_sql_result *result;
+    struct chassis_error *why;
+};
+
+static int execute(const struct request *r, struct sql_slot *slot)
+{
+    struct sql_database *db = r->wait->db;
+    struct sql_collector k;
+    sql_collector_init(&k, r->arena);
+    int rc = db->engine->execute(slot->connection, &r->query, &r->wait->limit, &k.rows, r->why);
+    /* That a file can be read does not show that its disk has room again. */
+    if (rc != 0 || db->engine->remote || k.rows.changed != 0) {
+        sql_observe(db, rc);
+    }
+    return sql_collector_finish(&k, rc, r->result, r->why);
+}
+
+/* The statement may have run. A read-only transaction shows that a second run does no harm. */
+static int read_again(const struct request *r)
+{
+    struct chassis_error lost = *r->why;
+    struct sql_slot *slot = NULL;
+    int rc = sql_take(&r->wait->db->pool, r->wait, &slot, r->why);
+    if (rc == 0) {
+        chassis_counter_add(r->wait->db->metrics.retries, 1);
+        rc = sql_script(slot, "BEGIN READ ONLY", r->wait, NULL, r->why);
+        rc = rc == 0 ? execute(r, slot) : rc;
+        sql_give(slot);
+    }
+    if (rc != 0) {
+        *r->why = lost;
+    }
+    return rc == 0 ? 0 : CHASSIS_OUTCOME_UNKNOWN;
+}
+
+int sql_run(struct sql_wait *wait, struct chassis_sql_query query, struct chassis_arena *arena,
+            struct chassis_sql_result *ret_result, struct chassis_error *why)
+{
+    struct sql_database *db = wait->db;
+    struct request r = {wait, query, arena, ret_result, why};
+    bool reads = sql_kind_of(query.text) == SQL_READS;
+    unsigned attempt = 0;
+    int rc;
+    do {
+        struct sql_slot *slot = NULL;
+        if ((rc = sql_take(reads ? &db->pool : db->writers, wait, &slot, why)) != 0) {
+            return rc;
+        }
+        rc = execute(&r, slot);
+        sql_give(slot);
+    } while (sql_may_retry(wait, rc, ++attempt));
+    return rc == CHASSIS_OUTCOME_UNKNOWN && reads && db->engine->remote ? read_again(&r) : rc;
+}
+
+int sql_has_table(struct sql_wait *wait, const char *name, bool *ret_has, struct chassis_error *why)
+{
+    struct chassis_sql_result result = {0};
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int rc = sql_run(wait, CHASSIS_SQL(wait->db->engine->find_table, name), &arena, &result, why);
+    chassis_arena_fini(&arena);
+    *ret_has = result.n_rows != 0;
+    return rc;
+}
+
+/* PostgreSQL refuses all statements after a failed one. SQLite is made to do the same. */
+static int run_within(struct sql_transaction *txn, const struct request *r)
+{
+    int rc = sql_wait_status(r->wait);
+    rc = rc == 0 ? execute(r, txn->slot) : chassis_error_code(r->why, rc, "begin the statement");
+    if (rc == CHASSIS_OUTCOME_UNKNOWN) {
+        rc = CHASSIS_UNAVAILABLE; /* without its connection the transaction cannot commit */
+    }
+    return rc;
+}
+
+static int run_checked(struct chassis_sql *sql, struct chassis_sql_query query,
+                       struct chassis_arena *arena, struct chassis_sql_result *ret_result,
+                       struct chassis_error *err)
+{
+    struct sql_database *db = sql->db;
+    struct chassis_error why = {0};
+    if (check_query(&query, &why) != 0) {
+        return sql_report_mistake(db, &why, err);
+    }
+    uint64_t since_ns = chassis_os_monotonic_ns();
+    struct chassis_span *span = chassis_span_begin_client("sql");
+    chassis_span_set_text(span, "db.system.name", db->engine->remote ? "postgresql" : "sqlite");
+    chassis_span_set_text(span, "db.namespace", db->name);
+    chassis_span_set_text(span, "db.query.text", query.text);
+    struct sql_wait wait = sql_wait_of_call(db);
+    int rc = sql->txn != NULL
+                 ? run_within(sql->txn, &(struct request){&wait, query, arena, ret_result, &why})
+                 : sql_run(&wait, query, arena, ret_result, &why);
+    chassis_span_end(span, rc);
+    chassis_histogram_observe(db->metrics.seconds,
+                              (double)(chassis_os_monotonic_ns() - since_ns) / 1e9);
+    return rc != 0 ? sql_report(db, query.text, rc, &why, err) : 0;
+}
+
+/* Without an arena only `changed` of the result is set. */
+static int run(struct chassis_sql *sql, struct chassis_sql_query query, struct chassis_arena *arena,
+               struct chassis_sql_result *ret_result, struct chassis_error *err)
+{
+    int rc = sql_check_use(sql, err);
+    if (rc != 0 || sql->txn == NULL) {
+        return rc != 0 ? rc : run_checked(sql, query, arena, ret_result, err);
+    }
+    struct chassis_error *failure = &sql->txn->failure;
+    if (failure->code != CHASSIS_ABORTED && failure->code != CHASSIS_UNAVAILABLE &&
+        query.text != NULL && sql_kind_of(query.text) == SQL_ROLLS_BACK_TO) {
+        chassis_error_clear(failure);
+    }
+    rc = failure->code == 0 ? run_checked(sql, query, arena, ret_result, failure) : failure->code;
+    return rc != 0 ? chassis_error_set(err, rc, "%s", failure->text) : 0;
+}
+
+int chassis_sql(struct chassis_sql *db, struct chassis_sql_query query, struct chassis_arena *arena,
+                struct chassis_sql_result *ret_result, struct chassis_error *err)
+{
+    int rc = sql_arena(&arena, err);
+    return rc == 0 ? run(db, query, arena, ret_result, err) : rc;
+}
+
+int chassis_sql_exec(struct chassis_sql *db, struct chassis_sql_query query,
+                     struct chassis_error *err)
+{
+    return run(db, query, NULL, NULL, err);
+}
+
+int chassis_sql_change(struct chassis_sql *db, struct chassis_sql_query query,
+                       struct chassis_error *err)
+{
+    struct chassis_sql_result result = {0};
+    int rc = run(db, query, NULL, &result, err);
+    return rc == 0 && result.changed == 0 ? chassis_error_set(err, CHASSIS_NOT_FOUND, "not found")
+                                          : rc;
+}
+
+int chassis_sql_get_i64(struct chassis_sql *db, struct chassis_sql_query query, int64_t *ret_number,
+                        struct chassis_error *err)
+{
+    struct chassis_sql_result result = {0};
+    struct chassis_error why = {0};
+    struct chassis_arena arena;
+    uint8_t room[256];
+    chassis_arena_init(&arena, room, sizeof room, 0);
+    int rc = run(db, query, &arena, &result, err);
+    if (rc == 0 && (result.n_rows == 0 || result.cells[0].type == CHASSIS_SQL_NULL)) {
+        rc = chassis_error_set(err, CHASSIS_NOT_FOUND, "not found");
+    } else if (rc == 0 && !sql_value_i64(&result.cells[0], ret_number)) {
+        chassis_error_set(&why, CHASSIS_INTERNAL, "column '%s' has no integer", result.columns[0]);
+        rc = sql_report_mistake(db->db, &why, err);
+    }
+    chassis_arena_fini(&arena);
+    return rc;
+}
+
+const char *chassis_sql_engine(const struct chassis_sql *db)
+{
+    return db->db->engine != NULL ? db->db->engine->name : "";
+}

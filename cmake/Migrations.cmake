@@ -1,0 +1,62 @@
+# chassis_migrations(TARGET t [DIRECTORY dir])
+#
+# Builds the files *.sql of DIRECTORY and its folders into the executable, and tells it where the plugins
+# of SQL and the cache are. chassis_service() calls it. As a script, this file writes the source of the migrations.
+if(NOT CMAKE_SCRIPT_MODE_FILE)
+    include_guard(GLOBAL)
+    function(chassis_migrations)
+        cmake_parse_arguments(ARG "" "TARGET;DIRECTORY" "" ${ARGN})
+        set(prefix ${CMAKE_CURRENT_BINARY_DIR}/${ARG_TARGET})
+        set(engines "${CHASSIS_PLUGIN_DIRECTORY}")
+        foreach(engine sql-sqlite sql-postgres cache-redis)
+            if(TARGET ${engine} AND (ARG_DIRECTORY OR NOT DRAFT_TREE))
+                add_dependencies(${ARG_TARGET} ${engine})
+                get_target_property(engines ${engine} LIBRARY_OUTPUT_DIRECTORY)
+            endif()
+        endforeach()
+        if(engines)
+            file(CONFIGURE OUTPUT ${prefix}_engines.c CONTENT
+                "extern const char chassis_plugin_directory[];
+const char chassis_plugin_directory[] = \"\${engines}\";
+" ESCAPE_QUOTES)
+            target_sources(${ARG_TARGET} PRIVATE ${prefix}_engines.c)
+        endif()
+        if(NOT ARG_DIRECTORY)
+            return()
+        endif()
+        get_filename_component(directory "${ARG_DIRECTORY}" ABSOLUTE)
+        if(NOT IS_DIRECTORY "${directory}")
+            message(FATAL_ERROR "MIGRATIONS of ${ARG_TARGET}: '${directory}' is no directory")
+        endif()
+        string(REGEX REPLACE "([[*?])" "[\\1]" pattern "${directory}")
+        file(GLOB_RECURSE files CONFIGURE_DEPENDS RELATIVE "${directory}" "${pattern}/*.[sS][qQ][lL]")
+        list(FILTER files EXCLUDE REGEX "(^|/)[.#]") # of editors, and macOS's ._ files
+        file(CONFIGURE OUTPUT ${prefix}_migrations.txt CONTENT "\${files}") # notices a file that is removed
+        list(TRANSFORM files PREPEND "${directory}/")
+        add_custom_command(OUTPUT ${prefix}_migrations.c VERBATIM
+            DEPENDS ${files} ${prefix}_migrations.txt ${CMAKE_CURRENT_FUNCTION_LIST_FILE}
+            COMMAND ${CMAKE_COMMAND} "-DDIRECTORY=${directory}" "-DPREFIX=${prefix}"
+                -P ${CMAKE_CURRENT_FUNCTION_LIST_FILE})
+        target_sources(${ARG_TARGET} PRIVATE ${prefix}_migrations.c)
+    endfunction()
+    return()
+endif()
+
+file(READ "${PREFIX}_migrations.txt" files)
+string(STRIP "${files}" files)
+set(n 0)
+foreach(path IN LISTS files)
+    math(EXPR n "${n} + 1")
+    file(READ "${DIRECTORY}/${path}" bytes HEX)
+    string(REGEX REPLACE ".." "0x\\0," bytes "${bytes}")
+    string(HEX "${path}" name)
+    string(REGEX REPLACE ".." "\\\\x\\0" name "${name}")
+    string(APPEND arrays "static const unsigned char file_${n}[] = {${bytes}0};\n")
+    string(APPEND rows "    {\"${name}\", file_${n}, sizeof file_${n} - 1},\n")
+endforeach()
+file(WRITE "${PREFIX}_migrations.c" "#include <chassis/sql.h>
+${arrays}extern const struct chassis_sql_migration chassis_service_migrations[];
+const struct chassis_sql_migration chassis_service_migrations[] = {
+${rows}    {NULL, NULL, 0},
+};
+")

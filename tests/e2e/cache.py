@@ -1,0 +1,190 @@
+#!/usr/bin/python3
+"""<chassis/cache.h> against Debian's Redis, through traced_service.c."""
+import contextlib
+import signal
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import lib  # noqa: F401
+from certificates import Authority
+from e2e import check, client, main, processes, refused, run, status_of, wait_for
+
+PATIENT = "--caches.main.timeout=20s"
+
+
+class Redis:
+    def __init__(self, running, *flags, tls=False):
+        self.directory, self.port = running.directory("redis"), processes.free_port()
+        ports = ["--port", "0", "--tls-port", str(self.port)] if tls else ["--port", str(self.port)]
+        self.argv = ["redis-server", "--bind", "127.0.0.1", "--save", "", *ports, *flags]
+        self.url = f"--caches.main.url=redis://127.0.0.1:{self.port}"
+        self.server = None
+        running.add(self).start()
+
+    def start(self):
+        self.server = processes.Server(self.argv, cwd=self.directory, log=f"{self.directory}/log")
+        wait_for("Redis", self.listens)
+
+    def listens(self):
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", self.port)) == 0
+
+    def cli(self, *words):
+        return run(["redis-cli", "-p", str(self.port), *words]).out.strip()
+
+    def remove(self):
+        self.server.stop(signal.SIGKILL)
+
+
+def says(service, steps, **options):
+    with client(service.address) as us:
+        return us.speak(steps, **{"seconds": 60, **options})
+
+
+def readyz(service):
+    status, _, body = processes.http(service.url("/readyz"))
+    return status, body.decode()
+
+
+def maps(service):
+    return Path(f"/proc/{service.server.pid}/maps").read_text(encoding="utf-8")
+
+
+def values_and_commands(running):
+    redis = Redis(running)
+    local = running.service("traced_service")
+    one, two = (running.service("traced_service", [f"--caches.main.url=redis://{host}:{redis.port}/3", PATIENT])
+                for host in ("127.0.0.1", "localhost"))
+    check("hiredis" in maps(one) and "hiredis" not in maps(local), "only a URL loads the plugin")
+    for a, b in ((local, local), (one, two)):
+        check(says(a, "get k 1") + says(b, "get k 2") == "11", "a loaded value is kept")
+        says(a, "set k 3")
+        check(says(b, "get k 4") == "3", "set replaces it")
+        says(a, "delete k;delete k")
+        refused(lambda: says(b, "peek k"), "NOT_FOUND", "main", "delete removes it")
+        check(says(a, "set empty ;get empty 5") == "", "an empty value is a value")
+        check(says(a, "set a\r\nFLUSHALL\r\n \"'%s;peek a\r\nFLUSHALL\r\n") == "\"'%s", "keys and values stay text")
+        says(a, "set short 1 50")
+        wait_for("the end of its time", lambda: status_of(lambda: says(b, "peek short"))[0] == "NOT_FOUND")
+        check(says(a, f"set big {'x' * 1000000};peek big") == "x" * 1000000, "a megabyte")
+        refused(lambda: says(a, f"peek {'k' * 4097}"), "INVALID_ARGUMENT", "4096", "a long key")
+    says(one, "get t 1")
+    check(0 < int(redis.cli("-n", "3", "PTTL", "main:t")) <= 600000, "the key has the name of the cache, and expires")
+    check(redis.cli("-n", "3", "KEYS", "draft-lease:*") == "", "no lease is left")
+    check(says(one, "redis INCR n;redis MGET n none;redis PING") == "1[1,nil]PONG", "commands and their replies")
+    refused(lambda: says(one, "redis LPUSH n 1"), "FAILED_PRECONDITION", "WRONGTYPE", "an error of Redis")
+    refused(lambda: says(one, "redis multi"), "INVALID_ARGUMENT", "EVAL", "a command with a state")
+    refused(lambda: says(local, "redis PING"), "FAILED_PRECONDITION", "caches.main.url", "a command without Redis")
+    check(one.metric('chassis_cache_errors_total{name="main"}') == 0, "none of this was a problem")
+
+
+def loads_across_processes(running):
+    redis = Redis(running)
+    one, two = (running.service("traced_service", [redis.url, PATIENT, "--service.workers=16"]) for _ in range(2))
+    with ThreadPoolExecutor(12) as pool:
+        gate = Path(redis.directory, "gate")
+        readers = [pool.submit(says, one, f"get many {i} {gate}") for i in range(12)]
+        wait_for("all readers", lambda: one.metric("draft_rpc_server_in_flight") == 12)
+        gate.touch()
+        check(len({r.result() for r in readers}) == 1 and says(one, "loads") == "1", "twelve readers cause one load")
+
+        for n, (key, again) in enumerate((("quiet", False), ("asked", True)), 2):
+            gate = Path(redis.directory, key)
+            slow = pool.submit(says, one, f"get {key} old {gate}")
+            wait_for("the load", lambda: says(one, "loads") == str(n))
+            says(two, f"delete {key}")
+            if again:
+                check(says(one, f"get {key} new") == "new", "a get after another process's delete shares no older load")
+            gate.touch()
+            slow.result()
+            check(says(two, f"get {key} new") == "new", "the older load is not stored")
+
+
+def redis_down_and_silent(running):
+    redis = Redis(running)
+    redis.remove()
+    service = running.service("traced_service", [redis.url, "--caches.main.timeout=1s"])
+    wait_for("the cause", lambda: "Connection refused" in readyz(service)[1])
+    check(readyz(service)[0] == 200 and says(service, "get k 1;get k 2") == "12", "without Redis it is ready, and loads")
+    check(service.metric('chassis_cache_errors_total{name="main"}') >= 2 and "Redis fails" in service.output(),
+          "a metric and the log say so")
+    refused(lambda: says(service, "redis INCR n"), "UNAVAILABLE", "refused", "a command fails")
+    redis.start()
+    wait_for("its return", lambda: says(service, "get k 3;get k 4") in ("33", "44"))
+    wait_for("the end of the complaint", lambda: "Redis fails" not in readyz(service)[1])
+
+    says(service, "set price old")
+    redis.server.process.send_signal(signal.SIGSTOP)
+    check(says(service, "get other loaded") == "loaded", "a silent Redis means loading")
+    check(says(service, "get other 1;" * 100) == "1" * 100, "further gets do not wait for it, or this would time out")
+    refused(lambda: says(service, "delete price"), "UNAVAILABLE", "in time", "a delete says that it failed")
+    redis.server.process.send_signal(signal.SIGCONT)
+    seen = set()
+    wait_for("its return", lambda: seen.add(says(service, "get price new")) or redis.cli("GET", "main:price") == "new")
+    check(seen == {"new"}, "the delete is made up for before anything is read")
+
+    errors = service.metric('chassis_cache_errors_total{name="main"}')
+    redis.cli("CLIENT", "KILL", "TYPE", "normal")
+    check(says(service, "peek price") == "new" and service.metric('chassis_cache_errors_total{name="main"}') == errors,
+          "a connection that Redis closed while it was idle is no failure")
+    redis.cli("CONFIG", "SET", "maxmemory", "1")
+    check(says(service, "get full 1") == "1" and "OOM" in wait_for("the cause", lambda: (
+        text := readyz(service)[1]) and "OOM" in text and text), "a full Redis means loading")
+
+
+def passwords_and_tls(running):
+    directory = running.directory("secrets")
+    ours, other = Authority(directory), Authority(directory, "other")
+    certificate, key = ours.issue("localhost")
+    redis = Redis(running, "--requirepass", "s3cr@t", "--user", "ann", "on", ">h1dden", "~*", "+@all",
+                  "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-auth-clients", "no", tls=True)
+    Path(directory, "redis").write_text("s3cr@t\n", encoding="ascii")
+    Path(directory, "redis").chmod(0o600)
+    trust, at = f"--caches.main.ca={ours.ca}", f"localhost:{redis.port}"
+    for url, flags, problem in (
+            (f"rediss://:s3cr%40t@{at}", [trust], None),
+            (f"rediss://ann@x:h1dden@{at}", [trust], "WRONGPASS"),
+            (f"rediss://ann:@{at}", [trust, "--caches.main.password=h1dden"], None),
+            (f"rediss://{at}", [trust, "--caches.main.password_secret=redis", f"--secrets.a.url=file://{directory}"], None),
+            (f"rediss://{at}", [trust], "NOAUTH"),
+            (f"rediss://:s3cr%40t@{at}", [f"--caches.main.ca={other.ca}"], "its certificate"),
+            (f"rediss://:s3cr%40t@127.0.0.1:{redis.port}", [trust], "mismatch")):
+        service = running.service("traced_service", [f"--caches.main.url={url}", PATIENT, *flags])
+        if problem:
+            wait_for(problem, lambda: problem in readyz(service)[1])
+        check(says(service, "get k 1;get k 2") == ("12" if problem else "11"), f"{url}: {problem or 'works'}")
+        shown = processes.http(f"http://127.0.0.1:{service.ports['admin']}/config")[2].decode()
+        shown += readyz(service)[1] + service.output()
+        check("s3cr" not in shown and "h1dden" not in shown, "no password is shown")
+        service.stop()
+
+
+def bad_settings_and_a_wrong_server(running):
+    for flag, words in (("url=memcached://a", "redis://host"), ("url=redis://:s3cret@/0", "one host"),
+                        ("url=redis://a/b", "number of a database"), ("memory=much", "caches.main.memory"),
+                        ("timeout=0", "caches.main.timeout")):
+        service = running.add(processes.service("traced_service", [f"--caches.main.{flag}"])).spawn()
+        wait_for("its end", lambda: not service.alive())
+        check(words in service.output() and "s3cret" not in service.output(), f"{flag} refuses the start")
+
+    def serve(listener, answer):
+        with contextlib.suppress(OSError):
+            while True:
+                with listener.accept()[0] as connection:
+                    connection.recv(1000)
+                    connection.sendall(answer)
+
+    for answer in (b"HTTP/1.1 400 Bad Request\r\n\r\n", b"$5\r\nab", b"$1\r\na\r\n$1\r\nb\r\n", b"*1\r\n" * 100):
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            threading.Thread(target=serve, args=(listener, answer), daemon=True).start()
+            service = running.service("traced_service", [
+                f"--caches.main.url=redis://127.0.0.1:{listener.getsockname()[1]}", PATIENT])
+            check(says(service, "get k 1") == "1" and "Redis fails" in service.output(), f"the answer {answer[:16]}")
+            service.stop()
+            listener.shutdown(socket.SHUT_RDWR)
+
+
+main(values_and_commands, loads_across_processes, redis_down_and_silent, passwords_and_tls,
+     bad_settings_and_a_wrong_server)
