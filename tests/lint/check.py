@@ -71,7 +71,7 @@ BELOW_THE_STEP_FOR_CALLS = re.compile(r"\b(replica_propose|chassis_consensus_rea
 def files(root: str, folders: Iterable[str], endings: tuple[str, ...]) -> Iterator[tuple[str, str]]:
     for folder in folders:
         for path, folders_below, names in os.walk(os.path.join(root, folder)):
-            folders_below[:] = sorted(f for f in folders_below if f != "node_modules")
+            folders_below[:] = sorted(f for f in folders_below if f not in ("node_modules", "build"))
             for name in sorted(names):
                 if name.endswith(endings):
                     full = os.path.join(path, name)

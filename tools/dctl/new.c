@@ -86,7 +86,11 @@ static int report(struct dctl *d, const struct dctl_plan *plan, const char *advi
             dctl_printf(d->out, "%s %s\n", is_new ? "created" : "changed", plan->files[i].path);
         }
     }
-    return dctl_print_or(d, map, "%s", advice);
+    if (d->format != DCTL_TABLE) {
+        return dctl_print(d, map, NULL);
+    }
+    fprintf(d->out, "%s\n", advice);
+    return DCTL_OK;
 }
 
 /* --- a project --- */

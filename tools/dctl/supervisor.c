@@ -292,6 +292,11 @@ int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options
     struct chassis_error err = {0};
     struct supervisor *s = chassis_arena_alloc(&d->arena, sizeof *s);
     *s = (struct supervisor){.d = d, .options = options};
+    for (unsigned i = 0; i < options->project->n_services; i++) {
+        int width = (int)strlen(options->project->services[i].name);
+        width += options->project->services[i].instances > 1 ? 2 : 0;
+        s->name_width = width > s->name_width ? width : s->name_width;
+    }
     sigset_t ours;
     sigemptyset(&ours);
     for (size_t i = 0; i < ARRAY_LEN(stop_signals); i++) {

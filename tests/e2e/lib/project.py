@@ -1,6 +1,7 @@
 """A folder with a draft.yaml under `dctl run`."""
 import os
 import re
+import shutil
 import signal
 from pathlib import Path
 
@@ -60,6 +61,15 @@ class Project:
 
     def remove(self):
         self.stop()
+        remove_haproxy_folder(self.folder)
+
+
+def remove_haproxy_folder(project):
+    """The one in /tmp that Fuse takes for a deep project. It is named by FNV-1a of the path."""
+    number = 0xcbf29ce484222325
+    for byte in os.fsencode(f"{os.path.realpath(project)}/data/fuse/haproxy"):
+        number = (number ^ byte) * 0x100000001b3 % 2 ** 64
+    shutil.rmtree(f"/tmp/draft-haproxy-{os.geteuid()}-{number:016x}", ignore_errors=True)
 
 
 def started(output):

@@ -1,0 +1,157 @@
+#!/usr/bin/python3
+"""examples/shop with its own draft.yaml, on a platform like that of ./dev up, through the entry port."""
+import base64
+import json
+import os
+import re
+import shutil
+import time
+from pathlib import Path
+
+import lib  # noqa: F401
+from e2e import ALL, check, dctl_ok, heavy, main, processes, run, wait_for
+from project import Project
+
+EXAMPLE = Path(processes.SOURCE, "examples/shop")
+ADA = "Ada'); DROP TABLE orders; --"
+
+
+def b64(data):
+    return base64.urlsafe_b64encode(data).decode().rstrip("=")
+
+
+class Issuer:
+    def __init__(self, folder):
+        self.folder = folder
+        run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", "key"], cwd=folder)
+        run(["openssl", "pkey", "-in", "key", "-pubout", "-outform", "DER", "-out", "public"], cwd=folder)
+        key = {"kty": "OKP", "crv": "Ed25519", "kid": "k", "x": b64((folder / "public").read_bytes()[-32:])}
+        (folder / "jwks.json").write_text(json.dumps({"keys": [key]}))
+        self.flags = "--service.identity.issuer=us --service.identity.audience=shop --service.identity.jwks=jwks.json"
+
+    def token(self, user):
+        claims = {"aud": "shop", "iss": "us", "scope": "orders", "sub": user, "exp": int(time.time()) + 600}
+        text = ".".join(b64(json.dumps(part).encode()) for part in ({"alg": "EdDSA", "kid": "k"}, claims))
+        (self.folder / "text").write_text(text)
+        run(["openssl", "pkeyutl", "-sign", "-rawin", "-inkey", "key", "-in", "text", "-out", "signature"], cwd=self.folder)
+        return f"{text}.{b64((self.folder / 'signature').read_bytes())}"
+
+
+class Shop:
+    def __init__(self, running, variables=None, build=False):
+        cluster, self.entry = running.cluster(1), processes.free_port()
+        self.endpoint, broker = cluster.endpoint, "--brokers.catalyst.url=catalyst"
+        running.member("catalyst", cluster)
+        running.member("fuse", cluster, [f"--fuse.listener.port={self.entry}", "--fuse.haproxy.enabled", "--fuse.haproxy.stop"])
+        running.member("draco", cluster, [broker])
+        running.member("drasi", cluster, [broker])
+        wait_for("the platform", lambda: self.dctl("services", "list").count(" healthy") >= 4)
+        self.project = project = Project(running)
+        shutil.copytree(EXAMPLE, project.folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("build", "data"))
+        self.issuer = Issuer(project.folder)
+        project.edit("draft.yaml", "127.0.0.1:2221", self.endpoint)
+        project.edit("draft.yaml", "build/orders", f"build/orders {self.issuer.flags}")
+        if not build:  # Draft's own build has the programs
+            project.edit("draft.yaml", "build: cmake", "x-build: cmake")
+            os.symlink(processes.BIN, project.folder / "build")
+        project.run(env=variables).healthy(280)
+
+    def dctl(self, *words):
+        done = run([f"{processes.BIN}/dctl", *words], env={"DRAFT_ENDPOINT": self.endpoint})
+        return done.out + done.err
+
+    def ask(self, path, body=None, token=None):
+        headers = {"content-type": "application/json", **({"authorization": f"Bearer {token}"} if token else {})}
+        status, self.headers, answer = processes.http(f"http://127.0.0.1:{self.entry}{path}",
+                                                      body and json.dumps(body).encode(), headers, seconds=30)
+        return status, answer.decode()
+
+    def order(self, sku, quantity, path="/orders"):
+        return self.ask(path, {"customer": ADA, "lines": [{"sku": sku, "quantity": quantity}]})
+
+
+def product(sku, cents):
+    return json.dumps({"sku": sku, "name": sku.title(), "price": {"currency": "EUR", "cents": cents}})
+
+
+def sells(shop):
+    wait_for("the catalog", lambda: '"450"' in shop.dctl("call", "catalog/Put", "-s", "catalog", "-d", product("tea", 450)))
+    check('"imported": 2' in shop.dctl("call", "catalog/Import", "-s", "catalog", "-d", product("cup", 900),
+                                       "-d", product("théière", 3000)), "a stream from the client")
+    wait_for("the routes", lambda: shop.ask("/products/tea")[0] == shop.order("tea", 1, "/quotes")[0] == 200)
+    check([json.loads(line)["sku"] for line in shop.ask("/products")[1].splitlines()] == ["cup", "tea", "théière"],
+          "a stream from the server")
+    check(shop.ask("/shop.catalog.v1.CatalogService/Put", json.loads(product("tea", 1)))[0] == 401,
+          "who comes from outside is no operator")
+    status, text = shop.order("tea", 0)
+    check(status == 400 and "lines[0].quantity" in text, "a request that breaks a rule")
+    status, text = shop.order("coal", 1)
+    check(status == 404 and "line 1: there is no product 'coal'" in text, "an unknown product")
+    dctl_ok(shop.endpoint, "kv", "set", "billing/limit", "1000", "--type", "google.protobuf.Int64Value")
+    text = wait_for("the limit", lambda: (lambda text: "the limit is 1000 " in text and text)(shop.order("théière", 100)[1]))
+    check("shop.billing.v1.Declined" in text, "billing's limit comes from Blueprint, and its detail reaches the caller")
+
+    status, text = shop.order("tea", 2)
+    order, trace = json.loads(text), shop.headers["draft-trace-id"]
+    check(status == 200 and order["total"] == {"currency": "EUR", "cents": "900"}, "an order")
+    wait_for("the invoice", lambda: "STATE_INVOICED" in shop.ask(f"/orders/{order['id']}")[1], 60)
+    stored = json.loads(shop.ask(f"/orders/{order['id']}")[1])
+    file = shop.project.folder / "invoice.txt"
+    shop.dctl("executions", "get", stored.pop("invoice"), f"invoice={file}")
+    check(stored == {**order, "state": "STATE_INVOICED"}, "it is stored as it was placed")
+    check(f"To: {ADA}\nTotal: 9.00 EUR" in file.read_text(), "the extension has written its invoice")
+    wait_for("the query", lambda: re.search(r"Ada.* 1 +900", shop.dctl("queries", "rows", "revenue")))
+
+    check(shop.ask("/my/orders")[0] == 401, "a list of orders needs a token")
+    check(order["id"] in shop.ask("/my/orders", token=shop.issuer.token(ADA))[1], "a user gets her orders")
+    check(shop.ask("/my/orders", token=shop.issuer.token("Bob")) == (200, ""), "and nobody else's")
+    one_trace(shop, trace)
+
+
+def one_trace(shop, trace):
+    wanted = [("orders", "OrderService/Place"), ("catalog", "CatalogService/Get"), ("billing", "INSERT"),
+              ("orders", "INSERT"), ("billing", "order.placed"), ("orders", "invoice.ready"), ("orders", "UPDATE")]
+
+    def spans():
+        found = json.loads(dctl_ok(shop.endpoint, "trace", trace, "-o", "json").out)["spans"]
+        return all(any(s["service"] == service and name in s["name"] for s in found) for service, name in wanted) and found
+    try:
+        roots = [span["name"] for span in wait_for("all spans", spans) if span["depth"] == 0]
+    finally:
+        print(shop.dctl("trace", trace))
+    check(len(roots) == 1, f"one tree has calls, queries, both events and their subscribers: {roots}")
+
+
+def on_sqlite(running):
+    shop = Shop(running)
+    sells(shop)
+    check(shop.project.stop() == 0, "it stops")
+    shop.project.run().healthy()
+    wait_for("the products", lambda: "Cup" in shop.ask("/products/cup")[1])
+    check(True, "and starts again, with its steps and its data")
+
+
+def on_postgresql(running):
+    import postgres_server
+    postgres = running.add(postgres_server.Postgres())
+    shop = Shop(running, {"DRAFT_DATABASES_MAIN_URL": f"postgres://drasi@127.0.0.1:{postgres.port}/shop",
+                          "PGPASSWORD": postgres_server.PASSWORD})
+    sells(shop)
+    check(postgres.sql("SELECT state FROM orders JOIN charges ON id = order_id") == "invoiced", "all is in PostgreSQL")
+
+
+@heavy("builds the shop")
+def by_its_own_build(running):
+    sells(Shop(running, build=True))
+
+
+def it_is_small(running):
+    sources = [path for path in EXAMPLE.glob("*/*.[ch]") if not path.name.endswith("_test.c") and path.parent.name != "build"]
+    lines = sum(len(path.read_text().splitlines()) for path in sources)
+    check(len(sources) == 4 and lines <= 450, f"{lines} lines of C")
+    for name in ("catalog", "orders", "billing", "renderer"):
+        needed = run(["readelf", "-d", f"{processes.BIN}/{name}"]).out
+        check("NEEDED" in needed and not re.search("libpq|json|jansson", needed), f"{name} links neither libpq nor JSON")
+
+
+main(on_sqlite, on_postgresql, it_is_small, *[by_its_own_build] * ALL)
