@@ -27,14 +27,16 @@ OUTSIDE = {
     r"lmdb\.h": r"chassis/store/lmdb\w*\.[ch]$",
     r"raft(/|\.h)": r"chassis/consensus/",
     r"grpc/": r"chassis/(rpc/|testing/kit/grpc\.c$)",
-    r"openssl/": r"chassis/auth/",
+    r"openssl/": r"chassis/(auth|cache/redis)/",
+    r"hiredis": r"chassis/cache/redis/",
+    r"sqlite3\.h": r"chassis/sql/engines/sqlite",
     r"yaml\.h": r"chassis/config/",
     r"jansson\.h": r"tests/",
     r"microhttpd\.h": r"chassis/http/",
     r"nats/nats\.h": r"services/catalyst/engines/nats\w*\.[ch]",
     r"librdkafka/rdkafka\.h": r"services/catalyst/engines/kafka\w*\.[ch]",
     r"curl/": r"chassis/fetch/",
-    r"libpq-fe\.h": r"services/drasi/postgres/connection\.c$",
+    r"libpq-fe\.h": r"services/drasi/postgres/connection\.c$|chassis/sql/engines/postgres",
     r"gnutls/": r"chassis/http/(socket|tls)\.c$",
     r"pb(_\w+)?\.h": r"chassis/device/",
     r"mbedtls/": r"chassis/device/ports/",
@@ -47,8 +49,9 @@ INCLUDE = re.compile(r'^\s*#\s*include\s+([<"])([^>"]+)[>"]')
 MODULE = re.compile(r"chassis_module\s*\(\s*NAME\s+(\w+)\s+LAYER\s+(\d+)", re.S)
 WORDS = re.compile(r"\b(TODO|FIXME|XXX)\b|\bstub\b|\bplaceholder\b(?!=)|\bnot yet implemented\b", re.I)
 SLEEP = re.compile(r"\b(sleep|usleep|nanosleep)\b *\(|^ *sleep [0-9]")
-# Servers of tests that have to pause because their contract says so (interval_us of grpc.testing).
-MAY_PAUSE = ("tests/interop/server/test_service.c",)
+# Servers of tests that have to pause because their contract says so (interval_us of grpc.testing), or
+# because they stand for a handler that blocks.
+MAY_PAUSE = ("tests/interop/server/test_service.c", "tests/integration/serving/service.c")
 RELEASED = re.compile(r"tests/compat/[0-9a-f]{7}/")  # users' programs, kept as they were written
 GENERATED_MESSAGES = re.compile(r"\.(pb-c|chassis)\.h$|^extension/proto\.h$")
 # The files of each service (a regular expression on the path within it) that may know calls, and the
