@@ -23,8 +23,8 @@ enum { WAIT_MS_MAX = 60000 };
 enum { AGAIN = 1 };                          /* beside 0 and the statuses: look the key up anew */
 
 struct chassis_cache {
-    struct chassis_executor *loop;
     char *name;
+    struct chassis_executor *loop;
     bool open;
     uint8_t hash_key[16];      /* keys may come from strangers */
     struct cache_redis *redis; /* NULL = in memory */
@@ -448,6 +448,13 @@ void cache_problem(struct chassis_cache *cache, struct chassis_buf *ret_why)
 {
     if (cache->redis != NULL) {
         cache_redis_problem(cache->redis, ret_why);
+    }
+}
+
+void cache_flush(struct chassis_cache *cache)
+{
+    if (cache->redis != NULL) {
+        cache_redis_flush(cache->redis);
     }
 }
 

@@ -33,6 +33,8 @@ int cache_open(struct chassis_cache *cache, const struct cache_options *options,
 void cache_probe(struct chassis_cache *cache);
 /* Appends why Redis is not used, if so. */
 void cache_problem(struct chassis_cache *cache, struct chassis_buf *ret_why);
+/* After its last use: tries once more the deletions that have failed. Blocks. */
+void cache_flush(struct chassis_cache *cache);
 void cache_free(struct chassis_cache *cache);
 
 #endif

@@ -451,8 +451,10 @@ static int load_plugin(struct cache_redis *r, struct chassis_error *err)
     void *library = dlopen(r->options.plugin, RTLD_NOW | RTLD_LOCAL);
     s->plugin = library != NULL ? dlsym(library, CACHE_PLUGIN_SYMBOL) : NULL;
     if (s->plugin == NULL) {
-        return chassis_error_set(err, CHASSIS_CONFIG, "Redis needs the plugin %s: %s",
-                                 CACHE_PLUGIN_FILE, dlerror());
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "load the plugin: %s; install the package draft-cache-redis, or "
+                                 "put the file into ../lib/draft of the program",
+                                 dlerror());
     }
     s->certificate = r->options.tls.certificate;
     s->key = r->options.tls.key;
@@ -491,11 +493,8 @@ int cache_redis_open(const char *name, const struct cache_options *options,
     return 0;
 }
 
-void cache_redis_close(struct cache_redis *r)
+void cache_redis_flush(struct cache_redis *r)
 {
-    if (r == NULL) {
-        return;
-    }
     if (r->owed.len != 0) {
         r->paused_until_ns = 0;
         cache_redis_probe(r);
@@ -504,6 +503,13 @@ void cache_redis_close(struct cache_redis *r)
         chassis_log_error(r->log,
                           "deletions never reached Redis: values may be stale until they expire",
                           chassis_f_str("cache", r->name));
+    }
+}
+
+void cache_redis_close(struct cache_redis *r)
+{
+    if (r == NULL) {
+        return;
     }
     close_idle(r);
     if (r->server.tls != NULL) {

@@ -24,6 +24,7 @@ enum cache_found {
 int cache_redis_open(const char *name, const struct cache_options *options,
                      struct cache_redis **ret_redis, struct chassis_error *err);
 void cache_redis_close(struct cache_redis *redis); /* NULL is fine */
+void cache_redis_flush(struct cache_redis *redis);
 void cache_redis_probe(struct cache_redis *redis);
 void cache_redis_problem(struct cache_redis *redis, struct chassis_buf *ret_why);
 

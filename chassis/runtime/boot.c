@@ -52,6 +52,13 @@ static int stage_caches(struct chassis *c, struct chassis_error *err)
     return c->caches != NULL ? c->open_caches(c, err) : 0;
 }
 
+static void unstage_caches(struct chassis *c)
+{
+    if (c->caches != NULL) {
+        c->flush_caches(c);
+    }
+}
+
 /* Runners start before the listeners, so no call arrives before the service is set up. */
 static const struct runtime_stage stages[] = {
     {"log", stage_log, NULL},
@@ -63,7 +70,7 @@ static const struct runtime_stage stages[] = {
     {"workers", stage_workers, unstage_workers},
     {"repositories", stage_repositories, unstage_repositories},
     {"databases", stage_databases, unstage_databases},
-    {"caches", stage_caches, NULL},
+    {"caches", stage_caches, unstage_caches},
     {"consensus", stage_cluster, unstage_cluster},
     {"rpc", stage_server, unstage_server},
     {"registry", stage_registry, unstage_registry},

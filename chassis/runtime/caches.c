@@ -147,6 +147,13 @@ static int open_caches(struct chassis *c, struct chassis_error *err)
     return 0;
 }
 
+static void flush_caches(struct chassis *c)
+{
+    for (unsigned i = 0; i < c->caches->n; i++) {
+        cache_flush(c->caches->entries[i].cache);
+    }
+}
+
 static void free_caches(struct chassis *c)
 {
     struct runtime_caches *all = c->caches;
@@ -166,6 +173,7 @@ struct chassis_cache *chassis_cache(struct chassis *c, const char *name)
     if (c->caches == NULL) {
         c->caches = chassis_base_zalloc(sizeof *c->caches);
         c->open_caches = open_caches;
+        c->flush_caches = flush_caches;
         c->free_caches = free_caches;
         chassis_with_config(c, cache_keys(), &c->caches->settings);
     }

@@ -135,6 +135,7 @@ struct chassis {
     struct runtime_databases *databases;
     struct runtime_caches *caches;
     int (*open_caches)(struct chassis *c, struct chassis_error *err);
+    void (*flush_caches)(struct chassis *c);
     void (*free_caches)(struct chassis *c);
     struct runtime_record_watches *record_watches; /* one block; NULL = none */
     struct chassis_secret_store *secret_store;     /* the author's own */

@@ -245,7 +245,9 @@ static void end_unsampled(struct chassis_span *span)
     pthread_mutex_unlock(&root->lock);
     release_waiting(waiting, keep);
     if (keep && left_out != 0) {
-        chassis_span_set_number(span, "draft.spans_left_out", left_out);
+        int64_t number = left_out; /* also when the attributes are full */
+        chassis_buf_append(&span->texts, "draft.spans_left_out\0n", 22);
+        chassis_buf_append(&span->texts, &number, sizeof number);
     }
     if (keep) {
         trace_store_add(span);

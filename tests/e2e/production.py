@@ -82,13 +82,13 @@ class Platform:
         self.other_jobs = 0  # that no request has caused
         self.trust = ssl.create_default_context(cafile="ca.pem")
 
-    def request(self, entry):
+    def request(self, entry, **headers):
         """True if it is answered. A request that fails may have caused an event nonetheless."""
         self.requests += 1
         text = f"request {self.requests}"
         request = urllib.request.Request(f"https://{entry}:8443/{SPEAK}",
                                          json.dumps({"input": text}).encode(),
-                                         {"content-type": "application/json"})
+                                         {"content-type": "application/json", **headers})
         with contextlib.suppress(OSError), urllib.request.urlopen(request, timeout=3, context=self.trust):
             return text
         return None
@@ -154,10 +154,21 @@ def files_travel_with_tls():
           "a job's files reach an agent on another machine")
 
 
+def every_host_answers_for_a_trace(platform):
+    trace = "ab" * 16
+    platform.finish(until("a traced request", lambda: platform.request("n1", traceparent=f"00-{trace}-{'cd' * 8}-01")))
+    found = dctl("trace", trace, "--timeout=30s")
+    check(found and found["spans"][0]["service"] == "echo", "dctl trace finds a request")
+    silent = [p for p in found["processes"] if p["error"]]
+    check(not silent and {p["address"].split(":")[0] for p in found["processes"]} >= set(NAMES),
+          f"the {len(found['processes'])} processes of all hosts answer it {silent}")
+
+
 def healthy(platform, wire):
     for entry in NAMES:
         platform.finish(platform.begin(entry))
     files_travel_with_tls()
+    every_host_answers_for_a_trace(platform)
     platform.other_jobs += 1
     seen = wire.stop()
     ports = {*RPC_PORTS.values(), 2330, 8091, 8443}

@@ -6,6 +6,7 @@
  *     wait MS, fail, invalid, log TEXT, header NAME
  *     get KEY VALUE [FILE]  the load makes VALUE, once FILE exists
  *     peek KEY, set KEY VALUE [TTL], delete KEY, redis WORDS…, loads
+ *     sql VALUE [STEPS…]    a query; with more steps also an event of the outbox
  *     flaky FILE            fails until FILE exists
  */
 #include <poll.h>
@@ -16,11 +17,13 @@
 
 #include <chassis/cache.h>
 #include <chassis/chassis.h>
+#include <chassis/sql.h>
 
 #include "examples/echo/v1/echo.chassis.h"
 
 static struct chassis *chassis;
 static struct chassis_cache *cache;
+static struct chassis_sql *db;
 static atomic_uint loads;
 
 struct step {
@@ -100,6 +103,15 @@ static int call(char *target, struct chassis_buf *out, struct chassis_error *err
     return rc;
 }
 
+static int query(struct chassis_sql *txn, void *data, struct chassis_error *err)
+{
+    const char *steps = strchr(data, ' ');
+    struct chassis_event event = {.type = chassis_view_str("step"),
+                                  .data = chassis_view_str(steps != NULL ? steps + 1 : "")};
+    int rc = chassis_sql_exec(txn, CHASSIS_SQL("SELECT $1", (const char *)data), err);
+    return rc == 0 && steps != NULL ? chassis_sql_publish(txn, &event, err) : rc;
+}
+
 static int run(char *rest, struct chassis_buf *out, struct chassis_error *err)
 {
     if (rest == NULL || *rest == '\0') {
@@ -107,6 +119,9 @@ static int run(char *rest, struct chassis_buf *out, struct chassis_error *err)
     }
     if (strncmp(rest, "call ", 5) == 0) {
         return call(rest + 5, out, err);
+    }
+    if (strncmp(rest, "sql ", 4) == 0) {
+        return chassis_sql_transaction(db, query, rest + 4, err);
     }
     if (strncmp(rest, "publish ", 8) == 0) {
         struct chassis_event event = {.type = chassis_view_str("step"),
@@ -182,6 +197,7 @@ int main(int argc, char **argv)
                                                            .n_backoff_ms = 6,
                                                            .reject_invalid = true};
     chassis = chassis_new("traced", argc, argv);
+    db = getenv("SQL") != NULL ? chassis_database(chassis, "main") : NULL;
     cache = chassis_cache(chassis, "main");
     chassis_with_rpc_handler(chassis, echo_service(&handlers, NULL));
     chassis_with_broker(chassis, &chassis_broker_catalyst);

@@ -123,11 +123,11 @@ def only_operators_read_spans(running):
     check(trace(failed, f"--address={secure.address}", *authority.client("other")) is None, "another certificate does not")
 
 
-def with_catalyst(running):
+def with_catalyst(running, **env):
     catalyst = running.service("catalyst")
     flags = [f"--brokers.catalyst.url=http://{catalyst.address}", NEVER_SLOW]
-    return (catalyst, running.service("traced_service", ["--service.name=from", *flags], name="from"),
-            running.service("traced_service", ["--service.name=to", *flags], name="to", env={"SUBSCRIBE": "1"}))
+    return (catalyst, running.service("traced_service", ["--service.name=from", *flags], name="from", env=env),
+            running.service("traced_service", ["--service.name=to", *flags], name="to", env={"SUBSCRIBE": "1", **env}))
 
 
 def a_trace_passes_through_an_event(running):
@@ -139,6 +139,17 @@ def a_trace_passes_through_an_event(running):
                            (3, "to", "Sent.", "OK"), (4, "to", "Attempt.", "OK"), (5, "from", "Recv.", "OK")],
           f"call, event, subscriber and its call: {shape(found)}")
     check(found["spans"][2]["records"][0]["output"] == "a=1", "tracestate passes through the event")
+
+
+def one_trace_covers_call_query_outbox_and_subscriber(running):
+    _, source, sink = with_catalyst(running, SQL="1")
+    check(spans_of(source) == [], "the outbox's relay makes no span")
+    post(source, "sql confidential sql confidential", traceparent=SAMPLED)
+    found = wait_for("the handler's span", lambda: (t := trace(SAMPLED, f"--address={source.address},{sink.address}"))
+                     and any(s["name"] == "event step" for s in t["spans"]) and t)
+    check([s["service"] for s in found["spans"] if s["attributes"].get("db.query.text") == "SELECT $1"] == ["from", "to"]
+          and [s["depth"] for s in found["spans"]].count(0) == 1, f"one tree has both queries: {shape(found)}")
+    check("confidential" not in json.dumps(found), "and none of their values")
 
 
 def an_outage_of_a_subscriber_makes_no_dead_letter(running):
@@ -243,4 +254,5 @@ def export_of_full_batches_and_at_the_end(running):
 
 
 main(a_slow_trace_is_whole_without_sampling, ids_and_sampling, only_operators_read_spans, a_trace_passes_through_an_event,
-     an_outage_of_a_subscriber_makes_no_dead_letter, export, export_of_full_batches_and_at_the_end)
+     one_trace_covers_call_query_outbox_and_subscriber, an_outage_of_a_subscriber_makes_no_dead_letter, export,
+     export_of_full_batches_and_at_the_end)

@@ -89,7 +89,7 @@ static int read_headers(struct dctl *d, struct chassis_call_options *options,
         hex_encode(ids, sizeof ids, hex);
         list[options->n_metadata++] = (struct chassis_metadata){
             "traceparent", chassis_arena_printf(&d->arena, "00-%.32s-%s-01", hex, hex + 32)};
-        fprintf(stderr, "trace %.32s\n", hex);
+        fprintf(d->err, "trace %.32s\n", hex);
     }
     options->metadata = list;
     return 0;

@@ -68,7 +68,12 @@ static void append_members(struct dctl *d, const struct dctl_node *map, struct c
         }
         const char *text = m->kind == DCTL_TEXT ? text_at(map, m->key) : "";
         bool bare = text[0] != '\0' && strpbrk(text, " \"\n\t") == NULL;
-        if (i == ARRAY_LEN(shown)) {
+        if (strcmp(m->key, "draft.waited_ns") == 0) {
+            double ms = strtod(text_at(map, m->key), NULL) / 1e6;
+            if (ms >= 1) {
+                chassis_buf_printf(out, "  waited=%.0fms", ms);
+            }
+        } else if (i == ARRAY_LEN(shown)) {
             chassis_buf_printf(out, "  %s=%s", m->key + (strncmp(m->key, "draft.", 6) == 0 ? 6 : 0),
                                bare ? text : dctl_json_text(&d->arena, m));
         }

@@ -58,34 +58,26 @@ static void add_own(const struct chassis_client *client, const char *key, struct
     }
 }
 
-static void add_traceparent(const struct chassis_trace *trace, struct rpc_headers *ret)
+static grpc_metadata traceparent_of(const struct chassis_trace *trace)
 {
     char text[CHASSIS_TRACE_PARENT_LEN + 1];
     chassis_trace_format(trace, text);
-    ret->traceparent = &ret->items[ret->n++];
-    *ret->traceparent = rpc_metadata_of("traceparent", chassis_view_str(text));
+    return rpc_metadata_of("traceparent", chassis_view_str(text));
 }
 
-/* Forwards the parent's tracestate headers, but only with a valid traceparent (W3C Trace Context).
- * They are left out if they exceed `room`. */
-static void add_tracestate(struct chassis_call *parent, size_t room, struct rpc_headers *ret)
+void rpc_headers_set_trace(struct rpc_headers *headers, const struct chassis_trace *trace)
 {
-    struct chassis_trace from;
-    struct chassis_view key, value;
+    if (headers->traceparent != NULL) {
+        rpc_metadata_fini(headers->traceparent, 1);
+        *headers->traceparent = traceparent_of(trace);
+    }
+}
+
+/* It is left out if it exceeds `room`. */
+static void add_tracestate(const struct chassis_call *parent, size_t room, struct rpc_headers *ret)
+{
     struct chassis_buf state = {0};
-    if (!parent->ops->header(parent, "traceparent", &value) ||
-        chassis_trace_parse(value, &from) != 0) {
-        return;
-    }
-    for (size_t i = 0; parent->ops->header_at(parent, i, &key, &value); i++) {
-        if (value.len != 0 && chassis_view_eq(key, chassis_view_str("tracestate"))) {
-            chassis_buf_append_str(&state, state.len != 0 ? "," : "");
-            chassis_buf_append_view(&state, value);
-        }
-    }
-    for (size_t i = 0; i < state.len; i++) { /* HTTP allows tabs, gRPC does not */
-        state.data[i] = state.data[i] == '\t' ? ' ' : state.data[i];
-    }
+    rpc_span_state(parent, &state);
     if (state.len != 0 && state.len + sizeof "tracestate" + 32 <= room) {
         add(ret, "tracestate", chassis_buf_view(&state));
     }
@@ -150,7 +142,10 @@ int rpc_outgoing_headers(struct chassis_outgoing *out, const struct chassis_call
         ret->timeout = &ret->items[ret->n++];
         set_timeout(out->deadline_ns, ret->timeout);
     }
-    add_traceparent(&out->trace, ret);
+    if (!has_header(o, "traceparent")) {
+        ret->traceparent = &ret->items[ret->n++];
+        *ret->traceparent = traceparent_of(&out->trace);
+    }
     if (out->priority != CHASSIS_PRIORITY_NORMAL && !has_header(o, CHASSIS_PRIORITY_HEADER)) {
         add(ret, CHASSIS_PRIORITY_HEADER, chassis_view_str(rpc_priority_name(out->priority)));
     }

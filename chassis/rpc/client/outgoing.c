@@ -18,6 +18,22 @@ static void on_parent_cancelled(struct rpc_child *child)
     rpc_client_op_cancel(chassis_container_of(child, struct chassis_outgoing, child)->op);
 }
 
+/* Work outside every trace, such as a report to Blueprint, gets ids but no span. */
+static void begin_span(struct chassis_outgoing *out, const struct chassis_call *from, bool detached)
+{
+    struct chassis_span *parent = detached ? NULL : rpc_span_parent(from);
+    out->span = trace_span_child(parent, TRACE_CLIENT, "Sent.", out->path);
+    if (out->span != NULL) {
+        out->trace = out->span->trace;
+        out->span->lasting = out->form == RPC_STREAM;
+        trace_span_ref(out->span); /* for a hedge that begins as the call ends */
+    } else if (from != NULL) {
+        chassis_trace_child(&from->trace, &out->trace);
+    } else {
+        chassis_trace_new(&out->trace);
+    }
+}
+
 /* Returns the call whose trace is continued, or NULL. */
 static struct chassis_call *inherit(struct chassis_outgoing *out,
                                     const struct chassis_call_options *o)
@@ -28,11 +44,7 @@ static struct chassis_call *inherit(struct chassis_outgoing *out,
     bool own_timeout = o->timeout_ms != 0 || out->form == RPC_STREAM;
     out->deadline_ns =
         deadline_after(out->started_ns, own_timeout ? o->timeout_ms : out->op->client->timeout_ms);
-    if (from != NULL) {
-        chassis_trace_child(&from->trace, &out->trace);
-    } else {
-        chassis_trace_new(&out->trace);
-    }
+    begin_span(out, from, o->detached && from == NULL);
     if (bound) {
         out->deadline_ns = MIN(out->deadline_ns, from->deadline_ns);
         out->priority = chassis_call_priority(from);
@@ -137,15 +149,33 @@ void rpc_outgoing_end(struct chassis_outgoing *out, int code, struct chassis_vie
             i->end(out, code, duration_ns, i->data);
         }
     }
+    chassis_span_end(out->span, code);
     rpc_child_end(&out->child, code, details);
 }
 
 void rpc_outgoing_fini(struct chassis_outgoing *out)
 {
+    trace_span_unref(out->span);
     rpc_metadata_fini(out->headers.items, out->headers.n);
 }
 
 /* ---- attempts ---- */
+
+static void begin_attempt_span(const struct chassis_outgoing *out, struct rpc_attempt *attempt,
+                               struct rpc_headers *headers)
+{
+    struct chassis_span *span = trace_span_child(out->span, TRACE_CLIENT, "Attempt.", out->path);
+    attempt->span = span;
+    span->lasting = out->form == RPC_STREAM;
+    chassis_span_set_text(span, "server.address", attempt->choice.endpoint->address);
+    if (attempt->before != 0) {
+        chassis_span_set_number(span, "draft.attempt", attempt->before + 1);
+    }
+    if (attempt->kind == RPC_HEDGE) {
+        chassis_span_set_number(span, "draft.hedge", 1);
+    }
+    rpc_headers_set_trace(headers, &span->trace);
+}
 
 void rpc_attempt_begin(struct chassis_outgoing *out, struct rpc_attempt *attempt,
                        struct rpc_headers *headers)
@@ -154,11 +184,16 @@ void rpc_attempt_begin(struct chassis_outgoing *out, struct rpc_attempt *attempt
     if (attempt->before != 0 || attempt->choice.at_ns > out->started_ns + CHASSIS_NS_PER_MS) {
         rpc_headers_renew(out, attempt->before, headers);
     }
+    if (out->span != NULL) {
+        begin_attempt_span(out, attempt, headers);
+    }
     rpc_target_count_attempt(out->op->client->metrics, attempt->kind);
 }
 
 void rpc_attempt_end(struct chassis_outgoing *out, struct rpc_attempt *attempt,
                      const struct rpc_result *result)
 {
+    chassis_span_end(attempt->span, result->code);
+    attempt->span = NULL;
     rpc_client_report(out->op->client, &attempt->choice, result);
 }

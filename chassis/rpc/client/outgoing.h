@@ -32,6 +32,7 @@ struct chassis_outgoing {
     uint64_t started_ns, deadline_ns; /* UINT64_MAX = none */
     enum chassis_priority priority;
     struct chassis_trace trace;
+    struct chassis_span *span; /* NULL outside a trace */
     struct rpc_child child;
     struct rpc_headers headers;
     bool has_request_id;
@@ -44,6 +45,7 @@ struct rpc_attempt {
     struct rpc_choice choice; /* its endpoint is NULL before and after */
     enum rpc_attempt_kind kind;
     unsigned before; /* attempts of this call */
+    struct chassis_span *span;
 };
 
 /* `options` may be NULL. rpc_outgoing_end and rpc_outgoing_fini follow also after a failure. */
@@ -65,6 +67,8 @@ int rpc_outgoing_headers(struct chassis_outgoing *out, const struct chassis_call
 /* Before a later attempt: a proof may be used once, and less time is left. */
 void rpc_headers_renew(const struct chassis_outgoing *out, unsigned attempts_before,
                        struct rpc_headers *headers);
+/* Does nothing if the caller sends a traceparent of its own. */
+void rpc_headers_set_trace(struct rpc_headers *headers, const struct chassis_trace *trace);
 /* For an attempt beside another. */
 struct rpc_headers rpc_headers_copy(const struct rpc_headers *headers, struct chassis_arena *arena);
 /* The value of a header that the caller sends. `data` NULL = none. */

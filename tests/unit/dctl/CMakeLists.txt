@@ -5,3 +5,4 @@ chassis_test(NAME dctl_project KIND unit SOURCES project_test.c LIBS dctl_core)
 chassis_test(NAME dctl_routes KIND unit SOURCES routes_test.c LIBS dctl_core)
 chassis_script_test(NAME dctl_completion KIND unit TIMEOUT 60
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/completion_test.sh $<TARGET_FILE:dctl>)
+chassis_test(NAME dctl-trace KIND unit SOURCES trace_test.c LIBS dctl_core)
