@@ -29,7 +29,7 @@ OUTSIDE = {
     r"grpc/": r"chassis/(rpc/|testing/kit/grpc\.c$)",
     r"openssl/": r"chassis/(auth|cache/redis)/",
     r"hiredis": r"chassis/cache/redis/",
-    r"sqlite3\.h": r"chassis/sql/engines/sqlite",
+    r"sqlite3\.h": r"chassis/(sql/engines|testing/kit)/sqlite",
     r"yaml\.h": r"chassis/config/",
     r"jansson\.h": r"tests/",
     r"microhttpd\.h": r"chassis/http/",

@@ -73,6 +73,9 @@ void fakes_route(struct exchange *ex);
 struct chassis_fetch_request;
 void http_attempt(struct chassis_fetch_request *r, void *data);
 
+/* sqlite.c: before the first database is opened */
+void sqlite_take_over(void);
+
 /* catalyst.c, blueprint.c */
 void catalyst_open(void);
 void blueprint_open(void);

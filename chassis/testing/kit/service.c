@@ -244,6 +244,9 @@ static void configure(struct chassis *c)
         service.argv[c->argc++] = chassis_arena_printf(&kit.arena, "--%s=%s", service.flags[i].name,
                                                        service.flags[i].value);
     }
+    if (c->databases != NULL) {
+        sqlite_take_over();
+    }
     c->log_sink = kit_log_sink();
     c->other_stages = stages;
     c->fetch_instead = http_attempt;
@@ -329,6 +332,11 @@ void service_stop(void)
     calls_cancel_all();
     life_move(&c->life, LIFE_DRAINING);
     ready_refuse(c);
+    if (c->schedules != NULL) {
+        c->schedules_ops->stop(c);
+    }
+    chassis_server_refuse(c->server);
+    background_drain(c);
     chassis_server_drain(c->server, c->settings.drain_grace_ms);
     kit.doing = "the test is over, but the service has not stopped";
     life_move(&c->life, LIFE_CLOSING);
