@@ -31,7 +31,8 @@ def a_seed_decides_everything(running):
         return done.out
     logs = [log(seed) for seed in range(1, 7)]
     check(logs == [log(seed) for seed in range(1, 7)], "the same seed gives the same order, times and ids")
-    check(len({tuple(re.findall(r'"how":"(\d)"', text)) for text in logs}) >= 3, "other seeds give other orders")
+    check(len({tuple(re.findall(r'"how":"(\d)"', text)) for text in logs}) >= 3,
+          "other seeds give other orders")
 
 
 REPORTS = {
@@ -66,12 +67,17 @@ def failures_say_what_is_wrong(running):
 
 
 def no_socket_and_no_file(running):
+    for program in ("bank_test", "ledger_test"):
+        trace(program)
+
+
+def trace(program):
     with tempfile.TemporaryDirectory(dir=os.environ["DRAFT_TMP"]) as work:
         os.mkdir(f"{work}/a folder")
         with open(f"{work}/a folder/config.yaml", "w", encoding="utf-8") as f:
             f.write("not: [read")
-        done = run(["strace", "-f", "--seccomp-bpf", "-e", "trace=%network,%file,eventfd2", "-o", f"{work}/calls",
-                    f"{os.environ['DRAFT_BIN']}/bank_test", "--seeds", "1"],
+        done = run(["strace", "-f", "--seccomp-bpf", "-e", "trace=%network,%file,eventfd2",
+                    "-o", f"{work}/calls", f"{os.environ['DRAFT_BIN']}/{program}", "--seeds", "1"],
                    cwd=f"{work}/a folder", env={"DRAFT_BANK_FEE": "9", "NOTIFY_SOCKET": f"{work}/notify"})
         check(done.code == 0, f"the tests pass beside a config.yaml and variables {done.err}")
         with open(f"{work}/calls", encoding="utf-8") as f:

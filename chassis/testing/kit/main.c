@@ -136,8 +136,8 @@ static void log_write(struct chassis_log_sink *sink, const struct chassis_log_re
     chassis_buf_printf(&run.log, "  %11.6f {%.*s\n",
                        (double)(threads_now_ns() - run.began_ns) / (double)CHASSIS_NS_PER_S,
                        (int)(end - rest), rest);
-    if (run.verbose) {
-        fputs((const char *)run.log.data, stdout);
+    if (run.verbose || record->level == CHASSIS_LOG_FATAL) { /* the process may end next */
+        fputs((const char *)run.log.data, run.verbose ? stdout : stderr);
         chassis_buf_clear(&run.log);
     }
     while (run.log.len > LOG_BYTES) {
