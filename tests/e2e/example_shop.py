@@ -79,7 +79,7 @@ def sells(shop):
     check('"imported": 2' in shop.dctl("call", "catalog/Import", "-s", "catalog", "-d", product("cup", 900),
                                        "-d", product("théière", 3000)), "a stream from the client")
     wait_for("the routes", lambda: shop.ask("/products/tea")[0] == shop.order("tea", 1, "/quotes")[0] == 200)
-    check([json.loads(line)["sku"] for line in shop.ask("/products")[1].splitlines()] == ["cup", "tea", "théière"],
+    check([json.loads(line)["result"]["sku"] for line in shop.ask("/products")[1].splitlines()] == ["cup", "tea", "théière"],
           "a stream from the server")
     check(shop.ask("/shop.catalog.v1.CatalogService/Put", json.loads(product("tea", 1)))[0] == 401,
           "who comes from outside is no operator")
