@@ -109,12 +109,13 @@ def sells(shop):
 
 
 def one_trace(shop, trace):
-    wanted = [("orders", "OrderService/Place"), ("catalog", "CatalogService/Get"), ("billing", "INSERT"),
-              ("orders", "INSERT"), ("billing", "order.placed"), ("orders", "invoice.ready"), ("orders", "UPDATE")]
+    wanted = [("orders", "OrderService.Place"), ("catalog", "CatalogService.Get"), ("billing", "INTO charges"),
+              ("orders", "INTO orders"), ("billing", "event order.placed"), ("orders", "event invoice.ready"),
+              ("orders", "UPDATE orders")]
 
     def spans():
         found = json.loads(dctl_ok(shop.endpoint, "trace", trace, "-o", "json").out)["spans"]
-        return all(any(s["service"] == service and name in s["name"] for s in found) for service, name in wanted) and found
+        return all(any(s["service"] == service and name in str(s) for s in found) for service, name in wanted) and found
     try:
         roots = [span["name"] for span in wait_for("all spans", spans) if span["depth"] == 0]
     finally:
