@@ -1,0 +1,10 @@
+chassis_proto(TARGET tail_proto SERVICES PREFIX tail PROTOS tail.proto IMPORTS ${CMAKE_CURRENT_SOURCE_DIR})
+chassis_service(NAME bench_tail_server SOURCES server.c LIBS tail_proto)
+chassis_service(NAME bench_tail_client SOURCES client.c LIBS tail_proto)
+
+if(CMAKE_CXX_COMPILER AND BENCH_GRPCPP_FOUND)
+    enable_language(CXX)
+    add_executable(bench_cpp_tail ../peers/cpp_tail.cc)
+    target_compile_features(bench_cpp_tail PRIVATE cxx_std_17)
+    target_link_libraries(bench_cpp_tail PRIVATE PkgConfig::BENCH_GRPCPP absl_synchronization)
+endif()
