@@ -288,7 +288,7 @@ void cat_fail_event(struct cat_broker *b, struct item item, int status,
 /* Refuses all events of `p`. The reason is in `p->err`. */
 void cat_refuse_whole(struct cat_publish *p, int status);
 
-/* reader.c */
+/* reader.c, reader_offer.c */
 void cat_readers_init(struct cat_broker *b);
 void cat_readers_fini(struct cat_broker *b);
 void cat_readers_abandon(struct chassis_list *readers); /* free them: the loop is gone */

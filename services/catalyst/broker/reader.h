@@ -1,4 +1,4 @@
-/* A reader's state. reader.c changes it. Threads: the loop. */
+/* A reader's state, and what reader*.c share. Threads: the loop. */
 #ifndef CAT_BROKER_READER_H
 #define CAT_BROKER_READER_H
 
@@ -28,5 +28,23 @@ struct cat_reader {
     uint64_t n_given, bytes_given;
     struct chassis_gauge *readers_now; /* outlives the broker */
 };
+
+/* reader.c */
+void cat_reader_run_soon(struct cat_reader *r);
+void cat_reader_let_go(struct cat_reader *r);
+void cat_reader_end(struct cat_reader *r, int status, const struct chassis_error *err);
+
+/* reader_offer.c */
+enum offer { OFFER_DONE, OFFER_REFUSED, OFFER_CLOSED };
+/* `event` is NULL if the stored one has not been parsed. */
+enum offer cat_reader_offer(struct cat_reader *r, struct stream *s,
+                            const struct cat_log_event *stored, const struct cat_event *event);
+void cat_reader_pause(struct cat_reader *r);
+/* Sets the timer `due` for the earliest delayed event. */
+void cat_reader_arm(struct cat_reader *r);
+void cat_reader_on_due(struct chassis_timer *timer);
+
+/* reader_log.c: starts the next read of a reader that is awake and not reading. */
+void cat_reader_run(struct cat_reader *r);
 
 #endif
