@@ -7,6 +7,8 @@ import shutil
 import signal
 import urllib.request
 
+import grpc
+
 import lib  # noqa: F401
 from e2e import actors_pb, check, client, dctl, dctl_ok, events_pb, main, processes, wait_for
 from streams import post_batch
@@ -214,6 +216,37 @@ def a_delayed_event_that_is_removed_is_a_gap(running):
           "the reader is told, and its position does not go back")
 
 
+def no_gap_is_lost_while_the_queue_is_full(running):
+    """A large event that the client does not read leaves room for only some of the gaps."""
+    catalyst = running.service("catalyst")
+    last = 1002
+    request = events_pb.SubscribeRequest(start=events_pb.Start(earliest=True)).SerializeToString()
+
+    def subscribe(channel):
+        call = channel.stream_stream(f"/{EVENTS}/Subscribe")(iter([request]), timeout=60)
+        responses = map(events_pb.SubscribeResponse.FromString, call)
+        next(r for r in responses if r.deliveries)
+        return responses
+
+    def missed(responses):
+        missing = set(range(2, last + 1))
+        for r in responses:
+            missing -= {*range(r.gap.from_sequence, r.gap.to_sequence), *(d.sequence for d in r.deliveries)}
+            if not missing or r.next_sequence > last:
+                break
+        return missing
+
+    publish(catalyst, [1])
+    small_window = [("grpc.http2.bdp_probe", 0)]
+    with grpc.insecure_channel(catalyst.address, small_window) as channel, client(catalyst.address) as c:
+        slow, quick = subscribe(channel), subscribe(c.channel)
+        post_batch(catalyst, "t", dict.fromkeys(range(2, last), ""), delayms=3000)
+        post_batch(catalyst, "t", {last: "x" * 1040000})
+        dctl_ok(catalyst.address, "streams", "purge", "default")
+        check(not missed(quick), "each event is delivered or lies in a gap")
+        check(not missed(slow), "also for a reader that begins to read after they were due")
+
+
 main(positions_of_every_protocol, readers_that_reconnect, a_stream_made_anew,
      positions_before_a_delayed_event, a_delayed_event_across_a_restart,
-     a_delayed_event_that_is_removed_is_a_gap)
+     a_delayed_event_that_is_removed_is_a_gap, no_gap_is_lost_while_the_queue_is_full)

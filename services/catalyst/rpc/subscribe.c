@@ -48,25 +48,19 @@ static bool send_out(struct subscription *s)
 /* Sends the buffered events, then any pending gap. False if there is no room to send. */
 static bool flush(struct subscription *s)
 {
-    if (s->n != 0) {
-        if (!s->blocked) {
-            cat_reading_put_position(&s->r, s->next);
-        }
-        if (!send_out(s)) {
-            return false;
-        }
+    if (s->n != 0 && !s->blocked) {
+        cat_reading_put_position(&s->r, s->next);
     }
-    if (s->gap_to != 0) {
-        if (!s->blocked) {
-            cat_reading_put_position(&s->r, s->next);
-            cat_put_gap(&s->r.out, 3, s->gap_from, s->gap_to);
-        }
-        if (!send_out(s)) {
-            return false;
-        }
-        s->gap_to = 0;
+    if ((s->n != 0 || s->blocked) && !send_out(s)) {
+        return false;
     }
-    return true;
+    if (s->gap_to == 0) {
+        return true;
+    }
+    cat_reading_put_position(&s->r, s->next);
+    cat_put_gap(&s->r.out, 3, s->gap_from, s->gap_to);
+    s->gap_to = 0; /* `out` has it now, also if it is refused: a later gap is another one */
+    return send_out(s);
 }
 
 static void on_progress(struct chassis_timer *timer)

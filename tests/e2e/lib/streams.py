@@ -4,8 +4,8 @@ import json
 from e2e import Failed, dctl, dctl_ok, processes, wait_for
 
 
-def post_batch(catalyst, kind, data_by_id):
-    batch = [{"specversion": "1.0", "id": str(n), "source": "/e2e", "type": kind, "data": data}
+def post_batch(catalyst, kind, data_by_id, **attributes):
+    batch = [{"specversion": "1.0", "id": str(n), "source": "/e2e", "type": kind, "data": data, **attributes}
              for n, data in data_by_id.items()]
     status, _, body = processes.http(catalyst.url("/events"), json.dumps(batch).encode(),
                                      {"content-type": "application/cloudevents-batch+json"})
