@@ -32,6 +32,9 @@ def names_and_codes(running):
         check(Dig(port, f"{web.pid}.web.draft").data == ["10.0.0.5"], "one with HTTP only")
         check(Dig(port, "_grpc._tcp.db.eu.draft", "SRV").data == ["0 1 5432 db1.example.com."] and
               Dig(port, "db.eu.draft").records()[0][1:] == ("CNAME", "db1.example.com."), "a host name")
+        for kind in ("CNAME", "AAAA", "MX"):
+            check(Dig(port, "db.eu.draft", kind).data == ["db1.example.com."], f"an alias answers {kind}")
+        check(Dig(port, f"{six.pid}.shop.draft", "ANY").data == ["fd00::8"], "ANY finds IPv6")
         check(Dig(port, "draft", "NS").data == ["ns.draft."] and
               Dig(port, "ns.draft").data == Dig(port, "blueprint.draft").data == ["127.0.0.1"], "the server")
         for words, code in ((["shop.draft", "MX"], "NOERROR"), (["_tcp.shop.draft"], "NOERROR"),
@@ -140,4 +143,12 @@ def wrong_settings(running):
             check(done.code in (1, 2) and words in done.err, f"{flag} ends the start and is named")
 
 
-main(names_and_codes, a_large_answer, connections, without_a_majority, behind_dnsmasq, wrong_settings)
+def a_node_whose_name_is_no_label(running):
+    _, port = with_dns(running, "--raft.node-id=n1.example.com")
+    wait_for("the node's data", lambda: Dig(port, "blueprint.draft").data)
+    target = Dig(port, "_grpc._tcp.blueprint.draft", "SRV").data[0].split()[-1]
+    check(Dig(port, target).data == ["127.0.0.1"], "the target of its SRV record has an address")
+
+
+main(names_and_codes, a_large_answer, connections, without_a_majority, behind_dnsmasq, wrong_settings,
+     a_node_whose_name_is_no_label)

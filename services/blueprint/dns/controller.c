@@ -31,13 +31,21 @@ static int report_process(const struct bp_sd_process *process, void *data)
     return 0;
 }
 
+/* The name of a member may be any text, but that of an instance is one label. */
+static const char *label_of(const struct chassis_consensus_member *m, struct chassis_arena *arena)
+{
+    return dns_name_is_valid(m->name) && strchr(m->name, '.') == NULL
+               ? m->name
+               : chassis_arena_printf(arena, "_%llu", (unsigned long long)m->id);
+}
+
 /* Blueprint is not in its own registry. */
-static void report_members(const struct reading *r)
+static void report_members(struct reading *r)
 {
     for (unsigned i = 0; i < r->status.n_members; i++) {
         const struct chassis_consensus_member *m = &r->status.members[i];
         r->cb(&(struct dns_instance){.service = chassis_view_str("blueprint"),
-                                     .id = chassis_view_str(m->name),
+                                     .id = chassis_view_str(label_of(m, &r->arena)),
                                      .grpc_address = chassis_view_str(m->service),
                                      .healthy = m->connected || m->id == r->status.id},
               r->cb_data);

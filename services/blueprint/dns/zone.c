@@ -114,16 +114,31 @@ static int find(struct search *s, char *name)
     return s->zone->each(s->service, consider, s, s->zone->data);
 }
 
-/* Each address once. If no instance has an IP address, the name is an alias of one's host. */
-static void add_addresses(const struct search *s, struct dns_response *r)
+/* If no instance has an IP address, the name is an alias of one's host. An alias is the answer for
+ * every type (RFC 1034, 3.6.2). */
+static bool add_alias(const struct search *s, struct dns_response *r)
+{
+    struct listener l;
+    for (size_t i = s->n; i-- > 0;) {
+        if (listener_for(&s->chosen[i], s->kind, &l) && l.ip_len != 0) {
+            return false;
+        }
+    }
+    if (s->n == 0 || strcasecmp(l.at.host, r->query->name) == 0) {
+        return false;
+    }
+    dns_add_name(r, DNS_CNAME, l.at.host);
+    return true;
+}
+
+/* Each address of `wanted` bytes, once. */
+static void add_addresses(const struct search *s, struct dns_response *r, size_t wanted)
 {
     uint8_t given[DNS_INSTANCES_MAX][16];
-    size_t n_given = 0, wanted = r->query->type == DNS_AAAA ? 16 : 4;
-    bool has_ip = false;
+    size_t n_given = 0;
     struct listener l;
     for (size_t i = s->n; i-- > 0;) {
         listener_for(&s->chosen[i], s->kind, &l);
-        has_ip = has_ip || l.ip_len != 0;
         bool is_new = l.ip_len == wanted;
         for (size_t k = 0; k < n_given && is_new; k++) {
             is_new = memcmp(given[k], l.ip, wanted) != 0;
@@ -132,9 +147,6 @@ static void add_addresses(const struct search *s, struct dns_response *r)
             memcpy(given[n_given++], l.ip, wanted);
             dns_add_address(r, DNS_ANSWER, r->query->name, chassis_view(l.ip, wanted));
         }
-    }
-    if (s->n != 0 && !has_ip && strcasecmp(l.at.host, r->query->name) != 0) {
-        dns_add_name(r, DNS_CNAME, l.at.host);
     }
 }
 
@@ -163,8 +175,14 @@ static void add_records(const struct search *s, struct dns_response *r)
 {
     const uint16_t type = r->query->type;
     if (s->kind == NAME_SERVICE || s->kind == NAME_INSTANCE) {
-        if (type == DNS_A || type == DNS_AAAA || type == DNS_ANY) {
-            add_addresses(s, r);
+        if (add_alias(s, r)) {
+            return;
+        }
+        if (type == DNS_A || type == DNS_ANY) {
+            add_addresses(s, r, 4);
+        }
+        if (type == DNS_AAAA || type == DNS_ANY) {
+            add_addresses(s, r, 16);
         }
     } else if (s->kind != NAME_TCP && (type == DNS_SRV || type == DNS_ANY)) {
         add_listeners(s, r, DNS_ANSWER);
