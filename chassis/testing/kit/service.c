@@ -10,7 +10,7 @@
 #include "runtime/internal.h"
 #include "testing/kit/kit.h"
 
-enum { FLAGS_MAX = 128, SECRETS_MAX = 64, SETTLE_MS = 20, READY_MS = 60000 };
+enum { FLAGS_MAX = 128, SECRETS_MAX = 64, SETTLE_MS = 20, SETTLE_ROUNDS = 50, READY_MS = 60000 };
 
 static struct {
     struct chassis_config_pair flags[FLAGS_MAX], secrets[SECRETS_MAX];
@@ -309,7 +309,10 @@ struct chassis *chassis_test_chassis(struct chassis_test *t)
 
 void service_settle(void)
 {
-    threads_sleep(SETTLE_MS * CHASSIS_NS_PER_MS);
+    unsigned rounds = 0;
+    do {
+        threads_sleep(SETTLE_MS * CHASSIS_NS_PER_MS);
+    } while (threads_any_pauses() && ++rounds < SETTLE_ROUNDS);
 }
 
 void chassis_test_advance(struct chassis_test *t, uint64_t ms)

@@ -4,13 +4,13 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#include <chassis/executor.h>
+#include <chassis/call.h>
 
 #include "base/assert.h"
 #include "base/list.h"
 #include "testing/kit/wrap.h"
 
-enum { LOOK_NS = 10, PAUSE_MAX_NS = 5000 };
+enum { LOOK_NS = 10, PAUSE_MAX_NS = 2000, HANDLER_PAUSE_MAX_NS = 200000 };
 
 REAL(int, sem_wait, (sem_t *));
 REAL(int, sem_post, (sem_t *));
@@ -38,6 +38,7 @@ static struct {
     uint64_t now_ns;
     int64_t wall_offset_ns;
     double pause_chance;
+    unsigned n_pausing;
     void (*stuck)(void);
     atomic_uint progress;
 } world;
@@ -145,12 +146,21 @@ void threads_wake_one(const void *object)
 }
 
 /* A short sleep lets the others run until they wait, too. That opens narrow windows more often than
- * a single step of another thread would. */
+ * a single step of another thread would. Handlers pause longer than the chassis needs to start the
+ * next one, so that they meet. */
 void threads_pause(void)
 {
     if (self->holds == 0 && chassis_prng_chance(&world.prng, world.pause_chance)) {
-        threads_sleep(chassis_prng_below(&world.prng, PAUSE_MAX_NS));
+        uint64_t max_ns = chassis_current() != NULL ? HANDLER_PAUSE_MAX_NS : PAUSE_MAX_NS;
+        world.n_pausing++;
+        threads_sleep(chassis_prng_below(&world.prng, max_ns));
+        world.n_pausing--;
     }
+}
+
+bool threads_any_pauses(void)
+{
+    return world.n_pausing != 0;
 }
 
 void threads_hold(bool hold)

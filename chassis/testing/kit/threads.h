@@ -38,6 +38,7 @@ void threads_wake(const void *object);
 void threads_wake_one(const void *object);
 /* The seed decides whether other threads run now. */
 void threads_pause(void);
+bool threads_any_pauses(void);
 /* Between `true` and `false` this thread does not pause. */
 void threads_hold(bool hold);
 
