@@ -251,6 +251,7 @@ static void configure(struct chassis *c)
     c->other_stages = stages;
     c->fetch_instead = http_attempt;
     c->in_memory = true;
+    c->wants_registration = true; /* for leases: the service may register in its main */
 }
 
 static void stop_polling(void *data)
