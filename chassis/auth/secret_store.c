@@ -7,12 +7,14 @@
 #include <chassis/plugin/secret_store.h>
 
 #include "auth/internal.h"
+#include "auth/secret_url.h"
 #include "base/text.h"
 #include "base/assert.h"
 
 struct builtin_store {
     struct chassis_secret_store base;
-    char *where; /* directory, or prefix of the variables */
+    char *where;           /* directory, or prefix of the variables */
+    mode_t forbidden_mode; /* of its files */
 };
 
 void chassis_secret_wipe(struct chassis_buf *secret)
@@ -67,7 +69,7 @@ static int file_get(struct chassis_secret_store *base, const char *name,
         return chassis_error_set(err, -ENAMETOOLONG, "path of secret '%s' is too long", name);
     }
     struct chassis_buf secret = {0};
-    rc = chassis_auth_file_read(path, 077, &secret, err);
+    rc = chassis_auth_file_read(path, store->forbidden_mode, &secret, err);
     if (rc == -ENOENT) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND, "no secret '%s' in '%s'", name,
                                  store->where);
@@ -122,6 +124,7 @@ static struct chassis_secret_store *store_new(const struct chassis_secret_store_
 {
     struct builtin_store *store = chassis_base_zalloc(sizeof *store);
     store->base.ops = ops;
+    store->forbidden_mode = 077;
     store->where = chassis_base_strdup(where);
     return &store->base;
 }
@@ -156,4 +159,42 @@ int chassis_secret_store_environment(const char *prefix, struct chassis_secret_s
     }
     *ret_store = store_new(&ops, prefix);
     return 0;
+}
+
+/* file://name/… would be a directory on the host `name`. */
+bool chassis_secret_url_valid(const char *url)
+{
+    if (strncmp(url, "file:", 5) == 0) {
+        return url[5] != '\0' && (strncmp(url + 5, "//", 2) != 0 || url[7] == '/');
+    }
+    return strncmp(url, "env:", 4) == 0 || strcmp(url, "systemd:") == 0;
+}
+
+/* systemd lets the unit's user read a credential by an ACL, whose mask shows as the group's right. */
+static int open_credentials(struct chassis_secret_store **ret_store, struct chassis_error *err)
+{
+    const char *directory = getenv("CREDENTIALS_DIRECTORY");
+    if (directory == NULL || directory[0] == '\0') {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "CREDENTIALS_DIRECTORY is not set: 'systemd:' needs a unit with "
+                                 "LoadCredential=");
+    }
+    int rc = chassis_secret_store_file(directory, ret_store, err);
+    if (rc == 0) {
+        ((struct builtin_store *)*ret_store)->forbidden_mode = 027;
+    }
+    return rc;
+}
+
+int chassis_secret_store_open(const char *url, struct chassis_secret_store **ret_store,
+                              struct chassis_error *err)
+{
+    if (strncmp(url, "env:", 4) == 0) {
+        return chassis_secret_store_environment(url + 4, ret_store, err);
+    }
+    if (strncmp(url, "file:", 5) == 0) {
+        return chassis_secret_store_file(url + (strncmp(url + 5, "//", 2) == 0 ? 7 : 5), ret_store,
+                                         err);
+    }
+    return open_credentials(ret_store, err);
 }

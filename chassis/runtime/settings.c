@@ -2,6 +2,7 @@
 
 #include <chassis/log.h>
 
+#include "auth/secret_url.h"
 #include "base/host_port.h"
 #include "base/view.h"
 #include "consensus/identity.h"
@@ -76,10 +77,12 @@ int chassis_settings_check(const struct chassis_settings *s, struct chassis_buf 
     }
     for (size_t i = 0; i < s->secret_urls.n; i++) {
         const char *url = s->secret_urls.items[i].value;
-        if (strncmp(url, "file:///", 8) != 0 && strncmp(url, "env:", 4) != 0) {
-            chassis_buf_printf(problems,
-                               "secrets.%s.url: '%s' must be file:///directory or env:PREFIX_\n",
-                               s->secret_urls.items[i].name, url);
+        if (!chassis_secret_url_valid(url)) {
+            chassis_buf_printf(
+                problems,
+                "secrets.%s.url: '%s' must be file:///directory, file:relative/directory, "
+                "env:PREFIX_ or systemd:\n",
+                s->secret_urls.items[i].name, url);
         }
     }
     return problems->len == before ? 0 : CHASSIS_CONFIG;

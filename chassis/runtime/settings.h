@@ -98,7 +98,7 @@ enum settings_store {
     KEY(repository_paths, PAIRS, "repositories.*.path", NULL, "Directory of a repository; default: its name in the data directory.") \
     KEY(repository_engines, PAIRS, "repositories.*.engine", NULL, "Engine of a repository, if another than the service's own choice: lmdb or memory.") \
     KEY(broker_urls, PAIRS, "brokers.*.url", NULL, "A message broker: http://host:port or https://host:port, several by commas, or for catalyst a registered name.") \
-    KEY(secret_urls, PAIRS, "secrets.*.url", NULL, "A secret store: file:///directory or env:PREFIX_.")
+    KEY(secret_urls, PAIRS, "secrets.*.url", NULL, "A secret store: file:///directory, file:relative/directory, env:PREFIX_, or systemd: for the credentials of the unit.")
 /* clang-format on */
 
 struct chassis_settings {

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "auth/secret_url.h"
 #include "config/warnings.h"
 #include "os/future.h"
 #include "rpc/context.h"
@@ -110,9 +111,7 @@ int stage_secrets(struct chassis *c, struct chassis_error *err)
             return CHASSIS_CONFIG;
         }
         struct chassis_secret_store **slot = &c->secret_stores[c->n_secret_stores];
-        int rc = strncmp(url, "env:", 4) == 0
-                     ? chassis_secret_store_environment(url + 4, slot, err)
-                     : chassis_secret_store_file(url + strlen("file://"), slot, err);
+        int rc = chassis_secret_store_open(url, slot, err);
         if (rc != 0) {
             chassis_error_wrap(err, "secrets.%s", urls->items[i].name);
             unstage_secrets(c);
