@@ -3,6 +3,7 @@
 
 #include "auth/auth.h"
 #include "broker/broker.h"
+#include "rpc/span.h"
 #include "sql/internal.h"
 
 enum { INBOX_MS = 7 * 24 * 60 * 60 * 1000, PURGE_ROWS = 1000 };
@@ -31,20 +32,26 @@ static int encode(struct chassis *c, struct chassis_event event, struct chassis_
                   struct chassis_error *err)
 {
     char traceparent[CHASSIS_TRACEPARENT_SIZE];
-    struct chassis_buf source = {0}, attributes = {0};
+    struct chassis_buf source = {0}, attributes = {0}, state = {0};
     if (chassis_event_attribute(&event, "traceparent").len == 0 &&
         chassis_traceparent(traceparent)) {
-        struct chassis_event_attribute trace = {chassis_view_str("traceparent"),
-                                                chassis_view_str(traceparent)};
-        chassis_buf_append(&attributes, event.attributes, event.n_attributes * sizeof trace);
-        chassis_buf_append(&attributes, &trace, sizeof trace);
+        if (chassis_event_attribute(&event, "tracestate").len == 0) {
+            rpc_span_state(chassis_current(), &state);
+        }
+        const struct chassis_event_attribute trace[] = {
+            {chassis_view_str("traceparent"), chassis_view_str(traceparent)},
+            {chassis_view_str("tracestate"), chassis_buf_view(&state)}};
+        size_t more = state.len != 0 ? 2 : 1;
+        chassis_buf_append(&attributes, event.attributes, event.n_attributes * sizeof *trace);
+        chassis_buf_append(&attributes, trace, more * sizeof *trace);
         event.attributes = (const void *)attributes.data;
-        event.n_attributes++;
+        event.n_attributes += more;
     }
     chassis_buf_printf(&source, "/%s", c->settings.name);
     int rc = broker_encode(&event, (const char *)source.data, out, err);
     chassis_buf_fini(&source);
     chassis_buf_fini(&attributes);
+    chassis_buf_fini(&state);
     return rc;
 }
 

@@ -38,7 +38,22 @@ int chassis_sql_message(const struct chassis_sql_result *result, size_t row, con
 {
     int rc = row < result->n_rows ? sql_arena(&arena, err)
                                   : chassis_error_set(err, CHASSIS_NOT_FOUND, "not found");
-    return rc == 0 ? new_message(result, row, descriptor, arena, ret_message, err) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    /* The message may outlive the result. */
+    struct chassis_sql_result copy = *result;
+    struct chassis_sql_value *cells = chassis_arena_alloc(arena, copy.n_columns * sizeof *cells);
+    for (size_t i = 0; cells != NULL && i < copy.n_columns; i++) {
+        cells[i] = result->cells[row * copy.n_columns + i];
+        if ((cells[i].type == CHASSIS_SQL_TEXT || cells[i].type == CHASSIS_SQL_BYTES) &&
+            (cells[i].view.data = (uint8_t *)chassis_arena_text(arena, cells[i].view)) == NULL) {
+            return arena_full(err);
+        }
+    }
+    copy.cells = cells;
+    return cells != NULL ? new_message(&copy, 0, descriptor, arena, ret_message, err)
+                         : arena_full(err);
 }
 
 static int not_found(const ProtobufCMessageDescriptor *type, struct chassis_error *err)

@@ -52,7 +52,7 @@ static bool parse_zone(struct chassis_view zone, int64_t *ret_offset_s)
     return true;
 }
 
-bool sql_time_parse(struct chassis_view text, int64_t *ret_time_us)
+static bool parse(struct chassis_view text, int64_t *ret_time_us)
 {
     char utc[SQL_TIME_SIZE] = "0000-00-00T00:00:00";
     if ((text.len != DATE_LEN && text.len < CLOCK_END) || text.len >= sizeof utc) {
@@ -77,10 +77,34 @@ bool sql_time_parse(struct chassis_view text, int64_t *ret_time_us)
     if (!text_parse_timestamp(chassis_view(utc, len), &seconds, &nanos)) {
         return false;
     }
-    int64_t time_us = (seconds - offset_s) * SQL_US_PER_S + nanos / 1000;
-    if (!sql_time_valid(time_us)) {
+    *ret_time_us = (seconds - offset_s) * SQL_US_PER_S + nanos / 1000;
+    return true;
+}
+
+/* In the server's zone the first and the last valid day may fall into the years 1 BC and 10000. */
+bool sql_time_parse(struct chassis_view text, int64_t *ret_time_us)
+{
+    char moved[SQL_TIME_SIZE];
+    int64_t days = 0, time_us;
+    if (text.len >= sizeof moved) {
         return false;
     }
-    *ret_time_us = time_us;
+    if (chassis_view_starts_with(text, chassis_view_str("10000-01-01 "))) {
+        memcpy(moved, text.data + 1, --text.len);
+        days = 1;
+    } else if (chassis_view_starts_with(text, chassis_view_str("0001-12-31 ")) &&
+               memcmp(text.data + text.len - 3, " BC", 3) == 0) {
+        text.len -= 3;
+        memcpy(moved, text.data, text.len);
+        days = -1;
+    }
+    if (days != 0) {
+        memcpy(moved, days > 0 ? "9999-12-31 " : "0001-01-01 ", DATE_LEN + 1);
+        text.data = (const uint8_t *)moved;
+    }
+    if (!parse(text, &time_us) || !sql_time_valid(time_us + days * DAY_S * SQL_US_PER_S)) {
+        return false;
+    }
+    *ret_time_us = time_us + days * DAY_S * SQL_US_PER_S;
     return true;
 }

@@ -1,0 +1,1 @@
+CREATE TABLE files (note text REFERENCES notes ON DELETE CASCADE, data blob);

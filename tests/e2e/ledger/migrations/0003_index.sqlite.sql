@@ -1,0 +1,3 @@
+-- no transaction
+CREATE INDEX notes_n ON notes (n);
+VACUUM;

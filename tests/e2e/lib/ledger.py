@@ -1,0 +1,139 @@
+"""The service `sql_ledger`, which runs the statements that it is sent, and databases for it."""
+import atexit
+import json
+import socket
+import sys
+import threading
+
+import e2e
+import postgres_server
+from e2e import processes, run
+from google.protobuf.timestamp_pb2 import Timestamp
+
+MESSAGES = processes.workdir("ledger-messages")
+atexit.register(processes.rmtree, MESSAGES)
+run(["protoc", f"-I{processes.SOURCE}/tests/e2e/ledger/ledger/v1", f"--python_out={MESSAGES}",
+     "ledger.proto"])
+sys.path.insert(0, MESSAGES)
+import ledger_pb2 as pb  # noqa: E402
+
+KINDS = {str: "text", bytes: "data", int: "i64", float: "f64", bool: "truth", Timestamp: "time"}
+
+
+def statement(text, *values, **more):
+    return pb.Statement(text=text, **more, values=[
+        v if isinstance(v, pb.Value) else pb.Value(**{} if v is None else {KINDS[type(v)]: v})
+        for v in values])
+
+
+def plain(cell):
+    kind = cell.WhichOneof("kind")
+    return cell.raw_text.decode() if kind == "raw_text" else kind and getattr(cell, kind)
+
+
+class Ledger:
+    """Not started yet."""
+
+    def __init__(self, running, flags=(), **options):
+        self.service = running.add(processes.service("sql_ledger", flags, **options))
+        self.client = e2e.Client(self.service.address)
+        running.add(self)
+
+    def start(self):
+        self.service.start(120)
+        self.client.close()
+        self.client = e2e.Client(self.service.address)
+        return self
+
+    def remove(self):
+        self.client.close()
+
+    def call(self, method, request, seconds=120, **options):
+        return self.client.unary(f"ledger.v1.LedgerService/{method}", request,
+                                 pb.Rows if method in ("Run", "Count") else pb.Everything, seconds,
+                                 **options)
+
+    def sql(self, text, *values, **options):
+        """The cells of the result."""
+        request = pb.RunRequest(statements=[statement(text, *values)])
+        return [plain(cell) for cell in self.call("Run", request, **options).cells]
+
+    def transaction(self, *statements, **options):
+        return self.call("Run", pb.RunRequest(transaction=True, statements=statements), **options)
+
+    def note(self, name, **options):
+        """A row and its event."""
+        return self.transaction(statement("INSERT INTO notes (id) VALUES ($1)", name),
+                                pb.Statement(publish=name), **options)
+
+    def get(self, text, *values):
+        return self.call("Get", statement(text, *values))
+
+    def metric(self, name):
+        return self.service.metric(f'chassis_sql_{name}{{name="main"}}')
+
+    def readiness(self):
+        status, _, body = processes.http(self.service.url("/readyz"), seconds=60)
+        return status, json.loads(body).get("problems", {}).get("database_main", "")
+
+    def exit_code(self, *flags):
+        """Of a run that ends by itself; and its log."""
+        done = run([*self.service.argv(), *flags], env=self.service.env, cwd=self.service.directory,
+                   seconds=120)
+        return done.code, done.err
+
+
+def sqlite(running):
+    return [f"--databases.main.url=sqlite:{running.directory('db')}/my shop.sqlite"]
+
+
+def postgres(running, port, query="sslmode=disable", host="127.0.0.1"):
+    return [f"--databases.main.url=postgres://drasi@{host}:{port}/shop?gssencmode=disable&{query}",
+            "--databases.main.password_secret=shop", postgres_server.secret_store(running)]
+
+
+class Cable:
+    """A proxy on loopback. `cut_after` is a text: once a client has sent it, the server gets it, and the
+    connection ends in the place of the answer."""
+
+    def __init__(self, port):
+        self.target, self.cut_after, self.silent, self.forgotten = port, None, False, set()
+        self.listener, self.clients = socket.create_server(("127.0.0.1", 0)), []
+        self.port = self.listener.getsockname()[1]
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        while True:
+            try:
+                client = self.listener.accept()[0]
+            except OSError:
+                return
+            self.clients.append(client)
+            server, cut = socket.create_connection(("127.0.0.1", self.target)), threading.Event()
+            for ends in ((client, server, True), (server, client, False)):
+                threading.Thread(target=self.carry, args=(*ends, cut), daemon=True).start()
+
+    def carry(self, source, sink, asks, cut):
+        try:
+            while (data := source.recv(1 << 16)) and source not in self.forgotten:
+                if asks and self.cut_after and self.cut_after in data:
+                    self.cut_after = None
+                    cut.set()
+                elif not asks and cut.is_set():
+                    break
+                if not self.silent:
+                    sink.sendall(data)
+        except OSError:
+            pass
+        for end in (source, sink):
+            try:
+                end.shutdown(socket.SHUT_RDWR)
+            except OSError:
+                pass
+
+    def forget(self):
+        """As a machine that has restarted: the open connections end when they next send."""
+        self.forgotten = set(self.clients)
+
+    def remove(self):
+        self.listener.close()

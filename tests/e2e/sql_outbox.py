@@ -1,0 +1,118 @@
+#!/usr/bin/python3
+"""The outbox and the inbox with a real Catalyst."""
+import itertools
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import lib  # noqa: F401
+import e2e
+import ledger
+from e2e import check, main, status_of, wait_for
+from ledger import Ledger, pb, statement
+from postgres_server import Postgres
+
+TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
+
+
+def events(catalyst):
+    with e2e.client(catalyst.address) as client:
+        return [d.event for d in e2e.stored(client, "default") if d.event.type == "noted"]
+
+
+def subjects(catalyst):
+    return [event.attributes["subject"].ce_string for event in events(catalyst)]
+
+
+def events_wait_for_the_broker(running):
+    flags = ledger.sqlite(running)
+    db = Ledger(running, flags).start()
+    db.note("traced", metadata=[("traceparent", f"00-{TRACE}-00f067aa0ba902b7-01")])
+    db.transaction(*(pb.Statement(publish=str(i)) for i in range(600)))
+    status_of(lambda: db.transaction(pb.Statement(publish="rolled back"), statement("wrong")))
+    wait_for("the backlog", lambda: db.metric("outbox_events") == 601)
+    wait_for("/readyz", lambda: "set brokers.catalyst.url" in db.readiness()[1])
+    ids = db.sql("SELECT id FROM draft_outbox ORDER BY n")
+    catalyst = running.service("catalyst")
+    flags.append(f"--brokers.catalyst.url={catalyst.address}")
+    other = Ledger(running, flags, env={"LEDGER_NAME": "other",
+                                        "LEDGER_MIGRATIONS": running.directory("none")}).start()
+    other.note("other")
+    wait_for("another service's event", lambda: subjects(catalyst) == ["other"])
+    db.service.kill()
+    two = [Ledger(running, flags) for _ in range(2)]
+    for instance in two:
+        instance.service.spawn()
+    for instance in two:
+        instance.service.listening(120).wait_ready()
+    wait_for("the relay", lambda: other.sql("SELECT count(*) FROM draft_outbox") == [0], 120)
+    got = events(catalyst)[1:]
+    check([event.id for event in got] == ids, "all are published in order, with their stored ids")
+    check(sum(instance.metric("outbox_published_total") for instance in two) == 601,
+          "two instances send each once")
+    check(TRACE in got[0].attributes["traceparent"].ce_string and got[0].source == "/ledger",
+          "with the trace and the source of their transaction")
+    wait_for("the metric", lambda: all(instance.metric("outbox_events") == 0 for instance in two))
+
+
+def postgres_restarts_under_load(running):
+    pg, catalyst = running.add(Postgres()), running.service("catalyst")
+    flags = [*ledger.postgres(running, pg.port), f"--brokers.catalyst.url={catalyst.address}"]
+    two = [Ledger(running, flags).start() for _ in range(2)]
+    outcomes, numbers, stop = {}, itertools.count(), threading.Event()
+
+    def write(db):
+        while not stop.is_set():
+            name = f"n{next(numbers)}"
+            outcomes[name] = status_of(lambda: db.note(name))
+            stop.wait(0 if outcomes[name][0] == "OK" else 0.05)
+
+    def more_commits():
+        def committed():
+            return sum(code == "OK" for code, _ in list(outcomes.values()))
+        wanted = committed() + 40
+        wait_for("commits", lambda: committed() >= wanted, 120)
+
+    with ThreadPoolExecutor(4) as pool:
+        try:
+            writers = [pool.submit(write, db) for db in two * 2]
+            for end in (pg.stop, pg.crash):
+                more_commits()
+                end()
+                pg.start()
+            more_commits()
+        finally:
+            stop.set()
+    for writer in writers:
+        writer.result()
+    rows = set(pg.sql("SELECT id FROM notes").split())
+    good = {name for name, (code, _) in outcomes.items() if code == "OK"}
+    unknown = {name for name, (_, text) in outcomes.items() if "OUTCOME_UNKNOWN" in str(text)}
+    check({code for code, _ in outcomes.values()} <= {"OK", "UNAVAILABLE", "RESOURCE_EXHAUSTED"},
+          "no transaction meets its own row")
+    check(good <= rows <= good | unknown, f"{len(rows)} rows of {len(outcomes)} calls, as answered")
+    wait_for("the relay", lambda: pg.sql("SELECT count(*) FROM draft_outbox") == "0", 120)
+    check(sorted(subjects(catalyst)) == sorted(rows), "each has its event, and there is no other")
+
+
+def the_inbox_on_postgres(running):
+    pg, catalyst = running.add(Postgres()), running.service("catalyst")
+    db = Ledger(running, [*ledger.postgres(running, pg.port), f"--brokers.catalyst.url={catalyst.address}"],
+                env={"LEDGER_SUBSCRIBE": "1"})
+    db.exit_code("--migrate")
+    pg.sql("INSERT INTO notes (id) VALUES ('a'), ('b');"
+           "INSERT INTO draft_inbox SELECT 'ledger', int4send(i), 1 FROM generate_series(1, 1500) i")
+    db.start()
+    wait_for("old entries to go", lambda: pg.sql("SELECT count(*) FROM draft_inbox") == "0")
+    e2e.dctl_ok(catalyst.address, "streams", "update", "default", "--dedupe", "0")
+    for name in "aab":
+        status = e2e.processes.http(catalyst.url("/events"), b"", {
+            "ce-specversion": "1.0", "ce-id": name, "ce-source": "/till", "ce-type": "count",
+            "ce-subject": name}, 60)[0]
+        check(status in (200, 202), f"event {name} is taken")
+    with e2e.client(catalyst.address) as client:
+        check(len(e2e.stored(client, "default")) == 3, "the broker has the duplicate")
+    wait_for("the last", lambda: pg.sql("SELECT n FROM notes WHERE id = 'b'") == "2")
+    check(pg.sql("SELECT n FROM notes WHERE id = 'a'") == "2", "each of two groups handles it once")
+
+
+main(events_wait_for_the_broker, postgres_restarts_under_load, the_inbox_on_postgres)
