@@ -5,9 +5,10 @@
  *                                    application/connect+json, …connect+proto     server stream
  *     GET  /package.Service/Method?encoding=json&message=…                       idempotent unary
  *     GET  /livez /readyz /version /metrics
+ *     a binding's method and path    REST (google/api/http.proto)
  *     a route's method and path      the service's own (<chassis/http_route.h>)
  *     GET  anything else             the web application's file, else its index
- * and on the admin address only: / /requests /config /loglevel /metrics.
+ * and on the admin address only: / /requests /config /loglevel /metrics /openapi.json.
  *
  * Connect: https://connectrpc.com/docs/protocol. Streams from the client need gRPC (HTTP/1.1 is half
  * duplex): UNIMPLEMENTED.

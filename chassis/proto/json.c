@@ -1,6 +1,6 @@
 /* The public JSON functions of <chassis/message.h>. */
 #include "proto/check.h"
-#include "proto/message.h"
+#include "proto/json_parse.h"
 
 int chassis_to_json(const void *message, struct chassis_buf *out, struct chassis_error *err)
 {
@@ -16,13 +16,9 @@ int chassis_from_json(const void *descriptor, struct chassis_view json,
                       enum chassis_json_unknown unknown, struct chassis_arena *arena,
                       void **ret_message, struct chassis_error *err)
 {
-    static const char bom[] = "\xef\xbb\xbf"; /* RFC 8259, 8.1: a parser may ignore it */
-    if (chassis_view_starts_with(json, chassis_view_str(bom))) {
-        json = chassis_view(json.data + strlen(bom), json.len - strlen(bom));
-    }
     ProtobufCMessage *message;
-    int rc = chassis_json_parse(descriptor, json, NULL, unknown == CHASSIS_JSON_IGNORE_UNKNOWN,
-                                arena, &message, err);
+    int rc = chassis_json_parse(descriptor, parse_without_bom(json), NULL,
+                                unknown == CHASSIS_JSON_IGNORE_UNKNOWN, arena, &message, err);
     if (rc == 0) {
         *ret_message = message;
     }

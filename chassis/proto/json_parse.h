@@ -16,6 +16,13 @@ struct parser {
     struct chassis_buf *out;
 };
 
+/* RFC 8259, 8.1: a parser may ignore a byte order mark. */
+static inline struct chassis_view parse_without_bom(struct chassis_view json)
+{
+    bool bom = chassis_view_starts_with(json, chassis_view_str("\xef\xbb\xbf"));
+    return bom ? chassis_view(json.data + 3, json.len - 3) : json;
+}
+
 /* A block whose length is not known yet: begin, write, end. */
 size_t parse_block_begin(struct chassis_buf *out);
 void parse_block_end(struct chassis_buf *out, size_t begin);

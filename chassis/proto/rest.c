@@ -300,7 +300,9 @@ static int read_body(struct reader *r, const struct rest_request *request,
                      const struct chassis_type_registry *types, struct chassis_buf *out)
 {
     const char *name = request->binding->body;
-    struct parser p = {.l = lex_init(request->body, r->arena, r->err), .types = types, .out = out};
+    struct parser p = {.l = lex_init(parse_without_bom(request->body), r->arena, r->err),
+                       .types = types,
+                       .out = out};
     if (lex_at_end(&p.l)) {
         return 0;
     }

@@ -3,3 +3,5 @@ foreach(name fetch grpc_js connect buf_curl catalyst cloudevents xds_protos drac
     chassis_script_test(NAME ${name} KIND e2e COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${name}.test.mjs)
 endforeach()
 set_property(TEST e2e/draco_page e2e/drasi_page PROPERTY PROCESSORS 3) # Chromium
+chassis_script_test(NAME contract_peers KIND e2e
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh contract/contract.test.mjs)

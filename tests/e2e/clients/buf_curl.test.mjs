@@ -51,3 +51,11 @@ test("services are listed", async () => {
   { timeout: 30000 });
   assert.match(stdout, /KeyValueService\/Watch/);
 });
+
+test("a contract that imports options is found by reflection", async (t) => {
+  const library = await service("library");
+  t.after(() => library.stop());
+  const { stdout } = await grpc(library.rpc, "library.v1.Books/Get", { name: "a" });
+  assert.equal(JSON.parse(stdout).name, "a");
+  await assert.rejects(grpc(library.rpc, "library.v1.Books/Get", {}), /name: has 0 characters/);
+});
