@@ -27,13 +27,15 @@ class Issuer:
         run(["openssl", "pkey", "-in", "key", "-pubout", "-outform", "DER", "-out", "public"], cwd=folder)
         key = {"kty": "OKP", "crv": "Ed25519", "kid": "k", "x": b64((folder / "public").read_bytes()[-32:])}
         (folder / "jwks.json").write_text(json.dumps({"keys": [key]}))
-        self.flags = "--service.identity.issuer=us --service.identity.audience=shop --service.identity.jwks=jwks.json"
+        self.flags = " ".join(f"--service.identity.{key}"
+                              for key in ("issuer=us", "audience=shop", "jwks=jwks.json"))
 
     def token(self, user):
         claims = {"aud": "shop", "iss": "us", "scope": "orders", "sub": user, "exp": int(time.time()) + 600}
         text = ".".join(b64(json.dumps(part).encode()) for part in ({"alg": "EdDSA", "kid": "k"}, claims))
         (self.folder / "text").write_text(text)
-        run(["openssl", "pkeyutl", "-sign", "-rawin", "-inkey", "key", "-in", "text", "-out", "signature"], cwd=self.folder)
+        run(["openssl", "pkeyutl", "-sign", "-rawin", "-inkey", "key", "-in", "text", "-out", "signature"],
+            cwd=self.folder)
         return f"{text}.{b64((self.folder / 'signature').read_bytes())}"
 
 
@@ -42,12 +44,14 @@ class Shop:
         cluster, self.entry = running.cluster(1), processes.free_port()
         self.endpoint, broker = cluster.endpoint, "--brokers.catalyst.url=catalyst"
         running.member("catalyst", cluster)
-        running.member("fuse", cluster, [f"--fuse.listener.port={self.entry}", "--fuse.haproxy.enabled", "--fuse.haproxy.stop"])
+        running.member("fuse", cluster, [f"--fuse.listener.port={self.entry}",
+                                         "--fuse.haproxy.enabled", "--fuse.haproxy.stop"])
         running.member("draco", cluster, [broker])
         running.member("drasi", cluster, [broker])
         wait_for("the platform", lambda: self.dctl("services", "list").count(" healthy") >= 4)
         self.project = project = Project(running)
-        shutil.copytree(EXAMPLE, project.folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("build", "data"))
+        shutil.copytree(EXAMPLE, project.folder, dirs_exist_ok=True,
+                        ignore=shutil.ignore_patterns("build", "data"))
         self.issuer = Issuer(project.folder)
         project.edit("draft.yaml", "127.0.0.1:2221", self.endpoint)
         project.edit("draft.yaml", "build/orders", f"build/orders {self.issuer.flags}")
@@ -61,7 +65,8 @@ class Shop:
         return done.out + done.err
 
     def ask(self, path, body=None, token=None):
-        headers = {"content-type": "application/json", **({"authorization": f"Bearer {token}"} if token else {})}
+        headers = {"content-type": "application/json",
+                   **({"authorization": f"Bearer {token}"} if token else {})}
         status, self.headers, answer = processes.http(f"http://127.0.0.1:{self.entry}{path}",
                                                       body and json.dumps(body).encode(), headers, seconds=30)
         return status, answer.decode()
@@ -75,12 +80,13 @@ def product(sku, cents):
 
 
 def sells(shop):
-    wait_for("the catalog", lambda: '"450"' in shop.dctl("call", "catalog/Put", "-s", "catalog", "-d", product("tea", 450)))
+    wait_for("the catalog",
+             lambda: '"450"' in shop.dctl("call", "catalog/Put", "-s", "catalog", "-d", product("tea", 450)))
     check('"imported": 2' in shop.dctl("call", "catalog/Import", "-s", "catalog", "-d", product("cup", 900),
                                        "-d", product("théière", 3000)), "a stream from the client")
     wait_for("the routes", lambda: shop.ask("/products/tea")[0] == shop.order("tea", 1, "/quotes")[0] == 200)
-    check([json.loads(line)["result"]["sku"] for line in shop.ask("/products")[1].splitlines()] == ["cup", "tea", "théière"],
-          "a stream from the server")
+    skus = [json.loads(line)["result"]["sku"] for line in shop.ask("/products")[1].splitlines()]
+    check(skus == ["cup", "tea", "théière"], "a stream from the server")
     check(shop.ask("/shop.catalog.v1.CatalogService/Put", json.loads(product("tea", 1)))[0] == 401,
           "who comes from outside is no operator")
     status, text = shop.order("tea", 0)
@@ -88,8 +94,8 @@ def sells(shop):
     status, text = shop.order("coal", 1)
     check(status == 404 and "line 1: there is no product 'coal'" in text, "an unknown product")
     dctl_ok(shop.endpoint, "kv", "set", "billing/limit", "1000", "--type", "google.protobuf.Int64Value")
-    text = wait_for("the limit", lambda: (lambda text: "the limit is 1000 " in text and text)(shop.order("théière", 100)[1]))
-    check("shop.billing.v1.Declined" in text, "billing's limit comes from Blueprint, and its detail reaches the caller")
+    wait_for("the limit from Blueprint", lambda: "the limit is 1000 " in shop.order("théière", 100)[1])
+    check("shop.billing.v1.Declined" in shop.order("théière", 1)[1], "billing's detail reaches the caller")
 
     status, text = shop.order("tea", 2)
     order, trace = json.loads(text), shop.headers["draft-trace-id"]
@@ -109,13 +115,14 @@ def sells(shop):
 
 
 def one_trace(shop, trace):
-    wanted = [("orders", "OrderService.Place"), ("catalog", "CatalogService.Get"), ("billing", "INTO charges"),
-              ("orders", "INTO orders"), ("billing", "event order.placed"), ("orders", "event invoice.ready"),
-              ("orders", "UPDATE orders")]
+    wanted = [("orders", "OrderService.Place"), ("catalog", "CatalogService.Get"),
+              ("billing", "INTO charges"), ("orders", "INTO orders"), ("billing", "event order.placed"),
+              ("orders", "event invoice.ready"), ("orders", "UPDATE orders")]
 
     def spans():
         found = json.loads(dctl_ok(shop.endpoint, "trace", trace, "-o", "json").out)["spans"]
-        return all(any(s["service"] == service and name in str(s) for s in found) for service, name in wanted) and found
+        return all(any(s["service"] == service and name in str(s) for s in found)
+                   for service, name in wanted) and found
     try:
         roots = [span["name"] for span in wait_for("all spans", spans) if span["depth"] == 0]
     finally:
@@ -138,7 +145,8 @@ def on_postgresql(running):
     shop = Shop(running, {"DRAFT_DATABASES_MAIN_URL": f"postgres://drasi@127.0.0.1:{postgres.port}/shop",
                           "PGPASSWORD": postgres_server.PASSWORD})
     sells(shop)
-    check(postgres.sql("SELECT state FROM orders JOIN charges ON id = order_id") == "invoiced", "all is in PostgreSQL")
+    check(postgres.sql("SELECT state FROM orders JOIN charges ON id = order_id") == "invoiced",
+          "all is in PostgreSQL")
 
 
 @heavy("builds the shop")
@@ -147,12 +155,14 @@ def by_its_own_build(running):
 
 
 def it_is_small(running):
-    sources = [path for path in EXAMPLE.glob("*/*.[ch]") if not path.name.endswith("_test.c") and path.parent.name != "build"]
+    sources = [path for path in EXAMPLE.glob("*/*.[ch]")
+               if not path.name.endswith("_test.c") and path.parent.name != "build"]
     lines = sum(len(path.read_text().splitlines()) for path in sources)
     check(len(sources) == 4 and lines <= 450, f"{lines} lines of C")
     for name in ("catalog", "orders", "billing", "renderer"):
         needed = run(["readelf", "-d", f"{processes.BIN}/{name}"]).out
-        check("NEEDED" in needed and not re.search("libpq|json|jansson", needed), f"{name} links neither libpq nor JSON")
+        check("NEEDED" in needed and not re.search("libpq|json|jansson", needed),
+              f"{name} links neither libpq nor JSON")
 
 
 main(on_sqlite, on_postgresql, it_is_small, *[by_its_own_build] * ALL)

@@ -22,12 +22,13 @@ def try_out(running, programs):
     work = f"{running.directory('new')}/my projects/{'deep' * 8}"
     os.makedirs(work)
     port, entry = processes.free_ports(2)
-    console.follow("docs/guide/projects.md", {"PATH": f"{programs}:{os.environ['PATH']}", "DRAFT_ENDPOINT": ""},
-                   r"\b\d+\b", {"dctl new shop": f"cd '{work}' && dctl new shop --port {port} --entry-port {entry}"})
+    env = {"PATH": f"{programs}:{os.environ['PATH']}", "DRAFT_ENDPOINT": ""}
+    console.follow("docs/guide/projects.md", env, r"\b\d+\b",
+                   {"dctl new shop": f"cd '{work}' && dctl new shop --port {port} --entry-port {entry}"})
     project = Project(running, f"{work}/shop", programs).run("--watch")
     check(len(started(project.healthy(280))) == 6, "it builds, and runs the platform and the service")
     item = wait_for("the route", lambda: ask(entry, "/v1/orders", {"name": "it's tea"}))
-    check(ask(entry, f"/v1/orders/{item['id']}")["name"] == "it's tea", "the entry port leads to its database")
+    check(ask(entry, f"/v1/orders/{item['id']}")["name"] == "it's tea", "the entry port leads to it")
     return project, entry, item
 
 
@@ -40,7 +41,7 @@ def passes_its_tests(project, n):
 @heavy("builds a project")
 def from_a_checkout(running):
     project, entry, item = try_out(running, processes.BIN)
-    check(run([project.dctl, "new", "service", "front-door"], cwd=project.folder).code == 0, "a second service")
+    check(run([project.dctl, "new", "service", "front-door"], cwd=project.folder).code == 0, "a second one")
     check(started(project.healthy(280)) == ["front-door"], "it is built and started while the others run")
     wait_for("its route", lambda: ask(entry, "/v1/front-door/greetings/Ada") == {"text": "hello Ada"})
     passes_its_tests(project, 2)
@@ -71,7 +72,8 @@ def from_a_checkout(running):
 def from_an_installation(running):
     prefix = installed.install(running.directory("prefix"))
     project = try_out(running, f"{prefix}/bin")[0]
-    check(f"chassis_DIR:PATH={prefix}/" in (project.folder / "build/CMakeCache.txt").read_text(), "the package beside dctl")
+    check(f"chassis_DIR:PATH={prefix}/" in (project.folder / "build/CMakeCache.txt").read_text(),
+          "the package beside dctl")
     passes_its_tests(project, 1)
 
 

@@ -46,7 +46,8 @@ def only_what_has_changed_restarts(running):
     project.until("waiting for a change")
     project.write("src/a.sh", IDLE.format("a 3"))
     output = project.until("waiting for a change")
-    check("z.sh: 1: Syntax error" in output and not started(output), "a failed build shows why, and restarts nothing")
+    check("z.sh: 1: Syntax error" in output and not started(output),
+          "a failed build shows why, and restarts nothing")
     project.write("src/new/folder/z.sh", IDLE.format("z 1"))
     check(started(project.healthy()) == ["a.1", "a.2"], "what it had built comes with the next good one")
 
@@ -56,7 +57,8 @@ def only_what_has_changed_restarts(running):
 
     project.edit("draft.yaml", "instances: 2", "instnces: 1")
     check("unknown key 'instnces'" in project.until("waiting for a change"), "a wrong draft.yaml is named")
-    project.write("draft.yaml", YAML.replace("instances: 2", "instances: 1") + "  - {name: z, command: build/z}\n")
+    project.write("draft.yaml", YAML.replace("instances: 2", "instances: 1") +
+                  "  - {name: z, command: build/z}\n")
     output = project.healthy()
     check(started(output) == ["z"] and re.search(r"a\.2 +\| -- no longer", output), "services come and go")
     project.edit("draft.yaml", "red", "blue")
@@ -91,7 +93,8 @@ def steps_and_builds_that_fail_end_the_run(running):
   - {name: behind, command: [sh, -c, "cat ran; exec build/a"]}
 """)
     done = run([project.dctl, "run"], cwd=project.folder, env={"CODE": "3"})
-    check(done.code == 1 and started(done.out) == ["a.1", "a.2", "b", "step"], "a step that fails ends it with 1")
+    check(done.code == 1 and started(done.out) == ["a.1", "a.2", "b", "step"],
+          "a step that fails ends it with 1")
     project.run("--watch", env={"CODE": "0"}).healthy()
     check(project.output().index("ended with exit code 0") < project.output().index("behind | -- started"),
           "those behind a step wait for its end")

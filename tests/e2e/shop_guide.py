@@ -25,7 +25,8 @@ URL = "http://127.0.0.1:8080"
 BASKET = """--json '{"customer":"Ada","lines":[{"sku":"tea","quantity":3}]}'"""
 WAITS = {
     "dctl streams create": "await 'services are healthy' cat run.log; await renderer dctl services list",
-    f"curl -s {URL}/products/tea": f"await Tea curl -s {URL}/products/tea; await 1350 curl -s {BASKET} {URL}/quotes",
+    f"curl -s {URL}/products/tea": f"await Tea curl -s {URL}/products/tea; "
+                                   f"await 1350 curl -s {BASKET} {URL}/quotes",
     "invoice=$(curl": f"await INVOICED curl -s {URL}/orders/$id; await 900 dctl queries rows revenue",
     f"curl -s {BASKET} {URL}/orders": f"await limit curl -s {BASKET} {URL}/orders",
 }
@@ -39,7 +40,8 @@ def the_commands(running):
     changes |= {"dctl new shop": f"{PRELUDE}cd {work}; dctl new shop --port {port} --entry-port {entry}",
                 "dctl run": "timeout 190 dctl run", URL: f"http://127.0.0.1:{entry}"}
     try:
-        console.follow(PAGE, {"example": str(EXAMPLE), "DRAFT_ENDPOINT": "", "LC_ALL": "C"}, r"[0-9a-f]{32}", changes)
+        console.follow(PAGE, {"example": str(EXAMPLE), "DRAFT_ENDPOINT": "", "LC_ALL": "C"},
+                       r"[0-9a-f]{32}", changes)
     finally:
         remove_haproxy_folder(f"{work}/shop")
 
@@ -47,7 +49,8 @@ def the_commands(running):
 def the_code(running):
     sources = "".join(path.read_text() for pattern in ("*/*.c", "proto/**/*.proto", "CMakeLists.txt")
                       for path in EXAMPLE.glob(pattern))
-    blocks = re.findall(r"^```(?:c|proto|cmake)\n(.*?)^```", Path(processes.SOURCE, PAGE).read_text(), re.S | re.M)
+    blocks = re.findall(r"^```(?:c|proto|cmake)\n(.*?)^```",
+                        Path(processes.SOURCE, PAGE).read_text(), re.S | re.M)
     missing = [part for block in blocks for part in block.split("…\n") if part not in sources]
     check(blocks and not missing, f"{len(blocks)} excerpts are in the example {missing or ''}")
 

@@ -42,7 +42,8 @@ def calls(running):
             txn = kv_pb.TxnRequest()
             for i in range(start, start + 100):
                 op = txn.success.add().set
-                op.key, op.value.type_url, op.value.value = f"n/{i:04}", KIND, Duration(seconds=i).SerializeToString()
+                op.key, op.value.type_url = f"n/{i:04}", KIND
+                op.value.value = Duration(seconds=i).SerializeToString()
             blueprint.unary(f"{Client.KV}/Txn", txn, kv_pb.TxnResponse)
         check(us.speak("list n/*").split() == [f"n/{i:04}={i}" for i in range(1100)], "a list of two pages")
 
@@ -65,7 +66,8 @@ def a_watch_survives_blueprint(running):
             wait_for(text, lambda: heard.extend(us.speak("heard").split()) or len(heard) >= len(wanted))
             check(sorted(heard) == sorted(wanted), f"{text}: {heard}")
 
-        check(sorted(us.speak("heard").split()) == ["one=1", "watched/changed=1", "watched/deleted=1", "watched/same=1"],
+        check(sorted(us.speak("heard").split()) ==
+              ["one=1", "watched/changed=1", "watched/deleted=1", "watched/same=1"],
               "a ready service has seen all that match")
         us.speak("set one 2")
         us.speak("delete one")
@@ -90,12 +92,14 @@ def a_watch_survives_blueprint(running):
                 restarted.unary(f"{Client.KV}/Delete", request, kv_pb.DeleteResponse)
         finally:
             service.server.process.send_signal(signal.SIGCONT)
-        hears(["watched/changed=2", "watched/new=3", "watched/deleted=gone"], "after the restart, the difference")
+        hears(["watched/changed=2", "watched/new=3", "watched/deleted=gone"],
+              "after the restart, the difference")
         wait_for("the end of the outage", lambda: "'watched/*'" not in readyz(service)[1])
 
 
 def without_blueprint(running):
-    waiting = running.add(processes.service("record_service", [f"--service.entrypoint=http://{processes.held_address()}"]))
+    nobody = f"--service.entrypoint=http://{processes.held_address()}"
+    waiting = running.add(processes.service("record_service", [nobody]))
     waiting.spawn().listening()
     wait_for("the cause", lambda: "'watched/*'" in readyz(waiting)[1])
     check(readyz(waiting)[0] == 503, "a service that has not read its records is not ready")
