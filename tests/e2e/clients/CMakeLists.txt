@@ -1,5 +1,5 @@
 # Foreign clients: each file is one test.
-foreach(name fetch grpc_js connect buf_curl catalyst cloudevents xds_protos draco_page drasi_page)
+foreach(name fetch grpc_js pushback connect buf_curl catalyst cloudevents xds_protos draco_page drasi_page)
     chassis_script_test(NAME ${name} KIND e2e COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${name}.test.mjs)
 endforeach()
 set_property(TEST e2e/draco_page e2e/drasi_page PROPERTY PROCESSORS 3) # Chromium

@@ -116,7 +116,7 @@ static int start_nodes(void **state)
     static const struct chassis_service_type type = {
         .name = "t.Node", .methods = bindings, .n_methods = TEST_COUNT(bindings)};
     static const struct chassis_listener_options listener = {.address = "127.0.0.1:0"};
-    chassis_log_set_level(NULL, CHASSIS_LOG_ERROR);
+    chassis_log_set_level("rpc", CHASSIS_LOG_ERROR);
     for (struct node *n = nodes; n < nodes + TEST_COUNT(nodes); n++) {
         *n = (struct node){.act = answer};
         assert_ok(chassis_os_pool_start("worker", 2, &n->pool));
@@ -278,10 +278,10 @@ static void only_the_status_of_the_failed_call_is_relayed(void **state)
     assert_int_equal(a->retried, 1 + 2);
 }
 
-/* With many calls under way at `b`, even a failing `a` is the cheaper. */
+/* `b` answers nothing, so even a failing `a` is the cheaper. */
 static long ejected_by(int code)
 {
-    static struct result open[2000];
+    static struct result open[100];
     unsigned n = 0;
     chassis_client_free(client);
     client = CLIENT(a, 2);

@@ -5,6 +5,7 @@ add_dependencies(test_integration_runtime echo)
 chassis_test(NAME runtime_boot KIND integration SOURCES boot_test.c
     DEPS runtime LIBS draft_proto_echo)
 chassis_test(NAME runtime_plugins KIND integration SOURCES plugins_test.c DEPS runtime)
+chassis_test(NAME runtime_fetch KIND integration SOURCES fetch_test.c DEPS runtime)
 
 # Real processes; each file is one test.
 set(PROJECT_VERSION 4.5.6) # a service has its own
