@@ -182,6 +182,12 @@ static uint64_t deadline_of(struct http_exchange *x)
         ms = ms != 0 ? ms : 1;
     }
     ms = own_ms != 0 && own_ms < ms ? own_ms : ms;
+    const char *proxys = lasts ? NULL : http_header(x, CHASSIS_ROUTE_TIMEOUT_HEADER);
+    uint64_t route_ms;
+    if (x->route != NULL && proxys != NULL && connect_parse_timeout(proxys, &route_ms) &&
+        route_ms != 0 && route_ms < ms) {
+        ms = route_ms; /* a plain handler need not count as unary */
+    }
     return ms != 0 ? x->began_ns + ms * CHASSIS_NS_PER_MS : UINT64_MAX;
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/prng.h"
 #include "base/utf8.h"
+#include "base/view.h"
 #include "metrics/trace.h"
 #include "os/os.h"
 #include "rpc/decide.h"
@@ -155,8 +156,22 @@ static void limits_release(struct chassis_call *call)
 
 /* ---- deadline and access ---- */
 
+/* It needs no timer: at that time the proxy cancels the call. */
+static void take_route_timeout(struct chassis_call *call)
+{
+    struct chassis_view text;
+    uint64_t ms;
+    if (call->method->method->kind == CHASSIS_UNARY &&
+        call->ops->header(call, CHASSIS_ROUTE_TIMEOUT_HEADER, &text) &&
+        chassis_view_decimal(text, UINT32_MAX, &ms)) {
+        uint64_t deadline_ns = rpc_deadline_after(call->started_ns, ms);
+        call->deadline_ns = deadline_ns < call->deadline_ns ? deadline_ns : call->deadline_ns;
+    }
+}
+
 static int deadline_begin(struct chassis_call *call, struct chassis_error *err)
 {
+    take_route_timeout(call);
     if (call->deadline_ns != UINT64_MAX && call->started_ns >= call->deadline_ns) {
         return chassis_error_set(err, CHASSIS_DEADLINE_EXCEEDED,
                                  "the deadline of '%s' had passed when it arrived",

@@ -41,6 +41,10 @@
 /* With this value it says only that the server is shutting down: the stream may have run. */
 #define CHASSIS_TRAILER_LEAVING "leaving"
 
+/* The timeout of the route by which a proxy sent the call, in milliseconds. The name is Envoy's. It
+ * shortens the deadline of a unary call. A stream may go on once its answer has begun. */
+#define CHASSIS_ROUTE_TIMEOUT_HEADER "x-envoy-expected-rq-timeout-ms"
+
 struct chassis_server;
 struct chassis_server_method; /* a method as registered; see rpc/server.h */
 

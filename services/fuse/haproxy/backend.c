@@ -73,13 +73,17 @@ static void write_timeouts(const struct fuse_route *route, struct chassis_buf *o
     }
     unsigned long long ms = route->timeout_ms;
     chassis_buf_append_str(out, "    option abortonclose\n"); /* the first pass has given up */
+    chassis_buf_printf(out, "    http-request set-header x-envoy-expected-rq-timeout-ms %llu\n",
+                       ms);
     chassis_buf_printf(out, "    timeout server %llums\n    timeout queue %llums\n", ms, ms);
     if (ms < CONNECT_TIMEOUT_MS) {
         chassis_buf_printf(out, "    timeout connect %llums\n", ms);
     }
 }
 
-/* False for round robin: there is no hash key, or HAProxy cannot use it. */
+/* Without a usable hash key, the less busy of two random servers is taken. Several targets get round
+ * robin, which keeps their weights exactly; the result is then false. The others place servers on a
+ * ring by their numbers, so each server needs one. */
 static bool write_balance(const struct fuse_route *route, struct chassis_buf *out)
 {
     static const char *const fetches[] = {
@@ -94,8 +98,9 @@ static bool write_balance(const struct fuse_route *route, struct chassis_buf *ou
                strpbrk(name, "\"'(),\\") == NULL) {
         chassis_buf_printf(out, "    balance hash '%s(%s)'\n", fetches[route->hash_kind], name);
     } else {
-        chassis_buf_append_str(out, "    balance roundrobin\n");
-        return false;
+        bool split = route->n_targets > 1;
+        chassis_buf_append_str(out, split ? "    balance roundrobin\n" : "    balance random(2)\n");
+        return !split;
     }
     chassis_buf_append_str(out, "    hash-type consistent sdbm avalanche\n");
     return true;

@@ -32,9 +32,9 @@ static void instances_come_and_go_without_a_reload(void **state)
     site_add_instance("web", 1);
     site_instance("web", 2, FUSE_INSTANCE_STARTING);
     site_settle();
-    const unsigned *counts = spread(20);
-    assert_int_equal(counts[0], 10);
-    assert_int_equal(counts[1], 10);
+    const unsigned *counts = spread(100);
+    assert_in_range(counts[0], 15, 85);
+    assert_int_equal(counts[0] + counts[1], 100);
     site_instance("web", 0, FUSE_INSTANCE_UNHEALTHY);
     site_settle();
     assert_int_equal(spread(10)[1], 10);
@@ -122,9 +122,9 @@ static void the_next_fuse_takes_a_running_haproxy_over(void **state)
     site_add_instance("web", 2);
     site_open();
     assert_int_equal(before.worker, site_master().worker);
-    const unsigned *counts = spread(10);
+    const unsigned *counts = spread(100);
     assert_int_equal(counts[0], 0);
-    assert_int_equal(counts[1], 5);
+    assert_in_range(counts[1], 15, 85);
     site_close();
     site_put(route(.name = "new", .path = "/new", .service = "none"));
     site_open();

@@ -81,11 +81,11 @@ static void a_route_that_retries_hides_an_instance_that_fails(void **state)
                    .rest = {.retry = {.on = 1u << 4, .retries = 3}}));
     site_settle();
     unsigned failed = 0;
-    for (unsigned i = 0; i < 10; i++) {
+    for (unsigned i = 0; i < 50; i++) {
         failed += site_get("/plain?fail=0").status == 500;
         assert_int_equal(server_of("/again?fail=0"), 1);
     }
-    assert_int_equal(failed, 5);
+    assert_in_range(failed, 3, 47);
 }
 
 static void no_list_of_conditions_lets_requests_fail_at_a_dead_instance(void **state)
@@ -123,7 +123,7 @@ static void an_instance_with_errors_is_left_out_for_its_time(void **state)
     site_add_instance("web", 1); /* by the socket: watched as well */
     site_settle();
     unsigned failed = 0;
-    for (unsigned i = 0; i < 20; i++) {
+    for (unsigned i = 0; i < 30; i++) {
         uint64_t before_ms = now_ms();
         if (site_get("/?fail=1").status == 500) {
             ejected_ms = before_ms;
@@ -150,6 +150,24 @@ static void a_route_serves_while_all_its_instances_are_ejected(void **state)
         }
         assert_int_equal(site_get("/").status, 200);
         site_end();
+    }
+}
+
+static void instances_that_come_later_get_their_share(void **state)
+{
+    unsigned of[4] = {0};
+    site_start(4, 1, route(.name = "web", .service = "web"));
+    for (unsigned i = 1; i < 4; i++) {
+        site_add_instance("web", i);
+    }
+    site_settle();
+    for (unsigned i = 0; i < 400; i++) {
+        int server = server_of("/");
+        assert_in_range(server, 0, 3);
+        of[server]++;
+    }
+    for (unsigned i = 0; i < 4; i++) {
+        assert_in_range(of[i], 40, 170);
     }
 }
 
@@ -214,6 +232,7 @@ int main(void)
         SITE_TEST(no_list_of_conditions_lets_requests_fail_at_a_dead_instance),
         SITE_TEST(an_instance_with_errors_is_left_out_for_its_time),
         cmocka_unit_test(a_route_serves_while_all_its_instances_are_ejected),
+        SITE_TEST(instances_that_come_later_get_their_share),
         SITE_TEST(a_timeout_is_answered_with_504),
         SITE_TEST(websockets_pass),
         SITE_TEST(tls_listeners_speak_http2_and_http1),

@@ -247,10 +247,47 @@ static void a_caller_through_haproxy_is_no_operator(void **state)
     rig_stop(&rig);
 }
 
+static uint64_t ms_left_for_the_parked_call(void)
+{
+    test_wait_until(probe_parked() == 1);
+    uint64_t ms = chassis_call_time_left_ns(probe_parked_call()) / CHASSIS_NS_PER_MS;
+    probe_release();
+    return ms;
+}
+
+static void a_routes_timeout_is_the_deadline_of_a_unary_call(void **state)
+{
+    struct rig rig;
+    struct result r;
+    site_begin(1);
+    RIG_START(&rig);
+    site_put(route(.name = "echo", .path = "/draft.test.Probe/", .service = "echo", .grpc = true,
+                   .http2 = true, .rest = {.timeout_ms = 600000}));
+    site_rpc_instance("echo", 0, rig.address);
+    site_open();
+    struct chassis_client *client =
+        RIG_CLIENT(&rig, .target = test_printf("127.0.0.1:%u", site.listener.port));
+    probe_start(client, "Park", "", &(struct chassis_call_options){.timeout_ms = 3600000}, &r);
+    assert_in_range(ms_left_for_the_parked_call(), 500000, 600000);
+    assert_ok(result_wait(&r));
+    probe_start(client, "Park", "", &(struct chassis_call_options){.timeout_ms = 100000}, &r);
+    assert_in_range(ms_left_for_the_parked_call(), 50000, 110000);
+    assert_ok(result_wait(&r));
+    struct chassis_client_stream *stream = probe_open(client, "Early", NULL, &r);
+    assert_ok(chassis_stream_send_bytes(stream, V("")));
+    chassis_stream_half_close(stream);
+    assert_true(ms_left_for_the_parked_call() > 3600000);
+    result_wait(&r);
+    chassis_client_free(client);
+    site_end();
+    rig_stop(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_caller_through_haproxy_is_no_operator),
+        cmocka_unit_test(a_routes_timeout_is_the_deadline_of_a_unary_call),
         cmocka_unit_test(no_request_fails_while_a_thousand_routes_change),
         cmocka_unit_test(no_request_fails_while_every_instance_is_replaced),
         cmocka_unit_test(routes_and_instances_may_change_together),

@@ -44,6 +44,22 @@ def the_words_of_a_status_decide_nothing(running):
     expect("a handler's own status", near.json("call:fail:1 CANCELLED")[1]["code"], "canceled")
 
 
+def a_routes_timeout_is_the_deadline_of_a_json_call(running):
+    probe = running.add(Probe()).start()
+    body = json.dumps({"input": f"wait:{running.directory('probe')}/never"}).encode()
+    headers = {"content-type": "application/json", "x-envoy-expected-rq-timeout-ms": "500"}
+    status, _, answer = p.http(probe.url("/") + SPEAK, body, headers, 30.0)
+    assert json.loads(answer)["code"] in ("canceled", "deadline_exceeded"), (status, answer)
+
+
+def the_attempts_of_a_client_are_a_setting(running):
+    dead = f"127.0.0.1:{p.free_port()}"
+    probe = running.add(Probe(f"--probe.target={dead}", "--service.clients.attempts=5")).start()
+    expect("the status", probe.json("call:x")[1]["code"], "unavailable")
+    expect_in("the retries", f'draft_rpc_client_attempts_total{{target="{dead}",kind="retry"}} 4',
+              p.http(probe.url("/metrics"))[2].decode())
+
+
 def an_answer_that_no_client_could_read_is_an_internal_error(running):
     probe = running.add(Probe()).start()
     with client(probe.address) as c:
@@ -110,5 +126,6 @@ def the_help_has_the_programs_own_http_port(_):
 
 main(a_handler_may_ask_for_its_client_each_time, prepare_may_block_and_start_is_told_that_it_may_not,
      the_words_of_a_status_decide_nothing, an_answer_that_no_client_could_read_is_an_internal_error,
+     a_routes_timeout_is_the_deadline_of_a_json_call, the_attempts_of_a_client_are_a_setting,
      wrong_framing_gets_the_codes_of_the_specification, the_page_of_requests_has_the_size_of_answers,
      http_listens_on_every_address_of_its_host, the_help_has_the_programs_own_http_port)

@@ -159,7 +159,7 @@ static void what_instances_say_of_themselves_cannot_get_into_the_text(void **sta
     fixture_instance(model, 100, .pid = "1", .service = "web", .http_address = "db.local:80");
     assert_lacks(render(), "    server ");
     fuse_model_put_address(model, "db.local", &(struct fuse_host_address){.ip = "10.0.0.9"});
-    assert_contains(render(), "    server 10.0.0.9:80 10.0.0.9:80 weight 16\n");
+    assert_contains(render(), "    server 10.0.0.9:80 10.0.0.9:80 weight 16 id ");
     fuse_model_set_credentials(model, (struct fuse_credentials){.ca = true});
     fixture_instance(model, 101, .pid = "1", .service = "web", .http_address = "db.local:80",
                      .tls_name = "db verify none");
