@@ -124,7 +124,11 @@ void rpc_grpc_on_read(struct rpc_tag *tag, bool ok)
         rpc_inflow_message(g->listener, g->call, unary ? NULL : &g->inflow);
     }
     rpc_grpc_cork(g);
-    if (g->request != NULL) {
+    if (g->request != NULL && g->core->method->runs_on == CHASSIS_ON_QUEUE) {
+        rpc_shed_thread_resume(g->core);
+        after_request(g, ok);
+        rpc_shed_thread_caught_up();
+    } else if (g->request != NULL) {
         after_request(g, ok);
     } else if (buffer != NULL || end) {
         rpc_grpc_take_payload(g, buffer);

@@ -11,6 +11,7 @@
 #include "base/list.h"
 #include "rpc/access.h"
 #include "rpc/call_impl.h"
+#include "rpc/overload/jam.h"
 #include "rpc/overload/queue.h"
 
 enum { RPC_GRPC_CODES = 17, RPC_FREE_CALLS_MAX = 256 };
@@ -19,6 +20,7 @@ struct chassis_method_metrics {
     _Atomic(struct chassis_counter *) handled[RPC_GRPC_CODES]; /* by gRPC code, made on first use */
     struct chassis_histogram *seconds;
     struct overload_method overload;
+    struct overload_jam jam;
 };
 
 struct rpc_listener; /* one gRPC server */

@@ -317,7 +317,8 @@ static int check_one(struct schedule *s, struct chassis_error *err)
     if (s->given.run == NULL) {
         return chassis_error_set(err, CHASSIS_CONFIG, "it has no function `run`");
     }
-    if (s->given.once && s->c->settings.entrypoints.n != 0 && !s->c->wants_registration) {
+    if (s->given.once && s->c->settings.entrypoints.n != 0 && !s->c->in_memory &&
+        !s->c->wants_registration) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "`once` needs a lease of Blueprint: call chassis_register");
     }

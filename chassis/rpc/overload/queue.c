@@ -78,6 +78,11 @@ bool overload_admits(struct overload_queue *q, uint64_t now_ns, enum chassis_pri
     return true;
 }
 
+bool overload_is_crowded(const struct overload_queue *q, uint64_t will_wait_ns)
+{
+    return will_wait_ns > MAX(q->wait_ns / 4, GET(q->mean_ns));
+}
+
 /* ---- when a call is taken ---- */
 
 /* Half of the time that the caller allows beyond the work itself. */

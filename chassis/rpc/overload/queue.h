@@ -40,6 +40,10 @@ static inline bool overload_is_calm(const struct overload_queue *q)
 bool overload_admits(struct overload_queue *q, uint64_t now_ns, enum chassis_priority priority,
                      uint32_t rank, bool crowded);
 
+/* `crowded` for a wait that is estimated. Less than one duration means that the only other call is the
+ * one at work: without this one, nothing would follow it. */
+bool overload_is_crowded(const struct overload_queue *q, uint64_t will_wait_ns);
+
 struct overload_call {
     uint64_t now_ns;
     uint64_t waited_ns;

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "os/os.h"
+#include "rpc/grpc_env.h"
 #include "rpc/overload/queue.h"
 #include "rpc/overload/rate.h"
 #include "rpc/server_impl.h"
@@ -19,7 +20,7 @@ enum {
 
 /* Where a call waits. The last is for waits that handlers report. */
 enum place { FOR_WORKER, FOR_THREAD, FOR_LOOP, IN_SERVICE, PLACES };
-enum why { WHY_RANK, WHY_WAITED, WHY_HOPELESS, WHY_CALLER, WHYS };
+enum why { WHY_RANK, WHY_WAITED, WHY_HOPELESS, WHY_JAM, WHY_CALLER, WHYS };
 
 struct rpc_shed {
     bool by_wait;
@@ -36,6 +37,7 @@ struct rpc_shed {
  * transport reads in one round has arrived during the round before. */
 static _Thread_local struct {
     uint64_t work_ns, before_ns, caught_up_ns;
+    uint64_t total_ns; /* of all rounds */
     bool behind;
 } thread;
 
@@ -99,7 +101,7 @@ static bool is_exempt(const struct chassis_call *call)
 
 static void note_refusal(struct chassis_call *call, enum why why, uint64_t now_ns)
 {
-    static const char *const names[] = {"rank", "waited", "hopeless", "caller"};
+    static const char *const names[] = {"rank", "waited", "hopeless", "jam", "caller"};
     struct rpc_shed *shed = call->server->shed;
     enum chassis_priority priority = chassis_call_priority(call);
     struct chassis_counter *counter = atomic_load(&shed->counters[priority][why]);
@@ -161,6 +163,12 @@ void rpc_shed_thread_caught_up(void)
     }
 }
 
+void rpc_shed_thread_resume(const struct chassis_call *call)
+{
+    thread.work_ns = thread.total_ns - MIN(call->shed.thread_ns, thread.total_ns);
+    thread.behind = true;
+}
+
 static bool is_worth_refusing(const struct chassis_call *call, enum place place)
 {
     return place != FOR_THREAD || overload_method_needs_ns(known_of(call)) >= WORTH_REFUSING_NS;
@@ -168,11 +176,39 @@ static bool is_worth_refusing(const struct chassis_call *call, enum place place)
 
 /* ---- on arrival ---- */
 
-/* Its certificate, its process, or its address without the port. */
-static struct chassis_view caller_of(const struct chassis_peer *peer)
+/* The address that a proxy has appended to X-Forwarded-For, or nothing. Anybody can send that header,
+ * so it counts only from this machine, or with a client certificate. */
+static struct chassis_view forwarded_for(struct chassis_call *call)
 {
+    struct chassis_transport_peer from = {0};
+    struct chassis_view last = {0};
+    size_t n = 0;
+    call->ops->peer(call, &from);
+    if (from.name == NULL && !rpc_peer_is_local(call->peer.address)) {
+        return last;
+    }
+    const struct chassis_pair *pairs = chassis_call_all_metadata(call, &n);
+    for (size_t i = 0; i < n; i++) {
+        last = strcmp(pairs[i].key, "x-forwarded-for") == 0 ? pairs[i].value : last;
+    }
+    const char *text = (const char *)last.data;
+    size_t start = last.len;
+    while (start != 0 && text[start - 1] != ',' && text[start - 1] != ' ') {
+        start--;
+    }
+    return start != 0 ? chassis_view(text + start, last.len - start) : last;
+}
+
+/* Its certificate, its process, or its address without the port. */
+static struct chassis_view caller_of(struct chassis_call *call)
+{
+    const struct chassis_peer *peer = &call->peer;
     if (peer->name[0] != '\0' || peer->process[0] != '\0') {
         return chassis_view_str(peer->name[0] != '\0' ? peer->name : peer->process);
+    }
+    struct chassis_view client = forwarded_for(call);
+    if (client.len != 0) {
+        return client;
     }
     const char *colon = strrchr(peer->address, ':');
     return chassis_view(peer->address, colon != NULL ? (size_t)(colon - peer->address) : 0);
@@ -184,7 +220,7 @@ static int check_rate(struct chassis_call *call, struct chassis_error *err)
     if (is_exempt(call)) {
         return 0;
     }
-    unsigned ms = whole_ms(overload_rate_wait_ns(rate, caller_of(&call->peer), call->started_ns));
+    unsigned ms = whole_ms(overload_rate_wait_ns(rate, caller_of(call), call->started_ns));
     if (ms == 0) {
         return 0;
     }
@@ -207,7 +243,8 @@ static bool is_crowded(const struct chassis_call *call, enum place place)
     const struct rpc_shed *shed = call->server->shed;
     uint64_t short_ns = shed->queues[place].wait_ns / 4;
     if (place == IN_SERVICE) {
-        return overload_method_will_wait_ns(known_of(call), count(shed, place)) > short_ns;
+        return overload_is_crowded(
+            &shed->queues[place], overload_method_will_wait_ns(known_of(call), count(shed, place)));
     }
     if (place == FOR_THREAD) {
         return is_worth_refusing(call, place) && thread_queue_ns(call->started_ns) > short_ns;
@@ -232,6 +269,7 @@ static int check_rank(struct chassis_call *call, enum place place, struct chassi
 int rpc_shed_arrive(struct chassis_call *call, struct chassis_error *err)
 {
     call->shed.queued_at_ns = call->started_ns;
+    call->shed.thread_ns = thread.total_ns;
     if (!may_shed(call->method)) {
         return 0;
     }
@@ -300,17 +338,53 @@ static int enter_service(struct chassis_call *call, struct overload_call *seen,
     return rc;
 }
 
+static bool leave_service(struct chassis_call *call)
+{
+    bool counted = atomic_load(&call->shed.counted) && atomic_exchange(&call->shed.counted, false);
+    if (counted) {
+        atomic_fetch_sub(&call->server->shed->n[IN_SERVICE], 1);
+    }
+    return counted;
+}
+
+static uint64_t left_when_taken_ns(const struct chassis_call *call)
+{
+    return call->deadline_ns - MIN(call->deadline_ns, call->shed.taken_ns);
+}
+
+static int check_jam(struct chassis_call *call, struct chassis_error *err)
+{
+    struct overload_jam *jam = &call->method->metrics->jam;
+    if (!call->server->shed->by_wait || !may_shed(call->method) ||
+        call->deadline_ns == UINT64_MAX) {
+        return 0;
+    }
+    bool jammed = atomic_load_explicit(&jam->since_ns, memory_order_relaxed) != 0;
+    call->shed.running =
+        overload_jam_begin(jam, call->shed.taken_ns, left_when_taken_ns(call),
+                           jammed ? chassis_call_priority(call) : CHASSIS_PRIORITY_NORMAL,
+                           jammed && !chassis_call_cancelled(call) && !is_exempt(call));
+    if (call->shed.running != 0) {
+        return 0;
+    }
+    leave_service(call);
+    note_refusal(call, WHY_JAM, call->shed.taken_ns);
+    return chassis_error_set(
+        err, CHASSIS_RESOURCE_EXHAUSTED,
+        "overloaded: %u calls of this method are under way, and more would miss their deadlines",
+        atomic_load_explicit(&jam->running, memory_order_relaxed));
+}
+
 /* Leaves the queue, and says what the call found there. */
 static struct overload_call leave_queue(struct chassis_call *call, enum place place)
 {
     bool has_deadline = call->deadline_ns != UINT64_MAX;
     struct overload_call seen = {
-        .now_ns = call->shed.queued_at_ns,
+        .now_ns = chassis_os_monotonic_ns(),
         .allowed_ns = has_deadline
                           ? call->deadline_ns - MIN(call->deadline_ns, call->shed.queued_at_ns)
                           : UINT64_MAX};
     if (place != FOR_THREAD) {
-        seen.now_ns = chassis_os_monotonic_ns();
         seen.waited_ns = seen.queue_ns = seen.now_ns - call->shed.queued_at_ns;
         seen.behind =
             atomic_fetch_sub_explicit(&call->server->shed->n[place], 1, memory_order_relaxed) - 1;
@@ -338,6 +412,7 @@ int rpc_shed_take(struct chassis_call *call, struct chassis_error *err)
     }
     int rc = is_worth_refusing(call, place) ? check_wait(call, place, &seen, err) : 0;
     rc = rc == 0 && reports_waits(call) ? enter_service(call, &seen, err) : rc;
+    rc = rc == 0 && place == FOR_WORKER ? check_jam(call, err) : rc;
     call->shed.state = rc == 0 ? SHED_RUNNING : SHED_PASSED;
     return rc;
 }
@@ -360,31 +435,38 @@ void rpc_shed_ran(struct chassis_call *call)
     enum place place = place_of(call);
     uint64_t ended_ns = atomic_load_explicit(&call->shed.ended_ns, memory_order_relaxed);
     bool known = ended_ns != 0 && place == FOR_THREAD; /* saves a reading of the clock */
-    uint64_t ns = worked_ns(call, known ? ended_ns : chassis_os_monotonic_ns());
+    uint64_t now_ns = known ? ended_ns : chassis_os_monotonic_ns(), ns = worked_ns(call, now_ns);
+    if (call->shed.running != 0) {
+        overload_jam_end(&call->method->metrics->jam, now_ns, call->shed.running,
+                         left_when_taken_ns(call), now_ns - call->shed.taken_ns);
+        call->shed.running = 0;
+    }
     overload_method_ran(known_of(call), ns);
     if (!is_worth_refusing(call, place)) {
         return;
     }
     overload_ran(&call->server->shed->queues[place], ns);
     if (place == FOR_THREAD) { /* far more than usual is time in which other processes ran */
-        thread.work_ns += MIN(ns, 20 * overload_method_needs_ns(known_of(call)));
+        ns = MIN(ns, 20 * overload_method_needs_ns(known_of(call)));
+        thread.work_ns += ns;
+        thread.total_ns += ns;
         thread.behind = true;
     }
 }
 
-static bool leave_service(struct chassis_call *call)
+static void leave_jam(struct chassis_call *call)
 {
-    bool counted = atomic_load(&call->shed.counted) && atomic_exchange(&call->shed.counted, false);
-    if (counted) {
-        atomic_fetch_sub(&call->server->shed->n[IN_SERVICE], 1);
+    if (call->shed.running != 0) {
+        overload_jam_skip(&call->method->metrics->jam);
+        call->shed.running = 0;
     }
-    return counted;
 }
 
 void rpc_shed_skip(struct chassis_call *call)
 {
     call->shed.state = SHED_PASSED;
     leave_service(call);
+    leave_jam(call);
 }
 
 void rpc_shed_end(struct chassis_call *call, uint64_t duration_ns)
@@ -403,6 +485,7 @@ void rpc_shed_end(struct chassis_call *call, uint64_t duration_ns)
 void rpc_shed_release(struct chassis_call *call)
 {
     leave_service(call);
+    leave_jam(call);
     if (call->shed.state == SHED_QUEUED) { /* it ended before the loop took it */
         atomic_fetch_sub(&call->server->shed->n[place_of(call)], 1);
     }

@@ -16,8 +16,10 @@ struct rpc_shed;
 /* The part of a call. */
 struct rpc_shed_call {
     uint64_t queued_at_ns, taken_ns;
+    uint64_t thread_ns;            /* all work of its transport's thread when it arrived */
     atomic_uint_fast64_t ended_ns; /* 0 until then */
     unsigned under_way;            /* when it began, itself too */
+    unsigned running;              /* the same of its method, on workers; 0 = not counted */
     enum { SHED_ARRIVED, SHED_QUEUED, SHED_RUNNING, SHED_PASSED } state;
     atomic_bool counted; /* as under way */
 };
@@ -41,6 +43,8 @@ void rpc_shed_release(struct chassis_call *call);
  * while the thread is behind. */
 bool rpc_shed_thread_is_behind(void);
 void rpc_shed_thread_caught_up(void);
+/* The thread returns to a call that it has put aside. That is a round of its own. */
+void rpc_shed_thread_resume(const struct chassis_call *call);
 
 /* Whether calls were refused for overload in the last `ms`, other than by their caller's rate. */
 bool rpc_shed_lately(const struct rpc_shed *shed, uint64_t ms);

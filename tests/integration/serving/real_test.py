@@ -1,6 +1,7 @@
 """Overload, time limits, interceptors, schedules and the drain, in real processes."""
 import contextlib
 import http.client
+import itertools
 import json
 import os
 import signal
@@ -93,6 +94,12 @@ def a_caller_above_its_rate_is_told_when_to_go_on(running):
     other = http.client.HTTPConnection("127.0.0.1", service.ports["http"], 60, ("127.0.0.2", 0))
     other.request("POST", SERVICE + "Sleep", "{}", {"content-type": "application/json"})
     check(answer(other)[0] == 200, "another address is served")
+
+    def by_proxy(clients):
+        return answer(post(service, "Sleep", 1, **{"x-forwarded-for": clients}))[0]
+    check([by_proxy(f"192.0.2.{n}") for n in range(5)] == [200] * 5, "each client of a proxy has its rate")
+    claims = itertools.count()
+    wait_for("429, whatever it claims", lambda: by_proxy(f"client-{next(claims)}, 192.0.2.1") == 429)
     policy = {"maxAttempts": 5, "initialBackoff": "0.001s", "maxBackoff": "0.001s", "backoffMultiplier": 1,
               "retryableStatusCodes": ["RESOURCE_EXHAUSTED"]}
     config = json.dumps({"methodConfig": [{"name": [{"service": SERVICE.strip("/")}], "retryPolicy": policy}]})

@@ -7,6 +7,7 @@
 #include <chassis/executor.h>
 
 #include "base/prng.h"
+#include "rpc/overload/jam.h"
 #include "rpc/overload/queue.h"
 #include "rpc/overload/rate.h"
 
@@ -22,16 +23,17 @@ struct worker {
     uint64_t free_ns; /* 0 = idle */
     struct call call;
     uint64_t ran_ns, waited_ns;
-    unsigned under_way;
+    unsigned under_way, running;
 };
 struct counts {
-    unsigned sent[RPC_PRIORITIES], good[RPC_PRIORITIES], refused, late;
+    unsigned ended[RPC_PRIORITIES], good[RPC_PRIORITIES], refused, late;
     uint64_t last_bad_ns;
 };
 
 static struct world {
     unsigned workers, connections; /* 0 connections: handlers need none */
     uint64_t work_ns, allowed_ns;
+    bool unreported;    /* the wait for a connection */
     bool varies;        /* the work is distributed exponentially */
     double low, high;   /* shares of the requests */
     unsigned calls_max; /* a request has 1 or so many calls; 0 = 1 */
@@ -41,6 +43,7 @@ static struct world {
     uint64_t now_ns;
     struct overload_queue queue, pool;
     struct overload_method method;
+    struct overload_jam jam;
     struct worker at_work[WORKERS_MAX];
     uint64_t connection_free_ns[WORKERS_MAX];
     unsigned head, tail, under_way, n_requests;
@@ -64,8 +67,9 @@ static uint64_t exponential(double mean)
     return (uint64_t)(-mean * log(1 - chassis_prng_unit(&w.prng))) + 1;
 }
 
-static void refuse(void)
+static void refuse(const struct call *call)
 {
+    w.counts.ended[call->priority]++;
     w.counts.refused++;
     w.counts.last_bad_ns = w.now_ns;
 }
@@ -87,7 +91,7 @@ static bool may_run(const struct call *call)
     seen.behind = w.under_way;
     seen.queue_ns = overload_method_will_wait_ns(&w.method, w.under_way + 1);
     seen.waited_ns += seen.queue_ns;
-    return w.connections == 0 || overload_take(&w.pool, &seen) == OVERLOAD_RUN;
+    return w.connections == 0 || w.unreported || overload_take(&w.pool, &seen) == OVERLOAD_RUN;
 }
 
 static void run(struct worker *worker)
@@ -102,14 +106,26 @@ static void run(struct worker *worker)
     worker->under_way = ++w.under_way;
 }
 
+static uint64_t left_ns(const struct call *call, uint64_t at_ns)
+{
+    return w.allowed_ns - (at_ns - call->arrived_ns);
+}
+
+static bool passes_jam(struct worker *worker)
+{
+    worker->running = overload_jam_begin(&w.jam, w.now_ns, left_ns(&worker->call, w.now_ns),
+                                         worker->call.priority, true);
+    return worker->running != 0;
+}
+
 static void take(struct worker *worker)
 {
     while (worker->free_ns == 0 && w.head != w.tail && w.now_ns >= w.frozen_until_ns) {
         worker->call = waiting[w.head++ % QUEUE_MAX];
-        if (may_run(&worker->call)) {
+        if (may_run(&worker->call) && passes_jam(worker)) {
             run(worker);
         } else {
-            refuse();
+            refuse(&worker->call);
         }
     }
 }
@@ -118,11 +134,18 @@ static void finish(struct worker *worker)
 {
     bool good = w.now_ns - worker->call.arrived_ns <= w.allowed_ns;
     w.counts.good[worker->call.priority] += good;
+    w.counts.ended[worker->call.priority]++;
     w.counts.late += !good;
     w.counts.last_bad_ns = good ? w.counts.last_bad_ns : w.now_ns;
     requests[worker->call.request].good += good;
     w.under_way--;
     worker->free_ns = 0;
+    uint64_t ns = worker->waited_ns + worker->ran_ns;
+    overload_jam_end(&w.jam, w.now_ns, worker->running, left_ns(&worker->call, w.now_ns - ns), ns);
+    if (w.unreported) {
+        worker->ran_ns = ns;
+        worker->waited_ns = 0;
+    }
     overload_ran(&w.queue, worker->ran_ns);
     overload_ran(&w.pool, worker->ran_ns);
     overload_method_ran(&w.method, worker->ran_ns);
@@ -150,14 +173,14 @@ static void arrive(void)
     requests[call.request].good = 0;
     for (unsigned i = 0; i < n; i++) {
         uint32_t rank = rpc_trace_rank(trace);
-        w.counts.sent[call.priority]++;
         if (admits(&w.queue, &call, rank, w.head != w.tail) &&
             admits(&w.pool, &call, rank,
-                   overload_method_will_wait_ns(&w.method, w.under_way) > 5 * MS)) {
+                   overload_is_crowded(&w.pool,
+                                       overload_method_will_wait_ns(&w.method, w.under_way)))) {
             assert_true(w.tail - w.head < QUEUE_MAX);
             waiting[w.tail++ % QUEUE_MAX] = call;
         } else {
-            refuse();
+            refuse(&call);
         }
     }
 }
@@ -197,7 +220,7 @@ static double goodput(double load, uint64_t for_ns)
 
 static double success(struct counts c, enum chassis_priority priority)
 {
-    return (double)c.good[priority] / c.sent[priority];
+    return (double)c.good[priority] / c.ended[priority];
 }
 
 #define assert_at_least(value, least)                                                              \
@@ -263,10 +286,10 @@ static void high_calls_come_first_and_low_ones_last(void **state)
         offer(3, 1000 * MS);
         struct counts c = offer(3, 2000 * MS);
         assert_at_least(success(c, CHASSIS_PRIORITY_HIGH), 0.9);
-        assert_at_least(1 - success(c, CHASSIS_PRIORITY_LOW), 0.98);
+        assert_at_least(1 - success(c, CHASSIS_PRIORITY_LOW), 0.99);
         offer(1.25, 1000 * MS);
         c = offer(1.25, 2000 * MS);
-        assert_at_least(success(c, CHASSIS_PRIORITY_HIGH), 0.98);
+        assert_at_least(success(c, CHASSIS_PRIORITY_HIGH), 0.99);
         assert_at_least(success(c, CHASSIS_PRIORITY_NORMAL), 0.9);
     }
 }
@@ -298,6 +321,35 @@ static void waiting_for_a_connection_counts(void **state)
               seed);
         assert_at_least(success(offer(0.3, 2000 * MS), CHASSIS_PRIORITY_NORMAL), 0.95);
         assert_at_least(goodput(2, 10000 * MS), 0.9);
+    }
+}
+
+static void so_does_a_wait_that_nobody_reports(void **state)
+{
+    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+        begin((struct world){.workers = 64,
+                             .connections = seed % 2 == 0 ? 4 : 1,
+                             .unreported = true,
+                             .work_ns = (seed % 3 + 2) * 4 * MS,
+                             .allowed_ns = 100 * MS},
+              seed);
+        offer(2, 3000 * MS);
+        assert_at_least(goodput(2, 5000 * MS), 0.9);
+        assert_at_least(goodput(5, 5000 * MS), 0.9);
+        offer(0.1, 10000 * MS);
+        assert_at_least(success(offer(0.1, 5000 * MS), CHASSIS_PRIORITY_NORMAL), 0.999);
+    }
+}
+
+static void handlers_that_are_slow_by_themselves_are_hardly_limited(void **state)
+{
+    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+        begin(
+            (struct world){
+                .workers = 64, .work_ns = 80 * MS, .varies = true, .allowed_ns = 100 * MS},
+            seed);
+        /* 71 % are in time without any limit. */
+        assert_at_least(success(offer(0.3, 30000 * MS), CHASSIS_PRIORITY_NORMAL), 0.62);
     }
 }
 
@@ -367,6 +419,8 @@ int main(void)
         cmocka_unit_test(high_calls_come_first_and_low_ones_last),
         cmocka_unit_test(three_calls_succeed_about_as_often_as_one),
         cmocka_unit_test(waiting_for_a_connection_counts),
+        cmocka_unit_test(so_does_a_wait_that_nobody_reports),
+        cmocka_unit_test(handlers_that_are_slow_by_themselves_are_hardly_limited),
         cmocka_unit_test(a_process_that_stood_still_refuses_nothing),
         cmocka_unit_test(nothing_is_refused_while_a_thread_can_be_added),
         cmocka_unit_test(hopeless_work_is_not_begun_while_others_wait),
