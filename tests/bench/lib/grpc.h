@@ -53,17 +53,25 @@ static inline nghttp2_session *session_new(nghttp2_on_header_callback on_header,
             NGHTTP2_NV_FLAG_NO_COPY_NAME                                                           \
     }
 
-/* The id of the new stream, or a negative error of nghttp2. */
+/* The id of the new stream, or a negative error of nghttp2. `timeout` is like "100m"; "" = none. */
+static inline int32_t submit_call_within(nghttp2_session *session, const char *authority,
+                                         const char *path, const char *timeout,
+                                         const nghttp2_data_provider *body, void *user)
+{
+    const nghttp2_nv headers[] = {
+        HEADER(":method", "POST"),       HEADER(":scheme", "http"),
+        HEADER(":path", path),           HEADER(":authority", authority),
+        HEADER("te", "trailers"),        HEADER("content-type", "application/grpc"),
+        HEADER("grpc-timeout", timeout),
+    };
+    size_t n = sizeof headers / sizeof headers[0] - (timeout[0] == '\0');
+    return nghttp2_submit_request(session, NULL, headers, n, body, user);
+}
+
 static inline int32_t submit_call(nghttp2_session *session, const char *authority, const char *path,
                                   const nghttp2_data_provider *body, void *user)
 {
-    const nghttp2_nv headers[] = {
-        HEADER(":method", "POST"), HEADER(":scheme", "http"),
-        HEADER(":path", path),     HEADER(":authority", authority),
-        HEADER("te", "trailers"),  HEADER("content-type", "application/grpc"),
-    };
-    return nghttp2_submit_request(session, NULL, headers, sizeof headers / sizeof headers[0], body,
-                                  user);
+    return submit_call_within(session, authority, path, "", body, user);
 }
 
 #endif

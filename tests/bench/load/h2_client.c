@@ -185,7 +185,8 @@ void h2_client_start(struct h2_client *client)
     request->started_ns = now_ns();
     request->body_len = client->options.fill(request, request->body, client->options.data);
     nghttp2_data_provider body = {.source.ptr = request, .read_callback = read_body};
-    int32_t id = submit_call(c->session, c->authority, request->path, &body, request);
+    int32_t id = submit_call_within(c->session, c->authority, request->path,
+                                    client->options.timeout, &body, request);
     if (id < 0) {
         die("submit: %s", nghttp2_strerror(id));
     }

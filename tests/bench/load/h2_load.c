@@ -3,10 +3,12 @@
  *   h2_load --kind echo|download|blueprint-set|blueprint-get|etcd-put|etcd-range
  *           --address HOST:PORT[,HOST:PORT…] [--connections N] [--outstanding N] [--rate PER_S]
  *           [--seconds S] [--warmup S] [--payload BYTES] [--keys N] [--prefill]
+ *           [--deadline MS]
  *
  * Closed loop by default (a new request when one ends); with --rate an open loop: requests start on
  * schedule and latency counts from the scheduled time. Each key's value is a function of the key,
  * so every read checks what came back; --prefill writes all keys once first.
+ * With --deadline only answers in time count, and refusals for overload are no errors.
  */
 #include "h2_load.h"
 
@@ -18,7 +20,7 @@
 
 struct run {
     const struct kind *kind;
-    unsigned connections, outstanding;
+    unsigned connections, outstanding, deadline_ms;
     double rate, seconds, warmup;
     unsigned payload;
     uint64_t keys;
@@ -167,10 +169,22 @@ static size_t fill(struct h2_request *request, uint8_t *out, void *data)
     return len + 5;
 }
 
+/* Refused or late. At the deadline a server may reset the stream without a status. */
+static bool is_lost(const struct run *run, const struct h2_request *request)
+{
+    enum { NONE = -1, DEADLINE_EXCEEDED = 4, RESOURCE_EXHAUSTED = 8 };
+    return request->grpc_status == NONE || request->grpc_status == DEADLINE_EXCEEDED ||
+           request->grpc_status == RESOURCE_EXHAUSTED ||
+           now_ns() - request->started_ns > run->deadline_ms * UINT64_C(1000000);
+}
+
 static void done(struct h2_request *request, void *data)
 {
     struct run *run = data;
     bool right = run->prefilling ? request->messages == 1 : run->kind->right(run, request);
+    if (run->deadline_ms != 0 && is_lost(run, request)) {
+        return;
+    }
     if (request->grpc_status != 0) {
         run->errors++;
         run->last_status = request->grpc_status;
@@ -277,6 +291,7 @@ int main(int argc, char **argv)
         {"--address", .text = &address},
         {"--connections", .number = &run.connections},
         {"--outstanding", .number = &run.outstanding},
+        {"--deadline", .number = &run.deadline_ms},
         {"--rate", .real = &run.rate},
         {"--seconds", .real = &run.seconds},
         {"--warmup", .real = &run.warmup},
@@ -294,6 +309,9 @@ int main(int argc, char **argv)
     }
     h2.connections = run.connections;
     h2.path = run.kind->path;
+    if (run.deadline_ms != 0) {
+        snprintf(h2.timeout, sizeof h2.timeout, "%um", run.deadline_ms);
+    }
     if (want_prefill) {
         prefill(&run, &h2);
     }

@@ -36,6 +36,7 @@ struct h2_options {
     size_t n_addresses;
     unsigned connections;
     const char *path;
+    char timeout[16]; /* the header grpc-timeout; "" = none */
     /* A request ended; request memory is reused after the call. */
     void (*done)(struct h2_request *request, void *data);
     /* Write the framed message of the next request into `out` (64 KiB there); its length. */

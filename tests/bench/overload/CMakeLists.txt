@@ -1,0 +1,8 @@
+chassis_service(NAME bench_overload_server SOURCES server.c LIBS bench_proto)
+
+if(CMAKE_CXX_COMPILER AND BENCH_GRPCPP_FOUND)
+    enable_language(CXX)
+    add_executable(bench_cpp_overload ../peers/cpp_overload.cc)
+    target_compile_features(bench_cpp_overload PRIVATE cxx_std_17)
+    target_link_libraries(bench_cpp_overload PRIVATE PkgConfig::BENCH_GRPCPP absl_synchronization)
+endif()
