@@ -77,7 +77,7 @@ static void query(struct chassis_call *call, const Serving__V1__Work *req)
     connection_free_ns = now_ns + wait_ns + req->ms * CHASSIS_NS_PER_MS;
     pthread_mutex_unlock(&lock);
     sleep_ns(wait_ns);
-    chassis_call_waited(call, wait_ns);
+    chassis_call_waited(chassis_call_metadata(call, "unreported") ? NULL : call, wait_ns);
     work(call, req);
 }
 

@@ -28,19 +28,27 @@ static const char *ms(struct chassis_test *t, unsigned n)
     return chassis_test_format(t, "{\"ms\":%u}", n);
 }
 
-/* Starts `n` calls of 10 ms, one every 5 ms. Returns how many succeed. */
+/* Starts `n` calls of 50 ms, one every 25 ms. Returns how many succeed. */
 static unsigned twice_the_capacity(struct chassis_test *t, const char *method, unsigned n)
 {
     struct chassis_test_call *calls[200];
     unsigned good = 0;
     for (unsigned i = 0; i < n; i++) {
-        calls[i] = chassis_test_start(t, method, ms(t, 10));
-        chassis_test_advance(t, 5);
+        calls[i] = chassis_test_start(t, method, ms(t, 50));
+        chassis_test_advance(t, 5); /* the kit adds 20 ms to settle */
     }
     for (unsigned i = 0; i < n; i++) {
         good += chassis_test_wait(t, calls[i]) == 0;
     }
     return good;
+}
+
+/* Of 200 calls. Many more would mean that there was no overload. */
+static void expect_near_half(struct chassis_test *t, unsigned good)
+{
+    if (good < 90 || good > 115) {
+        chassis_test_fail(t, "%u of 200 calls succeed", good);
+    }
 }
 
 static void forty_handlers_that_block_are_all_served(struct chassis_test *t)
@@ -75,22 +83,31 @@ static void work_whose_caller_has_gone_is_not_begun(struct chassis_test *t)
 static void a_worker_in_overload_stays_useful(struct chassis_test *t)
 {
     boot(t, "1");
-    chassis_test_timeout(t, 100);
-    chassis_test_check(t, twice_the_capacity(t, "Sleep", 200) >= 90);
+    chassis_test_timeout(t, 500);
+    expect_near_half(t, twice_the_capacity(t, "Sleep", 200));
     chassis_test_call(t, "Sleep", ms(t, 10), 0, NULL);
 }
 
 static void so_does_a_connection(struct chassis_test *t)
 {
     boot(t, "64");
-    chassis_test_timeout(t, 100);
-    chassis_test_check(t, twice_the_capacity(t, "Query", 200) >= 80);
+    chassis_test_timeout(t, 500);
+    expect_near_half(t, twice_the_capacity(t, "Query", 200));
+}
+
+static void so_does_one_whose_wait_is_not_reported(struct chassis_test *t)
+{
+    boot(t, "64");
+    chassis_test_timeout(t, 500);
+    chassis_test_header(t, "unreported", "1");
+    twice_the_capacity(t, "Query", 200); /* deadlines are missed first */
+    expect_near_half(t, twice_the_capacity(t, "Query", 200));
 }
 
 static void operators_and_heartbeats_are_not_refused(struct chassis_test *t)
 {
     boot(t, "1");
-    chassis_test_timeout(t, 700);
+    chassis_test_timeout(t, 3500);
     chassis_test_check(t, twice_the_capacity(t, "Sleep", 120) < 120);
     chassis_test_equal(t, twice_the_capacity(t, "Beat", 120), 120);
     chassis_test_caller(t, CHASSIS_ACCESS_OPERATOR, NULL);
@@ -164,7 +181,8 @@ static void a_run_has_its_deadline(struct chassis_test *t)
 
 CHASSIS_TEST_MAIN(setup, forty_handlers_that_block_are_all_served,
                   work_whose_caller_has_gone_is_not_begun, a_worker_in_overload_stays_useful,
-                  so_does_a_connection, operators_and_heartbeats_are_not_refused,
+                  so_does_a_connection, so_does_one_whose_wait_is_not_reported,
+                  operators_and_heartbeats_are_not_refused,
                   interceptors_run_in_order_refuse_and_decide_later,
                   a_call_that_is_cancelled_before_the_decision_ends_once,
                   background_work_keeps_the_trace_but_not_the_deadline,
