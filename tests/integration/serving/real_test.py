@@ -102,7 +102,8 @@ def a_caller_above_its_rate_is_told_when_to_go_on(running):
     wait_for("429, whatever it claims", lambda: by_proxy(f"client-{next(claims)}, 192.0.2.1") == 429)
     policy = {"maxAttempts": 5, "initialBackoff": "0.001s", "maxBackoff": "0.001s", "backoffMultiplier": 1,
               "retryableStatusCodes": ["RESOURCE_EXHAUSTED"]}
-    config = json.dumps({"methodConfig": [{"name": [{"service": SERVICE.strip("/")}], "retryPolicy": policy}]})
+    names = [{"service": SERVICE.strip("/")}]
+    config = json.dumps({"methodConfig": [{"name": names, "retryPolicy": policy}]})
     with grpc.insecure_channel(service.address, [("grpc.service_config", config),
                                                  ("grpc.enable_http_proxy", 0)]) as channel:
         for _ in range(2):
