@@ -90,9 +90,22 @@ static void append_attributes(const struct chassis_span *span, struct chassis_bu
     wire_append_nonzero(out, DROPPED, span->attributes_dropped);
 }
 
+/* A thread that is interrupted between the two clocks would shift its span. */
+static uint64_t monotonic_to_wall_ns(void)
+{
+    enum { TRIES = 4, GAP_NS_MAX = 50000 };
+    for (unsigned i = 1;; i++) {
+        uint64_t before = chassis_os_monotonic_ns();
+        uint64_t wall = (uint64_t)chassis_wall_ns(chassis_clock_posix());
+        if (i == TRIES || chassis_os_monotonic_ns() - before < GAP_NS_MAX) {
+            return wall - before;
+        }
+    }
+}
+
 void trace_span_encode(const struct chassis_span *span, struct chassis_buf *out)
 {
-    uint64_t to_wall = (uint64_t)chassis_wall_ns(chassis_clock_posix()) - chassis_os_monotonic_ns();
+    uint64_t to_wall = monotonic_to_wall_ns();
     wire_append_bytes(out, TRACE_ID, chassis_view(span->trace.trace_id, 16));
     wire_append_bytes(out, SPAN_ID, chassis_view(span->trace.span_id, 8));
     if (chassis_get_le64(span->parent_id) != 0) {

@@ -55,7 +55,8 @@ def maps(service):
 def values_and_commands(running):
     redis = Redis(running)
     local = running.service("traced_service")
-    one, two = (running.service("traced_service", [f"--caches.main.url=redis://{host}:{redis.port}/3", PATIENT])
+    one, two = (running.service("traced_service",
+                                [f"--caches.main.url=redis://{host}:{redis.port}/3", PATIENT])
                 for host in ("127.0.0.1", "localhost"))
     check("hiredis" in maps(one) and "hiredis" not in maps(local), "only a URL loads the plugin")
     for a, b in ((local, local), (one, two)):
@@ -65,30 +66,36 @@ def values_and_commands(running):
         says(a, "delete k;delete k")
         refused(lambda: says(b, "peek k"), "NOT_FOUND", "main", "delete removes it")
         check(says(a, "set empty ;get empty 5") == "", "an empty value is a value")
-        check(says(a, "set a\r\nFLUSHALL\r\n \"'%s;peek a\r\nFLUSHALL\r\n") == "\"'%s", "keys and values stay text")
+        check(says(a, "set a\r\nFLUSHALL\r\n \"'%s;peek a\r\nFLUSHALL\r\n") == "\"'%s",
+              "keys and values stay text")
         says(a, "set short 1 50")
         wait_for("the end of its time", lambda: status_of(lambda: says(b, "peek short"))[0] == "NOT_FOUND")
         check(says(a, f"set big {'x' * 1000000};peek big") == "x" * 1000000, "a megabyte")
         refused(lambda: says(a, f"peek {'k' * 4097}"), "INVALID_ARGUMENT", "4096", "a long key")
     says(one, "get t 1")
-    check(0 < int(redis.cli("-n", "3", "PTTL", "main:t")) <= 600000, "the key has the name of the cache, and expires")
+    check(0 < int(redis.cli("-n", "3", "PTTL", "main:t")) <= 600000,
+          "the key has the name of the cache, and expires")
     check(redis.cli("-n", "3", "KEYS", "draft-lease:*") == "", "no lease is left")
-    check(says(one, "redis INCR n;redis MGET n none;redis PING") == "1[1,nil]PONG", "commands and their replies")
+    check(says(one, "redis INCR n;redis MGET n none;redis PING") == "1[1,nil]PONG",
+          "commands and their replies")
     refused(lambda: says(one, "redis LPUSH n 1"), "FAILED_PRECONDITION", "WRONGTYPE", "an error of Redis")
     refused(lambda: says(one, "redis multi"), "INVALID_ARGUMENT", "EVAL", "a command with a state")
-    refused(lambda: says(local, "redis PING"), "FAILED_PRECONDITION", "caches.main.url", "a command without Redis")
+    refused(lambda: says(local, "redis PING"), "FAILED_PRECONDITION", "caches.main.url",
+            "a command without Redis")
     check(one.metric('chassis_cache_errors_total{name="main"}') == 0, "none of this was a problem")
 
 
 def loads_across_processes(running):
     redis = Redis(running)
-    one, two = (running.service("traced_service", [redis.url, PATIENT, "--service.workers=16"]) for _ in range(2))
+    one, two = (running.service("traced_service", [redis.url, PATIENT, "--service.workers=16"])
+                for _ in range(2))
     with ThreadPoolExecutor(12) as pool:
         gate = Path(redis.directory, "gate")
         readers = [pool.submit(says, one, f"get many {i} {gate}") for i in range(12)]
         wait_for("all readers", lambda: one.metric("draft_rpc_server_in_flight") == 12)
         gate.touch()
-        check(len({r.result() for r in readers}) == 1 and says(one, "loads") == "1", "twelve readers cause one load")
+        check(len({r.result() for r in readers}) == 1 and says(one, "loads") == "1",
+              "twelve readers cause one load")
 
         for n, (key, again) in enumerate((("quiet", False), ("asked", True)), 2):
             gate = Path(redis.directory, key)
@@ -96,7 +103,8 @@ def loads_across_processes(running):
             wait_for("the load", lambda: says(one, "loads") == str(n))
             says(two, f"delete {key}")
             if again:
-                check(says(one, f"get {key} new") == "new", "a get after another process's delete shares no older load")
+                check(says(one, f"get {key} new") == "new",
+                      "a get after another process's delete shares no older load")
             gate.touch()
             slow.result()
             check(says(two, f"get {key} new") == "new", "the older load is not stored")
@@ -107,8 +115,10 @@ def redis_down_and_silent(running):
     redis.remove()
     service = running.service("traced_service", [redis.url, "--caches.main.timeout=1s"])
     wait_for("the cause", lambda: "Connection refused" in readyz(service)[1])
-    check(readyz(service)[0] == 200 and says(service, "get k 1;get k 2") == "12", "without Redis it is ready, and loads")
-    check(service.metric('chassis_cache_errors_total{name="main"}') >= 2 and "Redis fails" in service.output(),
+    check(readyz(service)[0] == 200 and says(service, "get k 1;get k 2") == "12",
+          "without Redis it is ready, and loads")
+    check(service.metric('chassis_cache_errors_total{name="main"}') >= 2
+          and "Redis fails" in service.output(),
           "a metric and the log say so")
     refused(lambda: says(service, "redis INCR n"), "UNAVAILABLE", "refused", "a command fails")
     redis.start()
@@ -118,16 +128,19 @@ def redis_down_and_silent(running):
     says(service, "set price old")
     redis.server.process.send_signal(signal.SIGSTOP)
     check(says(service, "get other loaded") == "loaded", "a silent Redis means loading")
-    check(says(service, "get other 1;" * 100) == "1" * 100, "further gets do not wait for it, or this would time out")
+    check(says(service, "get other 1;" * 100) == "1" * 100,
+          "further gets do not wait for it, or this would time out")
     refused(lambda: says(service, "delete price"), "UNAVAILABLE", "in time", "a delete says that it failed")
     redis.server.process.send_signal(signal.SIGCONT)
     seen = set()
-    wait_for("its return", lambda: seen.add(says(service, "get price new")) or redis.cli("GET", "main:price") == "new")
+    wait_for("its return",
+             lambda: seen.add(says(service, "get price new")) or redis.cli("GET", "main:price") == "new")
     check(seen == {"new"}, "the delete is made up for before anything is read")
 
     errors = service.metric('chassis_cache_errors_total{name="main"}')
     redis.cli("CLIENT", "KILL", "TYPE", "normal")
-    check(says(service, "peek price") == "new" and service.metric('chassis_cache_errors_total{name="main"}') == errors,
+    check(says(service, "peek price") == "new"
+          and service.metric('chassis_cache_errors_total{name="main"}') == errors,
           "a connection that Redis closed while it was idle is no failure")
     redis.cli("CONFIG", "SET", "maxmemory", "1")
     check(says(service, "get full 1") == "1" and "OOM" in wait_for("the cause", lambda: (
@@ -147,7 +160,8 @@ def passwords_and_tls(running):
             (f"rediss://:s3cr%40t@{at}", [trust], None),
             (f"rediss://ann@x:h1dden@{at}", [trust], "WRONGPASS"),
             (f"rediss://ann:@{at}", [trust, "--caches.main.password=h1dden"], None),
-            (f"rediss://{at}", [trust, "--caches.main.password_secret=redis", f"--secrets.a.url=file://{directory}"], None),
+            (f"rediss://{at}",
+             [trust, "--caches.main.password_secret=redis", f"--secrets.a.url=file://{directory}"], None),
             (f"rediss://{at}", [trust], "NOAUTH"),
             (f"rediss://:s3cr%40t@{at}", [f"--caches.main.ca={other.ca}"], "its certificate"),
             (f"rediss://:s3cr%40t@127.0.0.1:{redis.port}", [trust], "mismatch")):
@@ -176,12 +190,14 @@ def bad_settings_and_a_wrong_server(running):
                     connection.recv(1000)
                     connection.sendall(answer)
 
-    for answer in (b"HTTP/1.1 400 Bad Request\r\n\r\n", b"$5\r\nab", b"$1\r\na\r\n$1\r\nb\r\n", b"*1\r\n" * 100):
+    for answer in (b"HTTP/1.1 400 Bad Request\r\n\r\n", b"$5\r\nab", b"$1\r\na\r\n$1\r\nb\r\n",
+                   b"*1\r\n" * 100):
         with socket.create_server(("127.0.0.1", 0)) as listener:
             threading.Thread(target=serve, args=(listener, answer), daemon=True).start()
             service = running.service("traced_service", [
                 f"--caches.main.url=redis://127.0.0.1:{listener.getsockname()[1]}", PATIENT])
-            check(says(service, "get k 1") == "1" and "Redis fails" in service.output(), f"the answer {answer[:16]}")
+            check(says(service, "get k 1") == "1" and "Redis fails" in service.output(),
+                  f"the answer {answer[:16]}")
             service.stop()
             listener.shutdown(socket.SHUT_RDWR)
 

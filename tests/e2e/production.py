@@ -156,7 +156,8 @@ def files_travel_with_tls():
 
 def every_host_answers_for_a_trace(platform):
     trace = "ab" * 16
-    platform.finish(until("a traced request", lambda: platform.request("n1", traceparent=f"00-{trace}-{'cd' * 8}-01")))
+    platform.finish(until("a traced request",
+                          lambda: platform.request("n1", traceparent=f"00-{trace}-{'cd' * 8}-01")))
     found = dctl("trace", trace, "--timeout=30s")
     check(found and found["spans"][0]["service"] == "echo", "dctl trace finds a request")
     silent = [p for p in found["processes"] if p["error"]]

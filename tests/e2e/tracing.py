@@ -18,8 +18,10 @@ SAMPLED = f"00-{'ab' * 16}-{'cd' * 8}-01"
 
 
 def member(running, cluster, name, *flags, **options):
-    service = running.member("traced_service", cluster, [f"--service.name={name}", *flags], name=name, **options)
-    wait_for(f"{name} in the registry", lambda: '"healthy"' in dctl(cluster.endpoint, "services", "get", name, "-o", "json").out)
+    service = running.member("traced_service", cluster, [f"--service.name={name}", *flags], name=name,
+                             **options)
+    wait_for(f"{name} in the registry",
+             lambda: '"healthy"' in dctl(cluster.endpoint, "services", "get", name, "-o", "json").out)
     return service
 
 
@@ -62,16 +64,21 @@ def a_slow_trace_is_whole_without_sampling(running):
     check({p["name"] for p in found["processes"]} == {"blueprint", "a", "b", "c"}, "all processes were asked")
     table = dctl_ok(cluster.endpoint, "trace", slow.upper(), "--timeout=30s").out
     print(table)
-    check("warn: careful" in table and "\x1b" not in table, "the table has the record, and no control character")
+    check("warn: careful" in table and "\x1b" not in table,
+          "the table has the record, and no control character")
 
     failed, _ = post(a, "call b fail")
     found = trace(failed, at)
-    check({s["status"] for s in found["spans"]} == {"INTERNAL"} and len(found["spans"]) == 4, "a failed trace is kept")
-    check("confidential" not in json.dumps([s["attributes"] for s in found["spans"]]), "without the text of its error")
-    check([(t["trace_id"], t["service"]) for t in trace(at) if t["service"] != "blueprint"] == [(failed, "a"), (slow, "a")],
+    check({s["status"] for s in found["spans"]} == {"INTERNAL"} and len(found["spans"]) == 4,
+          "a failed trace is kept")
+    check("confidential" not in json.dumps([s["attributes"] for s in found["spans"]]),
+          "without the text of its error")
+    check([(t["trace_id"], t["service"]) for t in trace(at) if t["service"] != "blueprint"] == [(failed, "a"),
+                                                                                                (slow, "a")],
           "the list has both, the newest first")
     check([t["trace_id"] for t in trace(at, "--failed", "--method=Speak")] == [failed], "--failed")
-    check([s["service"] for s in trace(slow, f"--address={c.address}")["spans"]] == ["c"], "--address needs no Blueprint")
+    check([s["service"] for s in trace(slow, f"--address={c.address}")["spans"]] == ["c"],
+          "--address needs no Blueprint")
 
     b.server.process.send_signal(signal.SIGSTOP)
     try:
@@ -79,7 +86,8 @@ def a_slow_trace_is_whole_without_sampling(running):
     finally:
         b.server.process.send_signal(signal.SIGCONT)
     check(f"b at {b.address} did not answer" in done.err, "a silent process is named")
-    check(dctl(cluster.endpoint, "trace", "0" * 31 + "1", "--timeout=30s").code == 3, "an unknown trace is not found")
+    check(dctl(cluster.endpoint, "trace", "0" * 31 + "1", "--timeout=30s").code == 3,
+          "an unknown trace is not found")
     check(dctl(cluster.endpoint, "trace", "abc").code == 2, "a wrong id is a mistake of usage")
     check(dctl(None, "trace", f"--address={processes.held_address()}").code == 4, "nobody answers")
 
@@ -88,11 +96,14 @@ def ids_and_sampling(running):
     quiet = running.service("traced_service", [NO_SAMPLING, NEVER_SLOW])
     busy = running.service("traced_service", ["--service.tracing.rate=1", NEVER_SLOW])
     ordinary, _ = post(quiet, f"span x;call {busy.address} wait 0")
-    check(len(ordinary) == 32 and spans_of(quiet) == spans_of(busy) == [], "the first service decides not to sample")
+    check(len(ordinary) == 32 and spans_of(quiet) == spans_of(busy) == [],
+          "the first service decides not to sample")
     first, body = post(busy, f"call {quiet.address} header traceparent")
-    check(body["output"].startswith(f"00-{first}-") and body["output"].endswith("-01") and len(spans_of(quiet)) == 1,
+    check(body["output"].startswith(f"00-{first}-") and body["output"].endswith("-01")
+          and len(spans_of(quiet)) == 1,
           "or to sample")
-    given, body = post(quiet, f"call {busy.address} header tracestate", traceparent=SAMPLED, tracestate="a=1,b=2")
+    given, body = post(quiet, f"call {busy.address} header tracestate", traceparent=SAMPLED,
+                       tracestate="a=1,b=2")
     check(given == "ab" * 16 and body["output"] == "a=1,b=2", "a caller's trace and tracestate go on")
     with client(quiet.address) as us:
         speak = us.channel.unary_unary(f"/{SPEAK}", raw, echo_pb.SpeakResponse.FromString)
@@ -120,22 +131,27 @@ def only_operators_read_spans(running):
     failed = dctl(secure.address, "call", SPEAK, "-d", '{"input":"fail"}', "--trace", *ops).err.split()[1]
     check(shape(trace(failed, f"--address={secure.address}", *ops)) == [(0, "traced", "Recv.", "INTERNAL")],
           "an operator reads over TLS")
-    check(trace(failed, f"--address={secure.address}", *authority.client("other")) is None, "another certificate does not")
+    check(trace(failed, f"--address={secure.address}", *authority.client("other")) is None,
+          "another certificate does not")
 
 
 def with_catalyst(running, **env):
     catalyst = running.service("catalyst")
     flags = [f"--brokers.catalyst.url=http://{catalyst.address}", NEVER_SLOW]
-    return (catalyst, running.service("traced_service", ["--service.name=from", *flags], name="from", env=env),
-            running.service("traced_service", ["--service.name=to", *flags], name="to", env={"SUBSCRIBE": "1", **env}))
+    return (catalyst,
+            running.service("traced_service", ["--service.name=from", *flags], name="from", env=env),
+            running.service("traced_service", ["--service.name=to", *flags], name="to",
+                            env={"SUBSCRIBE": "1", **env}))
 
 
 def a_trace_passes_through_an_event(running):
     _, source, sink = with_catalyst(running)
     post(source, f"publish call {source.address} header tracestate", traceparent=SAMPLED, tracestate="a=1")
-    found = wait_for("the handler's span", lambda: (t := trace(SAMPLED, f"--address={source.address},{sink.address}"))
+    found = wait_for("the handler's span",
+                     lambda: (t := trace(SAMPLED, f"--address={source.address},{sink.address}"))
                      and len(t["spans"]) == 6 and t)
-    check(shape(found) == [(0, "from", "Recv.", "OK"), (1, "from", "publish step", "OK"), (2, "to", "event step", "OK"),
+    check(shape(found) == [(0, "from", "Recv.", "OK"), (1, "from", "publish step", "OK"),
+                           (2, "to", "event step", "OK"),
                            (3, "to", "Sent.", "OK"), (4, "to", "Attempt.", "OK"), (5, "from", "Recv.", "OK")],
           f"call, event, subscriber and its call: {shape(found)}")
     check(found["spans"][2]["records"][0]["output"] == "a=1", "tracestate passes through the event")
@@ -145,10 +161,13 @@ def one_trace_covers_call_query_outbox_and_subscriber(running):
     _, source, sink = with_catalyst(running, SQL="1")
     check(spans_of(source) == [], "the outbox's relay makes no span")
     post(source, "sql confidential sql confidential", traceparent=SAMPLED)
-    found = wait_for("the handler's span", lambda: (t := trace(SAMPLED, f"--address={source.address},{sink.address}"))
+    found = wait_for("the handler's span",
+                     lambda: (t := trace(SAMPLED, f"--address={source.address},{sink.address}"))
                      and any(s["name"] == "event step" for s in t["spans"]) and t)
-    check([s["service"] for s in found["spans"] if s["attributes"].get("db.query.text") == "SELECT $1"] == ["from", "to"]
-          and [s["depth"] for s in found["spans"]].count(0) == 1, f"one tree has both queries: {shape(found)}")
+    check([s["service"]
+           for s in found["spans"] if s["attributes"].get("db.query.text") == "SELECT $1"] == ["from", "to"]
+          and [s["depth"] for s in found["spans"]].count(0) == 1,
+          f"one tree has both queries: {shape(found)}")
     check("confidential" not in json.dumps(found), "and none of their values")
 
 
@@ -159,9 +178,11 @@ def an_outage_of_a_subscriber_makes_no_dead_letter(running):
     processes.pause(3)  # the outage: a tenth of 30 s, as the pauses of the group are
     repaired.touch()
     wait_for("the event", lambda: '"code":"OK"' in sink.output())
-    check("dead letter" not in catalyst.output(), f"it is handled after {sink.output().count('INTERNAL')} failures")
+    check("dead letter" not in catalyst.output(),
+          f"it is handled after {sink.output().count('INTERNAL')} failures")
     post(source, "publish invalid")
-    line = wait_for("a dead letter", lambda: [x for x in catalyst.output().splitlines() if "dead letter" in x])[0]
+    line = wait_for("a dead letter",
+                    lambda: [x for x in catalyst.output().splitlines() if "dead letter" in x])[0]
     check('"level":"warn"' in line and sink.output().count("INVALID_ARGUMENT") == 1,
           "an invalid event is one at once, with a warning")
 
@@ -189,7 +210,8 @@ class Collector(ThreadingHTTPServer):
     def decoded(self):
         """What it has taken, as OpenTelemetry's own code reads it."""
         done = run([f"{processes.SOURCE}/tests/e2e/clients/run.sh", "otlp/decode.mjs"], seconds=240,
-                   stdin="\n".join(base64.b64encode(body).decode() for status, _, _, body in self.seen if status == 200))
+                   stdin="\n".join(base64.b64encode(body).decode() for status, _, _,
+                                   body in self.seen if status == 200))
         check(done.code == 0, f"the official contracts know every field {done.err}")
         return [resource for request in done.json() for resource in request["resourceSpans"]]
 
@@ -215,17 +237,20 @@ def export(running):
     collector.answer = (200, b"")
     wait_for("the export", lambda: exported(service, "taken") == 4)
     _, path, headers, _ = collector.seen[0]
-    check((path, headers["content-type"], headers["x-key"]) == ("/v1/traces", "application/x-protobuf", "s3cret"),
+    check((path, headers["content-type"], headers["x-key"]) == ("/v1/traces", "application/x-protobuf",
+                                                                "s3cret"),
           "path and headers")
     resources = collector.decoded()
     theirs = [span for resource in resources for span in resource["scopeSpans"][0]["spans"]]
-    check(theirs == spans_of(service)[::-1], "after 503 it gets each span once, and our contract reads them alike")
+    check(theirs == spans_of(service)[::-1],
+          "after 503 it gets each span once, and our contract reads them alike")
     check(theirs[0]["attributes"] == [{"key": "number", "value": {"intValue": "-7"}},
                                       {"key": "text", "value": {"stringValue": "a\ufffd\x1b"}}]
           and theirs[0]["status"] == {"message": "INTERNAL", "code": "STATUS_CODE_ERROR"}
           and theirs[0]["parentSpanId"] == theirs[1]["spanId"] and theirs[1]["kind"] == "SPAN_KIND_SERVER",
           "attributes, status, parent and kind")
-    check({"key": "service.name", "value": {"stringValue": "traced"}} in resources[0]["resource"]["attributes"],
+    check({"key": "service.name",
+           "value": {"stringValue": "traced"}} in resources[0]["resource"]["attributes"],
           "the resource names the service")
 
     for n, answer in enumerate(((400, b""), (200, b"\x0a\x02\x08\x01")), 1):

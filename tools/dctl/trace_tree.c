@@ -121,7 +121,8 @@ static void correct_clock(const struct item *item)
     int64_t after = (int64_t)(start_of(item) - start_of(parent));
     int64_t room =
         (int64_t)dctl_span_duration_ns(parent->span) - (int64_t)dctl_span_duration_ns(item->span);
-    bool inside = room >= 0 && parent->span->kind == KIND(CLIENT) && parent->span->status == NULL;
+    bool inside = room >= 0 && item->span->kind == KIND(SERVER) &&
+                  parent->span->kind == KIND(CLIENT) && parent->span->status == NULL;
     if (after < -SKEW_NS_LEAST || (inside && after - SKEW_NS_LEAST > room)) {
         item->part->clock_ns = (int64_t)((uint64_t)after - (uint64_t)(inside ? room / 2 : 0));
     }

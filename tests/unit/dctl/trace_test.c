@@ -53,6 +53,9 @@ static void a_server_with_another_clock_is_moved_into_its_call(void **state)
     add(0, 1, 0, PRODUCER, 0, 100);
     add(1, 2, 1, CONSUMER, 5000, 10);
     assert_string_equal(tree(), "0:1@0 1:2@5000 "); /* an event may wait */
+    add(0, 1, 0, CLIENT, 0, 100);
+    add(1, 2, 1, CONSUMER, 5000, 10);
+    assert_string_equal(tree(), "0:1@0 1:2@5000 "); /* also one from a transaction's outbox */
 }
 
 static void circles_orphans_and_duplicates_are_shown_once(void **state)
