@@ -258,8 +258,8 @@ def export(running):
         post(service, "fail")
         wait_for("the count", lambda: exported(service, "refused") == n)
         check(len(collector.seen) == tries + 1, f"{answer} is counted and not repeated")
-    check("s3cret" not in service.output() + processes.http(f"http://127.0.0.1:{service.ports['admin']}/config")[2].decode(),
-          "the header's value is never shown")
+    config = processes.http(f"http://127.0.0.1:{service.ports['admin']}/config")[2].decode()
+    check("s3cret" not in service.output() + config, "the header's value is never shown")
 
 
 def export_of_full_batches_and_at_the_end(running):
@@ -278,6 +278,6 @@ def export_of_full_batches_and_at_the_end(running):
     check(lonely.ready() and lonely.stop() == 0, "without its collector a service is ready, and stops")
 
 
-main(a_slow_trace_is_whole_without_sampling, ids_and_sampling, only_operators_read_spans, a_trace_passes_through_an_event,
-     one_trace_covers_call_query_outbox_and_subscriber, an_outage_of_a_subscriber_makes_no_dead_letter, export,
-     export_of_full_batches_and_at_the_end)
+main(a_slow_trace_is_whole_without_sampling, ids_and_sampling, only_operators_read_spans,
+     a_trace_passes_through_an_event, one_trace_covers_call_query_outbox_and_subscriber,
+     an_outage_of_a_subscriber_makes_no_dead_letter, export, export_of_full_batches_and_at_the_end)
