@@ -73,7 +73,7 @@ struct option codegen_option_within(struct codegen *g, const struct option_field
 
 struct option codegen_option(struct codegen *g, const void *options, const char *extension)
 {
-    const field_proto *field = options != NULL ? find_extension(g, extension, NULL, 0) : NULL;
+    const field_proto *field = options != NULL ? find_extension(g, extension, "", 0) : NULL;
     if (field == NULL) {
         return (struct option){0};
     }

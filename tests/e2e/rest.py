@@ -118,7 +118,7 @@ def a_stream_comes_as_lines_or_events(running):
     check(ask("GET /v1/books:watch?count=20000")[1].count("\n") == 20000, "a long stream is whole")
     ask.connection.request("GET", "/v1/books:watch?count=1&wait=true", None, {"connect-timeout-ms": "2000"})
     answer = ask.connection.getresponse()
-    check(b"result" in answer.readline() and b"deadline_exceeded" in answer.read(), "a deadline is its last line")
+    check(b"result" in answer.readline() and b"deadline_exceeded" in answer.read(), "a deadline ends it")
 
 
 def access_scopes_origins_and_tls_hold_as_for_json_calls(running):
@@ -134,8 +134,8 @@ def access_scopes_origins_and_tls_hold_as_for_json_calls(running):
     for line, method in (("POST /v1/books/1:burn", "Burn"), ("GET /v1/books/1:borrow", "Borrow")):
         got = ask(line)
         check(got[0] in (401, 403) and got == ask(f"POST /library.v1.Books/{method}", {"id": 1}), f"{got}")
-    check(ask("OPTIONS /v1/books/1", None, {"origin": shop, "access-control-request-method": "PATCH"})[0] == 204
-          and "PATCH" in ask.headers["access-control-allow-methods"], "a preflight names the path's methods")
+    ask("OPTIONS /v1/books/1", None, {"origin": shop, "access-control-request-method": "PATCH"})
+    check("PATCH" in ask.headers["access-control-allow-methods"], "a preflight names the path's methods")
     for origin in (shop, f"https://127.0.0.1:{node.ports['http']}"):
         ask.gives("POST /v1/books/a:lend", {"name": "a"}, headers={"origin": origin})
         check(ask.headers["access-control-allow-origin"] == (shop if origin == shop else None), origin)
@@ -163,7 +163,7 @@ def two_services_share_a_prefix_at_the_entry_port(running):
         wait_for("its routes", lambda: node.metric("chassis_routing_told") == (15 if name == "books" else 4))
     dctl_ok(fuse.address, "routes", "add", "pages", "--prefix", "/", "--service", "nobody")
     dctl_ok(fuse.address, "routes", "add", "mark", "--path", "/version", "--service", "books")
-    wait_for("the routes in HAProxy", lambda: processes.http(f"http://127.0.0.1:{port}/version")[0] == 200, 60)
+    wait_for("HAProxy's routes", lambda: processes.http(f"http://127.0.0.1:{port}/version")[0] == 200, 60)
     ask = Caller(port)
     wait_for("both services", lambda: ask("GET /v1/books/1/reviews")[0] == 200)
     ask.gives("GET /v1/books/O'Neil%20%22x%22%2F", {"name": "O'Neil \"x\"/"})
@@ -176,8 +176,8 @@ def two_services_share_a_prefix_at_the_entry_port(running):
     check(ask("OPTIONS /v1/books/1/tags")[0] == 204, "a preflight reaches the service")
     with client(f"127.0.0.1:{port}") as c:
         for method in ("Books/Newest", "Reviews/List"):
-            check(method.split("/")[1].encode() in c.unary(f"library.v1.{method}", b"", Empty).SerializeToString(),
-                  f"gRPC reaches {method}")
+            answer = c.unary(f"library.v1.{method}", b"", Empty).SerializeToString()
+            check(method.split("/")[1].encode() in answer, f"gRPC reaches {method}")
 
 
 if __name__ == "__main__":

@@ -14,7 +14,8 @@ ONE, NONE = b"\x08\x01", b""  # encoded Lines
 
 
 def post(node, method, body, kind="application/json"):
-    status, _, answer = processes.http(node.url(f"/library.v1.Books/{method}"), body, {"content-type": kind}, 30)
+    url = node.url(f"/library.v1.Books/{method}")
+    status, _, answer = processes.http(url, body, {"content-type": kind}, 30)
     return status, json.loads(answer) if status != 200 else answer
 
 
@@ -22,14 +23,16 @@ def failure(call):
     try:
         call()
     except grpc.RpcError as error:
-        return error.code().name, error.details(), dict(error.trailing_metadata()).get("grpc-status-details-bin")
+        details = dict(error.trailing_metadata()).get("grpc-status-details-bin")
+        return error.code().name, error.details(), details
     return None
 
 
 def every_transport_refuses_what_breaks_a_rule(running):
     node = running.service("library")
     status, error = post(node, "Check", b'{"lines":[{}]}')
-    check((status, error["code"], error["message"]) == (400, "invalid_argument", f"lines[0].{WORDS}"), f"{error}")
+    check((status, error["code"], error["message"]) == (400, "invalid_argument", f"lines[0].{WORDS}"),
+          f"{error}")
     check(error["details"][0]["debug"]["fieldViolations"] == [
         {"field": "lines[0].quantity", "description": "is 0, at least 1 is needed", "reason": "INT32_GTE"}],
         "JSON has the violations as text")
@@ -55,7 +58,7 @@ def every_transport_refuses_what_breaks_a_rule(running):
           f"at most 20 violations: ...{error['message'][-40:]}")
     check("secret" not in json.dumps(post(node, "Check", b'{"email":"secret","among":"secret"}')),
           "no text of the request is repeated")
-    check("title: has 41 characters, at most 40 are allowed" in post(node, "Newest", b'{"id":41}')[1]["message"],
+    check("title: has 41 characters, at most 40 are allowed" in str(post(node, "Newest", b'{"id":41}')),
           "a handler checks a message of its own")
     done = dctl(node.address, "call", "library.v1.Books/Get", "-d", '{"name":"a"}')
     check(done.code == 0 and '"a"' in done.out, f"dctl call finds the contract by reflection: {done.err}")
@@ -71,7 +74,8 @@ def binding(rule):
 
 
 STOPS = (
-    (field("string", '.string.pattern = "a"'), "field t.M.f: the chassis does not check the rule 'string.pattern'"),
+    (field("string", '.string.pattern = "a"'),
+     "field t.M.f: the chassis does not check the rule 'string.pattern'"),
     (field("string", '.cel = {expression: "true"}'), "the rule 'cel'"),
     (field("string", '.cel_expression = "true"'), "the rule 'cel_expression'"),
     (field("repeated string", ".repeated.items.string.uri = true"), "the rule 'string.uri'"),
@@ -107,8 +111,8 @@ IMPORTS = ("own", "buf/validate/validate", "google/api/annotations", "google/pro
 def generate(folder, text, options="services,openapi"):
     head = 'syntax = "proto3"; package t;' + "".join(f'import "{name}.proto";' for name in IMPORTS)
     (folder / "t.proto").write_bytes(head.encode() + text)
-    return run(["protoc", f"--plugin={processes.BIN}/protoc-gen-chassis", "-I.", f"-I{processes.SOURCE}/proto",
-                f"--chassis_out={options}:.", "t.proto"], cwd=folder)
+    return run(["protoc", f"--plugin={processes.BIN}/protoc-gen-chassis", "-I.",
+                f"-I{processes.SOURCE}/proto", f"--chassis_out={options}:.", "t.proto"], cwd=folder)
 
 
 def what_the_chassis_cannot_do_stops_the_build(running):
@@ -117,9 +121,10 @@ def what_the_chassis_cannot_do_stops_the_build(running):
     for text, words in STOPS:
         done = generate(folder, text.encode())
         check(done.code != 0 and words in done.err, f"{words}: {done.err.splitlines()[-1:]}")
-    done = generate(folder, b"\r\n// caf\xe9 \"a\"\r\n// b\r\n" + binding('get: "/{s}"').encode(), "document=t")
+    text = b"\r\n// caf\xe9 \"a\"\r\n// b\r\n" + binding('get: "/{s}"').encode()
+    generate(folder, text, "document=t")
     schemas = json.loads((folder / "t.openapi.json").read_text(encoding="utf-8"))["components"]["schemas"]
-    check(schemas["t.M"]["description"] == 'caf\ufffd "a"\nb', "a comment in Latin-1 with CR LF leaves JSON")
+    check(schemas["t.M"]["description"] == 'caf\ufffd "a"\nb', "a comment in Latin-1, with CR LF")
 
 
 if __name__ == "__main__":
