@@ -179,6 +179,15 @@ static void report(size_t i, unsigned times, enum rpc_verdict verdict)
     }
 }
 
+static void failing_quickly_does_not_look_fast(void **state)
+{
+    begin(1, 2);
+    at[0].verdict = RPC_FAILED;
+    run(100, 1);
+    assert_int_equal(at[0].openings, 0);
+    assert_share(at[0].calls, 0, 10);
+}
+
 static void one_trial_decides_and_each_failed_one_doubles_the_time(void **state)
 {
     begin(1, 2);
@@ -334,6 +343,7 @@ int main(void)
         cmocka_unit_test(a_slow_instance_is_spared_until_it_is_quick_again),
         cmocka_unit_test(a_stall_holds_up_few_calls),
         cmocka_unit_test(an_instance_that_fails_at_once_gets_few_calls_until_it_is_repaired),
+        cmocka_unit_test(failing_quickly_does_not_look_fast),
         cmocka_unit_test(one_trial_decides_and_each_failed_one_doubles_the_time),
         cmocka_unit_test(what_is_no_fault_of_an_instance_ejects_nobody),
         cmocka_unit_test(half_of_the_instances_always_stay),
