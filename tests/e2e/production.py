@@ -158,8 +158,10 @@ def every_host_answers_for_a_trace(platform):
     trace = "ab" * 16
     platform.finish(until("a traced request",
                           lambda: platform.request("n1", traceparent=f"00-{trace}-{'cd' * 8}-01")))
-    found = dctl("trace", trace, "--timeout=30s")
-    check(found and found["spans"][0]["service"] == "echo", "dctl trace finds a request")
+    done = run(["/mnt/bin/dctl", "trace", trace, "--timeout=30s", "-o", "json"])
+    check(done.code == 0, f"dctl trace ends well {done.err}")
+    found = done.json()
+    check(found["spans"][0]["service"] == "echo", f"it finds the request: {found['spans'][0]}")
     silent = [p for p in found["processes"] if p["error"]]
     check(not silent and {p["address"].split(":")[0] for p in found["processes"]} >= set(NAMES),
           f"the {len(found['processes'])} processes of all hosts answer it {silent}")
