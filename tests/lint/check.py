@@ -51,7 +51,8 @@ WORDS = re.compile(r"\b(TODO|FIXME|XXX)\b|\bstub\b|\bplaceholder\b(?!=)|\bnot ye
 SLEEP = re.compile(r"\b(sleep|usleep|nanosleep)\b *\(|^ *sleep [0-9]")
 # Servers of tests that have to pause because their contract says so (interval_us of grpc.testing), or
 # because they stand for a handler that blocks.
-MAY_PAUSE = ("tests/interop/server/test_service.c", "tests/integration/serving/service.c")
+MAY_PAUSE = ("tests/bench/overload/work.h",
+             "tests/interop/server/test_service.c", "tests/integration/serving/service.c")
 RELEASED = re.compile(r"tests/compat/[0-9a-f]{7}/")  # users' programs, kept as they were written
 GENERATED_MESSAGES = re.compile(r"\.(pb-c|chassis)\.h$|^extension/proto\.h$")
 # The files of each service (a regular expression on the path within it) that may know calls, and the
