@@ -33,12 +33,12 @@ static int parse_name(const char *path, uint64_t *ret_number, struct chassis_vie
                       struct chassis_error *err)
 {
     const char *slash = strchr(path, '/'), *name = slash != NULL ? slash + 1 : path;
-    const char *dot = strchr(name, '.'), *last = strrchr(name, '.');
+    const char *dot = strchrnul(name, '.'), *last = *dot != '\0' ? strrchr(dot, '.') : dot;
     size_t digits = strspn(name, "0123456789");
     *ret_engine =
         dot != last ? chassis_view(dot + 1, (size_t)(last - dot - 1)) : chassis_view("", 0);
     if (!chassis_view_decimal(chassis_view(name, digits), NUMBER_MAX, ret_number) ||
-        *ret_number == 0 || name[digits] != '_' || last == NULL || strcasecmp(last, ".sql") != 0 ||
+        *ret_number == 0 || name[digits] != '_' || strcasecmp(last, ".sql") != 0 ||
         (dot != last && !chassis_view_is(*ret_engine, "sqlite") &&
          !chassis_view_is(*ret_engine, "postgres"))) {
         return chassis_error_set(err, CHASSIS_CONFIG,

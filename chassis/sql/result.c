@@ -69,7 +69,7 @@ bool sql_value_i64(const struct chassis_sql_value *v, int64_t *ret_number)
         *ret_number = v->i64;
         return true;
     }
-    if (v->type == CHASSIS_SQL_F64 && v->f64 >= -0x1p63 && v->f64 < 0x1p63 &&
+    if (v->type == CHASSIS_SQL_F64 && v->f64 >= (double)INT64_MIN && v->f64 < -(double)INT64_MIN &&
         (double)(int64_t)v->f64 == v->f64) {
         *ret_number = (int64_t)v->f64;
         return true;

@@ -58,7 +58,7 @@ def with_cmake_and_pkg_config(running):
     installed.cmake("--build", out)
     check("main.more" in tables_after(f"{out}/tiny", work), "a build notices a new file")
     flags = run(["sh", "-c", 'PKG_CONFIG_PATH=$(dirname "$(find "$0" -name chassis.pc)")'
-                 " PKG_CONFIG_MAXIMUM_TRAVERSE_DEPTH=3 pkg-config --cflags --libs chassis", prefix]).out
+                 " pkg-config --cflags --libs chassis", prefix], seconds=300).out
     done = run(["cc", "tiny.c", "-o", "plain", *shlex.split(flags)], cwd=source, seconds=300)
     check(done.code == 0, f"pkg-config builds it{done.err}")
     tables_after(f"{source}/plain", work)
