@@ -7,7 +7,7 @@ import sqlite3
 
 import lib  # noqa: F401
 import installed
-from e2e import check, main, run
+from e2e import check, main, release_only, run
 
 FILES = {
     "CMakeLists.txt": """cmake_minimum_required(VERSION 3.25)
@@ -47,6 +47,7 @@ def tables_after(program, work):
     return found
 
 
+@release_only("the installed library would need the sanitizers")
 def with_cmake_and_pkg_config(running):
     work = running.directory("tiny")
     prefix, source = installed.install(work), f"{work}/my project"
