@@ -22,7 +22,7 @@ probe() {
 packages_missing() {
     local installed='' package probe flags
     [ "$system" = other ] ||
-        installed=$(dpkg-query -W -f '${db:Status-Abbrev}${Package}\n' 2>/dev/null | sed -n 's/^ii //p')
+        installed=$(dpkg-query -W -f '${db:Status-Abbrev}${Package}\n' 2>/dev/null | sed -n 's/^[ih]i //p')
     packages_of "$@" | while read -r package probe flags; do
         if [ "$system" = other ] || [[ " $flags " = *" not-$system "* ]]; then
             probe "$probe" || echo "hand $package ($(sed 's/^pc:/pkg-config: /; s/^py:/Python: /' <<<"$probe"))"
@@ -41,6 +41,7 @@ export DEBIAN_FRONTEND=noninteractive
 policy=/usr/sbin/policy-rc.d
 if [ ! -e $policy ]; then
     trap "rm -f $policy" EXIT
+    trap "exit 130" HUP INT TERM # without it, dash skips the other trap
     printf "#!/bin/sh\nexit 101\n" >$policy
     chmod 755 $policy
 fi
@@ -83,7 +84,7 @@ packages_install() {
                 die "installing them needs root and there is no sudo: have them installed, then run this again"
             as_root=(sudo)
         fi
-        say "installing ${#missing[@]} packages: ${missing[*]}"
+        say "installing ${#missing[@]} packages (progress: $log): ${missing[*]}"
         mkdir -p "$deps_dir"
         if ! "${as_root[@]}" sh -c "$install_script" sh "${missing[@]}" >"$log" 2>&1 </dev/null; then
             tail -n 15 "$log" >&2
@@ -91,6 +92,8 @@ packages_install() {
         fi
     fi
 }
+
+cannot_unpack() { die "cannot unpack $1. Unless the disk is full, remove it and run this again"; }
 
 # deps_install GROUP…: packages of the groups, then libraft; for tests also some sources.
 deps_install() {

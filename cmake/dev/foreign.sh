@@ -13,8 +13,8 @@ foreign_install() {
     say "installing from conda-forge: ${wanted[*]}"
     mkdir -p "$deps_dir"
     rm -rf "$DRAFT_FOREIGN"
-    micromamba create --yes --quiet --prefix "$DRAFT_FOREIGN" --override-channels --channel conda-forge \
-        "${wanted[@]}" >"$log" 2>&1 </dev/null || {
+    limited micromamba create --yes --quiet --prefix "$DRAFT_FOREIGN" --override-channels \
+        --channel conda-forge "${wanted[@]}" >"$log" 2>&1 </dev/null || {
         tail -n 15 "$log" >&2
         die "micromamba could not install them (whole log: $log)"
     }

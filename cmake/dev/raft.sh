@@ -43,7 +43,7 @@ raft_build() {
     local source=$deps_dir/raft/source log=$deps_dir/raft.log
     packages_install raft
     mkdir -p "$source"
-    tar -xf "$1" -C "$source" --strip-components=1 --no-same-owner
+    tar -xf "$1" -C "$source" --strip-components=1 --no-same-owner || cannot_unpack "$1"
     (cd "$source" && autoreconf -i &&
         ./configure --prefix="$deps_dir/raft/usr" --libdir="$deps_dir/raft/usr/lib" --with-pic \
             --disable-shared --disable-uv && make -j "$jobs" install) >"$log" 2>&1 || {
@@ -61,7 +61,12 @@ raft_install() {
     mkdir -p "$deps_dir"
     [ -n "$(raft_file)" ] || raft_fetch
     file=$(raft_file)
-    rm -rf "$deps_dir/raft"
-    if [[ $file = *.deb ]]; then dpkg -x "$file" "$deps_dir/raft"; else raft_build "$file"; fi
+    rm -rf "$deps_dir/raft" "$deps_dir/raft.new"
+    if [[ $file = *.deb ]]; then
+        dpkg -x "$file" "$deps_dir/raft.new" || cannot_unpack "$file"
+        mv "$deps_dir/raft.new" "$deps_dir/raft"
+    else
+        raft_build "$file"
+    fi
     raft_prefix >/dev/null || die "$file is not libraft $raft_version: remove it and try again"
 }

@@ -14,11 +14,12 @@ source_install() {
     [ ! -d "$folder" ] || return 0
     [ "$no_install" = 0 ] || die "the sources of $name are not in build/deps; run ./dev deps"
     say "fetching the sources of $name"
+    rm -rf "$folder.new"
     mkdir -p "$folder.new"
     [ -n "$(source_archive "$name")" ] || private_apt deb-src "$system" \
         "put its sources at build/deps/$name-VERSION.tar.gz" source --download-only "$name"
     tar -xf "$(source_archive "$name")" -C "$folder.new" --strip-components=1 --no-same-owner \
-        --wildcards "$@"
+        --wildcards "$@" || cannot_unpack "$(source_archive "$name")"
     mv "$folder.new" "$folder"
 }
 

@@ -12,6 +12,14 @@ system=$(
 )
 deps_dir=${DRAFT_DEPS:-$root/build/deps}
 
+# limited COMMAND…: for what fetches from the network.
+limited() {
+    local seconds=${DRAFT_FETCH_SECONDS:-1800} code=0
+    timeout --foreground --kill-after=10 "$seconds" "$@" || code=$?
+    [ $code != 124 ] || echo "$1 did not finish within $seconds s (DRAFT_FETCH_SECONDS)" >&2
+    return $code
+}
+
 system_mirror() {
     apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' "Codename: $system" \
         'Component: main' | sed -n 1p
@@ -30,7 +38,8 @@ private_apt() {
     uri=$(system_mirror)
     [ -n "$uri" ] || die "apt knows no source of $system main (run apt-get update), so there is" \
         "nowhere to fetch ${*: -1} from; $advice"
-    mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$apt/etc"
+    rm -rf "$apt/new" # only whole downloads leave it
+    mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$apt/etc" "$apt/new"
     for suite in $suites; do
         echo "$kind [signed-by=$keyring] $uri $suite $components"
     done >"$apt/etc/sources.list"
@@ -42,11 +51,12 @@ private_apt() {
     [ -z "${apt_arch:-}" ] || options+=(-o "APT::Architecture=$apt_arch"
         -o "APT::Architectures=$apt_arch" -o Dir::State::status=/dev/null -o Debug::NoLocking=1
         -o "Dir::State::extended_states=$apt/extended_states" -o Acquire::Languages=none)
-    if ! apt-get "${options[@]}" update >"$log" 2>&1 ||
-        ! (cd "$deps_dir" && apt-get "${options[@]}" "$@") >>"$log" 2>&1; then
+    if ! limited apt-get "${options[@]}" update >"$log" 2>&1 ||
+        ! (cd "$apt/new" && limited apt-get "${options[@]}" "$@") >>"$log" 2>&1; then
         tail -n 5 "$log" >&2
         die "could not fetch ${*: -1} from $suites (whole log: $log); $advice"
     fi
+    find "$apt/new" -mindepth 1 -maxdepth 1 -exec mv -t "$deps_dir" {} +
 }
 
 # need_debian WHAT

@@ -25,9 +25,10 @@ ctest_filter() {
 
 # run_ctest PRESET [ctest options…]. Most tests wait for timers and disks, so three share a core.
 run_ctest() {
-    local dir=$root/build/$1 xml=$root/build/$1/ctest-${#test_reports[@]}.xml
+    local dir=$root/build/$1 xml=$root/build/$1/ctest-$$-${#test_reports[@]}.xml
     shift
     rm -f "$xml"
+    find "$dir" -maxdepth 1 -name 'ctest-*.xml' -mtime +0 -delete # newer ones may be of another run
     mkdir -p "$dir/tmp"
     # A failing test shows in the report, not in the exit code of the pipe.
     { ctest --test-dir "$dir" -j "${DRAFT_TEST_JOBS:-$((3 * jobs))}" --output-on-failure \
@@ -83,7 +84,7 @@ debian13_test() {
 }
 
 cmd_test() {
-    local presets=(release) special='' pattern='' foreign=0 preset
+    local presets=(release) special='' pattern='' foreign=0 preset kind=''
     export DRAFT_ALL=0     # 1: the long form of the tests that have one
     export DRAFT_REBUILD=0 # 1: also the tests that build all of Draft once more
     if [ "$*" = --packages ]; then
@@ -91,6 +92,10 @@ cmd_test() {
         return
     fi
     while [ $# -gt 0 ]; do
+        if [[ $1 =~ ^--(asan|tsan|ci|all|board|debian13|arch)$ ]]; then
+            [ -z "$kind" ] || usage_error "test: $kind and $1 do not go together"
+            kind=$1
+        fi
         case $1 in
         --asan | --tsan) presets=("${1#--}") ;;
         --foreign) foreign=1 ;;

@@ -16,14 +16,26 @@ up_haproxy_directory() { # DIRECTORY
     echo "$directory"
 }
 
+# Prints the number in a pid file if that process has TEXT in its arguments. Numbers are used again.
+up_process() { # FILE TEXT
+    local pid
+    [ -f "$1" ] && read -r pid <"$1" && grep -qsaF -- "$2" "/proc/$pid/cmdline" && echo "$pid"
+}
+
+up_haproxy() { # DIRECTORY
+    local home
+    home=$(up_haproxy_directory "$1")
+    up_process "$home/haproxy.pid" "$home"
+}
+
 # Fuse ends it; one that was killed could not.
 down_haproxy() { # DIRECTORY
-    local home pid
-    home=$(up_haproxy_directory "$1")
-    [ -f "$home/haproxy.pid" ] || return 0
-    read -r pid <"$home/haproxy.pid" || return 0
-    ! grep -qs "$home" "/proc/$pid/cmdline" || kill -TERM "$pid" || true
+    local pid
+    ! pid=$(up_haproxy "$1") || kill -TERM "$pid" || true
 }
+
+# One word of a command in the draft.yaml.
+up_word() { echo "      - '${1//\'/\'\'}'"; }
 
 # One service of the draft.yaml: NAME 'AFTER' GRPC-PORT HTTP-PORT FLAG…
 up_service() {
@@ -37,10 +49,9 @@ up_service() {
       - ${name%%-[0-9]}
       - --service.network.bind_port=$grpc
       - --service.network.http_port=$http
-      - --service.data_directory=$up_dir/$name
 YAML
-    for flag in "$@"; do
-        echo "      - $flag"
+    for flag in "--service.data_directory=$up_dir/$name" "$@"; do
+        up_word "$flag"
     done
 }
 
@@ -89,25 +100,36 @@ up_write_project() {
       - sh
       - -c
       - dctl extensions publish -f "\$0.yaml" && exec dctl agents run upper -- "\$0.sh"
-      - $root/examples/up/upper
 YAML
+        up_word "$root/examples/up/upper"
     } >"$up_dir/draft.yaml"
 }
 
-up_running() { [ -f "$1/pid" ] && kill -0 "$(cat "$1/pid")" 2>/dev/null; }
+up_running() { up_process "$1/pid" "build/up/${1##*/}/draft.yaml" >/dev/null; }
+
+# No port of the draft.yaml has a listener on 127.0.0.1 or on all addresses.
+up_check_ports() {
+    local port taken=()
+    while read -r port; do
+        [ "$port" != $up_entry ] || ! up_haproxy "$up_dir" >/dev/null || continue # Fuse takes it over
+        ! grep -qsE "^ *[0-9]+: (0+|0100007F|7F000001):$(printf %04X "$port") [0:]+ 0A " /proc/net/tcp{,6} ||
+            taken+=("$port")
+    done < <(sed -n 's/^ *- .\?--[a-z._]*port=\([0-9]*\).*/\1/p' "$up_dir/draft.yaml")
+    [ ${#taken[@]} = 0 ] || die "another program listens on port ${taken[*]}; ss -ltnp names it"
+}
 
 # Wait until dctl run says that all are healthy.
 up_wait() {
     local i
     for ((i = 0; i < 600; i++)); do
         [ ! -f "$up_dir/ready" ] || return 0
-        up_running "$up_dir" || break
+        kill -0 "$(cat "$up_dir/pid")" 2>/dev/null || break
         sleep 0.1
     done
     tail -n 15 "$up_dir/log" >&2
     down_one "$up_dir"
-    die "not everything became healthy (whole log: $up_dir/log); a port may be in use," \
-        "or the stored data is of another version (./dev clean forgets it)"
+    die "not everything became healthy (whole log: $up_dir/log); the stored data" \
+        "may be of another version (./dev clean forgets it)"
 }
 
 # The examples register in the background once they are ready.
@@ -119,6 +141,7 @@ up_wait_registered() {
                 >/dev/null 2>&1 || continue 2
             sleep 0.1
         done
+        down_one "$up_dir"
         die "$name does not appear in the registry (log: $up_dir/log)"
     done
 }
@@ -156,6 +179,8 @@ up_audited() {
 
 up_smoke() {
     local dctl=(dctl --endpoint "$up_endpoint") call=examples.echo.v1.EchoService/Speak audited
+    # shellcheck disable=SC2317 # the steps below call it
+    curl() { command curl --max-time 30 --noproxy 127.0.0.1 "$@"; }
     audited=$(up_audited) || return 1
     PATH=$root/build/release/bin:$PATH
     say "a short conversation"
@@ -248,7 +273,7 @@ up_summary() {
     printf '   output of all: build/up/%d/log\n' "$nodes"
     say "worth trying (in another terminal)"
     cat <<TEXT
-   export PATH=$root/build/release/bin:\$PATH DRAFT_ENDPOINT=$up_endpoint
+   export PATH=$(printf %q "$root")/build/release/bin:\$PATH DRAFT_ENDPOINT=$up_endpoint
    dctl cluster status
    dctl kv watch                        # and elsewhere: dctl kv set color blue
    dctl call examples.crud.v1.CrudService/Create -d '{"name":{"firstName":"Ada"}}' --service crud
@@ -306,22 +331,27 @@ cmd_up() {
         shift
     done
     [[ $nodes =~ ^(1|3)$ ]] || usage_error "up: --nodes 1 or --nodes 3"
+    mkdir -p build
+    exec 9>build/up.lock # held until the services are healthy
+    flock -n 9 || die "another ./dev up is starting in this folder"
     for other in "$root"/build/up/*/; do
         ! up_running "${other%/}" || die "it is running already: ./dev down stops it"
     done
-    deps_install build
+    deps_install build 9>&-
     say "building"
-    build release installed echo crud audit
+    build release installed echo crud audit 9>&-
     up_dir=$root/build/up/$nodes
     mkdir -p "$up_dir"
     rm -f "$up_dir/ready"
     up_write_project "$nodes"
+    up_check_ports
     say "starting $nodes Blueprint node$([ "$nodes" = 1 ] || echo s), Catalyst, Fuse, Draco, Drasi and the examples"
     setsid "$root/build/release/bin/dctl" run -f "$up_dir/draft.yaml" --ready-file "$up_dir/ready" \
-        >"$up_dir/log" 2>&1 </dev/null &
+        >"$up_dir/log" 2>&1 </dev/null 9>&- &
     echo $! >"$up_dir/pid"
-    trap 'say "stopping"; down_one "$up_dir"; exit 0' INT TERM
+    trap 'say "stopping"; down_one "$up_dir"; exit 130' INT TERM
     up_wait
+    exec 9>&-
     up_wait_registered
     up_smoke || { down_one "$up_dir"; die "the conversation failed (log: build/up/$nodes/log)"; }
     up_summary "$nodes"

@@ -1,8 +1,10 @@
 #!/usr/bin/python3
 """What ./dev decides on other systems. Their package tools are scripts here, which write down what they
 are asked. `./dev test --debian13` is the long form, on a real system."""
+import fcntl
 import os
 import shutil
+import socket
 import tarfile
 from pathlib import Path
 
@@ -23,14 +25,14 @@ class System:
     """A copy of ./dev, whose builds only write down how cmake was called."""
 
     def __init__(self, running, codename):
-        self.root = Path(running.directory("system"))
+        self.root = Path(running.directory("a system"))
         self.bin, self.deps = self.root / "bin", self.root / "build/deps"
         self.bin.mkdir()
         self.deps.mkdir(parents=True)
         shutil.copy(f"{processes.SOURCE}/dev", self.root)
         shutil.copytree(f"{processes.SOURCE}/cmake", self.root / "cmake")
         raft = self.root / "cmake/dev/raft.sh"  # this machine may have one installed
-        raft.write_text(raft.read_text().replace("/usr/local /usr;", f"{self.root}/usr;"))
+        raft.write_text(raft.read_text().replace("/usr/local /usr;", f"'{self.root}/usr';"))
         (self.root / "os-release").write_text(f"VERSION_CODENAME={codename}\n")
         (self.root / "asked").touch()
         for name, text in (("apt-get", APT), ("cmake", 'echo "cmake $*" >>"$SYSTEM/asked"'),
@@ -47,11 +49,11 @@ class System:
             (self.root / "usr" / name).parent.mkdir(parents=True, exist_ok=True)
             (self.root / "usr" / name).write_text(text)
 
-    def dev(self, *words, path=os.environ["PATH"]):
+    def dev(self, *words, path=os.environ["PATH"], **env):
         return run([self.root / "dev", *words], env={
             "PATH": f"{self.bin}:{path}", "SYSTEM": str(self.root), "DRAFT_DEPS": str(self.deps),
             "DRAFT_LIBRAFT": "",
-            "DRAFT_OS_RELEASE": f"{self.root}/os-release"})
+            "DRAFT_OS_RELEASE": f"{self.root}/os-release", **env})
 
     def asked(self):
         return (self.root / "asked").read_text()
@@ -112,6 +114,42 @@ def foreign_tests_say_that_they_need_micromamba(running):
     check(done.code == 1 and "need micromamba" in done.err and "postgresql=18" in done.err, done.err.strip())
 
 
+def a_download_that_hangs_or_breaks_leaves_nothing_behind(running):
+    system = System(running, "noble")
+    for name, last in (("breaks", "exit 100"), ("hangs", "exec sleep 600")):
+        system.program("apt-get", APT.replace('cp "$SYSTEM/raft.tar.gz" raft_0.22.1.orig.tar.gz',
+                                              f"echo half >raft_0.22.1.orig.tar.gz; {last}"))
+        done = system.dev("build", DRAFT_FETCH_SECONDS="5" if name == "hangs" else "")
+        check(done.code == 1 and "could not fetch raft" in done.err and not list(system.deps.glob("*.gz")),
+              f"one that {name}")
+    check("did not finish within 5 s" in done.err, "the limit is named")
+    (system.deps / "raft-0.22.1.tar.gz").write_text("half")
+    check("raft-0.22.1.tar.gz. Unless" in system.dev("build").err, "so is a damaged archive")
+
+
+def wrong_arguments_are_named(running):
+    system = System(running, "bookworm")
+    for words, text in ((["fuzz", "none"], "which one?"), (["test", "--asan", "--tsan"], "not go together")):
+        done = system.dev(*words)
+        check(done.code == 2 and text in done.err, " ".join(words))
+
+
+def up_and_down_leave_others_alone(running):
+    system = System(running, "bookworm")
+    system.install_raft()
+    with open(system.root / "build/up.lock", "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        check("another ./dev up" in system.dev("up").err, "a second ./dev up is refused")
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port, up = str(listener.getsockname()[1]), system.root / "cmake/dev/up.sh"
+        up.write_text(up.read_text().replace("8092", port))
+        check(port in system.dev("up").err.partition("listens on port")[2], "a port in use is named")
+    other = running.add(processes.Server(["sleep", "600"]))
+    (system.root / "build/up/1/pid").write_text(f"{other.pid}\n")
+    check("nothing was running" in system.dev("down").err and other.alive(),
+          "a process that has the number of an earlier run is not ended")
+
+
 def cmake_refuses_an_untested_grpc(running):
     work = Path(running.directory("grpc"))
     installed = Path(run(["pkg-config", "--variable=pcfiledir", "grpc"]).out.strip(), "grpc.pc").read_text()
@@ -128,4 +166,6 @@ def cmake_refuses_an_untested_grpc(running):
 
 main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_sources,
      another_system_is_told_what_to_install,
-     foreign_tests_say_that_they_need_micromamba, cmake_refuses_an_untested_grpc)
+     a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
+     up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
+     cmake_refuses_an_untested_grpc)

@@ -32,6 +32,14 @@ def overflows(running):
     server.process.wait()
     server.stop()
 
+def forgets(running):
+    log = __file__ + ".log"
+    processes.Server(["sh", "-c", "echo ==1==ERROR: LeakSanitizer: leaks"], log=log).process.wait()
+
+def crashes(running):
+    program = "ulimit -c 0; trap 'kill -ABRT $$' TERM; echo up; while :; do sleep 0.1; done"
+    running.add(processes.Server(["sh", "-c", program])).first_line()
+
 def takes_hours(running):
     pass
 
@@ -59,6 +67,13 @@ def a_signal_ends_all_cases(running):
               "the next is not begun")
 
 
+def a_server_that_ends_badly_fails_its_case(running):
+    file = sample(running, text=SAMPLE.replace("main(passes", "main(forgets, crashes, passes"))
+    for case, text in (("forgets", "a sanitizer reports"), ("crashes", "crashed while it stopped: Aborted")):
+        done = run([sys.executable, file, case])
+        check(done.code == 1 and text in done.out, f"{case}: {text}")
+
+
 def a_run_counts_what_passed_failed_and_was_skipped(running):
     folder = sample(running).parent
     (folder / "foreign_sample.py").write_text("def needs_minio(running): pass\nmain(needs_minio)\n")
@@ -79,6 +94,11 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
                  "skipped, an old kernel: a case of unit/some"):
         check(line in done.out, line)
     check(run([f"{TOOLS}/report.py", folder / "absent.xml"]).code == 1, "a run without tests fails")
+    for content, text in (("<testsuite><testc", "the disk is full"), ("<testsuite/>", "no test matches 'x'")):
+        (folder / "run.xml").write_text(content)
+        done = run([f"{TOOLS}/report.py", "--pattern=x", folder / "run.xml"])
+        check(done.code == 1 and text in done.out, text)
 
 
-main(an_unknown_case_fails, a_signal_ends_all_cases, a_run_counts_what_passed_failed_and_was_skipped)
+main(an_unknown_case_fails, a_signal_ends_all_cases, a_server_that_ends_badly_fails_its_case,
+     a_run_counts_what_passed_failed_and_was_skipped)

@@ -94,7 +94,8 @@ def wait_for(what: str, condition: Callable[[], Any], seconds: float = 30.0,
 
 RUNNING: set[Server] = set()  # every Server that was started and not stopped
 
-SANITIZER_REPORTS: list[str] = []  # of the programs that have ended
+SANITIZER_REPORTS: list[str] = []  # of the programs that have ended, and crashes while they stopped
+CRASHES = (signal.SIGSEGV, signal.SIGABRT, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
 SANITIZER_REPORT = re.compile(r"^(==\d+==ERROR: \w+Sanitizer|WARNING: ThreadSanitizer|\S+: runtime error: )",
                               re.M)
 
@@ -111,7 +112,15 @@ def stop_all() -> None:
         server.stop(signal.SIGKILL)
 
 
-atexit.register(stop_all)
+def at_exit() -> None:
+    """A report that no case has taken fails the program."""
+    stop_all()
+    if SANITIZER_REPORTS:
+        print("\n".join(f"  FAIL {report}" for report in SANITIZER_REPORTS), flush=True)
+        os._exit(1)
+
+
+atexit.register(at_exit)
 for ending in (signal.SIGTERM, signal.SIGHUP):
     if signal.getsignal(ending) == signal.SIG_DFL:
         signal.signal(ending, lambda number, frame: sys.exit(128 + number))
@@ -123,6 +132,7 @@ class Server:
     def __init__(self, argv: list[str], cwd: str | None = None, env: dict[str, str] | None = None,
                  log: str | None = None) -> None:
         self.argv, self.log = argv, log
+        self.stopping = False  # it was told to end, and how it did has not been looked at
         out = open(log, "ab") if log else None
         self.log_start = out.tell() if out else 0
         self.process = subprocess.Popen(argv, cwd=cwd, env=env, stdout=out or subprocess.PIPE,
@@ -160,12 +170,17 @@ class Server:
     def stop(self, how: int = signal.SIGTERM, seconds: float = 20) -> int:
         """The exit code, negative after a signal."""
         if self.alive():
+            self.stopping = how not in CRASHES
             self.process.send_signal(how)
             try:
                 self.process.wait(seconds)
             except subprocess.TimeoutExpired:
                 self.process.kill()
                 self.process.wait()
+        if self.stopping and -self.process.returncode in CRASHES:
+            SANITIZER_REPORTS.append(f"{self.argv[0]} crashed while it stopped: "
+                                     f"{signal.strsignal(-self.process.returncode)}\n{self.tail()}")
+        self.stopping = False
         if self in RUNNING and self.log and os.path.isfile(self.log):
             with open(self.log, "rb") as f:
                 f.seek(self.log_start)
@@ -385,9 +400,9 @@ class Cluster:
                          for n in self.nodes)
 
     def stop(self) -> None:
-        for node in self.nodes:
-            if node.server:
-                node.server.process.terminate() if node.alive() else None
+        for node in self.living():
+            node.server.process.terminate()
+            node.server.stopping = True
         for node in self.nodes:
             node.stop()
 

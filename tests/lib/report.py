@@ -37,7 +37,9 @@ class Results:
             return
         self.times.append((float(test.get("time", 0)), name))
         if test.get("status") != "run":
-            self.failed.append(name)
+            cause = "" if skip is None else skip.get("message", "")
+            cause = "exit code 77 without a line 'skipped: reason'" if "SKIP_RETURN_CODE" in cause else cause
+            self.failed.append(f"{name} ({cause})" if cause else name)
             return
         self.passed += 1
         for reason in reasons:  # single cases of a program that passed
@@ -45,8 +47,13 @@ class Results:
 
     def read(self, file: Path, selected: bool) -> None:
         preset = file.parent.name
-        tests = list(ElementTree.parse(file).iter("testcase")) if file.exists() else []
-        if not tests and not (selected and file.exists()):
+        try:
+            tests = list(ElementTree.parse(file).iter("testcase"))
+        except (OSError, ElementTree.ParseError) as error:
+            self.failed.append(f"ctest left no whole report of {preset}: it was stopped, could not list "
+                               f"the tests, or the disk is full ({error})")
+            return
+        if not tests and not selected:
             self.failed.append(f"no test ran in {preset}")
         for test in tests:
             self.add(test.get("name", "") + ("" if preset == "release" else f" ({preset})"), test)
@@ -63,7 +70,7 @@ def main() -> int:
     for file in options.files:
         results.read(file, bool(options.pattern))
     if not (results.passed or results.failed):
-        results.failed.append("no test ran")
+        results.failed.append(f"no test matches '{options.pattern}'" if options.pattern else "no test ran")
     if results.times:
         print("slowest:")
     for seconds, name in sorted(results.times, reverse=True)[:SLOWEST]:

@@ -111,8 +111,9 @@ class Running:
                 print(f"--- {thing.name} ({'alive' if thing.alive() else 'ended'})\n{thing.tail()}")
 
     def end(self):
-        for thing in reversed(self.things):
-            thing.remove()
+        with contextlib.ExitStack() as stack:  # the last first, and all even if one fails
+            for thing in self.things:
+                stack.callback(thing.remove)
 
 
 def mark(reason):
