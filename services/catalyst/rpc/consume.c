@@ -11,7 +11,12 @@
 #include "catalyst/rpc/template.h"
 #include "core/message_broker/actors/v1/actors.chassis.h"
 
-enum { GAPS_MAX = 16, WINDOW = 32 };
+enum { GAPS_MAX = 16 /* in a message */, GAPS_WAITING_MAX = 1024, WINDOW = 32 };
+
+struct gap {
+    uint64_t from, to;
+    char stream[CAT_NAME_MAX + 1];
+};
 
 struct waiting {
     uint64_t sequence;
@@ -21,8 +26,7 @@ struct waiting {
 struct consumer {
     struct cat_reading r; /* first */
     struct cat_template template;
-    struct chassis_buf gaps; /* not yet sent: fields of the next message */
-    uint32_t n_gaps;
+    struct chassis_buf gaps; /* of struct gap: not yet sent, oldest first */
     /* As a member: */
     struct cat_member *member;
     struct cat_filter_scratch scratch;
@@ -31,33 +35,56 @@ struct consumer {
     uint32_t used; /* credit to be given again */
 };
 
-static void add_gap(struct consumer *c, struct chassis_view stream, uint64_t from, uint64_t to)
+static size_t count_gaps(const struct consumer *c)
 {
-    struct chassis_buf gap = {0};
-    if (c->n_gaps == GAPS_MAX) {
-        return;
-    }
-    wire_append_bytes(&gap, 1, stream);
-    wire_append_nonzero(&gap, 2, from);
-    wire_append_nonzero(&gap, 3, to);
-    wire_append_bytes(&c->gaps, 100, chassis_buf_view(&gap));
-    c->n_gaps++;
-    chassis_buf_fini(&gap);
+    return c->gaps.len / sizeof(struct gap);
 }
 
-static void clear_gaps(struct consumer *c)
+/* From GAPS_MAX on, a gap is merged into the last one of its stream. */
+static void add_gap(struct consumer *c, struct chassis_view stream, uint64_t from, uint64_t to)
 {
-    if (c->n_gaps != 0) {
+    struct gap *gaps = (struct gap *)(void *)c->gaps.data, new = {.from = from, .to = to};
+    size_t n = count_gaps(c);
+    for (size_t i = n < GAPS_MAX ? 0 : n; i-- > 0;) {
+        if (chassis_view_eq(chassis_view_str(gaps[i].stream), stream)) {
+            cat_gap_merge(&gaps[i].from, &gaps[i].to, from, to);
+            return;
+        }
+    }
+    if (n == GAPS_WAITING_MAX) {
+        chassis_call_fail(c->r.call, CHASSIS_DATA_LOSS,
+                          "events of too many streams were removed before this consumer got them");
+        return;
+    }
+    CHASSIS_ASSERT(stream.len < sizeof new.stream);
+    memcpy(new.stream, stream.data, stream.len);
+    chassis_buf_append(&c->gaps, &new, sizeof new);
+}
+
+/* Forgets those that the last message has told. */
+static void drop_told_gaps(struct consumer *c)
+{
+    if (count_gaps(c) > GAPS_MAX) {
+        c->gaps.len -= GAPS_MAX * sizeof(struct gap);
+        memmove(c->gaps.data, c->gaps.data + GAPS_MAX * sizeof(struct gap), c->gaps.len);
+    } else {
         chassis_buf_fini(&c->gaps);
-        c->n_gaps = 0;
     }
 }
 
 static void build_message(struct consumer *c, const struct cat_log_event *stored)
 {
+    const struct gap *gaps = (const struct gap *)(void *)c->gaps.data;
     chassis_buf_clear(&c->r.out);
     wire_append_bytes(&c->r.out, 1, stored->bytes);
-    chassis_buf_append_view(&c->r.out, chassis_buf_view(&c->gaps));
+    for (size_t i = 0; i < count_gaps(c) && i < GAPS_MAX; i++) {
+        struct chassis_buf field = {0};
+        wire_append_bytes(&field, 1, chassis_view_str(gaps[i].stream));
+        wire_append_nonzero(&field, 2, gaps[i].from);
+        wire_append_nonzero(&field, 3, gaps[i].to);
+        wire_append_bytes(&c->r.out, 100, chassis_buf_view(&field));
+        chassis_buf_fini(&field);
+    }
 }
 
 /* ---- alone ---- */
@@ -79,7 +106,7 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     if (!cat_reading_send(&c->r)) {
         return 1;
     }
-    clear_gaps(c);
+    drop_told_gaps(c);
     return 0;
 }
 
@@ -128,7 +155,7 @@ static void deliver(void *data, const struct cat_log_event *stored, uint32_t att
         return;
     }
     build_message(c, stored);
-    clear_gaps(c);
+    drop_told_gaps(c);
     if (c->n == 0 && chassis_call_send_bytes(c->r.call, chassis_buf_view(&c->r.out)) == 0) {
         done_with(c, stored->sequence);
         return;
@@ -218,7 +245,7 @@ static void on_end(struct chassis_call *call, void *data)
         chassis_buf_fini(&c->waiting[i].message);
     }
     cat_filter_scratch_fini(&c->scratch);
-    clear_gaps(c);
+    chassis_buf_fini(&c->gaps);
     cat_reading_fini(call, &c->r);
 }
 

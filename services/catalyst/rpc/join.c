@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/reading.h"
 #include "catalyst/rpc/start.h"
 
 enum {
@@ -139,8 +140,7 @@ static void gap(void *data, uint64_t from, uint64_t to)
 {
     struct member *m = data;
     send_all(m);
-    m->gap_from = m->gap_to != 0 ? m->gap_from : from;
-    m->gap_to = to;
+    cat_gap_merge(&m->gap_from, &m->gap_to, from, to);
     send_all(m);
 }
 
