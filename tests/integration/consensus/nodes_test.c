@@ -93,7 +93,7 @@ static void a_lost_log_is_refused(void **state)
         assert_ok(propose(0, "a=1"));
     }
     rig_stop(0);
-    assert_ok(test_shell("rm -r %s/journal", rig.nodes[0].directory));
+    assert_ok(test_shell("rm -r '%s/journal'", rig.nodes[0].directory));
     start_one(0);
     assert_true(is_ready_within(0, 20000));
     assert_int_equal(rig.nodes[0].ready, CHASSIS_CORRUPT);

@@ -176,8 +176,8 @@ static void a_haproxy_that_cannot_be_reached_any_more_is_replaced(void **state)
     struct fuse_master after;
     site_start(2, 1, route(.name = "web", .service = "web"));
     struct fuse_master before = site_master();
-    assert_int_not_equal(test_shell("haproxy -W -D -f %s/haproxy.cfg -p %s/other.pid -S "
-                                    "%s/master.sock,mode,600 2>/dev/null",
+    assert_int_not_equal(test_shell("haproxy -W -D -f '%s/haproxy.cfg' -p '%s/other.pid' -S "
+                                    "'%s/master.sock,mode,600' 2>/dev/null",
                                     site.home, site.home, site.home),
                          0);
     assert_int_not_equal(fuse_master_look(site.home, &after, NULL), 0);

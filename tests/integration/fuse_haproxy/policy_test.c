@@ -199,7 +199,7 @@ static void tls_listeners_speak_http2_and_http1(void **state)
     assert_ok(
         test_shell("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes "
                    "-days 2 -subj /CN=site.test -addext subjectAltName=DNS:site.test "
-                   "-keyout %s/key.pem -out %s/cert.pem 2>/dev/null",
+                   "-keyout '%s/key.pem' -out '%s/cert.pem' 2>/dev/null",
                    site.dir, site.dir));
     struct fuse_secret_files secret = {.name = "site",
                                        .certificate =
@@ -215,11 +215,11 @@ static void tls_listeners_speak_http2_and_http1(void **state)
     site_open();
     static const char *const versions[] = {"1.1", "2"};
     for (unsigned i = 0; i < 2; i++) {
-        assert_ok(
-            test_shell("test \"$(curl -s --noproxy '*' --http%s --cacert %s/cert.pem -o /dev/null "
-                       "-w '%%{http_version} %%{http_code}' --resolve site.test:%u:127.0.0.1 "
-                       "https://site.test:%u/)\" = '%s 200'",
-                       versions[i], site.dir, site.listener.port, site.listener.port, versions[i]));
+        assert_ok(test_shell(
+            "test \"$(curl -s --noproxy '*' --http%s --cacert '%s/cert.pem' "
+            "-o /dev/null -w '%%{http_version} %%{http_code}' --resolve site.test:%u:127.0.0.1 "
+            "https://site.test:%u/)\" = '%s 200'",
+            versions[i], site.dir, site.listener.port, site.listener.port, versions[i]));
     }
 }
 
