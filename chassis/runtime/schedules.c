@@ -22,6 +22,7 @@ enum {
     PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 5000,
     LEASE_LOOK_MS = 500,
+    REGISTERING_MS = 5000, /* a process is ready before it has registered */
 };
 
 struct schedule {
@@ -46,6 +47,7 @@ struct schedule {
 struct runtime_schedules {
     unsigned n;
     bool stopped;
+    uint64_t started_ns;
     unsigned n_leased; /* steps under way that need the registry; under the chassis' mutex */
     struct schedule items[];
 };
@@ -155,13 +157,15 @@ static void on_lease_look(struct chassis_timer *timer)
 
 static void claimed(struct schedule *s)
 {
-    bool answered =
-        s->result == 0 || s->result == CHASSIS_BUSY || s->result == CHASSIS_ALREADY_EXISTS;
-    if (!answered && s->claim_failure == 0) {
+    bool early = s->pid[0] == '\0' &&
+                 s->member_ns - s->c->schedules->started_ns < REGISTERING_MS * CHASSIS_NS_PER_MS;
+    bool fine =
+        early || s->result == 0 || s->result == CHASSIS_BUSY || s->result == CHASSIS_ALREADY_EXISTS;
+    if (!fine && s->claim_failure == 0) {
         chassis_log_warn(s->c->log, "a schedule waits: Blueprint cannot say whose turn it is",
                          chassis_f_str("schedule", s->given.name), chassis_f_err(&s->err));
     }
-    s->claim_failure = answered ? 0 : s->result;
+    s->claim_failure = fine ? 0 : s->result;
     s->run_failure = s->result == CHASSIS_ALREADY_EXISTS ? 0 : s->run_failure;
     if (s->result == 0) { /* also in a drain: nobody else will run it */
         step_start(s, true);
@@ -244,6 +248,7 @@ static struct chassis_counter *runs_counter(const char *name, const char *result
 static void start_all(void *data)
 {
     struct chassis *c = data;
+    c->schedules->started_ns = chassis_now_ns(chassis_loop(c));
     for (unsigned i = 0; i < c->schedules->n; i++) {
         struct schedule *s = &c->schedules->items[i];
         const struct chassis_label label = {"name", s->given.name};

@@ -158,7 +158,7 @@ def one_of_three_runs_a_schedule_and_another_takes_over(running):
     three = [serving(running, flags, SERVING_WHEN="every 300ms").start() for _ in range(3)]
 
     def ticks():
-        return [service.output().count('"tick"') for service in three]
+        return [service.output().count('"msg":"tick"') for service in three]
     wait_for("runs", lambda: sum(ticks()) >= 4, every=0.1)
     first = ticks()
     check(sorted(first)[:2] == [0, 0], f"one process runs it: {first}")
