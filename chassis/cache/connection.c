@@ -14,9 +14,12 @@
 
 static int await(int fd, short events, uint64_t until_ns, struct chassis_error *err)
 {
-    for (uint64_t now; (now = chassis_os_monotonic_ns()) < until_ns;) {
+    /* It also looks when the time is over: this thread may have waited for a processor. */
+    for (bool last = false; !last;) {
+        uint64_t now = chassis_os_monotonic_ns();
         struct pollfd p = {.fd = fd, .events = events};
-        int n = poll(&p, 1, (int)((until_ns - now) / CHASSIS_NS_PER_MS + 1));
+        last = now >= until_ns;
+        int n = poll(&p, 1, last ? 0 : (int)((until_ns - now) / CHASSIS_NS_PER_MS + 1));
         if (n > 0) {
             return 0;
         }

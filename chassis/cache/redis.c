@@ -43,6 +43,7 @@ struct cache_redis {
     pthread_mutex_t lock; /* guards what follows */
     struct cache_connection *idle;
     uint64_t paused_until_ns; /* 0 = it works */
+    uint64_t silent_since_ns; /* a command gave up, and none was answered since; else 0 */
     char problem[CHASSIS_ERROR_TEXT_MAX];
     uint64_t problem_ns, logged_ns;
     struct chassis_buf owed; /* blocks: keys whose deletion failed */
@@ -53,7 +54,7 @@ struct cache_redis {
 struct request {
     const struct chassis_view *words;
     size_t n;
-    uint64_t until_ns;
+    uint64_t wait_ns;
     struct chassis_arena *arena;
     struct chassis_cache_reply reply;
     bool sent;
@@ -79,6 +80,18 @@ static void note_problem(struct cache_redis *r, const char *text, bool pause)
                          chassis_f_str("cache", r->name), chassis_f_str("address", r->address),
                          chassis_f_str("error", text));
     }
+}
+
+/* A command that gave up early, for the deadline of its call, proves nothing. Together they do, once
+ * Redis has answered none for the whole timeout. */
+static bool is_silent(struct cache_redis *r, uint64_t began_ns)
+{
+    pthread_mutex_lock(&r->lock);
+    r->silent_since_ns = r->silent_since_ns != 0 ? MIN(r->silent_since_ns, began_ns) : began_ns;
+    bool silent = r->paused_until_ns != 0 || chassis_os_monotonic_ns() - r->silent_since_ns >=
+                                                 r->options.timeout_ms * CHASSIS_NS_PER_MS;
+    pthread_mutex_unlock(&r->lock);
+    return silent;
 }
 
 void cache_redis_problem(struct cache_redis *r, struct chassis_buf *ret_why)
@@ -156,6 +169,7 @@ static void return_connection(struct cache_redis *r, struct cache_connection *c)
     pthread_mutex_lock(&r->lock);
     c->next = r->idle;
     r->idle = c;
+    r->silent_since_ns = 0;
     bool recovered = r->paused_until_ns != 0;
     if (recovered) {
         r->paused_until_ns = 0;
@@ -263,7 +277,8 @@ static int run(struct cache_redis *r, const char *name, struct request *q,
                struct chassis_error *err)
 {
     struct cache_connection *c = NULL;
-    int rc = pass_pause(r, q->until_ns, err);
+    uint64_t began_ns = chassis_os_monotonic_ns(), until_ns = began_ns + q->wait_ns;
+    int rc = pass_pause(r, until_ns, err);
     if (rc != 0) {
         chassis_counter_add(r->errors, 1);
         return rc;
@@ -271,17 +286,18 @@ static int run(struct cache_redis *r, const char *name, struct request *q,
     struct chassis_span *span = chassis_span_begin_client(name);
     chassis_span_set_text(span, "db.system.name", "redis");
     chassis_span_set_text(span, "draft.cache", r->name);
-    rc = take_connection(r, q->until_ns, &c, err);
-    rc = rc == 0 ? pay_owed(r, c, q->until_ns, err) : rc;
+    rc = take_connection(r, until_ns, &c, err);
+    rc = rc == 0 ? pay_owed(r, c, until_ns, err) : rc;
     q->sent = rc == 0;
-    rc = rc == 0 ? cache_connection_ask(c, q->words, q->n, q->until_ns, q->arena, &q->reply, err)
-                 : rc;
+    rc = rc == 0 ? cache_connection_ask(c, q->words, q->n, until_ns, q->arena, &q->reply, err) : rc;
     if (rc == 0) {
         return_connection(r, c);
     } else {
         cache_connection_close(c);
-        close_idle(r);
         chassis_counter_add(r->errors, 1);
+    }
+    if (rc != 0 && (rc != CHASSIS_DEADLINE_EXCEEDED || is_silent(r, began_ns))) {
+        close_idle(r);
         note_problem(r, chassis_error_text(err), true);
     }
     bool refused = rc == 0 && q->reply.type == CHASSIS_CACHE_ERROR;
@@ -289,13 +305,13 @@ static int run(struct cache_redis *r, const char *name, struct request *q,
     return rc;
 }
 
-/* The time to wait until: the timeout, or one `share` of the time that the call has left. */
+/* How long to wait: the timeout, or one `share` of the time that the call has left. */
 static uint64_t limit_of(const struct cache_redis *r, unsigned share)
 {
     const struct chassis_call *call = share != 0 ? chassis_current() : NULL;
     uint64_t wait_ns = call != NULL ? chassis_call_time_left_ns(call) / share : UINT64_MAX;
     wait_ns = MAX(wait_ns, WAIT_MS_LEAST * CHASSIS_NS_PER_MS);
-    return chassis_os_monotonic_ns() + MIN(wait_ns, r->options.timeout_ms * CHASSIS_NS_PER_MS);
+    return MIN(wait_ns, r->options.timeout_ms * CHASSIS_NS_PER_MS);
 }
 
 /* For the commands of the cache itself, to which an error of Redis is a problem. A read leaves its
@@ -303,7 +319,7 @@ static uint64_t limit_of(const struct cache_redis *r, unsigned share)
 static int run_own(struct cache_redis *r, const char *name, bool read, struct request *q,
                    struct chassis_error *err)
 {
-    q->until_ns = limit_of(r, read ? 2 : 0);
+    q->wait_ns = limit_of(r, read ? 2 : 0);
     int rc = run(r, name, q, err);
     if (rc == 0 && q->reply.type == CHASSIS_CACHE_ERROR) {
         const char *text = (const char *)q->reply.string.data; /* it may quote keys and values */
@@ -427,7 +443,7 @@ int cache_redis_command(struct cache_redis *r, const struct chassis_view *words,
 {
     char name[40];
     struct chassis_error why;
-    struct request q = {.words = words, .n = n, .until_ns = limit_of(r, 1), .arena = arena};
+    struct request q = {.words = words, .n = n, .wait_ns = limit_of(r, 1), .arena = arena};
     snprintf(name, sizeof name, "%.*s", CHASSIS_VIEW_ARG(words[0]));
     if (run(r, name, &q, &why) != 0) {
         return chassis_error_set(err, q.sent ? CHASSIS_OUTCOME_UNKNOWN : CHASSIS_UNAVAILABLE,

@@ -147,6 +147,24 @@ def redis_down_and_silent(running):
         text := readyz(service)[1]) and "OOM" in text and text), "a full Redis means loading")
 
 
+def a_short_deadline_is_no_failure_of_redis(running):
+    redis = Redis(running)
+    patient = running.service("traced_service", [redis.url, PATIENT])
+    says(patient, "set k 1")
+    status_of(lambda: says(patient, "redis BLPOP none 0", seconds=2))
+    wait_for("its end", lambda: patient.metric('chassis_cache_errors_total{name="main"}') == 1)
+    check(says(patient, "get k 2") == "1" and "Redis fails" not in patient.output(),
+          "other calls still use Redis")
+
+    service = running.service("traced_service", [redis.url, "--caches.main.timeout=1s"])
+    wait_for("a connection", lambda: says(service, "get k 2") == "1")
+    before = service.output().count("Redis fails")
+    redis.server.process.send_signal(signal.SIGSTOP)
+    wait_for("a silence of the whole timeout, seen by hasty calls alone",
+             lambda: status_of(lambda: says(service, "get k 2", seconds=0.5))
+             and service.output().count("Redis fails") > before)
+
+
 def passwords_and_tls(running):
     directory = running.directory("secrets")
     ours, other = Authority(directory), Authority(directory, "other")
@@ -202,5 +220,5 @@ def bad_settings_and_a_wrong_server(running):
             listener.shutdown(socket.SHUT_RDWR)
 
 
-main(values_and_commands, loads_across_processes, redis_down_and_silent, passwords_and_tls,
-     bad_settings_and_a_wrong_server)
+main(values_and_commands, loads_across_processes, redis_down_and_silent,
+     a_short_deadline_is_no_failure_of_redis, passwords_and_tls, bad_settings_and_a_wrong_server)
