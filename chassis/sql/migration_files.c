@@ -62,12 +62,15 @@ static bool says_no_transaction(const char *text)
 }
 
 /* A COMMIT would leave half a step behind. END also closes the body of a trigger, so it only counts
- * after its BEGIN. */
+ * outside of one. */
 static int check_statements(const struct sql_step *step, struct chassis_error *err)
 {
     const char *p = sql_statement_begin(step->text);
+    bool in_body = false;
     for (; step->in_transaction && p != NULL; p = sql_statement_begin(sql_statement_end(p))) {
-        if (sql_kind_of(p) == SQL_CONTROLS && strncasecmp(p, "END", 3) != 0) {
+        bool closes_body = in_body && strncasecmp(p, "END", 3) == 0;
+        in_body = !closes_body && (in_body || sql_opens_body(p));
+        if (sql_kind_of(p) == SQL_CONTROLS && !closes_body) {
             return chassis_error_set(err, CHASSIS_CONFIG,
                                      "%s:%zu: a migration runs in a transaction already: remove "
                                      "this statement, or make '-- no transaction' the first line",

@@ -107,7 +107,14 @@ enum sql_kind sql_kind_of(const char *statement)
     static const char *const writes[] = {"INTO", "UPDATE", "DELETE", NULL};
     static const char *const controls[] = {"BEGIN", "START", "COMMIT", "END", "ABORT", NULL};
     static const char *const to[] = {"TO", NULL};
-    struct chassis_view first = next_token(&statement);
+    struct chassis_view first;
+    do { /* both engines skip empty statements */
+        first = next_token(&statement);
+    } while (chassis_view_is(first, ";"));
+    if (chassis_view_is_nocase(first, "PREPARE")) {
+        return chassis_view_is_nocase(next_token(&statement), "TRANSACTION") ? SQL_CONTROLS
+                                                                             : SQL_WRITES;
+    }
     if (chassis_view_is_nocase(first, "WITH")) {
         return statement_has(statement, writes) ? SQL_WRITES : SQL_READS;
     }
@@ -117,6 +124,12 @@ enum sql_kind sql_kind_of(const char *statement)
     return is_one_of(first, reads)      ? SQL_READS
            : is_one_of(first, controls) ? SQL_CONTROLS
                                         : SQL_WRITES;
+}
+
+bool sql_opens_body(const char *statement)
+{
+    static const char *const begin[] = {"BEGIN", NULL};
+    return statement_has(statement, begin);
 }
 
 const char *sql_statement_begin(const char *text)

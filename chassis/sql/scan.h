@@ -2,6 +2,7 @@
 #ifndef CHASSIS_SQL_SCAN_H
 #define CHASSIS_SQL_SCAN_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 enum sql_kind {
@@ -11,6 +12,8 @@ enum sql_kind {
     SQL_ROLLS_BACK_TO,
 };
 enum sql_kind sql_kind_of(const char *statement);
+/* Whether it has the BEGIN of a trigger's or function's body, which a later END closes. */
+bool sql_opens_body(const char *statement);
 
 /* The first word of the next statement, after comments and semicolons; NULL if there is none. */
 const char *sql_statement_begin(const char *text);

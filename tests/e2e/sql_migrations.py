@@ -61,6 +61,9 @@ def mistakes(p):
     p.refuses("0002_a.mysql.sql", two, 2, "needs a name such as")
     p.refuses(f"0002_a.{'sqlite' if p.pg else 'postgres'}.sql", two, 2, "has no file for")
     p.refuses("0002_a.sql", two + "COMMIT;", 2, "0002_a.sql:2: a migration runs in a transaction")
+    body = ("CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT 1; SELECT 2; END;\n" if p.pg else
+            "CREATE TRIGGER t AFTER INSERT ON runs BEGIN SELECT 1; SELECT 2; END;\n")
+    p.refuses("0002_a.sql", body + "END TRANSACTION;", 2, "0002_a.sql:2: a migration runs in a transaction")
     p.refuses("0002_a.sql", two + "-- ü\nINSRT 1;", 1, "'0002_a.sql': line 3")
     check(p.column("SELECT step FROM runs") == ["one"], "none of them has left anything")
     p.write("0002_a.sql", two)

@@ -88,10 +88,11 @@ def transactions(db):
                     for name in ("first", "taken"))
     refused(lambda: db.transaction(first, again), "ALREADY_EXISTS", "after 1 attempts",
             "a failure that the work ignores")
-    refused(lambda: db.transaction(first, statement("COMMIT")), "INTERNAL", "only chassis_sql_", "COMMIT")
+    for text in ("COMMIT", "; COMMIT", "PREPARE TRANSACTION 'a'"):
+        refused(lambda: db.transaction(first, statement(text)), "INTERNAL", "only chassis_sql_", text)
     refused(lambda: db.transaction(first, statement("SELECT 1", outside=True)), "INTERNAL", "pass `txn`",
             "the database within its transaction")
-    check(db.sql("SELECT 1 FROM notes WHERE id = 'first'") == [], "all three are rolled back")
+    check(db.sql("SELECT 1 FROM notes WHERE id = 'first'") == [], "all are rolled back")
     done = db.transaction(first, statement("SAVEPOINT s"), again, statement("ROLLBACK TO s"),
                           statement("UPDATE notes SET n = 0 WHERE id IN ('first', 'taken')"))
     check(done.changed == 2, "a savepoint takes a failure back")
