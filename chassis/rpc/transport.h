@@ -85,7 +85,7 @@ struct chassis_outcome {
 
 struct chassis_transport_ops {
     const char *name; /* "grpc", "json", "connect" */
-    /* A request header by its lower-case name; false if absent. Valid until release. */
+    /* A request header by its lower-case name; false if absent. Valid until `freed`. */
     bool (*header)(struct chassis_call *call, const char *key, struct chassis_view *ret_value);
     /* The request header at index `at`; false past the last. */
     bool (*header_at)(const struct chassis_call *call, size_t at, struct chassis_view *ret_key,

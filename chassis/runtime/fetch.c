@@ -165,9 +165,7 @@ static void write_trace(struct chassis_call *from, struct chassis_buf *out)
         return;
     }
     chassis_buf_printf(out, "traceparent: %s%c", traceparent, '\0');
-    if (from != NULL && !chassis_call_ended(from)) {
-        rpc_span_state(from, &state);
-    }
+    rpc_span_state(from, &state);
     if (state.len != 0) {
         chassis_buf_printf(out, "tracestate: %.*s%c", CHASSIS_VIEW_ARG(state), '\0');
     }

@@ -102,7 +102,7 @@ static void fail_later(struct rpc_unary *u)
 /* Whether another attempt could do better, and is safe. */
 static bool is_worth_a_retry(const struct rpc_unary *u, const struct rpc_result *r, bool other)
 {
-    if (r->pushback == RPC_PUSHBACK_NEVER || u->attempts >= client_of(u)->attempts_max) {
+    if (u->retry_forbidden || u->attempts >= client_of(u)->attempts_max) {
         return false;
     }
     if (r->verdict == RPC_EXCUSED) { /* overload: one other instance, or when it says */
@@ -182,7 +182,9 @@ void rpc_unary_attempt_over(struct rpc_lane *lane)
     const char *address = chassis_arena_strdup(&u->arena, endpoint->address);
     const char *advice = rpc_client_advice(client_of(u), endpoint, &result, &u->arena);
     reply->endpoint = address != NULL ? address : "";
-    reply->not_run = result.never_run && !lane->given_up && u->hedge == NULL;
+    u->never_run += result.never_run && !lane->given_up;
+    reply->not_run = u->never_run == u->attempts;
+    u->retry_forbidden = u->retry_forbidden || result.pushback == RPC_PUSHBACK_NEVER;
     u->avoid = endpoint;
     u->refusals += result.verdict == RPC_EXCUSED && result.never_run;
     rpc_attempt_end(&u->out, &lane->attempt, &result);

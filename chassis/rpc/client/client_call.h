@@ -45,9 +45,10 @@ struct rpc_unary {
     const struct chassis_message_type *response_type; /* NULL: raw bytes */
     grpc_slice request;
     enum rpc_repeatable repeatable;
-    unsigned attempts, refusals;
-    bool failed;    /* with `error`, before an attempt could be started */
-    bool throttled; /* that was the reason */
+    unsigned attempts, refusals, never_run;
+    bool retry_forbidden; /* by the server of either lane */
+    bool failed;          /* with `error`, before an attempt could be started */
+    bool throttled;       /* that was the reason */
     chassis_reply_cb done;
     void *data;
     struct chassis_arena arena;

@@ -164,8 +164,8 @@ int rpc_outgoing_headers(struct chassis_outgoing *out, const struct chassis_call
                                  "send less",
                                  path, size, RPC_METADATA_BYTES);
     }
-    /* The transport of a call that has ended may be gone. */
-    if (from != NULL && !chassis_call_ended(from) && !has_header(o, "tracestate")) {
+    /* It belongs to the trace of `from`, not to one that the caller names. */
+    if (from != NULL && ret->traceparent != NULL && !has_header(o, "tracestate")) {
         add_tracestate(from, RPC_METADATA_BYTES - size, ret);
     }
     return 0;

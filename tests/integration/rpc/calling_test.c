@@ -7,6 +7,7 @@
 #include <chassis/metrics.h>
 
 #include "rpc/context.h"
+#include "rpc/span.h"
 
 typedef Google__Protobuf__StringValue Text;
 
@@ -20,7 +21,7 @@ struct node {
     atomic_int code;
     const char *pushback;
     atomic_uint calls, cancels, retried;
-    char trace[33], tenant[32]; /* this and the next two: of the latest call of `note` */
+    char trace[33], tenant[32], state[32]; /* these and the next two: of the latest `note` */
     uint64_t left_ms;
     enum chassis_priority priority;
 };
@@ -81,8 +82,10 @@ static void hang(struct node *node, struct chassis_call *call)
 static void note(struct node *node, struct chassis_call *call)
 {
     const char *tenant = chassis_call_metadata(call, "x-tenant");
+    const char *state = chassis_call_metadata(call, "tracestate");
     snprintf(node->trace, sizeof node->trace, "%s", chassis_call_trace_id(call));
     snprintf(node->tenant, sizeof node->tenant, "%s", tenant != NULL ? tenant : "");
+    snprintf(node->state, sizeof node->state, "%s", state != NULL ? state : "");
     node->left_ms = chassis_call_time_left_ns(call) / CHASSIS_NS_PER_MS;
     node->priority = chassis_call_priority(call);
     answer(node, call);
@@ -240,6 +243,23 @@ static void a_call_may_outlive_its_parent(void **state)
     assert_int_equal(result_wait(&r), CHASSIS_DEADLINE_EXCEEDED);
 }
 
+static void the_tracestate_goes_with_its_own_trace(void **state)
+{
+    const struct chassis_metadata another = {
+        "traceparent", "00-22222222222222222222222222222222-2222222222222222-00"};
+    struct chassis_call *work = chassis_context_new(&(struct chassis_context_options){
+        .kind = "t", .traceparent = V("00-11111111111111111111111111111111-1111111111111111-00")});
+    rpc_span_set_state(work, V("a=1"));
+    client = CLIENT(a, 1);
+    a->act = note;
+    assert_ok(CALL(&post, .parent = work, .metadata = &another, .n_metadata = 1));
+    assert_string_equal(a->state, "");
+    chassis_call_finish(work);
+    assert_ok(CALL(&post, .parent = work));
+    assert_string_equal(a->state, "a=1");
+    chassis_context_end(work, 0);
+}
+
 /* ---- failures ---- */
 
 /* client ──▶ nodes 0 and 1 ──▶ nodes 2 and 3 ──▶ node 4 */
@@ -339,6 +359,22 @@ static void a_refused_call_tries_one_other_instance_and_then_fewer_are_sent(void
     }
 }
 
+static void fail_and_then_refuse(struct node *node, struct chassis_call *call)
+{
+    bool first = chassis_call_metadata(call, "grpc-previous-rpc-attempts") == NULL;
+    node->code = first ? CHASSIS_UNAVAILABLE : CHASSIS_RESOURCE_EXHAUSTED;
+    answer(node, call);
+}
+
+static void a_refused_retry_does_not_hide_an_attempt_that_ran(void **state)
+{
+    client = CLIENT(a, 1);
+    a->act = fail_and_then_refuse;
+    assert_int_equal(CALL(&put, 0), CHASSIS_RESOURCE_EXHAUSTED);
+    assert_int_equal(a->calls, 2);
+    assert_false(r.not_run);
+}
+
 /* ---- hedging ---- */
 
 static void hang_at_first(struct node *node, struct chassis_call *call)
@@ -393,6 +429,27 @@ static void a_failed_hedge_leaves_the_first_attempt_running(void **state)
     learn_what_is_slow(&get);
     a->code = b->code = CHASSIS_UNAVAILABLE;
     assert_int_equal(CALL(&get, .timeout_ms = 1000), CHASSIS_DEADLINE_EXCEEDED);
+}
+
+/* The first attempt fails after the hedge. */
+static void forbid_a_retry_in_the_hedge(struct node *node, struct chassis_call *call)
+{
+    if (chassis_call_metadata(call, "grpc-previous-rpc-attempts") != NULL) {
+        chassis_call_set_trailer(call, "grpc-retry-pushback-ms", V("-1"));
+    } else {
+        const struct node *other = node == a ? b : a;
+        test_wait_until(other->calls != 0 && chassis_server_calls_in_flight(other->server) == 0);
+    }
+    chassis_call_fail(call, CHASSIS_UNAVAILABLE, "as the test wishes");
+}
+
+static void a_hedge_can_forbid_the_retry(void **state)
+{
+    client = CLIENT(a, 2, .hedges_percent = 100);
+    learn_what_is_slow(&get);
+    a->act = b->act = forbid_a_retry_in_the_hedge;
+    assert_int_equal(CALL(&get, 0), CHASSIS_UNAVAILABLE);
+    assert_int_equal(a->calls + b->calls, 2);
 }
 
 static void only_methods_without_side_effects_are_hedged(void **state)
@@ -458,14 +515,17 @@ int main(void)
         TEST(what_a_call_inherits_depends_on_its_form),
         TEST(a_cancellation_reaches_the_end_of_a_chain),
         TEST(a_call_may_outlive_its_parent),
+        TEST(the_tracestate_goes_with_its_own_trace),
         TEST(a_failing_last_service_ejects_nobody_and_multiplies_no_calls),
         TEST(only_the_status_of_the_failed_call_is_relayed),
         TEST(failures_eject_an_instance_and_answers_do_not),
         TEST(the_server_says_when_to_retry),
         TEST(a_refused_call_tries_one_other_instance_and_then_fewer_are_sent),
+        TEST(a_refused_retry_does_not_hide_an_attempt_that_ran),
         TEST(a_hedged_call_is_answered_once),
         TEST(both_attempts_end_with_the_call),
         TEST(a_failed_hedge_leaves_the_first_attempt_running),
+        TEST(a_hedge_can_forbid_the_retry),
         TEST(only_methods_without_side_effects_are_hedged),
         TEST(interceptors_surround_a_call_once),
     };
