@@ -7,6 +7,8 @@
 #include "broker/internal.h"
 #include "os/os.h"
 
+enum { TOKEN_ATTEMPTS = 4 }; /* about a second */
+
 struct session broker_session(const struct catalyst_broker *b, const char *what,
                               const struct session_ops *ops, void *data)
 {
@@ -17,7 +19,8 @@ struct session broker_session(const struct catalyst_broker *b, const char *what,
                             .backoff = b->backoff,
                             .log = b->log,
                             .level = CHASSIS_LOG_WARN,
-                            .what = what};
+                            .what = what,
+                            .token_attempts = TOKEN_ATTEMPTS};
 }
 
 bool broker_open(struct session *s, const struct chassis_method *method)

@@ -75,7 +75,8 @@ static void on_lost(void *data, int code, const char *text)
     struct subscription *s = data;
     struct catalyst_broker *b = s->broker;
     chassis_cancel(b->loop, &s->still_working);
-    if (is_refusal(code) || s->session.backoff.attempts > LOSSES_TOLERATED) {
+    if (!session_awaits_token(&s->session, code) &&
+        (is_refusal(code) || s->session.backoff.attempts > LOSSES_TOLERATED)) {
         snprintf(s->problem, sizeof s->problem, "%s",
                  is_refusal(code) ? text : chassis_status_text(code));
     }

@@ -76,12 +76,13 @@ void session_fail(struct session *s, int code, const char *text)
         code = CHASSIS_UNAVAILABLE;
         text = "the server ended the stream";
     }
-    if (s->log != NULL && outage && code != s->logged_code) {
+    uint64_t pause_ns = backoff_next_ns(&s->backoff, &s->prng);
+    if (s->log != NULL && outage && code != s->logged_code && !session_awaits_token(s, code)) {
         s->logged_code = code;
         chassis_log_at(s->log, s->level, "broken off: trying again", chassis_f_str("what", s->what),
                        chassis_f_code(code), chassis_f_str("text", text));
     }
-    session_pause(s, backoff_next_ns(&s->backoff, &s->prng));
+    session_pause(s, pause_ns);
     if (s->ops->lost != NULL) {
         s->ops->lost(s->data, code, text);
     }

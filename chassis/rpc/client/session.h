@@ -39,6 +39,7 @@ struct session {
     struct chassis_logger *log;   /* an outage is logged once for each status code; NULL = never */
     enum chassis_log_level level; /* of that record */
     const char *what;             /* names the session there */
+    unsigned token_attempts;      /* so many may be made before the registration brings a token */
 
     /* Read by the owner. */
     struct chassis_client_stream *stream; /* to send on; NULL = none */
@@ -72,6 +73,12 @@ void session_succeeded(struct session *s);
 void session_fail(struct session *s, int code, const char *text);
 /* Ends the attempt without a failure. The next one begins after `pause_ns`. */
 void session_pause(struct session *s, uint64_t pause_ns);
+
+/* In `lost`: this failure is expected at a start, so it was not logged. */
+static inline bool session_awaits_token(const struct session *s, int code)
+{
+    return code == CHASSIS_UNAUTHENTICATED && s->backoff.attempts <= s->token_attempts;
+}
 
 static inline bool session_is_paused(const struct session *s)
 {

@@ -220,6 +220,20 @@ static void pauses_grow_to_their_limit_while_no_stream_can_be_opened(void **stat
     assert_in_range(rig.longest_pause_ns, 2 * CHASSIS_NS_PER_MS, 8 * CHASSIS_NS_PER_MS);
 }
 
+static void lack_a_token(void *data)
+{
+    rig.session->log = chassis_log_module("test");
+    rig.session->token_attempts = 2;
+    note("logged", rig.session->logged_code != 0);
+    session_fail(rig.session, CHASSIS_UNAUTHENTICATED, "no token");
+}
+
+static void a_missing_token_is_logged_only_if_it_lasts(void **state)
+{
+    start(lack_a_token, take, 4);
+    assert_string_equal(trace(), "logged0 lost1 logged0 lost2 logged0 lost3 logged1 lost4 ");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 int main(void)
 {
@@ -230,6 +244,7 @@ int main(void)
         TEST(every_attempt_repeats_its_calls),
         TEST(stopping_cancels_a_call_and_drops_its_reply),
         TEST(pauses_grow_to_their_limit_while_no_stream_can_be_opened),
+        TEST(a_missing_token_is_logged_only_if_it_lasts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
