@@ -4,6 +4,7 @@
 #include "base/amount.h"
 #include "cache/cache.h"
 #include "cache/plugin.h"
+#include "cache/url.h"
 #include "runtime/internal.h"
 
 /* clang-format off */
@@ -85,7 +86,6 @@ static int options_of(struct chassis *c, struct entry *e, struct cache_options *
                                 .read_password = e->secret != NULL ? read_password : NULL,
                                 .data = e,
                                 .tls = c->tls_files,
-                                .loop = chassis_loop(c),
                                 .plugin = c->caches->plugin};
     o->tls.ca = ca != NULL ? ca : o->tls.ca;
     if (size != NULL &&
@@ -106,6 +106,34 @@ static int options_of(struct chassis *c, struct entry *e, struct cache_options *
                                  "caches.%s: set password or password_secret, not both", e->name);
     }
     return 0;
+}
+
+static int check_entry(struct chassis *c, struct entry *e, struct chassis_error *err)
+{
+    struct cache_options options;
+    int rc = options_of(c, e, &options, err);
+    if (rc != 0 || strcmp(options.url, "memory:") == 0) {
+        return rc;
+    }
+    struct cache_url url;
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    rc = cache_url_parse(options.url, &arena, &url, err);
+    chassis_arena_fini(&arena);
+    return rc != 0 ? chassis_error_wrap(err, "caches.%s.url", e->name) : 0;
+}
+
+static int check_keys(struct chassis *c, struct chassis_buf *problems)
+{
+    int rc = 0;
+    for (unsigned i = 0; i < c->caches->n; i++) {
+        struct chassis_error err = {0};
+        if (check_entry(c, &c->caches->entries[i], &err) != 0) {
+            chassis_buf_printf(problems, "%s\n", chassis_error_text(&err));
+            rc = CHASSIS_CONFIG;
+        }
+    }
+    return rc;
 }
 
 /* ---- the boot stage ---- */
@@ -138,6 +166,7 @@ static int open_caches(struct chassis *c, struct chassis_error *err)
         if (rc != 0) {
             return rc;
         }
+        options.loop = chassis_loop(c);
         if (cache_open(e->cache, &options, err) != 0) {
             return chassis_error_wrap(err, "caches.%s.url", e->name);
         }
@@ -172,6 +201,7 @@ struct chassis_cache *chassis_cache(struct chassis *c, const char *name)
     }
     if (c->caches == NULL) {
         c->caches = chassis_base_zalloc(sizeof *c->caches);
+        c->check_cache_keys = check_keys;
         c->open_caches = open_caches;
         c->flush_caches = flush_caches;
         c->free_caches = free_caches;

@@ -204,6 +204,12 @@ static bool load(struct chassis *c, int argc, char **argv)
         if (c->schedules != NULL && c->schedules_ops->check(c, &problems) != 0) {
             rc = CHASSIS_CONFIG;
         }
+        if (c->databases != NULL && c->databases->check(c, &problems) != 0) {
+            rc = CHASSIS_CONFIG;
+        }
+        if (c->caches != NULL && c->check_cache_keys(c, &problems) != 0) {
+            rc = CHASSIS_CONFIG;
+        }
         add_places(c->config, &problems);
     }
     if (rc != 0) {

@@ -5,7 +5,8 @@
 #include <chassis/chassis.h>
 
 struct runtime_databases {
-    int (*open)(struct chassis *c, struct chassis_error *err); /* and migrate */
+    int (*check)(struct chassis *c, struct chassis_buf *problems); /* of the keys, one per line */
+    int (*open)(struct chassis *c, struct chassis_error *err);     /* and migrate */
     void (*close)(struct chassis *c);
     int (*start)(struct chassis *c, struct chassis_error *err); /* the work between the calls */
     void (*stop)(struct chassis *c);

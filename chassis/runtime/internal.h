@@ -134,6 +134,7 @@ struct chassis {
     /* Likewise set by chassis_database and chassis_cache. */
     struct runtime_databases *databases;
     struct runtime_caches *caches;
+    int (*check_cache_keys)(struct chassis *c, struct chassis_buf *problems);
     int (*open_caches)(struct chassis *c, struct chassis_error *err);
     void (*flush_caches)(struct chassis *c);
     void (*free_caches)(struct chassis *c);

@@ -8,7 +8,7 @@
 
 enum { BOOT_PAUSE_FIRST_MS = 50, BOOT_PAUSE_MAX_MS = 2000 };
 
-static const char *engine_of(const char *url)
+const char *sql_engine_of(const char *url)
 {
     static const struct {
         const char *scheme, *engine;
@@ -25,12 +25,7 @@ static const char *engine_of(const char *url)
 /* An engine stays loaded: its threads may outlive the database. */
 static int load_engine(struct sql_database *db, struct chassis_error *err)
 {
-    const char *name = engine_of(db->url);
-    if (name == NULL) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "databases.%s.url must begin with sqlite: or postgres://",
-                                 db->name);
-    }
+    const char *name = sql_engine_of(db->url); /* checked with the keys */
     char path[PATH_MAX];
     if (db->settings.engines != NULL) {
         snprintf(path, sizeof path, "%s/sql-%s.so", db->settings.engines, name);

@@ -169,6 +169,7 @@ bool sql_in_transaction(const struct sql_database *db); /* on this thread */
 bool sql_may_retry(struct sql_wait *wait, int code, unsigned attempt);
 
 /* database.c */
+const char *sql_engine_of(const char *url); /* NULL: the scheme is unknown */
 int sql_open(struct sql_database *db, struct chassis_error *err);
 void sql_close(struct sql_database *db);
 bool sql_boot_stopped(struct sql_database *db);

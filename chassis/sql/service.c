@@ -55,6 +55,20 @@ static struct sql_database *find(struct chassis *c, struct chassis_view name)
     return db;
 }
 
+static int check_all(struct chassis *c, struct chassis_buf *problems)
+{
+    int rc = 0;
+    for (struct sql_database *db = of(c)->first; db != NULL; db = db->next) {
+        const char *url = db->settings.url;
+        if (url != NULL && url[0] != '\0' && sql_engine_of(url) == NULL) {
+            chassis_buf_printf(
+                problems, "databases.%s.url: must begin with sqlite: or postgres://\n", db->name);
+            rc = CHASSIS_CONFIG;
+        }
+    }
+    return rc;
+}
+
 static void close_all(struct chassis *c)
 {
     for (struct sql_database *db = of(c)->first; db != NULL; db = db->next) {
@@ -123,7 +137,8 @@ static struct databases *add_stages(struct chassis *c)
 {
     if (c->databases == NULL) {
         struct databases *all = chassis_base_zalloc(sizeof *all);
-        all->stages = (struct runtime_databases){.open = open_all,
+        all->stages = (struct runtime_databases){.check = check_all,
+                                                 .open = open_all,
                                                  .close = close_all,
                                                  .start = start_all,
                                                  .stop = stop_all,

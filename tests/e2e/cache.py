@@ -200,6 +200,7 @@ def bad_settings_and_a_wrong_server(running):
         service = running.add(processes.service("traced_service", [f"--caches.main.{flag}"])).spawn()
         wait_for("its end", lambda: not service.alive())
         check(words in service.output() and "s3cret" not in service.output(), f"{flag} refuses the start")
+        check(run([*service.argv(), "--check-config"]).code == 2, "and --check-config")
 
     def serve(listener, answer):
         with contextlib.suppress(OSError):

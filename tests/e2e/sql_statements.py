@@ -166,6 +166,7 @@ def tls_and_passwords(running):
         got, log = db.exit_code()
         shown = run([*db.service.argv(), "--print-config"]).out
         check(got == code and words in log and "hunter2" not in log + shown, f"{url}: {got}")
+    check(run([*db.service.argv(), "--check-config"]).code == 2, "--check-config finds the unknown scheme")
     secrets = postgres_server.secret_store(running).partition("file://")[2]
     environment = {"DRAFT_DATABASES_MAIN_URL": f"postgres://drasi@{at}",
                    "DRAFT_DATABASES_MAIN_PASSWORD_SECRET": "shop"}
