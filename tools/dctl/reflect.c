@@ -118,7 +118,9 @@ int dctl_reflect_find(struct dctl *d, const char *name, const char **ret_service
     }
     if (best == NULL) {
         return chassis_error_set(err, CHASSIS_NOT_FOUND,
-                                 "no service '%s' there: dctl call --list shows them", name);
+                                 "no service '%s' there: --service chooses the process to ask, and "
+                                 "dctl call --list shows what it has",
+                                 name);
     }
     if (second != NULL) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
