@@ -2,7 +2,12 @@
 #include "rpc/child.h"
 #include "sql/internal.h"
 
-enum { LOGGED_PER_S = 20, STATEMENT_SHOWN = 300 };
+enum {
+    LOGGED_PER_S = 20,
+    STATEMENT_SHOWN = 300,
+    SILENT_MS = 8000, /* the keeper asks far more often, unless it hangs in a statement itself */
+    FAULT_MS = 60000, /* for so long a fault is shown after the last failure */
+};
 
 void sql_health_init(struct sql_database *db)
 {
@@ -21,15 +26,58 @@ void sql_health_init(struct sql_database *db)
     };
 }
 
+static uint64_t ms_since(uint64_t then_ns)
+{
+    return (chassis_os_monotonic_ns() - then_ns) / CHASSIS_NS_PER_MS;
+}
+
 void sql_observe(struct sql_database *db, int code)
 {
     if (code == 0) {
         db->answered_ns = chassis_os_monotonic_ns();
-    } else if (code != CHASSIS_UNAVAILABLE && code != CHASSIS_NO_SPACE && code != CHASSIS_CORRUPT) {
+    } else if (code != CHASSIS_UNAVAILABLE) {
         return;
     }
     db->outage = code;
-    chassis_gauge_set(db->metrics.up, code == 0);
+    chassis_gauge_set(db->metrics.up, code == 0 && db->fault == SQL_SOUND);
+}
+
+/* A read shows nothing about the disk's room or a lock, and a write nothing about damage elsewhere. */
+void sql_observe_write(struct sql_database *db)
+{
+    if (db->fault != SQL_SOUND && db->fault != SQL_DAMAGED) {
+        db->fault = SQL_SOUND;
+        sql_observe(db, 0);
+    }
+}
+
+static enum sql_fault fault_of(const struct sql_database *db, int code, const char *text)
+{
+    if (code == CHASSIS_NO_SPACE || code == CHASSIS_CORRUPT) {
+        return code == CHASSIS_CORRUPT ? SQL_DAMAGED : SQL_FULL;
+    }
+    if (code == CHASSIS_UNAVAILABLE &&
+        strstr(text, db->engine->remote ? "SQLSTATE 25006" : "readonly database") != NULL) {
+        return SQL_READ_ONLY;
+    }
+    if (db->engine->remote) {
+        return SQL_SOUND;
+    }
+    if (code == CHASSIS_UNAVAILABLE || code == CHASSIS_OUTCOME_UNKNOWN) {
+        return SQL_DISK_FAILS;
+    }
+    bool gave_up = code == CHASSIS_DEADLINE_EXCEEDED || code == CHASSIS_CANCELLED;
+    return gave_up && strstr(text, "database is locked") != NULL ? SQL_LOCKED : SQL_SOUND;
+}
+
+static void observe_failure(struct sql_database *db, int code, const struct chassis_error *why)
+{
+    enum sql_fault fault = fault_of(db, code, why->text);
+    if (fault != SQL_SOUND) {
+        db->fault_ns = chassis_os_monotonic_ns();
+        db->fault = (int)fault;
+        sql_observe(db, 0); /* it has answered */
+    }
 }
 
 static bool may_log(struct sql_database *db)
@@ -64,6 +112,7 @@ static void note(struct sql_database *db, const char *statement, int code,
 int sql_report(struct sql_database *db, const char *statement, int code,
                const struct chassis_error *why, struct chassis_error *err)
 {
+    observe_failure(db, code, why);
     note(db, statement, code, why);
     return chassis_error_code(err, code, "database '%s'", db->name);
 }
@@ -78,12 +127,29 @@ int sql_report_mistake(struct sql_database *db, const struct chassis_error *why,
 /* The service stays ready: all its instances have the same database, and some calls need none. */
 enum chassis_check_state sql_check(void *data, struct chassis_buf *ret_why)
 {
+    static const char *const faults[] = {[SQL_FULL] = "the disk of the database is full",
+                                         [SQL_READ_ONLY] = "the database is read-only",
+                                         [SQL_LOCKED] = "another process has locked the database",
+                                         [SQL_DISK_FAILS] = "the disk of the database fails",
+                                         [SQL_DAMAGED] = "the database is damaged"};
     struct sql_database *db = data;
-    int outage = db->outage;
+    if (db->fault != SQL_SOUND && ms_since(db->fault_ns) > FAULT_MS) {
+        db->fault = SQL_SOUND;
+    }
+    int outage = db->outage, fault = db->fault;
     if (outage != 0) {
         chassis_buf_printf(ret_why, "the database cannot be used (%s): the log says why",
                            chassis_status_text(outage));
-    } else {
+    } else if (db->open && db->engine->remote && ms_since(db->answered_ns) > SILENT_MS) {
+        chassis_buf_printf(ret_why, "the database cannot be used: no answer for %d s",
+                           SILENT_MS / 1000);
+    } else if (fault != SQL_SOUND) {
+        chassis_buf_append_str(ret_why, faults[fault]);
+    }
+    if (db->open) {
+        chassis_gauge_set(db->metrics.up, ret_why->len == 0);
+    }
+    if (ret_why->len == 0) {
         sql_keeper_problems(db, ret_why);
     }
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;

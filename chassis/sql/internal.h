@@ -30,6 +30,8 @@ struct sql_slot {
     struct sql_pool *pool;
     struct sql_connection *connection; /* NULL = not open */
     uint64_t opened_ns, used_ns;
+    bool connected; /* the server has accepted `connection` */
+    bool changed;   /* rows, since it was taken */
 };
 
 struct sql_pool {
@@ -39,6 +41,9 @@ struct sql_pool {
     pthread_mutex_t mutex;
     struct chassis_list idle;    /* the last used first, those without a connection last */
     struct chassis_list waiters; /* in order of arrival */
+    struct chassis_list parked;  /* the server had no room for their connections */
+    uint64_t parked_ns;
+    atomic_size_t n_connected;
 };
 
 struct chassis_sql {
@@ -60,6 +65,9 @@ struct sql_metrics {
     struct chassis_counter *retries;
 };
 
+/* What is wrong with a database that answers. */
+enum sql_fault { SQL_SOUND, SQL_FULL, SQL_READ_ONLY, SQL_LOCKED, SQL_DISK_FAILS, SQL_DAMAGED };
+
 struct sql_database {
     struct chassis_sql handle;
     struct sql_database *next;
@@ -80,6 +88,8 @@ struct sql_database {
     struct sql_keeper *keeper;
 
     atomic_int outage;                   /* the status that showed it; 0 = none */
+    atomic_int fault;                    /* enum sql_fault */
+    _Atomic uint64_t fault_ns;           /* when it last made a statement fail */
     _Atomic uint64_t answered_ns;        /* the last sign of life */
     _Atomic uint64_t lost_ns;            /* when a connection was last found broken */
     _Atomic uint64_t log_second, logged; /* failures in the log, of the present second */
@@ -137,6 +147,8 @@ void sql_unlock(struct sql_slot *slot);
 void sql_health_init(struct sql_database *db);
 /* Notes what the status of a request says about the database. */
 void sql_observe(struct sql_database *db, int code);
+/* After a commit that has changed rows. */
+void sql_observe_write(struct sql_database *db);
 /* Logs `why`, counts the failure, and tells `err` and the thread's call the status. */
 int sql_report(struct sql_database *db, const char *statement, int code,
                const struct chassis_error *why, struct chassis_error *err);

@@ -171,6 +171,7 @@ int sql_keeper_start(struct sql_database *db, struct chassis_error *err)
         sql_has_table(&wait, "draft_outbox", &has_events, err) != 0) {
         return err->code;
     }
+    sql_observe(db, 0); /* a migration may have taken long */
     if (!has_events && !db->engine->remote) {
         return 0;
     }

@@ -5,6 +5,7 @@
 enum {
     TRUST_MS = 1000,         /* a connection idle for longer is tested before it is used */
     TIDY_MS = 2000,          /* for that test, a rollback and an unlock */
+    PARK_MS = 1000,          /* before a server without room is asked again */
     LIFE_MS = 30 * 60 * 1000 /* so that a new password, address or column type takes effect */
 };
 
@@ -21,6 +22,7 @@ void sql_pool_init(struct sql_pool *pool, struct sql_database *db, size_t size)
     pthread_mutex_init(&pool->mutex, NULL);
     chassis_list_init(&pool->idle);
     chassis_list_init(&pool->waiters);
+    chassis_list_init(&pool->parked);
     for (size_t i = 0; i < size; i++) {
         pool->slots[i].pool = pool;
         chassis_list_append(&pool->idle, &pool->slots[i].link);
@@ -33,6 +35,8 @@ void sql_disconnect(struct sql_slot *slot)
     if (slot->connection != NULL) {
         db->engine->close(slot->connection);
         slot->connection = NULL;
+        slot->pool->n_connected -= slot->connected;
+        slot->connected = false;
         chassis_gauge_add(db->metrics.open, -1);
     }
 }
@@ -90,11 +94,10 @@ static int acquire(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot
     return 0;
 }
 
-static void release(struct sql_slot *slot)
+/* Under the mutex. */
+static void hand_on(struct sql_slot *slot)
 {
     struct sql_pool *pool = slot->pool;
-    chassis_gauge_add(pool->db->metrics.busy, -1);
-    pthread_mutex_lock(&pool->mutex);
     if (!chassis_list_empty(&pool->waiters)) {
         struct waiter *first = chassis_list_entry(pool->waiters.next, struct waiter, link);
         chassis_list_remove(&first->link);
@@ -105,7 +108,45 @@ static void release(struct sql_slot *slot)
     } else {
         chassis_list_append(&pool->idle, &slot->link);
     }
+}
+
+static void release(struct sql_slot *slot)
+{
+    struct sql_pool *pool = slot->pool;
+    chassis_gauge_add(pool->db->metrics.busy, -1);
+    pthread_mutex_lock(&pool->mutex);
+    hand_on(slot);
+    while (!chassis_list_empty(&pool->parked) &&
+           chassis_os_monotonic_ns() - pool->parked_ns > PARK_MS * CHASSIS_NS_PER_MS) {
+        slot = chassis_list_entry(pool->parked.next, struct sql_slot, link);
+        chassis_list_remove(&slot->link);
+        hand_on(slot);
+    }
     pthread_mutex_unlock(&pool->mutex);
+}
+
+/* A server that has no room for another connection still serves those that are open, so the pool
+ * shrinks for a while. False: the failure is another, or no connection is left to wait for. */
+static bool park(struct sql_slot *slot, const struct chassis_error *why)
+{
+    struct sql_pool *pool = slot->pool;
+    if (strstr(why->text, "too many c") == NULL && strstr(why->text, "connection slots") == NULL) {
+        return false; /* libpq has no SQLSTATE for a refused connection */
+    }
+    sql_disconnect(slot);
+    pthread_mutex_lock(&pool->mutex);
+    bool parks = pool->n_connected != 0, first = chassis_list_empty(&pool->parked);
+    if (parks) {
+        pool->parked_ns = chassis_os_monotonic_ns();
+        chassis_list_append(&pool->parked, &slot->link);
+        chassis_gauge_add(pool->db->metrics.busy, -1);
+    }
+    pthread_mutex_unlock(&pool->mutex);
+    if (parks && first) {
+        chassis_log_warn(pool->db->log, "the database refuses more connections: calls share fewer",
+                         chassis_f_str("database", pool->db->name), chassis_f_err(why));
+    }
+    return parks;
 }
 
 int sql_script(struct sql_slot *slot, const char *text, struct sql_wait *wait,
@@ -179,11 +220,16 @@ static int connect_slot(struct sql_slot *slot, struct sql_wait *wait, struct cha
             rc = rc == 0 ? db->engine->connect(slot->connection, &wait->limit, why) : rc;
         }
     }
+    if (rc == 0 && !slot->connected) {
+        slot->connected = true;
+        slot->pool->n_connected++;
+    }
     return rc;
 }
 
-int sql_take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret_slot,
-             struct chassis_error *why)
+/* CHASSIS_BUSY: the slot was parked. */
+static int take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret_slot,
+                struct chassis_error *why)
 {
     struct sql_slot *slot = NULL;
     int rc = sql_wait_status(wait);
@@ -198,14 +244,28 @@ int sql_take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret
     }
     rc = connect_slot(slot, wait, why);
     if (rc == 0) {
+        slot->changed = false;
         *ret_slot = slot;
         return 0;
+    }
+    if (rc == CHASSIS_UNAVAILABLE && park(slot, why)) {
+        return CHASSIS_BUSY;
     }
     sql_give(slot);
     if (rc != CHASSIS_DEADLINE_EXCEEDED && rc != CHASSIS_CANCELLED) {
         sql_observe(pool->db, CHASSIS_UNAVAILABLE);
         /* Only the boot cares whether another attempt can succeed. */
         rc = why->code = pool->db->open ? CHASSIS_UNAVAILABLE : rc;
+    }
+    return rc;
+}
+
+int sql_take(struct sql_pool *pool, struct sql_wait *wait, struct sql_slot **ret_slot,
+             struct chassis_error *why)
+{
+    int rc;
+    while ((rc = take(pool, wait, ret_slot, why)) == CHASSIS_BUSY) {
+        chassis_error_clear(why);
     }
     return rc;
 }

@@ -90,10 +90,8 @@ static int execute(const struct request *r, struct sql_slot *slot)
     struct sql_collector k;
     sql_collector_init(&k, r->arena);
     int rc = db->engine->execute(slot->connection, &r->query, &r->wait->limit, &k.rows, r->why);
-    /* That a file can be read does not show that its disk has room again. */
-    if (rc != 0 || db->engine->remote || k.rows.changed != 0) {
-        sql_observe(db, rc);
-    }
+    sql_observe(db, rc);
+    slot->changed = slot->changed || k.rows.changed != 0;
     return sql_collector_finish(&k, rc, r->result, r->why);
 }
 
@@ -129,6 +127,9 @@ int sql_run(struct sql_wait *wait, struct chassis_sql_query query, struct chassi
             return rc;
         }
         rc = execute(&r, slot);
+        if (rc == 0 && slot->changed) {
+            sql_observe_write(db);
+        }
         sql_give(slot);
     } while (sql_may_retry(wait, rc, ++attempt));
     return rc == CHASSIS_OUTCOME_UNKNOWN && reads && db->engine->remote ? read_again(&r) : rc;

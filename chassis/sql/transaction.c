@@ -39,6 +39,9 @@ static int commit(struct sql_transaction *txn, struct chassis_error *why)
     wait.limit.abandon = true;
     rc = sql_script(txn->slot, "COMMIT", &wait, NULL, why);
     sql_observe(db, rc);
+    if (rc == 0 && txn->slot->changed) {
+        sql_observe_write(db);
+    }
     bool lost = db->engine->state(txn->slot->connection) == SQL_BROKEN;
     return rc == CHASSIS_DEADLINE_EXCEEDED && lost ? CHASSIS_OUTCOME_UNKNOWN : rc;
 }
