@@ -10,6 +10,7 @@
 
 #include "base/assert.h"
 #include "base/fault.h"
+#include "os/backlog.h"
 #include "os/os.h"
 #include "os/queue.h"
 #include "os/runnable.h"
@@ -43,6 +44,7 @@ struct chassis_pool {
     bool watched;            /* one thread runs no tasks yet and watches the backlog */
     bool watcher_sleeps;     /* until there is a backlog */
     bool stopping;
+    uint64_t seen_popped, seen_ns; /* by chassis_os_pool_stalled_ns; 0 = no task waited */
 };
 
 static _Thread_local const struct chassis_pool *current_pool;
@@ -312,6 +314,21 @@ unsigned chassis_os_pool_threads(struct chassis_pool *pool)
     unsigned n = pool->n_threads - pool->watched;
     pthread_mutex_unlock(&pool->lock);
     return n;
+}
+
+uint64_t chassis_os_pool_stalled_ns(struct chassis_pool *pool)
+{
+    pthread_mutex_lock(&pool->lock);
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (pool->queue.n == 0) {
+        pool->seen_ns = 0;
+    } else if (pool->seen_ns == 0 || pool->seen_popped != pool->popped) {
+        pool->seen_ns = now_ns;
+        pool->seen_popped = pool->popped;
+    }
+    uint64_t ns = pool->seen_ns != 0 ? now_ns - pool->seen_ns : 0;
+    pthread_mutex_unlock(&pool->lock);
+    return ns;
 }
 
 void chassis_os_pool_stop(struct chassis_pool *pool)

@@ -11,6 +11,7 @@
 #include "journal/journal.h"
 #include "log/file.h"
 #include "log/output.h"
+#include "os/backlog.h"
 #include "runtime/internal.h"
 
 enum { LOG_STALL_MS = 2000 };
@@ -90,9 +91,22 @@ static enum chassis_check_state check_overload(void *server, struct chassis_buf 
     return CHASSIS_CHECK_DEGRADED;
 }
 
+/* The service stays ready: what its handlers wait for often holds up the other instances, too. */
+static enum chassis_check_state check_workers(void *pool, struct chassis_buf *ret_why)
+{
+    enum { STALL_S = 5 };
+    if (chassis_os_pool_stalled_ns(pool) < STALL_S * CHASSIS_NS_PER_S) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_printf(ret_why, "work waits, and none of %u workers has finished anything for %d s",
+                       chassis_os_pool_threads(pool), STALL_S);
+    return CHASSIS_CHECK_DEGRADED;
+}
+
 void checks_add(struct chassis *c)
 {
     chassis_with_check(c, "overload", check_overload, c->server);
+    chassis_with_check(c, "workers", check_workers, c->workers);
     chassis_with_check(c, "log", check_log,
                        chassis_counter("chassis_log_dropped_records_total",
                                        "Log records that could not be written.", NULL, 0));

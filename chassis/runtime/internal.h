@@ -28,7 +28,7 @@ enum {
     RUNTIME_TABLES_MAX = 64,
     RUNTIME_RUNNERS_MAX = 32,
     RUNTIME_INTERCEPTORS_MAX = 32,
-    RUNTIME_CHECKS_MAX = 48, /* 32 for the service, the rest for the chassis */
+    RUNTIME_CHECKS_MAX = 56, /* 32 for the service, the rest for the chassis */
     RUNTIME_CLOSERS_MAX = 8,
     RUNTIME_TYPES_MAX = 64,
     RUNTIME_REPOSITORIES_MAX = 8,

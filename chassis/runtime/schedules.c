@@ -23,6 +23,7 @@ enum {
     PAUSE_MAX_MS = 5000,
     LEASE_LOOK_MS = 500,
     REGISTERING_MS = 5000, /* a process is ready before it has registered */
+    SKIPS_SHOWN = 3,       /* so many runs in a row that are left out make the check degraded */
 };
 
 struct schedule {
@@ -31,7 +32,7 @@ struct schedule {
     struct when when;
     enum { IDLE, CLAIMING, PAUSING, RUNNING } state;
     int64_t next_ms, due_ms; /* of the next run; of the one that is claimed */
-    unsigned pauses;
+    unsigned pauses, skips;  /* skips: for the sake of the present step */
     struct chassis_timer due, pause, lease;
     struct chassis_call *call; /* of the step, with a reference */
     char pid[64];              /* that claims and runs it */
@@ -184,6 +185,7 @@ static void on_step_done(struct chassis_task *task)
     chassis_call_unref(s->call);
     s->call = NULL;
     s->state = IDLE;
+    s->skips = 0;
     if (ran) {
         chassis_cancel(chassis_loop(s->c), &s->lease);
         s->run_failure = s->result;
@@ -197,6 +199,7 @@ static void begin(struct schedule *s, int64_t due_ms)
 {
     if (s->state == RUNNING || s->state == CLAIMING) {
         chassis_counter_add(s->skipped, 1);
+        s->skips++;
     } else if (is_leased(s)) {
         chassis_cancel(chassis_loop(s->c), &s->pause);
         s->due_ms = due_ms;
@@ -232,6 +235,10 @@ static enum chassis_check_state check_runs(void *data, struct chassis_buf *ret_w
                                s->given.name,
                                s->claim_failure != 0 ? "waits for Blueprint" : "failed",
                                chassis_status_text(code));
+        } else if (s->state == RUNNING &&
+                   (s->skips >= SKIPS_SHOWN || chassis_call_time_left_ns(s->call) == 0)) {
+            chassis_buf_printf(ret_why, "%s'%s' does not end: %u later runs were left out",
+                               ret_why->len != 0 ? "; " : "", s->given.name, s->skips);
         }
     }
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;

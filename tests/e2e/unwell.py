@@ -142,6 +142,17 @@ def a_loop_that_hangs_is_not_ready(running):
 
 
 @release_only("it preloads a library")
+def handlers_that_block_for_ever_are_named(running):
+    service = running.service("traced_service", ["--service.workers=1", "--service.workers_max=1"])
+
+    def named():
+        status_of(lambda: us.speak("wait 1000000", seconds=0.5))
+        return state(service, "workers") == 1
+    with client(service.address) as us:
+        wait_for("the check", named, 60)
+    check("none of 1 workers" in problem(service, "workers", 200), "/readyz has the cause")
+
+
 def sigterm_ends_a_process_whose_loop_hangs(running):
     flags = ["--service.stall_timeout=1h", "--service.drain_grace=0s"]
     cluster = running.add(processes.Cluster(3, flags, start=False))
@@ -362,7 +373,8 @@ def too_little_address_space_names_the_key_and_keeps_the_store(running):
           done.err.strip()[-300:])
 
 
-main(a_leader_whose_disk_hangs_hands_over, the_watchdog_is_not_fed_while_the_disk_hangs,
+main(handlers_that_block_for_ever_are_named,
+     a_leader_whose_disk_hangs_hands_over, the_watchdog_is_not_fed_while_the_disk_hangs,
      catalyst_is_not_ready_while_its_disk_hangs,
      a_loop_that_hangs_is_not_ready, a_full_disk_is_named, an_expired_certificate_is_named,
      a_stalled_reader_of_the_log_costs_records, a_name_that_fails_for_now_is_no_mistake,

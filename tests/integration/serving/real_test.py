@@ -170,12 +170,20 @@ def one_of_three_runs_a_schedule_and_another_takes_over(running):
     check([service.stop() for service in three if service.alive()] == [0, 0], "they end well")
 
 
+def a_run_that_never_ends_is_named_and_holds_up_no_stop(running):
+    service = serving(running, ["--service.drain_grace=100ms"], SERVING_WHEN="every 100ms",
+                      SERVING_ENDLESS="1").start()
+    wait_for("/readyz", lambda: b"'tick' does not end" in p.http(service.url("/readyz"))[2], every=0.1)
+    check(service.stop() == 1, "the process ends with 1")
+
+
 def a_bad_expression_refuses_the_start(running):
     done = run([f"{p.BIN}/serving_service"], env={"SERVING_WHEN": "0 24 * * *"}, cwd=running.directory("bad"))
     check(done.code == 2 and "schedule 'tick' at '0 24 * * *': the hour '24'" in done.err, done.err)
 
 
-main(overload_is_refused_by_grpc, overload_is_refused_by_http_unless_that_is_switched_off,
+main(a_run_that_never_ends_is_named_and_holds_up_no_stop,
+     overload_is_refused_by_grpc, overload_is_refused_by_http_unless_that_is_switched_off,
      a_caller_above_its_rate_is_told_when_to_go_on, a_method_limits_its_time_on_both_transports,
      interceptors_decide_later_on_both_transports, a_drain_waits_for_background_work_and_then_cancels_it,
      a_stop_before_ready_lets_requests_finish, one_of_three_runs_a_schedule_and_another_takes_over,

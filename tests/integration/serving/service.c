@@ -2,6 +2,7 @@
  *
  * The header `decide` tells its second interceptor what to do: refuse, now, later or later-refuse.
  * SERVING_WHEN in the environment adds a schedule with `once` that logs "tick".
+ * With SERVING_ENDLESS its run never ends.
  */
 #include "service.h"
 
@@ -169,6 +170,9 @@ static int nightly(void *data, struct chassis_error *err)
 static int tick(void *data, struct chassis_error *err)
 {
     chassis_log_info(chassis_call_logger(chassis_current()), "tick");
+    while (getenv("SERVING_ENDLESS") != NULL) {
+        pause();
+    }
     return 0;
 }
 
