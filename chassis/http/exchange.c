@@ -363,12 +363,34 @@ static enum MHD_Result on_whole(struct http_exchange *x)
     return http_admin_page(x, &result) ? result : MHD_NO;
 }
 
-static char nul_in_path; /* its address is the first state of such a request */
+/* Their addresses are the first state of such a request. */
+static char nul_in_path, crowded_query;
+
+/* libmicrohttpd keeps a record for each parameter in the memory of the head. When that runs out,
+ * 0.9.75 forgets its own refusal and never answers. So such a query is cut off before it is parsed. */
+static bool cut_crowded_query(const struct http_listener *l, const char *target)
+{
+    enum { RECORD_BYTES = 64, REST_BYTES = 1024 }; /* the rest: a few headers, and the answer's */
+    const char *query = strchr(target, '?');
+    size_t n = 0;
+    for (const char *at = query; at != NULL; at = strchr(at + 1, '&')) {
+        n++;
+    }
+    if (n < 2 ||
+        strlen(target) + n * RECORD_BYTES + REST_BYTES <= l->http->options.header_bytes_max) {
+        return false;
+    }
+    *(char *)(uintptr_t)(query + 1) = '\0';
+    return true;
+}
 
 /* The target is not decoded yet. Afterwards the path would seem to end at the NUL. */
 void *http_on_target(void *data, const char *target, struct MHD_Connection *connection)
 {
     http_socket_keep_target(connection, target != NULL ? target : "");
+    if (target != NULL && cut_crowded_query(data, target)) {
+        return &crowded_query;
+    }
     const char *nul = target != NULL ? strstr(target, "%00") : NULL;
     return nul != NULL && nul < target + strcspn(target, "?") ? &nul_in_path : NULL;
 }
@@ -377,19 +399,20 @@ enum MHD_Result http_on_request(void *data, struct MHD_Connection *connection, c
                                 const char *method, const char *version, const char *upload,
                                 size_t *upload_size, void **state)
 {
-    bool nul = *state == &nul_in_path;
-    struct http_exchange *x = nul ? NULL : *state;
+    bool nul = *state == &nul_in_path, crowded = *state == &crowded_query;
+    struct http_exchange *x = nul || crowded ? NULL : *state;
     if (x == NULL) {
         *state = x = exchange_new(data, connection, url, method);
         http_socket_head(connection);
         x->old = strcmp(version, MHD_HTTP_VERSION_1_0) == 0;
-        const char *fault =
-            nul ? "a path must not contain %00" : http_head_fault(x, method, version);
+        const char *fault = crowded ? "the query has too many parameters"
+                            : nul   ? "a path must not contain %00"
+                                    : http_head_fault(x, method, version);
         if (fault != NULL) {
             /* The body's end is unknown, so none is read. */
             http_move_phase(x, HTTP_BODY);
             http_move_phase(x, HTTP_WHOLE);
-            return http_answer_text(x, 400, "%s", fault);
+            return http_answer_text(x, crowded ? 414 : 400, "%s", fault);
         }
         enum MHD_Result result = on_head(x);
         if (x->phase == HTTP_HEAD) {
@@ -422,7 +445,7 @@ enum MHD_Result http_on_request(void *data, struct MHD_Connection *connection, c
 void http_on_completed(void *data, struct MHD_Connection *connection, void **state,
                        enum MHD_RequestTerminationCode code)
 {
-    struct http_exchange *x = *state != &nul_in_path ? *state : NULL;
+    struct http_exchange *x = *state != &nul_in_path && *state != &crowded_query ? *state : NULL;
     if (x == NULL) {
         return;
     }

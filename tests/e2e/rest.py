@@ -180,8 +180,16 @@ def two_services_share_a_prefix_at_the_entry_port(running):
             check(method.split("/")[1].encode() in answer, f"gRPC reaches {method}")
 
 
+def a_query_with_very_many_parameters_is_answered(running):
+    port = running.service("library").ports["http"]
+    for n, wanted in ((300, 200), (500, 414), (3000, 414)):
+        got = Caller(port)("GET /v1/books/dune?" + "&".join(["tags=a"] * n))[0]
+        check(got == wanted, f"{n} parameters: {got}")
+
+
 if __name__ == "__main__":
-    main(paths_queries_and_bodies_fill_the_request, a_wrong_request_is_told_why,
+    main(a_query_with_very_many_parameters_is_answered,
+         paths_queries_and_bodies_fill_the_request, a_wrong_request_is_told_why,
          a_stream_comes_as_lines_or_events,
          access_scopes_origins_and_tls_hold_as_for_json_calls, two_equal_patterns_refuse_the_start,
          two_services_share_a_prefix_at_the_entry_port)
