@@ -106,8 +106,8 @@ struct chassis_call {
     uint64_t queued_ns;             /* waited before the handler */
     struct rpc_shed_call shed;
     struct rpc_decision *decision; /* NULL until the author's interceptors begin */
-    enum chassis_priority priority;
-    bool priority_known;
+    _Atomic enum chassis_priority priority; /* read from the header by the first thread that asks */
+    atomic_bool priority_known;
     size_t metadata_bytes;         /* of the request, as HTTP/2 counts them; gRPC only */
     size_t permit_bytes;           /* of the request */
     atomic_size_t unsent;          /* of answers, as counted by memory.c */
