@@ -105,7 +105,7 @@ struct chassis_call {
     atomic_uint_fast64_t waited_ns; /* as reported by chassis_call_waited */
     uint64_t queued_ns;             /* waited before the handler */
     struct rpc_shed_call shed;
-    struct rpc_decision *decision; /* NULL until the author's interceptors begin */
+    struct rpc_decision *decision;          /* NULL until the author's interceptors begin */
     _Atomic enum chassis_priority priority; /* read from the header by the first thread that asks */
     atomic_bool priority_known;
     size_t metadata_bytes;         /* of the request, as HTTP/2 counts them; gRPC only */

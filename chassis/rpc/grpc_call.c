@@ -38,6 +38,11 @@ static size_t add_trace_id(grpc_metadata *to, const struct rpc_grpc_call *g)
     if (g->core == NULL || g->core->span.tracing == RPC_TRACE_NOT_BEGUN) {
         return 0;
     }
+    /* gRPC's core spends more on the header than we do on all else that tracing needs. */
+    bool succeeded = g->outcome != NULL && g->outcome->code == CHASSIS_OK;
+    if (succeeded && !rpc_span_is_wanted(g->core, CHASSIS_OK)) {
+        return 0;
+    }
     char id[33]; /* the call's own text may be in the making on another thread */
     chassis_trace_id_text(&g->core->trace, id);
     *to = (grpc_metadata){.key = grpc_slice_from_static_string(CHASSIS_TRACE_ID_HEADER),

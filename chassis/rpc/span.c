@@ -74,11 +74,15 @@ static bool is_kept(const struct chassis_call *call, int code, uint64_t duration
            trace_is_notable(code, duration_ns, lasts(call));
 }
 
+bool rpc_span_is_wanted(const struct chassis_call *call, int code)
+{
+    return atomic_load(&call->span.made) != NULL ||
+           is_kept(call, code, chassis_os_monotonic_ns() - call->started_ns);
+}
+
 struct chassis_span *rpc_span_if_kept(struct chassis_call *call, int code)
 {
-    bool wanted = atomic_load(&call->span.made) != NULL ||
-                  is_kept(call, code, chassis_os_monotonic_ns() - call->started_ns);
-    return wanted && !chassis_call_ended(call) ? own_span(call) : NULL;
+    return rpc_span_is_wanted(call, code) && !chassis_call_ended(call) ? own_span(call) : NULL;
 }
 
 static void describe(struct chassis_call *call, struct chassis_span *span)

@@ -30,7 +30,9 @@ struct rpc_span { /* in the call, beside its `trace` */
 void rpc_span_begin(struct chassis_call *call, struct chassis_view traceparent);
 void rpc_span_end(struct chassis_call *call, uint64_t duration_ns);
 void rpc_span_release(struct chassis_call *call);
-/* The call's span, if it would be kept were the call to end now with `code`. Else NULL. */
+/* Whether the call has a span, or would get one were it to end now with `code`. */
+bool rpc_span_is_wanted(const struct chassis_call *call, int code);
+/* That span, while the call has not ended. Else NULL. */
 struct chassis_span *rpc_span_if_kept(struct chassis_call *call, int code);
 
 /* The parent for a new span of `call`: the innermost span of this thread for it, else its own.

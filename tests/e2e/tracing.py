@@ -107,8 +107,10 @@ def ids_and_sampling(running):
     check(given == "ab" * 16 and body["output"] == "a=1,b=2", "a caller's trace and tracestate go on")
     with client(quiet.address) as us:
         speak = us.channel.unary_unary(f"/{SPEAK}", raw, echo_pb.SpeakResponse.FromString)
-        _, call = speak.with_call(echo_pb.SpeakRequest(), timeout=30)
+        _, call = speak.with_call(echo_pb.SpeakRequest(input=f"call {busy.address} header a"), timeout=30)
         check(len(dict(call.initial_metadata())["draft-trace-id"]) == 32, "an answer by gRPC has the header")
+        wait_for("a quick success without a span has none", lambda: "draft-trace-id" not in dict(
+            speak.with_call(echo_pb.SpeakRequest(), timeout=30)[1].initial_metadata()))
         try:
             speak(echo_pb.SpeakRequest(input="fail"), timeout=30)
         except grpc.RpcError as error:
