@@ -53,6 +53,7 @@ void http_exchange_unref(struct http_exchange *x)
     chassis_buf_fini(&x->out);
     chassis_buf_fini(&x->out_headers);
     pthread_mutex_destroy(&x->mutex);
+    free(x->query);
     free(x->method); /* and path and authority */
     free(x);
 }
@@ -123,11 +124,6 @@ void http_exchange_hung_up(struct http_exchange *x)
 const char *http_header(const struct http_exchange *x, const char *name)
 {
     return MHD_lookup_connection_value(x->connection, MHD_HEADER_KIND, name);
-}
-
-const char *http_query(const struct http_exchange *x, const char *name)
-{
-    return MHD_lookup_connection_value(x->connection, MHD_GET_ARGUMENT_KIND, name);
 }
 
 const char *http_host(const struct http_exchange *x)
@@ -363,34 +359,13 @@ static enum MHD_Result on_whole(struct http_exchange *x)
     return http_admin_page(x, &result) ? result : MHD_NO;
 }
 
-/* Their addresses are the first state of such a request. */
-static char nul_in_path, crowded_query;
-
-/* libmicrohttpd keeps a record for each parameter in the memory of the head. When that runs out,
- * 0.9.75 forgets its own refusal and never answers. So such a query is cut off before it is parsed. */
-static bool cut_crowded_query(const struct http_listener *l, const char *target)
-{
-    enum { RECORD_BYTES = 64, REST_BYTES = 1024 }; /* the rest: a few headers, and the answer's */
-    const char *query = strchr(target, '?');
-    size_t n = 0;
-    for (const char *at = query; at != NULL; at = strchr(at + 1, '&')) {
-        n++;
-    }
-    if (n < 2 ||
-        strlen(target) + n * RECORD_BYTES + REST_BYTES <= l->http->options.header_bytes_max) {
-        return false;
-    }
-    *(char *)(uintptr_t)(query + 1) = '\0';
-    return true;
-}
+static char nul_in_path; /* its address is the first state of such a request */
 
 /* The target is not decoded yet. Afterwards the path would seem to end at the NUL. */
 void *http_on_target(void *data, const char *target, struct MHD_Connection *connection)
 {
     http_socket_keep_target(connection, target != NULL ? target : "");
-    if (target != NULL && cut_crowded_query(data, target)) {
-        return &crowded_query;
-    }
+    http_query_hide(target != NULL ? target : "");
     const char *nul = target != NULL ? strstr(target, "%00") : NULL;
     return nul != NULL && nul < target + strcspn(target, "?") ? &nul_in_path : NULL;
 }
@@ -399,12 +374,13 @@ enum MHD_Result http_on_request(void *data, struct MHD_Connection *connection, c
                                 const char *method, const char *version, const char *upload,
                                 size_t *upload_size, void **state)
 {
-    bool nul = *state == &nul_in_path, crowded = *state == &crowded_query;
-    struct http_exchange *x = nul || crowded ? NULL : *state;
+    bool nul = *state == &nul_in_path;
+    struct http_exchange *x = nul ? NULL : *state;
     if (x == NULL) {
         *state = x = exchange_new(data, connection, url, method);
         http_socket_head(connection);
         x->old = strcmp(version, MHD_HTTP_VERSION_1_0) == 0;
+        bool crowded = !http_query_read(x);
         const char *fault = crowded ? "the query has too many parameters"
                             : nul   ? "a path must not contain %00"
                                     : http_head_fault(x, method, version);
@@ -445,7 +421,7 @@ enum MHD_Result http_on_request(void *data, struct MHD_Connection *connection, c
 void http_on_completed(void *data, struct MHD_Connection *connection, void **state,
                        enum MHD_RequestTerminationCode code)
 {
-    struct http_exchange *x = *state != &nul_in_path && *state != &crowded_query ? *state : NULL;
+    struct http_exchange *x = *state != &nul_in_path ? *state : NULL;
     if (x == NULL) {
         return;
     }

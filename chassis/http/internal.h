@@ -56,7 +56,7 @@ struct http_socket {
     struct http_tls *tls;       /* its credentials; NULL = plaintext */
     enum http_identity identity;
     struct chassis_auth_caller caller;
-    struct chassis_buf target; /* of the present request, not decoded; kept only for REST */
+    struct chassis_buf target; /* of the present request, not decoded; kept for REST or a query */
 };
 
 struct http_rest;  /* rest.c */
@@ -110,6 +110,10 @@ struct http_upload {
     uint64_t left_ns;   /* of this period, when reading stopped */
 };
 
+struct http_parameter {
+    const char *name, *value; /* decoded; `value` is NULL if there is no '=' */
+};
+
 struct http_exchange {
     struct chassis_list link;
     struct chassis_http *http;
@@ -138,7 +142,7 @@ struct http_exchange {
     const struct http_rest *rest;            /* the binding of a REST call; or NULL */
     enum http_frames frames;
     struct chassis_http_request request; /* of a route */
-    struct chassis_pair *query;
+    struct http_parameter *query;
     size_t n_query;
     struct connect_request connect;
     struct chassis_call *call; /* NULL before its start and after its release */
@@ -220,7 +224,6 @@ void http_exchange_resume(struct http_exchange *x);
 void http_exchange_event(struct http_exchange *x, uint32_t events); /* while it is suspended */
 void http_exchange_hung_up(struct http_exchange *x);
 const char *http_header(const struct http_exchange *x, const char *name);
-const char *http_query(const struct http_exchange *x, const char *name);
 /* Takes ownership of `body`. NULL = out of memory. */
 struct MHD_Response *http_response_of(struct chassis_buf *body);
 /* Queue a whole answer; takes the body. */
@@ -272,12 +275,18 @@ void http_socket_head(struct MHD_Connection *connection);  /* a request's head h
 void http_socket_whole(struct MHD_Connection *connection); /* its body has arrived */
 void http_socket_idle(struct MHD_Connection *connection);  /* it is answered */
 void http_socket_keep_target(struct MHD_Connection *connection, const char *target);
-const char *http_socket_target(const struct http_exchange *x); /* "" without REST */
+const char *http_socket_target(const struct http_exchange *x); /* "" without REST or a query */
 /* False: there are too many connections. */
 bool http_socket_admitted(const struct http_exchange *x);
 /* The name is "" without a valid certificate or pre-shared key. It lives as long as the
  * connection. */
 enum http_identity http_socket_identity(const struct http_exchange *x, const char **ret_name);
+
+/* query.c */
+enum { HTTP_PARAMETERS_MAX = 1000 };
+void http_query_hide(const char *target);      /* after http_socket_keep_target */
+bool http_query_read(struct http_exchange *x); /* false: too many parameters */
+const char *http_query(const struct http_exchange *x, const char *name);
 
 /* tls.c: on the http thread, or before and after it */
 enum { HTTP_PSK_OPTIONS = 4 };
@@ -310,9 +319,6 @@ void http_rpc_give_up(struct http_exchange *x);
 /* transport.c: the transport's operations */
 extern const struct chassis_transport_ops http_ops_json, http_ops_connect, http_ops_route,
     http_ops_rest;
-/* Copies the headers or the parameters of the query into the arena of the call. */
-struct chassis_pair *http_copy_pairs(struct http_exchange *x, enum MHD_ValueKind kind,
-                                     size_t *ret_n);
 void http_copy_request(struct http_exchange *x);
 /* chassis_request_is_local of this request. */
 bool http_is_local(const struct http_exchange *x);

@@ -167,7 +167,6 @@ void http_route_methods(const struct http_exchange *x, struct chassis_buf *out)
 
 static void copy_request(struct http_exchange *x)
 {
-    x->query = http_copy_pairs(x, MHD_GET_ARGUMENT_KIND, &x->n_query);
     const char *rest = x->path + (x->route->path_len == 1 ? 0 : x->route->path_len);
     x->request = (struct chassis_http_request){.method = x->route->route.method,
                                                .path = x->path,
@@ -240,8 +239,8 @@ const char *chassis_http_query(const struct chassis_call *call, const char *name
 {
     const struct http_exchange *x = of(call);
     for (size_t i = 0; i < x->n_query; i++) {
-        if (strcmp(x->query[i].key, name) == 0) {
-            return (const char *)x->query[i].value.data;
+        if (strcmp(x->query[i].name, name) == 0) {
+            return x->query[i].value != NULL ? x->query[i].value : "";
         }
     }
     return NULL;
@@ -250,7 +249,7 @@ const char *chassis_http_query(const struct chassis_call *call, const char *name
 const char *chassis_http_query_name(const struct chassis_call *call, size_t i)
 {
     const struct http_exchange *x = of(call);
-    return i < x->n_query ? x->query[i].key : NULL;
+    return i < x->n_query ? x->query[i].name : NULL;
 }
 
 static void set_status(struct chassis_call *call, unsigned status, const char *content_type,

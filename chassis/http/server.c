@@ -69,7 +69,7 @@ static int start_daemon(struct http_listener *l, int fd, struct chassis_error *e
         MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ITC | MHD_USE_ERROR_LOG |
             (l->tls ? MHD_USE_TLS : 0),
         0, NULL, NULL, http_on_request, l, MHD_OPTION_EXTERNAL_LOGGER, on_mhd_log, http,
-        MHD_OPTION_URI_LOG_CALLBACK, http_on_target, l, MHD_OPTION_LISTEN_SOCKET, fd,
+        MHD_OPTION_URI_LOG_CALLBACK, http_on_target, NULL, MHD_OPTION_LISTEN_SOCKET, fd,
         MHD_OPTION_NOTIFY_COMPLETED, http_on_completed, l, MHD_OPTION_NOTIFY_CONNECTION,
         http_socket_event, l, MHD_OPTION_CONNECTION_LIMIT,
         (unsigned)o->connections_max + REFUSED_MAX, MHD_OPTION_CONNECTION_TIMEOUT,

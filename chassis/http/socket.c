@@ -83,8 +83,8 @@ void http_socket_event(void *data, struct MHD_Connection *connection, void **soc
 void http_socket_keep_target(struct MHD_Connection *connection, const char *target)
 {
     struct http_socket *s = socket_of(connection);
-    if (s->http->n_rests != 0) {
-        chassis_buf_clear(&s->target);
+    chassis_buf_clear(&s->target);
+    if (s->http->n_rests != 0 || strchr(target, '?') != NULL) {
         chassis_buf_append_str(&s->target, target);
     }
 }

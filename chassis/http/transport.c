@@ -380,21 +380,20 @@ struct copying {
 };
 
 /* The name of a header gets lower case, and its binary value is decoded. */
-static enum MHD_Result copy_pair(void *data, enum MHD_ValueKind kind, const char *key,
-                                 const char *value)
+static enum MHD_Result copy_header(void *data, enum MHD_ValueKind kind, const char *key,
+                                   const char *value)
 {
     struct copying *c = data;
-    bool header = kind == MHD_HEADER_KIND;
     struct chassis_view given = chassis_view_str(value);
     char *name = chassis_arena_strdup(c->arena, key), *text = chassis_arena_text(c->arena, given);
     if (name == NULL || text == NULL || c->n == c->max) {
         return MHD_NO;
     }
-    for (char *p = name; header && *p != '\0'; p++) {
+    for (char *p = name; *p != '\0'; p++) {
         *p = (char)tolower((unsigned char)*p);
     }
     struct chassis_view view = chassis_view(text, given.len);
-    if (header && is_binary(name)) {
+    if (is_binary(name)) {
         struct chassis_buf raw = {0};
         if (connect_base64_decode(view, &raw) == 0 && raw.len <= view.len) {
             memcpy(text, raw.len != 0 ? (const char *)raw.data : "", raw.len);
@@ -406,14 +405,13 @@ static enum MHD_Result copy_pair(void *data, enum MHD_ValueKind kind, const char
     return MHD_YES;
 }
 
-struct chassis_pair *http_copy_pairs(struct http_exchange *x, enum MHD_ValueKind kind,
-                                     size_t *ret_n)
+static struct chassis_pair *copy_headers(struct http_exchange *x, size_t *ret_n)
 {
-    int n = MHD_get_connection_values(x->connection, kind, NULL, NULL);
+    int n = MHD_get_connection_values(x->connection, MHD_HEADER_KIND, NULL, NULL);
     struct copying c = {.arena = chassis_call_arena(x->call), .max = n > 0 ? (size_t)n : 0};
     c.pairs = chassis_arena_alloc(c.arena, (c.max + 1) * sizeof *c.pairs);
     if (c.pairs != NULL) {
-        MHD_get_connection_values(x->connection, kind, copy_pair, &c);
+        MHD_get_connection_values(x->connection, MHD_HEADER_KIND, copy_header, &c);
     }
     *ret_n = c.n;
     return c.pairs;
@@ -445,7 +443,7 @@ bool http_is_local(const struct http_exchange *x)
 void http_copy_request(struct http_exchange *x)
 {
     struct chassis_arena *arena = chassis_call_arena(x->call);
-    x->headers = http_copy_pairs(x, MHD_HEADER_KIND, &x->n_headers);
+    x->headers = copy_headers(x, &x->n_headers);
     char address[HTTP_PEER_ADDRESS_SIZE];
     peer_address(x, address);
     x->peer.address = chassis_arena_strdup(arena, address);

@@ -182,8 +182,11 @@ def two_services_share_a_prefix_at_the_entry_port(running):
 
 def a_query_with_very_many_parameters_is_answered(running):
     port = running.service("library").ports["http"]
-    for n, wanted in ((300, 200), (500, 414), (3000, 414)):
-        got = Caller(port)("GET /v1/books/dune?" + "&".join(["tags=a"] * n))[0]
+    for n, wanted in ((300, 200), (440, 200), (1000, 200), (1001, 414), (3000, 414)):
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
+        connection.request("GET", "/v1/books/dune?" + "&".join(["tags=a"] * n), headers={"x-a": "a" * 3000})
+        got = connection.getresponse().status
+        connection.close()
         check(got == wanted, f"{n} parameters: {got}")
 
 
