@@ -104,7 +104,7 @@ static bool take_bases(enum drs_type type, struct drs_value map, struct drs_civi
         int64_t wall_s = days_from_civil(c->year, c->month, c->day) * DRS_DAY_S + c->hour * 3600 +
                          c->minute * 60 + c->second + offset_s - c->offset_s;
         *c = drs_civil_of(
-            (struct drs_value){.type = DRS_DATETIME, .time = {wall_s, (int32_t)c->nanos}});
+            (struct drs_value){.type = DRS_DATETIME, .time = {wall_s, (int32_t)c->nanos, 0}});
         if (date.type == DRS_NULL) { /* the map names the day */
             c->year = day.year;
             c->month = c->day = 1;

@@ -205,7 +205,7 @@ struct drs_value drs_time_parse_wide(enum drs_type type, struct chassis_view tex
     int infinity = drs_word_index(text, "-infinity infinity +infinity", " ", strncasecmp);
     if (infinity >= 0) {
         return (struct drs_value){.type = type,
-                                  .time = {infinity == 0 ? -DRS_INFINITE_S : DRS_INFINITE_S}};
+                                  .time = {infinity == 0 ? -DRS_INFINITE_S : DRS_INFINITE_S, 0, 0}};
     }
     return parse_any_year(type, text);
 }
