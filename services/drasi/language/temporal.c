@@ -108,7 +108,7 @@ struct drs_value drs_temporal_join(enum drs_type type, struct drs_temporal_field
         return drs_duration_make(at[2], at[3], at[0] - at[2] * DRS_MONTH_S - at[3] * DRS_DAY_S,
                                  at[1]);
     }
-    struct drs_value time = {.type = type, .time = {at[0]}};
+    struct drs_value time = {.type = type, .time = {at[0], 0, 0}};
     if (drs_is_infinite(time)) {
         return time;
     }
