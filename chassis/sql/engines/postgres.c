@@ -19,7 +19,7 @@ struct exchange {
     int over;    /* why the statement should end; 0 = it may go on */
     int refused; /* by `rows` */
     uint64_t over_ns, cancel_at_ms;
-    struct errand *cancel;
+    struct job *cancel;
     PGresult *failure; /* the first */
 };
 
@@ -66,8 +66,8 @@ static void look_for_end(struct sql_connection *c)
 
 static void take_connection(struct sql_connection *c)
 {
-    c->pg = errand_take(c->connecting);
-    errand_release(c->connecting);
+    c->pg = job_take(c->connecting);
+    job_release(c->connecting);
     c->connecting = NULL;
     c->broken = PQstatus(c->pg) != CONNECTION_OK || PQsetnonblocking(c->pg, 1) != 0;
     PQsetNoticeReceiver(c->pg, on_notice, c);
@@ -104,9 +104,9 @@ static uint64_t over_ms(const struct exchange *x)
 /* A request that arrives before the server has begun the statement does nothing, so it is repeated. */
 static void cancel_if_due(struct exchange *x)
 {
-    if (over_ms(x) >= x->cancel_at_ms && (x->cancel == NULL || errand_wait(x->cancel, 0))) {
-        errand_release(x->cancel);
-        x->cancel = errand_cancel(x->c->pg);
+    if (over_ms(x) >= x->cancel_at_ms && (x->cancel == NULL || job_wait(x->cancel, 0))) {
+        job_release(x->cancel);
+        x->cancel = job_cancel(x->c->pg);
         x->cancel_at_ms = over_ms(x) + CANCEL_AGAIN_MS;
     }
 }
@@ -209,10 +209,10 @@ static int exchange(struct exchange *x, int sent, struct chassis_error *err)
     }
     bool complete = sent && receive(x);
     /* A request still on its way would cancel the next statement. */
-    if (!complete || (x->cancel != NULL && !errand_wait(x->cancel, CANCEL_AGAIN_MS))) {
+    if (!complete || (x->cancel != NULL && !job_wait(x->cancel, CANCEL_AGAIN_MS))) {
         c->broken = true;
     }
-    errand_release(x->cancel);
+    job_release(x->cancel);
     return verdict(x, complete, err);
 }
 
@@ -365,7 +365,7 @@ static int connect_server(struct sql_connection *c, struct sql_limit *limit,
                           struct chassis_error *err)
 {
     int ms = 0;
-    while (!errand_wait(c->connecting, ms)) {
+    while (!job_wait(c->connecting, ms)) {
         if ((ms = limit->check(limit)) < 0) {
             return fail(err, ms, "the server does not answer a new connection");
         }
@@ -383,8 +383,8 @@ static int connect_server(struct sql_connection *c, struct sql_limit *limit,
 static int open_connection(const struct sql_address *address,
                            struct sql_connection **ret_connection, struct chassis_error *err)
 {
-    struct errand *connecting;
-    int rc = errand_connect(address, &connecting, err);
+    struct job *connecting;
+    int rc = job_connect(address, &connecting, err);
     if (rc == 0) {
         *ret_connection = chassis_base_zalloc(sizeof **ret_connection);
         (*ret_connection)->connecting = connecting;
@@ -394,7 +394,7 @@ static int open_connection(const struct sql_address *address,
 
 static void close_connection(struct sql_connection *c)
 {
-    errand_release(c->connecting);
+    job_release(c->connecting);
     PQfinish(c->pg);
     chassis_table_fini(&c->prepared, free);
     free(c);

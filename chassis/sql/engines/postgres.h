@@ -7,10 +7,10 @@
 #include "sql/engine.h"
 #include "sql/engines/prepared.h"
 
-struct errand;
+struct job;
 
 struct sql_connection {
-    struct errand *connecting; /* NULL once it is over */
+    struct job *connecting; /* NULL once it is over */
     PGconn *pg;
     bool broken;
     bool direct; /* no pooler stands between: prepared statements stay with this connection */
@@ -18,16 +18,15 @@ struct sql_connection {
     unsigned n_prepared; /* ever */
 };
 
-/* postgres_errand.c. libpq can limit neither the lookup of a name nor a request to cancel, and it
+/* postgres_job.c. libpq can limit neither the lookup of a name nor a request to cancel, and it
  * tries further hosts in time only when it may block. So each of these gets a thread, which nobody
  * has to wait for. */
-int errand_connect(const struct sql_address *address, struct errand **ret_errand,
-                   struct chassis_error *err);
-struct errand *errand_cancel(PGconn *pg); /* NULL if too many are under way */
-bool errand_wait(struct errand *errand, int ms);
-/* Of a finished errand_connect. The caller owns it; it may have failed. */
-PGconn *errand_take(struct errand *errand);
-void errand_release(struct errand *errand); /* NULL is fine */
+int job_connect(const struct sql_address *address, struct job **ret_job, struct chassis_error *err);
+struct job *job_cancel(PGconn *pg); /* NULL if too many are under way */
+bool job_wait(struct job *job, int ms);
+/* Of a finished job_connect. The caller owns it; it may have failed. */
+PGconn *job_take(struct job *job);
+void job_release(struct job *job); /* NULL is fine */
 
 /* postgres_values.c */
 struct parameters {

@@ -8,7 +8,7 @@
 
 enum { CANCELS_MAX = 64 };
 
-struct errand {
+struct job {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     bool finished, released; /* the later of the two frees it */
@@ -27,7 +27,7 @@ static void wipe(char *secret)
     free(secret);
 }
 
-static void unlock_or_free(struct errand *e)
+static void unlock_or_free(struct job *e)
 {
     bool last = e->finished && e->released;
     pthread_mutex_unlock(&e->mutex);
@@ -43,7 +43,7 @@ static void unlock_or_free(struct errand *e)
     }
 }
 
-static void finish(struct errand *e)
+static void finish(struct job *e)
 {
     pthread_mutex_lock(&e->mutex);
     e->finished = true;
@@ -51,7 +51,7 @@ static void finish(struct errand *e)
     unlock_or_free(e);
 }
 
-void errand_release(struct errand *e)
+void job_release(struct job *e)
 {
     if (e != NULL) {
         pthread_mutex_lock(&e->mutex);
@@ -60,7 +60,7 @@ void errand_release(struct errand *e)
     }
 }
 
-bool errand_wait(struct errand *e, int ms)
+bool job_wait(struct job *e, int ms)
 {
     uint64_t until_ns = chassis_os_monotonic_ns() + (uint64_t)ms * CHASSIS_NS_PER_MS;
     pthread_mutex_lock(&e->mutex);
@@ -71,7 +71,7 @@ bool errand_wait(struct errand *e, int ms)
     return finished;
 }
 
-PGconn *errand_take(struct errand *e)
+PGconn *job_take(struct job *e)
 {
     PGconn *pg = e->pg;
     e->pg = NULL;
@@ -79,14 +79,14 @@ PGconn *errand_take(struct errand *e)
 }
 
 /* Frees `e` if there is no thread for it. */
-static bool start(struct errand *e, void *(*run)(void *data))
+static bool start(struct job *e, void *(*run)(void *data))
 {
     pthread_t thread;
     pthread_mutex_init(&e->mutex, NULL);
     pthread_cond_init(&e->changed, NULL);
     if (pthread_create(&thread, NULL, run, e) != 0) {
         e->finished = true;
-        errand_release(e);
+        job_release(e);
         return false;
     }
     pthread_detach(thread);
@@ -95,7 +95,7 @@ static bool start(struct errand *e, void *(*run)(void *data))
 
 static void *run_connect(void *data)
 {
-    struct errand *e = data;
+    struct job *e = data;
     /* The URL overrides what stands before it, and what follows overrides the URL. */
     const char *const keys[] = {"connect_timeout",
                                 "keepalives_idle",
@@ -148,27 +148,26 @@ static int check_url(const char *url, struct chassis_error *err)
     return rc;
 }
 
-int errand_connect(const struct sql_address *address, struct errand **ret_errand,
-                   struct chassis_error *err)
+int job_connect(const struct sql_address *address, struct job **ret_job, struct chassis_error *err)
 {
     int rc = check_url(address->url, err);
     if (rc != 0) {
         return rc;
     }
-    struct errand *e = chassis_base_zalloc(sizeof *e);
+    struct job *e = chassis_base_zalloc(sizeof *e);
     e->url = chassis_base_strdup(address->url);
     e->password = address->password != NULL ? chassis_base_strdup(address->password) : NULL;
     e->service = chassis_base_strdup(address->service);
     if (!start(e, run_connect)) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE, "no thread can be started to connect");
     }
-    *ret_errand = e;
+    *ret_job = e;
     return 0;
 }
 
 static void *run_cancel(void *data)
 {
-    struct errand *e = data;
+    struct job *e = data;
     char why[256];
     pthread_setname_np(pthread_self(), "sql-cancel");
     (void)PQcancel(e->cancel, why, sizeof why); /* if it fails, the query's connection is closed */
@@ -177,10 +176,10 @@ static void *run_cancel(void *data)
     return NULL;
 }
 
-struct errand *errand_cancel(PGconn *pg)
+struct job *job_cancel(PGconn *pg)
 {
     if (++cancels <= CANCELS_MAX) {
-        struct errand *e = chassis_base_zalloc(sizeof *e);
+        struct job *e = chassis_base_zalloc(sizeof *e);
         e->cancel = PQgetCancel(pg);
         if (start(e, run_cancel)) {
             return e;
