@@ -33,10 +33,7 @@ SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp
     m->http_address = chassis_arena_text(arena, p->details.http_address);
     m->process_kind = (SD(ProcessKind))p->details.kind;
     m->running_state = (SD(ProcessRunningState))p->details.running;
-    m->health_state =
-        p->details.running == BP_SD_DISCONNECTED /* overrides the last report */
-            ? CORE__REGISTRY__SERVICE_DISCOVERY__V1__PROCESS_HEALTH_STATE__PROCESS_UNHEALTHY
-            : (SD(ProcessHealthState))p->details.health;
+    m->health_state = (SD(ProcessHealthState))bp_sd_health_of(p);
     if (p->details.lat != 0 || p->details.lng != 0) {
         m->location = SD_NEW(arena, geo_point);
         m->location->lat = p->details.lat;
@@ -46,7 +43,7 @@ SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp
     m->left_time = chassis_timestamp(arena, p->left_ns);
     m->last_status_time = chassis_timestamp(arena, last_seen_ns);
     m->incarnation = p->incarnation;
-    m->reason = chassis_arena_text(arena, p->reason);
+    m->reason = chassis_arena_text(arena, bp_sd_reason_of(p));
     add_lists(m, arena, p);
     return m;
 }

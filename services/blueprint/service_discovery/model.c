@@ -5,6 +5,7 @@
 #include "../key_value/model.h"
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/host_port.h"
 
 #define COUNTER_NONCES    "nonces" /* how many are remembered */
 #define COUNTER_PROCESSES "processes"
@@ -40,9 +41,32 @@ bool bp_sd_details_equal(const struct bp_sd_details *a, const struct bp_sd_detai
            texts_equal(&a->services, &b->services) && metadata_equal(&a->metadata, &b->metadata);
 }
 
+bool bp_sd_report_is_known(const struct bp_sd_process *process, const struct bp_sd_details *details)
+{
+    return process->reported && process->left_ns == 0 &&
+           process->findings.probed != BP_SD_HOST_LOST &&
+           bp_sd_details_equal(&process->details, details);
+}
+
+enum bp_sd_health bp_sd_health_of(const struct bp_sd_process *process)
+{
+    bool bad = process->details.running == BP_SD_DISCONNECTED || process->findings.decided ||
+               process->findings.probed != BP_SD_PASSING;
+    return bad ? BP_SD_UNHEALTHY : (enum bp_sd_health)process->details.health;
+}
+
+struct chassis_view bp_sd_reason_of(const struct bp_sd_process *process)
+{
+    const struct bp_sd_findings *f = &process->findings;
+    return process->details.running == BP_SD_DISCONNECTED ? process->reason
+           : f->decided                                   ? f->decided_reason
+           : f->probed != BP_SD_PASSING                   ? f->probed_reason
+                                                          : process->reason;
+}
+
 bool bp_sd_is_healthy(const struct bp_sd_process *process)
 {
-    return process->details.running == BP_SD_RUNNING && process->details.health == BP_SD_HEALTHY;
+    return process->details.running == BP_SD_RUNNING && bp_sd_health_of(process) == BP_SD_HEALTHY;
 }
 
 static bool is_in_domain(struct chassis_view name, struct chassis_view domain)
@@ -235,6 +259,24 @@ static int reply_changed(struct replica_change *change, uint64_t incarnation)
     return replica_change_reply(change, &result);
 }
 
+/* Stores a changed process, with its transition. */
+static void change_process(struct replica_change *change, struct bp_sd_process *process,
+                           struct chassis_view reason)
+{
+    process->changed_ns = change->time_ns;
+    process->reason = reason;
+    process->actor = change->actor;
+    record_transition(change, BP_SD_EVENT_CHANGED, process);
+    put_process(change, process);
+}
+
+static void set_probed(struct bp_sd_process *process, enum bp_sd_probed probed,
+                       struct chassis_view reason)
+{
+    process->findings.probed = probed;
+    process->findings.probed_reason = probed != BP_SD_PASSING ? reason : chassis_view(NULL, 0);
+}
+
 static int apply_report(struct replica_change *change, const void *command)
 {
     const struct bp_sd_report *report = command;
@@ -244,22 +286,36 @@ static int apply_report(struct replica_change *change, const void *command)
     if (r != 0) {
         return r;
     }
-    if (process.reported && process.left_ns == 0 &&
-        bp_sd_details_equal(&process.details, &report->details)) {
+    if (bp_sd_report_is_known(&process, &report->details)) {
         return reply_changed(change, process.incarnation);
     }
     if (process.left_ns != 0) {
         bp_kv_lease_grant(change, process.pid); /* the process is back */
     }
+    if (process.findings.probed == BP_SD_HOST_LOST) {
+        set_probed(&process, BP_SD_PASSING, report->reason);
+    }
     process.details = report->details;
-    process.changed_ns = change->time_ns;
     process.left_ns = report->details.running == BP_SD_DISCONNECTED ? change->time_ns : 0;
     process.reported = true;
-    process.reason = report->reason;
-    process.actor = report->actor;
-    record_transition(change, BP_SD_EVENT_CHANGED, &process);
-    put_process(change, &process);
+    change_process(change, &process, report->reason);
     return reply_changed(change, process.incarnation);
+}
+
+/* Returns whether the process was changed. */
+static bool decide(struct bp_sd_process *process, const struct bp_sd_set_health *set,
+                   uint32_t version)
+{
+    struct bp_sd_findings *f = &process->findings, before = *f;
+    if (version < BP_SD_VERSION_FINDINGS) { /* one field for all, until the next report */
+        uint32_t reported = process->details.health;
+        process->details.health = set->health;
+        return reported != set->health;
+    }
+    f->decided = set->health == BP_SD_UNHEALTHY;
+    f->decided_reason = f->decided ? set->reason : chassis_view(NULL, 0);
+    return f->decided != before.decided ||
+           !chassis_view_eq(f->decided_reason, before.decided_reason);
 }
 
 static int apply_set_health(struct replica_change *change, const void *command)
@@ -268,16 +324,78 @@ static int apply_set_health(struct replica_change *change, const void *command)
     change->actor = set->actor;
     struct bp_sd_process process;
     int r = find_process(change, set->pid, set->incarnation, &process);
-    if (r != 0 || process.details.health == set->health) {
-        return r != 0 ? r : reply_changed(change, process.incarnation);
+    if (r != 0) {
+        return r;
     }
-    process.details.health = set->health;
-    process.changed_ns = change->time_ns;
-    process.reason = set->reason;
-    process.actor = set->actor;
-    record_transition(change, BP_SD_EVENT_CHANGED, &process);
-    put_process(change, &process);
+    if (decide(&process, set, change->version)) {
+        change_process(change, &process, set->reason);
+    }
     return reply_changed(change, process.incarnation);
+}
+
+static int apply_set_probed(struct replica_change *change, const void *command)
+{
+    const struct bp_sd_set_probed *set = command;
+    change->actor = set->actor;
+    struct bp_sd_process process;
+    int r = find_process(change, set->pid, set->incarnation, &process);
+    if (r != 0) {
+        return r;
+    }
+    if (process.findings.probed != set->probed) {
+        set_probed(&process, (enum bp_sd_probed)set->probed, set->reason);
+        change_process(change, &process, set->reason);
+    }
+    return reply_changed(change, process.incarnation);
+}
+
+static bool is_on_host(struct chassis_view address, struct chassis_view host)
+{
+    struct host_port at;
+    return host.len != 0 && host_port_split(address, &at) &&
+           chassis_view_eq(chassis_view_str(at.host), host);
+}
+
+/* Appends the pid of each process that a lost host takes out of service, as blocks. */
+static void find_on_host(struct replica_change *change, struct chassis_view host,
+                         struct chassis_buf *pids)
+{
+    struct chassis_error err = {0};
+    struct replica_scan s = replica_scan_begin(change->txn, &bp_processes, chassis_view(NULL, 0));
+    int r = 0;
+    for (; r == 0 && s.more; replica_scan_next(&s)) {
+        struct bp_sd_process p;
+        struct chassis_arena arena;
+        chassis_arena_init(&arena, NULL, 0, 0);
+        r = replica_store_decode(s.table, s.key, s.value, &arena, &p, &err);
+        if (r == 0 && p.left_ns == 0 && p.findings.probed == BP_SD_PASSING &&
+            is_on_host(p.details.address, host)) {
+            chassis_buf_append_block(pids, p.pid);
+        }
+        chassis_arena_fini(&arena);
+    }
+    if (replica_scan_end(&s, r, &err) != 0) {
+        replica_change_damaged("%s", chassis_error_text(&err));
+    }
+}
+
+static int apply_lose_host(struct replica_change *change, const void *command)
+{
+    const struct bp_sd_lose_host *lose = command;
+    struct chassis_buf pids = {0};
+    change->actor = lose->actor;
+    find_on_host(change, lose->host, &pids);
+    struct chassis_reader reader = chassis_reader(chassis_buf_view(&pids));
+    while (chassis_reader_left(&reader) != 0) {
+        struct bp_sd_process process;
+        if (replica_change_get(change, &bp_processes, chassis_read_block(&reader), true,
+                               &process)) {
+            set_probed(&process, BP_SD_HOST_LOST, lose->reason);
+            change_process(change, &process, lose->reason);
+        }
+    }
+    chassis_buf_fini(&pids);
+    return reply_changed(change, 0);
 }
 
 static int apply_remove(struct replica_change *change, const void *command)
@@ -354,6 +472,8 @@ const struct replica_command bp_sd_commands[] = {
     {&bp_sd_node_key_layout, apply_node_key, &bp_sd_change_result_layout, .idempotent = true},
     {&bp_sd_set_health_layout, apply_set_health, &bp_sd_change_result_layout, .idempotent = true,
      .reply_on_worker = true},
+    {&bp_sd_set_probed_layout, apply_set_probed, &bp_sd_change_result_layout, .idempotent = true},
+    {&bp_sd_lose_host_layout, apply_lose_host, &bp_sd_change_result_layout, .idempotent = true},
     {0},
 };
 

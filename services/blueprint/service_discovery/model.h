@@ -5,6 +5,7 @@
  * Invariants: the incarnation of a process is the revision of its registration. A command for
  * another incarnation changes nothing. Every change adds a transition with type, reason and actor.
  * The command that expires or removes a process also deletes its leased records.
+ * Three findings about its health stand side by side: reported, probed and decided.
  * Threads: as the transaction. Ownership: returned views point into the store. */
 #ifndef BP_SERVICE_DISCOVERY_MODEL_H
 #define BP_SERVICE_DISCOVERY_MODEL_H
@@ -31,6 +32,13 @@ int bp_sd_key_each(struct chassis_txn *txn,
 /* The public half of a node's key. CHASSIS_NOT_FOUND. */
 int bp_sd_key_get(struct chassis_txn *txn, struct chassis_view key_id,
                   uint8_t ret_public[BP_SD_PUBLIC_KEY_LEN], struct chassis_error *err);
+/* What it has reported, or BP_SD_UNHEALTHY if it has left or another finding is bad. */
+enum bp_sd_health bp_sd_health_of(const struct bp_sd_process *process);
+/* Why it is in its present state. A bad finding goes before the last transition. */
+struct chassis_view bp_sd_reason_of(const struct bp_sd_process *process);
+/* Whether a report with these details would change nothing. */
+bool bp_sd_report_is_known(const struct bp_sd_process *process,
+                           const struct bp_sd_details *details);
 /* Whether it should get requests. */
 bool bp_sd_is_healthy(const struct bp_sd_process *process);
 /* Whether two reports say the same. */

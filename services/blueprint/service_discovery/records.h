@@ -40,6 +40,14 @@ enum bp_sd_running {
 };
 enum bp_sd_health { BP_SD_HEALTHY = 1, BP_SD_UNHEALTHY = 2 };
 
+/* From this cluster version on, a process has findings beside what it reports. */
+enum { BP_SD_VERSION_FINDINGS = 2 };
+enum bp_sd_probed {
+    BP_SD_PASSING,
+    BP_SD_FAILING,   /* until the probes find something else */
+    BP_SD_HOST_LOST, /* its machine does not answer; also until its next report */
+};
+
 enum bp_sd_removal {
     BP_SD_FINALIZED = 1, /* it left: gone at once */
     BP_SD_EXPIRED = 2,   /* silent: DICONNECTED, its leased records gone */
@@ -76,6 +84,14 @@ RECORD_DEFINE(bp_sd_text, 0, "text", BP_SD_TEXT_FIELDS);
     LIST(metadata, bp_sd_metadata, 1, BP_SD_METADATA_MAX)                                          \
     LIST(services, bp_sd_text, 1, BP_SD_SERVICES_MAX) /* full RPC service names */
 RECORD_DEFINE(bp_sd_details, 0, "details", BP_SD_DETAILS_FIELDS);
+
+/* What others have found out about a process. Zeros: nothing bad. */
+#define BP_SD_FINDINGS_FIELDS(FIELD, RECORD, LIST, LOCAL)                                          \
+    FIELD(probed, U32, 2, BP_SD_HOST_LOST)                                                         \
+    FIELD(probed_reason, TEXT, 2, BP_SD_REASON_MAX)                                                \
+    FIELD(decided, BOOL, 2, 0) /* an operator has taken it out of service */                       \
+    FIELD(decided_reason, TEXT, 2, BP_SD_REASON_MAX)
+RECORD_DEFINE(bp_sd_findings, 0, "findings", BP_SD_FINDINGS_FIELDS);
 
 /* Commands. */
 #define BP_SD_REGISTER_FIELDS(FIELD, RECORD, LIST, LOCAL)                                          \
@@ -116,6 +132,20 @@ RECORD_DEFINE(bp_sd_node_key, 19, "node key command", BP_SD_NODE_KEY_FIELDS);
     FIELD(health, U32, 1, BP_SD_UNHEALTHY)
 RECORD_DEFINE(bp_sd_set_health, 20, "health command", BP_SD_SET_HEALTH_FIELDS);
 
+#define BP_SD_SET_PROBED_FIELDS(FIELD, RECORD, LIST, LOCAL)                                        \
+    FIELD(actor, TEXT, 2, BP_SD_ACTOR_MAX)                                                         \
+    FIELD(pid, TEXT, 2, BP_SD_PID_MAX)                                                             \
+    FIELD(reason, TEXT, 2, BP_SD_REASON_MAX)                                                       \
+    FIELD(incarnation, U64, 2, 0) /* 0 = any */                                                    \
+    FIELD(probed, U32, 2, BP_SD_FAILING)
+RECORD_DEFINE(bp_sd_set_probed, 21, "probe command", BP_SD_SET_PROBED_FIELDS);
+
+#define BP_SD_LOSE_HOST_FIELDS(FIELD, RECORD, LIST, LOCAL)                                         \
+    FIELD(actor, TEXT, 2, BP_SD_ACTOR_MAX)                                                         \
+    FIELD(host, TEXT, 2, BP_SD_ADDRESS_MAX) /* without brackets */                                 \
+    FIELD(reason, TEXT, 2, BP_SD_REASON_MAX)
+RECORD_DEFINE(bp_sd_lose_host, 22, "lost host command", BP_SD_LOSE_HOST_FIELDS);
+
 /* Results. */
 #define BP_SD_REGISTER_RESULT_FIELDS(FIELD, RECORD, LIST, LOCAL)                                   \
     FIELD(pid, TEXT, 1, BP_SD_PID_MAX)                                                             \
@@ -139,7 +169,8 @@ RECORD_DEFINE(bp_sd_change_result, 67, "change result", BP_SD_CHANGE_RESULT_FIEL
     FIELD(left_ns, I64, 1, 0)                /* 0 = connected */                                   \
     FIELD(reported, BOOL, 1, 0)              /* at least once */                                   \
     FIELD(reason, TEXT, 1, BP_SD_REASON_MAX) /* of the last transition */                          \
-    FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)
+    FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)                                                         \
+    RECORD(findings, bp_sd_findings, 2)
 RECORD_DEFINE(bp_sd_process, 132, "process record", BP_SD_PROCESS_FIELDS);
 
 #define BP_SD_TRANSITION_FIELDS(FIELD, RECORD, LIST, LOCAL)                                        \

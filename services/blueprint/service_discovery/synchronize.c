@@ -55,8 +55,7 @@ static int compare(struct chassis_txn *txn, void *data, struct chassis_error *er
                               (unsigned long long)s->claims.incarnation,
                               (unsigned long long)process.incarnation);
     }
-    s->same = r == 0 && process.reported && process.left_ns == 0 &&
-              bp_sd_details_equal(&process.details, &s->report.details);
+    s->same = r == 0 && bp_sd_report_is_known(&process, &s->report.details);
     return r;
 }
 

@@ -16,7 +16,8 @@ static const struct record_layout *const layouts[] = {
     &bp_sd_node_key_layout,      &bp_sd_set_health_layout, &bp_sd_register_result_layout,
     &bp_sd_change_result_layout, &bp_sd_process_layout,    &bp_sd_transition_layout,
     &bp_sd_nonce_layout,         &bp_sd_key_layout,        &bp_sd_heartbeats_layout,
-    &bp_sd_ask_last_seen_layout, &bp_sd_last_seen_layout,
+    &bp_sd_ask_last_seen_layout, &bp_sd_last_seen_layout,  &bp_sd_set_probed_layout,
+    &bp_sd_lose_host_layout,
 };
 
 union any_message {
@@ -36,9 +37,9 @@ static void round_trip(const struct record_layout *layout, struct chassis_view i
     chassis_arena_init(&arena, NULL, 0, 16 << 20);
     CHASSIS_ASSERT(layout->size <= sizeof message);
     if (record_decode(layout, input, &arena, &message, NULL) == 0) {
-        record_encode(layout, 1, &message, &once);
+        record_encode(layout, record_version(layout), &message, &once);
         CHASSIS_ASSERT(record_decode(layout, chassis_buf_view(&once), &arena, &message, NULL) == 0);
-        record_encode(layout, 1, &message, &twice);
+        record_encode(layout, record_version(layout), &message, &twice);
         CHASSIS_ASSERT(chassis_view_eq(chassis_buf_view(&once), chassis_buf_view(&twice)));
     }
     chassis_buf_fini(&once);
@@ -53,7 +54,8 @@ static void apply(struct chassis_view input)
     struct chassis_buf result = {0};
     CHASSIS_ASSERT(chassis_store_begin(store, true, &txn, NULL) == 0);
     for (int i = 0; i < 2; i++) { /* twice: the second meets what the first left */
-        struct chassis_entry entry = {.time_ns = 1000 + i, .command = input, .version = 1};
+        struct chassis_entry entry = {
+            .time_ns = 1000 + i, .command = input, .version = BP_SD_VERSION_FINDINGS};
         chassis_buf_clear(&result);
         /* That would be a refusal after a write. */
         CHASSIS_ASSERT(replica_apply(&bp_schema, txn, &entry, &result) != CHASSIS_INTERNAL);

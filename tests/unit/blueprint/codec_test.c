@@ -53,7 +53,13 @@ static const struct bp_sd_seen seen[] = {{T("pid"), 123456789}};
 #define PROCESS                                                                                    \
     {                                                                                              \
         .pid = T("pid"), .name = T("echo"), .incarnation = 5, .details = DETAILS, .joined_ns = 10, \
-        .changed_ns = 20, .left_ns = 0, .reported = true, .reason = T("why"), .actor = T("who")    \
+        .changed_ns = 20, .left_ns = 0, .reported = true, .reason = T("why"), .actor = T("who"),   \
+        .findings = {                                                                              \
+            BP_SD_FAILING,                                                                         \
+            T("refused"),                                                                          \
+            true,                                                                                  \
+            T("new disk")                                                                          \
+        }                                                                                          \
     }
 
 static const struct replica_counter counter = {4711};
@@ -83,6 +89,8 @@ static const struct bp_sd_remove remove_command = {T("actor"), T("pid"), T("why"
 static const struct bp_sd_node_key node_key = {T("n1"), T("id"),
                                                T("0123456789abcdef0123456789abcdef")};
 static const struct bp_sd_set_health health = {T("actor"), T("pid"), T("why"), 0, 2};
+static const struct bp_sd_set_probed probed = {T("actor"), T("pid"), T("why"), 5, BP_SD_FAILING};
+static const struct bp_sd_lose_host lose_host = {T("actor"), T("10.0.0.3"), T("why")};
 static const struct bp_sd_register_result register_result = {T("pid"), 5};
 static const struct bp_sd_change_result change_result = {true, 6, 5};
 static const struct bp_sd_process process = PROCESS;
@@ -112,6 +120,8 @@ static const struct {
     {"sd-remove", &bp_sd_remove_layout, &remove_command},
     {"sd-node-key", &bp_sd_node_key_layout, &node_key},
     {"sd-health", &bp_sd_set_health_layout, &health},
+    {"sd-probed", &bp_sd_set_probed_layout, &probed},
+    {"sd-lose-host", &bp_sd_lose_host_layout, &lose_host},
     {"sd-register-result", &bp_sd_register_result_layout, &register_result},
     {"sd-change-result", &bp_sd_change_result_layout, &change_result},
     {"sd-process", &bp_sd_process_layout, &process},
@@ -124,8 +134,10 @@ static const struct {
 };
 enum { N_GOLDENS = TEST_COUNT(goldens) };
 
-static const char *golden_path(const char *name, unsigned version_number)
+/* A message has a file for each version in which its bytes changed. */
+static const char *golden_path(size_t i, unsigned version_number)
 {
+    const char *name = goldens[i].name;
     const char *source = getenv("DRAFT_SOURCE");
     return test_printf("%s/tests/fuzz/blueprint_codec/corpus/%s.v%u", source != NULL ? source : ".",
                        name, version_number);
@@ -135,7 +147,7 @@ static void messages_keep_their_bytes(void **state)
 {
     for (size_t i = 0; i < N_GOLDENS; i++) {
         struct chassis_buf *now = test_buf();
-        const char *path = golden_path(goldens[i].name, replica_schema_version(&bp_schema));
+        const char *path = golden_path(i, record_version(goldens[i].layout));
         record_encode(goldens[i].layout, replica_schema_version(&bp_schema), goldens[i].message,
                       now);
         if (getenv("GOLDEN_WRITE") != NULL && access(path, F_OK) != 0) {
@@ -153,7 +165,10 @@ static void golden_files_of_every_version_decode(void **state)
         for (size_t i = 0; i < N_GOLDENS; i++) {
             struct chassis_buf *again = test_buf();
             struct bp_sd_transition room[2]; /* the largest, and more */
-            const char *path = golden_path(goldens[i].name, v);
+            const char *path = golden_path(i, v);
+            if (v < goldens[i].layout->fields()->since || v > record_version(goldens[i].layout)) {
+                continue;
+            }
             assert_true(goldens[i].layout->size <= sizeof room);
             assert_ok(
                 record_decode(goldens[i].layout, test_read_file(path), test_arena(), room, NULL));

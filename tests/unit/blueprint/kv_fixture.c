@@ -27,7 +27,7 @@ static int apply_entry(struct chassis_store *store, struct chassis_entry entry,
     struct chassis_txn *txn;
     assert_ok(chassis_store_begin(store, true, &txn, NULL));
     chassis_buf_clear(result);
-    entry.version = 1;
+    entry.version = entry.version != 0 ? entry.version : 1;
     int r = replica_apply(&bp_schema, txn, &entry, result);
     assert_ok(chassis_txn_commit(txn, NULL));
     return r;
@@ -38,7 +38,7 @@ int apply_command(struct chassis_store *store, struct chassis_entry entry,
                   struct chassis_buf *result)
 {
     struct chassis_buf command = {0};
-    record_encode(layout, 1, message, &command);
+    record_encode(layout, entry.version != 0 ? entry.version : 1, message, &command);
     entry.command = chassis_buf_view(&command);
     int r = apply_entry(store, entry, result);
     chassis_buf_fini(&command);

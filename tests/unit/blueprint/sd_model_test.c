@@ -8,8 +8,11 @@
 
 static struct kv sd; /* only the tests move its time */
 
+static uint32_t cluster_version;
+
 static int set_up(void **state)
 {
+    cluster_version = BP_SD_VERSION_FINDINGS;
     kv_init(&sd);
     sd.time_ns = S(1000);
     return 0;
@@ -23,7 +26,7 @@ static int tear_down(void **state)
 
 static int apply(const struct record_layout *layout, const void *message)
 {
-    struct chassis_entry entry = {.index = 1, .time_ns = sd.time_ns};
+    struct chassis_entry entry = {.index = 1, .time_ns = sd.time_ns, .version = cluster_version};
     return apply_command(sd.store, entry, layout, message, &sd.result);
 }
 
@@ -98,6 +101,78 @@ static void a_repeated_initialize_gives_the_same_pid_for_two_minutes(void **stat
     assert_view_text(registered().pid, "pid-3");
     sd.time_ns += S(2);
     assert_int_equal(reg("pid-4", "echo", NONCE), CHASSIS_ALREADY_EXISTS);
+}
+
+static void decide(const char *pid, enum bp_sd_health health, const char *reason)
+{
+    struct bp_sd_set_health m = {V("operator"), V(pid), V(reason), 0, health};
+    assert_ok(apply(&bp_sd_set_health_layout, &m));
+}
+
+static void probe(const char *pid, enum bp_sd_probed probed, const char *reason)
+{
+    struct bp_sd_set_probed m = {V("n2"), V(pid), V(reason), 0, probed};
+    assert_ok(apply(&bp_sd_set_probed_layout, &m));
+}
+
+static void lose(const char *host)
+{
+    struct bp_sd_lose_host m = {V("n2"), V(host), V("no answer")};
+    assert_ok(apply(&bp_sd_lose_host_layout, &m));
+}
+
+/* "healthy", or why it is not. */
+static const char *health(const char *pid)
+{
+    struct bp_sd_process p;
+    assert_ok(get(pid, &p));
+    return bp_sd_is_healthy(&p) ? "healthy"
+                                : test_printf("%.*s", CHASSIS_VIEW_ARG(bp_sd_reason_of(&p)));
+}
+
+static void findings_outlast_reports_and_each_other(void **state)
+{
+    assert_ok(reg("p", "echo", NONCE));
+    assert_ok(report("p", 0, BP_SD_RUNNING));
+    decide("p", BP_SD_UNHEALTHY, "new disk");
+    probe("p", BP_SD_FAILING, "status 503");
+    assert_ok(report("p", 0, BP_SD_RUNNING));
+    assert_false(changed());
+    assert_string_equal(health("p"), "new disk");
+    decide("p", BP_SD_HEALTHY, "");
+    assert_string_equal(health("p"), "status 503");
+    probe("p", BP_SD_FAILING, "status 500");
+    assert_false(changed());
+    probe("p", BP_SD_PASSING, "");
+    assert_string_equal(health("p"), "healthy");
+}
+
+static void a_lost_host_fails_its_processes_until_they_report(void **state)
+{
+    assert_ok(reg("p", "echo", NONCE));
+    assert_ok(reg("q", "crud", NONCE));
+    assert_ok(report("p", 0, BP_SD_RUNNING));
+    assert_ok(report("q", 0, BP_SD_RUNNING));
+    probe("q", BP_SD_FAILING, "status 503");
+    lose("127.0.0.11");
+    assert_false(changed());
+    lose("127.0.0.1");
+    assert_string_equal(health("p"), "no answer");
+    assert_ok(report("p", 0, BP_SD_RUNNING));
+    assert_ok(report("q", 0, BP_SD_RUNNING));
+    assert_string_equal(health("p"), "healthy");
+    assert_string_equal(health("q"), "status 503");
+}
+
+static void beside_older_builds_a_report_replaces_a_decision(void **state)
+{
+    cluster_version = 1;
+    assert_ok(reg("p", "echo", NONCE));
+    assert_ok(report("p", 0, BP_SD_RUNNING));
+    decide("p", BP_SD_UNHEALTHY, "new disk");
+    assert_string_equal(health("p"), "new disk");
+    assert_ok(report("p", 0, BP_SD_RUNNING));
+    assert_string_equal(health("p"), "healthy");
 }
 
 static void the_constant_nonce_registers_again_and_again_when_allowed(void **state)
@@ -520,6 +595,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_repeated_initialize_gives_the_same_pid_for_two_minutes),
         TEST(the_constant_nonce_registers_again_and_again_when_allowed),
+        TEST(findings_outlast_reports_and_each_other),
+        TEST(a_lost_host_fails_its_processes_until_they_report),
+        TEST(beside_older_builds_a_report_replaces_a_decision),
         TEST(old_nonces_are_forgotten_in_the_end),
         TEST(only_changes_take_a_revision),
         TEST(leased_records_go_with_an_expired_process_in_one_command),
