@@ -6,5 +6,6 @@ chassis_module(NAME consensus LAYER 4
             envelope.c frame.c health.c hello.c identity.c incarnations.c log.c node.c open.c peer.c
             propose.c read.c restore.c snapshot.c space.c start.c status.c store_state.c
             stores.c sum.c transport_grpc.c iteration.c upgrade.c version.c
+            checkpoint_names.c
     DEPS base log metrics os store journal proto auth rpc
     LIBS outside::raft)

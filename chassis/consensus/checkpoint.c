@@ -24,71 +24,6 @@ void checkpoint_header_fini(struct checkpoint_header *header)
     chassis_buf_fini(&header->configuration);
 }
 
-void checkpoint_path(const char *directory, uint64_t index, char out[512])
-{
-    snprintf(out, 512, "%s/checkpoint-%020llu.ckpt", directory, (unsigned long long)index);
-}
-
-/* --- names ------------------------------------------------------------------------------------ */
-
-struct names {
-    struct chassis_disk *disk;
-    const char *directory;
-    uint64_t newest;
-    bool remove;
-};
-
-static bool name_index(const char *name, uint64_t *ret_index)
-{
-    unsigned long long index;
-    int used = 0;
-    if (sscanf(name, "checkpoint-%20llu.ckpt%n", &index, &used) != 1 || used == 0 ||
-        name[used] != '\0') {
-        return false;
-    }
-    *ret_index = index;
-    return true;
-}
-
-static int see_name(const char *name, void *data)
-{
-    struct names *n = data;
-    uint64_t index;
-    if (name_index(name, &index) && index > n->newest) {
-        n->newest = index;
-    }
-    return 0;
-}
-
-static int remove_name(const char *name, void *data)
-{
-    struct names *n = data;
-    uint64_t index;
-    char path[1024];
-    bool old = name_index(name, &index) && index < n->newest;
-    bool leftover = strncmp(name, "checkpoint-", 11) == 0 && strstr(name, ".tmp") != NULL;
-    if (old || leftover) {
-        snprintf(path, sizeof path, "%s/%s", n->directory, name);
-        (void)n->disk->ops->unlink(n->disk, path); /* tried again next time */
-    }
-    return 0;
-}
-
-int checkpoint_newest(struct chassis_disk *disk, const char *directory, bool remove_older,
-                      uint64_t *ret_index, struct chassis_error *err)
-{
-    struct names n = {.disk = disk, .directory = directory};
-    int rc = disk->ops->list(disk, directory, see_name, &n);
-    if (rc == 0 && remove_older) {
-        rc = disk->ops->list(disk, directory, remove_name, &n);
-    }
-    if (rc != 0) {
-        return chassis_error_code(err, rc, "list '%s'", directory);
-    }
-    *ret_index = n.newest;
-    return 0;
-}
-
 /* --- writing ---------------------------------------------------------------------------------- */
 
 struct writer {
@@ -134,8 +69,15 @@ static int block_end(struct writer *w, struct chassis_error *err)
     return rc;
 }
 
+/* A build's number of the table `i` of a file. The last table of both is that of consensus. */
+static unsigned table_of_build(unsigned i, unsigned n_listed, unsigned n_tables)
+{
+    return i + 1 < n_listed ? i : n_tables - 1;
+}
+
 static int write_header(struct writer *w, const struct checkpoint_header *h,
-                        const char *const *tables, unsigned n_tables, struct chassis_error *err)
+                        const char *const *tables, unsigned n_tables, unsigned n_listed,
+                        struct chassis_error *err)
 {
     struct chassis_buf out = {0};
     static const uint8_t zero[PREFIX_LEN];
@@ -145,9 +87,10 @@ static int write_header(struct writer *w, const struct checkpoint_header *h,
     chassis_buf_append_le64(&out, h->term);
     chassis_buf_append_le64(&out, h->configuration_index);
     chassis_buf_append_block(&out, chassis_buf_view(&h->configuration));
-    chassis_buf_append_le32(&out, n_tables);
-    for (unsigned i = 0; i < n_tables; i++) {
-        chassis_buf_append_block(&out, chassis_view_str(tables[i]));
+    chassis_buf_append_le32(&out, n_listed);
+    for (unsigned i = 0; i < n_listed; i++) {
+        chassis_buf_append_block(&out,
+                                 chassis_view_str(tables[table_of_build(i, n_listed, n_tables)]));
     }
     memcpy(out.data, checkpoint_magic, 8);
     chassis_put_le32(out.data + 8, CHECKPOINT_FORMAT);
@@ -171,9 +114,10 @@ static int write_trailer(struct writer *w, struct chassis_error *err)
     return writer_put(w, chassis_view(t, sizeof t), err);
 }
 
-static int write_table(struct writer *w, struct chassis_txn *txn, unsigned table,
-                       struct chassis_error *err)
+static int write_table(struct writer *w, struct chassis_txn *txn, unsigned listed,
+                       unsigned n_listed, struct chassis_error *err)
 {
+    unsigned table = table_of_build(listed, n_listed, txn->store->n_tables);
     struct chassis_cursor *cursor;
     struct chassis_view key, value;
     int rc = chassis_cursor_open(txn, table, &cursor);
@@ -182,7 +126,7 @@ static int write_table(struct writer *w, struct chassis_txn *txn, unsigned table
     }
     rc = chassis_cursor_seek(cursor, chassis_view("", 1), &key, &value); /* the smallest key */
     while (rc == 0) {
-        chassis_buf_append_byte(&w->block, (uint8_t)table);
+        chassis_buf_append_byte(&w->block, (uint8_t)listed);
         chassis_buf_append_block(&w->block, key);
         chassis_buf_append_block(&w->block, value);
         w->n_records++;
@@ -201,13 +145,36 @@ static int write_table(struct writer *w, struct chassis_txn *txn, unsigned table
     return rc == CHASSIS_NOT_FOUND ? 0 : rc;
 }
 
-static int write_all(struct writer *w, const struct checkpoint_header *h, struct chassis_txn *txn,
-                     struct chassis_error *err)
+/* Counts the tables of the version that `txn` sees. A row in a later one would be left out. */
+static int count_listed(struct chassis_txn *txn, const uint32_t *table_versions,
+                        unsigned *ret_listed, struct chassis_error *err)
 {
-    int rc = write_header(w, h, txn->store->tables, txn->store->n_tables, err);
+    unsigned own = txn->store->n_tables - 1, n = own;
+    uint32_t version = VERSION_FIRST;
+    int rc = table_versions != NULL ? version_get(txn, own, &version, err) : 0;
+    while (rc == 0 && table_versions != NULL && n > 0 &&
+           table_versions[n - 1] > version_service(version)) {
+        if (chassis_txn_count(txn, --n) != 0) {
+            rc = chassis_error_set(err, CHASSIS_INTERNAL,
+                                   "table '%s' comes with version %u, but was written in version "
+                                   "%u: the state machine must look at the entry's version",
+                                   txn->store->tables[n], table_versions[n],
+                                   version_service(version));
+        }
+    }
+    *ret_listed = n + 1;
+    return rc;
+}
+
+static int write_all(struct writer *w, const struct checkpoint_header *h, struct chassis_txn *txn,
+                     const uint32_t *table_versions, struct chassis_error *err)
+{
+    unsigned n_listed;
+    int rc = count_listed(txn, table_versions, &n_listed, err);
+    rc = rc != 0 ? rc : write_header(w, h, txn->store->tables, txn->store->n_tables, n_listed, err);
     block_begin(w);
-    for (unsigned t = 0; rc == 0 && t < txn->store->n_tables; t++) {
-        rc = write_table(w, txn, t, err);
+    for (unsigned t = 0; rc == 0 && t < n_listed; t++) {
+        rc = write_table(w, txn, t, n_listed, err);
     }
     return rc != 0 ? rc : block_end(w, err);
 }
@@ -253,13 +220,15 @@ static int writer_close(struct writer *w, int rc, const char *directory, const c
 
 int checkpoint_write(struct chassis_disk *disk, const char *directory,
                      const struct checkpoint_header *header, struct chassis_txn *txn,
-                     struct chassis_error *err)
+                     const uint32_t *table_versions, struct chassis_error *err)
 {
     char path[512];
     struct writer w;
     checkpoint_path(directory, header->index, path);
     int rc = writer_open(&w, disk, path, err);
-    return rc != 0 ? rc : writer_close(&w, write_all(&w, header, txn, err), directory, path, err);
+    return rc != 0 ? rc
+                   : writer_close(&w, write_all(&w, header, txn, table_versions, err), directory,
+                                  path, err);
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */
@@ -275,7 +244,7 @@ struct reader {
     struct chassis_txn *txn;     /* of `store` */
     size_t step;                 /* bytes in txn */
     struct packing packing;
-    uint32_t own_table; /* of consensus: the last one */
+    uint32_t n_listed; /* tables of the file */
     uint32_t version;
 };
 
@@ -318,22 +287,23 @@ static int header_fields(struct reader *r, const char *const *tables, unsigned w
     h->configuration_index = chassis_read_le64(&in);
     chassis_buf_append_view(&h->configuration, chassis_read_block(&in));
     uint32_t n_tables = chassis_read_le32(&in);
-    r->own_table = n_tables - 1;
+    r->n_listed = n_tables;
     r->version = VERSION_FIRST;
-    bool same = tables == NULL || n_tables == wanted;
+    bool same = tables == NULL || (n_tables != 0 && n_tables <= wanted);
     for (uint32_t i = 0; i < n_tables && !in.bad && same; i++) {
         struct chassis_view name = chassis_read_block(&in);
-        same = tables == NULL || chassis_view_eq(name, chassis_view_str(tables[i]));
+        same = tables == NULL ||
+               chassis_view_eq(name, chassis_view_str(tables[table_of_build(i, n_tables, wanted)]));
     }
     if (in.bad || h->index == 0 || h->term == 0 || n_tables > CHASSIS_STORE_TABLES_MAX) {
         return corrupt(r, PREFIX_LEN, "malformed header", err);
     }
     if (!same) {
-        return chassis_error_set(
-            err, CHASSIS_CONFIG,
-            "'%s' holds other tables than this service has: it was written by "
-            "another service or version. If a table was added, removed or renamed, take that back",
-            r->path);
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "'%s' holds other tables than this service has: it was written by "
+                                 "another service or a newer build. If a table was removed, "
+                                 "renamed or moved, take that back",
+                                 r->path);
     }
     return 0;
 }
@@ -400,11 +370,10 @@ static int block_records(struct reader *r, uint64_t begin, uint64_t *n_records,
         uint8_t table = chassis_read_byte(&in);
         struct chassis_view key = chassis_read_block(&in);
         struct chassis_view value = chassis_read_block(&in);
-        if (in.bad || key.len == 0 || key.len > CHASSIS_STORE_KEY_MAX ||
-            (r->store != NULL && table >= r->store->n_tables)) {
+        if (in.bad || key.len == 0 || key.len > CHASSIS_STORE_KEY_MAX || table >= r->n_listed) {
             return corrupt(r, begin, "malformed record", err);
         }
-        if (table == r->own_table && chassis_view_eq(key, chassis_view_str(VERSION_KEY)) &&
+        if (table + 1U == r->n_listed && chassis_view_eq(key, chassis_view_str(VERSION_KEY)) &&
             !version_decode(value, &r->version)) {
             return corrupt(r, begin, "malformed cluster version", err);
         }
@@ -413,7 +382,8 @@ static int block_records(struct reader *r, uint64_t begin, uint64_t *n_records,
         if (r->store == NULL) {
             continue;
         }
-        rc = chassis_txn_append(r->txn, table, key, value);
+        rc = chassis_txn_append(r->txn, table_of_build(table, r->n_listed, r->store->n_tables), key,
+                                value);
         if (rc != 0) {
             return chassis_error_code(err, rc, "put a record of '%s'", r->path);
         }
@@ -565,7 +535,7 @@ int checkpoint_copy(struct chassis_disk *disk, const char *from, const char *dir
         rc = writer_open(&w, disk, path, err);
     }
     if (rc == 0) {
-        rc = write_header(&w, &h, tables, n_tables, err);
+        rc = write_header(&w, &h, tables, n_tables, r.n_listed, err);
         rc = rc != 0 ? rc : read_blocks(&r, &w, err);
         rc = writer_close(&w, rc, directory, path, err);
         h.store_bytes = packed_bytes(&r.packing);

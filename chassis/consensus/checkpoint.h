@@ -7,6 +7,9 @@
  *             record: table u8 | key (block) | value (block), sorted by (table, key)
  *   trailer = 0xffffffff | crc32c u32 | records u64 | blocks u64 | file length u64
  *
+ * A file lists the tables of its cluster version, and last the table of consensus. So builds with
+ * more and with fewer tables write equal files. A build reads every file whose tables are its first.
+ *
  * A file is written under a temporary name, synced and renamed. So a file with the final name is
  * complete. It is still verified whenever it is opened, sent or loaded.
  *
@@ -17,7 +20,7 @@
 
 #include <chassis/plugin/repository.h>
 
-#include "os/disk.h"
+#include "consensus/checkpoint_names.h"
 
 enum {
     CHECKPOINT_FORMAT = 1,
@@ -36,30 +39,26 @@ struct checkpoint_header {
 };
 void checkpoint_header_fini(struct checkpoint_header *header);
 
-/* directory/checkpoint-<index>.ckpt */
-void checkpoint_path(const char *directory, uint64_t index, char out[512]);
-/* Index of the newest one by name, 0 if none; `remove_older` deletes the others and leftovers. */
-int checkpoint_newest(struct chassis_disk *disk, const char *directory, bool remove_older,
-                      uint64_t *ret_index, struct chassis_error *err);
-
-/* Write what `txn` sees to directory/checkpoint-<header->index>.ckpt, durable when it returns. */
+/* Write what `txn` sees to directory/checkpoint-<header->index>.ckpt, durable when it returns.
+ * `table_versions` is the state machine's. */
 int checkpoint_write(struct chassis_disk *disk, const char *directory,
                      const struct checkpoint_header *header, struct chassis_txn *txn,
-                     struct chassis_error *err);
+                     const uint32_t *table_versions, struct chassis_error *err);
 
 /* Verifies the whole file, and loads its records into the empty `store` if one is given. Errors:
- * CHASSIS_CORRUPT with file and offset, CHASSIS_BAD_VERSION, CHASSIS_CONFIG if the tables differ
- * from the store's. Drop the store after an error. */
+ * CHASSIS_CORRUPT with file and offset, CHASSIS_BAD_VERSION, CHASSIS_CONFIG if the tables are
+ * not the store's first. Drop the store after an error. */
 int checkpoint_load(struct chassis_disk *disk, const char *path, struct chassis_store *store,
                     struct checkpoint_header *ret_header, struct chassis_error *err);
 
-/* CHASSIS_CONFIG if there is such a file and its tables are not `tables`. Reads the header only. */
+/* CHASSIS_CONFIG if there is such a file and its tables are not the first of `tables`. Reads
+ * the header only. */
 int checkpoint_check_tables(struct chassis_disk *disk, const char *path, const char *const *tables,
                             unsigned n_tables, struct chassis_error *err);
 
 /* Verifies the file `from` and copies it to `directory` as another cluster's checkpoint. Cluster id
  * and configuration come from `identity`; index and term stay. CHASSIS_CONFIG if its tables are not
- * `tables`. */
+ * the first of `tables`. */
 int checkpoint_copy(struct chassis_disk *disk, const char *from, const char *directory,
                     const char *const *tables, unsigned n_tables,
                     const struct checkpoint_header *identity, struct checkpoint_header *ret_header,

@@ -302,6 +302,21 @@ static int check_store_size(const struct chassis_consensus *n, struct chassis_er
                                    (unsigned long long)(least >> 20), n->o.command_bytes_max);
 }
 
+static int check_table_versions(const struct chassis_consensus *n, struct chassis_error *err)
+{
+    const struct chassis_state_machine *m = n->o.machine;
+    for (unsigned i = 0; m->table_versions != NULL && i < m->n_tables; i++) {
+        if (m->table_versions[i] > version_service(n->version.build) ||
+            (i != 0 && m->table_versions[i] < m->table_versions[i - 1])) {
+            return chassis_error_set(err, CHASSIS_CONFIG,
+                                     "table '%s' has version %u: list the tables in the order of "
+                                     "their versions, up to the state machine's own",
+                                     m->tables[i], m->table_versions[i]);
+        }
+    }
+    return 0;
+}
+
 static uint64_t new_start(const struct chassis_consensus *n)
 {
     uint64_t start = n->o.seed * 0x9e3779b97f4a7c15ULL;
@@ -322,6 +337,7 @@ int chassis_consensus_open(const struct chassis_consensus_options *options,
     }
     struct chassis_consensus *n = allocate(options);
     int rc = check_store_size(n, err);
+    rc = rc != 0 ? rc : check_table_versions(n, err);
     rc = rc != 0 ? rc : open_directory(n, err);
     struct identity_options identity = {.name = n->o.name,
                                         .members = n->o.members,

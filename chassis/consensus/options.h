@@ -104,7 +104,7 @@ void chassis_consensus_set_address(struct chassis_consensus *node, const char *a
  * when they connect. */
 void chassis_consensus_set_service_address(struct chassis_consensus *node, const char *address);
 
-/* CHASSIS_CONFIG if the newest checkpoint has other tables than the machine: the store could not be
+/* CHASSIS_CONFIG if the newest checkpoint has tables that the machine lacks: the store could not be
  * rebuilt. At the start; blocks for a read. */
 int chassis_consensus_check_tables(struct chassis_consensus *node, struct chassis_error *err);
 /* Durably marks the store as damaged, so that the next start rebuilds it from checkpoint and log.

@@ -161,7 +161,8 @@ static void write_run(struct chassis_task *task)
     if (job->status == 0) {
         job->status = apply_read_meta(n, txn, &job->header.index, &job->header.term, &job->err);
         if (job->status == 0) {
-            job->status = checkpoint_write(n->disk, n->directory, &job->header, txn, &job->err);
+            job->status = checkpoint_write(n->disk, n->directory, &job->header, txn,
+                                           n->o.machine->table_versions, &job->err);
         }
         chassis_txn_abort(txn);
     }

@@ -149,8 +149,11 @@ struct chassis_state_machine replica_machine(struct replica *r)
         .frees = frees,
         .level = r->schema->checks_first ? 0 : REPLICA_LEVEL_UNDO,
     };
-    return (struct chassis_state_machine){&r->ops, r, r->names,
-                                          replica_schema_names(r->schema, r->names)};
+    unsigned n = replica_schema_names(r->schema, r->names);
+    for (unsigned i = 0; i < n; i++) {
+        r->table_versions[i] = r->schema->tables[i]->since > 1 ? r->schema->tables[i]->since : 1;
+    }
+    return (struct chassis_state_machine){&r->ops, r, r->names, n, r->table_versions};
 }
 
 void replica_start(struct replica *r, struct chassis_consensus *consensus,

@@ -36,6 +36,7 @@ struct replica {
     struct chassis_state_machine_ops ops;
     struct replica_feed feeds[REPLICA_HISTORIES_MAX]; /* in the schema's order */
     struct replica_publisher publisher;
+    uint32_t table_versions[REPLICA_TABLES_MAX];
 };
 
 struct chassis_state_machine replica_machine(struct replica *replica);

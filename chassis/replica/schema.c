@@ -40,6 +40,7 @@ uint32_t replica_schema_version(const struct replica_schema *schema)
                           "number, from 0 and without gaps",
                           schema->tables[i]->name, schema->tables[i]->number, i);
         }
+        version = schema->tables[i]->since > version ? schema->tables[i]->since : version;
         version = newer(newer(version, schema->tables[i]->layout), schema->tables[i]->prefixed);
     }
     CHASSIS_ASSERT(schema->meta != NULL && schema->tables[schema->meta->number] == schema->meta);

@@ -416,6 +416,11 @@ void replica_change_undo(struct replica_change *change)
 static bool admit(struct replica_change *change, const struct replica_table *table,
                   struct chassis_view key)
 {
+    if (table->since > change->version) {
+        CHASSIS_PANIC("table '%s' comes with version %u, but a command of version %u writes to it: "
+                      "look at change->version first",
+                      table->name, table->since, change->version);
+    }
     if (change->bad_key == NULL && !fits(key)) {
         change->bad_key = table;
     }

@@ -21,6 +21,7 @@ struct replica_table {
     const struct record_layout *layout;
     char prefix; /* optional: keys with this first byte hold `prefixed` */
     const struct record_layout *prefixed;
+    uint32_t since; /* the cluster version that brought it; 0 = the first */
 };
 /* Table 0 of a new service: counters by name. */
 extern const struct replica_table replica_meta;

@@ -85,6 +85,9 @@ struct chassis_state_machine {
     void *data;
     const char *const *tables; /* the store's tables, static; the chassis adds its own */
     unsigned n_tables;
+    /* For each table the cluster version that brought it, static; NULL = all are of the first. A new
+     * table goes to the end. Write to it only for entries of its version or a later one. */
+    const uint32_t *table_versions;
 };
 
 /* A command to be ordered. Fill the first part, zero the rest. */

@@ -106,7 +106,7 @@ static void or_die(int rc, struct chassis_error *err)
 static int run_node(struct harness *h)
 {
     static struct driver d;
-    static struct chassis_state_machine machine = {&ops, &d, tables, 1};
+    static struct chassis_state_machine machine = {&ops, &d, tables, 1, NULL};
     struct chassis_error err = {0};
     struct chassis_executor *writer, *preparer, *apply_role;
     struct chassis_pool *pool;

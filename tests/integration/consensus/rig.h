@@ -30,8 +30,9 @@ struct rig_node {
     char secret[300]; /* path; the transport reads it later, on the loop */
     uint64_t store_bytes_max;
     uint32_t command_bytes_max;
-    struct chassis_disk *disk; /* NULL = the machine's */
-    bool failed;               /* a fault point, while it was opened */
+    struct chassis_disk *disk;      /* NULL = the machine's */
+    const uint32_t *table_versions; /* not NULL: a build with the second table */
+    bool failed;                    /* a fault point, while it was opened */
 };
 static struct {
     char root[256];
@@ -43,9 +44,9 @@ static struct {
     unsigned stall_ms;
 } rig;
 
-static const char *const rig_tables[] = {"values"};
+static const char *const rig_tables[] = {"values", "later"};
 
-/* "key=value" sets, "-key" deletes; the result is the log index. */
+/* "key=value" sets, "+key=value" in the second table, "-key" deletes; the result is the log index. */
 static int rig_apply(void *data, struct chassis_txn *txn, const struct chassis_entry *entry,
                      struct chassis_buf *ret_result)
 {
@@ -61,7 +62,8 @@ static int rig_apply(void *data, struct chassis_txn *txn, const struct chassis_e
         return CHASSIS_INVALID_ARGUMENT;
     }
     size_t key_len = (size_t)(eq - entry->command.data);
-    CHASSIS_ASSERT(chassis_txn_put(txn, 0, chassis_view(entry->command.data, key_len),
+    CHASSIS_ASSERT(chassis_txn_put(txn, entry->command.data[0] == '+',
+                                   chassis_view(entry->command.data, key_len),
                                    chassis_view(eq + 1, entry->command.len - key_len - 1)) == 0);
     chassis_buf_append_le64(ret_result, entry->index);
     return 0;
@@ -159,7 +161,7 @@ static inline const char *get(unsigned i, const char *key)
     struct chassis_txn *txn;
     struct chassis_view v;
     assert_ok(chassis_store_begin(store, false, &txn, NULL));
-    const char *value = chassis_txn_get(txn, 0, V(key), &v) == 0 ? test_text(v) : "";
+    const char *value = chassis_txn_get(txn, key[0] == '+', V(key), &v) == 0 ? test_text(v) : "";
     chassis_txn_abort(txn);
     chassis_consensus_store_release(node->node, store);
     return value;
@@ -186,8 +188,11 @@ static inline int rig_start(unsigned i, struct chassis_error *err)
     assert_ok(chassis_os_thread_start("apply", &n->apply));
     assert_ok(chassis_os_pool_start("work", 1, &n->workers));
     snprintf(store, sizeof store, "%s/store", n->directory);
-    n->machine = (struct chassis_state_machine){
-        .ops = &n->ops, .data = n, .tables = rig_tables, .n_tables = 1};
+    n->machine = (struct chassis_state_machine){.ops = &n->ops,
+                                                .data = n,
+                                                .tables = rig_tables,
+                                                .n_tables = n->table_versions != NULL ? 2 : 1,
+                                                .table_versions = n->table_versions};
     struct chassis_listener_options listener = {.address = n->address};
     struct chassis_server_options so = {
         .listeners = &listener, .n_listeners = 1, .cluster_secret = V("a test's secret")};

@@ -56,7 +56,8 @@ struct chassis_state_machine *load_machine_new(struct sim_workload *w, unsigned 
     r->node = node;
     bp_blueprint_init(&r->blueprint);
     r->inner = replica_machine(&r->blueprint.replica);
-    r->machine = (struct chassis_state_machine){&ops, r, r->inner.tables, r->inner.n_tables};
+    r->machine = (struct chassis_state_machine){&ops, r, r->inner.tables, r->inner.n_tables,
+                                                r->inner.table_versions};
     r->load->replicas[node] = r;
     return &r->machine;
 }

@@ -147,8 +147,9 @@ static void watch_machine(struct node *node)
         .ask = node->machine->ops->ask != NULL ? outer_ask : NULL,
         .version = node->build,
     };
-    node->outer = (struct chassis_state_machine){&node->outer_ops, node, node->machine->tables,
-                                                 node->machine->n_tables};
+    node->outer =
+        (struct chassis_state_machine){&node->outer_ops, node, node->machine->tables,
+                                       node->machine->n_tables, node->machine->table_versions};
 }
 
 static void try_again(void *data)

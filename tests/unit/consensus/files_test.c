@@ -48,7 +48,7 @@ static int write_one(struct chassis_error *err)
     struct chassis_txn *txn;
     chassis_buf_append_str(&h.configuration, "configuration");
     assert_ok(chassis_store_begin(store, false, &txn, NULL));
-    int rc = checkpoint_write(disk, "/d", &h, txn, err);
+    int rc = checkpoint_write(disk, "/d", &h, txn, NULL, err);
     chassis_txn_abort(txn);
     checkpoint_header_fini(&h);
     return rc;

@@ -129,6 +129,19 @@ static int teardown(void **state)
     return 0;
 }
 
+static void a_later_table_raises_the_version_of_the_build(void **state)
+{
+    static const struct replica_table later = {2, "later", .layout = &order_layout, .since = 3};
+    static const struct replica_schema grown = {
+        "rows", {&replica_meta, &rows, &later}, &replica_meta, .commands = {commands}};
+    struct replica *replica = test_alloc(sizeof *replica);
+    *replica = (struct replica){.schema = &grown};
+    struct chassis_state_machine machine = replica_machine(replica);
+    assert_int_equal(machine.ops->version, 3);
+    assert_int_equal(machine.table_versions[1], 1);
+    assert_int_equal(machine.table_versions[2], 3);
+}
+
 static void a_refusal_takes_back_what_the_command_wrote(void **state)
 {
     assert_int_equal(replica_machine(&w.replica).ops->level, REPLICA_LEVEL_UNDO);
@@ -225,6 +238,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_refusal_takes_back_what_the_command_wrote),
+        TEST(a_later_table_raises_the_version_of_the_build),
         TEST(beside_older_builds_the_writes_stay),
         TEST(rows_beyond_65536_take_the_next_revision),
         TEST(a_row_costs_only_the_watchers_of_its_prefixes),
