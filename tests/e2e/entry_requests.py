@@ -8,6 +8,7 @@ import socket
 import ssl
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lib  # noqa: F401
@@ -98,18 +99,25 @@ def a_timeout_ends_all_attempts_and_side_effects_are_not_repeated(running):
     def behave(request):
         if request.path.endswith("/slow"):
             threading.Event().wait(0.4)
+        if request.headers.get("upgrade"):
+            return 426
         return 500 if request.path.endswith(("/slow", "/fail")) else 200
     door = Door(running, behave=behave)
     retry = {"on": ["SERVER_ERROR"], "retries": 2}
     door.add("careful", {"prefix": "/careful/"}, retry=retry)
     door.add("all", {"prefix": "/all/"}, retry={**retry, "all_methods": True}, timeout={"seconds": 30})
     door.add("timed", {"regex": "/timed/.*"}, retry={**retry, "retries": 10}, timeout={"seconds": 1})
-    door.add("moved", {"prefix": "/old/"}, prefix_rewrite="/old/new/", timeout={"seconds": 30})
+    door.add("moved", {"prefix": "/old/"}, prefix_rewrite="/old/new/", timeout={"seconds": 30}, retry=retry)
     add_route(door.fuse, "calls", {"grpc_match_options": {}}, enable_http2=True, priority=1,
               timeout={"seconds": 30})
     door.settle()
     began = time.monotonic()
-    check(ask(door.port, "/timed/slow")[0] == 504, "the timeout ends the request, not the last retry")
+    slow = [f"/timed/{i}/slow" for i in range(8)]
+    with ThreadPoolExecutor(len(slow)) as pool:
+        check({status for status, _ in pool.map(lambda path: ask(door.port, path), slow)} == {504},
+              "the timeout ends the request, not the last retry")
+    upgrade = ask(door.port, "/all/x", headers={"connection": "upgrade", "upgrade": "other/1"})
+    check((upgrade[0], upgrade[1]["headers"]["upgrade"]) == (426, "other/1"), "an upgrade passes both times")
     for method, path, runs in (("GET", "/careful/fail", 3), ("POST", "/careful/fail", 1),
                                ("POST", "/all/fail", 3)):
         status = ask(door.port, path, method, body="{}" if method == "POST" else None)[0]
@@ -120,7 +128,7 @@ def a_timeout_ends_all_attempts_and_side_effects_are_not_repeated(running):
     running.echo(door.cluster)
     wait_for("a gRPC call by a route with a timeout", lambda: by_grpc(f"127.0.0.1:{door.port}")("hi") is None)
     processes.pause(max(0, began + 4 - time.monotonic()))  # time for ten attempts; three fit into the timeout
-    attempts = door.app.requests.count(("GET", "/timed/slow"))
+    attempts = max(door.app.requests.count(("GET", path)) for path in slow)
     check(attempts <= 7, f"the timeout ends the attempts, after {attempts}")
 
 

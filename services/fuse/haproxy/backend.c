@@ -274,6 +274,7 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
         backend->tls = backends->tls;
         backend->timeout_ms = route->timeout_ms;
         backend->http2 = route->http2;
+        backend->retries = route->retry.on != 0;
         backend->hashed = hashed;
         backend->checked = route->outlier.set;
         backend->name = make_name(backends, backend, route, own, chassis_buf_view(&key));

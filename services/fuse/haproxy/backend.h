@@ -32,6 +32,7 @@ struct fuse_backend {
     unsigned n_targets;
     uint64_t timeout_ms; /* of a whole request; 0 = none */
     bool http2;
+    bool retries; /* by a policy, so also after an answer */
     bool hashed;  /* servers have stable numbers */
     bool checked; /* HAProxy runs its own health checks too */
 };

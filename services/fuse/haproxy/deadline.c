@@ -20,11 +20,26 @@ void fuse_deadline_frontend(const char *directory, unsigned number, struct chass
                        number);
 }
 
+static void write_server(const char *directory, unsigned number, const char *name,
+                         const char *options, struct chassis_buf *out)
+{
+    chassis_buf_printf(out, "    server %s ", name);
+    write_socket(directory, number, out);
+    chassis_buf_printf(out, " send-proxy-v2%s\n", options);
+}
+
+/* Between attempts HAProxy may overlook that a connection of HTTP/1.1 was closed, and then makes all
+ * of them. It always sees the reset of a stream of HTTP/2, which cannot carry every upgrade. */
 void fuse_deadline_backend(const char *directory, unsigned number,
                            const struct fuse_backend *backend, struct chassis_buf *out)
 {
-    chassis_buf_printf(out, "backend %s-f%u\n    timeout server %llums\n    server second ",
-                       backend->name, number, (unsigned long long)backend->timeout_ms + MARGIN_MS);
-    write_socket(directory, number, out);
-    chassis_buf_printf(out, " send-proxy-v2%s\n\n", backend->http2 ? " proto h2" : "");
+    chassis_buf_printf(out, "backend %s-f%u\n    timeout server %llums\n", backend->name, number,
+                       (unsigned long long)backend->timeout_ms + MARGIN_MS);
+    write_server(directory, number, "second", backend->http2 || backend->retries ? " proto h2" : "",
+                 out);
+    if (backend->retries && !backend->http2) {
+        write_server(directory, number, "upgrade", " weight 0", out);
+        chassis_buf_append_str(out, "    use-server upgrade if { req.hdr(upgrade) -m found }\n");
+    }
+    chassis_buf_append_byte(out, '\n');
 }
