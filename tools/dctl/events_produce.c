@@ -100,6 +100,7 @@ static bool flush(struct producing *p)
     p->bytes[slot] = chassis_message_size(&batch.base);
     pthread_mutex_unlock(&p->meter.mutex);
     p->broken = p->broken || !dctl_duplex_send(p->stream, &req);
+    dctl_meter_show(&p->meter);
     p->n_events = 0;
     chassis_arena_fini(&p->arena);
     chassis_arena_init(&p->arena, NULL, 0, 0);
