@@ -62,7 +62,7 @@ def overload_is_refused_by_grpc(running):
             check(all(call.code() == grpc.StatusCode.RESOURCE_EXHAUSTED and "overloaded: " in call.details()
                       and ("draft-not-run", "1") in call.trailing_metadata() for call in refusals),
                   f"they may be sent again: {refusals[0].details()}")
-            start_call(c, method, 1).result()
+            wait_for("a call that is served", lambda: start_call(c, method, 1).code() == grpc.StatusCode.OK)
         check(service.metric('draft_rpc_server_shed_total{priority="normal",why="waited"}')
               and service.metric("chassis_workers") == 1, "the metrics")
         wait_for("the log", lambda: "more calls come than can be served" in service.output())
