@@ -40,10 +40,13 @@ def crashes(running):
     program = "ulimit -c 0; trap 'kill -ABRT $$' TERM; echo up; while :; do sleep 0.1; done"
     running.add(processes.Server(["sh", "-c", program])).first_line()
 
+def overflows_without_a_log(running):
+    processes.Server(["sh", "-c", "echo ==1==ERROR: AddressSanitizer: stack-overflow >&2"]).process.wait()
+
 def takes_hours(running):
     pass
 
-main(passes, fails, overflows, *[takes_hours] * ALL)
+main(passes, fails, overflows, overflows_without_a_log, *[takes_hours] * ALL)
 """
 
 
@@ -79,7 +82,7 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
     (folder / "foreign_sample.py").write_text("def needs_minio(running): pass\nmain(needs_minio)\n")
     cases = run([f"{TOOLS}/register.py", "e2e/", folder, "A=b"],
                 env={"DRAFT_ALL": "0", "DRAFT_FOREIGN": ""}).out
-    check(cases.count("RUN_SERIAL [=[True]=]") == 1 and cases.count("e2e;sanitized") == 3,
+    check(cases.count("RUN_SERIAL [=[True]=]") == 1 and cases.count("e2e;sanitized") == 4,
           "marks are followed")
     (folder / "CTestTestfile.cmake").write_text(
         cases + 'add_test(unit/some sh -c "echo skipped: an old kernel")\nadd_test(unit/unbuilt /nowhere)\n')
@@ -87,10 +90,11 @@ def a_run_counts_what_passed_failed_and_was_skipped(running):
     check("a sanitizer reports on sh" in (folder / "run.xml").read_text(),
           "a report in a server's log fails its case")
     done = run([f"{TOOLS}/report.py", folder / "run.xml"])
-    check(done.code == 1 and done.out.endswith("\n2 passed, 3 failed, 3 skipped\n"),
+    check(done.code == 1 and done.out.endswith("\n2 passed, 4 failed, 3 skipped\n"),
           done.out.splitlines()[-1])
     for line in ("slowest:", "skipped, needs --all: e2e/draco_sample/takes_hours", "failed: unit/unbuilt",
                  "skipped, needs --foreign: e2e/foreign_sample/needs_minio",
+                 f"failed: e2e/draco_sample/fails ({folder.name})\n      FAIL as planned",
                  "skipped, an old kernel: a case of unit/some"):
         check(line in done.out, line)
     check(run([f"{TOOLS}/report.py", folder / "absent.xml"]).code == 1, "a run without tests fails")

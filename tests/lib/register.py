@@ -24,6 +24,8 @@ SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|r
                        r"|contract|rest|rules|dctl(_events)?|first_steps|routes|tokens|unwell"
                        r"|blueprint_dns|cache|catalyst_(gaps|pull)|contracts?_.*|example_shop|project_watch"
                        r"|sql(_.*)?|tracing|typed_records")
+# Of a program that writes to the test's own output.
+SANITIZER_REPORT = "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: "
 
 
 @dataclass
@@ -64,7 +66,8 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
     sanitized = SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks
     properties = {"LABELS": "e2e;sanitized" if sanitized else "e2e", "ENVIRONMENT": environment,
                   "TIMEOUT": TIMEOUT_S, "SKIP_RETURN_CODE": 77, "RUN_SERIAL": "alone" in case.marks,
-                  "PROCESSORS": 3 if "heavy" in case.marks else 1}
+                  "PROCESSORS": 3 if "heavy" in case.marks else 1,
+                  "FAIL_REGULAR_EXPRESSION": SANITIZER_REPORT}
     if "fixed_ports" in case.marks:
         properties["RESOURCE_LOCK"] = "fixed_ports"
     words = " ".join(f"[=[{word}]=]" for word in argv)

@@ -10,6 +10,7 @@ With a pattern, it is enough that the tests of one build match.
 from __future__ import annotations
 
 import argparse
+import itertools
 import re
 import sys
 from collections import defaultdict
@@ -19,6 +20,14 @@ from xml.etree import ElementTree
 
 SLOWEST = 10
 NAMES_SHOWN = 3
+WIDTH = 200
+
+
+def first_failure(output: str) -> list[str]:
+    """The lines that say why, which a long log buries."""
+    found = re.search(r"^(  FAIL |\[  ERROR   \]|==\d+==ERROR)", output, re.M)
+    lines = output[found.start():].splitlines() if found else []
+    return list(itertools.takewhile(lambda line: line and not line.startswith("--- "), lines))[:12]
 
 
 @dataclass
@@ -39,7 +48,8 @@ class Results:
         if test.get("status") != "run":
             cause = "" if skip is None else skip.get("message", "")
             cause = "exit code 77 without a line 'skipped: reason'" if "SKIP_RETURN_CODE" in cause else cause
-            self.failed.append(f"{name} ({cause})" if cause else name)
+            said = "".join(f"\n    {line[:WIDTH]}" for line in first_failure(output))
+            self.failed.append((f"{name} ({cause})" if cause else name) + said)
             return
         self.passed += 1
         for reason in reasons:  # single cases of a program that passed

@@ -165,7 +165,8 @@ static const char *generate(const char *methods, const char *options)
 {
     const char *proto = test_json("syntax = 'proto3';\nmessage M {}\nservice S {\n%s}\n", methods);
     test_write_file(test_path("a.proto"), V(proto));
-    test_shell("cd '%s' && %s --plugin=protoc-gen-chassis=%s --chassis_out=%s:. a.proto >said 2>&1",
+    test_shell("cd '%s' && '%s' '--plugin=protoc-gen-chassis=%s' --chassis_out=%s:. a.proto "
+               ">said 2>&1",
                test_dir(), PROTOC, PLUGIN, options);
     return test_text(test_read_file(test_path("said")));
 }
