@@ -91,6 +91,16 @@ endfunction()
 
 include(Service) # chassis_service()
 
+# mold links the hundreds of test programs in a fraction of the time. What users run is linked as usual.
+set(DRAFT_TEST_LINK_OPTIONS "")
+if(DRAFT_TESTS AND NOT CMAKE_CROSSCOMPILING)
+    set(options -fuse-ld=mold -Wl,-z,nopack-relative-relocs)
+    check_linker_flag(C "${options}" DRAFT_HAS_MOLD)
+    if(DRAFT_HAS_MOLD)
+        set(DRAFT_TEST_LINK_OPTIONS ${options})
+    endif()
+endif()
+
 function(chassis_test)
     cmake_parse_arguments(ARG "" "NAME;KIND;TIMEOUT" "SOURCES;DEPS;LIBS;ARGS" ${ARGN})
     set(target test_${ARG_KIND}_${ARG_NAME})
@@ -102,6 +112,7 @@ function(chassis_test)
         target_link_libraries(${target} PRIVATE chassis_${dep})
     endforeach()
     target_link_libraries(${target} PRIVATE test_support)
+    target_link_options(${target} PRIVATE ${DRAFT_TEST_LINK_OPTIONS})
     add_test(NAME ${ARG_KIND}/${ARG_NAME} COMMAND ${target} ${ARG_ARGS})
     chassis_test_properties(${ARG_KIND} ${ARG_NAME} "${ARG_TIMEOUT}")
 endfunction()
@@ -116,7 +127,8 @@ function(chassis_test_properties kind name timeout)
     endif()
     set_tests_properties(${kind}/${name} PROPERTIES LABELS ${kind} TIMEOUT ${timeout}
         ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
-    set_tests_properties(${kind}/${name} PROPERTIES SKIP_RETURN_CODE 77)
+    set_tests_properties(${kind}/${name} PROPERTIES SKIP_RETURN_CODE 77
+        FAIL_REGULAR_EXPRESSION "==ERROR: [A-Za-z]+Sanitizer") # of a child process
     # ./dev runs three tests per core, since most of them wait. These compute.
     if(kind MATCHES "^(unit|fuzz|lint|sim)$")
         set_tests_properties(${kind}/${name} PROPERTIES PROCESSORS 2)

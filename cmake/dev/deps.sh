@@ -45,8 +45,16 @@ if [ ! -e $policy ]; then
     printf "#!/bin/sh\nexit 101\n" >$policy
     chmod 755 $policy
 fi
-apt-get update -q || echo "apt-get update failed; trying with the lists there are"
-apt-get install -q -y --no-install-recommends -o DPkg::Lock::Timeout=300 "$@"
+seconds=$1
+shift
+install="apt-get install -q -y --no-install-recommends -o DPkg::Lock::Timeout=300"
+timeout "$seconds" apt-get update -q || echo "apt-get update failed; trying with the lists there are"
+# Only the download has a limit: dpkg must not be interrupted.
+timeout "$seconds" $install --download-only "$@" || {
+    [ $? != 124 ] || echo "apt-get did not finish within $seconds s (DRAFT_FETCH_SECONDS)"
+    exit 1
+}
+$install "$@"
 if [ -d /run/systemd/system ]; then
     for unit in etcd prometheus beanstalkd postgresql pgbouncer; do
         case " $* " in
@@ -86,7 +94,8 @@ packages_install() {
         fi
         say "installing ${#missing[@]} packages (progress: $log): ${missing[*]}"
         mkdir -p "$deps_dir"
-        if ! "${as_root[@]}" sh -c "$install_script" sh "${missing[@]}" >"$log" 2>&1 </dev/null; then
+        if ! "${as_root[@]}" sh -c "$install_script" sh "${DRAFT_FETCH_SECONDS:-1800}" "${missing[@]}" \
+            >"$log" 2>&1 </dev/null; then
             tail -n 15 "$log" >&2
             die "apt-get could not install them (whole log: $log)"
         fi

@@ -37,7 +37,7 @@ class System:
         (self.root / "asked").touch()
         for name, text in (("apt-get", APT), ("cmake", 'echo "cmake $*" >>"$SYSTEM/asked"'),
                            ("dpkg-query", ":"),
-                           ("sudo", 'exec "$@"'), ("sh", 'shift 3; apt-get install "$@"')):
+                           ("sudo", 'exec "$@"'), ("sh", 'shift 4; apt-get install "$@"')):
             self.program(name, text)
 
     def program(self, name, text):
@@ -127,6 +127,18 @@ def a_download_that_hangs_or_breaks_leaves_nothing_behind(running):
     check("raft-0.22.1.tar.gz. Unless" in system.dev("build").err, "so is a damaged archive")
 
 
+def micromamba_and_npm_that_hang_are_named(running):
+    system = System(running, "bookworm")
+    for name in ("micromamba", "npm"):
+        system.program(name, "exec sleep 600")
+    done = system.dev("test", "--foreign", DRAFT_FETCH_SECONDS="1")
+    check(done.code == 1 and "micromamba did not finish within 1 s" in done.err, done.err.strip())
+    done = run([f"{processes.SOURCE}/tests/e2e/clients/run.sh", "--version"], env={
+        "PATH": f"{system.bin}:{os.environ['PATH']}", "DRAFT_SOURCE": str(system.root),
+        "DRAFT_FETCH_SECONDS": "1"})
+    check(done.code == 1 and "npm could not install" in done.err, done.err.strip())
+
+
 def wrong_arguments_are_named(running):
     system = System(running, "bookworm")
     for words, text in ((["fuzz", "none"], "which one?"), (["test", "--asan", "--tsan"], "not go together")):
@@ -168,4 +180,4 @@ main(debian_13_takes_an_installed_libraft, ubuntu_builds_libraft_from_its_source
      another_system_is_told_what_to_install,
      a_download_that_hangs_or_breaks_leaves_nothing_behind, wrong_arguments_are_named,
      up_and_down_leave_others_alone, foreign_tests_say_that_they_need_micromamba,
-     cmake_refuses_an_untested_grpc)
+     micromamba_and_npm_that_hang_are_named, cmake_refuses_an_untested_grpc)

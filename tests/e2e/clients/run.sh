@@ -16,7 +16,11 @@ flock 9
 if ! cmp -s "$here/package.json" "$work/installed.json"; then
     rm -rf "$work"/{installed.json,node_modules,package-lock.json}
     cp "$here/package.json" "$work"
-    (cd "$work" && npm install --no-audit --no-fund --loglevel=error >&2)
+    (cd "$work" && timeout "${DRAFT_FETCH_SECONDS:-1800}" \
+        npm install --no-audit --no-fund --loglevel=error >&2) || {
+        echo "npm could not install the packages of $here/package.json, or not in time (DRAFT_FETCH_SECONDS)" >&2
+        exit 1
+    }
     cp "$here/package.json" "$work/installed.json" # last, so that an interrupted installation is repeated
 fi
 for file in "$here"/*.mjs; do # another test may be reading its copy
