@@ -6,8 +6,9 @@ foreach(module log metrics os                        # L1
                journal rpc verifier otlp             # L3
                http consensus broker platform        # L4
                extension cache
-               runtime                               # L5
-               replica sql                           # L6
+               streams                               # L5
+               runtime                               # L6
+               replica sql                           # L7
                codegen)                              # a tool of the build
     if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${module}/CMakeLists.txt)
         add_subdirectory(${module})

@@ -1,4 +1,4 @@
-chassis_module(NAME replica LAYER 6
+chassis_module(NAME replica LAYER 7
     SOURCES backup.c call.c catalyst.c cluster.c feed.c feed_groups.c main.c offline.c publish.c replica.c schema.c
             status.c step.c store.c watch.c
     DEPS base log metrics os record store proto auth journal rpc consensus broker runtime

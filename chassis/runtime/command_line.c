@@ -212,6 +212,9 @@ static bool load(struct chassis *c, int argc, char **argv)
         }
         add_places(c->config, &problems);
     }
+    if (rc == 0 && c->streams != NULL) {
+        rc = c->streams->configure(c, &err);
+    }
     if (rc != 0) {
         complain(c, &problems, &err);
     }

@@ -82,6 +82,17 @@ struct runtime_stage {
     void (*stop)(struct chassis *c); /* NULL = nothing to close */
 };
 
+/* streams.c. Only a service with streams links it. */
+struct chassis_consensus_options;
+struct runtime_streams_ops {
+    int (*configure)(struct chassis *c, struct chassis_error *err); /* may set `machine` */
+    /* If the streams are replicated: completes the options of the node, and opens it. */
+    void (*set_options)(struct chassis *c, struct chassis_consensus_options *options);
+    int (*open)(struct chassis *c, const struct chassis_consensus_options *options,
+                struct chassis_consensus **ret_node, struct chassis_error *err);
+    void (*free)(struct chassis *c);
+};
+
 struct chassis_fetch_request;
 struct runtime_cluster; /* cluster.c: the consensus node with its threads and transport */
 
@@ -124,7 +135,8 @@ struct chassis {
     unsigned n_runners, n_runners_started;
     struct runtime_check checks[RUNTIME_CHECKS_MAX];
     unsigned n_checks;
-    struct chassis_journal *journal; /* the service's own, if it is to be checked */
+    struct chassis_journal *journal;     /* the service's own, if it is to be checked */
+    struct runtime_streams_ops *streams; /* NULL = none */
     struct runtime_closer closers[RUNTIME_CLOSERS_MAX];
     unsigned n_closers;
     /* Set by chassis_with_extension, so that other services do not link an agent. */

@@ -187,6 +187,9 @@ void runtime_free(struct chassis *c)
     if (c->caches != NULL) {
         c->free_caches(c);
     }
+    if (c->streams != NULL) {
+        c->streams->free(c);
+    }
     free(c->schedules);
     background_fini(&c->background);
     free(c->record_watches);
