@@ -278,9 +278,9 @@ void catchup_peer_reset(struct chassis_consensus *n, uint64_t peer)
 
 void catchup_fini(struct chassis_consensus *n)
 {
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        if (n->peers[i].sender.file != NULL) {
-            n->disk->ops->close(n->peers[i].sender.file);
+    peer_foreach (p, n) {
+        if (p->sender.file != NULL) {
+            n->disk->ops->close(p->sender.file);
         }
     }
     if (n->fetch.file != NULL) {

@@ -101,7 +101,8 @@ void close_iterate(struct chassis_consensus *n)
     if (!n->closing || n->journal_closing || n->bootstrapping) {
         return;
     }
-    bool others = n->started && !node_alone(n) && n->transport_started && !n->stopping_transport;
+    bool others =
+        n->started && !node_only_voter(n) && n->transport_started && !n->stopping_transport;
     if (others && n->role == RAFT_LEADER && node_now(n) < n->close_deadline_ns) {
         return; /* the next tick checks again */
     }
@@ -154,7 +155,7 @@ static void on_close(struct chassis_task *task)
     n->closing = true;
     n->ready = NULL;
     n->close_deadline_ns = node_now(n) + n->o.election_ms * CHASSIS_NS_PER_MS;
-    if (n->role == RAFT_LEADER && !node_alone(n) && n->started) {
+    if (n->role == RAFT_LEADER && !node_only_voter(n) && n->started) {
         chassis_consensus_transfer(n, 0, transfer_for_close, n);
     }
     node_schedule(n);

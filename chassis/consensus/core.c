@@ -118,8 +118,8 @@ static void state_changed(struct chassis_consensus *n)
         /* The barrier, if any, is already in the log. Earlier leaders may have committed entries up
          * to here, so reads must wait for this index (Raft dissertation, 6.4). */
         n->read_floor = raft_last_index(&n->raft);
-        for (unsigned i = 0; i < n->identity.n_members; i++) {
-            n->peers[i].commit_sent = n->peers[i].commit_asked = 0;
+        peer_foreach (p, n) {
+            p->commit_sent = p->commit_asked = 0;
         }
     }
     if (n->role == RAFT_CANDIDATE && was != RAFT_CANDIDATE) {
@@ -352,8 +352,7 @@ int core_open(struct chassis_consensus *n, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
-    const struct chassis_consensus_member *self = &n->identity.members[n->identity.id - 1];
-    CHASSIS_ASSERT(raft_init(&n->raft, NULL, NULL, n->identity.id, self->address) == 0);
+    CHASSIS_ASSERT(raft_init(&n->raft, NULL, NULL, n->identity.id, n->self->address) == 0);
     n->raft_open = true;
     n->raft.tracer = NULL;
     uint64_t seed = n->o.seed;

@@ -53,9 +53,9 @@ static void report(struct chassis_consensus *n, uint64_t now)
     sent->at_ns = now;
     const uint8_t body[] = {0, HEALTH_ABOUT, is.stalled, (uint8_t)is.disk};
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view(body, sizeof body)};
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        if (n->peers[i].up) {
-            peer_send(n, i + 1, &m);
+    peer_foreach (p, n) {
+        if (p->up) {
+            peer_send(n, p->member->id, &m);
         }
     }
 }
@@ -73,14 +73,13 @@ static bool better_off(const struct chassis_consensus *n, const struct peer *p)
 static bool majority_better_off(struct chassis_consensus *n, uint64_t now)
 {
     unsigned better = 0;
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        struct peer *p = &n->peers[i];
+    peer_foreach (p, n) {
         if (now - p->health.at_ns >= REPORT_LIFE_MS * CHASSIS_NS_PER_MS) {
             p->health = (struct health_report){0};
         }
-        better += better_off(n, p);
+        better += node_votes(n, p->member->id) && better_off(n, p);
     }
-    return better > n->identity.n_members / 2;
+    return better > node_voters(n) / 2;
 }
 
 bool health_takes(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)

@@ -33,6 +33,23 @@ static struct held held_now(struct chassis_consensus *n)
     return (struct held){term, log_term(n, n->durable) == term ? n->durable : 0};
 }
 
+/* Under the lock. Takes a free place for a member that has none. NULL if there is no free one. */
+static struct incarnation *known_of(struct chassis_consensus *n, uint64_t id)
+{
+    struct incarnation *vacant = NULL;
+    for (unsigned i = NODE_SLOTS; i-- > 0;) {
+        struct incarnation *known = &n->incarnations.peers[i];
+        if (known->id == id) {
+            return known;
+        }
+        vacant = known->id == 0 ? known : vacant;
+    }
+    if (vacant != NULL) {
+        vacant->id = id;
+    }
+    return vacant;
+}
+
 /* --- the file ------------------------------------------------------------------------------------ */
 
 static void incarnations_path(const struct chassis_consensus *n, char out[512])
@@ -57,6 +74,9 @@ int incarnations_open(struct chassis_consensus *n, struct chassis_error *err)
     char path[512];
     struct chassis_buf payload = {0};
     struct incarnation *peers = n->incarnations.peers;
+    for (unsigned i = 0; i < n->identity.n_members; i++) {
+        peers[i].id = n->identity.members[i].id;
+    }
     incarnations_path(n, path);
     int rc = small_file_read(n->disk, path, incarnations_magic, INCARNATIONS_FORMAT, &payload, err);
     if (rc == CHASSIS_NOT_FOUND) {
@@ -153,8 +173,8 @@ static void about(struct chassis_buf *body, enum about what)
 static void describe(struct chassis_consensus *n, uint64_t peer, enum result result,
                      struct chassis_error *err)
 {
-    const char *name = n->identity.members[peer - 1].name;
-    const char *self = n->identity.members[n->identity.id - 1].name;
+    const char *name = peer_find(n, peer)->member->name;
+    const char *self = n->self->name;
     char path[512];
     incarnations_path(n, path);
     if (result == DATA_OLD) {
@@ -227,9 +247,9 @@ static void send_progress(struct chassis_consensus *n)
     chassis_buf_append_le64(&body, sum.base);
     chassis_buf_append_le64(&body, sum.index);
     chassis_buf_append_le32(&body, sum.value);
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        if (n->peers[i].up) {
-            send_about(n, i + 1, &body);
+    peer_foreach (p, n) {
+        if (p->up) {
+            send_about(n, p->member->id, &body);
         }
     }
     chassis_buf_fini(&body);
@@ -267,13 +287,13 @@ int incarnations_admit(void *data, uint64_t peer, uint64_t boot, uint32_t versio
     if (peer_find(n, peer) == NULL) {
         return 0; /* refused elsewhere */
     }
-    int rc = version_check(n->identity.members[peer - 1].name, version,
+    int rc = version_check(peer_find(n, peer)->member->name, version,
                            atomic_load(&n->version.cluster), err);
     if (rc != 0) {
         return rc;
     }
     pthread_mutex_lock(&n->incarnations.lock);
-    struct incarnation *known = &n->incarnations.peers[peer - 1];
+    struct incarnation *known = known_of(n, peer);
     if (known->boot != 0 && identity_incarnation(known->boot) != identity_incarnation(boot)) {
         result = DATA_LOST;
     } else if (boot < known->boot) {
@@ -336,12 +356,12 @@ static void refuse(struct chassis_consensus *n, uint64_t peer, enum result resul
 
 static void on_claim(struct chassis_consensus *n, uint64_t peer, const struct claim *c)
 {
-    struct incarnation *known = &n->incarnations.peers[peer - 1];
     pthread_mutex_lock(&n->incarnations.lock);
+    struct incarnation *known = known_of(n, peer);
     enum result result = check_claim(known, c);
     if (result == FINE) {
         n->incarnations.dirty = n->incarnations.dirty || known->start != c->starts[c->n_starts - 1];
-        *known = (struct incarnation){c->boot, c->starts[c->n_starts - 1], c->now};
+        *known = (struct incarnation){peer, c->boot, c->starts[c->n_starts - 1], c->now};
     }
     pthread_mutex_unlock(&n->incarnations.lock);
     struct peer *p = peer_find(n, peer);
@@ -356,8 +376,8 @@ static void on_claim(struct chassis_consensus *n, uint64_t peer, const struct cl
 static void on_progress(struct chassis_consensus *n, uint64_t peer, struct held now,
                         const struct sum_at *sum)
 {
-    struct incarnation *known = &n->incarnations.peers[peer - 1];
     pthread_mutex_lock(&n->incarnations.lock);
+    struct incarnation *known = known_of(n, peer);
     bool lost = is_less(now, known->held);
     if (!lost) {
         known->held = now;
@@ -383,14 +403,15 @@ static void on_result(struct chassis_consensus *n, uint64_t peer, struct chassis
 bool incarnations_seen(struct chassis_consensus *n, uint64_t peer)
 {
     pthread_mutex_lock(&n->incarnations.lock);
-    bool seen = n->incarnations.peers[peer - 1].boot != 0;
+    bool seen = known_of(n, peer)->boot != 0;
     pthread_mutex_unlock(&n->incarnations.lock);
     return seen;
 }
 
-bool incarnations_doubted(const struct chassis_consensus *n, uint64_t peer)
+bool incarnations_doubted(struct chassis_consensus *n, uint64_t peer)
 {
-    return peer != n->identity.id && n->peers[peer - 1].start != 0 && !n->peers[peer - 1].accepts;
+    const struct peer *p = peer_find(n, peer);
+    return peer != n->identity.id && p != NULL && p->start != 0 && !p->accepts;
 }
 
 void incarnations_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body)

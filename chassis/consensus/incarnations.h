@@ -32,7 +32,7 @@ void incarnations_save(struct chassis_consensus *n); /* writes now, if anything 
 /* Sends this node's claim at the start of a stream. */
 void incarnations_announce(struct chassis_consensus *n, uint64_t peer);
 /* Whether the peer refuses this node or has not answered yet. */
-bool incarnations_doubted(const struct chassis_consensus *n, uint64_t peer);
+bool incarnations_doubted(struct chassis_consensus *n, uint64_t peer);
 /* A FRAME_ABOUT whose body begins with 0. */
 void incarnations_receive(struct chassis_consensus *n, uint64_t peer, struct chassis_view body);
 int incarnations_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,

@@ -5,8 +5,7 @@
 _Noreturn void node_fatal(struct chassis_consensus *n, const char *what,
                           const struct chassis_error *err)
 {
-    chassis_log_fatal(n->log, what, chassis_f_err(err),
-                      chassis_f_str("node", n->identity.members[n->identity.id - 1].name));
+    chassis_log_fatal(n->log, what, chassis_f_err(err), chassis_f_str("node", n->self->name));
     CHASSIS_PANIC("consensus: %s: %s", what, chassis_error_text(err));
 }
 

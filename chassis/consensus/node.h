@@ -48,6 +48,8 @@ enum {
     NODE_INFLIGHT_ENTRIES = 4096,
     NODE_INFLIGHT_BYTES = 8 * 1024 * 1024,
     NODE_TICK_MS = 10,
+    /* For the members that this node knows of, and for those that were added while it was away. */
+    NODE_SLOTS = 2 * CHASSIS_CONSENSUS_NODES_MAX,
 };
 
 /* A checkpoint this node is sending. */
@@ -63,6 +65,7 @@ struct held {
 };
 /* What this node remembers of another one. */
 struct incarnation {
+    uint64_t id;      /* of the member; 0 = free */
     uint64_t boot;    /* 0 = never seen */
     uint64_t start;   /* its last start number; 0 = it sent none */
     struct held held; /* as it reported and acknowledged */
@@ -75,8 +78,9 @@ struct health_report {
     uint64_t at_ns;
 };
 
+/* A member in its slot. The slot is zeroed when the member has gone. */
 struct peer {
-    struct chassis_consensus_member *member;
+    struct chassis_consensus_member *member; /* NULL = the slot is free */
     bool up;
     uint64_t start;         /* its last verified start number; 0 = it sends none */
     bool refused;           /* it lost data: its messages are ignored */
@@ -92,6 +96,7 @@ struct peer {
     uint64_t commit_sent;  /* highest commit index in a message to it */
     uint64_t commit_asked; /* a caller there waits for this commit index */
     uint64_t sent_ns;      /* time of the last commit-only message */
+    uint64_t read_round;   /* the last one that it confirmed */
     struct checkpoint_sender sender;
 };
 
@@ -216,8 +221,9 @@ struct chassis_consensus {
         struct health_report sent;
     } health;
 
-    /* peers, by id - 1 */
-    struct peer peers[CHASSIS_CONSENSUS_NODES_MAX];
+    /* peers, this node too; see peer_find and peer_foreach */
+    struct peer peers[NODE_SLOTS];
+    struct chassis_consensus_member *self;
 
     /* proposals */
     struct {
@@ -238,7 +244,7 @@ struct chassis_consensus {
 
     /* reads */
     struct chassis_list reads_waiting, reads_round, reads_apply;
-    uint64_t round, round_term, round_index, round_mask, round_ns;
+    uint64_t round, round_term, round_index, round_ns;
     uint64_t read_floor; /* as leader: reads wait for this index */
     uint64_t ask_sequence;
     bool asking; /* as follower: a READ_ASK is out */
@@ -327,9 +333,9 @@ struct chassis_consensus {
 
     struct {
         pthread_mutex_t lock;
-        struct incarnation peers[CHASSIS_CONSENSUS_NODES_MAX]; /* by id - 1; under lock */
-        bool dirty;                                            /* under lock */
-        bool grown; /* a peer holds more than the file says */
+        struct incarnation peers[NODE_SLOTS]; /* in any order; under lock */
+        bool dirty;                           /* under lock */
+        bool grown;                           /* a peer holds more than the file says */
         bool writing;
         uint64_t written_ns, sent_ns;
         struct chassis_task task;
@@ -352,6 +358,40 @@ static inline uint64_t node_now(struct chassis_consensus *n)
 /* An APPEND_RESULT reports the room in the sender's store. It uses libraft's capacity field, which
  * is otherwise unused, and a feature bit that libraft does not define. */
 enum { NODE_CAPACITY_STORE_LOW = 1, NODE_FEATURE_STORE_FULL = 0x8000 };
+/* Visits the slots that are in use, this node's too. */
+#define peer_foreach(p, n)                                                                         \
+    for (__typeof__(&(n)->peers[0]) p = (n)->peers; p != (n)->peers + NODE_SLOTS; p++)             \
+        if (p->member != NULL)
+/* Below NODE_SLOTS. */
+static inline unsigned peer_slot(const struct chassis_consensus *n, const struct peer *p)
+{
+    return (unsigned)(p - n->peers);
+}
+/* By the newest configuration, which a follower may drop again. So do not keep the answer. */
+static inline bool node_votes(const struct chassis_consensus *n, uint64_t id)
+{
+    const struct raft_configuration *c = &n->raft.configuration;
+    for (unsigned i = 0; n->raft_open && i < c->n; i++) {
+        if (c->servers[i].id == id) {
+            return c->servers[i].role == RAFT_VOTER;
+        }
+    }
+    return false;
+}
+static inline unsigned node_voters(const struct chassis_consensus *n)
+{
+    const struct raft_configuration *c = &n->raft.configuration;
+    unsigned voters = 0;
+    for (unsigned i = 0; n->raft_open && i < c->n; i++) {
+        voters += c->servers[i].role == RAFT_VOTER;
+    }
+    return voters;
+}
+static inline bool node_only_voter(const struct chassis_consensus *n)
+{
+    return node_voters(n) == 1 && node_votes(n, n->identity.id);
+}
+/* The only member. */
 static inline bool node_alone(const struct chassis_consensus *n)
 {
     return n->identity.n_members == 1;
@@ -375,8 +415,7 @@ static inline int64_t node_leader_time(struct chassis_consensus *n)
 static inline int node_check_version(const struct chassis_consensus *n, uint32_t version,
                                      struct chassis_error *err)
 {
-    return version_check(n->identity.members[n->identity.id - 1].name, n->version.build, version,
-                         err);
+    return version_check(n->self->name, n->version.build, version, err);
 }
 /* Runs the node's pending work at the end of this loop iteration. */
 static inline void node_schedule(struct chassis_consensus *n)

@@ -25,6 +25,9 @@
 /* The chassis' own table in the store. It follows the state machine's tables. */
 #define CHASSIS_CONSENSUS_TABLE "chassis"
 
+/* The question to one node that `describe` of the options answers, instead of the state machine. */
+#define CHASSIS_CONSENSUS_DESCRIBE "draft.cluster.v1.NodeStatus?"
+
 #define CHASSIS_CONSENSUS_REPAIR                                                                   \
     "refill this node from its peers, or restore a backup: see docs/guide/backup-restore.md"
 
@@ -78,6 +81,10 @@ struct chassis_consensus_options {
     uint64_t seed;       /* of election jitter; 0 = random */
     const char *boot_id; /* NULL = the kernel's; simulations give their own */
     unsigned injected;   /* enum chassis_consensus_injected; tests only */
+
+    /* Of the program around the node. They run on the loop and may be NULL. */
+    int (*describe)(void *data, struct chassis_buf *ret_answer);
+    void *data;
 };
 
 /* Reads identity, term and vote, checkpoint, store and journal. Damage is refused with file and

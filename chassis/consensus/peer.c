@@ -13,7 +13,12 @@ struct peer_frame {
 
 struct peer *peer_find(struct chassis_consensus *n, uint64_t id)
 {
-    return id >= 1 && id <= n->identity.n_members ? &n->peers[id - 1] : NULL;
+    peer_foreach (p, n) {
+        if (p->member->id == id) {
+            return p;
+        }
+    }
+    return NULL;
 }
 
 void peer_drop_queue(struct peer *p)
@@ -35,15 +40,14 @@ void peer_init(struct chassis_consensus *n)
         n->peers[i].member = &n->identity.members[i];
         n->peers[i].last = &n->peers[i].first;
     }
+    n->self = peer_find(n, n->identity.id)->member;
 }
 
 void peer_fini(struct chassis_consensus *n)
 {
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        if (n->peers[i].last != NULL) {
-            peer_drop_queue(&n->peers[i]);
-            chassis_buf_fini(&n->peers[i].open);
-        }
+    peer_foreach (p, n) {
+        peer_drop_queue(p);
+        chassis_buf_fini(&p->open);
     }
 }
 
@@ -92,8 +96,7 @@ bool peer_send(struct chassis_consensus *n, uint64_t id, const struct frame_mess
 
 void peer_flush(struct chassis_consensus *n)
 {
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        struct peer *p = &n->peers[i];
+    peer_foreach (p, n) {
         seal_open(p);
         while (p->up && p->first != NULL) {
             struct peer_frame *f = p->first;
@@ -293,7 +296,7 @@ void peer_send_commit(struct chassis_consensus *n)
     if (n->role != RAFT_LEADER || !n->raft_open) {
         return;
     }
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        send_commit(n, &n->peers[i], now);
+    peer_foreach (p, n) {
+        send_commit(n, p, now);
     }
 }

@@ -6,6 +6,7 @@
 
 void peer_init(struct chassis_consensus *n);
 void peer_fini(struct chassis_consensus *n);
+/* NULL if this node does not know the member, or no longer. */
 struct peer *peer_find(struct chassis_consensus *n, uint64_t id);
 /* Queue a message; false (and it is lost) when the peer is down or its queue is full. */
 bool peer_send(struct chassis_consensus *n, uint64_t id, const struct frame_message *m);

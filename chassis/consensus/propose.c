@@ -287,7 +287,8 @@ static bool refuse_forwarded(struct chassis_consensus *n, uint64_t peer, const s
                               .sequence = e->sequence,
                               .status = status,
                               .body = chassis_view_str(text)};
-    return peer_send(n, peer, &m) || !peer_find(n, peer)->up;
+    const struct peer *p = peer_find(n, peer);
+    return p == NULL || peer_send(n, peer, &m) || !p->up;
 }
 
 /* How many forwarded and own commands go into the next batch. */

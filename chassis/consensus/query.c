@@ -1,5 +1,6 @@
 #include "consensus/query.h"
 
+#include "base/view.h"
 #include "consensus/peer.h"
 
 struct query_state {
@@ -47,6 +48,10 @@ static int answer(struct chassis_consensus *n, bool leader_only, uint64_t from,
     const struct chassis_state_machine *m = n->o.machine;
     int (*ask)(void *, uint64_t, struct chassis_view, struct chassis_buf *) =
         leader_only ? m->ops->ask : m->ops->ask_node;
+    if (!leader_only && n->o.describe != NULL &&
+        chassis_view_is(question, CHASSIS_CONSENSUS_DESCRIBE)) {
+        return n->o.describe(n->o.data, out);
+    }
     if (ask == NULL) {
         return CHASSIS_UNIMPLEMENTED;
     }

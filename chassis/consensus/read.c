@@ -5,15 +5,18 @@
 #include "base/assert.h"
 #include "consensus/peer.h"
 
-/* A read waiting, here or (peer != 0) on a follower that asked us. */
+/* A read waiting, here or on a follower that asked us. */
 struct read_item {
     struct chassis_list link;
     struct chassis_read *read; /* NULL for a follower's */
-    struct chassis_consensus *node;
+    union {
+        struct chassis_consensus *node; /* of a local one */
+        uint64_t peer;                  /* of a follower's */
+    };
     uint64_t index; /* to be applied first; known once the round was confirmed */
     uint64_t deadline_ns;
-    uint64_t sequence;  /* of a follower's question */
-    uint64_t peer_boot; /* peer number << 56 | its boot; 0 = local */
+    uint64_t sequence; /* of a follower's question */
+    uint64_t boot;     /* of that follower */
 };
 _Static_assert(sizeof(struct read_item) <= sizeof(((struct chassis_read *)0)->internal),
                "internal of chassis_read is too small");
@@ -41,12 +44,12 @@ static void move_all(struct chassis_list *from, struct chassis_list *to)
 static void answer_peer(struct chassis_consensus *n, const struct read_item *i, int status)
 {
     struct frame_message m = {.type = FRAME_READ_ANSWER,
-                              .boot = i->peer_boot & ((1ULL << 56) - 1),
+                              .boot = i->boot,
                               .sequence = i->sequence,
                               .status = status,
                               .index = i->index};
-    peer_send(n, i->peer_boot >> 56, &m);
-    peer_want_commit(n, i->peer_boot >> 56, status == 0 ? i->index : 0);
+    peer_send(n, i->peer, &m);
+    peer_want_commit(n, i->peer, status == 0 ? i->index : 0);
 }
 
 static void finish(struct chassis_consensus *n, struct read_item *i, int status, const char *text)
@@ -114,11 +117,20 @@ static void ping(struct chassis_consensus *n)
 {
     struct frame_message m = {.type = FRAME_READ_PING, .term = n->term, .sequence = n->round};
     n->round_ns = node_now(n);
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        if (n->identity.members[i].id != n->identity.id) {
-            peer_send(n, n->identity.members[i].id, &m);
-        }
+    peer_foreach (p, n) {
+        peer_send(n, p->member->id, &m);
     }
+}
+
+/* The voters may change during a round, so they are counted anew each time. */
+static bool majority_agrees(const struct chassis_consensus *n)
+{
+    unsigned agree = 0;
+    peer_foreach (p, n) {
+        bool counts = node_votes(n, p->member->id);
+        agree += counts && (p->member == n->self || p->read_round == n->round);
+    }
+    return agree > node_voters(n) / 2;
 }
 
 static void leader_iterate(struct chassis_consensus *n)
@@ -130,8 +142,7 @@ static void leader_iterate(struct chassis_consensus *n)
     n->round++;
     n->round_term = n->term;
     n->round_index = n->commit > n->read_floor ? n->commit : n->read_floor;
-    n->round_mask = 1ULL << (n->identity.id - 1);
-    if (node_alone(n) || (n->o.injected & CHASSIS_INJECTED_STALE_READ)) {
+    if (node_only_voter(n) || (n->o.injected & CHASSIS_INJECTED_STALE_READ)) {
         confirmed(n, n->round_index);
     } else {
         ping(n);
@@ -144,8 +155,8 @@ static void pong(struct chassis_consensus *n, uint64_t peer, const struct frame_
         m->sequence != n->round || chassis_list_empty(&n->reads_round)) {
         return;
     }
-    n->round_mask |= 1ULL << (peer - 1);
-    if ((unsigned)__builtin_popcountll(n->round_mask) > n->identity.n_members / 2) {
+    peer_find(n, peer)->read_round = n->round;
+    if (majority_agrees(n)) {
         confirmed(n, n->round_index);
         node_schedule(n);
     }
@@ -155,9 +166,9 @@ static void remote_ask(struct chassis_consensus *n, uint64_t peer, const struct 
 {
     struct read_item *i = chassis_base_zalloc(sizeof *i);
     chassis_list_init(&i->link);
-    i->node = n;
+    i->peer = peer;
     i->sequence = m->sequence;
-    i->peer_boot = peer << 56 | (m->boot & ((1ULL << 56) - 1));
+    i->boot = m->boot;
     i->deadline_ns = node_now(n) + 2ULL * n->o.election_ms * CHASSIS_NS_PER_MS;
     if (n->role != RAFT_LEADER || n->closing) {
         finish(n, i, CHASSIS_NOT_LEADER, "");
@@ -284,7 +295,11 @@ void read_tick(struct chassis_consensus *n, uint64_t now)
     expire(n, &n->reads_apply, now);
     if (n->role == RAFT_LEADER && !chassis_list_empty(&n->reads_round) &&
         now - n->round_ns > patience) {
-        ping(n); /* some frame was lost with its session */
+        if (n->round_term == n->term && node_only_voter(n)) {
+            confirmed(n, n->round_index); /* the others were removed meanwhile */
+        } else {
+            ping(n); /* some frame was lost with its session */
+        }
     }
     if (n->asking && now - n->asked_ns > patience * 2) {
         n->asking = false;

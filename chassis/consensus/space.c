@@ -130,9 +130,8 @@ enum chassis_room space_reported(const struct chassis_consensus *n)
 enum chassis_room space_everywhere(const struct chassis_consensus *n)
 {
     enum chassis_room least = n->space.store;
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        const struct peer *p = &n->peers[i];
-        least = p->up && p->room > least ? p->room : least;
+    peer_foreach (p, n) {
+        least = p->up && p->room > least && node_votes(n, p->member->id) ? p->room : least;
     }
     return least;
 }

@@ -26,6 +26,26 @@ static enum chassis_consensus_role role_of(const struct chassis_consensus *n)
     return CHASSIS_ROLE_STARTING;
 }
 
+static void show_member(struct chassis_consensus *n, struct chassis_consensus_member *shown)
+{
+    const struct peer *p = peer_find(n, shown->id);
+    raft_index match = 0;
+    if (n->role == RAFT_LEADER && n->raft_open) {
+        (void)raft_match_index(&n->raft, shown->id, &match);
+    }
+    shown->match_index = match;
+    shown->connected = (p->up && !p->refused) || shown->id == n->identity.id;
+    shown->learner = n->started ? !node_votes(n, shown->id) : shown->learner;
+    shown->missing = p->member->missing;
+}
+
+/* The member's row of the status, or NULL. */
+static struct chassis_consensus_member *row_of(struct chassis_consensus *n, uint64_t id)
+{
+    const struct chassis_consensus_member *row = chassis_consensus_member(&n->status, id);
+    return row != NULL ? &n->status.members[row - n->status.members] : NULL;
+}
+
 void status_iterate(struct chassis_consensus *n)
 {
     struct chassis_consensus_status *s = &n->status;
@@ -51,14 +71,8 @@ void status_iterate(struct chassis_consensus *n)
     s->left_behind = node_left_behind(n);
     s->room = n->space.store > n->space.disk ? n->space.store : n->space.disk;
     s->room_everywhere = space_everywhere(n);
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        raft_index match = 0;
-        if (n->role == RAFT_LEADER && n->raft_open) {
-            (void)raft_match_index(&n->raft, s->members[i].id, &match);
-        }
-        s->members[i].match_index = match;
-        s->members[i].connected =
-            (n->peers[i].up && !n->peers[i].refused) || s->members[i].id == n->identity.id;
+    for (unsigned i = 0; i < s->n_members; i++) {
+        show_member(n, &s->members[i]);
     }
     pthread_mutex_unlock(&n->status_lock);
     chassis_gauge_set(n->metrics.term, (int64_t)n->term);
@@ -106,7 +120,7 @@ void chassis_consensus_set_address(struct chassis_consensus *n, const char *addr
 void chassis_consensus_set_service_address(struct chassis_consensus *n, const char *address)
 {
     CHASSIS_ASSERT(!n->started);
-    struct chassis_consensus_member *self = &n->status.members[n->identity.id - 1];
+    struct chassis_consensus_member *self = row_of(n, n->identity.id);
     pthread_mutex_lock(&n->status_lock);
     snprintf(self->service, sizeof self->service, "%.*s", CHASSIS_CONSENSUS_ADDRESS_MAX - 1,
              address);
@@ -116,15 +130,16 @@ void chassis_consensus_set_service_address(struct chassis_consensus *n, const ch
 /* Sends this node's address for clients, which may differ from the one that peers dial. */
 void status_send_address(struct chassis_consensus *n, uint64_t peer)
 {
-    const struct chassis_consensus_member *self = &n->status.members[n->identity.id - 1];
+    const struct chassis_consensus_member *self = row_of(n, n->identity.id);
     struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view_str(self->service)};
     peer_send(n, peer, &m);
 }
 
 void status_receive_address(struct chassis_consensus *n, uint64_t peer, struct chassis_view address)
 {
-    struct chassis_consensus_member *member = &n->status.members[peer - 1];
-    if (address.len < sizeof member->service && memchr(address.data, 0, address.len) == NULL) {
+    struct chassis_consensus_member *member = row_of(n, peer);
+    if (member != NULL && address.len < sizeof member->service &&
+        memchr(address.data, 0, address.len) == NULL) {
         pthread_mutex_lock(&n->status_lock);
         snprintf(member->service, sizeof member->service, "%.*s", CHASSIS_VIEW_ARG(address));
         pthread_mutex_unlock(&n->status_lock);
@@ -167,11 +182,10 @@ static raft_id best_follower(struct chassis_consensus *n)
 {
     const struct peer *best = NULL;
     raft_index furthest = 0;
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        const struct peer *p = &n->peers[i];
+    peer_foreach (p, n) {
         raft_index match = 0;
-        if (!p->up || p->refused || raft_match_index(&n->raft, p->member->id, &match) != 0 ||
-            match == 0) {
+        if (!p->up || p->refused || !node_votes(n, p->member->id) || p->member->removing ||
+            raft_match_index(&n->raft, p->member->id, &match) != 0 || match == 0) {
             continue;
         }
         if (best == NULL || trouble_of(p) < trouble_of(best) ||

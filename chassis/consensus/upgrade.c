@@ -7,9 +7,8 @@
 static uint32_t target(struct chassis_consensus *n, bool new_cluster)
 {
     uint32_t version = n->version.build;
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        const struct peer *p = &n->peers[i];
-        if (p->member->id == n->identity.id ||
+    peer_foreach (p, n) {
+        if (p->member->id == n->identity.id || (!p->up && p->member->unstarted) ||
             (!p->up && (n->o.injected & CHASSIS_INJECTED_EARLY_UPGRADE))) {
             continue;
         }

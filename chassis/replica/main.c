@@ -6,6 +6,7 @@
 #include "os/os.h"
 #include "replica/catalyst.h"
 #include "replica/internal.h"
+#include "runtime/cluster_service.h"
 #include "runtime/runtime.h"
 
 struct program {
@@ -45,6 +46,12 @@ static int open_sink(struct program *p, struct chassis *c, struct chassis_error 
     return r;
 }
 
+/* Nodes of earlier releases ask for the status with an empty question. */
+static int describe(struct replica *replica, struct chassis_buf *ret_answer)
+{
+    return chassis_runtime_describe(replica->chassis, ret_answer);
+}
+
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct program *p = data;
@@ -79,7 +86,7 @@ int replica_main(struct replica *replica, int argc, char **argv,
     replica_offline_parse(&asked, &argc, argv);
     struct chassis *c = chassis_new(name, argc, argv);
     replica->chassis = c;
-    replica->describe = replica_cluster_describe;
+    replica->describe = describe;
     replica->booted_ns = chassis_os_monotonic_ns();
     replica_set_serving(replica);
     setup(c, replica);
@@ -89,6 +96,5 @@ int replica_main(struct replica *replica, int argc, char **argv,
     }
     chassis_with_consensus(c, &machine);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop, .data = &p});
-    chassis_with_rpc_handler(c, replica_cluster_service(replica));
     return replica_run(c, &asked);
 }

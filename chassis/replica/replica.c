@@ -226,10 +226,5 @@ void replica_propose(struct chassis_consensus *consensus, struct chassis_proposa
 const struct chassis_consensus_member *replica_member(const struct chassis_consensus_status *status,
                                                       uint64_t id)
 {
-    for (unsigned i = 0; i < status->n_members; i++) {
-        if (status->members[i].id == id && id != 0) {
-            return &status->members[i];
-        }
-    }
-    return NULL;
+    return chassis_consensus_member(status, id);
 }

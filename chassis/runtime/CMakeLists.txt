@@ -4,12 +4,13 @@ if(NOT TARGET chassis_http OR NOT TARGET chassis_platform OR NOT TARGET chassis_
 endif()
 chassis_module(NAME runtime LAYER 6
     SOURCES background.c boot.c brokers.c caches.c chassis.c checks.c claim.c cluster.c cluster_checks.c
+            cluster_backup.c cluster_service.c cluster_status.c
             command_line.c contract_routes.c extensions.c fetch.c fit.c hung.c life.c listeners.c notify.c
             origin.c plugins.c process.c reachable.c ready.c record_watch.c records.c registered.c routes.c
             run.c schedules.c settings.c stages.c streams.c tracing.c urls.c users.c when.c
     DEPS base log metrics os config loop store journal proto auth fetch verifier trace otlp rpc http
          consensus streams broker platform extension cache
-    LIBS draft_proto_process)
+    LIBS draft_proto_process draft_proto_cluster)
 target_compile_definitions(chassis_runtime PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 set_source_files_properties(plugins.c PROPERTIES
     COMPILE_DEFINITIONS PLUGINS_INSTALLED="${CMAKE_INSTALL_PREFIX}/lib/draft")

@@ -51,12 +51,6 @@ void chassis_with_interceptor(struct chassis *c, const struct chassis_intercepto
     c->interceptors[c->n_interceptors++] = *interceptor;
 }
 
-void chassis_with_consensus(struct chassis *c, const struct chassis_state_machine *machine)
-{
-    CHASSIS_ASSERT(c->machine == NULL);
-    c->machine = machine;
-}
-
 void chassis_with_repository(struct chassis *c, const struct chassis_repository *repository,
                              const char *const *tables, unsigned n_tables)
 {

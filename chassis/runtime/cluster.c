@@ -181,6 +181,8 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         .stall_ms = (unsigned)s->stall_ms,
         .checkpoint_entries = (uint64_t)s->checkpoint_entries,
         .idle_mark_ms = (unsigned)s->idle_mark_ms,
+        .describe = k->c->cluster_ops != NULL ? k->c->cluster_ops->describe : NULL,
+        .data = k->c,
     };
     set_sizes(k->c, &options);
     return chassis_consensus_open(&options, &k->node, err);
@@ -326,7 +328,7 @@ static void set_service_address(struct chassis *c)
     }
     chassis_consensus_status(c->cluster->node, &status);
     struct chassis_view host;
-    host_port_cut(status.members[status.id - 1].address, &host);
+    host_port_cut(chassis_consensus_member(&status, status.id)->address, &host);
     if (s->internal_host != NULL) {
         snprintf(address, sizeof address, "%s", c->rpc_address);
     } else {

@@ -37,6 +37,7 @@ enum {
     RUNTIME_BROKERS_MAX = 4,
     RUNTIME_SUBSCRIPTIONS_MAX = 64,
     RUNTIME_EDGE_ROUTES_MAX = 64,
+    RUNTIME_SHARED_FILES_MAX = 8,
     RUNTIME_WITHDRAW_MS = 1000, /* for proxies to stop using a draining process */
 };
 
@@ -93,6 +94,18 @@ struct runtime_streams_ops {
     void (*free)(struct chassis *c);
 };
 
+struct runtime_shared_file {
+    const char *name;
+    void (*path)(const struct chassis_settings *settings, void *data, char ret_path[PATH_MAX]);
+    void *data;
+};
+/* Set in cluster_service.c, so that other services do not link it. */
+struct runtime_cluster_ops {
+    struct chassis_service (*service)(struct chassis *c);
+    int (*describe)(void *c, struct chassis_buf *ret_answer);
+};
+
+struct Draft__Cluster__V1__BackupRequest;
 struct chassis_fetch_request;
 struct runtime_cluster; /* cluster.c: the consensus node with its threads and transport */
 
@@ -121,6 +134,12 @@ struct chassis {
     struct chassis_config_pair defaults[RUNTIME_DEFAULTS_MAX];
     unsigned n_defaults;
     const struct chassis_state_machine *machine;
+    const struct runtime_cluster_ops *cluster_ops; /* NULL = no ClusterService */
+    void (*backup)(struct chassis_call *call, const struct Draft__Cluster__V1__BackupRequest *req,
+                   void *data);
+    void *backup_data;
+    struct runtime_shared_file shared_files[RUNTIME_SHARED_FILES_MAX];
+    unsigned n_shared_files;
     struct runtime_repository repositories[RUNTIME_REPOSITORIES_MAX];
     unsigned n_repositories;
     struct runtime_broker brokers[RUNTIME_BROKERS_MAX];

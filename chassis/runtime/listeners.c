@@ -78,8 +78,23 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
     return chassis_server_new(&options, &c->server, err);
 }
 
+/* A service may answer ClusterService by itself. */
+static void add_cluster_service(struct chassis *c)
+{
+    struct chassis_service service = c->cluster_ops->service(c);
+    for (unsigned i = 0; i < c->n_services; i++) {
+        if (strcmp(c->services[i].type->name, service.type->name) == 0) {
+            return;
+        }
+    }
+    chassis_with_rpc_handler(c, service);
+}
+
 int stage_server(struct chassis *c, struct chassis_error *err)
 {
+    if (c->cluster_ops != NULL) {
+        add_cluster_service(c);
+    }
     const char **operators = terminated(&c->settings.operators);
     const char **peers = terminated(&c->settings.peers);
     int rc = new_server(c, operators, peers, err);

@@ -79,6 +79,10 @@ struct chassis_state_machine_ops {
     /* Whether `command` frees space; asked on the loop while room is low. NULL: none does. */
     enum chassis_frees (*frees)(void *data, struct chassis_view command);
     uint32_t level; /* for the chassis' own use: leave it 0 */
+    /* How much this node lacks of the data that the service keeps outside the store, for all entries
+     * up to `applied`. 0: it is complete. Return more than 0 while that is not known. Only a complete
+     * learner becomes a voter. Asked on the loop, ten times a second. NULL: always complete. */
+    uint64_t (*missing)(void *data, uint64_t applied);
 };
 struct chassis_state_machine {
     const struct chassis_state_machine_ops *ops;
@@ -172,6 +176,10 @@ struct chassis_consensus_member {
                                                     connected; `address` until then */
     bool connected;                              /* as seen from this node */
     uint64_t match_index;                        /* on the leader only */
+    bool learner;     /* it receives the log and does not vote: send no clients there */
+    bool unstarted;   /* it was added and has never connected */
+    bool removing;    /* its removal is decided and not done yet */
+    uint64_t missing; /* as it reported last; see `missing` of the ops */
 };
 struct chassis_consensus_status {
     uint64_t id, leader_id; /* leader 0 = none known */
@@ -179,6 +187,7 @@ struct chassis_consensus_status {
     uint64_t term, commit, applied, last_index, checkpoint_index;
     uint8_t cluster_id[16];
     unsigned n_members;
+    /* By rising number. After a removal, a member's number is not its place here. */
     struct chassis_consensus_member members[CHASSIS_CONSENSUS_NODES_MAX];
     uint64_t store_used_bytes, store_limit_bytes; /* of this node */
     enum chassis_room room;                       /* the worse of this node's store and disk */
@@ -193,6 +202,17 @@ struct chassis_consensus_status {
 };
 void chassis_consensus_status(struct chassis_consensus *node,
                               struct chassis_consensus_status *ret_status);
+/* NULL if there is no such member. A node that was away may not know its leader's row yet. */
+static inline const struct chassis_consensus_member *
+chassis_consensus_member(const struct chassis_consensus_status *status, uint64_t id)
+{
+    for (unsigned i = 0; i < status->n_members; i++) {
+        if (status->members[i].id == id) {
+            return &status->members[i];
+        }
+    }
+    return NULL;
+}
 
 /* Hand leadership to `target` (0 = the most advanced follower). Only on the leader, else
  * CHASSIS_NOT_LEADER. `done` runs on the loop when another leader is known or it failed. */

@@ -3,11 +3,12 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "replica/internal.h"
 #include "base/hex.h"
+#include "consensus/options.h"
 #include "os/os.h"
 #include "proto/message.h"
-#include "runtime/runtime.h"
+#include "runtime/cluster_service.h"
+#include "runtime/internal.h"
 
 enum { ASK_TIMEOUT_MS = 1000 };
 
@@ -51,7 +52,7 @@ static void own_health(struct chassis *c, struct chassis_arena *arena, CL(NodeSt
     chassis_buf_fini(&problems);
 }
 
-static void own_status(struct replica *replica, const struct chassis_consensus_status *s,
+static void own_status(struct chassis *c, const struct chassis_consensus_status *s,
                        struct chassis_arena *arena, CL(NodeStatus) * node)
 {
     static const CL(Role) roles[] = {
@@ -82,19 +83,35 @@ static void own_status(struct replica *replica, const struct chassis_consensus_s
     node->room = rooms[s->room];
     node->disk_free_bytes = s->disk_free_bytes;
     node->disk_reserve_bytes = s->disk_reserve_bytes;
-    own_health(replica->chassis, arena, node);
+    node->missing = chassis_consensus_member(s, s->id)->missing;
+    own_health(c, arena, node);
     node->version = (char *)(uintptr_t)DRAFT_VERSION;
-    node->uptime_ms = (chassis_os_monotonic_ns() - replica->booted_ns) / CHASSIS_NS_PER_MS;
+    node->uptime_ms = (chassis_os_monotonic_ns() - c->booted_ns) / CHASSIS_NS_PER_MS;
 }
 
-int replica_cluster_describe(struct replica *replica, struct chassis_buf *ret_answer)
+/* A service without consensus is the leader of itself. */
+static void read_status(struct chassis *c, struct chassis_consensus_status *s)
+{
+    if (chassis_consensus(c) != NULL) {
+        chassis_consensus_status(chassis_consensus(c), s);
+        return;
+    }
+    *s = (struct chassis_consensus_status){
+        .id = 1, .leader_id = 1, .role = CHASSIS_ROLE_LEADER, .n_members = 1, .members[0].id = 1};
+    struct chassis_consensus_member *m = s->members;
+    snprintf(m->name, sizeof m->name, "%s",
+             c->settings.node_id != NULL ? c->settings.node_id : c->settings.name);
+    snprintf(m->service, sizeof m->service, "%.*s", (int)sizeof m->service - 1, c->rpc_address);
+}
+
+int chassis_runtime_describe(struct chassis *c, struct chassis_buf *ret_answer)
 {
     struct chassis_consensus_status status;
     CL(NodeStatus) node = CL_INIT(NODE_STATUS);
-    chassis_consensus_status(chassis_consensus(replica->chassis), &status);
+    read_status(c, &status);
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
-    own_status(replica, &status, &arena, &node);
+    own_status(c, &status, &arena, &node);
     chassis_message_encode(&node.base, ret_answer);
     chassis_arena_fini(&arena);
     return 0;
@@ -106,12 +123,15 @@ static void finish(struct gather *g)
         return;
     }
     struct chassis_arena *arena = chassis_call_arena(g->call);
-    const struct chassis_consensus_member *leader = replica_member(&g->status, g->status.leader_id);
+    const struct chassis_consensus_member *leader =
+        chassis_consensus_member(&g->status, g->status.leader_id);
     CL(StatusResponse) res = CL_INIT(STATUS_RESPONSE);
     CL(NodeStatus) * nodes[CHASSIS_CONSENSUS_NODES_MAX];
     char id[33];
     hex_encode(g->status.cluster_id, sizeof g->status.cluster_id, id);
-    res.cluster_id = id;
+    struct chassis *c = chassis_call_data(g->call);
+    res.cluster_id = chassis_consensus(c) != NULL ? id : res.cluster_id;
+    res.service = chassis_arena_strdup(arena, c->name);
     res.leader = chassis_arena_strdup(arena, leader != NULL ? leader->name : "");
     res.nodes = nodes;
     for (unsigned i = 0; i < g->status.n_members; i++) {
@@ -134,7 +154,11 @@ static void answered(struct chassis_ask *ask)
                                chassis_buf_view(&ask->answer), NULL, chassis_call_arena(g->call),
                                &message, &err) == 0) {
         CL(NodeStatus) *node = (CL(NodeStatus) *)message;
-        node->id = asked->node.id; /* id, name and address come from the member list */
+        node->id = asked->node.id; /* these come from the member table */
+        node->peer_address = asked->node.peer_address;
+        node->learner = asked->node.learner;
+        node->unstarted = asked->node.unstarted;
+        node->removing = asked->node.removing;
         node->name = asked->node.name;
         node->address = asked->node.address;
         node->connected = true;
@@ -151,20 +175,21 @@ static void answered(struct chassis_ask *ask)
 static void ask(struct gather *g, struct chassis_consensus *node, struct asked *asked)
 {
     asked->ask.timeout_ns = ASK_TIMEOUT_MS * CHASSIS_NS_PER_MS;
-    asked->ask.executor = chassis_loop(((struct replica *)chassis_call_data(g->call))->chassis);
+    asked->ask.executor = chassis_loop(chassis_call_data(g->call));
+    chassis_buf_append_str(&asked->ask.question, CHASSIS_CONSENSUS_DESCRIBE);
     asked->ask.done = answered;
     atomic_fetch_add(&g->waiting, 1);
     chassis_consensus_ask_node(node, asked->node.id, &asked->ask);
 }
 
-void replica_cluster_rpc_status(struct chassis_call *call, const CL(StatusRequest) * req)
+void cluster_rpc_status(struct chassis_call *call, const CL(StatusRequest) * req)
 {
-    struct replica *replica = chassis_call_data(call);
-    struct chassis_consensus *node = chassis_consensus(replica->chassis);
+    struct chassis *c = chassis_call_data(call);
+    struct chassis_consensus *node = chassis_consensus(c);
     struct chassis_arena *arena = chassis_call_answer_arena(call);
     struct gather *g = chassis_arena_zalloc(arena, sizeof *g);
     g->call = call;
-    chassis_consensus_status(node, &g->status);
+    read_status(c, &g->status);
     atomic_init(&g->waiting, 1);
     for (unsigned i = 0; i < g->status.n_members; i++) {
         const struct chassis_consensus_member *m = &g->status.members[i];
@@ -177,8 +202,13 @@ void replica_cluster_rpc_status(struct chassis_call *call, const CL(StatusReques
         asked->node.id = m->id;
         asked->node.name = chassis_arena_strdup(arena, m->name);
         asked->node.address = chassis_arena_strdup(arena, m->service);
+        asked->node.peer_address = chassis_arena_strdup(arena, m->address);
+        asked->node.learner = m->learner;
+        asked->node.unstarted = m->unstarted;
+        asked->node.removing = m->removing;
+        asked->node.missing = m->missing;
         if (m->id == g->status.id) {
-            own_status(replica, &g->status, arena, &asked->node);
+            own_status(c, &g->status, arena, &asked->node);
         }
     }
     /* All rows exist before the first answer arrives. After that only answers use the arena. */

@@ -9,14 +9,14 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "consensus/options.h"
-#include "replica/internal.h"
+#include "runtime/cluster_service.h"
 
 enum { CHUNK_BYTES = 256 << 10, BURST_CHUNKS = 16 };
 
 /* Lives from the request to the end of the stream; runs on workers, one step at a time. */
 struct backup {
     struct chassis_call *call;
-    struct replica *replica;
+    struct chassis *c;
     struct chassis_task task;
     int fd;
     uint64_t offset, size, index;
@@ -45,7 +45,7 @@ static void unpark(struct backup *b)
 {
     int one = 1;
     if (atomic_compare_exchange_strong(&b->parked, &one, 0)) {
-        chassis_post(chassis_workers(b->replica->chassis), &b->task);
+        chassis_post(chassis_workers(b->c), &b->task);
     }
 }
 
@@ -97,7 +97,7 @@ static void run(struct chassis_task *task)
         r = chassis_call_cancelled(b->call) ? CHASSIS_CANCELLED : step(b);
     }
     if (r == 1) {
-        chassis_post(chassis_workers(b->replica->chassis), &b->task);
+        chassis_post(chassis_workers(b->c), &b->task);
     } else if (r == -EAGAIN) {
         atomic_store(&b->parked, 1);
         /* The queue may have drained since the refusal. */
@@ -113,7 +113,7 @@ static void checkpointed(int status, uint64_t index, void *data)
 {
     struct backup *b = data;
     char path[512];
-    struct chassis_consensus *node = chassis_consensus(b->replica->chassis);
+    struct chassis_consensus *node = chassis_consensus(b->c);
     if (status != 0 && status != CHASSIS_ALREADY_EXISTS) {
         end(b, status,
             status == CHASSIS_SHUTTING_DOWN
@@ -135,14 +135,14 @@ static void checkpointed(int status, uint64_t index, void *data)
     b->chunk = chassis_base_alloc(CHUNK_BYTES);
     chassis_call_on_writable(b->call, on_event, b);
     chassis_call_on_cancel(b->call, on_event, b);
-    chassis_post(chassis_workers(b->replica->chassis), &b->task);
+    chassis_post(chassis_workers(b->c), &b->task);
 }
 
-void replica_cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req)
+void cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req)
 {
-    struct replica *replica = chassis_call_data(call);
+    struct chassis *c = chassis_call_data(call);
     struct chassis_consensus_status status;
-    chassis_consensus_status(chassis_consensus(replica->chassis), &status);
+    chassis_consensus_status(chassis_consensus(c), &status);
     if (status.leader_id == 0 && status.applied <= 1) { /* entry 1 is the list of members */
         chassis_call_fail(call, CHASSIS_UNAVAILABLE,
                           "this node has no data and knows no leader: ask another");
@@ -150,8 +150,8 @@ void replica_cluster_rpc_backup(struct chassis_call *call, const CL(BackupReques
     }
     struct backup *b = chassis_base_zalloc(sizeof *b);
     b->call = call;
-    b->replica = replica;
+    b->c = c;
     b->fd = -1;
     b->task.run = run;
-    chassis_consensus_checkpoint(chassis_consensus(b->replica->chassis), checkpointed, b);
+    chassis_consensus_checkpoint(chassis_consensus(b->c), checkpointed, b);
 }
