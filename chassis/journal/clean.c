@@ -61,7 +61,7 @@ static bool is_live(struct chassis_journal *j, const struct record_header *h, st
         return false;
     }
     const struct entry *e = journal_entry(s, h->index);
-    return e->segment == at.segment && e->offset <= at.offset;
+    return e->segment == at.segment && e->offset <= at.offset && entry_takes(e, h);
 }
 
 static void put_copy(struct chassis_journal *j, const struct record_header *header,
@@ -135,6 +135,13 @@ static void apply_moves(struct chassis_journal *j)
         }
     }
     job->n_moves = 0;
+}
+
+void journal_copy_apply_before(struct chassis_journal *j, uint64_t sequence)
+{
+    if (j->copy.n_moves != 0 && j->copy.moves[0].header.sequence < sequence) {
+        apply_moves(j);
+    }
 }
 
 /* Releases the segment and the buffers (1 to 2 MB). */

@@ -9,7 +9,9 @@
  * into it. When cleaning moves a record, its run is split around it.
  *
  * At open, copies can appear out of index order. A missing range is an entry without a position: a
- * hole. Records before a hole that remains at the end had been trimmed, so they are dropped.
+ * hole. Records before a hole that remains at the end had been trimmed, so they are dropped. With
+ * the option keeps_holes the holes stay. The entry behind a hole is forced, because the copies that
+ * fill the hole lie later in the log.
  */
 #include <stdlib.h>
 
@@ -85,13 +87,29 @@ static uint32_t entries_max(const struct chassis_journal *j, const struct stream
 
 /* Whether the next record can join `run` without an entry of its own. */
 static bool joins(const struct chassis_journal *j, const struct stream *s, const struct entry *run,
-                  struct position at)
+                  const struct entry *next)
 {
-    if (run->segment == at.segment) {
-        return at.offset > run->offset && at.offset - run->offset < spacing(s);
+    if (next->forced || run->segment == 0 || run->copies != next->copies) {
+        return false;
     }
-    return run->segment != 0 && spacing(s) > j->segment_bytes &&
-           (at.segment - run->segment) * j->segment_bytes < spacing(s);
+    if (run->segment == next->segment) {
+        return next->offset > run->offset && (uint64_t)(next->offset - run->offset) < spacing(s);
+    }
+    return spacing(s) > j->segment_bytes &&
+           (next->segment - run->segment) * j->segment_bytes < spacing(s);
+}
+
+uint32_t journal_entry_reach(const struct chassis_journal *j, const struct stream *s,
+                             const struct entry *run)
+{
+    /* Thinning joins whole runs, so a run may be twice as long as the spacing. */
+    uint64_t more = spacing(s) > j->segment_bytes ? 2 * spacing(s) / j->segment_bytes + 1 : 0;
+    const struct entry *next = run + 1;
+    if (next != s->entries + s->n_entries && !next->forced && next->segment >= run->segment &&
+        next->segment - run->segment < more) {
+        return next->segment;
+    }
+    return j->tail_segment - run->segment < more ? j->tail_segment : run->segment + (uint32_t)more;
 }
 
 /* Doubles the spacing and drops the entries that become unnecessary. */
@@ -101,8 +119,7 @@ static void thin(struct chassis_journal *j, struct stream *s)
     s->spacing_kib = s->spacing_kib != 0 ? s->spacing_kib * 2 : INDEX_SPACING_FIRST >> 10;
     for (uint32_t i = 1; i < s->n_entries; i++) {
         const struct entry *e = &s->entries[i];
-        if (e->forced ||
-            !joins(j, s, &s->entries[n - 1], (struct position){e->segment, e->offset})) {
+        if (!joins(j, s, &s->entries[n - 1], e)) {
             s->entries[n++] = *e;
         } else {
             let_go(j, e);
@@ -111,21 +128,35 @@ static void thin(struct chassis_journal *j, struct stream *s)
     s->n_entries = n;
 }
 
-static struct entry entry_at(const struct record_header *h, struct position at, bool forced)
+static void make_room(struct chassis_journal *j, struct stream *s)
 {
-    return (struct entry){h->index, h->time_ns, at.segment, at.offset & 0x7fffffffU, forced};
+    /* Holes and their neighbours cannot be dropped, so they must not widen the spacing for good. */
+    uint32_t fixed = 0;
+    for (uint32_t i = 0; s->has_holes && i < s->n_entries; i++) {
+        fixed += s->entries[i].forced;
+    }
+    while (s->n_entries >= entries_max(j, s) + fixed && spacing(s) < INDEX_SPACING_MAX) {
+        thin(j, s);
+    }
+}
+
+static struct entry entry_at(const struct chassis_journal *j, const struct record_header *h,
+                             struct position at, bool forced)
+{
+    bool copies = j->holes.kept && h->kind == RECORD_COPY;
+    return (struct entry){h->index, h->time_ns, at.segment, at.offset & 0x3fffffffU,
+                          forced,   copies};
 }
 
 void journal_entries_add(struct chassis_journal *j, struct stream *s, const struct record_header *h,
                          struct position at, bool forced)
 {
-    if (s->n_entries != 0 && !forced && joins(j, s, &s->entries[s->n_entries - 1], at)) {
-        return;
+    const struct entry *last = s->n_entries != 0 ? &s->entries[s->n_entries - 1] : NULL;
+    struct entry e = entry_at(j, h, at, forced || (last != NULL && last->segment == 0));
+    if (last == NULL || !joins(j, s, last, &e)) {
+        make_room(j, s);
+        insert(j, s, s->n_entries, e);
     }
-    while (s->n_entries >= entries_max(j, s) && spacing(s) < INDEX_SPACING_MAX) {
-        thin(j, s);
-    }
-    insert(j, s, s->n_entries, entry_at(h, at, forced));
 }
 
 const struct entry *journal_entry(const struct stream *s, uint64_t index)
@@ -170,6 +201,7 @@ static uint32_t take_out(struct chassis_journal *j, struct stream *s, const stru
         next = i + 1;
         rest.segment = found->segment;
         rest.offset = found->offset;
+        rest.copies = found->copies;
         rest.time_ns = h->time_ns;
     }
     uint64_t end = next < s->n_entries ? s->entries[next].index : s->last + 1;
@@ -198,15 +230,58 @@ void journal_entries_move(struct chassis_journal *j, struct stream *s,
 {
     uint32_t i = take_out(j, s, h);
     const struct entry *before = i != 0 ? &s->entries[i - 1] : NULL;
-    bool follows = before != NULL && before->segment == at.segment && before->offset < at.offset;
+    bool follows = before != NULL && before->segment == at.segment && before->offset < at.offset &&
+                   before->copies == j->holes.kept;
     if (!follows || at.offset - before->offset >= spacing(s)) {
-        insert(j, s, i, entry_at(h, at, !follows));
+        insert(j, s, i, entry_at(j, h, at, !follows));
     }
 }
 
 void journal_entries_hole(struct chassis_journal *j, struct stream *s, uint64_t index)
 {
-    insert(j, s, s->n_entries, (struct entry){.index = index, .forced = 1});
+    struct entry hole = {.index = index, .forced = 1};
+    s->has_holes = j->holes.kept;
+    j->holes.any = j->holes.kept;
+    if (s->n_entries != 0 && index < s->entries[0].index) {
+        s->entries[0].forced = 1;
+        remove_some(j, s, 0, s->entries[0].segment == 0);
+        insert(j, s, 0, hole);
+    } else if (s->n_entries == 0 || s->entries[s->n_entries - 1].segment != 0) {
+        insert(j, s, s->n_entries, hole);
+    }
+}
+
+void journal_entries_fill(struct chassis_journal *j, struct stream *s,
+                          const struct record_header *h, struct position at)
+{
+    uint32_t i = take_out(j, s, h);
+    struct entry e = entry_at(j, h, at, i != 0 && s->entries[i - 1].segment == 0);
+    if (i == 0 || !joins(j, s, &s->entries[i - 1], &e)) {
+        insert(j, s, i, e);
+        make_room(j, s);
+    }
+}
+
+bool journal_hole_find(const struct stream *s, uint64_t from, uint64_t to,
+                       struct chassis_journal_range *ret_hole)
+{
+    from = from > s->first ? from : s->first;
+    to = to < s->last ? to : s->last;
+    if (!s->has_holes || from > to) {
+        return false;
+    }
+    const struct entry *end = s->entries + s->n_entries;
+    for (const struct entry *e = journal_entry(s, from); e != end && e->index <= to; e++) {
+        if (e->segment == 0) {
+            *ret_hole = (struct chassis_journal_range){
+                .stream = s->by_id.hash,
+                .from = e->index > from ? e->index : from,
+                .to = e + 1 != end && e[1].index <= to ? e[1].index - 1 : to,
+            };
+            return true;
+        }
+    }
+    return false;
 }
 
 uint64_t journal_entries_settle(struct chassis_journal *j, struct stream *s)

@@ -12,6 +12,7 @@
 #include "base/list.h"
 #include "base/table.h"
 #include "journal/format.h"
+#include "journal/holes.h"
 #include "journal/walk.h"
 #include "os/stall.h"
 
@@ -81,6 +82,7 @@ struct stream {
 
     bool is_unsynced; /* in the list of those written since the last sync */
     bool known;       /* at open: a record has established `last` */
+    bool has_holes;   /* or had some of late */
 
     uint64_t next_read; /* the index at next_position, where the last disk read ended; or 0 */
     struct position next_position;
@@ -151,6 +153,17 @@ struct copy_job {
     size_t n_moves, cap_moves;
 };
 
+struct holes {
+    bool kept;    /* the option keeps_holes */
+    bool any;     /* some stream has `has_holes` */
+    bool changed; /* `on_change` is due */
+    bool trimmed; /* segments may have become free */
+    struct chassis_list fills, awaits;
+    uint64_t fills_accepted, fills_written;
+    void (*on_change)(void *data);
+    void *on_change_data;
+};
+
 struct chassis_journal {
     struct chassis_disk *disk;
     char *directory;
@@ -199,6 +212,7 @@ struct chassis_journal {
     bool reading;
     struct chassis_list scans;
 
+    struct holes holes;
     struct copy_job copy;
     unsigned live_percent; /* clean when less of the log is live; 0 = never */
     uint64_t live_bytes;   /* of all streams, an estimate */
@@ -226,6 +240,12 @@ void journal_stream_reset(struct chassis_journal *j, struct stream *s,
  * record cannot belong to the stream. */
 bool journal_stream_copied(struct chassis_journal *j, struct stream *s,
                            const struct record_header *h, struct position at);
+/* Widens the stream's bounds with holes, so that they include `first` … `last`. */
+void journal_stream_extend(struct chassis_journal *j, struct stream *s, uint64_t first,
+                           uint64_t last);
+/* A copy of a missing record is at `at`, behind all that the index points to. */
+void journal_stream_filled(struct chassis_journal *j, struct stream *s,
+                           const struct record_header *h, struct position at);
 /* Call at open, after all records are read. */
 void journal_stream_settle(struct chassis_journal *j, struct stream *s);
 void journal_stream_forget(struct chassis_journal *j, struct stream *s);
@@ -251,14 +271,35 @@ void journal_entries_trim(struct chassis_journal *j, struct stream *s, uint64_t 
 /* Sets a new position for one record. */
 void journal_entries_move(struct chassis_journal *j, struct stream *s,
                           const struct record_header *h, struct position at);
-/* Adds a hole: the records from `index` on have not been seen yet. A later record is added next. */
+/* Adds a hole that begins at `index`, before the first entry or behind the last record. */
 void journal_entries_hole(struct chassis_journal *j, struct stream *s, uint64_t index);
+/* As journal_entries_move, for a record in a hole. */
+void journal_entries_fill(struct chassis_journal *j, struct stream *s,
+                          const struct record_header *h, struct position at);
+/* The first missing records from `from` to `to`. False if there are none. */
+bool journal_hole_find(const struct stream *s, uint64_t from, uint64_t to,
+                       struct chassis_journal_range *ret_hole);
+/* The last segment that may hold a record of the run. */
+uint32_t journal_entry_reach(const struct chassis_journal *j, const struct stream *s,
+                             const struct entry *run);
 /* Drops the entries before a hole. Returns the first index kept. */
 uint64_t journal_entries_settle(struct chassis_journal *j, struct stream *s);
 /* Moves entries that point into `seg`, but need none of its records, to the next segment. */
 void journal_entries_leave(struct chassis_journal *j, struct segment *seg);
 
+/* holes.c */
+uint64_t journal_missing_in(const struct stream *s, uint64_t from, uint64_t to);
+/* CHASSIS_UNAVAILABLE if the record is missing, else 0. */
+int journal_missing_error(const struct stream *s, uint64_t index, struct chassis_error *err);
+void journal_holes_changed(struct chassis_journal *j);
+/* Closes the holes whose copies are written, and ends the waits for them. */
+void journal_holes_step(struct chassis_journal *j);
+void journal_holes_init(struct chassis_journal *j, bool kept);
+void journal_holes_fini(struct chassis_journal *j);
+
 /* clean.c */
+/* Points the indexes to the cleaner's copies, if they lie before this written record. */
+void journal_copy_apply_before(struct chassis_journal *j, uint64_t sequence);
 /* Continues segment cleaning, or starts it if it is worthwhile. */
 void journal_copy(struct chassis_journal *j);
 void journal_copy_init(struct chassis_journal *j);

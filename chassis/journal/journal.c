@@ -317,6 +317,9 @@ static void flush(struct chassis_task *task)
 {
     struct chassis_journal *j = chassis_container_of(task, struct chassis_journal, flush);
     journal_prepare(j);
+    if (j->holes.kept) {
+        journal_holes_step(j);
+    }
     journal_copy(j);
     if (!j->write.busy) {
         start_job(j);

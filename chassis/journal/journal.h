@@ -45,6 +45,7 @@ struct chassis_journal_options {
      * more than four segments. It copies the oldest segment's live records to the end, so that a
      * slow stream does not retain the segments of fast ones. 50 is a good value; 0 = never. */
     unsigned live_percent;
+    bool keeps_holes; /* other nodes have copies, so records may be missing (holes.h) */
 };
 
 struct chassis_journal_record {
@@ -124,7 +125,8 @@ uint64_t chassis_journal_term(struct chassis_journal *journal, uint32_t stream, 
 bool chassis_journal_cached(struct chassis_journal *journal, uint32_t stream, uint64_t index);
 /* The first index whose record has time_ns ≥ `time_ns`, last_index + 1 if all are older, for a stream
  * whose times do not fall. CHASSIS_NOT_FOUND if nothing is kept. Reads at most what lies between two
- * entries of the index (256 KiB of log, more when there are very many streams): may block. */
+ * entries of the index (256 KiB of log, more when there are very many streams): may block.
+ * CHASSIS_UNAVAILABLE if the answer depends on a missing record (holes.h); *ret_index is that one. */
 int chassis_journal_at_time(struct chassis_journal *journal, uint32_t stream, int64_t time_ns,
                             uint64_t *ret_index, struct chassis_error *err);
 /* Call `each` for the records from `index` on, until `bytes_max` of payload (at least one record) or

@@ -9,6 +9,7 @@ void journal_free(struct chassis_journal *j)
 {
     journal_scans_detach(j);
     journal_copy_fini(j);
+    journal_holes_fini(j);
     for (uint32_t i = 0; i < j->n_segments; i++) {
         journal_segment_unref(j->disk, j->segments[i]);
     }
@@ -45,10 +46,11 @@ static int replay(struct journal_walk *walk, const struct record_header *h, uint
     }
     struct stream *s = journal_stream_find(j, h->stream);
     bool ok = h->index <= INDEX_VALUE_MAX;
+    bool anywhere = s == NULL || !s->known || j->holes.kept;
     if (ok && h->kind == RECORD_DATA) {
-        ok = h->index != 0 && (s == NULL || !s->known || h->index <= s->last + 1);
+        ok = h->index != 0 && (anywhere || h->index <= s->last + 1);
     } else if (ok && h->kind == RECORD_COPY) {
-        ok = h->index != 0 && (s == NULL || !s->known || h->index <= s->last);
+        ok = h->index != 0 && (anywhere || h->index <= s->last);
     } else {
         ok = ok && h->kind == RECORD_RESET;
     }
@@ -253,6 +255,7 @@ static struct chassis_journal *journal_new(const struct chassis_journal_options 
         o->cache_bytes_per_stream != 0 ? o->cache_bytes_per_stream : 8 << 20;
     chassis_list_init(&j->cached);
     chassis_list_init(&j->scans);
+    journal_holes_init(j, o->keeps_holes);
     return j;
 }
 

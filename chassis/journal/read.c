@@ -90,9 +90,12 @@ int chassis_journal_read(struct chassis_journal *j, uint32_t stream, uint64_t in
     int rc = 0;
     j->reading = true;
     if (index < cached_from(s)) {
-        rc = read_disk(j, s, &r, cached_from(s), err);
+        struct chassis_journal_range hole = {.from = cached_from(s)};
+        journal_hole_find(s, index, cached_from(s) - 1, &hole);
+        rc = hole.from == index ? journal_missing_error(s, index, err)
+                                : read_disk(j, s, &r, hole.from, err);
     }
-    if (rc == 0) {
+    if (rc == 0 && r.index >= cached_from(s)) {
         read_cache(s, &r);
     }
     j->reading = false;
@@ -104,17 +107,16 @@ int chassis_journal_read(struct chassis_journal *j, uint32_t stream, uint64_t in
 
 struct search {
     int64_t time_ns;
-    uint64_t found;
+    uint64_t found; /* the record behind those that were older */
+    bool stopped;
 };
 
 static int older(const struct chassis_journal_record *record, void *data)
 {
     struct search *search = data;
-    if (record->time_ns >= search->time_ns) {
-        search->found = record->index;
-        return 1;
-    }
-    return 0;
+    search->stopped = record->time_ns >= search->time_ns;
+    search->found = record->index + !search->stopped;
+    return search->stopped;
 }
 
 /* Finds the last entry older than `time_ns`, else the first. The wanted record lies between this
@@ -124,7 +126,8 @@ static uint64_t search_entries(const struct stream *s, int64_t time_ns)
     uint32_t low = 0, high = s->n_entries;
     while (low < high) {
         uint32_t mid = (low + high) / 2;
-        if (s->entries[mid].time_ns < time_ns) {
+        uint32_t i = s->entries[mid].segment != 0 ? mid : mid + 1; /* a hole has no time */
+        if (i < s->n_entries && s->entries[i].time_ns < time_ns) {
             low = mid + 1;
         } else {
             high = mid;
@@ -162,9 +165,12 @@ int chassis_journal_at_time(struct chassis_journal *j, uint32_t stream, int64_t 
         *ret_index = in_cache;
         return 0;
     }
-    struct search search = {time_ns, s->last + 1};
+    struct search search = {time_ns, from, false};
     int rc = chassis_journal_read(j, stream, from, SIZE_MAX, older, &search, err);
-    if (rc == 0) {
+    if (rc == 0 && !search.stopped) {
+        rc = journal_missing_error(s, search.found, err);
+    }
+    if (rc == 0 || rc == CHASSIS_UNAVAILABLE) {
         *ret_index = search.found;
     }
     return rc;

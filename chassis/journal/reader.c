@@ -154,8 +154,7 @@ int journal_reader_run(struct journal_reader *r, uint64_t end, struct chassis_er
         if (rc < 0) {
             return rc;
         }
-        if ((h.kind == RECORD_DATA || h.kind == RECORD_COPY) && h.stream == r->stream &&
-            h.index == r->index) {
+        if (h.stream == r->stream && h.index == r->index && entry_takes(&r->runs[r->run], &h)) {
             rc = deliver(r, &h, err);
             if (rc < 0) {
                 return rc;

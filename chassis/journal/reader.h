@@ -32,9 +32,16 @@ struct entry {
     uint64_t index;
     int64_t time_ns;
     uint32_t segment;
-    uint32_t offset : 31;
+    uint32_t offset : 30;
     uint32_t forced : 1;
+    uint32_t copies : 1; /* only copies count: a cut record of the same index may lie between */
 };
+
+/* Whether a record of the run's stream, with one of its indexes, belongs to the run. */
+static inline bool entry_takes(const struct entry *run, const struct record_header *h)
+{
+    return h->kind == RECORD_COPY || (h->kind == RECORD_DATA && !run->copies);
+}
 
 /* A segment as a reader sees it. */
 struct source {

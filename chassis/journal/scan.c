@@ -101,7 +101,9 @@ static void take_runs(struct chassis_journal_scan *scan, const struct stream *s)
     for (; e != end && e->index <= s->written; e++) {
         uint32_t last = e + 1 != end ? e[1].segment : s->state_segment;
         last = last > e->segment ? last : e->segment; /* a run may go on in the next ones */
-        if (n == SCAN_RUNS_MAX || (n != 0 && scan->n_pins + (last - e->segment) >= SCAN_PINS_MAX)) {
+        last = scan->journal->holes.kept ? journal_entry_reach(scan->journal, s, e) : last;
+        if (e->segment == 0 || n == SCAN_RUNS_MAX ||
+            (n != 0 && scan->n_pins + (last - e->segment) >= SCAN_PINS_MAX)) {
             scan->end = e->index;
             break;
         }
@@ -155,6 +157,9 @@ int chassis_journal_scan_open(struct chassis_journal *j, uint32_t stream, uint64
     if (s != NULL ? index < s->first || index > s->last + 1 : index != 1) {
         return no_record(stream, index, s, err);
     }
+    if (s != NULL && journal_missing_error(s, index, err) < 0) {
+        return CHASSIS_UNAVAILABLE;
+    }
     struct chassis_journal_scan *scan = chassis_base_zalloc(sizeof *scan);
     scan->journal = j;
     scan->disk = j->disk;
@@ -185,6 +190,9 @@ int chassis_journal_scan_refresh(struct chassis_journal_scan *scan, struct chass
                                  "records of stream %u before %llu have been replaced since they "
                                  "were read",
                                  scan->stream, (unsigned long long)scan->next);
+    }
+    if (s != NULL && journal_missing_error(s, scan->next, err) < 0) {
+        return CHASSIS_UNAVAILABLE;
     }
     struct entry before = {0};
     if (scan->n_runs != 0) {

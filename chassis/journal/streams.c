@@ -31,7 +31,9 @@ struct stream *journal_stream_make(struct chassis_journal *j, uint32_t id)
 /* Lists an empty stream in the segment that holds its state. */
 static void rehome(struct chassis_journal *j, struct stream *s)
 {
-    struct segment *home = s->n_entries == 0 ? journal_segment(j, s->state_segment) : NULL;
+    bool stored = s->state_segment != 0 && s->state_segment >= j->free_to; /* or all was missing */
+    struct segment *home =
+        s->n_entries == 0 && stored ? journal_segment(j, s->state_segment) : NULL;
     if (s->home != home) {
         chassis_list_remove(&s->link);
         s->home = home;
@@ -308,9 +310,57 @@ void journal_stream_reset(struct chassis_journal *j, struct stream *s,
     rehome(j, s);
 }
 
+void journal_stream_extend(struct chassis_journal *j, struct stream *s, uint64_t first,
+                           uint64_t last)
+{
+    uint64_t unwritten = s->last + 1; /* these are only in the cache, so they count as missing */
+    while (last > s->written && journal_cached(s, unwritten - 1) != NULL &&
+           journal_cached(s, unwritten - 1)->sequence > j->written_sequence) {
+        unwritten--;
+    }
+    if (unwritten <= s->last && unwritten <= last) {
+        cut_end(j, s, unwritten, j->last_sequence + 1);
+    }
+    if (last > s->last) {
+        while (s->cache_n != 0) {
+            cache_pop_back(j, s);
+        }
+        journal_entries_hole(j, s, s->last + 1);
+        s->last = last;
+    }
+    s->written = s->written > last ? s->written : last;
+    s->durable = s->durable > last ? s->durable : last;
+    if (first < s->first) {
+        journal_entries_hole(j, s, first);
+        s->first = first;
+    }
+    rehome(j, s);
+}
+
+void journal_stream_filled(struct chassis_journal *j, struct stream *s,
+                           const struct record_header *h, struct position at)
+{
+    journal_entries_fill(j, s, h, at);
+    terms_set(s, h->index, h->term);
+    s->bytes += record_size(h->length);
+    j->live_bytes += record_size(h->length);
+    s->next_read = 0;
+    if (h->index == s->last) {
+        s->last_term = h->term;
+        s->state_segment = at.segment;
+    }
+}
+
 bool journal_stream_copied(struct chassis_journal *j, struct stream *s,
                            const struct record_header *h, struct position at)
 {
+    if (j->holes.kept) {
+        journal_stream_extend(j, s, h->index, h->index); /* only at open is it outside */
+        if (journal_entry(s, h->index)->segment == 0) {
+            journal_stream_filled(j, s, h, at);
+            return true;
+        }
+    }
     if (s->n_entries == 0 || h->index > s->last) {
         bool first = !s->known; /* earlier records were trimmed, or follow as copies */
         if (first) {
@@ -335,7 +385,7 @@ bool journal_stream_copied(struct chassis_journal *j, struct stream *s,
 
 void journal_stream_settle(struct chassis_journal *j, struct stream *s)
 {
-    uint64_t first = journal_entries_settle(j, s);
+    uint64_t first = j->holes.kept ? s->first : journal_entries_settle(j, s);
     if (s->n_entries != 0) {
         s->first = first;
     }
@@ -347,7 +397,11 @@ void journal_stream_settle(struct chassis_journal *j, struct stream *s)
 
 void journal_stream_trim(struct chassis_journal *j, struct stream *s, uint64_t through)
 {
-    keep_bytes(j, s, s->last - through, s->last + 1 - s->first);
+    keep_bytes(j, s, s->last - through - journal_missing_in(s, through + 1, s->last),
+               s->last + 1 - s->first - journal_missing_in(s, s->first, s->last));
+    if (s->has_holes) {
+        journal_holes_changed(j); /* a wait may be over */
+    }
     s->first = through + 1;
     while (s->cache_n != 0 && cache_front(s)->index <= through) {
         cache_pop_front(j, s);
