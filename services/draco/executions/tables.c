@@ -7,7 +7,7 @@
                                                .layout = &record##_layout}
 
 const struct replica_table draco_meta = {DRACO_TABLE_META, "meta", &replica_counter_layout, '#',
-                                         &draco_totals_layout};
+                                         .prefixed = &draco_totals_layout};
 TABLE(executions, EXECUTIONS, draco_execution);
 TABLE(requests, REQUESTS, draco_request);
 TABLE(definitions, DEFINITIONS, draco_definition);
