@@ -7,5 +7,6 @@ chassis_module(NAME consensus LAYER 4
             propose.c read.c restore.c snapshot.c space.c start.c status.c store_state.c
             stores.c sum.c transport_grpc.c iteration.c upgrade.c version.c
             checkpoint_names.c
+            configuration.c duty.c enter.c member_table.c members.c reconcile.c requests.c small_file.c
     DEPS base log metrics os store journal proto auth rpc
     LIBS outside::raft)

@@ -4,7 +4,6 @@
 
 #include "base/assert.h"
 #include "consensus/apply_run.h"
-#include "consensus/core.h"
 #include "consensus/incarnations.h"
 #include "consensus/propose.h"
 #include "consensus/read.h"
@@ -107,23 +106,6 @@ static int fill_batch(const struct chassis_journal_record *record, void *data)
     return record->index == f->limit || b->n == NODE_SUBMIT_ENTRIES;
 }
 
-static void configuration_committed(struct chassis_consensus *n, uint64_t index,
-                                    struct chassis_view payload)
-{
-    struct raft_buffer buf = {(void *)(uintptr_t)payload.data, payload.len};
-    struct raft_event event = {.type = RAFT_CONFIGURATION, .configuration.index = index};
-    if (raft_configuration_decode(&buf, &event.configuration.conf) != 0) {
-        struct chassis_error err = {0};
-        chassis_error_set(&err, CHASSIS_CORRUPT, "malformed configuration at log index %llu",
-                          (unsigned long long)index);
-        node_fatal(n, "cannot apply", &err);
-    }
-    if (index > n->checkpoint_conf_index) {
-        n->conf_index = index;
-    }
-    (void)core_step(n, &event); /* takes the configuration */
-}
-
 /* Decodes the payloads and attaches the proposals that wait for them. */
 static void prepare(struct chassis_consensus *n, struct apply_batch *b)
 {
@@ -131,7 +113,7 @@ static void prepare(struct chassis_consensus *n, struct apply_batch *b)
         struct apply_entry *e = &b->entries[i];
         struct chassis_view payload = chassis_view(b->payloads.data + e->offset, e->len);
         if (e->type == RAFT_CHANGE) {
-            configuration_committed(n, e->entry.index, payload);
+            e->entry.command = payload;
         }
         if (e->type != RAFT_COMMAND) {
             continue;
@@ -278,6 +260,7 @@ int apply_open(struct chassis_consensus *n, struct chassis_error *err)
     rc = rc != 0 ? rc : version_get(txn, n->own_table, &version, err);
     atomic_store(&n->version.cluster, version);
     rc = rc != 0 ? rc : node_check_version(n, version, err);
+    rc = rc != 0 ? rc : apply_read_members(n, txn, err);
     if (rc == 0) {
         rc = dedupe_restore(n->applier.dedupe, txn, n->applier.applied, err);
         sum_restore(n, txn, n->applier.applied);

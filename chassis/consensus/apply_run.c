@@ -1,5 +1,7 @@
 #include "consensus/apply_run.h"
 
+#include <stdlib.h>
+
 #include "base/assert.h"
 #include "base/hash.h"
 #include "consensus/propose.h"
@@ -44,6 +46,25 @@ int apply_read_meta(struct chassis_consensus *n, struct chassis_txn *txn, uint64
     }
     *ret_index = chassis_get_le64(v.data + 5);
     *ret_term = chassis_get_le64(v.data + 13);
+    return 0;
+}
+
+int apply_read_members(struct chassis_consensus *n, struct chassis_txn *txn,
+                       struct chassis_error *err)
+{
+    struct member_table *table = chassis_base_alloc(sizeof *table);
+    int rc = member_table_get(txn, n->own_table, n->identity.cluster_id, table);
+    if (rc != 0) {
+        free(table);
+        return rc == CHASSIS_NOT_FOUND
+                   ? 0
+                   : chassis_error_code(err, rc, "read the member table from the store");
+    }
+    pthread_mutex_lock(&n->members.lock);
+    free(n->members.applied);
+    n->members.applied = table;
+    atomic_store(&n->members.offered, true);
+    pthread_mutex_unlock(&n->members.lock);
     return 0;
 }
 
@@ -99,7 +120,19 @@ static void entry_run(struct chassis_consensus *n, struct chassis_txn *txn, stru
     uint8_t id_bytes[1 + 64];
     struct chassis_buf result = {0};
     int status = 0;
+    if (e->type == RAFT_CHANGE && e->entry.index != 1) { /* earlier builds store none for entry 1 */
+        fatal_rc(n,
+                 configuration_put(txn, n->own_table, n->identity.cluster_id, e->entry.index,
+                                   e->entry.command),
+                 "store the configuration", e->entry.index);
+    }
     if (e->type != RAFT_COMMAND) {
+        return;
+    }
+    if (e->envelope.kind == ENVELOPE_MEMBERS) {
+        int rc = member_table_put(txn, n->own_table, e->entry.command);
+        fatal_rc(n, rc != 0 ? rc : apply_read_members(n, txn, NULL), "store the member table",
+                 e->entry.index);
         return;
     }
     if (e->envelope.kind == ENVELOPE_VERSION) {
@@ -303,6 +336,7 @@ static int check_loaded(struct chassis_consensus *n, const char *path, struct ch
         rc = chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is at index %llu, its store at %llu",
                                path, (unsigned long long)h->index, (unsigned long long)index);
     }
+    rc = rc != 0 ? rc : apply_read_members(n, txn, err);
     rc = rc != 0 ? rc : dedupe_restore(n->applier.dedupe, txn, index, err);
     sum_restore(n, txn, index);
     chassis_txn_abort(txn);

@@ -9,7 +9,7 @@
  * most NODE_DELAY_MS. An entry that was answered early is in the log of a majority, so it is
  * applied again after a crash.
  *
- * Threads: the apply thread, except apply_read_meta (the transaction's owner) and apply_abandon.
+ * Threads: the apply thread, except apply_read_* (the transaction's owner) and apply_abandon.
  */
 #ifndef CHASSIS_CONSENSUS_APPLY_RUN_H
 #define CHASSIS_CONSENSUS_APPLY_RUN_H
@@ -19,6 +19,9 @@
 /* Reads the store's applied index, 0 if there is none. May return CHASSIS_CORRUPT. */
 int apply_read_meta(struct chassis_consensus *n, struct chassis_txn *txn, uint64_t *ret_index,
                     uint64_t *ret_term, struct chassis_error *err);
+/* Offers the store's member table to the loop, if there is one. */
+int apply_read_members(struct chassis_consensus *n, struct chassis_txn *txn,
+                       struct chassis_error *err);
 void apply_batch_run(struct chassis_task *task);
 void apply_store_run(struct chassis_task *task);
 void apply_flush_run(struct chassis_task *task);

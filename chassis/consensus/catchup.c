@@ -205,7 +205,8 @@ void catchup_try_install(struct chassis_consensus *n)
         return;
     }
     n->apply_held = true; /* until the batches under way are done */
-    if (n->role != RAFT_FOLLOWER || n->leader == 0 || n->job != NULL || n->batches_out != 0) {
+    if (n->role != RAFT_FOLLOWER || peer_find(n, n->leader) == NULL || n->job != NULL ||
+        n->batches_out != 0) {
         return;
     }
     struct raft_message message;

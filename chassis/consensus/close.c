@@ -8,10 +8,12 @@
 #include "consensus/core.h"
 #include "consensus/incarnations.h"
 #include "consensus/log.h"
+#include "consensus/members.h"
 #include "consensus/peer.h"
 #include "consensus/propose.h"
 #include "consensus/query.h"
 #include "consensus/read.h"
+#include "consensus/requests.h"
 #include "consensus/snapshot.h"
 #include "consensus/status.h"
 #include "consensus/store_state.h"
@@ -24,6 +26,8 @@ static void node_free(struct chassis_consensus *n)
     catchup_fini(n);
     peer_fini(n);
     read_fini(n);
+    requests_fini(n);
+    members_fini(n);
     propose_fini(n);
     transfer_fini(n);
     log_fini(n);
@@ -112,6 +116,7 @@ void close_iterate(struct chassis_consensus *n)
         peer_flush(n);
         propose_stop(n);
         read_fail_all(n, CHASSIS_SHUTTING_DOWN);
+        requests_fail_all(n);
         query_fail_all(n, CHASSIS_SHUTTING_DOWN);
         snapshot_fail_all(n, CHASSIS_SHUTTING_DOWN);
         transfer_fail_all(n, CHASSIS_SHUTTING_DOWN, "this node is shutting down");

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/prng.h"
+#include "consensus/configuration.h"
 #include "consensus/log.h"
 #include "consensus/peer.h"
 
@@ -172,7 +173,9 @@ int core_step(struct chassis_consensus *n, struct raft_event *event)
     uint64_t limit = n->average_bytes != 0 ? NODE_INFLIGHT_BYTES / n->average_bytes : UINT64_MAX;
     limit = limit < 16 ? 16 : limit > NODE_INFLIGHT_ENTRIES ? NODE_INFLIGHT_ENTRIES : limit;
     raft_set_max_inflight_entries(&n->raft, (unsigned)limit);
+    struct configuration_step step = configuration_before_step(n, event);
     int rc = raft_step(&n->raft, event, &update);
+    configuration_after_step(n, step, &update);
     if (rc == RAFT_SHUTDOWN) {
         struct chassis_error err = {0};
         chassis_error_set(&err, CHASSIS_CORRUPT,
@@ -188,6 +191,15 @@ int core_step(struct chassis_consensus *n, struct raft_event *event)
         node_schedule(n);
     }
     return rc;
+}
+
+void core_commit_configuration(struct chassis_consensus *n, uint64_t committed)
+{
+    uint64_t index = n->raft.configuration_uncommitted_index;
+    if (index != 0 && index <= committed) {
+        struct raft_event event = configuration_committed(n);
+        (void)core_step(n, &event);
+    }
 }
 
 /* --- messages in ------------------------------------------------------------------------------- */
@@ -272,6 +284,9 @@ static void receive_append(struct chassis_consensus *n, struct raft_message *mes
         }
         if (to == from && to < m->n_entries) {
             to++;
+            /* A leader writes one only when those before it are committed. libraft would forget the
+             * last of them, and go back too far if the new one is dropped. */
+            core_commit_configuration(n, log_term(n, prev) == prev_term ? prev : 0);
         }
         a->version = m->version;
         a->term = m->term;
@@ -303,6 +318,7 @@ void core_receive(struct chassis_consensus *n, uint64_t peer, const struct frame
         return;
     case FRAME_APPEND_RESULT:
         message.type = RAFT_APPEND_ENTRIES_RESULT;
+        peer_find(n, peer)->answered_ns = node_now(n);
         peer_find(n, peer)->room = m->capacity != NODE_CAPACITY_STORE_LOW  ? CHASSIS_ROOM_ENOUGH
                                    : m->features & NODE_FEATURE_STORE_FULL ? CHASSIS_ROOM_FULL
                                                                            : CHASSIS_ROOM_LOW;
@@ -369,32 +385,15 @@ int core_open(struct chassis_consensus *n, struct chassis_error *err)
     return 0;
 }
 
-int core_configuration(const struct chassis_consensus *n, struct raft_configuration *ret)
-{
-    const struct raft_configuration *c = &n->raft.configuration_committed;
-    raft_configuration_init(ret);
-    for (unsigned i = 0; i < c->n; i++) {
-        int rc = raft_configuration_add(ret, c->servers[i].id, c->servers[i].address,
-                                        c->servers[i].role);
-        if (rc != 0) {
-            return rc;
-        }
-    }
-    return 0;
-}
-
 void core_encode_members(const struct identity *id, struct chassis_buf *out)
 {
     struct raft_configuration conf;
-    struct raft_buffer encoded;
     raft_configuration_init(&conf);
     for (unsigned i = 0; i < id->n_members; i++) {
         CHASSIS_ASSERT(raft_configuration_add(&conf, id->members[i].id, id->members[i].address,
                                               RAFT_VOTER) == 0);
     }
-    CHASSIS_ASSERT(raft_configuration_encode(&conf, &encoded) == 0);
-    chassis_buf_append(out, encoded.base, encoded.len);
-    raft_free(encoded.base);
+    configuration_encode(&conf, out);
     raft_configuration_close(&conf);
 }
 

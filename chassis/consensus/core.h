@@ -11,7 +11,8 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err);
 void core_close(struct chassis_consensus *n);
 /* Set only the type of `event` and its fields. Carries out the update; returns libraft's code. */
 int core_step(struct chassis_consensus *n, struct raft_event *event);
-int core_configuration(const struct chassis_consensus *n, struct raft_configuration *ret);
+/* Tells libraft if its newest configuration is among the entries up to `committed`. */
+void core_commit_configuration(struct chassis_consensus *n, uint64_t committed);
 /* The member list as libraft encodes it. */
 void core_encode_members(const struct identity *id, struct chassis_buf *out);
 /* Durable when it returns. */

@@ -26,7 +26,8 @@ int envelope_decode(struct chassis_view payload, struct envelope *ret_envelope)
     }
     e.time_ns = (int64_t)chassis_read_le64(&r);
     e.kind = format == ENVELOPE_FORMAT ? ENVELOPE_SERVICE : chassis_read_byte(&r);
-    if (!r.bad && format == ENVELOPE_FORMAT_KIND && e.kind != ENVELOPE_VERSION) {
+    if (!r.bad && format == ENVELOPE_FORMAT_KIND && e.kind != ENVELOPE_VERSION &&
+        e.kind != ENVELOPE_MEMBERS) {
         return CHASSIS_BAD_VERSION;
     }
     e.node = chassis_read_varint(&r);

@@ -41,7 +41,9 @@ enum frame_type {
     FRAME_CHUNK,
     FRAME_ABOUT, /* where the sender serves clients; once per stream. Beginning with 0: see incarnations.c
                        (programs that do not know of it ignore it) */
-    FRAME_ASK_NODE, /* a query to one node; answered by FRAME_ANSWER */
+    FRAME_ASK_NODE,    /* a query to one node; answered by FRAME_ANSWER */
+    FRAME_CHANGE = 21, /* of the members; see requests.h */
+    FRAME_CHANGED = 22,
     FRAME_TYPE_END,
 };
 

@@ -6,69 +6,14 @@
 #include "auth/auth.h"
 #include "base/assert.h"
 #include "base/bytes.h"
-#include "base/hash.h"
 #include "base/host_port.h"
 #include "base/prng.h"
 
 static const char identity_magic[] = "DRFTNODE";
-enum { IDENTITY_FORMAT = 4 };
+enum { IDENTITY_FORMAT = 4, IDENTITY_FORMAT_ENTERED = 5 };
 
-int small_file_read(struct chassis_disk *disk, const char *path, const char magic[8],
-                    uint32_t format, struct chassis_buf *ret_payload, struct chassis_error *err)
-{
-    struct chassis_buf data = {0};
-    int rc = chassis_disk_read_file(disk, path, SMALL_FILE_BYTES_MAX, &data, err);
-    if (rc == -2 /* ENOENT */ || rc == CHASSIS_NOT_FOUND) {
-        return chassis_error_set(err, CHASSIS_NOT_FOUND, "no file '%s'", path);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    struct chassis_view payload = {0};
-    if (data.len < SMALL_FILE_HEADER_LEN || memcmp(data.data, magic, 8) != 0) {
-        rc = chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is damaged at offset 0: no %.8s header",
-                               path, magic);
-    } else if (chassis_get_le32(data.data + 12) != data.len - SMALL_FILE_HEADER_LEN) {
-        rc = chassis_error_set(
-            err, CHASSIS_CORRUPT, "'%s' is damaged at offset 12: length %u, but %zu bytes follow",
-            path, chassis_get_le32(data.data + 12), data.len - SMALL_FILE_HEADER_LEN);
-    } else {
-        payload = chassis_view(data.data + SMALL_FILE_HEADER_LEN, data.len - SMALL_FILE_HEADER_LEN);
-        uint32_t crc = chassis_crc32c(chassis_crc32c(0, data.data, 16), payload.data, payload.len);
-        if (crc != chassis_get_le32(data.data + 16)) {
-            rc = chassis_error_set(err, CHASSIS_CORRUPT,
-                                   "'%s' is damaged at offset %d: wrong checksum", path,
-                                   SMALL_FILE_HEADER_LEN);
-        } else if (chassis_get_le32(data.data + 8) > format) { /* after the checksum over it */
-            rc = chassis_error_set(err, CHASSIS_BAD_VERSION,
-                                   "'%s' has format %u at offset 8, this program knows up to %u",
-                                   path, chassis_get_le32(data.data + 8), format);
-        }
-    }
-    if (rc == 0) {
-        chassis_buf_append_view(ret_payload, payload);
-    }
-    chassis_buf_fini(&data);
-    return rc;
-}
-
-int small_file_write(struct chassis_disk *disk, const char *path, const char magic[8],
-                     uint32_t format, struct chassis_view payload, struct chassis_error *err)
-{
-    struct chassis_buf data = {0};
-    chassis_buf_append(&data, magic, 8);
-    chassis_buf_append_le32(&data, format);
-    chassis_buf_append_le32(&data, (uint32_t)payload.len);
-    uint32_t crc = chassis_crc32c(chassis_crc32c(0, data.data, 16), payload.data, payload.len);
-    chassis_buf_append_le32(&data, crc);
-    chassis_buf_append_view(&data, payload);
-    int rc = chassis_disk_replace_file(disk, path, chassis_buf_view(&data), err);
-    chassis_buf_fini(&data);
-    return rc;
-}
-
-static int member_parse(const char *text, struct chassis_consensus_member *ret_member,
-                        struct chassis_error *err)
+int identity_member(const char *text, struct chassis_consensus_member *ret_member,
+                    struct chassis_error *err)
 {
     memset(ret_member, 0, sizeof *ret_member);
     const char *at = strchr(text, '@');
@@ -105,7 +50,7 @@ int identity_members(const char *const *texts, unsigned n, struct identity *ret_
     }
     ret_identity->n_members = n;
     for (unsigned i = 0; i < n; i++) {
-        int rc = member_parse(texts[i], &ret_identity->members[i], err);
+        int rc = identity_member(texts[i], &ret_identity->members[i], err);
         if (rc != 0) {
             return rc;
         }
@@ -151,17 +96,9 @@ static void identity_encode(const struct identity *id, struct chassis_buf *out)
     for (unsigned i = 0; i < id->n_starts; i++) {
         chassis_buf_append_le64(out, id->starts[i]);
     }
-}
-
-static void read_text(struct chassis_reader *r, char *out, size_t size)
-{
-    struct chassis_view v = chassis_read_block(r);
-    if (v.len >= size) {
-        r->bad = true;
-        return;
+    if (id->entered) { /* format 5 */
+        chassis_buf_append(out, id->secret_check, sizeof id->secret_check);
     }
-    memcpy(out, v.data, v.len);
-    out[v.len] = '\0';
 }
 
 static int identity_decode(struct chassis_view payload, struct identity *id)
@@ -179,8 +116,8 @@ static int identity_decode(struct chassis_view payload, struct identity *id)
     }
     for (unsigned i = 0; i < id->n_members; i++) {
         id->members[i].id = chassis_read_le64(&r);
-        read_text(&r, id->members[i].name, sizeof id->members[i].name);
-        read_text(&r, id->members[i].address, sizeof id->members[i].address);
+        small_read_text(&r, id->members[i].name, sizeof id->members[i].name);
+        small_read_text(&r, id->members[i].address, sizeof id->members[i].address);
     }
     if (!r.bad && chassis_reader_left(&r) >= sizeof id->origin) {
         memcpy(id->origin, chassis_read_bytes(&r, sizeof id->origin).data, sizeof id->origin);
@@ -189,6 +126,10 @@ static int identity_decode(struct chassis_view payload, struct identity *id)
         for (unsigned i = 0; i < id->n_starts && i < IDENTITY_STARTS_MAX; i++) {
             id->starts[i] = chassis_read_le64(&r);
         }
+        id->entered = chassis_reader_left(&r) != 0;
+    }
+    if (id->entered) {
+        small_read_array(&r, id->secret_check, sizeof id->secret_check);
     }
     return r.bad || chassis_reader_left(&r) != 0 || id->n_starts > IDENTITY_STARTS_MAX
                ? CHASSIS_CORRUPT
@@ -225,7 +166,8 @@ static int same_as_first(const struct identity *stored, const struct identity *g
     if (!chassis_view_eq(chassis_buf_view(&was), chassis_buf_view(&is))) {
         rc = chassis_error_set(err, CHASSIS_CONFIG,
                                "the member list was fixed at first start as '%.150s' and is now "
-                               "'%.150s': give the first one again ('%s')",
+                               "'%.150s': give the first one again, and change members with "
+                               "`dctl cluster` ('%s')",
                                (const char *)was.data, (const char *)is.data, path);
     } else if (stored->id != given->id) {
         rc = chassis_error_set(
@@ -271,7 +213,8 @@ static int identity_write(struct chassis_disk *disk, const char *path, const str
 {
     struct chassis_buf payload = {0};
     identity_encode(id, &payload);
-    int rc = small_file_write(disk, path, identity_magic, IDENTITY_FORMAT,
+    int rc = small_file_write(disk, path, identity_magic,
+                              id->entered ? IDENTITY_FORMAT_ENTERED : IDENTITY_FORMAT,
                               chassis_buf_view(&payload), err);
     chassis_buf_fini(&payload);
     return rc;
@@ -282,10 +225,11 @@ static int identity_read(struct chassis_disk *disk, const char *path, struct ide
                          struct chassis_error *err)
 {
     struct chassis_buf payload = {0};
-    int rc = small_file_read(disk, path, identity_magic, IDENTITY_FORMAT, &payload, err);
+    int rc = small_file_read(disk, path, identity_magic, IDENTITY_FORMAT_ENTERED, &payload, err);
     if (rc == 0) {
         rc = identity_decode(chassis_buf_view(&payload), ret_stored);
-        if (rc != 0 || ret_stored->id == 0 || ret_stored->id > ret_stored->n_members) {
+        if (rc != 0 || ret_stored->id == 0 ||
+            (ret_stored->id > ret_stored->n_members && !ret_stored->entered)) {
             rc = chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is damaged at offset %d", path,
                                    SMALL_FILE_HEADER_LEN);
         }
@@ -311,6 +255,33 @@ int identity_create(struct chassis_disk *disk, const char *directory,
     if (rc == 0) {
         *ret_identity = *given;
     }
+    free(given);
+    return rc;
+}
+
+static void digest_secret(struct chassis_view secret, uint8_t out[16])
+{
+    uint8_t mac[CHASSIS_AUTH_MAC_LEN];
+    chassis_auth_mac(secret, chassis_view_str("draft member 1\n"), mac);
+    memcpy(out, mac, 16);
+}
+
+int identity_enter(struct chassis_disk *disk, const char *directory, uint64_t id,
+                   const struct identity_options *o, struct chassis_error *err)
+{
+    const struct member_row *row = member_table_find(o->table, id);
+    struct identity *given = chassis_base_zalloc(sizeof *given);
+    char path[640];
+    snprintf(path, sizeof path, "%s/identity", directory);
+    memcpy(given->cluster_id, o->table->cluster_id, sizeof given->cluster_id);
+    given->id = given->members[0].id = id;
+    given->boot = o->first_boot - 1;
+    given->n_members = 1;
+    memcpy(given->members[0].name, row->name, sizeof row->name);
+    memcpy(given->members[0].address, row->address, sizeof row->address);
+    given->entered = true;
+    digest_secret(o->secret, given->secret_check);
+    int rc = identity_write(disk, path, given, err);
     free(given);
     return rc;
 }
@@ -358,11 +329,56 @@ static void add_start(struct identity *id, const struct identity *stored, uint64
     id->starts[id->n_starts++] = start & ~(uint64_t)IDENTITY_ANEW;
 }
 
-/* A single node may change its address, as no peer depends on it. */
-static bool alone_as_before(const struct identity *stored, const struct identity *given)
+/* The members have changed, so the list that is given does not count. */
+static int check_member(const struct identity *stored, const struct identity_options *o,
+                        struct identity *derived, const char *path, struct chassis_error *err)
 {
-    return stored->n_members == 1 && given->n_members == 1 &&
-           strcmp(stored->members[0].name, given->members[0].name) == 0;
+    const struct member_row *row = member_table_find(o->table, stored->id);
+    if (row == NULL || memcmp(o->table->cluster_id, stored->cluster_id, 16) != 0) {
+        return chassis_error_set(err, CHASSIS_CORRUPT,
+                                 "'%s' and the file 'members' beside it are of different nodes",
+                                 path);
+    }
+    if (o->table->n != 1 && strcmp(row->name, o->name) != 0) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "'%s' belongs to node '%s', not to '%s': check raft.node-id and "
+                                 "the data directory",
+                                 path, row->name, o->name);
+    }
+    *derived = *stored;
+    if (stored->entered) {
+        digest_secret(o->secret, derived->secret_check);
+    } else {
+        derive_cluster_id(derived, o->secret);
+    }
+    return memcmp(derived->secret_check, stored->secret_check, 16) == 0 &&
+                   memcmp(derived->cluster_id, stored->cluster_id, 16) == 0
+               ? 0
+               : chassis_error_set(err, CHASSIS_CONFIG,
+                                   "the cluster secret is not the one of the first start ('%s')",
+                                   path);
+}
+
+/* The cluster has the members of its first start. A single one may change its name and address, as
+ * no peer depends on them. The cluster id keeps the first ones. */
+static int check_first(const struct identity *stored, const struct identity_options *o,
+                       struct identity *given, const char *path, struct chassis_error *err)
+{
+    if (stored->entered) {
+        return chassis_error_set(err, CHASSIS_CORRUPT, "the file 'members' beside '%s' is missing",
+                                 path);
+    }
+    int rc = identity_given(o->name, o->members, o->n_members, given, err);
+    if (rc != 0) {
+        return rc;
+    }
+    memcpy(given->origin, stored->origin, sizeof given->origin);
+    given->joined = stored->joined;
+    if (stored->n_members == 1 && given->n_members == 1) {
+        given->members[0] = stored->members[0];
+    }
+    derive_cluster_id(given, o->secret);
+    return same_as_first(stored, given, path, err);
 }
 
 int identity_open(struct chassis_disk *disk, const char *directory,
@@ -373,25 +389,18 @@ int identity_open(struct chassis_disk *disk, const char *directory,
     struct identity *stored = chassis_base_zalloc(sizeof *stored);
     char path[512];
     snprintf(path, sizeof path, "%s/identity", directory);
-    int rc = identity_given(o->name, o->members, o->n_members, given, err);
-    if (rc != 0) {
-        goto out;
-    }
-    rc = identity_read(disk, path, stored, err);
-    if (rc == CHASSIS_NOT_FOUND) {
+    int rc = identity_read(disk, path, stored, err);
+    if (rc == CHASSIS_NOT_FOUND && o->table == NULL) {
         chassis_error_clear(err);
-        derive_cluster_id(given, o->secret);
-        given->boot = o->first_boot;
-        rc = 0;
-    } else if (rc == 0) {
-        memcpy(given->origin, stored->origin, sizeof given->origin);
-        given->joined = stored->joined;
-        if (alone_as_before(stored, given)) {
-            given->members[0] = stored->members[0];
+        rc = identity_given(o->name, o->members, o->n_members, given, err);
+        if (rc == 0) {
+            derive_cluster_id(given, o->secret);
         }
-        derive_cluster_id(given, o->secret);
+        given->boot = o->first_boot;
+    } else if (rc == 0) {
+        rc = o->table != NULL ? check_member(stored, o, given, path, err)
+                              : check_first(stored, o, given, path, err);
         given->boot = stored->boot + 1;
-        rc = same_as_first(stored, given, path, err);
     }
     if (rc == 0) {
         add_start(given, stored, o->start);
@@ -399,12 +408,11 @@ int identity_open(struct chassis_disk *disk, const char *directory,
     }
     if (rc == 0) {
         *ret_identity = *given;
-        if (given->n_members == 1) { /* use the current address; the id keeps the stored one */
-            (void)member_parse(o->members[0], ret_identity->members, NULL);
+        if (given->n_members == 1 && o->table == NULL) { /* its present name and address */
+            (void)identity_member(o->members[0], ret_identity->members, NULL);
             ret_identity->members[0].id = 1;
         }
     }
-out:
     free(given);
     free(stored);
     return rc;

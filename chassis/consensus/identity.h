@@ -1,7 +1,7 @@
 /* The node's identity: written at the first start, checked at every later one.
  *
- * Small files share one format: magic (8) | format u32 | payload length u32 | crc32c u32 of the
- * payload | payload. A damaged file is refused with its name and offset, and never repaired.
+ * A node of a cluster's first start derives the cluster id from the member list and the secret.
+ * A node that entered later was told the id (enter.h), and its list holds only itself.
  *
  * Threads: blocking; at boot.
  */
@@ -10,15 +10,8 @@
 
 #include <chassis/consensus.h>
 
-#include "os/disk.h"
-
-enum { SMALL_FILE_HEADER_LEN = 20, SMALL_FILE_BYTES_MAX = 64 * 1024 };
-
-/* CHASSIS_NOT_FOUND if there is none; CHASSIS_CORRUPT, CHASSIS_BAD_VERSION with file and offset. */
-int small_file_read(struct chassis_disk *disk, const char *path, const char magic[8],
-                    uint32_t format, struct chassis_buf *ret_payload, struct chassis_error *err);
-int small_file_write(struct chassis_disk *disk, const char *path, const char magic[8],
-                     uint32_t format, struct chassis_view payload, struct chassis_error *err);
+#include "consensus/member_table.h"
+#include "consensus/small_file.h"
 
 enum {
     IDENTITY_ORIGIN_LEN = 16,
@@ -28,17 +21,22 @@ enum {
 struct identity {
     uint8_t cluster_id[16];
     uint8_t origin[IDENTITY_ORIGIN_LEN]; /* zero unless restored from a backup */
-    uint64_t id;                         /* position of its name in the sorted list, from 1 */
+    uint64_t id;                         /* at the first start, its place in the sorted list */
     uint64_t boot; /* incarnation (24 bits) << 32 | number of this start, from 1 */
     bool joined;   /* it has a log, and may have promised something */
     /* A random number for each recent start with this data, the current one last. An old copy of
      * the data lacks the later numbers. */
     unsigned n_starts;
     uint64_t starts[IDENTITY_STARTS_MAX];
-    unsigned n_members;
+    unsigned n_members; /* of the first start: the present ones are in the member table */
     struct chassis_consensus_member members[CHASSIS_CONSENSUS_NODES_MAX];
+    bool entered;
+    uint8_t secret_check[16]; /* of a node that entered: a digest of the secret */
 };
 
+/* Parses "name@host:port". */
+int identity_member(const char *text, struct chassis_consensus_member *ret_member,
+                    struct chassis_error *err);
 /* Parse and sort "name@host:port" texts; ids follow the order of the names. */
 int identity_members(const char *const *texts, unsigned n, struct identity *ret_identity,
                      struct chassis_error *err);
@@ -58,9 +56,12 @@ struct identity_options {
     struct chassis_view secret;
     uint64_t first_boot; /* boot number if there is no identity yet */
     uint64_t start;      /* number of this start */
+    const struct member_table
+        *table; /* NULL unless the members have changed; then `members` is ignored */
 };
 /* Loads or creates `directory`/identity, and durably increments the boot number. CHASSIS_CONFIG if
- * the name or member list differs from the first start. A single node may change its address. */
+ * the name or member list differs from the first start. A single node may change its name and
+ * address. */
 int identity_open(struct chassis_disk *disk, const char *directory,
                   const struct identity_options *options, struct identity *ret_identity,
                   struct chassis_error *err);
@@ -72,6 +73,9 @@ int identity_join(struct chassis_disk *disk, const char *directory, bool anew,
  * failures would push out the start numbers that the peers know. */
 void identity_withdraw(struct chassis_disk *disk, const char *directory,
                        const struct identity *identity);
+/* Creates the identity of the member `id` of `options->table`. */
+int identity_enter(struct chassis_disk *disk, const char *directory, uint64_t id,
+                   const struct identity_options *options, struct chassis_error *err);
 /* Creates the identity of a node that is restored from a backup, before its first start. */
 int identity_create(struct chassis_disk *disk, const char *directory,
                     const struct identity_options *options,

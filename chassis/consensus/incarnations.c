@@ -10,7 +10,8 @@
 #include "consensus/sum.h"
 
 static const char incarnations_magic[] = "DRFTPEER";
-enum { INCARNATIONS_FORMAT = 2, PROGRESS_MS = 1000, WRITE_MS = 10000 };
+enum { FORMAT_BY_PLACE = 2, FORMAT_NUMBERED = 3, PROGRESS_MS = 1000, WRITE_MS = 10000 };
+#define NUMBERED UINT64_MAX                                          /* no boot number is so high */
 enum about { ABOUT_SELF = 1, ABOUT_PROGRESS = 2, ABOUT_RESULT = 3 }; /* 4: health.c */
 
 /* A member's report of its own state. */
@@ -33,7 +34,7 @@ static struct held held_now(struct chassis_consensus *n)
     return (struct held){term, log_term(n, n->durable) == term ? n->durable : 0};
 }
 
-/* Under the lock. Takes a free place for a member that has none. NULL if there is no free one. */
+/* Under the lock. Takes a free place for a member that has none. */
 static struct incarnation *known_of(struct chassis_consensus *n, uint64_t id)
 {
     struct incarnation *vacant = NULL;
@@ -44,10 +45,20 @@ static struct incarnation *known_of(struct chassis_consensus *n, uint64_t id)
         }
         vacant = known->id == 0 ? known : vacant;
     }
-    if (vacant != NULL) {
-        vacant->id = id;
-    }
+    vacant = vacant != NULL ? vacant : &n->incarnations.spare;
+    *vacant = (struct incarnation){.id = id};
     return vacant;
+}
+
+void incarnations_forget_removed(struct chassis_consensus *n)
+{
+    pthread_mutex_lock(&n->incarnations.lock);
+    for (unsigned i = 0; i < NODE_SLOTS; i++) {
+        if (member_table_removed(&n->members.table, n->incarnations.peers[i].id)) {
+            n->incarnations.peers[i] = (struct incarnation){0};
+        }
+    }
+    pthread_mutex_unlock(&n->incarnations.lock);
 }
 
 /* --- the file ------------------------------------------------------------------------------------ */
@@ -69,35 +80,81 @@ static void put_held(struct chassis_buf *b, struct held held)
     chassis_buf_append_le64(b, held.index);
 }
 
+static void read_by_place(struct chassis_consensus *n, struct chassis_reader *r)
+{
+    struct incarnation *peers = n->incarnations.peers;
+    for (unsigned i = 0; i < n->identity.n_members; i++) {
+        peers[i].id = i + 1;
+        peers[i].boot = chassis_read_le64(r);
+    }
+    bool old = chassis_reader_left(r) == 0;
+    for (unsigned i = 0; !old && i < n->identity.n_members; i++) {
+        peers[i].start = chassis_read_le64(r);
+        peers[i].held = read_held(r);
+    }
+}
+
+static void read_numbered(struct chassis_consensus *n, struct chassis_reader *r)
+{
+    (void)chassis_read_le64(r);
+    for (unsigned i = 0; i < NODE_SLOTS && chassis_reader_left(r) != 0 && !r->bad; i++) {
+        struct incarnation *known = &n->incarnations.peers[i];
+        known->id = chassis_read_le64(r);
+        known->boot = chassis_read_le64(r);
+        known->start = chassis_read_le64(r);
+        known->held = read_held(r);
+    }
+}
+
 int incarnations_open(struct chassis_consensus *n, struct chassis_error *err)
 {
     char path[512];
     struct chassis_buf payload = {0};
-    struct incarnation *peers = n->incarnations.peers;
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        peers[i].id = n->identity.members[i].id;
-    }
     incarnations_path(n, path);
-    int rc = small_file_read(n->disk, path, incarnations_magic, INCARNATIONS_FORMAT, &payload, err);
+    int rc = small_file_read(n->disk, path, incarnations_magic, FORMAT_NUMBERED, &payload, err);
     if (rc == CHASSIS_NOT_FOUND) {
         chassis_error_clear(err);
         return 0;
     }
     struct chassis_reader r = chassis_reader(chassis_buf_view(&payload));
-    for (unsigned i = 0; rc == 0 && i < n->identity.n_members; i++) {
-        peers[i].boot = chassis_read_le64(&r);
-    }
-    bool old = chassis_reader_left(&r) == 0;
-    for (unsigned i = 0; rc == 0 && !old && i < n->identity.n_members; i++) {
-        peers[i].start = chassis_read_le64(&r);
-        peers[i].held = read_held(&r);
+    if (payload.len >= 8 && chassis_get_le64(payload.data) == NUMBERED) {
+        read_numbered(n, &r);
+    } else if (rc == 0) {
+        read_by_place(n, &r);
     }
     if (rc == 0 && (r.bad || chassis_reader_left(&r) != 0)) {
         rc = chassis_error_set(err, CHASSIS_CORRUPT, "'%s' is damaged at offset %d", path,
                                SMALL_FILE_HEADER_LEN);
     }
+    incarnations_forget_removed(n);
     chassis_buf_fini(&payload);
     return rc;
+}
+
+/* Under the lock. Earlier builds can read it. */
+static void put_by_place(struct chassis_consensus *n, struct chassis_buf *out)
+{
+    for (unsigned i = 0; i < n->identity.n_members; i++) {
+        chassis_buf_append_le64(out, known_of(n, i + 1)->boot);
+    }
+    for (unsigned i = 0; i < n->identity.n_members; i++) {
+        chassis_buf_append_le64(out, known_of(n, i + 1)->start);
+        put_held(out, known_of(n, i + 1)->held);
+    }
+}
+
+static void put_numbered(const struct chassis_consensus *n, struct chassis_buf *out)
+{
+    chassis_buf_append_le64(out, NUMBERED);
+    for (unsigned i = 0; i < NODE_SLOTS; i++) {
+        const struct incarnation *known = &n->incarnations.peers[i];
+        if (known->id != 0) {
+            chassis_buf_append_le64(out, known->id);
+            chassis_buf_append_le64(out, known->boot);
+            chassis_buf_append_le64(out, known->start);
+            put_held(out, known->held);
+        }
+    }
 }
 
 /* On the loop again. */
@@ -117,18 +174,20 @@ static void write_run(struct chassis_task *task)
     struct chassis_buf payload = {0};
     char path[512];
     incarnations_path(n, path);
+    pthread_mutex_lock(&n->members.lock);
+    bool numbered = n->members.table.revision != 0;
+    pthread_mutex_unlock(&n->members.lock);
     pthread_mutex_lock(&n->incarnations.lock);
     n->incarnations.dirty = false;
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        chassis_buf_append_le64(&payload, n->incarnations.peers[i].boot);
-    }
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        chassis_buf_append_le64(&payload, n->incarnations.peers[i].start);
-        put_held(&payload, n->incarnations.peers[i].held);
+    if (numbered) {
+        put_numbered(n, &payload);
+    } else {
+        put_by_place(n, &payload);
     }
     pthread_mutex_unlock(&n->incarnations.lock);
-    if (small_file_write(n->disk, path, incarnations_magic, INCARNATIONS_FORMAT,
-                         chassis_buf_view(&payload), &err) != 0) {
+    if (small_file_write(n->disk, path, incarnations_magic,
+                         numbered ? FORMAT_NUMBERED : FORMAT_BY_PLACE, chassis_buf_view(&payload),
+                         &err) != 0) {
         chassis_log_warn(n->log, "what is known of the other nodes was not written",
                          chassis_f_err(&err));
     }
@@ -170,11 +229,11 @@ static void about(struct chassis_buf *body, enum about what)
     chassis_buf_append_byte(body, (uint8_t)what);
 }
 
-static void describe(struct chassis_consensus *n, uint64_t peer, enum result result,
+/* On the loop, or under the lock of the members. */
+static void describe(struct chassis_consensus *n, const char *name, enum result result,
                      struct chassis_error *err)
 {
-    const char *name = peer_find(n, peer)->member->name;
-    const char *self = n->self->name;
+    const char *self = member_table_find(&n->members.table, n->identity.id)->name;
     char path[512];
     incarnations_path(n, path);
     if (result == DATA_OLD) {
@@ -202,7 +261,7 @@ static void send_result(struct chassis_consensus *n, uint64_t peer)
     about(&body, ABOUT_RESULT);
     chassis_buf_append_le64(&body, p->start);
     if (p->refused) {
-        describe(n, peer, DATA_OLD, &err);
+        describe(n, p->member->name, DATA_OLD, &err);
         chassis_buf_append_str(&body, err.text);
     }
     send_about(n, peer, &body);
@@ -279,22 +338,31 @@ void incarnations_tick(struct chassis_consensus *n, uint64_t now)
 
 /* --- what others say ----------------------------------------------------------------------------- */
 
-int incarnations_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
-                       struct chassis_error *err)
+/* Under the lock of the members. */
+static int admit(struct chassis_consensus *n, uint64_t peer, uint64_t boot, uint32_t version,
+                 struct chassis_error *err)
 {
-    struct chassis_consensus *n = data;
+    const struct member_row *row = member_table_find(&n->members.table, peer);
+    const char *name = row != NULL ? row->name : "a new member";
     enum result result = FINE;
-    if (peer_find(n, peer) == NULL) {
-        return 0; /* refused elsewhere */
+    if (peer == 0 || peer == n->identity.id) {
+        return chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "node %llu is no other member",
+                                 (unsigned long long)peer);
     }
-    int rc = version_check(peer_find(n, peer)->member->name, version,
-                           atomic_load(&n->version.cluster), err);
+    if (member_table_removed(&n->members.table, peer)) {
+        return chassis_error_set(err, CHASSIS_TRANSPORT_REMOVED, "member %llu was removed",
+                                 (unsigned long long)peer);
+    }
+    int rc = version_check(name, version, atomic_load(&n->version.cluster), err);
     if (rc != 0) {
         return rc;
     }
     pthread_mutex_lock(&n->incarnations.lock);
     struct incarnation *known = known_of(n, peer);
-    if (known->boot != 0 && identity_incarnation(known->boot) != identity_incarnation(boot)) {
+    uint32_t first = row != NULL && row->incarnation != 0 ? row->incarnation
+                     : known->boot != 0                   ? identity_incarnation(known->boot)
+                                                          : identity_incarnation(boot);
+    if (first != identity_incarnation(boot)) {
         result = DATA_LOST;
     } else if (boot < known->boot) {
         result = DATA_OLD;
@@ -304,10 +372,20 @@ int incarnations_admit(void *data, uint64_t peer, uint64_t boot, uint32_t versio
     }
     pthread_mutex_unlock(&n->incarnations.lock);
     if (result != FINE) {
-        describe(n, peer, result, err);
+        describe(n, name, result, err);
         return CHASSIS_PERMISSION_DENIED;
     }
-    return 0;
+    return row != NULL ? 0 : CHASSIS_TRANSPORT_UNKNOWN;
+}
+
+int incarnations_admit(void *data, uint64_t peer, uint64_t boot, uint32_t version,
+                       struct chassis_error *err)
+{
+    struct chassis_consensus *n = data;
+    pthread_mutex_lock(&n->members.lock);
+    int rc = admit(n, peer, boot, version, err);
+    pthread_mutex_unlock(&n->members.lock);
+    return rc;
 }
 
 static int read_claim(struct chassis_reader *r, struct claim *c)
@@ -349,7 +427,7 @@ static enum result check_claim(const struct incarnation *known, const struct cla
 static void refuse(struct chassis_consensus *n, uint64_t peer, enum result result)
 {
     struct chassis_error err = {0};
-    describe(n, peer, result, &err);
+    describe(n, peer_find(n, peer)->member->name, result, &err);
     chassis_log_error(n->log, "a member is refused", chassis_f_err(&err));
     peer_find(n, peer)->refused = true;
 }

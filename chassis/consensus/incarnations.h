@@ -16,6 +16,7 @@
  *
  *   file "peers" = small file, payload: for each member, by id: boot u64 (0 = never seen); then, from
  *   format 2 on, for each: start u64, held: term u64, index u64
+ *   Format 3, once the members have changed: 2^64 - 1, then for each: number, boot, start, held
  *
  * Threads: admit from any thread, under a lock of its own; written by a worker; the rest: loop.
  */
@@ -28,6 +29,7 @@ int incarnations_open(struct chassis_consensus *n, struct chassis_error *err);
 /* Records this node's term and index. Call before it connects to peers. */
 void incarnations_started(struct chassis_consensus *n);
 void incarnations_tick(struct chassis_consensus *n, uint64_t now);
+void incarnations_forget_removed(struct chassis_consensus *n);
 void incarnations_save(struct chassis_consensus *n); /* writes now, if anything changed */
 /* Sends this node's claim at the start of a stream. */
 void incarnations_announce(struct chassis_consensus *n, uint64_t peer);

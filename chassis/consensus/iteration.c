@@ -7,10 +7,12 @@
 #include "consensus/health.h"
 #include "consensus/incarnations.h"
 #include "consensus/log.h"
+#include "consensus/members.h"
 #include "consensus/peer.h"
 #include "consensus/propose.h"
 #include "consensus/query.h"
 #include "consensus/read.h"
+#include "consensus/requests.h"
 #include "consensus/snapshot.h"
 #include "consensus/space.h"
 #include "consensus/status.h"
@@ -35,9 +37,12 @@ static void run_parts(struct chassis_consensus *n)
                                    .persisted_entries.index = n->durable};
         (void)core_step(n, &event);
     }
+    core_commit_configuration(n, n->commit);
     catchup_try_install(n);
     after_step(n);
+    members_iterate(n);
     upgrade_iterate(n);
+    requests_advance(n);
     propose_iterate(n);
     read_iterate(n);
     apply_iterate(n);
@@ -69,6 +74,7 @@ static void on_tick(struct chassis_timer *timer)
     catchup_tick(n, now);
     store_state_tick(n, now);
     incarnations_tick(n, now);
+    members_tick(n, now);
     node_schedule(n);
     chassis_post_after(n->o.loop, &n->tick, NODE_TICK_MS * CHASSIS_NS_PER_MS);
 }
@@ -82,16 +88,6 @@ static void on_raft_timer(struct chassis_timer *timer)
 }
 
 /* --- events of the transport ------------------------------------------------------------------- */
-
-/* Messages of the last connection may be lost. */
-static void connection_changed(struct chassis_consensus *n, uint64_t peer)
-{
-    propose_peer_reset(n, peer);
-    query_peer_reset(n, peer);
-    catchup_peer_reset(n, peer);
-    n->asking = false;
-    node_schedule(n);
-}
 
 static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
 {
@@ -109,20 +105,7 @@ static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
     chassis_log_info(n->log, "peer connected", chassis_f_str("peer", p->member->name));
     incarnations_announce(n, peer);
     status_send_address(n, peer);
-    connection_changed(n, peer);
-}
-
-static void on_down(void *data, uint64_t peer)
-{
-    struct chassis_consensus *n = data;
-    struct peer *p = peer_find(n, peer);
-    if (p == NULL || !p->up) {
-        return;
-    }
-    p->up = false;
-    peer_drop_queue(p);
-    chassis_log_info(n->log, "peer disconnected", chassis_f_str("peer", p->member->name));
-    connection_changed(n, peer);
+    members_connection_changed(n, peer);
 }
 
 static void on_writable(void *data, uint64_t peer)
@@ -138,7 +121,7 @@ struct incoming {
 static int on_message(const struct frame_message *m, void *data)
 {
     struct incoming *in = data;
-    if (health_takes(in->n, in->peer, m)) {
+    if (health_takes(in->n, in->peer, m) || members_takes(in->n, in->peer, m)) {
         return 0;
     }
     if (m->type == FRAME_ABOUT && m->body.len != 0 && m->body.data[0] == 0) {
@@ -180,6 +163,10 @@ static int on_message(const struct frame_message *m, void *data)
     case FRAME_ABOUT:
         status_receive_address(in->n, in->peer, m->body);
         return 0;
+    case FRAME_CHANGE:
+    case FRAME_CHANGED:
+        requests_receive(in->n, in->peer, m);
+        return 0;
     case FRAME_TYPE_END:
         break;
     }
@@ -203,10 +190,13 @@ static void on_frame(void *data, uint64_t peer, struct chassis_view frame)
 
 const struct chassis_transport_events iteration_events = {
     .up = on_up,
-    .down = on_down,
+    .down = members_on_down,
     .writable = on_writable,
     .admit = incarnations_admit,
     .frame = on_frame,
+    .introduce = members_introduce,
+    .introduced = members_on_introduced,
+    .removed = members_on_removed,
 };
 
 void iteration_init(struct chassis_consensus *n)
@@ -224,6 +214,9 @@ void iteration_init(struct chassis_consensus *n)
     chassis_list_init(&n->transfers);
     chassis_list_init(&n->posted);
     chassis_list_init(&n->checkpoint_requests);
+    chassis_list_init(&n->members.reading);
+    chassis_list_init(&n->members.requests);
+    chassis_list_init(&n->members.tasks);
     propose_init(n);
 }
 

@@ -78,6 +78,18 @@ struct health_report {
     uint64_t at_ns;
 };
 
+/* The leader tests whether a learner is in step: it must reach `index` within an election timeout. */
+struct learner_round {
+    uint64_t term, index, begun_ns;
+    bool reached;
+};
+/* What a member said of itself last (members.h); its `missing` is with the member. */
+struct member_report {
+    uint64_t index;
+    bool drained;
+    uint64_t awaited_ns; /* since when this node, as leader, waits for `drained` */
+};
+
 /* A member in its slot. The slot is zeroed when the member has gone. */
 struct peer {
     struct chassis_consensus_member *member; /* NULL = the slot is free */
@@ -93,10 +105,15 @@ struct peer {
     struct chassis_buf open; /* the frame being filled */
     size_t queued_bytes;
     uint64_t dropped;
-    uint64_t commit_sent;  /* highest commit index in a message to it */
-    uint64_t commit_asked; /* a caller there waits for this commit index */
-    uint64_t sent_ns;      /* time of the last commit-only message */
-    uint64_t read_round;   /* the last one that it confirmed */
+    uint64_t commit_sent;      /* highest commit index in a message to it */
+    uint64_t commit_asked;     /* a caller there waits for this commit index */
+    uint64_t sent_ns;          /* time of the last commit-only message */
+    uint64_t read_round;       /* the last one that it confirmed */
+    uint64_t answered_ns;      /* when it answered an append last */
+    uint64_t connections;      /* counts each time that one began or ended */
+    uint64_t address_revision; /* of the member table that its address is from */
+    struct learner_round round;
+    struct member_report report;
     struct checkpoint_sender sender;
 };
 
@@ -139,6 +156,8 @@ struct node_metrics {
     struct chassis_gauge *term, *role, *commit, *applied, *outstanding, *store_used, *room;
     struct chassis_gauge *version, *version_max, *level;
     struct chassis_counter *elections, *dropped, *checkpoints, *installs, *resubmitted, *duplicates;
+    struct chassis_gauge *voters, *learners, *connected, *missing;
+    struct chassis_counter *changes;
     struct chassis_histogram *proposal, *batch, *sync;
 };
 
@@ -225,6 +244,23 @@ struct chassis_consensus {
     struct peer peers[NODE_SLOTS];
     struct chassis_consensus_member *self;
 
+    struct {
+        pthread_mutex_t lock;
+        struct member_table table;    /* the loop writes it under the lock */
+        struct member_table *applied; /* under lock: a table for the loop to adopt, or NULL */
+        atomic_bool offered;          /* `applied` is set */
+        bool unsaved;                 /* the file `members` is older than `table` */
+        bool removed;                 /* this node */
+        uint64_t looked_ns, reported_ns, saved_ns;
+        struct chassis_consensus_member slots[NODE_SLOTS];
+        struct chassis_consensus_member
+            configured; /* of a node that was given no list; or no name */
+        uint64_t barrier_term, busy_index, hand_over_ns; /* as leader; see reconcile.c */
+        struct chassis_list reading;                     /* under lock */
+        struct chassis_list requests, tasks;
+        unsigned n_tasks;
+    } members;
+
     /* proposals */
     struct {
         pthread_mutex_t lock;
@@ -303,7 +339,6 @@ struct chassis_consensus {
     /* checkpoints */
     uint64_t checkpoint_index, checkpoint_term, checkpoint_conf_index;
     struct chassis_buf checkpoint_conf;
-    uint64_t conf_index;             /* of the newest committed configuration */
     uint64_t checkpoint_low_ns;      /* earliest time for the next low-disk checkpoint */
     uint64_t checkpoint_store_bytes; /* size of the store at the last one */
     uint64_t checkpoint_retry;       /* applied index when one failed */
@@ -334,6 +369,7 @@ struct chassis_consensus {
     struct {
         pthread_mutex_t lock;
         struct incarnation peers[NODE_SLOTS]; /* in any order; under lock */
+        struct incarnation spare;             /* under lock: for one that finds no place */
         bool dirty;                           /* under lock */
         bool grown;                           /* a peer holds more than the file says */
         bool writing;
@@ -394,7 +430,7 @@ static inline bool node_only_voter(const struct chassis_consensus *n)
 /* The only member. */
 static inline bool node_alone(const struct chassis_consensus *n)
 {
-    return n->identity.n_members == 1;
+    return n->members.table.n == 1;
 }
 static inline bool node_stalled(const struct chassis_consensus *n)
 {

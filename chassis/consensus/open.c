@@ -8,7 +8,7 @@
 #include "consensus/apply_run.h"
 #include "consensus/core.h"
 #include "consensus/incarnations.h"
-#include "consensus/peer.h"
+#include "consensus/members.h"
 #include "consensus/space.h"
 #include "consensus/store_state.h"
 #include "consensus/stores.h"
@@ -206,6 +206,23 @@ static void open_metrics(struct chassis_consensus *n)
                                 0, NULL, 0);
 }
 
+static void open_member_metrics(struct node_metrics *m)
+{
+    m->voters = chassis_gauge("chassis_consensus_voters", "Members that vote.", NULL, 0);
+    m->learners =
+        chassis_gauge("chassis_consensus_learners", "Members that do not vote yet.", NULL, 0);
+    m->connected =
+        chassis_gauge("chassis_consensus_voters_connected",
+                      "Voters that this node is connected to, itself included.", NULL, 0);
+    m->missing = chassis_gauge("chassis_consensus_missing",
+                               "How much this node lacks of the data outside the store; 0 = it is "
+                               "complete.",
+                               NULL, 0);
+    m->changes =
+        chassis_counter("chassis_consensus_member_changes_total",
+                        "Changes of voters and learners that this node made as leader.", NULL, 0);
+}
+
 static void defaults(struct chassis_consensus_options *o)
 {
 #define DEFAULT(field, value) o->field = o->field != 0 ? o->field : (value)
@@ -256,8 +273,10 @@ static struct chassis_consensus *allocate(const struct chassis_consensus_options
     pthread_mutex_init(&n->status_lock, NULL);
     pthread_mutex_init(&n->incarnations.lock, NULL);
     pthread_mutex_init(&n->sum.lock, NULL);
+    pthread_mutex_init(&n->members.lock, NULL);
     pthread_mutex_init(&n->stores.lock, NULL);
     open_metrics(n);
+    open_member_metrics(&n->metrics);
     iteration_init(n);
     return n;
 }
@@ -345,18 +364,14 @@ int chassis_consensus_open(const struct chassis_consensus_options *options,
                                         .secret = chassis_buf_view(&n->secret),
                                         .first_boot = first_boot(n),
                                         .start = new_start(n)};
-    rc = rc != 0 ? rc : identity_open(n->disk, n->directory, &identity, &n->identity, err);
+    rc = rc != 0 ? rc : members_open(n, &identity, err);
     if (rc == 0) {
-        peer_init(n);
         n->status.id = n->identity.id;
-        n->status.n_members = n->identity.n_members;
         memcpy(n->status.cluster_id, n->identity.cluster_id, sizeof n->status.cluster_id);
-        memcpy(n->status.members, n->identity.members, sizeof n->status.members);
-        for (unsigned i = 0; i < n->status.n_members; i++) { /* until the member reports its own */
-            struct chassis_consensus_member *m = &n->status.members[i];
-            memcpy(m->service, m->address, sizeof m->service);
-        }
         rc = open_pieces(n, err);
+    }
+    if (rc == 0) {
+        members_adopt(n); /* the store may know more than the file */
     }
     if (rc != 0) {
         identity_withdraw(n->disk, n->directory, &n->identity);

@@ -3,9 +3,10 @@
  * Open blocks while it reads and verifies the files. After start the node runs on its executors.
  * Close is asynchronous and ends with `closed`. Abandon acts like a crash.
  *
- * Invariants: the member list is fixed at the first start; another list is refused later. Each node
- * writes the same first log entry by itself. That is safe because all have the same list: its
- * digest is the cluster id, and nodes of other clusters are refused.
+ * Invariants: at a cluster's first start each node writes the same first log entry by itself. That is
+ * safe because all have the same list: its digest is the cluster id, and nodes of other clusters are
+ * refused. Another list is refused later, until the members have changed (change.h). From then on it
+ * is ignored.
  * Threads: open, start and abandon from the thread that boots; everything else as in
  * <chassis/consensus.h>. Ownership: what the options point to must outlive the node, except texts,
  * which are copied.
@@ -35,12 +36,15 @@
  * outside tests. */
 enum chassis_consensus_injected {
     CHASSIS_INJECTED_NONE = 0,
-    CHASSIS_INJECTED_ACK_BEFORE_SYNC = 1, /* entries count as durable when handed to the journal */
-    CHASSIS_INJECTED_FORGOTTEN_VOTE = 2,  /* term and vote are not written */
-    CHASSIS_INJECTED_STALE_READ = 4,      /* reads are confirmed without asking the others */
-    CHASSIS_INJECTED_NO_GENERATION = 8,   /* completions of truncated writes count */
-    CHASSIS_INJECTED_NO_DEDUPE = 16,      /* a resubmitted command is applied twice */
-    CHASSIS_INJECTED_EARLY_UPGRADE = 32,  /* the version rises without members that are away */
+    CHASSIS_INJECTED_ACK_BEFORE_SYNC = 1,  /* entries count as durable when handed to the journal */
+    CHASSIS_INJECTED_FORGOTTEN_VOTE = 2,   /* term and vote are not written */
+    CHASSIS_INJECTED_STALE_READ = 4,       /* reads are confirmed without asking the others */
+    CHASSIS_INJECTED_NO_GENERATION = 8,    /* completions of truncated writes count */
+    CHASSIS_INJECTED_NO_DEDUPE = 16,       /* a resubmitted command is applied twice */
+    CHASSIS_INJECTED_EARLY_UPGRADE = 32,   /* the version rises without members that are away */
+    CHASSIS_INJECTED_NO_BARRIER = 1 << 12, /* a new leader changes the members at once */
+    CHASSIS_INJECTED_LEARNER_READS = 1 << 13,     /* learners count for a read */
+    CHASSIS_INJECTED_OLD_CONFIGURATION = 1 << 14, /* a checkpoint has the one of its start */
 };
 
 struct chassis_consensus_options {
@@ -57,7 +61,7 @@ struct chassis_consensus_options {
     const struct chassis_repository *repository;
     uint64_t store_bytes_max; /* 0 = CHASSIS_STORE_BYTES_DEFAULT */
     const struct chassis_state_machine *machine;
-    struct chassis_transport *transport; /* may be NULL with one member */
+    struct chassis_transport *transport; /* NULL: a lone node that cannot grow */
     struct chassis_logger *log;          /* NULL = module "consensus" */
 
     unsigned election_ms;  /* 0 = 1000 */
@@ -84,6 +88,7 @@ struct chassis_consensus_options {
 
     /* Of the program around the node. They run on the loop and may be NULL. */
     int (*describe)(void *data, struct chassis_buf *ret_answer);
+    void (*removed)(void *data, const char *text); /* from its cluster: close the node */
     void *data;
 };
 
@@ -104,7 +109,8 @@ void chassis_consensus_close(struct chassis_consensus *node, void (*closed)(void
 /* Free everything without writing, as a crash would: after the executors of the node are gone. */
 void chassis_consensus_abandon(struct chassis_consensus *node);
 
-/* Before start: sets the address of a single node whose list entry has port 0. */
+/* Before start: sets the address of a node whose list holds only itself, such as one with port 0.
+ * It counts as long as the node is the only member. */
 void chassis_consensus_set_address(struct chassis_consensus *node, const char *address);
 
 /* Before start: sets the address for clients, if it differs from the one for peers. Peers learn it

@@ -34,15 +34,6 @@ void peer_drop_queue(struct peer *p)
     p->queued_bytes = 0;
 }
 
-void peer_init(struct chassis_consensus *n)
-{
-    for (unsigned i = 0; i < n->identity.n_members; i++) {
-        n->peers[i].member = &n->identity.members[i];
-        n->peers[i].last = &n->peers[i].first;
-    }
-    n->self = peer_find(n, n->identity.id)->member;
-}
-
 void peer_fini(struct chassis_consensus *n)
 {
     peer_foreach (p, n) {

@@ -4,7 +4,6 @@
 
 #include "consensus/node.h"
 
-void peer_init(struct chassis_consensus *n);
 void peer_fini(struct chassis_consensus *n);
 /* NULL if this node does not know the member, or no longer. */
 struct peer *peer_find(struct chassis_consensus *n, uint64_t id);

@@ -80,7 +80,7 @@ static void on_read(struct chassis_task *task)
     struct chassis_consensus *n = i->node;
     i->deadline_ns = node_now(n) + (r->timeout_ns != 0 ? r->timeout_ns : 10 * CHASSIS_NS_PER_S);
     chassis_list_append(&n->reads_waiting, &i->link);
-    if (n->closing) {
+    if (n->closing || n->self->removing || n->members.removed) {
         finish(n, i, CHASSIS_SHUTTING_DOWN, "this node is shutting down");
     }
     node_schedule(n);
@@ -127,7 +127,8 @@ static bool majority_agrees(const struct chassis_consensus *n)
 {
     unsigned agree = 0;
     peer_foreach (p, n) {
-        bool counts = node_votes(n, p->member->id);
+        bool counts =
+            node_votes(n, p->member->id) || (n->o.injected & CHASSIS_INJECTED_LEARNER_READS);
         agree += counts && (p->member == n->self || p->read_round == n->round);
     }
     return agree > node_voters(n) / 2;

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "consensus/apply_run.h"
+#include "consensus/configuration.h"
 #include "consensus/core.h"
 #include "consensus/log.h"
 #include "consensus/propose.h"
@@ -100,7 +101,8 @@ static void written(struct chassis_consensus *n, struct snapshot_job *job)
     event.snapshot.metadata.index = job->header.index;
     event.snapshot.metadata.term = job->header.term;
     event.snapshot.metadata.configuration_index = job->header.configuration_index;
-    CHASSIS_ASSERT(core_configuration(n, &event.snapshot.metadata.configuration) == 0);
+    struct raft_buffer conf = {job->header.configuration.data, job->header.configuration.len};
+    CHASSIS_ASSERT(raft_configuration_decode(&conf, &event.snapshot.metadata.configuration) == 0);
     event.snapshot.trailing = (unsigned)keep;
     take_over(n, &job->header);
     chassis_counter_add(n->metrics.checkpoints, 1);
@@ -148,6 +150,26 @@ static int check_room(struct chassis_consensus *n, struct chassis_error *err)
         (unsigned long long)n->o.reserve_bytes / 2);
 }
 
+/* The members may have changed since the job began. The header must show them as of its index. */
+static int read_configuration(struct chassis_consensus *n, struct chassis_txn *txn,
+                              struct snapshot_job *job)
+{
+    struct checkpoint_header *h = &job->header;
+    struct chassis_view encoded;
+    if (n->o.injected & CHASSIS_INJECTED_OLD_CONFIGURATION) {
+        return 0;
+    }
+    int rc = configuration_get(txn, n->own_table, n->identity.cluster_id, &h->configuration_index,
+                               &encoded);
+    if (rc == 0) {
+        chassis_buf_clear(&h->configuration);
+        chassis_buf_append_view(&h->configuration, encoded);
+    }
+    return rc == 0 || rc == CHASSIS_NOT_FOUND
+               ? 0
+               : chassis_error_code(&job->err, rc, "read the configuration from the store");
+}
+
 static void write_run(struct chassis_task *task)
 {
     struct snapshot_job *job = chassis_container_of(task, struct snapshot_job, task);
@@ -160,6 +182,7 @@ static void write_run(struct chassis_task *task)
     }
     if (job->status == 0) {
         job->status = apply_read_meta(n, txn, &job->header.index, &job->header.term, &job->err);
+        job->status = job->status != 0 ? job->status : read_configuration(n, txn, job);
         if (job->status == 0) {
             job->status = checkpoint_write(n->disk, n->directory, &job->header, txn,
                                            n->o.machine->table_versions, &job->err);
@@ -173,11 +196,35 @@ static void write_run(struct chassis_task *task)
     chassis_post(n->o.loop, task);
 }
 
+static int copy_first_entry(const struct chassis_journal_record *record, void *data)
+{
+    chassis_buf_append_view(data, record->payload);
+    return 1;
+}
+
+/* For a store without a configuration: the members have not changed up to its index. */
+static void note_first_configuration(struct chassis_consensus *n, struct checkpoint_header *h)
+{
+    if (n->o.injected & CHASSIS_INJECTED_OLD_CONFIGURATION) {
+        h->configuration_index = n->raft.configuration_committed_index;
+        configuration_encode(&n->raft.configuration_committed, &h->configuration);
+    } else if (n->checkpoint_index != 0) {
+        h->configuration_index = n->checkpoint_conf_index;
+        chassis_buf_append_view(&h->configuration, chassis_buf_view(&n->checkpoint_conf));
+    } else {
+        struct chassis_error err = {0};
+        h->configuration_index = 1;
+        (void)chassis_journal_read(n->journal, NODE_STREAM, 1, 1, copy_first_entry,
+                                   &h->configuration, &err);
+        if (h->configuration.len == 0) {
+            node_fatal(n, "cannot read the first entry of the log", &err);
+        }
+    }
+}
+
 static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_t, void *),
                           void *data)
 {
-    struct raft_configuration conf;
-    struct raft_buffer encoded;
     if (n->job != NULL || n->installing.index != 0 || !n->started || n->apply_held) {
         return CHASSIS_BUSY;
     }
@@ -185,13 +232,8 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
         return CHASSIS_ALREADY_EXISTS;
     }
     struct snapshot_job *job = job_begin(n);
-    CHASSIS_ASSERT(core_configuration(n, &conf) == 0);
-    CHASSIS_ASSERT(raft_configuration_encode(&conf, &encoded) == 0);
-    raft_configuration_close(&conf);
-    chassis_buf_append(&job->header.configuration, encoded.base, encoded.len);
-    raft_free(encoded.base);
+    note_first_configuration(n, &job->header);
     memcpy(job->header.cluster_id, n->identity.cluster_id, sizeof n->identity.cluster_id);
-    job->header.configuration_index = n->raft.configuration_committed_index;
     job->done = done;
     job->data = data;
     job->task.run = write_run;

@@ -5,6 +5,13 @@
 #include "consensus/incarnations.h"
 #include "consensus/log.h"
 #include "consensus/iteration.h"
+#include "consensus/members.h"
+
+/* It entered an existing cluster and has confirmed no entry yet. */
+static bool awaits_log(const struct chassis_consensus *n)
+{
+    return n->identity.entered && !n->identity.joined;
+}
 
 /* Store, checkpoint and log must overlap. Only the peers could fill a gap. */
 static int check_pieces(struct chassis_consensus *n, struct chassis_error *err)
@@ -12,7 +19,7 @@ static int check_pieces(struct chassis_consensus *n, struct chassis_error *err)
     struct chassis_journal_stream s = chassis_journal_stream(n->journal, NODE_STREAM);
     uint64_t c = n->checkpoint_index, applied = n->applier.applied;
     bool any = s.last_index != 0 && s.first_index <= s.last_index;
-    if (n->raft.current_term > 1 && s.last_index == 0 && c == 0) {
+    if (n->raft.current_term > 1 && s.last_index == 0 && c == 0 && !awaits_log(n)) {
         return chassis_error_set(err, CHASSIS_CORRUPT,
                                  "'%s/journal' is empty, but this node voted in term %llu: the log "
                                  "was lost; restore it, or replace the node",
@@ -53,25 +60,24 @@ static void start_transport(struct chassis_consensus *n)
         .version = n->version.build,
         .secret = chassis_buf_view(&n->secret),
         .loop = n->o.loop,
-        .members = n->identity.members,
-        .n_members = n->identity.n_members,
         .heartbeat_ms = n->o.heartbeat_ms,
     };
     memcpy(self.cluster_id, n->identity.cluster_id, sizeof self.cluster_id);
-    if (n->o.transport == NULL || node_alone(n)) {
+    if (n->o.transport == NULL) {
         return;
     }
     if (n->o.transport->ops->start(n->o.transport, &self, &iteration_events, n, &err) != 0) {
         node_fatal(n, "cannot start the transport", &err);
     }
     n->transport_started = true;
+    members_connect(n);
 }
 
 /* Records that the node may vote and acknowledge. If it later returns empty, it has lost data. */
 static void join(struct chassis_consensus *n)
 {
     struct chassis_error err = {0};
-    if (!n->identity.joined &&
+    if (!n->identity.joined && n->last_index != 0 &&
         identity_join(n->disk, n->directory, false, &n->identity, &err) != 0) {
         node_fatal(n, "cannot write that this node takes part", &err);
     }
@@ -88,7 +94,9 @@ static int check_emptied(struct chassis_consensus *n, struct chassis_error *err)
         return 0;
     }
     snprintf(path, sizeof path, "%s/refill", n->directory);
-    if (n->disk->ops->open(n->disk, path, CHASSIS_DISK_READ, &file) == 0) {
+    /* After a change of members it would replay old configurations, and vote in them. */
+    if (n->members.table.revision == 0 &&
+        n->disk->ops->open(n->disk, path, CHASSIS_DISK_READ, &file) == 0) {
         n->disk->ops->close(file);
         chassis_log_warn(n->log, "this node begins anew, as it was told to");
         int rc = identity_join(n->disk, n->directory, true, &n->identity, err);
@@ -100,8 +108,8 @@ static int check_emptied(struct chassis_consensus *n, struct chassis_error *err)
     }
     return chassis_error_set(
         err, CHASSIS_FAILED_PRECONDITION,
-        "node '%s' took part and has lost its log ('%s'): put its data back, or "
-        "see \"refill a node from the others\" in docs/guide/backup-restore.md",
+        "node '%s' took part and has lost its log ('%s'): put its data back, or remove it from the "
+        "cluster and add it again: see docs/guide/members.md",
         n->o.name, n->directory);
 }
 
@@ -194,7 +202,7 @@ static void on_start(struct chassis_task *task)
                     chassis_journal_term(n->journal, NODE_STREAM, c) != n->checkpoint_term))) {
         log_reset(n, c, n->checkpoint_term);
     }
-    if (n->last_index == 0) {
+    if (n->last_index == 0 && !n->identity.entered) {
         bootstrap(n);
     } else {
         begin(n);

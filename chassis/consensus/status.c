@@ -35,15 +35,33 @@ static void show_member(struct chassis_consensus *n, struct chassis_consensus_me
     }
     shown->match_index = match;
     shown->connected = (p->up && !p->refused) || shown->id == n->identity.id;
-    shown->learner = n->started ? !node_votes(n, shown->id) : shown->learner;
+    shown->learner = node_voters(n) != 0 ? !node_votes(n, shown->id) : p->member->learner;
     shown->missing = p->member->missing;
 }
 
-/* The member's row of the status, or NULL. */
-static struct chassis_consensus_member *row_of(struct chassis_consensus *n, uint64_t id)
+void status_show_members(struct chassis_consensus *n)
 {
-    const struct chassis_consensus_member *row = chassis_consensus_member(&n->status, id);
-    return row != NULL ? &n->status.members[row - n->status.members] : NULL;
+    const struct member_table *table = &n->members.table;
+    pthread_mutex_lock(&n->status_lock);
+    n->status.n_members = table->n;
+    for (unsigned i = 0; i < table->n; i++) {
+        n->status.members[i] = *peer_find(n, table->rows[i].id)->member;
+        show_member(n, &n->status.members[i]);
+    }
+    pthread_mutex_unlock(&n->status_lock);
+}
+
+static void count_members(struct chassis_consensus *n)
+{
+    int64_t learners = 0, connected = 0;
+    for (unsigned i = 0; i < n->status.n_members; i++) {
+        learners += n->status.members[i].learner;
+        connected += n->status.members[i].connected && !n->status.members[i].learner;
+    }
+    chassis_gauge_set(n->metrics.voters, n->status.n_members - learners);
+    chassis_gauge_set(n->metrics.learners, learners);
+    chassis_gauge_set(n->metrics.connected, connected);
+    chassis_gauge_set(n->metrics.missing, (int64_t)n->self->missing);
 }
 
 void status_iterate(struct chassis_consensus *n)
@@ -75,6 +93,7 @@ void status_iterate(struct chassis_consensus *n)
         show_member(n, &s->members[i]);
     }
     pthread_mutex_unlock(&n->status_lock);
+    count_members(n);
     chassis_gauge_set(n->metrics.term, (int64_t)n->term);
     chassis_gauge_set(n->metrics.role, (int64_t)role_of(n));
     chassis_gauge_set(n->metrics.commit, (int64_t)n->commit);
@@ -108,41 +127,40 @@ void chassis_consensus_checkpoint_path(struct chassis_consensus *n, char out[512
 
 void chassis_consensus_set_address(struct chassis_consensus *n, const char *address)
 {
-    CHASSIS_ASSERT(node_alone(n) && !n->started);
-    pthread_mutex_lock(&n->status_lock);
-    snprintf(n->status.members[0].address, sizeof n->status.members[0].address, "%.*s",
-             CHASSIS_CONSENSUS_ADDRESS_MAX - 1, address);
-    snprintf(n->status.members[0].service, sizeof n->status.members[0].service, "%s",
-             n->status.members[0].address);
-    pthread_mutex_unlock(&n->status_lock);
+    struct chassis_consensus_member *own = &n->members.configured;
+    CHASSIS_ASSERT(!n->started);
+    snprintf(own->address, sizeof own->address, "%.*s", CHASSIS_CONSENSUS_ADDRESS_MAX - 1, address);
+    if (!node_alone(n)) {
+        return;
+    }
+    if (n->members.table.revision == 0) { /* else the node changes its row when it leads */
+        memcpy(n->members.table.rows[0].address, own->address, sizeof own->address);
+        memcpy(n->self->address, own->address, sizeof own->address);
+    }
+    chassis_consensus_set_service_address(n, address);
 }
 
 void chassis_consensus_set_service_address(struct chassis_consensus *n, const char *address)
 {
     CHASSIS_ASSERT(!n->started);
-    struct chassis_consensus_member *self = row_of(n, n->identity.id);
-    pthread_mutex_lock(&n->status_lock);
-    snprintf(self->service, sizeof self->service, "%.*s", CHASSIS_CONSENSUS_ADDRESS_MAX - 1,
+    snprintf(n->self->service, sizeof n->self->service, "%.*s", CHASSIS_CONSENSUS_ADDRESS_MAX - 1,
              address);
-    pthread_mutex_unlock(&n->status_lock);
+    status_show_members(n);
 }
 
 /* Sends this node's address for clients, which may differ from the one that peers dial. */
 void status_send_address(struct chassis_consensus *n, uint64_t peer)
 {
-    const struct chassis_consensus_member *self = row_of(n, n->identity.id);
-    struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view_str(self->service)};
+    struct frame_message m = {.type = FRAME_ABOUT, .body = chassis_view_str(n->self->service)};
     peer_send(n, peer, &m);
 }
 
 void status_receive_address(struct chassis_consensus *n, uint64_t peer, struct chassis_view address)
 {
-    struct chassis_consensus_member *member = row_of(n, peer);
-    if (member != NULL && address.len < sizeof member->service &&
-        memchr(address.data, 0, address.len) == NULL) {
-        pthread_mutex_lock(&n->status_lock);
+    struct chassis_consensus_member *member = peer_find(n, peer)->member;
+    if (address.len < sizeof member->service && memchr(address.data, 0, address.len) == NULL) {
         snprintf(member->service, sizeof member->service, "%.*s", CHASSIS_VIEW_ARG(address));
-        pthread_mutex_unlock(&n->status_lock);
+        status_show_members(n);
     }
 }
 

@@ -5,6 +5,8 @@
 #include "consensus/node.h"
 
 void status_iterate(struct chassis_consensus *n);
+/* After a change of the member table, a name or an address. */
+void status_show_members(struct chassis_consensus *n);
 void status_send_address(struct chassis_consensus *n, uint64_t peer);
 void status_receive_address(struct chassis_consensus *n, uint64_t peer,
                             struct chassis_view address);

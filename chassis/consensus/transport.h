@@ -4,7 +4,7 @@
  * in order. When it ends, a frame may be lost together with all later ones. Consensus tolerates
  * loss, but no duplicates or reordering.
  *
- * Threads: `start`, `send` and `stop` are called on the loop, and the events must be delivered
+ * Threads: the ops are called on the loop, and the events must be delivered
  * there. Ownership: `send` takes the frame only when it returns 0.
  */
 #ifndef CHASSIS_CONSENSUS_TRANSPORT_H
@@ -22,9 +22,19 @@ struct chassis_transport_self {
     uint32_t version; /* newest cluster version of this build (version.h) */
     struct chassis_view secret;
     struct chassis_executor *loop;
-    const struct chassis_consensus_member *members;
-    unsigned n_members;
     unsigned heartbeat_ms;
+};
+
+/* What a node says of itself when it dials, for peers with an older member table. */
+struct chassis_transport_introduction {
+    uint64_t revision; /* of its table; 0 = the members have never changed */
+    char name[64];
+    char address[CHASSIS_CONSENSUS_ADDRESS_MAX];
+};
+/* Results of `admit`. */
+enum {
+    CHASSIS_TRANSPORT_UNKNOWN = CHASSIS_NOT_FOUND, /* it may take part if it introduces itself */
+    CHASSIS_TRANSPORT_REMOVED = CHASSIS_FAILED_PRECONDITION, /* it is to be told so */
 };
 
 struct chassis_transport_events {
@@ -33,10 +43,16 @@ struct chassis_transport_events {
     void (*down)(void *data, uint64_t peer);
     void (*writable)(void *data, uint64_t peer); /* after a refused send */
     /* Whether this member may take part. Called on any thread, before its messages are trusted.
-     * Returns 0, or CHASSIS_PERMISSION_DENIED or CHASSIS_BAD_VERSION with a text. */
+     * Returns 0, or one of the results above, CHASSIS_PERMISSION_DENIED or
+     * CHASSIS_BAD_VERSION with a text. */
     int (*admit)(void *data, uint64_t peer, uint64_t boot, uint32_t version,
                  struct chassis_error *err);
     void (*frame)(void *data, uint64_t peer, struct chassis_view frame);
+    void (*introduce)(void *data, struct chassis_transport_introduction *ret_self);
+    /* Before the first frame of the stream that it came with. */
+    void (*introduced)(void *data, uint64_t peer,
+                       const struct chassis_transport_introduction *introduction);
+    void (*removed)(void *data); /* a member has proved that this node was removed */
 };
 
 struct chassis_transport;
@@ -44,6 +60,10 @@ struct chassis_transport_ops {
     int (*start)(struct chassis_transport *transport, const struct chassis_transport_self *self,
                  const struct chassis_transport_events *events, void *data,
                  struct chassis_error *err);
+    /* Dials the member from now on; it is copied. If it is known, its stream ends without an event. */
+    void (*add)(struct chassis_transport *transport, const struct chassis_consensus_member *member);
+    /* Ends the streams to and from it, without an event. */
+    void (*remove)(struct chassis_transport *transport, uint64_t peer);
     /* 0, CHASSIS_RESOURCE_EXHAUSTED (wait for writable) or CHASSIS_UNAVAILABLE (not up). */
     int (*send)(struct chassis_transport *transport, uint64_t peer, struct chassis_buf *frame);
     /* No event is delivered once `stopped` ran. */

@@ -7,29 +7,32 @@
 
 #include "base/assert.h"
 #include "base/backoff.h"
+#include "base/list.h"
 #include "consensus/hello.h"
 
 #define PEER_SERVICE "draft.cluster.v1.PeerService"
 #define PEER_PATH    "/" PEER_SERVICE "/Frames"
 enum { BACKOFF_FIRST_MS = 50, BACKOFF_MAX_MS = 1000, HANDSHAKE_MS = 3000 };
 
-enum outbound_state { OUT_IDLE, OUT_CONNECTING, OUT_UP };
+/* Orders a peer's streams: by session within one boot, else by arrival. */
+struct stream_order {
+    uint64_t boot, session, greeted;
+};
+/* OUT_GONE: its member was removed or has moved. It is freed when its stream has closed. */
+enum outbound_state { OUT_IDLE, OUT_CONNECTING, OUT_UP, OUT_GONE };
 /* The stream to one peer. Owned by the loop. */
 struct outbound {
+    struct chassis_list link;
     struct grpc_transport *t;
-    const struct chassis_consensus_member *member;
+    struct chassis_consensus_member member;
     struct chassis_client *client;
     struct chassis_client_stream *stream;
     enum outbound_state state;
-    uint64_t session;
     unsigned attempts; /* since it was up */
     struct hello hello;
     struct chassis_timer timer; /* the next attempt, or the handshake timeout */
     int logged;                 /* code of the failure that was logged last */
-};
-/* Orders a peer's streams: by session within one boot, else by arrival. */
-struct stream_order {
-    uint64_t boot, session, greeted;
+    struct stream_order newest; /* of the streams from this peer */
 };
 /* The stream from one peer; in the call's arena. Messages come one at a time, but the end may be
  * concurrent. The thread that sets `ended`, under the lock, ends the call. */
@@ -38,8 +41,9 @@ struct inbound {
     bool greeted, ended;
     struct hello hello;
     struct stream_order order;
+    uint64_t removals; /* of the transport, when the peer was admitted last */
 };
-/* A frame on its way to the loop. */
+/* A frame or an introduction on its way to the loop. */
 struct arrival {
     struct chassis_task task;
     struct grpc_transport *t;
@@ -57,8 +61,8 @@ struct grpc_transport {
     const struct chassis_transport_events *events;
     void *data;
     /* Loop. */
-    struct outbound out[CHASSIS_CONSENSUS_NODES_MAX];
-    struct stream_order newest[CHASSIS_CONSENSUS_NODES_MAX]; /* by id - 1 */
+    struct chassis_list out; /* struct outbound */
+    uint64_t session;
     struct chassis_prng prng;
     bool stopping;
     void (*stopped)(void *data);
@@ -67,12 +71,36 @@ struct grpc_transport {
     /* Under lock. */
     pthread_mutex_t lock;
     bool serving;
-    uint64_t greeted; /* streams so far */
+    uint64_t greeted;  /* streams so far */
+    uint64_t removals; /* members removed so far */
 };
 
 /* --- sending ----------------------------------------------------------------------------------- */
 
 static void connect_now(struct outbound *o);
+
+static struct outbound *outbound_of(struct chassis_list *link)
+{
+    return chassis_list_entry(link, struct outbound, link);
+}
+
+/* NULL if the peer is not dialed. */
+static struct outbound *outbound_find(struct grpc_transport *t, uint64_t peer)
+{
+    chassis_list_foreach (link, &t->out) {
+        if (outbound_of(link)->member.id == peer && outbound_of(link)->state != OUT_GONE) {
+            return outbound_of(link);
+        }
+    }
+    return NULL;
+}
+
+static void outbound_free(struct outbound *o)
+{
+    chassis_list_remove(&o->link);
+    chassis_client_free(o->client);
+    free(o);
+}
 
 static void connect_later(struct outbound *o)
 {
@@ -84,8 +112,8 @@ static void connect_later(struct outbound *o)
 
 static void stop_if_done(struct grpc_transport *t)
 {
-    for (unsigned i = 0; i < t->self.n_members; i++) {
-        if (t->out[i].stream != NULL) {
+    chassis_list_foreach (link, &t->out) {
+        if (outbound_of(link)->stream != NULL) {
             return;
         }
     }
@@ -104,12 +132,18 @@ static void on_welcome(struct outbound *o, struct chassis_view encoded)
     expected.to = o->t->self.id;
     int rc = hello_decode(encoded, &expected, chassis_buf_view(&o->t->secret), &got, &err);
     if (rc == 0 &&
-        (got.from != o->member->id || memcmp(got.nonce, o->hello.nonce, sizeof got.nonce) != 0)) {
+        (got.from != o->member.id || memcmp(got.nonce, o->hello.nonce, sizeof got.nonce) != 0)) {
         rc = chassis_error_set(&err, CHASSIS_PERMISSION_DENIED, "the answer is not to our hello");
     }
-    rc = rc != 0 ? rc : o->t->events->admit(o->t->data, o->member->id, got.boot, got.version, &err);
+    if (rc == 0 && got.removed) {
+        chassis_stream_cancel(o->stream);
+        o->t->events->removed(o->t->data);
+        return;
+    }
+    rc = rc != 0 ? rc : o->t->events->admit(o->t->data, o->member.id, got.boot, got.version, &err);
+    rc = rc == CHASSIS_TRANSPORT_UNKNOWN ? 0 : rc; /* it has introduced itself, or is not dialed */
     if (rc != 0) {
-        chassis_log_warn(o->t->log, "a peer was refused", chassis_f_str("peer", o->member->name),
+        chassis_log_warn(o->t->log, "a peer was refused", chassis_f_str("peer", o->member.name),
                          chassis_f_err(&err));
         chassis_stream_cancel(o->stream);
         return;
@@ -117,7 +151,7 @@ static void on_welcome(struct outbound *o, struct chassis_view encoded)
     chassis_cancel(o->t->self.loop, &o->timer);
     o->state = OUT_UP;
     o->attempts = 0;
-    o->t->events->up(o->t->data, o->member->id, got.boot, got.version);
+    o->t->events->up(o->t->data, o->member.id, got.boot, got.version);
 }
 
 static void on_message(struct chassis_client_stream *stream, const void *message,
@@ -133,7 +167,7 @@ static void on_writable(struct chassis_client_stream *stream, void *data)
 {
     struct outbound *o = data;
     if (o->state == OUT_UP && !o->t->stopping) {
-        o->t->events->writable(o->t->data, o->member->id);
+        o->t->events->writable(o->t->data, o->member.id);
     }
 }
 
@@ -141,7 +175,13 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
                       void *data)
 {
     struct outbound *o = data;
+    struct grpc_transport *t = o->t;
     bool was_up = o->state == OUT_UP;
+    if (o->state == OUT_GONE) {
+        outbound_free(o);
+        stop_if_done(t);
+        return;
+    }
     o->stream = NULL;
     o->state = OUT_IDLE;
     chassis_cancel(o->t->self.loop, &o->timer);
@@ -152,12 +192,12 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
     if (was_up || o->logged != status->code) {
         o->logged = status->code; /* once per reason, not once per try */
         chassis_log_warn(o->t->log, "no connection to a peer",
-                         chassis_f_str("peer", o->member->name),
-                         chassis_f_str("address", o->member->address), chassis_f_code(status->code),
+                         chassis_f_str("peer", o->member.name),
+                         chassis_f_str("address", o->member.address), chassis_f_code(status->code),
                          chassis_f_str("reason", status->text));
     }
     if (was_up) {
-        o->t->events->down(o->t->data, o->member->id);
+        o->t->events->down(o->t->data, o->member.id);
     }
     connect_later(o);
 }
@@ -169,27 +209,36 @@ static void connect_now(struct outbound *o)
 {
     struct grpc_transport *t = o->t;
     struct chassis_error err = {0};
-    uint8_t bytes[HELLO_LEN];
+    struct chassis_buf bytes = {0};
     o->hello = (struct hello){.from = t->self.id,
-                              .to = o->member->id,
+                              .to = o->member.id,
                               .boot = t->self.boot,
-                              .session = ++o->session,
+                              .session = ++t->session,
                               .version = t->self.version};
     memcpy(o->hello.cluster_id, t->self.cluster_id, sizeof t->self.cluster_id);
     chassis_base_random_bytes(o->hello.nonce, sizeof o->hello.nonce);
-    hello_encode(&o->hello, chassis_buf_view(&t->secret), bytes);
-    int rc =
-        chassis_stream_open_path(o->client, PEER_PATH, NULL, &stream_handlers, o, &o->stream, &err);
+    t->events->introduce(t->data, &o->hello.introduction);
+    struct chassis_client_options co = {.target = o->member.address,
+                                        .tls = t->options.tls,
+                                        .executor = t->self.loop,
+                                        .cluster_secret_file = t->options.cluster_secret_file,
+                                        .keepalive_ms = CHASSIS_KEEPALIVE_MS};
+    int rc = o->client != NULL ? 0 : chassis_client_new(&co, &o->client, &err);
+    rc = rc != 0 ? rc
+                 : chassis_stream_open_path(o->client, PEER_PATH, NULL, &stream_handlers, o,
+                                            &o->stream, &err);
     if (rc != 0) {
         o->stream = NULL;
         chassis_log_warn(t->log, "cannot open a stream to a peer",
-                         chassis_f_str("peer", o->member->name), chassis_f_err(&err));
+                         chassis_f_str("peer", o->member.name), chassis_f_err(&err));
         connect_later(o);
         return;
     }
     o->state = OUT_CONNECTING;
     chassis_post_after(t->self.loop, &o->timer, HANDSHAKE_MS * CHASSIS_NS_PER_MS);
-    (void)chassis_stream_send_bytes(o->stream, chassis_view(bytes, sizeof bytes));
+    hello_encode(&o->hello, chassis_buf_view(&t->secret), &bytes);
+    (void)chassis_stream_send_bytes(o->stream, chassis_buf_view(&bytes));
+    chassis_buf_fini(&bytes);
 }
 
 static void on_timer(struct chassis_timer *timer)
@@ -205,11 +254,51 @@ static void on_timer(struct chassis_timer *timer)
     }
 }
 
+static void outbound_end(struct outbound *o)
+{
+    chassis_cancel(o->t->self.loop, &o->timer);
+    o->state = OUT_GONE;
+    if (o->stream == NULL) {
+        outbound_free(o);
+    } else {
+        chassis_stream_half_close(o->stream);
+        chassis_stream_cancel(o->stream);
+    }
+}
+
+static void transport_add(struct chassis_transport *base,
+                          const struct chassis_consensus_member *member)
+{
+    struct grpc_transport *t = (struct grpc_transport *)base;
+    struct outbound *old = outbound_find(t, member->id), *o = chassis_base_zalloc(sizeof *o);
+    if (old != NULL) {
+        o->newest = old->newest;
+        outbound_end(old);
+    }
+    o->t = t;
+    o->member = *member;
+    o->timer.run = on_timer;
+    chassis_list_append(&t->out, &o->link);
+    connect_now(o);
+}
+
+static void transport_remove(struct chassis_transport *base, uint64_t peer)
+{
+    struct grpc_transport *t = (struct grpc_transport *)base;
+    struct outbound *o = outbound_find(t, peer);
+    if (o != NULL) {
+        outbound_end(o);
+    }
+    pthread_mutex_lock(&t->lock);
+    t->removals++; /* its own stream ends with the next frame */
+    pthread_mutex_unlock(&t->lock);
+}
+
 static int transport_send(struct chassis_transport *base, uint64_t peer, struct chassis_buf *frame)
 {
     struct grpc_transport *t = (struct grpc_transport *)base;
-    struct outbound *o = &t->out[peer - 1];
-    if (o->state != OUT_UP || t->stopping) {
+    struct outbound *o = outbound_find(t, peer);
+    if (o == NULL || o->state != OUT_UP || t->stopping) {
         return CHASSIS_UNAVAILABLE;
     }
     int rc = chassis_stream_send_bytes(o->stream, chassis_buf_view(frame));
@@ -225,15 +314,56 @@ static void on_arrival(struct chassis_task *task)
 {
     struct arrival *a = chassis_container_of(task, struct arrival, task);
     struct grpc_transport *t = a->t;
-    struct stream_order *newest = &t->newest[a->peer - 1];
-    bool old = a->order.boot == newest->boot ? a->order.session < newest->session
-                                             : a->order.greeted < newest->greeted;
+    struct outbound *o = outbound_find(t, a->peer);
+    bool old =
+        o == NULL || (a->order.boot == o->newest.boot ? a->order.session < o->newest.session
+                                                      : a->order.greeted < o->newest.greeted);
     if (!old && !t->stopping) {
-        *newest = a->order;
+        o->newest = a->order;
         t->events->frame(t->data, a->peer, chassis_buf_view(&a->data));
     }
     chassis_buf_fini(&a->data);
     free(a);
+}
+
+static void on_introduction(struct chassis_task *task)
+{
+    struct arrival *a = chassis_container_of(task, struct arrival, task);
+    struct chassis_transport_introduction introduction;
+    memcpy(&introduction, a->data.data, sizeof introduction);
+    if (!a->t->stopping) {
+        a->t->events->introduced(a->t->data, a->peer, &introduction);
+    }
+    chassis_buf_fini(&a->data);
+    free(a);
+}
+
+/* Under the lock, so that nothing is posted once stop has begun. */
+static void post_arrival(struct inbound *in, chassis_task_fn run, struct chassis_view data)
+{
+    struct arrival *a = chassis_base_zalloc(sizeof *a);
+    a->t = in->t;
+    a->peer = in->hello.from;
+    a->order = in->order;
+    chassis_buf_append_view(&a->data, data);
+    a->task.run = run;
+    chassis_post(in->t->self.loop, &a->task);
+}
+
+/* Under the lock, while it serves: the node may be gone afterwards. */
+static int admit(struct inbound *in, struct chassis_error *err)
+{
+    struct grpc_transport *t = in->t;
+    const struct hello *h = &in->hello;
+    in->removals = t->removals;
+    int rc = t->events->admit(t->data, h->from, h->boot, h->version, err);
+    if (rc == CHASSIS_TRANSPORT_UNKNOWN && h->introduction.revision != 0) {
+        return 0;
+    }
+    return rc != CHASSIS_TRANSPORT_UNKNOWN
+               ? rc
+               : chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "node %llu is no other member",
+                                   (unsigned long long)h->from);
 }
 
 static bool inbound_may_end(struct inbound *in)
@@ -245,59 +375,62 @@ static bool inbound_may_end(struct inbound *in)
     return first;
 }
 
-static int check_hello(struct grpc_transport *t, struct chassis_view data, struct hello *ret_hello,
-                       struct chassis_error *err)
+/* Under the lock. */
+static int check_hello(struct inbound *in, struct chassis_view data, struct chassis_error *err)
 {
-    struct hello expected = {0};
-    pthread_mutex_lock(&t->lock);
-    bool serving = t->serving;
-    pthread_mutex_unlock(&t->lock);
-    if (!serving) {
+    struct grpc_transport *t = in->t;
+    struct hello expected = {.to = t->self.id};
+    if (!t->serving) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE,
                                  "this node does not take part yet or any more");
     }
-    expected.to = t->self.id;
     memcpy(expected.cluster_id, t->self.cluster_id, sizeof expected.cluster_id);
-    int rc = hello_decode(data, &expected, chassis_buf_view(&t->secret), ret_hello, err);
-    if (rc == 0 && (ret_hello->from == 0 || ret_hello->from > t->self.n_members ||
-                    ret_hello->from == t->self.id)) {
-        rc = chassis_error_set(err, CHASSIS_PERMISSION_DENIED, "node %llu is no other member",
-                               (unsigned long long)ret_hello->from);
+    int rc = hello_decode(data, &expected, chassis_buf_view(&t->secret), &in->hello, err);
+    rc = rc != 0 ? rc : admit(in, err);
+    if (rc == 0) {
+        in->greeted = true;
+        in->order = (struct stream_order){in->hello.boot, in->hello.session, ++t->greeted};
     }
-    return rc != 0 ? rc
-                   : t->events->admit(t->data, ret_hello->from, ret_hello->boot, ret_hello->version,
-                                      err);
+    if (rc == 0 && in->hello.introduction.revision != 0) {
+        post_arrival(in, on_introduction,
+                     chassis_view(&in->hello.introduction, sizeof in->hello.introduction));
+    }
+    return rc;
 }
 
-static void inbound_hello(struct inbound *in, struct chassis_call *call, struct chassis_view data)
+static void send_welcome(struct inbound *in, struct chassis_call *call, bool removed)
 {
     struct grpc_transport *t = in->t;
-    struct chassis_error err = {0};
-    uint8_t bytes[HELLO_LEN];
-    int rc = check_hello(t, data, &in->hello, &err);
-    if (rc != 0) {
-        if (rc != CHASSIS_UNAVAILABLE) {
-            chassis_log_warn(
-                t->log, rc == CHASSIS_BAD_VERSION ? "a peer was refused" : "a stranger was refused",
-                chassis_f_str("address", chassis_call_peer(call)->address), chassis_f_err(&err));
-        }
-        if (inbound_may_end(in)) {
-            chassis_call_fail_error(call, &err);
-        }
-        return;
-    }
+    struct chassis_buf bytes = {0};
     struct hello welcome = in->hello;
     welcome.welcome = true;
+    welcome.removed = removed;
     welcome.from = t->self.id;
     welcome.to = in->hello.from;
     welcome.boot = t->self.boot;
     welcome.version = t->self.version;
-    in->greeted = true;
-    pthread_mutex_lock(&t->lock);
-    in->order = (struct stream_order){in->hello.boot, in->hello.session, ++t->greeted};
-    pthread_mutex_unlock(&t->lock);
-    hello_encode(&welcome, chassis_buf_view(&t->secret), bytes);
-    (void)chassis_call_send_bytes(call, chassis_view(bytes, sizeof bytes));
+    welcome.introduction.revision = 0;
+    hello_encode(&welcome, chassis_buf_view(&t->secret), &bytes);
+    (void)chassis_call_send_bytes(call, chassis_buf_view(&bytes));
+    chassis_buf_fini(&bytes);
+}
+
+static void inbound_hello(struct inbound *in, struct chassis_call *call, struct chassis_view data)
+{
+    struct chassis_error err = {0};
+    pthread_mutex_lock(&in->t->lock);
+    int rc = check_hello(in, data, &err);
+    pthread_mutex_unlock(&in->t->lock);
+    if (rc == 0 || rc == CHASSIS_TRANSPORT_REMOVED) {
+        send_welcome(in, call, rc != 0);
+    } else if (rc != CHASSIS_UNAVAILABLE) {
+        chassis_log_warn(
+            in->t->log, rc == CHASSIS_BAD_VERSION ? "a peer was refused" : "a stranger was refused",
+            chassis_f_str("address", chassis_call_peer(call)->address), chassis_f_err(&err));
+    }
+    if (rc != 0 && inbound_may_end(in)) {
+        chassis_call_fail_error(call, &err);
+    }
 }
 
 static void peer_message(const void *handlers, struct chassis_call *call, const void *request)
@@ -310,18 +443,15 @@ static void peer_message(const void *handlers, struct chassis_call *call, const 
     }
     pthread_mutex_lock(&in->t->lock);
     bool serving = in->t->serving;
-    if (serving) { /* under the lock, so that nothing is posted once stop has begun */
-        struct arrival *a = chassis_base_zalloc(sizeof *a);
-        a->t = in->t;
-        a->peer = in->hello.from;
-        a->order = in->order;
-        chassis_buf_append_view(&a->data, *data);
-        a->task.run = on_arrival;
-        chassis_post(in->t->self.loop, &a->task);
+    bool removed =
+        serving && in->removals != in->t->removals && admit(in, NULL) == CHASSIS_TRANSPORT_REMOVED;
+    if (serving && !removed) {
+        post_arrival(in, on_arrival, *data);
     }
     pthread_mutex_unlock(&in->t->lock);
-    if (!serving && inbound_may_end(in)) {
-        chassis_call_fail(call, CHASSIS_UNAVAILABLE, "this node does not take part any more");
+    if ((!serving || removed) && inbound_may_end(in)) {
+        chassis_call_fail(call, CHASSIS_UNAVAILABLE, "%s does not take part any more",
+                          removed ? "the caller" : "this node");
     }
 }
 
@@ -383,25 +513,6 @@ static int transport_start(struct chassis_transport *base,
     chassis_buf_append_view(&t->secret, self->secret);
     t->events = events;
     t->data = data;
-    for (unsigned i = 0; i < self->n_members; i++) {
-        struct outbound *o = &t->out[i];
-        o->t = t;
-        o->member = &self->members[i];
-        o->timer.run = on_timer;
-        if (o->member->id == self->id) {
-            continue;
-        }
-        struct chassis_client_options co = {.target = o->member->address,
-                                            .tls = t->options.tls,
-                                            .executor = self->loop,
-                                            .cluster_secret_file = t->options.cluster_secret_file,
-                                            .keepalive_ms = CHASSIS_KEEPALIVE_MS};
-        int rc = chassis_client_new(&co, &o->client, err);
-        if (rc != 0) {
-            return chassis_error_wrap(err, "peer '%s'", o->member->name);
-        }
-        connect_now(o);
-    }
     pthread_mutex_lock(&t->lock);
     t->serving = true;
     pthread_mutex_unlock(&t->lock);
@@ -422,19 +533,23 @@ static void transport_stop(struct chassis_transport *base, void (*stopped)(void 
     pthread_mutex_lock(&t->lock);
     t->serving = false;
     pthread_mutex_unlock(&t->lock);
-    for (unsigned i = 0; i < t->self.n_members; i++) {
-        chassis_cancel(t->self.loop, &t->out[i].timer);
-        if (t->out[i].stream != NULL) {
-            chassis_stream_half_close(t->out[i].stream); /* what was sent still arrives */
-            chassis_stream_cancel(t->out[i].stream);
+    chassis_list_foreach (link, &t->out) {
+        struct outbound *o = outbound_of(link);
+        chassis_cancel(t->self.loop, &o->timer);
+        if (o->stream != NULL && o->state != OUT_GONE) {
+            chassis_stream_half_close(o->stream); /* what was sent still arrives */
+            chassis_stream_cancel(o->stream);
         }
     }
     t->stop_task.run = on_stop;
     chassis_post(t->self.loop, &t->stop_task);
 }
 
-static const struct chassis_transport_ops transport_ops = {
-    .start = transport_start, .send = transport_send, .stop = transport_stop};
+static const struct chassis_transport_ops transport_ops = {.start = transport_start,
+                                                           .add = transport_add,
+                                                           .remove = transport_remove,
+                                                           .send = transport_send,
+                                                           .stop = transport_stop};
 
 struct chassis_transport *
 chassis_transport_grpc_new(const struct chassis_transport_grpc_options *options)
@@ -443,6 +558,7 @@ chassis_transport_grpc_new(const struct chassis_transport_grpc_options *options)
     t->base.ops = &transport_ops;
     t->options = *options;
     t->log = options->log != NULL ? options->log : chassis_log_module("consensus");
+    chassis_list_init(&t->out);
     pthread_mutex_init(&t->lock, NULL);
     return &t->base;
 }
@@ -453,8 +569,8 @@ void chassis_transport_grpc_free(struct chassis_transport *transport)
     if (t == NULL) {
         return;
     }
-    for (unsigned i = 0; i < CHASSIS_CONSENSUS_NODES_MAX; i++) {
-        chassis_client_free(t->out[i].client);
+    chassis_list_foreach_safe (link, &t->out) {
+        outbound_free(outbound_of(link));
     }
     chassis_buf_fini(&t->secret);
     pthread_mutex_destroy(&t->lock);

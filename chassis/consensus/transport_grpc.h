@@ -4,7 +4,7 @@
  * cluster secret, over cluster id, both node ids, boot, session, version and the caller's nonce. So
  * each side authenticates the other before any frame is decoded. The method also has access class
  * peer, which needs the secret or a listed certificate. Frames of a peer's older session are
- * dropped.
+ * dropped. A member that was removed gets an answer that says so, with the same proof.
  *
  * Threads: new, service and free on the boot thread; streams arrive on completion-queue threads and
  * are passed to the loop; free only after the server that serves the service is gone.

@@ -19,9 +19,10 @@
 #define VERSION_KEY "version"
 enum {
     VERSION_FIRST = 1,
-    /* Of this build. 1: envelopes with a kind. 2: the kit takes back the writes of a refused
-     * command; only a machine that needs that announces it (`level` of its ops). */
-    VERSION_LEVEL = 1,
+    /* 1: envelopes with a kind. 2: the kit takes back the writes of a refused command.
+     * 3: the member table. */
+    VERSION_LEVEL_MEMBERS = 3,
+    VERSION_LEVEL = 3, /* of this build */
 };
 
 static inline uint32_t version_service(uint32_t version)

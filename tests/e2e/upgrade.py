@@ -177,7 +177,7 @@ def to_this_build(cluster, writers):
         lead(cluster, node, writers)
         check(versions(cluster) == {(0, 0), (1, 0)}, "either build leads, and nothing is raised")
     replace(cluster, c, "blueprint", writers)
-    wait_for("level 1", lambda: versions(cluster) == {(2, 1)}, every=0.1)
+    wait_for("level 3", lambda: versions(cluster) == {(2, 3)}, every=0.1)
 
 
 def to_the_next_build(cluster, writers):
@@ -191,7 +191,7 @@ def to_the_next_build(cluster, writers):
             lead(cluster, leader, writers)
             code, answer = call(node, "Set", contentType="text/plain")
             check(code != 200 and "cluster version 3" in str(answer), f"too early: {answer}")
-    check(versions(cluster) == {(2, 1)}, "one old node holds the version")
+    check(versions(cluster) == {(2, 3)}, "one old node holds the version")
     replace(cluster, c, "blueprint_next", writers)
     wait_for("version 3", lambda: versions(cluster) == {(3, 1)}, every=0.1)
     check(b"chassis_consensus_cluster_version 3" in processes.http(
@@ -226,7 +226,7 @@ def a_cluster_under_load_is_upgraded_twice(running):
     does_not_start(last, old, "this program knows up to")
     does_not_start(last, "blueprint", "is too old")
     is_not_admitted(cluster, last, old, first_data, "version 1 (level 0)")
-    is_not_admitted(cluster, last, "blueprint", second_data, "version 2 (level 1)")
+    is_not_admitted(cluster, last, "blueprint", second_data, "version 2 (level 3)")
     last.program = "blueprint_next"
     last.start()
     more_writes(writers)

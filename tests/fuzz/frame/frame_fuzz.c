@@ -1,11 +1,12 @@
-/* What a peer may send: frames, their entries, the envelopes in them, and hellos. The checksum is set
- * right first, or nothing behind it would ever be reached. */
+/* What a peer may send: frames, their entries, the envelopes in them, hellos and member tables.
+ * The checksum is set right first, or nothing behind it would ever be reached. */
 #include <stdlib.h>
 
 #include "base/hash.h"
 #include "consensus/envelope.h"
 #include "consensus/frame.h"
 #include "consensus/hello.h"
+#include "consensus/member_table.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -35,6 +36,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     (void)frame_decode(chassis_view(copy, size), see, NULL, NULL);
     (void)hello_decode(chassis_view(data, size), &expected, chassis_view_str("s"), &got, NULL);
+    (void)member_table_decode(chassis_view(data, size), &(struct member_table){0});
     free(copy);
     return 0;
 }

@@ -149,8 +149,17 @@ static void net_stop(struct chassis_transport *transport, void (*stopped)(void *
     stopped(data);
 }
 
+static void net_add(struct chassis_transport *transport,
+                    const struct chassis_consensus_member *member)
+{
+}
+
+static void net_remove(struct chassis_transport *transport, uint64_t peer)
+{
+}
+
 const struct chassis_transport_ops network_ops = {
-    .start = net_start, .send = net_send, .stop = net_stop};
+    .start = net_start, .add = net_add, .remove = net_remove, .send = net_send, .stop = net_stop};
 
 /* Notice broken links, make new ones. */
 static void maintain(void *data)

@@ -139,23 +139,36 @@ static void a_hello_of_another_cluster_is_refused(void **state)
     struct hello h = {.from = 1, .to = 2, .boot = 3, .session = 4, .version = 5}, got;
     struct hello expected = {.to = 2};
     struct chassis_error err = {0};
-    uint8_t bytes[HELLO_LEN] = {0};
-    struct chassis_view v = chassis_view(bytes, sizeof bytes);
-    hello_encode(&h, V("secret"), bytes);
+    struct chassis_buf out = {0};
+    hello_encode(&h, V("secret"), &out);
+    assert_int_equal(out.len, HELLO_LEN); /* as earlier builds expect it */
+    h.introduction = (struct chassis_transport_introduction){7, "n1", "host:1"};
+    hello_encode(&h, V("secret"), &out);
+    uint8_t *bytes = out.data;
+    struct chassis_view v = chassis_buf_view(&out);
     assert_ok(hello_decode(v, &expected, V("secret"), &got, &err));
     assert_int_equal(got.session, 4);
+    assert_string_equal(got.introduction.address, "host:1");
     assert_int_equal(hello_decode(v, &expected, V("other"), &got, &err), CHASSIS_PERMISSION_DENIED);
     expected.to = 3;
     assert_int_equal(hello_decode(v, &expected, V("secret"), &got, &err),
                      CHASSIS_PERMISSION_DENIED);
     expected.to = 2;
-    for (size_t i = 0; i < sizeof bytes; i++) {
+    for (size_t i = 0; i < v.len; i++) {
         bytes[i] ^= 1;
         assert_int_not_equal(hello_decode(v, &expected, V("secret"), &got, &err), 0);
         bytes[i] ^= 1;
     }
     expected.welcome = true; /* a hello sent back is no welcome */
     assert_int_not_equal(hello_decode(v, &expected, V("secret"), &got, &err), 0);
+    h.welcome = true; /* nobody can turn a welcome into a removal */
+    hello_encode(&h, V("secret"), &out);
+    assert_ok(hello_decode(chassis_buf_view(&out), &expected, V("secret"), &got, &err));
+    assert_false(got.removed);
+    memcpy(out.data, "DPRM", 4);
+    assert_int_equal(hello_decode(chassis_buf_view(&out), &expected, V("secret"), &got, &err),
+                     CHASSIS_PERMISSION_DENIED);
+    chassis_buf_fini(&out);
 }
 
 int main(void)
