@@ -3,10 +3,10 @@ if(NOT TARGET chassis_rpc OR NOT TARGET chassis_journal OR NOT TARGET chassis_au
 endif()
 chassis_module(NAME consensus LAYER 4
     SOURCES apply.c apply_run.c query.c catchup.c checkpoint.c close.c core.c dedupe.c
-            envelope.c frame.c health.c hello.c identity.c incarnations.c log.c node.c open.c peer.c
-            propose.c read.c restore.c snapshot.c space.c start.c status.c store_state.c
+            envelope.c failover.c frame.c health.c hello.c identity.c incarnations.c log.c node.c open.c peer.c
+            presence.c probe.c propose.c read.c restore.c snapshot.c space.c start.c status.c store_state.c
             stores.c sum.c transport_grpc.c iteration.c upgrade.c version.c
             checkpoint_names.c
             configuration.c duty.c enter.c member_table.c members.c reconcile.c requests.c small_file.c
-    DEPS base log metrics os store journal proto auth rpc
+    DEPS base log metrics os loop store journal proto auth rpc
     LIBS outside::raft)

@@ -157,6 +157,7 @@ static void transfer_for_close(int status, const char *text, void *data)
 static void on_close(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, close_task);
+    chassis_consensus_leave(n);
     n->closing = true;
     n->ready = NULL;
     n->close_deadline_ns = node_now(n) + n->o.election_ms * CHASSIS_NS_PER_MS;

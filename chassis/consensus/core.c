@@ -162,6 +162,22 @@ static void meet_obligations(struct chassis_consensus *n, struct raft_update *u)
     arm_timer(n); /* cheap, and libraft does not flag every change of its timeout */
 }
 
+/* After a vote against its leader, libraft would name that leader in the new term. */
+static void forget_old_leader(struct chassis_consensus *n, const struct raft_event *event)
+{
+    if (event->type == RAFT_RECEIVE && raft_state(&n->raft) == RAFT_FOLLOWER &&
+        raft_current_term(&n->raft) != n->term &&
+        event->receive.message->type == RAFT_REQUEST_VOTE) {
+        n->raft.follower_state.current_leader.id = 0;
+    }
+}
+
+/* A lone node has nobody to send heartbeats to, and need not wake up for them. */
+static unsigned heartbeat_ms(const struct chassis_consensus *n)
+{
+    return node_alone(n) ? n->o.election_ms / 2 : n->o.heartbeat_ms;
+}
+
 int core_step(struct chassis_consensus *n, struct raft_event *event)
 {
     struct raft_update update;
@@ -173,6 +189,7 @@ int core_step(struct chassis_consensus *n, struct raft_event *event)
     uint64_t limit = n->average_bytes != 0 ? NODE_INFLIGHT_BYTES / n->average_bytes : UINT64_MAX;
     limit = limit < 16 ? 16 : limit > NODE_INFLIGHT_ENTRIES ? NODE_INFLIGHT_ENTRIES : limit;
     raft_set_max_inflight_entries(&n->raft, (unsigned)limit);
+    raft_set_heartbeat_timeout(&n->raft, heartbeat_ms(n));
     struct configuration_step step = configuration_before_step(n, event);
     int rc = raft_step(&n->raft, event, &update);
     configuration_after_step(n, step, &update);
@@ -187,6 +204,7 @@ int core_step(struct chassis_consensus *n, struct raft_event *event)
     }
     n->stepping = false;
     if (rc == 0) {
+        forget_old_leader(n, event);
         leader_changed(n);
         node_schedule(n);
     }
@@ -377,7 +395,6 @@ int core_open(struct chassis_consensus *n, struct chassis_error *err)
     }
     raft_seed(&n->raft, (unsigned)(seed ^ seed >> 32) | 1U);
     raft_set_election_timeout(&n->raft, n->o.election_ms);
-    raft_set_heartbeat_timeout(&n->raft, n->o.heartbeat_ms);
     raft_set_pre_vote(&n->raft, true);
     raft_set_install_snapshot_timeout(&n->raft, n->o.election_ms * 10);
     n->raft.current_term = term; /* until START, which is given them again */

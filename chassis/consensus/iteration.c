@@ -4,11 +4,13 @@
 #include "consensus/catchup.h"
 #include "consensus/close.h"
 #include "consensus/core.h"
+#include "consensus/failover.h"
 #include "consensus/health.h"
 #include "consensus/incarnations.h"
 #include "consensus/log.h"
 #include "consensus/members.h"
 #include "consensus/peer.h"
+#include "consensus/presence.h"
 #include "consensus/propose.h"
 #include "consensus/query.h"
 #include "consensus/read.h"
@@ -39,6 +41,7 @@ static void run_parts(struct chassis_consensus *n)
     }
     core_commit_configuration(n, n->commit);
     catchup_try_install(n);
+    failover_iterate(n);
     after_step(n);
     members_iterate(n);
     upgrade_iterate(n);
@@ -51,6 +54,7 @@ static void run_parts(struct chassis_consensus *n)
     snapshot_iterate(n);
     peer_flush(n);
     status_iterate(n);
+    presence_iterate(n);
 }
 
 static void on_iteration(struct chassis_task *task)
@@ -69,6 +73,7 @@ static void on_tick(struct chassis_timer *timer)
     space_tick(n, now);
     propose_tick(n, now);
     health_tick(n, now);
+    presence_tick(n, now);
     read_tick(n, now);
     query_tick(n, now);
     catchup_tick(n, now);
@@ -98,6 +103,7 @@ static void on_up(void *data, uint64_t peer, uint64_t boot, uint32_t version)
     }
     peer_drop_queue(p);
     p->up = true;
+    presence_connected(n, p, boot);
     p->boot = boot;
     p->version = version;
     p->room = CHASSIS_ROOM_ENOUGH;
@@ -121,7 +127,8 @@ struct incoming {
 static int on_message(const struct frame_message *m, void *data)
 {
     struct incoming *in = data;
-    if (health_takes(in->n, in->peer, m) || members_takes(in->n, in->peer, m)) {
+    if (presence_takes(in->n, in->peer, m) || health_takes(in->n, in->peer, m) ||
+        members_takes(in->n, in->peer, m)) {
         return 0;
     }
     if (m->type == FRAME_ABOUT && m->body.len != 0 && m->body.data[0] == 0) {
@@ -137,7 +144,7 @@ static int on_message(const struct frame_message *m, void *data)
     case FRAME_VOTE:
     case FRAME_VOTE_RESULT:
     case FRAME_TIMEOUT_NOW:
-        core_receive(in->n, in->peer, m);
+        failover_receive(in->n, in->peer, m);
         after_step(in->n);
         return 0;
     case FRAME_PROPOSE:
@@ -197,6 +204,7 @@ const struct chassis_transport_events iteration_events = {
     .introduce = members_introduce,
     .introduced = members_on_introduced,
     .removed = members_on_removed,
+    .probed = presence_probed,
 };
 
 void iteration_init(struct chassis_consensus *n)
@@ -211,6 +219,7 @@ void iteration_init(struct chassis_consensus *n)
     chassis_list_init(&n->reads_round);
     chassis_list_init(&n->reads_apply);
     chassis_list_init(&n->queries);
+    chassis_list_init(&n->presence.observers);
     chassis_list_init(&n->transfers);
     chassis_list_init(&n->posted);
     chassis_list_init(&n->checkpoint_requests);

@@ -7,6 +7,7 @@
 #include "consensus/catchup.h"
 #include "consensus/incarnations.h"
 #include "consensus/peer.h"
+#include "consensus/presence.h"
 #include "consensus/propose.h"
 #include "consensus/query.h"
 #include "consensus/status.h"
@@ -33,6 +34,7 @@ void members_on_down(void *data, uint64_t peer)
         return;
     }
     p->up = false;
+    presence_disconnected(n, p);
     peer_drop_queue(p);
     chassis_log_info(n->log, "peer disconnected", chassis_f_str("peer", p->member->name));
     members_connection_changed(n, peer);

@@ -23,6 +23,7 @@
 #include "consensus/envelope.h"
 #include "consensus/frame.h"
 #include "consensus/identity.h"
+#include "consensus/observer.h"
 #include "consensus/options.h"
 #include "consensus/version.h"
 #include "journal/journal.h"
@@ -90,6 +91,18 @@ struct member_report {
     uint64_t awaited_ns; /* since when this node, as leader, waits for `drained` */
 };
 
+/* Whether a member is there (presence.c). */
+struct contact {
+    enum chassis_presence found; /* never CHASSIS_LEAVING */
+    bool leaving, probing;
+    uint64_t heard_ns;        /* its last message */
+    uint64_t silent_since_ns; /* the same, less the time in which this node did not listen */
+    uint64_t closed_ns;       /* when the stream to it closed last */
+    uint64_t probed_ns;       /* when the last probe began */
+};
+
+enum failover_state { FAILOVER_TRUSTING, FAILOVER_HURRYING, FAILOVER_SUSPECTING };
+
 /* A member in its slot. The slot is zeroed when the member has gone. */
 struct peer {
     struct chassis_consensus_member *member; /* NULL = the slot is free */
@@ -99,6 +112,7 @@ struct peer {
     bool accepts;           /* it confirmed that this node lost no data */
     enum chassis_room room; /* as last reported; committed entries must fit there too */
     struct health_report health;
+    struct contact contact;
     uint64_t boot;
     uint32_t version; /* that its build announced */
     struct peer_frame *first, **last;
@@ -239,6 +253,23 @@ struct chassis_consensus {
         uint64_t hand_over_ns; /* earliest time of the next attempt */
         struct health_report sent;
     } health;
+
+    struct {
+        bool leaving;
+        bool stale;      /* `digest` is to be computed again */
+        uint32_t digest; /* of what the observers were told last */
+        uint64_t ticked_ns;
+        struct chassis_list observers;
+    } presence;
+
+    struct {
+        enum failover_state state;
+        uint64_t term, suspect; /* the leader of that term; 0 once a leader is heard */
+        uint64_t stand_ns;      /* the next pre-vote */
+        uint64_t held_ns;       /* none before, as another node has got this one's */
+        uint64_t until_ns;      /* the end of the haste */
+        uint64_t led_term;      /* the last one in which this node led */
+    } failover;
 
     /* peers, this node too; see peer_find and peer_foreach */
     struct peer peers[NODE_SLOTS];

@@ -227,7 +227,8 @@ static void defaults(struct chassis_consensus_options *o)
 {
 #define DEFAULT(field, value) o->field = o->field != 0 ? o->field : (value)
     DEFAULT(election_ms, 1000);
-    DEFAULT(heartbeat_ms, 100);
+    DEFAULT(heartbeat_ms, 50);
+    DEFAULT(probe_ms, 200);
     DEFAULT(stall_ms, 2000);
     DEFAULT(checkpoint_bytes, 64ULL << 20);
     DEFAULT(trailing_entries, 8192);

@@ -65,7 +65,9 @@ struct chassis_consensus_options {
     struct chassis_logger *log;          /* NULL = module "consensus" */
 
     unsigned election_ms;  /* 0 = 1000 */
-    unsigned heartbeat_ms; /* 0 = 100 */
+    unsigned heartbeat_ms; /* 0 = 50 */
+    unsigned probe_ms;     /* until a probe of a silent member has no answer; 0 = 200 */
+    bool no_probes;        /* and so no early elections */
     unsigned stall_ms;     /* without progress of the journal or the apply thread; 0 = 2000 */
 
     uint64_t checkpoint_entries; /* since the last one; 0 = 100,000, more for a large store */

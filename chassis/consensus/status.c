@@ -191,6 +191,9 @@ static void transfer_end(struct transfer *t, int status, const char *text)
 /* 0 for a member that says it is well; the worse, the higher. */
 static unsigned trouble_of(const struct peer *p)
 {
+    if (p->contact.leaving || p->contact.found != CHASSIS_PRESENT) {
+        return CHASSIS_ROOM_FULL + 2;
+    }
     return p->health.stalled ? CHASSIS_ROOM_FULL + 1 : p->health.disk;
 }
 

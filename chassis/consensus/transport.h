@@ -37,6 +37,13 @@ enum {
     CHASSIS_TRANSPORT_REMOVED = CHASSIS_FAILED_PRECONDITION, /* it is to be told so */
 };
 
+/* What the kernel of a peer says to a connection. */
+enum chassis_probe_result {
+    CHASSIS_PROBE_ACCEPTED, /* also if this machine failed to ask */
+    CHASSIS_PROBE_REFUSED,
+    CHASSIS_PROBE_NO_ANSWER, /* in time, or there is no way to the host */
+};
+
 struct chassis_transport_events {
     /* The stream to `peer` is open: it proved to be a member of this cluster. */
     void (*up)(void *data, uint64_t peer, uint64_t boot, uint32_t version);
@@ -53,6 +60,7 @@ struct chassis_transport_events {
     void (*introduced)(void *data, uint64_t peer,
                        const struct chassis_transport_introduction *introduction);
     void (*removed)(void *data); /* a member has proved that this node was removed */
+    void (*probed)(void *data, uint64_t peer, enum chassis_probe_result result);
 };
 
 struct chassis_transport;
@@ -68,6 +76,9 @@ struct chassis_transport_ops {
     int (*send)(struct chassis_transport *transport, uint64_t peer, struct chassis_buf *frame);
     /* No event is delivered once `stopped` ran. */
     void (*stop)(struct chassis_transport *transport, void (*stopped)(void *data), void *data);
+    /* Tries a connection to the peer's port. If it returns true, `probed` follows in a later task.
+     * May be NULL. */
+    bool (*probe)(struct chassis_transport *transport, uint64_t peer, unsigned timeout_ms);
 };
 struct chassis_transport {
     const struct chassis_transport_ops *ops;

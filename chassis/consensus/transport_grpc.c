@@ -9,6 +9,8 @@
 #include "base/backoff.h"
 #include "base/list.h"
 #include "consensus/hello.h"
+#include "consensus/probe.h"
+#include "rpc/client/failover.h"
 
 #define PEER_SERVICE "draft.cluster.v1.PeerService"
 #define PEER_PATH    "/" PEER_SERVICE "/Frames"
@@ -30,9 +32,10 @@ struct outbound {
     enum outbound_state state;
     unsigned attempts; /* since it was up */
     struct hello hello;
-    struct chassis_timer timer; /* the next attempt, or the handshake timeout */
-    int logged;                 /* code of the failure that was logged last */
-    struct stream_order newest; /* of the streams from this peer */
+    struct chassis_timer timer;   /* the next attempt, or the handshake timeout */
+    int logged;                   /* code of the failure that was logged last */
+    struct stream_order newest;   /* of the streams from this peer */
+    char reached[HOST_PORT_SIZE]; /* the address that was connected to last, in numbers */
 };
 /* The stream from one peer; in the call's arena. Messages come one at a time, but the end may be
  * concurrent. The thread that sets `ended`, under the lock, ends the call. */
@@ -64,6 +67,7 @@ struct grpc_transport {
     struct chassis_list out; /* struct outbound */
     uint64_t session;
     struct chassis_prng prng;
+    unsigned probes; /* under way */
     bool stopping;
     void (*stopped)(void *data);
     void *stopped_data;
@@ -117,7 +121,7 @@ static void stop_if_done(struct grpc_transport *t)
             return;
         }
     }
-    if (t->stopping && t->stopped != NULL) {
+    if (t->stopping && t->stopped != NULL && t->probes == 0) {
         void (*stopped)(void *) = t->stopped;
         t->stopped = NULL;
         stopped(t->stopped_data);
@@ -150,6 +154,7 @@ static void on_welcome(struct outbound *o, struct chassis_view encoded)
     }
     chassis_cancel(o->t->self.loop, &o->timer);
     o->state = OUT_UP;
+    rpc_stream_peer(o->stream, o->reached);
     o->attempts = 0;
     o->t->events->up(o->t->data, o->member.id, got.boot, got.version);
 }
@@ -306,6 +311,30 @@ static int transport_send(struct chassis_transport *base, uint64_t peer, struct 
         chassis_buf_fini(frame);
     }
     return rc == 0 || rc == CHASSIS_RESOURCE_EXHAUSTED ? rc : CHASSIS_UNAVAILABLE;
+}
+
+static void on_probed(void *data, uint64_t peer, enum chassis_probe_result result)
+{
+    struct grpc_transport *t = data;
+    t->probes--;
+    if (t->stopping) {
+        stop_if_done(t);
+    } else {
+        t->events->probed(t->data, peer, result);
+    }
+}
+
+/* No name is looked up: the resolver may have died with the peer's machine. */
+static bool transport_probe(struct chassis_transport *base, uint64_t peer, unsigned timeout_ms)
+{
+    struct grpc_transport *t = (struct grpc_transport *)base;
+    const struct outbound *o = outbound_find(t, peer);
+    if (t->options.loop == NULL || t->stopping || o == NULL || o->reached[0] == '\0') {
+        return false;
+    }
+    t->probes++;
+    probe_start(t->options.loop, peer, o->reached, timeout_ms, on_probed, t);
+    return true;
 }
 
 /* --- receiving --------------------------------------------------------------------------------- */
@@ -549,7 +578,8 @@ static const struct chassis_transport_ops transport_ops = {.start = transport_st
                                                            .add = transport_add,
                                                            .remove = transport_remove,
                                                            .send = transport_send,
-                                                           .stop = transport_stop};
+                                                           .stop = transport_stop,
+                                                           .probe = transport_probe};
 
 struct chassis_transport *
 chassis_transport_grpc_new(const struct chassis_transport_grpc_options *options)

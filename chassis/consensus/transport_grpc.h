@@ -18,10 +18,13 @@
 
 #include "consensus/transport.h"
 
+struct chassis_loop;
+
 struct chassis_transport_grpc_options {
     const struct chassis_tls_files *tls; /* borrowed; NULL = plaintext */
     const char *cluster_secret_file;     /* for the proof each stream carries; NULL = none */
     struct chassis_logger *log;          /* NULL = module "consensus" */
+    struct chassis_loop *loop;           /* the node's, for probes; NULL = there are none */
 };
 struct chassis_transport *
 chassis_transport_grpc_new(const struct chassis_transport_grpc_options *options);

@@ -1,5 +1,6 @@
 #include <errno.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdio.h>
 
 #include "loop/internal.h"
@@ -52,9 +53,15 @@ static void on_connect(uv_connect_t *connect, int status)
     finish(connect->data, status);
 }
 
+/* Timers run before sockets are looked at. After a stall of this loop the answer may be waiting. */
 static void on_timeout(uv_timer_t *timer)
 {
-    finish(timer->data, CHASSIS_DEADLINE_EXCEEDED);
+    struct probe *probe = timer->data;
+    struct pollfd connecting = {.fd = -1, .events = POLLOUT};
+    (void)uv_fileno((uv_handle_t *)&probe->tcp, &connecting.fd);
+    if (poll(&connecting, 1, 0) != 1) {
+        finish(probe, CHASSIS_DEADLINE_EXCEEDED);
+    }
 }
 
 /* host:port into a socket address, numeric hosts and "localhost" only. */

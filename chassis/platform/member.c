@@ -82,7 +82,7 @@ static void finalize(void *data)
 {
     struct chassis_registry *r = data;
     struct registry_member *m = &r->member;
-    if (m->pid[0] == '\0' || !nodes_connect(r, m->node, &m->leaving)) {
+    if (m->pid[0] == '\0' || !nodes_connect(r, &m->node, &m->leaving)) {
         member_stop(r);
         enter(r, REGISTRY_GONE);
         return;
@@ -280,7 +280,7 @@ static void on_connect(void *data)
 {
     struct chassis_registry *r = data;
     struct registry_member *m = &r->member;
-    if (m->leave_asked || !nodes_connect(r, m->node, &m->reporting)) {
+    if (m->leave_asked || !nodes_connect(r, &m->node, &m->reporting)) {
         return;
     }
     if (m->pid[0] != '\0') {

@@ -1,4 +1,5 @@
-/* The nodes of Blueprint: the entrypoints, and those that Blueprint named last. */
+/* The nodes of Blueprint: the entrypoints, and those that Blueprint named last. Sessions leave a
+ * node that the cluster reports as lost. */
 #include "platform/registry_impl.h"
 #include "rpc/client/failover.h"
 
@@ -23,7 +24,9 @@ int blueprint_target(const char *const *entrypoints, size_t n, struct chassis_bu
     return 0;
 }
 
-static void add_node(struct chassis_registry *r, const char *address, bool entrypoint)
+/* NULL if the list is full. */
+static struct registry_node *add_node(struct chassis_registry *r, const char *address,
+                                      bool entrypoint)
 {
     struct registry_node *free_slot = NULL;
     for (unsigned i = 0; i < r->n_nodes; i++) {
@@ -31,19 +34,21 @@ static void add_node(struct chassis_registry *r, const char *address, bool entry
         if (strcmp(node->address, address) == 0) {
             node->listed = true;
             node->entrypoint = node->entrypoint || entrypoint;
-            return;
+            return node;
         }
         if (!node->listed && node->client == NULL && free_slot == NULL) {
             free_slot = node;
         }
     }
     if (free_slot == NULL && r->n_nodes == REGISTRY_NODES_MAX) {
-        return; /* the known nodes are enough */
+        return NULL; /* the known nodes are enough */
     }
     struct registry_node *node = free_slot != NULL ? free_slot : &r->nodes[r->n_nodes++];
     snprintf(node->address, sizeof node->address, "%s", address);
     node->listed = true;
     node->entrypoint = entrypoint;
+    node->state = RPC_NODE_UP;
+    return node;
 }
 
 int nodes_init(struct chassis_registry *r, struct chassis_error *err)
@@ -93,35 +98,106 @@ void nodes_learn(struct chassis_registry *r, SD(Node) *const *nodes, size_t n)
 
 unsigned nodes_next(const struct chassis_registry *r, unsigned node)
 {
+    for (unsigned i = 1; i < r->n_nodes; i++) {
+        const struct registry_node *other = &r->nodes[(node + i) % r->n_nodes];
+        if (other->listed && other->state == RPC_NODE_UP) {
+            return (node + i) % r->n_nodes;
+        }
+    }
     do {
         node = (node + 1) % r->n_nodes;
     } while (!r->nodes[node].listed); /* ends, because entrypoints are always listed */
     return node;
 }
 
-bool nodes_connect(struct chassis_registry *r, unsigned node, struct session *session)
+static int new_client(const struct chassis_registry *r, const char *target,
+                      struct chassis_client **ret_client, struct chassis_error *err)
 {
-    const struct chassis_registry_options *o = &r->options;
-    struct chassis_client **client = &r->nodes[node].client;
-    struct chassis_error err = {0};
     struct chassis_client_options options = {
-        .target = r->nodes[node].address,
+        .target = target,
         .target_key = "service.entrypoint",
-        .tls = o->tls,
-        .ca = o->ca,
+        .tls = r->options.tls,
+        .ca = r->options.ca,
         .executor = r->loop,
-        .timeout_ms = o->call_timeout_ms,
+        .timeout_ms = r->options.call_timeout_ms,
         .attempts_max = 1, /* the session tries again, at another node */
         .keepalive_ms = RPC_KEEPALIVE_SHORT_MS,
     };
+    return chassis_client_new(&options, ret_client, err);
+}
+
+bool nodes_connect(struct chassis_registry *r, unsigned *node, struct session *session)
+{
+    const struct chassis_registry_options *o = &r->options;
+    unsigned next = nodes_next(r, *node);
+    if (r->nodes[*node].state == RPC_NODE_LOST && r->nodes[next].state == RPC_NODE_UP) {
+        *node = next;
+    }
+    struct chassis_client **client = &r->nodes[*node].client;
+    struct chassis_error err = {0};
     /* No pause is longer than the interval, so a node that is back gets our report in time. */
     session->backoff.min_ms = o->backoff_min_ms;
     session->backoff.max_ms =
         o->interval_ms < o->backoff_max_ms ? o->interval_ms : o->backoff_max_ms;
-    if (*client == NULL && chassis_client_new(&options, client, &err) != 0) {
+    if (*client == NULL && new_client(r, r->nodes[*node].address, client, &err) != 0) {
         session_fail(session, err.code, chassis_error_text(&err));
         return false;
     }
     session->client = *client;
     return true;
+}
+
+/* --- the word of the cluster --- */
+
+struct news {
+    struct chassis_registry *registry;
+    size_t n;
+    struct rpc_cluster_node nodes[];
+};
+
+static void take_news(void *data)
+{
+    struct news *news = data;
+    struct chassis_registry *r = news->registry;
+    enum rpc_node_state before[REGISTRY_NODES_MAX] = {RPC_NODE_UP};
+    for (unsigned i = 0; i < r->n_nodes; i++) {
+        before[i] = r->nodes[i].state;
+        r->nodes[i].state = RPC_NODE_UP;
+    }
+    for (size_t i = 0; i < news->n; i++) {
+        struct registry_node *node = add_node(r, news->nodes[i].address, false);
+        if (node != NULL) {
+            node->state = news->nodes[i].state;
+        }
+    }
+    for (unsigned i = 0; i < r->n_nodes; i++) {
+        const struct registry_node *node = &r->nodes[i];
+        if (node->state == RPC_NODE_LOST && before[i] != RPC_NODE_LOST && node->client != NULL) {
+            rpc_client_leave_endpoints(node->client);
+        }
+    }
+    free(news);
+}
+
+static void on_cluster(const struct rpc_cluster_node *nodes, size_t n, void *data)
+{
+    struct news *news = chassis_base_alloc(sizeof *news + n * sizeof *nodes);
+    news->registry = data;
+    news->n = n;
+    memcpy(news->nodes, nodes, n * sizeof *nodes);
+    chassis_os_post_call(news->registry->loop, take_news, news);
+}
+
+int nodes_watch(struct chassis_registry *r, struct chassis_error *err)
+{
+    struct chassis_buf target = {0};
+    int rc = blueprint_target(r->options.entrypoints, r->options.n_entrypoints, &target, err);
+    rc = rc == 0 ? new_client(r, (const char *)target.data, &r->cluster, err) : rc;
+    chassis_buf_fini(&target);
+    if (rc == 0) {
+        rpc_client_watch_cluster(r->cluster, &(struct rpc_cluster_options){.service = "blueprint",
+                                                                           .changed = on_cluster,
+                                                                           .data = r});
+    }
+    return rc;
 }

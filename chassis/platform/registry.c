@@ -44,6 +44,7 @@ int chassis_registry_open(const struct chassis_registry_options *options,
         r->options.tls = &r->tls;
     }
     int rc = nodes_init(r, err);
+    rc = rc == 0 ? nodes_watch(r, err) : rc;
     if (rc != 0) {
         registry_free(r);
         return rc;
@@ -68,6 +69,7 @@ void chassis_registry_close(struct chassis_registry *r, uint64_t wait_ms)
     pthread_mutex_lock(&r->mutex);
     r->closing = true;
     pthread_mutex_unlock(&r->mutex);
+    chassis_client_free(r->cluster); /* its last news reach the loop before the next call */
     chassis_os_call(r->loop, close_on_loop, r);
     registry_free(r);
 }

@@ -12,6 +12,7 @@
 #include "os/os.h"
 #include "platform/blueprint.h"
 #include "platform/registry.h"
+#include "rpc/client/cluster.h"
 #include "rpc/client/session.h"
 
 enum { REGISTRY_NODES_MAX = 16, REGISTRY_KEYS_MAX = 64 };
@@ -20,6 +21,7 @@ struct registry_node {
     char address[HOST_SIZE];
     bool listed; /* an entrypoint, or in Blueprint's last answer */
     bool entrypoint;
+    enum rpc_node_state state;     /* by the word of the cluster */
     struct chassis_client *client; /* made at first use; lives until close */
 };
 
@@ -55,6 +57,7 @@ struct chassis_registry {
     struct chassis_tls_files tls;
     struct registry_node nodes[REGISTRY_NODES_MAX];
     unsigned n_nodes;
+    struct chassis_client *cluster; /* makes no calls: it watches the nodes */
     struct registry_member member;
     struct chassis_list watches; /* of resolver.c */
     struct chassis_gauge *registered;
@@ -75,10 +78,13 @@ struct chassis_registry {
 int nodes_init(struct chassis_registry *r, struct chassis_error *err);
 /* Lists the nodes of an answer. Entrypoints stay listed. */
 void nodes_learn(struct chassis_registry *r, SD(Node) *const *nodes, size_t n);
-/* The listed node that follows `node`. */
+/* Keeps the list and the states up to date, until `cluster` is freed. Any thread. */
+int nodes_watch(struct chassis_registry *r, struct chassis_error *err);
+/* The listed node that follows `node`; one that is up, if there is any. */
 unsigned nodes_next(const struct chassis_registry *r, unsigned node);
-/* Gives the session the node's client and its back-off limits. False: the attempt has failed. */
-bool nodes_connect(struct chassis_registry *r, unsigned node, struct session *session);
+/* Gives the session the node's client and its back-off limits. A lost node is replaced by the next.
+ * False: the attempt has failed. */
+bool nodes_connect(struct chassis_registry *r, unsigned *node, struct session *session);
 
 /* tokens.c */
 void registry_learn_keys(struct chassis_registry *r, SD(NodeKey) *const *keys, size_t n);

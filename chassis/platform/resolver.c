@@ -136,7 +136,7 @@ static void on_end(void *data, uint64_t revision)
 static bool choose_node(void *data, struct session *session)
 {
     struct watch *w = data;
-    return nodes_connect(w->registry, w->node, session);
+    return nodes_connect(w->registry, &w->node, session);
 }
 
 static void on_lost(void *data, const char *why)

@@ -14,9 +14,10 @@ chassis_module(NAME rpc LAYER 3
             client/channel.c client/client.c client/client_call.c client/client_headers.c client/client_op.c
             client/client_open.c client/client_reply.c client/client_stream.c client/retry.c client/session.c
             client/balancer.c client/client_lane.c client/client_metrics.c client/client_sync.c client/cost.c
+            client/cluster.c client/cluster_view.c
             client/ejection.c client/hedge.c client/outgoing.c client/stream_states.c client/throttle.c
 
             socket/accept.c socket/coalesce.c socket/disconnect.c socket/inflow.c socket/window.c
     DEPS base log metrics os proto auth trace
-    LIBS outside::grpc draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)
+    LIBS outside::grpc draft_proto_cluster draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)
 target_sources(chassis_rpc PRIVATE decide.c overload/jam.c overload/queue.c overload/rate.c overload/shed.c)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "rpc/blocking.h"
+#include "rpc/client/cluster.h"
 #include "rpc/client/failover.h"
 #include "rpc/client/policies.h"
 #include "runtime/internal.h"
@@ -429,6 +430,8 @@ int chassis_runtime_blueprint_client(struct chassis *c, const char *target,
     int rc = add_client(c, target, RPC_KEEPALIVE_SHORT_MS, executor, ret_client, err);
     if (rc == 0) {
         rpc_client_set_attempt_timeout(*ret_client, ATTEMPT_MS);
+        rpc_client_watch_cluster(*ret_client,
+                                 &(struct rpc_cluster_options){.service = "blueprint"});
     }
     return rc;
 }

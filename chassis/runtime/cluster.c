@@ -7,6 +7,7 @@
 #include "base/hex.h"
 #include "base/host_port.h"
 #include "base/prng.h"
+#include "consensus/observer.h"
 #include "consensus/restore.h"
 #include "consensus/space.h"
 #include "consensus/transport_grpc.h"
@@ -155,8 +156,8 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         return rc;
     }
     if (n_members > 1) {
-        struct chassis_transport_grpc_options transport = {.tls = k->c->tls,
-                                                           .cluster_secret_file = k->secret_file};
+        struct chassis_transport_grpc_options transport = {
+            .tls = k->c->tls, .cluster_secret_file = k->secret_file, .loop = k->c->loop};
         k->transport = chassis_transport_grpc_new(&transport);
     }
     struct chassis_consensus_options options = {
@@ -178,6 +179,8 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         .transport = k->transport,
         .election_ms = (unsigned)s->election_ms,
         .heartbeat_ms = (unsigned)s->heartbeat_ms,
+        .probe_ms = (unsigned)s->probe_ms,
+        .no_probes = s->probe_ms == 0,
         .stall_ms = (unsigned)s->stall_ms,
         .checkpoint_entries = (uint64_t)s->checkpoint_entries,
         .idle_mark_ms = (unsigned)s->idle_mark_ms,
@@ -346,6 +349,18 @@ int stage_cluster_start(struct chassis *c, struct chassis_error *err)
         chassis_consensus_start(c->cluster->node, on_node_ready, c);
     }
     return 0;
+}
+
+static void leave(void *node)
+{
+    chassis_consensus_leave(node);
+}
+
+void cluster_leave(struct chassis *c)
+{
+    if (c->cluster != NULL) {
+        chassis_os_call(chassis_loop(c), leave, c->cluster->node);
+    }
 }
 
 /* A hand-over may never end if the other nodes are gone, so the wait has a limit. */

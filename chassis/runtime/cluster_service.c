@@ -69,10 +69,17 @@ static const struct cluster_handlers cluster_handlers_table = {
     .status = cluster_rpc_status,
     .transfer = rpc_transfer,
     .backup = rpc_backup,
+    .watch = cluster_rpc_watch,
 };
 
 static const struct chassis_method_options cluster_options[] = {
     {.method = "Status", .access = CHASSIS_ACCESS_PUBLIC, .idempotent = true},
+    {.method = "Watch",
+     .access = CHASSIS_ACCESS_PUBLIC,
+     .runs_on = CHASSIS_ON_LOOP,
+     .idempotent = true,
+     .rare = true,
+     .never_shed = true},
     {.method = "Add", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Remove", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Update", .access = CHASSIS_ACCESS_OPERATOR},

@@ -39,6 +39,7 @@ int chassis_runtime_describe(struct chassis *c, struct chassis_buf *ret_answer);
 
 /* The handlers. */
 void cluster_rpc_status(struct chassis_call *call, const CL(StatusRequest) * req);
+void cluster_rpc_watch(struct chassis_call *call, const CL(WatchRequest) * req); /* on the loop */
 void cluster_rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req);
 /* The node of the call's service. NULL if it has none: the call has failed then. */
 struct chassis_consensus *cluster_node_of(struct chassis_call *call);

@@ -3,6 +3,7 @@
 #include "config/keys.h"
 #include "extension/agent.h"
 #include "os/future.h"
+#include "rpc/client/cluster.h"
 #include "rpc/client/failover.h"
 #include "runtime/internal.h"
 
@@ -52,6 +53,9 @@ static int open_client(struct chassis *c, struct runtime_extensions *x, struct c
     };
     int rc = chassis_client_new(&options, &x->client, err);
     chassis_buf_fini(&target);
+    if (rc == 0) {
+        rpc_client_watch_cluster(x->client, &(struct rpc_cluster_options){.service = "draco"});
+    }
     return rc;
 }
 

@@ -332,6 +332,7 @@ void routes_withdraw(struct chassis *c, bool left);
 int stage_cluster(struct chassis *c, struct chassis_error *err);
 void unstage_cluster(struct chassis *c);
 int stage_cluster_start(struct chassis *c, struct chassis_error *err);
+void cluster_leave(struct chassis *c);     /* tells the peers and the clients */
 void cluster_hand_over(struct chassis *c); /* blocks a moment; leadership goes to another node */
 bool cluster_ready(void *data);
 /* The services the cluster itself needs on the server. */

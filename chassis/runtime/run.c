@@ -102,8 +102,8 @@ void chassis_runtime_with_drain(struct chassis *c, void (*finish)(struct chassis
     c->stop_agents = finish;
 }
 
-/* The order keeps callers away from a process that is about to refuse them. Report not ready. Leave
- * the registry. Hand over leadership while the peers are connected. Serve until no proxy sends
+/* The order keeps callers away from a process that is about to refuse them. Report not ready. Tell
+ * peers and clients. Leave the registry. Hand over leadership while the peers are connected. Serve until no proxy sends
  * requests; each HTTP answer closes its connection. Refuse new calls and let open ones finish.
  * Close the listeners last. */
 static void drain(struct chassis *c)
@@ -111,6 +111,7 @@ static void drain(struct chassis *c)
     uint64_t grace_ms = c->settings.drain_grace_ms;
     notify_send("STOPPING=1\nSTATUS=draining");
     ready_refuse(c);
+    cluster_leave(c);
     if (c->stop_agents != NULL) {
         c->stop_agents(c); /* while the registry still vouches for this process */
     }

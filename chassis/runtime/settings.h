@@ -85,7 +85,8 @@ enum settings_store {
     KEY(raft_members, LIST, "raft.members", NULL, "Nodes of the cluster, as name@host:port, the same on all; default: this one alone.") \
     KEY(raft_secret_file, STRING, "raft.secret_file", NULL, "File of the cluster's secret, mode 0600; default of a node: cluster-secret in the data directory. Other services check proofs with it.") \
     KEY(election_ms, DURATION, "raft.election_timeout", "1s", "Silence of the leader after which another one is elected.", .min = 50, .max = 60000) \
-    KEY(heartbeat_ms, DURATION, "raft.heartbeat", "100ms", "Time between signs of life of the leader.", .min = 10, .max = 10000) \
+    KEY(heartbeat_ms, DURATION, "raft.heartbeat", "50ms", "Time between signs of life of the leader.", .min = 10, .max = 10000) \
+    KEY(probe_ms, DURATION, "raft.probe_timeout", "200ms", "Time in which the machine of a silent member must accept a connection, or it counts as dead; 0 = no probes and no early elections.", .min = 0, .max = 60000) \
     KEY(checkpoint_entries, INT, "raft.checkpoint_entries", "100000", "Entries applied between two checkpoints. Unless this or raft.checkpoint_size is set, a large store waits for a log of its own size.", .min = 100, .max = 1000000000) \
     KEY(checkpoint_bytes, SIZE, "raft.checkpoint_size", "64MiB", "Log written between two checkpoints, bytes. The default is lower on a small file system.", .min = 64LL << 10, .max = 64LL << 30) \
     KEY(segment_bytes, SIZE, "raft.segment_size", "64MiB", "Size of the journal's files; 1MiB suits small flash. The default is lower on a small file system.", .min = 1LL << 20, .max = 1LL << 30) \

@@ -14,9 +14,10 @@
 #include "context.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "os/os.h"
+#include "rpc/client/cluster.h"
 #include "rpc/client/failover.h"
 
-enum { DEFAULT_TIMEOUT_MS = 10000 };
+enum { DEFAULT_TIMEOUT_MS = 10000, WATCH_AFTER_MS = 100 };
 
 static struct chassis_executor *callbacks; /* one thread for all streams of the process */
 static struct chassis_tls_files tls;       /* of the latest client */
@@ -142,6 +143,9 @@ int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err
     chassis_client_free(d->client);
     d->client = client;
     d->target = target;
+    if (dctl_n_endpoints(d) > 1) { /* it learns no members: a command goes where it was sent */
+        rpc_client_watch_cluster(client, &(struct rpc_cluster_options){.delay_ms = WATCH_AFTER_MS});
+    }
     return 0;
 }
 

@@ -12,19 +12,41 @@ enum {
 
 /* ---- choosing ---- */
 
-/* The first endpoint from `start` on that is in use and is neither of the two. `b->n` = none. */
+/* The first endpoint from `start` on that is in use and is neither of the two. `b->n` = none.
+ * It is a spare only if there is no regular one. */
 static size_t next_in_use(const struct rpc_balancer *b, size_t start,
                           const struct rpc_endpoint *one, const struct rpc_endpoint *other,
                           uint64_t now_ns)
 {
+    size_t spare = b->n;
     for (size_t i = 0; i < b->n; i++) {
         size_t at = (start + i) % b->n;
         const struct rpc_endpoint *e = b->endpoints[at];
-        if (e != one && e != other && !rpc_ejection_is_out(&e->ejection, now_ns)) {
+        if (e == one || e == other || rpc_ejection_is_out(&e->ejection, now_ns)) {
+            continue;
+        }
+        if (e->standing == RPC_REGULAR) {
             return at;
         }
+        spare = e->standing == RPC_SPARE && spare == b->n ? at : spare;
     }
-    return b->n;
+    return spare;
+}
+
+/* What the target names goes before an address that has never answered. */
+static unsigned remoteness(const struct rpc_endpoint *e)
+{
+    return e->standing != RPC_SHUNNED ? 0 : e->learned ? 2 : 1;
+}
+
+static bool is_better_resort(const struct rpc_endpoint *e, const struct rpc_endpoint *than,
+                             const struct rpc_endpoint *avoid)
+{
+    if (remoteness(e) != remoteness(than)) {
+        return remoteness(e) < remoteness(than);
+    }
+    return than == avoid || (e != avoid && rpc_ejection_absent_until_ns(&e->ejection) <
+                                               rpc_ejection_absent_until_ns(&than->ejection));
 }
 
 /* The one that has been there, or will be there again, the soonest. */
@@ -34,10 +56,7 @@ static struct rpc_endpoint *last_resort(const struct rpc_balancer *b,
     struct rpc_endpoint *best = b->endpoints[b->turn % b->n];
     for (size_t i = 1; i < b->n; i++) {
         struct rpc_endpoint *e = b->endpoints[(b->turn + i) % b->n];
-        if (best == avoid || (e != avoid && rpc_ejection_absent_until_ns(&e->ejection) <
-                                                rpc_ejection_absent_until_ns(&best->ejection))) {
-            best = e;
-        }
+        best = is_better_resort(e, best, avoid) ? e : best;
     }
     return best;
 }
@@ -60,7 +79,8 @@ static struct rpc_endpoint *cheaper(struct rpc_balancer *b, size_t first_at,
     size_t start = first_at + 1 + (b->n > 2 ? (size_t)chassis_prng_below(&b->prng, b->n - 1) : 0);
     size_t at = next_in_use(b, start, first, avoid, now_ns);
     struct rpc_endpoint *second = at != b->n ? b->endpoints[at] : NULL;
-    if (second != NULL && second->ejection.breaker == RPC_BREAKER_CLOSED &&
+    if (second != NULL && second->standing == first->standing &&
+        second->ejection.breaker == RPC_BREAKER_CLOSED &&
         rpc_cost_is_lower(&second->cost, &first->cost, now_ns)) {
         return is_due_for_a_look(first) ? first : second;
     }

@@ -17,7 +17,15 @@
 
 struct rpc_channel;
 
+/* Whether an endpoint gets calls, by the word of its cluster (cluster.h). */
+enum rpc_standing {
+    RPC_REGULAR,
+    RPC_SPARE,   /* while no regular one is in use */
+    RPC_SHUNNED, /* only if all are */
+};
+
 struct rpc_endpoint {
+    enum rpc_standing standing;
     struct rpc_cost cost;
     struct rpc_ejection ejection;
     unsigned turns_lost; /* since its last attempt */
@@ -26,6 +34,7 @@ struct rpc_endpoint {
     /* The owner's. */
     char *address; /* without a scheme */
     bool https;
+    bool learned; /* from its cluster; the target does not name it */
     struct rpc_channel *channel;
     unsigned refs; /* the list and each attempt */
 };

@@ -24,7 +24,7 @@ enum {
 
 /* ---- endpoints ---- */
 
-static void endpoint_unref(struct rpc_endpoint *endpoint)
+void rpc_endpoint_unref(struct rpc_endpoint *endpoint)
 {
     if (--endpoint->refs == 0) {
         rpc_channel_release(endpoint->channel);
@@ -112,11 +112,41 @@ static void endpoints_set(struct chassis_client *client, const struct chassis_en
         list[kept++] = old != NULL ? old : endpoint_new(client, address, https);
     }
     for (size_t i = 0; i < client->balancer.n; i++) {
-        endpoint_unref(client->balancer.endpoints[i]);
+        rpc_endpoint_unref(client->balancer.endpoints[i]);
     }
     free(client->balancer.endpoints);
     client->balancer.endpoints = list;
     client->balancer.n = kept;
+}
+
+void rpc_client_set_learned(struct chassis_client *client, const char *const *addresses, size_t n,
+                            bool https)
+{
+    struct rpc_balancer *b = &client->balancer;
+    struct rpc_endpoint **list = chassis_base_zalloc((b->n + n + 1) * sizeof *list);
+    size_t kept = 0;
+    for (size_t i = 0; i < b->n; i++) {
+        struct rpc_endpoint *e = b->endpoints[i];
+        bool stays = !e->learned;
+        for (size_t k = 0; k < n && !stays; k++) {
+            stays = e->https == https && strcmp(e->address, addresses[k]) == 0;
+        }
+        if (stays) {
+            list[kept++] = e;
+        } else {
+            rpc_endpoint_unref(e);
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (endpoint_find(list, kept, addresses[i], https) == NULL) {
+            list[kept] = endpoint_new(client, addresses[i], https);
+            list[kept]->learned = true;
+            list[kept++]->standing = RPC_SHUNNED;
+        }
+    }
+    free(b->endpoints);
+    b->endpoints = list;
+    b->n = kept;
 }
 
 static void on_endpoints(const struct chassis_endpoint *endpoints, size_t n, const char *why,
@@ -126,6 +156,7 @@ static void on_endpoints(const struct chassis_endpoint *endpoints, size_t n, con
     pthread_mutex_lock(&client->lock);
     if (!client->closed) {
         endpoints_set(client, endpoints, n);
+        rpc_cluster_wake(client);
         client->resolved = true;
         snprintf(client->why, sizeof client->why, "%s", why != NULL ? why : "");
         chassis_list_foreach (it, &client->active) {
@@ -188,7 +219,7 @@ void rpc_client_report(struct chassis_client *client, struct rpc_choice *choice,
         pthread_mutex_lock(&client->lock);
     }
     choice->endpoint = NULL;
-    endpoint_unref(endpoint);
+    rpc_endpoint_unref(endpoint);
     pthread_mutex_unlock(&client->lock);
 }
 
@@ -222,8 +253,11 @@ static void on_identity(void *data)
         for (size_t i = 0; i < client->balancer.n; i++) {
             struct rpc_endpoint *former = client->balancer.endpoints[i];
             client->balancer.endpoints[i] = endpoint_new(client, former->address, former->https);
-            endpoint_unref(former);
+            client->balancer.endpoints[i]->learned = former->learned;
+            client->balancer.endpoints[i]->standing = former->standing;
+            rpc_endpoint_unref(former);
         }
+        rpc_cluster_wake(client);
     }
     pthread_mutex_unlock(&client->lock);
     chassis_auth_identity_unref(old);
@@ -310,6 +344,7 @@ static int open_target(struct chassis_client *client, struct chassis_error *err)
 static void client_destroy(struct chassis_client *client)
 {
     rpc_target_remove_client(client);
+    rpc_cluster_free(client);
     for (struct rpc_method *m = client->methods, *next; m != NULL; m = next) {
         next = m->next;
         free(m->hedge);
@@ -322,7 +357,7 @@ static void client_destroy(struct chassis_client *client)
         chassis_auth_identity_close(client->identity);
     }
     for (size_t i = 0; i < client->balancer.n; i++) {
-        endpoint_unref(client->balancer.endpoints[i]);
+        rpc_endpoint_unref(client->balancer.endpoints[i]);
     }
     free(client->balancer.endpoints);
     free(client->target);
@@ -336,15 +371,26 @@ static void client_destroy(struct chassis_client *client)
     rpc_client_env_unref();
 }
 
-void rpc_client_unref(struct chassis_client *client)
+static void unref(struct chassis_client *client, bool own)
 {
     pthread_mutex_lock(&client->lock);
+    client->own_refs -= own;
     unsigned refs = --client->refs;
     pthread_cond_broadcast(&client->changed);
     pthread_mutex_unlock(&client->lock);
     if (refs == 0) {
         client_destroy(client);
     }
+}
+
+void rpc_client_unref(struct chassis_client *client)
+{
+    unref(client, false);
+}
+
+void rpc_client_unref_own(struct chassis_client *client)
+{
+    unref(client, true);
 }
 
 static unsigned percent_of(int option, unsigned standard)
@@ -438,9 +484,10 @@ void chassis_client_free(struct chassis_client *client)
     chassis_list_foreach (it, &client->active) {
         rpc_client_op_close(chassis_list_entry(it, struct rpc_client_op, link));
     }
-    while (wait && client->refs > 1) {
+    while (wait ? client->refs > 1 : client->own_refs != 0 && !rpc_client_on_queue()) {
         pthread_cond_wait(&client->changed, &client->lock);
     }
     pthread_mutex_unlock(&client->lock);
+    rpc_cluster_stop(client);
     rpc_client_unref(client);
 }

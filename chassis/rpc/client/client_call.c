@@ -131,7 +131,8 @@ static bool retry(struct rpc_lane *lane, const struct rpc_result *result)
     }
     bool wanted = is_worth_a_retry(u, result, other) && u->main.op.ending == GRPC_STATUS_OK &&
                   now_ns + delay_ns < u->out.deadline_ns;
-    bool paid = wanted && (lane->given_up || rpc_budget_take(&client->retries, now_ns));
+    bool paid =
+        wanted && (lane->given_up || lane->op.moved || rpc_budget_take(&client->retries, now_ns));
     if (paid) {
         rpc_timer_start(&u->main.op.timer, now_ns + delay_ns);
     }
@@ -174,6 +175,7 @@ void rpc_unary_attempt_over(struct rpc_lane *lane)
     const struct rpc_endpoint *endpoint = lane->attempt.choice.endpoint;
     bool ended_here = rpc_client_op_over(&lane->op, false) != GRPC_STATUS_OK;
     struct rpc_result result = rpc_received_result(&lane->received, ended_here);
+    result.never_run = result.never_run && !lane->op.moved; /* it may have been on its way */
     if (u->decided != NULL) {
         rpc_attempt_end(&u->out, &lane->attempt, &result);
         unary_unref(u);

@@ -64,7 +64,9 @@ struct chassis_client {
 
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    unsigned refs; /* the owner and each active call */
+    unsigned refs;               /* the owner and each active call */
+    unsigned own_refs;           /* of these, the streams that the client has opened for itself */
+    struct rpc_cluster *cluster; /* NULL = it does not watch one */
     bool closed, resolved;
     const struct chassis_auth_tls *tls; /* the version that the endpoints use */
     struct rpc_balancer balancer;       /* with the endpoints */
@@ -90,6 +92,7 @@ struct rpc_client_op {
     bool sent;               /* the headers went out */
     bool kept;               /* an ended stream, not yet released */
     bool cancelled;          /* the client is being freed */
+    bool moved;              /* `call` was ended because its node is lost */
     bool unresolved;         /* waits for the resolver's first result */
 };
 
@@ -171,6 +174,8 @@ void rpc_client_op_sent(struct rpc_client_op *op);
 bool rpc_client_op_may_reset(const struct rpc_client_op *op);
 /* Ends the running call, or the wait before it, but not `beside`. Under the client's lock. */
 void rpc_client_op_end(struct rpc_client_op *op, grpc_status_code status);
+/* Ends the running call with CHASSIS_UNAVAILABLE, as its node is lost. Under the client's lock. */
+void rpc_client_op_move(struct rpc_client_op *op);
 /* Cancels the running call, or the wait before it. */
 void rpc_client_op_cancel(struct rpc_client_op *op);
 /* The client is being freed. Under its lock. */
@@ -180,6 +185,18 @@ bool rpc_client_op_due(struct rpc_client_op *op);
 /* gRPC is done with the call. `kept`: it is a stream. Returns `ending`. On the queue's thread. */
 grpc_status_code rpc_client_op_over(struct rpc_client_op *op, bool kept);
 void rpc_client_unref(struct chassis_client *client);
+/* For a reference that is counted in `own_refs`. */
+void rpc_client_unref_own(struct chassis_client *client);
+/* These two: under the client's lock. The second replaces the learned endpoints. */
+void rpc_endpoint_unref(struct rpc_endpoint *endpoint);
+void rpc_client_set_learned(struct chassis_client *client, const char *const *addresses, size_t n,
+                            bool https);
+
+/* cluster.c. They do nothing for a client that watches no cluster. */
+void rpc_cluster_wake(struct chassis_client *client); /* the endpoints changed; under the lock */
+void rpc_cluster_stop(struct chassis_client *client); /* once it is closed; without the lock */
+void rpc_cluster_free(struct chassis_client *client);
+
 /* For its responses. NULL stands for the defaults. */
 const struct chassis_decode_limits *rpc_client_decode_limits(const struct chassis_client *client);
 

@@ -87,6 +87,16 @@ void rpc_client_op_end(struct rpc_client_op *op, grpc_status_code status)
     }
 }
 
+/* Nothing else uses that connection any more, so the headers are not waited for. */
+void rpc_client_op_move(struct rpc_client_op *op)
+{
+    if (op->ending == GRPC_STATUS_OK && !op->moved) {
+        op->moved = true;
+        grpc_call_cancel_with_status(op->call, GRPC_STATUS_UNAVAILABLE,
+                                     "the leader of its cluster has lost this node", NULL);
+    }
+}
+
 static void cancel(struct rpc_client_op *op)
 {
     rpc_client_op_end(op, GRPC_STATUS_CANCELLED);
@@ -123,7 +133,7 @@ grpc_call *rpc_client_op_call(struct rpc_client_op *op, struct rpc_channel *chan
                                         gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
     grpc_slice_unref(method);
     op->channel = channel->channel;
-    op->sent = false;
+    op->sent = op->moved = false;
     if (deadline_ns != UINT64_MAX) {
         rpc_timer_start(&op->timer, deadline_ns);
     }

@@ -1,4 +1,6 @@
 /* Opens client streams: resolves the target and starts the first batches. */
+#include <grpc/support/alloc.h>
+
 #include "base/assert.h"
 #include "os/os.h"
 #include "rpc/client/client_stream.h"
@@ -6,7 +8,9 @@
 
 static void stream_start(struct chassis_client_stream *s)
 {
-    rpc_attempt_begin(&s->out, &s->attempt, &s->out.headers);
+    if (s->own == NULL) {
+        rpc_attempt_begin(&s->out, &s->attempt, &s->out.headers);
+    }
     const grpc_op status = rpc_received_status_op(&s->received);
     const grpc_op headers = {.op = GRPC_OP_SEND_INITIAL_METADATA,
                              .data.send_initial_metadata = {.count = s->out.headers.n,
@@ -28,6 +32,18 @@ static void stream_start(struct chassis_client_stream *s)
     rpc_start_batch(s->call, ops + apart, 2 - apart, &s->read_tag);
 }
 
+/* Under the client's lock. */
+static int pick(struct chassis_client_stream *s, struct chassis_error *err)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (s->own == NULL) {
+        return rpc_client_pick(s->op.client, RPC_IN_TURN, NULL, now_ns, &s->attempt.choice, err);
+    }
+    s->attempt.choice = (struct rpc_choice){s->own, RPC_IN_TURN, now_ns};
+    s->own->refs++;
+    return 0;
+}
+
 /* Creates the call. While the target is unresolved it returns 0 without one; on_timer retries. */
 static int stream_connect(struct chassis_client_stream *s, bool *ret_wait,
                           struct chassis_client_stream **ret_stream, struct chassis_error *err)
@@ -38,8 +54,7 @@ static int stream_connect(struct chassis_client_stream *s, bool *ret_wait,
     int rc = client->closed ? chassis_error_set(err, CHASSIS_CANCELLED, "the client is closed")
              : s->op.ending != GRPC_STATUS_OK
                  ? chassis_error_set(err, CHASSIS_CANCELLED, "the stream was cancelled")
-                 : rpc_client_pick(client, RPC_IN_TURN, NULL, chassis_os_monotonic_ns(),
-                                   &s->attempt.choice, err);
+                 : pick(s, err);
     if (rc == 0) {
         call = rpc_client_op_call(&s->op, s->attempt.choice.endpoint->channel, s->out.path,
                                   s->out.deadline_ns);
@@ -67,6 +82,22 @@ void rpc_stream_avoid_endpoint(struct chassis_client_stream *s)
         rpc_ejection_silent(&s->attempt.choice.endpoint->ejection, chassis_os_monotonic_ns());
     }
     pthread_mutex_unlock(&s->op.client->lock);
+}
+
+void rpc_stream_peer(struct chassis_client_stream *s, char ret_address[HOST_PORT_SIZE])
+{
+    char *uri = grpc_call_get_peer(s->call);
+    struct host_port at;
+    ret_address[0] = '\0';
+    if (uri != NULL && host_port_of_peer(uri, &at)) {
+        host_port_join(at.host, at.port, ret_address, HOST_PORT_SIZE);
+    }
+    gpr_free(uri);
+}
+
+bool rpc_stream_was_moved(struct chassis_client_stream *s)
+{
+    return s->op.moved;
 }
 
 /* The end of a stream that never had a call. */
@@ -119,8 +150,9 @@ static void on_timer(struct chassis_timer *timer)
     }
 }
 
-static int stream_open(struct chassis_client *client, const struct chassis_method *method,
-                       const char *path, const struct chassis_call_options *options,
+static int stream_open(struct chassis_client *client, struct rpc_endpoint *own,
+                       const struct chassis_method *method, const char *path,
+                       const struct chassis_call_options *options,
                        const struct chassis_stream_handlers *handlers, void *data,
                        struct chassis_client_stream **ret_stream, struct chassis_error *err)
 {
@@ -128,6 +160,7 @@ static int stream_open(struct chassis_client *client, const struct chassis_metho
     s->method = method;
     s->handlers = *handlers;
     s->data = data;
+    s->own = own;
     s->holds = (method != NULL && method->kind == CHASSIS_SERVER_STREAM) ||
                (options != NULL && options->closed_after_half_close);
     s->status_notice = NOTICE_AWAITED;
@@ -142,6 +175,11 @@ static int stream_open(struct chassis_client *client, const struct chassis_metho
     chassis_arena_init(&s->arena, NULL, 0, 64UL << 20);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
     rpc_client_enter(client, &s->op, on_timer);
+    if (own != NULL) {
+        pthread_mutex_lock(&client->lock);
+        client->own_refs++;
+        pthread_mutex_unlock(&client->lock);
+    }
     bool wait = false;
     s->out = (struct chassis_outgoing){.op = &s->op,
                                        .arena = &s->arena,
@@ -163,7 +201,8 @@ int chassis_stream_open(struct chassis_client *client, const struct chassis_meth
                         const struct chassis_stream_handlers *handlers, void *data,
                         struct chassis_client_stream **ret_stream, struct chassis_error *err)
 {
-    return stream_open(client, method, method->path, options, handlers, data, ret_stream, err);
+    return stream_open(client, NULL, method, method->path, options, handlers, data, ret_stream,
+                       err);
 }
 
 int chassis_stream_open_path(struct chassis_client *client, const char *path,
@@ -171,5 +210,16 @@ int chassis_stream_open_path(struct chassis_client *client, const char *path,
                              const struct chassis_stream_handlers *handlers, void *data,
                              struct chassis_client_stream **ret_stream, struct chassis_error *err)
 {
-    return stream_open(client, NULL, path, options, handlers, data, ret_stream, err);
+    return stream_open(client, NULL, NULL, path, options, handlers, data, ret_stream, err);
+}
+
+int rpc_stream_open_own(struct chassis_client *client, struct rpc_endpoint *endpoint,
+                        const struct chassis_method *method,
+                        const struct chassis_stream_handlers *handlers, void *data,
+                        struct chassis_client_stream **ret_stream)
+{
+    static const struct chassis_call_options detached = {.detached = true};
+    struct chassis_error err = {0};
+    return stream_open(client, endpoint, method, method->path, &detached, handlers, data,
+                       ret_stream, &err);
 }

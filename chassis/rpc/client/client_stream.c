@@ -16,6 +16,7 @@ static void read_start(struct chassis_client_stream *s);
 void rpc_stream_free(struct chassis_client_stream *s)
 {
     struct chassis_client *client = s->op.client;
+    bool own = s->own != NULL;
     rpc_client_leave(&s->op);
     grpc_slice_buffer_destroy(&s->queue);
     grpc_slice_buffer_destroy(&s->outgoing.data.raw.slice_buffer);
@@ -29,7 +30,7 @@ void rpc_stream_free(struct chassis_client_stream *s)
     chassis_arena_fini(&s->message_arena);
     pthread_mutex_destroy(&s->lock);
     free(s);
-    rpc_client_unref(client);
+    (own ? rpc_client_unref_own : rpc_client_unref)(client);
 }
 
 /* ---- events, on the executor ---- */
@@ -46,7 +47,7 @@ static void event_closed(struct chassis_client_stream *s)
     if (endpoint != NULL) {
         reply->endpoint = chassis_arena_strdup(&s->arena, endpoint->address);
         struct rpc_result result = rpc_received_result(&s->received, true);
-        reply->not_run = result.never_run;
+        reply->not_run = result.never_run && !s->op.moved;
         rpc_received_advise(&s->received,
                             rpc_client_advice(s->op.client, endpoint, &result, &s->arena));
         rpc_attempt_end(&s->out, &s->attempt, &result);
@@ -175,7 +176,7 @@ static void task_run(struct chassis_task *task)
 /* For the caller that has set `task_posted`. */
 static void events_start(struct chassis_client_stream *s)
 {
-    struct chassis_executor *executor = s->op.client->executor;
+    struct chassis_executor *executor = rpc_stream_executor(s);
     if (executor != NULL) {
         s->task.run = task_run;
         chassis_post(executor, &s->task);
@@ -291,7 +292,7 @@ static void sent(struct chassis_client_stream *s, bool ok)
 static void send_next(struct chassis_client_stream *s)
 {
     grpc_op ops[2];
-    bool ok, here = s->op.client->executor != NULL;
+    bool ok, here = rpc_stream_executor(s) != NULL;
     for (;;) {
         size_t n = batch_fill(s, ops);
         if (n == 0) {

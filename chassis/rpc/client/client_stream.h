@@ -45,6 +45,7 @@ struct chassis_client_stream {
     void (*report_headers)(struct chassis_client_stream *stream, const struct chassis_pair *headers,
                            size_t n, void *data); /* may be NULL */
     void *data;
+    struct rpc_endpoint *own; /* of a stream that the client opens for itself, else NULL */
     struct chassis_outgoing out;
     struct rpc_attempt attempt;
     struct chassis_arena arena, message_arena;
@@ -77,6 +78,18 @@ void rpc_stream_move_notice(enum stream_notice *notice, enum stream_notice to);
 static inline bool rpc_stream_is_held(const struct chassis_client_stream *s)
 {
     return s->holds && s->opener == OPENER_OPEN;
+}
+
+/* A stream of the client itself, to this endpoint. Call it on the queue's thread, where its
+ * callbacks run too. It is left out of the client's metrics. */
+int rpc_stream_open_own(struct chassis_client *client, struct rpc_endpoint *endpoint,
+                        const struct chassis_method *method,
+                        const struct chassis_stream_handlers *handlers, void *data,
+                        struct chassis_client_stream **ret_stream);
+/* Where its callbacks run; NULL = on the queue's thread. */
+static inline struct chassis_executor *rpc_stream_executor(const struct chassis_client_stream *s)
+{
+    return s->own != NULL ? NULL : s->op.client->executor;
 }
 
 /* gRPC completions. They run on the queue's thread. */

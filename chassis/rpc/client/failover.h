@@ -7,6 +7,8 @@
 
 #include <chassis/client.h>
 
+#include "base/host_port.h"
+
 enum { RPC_KEEPALIVE_SHORT_MS = 6000 }; /* servers of the chassis take a ping every 5 s */
 
 /* An idempotent call without an answer after `ms` is retried at another endpoint. Its last attempt
@@ -16,5 +18,9 @@ enum { RPC_KEEPALIVE_SHORT_MS = 6000 }; /* servers of the chassis take a ping ev
 void rpc_client_set_attempt_timeout(struct chassis_client *client, uint32_t ms);
 /* On the client's executor, before the stream's `closed`. */
 void rpc_stream_avoid_endpoint(struct chassis_client_stream *stream);
+/* In a stream's `message`: the IP address and port that it is connected to; "" if it has none. */
+void rpc_stream_peer(struct chassis_client_stream *stream, char ret_address[HOST_PORT_SIZE]);
+/* In the stream's `closed`: whether it was ended because its node is lost (cluster.h). */
+bool rpc_stream_was_moved(struct chassis_client_stream *stream);
 
 #endif

@@ -69,7 +69,8 @@ void session_pause(struct session *s, uint64_t pause_ns)
     chassis_post_after(s->executor, &s->timer, pause_ns);
 }
 
-void session_fail(struct session *s, int code, const char *text)
+/* `at_once`: the next attempt goes to another node, so there is nothing to wait for. */
+static void fail(struct session *s, int code, const char *text, bool at_once)
 {
     bool outage = code != 0 || s->backoff.attempts != 0; /* one clean end is no outage */
     if (code == 0) {
@@ -82,10 +83,15 @@ void session_fail(struct session *s, int code, const char *text)
         chassis_log_at(s->log, s->level, "broken off: trying again", chassis_f_str("what", s->what),
                        chassis_f_code(code), chassis_f_str("text", text));
     }
-    session_pause(s, pause_ns);
+    session_pause(s, at_once ? 0 : pause_ns);
     if (s->ops->lost != NULL) {
         s->ops->lost(s->data, code, text);
     }
+}
+
+void session_fail(struct session *s, int code, const char *text)
+{
+    fail(s, code, text, false);
 }
 
 /* In two halves, so that one stall of this process is not taken for the server's silence. */
@@ -168,7 +174,7 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
     free(data);
     if (s != NULL) {
         s->stream = NULL;
-        session_fail(s, status->code, status->text);
+        fail(s, status->code, status->text, rpc_stream_was_moved(stream));
     }
 }
 

@@ -6,6 +6,7 @@ target_link_libraries(draft_sim PUBLIC chassis_consensus sim_runner PRIVATE draf
 chassis_test(NAME cluster KIND sim SOURCES main.c LIBS draft_sim DEPS consensus
     ARGS --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 chassis_test(NAME sim-history KIND unit SOURCES history_test.c LIBS draft_sim DEPS consensus)
+chassis_test(NAME sim-failover KIND unit SOURCES failover_test.c LIBS draft_sim DEPS consensus)
 add_test(NAME sim/planted COMMAND test_sim_cluster --planted 200)
 set_tests_properties(sim/planted PROPERTIES LABELS sim TIMEOUT 300
     ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")

@@ -82,6 +82,12 @@ bool sim_cluster_run(const struct sim_config *config, struct sim_workload *workl
     for (unsigned i = 0; i < c->n; i++) {
         node_start(&c->nodes[i]);
     }
+    if (config->script != NULL) {
+        config->script(c);
+        bool ok = !c->failed;
+        cluster_free(c);
+        return ok;
+    }
     client_start(c);
     if (workload->tick != NULL) {
         tick(c);

@@ -41,6 +41,8 @@ enum sim_fault {
 };
 extern const char *const sim_fault_names[SIM_FAULTS];
 
+struct cluster;
+
 struct sim_config {
     uint64_t seed;
     unsigned n_nodes, n_clients;
@@ -54,6 +56,8 @@ struct sim_config {
     bool trace;  /* print every fault and operation */
     bool lmdb;   /* stores of real files under `directory` instead of memory */
     const char *directory;
+    /* In place of clients, faults and checks: runs the started cluster, with the default timers. */
+    void (*script)(struct cluster *c);
 };
 
 struct sim_report {

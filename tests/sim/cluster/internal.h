@@ -26,6 +26,7 @@ struct node {
     struct chassis_state_machine outer;    /* what consensus gets: the workload's, watched */
     struct chassis_state_machine_ops outer_ops;
     bool ready, closing;
+    bool without_power;         /* its machine answers no probe */
     struct chassis_clock clock; /* the world's, with jumps */
     int64_t clock_ns;
     struct chassis_executor *writer;

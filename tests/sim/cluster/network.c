@@ -3,7 +3,7 @@
 
 #include "internal.h"
 
-enum kind { K_FRAME, K_UP, K_DOWN };
+enum kind { K_FRAME, K_UP, K_DOWN, K_PROBED };
 struct message {
     struct chassis_list link;
     struct chassis_task task;
@@ -13,6 +13,7 @@ struct message {
     unsigned at;       /* whose loop gets it */
     uint64_t session, incarnation;
     bool posted;
+    enum chassis_probe_result result;
     struct chassis_buf data;
 };
 
@@ -35,6 +36,9 @@ static void on_delivered(struct chassis_task *task)
             break;
         case K_UP:
             node->events->up(node->events_data, other->index + 1, other->boot, other->version);
+            break;
+        case K_PROBED:
+            node->events->probed(node->events_data, other->index + 1, m->result);
             break;
         case K_DOWN:
             node->events->down(node->events_data, other->index + 1);
@@ -130,6 +134,31 @@ static int net_send(struct chassis_transport *transport, uint64_t peer, struct c
     return 0;
 }
 
+static void post_later(void *message)
+{
+    post(message);
+}
+
+/* The kernel answers, however busy the process is. Amid faults one answer in ten is a lie. */
+static bool net_probe(struct chassis_transport *transport, uint64_t peer, unsigned timeout_ms)
+{
+    struct node *node = chassis_container_of(transport, struct node, transport);
+    struct cluster *c = node->c;
+    unsigned a = node->index, b = (unsigned)peer - 1;
+    struct message *m = message_new(c, K_PROBED, a, b);
+    bool way = c->side[a] == c->side[b] && !c->blocked[a][b] && !c->blocked[b][a];
+    m->result = !way || c->nodes[b].without_power ? CHASSIS_PROBE_NO_ANSWER
+                : c->nodes[b].consensus == NULL   ? CHASSIS_PROBE_REFUSED
+                                                  : CHASSIS_PROBE_ACCEPTED;
+    if (c->faults && chassis_prng_chance(&c->prng, 0.1)) {
+        m->result = (enum chassis_probe_result)chassis_prng_below(&c->prng, 3);
+    }
+    uint64_t ns = m->result == CHASSIS_PROBE_NO_ANSWER ? timeout_ms * CHASSIS_NS_PER_MS
+                                                       : delay(c, a, b) + delay(c, b, a);
+    chassis_sim_at(c->sim, ns, post_later, m);
+    return true;
+}
+
 static int net_start(struct chassis_transport *transport, const struct chassis_transport_self *self,
                      const struct chassis_transport_events *events, void *data,
                      struct chassis_error *err)
@@ -158,8 +187,12 @@ static void net_remove(struct chassis_transport *transport, uint64_t peer)
 {
 }
 
-const struct chassis_transport_ops network_ops = {
-    .start = net_start, .add = net_add, .remove = net_remove, .send = net_send, .stop = net_stop};
+const struct chassis_transport_ops network_ops = {.start = net_start,
+                                                  .add = net_add,
+                                                  .remove = net_remove,
+                                                  .send = net_send,
+                                                  .stop = net_stop,
+                                                  .probe = net_probe};
 
 /* Notice broken links, make new ones. */
 static void maintain(void *data)

@@ -236,8 +236,9 @@ static struct chassis_consensus_options options_of(struct node *node)
         .store_bytes_max = 64 << 20,
         .machine = &node->outer,
         .transport = &node->transport,
-        .election_ms = 300,
-        .heartbeat_ms = 50,
+        .election_ms = c->config->script != NULL ? 0 : 300,
+        .probe_ms = c->config->script != NULL ? 0 : 60,
+        .heartbeat_ms = c->config->script != NULL ? 0 : 50,
         .checkpoint_entries = c->checkpoint_entries,
         .trailing_entries = c->checkpoint_entries / 4 + 1,
         .segment_bytes = c->segment_bytes,
@@ -254,6 +255,7 @@ void node_start(struct node *node)
     struct cluster *c = node->c;
     struct chassis_error err = {0};
     node->incarnation++;
+    node->without_power = false;
     node->ready = node->closing = false;
     node->machine = c->workload->machine_new(c->workload, node->index);
     node->transport.ops = &network_ops;
@@ -288,6 +290,7 @@ static void gone(struct node *node, bool power)
     struct chassis_consensus *consensus = node->consensus;
     node->consensus = NULL;
     node->ready = node->closing = false;
+    node->without_power = power;
     chassis_sim_host_crash(node->host, power);
     network_node_down(c, node);
     if (consensus != NULL) {

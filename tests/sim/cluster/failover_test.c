@@ -1,0 +1,257 @@
+/* The promised times of a failover, in virtual time and with the default timers. A writer at a
+ * follower writes without a break, and its longest wait is the pause. */
+#include "consensus/observer.h"
+#include "internal.h"
+#include "test.h"
+
+enum { SEEDS = 8 };
+#define MS(n) ((uint64_t)(n)*CHASSIS_NS_PER_MS)
+
+static struct scene {
+    struct cluster *c;
+    struct node *leader, *writer; /* before the fault */
+    uint64_t term;
+    struct chassis_proposal proposal;
+    uint64_t written_ns, pause_ns;
+    unsigned failures;
+} s;
+
+static uint64_t now(void)
+{
+    return chassis_sim_now_ns(s.c->sim);
+}
+
+static void run_for(uint64_t ns)
+{
+    (void)chassis_sim_run(s.c->sim, ns, NULL, NULL);
+}
+
+static struct chassis_consensus_status status_of(const struct node *node)
+{
+    struct chassis_consensus_status status;
+    chassis_consensus_status(node->consensus, &status);
+    return status;
+}
+
+/* The node that the writer's node follows. */
+static struct node *leader_now(const struct node *follower)
+{
+    uint64_t id = status_of(follower).leader_id;
+    for (unsigned i = 0; i < s.c->n; i++) {
+        if (node_up(&s.c->nodes[i]) && status_of(&s.c->nodes[i]).id == id) {
+            return &s.c->nodes[i];
+        }
+    }
+    return NULL;
+}
+
+static void write_next(void *data);
+
+static void on_written(struct chassis_proposal *p)
+{
+    s.failures += p->status != 0;
+    s.pause_ns = now() - s.written_ns > s.pause_ns ? now() - s.written_ns : s.pause_ns;
+    s.written_ns = now();
+    chassis_buf_fini(&p->result);
+    chassis_sim_at(s.c->sim, MS(10), write_next, NULL);
+}
+
+static void write_next(void *data)
+{
+    struct sim_op op = {.kind = SIM_READ};
+    s.proposal = (struct chassis_proposal){.done = on_written};
+    while (op.kind != SIM_WRITE) {
+        chassis_buf_clear(&s.proposal.command);
+        s.c->workload->next(s.c->workload, &s.c->prng, &op, &s.proposal.command);
+    }
+    chassis_consensus_propose(s.writer->consensus, &s.proposal);
+}
+
+static void (*scenario)(void);
+
+static void script(struct cluster *c)
+{
+    s = (struct scene){.c = c};
+    run_for(MS(4000));
+    s.leader = leader_now(&c->nodes[0]);
+    assert_non_null(s.leader);
+    s.writer = &c->nodes[(s.leader->index + 1 + c->config->seed / 2 % 2) % c->n];
+    s.term = status_of(s.leader).term;
+    s.written_ns = now();
+    write_next(NULL);
+    run_for(MS(100) + chassis_prng_below(&c->prng, MS(100)));
+    scenario();
+}
+
+static void each_seed(void (*play)(void))
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        struct sim_config config = {
+            .seed = seed, .n_nodes = seed % 2 == 0 ? 3 : 5, .script = script};
+        struct sim_workload *workload = sim_register_new(0);
+        struct sim_report report;
+        scenario = play;
+        assert_true(sim_cluster_run(&config, workload, &report));
+        chassis_buf_fini(&s.proposal.command);
+        chassis_buf_fini(&s.proposal.result);
+        sim_register_free(workload);
+    }
+}
+
+/* No write has failed or waited for `limit_ms`, and there were so many elections. */
+static void expect(unsigned limit_ms, unsigned elections)
+{
+    run_for(MS(2500));
+    assert_in_range(s.pause_ns / CHASSIS_NS_PER_MS, 0, limit_ms);
+    assert_in_range(now() - s.written_ns, 0, MS(50));
+    assert_int_equal(s.failures, 0);
+    assert_int_equal(status_of(s.writer).term, s.term + elections);
+}
+
+static enum chassis_presence presence(struct node *at, uint64_t member)
+{
+    return chassis_consensus_presence(at->consensus, member);
+}
+
+static void kill_leader(void)
+{
+    uint64_t id = status_of(s.leader).id;
+    node_crash(s.leader, false);
+    expect(400, 1);
+    assert_int_equal(presence(leader_now(s.writer), id), CHASSIS_DEAD);
+}
+
+static void writes_go_on_within_half_a_second_of_a_killed_leader(void **state)
+{
+    each_seed(kill_leader);
+}
+
+static void cut_leader(void)
+{
+    uint64_t id = status_of(s.leader).id;
+    s.c->notice = 0; /* no stream closes */
+    s.c->side[s.leader->index] = 1;
+    run_for(MS(650));
+    assert_int_equal(presence(leader_now(s.writer), id), CHASSIS_UNREACHABLE);
+    assert_int_equal(presence(s.leader, status_of(s.writer).id), CHASSIS_PRESENT);
+    expect(650, 1);
+}
+
+static void writes_go_on_within_a_second_of_a_silent_machine(void **state)
+{
+    each_seed(cut_leader);
+}
+
+static void stall_leader(void)
+{
+    chassis_sim_executor_freeze(s.leader->loop, MS(700));
+    expect(800, 0);
+}
+
+static void stall_all(void)
+{
+    for (unsigned i = 0; i < s.c->n; i++) {
+        chassis_sim_executor_freeze(s.c->nodes[i].loop, MS(s.leader->index == i ? 900 : 600));
+    }
+    expect(1000, 0);
+}
+
+static void a_busy_leader_causes_no_election(void **state)
+{
+    each_seed(stall_leader);
+    each_seed(stall_all);
+}
+
+static void hang_leader(void)
+{
+    chassis_sim_executor_freeze(s.leader->loop, MS(2000));
+    expect(1300, 1);
+}
+
+static void a_leader_that_hangs_is_replaced_after_the_election_timeout(void **state)
+{
+    each_seed(hang_leader);
+}
+
+/* Neither the leader nor the writer's node. */
+static struct node *bystander(void)
+{
+    struct node *node = s.c->nodes;
+    while (node == s.leader || node == s.writer) {
+        node++;
+    }
+    return node;
+}
+
+static void cut_one_link(void)
+{
+    unsigned a = s.leader->index, b = bystander()->index;
+    s.c->blocked[a][b] = s.c->blocked[b][a] = true;
+    expect(50, 0);
+}
+
+static void one_broken_link_deposes_nobody(void **state)
+{
+    each_seed(cut_one_link);
+}
+
+static void lose_follower(void)
+{
+    uint64_t id = status_of(bystander()).id;
+    chassis_sim_executor_freeze(bystander()->loop, MS(1500));
+    run_for(MS(1450));
+    assert_int_equal(presence(s.leader, id), CHASSIS_PRESENT);
+    run_for(MS(500));
+    s.c->notice = 0;
+    node_crash(bystander(), true);
+    run_for(MS(450));
+    assert_int_equal(presence(s.leader, id), CHASSIS_UNREACHABLE);
+    s.c->notice = 1;
+    node_start(bystander());
+    expect(50, 0);
+    assert_int_equal(presence(s.leader, id), CHASSIS_PRESENT);
+}
+
+static void the_leader_tells_a_dead_follower_from_a_busy_one(void **state)
+{
+    each_seed(lose_follower);
+}
+
+static void leave(void *node)
+{
+    chassis_consensus_leave(((struct node *)node)->consensus);
+}
+
+static void stop_leader(void)
+{
+    for (unsigned i = 0; i < s.c->n; i++) {
+        if (&s.c->nodes[i] != s.writer) {
+            chassis_sim_call(s.c->nodes[i].loop, leave, &s.c->nodes[i]);
+        }
+    }
+    run_for(MS(20));
+    assert_int_equal(presence(s.writer, status_of(s.leader).id), CHASSIS_LEAVING);
+    node_close(s.leader);
+    expect(250, 1);
+    assert_ptr_equal(leader_now(s.writer), s.writer);
+}
+
+static void a_leader_that_stops_hands_over_to_a_node_that_stays(void **state)
+{
+    each_seed(stop_leader);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(writes_go_on_within_half_a_second_of_a_killed_leader),
+        cmocka_unit_test(writes_go_on_within_a_second_of_a_silent_machine),
+        cmocka_unit_test(a_busy_leader_causes_no_election),
+        cmocka_unit_test(a_leader_that_hangs_is_replaced_after_the_election_timeout),
+        cmocka_unit_test(one_broken_link_deposes_nobody),
+        cmocka_unit_test(the_leader_tells_a_dead_follower_from_a_busy_one),
+        cmocka_unit_test(a_leader_that_stops_hands_over_to_a_node_that_stays),
+    };
+    chassis_log_set_level("", CHASSIS_LOG_FATAL);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
