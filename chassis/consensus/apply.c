@@ -186,8 +186,8 @@ static void notify_ready(struct chassis_consensus *n)
 static bool apply_early(struct chassis_consensus *n, uint64_t limit)
 {
     uint64_t now = node_now(n), due = n->applied_at_ns + NODE_DELAY_MS * CHASSIS_NS_PER_MS;
-    if (n->role == RAFT_LEADER || n->ready != NULL || n->closing || due <= now ||
-        n->apply_wanted >= n->apply_next || !chassis_list_empty(&n->sent) ||
+    if ((n->role == RAFT_LEADER && n->o.records == NULL) || n->ready != NULL || n->closing ||
+        due <= now || n->apply_wanted >= n->apply_next || !chassis_list_empty(&n->sent) ||
         limit - n->apply_next + 1 >= NODE_APPLY_WAIT) {
         return true;
     }
@@ -199,7 +199,7 @@ static void send_batch(struct chassis_consensus *n, uint64_t limit)
 {
     struct fill f = {batch_get(n), limit};
     struct chassis_error err = {0};
-    int rc = chassis_journal_read(n->journal, NODE_STREAM, n->apply_next, NODE_SUBMIT_BYTES,
+    int rc = chassis_journal_read(n->journal, n->log_stream, n->apply_next, NODE_SUBMIT_BYTES,
                                   fill_batch, &f, &err);
     if (f.batch->n == 0) {
         chassis_error_set(&err, rc != 0 ? rc : CHASSIS_CORRUPT,
@@ -224,6 +224,7 @@ void apply_iterate(struct chassis_consensus *n)
 {
     /* Not beyond what is durable here: the store must never be ahead of this node's own log. */
     uint64_t limit = n->commit < n->durable ? n->commit : n->durable;
+    limit = n->o.records != NULL && n->streams.seen < limit ? n->streams.seen : limit;
     bool may = n->started && n->installing.index == 0 && !n->apply_held;
     if (may && n->apply_next <= limit && apply_early(n, limit)) {
         while (n->batches_out < NODE_APPLY_BATCHES && n->apply_next <= limit) {

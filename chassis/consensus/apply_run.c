@@ -17,15 +17,14 @@ static struct chassis_view meta_key(void)
     return chassis_view_str("applied");
 }
 
-static int put_meta(struct chassis_consensus *n, struct chassis_txn *txn, uint64_t index,
-                    uint64_t term)
+int apply_write_meta(struct chassis_txn *txn, unsigned table, uint64_t index, uint64_t term)
 {
     uint8_t v[META_LEN];
     v[4] = META_FORMAT;
     chassis_put_le64(v + 5, index);
     chassis_put_le64(v + 13, term);
     chassis_put_le32(v, chassis_crc32c(0, v + 4, sizeof v - 4));
-    return chassis_txn_put(txn, n->own_table, meta_key(), chassis_view(v, sizeof v));
+    return chassis_txn_put(txn, table, meta_key(), chassis_view(v, sizeof v));
 }
 
 int apply_read_meta(struct chassis_consensus *n, struct chassis_txn *txn, uint64_t *ret_index,
@@ -141,6 +140,11 @@ static void entry_run(struct chassis_consensus *n, struct chassis_txn *txn, stru
     }
     e->entry.version = version_service(atomic_load(&n->version.cluster));
     e->entry.level = version_level(atomic_load(&n->version.cluster));
+    if (e->envelope.kind == ENVELOPE_RECORDS) { /* it has no request id and no proposal */
+        fatal_rc(n, n->o.machine->ops->apply(n->o.machine->data, txn, &e->entry, &result), "apply",
+                 e->entry.index);
+        return;
+    }
     struct chassis_view id = envelope_id(&e->envelope, id_bytes);
     dedupe_advance(n->applier.dedupe, e->entry.index - 1);
     if (!duplicate_run(n, e, id, &status, &result)) {
@@ -165,7 +169,8 @@ static void store_run(struct chassis_consensus *n)
     struct chassis_error err = {0};
     uint64_t index = n->applier.applied, began = chassis_now_ns(n->o.apply);
     fatal_rc(n, dedupe_store(n->applier.dedupe, n->applier.txn, index), "store request ids", index);
-    fatal_rc(n, put_meta(n, n->applier.txn, index, n->applier.term), "store the index", index);
+    fatal_rc(n, apply_write_meta(n->applier.txn, n->own_table, index, n->applier.term),
+             "store the index", index);
     fatal_rc(n, sum_store(n, n->applier.txn), "store the checksum", index);
     if (chassis_txn_commit(n->applier.txn, &err) != 0) {
         node_fatal(n, "cannot commit to the store", &err);

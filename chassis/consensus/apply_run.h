@@ -22,6 +22,7 @@ int apply_read_meta(struct chassis_consensus *n, struct chassis_txn *txn, uint64
 /* Offers the store's member table to the loop, if there is one. */
 int apply_read_members(struct chassis_consensus *n, struct chassis_txn *txn,
                        struct chassis_error *err);
+int apply_write_meta(struct chassis_txn *txn, unsigned table, uint64_t index, uint64_t term);
 void apply_batch_run(struct chassis_task *task);
 void apply_store_run(struct chassis_task *task);
 void apply_flush_run(struct chassis_task *task);

@@ -272,13 +272,26 @@ static void check_checkpoint(struct chassis_consensus *n, const struct frame_mes
     }
 }
 
+static bool bodies_are_sound(struct chassis_consensus *n, const struct frame_message *m)
+{
+    for (unsigned i = 0; i < m->n_entries; i++) {
+        const struct frame_entry *e = &n->frame_entries[i];
+        struct chassis_journal_record entry = {.type = e->type, .payload = e->payload};
+        if (!chassis_journal_entry_is_sound(n->journal, &entry)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void receive_append(struct chassis_consensus *n, struct raft_message *message,
                            const struct frame_message *m)
 {
     struct raft_append_entries *a = &message->append_entries;
     uint64_t prev = m->index, prev_term = m->index_term;
     unsigned from = 0;
-    if (frame_entries(m, n->frame_entries) != 0 || (prev == 0) != (prev_term == 0)) {
+    if (frame_entries(m, n->frame_entries) != 0 || (prev == 0) != (prev_term == 0) ||
+        (n->o.records != NULL && !bodies_are_sound(n, m))) {
         chassis_log_warn(n->log, "a malformed append was dropped",
                          chassis_f_u64("peer", message->server_id));
         return;
@@ -453,7 +466,7 @@ static void scan_log(struct chassis_consensus *n, uint64_t first, struct start_s
     while (s->next <= n->last_index) {
         uint64_t before = s->next;
         int rc =
-            chassis_journal_read(n->journal, NODE_STREAM, s->next, 8 << 20, see_record, s, &err);
+            chassis_journal_read(n->journal, n->log_stream, s->next, 8 << 20, see_record, s, &err);
         if (rc != 0 || s->next == before) {
             node_fatal(n, "cannot read the log", &err);
         }
@@ -472,7 +485,7 @@ int core_start(struct chassis_consensus *n, struct chassis_error *err)
 {
     struct raft_snapshot_metadata metadata;
     struct raft_event event = {.type = RAFT_START};
-    struct chassis_journal_stream stream = chassis_journal_stream(n->journal, NODE_STREAM);
+    struct chassis_journal_stream stream = chassis_journal_stream(n->journal, n->log_stream);
     struct start_scan scan = {.checkpoint_index = n->checkpoint_index};
     uint64_t first = stream.last_index != 0 && stream.first_index <= stream.last_index
                          ? stream.first_index

@@ -27,7 +27,7 @@ int envelope_decode(struct chassis_view payload, struct envelope *ret_envelope)
     e.time_ns = (int64_t)chassis_read_le64(&r);
     e.kind = format == ENVELOPE_FORMAT ? ENVELOPE_SERVICE : chassis_read_byte(&r);
     if (!r.bad && format == ENVELOPE_FORMAT_KIND && e.kind != ENVELOPE_VERSION &&
-        e.kind != ENVELOPE_MEMBERS) {
+        e.kind != ENVELOPE_MEMBERS && e.kind != ENVELOPE_RECORDS) {
         return CHASSIS_BAD_VERSION;
     }
     e.node = chassis_read_varint(&r);
@@ -44,6 +44,13 @@ int envelope_decode(struct chassis_view payload, struct envelope *ret_envelope)
     }
     *ret_envelope = e;
     return 0;
+}
+
+bool envelope_has_records(struct chassis_view payload)
+{
+    static const uint8_t rest[] = {ENVELOPE_RECORDS, 0, 0, 0, 0, 0};
+    return payload.len > 9 + sizeof rest && payload.data[0] == ENVELOPE_FORMAT_KIND &&
+           memcmp(payload.data + 9, rest, sizeof rest) == 0;
 }
 
 struct chassis_view envelope_id(const struct envelope *e, uint8_t out[1 + 64])

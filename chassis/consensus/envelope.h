@@ -27,9 +27,10 @@ enum {
 };
 
 enum envelope_kind {
-    ENVELOPE_SERVICE, /* for the state machine; always in format 1 */
-    ENVELOPE_VERSION, /* command: the new cluster version, u32 */
-    ENVELOPE_MEMBERS, /* command: the new member table (member_table.h); from level 3 on */
+    ENVELOPE_SERVICE,     /* for the state machine; always in format 1 */
+    ENVELOPE_VERSION,     /* command: the new cluster version, u32 */
+    ENVELOPE_MEMBERS,     /* command: the new member table (member_table.h); from level 3 on */
+    ENVELOPE_RECORDS = 3, /* command: operations and body (journal/operations.h); no origin or id */
 };
 
 struct envelope {
@@ -49,6 +50,8 @@ static inline uint32_t envelope_version(const struct envelope *envelope)
 {
     return envelope->kind == ENVELOPE_VERSION ? chassis_get_le32(envelope->command.data) : 0;
 }
+/* Whether it is of the kind ENVELOPE_RECORDS. Its command then begins at a fixed offset. */
+bool envelope_has_records(struct chassis_view payload);
 /* The identity by which duplicates are found: the client's id, else the origin's. */
 struct chassis_view envelope_id(const struct envelope *envelope, uint8_t out[1 + 64]);
 

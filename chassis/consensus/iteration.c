@@ -14,6 +14,7 @@
 #include "consensus/propose.h"
 #include "consensus/query.h"
 #include "consensus/read.h"
+#include "consensus/records.h"
 #include "consensus/requests.h"
 #include "consensus/snapshot.h"
 #include "consensus/space.h"
@@ -46,6 +47,7 @@ static void run_parts(struct chassis_consensus *n)
     members_iterate(n);
     upgrade_iterate(n);
     requests_advance(n);
+    records_iterate(n);
     propose_iterate(n);
     read_iterate(n);
     apply_iterate(n);

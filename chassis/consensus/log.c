@@ -53,9 +53,10 @@ static int try_append(struct chassis_consensus *n, struct log_append *a,
                       const struct chassis_journal_record *records, unsigned count)
 {
     struct chassis_error err = {0};
-    a->append.stream = NODE_STREAM;
+    a->append.stream = n->log_stream;
     a->append.records = records;
     a->append.n_records = count;
+    a->append.urgent = n->o.records != NULL && chassis_journal_urgent(n->journal, records, count);
     a->append.done = on_appended;
     int rc = chassis_journal_append(n->journal, &a->append, &err);
     if (rc == 0) {
@@ -145,7 +146,7 @@ void log_append_entries(struct chassis_consensus *n, uint64_t index, const struc
         space_appended(n, payload.len + 64);
     }
     n->last_index = index + count - 1;
-    n->log_bytes += bytes;
+    n->log_bytes += n->o.records == NULL ? bytes : 0; /* else the journal counts */
     n->average_bytes = (n->average_bytes * 7 + bytes / count) / 8;
     struct log_append *a = chassis_base_zalloc(sizeof *a);
     a->node = n;
@@ -170,7 +171,7 @@ uint64_t log_term(struct chassis_consensus *n, uint64_t index)
     if (index == n->checkpoint_index) {
         return n->checkpoint_term;
     }
-    return chassis_journal_term(n->journal, NODE_STREAM, index);
+    return chassis_journal_term(n->journal, n->log_stream, index);
 }
 
 void log_reset(struct chassis_consensus *n, uint64_t index, uint64_t term)
@@ -182,7 +183,7 @@ void log_reset(struct chassis_consensus *n, uint64_t index, uint64_t term)
     }
     n->stalled_last = &n->stalled;
     log_invalidate(n);
-    chassis_journal_reset(n->journal, NODE_STREAM, index + 1, term);
+    chassis_journal_reset(n->journal, n->log_stream, index + 1, term);
     n->last_index = n->durable = index;
 }
 

@@ -26,7 +26,7 @@
 #include "consensus/observer.h"
 #include "consensus/options.h"
 #include "consensus/version.h"
-#include "journal/journal.h"
+#include "journal/raft_log.h"
 #include "journal/slots.h"
 #include "os/queue.h"
 #include "os/stall.h"
@@ -36,7 +36,7 @@
 #endif
 
 enum {
-    NODE_STREAM = 1, /* of the journal */
+    NODE_STREAM = 1, /* of the journal, unless the options name another */
     NODE_SUBMIT_ENTRIES = 1024,
     NODE_SUBMIT_BYTES = 1024 * 1024,
     NODE_APPLY_BATCHES = 8,     /* on their way to the apply thread */
@@ -215,6 +215,13 @@ struct chassis_consensus {
 
     /* log */
     struct chassis_journal *journal;
+    uint32_t log_stream;
+    struct {
+        struct chassis_journal_raft_log log;
+        uint64_t seen;           /* with `o.records`, no later entry is applied */
+        uint64_t term, term_end; /* the row of `terms` that was read last */
+        uint64_t bytes_put;      /* of the journal, as counted in `log_bytes` */
+    } streams;                   /* records.c */
     uint64_t generation, last_index, durable;
     uint64_t synced;    /* by the journal, this generation; `durable` follows next iteration */
     uint64_t log_bytes; /* since the last checkpoint */

@@ -9,6 +9,7 @@
 #include "consensus/core.h"
 #include "consensus/incarnations.h"
 #include "consensus/members.h"
+#include "consensus/records.h"
 #include "consensus/space.h"
 #include "consensus/store_state.h"
 #include "consensus/stores.h"
@@ -156,6 +157,7 @@ static int open_pieces(struct chassis_consensus *n, struct chassis_error *err)
     if (rc == 0 && n->applier.applied < n->checkpoint_index) {
         rc = load_checkpoint(n, err);
     }
+    records_journal_options(n, &jo);
     return rc != 0 ? rc : chassis_journal_open(&jo, &n->journal, err);
 }
 
@@ -253,6 +255,7 @@ static struct chassis_consensus *allocate(const struct chassis_consensus_options
     defaults(&n->o);
     n->version.build = version_of_build(options->machine);
     n->disk = options->disk;
+    n->log_stream = options->records != NULL ? options->records->log_stream : NODE_STREAM;
     n->log = options->log != NULL ? options->log : chassis_log_module("consensus");
     snprintf(n->directory, sizeof n->directory, "%s", options->directory);
     if (options->store_directory != NULL) {

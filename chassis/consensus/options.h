@@ -47,6 +47,8 @@ enum chassis_consensus_injected {
     CHASSIS_INJECTED_OLD_CONFIGURATION = 1 << 14, /* a checkpoint has the one of its start */
 };
 
+struct chassis_consensus_records;
+
 struct chassis_consensus_options {
     const char *name;           /* of this node; must be in the list */
     const char *const *members; /* "name@host:port"; the same list, in any order, on all nodes */
@@ -61,8 +63,9 @@ struct chassis_consensus_options {
     const struct chassis_repository *repository;
     uint64_t store_bytes_max; /* 0 = CHASSIS_STORE_BYTES_DEFAULT */
     const struct chassis_state_machine *machine;
-    struct chassis_transport *transport; /* NULL: a lone node that cannot grow */
-    struct chassis_logger *log;          /* NULL = module "consensus" */
+    const struct chassis_consensus_records *records; /* NULL unless it replicates streams */
+    struct chassis_transport *transport;             /* NULL: a lone node that cannot grow */
+    struct chassis_logger *log;                      /* NULL = module "consensus" */
 
     unsigned election_ms;  /* 0 = 1000 */
     unsigned heartbeat_ms; /* 0 = 50 */

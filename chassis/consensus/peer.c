@@ -154,8 +154,8 @@ static void send_append(struct chassis_consensus *n, const struct raft_message *
         size_t begin = frame_append_begin(frame, &out);
         int rc = 0;
         if (left != 0) {
-            rc = chassis_journal_read(n->journal, NODE_STREAM, prev + 1, FRAME_SOFT_MAX, put_record,
-                                      &o, NULL);
+            rc = chassis_journal_read_whole(n->journal, n->log_stream, prev + 1, FRAME_SOFT_MAX,
+                                            put_record, &o, NULL);
         }
         if (left != 0 && o.count == 0) {
             chassis_log_debug(n->log, "entries for a peer are not readable",

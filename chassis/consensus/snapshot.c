@@ -10,6 +10,7 @@
 #include "consensus/log.h"
 #include "consensus/propose.h"
 #include "consensus/read.h"
+#include "consensus/records.h"
 #include "consensus/space.h"
 #include "consensus/status.h"
 
@@ -97,7 +98,7 @@ static void take_over(struct chassis_consensus *n, struct checkpoint_header *h)
 static void written(struct chassis_consensus *n, struct snapshot_job *job)
 {
     struct raft_event event = {.type = RAFT_SNAPSHOT};
-    uint64_t keep = trailing(n);
+    uint64_t keep = n->o.records != NULL ? records_trailing(n, job->header.index) : trailing(n);
     event.snapshot.metadata.index = job->header.index;
     event.snapshot.metadata.term = job->header.term;
     event.snapshot.metadata.configuration_index = job->header.configuration_index;
@@ -109,7 +110,7 @@ static void written(struct chassis_consensus *n, struct snapshot_job *job)
     chassis_log_info(n->log, "checkpoint written", chassis_f_u64("index", n->checkpoint_index));
     (void)core_step(n, &event); /* takes the configuration */
     if (n->checkpoint_index > keep) {
-        chassis_journal_trim(n->journal, NODE_STREAM, n->checkpoint_index - keep);
+        chassis_journal_trim(n->journal, n->log_stream, n->checkpoint_index - keep);
     }
 }
 
@@ -131,6 +132,12 @@ static void on_written(struct chassis_task *task)
     job_end(n);
 }
 
+/* Replicated streams free their space only after a checkpoint, and theirs is small. */
+static uint64_t kept_free(const struct chassis_consensus *n)
+{
+    return n->o.records != NULL ? 0 : n->o.reserve_bytes / 2;
+}
+
 /* A checkpoint is about as large as the store's data. It must not use up the reserve that accepted
  * commands need. A longer log is the lesser harm. */
 static int check_room(struct chassis_consensus *n, struct chassis_error *err)
@@ -139,7 +146,7 @@ static int check_room(struct chassis_consensus *n, struct chassis_error *err)
     uint64_t free_bytes;
     if (n->store->ops->space(n->store, &space) != 0 ||
         n->disk->ops->space(n->disk, n->directory, &free_bytes) != 0 ||
-        free_bytes >= space.used_bytes + n->o.reserve_bytes / 2) {
+        free_bytes >= space.used_bytes + kept_free(n)) {
         return 0;
     }
     return chassis_error_set(
@@ -147,7 +154,7 @@ static int check_room(struct chassis_consensus *n, struct chassis_error *err)
         "'%s' has %llu bytes free, a checkpoint takes up to %llu and %llu must "
         "stay free (half of raft.reserve)",
         n->directory, (unsigned long long)free_bytes, (unsigned long long)space.used_bytes,
-        (unsigned long long)n->o.reserve_bytes / 2);
+        (unsigned long long)kept_free(n));
 }
 
 /* The members may have changed since the job began. The header must show them as of its index. */
@@ -214,7 +221,7 @@ static void note_first_configuration(struct chassis_consensus *n, struct checkpo
     } else {
         struct chassis_error err = {0};
         h->configuration_index = 1;
-        (void)chassis_journal_read(n->journal, NODE_STREAM, 1, 1, copy_first_entry,
+        (void)chassis_journal_read(n->journal, n->log_stream, 1, 1, copy_first_entry,
                                    &h->configuration, &err);
         if (h->configuration.len == 0) {
             node_fatal(n, "cannot read the first entry of the log", &err);
@@ -246,8 +253,9 @@ static void requests_iterate(struct chassis_consensus *n);
 /* Only a checkpoint frees log space. While writes are refused, no log limit would trigger one. */
 static void make_room(struct chassis_consensus *n)
 {
-    if (n->space.disk != CHASSIS_ROOM_ENOUGH && space_small_disk(n->o.disk_tenth_bytes) &&
-        !n->closing && n->space.free_bytes >= n->space.used_bytes + n->o.reserve_bytes / 2 &&
+    if (n->space.disk != CHASSIS_ROOM_ENOUGH &&
+        (space_small_disk(n->o.disk_tenth_bytes) || n->o.records != NULL) && !n->closing &&
+        n->space.free_bytes >= n->space.used_bytes + kept_free(n) &&
         node_now(n) >= n->checkpoint_low_ns && snapshot_begin(n, NULL, NULL) == 0) {
         n->checkpoint_low_ns = node_now(n) + LOW_PAUSE_S * CHASSIS_NS_PER_S;
     }
@@ -366,6 +374,7 @@ static void on_installed(struct chassis_task *task)
     }
     take_over(n, &job->header);
     log_reset(n, n->checkpoint_index, n->checkpoint_term);
+    records_restored(n);
     n->applied = n->checkpoint_index;
     n->apply_next = n->applied + 1;
     event.persisted_snapshot.metadata = n->installing;

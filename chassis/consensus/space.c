@@ -1,6 +1,7 @@
 #include "consensus/space.h"
 
 #include "consensus/node.h"
+#include "consensus/records_options.h"
 
 enum {
     CHECK_MS = 200,
@@ -50,7 +51,7 @@ static uint64_t expected(const struct chassis_consensus *n)
 void space_appended(struct chassis_consensus *n, size_t len)
 {
     n->space.log_bytes += len;
-    n->space.later_bytes += entry_takes(len);
+    n->space.later_bytes += n->o.records == NULL ? entry_takes(len) : 0;
 }
 
 static void measure_store(struct chassis_consensus *n)
@@ -79,9 +80,10 @@ static void measure_store(struct chassis_consensus *n)
 
 static void check_disk(struct chassis_consensus *n)
 {
+    const char *directory = n->o.records != NULL ? n->o.records->journal.directory : n->directory;
     uint64_t free_bytes;
     n->space.log_bytes = 0;
-    if (n->disk->ops->space(n->disk, n->directory, &free_bytes) != 0) {
+    if (n->disk->ops->space(n->disk, directory, &free_bytes) != 0) {
         free_bytes = UINT64_MAX;
     }
     n->space.free_bytes = free_bytes;

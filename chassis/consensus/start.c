@@ -4,6 +4,7 @@
 #include "consensus/core.h"
 #include "consensus/incarnations.h"
 #include "consensus/log.h"
+#include "consensus/records.h"
 #include "consensus/iteration.h"
 #include "consensus/members.h"
 
@@ -16,7 +17,7 @@ static bool awaits_log(const struct chassis_consensus *n)
 /* Store, checkpoint and log must overlap. Only the peers could fill a gap. */
 static int check_pieces(struct chassis_consensus *n, struct chassis_error *err)
 {
-    struct chassis_journal_stream s = chassis_journal_stream(n->journal, NODE_STREAM);
+    struct chassis_journal_stream s = chassis_journal_stream(n->journal, n->log_stream);
     uint64_t c = n->checkpoint_index, applied = n->applier.applied;
     bool any = s.last_index != 0 && s.first_index <= s.last_index;
     if (n->raft.current_term > 1 && s.last_index == 0 && c == 0 && !awaits_log(n)) {
@@ -168,7 +169,7 @@ static void bootstrap(struct chassis_consensus *n)
     struct chassis_journal_record record = {
         .index = 1, .term = 1, .type = RAFT_CHANGE, .payload = chassis_buf_view(&members)};
     n->bootstrap = (struct chassis_journal_append){
-        .stream = NODE_STREAM, .records = &record, .n_records = 1, .done = on_bootstrapped};
+        .stream = n->log_stream, .records = &record, .n_records = 1, .done = on_bootstrapped};
     if (chassis_journal_append(n->journal, &n->bootstrap, &err) != 0) {
         node_fatal(n, "cannot write the first log entry", &err);
     }
@@ -179,7 +180,7 @@ static void bootstrap(struct chassis_consensus *n)
 static void on_start(struct chassis_task *task)
 {
     struct chassis_consensus *n = chassis_container_of(task, struct chassis_consensus, start_task);
-    struct chassis_journal_stream s = chassis_journal_stream(n->journal, NODE_STREAM);
+    struct chassis_journal_stream s = chassis_journal_stream(n->journal, n->log_stream);
     struct chassis_error err = {0};
     if (n->closing) {
         node_schedule(n);
@@ -199,9 +200,10 @@ static void on_start(struct chassis_task *task)
     uint64_t c = n->checkpoint_index;
     if (c != 0 && (s.last_index < c ||
                    (s.first_index <= c &&
-                    chassis_journal_term(n->journal, NODE_STREAM, c) != n->checkpoint_term))) {
+                    chassis_journal_term(n->journal, n->log_stream, c) != n->checkpoint_term))) {
         log_reset(n, c, n->checkpoint_term);
     }
+    records_restored(n);
     if (n->last_index == 0 && !n->identity.entered) {
         bootstrap(n);
     } else {

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "consensus/core.h"
 #include "consensus/peer.h"
+#include "consensus/records.h"
 #include "consensus/space.h"
 
 static enum chassis_consensus_role role_of(const struct chassis_consensus *n)
@@ -171,11 +172,14 @@ uint32_t chassis_consensus_version(struct chassis_consensus *n)
 
 /* --- transfer ---------------------------------------------------------------------------------- */
 
+enum { RELEASE_MS = 1000 };
+
 struct transfer {
     struct chassis_list link;
     struct chassis_task task;
     struct chassis_consensus *n;
     uint64_t target;
+    uint64_t held_ns; /* until then it waits for the end of the service's term; 0 = begun */
     void (*done)(int status, const char *text, void *data);
     void *data;
 };
@@ -218,11 +222,28 @@ static raft_id best_follower(struct chassis_consensus *n)
     return best != NULL ? best->member->id : 0;
 }
 
+static void transfer_start(struct transfer *t)
+{
+    struct chassis_consensus *n = t->n;
+    struct raft_event event = {.type = RAFT_TRANSFER, .transfer.server_id = t->target};
+    if (t->target == 0) {
+        event.transfer.server_id = best_follower(n);
+    }
+    int rc = core_step(n, &event);
+    if (rc == 0) {
+        chassis_list_append(&n->transfers, &t->link);
+        return;
+    }
+    transfer_end(t, rc == RAFT_BADID ? CHASSIS_INVALID_ARGUMENT : CHASSIS_FAILED_PRECONDITION,
+                 rc == RAFT_BADID      ? "no such other member"
+                 : rc == RAFT_NOTFOUND ? "there is no other member"
+                                       : "leadership is already being handed over");
+}
+
 static void transfer_begin(struct chassis_task *task)
 {
     struct transfer *t = chassis_container_of(task, struct transfer, task);
     struct chassis_consensus *n = t->n;
-    struct raft_event event = {.type = RAFT_TRANSFER, .transfer.server_id = t->target};
     pthread_mutex_lock(&n->status_lock);
     chassis_list_remove(&t->link);
     pthread_mutex_unlock(&n->status_lock);
@@ -236,18 +257,12 @@ static void transfer_begin(struct chassis_task *task)
                      "the disk of that member is nearly full: it would refuse writes");
         return;
     }
-    if (t->target == 0) {
-        event.transfer.server_id = best_follower(n);
-    }
-    int rc = core_step(n, &event);
-    if (rc == 0) {
+    if (node_voters(n) > 1 && t->target != n->identity.id && !records_released(n)) {
+        t->held_ns = node_now(n) + RELEASE_MS * CHASSIS_NS_PER_MS;
         chassis_list_append(&n->transfers, &t->link);
         return;
     }
-    transfer_end(t, rc == RAFT_BADID ? CHASSIS_INVALID_ARGUMENT : CHASSIS_FAILED_PRECONDITION,
-                 rc == RAFT_BADID      ? "no such other member"
-                 : rc == RAFT_NOTFOUND ? "there is no other member"
-                                       : "leadership is already being handed over");
+    transfer_start(t);
 }
 
 void chassis_consensus_transfer(struct chassis_consensus *n, uint64_t target,
@@ -265,8 +280,28 @@ void chassis_consensus_transfer(struct chassis_consensus *n, uint64_t target,
     chassis_post(n->o.loop, &t->task);
 }
 
+/* Starts the transfers that waited for the service. True if some wait on. */
+static bool transfers_held(struct chassis_consensus *n)
+{
+    bool held = false;
+    chassis_list_foreach_safe (link, &n->transfers) {
+        struct transfer *t = chassis_list_entry(link, struct transfer, link);
+        if (t->held_ns != 0 && node_now(n) < t->held_ns && !records_released(n)) {
+            held = true;
+        } else if (t->held_ns != 0) {
+            t->held_ns = 0;
+            chassis_list_remove(link);
+            transfer_start(t);
+        }
+    }
+    return held;
+}
+
 void transfer_iterate(struct chassis_consensus *n)
 {
+    if (n->role == RAFT_LEADER && transfers_held(n)) {
+        return;
+    }
     if (chassis_list_empty(&n->transfers)) {
         return;
     }

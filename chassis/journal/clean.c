@@ -166,6 +166,14 @@ static void end_segment(struct chassis_journal *j)
     journal_collect(j);
 }
 
+/* A body must stay behind its header, and only committed records may be copied. */
+static bool has_kept_headers(struct chassis_journal *j)
+{
+    const struct stream *s =
+        j->raft.o.stream != 0 ? journal_stream_find(j, j->raft.o.stream) : NULL;
+    return s != NULL && s->n_entries != 0 && s->entries[0].segment <= j->free_to;
+}
+
 static bool is_worth_it(const struct chassis_journal *j)
 {
     uint64_t needed = j->live_bytes + (uint64_t)j->streams.n * STREAM_STATE;
@@ -193,7 +201,7 @@ void journal_copy(struct chassis_journal *j)
     if (job->segment != NULL && (job->offset >= job->segment->end || job->segment->n_live == 0)) {
         end_segment(j);
     }
-    if (job->segment == NULL && is_worth_it(j)) {
+    if (job->segment == NULL && is_worth_it(j) && !has_kept_headers(j)) {
         job->segment = journal_segment(j, j->free_to);
         job->segment->refs++;
         job->offset = SEGMENT_HEADER_SIZE;

@@ -13,7 +13,7 @@ void journal_record_encode(struct chassis_buf *buf, const struct record_header *
     chassis_put_le16(p + 8, h->format);
     chassis_put_le16(p + 10, h->type);
     chassis_put_le16(p + 12, h->kind);
-    chassis_put_le16(p + 14, 0);
+    chassis_put_le16(p + 14, h->following);
     chassis_put_le32(p + 16, h->stream);
     chassis_put_le32(p + 20, (uint32_t)payload.len);
     chassis_put_le64(p + 24, h->sequence);
@@ -38,6 +38,7 @@ bool record_header_decode(const uint8_t p[RECORD_HEADER_SIZE], struct record_hea
         .format = chassis_get_le16(p + 8),
         .type = chassis_get_le16(p + 10),
         .kind = chassis_get_le16(p + 12),
+        .following = chassis_get_le16(p + 14),
         .stream = chassis_get_le32(p + 16),
         .length = chassis_get_le32(p + 20),
         .sequence = chassis_get_le64(p + 24),
@@ -107,7 +108,7 @@ void high_water_encode(uint8_t out[HIGH_WATER_SIZE], const struct high_water *hw
 {
     memset(out, 0, HIGH_WATER_SIZE);
     chassis_put_le32(out, HIGH_WATER_MAGIC);
-    chassis_put_le16(out + 8, JOURNAL_FORMAT_OLDEST);
+    chassis_put_le16(out + 8, hw->replicated ? JOURNAL_FORMAT_RAFT : JOURNAL_FORMAT_OLDEST);
     out[10] = hw->cutting;
     chassis_put_le64(out + 16, hw->segment);
     chassis_put_le64(out + 24, hw->offset);
@@ -127,6 +128,7 @@ int high_water_decode(const uint8_t *bytes, size_t len, const char *path, struct
             .sequence = chassis_get_le64(bytes + 32),
             .first_segment = chassis_get_le64(bytes + 40),
             .cutting = bytes[10] != 0,
+            .replicated = chassis_get_le16(bytes + 8) == JOURNAL_FORMAT_RAFT,
         };
     }
     return rc;

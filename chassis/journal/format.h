@@ -4,7 +4,7 @@
  *       segment header      magic 4 · crc32c 4 (of the 24 bytes that follow) · format 2 · 0 2 ·
  *                           size 4 · number 8 · 0 8
  *       record              magic 4 · crc32c 4 (of all that follows, payload included) · format 2 ·
- *                           type 2 · kind 2 · 0 2 · stream 4 · length 4 · sequence 8 · index 8 ·
+ *                           type 2 · kind 2 · following 2 · stream 4 · length 4 · sequence 8 · index 8 ·
  *                           term 8 · time 8 · durable-so-far 8 · payload · zeros up to 8 bytes
  *     "high-water":         magic 4 · crc32c 4 (of the 40 bytes that follow) · format 2 · cutting 1 ·
  *                           0 5 · segment 8 · offset 8 · sequence 8 · first segment 8
@@ -16,7 +16,9 @@
  *
  * Versions: each part carries the lowest format that can express it. Older programs refuse it with
  * CHASSIS_BAD_VERSION. Format 2 adds records of kind copy. So a program of format 1 can open a
- * journal without copies. A newer program can open every journal.
+ * journal without copies. Format 3 adds a Raft log (raft_log.h). Its records, those of its entries'
+ * bodies and the high-water file of its journal have that format. A newer program can open every
+ * journal.
  */
 #ifndef CHASSIS_JOURNAL_FORMAT_H
 #define CHASSIS_JOURNAL_FORMAT_H
@@ -24,7 +26,9 @@
 #include "journal/journal.h"
 
 enum {
-    JOURNAL_FORMAT = 2,        /* the newest this program knows */
+    JOURNAL_FORMAT = 3, /* the newest this program knows */
+    JOURNAL_FORMAT_RAFT = 3,
+    JOURNAL_FORMAT_COPY = 2,
     JOURNAL_FORMAT_OLDEST = 1, /* readable by every version */
     SEGMENT_HEADER_SIZE = 512,
     RECORD_HEADER_SIZE = 64,
@@ -41,17 +45,19 @@ enum record_kind {
         3,           /* the stream is empty and goes on after `index`, whose term is `term`; type 1:
                           it is forgotten */
     RECORD_COPY = 4, /* repeats an earlier data record; truncates nothing */
+    RECORD_ENTRY = 5, /* data: the header of a log entry, whose body is the `following` records */
 };
 
 struct record_header {
-    uint16_t format, type, kind;
+    uint16_t format, type, kind, following;
     uint32_t stream, length;
     uint64_t sequence, index, term, durable;
     int64_t time_ns;
 };
 struct high_water {
     uint64_t segment, offset, sequence, first_segment;
-    bool cutting; /* the bytes after the tail are being zeroed */
+    bool cutting;    /* the bytes after the tail are being zeroed */
+    bool replicated; /* the journal has a Raft log; stored as the format */
 };
 
 static inline size_t record_size(size_t payload_len)

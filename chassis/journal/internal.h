@@ -13,6 +13,7 @@
 #include "base/table.h"
 #include "journal/format.h"
 #include "journal/holes.h"
+#include "journal/raft_log.h"
 #include "journal/walk.h"
 #include "os/stall.h"
 
@@ -23,6 +24,7 @@ enum {
     RECORD_MAX = 4 << 20,       /* with header; less if segments are smaller */
     ALONE_BYTES = 4 << 10,      /* a smaller job takes the owner less time than a wake-up */
     CACHE_TOTAL = 64 << 20,     /* payload bytes kept in memory over all streams */
+    LOG_CACHE_SHARES = 16,      /* a Raft log carries all streams, so it gets more of the cache */
     INDEX_SPACING = 256 << 10,  /* bytes of log between two entries of a stream's index */
     INDEX_SPACING_FIRST = 1024, /* the spacing after the first thinning */
     INDEX_FEW = 16,             /* up to so many records have an entry each */
@@ -82,6 +84,7 @@ struct stream {
 
     bool is_unsynced; /* in the list of those written since the last sync */
     bool known;       /* at open: a record has established `last` */
+    bool was_cut;     /* cut records lie before the next one, so it needs an index entry */
     bool has_holes;   /* or had some of late */
 
     uint64_t next_read; /* the index at next_position, where the last disk read ended; or 0 */
@@ -164,6 +167,16 @@ struct holes {
     void *on_change_data;
 };
 
+struct raft_log {
+    struct chassis_journal_raft_log o; /* stream 0: the journal has none */
+    struct extent *extents;            /* from `head` to `n`, in the order of the log */
+    size_t head, n, cap;
+    /* At open: the last entry that was read, and the segment in which headers were last dropped. */
+    struct record_header entry;
+    enum chassis_journal_verdict verdict;
+    uint32_t segment;
+};
+
 struct chassis_journal {
     struct chassis_disk *disk;
     char *directory;
@@ -213,6 +226,8 @@ struct chassis_journal {
     struct chassis_list scans;
 
     struct holes holes;
+    struct raft_log raft;
+    uint64_t bytes_put;
     struct copy_job copy;
     unsigned live_percent; /* clean when less of the log is live; 0 = never */
     uint64_t live_bytes;   /* of all streams, an estimate */
@@ -228,7 +243,41 @@ struct chassis_journal {
     void *closed_data;
 };
 
+static inline bool journal_is_log(const struct chassis_journal *j, uint32_t stream)
+{
+    return j->raft.o.stream != 0 && j->raft.o.stream == stream;
+}
+static inline struct record_header journal_data_header(uint32_t stream,
+                                                       const struct chassis_journal_record *r)
+{
+    return (struct record_header){.kind = RECORD_DATA,
+                                  .type = r->type,
+                                  .stream = stream,
+                                  .index = r->index,
+                                  .term = r->term,
+                                  .time_ns = r->time_ns,
+                                  .length = (uint32_t)r->payload.len};
+}
+
+/* raft_log.c */
+/* Puts an entry with its records. After an error the journal must not be used further. */
+int journal_log_put(struct chassis_journal *j, struct stream *s,
+                    const struct chassis_journal_record *entry, struct chassis_error *err);
+/* Before a reset of the log: cuts the records of the entries that the checkpoint does not confirm. */
+void journal_log_reset(struct chassis_journal *j);
+/* The part of a whole entry that is stored as its header. */
+struct chassis_view journal_log_header(const struct chassis_journal *j,
+                                       const struct chassis_journal_record *entry);
+/* At open, for each record. False if the record does not count. */
+bool journal_log_replay(struct chassis_journal *j, const struct record_header *h);
+/* At open, after a record of the log was added. */
+void journal_log_replayed(struct chassis_journal *j, struct stream *s, struct position at);
+/* At open, after the streams are settled. */
+void journal_log_settle(struct chassis_journal *j);
+
 /* streams.c */
+/* Drops the records from `index` on; from 1 on, the stream too. Nothing is written. */
+void journal_stream_cut(struct chassis_journal *j, struct stream *s, uint64_t index);
 struct stream *journal_stream_find(struct chassis_journal *j, uint32_t id);
 struct stream *journal_stream_make(struct chassis_journal *j, uint32_t id);
 /* Adds the record at `at` and drops any from its index on. `payload` NULL: do not cache it. */
@@ -333,9 +382,14 @@ void journal_prepare_init(struct chassis_journal *j);
 /* open.c */
 void journal_free(struct chassis_journal *j);
 
+/* writer.c */
+void journal_writer_init(struct chassis_journal *j);
+
 /* journal.c */
 uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
                      struct chassis_view payload, struct position *ret_at);
+/* The next `len` bytes go into one segment. False if no segment is that large. */
+bool journal_keep_together(struct chassis_journal *j, size_t len);
 void journal_flush_soon(struct chassis_journal *j);
 void journal_waiting_free(struct chassis_journal *j);
 void journal_files_free(struct chassis_journal *j, struct files *files);

@@ -8,13 +8,10 @@
  * files, at the latest after the interval. So a sync always covers all written data, and appends of
  * any durability can share one queue.
  */
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "base/fault.h"
 #include "journal/internal.h"
-#include "os/os.h"
 
 static size_t payload_max(const struct chassis_journal *j)
 {
@@ -48,12 +45,31 @@ static struct part *make_room(struct chassis_journal *j, size_t len)
     return part;
 }
 
+bool journal_keep_together(struct chassis_journal *j, size_t len)
+{
+    bool fits = len <= payload_max(j);
+    if (fits) {
+        make_room(j, len);
+    }
+    return fits;
+}
+
+static uint16_t format_of(const struct chassis_journal *j, const struct record_header *h)
+{
+    if (h->kind == RECORD_COPY) {
+        return JOURNAL_FORMAT_COPY;
+    }
+    bool of_log =
+        j->raft.o.stream != 0 && (h->kind == RECORD_DATA || h->stream == j->raft.o.stream);
+    return of_log ? JOURNAL_FORMAT_RAFT : JOURNAL_FORMAT_OLDEST;
+}
+
 uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
                      struct chassis_view payload, struct position *ret_at)
 {
     size_t size = record_size(payload.len);
     struct part *part = make_room(j, size);
-    h->format = h->kind == RECORD_COPY ? JOURNAL_FORMAT : JOURNAL_FORMAT_OLDEST;
+    h->format = format_of(j, h);
     h->sequence = ++j->last_sequence;
     h->durable = j->synced_sequence;
     journal_record_encode(&part->bytes, h, payload);
@@ -61,6 +77,7 @@ uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
     *ret_at = (struct position){j->tail_segment, j->tail_offset};
     j->tail_offset += (uint32_t)size;
     j->pending_bytes += size;
+    j->bytes_put += size;
     j->last_is_marker = h->kind == RECORD_MARKER;
     j->sync_through = h->sequence; /* undone by an append that needs no sync */
     return h->sequence;
@@ -71,86 +88,7 @@ void journal_flush_soon(struct chassis_journal *j)
     chassis_defer(j->owner, &j->flush);
 }
 
-/* ---- on the writer ---- */
-
-static _Noreturn void write_failed(struct chassis_journal *j, const char *what, uint32_t segment,
-                                   int rc)
-{
-    chassis_log_fatal(j->log, "the journal cannot write", chassis_f_str("step", what),
-                      chassis_f_str("directory", j->directory), chassis_f_u64("segment", segment),
-                      chassis_f_code(rc));
-    CHASSIS_PANIC("journal in '%s': %s segment %x: %s: ending the process, since what the disk "
-                  "holds is unknown until it is read again",
-                  j->directory, what, segment, chassis_status_text(rc));
-}
-
-static void write_parts(struct chassis_journal *j, struct part *parts)
-{
-    for (struct part *p = parts; p != NULL; p = p->next) {
-        int rc = CHASSIS_FAULT("journal.write") ? -EIO
-                                                : j->disk->ops->write(p->segment->file, p->offset,
-                                                                      p->bytes.data, p->bytes.len);
-        if (rc < 0) {
-            write_failed(j, "write", p->segment->number, rc);
-        }
-        chassis_counter_add(j->bytes_written, p->bytes.len);
-        j->steps++;
-    }
-}
-
-static void sync_files(struct chassis_journal *j, const struct files *files)
-{
-    uint64_t begin = chassis_os_monotonic_ns();
-    for (uint32_t i = 0; i < files->n; i++) {
-        struct segment *seg = files->list[i];
-        int rc = CHASSIS_FAULT("journal.sync") ? -EIO : j->disk->ops->sync(seg->file);
-        if (rc < 0) {
-            write_failed(j, "sync", seg->number, rc);
-        }
-        j->steps++;
-    }
-    chassis_histogram_observe(j->sync_seconds, (double)(chassis_os_monotonic_ns() - begin) / 1e9);
-    chassis_counter_add(j->batches, 1);
-}
-
-/* Returns the job to the owner. A small job completes on this thread if the owner is idle. The
- * journal may be freed afterwards. */
-static void job_done(struct chassis_journal *j)
-{
-    (j->write.alone ? chassis_dispatch : chassis_post)(j->owner, &j->write.done);
-}
-
-/* Writing and syncing are two tasks, so that a simulation can crash between them. */
-static void write_run(struct chassis_task *task)
-{
-    struct write_job *job = chassis_container_of(task, struct write_job, task);
-    struct chassis_journal *j = chassis_container_of(job, struct chassis_journal, write);
-    write_parts(j, job->parts);
-    if (job->synced) {
-        chassis_post(j->writer, &job->sync);
-    } else {
-        job_done(j);
-    }
-}
-
-static void sync_run(struct chassis_task *task)
-{
-    struct write_job *job = chassis_container_of(task, struct write_job, sync);
-    struct chassis_journal *j = chassis_container_of(job, struct chassis_journal, write);
-    uint8_t bytes[HIGH_WATER_SIZE];
-    sync_files(j, &job->files);
-    high_water_encode(bytes, &job->high_water);
-    int rc = j->disk->ops->write(j->high_water_file, 0, bytes, sizeof bytes);
-    if (rc == 0 && job->sync_high_water) {
-        rc = j->disk->ops->sync(j->high_water_file);
-    }
-    if (rc < 0) {
-        write_failed(j, "write the high-water mark for", (uint32_t)job->high_water.segment, rc);
-    }
-    job_done(j);
-}
-
-/* ---- on the owner ---- */
+/* ---- write jobs ---- */
 
 static void free_parts(struct part *part)
 {
@@ -377,8 +315,7 @@ static void write_done(struct chassis_task *task)
 
 void journal_init_tasks(struct chassis_journal *j)
 {
-    j->write.task.run = write_run;
-    j->write.sync.run = sync_run;
+    journal_writer_init(j);
     j->write.done.run = write_done;
     j->flush.run = flush;
     j->idle.run = on_idle;
@@ -472,6 +409,20 @@ static void sync_within(struct chassis_journal *j, unsigned interval_ms)
     }
 }
 
+static int put_record(struct chassis_journal *j, struct stream *s,
+                      const struct chassis_journal_record *r, struct chassis_error *err)
+{
+    if (j->raft.o.stream != 0) {
+        CHASSIS_ASSERT(journal_is_log(j, s->by_id.hash)); /* other records come in its entries */
+        return journal_log_put(j, s, r, err);
+    }
+    struct record_header h = journal_data_header(s->by_id.hash, r);
+    struct position at;
+    journal_put(j, &h, r->payload, &at);
+    journal_stream_add(j, s, &h, at, &r->payload);
+    return 0;
+}
+
 int chassis_journal_append(struct chassis_journal *j, struct chassis_journal_append *a,
                            struct chassis_error *err)
 {
@@ -487,20 +438,12 @@ int chassis_journal_append(struct chassis_journal *j, struct chassis_journal_app
     struct stream *s = journal_stream_make(j, a->stream);
     uint64_t sync_through = j->sync_through;
     for (size_t i = 0; i < a->n_records; i++) {
-        const struct chassis_journal_record *r = &a->records[i];
-        struct record_header h = {
-            .kind = RECORD_DATA,
-            .type = r->type,
-            .stream = a->stream,
-            .index = r->index,
-            .term = r->term,
-            .time_ns = r->time_ns,
-            .length = (uint32_t)r->payload.len,
-        };
-        struct position at;
-        a->batch = journal_put(j, &h, r->payload, &at);
-        journal_stream_add(j, s, &h, at, &r->payload);
+        rc = put_record(j, s, &a->records[i], err);
+        if (rc < 0) {
+            return rc;
+        }
     }
+    a->batch = j->last_sequence;
     a->last_index = s->last;
     if (a->durability != CHASSIS_JOURNAL_SYNC) {
         j->sync_through = sync_through;
@@ -529,6 +472,9 @@ void chassis_journal_reset(struct chassis_journal *j, uint32_t stream, uint64_t 
                    next_index <= INDEX_VALUE_MAX);
     if (j->closing) {
         return;
+    }
+    if (journal_is_log(j, stream)) {
+        journal_log_reset(j);
     }
     struct stream *s = journal_stream_make(j, stream);
     struct record_header h = {

@@ -28,6 +28,7 @@
 #include "os/disk.h"
 
 struct chassis_journal;
+struct chassis_journal_raft_log;
 
 struct chassis_journal_options {
     struct chassis_disk *disk;
@@ -46,6 +47,7 @@ struct chassis_journal_options {
      * slow stream does not retain the segments of fast ones. 50 is a good value; 0 = never. */
     unsigned live_percent;
     bool keeps_holes; /* other nodes have copies, so records may be missing (holes.h) */
+    const struct chassis_journal_raft_log *raft_log; /* NULL = none; copied (raft_log.h) */
 };
 
 struct chassis_journal_record {

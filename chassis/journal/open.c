@@ -10,6 +10,7 @@ void journal_free(struct chassis_journal *j)
     journal_scans_detach(j);
     journal_copy_fini(j);
     journal_holes_fini(j);
+    free(j->raft.extents);
     for (uint32_t i = 0; i < j->n_segments; i++) {
         journal_segment_unref(j->disk, j->segments[i]);
     }
@@ -35,19 +36,33 @@ static int does_not_follow(struct journal_walk *walk, const struct record_header
                              path, at.offset, (unsigned long long)h->index, h->stream);
 }
 
+static int of_a_cluster(const struct chassis_journal *j, struct chassis_error *err)
+{
+    return chassis_error_set(
+        err, CHASSIS_FAILED_PRECONDITION,
+        "the journal in '%s' belongs to a node of a cluster: it opens only with "
+        "replication turned on, and with that node's directory \"consensus\"; "
+        "the way to a lone node is a backup",
+        j->directory);
+}
+
 /* Applies one valid record to its stream during recovery. */
 static int replay(struct journal_walk *walk, const struct record_header *h, uint32_t segment,
                   uint32_t offset, struct chassis_error *err)
 {
     struct chassis_journal *j = walk->data;
     journal_segment(j, segment)->end = offset + (uint32_t)record_size(h->length);
-    if (h->kind == RECORD_MARKER) {
+    if (h->kind == RECORD_MARKER || (j->raft.o.stream != 0 && !journal_log_replay(j, h))) {
         return 0;
     }
+    if (j->raft.o.stream == 0 && h->format == JOURNAL_FORMAT_RAFT) {
+        return of_a_cluster(j, err);
+    }
+    bool data = h->kind == RECORD_DATA || (h->kind == RECORD_ENTRY && journal_is_log(j, h->stream));
     struct stream *s = journal_stream_find(j, h->stream);
     bool ok = h->index <= INDEX_VALUE_MAX;
     bool anywhere = s == NULL || !s->known || j->holes.kept;
-    if (ok && h->kind == RECORD_DATA) {
+    if (ok && data) {
         ok = h->index != 0 && (anywhere || h->index <= s->last + 1);
     } else if (ok && h->kind == RECORD_COPY) {
         ok = h->index != 0 && (anywhere || h->index <= s->last);
@@ -62,8 +77,11 @@ static int replay(struct journal_walk *walk, const struct record_header *h, uint
         return 0;
     }
     s = ok ? journal_stream_make(j, h->stream) : NULL;
-    if (ok && h->kind == RECORD_DATA) {
+    if (ok && data) {
         journal_stream_add(j, s, h, at, NULL);
+        if (h->kind == RECORD_ENTRY) {
+            journal_log_replayed(j, s, at);
+        }
     } else if (ok && h->kind == RECORD_COPY) {
         ok = journal_stream_copied(j, s, h, at);
     } else if (ok) {
@@ -110,7 +128,8 @@ static int write_high_water(struct chassis_journal *j, struct journal_walk *walk
     *hw = (struct high_water){.segment = walk->segments[walk->tail].number,
                               .offset = walk->tail_offset,
                               .sequence = walk->last_sequence,
-                              .first_segment = walk->segments[0].number};
+                              .first_segment = walk->segments[0].number,
+                              .replicated = walk->high_water.replicated || j->raft.o.stream != 0};
     int rc = journal_high_water_replace(j->disk, j->directory, hw, err);
     if (rc < 0) {
         return rc;
@@ -169,9 +188,34 @@ static int end_clean(struct chassis_journal *j, struct journal_walk *walk)
     return rc;
 }
 
-static int recover(struct chassis_journal *j, struct journal_walk *walk, struct chassis_error *err)
+/* A lone node and a node of a cluster must not open each other's journal. */
+static int check_owner(struct chassis_journal *j, const struct journal_walk *walk, bool converting,
+                       struct chassis_error *err)
+{
+    bool replicated = j->raft.o.stream != 0;
+    if (walk->is_new && j->raft.o.must_exist) {
+        return chassis_error_set(err, CHASSIS_CORRUPT,
+                                 "'%s' has no journal, but this node has a checkpoint: its log was "
+                                 "lost, or the journal lies elsewhere",
+                                 j->directory);
+    }
+    if (walk->high_water.replicated && !replicated && !converting) {
+        return of_a_cluster(j, err);
+    }
+    if (replicated && !walk->high_water.replicated && j->streams.n != 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "the journal in '%s' holds the data of a lone node, and this node "
+                                 "is a member of a cluster: move the journal away to join it",
+                                 j->directory);
+    }
+    return 0;
+}
+
+static int recover(struct chassis_journal *j, struct journal_walk *walk, bool converting,
+                   struct chassis_error *err)
 {
     int rc = journal_walk_files(walk, err);
+    rc = rc == 0 ? check_owner(j, walk, converting, err) : rc;
     if (rc == 0 && walk->n_segments == 0) {
         rc = make_first(j, walk, err);
     }
@@ -182,6 +226,10 @@ static int recover(struct chassis_journal *j, struct journal_walk *walk, struct 
         journal_segment_add(j, walk->segments[i].number, walk->segments[i].size);
     }
     rc = journal_walk_records(walk, err);
+    if (rc == CHASSIS_CORRUPT && converting && walk->high_water.replicated) {
+        return of_a_cluster(j, err);
+    }
+    rc = rc == 0 ? check_owner(j, walk, converting, err) : rc;
     if (rc < 0) {
         return rc;
     }
@@ -225,6 +273,7 @@ static void adopt(struct chassis_journal *j, struct journal_walk *walk)
     for (struct stream *s = NULL; (s = chassis_table_next(&j->streams, s)) != NULL;) {
         journal_stream_settle(j, s);
     }
+    journal_log_settle(j);
 }
 
 static struct chassis_journal *journal_new(const struct chassis_journal_options *o)
@@ -256,6 +305,9 @@ static struct chassis_journal *journal_new(const struct chassis_journal_options 
     chassis_list_init(&j->cached);
     chassis_list_init(&j->scans);
     journal_holes_init(j, o->keeps_holes);
+    if (o->raft_log != NULL) {
+        j->raft.o = *o->raft_log;
+    }
     return j;
 }
 
@@ -275,8 +327,8 @@ static int open_directory(struct chassis_journal *j, struct chassis_error *err)
     return 0;
 }
 
-int chassis_journal_open(const struct chassis_journal_options *options,
-                         struct chassis_journal **ret_journal, struct chassis_error *err)
+static int open_journal(const struct chassis_journal_options *options, bool converting,
+                        struct chassis_journal **ret_journal, struct chassis_error *err)
 {
     if (strlen(options->directory) > JOURNAL_PATH_MAX - 64) {
         return chassis_error_code(err, -ENAMETOOLONG, "open journal");
@@ -289,7 +341,7 @@ int chassis_journal_open(const struct chassis_journal_options *options,
         .disk = j->disk, .directory = j->directory, .writable = true, .each = replay, .data = j};
     int rc = open_directory(j, err);
     if (rc == 0) {
-        rc = recover(j, &walk, err);
+        rc = recover(j, &walk, converting, err);
     }
     if (rc == 0) {
         adopt(j, &walk);
@@ -310,6 +362,33 @@ int chassis_journal_open(const struct chassis_journal_options *options,
     }
     *ret_journal = j;
     return 0;
+}
+
+int chassis_journal_open(const struct chassis_journal_options *options,
+                         struct chassis_journal **ret_journal, struct chassis_error *err)
+{
+    return open_journal(options, false, ret_journal, err);
+}
+
+int chassis_journal_convert(const struct chassis_journal_options *options,
+                            int (*each)(struct chassis_journal_bounds bounds, void *data,
+                                        struct chassis_error *err),
+                            void *data, struct chassis_error *err)
+{
+    struct chassis_journal *j = NULL;
+    int rc = open_journal(options, true, &j, err);
+    if (j == NULL) {
+        return rc;
+    }
+    for (struct stream *s = NULL; rc == 0 && (s = chassis_table_next(&j->streams, s)) != NULL;) {
+        rc = each((struct chassis_journal_bounds){s->by_id.hash, s->first, s->last}, data, err);
+    }
+    if (rc == 0) {
+        j->write.high_water.replicated = true;
+        rc = journal_high_water_replace(j->disk, j->directory, &j->write.high_water, err);
+    }
+    chassis_journal_abandon(j);
+    return rc;
 }
 
 /* ---- verify ---- */

@@ -45,7 +45,7 @@ static uint64_t cached_from(const struct stream *s)
     return s->last + 1 - s->cache_n;
 }
 
-static void read_cache(struct stream *s, struct journal_reader *r)
+static void read_cache(struct chassis_journal *j, struct stream *s, struct journal_reader *r)
 {
     while (!r->enough && r->index <= s->last) {
         const struct cached *c = journal_cached(s, r->index);
@@ -56,6 +56,9 @@ static void read_cache(struct stream *s, struct journal_reader *r)
             .type = c->type,
             .payload = chassis_view(c->bytes, c->length),
         };
+        if (r->whole == NULL && journal_is_log(j, r->stream)) { /* its cache has whole entries */
+            record.payload = journal_log_header(j, &record);
+        }
         journal_reader_deliver(r, &record);
     }
 }
@@ -67,10 +70,10 @@ bool chassis_journal_cached(struct chassis_journal *j, uint32_t stream, uint64_t
     return s == NULL || index >= cached_from(s);
 }
 
-int chassis_journal_read(struct chassis_journal *j, uint32_t stream, uint64_t index,
-                         size_t bytes_max,
-                         int (*each)(const struct chassis_journal_record *record, void *data),
-                         void *data, struct chassis_error *err)
+static int read_stream(struct chassis_journal *j, uint32_t stream, uint64_t index, size_t bytes_max,
+                       struct chassis_buf *whole,
+                       int (*each)(const struct chassis_journal_record *record, void *data),
+                       void *data, struct chassis_error *err)
 {
     CHASSIS_ASSERT(chassis_is_current(j->owner) && !j->reading);
     struct stream *s = journal_stream_find(j, stream);
@@ -86,6 +89,7 @@ int chassis_journal_read(struct chassis_journal *j, uint32_t stream, uint64_t in
         .left = bytes_max,
         .each = each,
         .data = data,
+        .whole = whole,
     };
     int rc = 0;
     j->reading = true;
@@ -96,10 +100,29 @@ int chassis_journal_read(struct chassis_journal *j, uint32_t stream, uint64_t in
                                 : read_disk(j, s, &r, hole.from, err);
     }
     if (rc == 0 && r.index >= cached_from(s)) {
-        read_cache(s, &r);
+        read_cache(j, s, &r);
     }
     j->reading = false;
     chassis_buf_fini(&r.window.bytes);
+    return rc;
+}
+
+int chassis_journal_read(struct chassis_journal *j, uint32_t stream, uint64_t index,
+                         size_t bytes_max,
+                         int (*each)(const struct chassis_journal_record *record, void *data),
+                         void *data, struct chassis_error *err)
+{
+    return read_stream(j, stream, index, bytes_max, NULL, each, data, err);
+}
+
+int chassis_journal_read_whole(struct chassis_journal *j, uint32_t stream, uint64_t index,
+                               size_t bytes_max,
+                               int (*each)(const struct chassis_journal_record *record, void *data),
+                               void *data, struct chassis_error *err)
+{
+    struct chassis_buf whole = {0};
+    int rc = read_stream(j, stream, index, bytes_max, &whole, each, data, err);
+    chassis_buf_fini(&whole);
     return rc;
 }
 

@@ -1,6 +1,7 @@
 #include "journal/reader.h"
 
 #include "base/assert.h"
+#include "journal/operations.h"
 #include "journal/walk.h"
 
 enum { WINDOW_MIN = 8 * 1024, WINDOW_MAX = 256 * 1024 };
@@ -115,9 +116,9 @@ void journal_reader_deliver(struct journal_reader *r, const struct chassis_journ
     r->enough = r->each(record, r->data) != 0 || r->left == 0;
 }
 
-/* Verifies and delivers the record at the current position. */
-static int deliver(struct journal_reader *r, const struct record_header *h,
-                   struct chassis_error *err)
+/* Verifies the record at the current position. */
+static int get_payload(struct journal_reader *r, const struct record_header *h,
+                       struct chassis_view *ret_payload, struct chassis_error *err)
 {
     const uint8_t *bytes;
     int rc =
@@ -128,12 +129,54 @@ static int deliver(struct journal_reader *r, const struct record_header *h,
     if (rc < 0 || !record_crc_ok(bytes, h->length)) {
         return damaged(r, err);
     }
+    *ret_payload = chassis_view(bytes + RECORD_HEADER_SIZE, h->length);
+    return 0;
+}
+
+/* Adds the body to the header of a log entry. The position stays. */
+static int join(struct journal_reader *r, const struct record_header *entry,
+                struct chassis_view *payload, struct chassis_error *err)
+{
+    struct record_header h = *entry;
+    uint32_t offset = r->offset;
+    uint64_t sequence = r->sequence;
+    int rc = 0;
+    chassis_buf_clear(r->whole);
+    chassis_buf_append_view(r->whole, *payload);
+    for (unsigned i = 0; rc == 0 && i < entry->following; i++) {
+        r->offset += (uint32_t)record_size(h.length);
+        r->sequence = h.sequence;
+        rc = next_header(r, &h, err);
+        rc = rc == 0 ? get_payload(r, &h, payload, err) : rc;
+        if (rc == 0) {
+            operations_encode_record(r->whole, h.type, *payload);
+        }
+    }
+    if (rc == 0) {
+        r->offset = offset;
+        r->sequence = sequence;
+        *payload = chassis_buf_view(r->whole);
+    }
+    return rc;
+}
+
+static int deliver(struct journal_reader *r, const struct record_header *h,
+                   struct chassis_error *err)
+{
+    struct chassis_view payload = {0};
+    int rc = get_payload(r, h, &payload, err);
+    if (rc == 0 && h->kind == RECORD_ENTRY && r->whole != NULL) {
+        rc = join(r, h, &payload, err);
+    }
+    if (rc < 0) {
+        return rc;
+    }
     struct chassis_journal_record record = {
         .index = h->index,
         .term = h->term,
         .time_ns = h->time_ns,
         .type = h->type,
-        .payload = chassis_view(bytes + RECORD_HEADER_SIZE, h->length),
+        .payload = payload,
     };
     journal_reader_deliver(r, &record);
     return 0;

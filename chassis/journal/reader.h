@@ -40,7 +40,8 @@ struct entry {
 /* Whether a record of the run's stream, with one of its indexes, belongs to the run. */
 static inline bool entry_takes(const struct entry *run, const struct record_header *h)
 {
-    return h->kind == RECORD_COPY || (h->kind == RECORD_DATA && !run->copies);
+    return h->kind == RECORD_COPY ||
+           ((h->kind == RECORD_DATA || h->kind == RECORD_ENTRY) && !run->copies);
 }
 
 /* A segment as a reader sees it. */
@@ -67,6 +68,7 @@ struct journal_reader {
     bool enough;       /* the caller wants no more */
     int (*each)(const struct chassis_journal_record *record, void *data);
     void *data;
+    struct chassis_buf *whole; /* if set, a log entry is joined with its body there */
 };
 /* Seeks to a position. The window keeps its data if the segment is the same. */
 int journal_reader_go(struct journal_reader *r, struct position at, struct chassis_error *err);

@@ -215,8 +215,8 @@ static void cache_add(struct chassis_journal *j, struct stream *s, const struct 
     s->cache_bytes += c->length;
     j->cached_bytes += c->length + sizeof *c;
     /* Unwritten records must stay: they can be read only from the cache. */
-    while (s->cache_bytes > j->cache_bytes_per_stream &&
-           cache_front(s)->sequence <= j->written_sequence) {
+    size_t most = j->cache_bytes_per_stream * (journal_is_log(j, h->stream) ? LOG_CACHE_SHARES : 1);
+    while (s->cache_bytes > most && cache_front(s)->sequence <= j->written_sequence) {
         cache_pop_front(j, s);
     }
     journal_cache_evict(j);
@@ -259,6 +259,22 @@ static void cut_end(struct chassis_journal *j, struct stream *s, uint64_t index,
     s->durable = s->durable < index ? s->durable : index - 1;
 }
 
+void journal_stream_cut(struct chassis_journal *j, struct stream *s, uint64_t index)
+{
+    if (index == 1) {
+        journal_scans_cut(j, s->by_id.hash, 0, 1);
+        journal_stream_forget(j, s);
+        return;
+    }
+    if (index <= s->last) {
+        cut_end(j, s, index, j->last_sequence + 1);
+        s->first = s->first < index ? s->first : index;
+        s->last_term = term_of(s, s->last);
+        rehome(j, s);
+    }
+    s->was_cut = true;
+}
+
 void journal_stream_add(struct chassis_journal *j, struct stream *s, const struct record_header *h,
                         struct position at, const struct chassis_view *payload)
 {
@@ -273,7 +289,8 @@ void journal_stream_add(struct chassis_journal *j, struct stream *s, const struc
         journal_entries_hole(j, s, s->last + 1); /* at open: copies come later in the log */
         replaces = true;
     }
-    journal_entries_add(j, s, h, at, replaces);
+    journal_entries_add(j, s, h, at, replaces || s->was_cut);
+    s->was_cut = false;
     s->known = true;
     s->bytes += record_size(h->length);
     j->live_bytes += record_size(h->length);

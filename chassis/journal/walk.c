@@ -182,6 +182,26 @@ static int record_at(struct journal_walk *s, struct journal_window *w,
     return record_crc_ok(bytes, ret->length) ? 0 : CHASSIS_NOT_FOUND;
 }
 
+/* As record_at, but an entry that is not known to be durable must have its whole body. */
+static int entry_at(struct journal_walk *s, struct journal_window *w,
+                    const struct walk_segment *seg, uint64_t offset, struct record_header *ret,
+                    const uint8_t **ret_bytes)
+{
+    int rc = record_at(s, w, seg, offset, ret, ret_bytes);
+    if (rc != 0 || ret->kind != RECORD_ENTRY ||
+        ret->sequence + ret->following <= s->high_water.sequence) {
+        return rc;
+    }
+    struct record_header h = *ret;
+    uint64_t at = offset;
+    for (unsigned i = 1; rc == 0 && i <= ret->following; i++) {
+        at += record_size(h.length);
+        rc = record_at(s, w, seg, at, &h, ret_bytes);
+        rc = rc == 0 && h.sequence != ret->sequence + i ? CHASSIS_NOT_FOUND : rc;
+    }
+    return rc != 0 ? rc : record_at(s, w, seg, offset, ret, ret_bytes);
+}
+
 static bool all_zero(const uint8_t *p, size_t len)
 {
     return len == 0 || (p[0] == 0 && memcmp(p, p + 1, len - 1) == 0);
@@ -288,7 +308,7 @@ int journal_walk_records(struct journal_walk *s, struct chassis_error *err)
         for (;;) {
             struct record_header h;
             const uint8_t *bytes;
-            rc = record_at(s, &w, &s->segments[i], offset, &h, &bytes);
+            rc = entry_at(s, &w, &s->segments[i], offset, &h, &bytes);
             bool next = rc == 0 && (first || h.sequence == s->last_sequence + 1);
             if (!next) {
                 /* After a record the log may go on in the next segment, else this is its end. */

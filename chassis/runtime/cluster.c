@@ -188,6 +188,10 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         .data = k->c,
     };
     set_sizes(k->c, &options);
+    if (k->c->streams != NULL) {
+        k->c->streams->set_options(k->c, &options);
+        return k->c->streams->open(k->c, &options, &k->node, err);
+    }
     return chassis_consensus_open(&options, &k->node, err);
 }
 

@@ -1,7 +1,11 @@
 /* The journal of a service's streams: its own with two threads, or that of the consensus node. */
 #include "runtime/streams.h"
 
+#include "consensus/options.h"
+#include "runtime/fit.h"
 #include "runtime/internal.h"
+
+enum { LOG_BYTES = 256 << 20 }; /* between two checkpoints, and kept behind one */
 
 struct runtime_streams {
     struct runtime_streams_ops ops; /* first */
@@ -21,7 +25,44 @@ static struct runtime_streams *streams_of(struct chassis *c)
 static int configure_streams(struct chassis *c, struct chassis_error *err)
 {
     struct runtime_streams *k = streams_of(c);
-    return k->configure(c, &k->wanted, err);
+    int rc = k->configure(c, &k->wanted, err);
+    if (rc == 0 && k->wanted.replicated) {
+        k->streams = chassis_streams_new(&k->wanted.options);
+        chassis_with_consensus(c, chassis_streams_machine(k->streams));
+    }
+    return rc;
+}
+
+/* ---- a node of a cluster ---- */
+
+static bool is_set(struct chassis *c, const char *key)
+{
+    const char *origin = runtime_origin(c->config, key, strlen(key));
+    return origin != NULL && strcmp(origin, "profile small") != 0;
+}
+
+/* The sizes of the service's journal hold, and not those of raft.*. */
+static void set_options(struct chassis *c, struct chassis_consensus_options *o)
+{
+    struct runtime_streams *k = streams_of(c);
+    const struct chassis_journal_options *journal = &k->wanted.options.journal;
+    uint64_t tenth = chassis_runtime_fit(journal->directory).tenth;
+    uint64_t log_bytes = tenth / 2 < LOG_BYTES ? tenth / 2 : LOG_BYTES;
+    chassis_streams_configure(k->streams, o);
+    o->segment_bytes = journal->segment_bytes;
+    o->reserve_bytes = journal->reserve_bytes + journal->segment_bytes; /* as a lone node refuses */
+    o->idle_mark_ms = journal->idle_mark_ms;
+    o->disk_tenth_bytes = tenth;
+    o->checkpoint_bytes = is_set(c, "raft.checkpoint_size") ? o->checkpoint_bytes : log_bytes;
+    o->checkpoint_entries = (uint64_t)c->settings.checkpoint_entries;
+    o->trailing_bytes = o->checkpoint_bytes;
+    o->trailing_entries = o->checkpoint_entries;
+}
+
+static int open_node(struct chassis *c, const struct chassis_consensus_options *options,
+                     struct chassis_consensus **ret_node, struct chassis_error *err)
+{
+    return chassis_streams_open(streams_of(c)->streams, options, ret_node, err);
 }
 
 /* ---- a lone node ---- */
@@ -94,7 +135,10 @@ void chassis_runtime_with_streams(struct chassis *c,
 {
     CHASSIS_ASSERT(c->streams == NULL && c->machine == NULL);
     struct runtime_streams *k = chassis_base_zalloc(sizeof *k);
-    k->ops = (struct runtime_streams_ops){.configure = configure_streams, .free = free_streams};
+    k->ops = (struct runtime_streams_ops){.configure = configure_streams,
+                                          .set_options = set_options,
+                                          .open = open_node,
+                                          .free = free_streams};
     k->configure = configure;
     c->streams = &k->ops;
     chassis_with_runner(c, &(struct chassis_runner){.start = start_lone, .data = k});

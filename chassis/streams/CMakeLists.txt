@@ -2,5 +2,5 @@ if(NOT TARGET chassis_consensus)
     return()
 endif()
 chassis_module(NAME streams LAYER 5
-    SOURCES streams.c
+    SOURCES follow.c lead.c notes.c open.c streams.c tables.c term.c
     DEPS base log metrics os store journal consensus)

@@ -123,16 +123,17 @@ struct chassis_streams_events {
     /* `committed` has skipped records: the node started, or installed a checkpoint. The records of
      * its own terms are skipped without this call. May be NULL. */
     void (*gap)(void *data);
+    /* A short note of the leader for its followers, such as its clock. A follower asks once a second,
+     * at once in a new term, and every 50 ms while the note is empty. Both may be NULL. */
+    void (*describe)(void *data, struct chassis_buf *ret_note);
+    void (*heard)(void *data, struct chassis_view note);
 };
 /* Before the node starts. `events` is borrowed; NULL ends the calls. */
 void chassis_streams_listen(struct chassis_streams *streams,
                             const struct chassis_streams_events *events, void *data);
 /* The user of the term has closed. Call it once after each `begin`, at any time, also inside an
- * event. The next `begin` waits for it. */
+ * event. The next `begin` waits for it. If no event has asked for it, this node stays the leader
+ * without a term: the process should end. */
 void chassis_streams_release(struct chassis_streams *streams);
-
-/* The wall clock of the last leader that this node followed: what it said last, plus the monotonic
- * time since. False if there is none, or if this node has led since. Ask in `begin`. */
-bool chassis_streams_leader_clock(struct chassis_streams *streams, int64_t *ret_wall_ns);
 
 #endif

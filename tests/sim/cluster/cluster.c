@@ -40,7 +40,7 @@ static struct cluster *cluster_new(const struct sim_config *config, struct sim_w
     workload->history = &c->history;
     workload->quiet = config->quiet;
     c->n = config->n_nodes;
-    c->sim = chassis_sim_new(config->seed);
+    c->sim = workload->sim = chassis_sim_new(config->seed);
     chassis_prng_init(&c->prng, config->seed * 7919 + 1);
     c->checkpoint_entries = 20 + chassis_prng_below(&c->prng, 200);
     c->segment_bytes = 16384;

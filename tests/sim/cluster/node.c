@@ -137,6 +137,13 @@ static int outer_ask(void *data, uint64_t from, struct chassis_view question,
     return node->machine->ops->ask(node->machine->data, from, question, ret_answer);
 }
 
+static int outer_ask_node(void *data, uint64_t from, struct chassis_view question,
+                          struct chassis_buf *ret_answer)
+{
+    struct node *node = node_of(data);
+    return node->machine->ops->ask_node(node->machine->data, from, question, ret_answer);
+}
+
 static void watch_machine(struct node *node)
 {
     node->outer_ops = (struct chassis_state_machine_ops){
@@ -145,6 +152,7 @@ static void watch_machine(struct node *node)
         .restored = outer_restored,
         .leadership = outer_leadership,
         .ask = node->machine->ops->ask != NULL ? outer_ask : NULL,
+        .ask_node = node->machine->ops->ask_node != NULL ? outer_ask_node : NULL,
         .version = node->build,
     };
     node->outer =
@@ -206,6 +214,7 @@ void node_init(struct cluster *c, unsigned index)
     node->c = c;
     node->index = index;
     node->host = chassis_sim_host_new(c->sim, names[index]);
+    c->workload->hosts[index] = node->host;
     node->clock.wall_ns = wall_ns;
     snprintf(node->boot_id, sizeof node->boot_id, "boot-0");
     snprintf(node->store_directory, sizeof node->store_directory, "/nonexistent/sim-store");
@@ -262,7 +271,9 @@ void node_start(struct node *node)
     choose_build(node);
     watch_machine(node);
     struct chassis_consensus_options o = options_of(node);
-    int rc = chassis_consensus_open(&o, &node->consensus, &err);
+    int rc = c->workload->open != NULL
+                 ? c->workload->open(c->workload, node->machine, &o, &node->consensus, &err)
+                 : chassis_consensus_open(&o, &node->consensus, &err);
     cluster_trace(c, "node %u: start %llu: %s", node->index, (unsigned long long)node->incarnation,
                   rc == 0 ? "ok" : chassis_error_text(&err));
     if (rc == 0) {
@@ -335,6 +346,18 @@ static void stop_workload(void *data)
     node->c->workload->stopped(node->c->workload, node->machine);
 }
 
+static void close_consensus(void *data)
+{
+    struct node *node = data;
+    chassis_consensus_close(node->consensus, on_closed, node);
+}
+
+static void close_workload(void *data)
+{
+    struct node *node = data;
+    node->c->workload->close(node->c->workload, node->machine, close_consensus, node);
+}
+
 void node_close(struct node *node)
 {
     struct cluster *c = node->c;
@@ -343,5 +366,9 @@ void node_close(struct node *node)
         chassis_sim_call(node->loop, stop_workload, node);
     }
     node->closing = true;
-    chassis_consensus_close(node->consensus, on_closed, node);
+    if (c->workload->close != NULL) {
+        chassis_sim_call(node->loop, close_workload, node);
+    } else {
+        close_consensus(node);
+    }
 }

@@ -44,6 +44,7 @@ static bool passes(const struct sim_run *run)
     struct sim_report report = {0};
     struct sim_config config = config_of(run);
     struct sim_workload *workload = self->workload_new(run->bug != NULL ? run->bug->workload : 0);
+    config.n_clients = workload->next != NULL ? config.n_clients : 0;
     bool ok = sim_cluster_run(&config, workload, &report);
     self->workload_free(workload);
     total.operations += report.operations;

@@ -12,6 +12,11 @@
 #include "base/prng.h"
 #include "history.h"
 #include "os/os.h"
+#include "sim/runner.h"
+
+struct chassis_consensus_options;
+struct chassis_sim;
+struct chassis_sim_host;
 
 /* One start of one node, from when it serves. */
 struct sim_replica {
@@ -28,6 +33,8 @@ struct sim_workload {
     bool upgrades; /* its machine works in any cluster version, so the harness may change builds */
     /* Set by the harness. */
     struct sim_history *history;
+    struct chassis_sim *sim;
+    struct chassis_sim_host *hosts[SIM_NODES_MAX];
     bool stopping; /* no operation begins any more */
     bool quiet;    /* do not print what is wrong */
     bool healed;   /* no fault happens any more */
@@ -35,13 +42,20 @@ struct sim_workload {
     /* A state machine for one start of one node, and its end (with the executors already gone). */
     struct chassis_state_machine *(*machine_new)(struct sim_workload *w, unsigned node);
     void (*machine_free)(struct sim_workload *w, struct chassis_state_machine *machine);
+    /* In the place of chassis_consensus_open; it may change the options (NULL: not needed). */
+    int (*open)(struct sim_workload *w, struct chassis_state_machine *machine,
+                struct chassis_consensus_options *options, struct chassis_consensus **ret_node,
+                struct chassis_error *err);
+    /* On the loop of a node that shuts down. It is closed after `closed` (NULL: at once). */
+    void (*close)(struct sim_workload *w, struct chassis_state_machine *machine,
+                  void (*closed)(void *data), void *data);
     /* The node serves; it is about to be closed. On its loop. NULL: nothing to do. */
     void (*started)(struct sim_workload *w, const struct sim_replica *replica);
     void (*stopped)(struct sim_workload *w, struct chassis_state_machine *machine);
     /* Every 50 ms of virtual time, on no executor (NULL: nothing to do). */
     void (*tick)(struct sim_workload *w, struct chassis_prng *prng);
     /* The next operation of a client: fill op->kind, key, value (unique per write), expected; for
-     * what is proposed also the command. */
+     * what is proposed also the command. NULL: the workload has clients of its own. */
     void (*next)(struct sim_workload *w, struct chassis_prng *prng, struct sim_op *op,
                  struct chassis_buf *ret_command);
     /* The command's outcome; `status` is the state machine's or the way's. Fill swapped; unknown
