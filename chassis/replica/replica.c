@@ -134,6 +134,12 @@ static enum chassis_frees frees(void *data, struct chassis_view encoded)
     return result;
 }
 
+static uint64_t missing(void *data, uint64_t applied)
+{
+    struct replica *r = data;
+    return started(r) ? r->missing(r) : 1;
+}
+
 struct chassis_state_machine replica_machine(struct replica *r)
 {
     r->ops = (struct chassis_state_machine_ops){
@@ -147,6 +153,7 @@ struct chassis_state_machine replica_machine(struct replica *r)
         .ask_node = ask_node,
         .version = replica_schema_version(r->schema),
         .frees = frees,
+        .missing = r->missing != NULL ? missing : NULL,
         .level = r->schema->checks_first ? 0 : REPLICA_LEVEL_UNDO,
     };
     unsigned n = replica_schema_names(r->schema, r->names);

@@ -37,6 +37,8 @@ struct replica {
     struct replica_feed feeds[REPLICA_HISTORIES_MAX]; /* in the schema's order */
     struct replica_publisher publisher;
     uint32_t table_versions[REPLICA_TABLES_MAX];
+    /* Optional and the service's, as in chassis_state_machine_ops. */
+    uint64_t (*missing)(struct replica *replica);
 };
 
 struct chassis_state_machine replica_machine(struct replica *replica);

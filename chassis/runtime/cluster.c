@@ -13,6 +13,7 @@
 #include "consensus/transport_grpc.h"
 #include "os/files.h"
 #include "os/future.h"
+#include "rpc/client/failover.h"
 #include "runtime/fit.h"
 #include "runtime/internal.h"
 
@@ -401,6 +402,19 @@ bool cluster_ready(void *data)
 struct chassis_consensus *chassis_consensus(struct chassis *c)
 {
     return c->cluster != NULL ? c->cluster->node : NULL;
+}
+
+int chassis_runtime_member_client_new(struct chassis *c, const char *address,
+                                      size_t response_bytes_max, struct chassis_client **ret_client,
+                                      struct chassis_error *err)
+{
+    struct chassis_client_options options = {.target = address,
+                                             .tls = c->tls,
+                                             .executor = chassis_loop(c),
+                                             .response_bytes_max = response_bytes_max,
+                                             .cluster_secret_file = c->cluster->secret_file,
+                                             .keepalive_ms = RPC_KEEPALIVE_SHORT_MS};
+    return chassis_client_new(&options, ret_client, err);
 }
 
 int cluster_add_services(struct chassis *c, struct chassis_error *err)

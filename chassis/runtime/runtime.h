@@ -84,6 +84,11 @@ int chassis_runtime_stream_client_new(struct chassis *c, const char *target,
                                       struct chassis_executor *executor,
                                       struct chassis_client **ret_client,
                                       struct chassis_error *err);
+/* The same for another member of this service's cluster, with the rights of a peer. Its callbacks run
+ * on the loop. `response_bytes_max` sets its connection apart from that of the log. */
+int chassis_runtime_member_client_new(struct chassis *c, const char *address,
+                                      size_t response_bytes_max, struct chassis_client **ret_client,
+                                      struct chassis_error *err);
 /* As chassis_secret, but only from the store of secrets.<store>.url. */
 int chassis_runtime_secret(struct chassis *c, const char *store, const char *name,
                            struct chassis_buf *ret_secret, struct chassis_error *err);

@@ -30,9 +30,10 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_runtime_with_http_offset(c, 100);
     draco_identity_setup(c, replica);
     draco_rest_setup(c, replica);
-    draco_objects_setup(c);
+    draco_objects_setup(c, replica);
     draco_http_json_setup(c);
     draco_io_setup(c);
+    draco_file_peer_setup(c);
     chassis_runtime_with_drain(c, draco_gateway_drain);
     /* It stops first, so no new work reaches the parts above while they stop. */
     draco_node_setup(c, draco_of(replica));
@@ -47,5 +48,6 @@ int main(int argc, char **argv)
 {
     static struct draco draco = {.start_work = start_work, .stop_work = stop_work};
     draco_node_init(&draco, &draco_schema);
+    draco.replica.missing = draco_objects_missing;
     return replica_main(&draco.replica, argc, argv, setup);
 }

@@ -5,44 +5,19 @@ import glob
 import hmac
 import os
 import re
-import socket
 import ssl
 import sys
 import time
-import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from draco import Hub, make_key, restart_later, start_cluster  # noqa: E402
-from draco_files import (ODD, SLOW_DISK, SMALL, Foreign, Run, call, draco, get, put,  # noqa: E402
-                         write_private)
+from draco_files import (ODD, SLOW_DISK, SMALL, Foreign, Run, Upload, await_sweep,  # noqa: E402
+                         await_takeover, call, draco, get, partial, put, write_private)
 from e2e import ALL, check, dctl, main, processes, release_only, run, wait_for  # noqa: E402
 from rest import rest  # noqa: E402
 from small_disk import MIB, Small  # noqa: E402
-
-
-class Upload:
-    """A PUT that the test sends piece by piece."""
-
-    def __init__(self, url, header="Transfer-Encoding: chunked", tls=None):
-        at = urllib.parse.urlsplit(url)
-        self.socket = socket.create_connection((at.hostname, at.port), 60)
-        self.socket = tls.wrap_socket(self.socket, server_hostname=at.hostname) if tls else self.socket
-        head = f"PUT {at.path}?{at.query} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n"
-        self.socket.sendall(head.encode())
-
-    def send(self, piece):
-        self.socket.sendall(b"%x\r\n%b\r\n" % (len(piece), piece))
-        return self
-
-    def status(self):
-        with self.socket:
-            return int(self.socket.recv(1000).split()[1])
-
-
-def partial(node):
-    return glob.glob(f"{node.data}/objects/.partial-*/*")
 
 
 def the_example_stores_and_returns_a_file(running):
@@ -249,19 +224,17 @@ def behind_fuse(running, *flags):
     return cluster, lambda url: re.sub(r":\d+/", f":{port}/", url, count=1)
 
 
-def files_stay_on_the_instance_that_created_the_execution(running):
+def fuse_finds_the_files_of_a_dead_instance(running):
     cluster, proxied = behind_fuse(running)
+    await_takeover(cluster)
     a, b = cluster.followers()
-    it, waiting = Run(a), Run(a)
-    it.node = waiting.node = b
-    check(put(it.url().replace(a.url(""), b.url("")), b"x") == 404, "another instance does not store them")
-    check("not been uploaded" in it.go_on()[1], "it asks the first one at Continue")
+    it = Run(a)
     wait_for("the route", lambda: put(proxied(it.url()), b"abc") == 201, every=0.1)
-    check(it.reversed() == b"cba" and it.result()["url"].startswith(a.url("/")),
-          "its URLs name the first one")
-    check(all(get(proxied(it.result()["url"])) == b"cba" for _ in range(6)), "Fuse sends all requests there")
     a.kill()
-    check(waiting.go_on()[0] == 503, "without it they are unavailable")
+    it.node = b
+    check(it.reversed() == b"cba", "the others do the rest")
+    url = proxied(it.result()["url"])
+    wait_for("the result at Fuse", lambda: all(get(url) == b"cba" for _ in range(6)), every=0.1)
 
 
 def a_shared_directory_outlives_an_instance(running):
@@ -276,13 +249,6 @@ def a_shared_directory_outlives_an_instance(running):
     url = it.result()["url"]
     cluster.leader().kill()
     check(get(url) == b"cba", "a download needs no majority")
-
-
-def await_sweep(node):
-    def sweeps():
-        return sum(map(int, re.findall(rb"\ndraco_objects_sweeps_total (\d+)", get(node.url("/metrics")))))
-    before = sweeps()
-    wait_for("a whole sweep", lambda: sweeps() >= before + 2)
 
 
 def old_files_are_removed_but_not_soon_after_a_restore(running):
@@ -319,6 +285,6 @@ main(the_example_stores_and_returns_a_file, files_go_from_client_to_agent_and_ba
      altered_and_expired_urls_are_refused, a_large_file_is_refused_while_it_is_sent,
      a_slow_disk_does_not_grow_the_process,
      a_full_disk_refuses_uploads_and_recovers, broken_uploads_leave_nothing, urls_live_as_long_as_their_key,
-     haproxy_may_change_host_and_prefix, files_stay_on_the_instance_that_created_the_execution,
+     haproxy_may_change_host_and_prefix, fuse_finds_the_files_of_a_dead_instance,
      a_shared_directory_outlives_an_instance, old_files_are_removed_but_not_soon_after_a_restore,
      *[uploads_leave_room_on_a_real_disk] * ALL)

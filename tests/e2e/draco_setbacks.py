@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """A job when something around it fails: its agent, its extension, its storage or an instance."""
+import glob
 import http.server
 import json
 import os
@@ -11,7 +12,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from draco import Hub, ids, put, refuses, start_cluster, start_one  # noqa: E402
 from draco_desk import Desk  # noqa: E402
-from draco_files import SMALL  # noqa: E402
+from draco_files import SMALL, await_takeover  # noqa: E402
 from e2e import check, main, processes, wait_for  # noqa: E402
 from rest import body_of, rest  # noqa: E402
 from small_disk import Small  # noqa: E402
@@ -161,24 +162,23 @@ def inputs_leave_room_for_outputs_and_deleting_makes_room(running):
     wait_for("the check's end", lambda: "no room" not in problems(), every=0.1)
 
 
-def jobs_wait_for_the_instance_that_has_their_files(running):
+def jobs_go_on_without_the_instance_that_took_their_files(running):
     cluster = start_cluster(running, flags=SMALL)
+    await_takeover(cluster)
     home, other = map(Hub, cluster.followers())
     work = home.publish("work", {"attempts": 1}, **FILES)
-    stranded, doomed, sound = (queued_with_input(hub, work) for hub in (home, home, other))
-    folder = f"{home.node.data}/objects/{doomed['executionId']}"
-    path = f"/objects/x/{doomed['executionId']}"
-    check(rest(home, "DELETE", path).status == 403 and os.path.exists(folder), "files go only by Delete")
+    orphan, doomed = (queued_with_input(home, work) for _ in range(2))
+    folders = [f"{node.data}/objects/{doomed['executionId']}" for node in cluster.nodes]
+    wait_for("all copies", lambda: all(glob.glob(f"{folder}/*") for folder in folders))
+    check(rest(home, "DELETE", f"/objects/x/{doomed['executionId']}").status == 403
+          and all(map(os.path.exists, folders)), "files go only by Delete")
     other.on("Cancel", doomed)
     check(body_of(rest(other, "DELETE", f"/execution/{doomed['executionId']}")) == {}
-          and not os.path.exists(folder), "which works at any instance")
+          and not os.path.exists(f"{home.node.data}/objects/{doomed['executionId']}"),
+          "which works at any instance")
     home.node.kill()
-    desk = Desk(running, other.node.address)
-    desk.agent("work", COPY)
-    check(end_of(other, sound)[0] == "Succeeded", "a job behind it is done")
-    wait_for("the reason", lambda: "has its files" in other.get(stranded).get("statusMessage", ""))
-    home.node.start()
-    check(end_of(other, stranded)[0] == "Succeeded", "it runs when the instance is back")
+    Desk(running, other.node.address).agent("work", COPY)
+    check(end_of(other, orphan)[0] == "Succeeded", "the job is done")
 
 
 def an_agent_uploads_to_another_instance_of_a_shared_directory(running):
@@ -214,5 +214,5 @@ main(a_broken_agent_costs_no_attempt_and_pauses, a_stop_of_all_processes_gives_t
      an_agent_in_c_tells_that_it_cannot_start_its_program,
      signals_and_deadlines_are_tried_again_and_failures_are_dead_letters, a_missing_required_output_fails,
      retry_after_and_the_pause_of_the_profile_are_kept, inputs_leave_room_for_outputs_and_deleting_makes_room,
-     jobs_wait_for_the_instance_that_has_their_files,
+     jobs_go_on_without_the_instance_that_took_their_files,
      an_agent_uploads_to_another_instance_of_a_shared_directory, a_refused_create_leaves_nothing)

@@ -2,6 +2,7 @@
 
 #include "base/backoff.h"
 #include "draco/catalog/catalog.h"
+#include "draco/executions/files.h"
 
 enum {
     WAITING_MS = 24 * 60 * 60 * 1000,
@@ -319,6 +320,7 @@ void draco_edit_remove(struct draco_edit *x)
     replica_change_get(change, &draco_requests, own, true, &request);
     replica_change_del(change, &draco_executions, own);
     replica_change_del(change, &draco_dead, own);
+    draco_files_remove(change, &x->id);
     replica_change_del(change, &draco_tenants, draco_name_key(&key, x->id.tenant, own));
     replica_change_del(change, &draco_idempotency,
                        draco_name_key(&key, x->id.tenant, request.idempotency_key));

@@ -1,6 +1,6 @@
 #include "draco/executions/tables.h"
 
-#include "draco/executions/records.h"
+#include "draco/executions/files.h"
 
 #define TABLE(name, number, record)                                                                \
     const struct replica_table draco_##name = {DRACO_TABLE_##number, #name,                        \
@@ -21,5 +21,9 @@ TABLE(dead, DEAD, replica_counter);
 TABLE(counts, COUNTS, replica_counter);
 TABLE(log, LOG, draco_event);
 TABLE(instances, INSTANCES, replica_text);
+const struct replica_table draco_object_files = {DRACO_TABLE_OBJECTS, "objects",
+                                                 &replica_counter_layout, .since = DRACO_VERSION_3};
+const struct replica_table draco_files = {DRACO_TABLE_FILES, "files", &draco_file_layout,
+                                          .since = DRACO_VERSION_3};
 
 const struct replica_history draco_history = {&draco_log, .floor = DRACO_COUNTER_FLOOR};

@@ -29,6 +29,16 @@ static void unref(void *unused)
     }
 }
 
+void draco_io_ref(void)
+{
+    self.refs++;
+}
+
+void draco_io_unref(void)
+{
+    unref(NULL);
+}
+
 static void notify(struct draco_io *io, const struct chassis_error *err)
 {
     if (!atomic_exchange(&io->abandoned, true)) {

@@ -43,6 +43,11 @@ void draco_io_start_work(struct draco_io *io, void (*work)(void *op), void (*the
 /* One part is finished. After the last one `done` runs. */
 void draco_io_finish(void *op);
 
+/* For work that is no operation: the threads stay until the reference is given back, on the loop.
+ * One can be taken on any thread, before the runners stop or while another one is held. */
+void draco_io_ref(void);
+void draco_io_unref(void);
+
 /* Any thread. The threads of draco_io_start_work, also for tasks that belong to a call. */
 struct chassis_executor *draco_io_threads(void);
 /* Not for an operation that is abandoned. libcurl is loaded at the first use. */

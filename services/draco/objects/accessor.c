@@ -87,7 +87,8 @@ int draco_objects_check_provider(const char *name, uint64_t timeout_ms, struct c
 
 bool objects_are_here(const char *node)
 {
-    return draco_objects.shared || strcmp(node, draco_objects.node) == 0;
+    return draco_objects.shared || strcmp(node, draco_objects.node) == 0 ||
+           strcmp(node, DRACO_OBJECTS_EVERYWHERE) == 0;
 }
 
 struct draco_objects_home objects_copy_home(struct chassis_arena *arena,

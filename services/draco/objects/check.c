@@ -2,7 +2,7 @@
 #include <sys/stat.h>
 
 #include "base/json_text.h"
-#include "draco/objects/storage.h"
+#include "draco/objects/keeper.h"
 #include "extension/object.h"
 #include "runtime/runtime.h"
 
@@ -19,6 +19,8 @@ struct check {
     struct draco_io io;
     enum objects_provider provider;
     struct draco_objects_home home;
+    struct chassis_read barrier;
+    struct chassis_work work;
     size_t n_items;
     struct item items[];
 };
@@ -54,14 +56,43 @@ static void stat_all(void *op)
     for (struct item *item = check->items; item < check->items + check->n_items; item++) {
         char path[PATH_MAX];
         struct stat st = {0};
+        struct objects_file file;
         objects_file_path(root, &item->grant, path);
-        if (!draco_url_grant_valid(&item->grant) || lstat(path, &st) == 0 || errno == ENOENT ||
-            errno == ENOTDIR) {
+        int rc = !draco_url_grant_valid(&item->grant) || lstat(path, &st) == 0 ? 0 : -errno;
+        /* The row comes second, because the file may be taken over meanwhile. */
+        int row = check->provider == OBJECTS_FILE && objects_are_replicated(check->home.node)
+                      ? objects_file_find(&item->grant, &file, NULL)
+                      : CHASSIS_NOT_FOUND;
+        if (row == 0) {
+            take_size(item, true, file.size);
+        } else if (row == CHASSIS_NOT_FOUND && (rc == 0 || rc == -ENOENT || rc == -ENOTDIR)) {
             take_size(item, S_ISREG(st.st_mode), (uint64_t)st.st_size);
         } else {
-            fail(item, chassis_status_text(-errno));
+            fail(item, chassis_status_text(row != CHASSIS_NOT_FOUND ? row : rc));
         }
     }
+}
+
+static void on_barrier(struct chassis_read *barrier)
+{
+    struct check *check = chassis_container_of(barrier, struct check, barrier);
+    if (barrier->status != 0) {
+        fail(&check->items[0], chassis_status_text(barrier->status));
+        draco_io_finish(check);
+    } else {
+        check->work = (struct chassis_work){stat_all, draco_io_finish, .data = check};
+        chassis_work_post(&check->work, draco_io_threads(), barrier->executor);
+    }
+}
+
+/* Another instance may have taken the upload. */
+static void start_barrier(void *op)
+{
+    struct check *check = op;
+    check->barrier = (struct chassis_read){.timeout_ns = OBJECTS_BARRIER_S * CHASSIS_NS_PER_S,
+                                           .executor = chassis_loop(draco_objects.chassis),
+                                           .done = on_barrier};
+    chassis_consensus_read(draco_objects.replica->consensus, &check->barrier);
 }
 
 static void on_reason(struct chassis_fetch_request *get)
@@ -178,7 +209,10 @@ void draco_objects_check(const struct draco_objects_provided *provided,
             object->max_bytes != 0 ? object->max_bytes : draco_objects.bytes_max;
         check->items[i].check = check;
     }
-    if (provider == OBJECTS_SMB || (provider == OBJECTS_FILE && objects_are_here(home->node))) {
+    bool here = provider == OBJECTS_FILE && objects_are_here(home->node);
+    if (here && objects_are_replicated(home->node)) {
+        draco_io_start(&check->io, start_barrier);
+    } else if (here || provider == OBJECTS_SMB) {
         draco_io_start_work(&check->io, stat_all, draco_io_finish);
     } else {
         draco_io_start(&check->io, start_heads);

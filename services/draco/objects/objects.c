@@ -1,9 +1,10 @@
 /* Configuration and start, paths, and what may be written. */
 #include <ctype.h>
 
-#include "draco/executions/read.h"
-#include "draco/objects/storage.h"
+#include "draco/objects/keeper.h"
+#include "draco/objects/link.h"
 #include "os/disk.h"
+#include "os/future.h"
 #include "replica/store.h"
 #include "runtime/runtime.h"
 #include "os/files.h"
@@ -22,7 +23,7 @@ void objects_file_path(const char *root, const struct draco_url_grant *grant,
 
 struct lookup {
     const char *execution_id;
-    struct draco_objects_state *state;
+    struct draco_summary *state;
 };
 
 static int look_up(struct chassis_txn *txn, void *data, struct chassis_error *err)
@@ -36,16 +37,77 @@ static int look_up(struct chassis_txn *txn, void *data, struct chassis_error *er
     int r = draco_id_parse(text, &id) ? draco_read_execution(txn, &id, &arena, &e, err)
                                       : draco_no_execution(text, err);
     chassis_arena_fini(&arena);
-    *lookup->state = (struct draco_objects_state){e.now.status == DRACO_PENDING,
-                                                  draco_is_running(e.now.status), e.now.attempt};
+    *lookup->state = (struct draco_summary){.status = e.now.status, .attempt = e.now.attempt};
     return r;
 }
 
-int objects_read_state(const char *execution_id, struct draco_objects_state *ret_state,
+int objects_read_state(const char *execution_id, struct draco_summary *ret_state,
                        struct chassis_error *err)
 {
     return replica_store_read(chassis_consensus(draco_objects.chassis), look_up,
                               &(struct lookup){execution_id, ret_state}, err);
+}
+
+struct barrier {
+    struct chassis_read read;
+    struct chassis_future *passed;
+};
+
+static void on_barrier(struct chassis_read *read)
+{
+    chassis_future_done(chassis_container_of(read, struct barrier, read)->passed);
+}
+
+int objects_catch_up(struct chassis_error *err)
+{
+    struct barrier b = {{.timeout_ns = OBJECTS_BARRIER_S * CHASSIS_NS_PER_S,
+                         .executor = chassis_loop(draco_objects.chassis),
+                         .done = on_barrier},
+                        chassis_future_new()};
+    chassis_consensus_read(chassis_consensus(draco_objects.chassis), &b.read);
+    chassis_future_wait(b.passed);
+    return b.read.status != 0 ? chassis_error_code(err, b.read.status, "read the executions") : 0;
+}
+
+bool objects_alone(void)
+{
+    struct chassis_consensus_status status;
+    chassis_consensus_status(chassis_consensus(draco_objects.chassis), &status);
+    return status.n_members <= 1;
+}
+
+bool draco_objects_is_member(struct chassis_view node)
+{
+    struct chassis_consensus_status status;
+    char name[DRACO_OBJECTS_NODE_SIZE];
+    chassis_consensus_status(chassis_consensus(draco_objects.chassis), &status);
+    for (unsigned i = 0; i < status.n_members; i++) {
+        draco_objects_node_of(status.members[i].name, name);
+        if (chassis_view_is(node, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool draco_objects_are_everywhere(struct chassis_txn *txn, struct chassis_view node)
+{
+    return !draco_objects.shared &&
+           (draco_is_taken_over(txn, node) ||
+            (draco_is_taken_over(txn, chassis_view_str(draco_objects.node)) &&
+             !draco_objects_is_member(node)));
+}
+
+static int read_everywhere(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    return draco_objects_are_everywhere(txn, *(const struct chassis_view *)data);
+}
+
+bool objects_everywhere(const char *node)
+{
+    struct chassis_view name = chassis_view_str(node);
+    return replica_store_read(chassis_consensus(draco_objects.chassis), read_everywhere, &name,
+                              NULL) == 1;
 }
 
 void draco_objects_node_of(const char *member, char ret_node[DRACO_OBJECTS_NODE_SIZE])
@@ -104,17 +166,20 @@ static int open_bucket(struct objects *o, struct chassis_error *err)
     return rc;
 }
 
-/* The chassis sends routes to Fuse after its runners have started. */
-static void add_fuse_route(const struct objects *o)
+/* The chassis sends routes to Fuse after its runners have started. The longer prefix goes first. */
+static void add_fuse_routes(const struct objects *o)
 {
-    static char name[256], prefix[128];
+    static char name[256], own_name[384], own_prefix[128];
     const struct chassis_settings *s = chassis_runtime_settings(o->chassis);
-    const char *node = o->shared ? "" : o->node;
-    snprintf(name, sizeof name, "%s-%s-objects%s%s", s->domain, s->name, o->shared ? "" : "-",
-             node);
-    snprintf(prefix, sizeof prefix, "/objects/%s%s", node, o->shared ? "" : "/");
-    chassis_with_route(o->chassis, &(struct chassis_route){
-                                       .name = name, .prefix = prefix, .this_process = !o->shared});
+    snprintf(name, sizeof name, "%s-%s-objects", s->domain, s->name);
+    chassis_with_route(o->chassis, &(struct chassis_route){.name = name, .prefix = "/objects/"});
+    if (!o->shared && !objects_everywhere(o->node)) {
+        snprintf(own_name, sizeof own_name, "%s-%s", name, o->node);
+        snprintf(own_prefix, sizeof own_prefix, "/objects/%s/", o->node);
+        chassis_with_route(
+            o->chassis,
+            &(struct chassis_route){.name = own_name, .prefix = own_prefix, .this_process = true});
+    }
 }
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -130,7 +195,8 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     int rc = open_directory(o, err);
     rc = rc == 0 && objects_is_set(o->s3_url) ? open_bucket(o, err) : rc;
     if (rc == 0) {
-        add_fuse_route(o);
+        add_fuse_routes(o);
+        objects_keeper_start();
         objects_space_start();
         objects_sweep_start();
     }
@@ -141,10 +207,13 @@ static void stop(struct chassis *c, void *data)
 {
     objects_space_stop();
     objects_sweep_stop();
+    objects_keeper_stop();
+    objects_links_stop();
 }
 
-void draco_objects_setup(struct chassis *c)
+void draco_objects_setup(struct chassis *c, struct replica *replica)
 {
+    draco_objects.replica = replica;
     draco_objects.chassis = c;
     chassis_with_config(c, draco_objects_config, &draco_objects);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});

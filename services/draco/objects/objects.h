@@ -14,7 +14,10 @@
 #include "extension/proto.h"
 
 /* Adds the keys draco.objects, draco.s3 and draco.smb, and a runner. */
-void draco_objects_setup(struct chassis *c);
+struct replica;
+void draco_objects_setup(struct chassis *c, struct replica *replica);
+/* On the loop: `missing` of the state machine. */
+uint64_t draco_objects_missing(struct replica *replica);
 
 /* The name of this instance in URLs. An execution keeps that of the instance that created it. */
 const char *draco_objects_node(void);
@@ -23,13 +26,20 @@ enum { DRACO_OBJECTS_NODE_SIZE = 64 };
 void draco_objects_node_of(const char *member, char ret_node[DRACO_OBJECTS_NODE_SIZE]);
 /* Every instance serves every file. */
 bool draco_objects_are_shared(void);
+/* Whether every instance serves the files of executions that `node` has created: all members keep
+ * them, or that instance is no member any more. URLs then have this in place of its name. */
+struct chassis_txn;
+bool draco_objects_are_everywhere(struct chassis_txn *txn, struct chassis_view node);
+#define DRACO_OBJECTS_EVERYWHERE "~"
+/* Whether a member has this name in URLs. */
+bool draco_objects_is_member(struct chassis_view node);
 /* An error if the provider is not known to work at this instance. It may wait so long for the
  * registry. */
 int draco_objects_check_provider(const char *name, uint64_t timeout_ms, struct chassis_error *err);
 
 /* Where the files of an execution are. */
 struct draco_objects_home {
-    const char *node;       /* draco_objects_node() of the instance that created it */
+    const char *node;       /* draco_objects_node() of its creator, or DRACO_OBJECTS_EVERYWHERE */
     const char *address;    /* chassis_http_address() of that instance; NULL or "" = unknown */
     const char *public_url; /* draco.public-url; NULL or "" = none */
     bool sign;              /* accessors get a urlSignature */

@@ -1,10 +1,12 @@
 /* Removal of the files of an execution that was deleted. What fails here is left to the sweep.
  *
- * Another instance is asked by DELETE /objects/NODE/ID. The MAC for that is made only after the
+ * Members that keep all files are asked over their links. Else the one that has them is asked by
+ * DELETE /objects/NODE/ID. The MAC for that is made only after the
  * execution is gone, and an id is never used again. So it needs no expiry.
  */
 #include "draco/identity/identity.h"
-#include "draco/objects/storage.h"
+#include "draco/objects/keeper.h"
+#include "draco/objects/link.h"
 #include "extension/object.h"
 #include "os/files.h"
 #include "os/os.h"
@@ -15,6 +17,7 @@ enum { TIMEOUT_MS = 5000, TOTAL_S = 60, LIFETIME_S = 900, AT_ONCE = 16 };
 struct item {
     struct chassis_fetch_request request;
     struct chassis_buf url;
+    struct objects_asker asker;
     struct removal *removal;
 };
 
@@ -33,6 +36,8 @@ struct removal {
     const char *where; /* for the error */
     struct draco_objects_home home;
     struct bucket bucket;
+    struct chassis_work work;
+    int status_here;
     struct item items[AT_ONCE];
 };
 
@@ -179,6 +184,65 @@ static void start_at_instance(void *op)
     draco_io_finish(r);
 }
 
+/* ---- at all members ---- */
+
+static void note_left(struct removal *r, const char *why)
+{
+    chassis_error_set(&r->io.error, CHASSIS_UNAVAILABLE, "files stay until a later sweep: %s", why);
+}
+
+static void on_member_answer(struct objects_asker *asker, struct chassis_view piece,
+                             const struct chassis_error *err)
+{
+    struct removal *r = chassis_container_of(asker, struct item, asker)->removal;
+    objects_link_release(asker, true);
+    if (err != NULL) {
+        note_left(r, err->text);
+    }
+    draco_io_finish(r);
+}
+
+static void remove_own(void *op)
+{
+    struct removal *r = op;
+    r->status_here = objects_remove_folder(r->execution_id, NULL);
+}
+
+static void on_removed_own(void *op)
+{
+    struct removal *r = op;
+    if (r->status_here != 0) {
+        note_left(r, chassis_status_text(r->status_here));
+    }
+    draco_io_finish(r);
+}
+
+static void start_at_members(void *op)
+{
+    struct removal *r = op;
+    struct objects_question q = {OBJECTS_REMOVE, .execution_id = chassis_view_str(r->execution_id)};
+    struct chassis_consensus_status status;
+    struct chassis_error err;
+    chassis_consensus_status(draco_objects.replica->consensus, &status);
+    for (unsigned i = 0; i < status.n_members; i++) {
+        const struct chassis_consensus_member *m = &status.members[i];
+        if (m->id == status.id) {
+            continue;
+        }
+        r->items[i] = (struct item){.asker = {m->id, on_member_answer, NULL}, .removal = r};
+        if (!m->connected) {
+            note_left(
+                r, chassis_arena_printf(&r->io.arena, "instance '%s' is not connected", m->name));
+        } else if (objects_link_ask(&r->items[i].asker, &q, TIMEOUT_MS, &err) != 0) {
+            note_left(r, err.text);
+        } else {
+            r->io.n_parts++;
+        }
+    }
+    r->work = (struct chassis_work){remove_own, on_removed_own, .data = r};
+    chassis_work_post(&r->work, draco_io_threads(), chassis_loop(draco_objects.chassis));
+}
+
 void draco_objects_remove(const struct draco_objects_all *all,
                           const struct draco_objects_home *home, draco_objects_done_fn done,
                           void *data)
@@ -201,6 +265,8 @@ void draco_objects_remove(const struct draco_objects_all *all,
     r->execution_id = chassis_arena_strdup(&r->io.arena, all->execution_id);
     if (provider == OBJECTS_S3) {
         remove_in_bucket(r, all);
+    } else if (objects_are_replicated(home->node)) {
+        draco_io_start(&r->io, start_at_members);
     } else if (!objects_are_here(home->node) && objects_is_set(home->address)) {
         r->home = objects_copy_home(&r->io.arena, home);
         r->where =

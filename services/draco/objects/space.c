@@ -4,7 +4,7 @@
 
 #include <chassis/metrics.h>
 
-#include "draco/objects/storage.h"
+#include "draco/objects/keeper.h"
 #include "runtime/runtime.h"
 
 enum {
@@ -152,6 +152,8 @@ static enum chassis_check_state check(void *unused, struct chassis_buf *ret_why)
         chassis_buf_printf(ret_why, "the disk of the objects has no room for %s: delete executions",
                            s->free_bytes <= s->for_outputs + FULL_BYTES ? "inputs and outputs"
                                                                         : "inputs");
+    } else {
+        objects_keeper_problem(ret_why);
     }
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
 }

@@ -9,11 +9,13 @@
 #include <time.h>
 
 #include "config/keys.h"
+#include "draco/executions/records.h"
 #include "draco/io/io.h"
 #include "draco/objects/objects.h"
 #include "draco/objects/s3.h"
 #include "draco/objects/url.h"
 #include "extension/proto.h"
+#include "replica/replica.h"
 
 /* clang-format off */
 #define OBJECTS_KEYS(KEY) \
@@ -24,6 +26,7 @@
     KEY(output_reserve_bytes, SIZE, "draco.objects.output-reserve", "0", "Further disk space that inputs leave free for outputs, bytes; 0 = a tenth of the disk, at most 1GiB.") \
     KEY(sweep_ms, DURATION, "draco.objects.sweep-interval", "1h", "Time between two searches for files whose execution is gone.", .min = 100, .max = 604800000) \
     KEY(restore_grace_ms, DURATION, "draco.objects.restore-grace", "24h", "Time in which a new or restored cluster deletes no file.", .min = 0, .max = 31536000000) \
+    KEY(peer_timeout_ms, DURATION, "draco.objects.peer-timeout", "20s", "Time in which another instance must have written or synced a piece of a file.", .min = 100, .max = 3600000) \
     KEY(s3_url, STRING, "draco.s3.url", NULL, "URL of the bucket of s3/v1.") \
     KEY(s3_region, STRING, "draco.s3.region", "us-east-1", "Region of the bucket.") \
     KEY(s3_secret, STRING, "draco.s3.secret", NULL, "Name of the secret that holds ID:KEY for the bucket.") \
@@ -37,6 +40,7 @@ enum { OBJECTS_BARRIER_S = 4 }; /* less than a shutdown waits for a cancelled ca
 extern struct objects {
     CONFIG_FIELDS(OBJECTS_KEYS)
     struct chassis *chassis;
+    struct replica *replica;
     struct draco_s3 s3;
     char node[DRACO_OBJECTS_NODE_SIZE];
     char root[PATH_MAX / 2];
@@ -48,19 +52,18 @@ static inline bool objects_is_set(const char *text)
     return text != NULL && text[0] != '\0';
 }
 
-/* What may be written. The number of an attempt is never used twice. */
-struct draco_objects_state {
-    bool inputs_open;  /* the execution waits for inputs */
-    bool outputs_open; /* `attempt` has not ended */
-    uint32_t attempt;
-};
-
 /* objects.c */
 void objects_file_path(const char *root, const struct draco_url_grant *grant,
                        char ret_path[PATH_MAX]);
-/* From this node's store. CHASSIS_NOT_FOUND if there is no such execution. */
-int objects_read_state(const char *execution_id, struct draco_objects_state *ret_state,
+/* Status and attempt, from this node's store. CHASSIS_NOT_FOUND if there is no such execution. */
+int objects_read_state(const char *execution_id, struct draco_summary *ret_state,
                        struct chassis_error *err);
+/* Blocks until this node's store has all that was acknowledged before. */
+int objects_catch_up(struct chassis_error *err);
+/* The cluster has no other member. */
+bool objects_alone(void);
+/* draco_objects_are_everywhere, by this node's store. */
+bool objects_everywhere(const char *node);
 
 /* accessor.c */
 enum objects_provider { OBJECTS_FILE, OBJECTS_S3, OBJECTS_SMB, OBJECTS_SERVICE };

@@ -1,14 +1,15 @@
-/* Removal of the folders whose execution no longer exists.
+/* Removal of the folders whose execution no longer exists, and of files that have no row.
  *
  * A folder is made after its execution. So a linearizable read that follows the listing knows the
  * execution, unless it is gone for good.
  */
 #include <dirent.h>
+#include <fcntl.h>
 #include <fnmatch.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
-#include "draco/executions/read.h"
-#include "draco/objects/storage.h"
-#include "os/future.h"
+#include "draco/objects/keeper.h"
 #include "os/os.h"
 #include "replica/store.h"
 #include "os/files.h"
@@ -21,11 +22,10 @@
     "-????????????" /* in parts, against trigraphs */
 
 enum { BATCH = 256, FIRST_SWEEP_MS = 60000 };
+enum { ROW_WAIT_S = 3600 }; /* a file gets its row after it was synced */
 
 struct sweep {
     struct draco_io io;
-    struct chassis_read barrier;
-    struct chassis_future *passed;
     bool in_grace;
     uint64_t n_removed;
     char names[BATCH][NAME_MAX + 1];
@@ -33,11 +33,6 @@ struct sweep {
 
 static struct chassis_timer timer;
 static bool stopped;
-
-static void on_barrier(struct chassis_read *barrier)
-{
-    chassis_future_done(chassis_container_of(barrier, struct sweep, barrier)->passed);
-}
 
 /* A backup does not know the newest executions. Their files stay for a while. */
 static int read_grace(struct chassis_txn *txn, void *data, struct chassis_error *err)
@@ -57,16 +52,10 @@ static int read_grace(struct chassis_txn *txn, void *data, struct chassis_error 
 
 static int catch_up(struct sweep *s)
 {
-    struct chassis_consensus *consensus = chassis_consensus(draco_objects.chassis);
-    s->passed = chassis_future_new();
-    s->barrier = (struct chassis_read){.timeout_ns = OBJECTS_BARRIER_S * CHASSIS_NS_PER_S,
-                                       .executor = chassis_loop(draco_objects.chassis),
-                                       .done = on_barrier};
-    chassis_consensus_read(consensus, &s->barrier);
-    chassis_future_wait(s->passed);
-    return s->barrier.status != 0
-               ? chassis_error_code(&s->io.error, s->barrier.status, "read the executions")
-               : replica_store_read(consensus, read_grace, s, &s->io.error);
+    int rc = objects_catch_up(&s->io.error);
+    return rc != 0 ? rc
+                   : replica_store_read(chassis_consensus(draco_objects.chassis), read_grace, s,
+                                        &s->io.error);
 }
 
 /* What is not named like an execution is somebody else's. */
@@ -81,16 +70,59 @@ static size_t list_batch(struct sweep *s, DIR *dir)
     return n;
 }
 
+struct rows {
+    struct draco_id id;
+    struct chassis_buf uuids;
+};
+
+static int read_rows(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct rows *rows = data;
+    return draco_read_file_uuids(txn, &rows->id, &rows->uuids, err);
+}
+
+static bool has_row(const struct rows *rows, const char *uuid)
+{
+    return rows->uuids.len != 0 &&
+           memmem(rows->uuids.data, rows->uuids.len, uuid, DRACO_UUID_LEN) != NULL;
+}
+
+/* Uploads that were refused at their end, or replaced while this instance was away. */
+static void remove_without_row(const char *id, const char *folder)
+{
+    struct rows rows = {0};
+    int64_t old_s = chassis_wall_ns(chassis_clock_posix()) / (int64_t)CHASSIS_NS_PER_S - ROW_WAIT_S;
+    bool known = draco_id_parse(chassis_view_str(id), &rows.id) &&
+                 replica_store_read(draco_objects.replica->consensus, read_rows, &rows, NULL) == 0;
+    DIR *dir = known ? opendir(folder) : NULL;
+    for (struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
+        struct stat st;
+        if (objects_is_uuid(entry->d_name) && !has_row(&rows, entry->d_name) &&
+            fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+            st.st_ctime < old_s) {
+            unlinkat(dirfd(dir), entry->d_name, 0);
+        }
+    }
+    if (dir != NULL) {
+        closedir(dir);
+    }
+    chassis_buf_fini(&rows.uuids);
+}
+
 static void remove_if_gone(struct sweep *s, const char *id)
 {
-    struct draco_objects_state state;
+    struct draco_summary state;
     struct chassis_error ignored = {0};
-    if (objects_read_state(id, &state, &ignored) != CHASSIS_NOT_FOUND) {
-        return;
-    }
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/%.255s", draco_objects.root, id);
-    int rc = chassis_os_remove_tree(path);
+    int rc = objects_read_state(id, &state, &ignored);
+    if (rc == 0 && objects_are_replicated(NULL)) {
+        remove_without_row(id, path);
+    }
+    if (rc != CHASSIS_NOT_FOUND) {
+        return;
+    }
+    rc = chassis_os_remove_tree(path);
     s->n_removed += rc == 0;
     if (rc != 0) {
         chassis_error_code(&s->io.error, rc, "remove '%s'", path);
@@ -138,6 +170,7 @@ static void on_swept(void *op, const struct chassis_error *err)
 
 static void on_timer(struct chassis_timer *t)
 {
+    objects_keeper_look_again();
     draco_io_start_work(draco_io_new(sizeof(struct sweep), on_swept, NULL), sweep, draco_io_finish);
 }
 

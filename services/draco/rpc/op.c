@@ -164,7 +164,8 @@ static int read_others(struct draco_op *op, struct chassis_txn *txn, struct chas
     for (; r == 0 && s.more; replica_scan_next(&s)) {
         struct replica_text address;
         r = replica_store_decode(s.table, s.key, s.value, NULL, &address, err);
-        if (r == 0 && !chassis_view_is(s.key, draco_objects_node())) {
+        if (r == 0 && !chassis_view_is(s.key, draco_objects_node()) &&
+            draco_objects_is_member(s.key)) {
             chassis_buf_printf(&all, "%.*s ", CHASSIS_VIEW_ARG(address.text));
         }
     }
@@ -192,7 +193,8 @@ int draco_op_load(struct chassis_txn *txn, void *data, struct chassis_error *err
     if (op->definition.inputs.n + op->definition.outputs.n == 0) {
         return 0;
     }
-    if (draco_objects_are_shared()) {
+    op->everywhere = draco_objects_are_everywhere(txn, op->request.node);
+    if (op->everywhere || draco_objects_are_shared()) {
         return read_others(op, txn, err);
     }
     r = replica_store_get(txn, &draco_instances, op->request.node, NULL, &address, err);

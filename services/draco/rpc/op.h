@@ -46,6 +46,7 @@ struct draco_op {
     struct draco_definition definition;
     const char *address; /* of the instance that has the files */
     const char *others;  /* as in draco_objects_home */
+    bool everywhere;     /* all members keep the files */
     uint32_t attempt;
     EXT(Job) *job;
     /* How far it has come. */

@@ -7,5 +7,7 @@
 struct chassis_service draco_extension_service(struct replica *replica);
 struct chassis_service draco_execution_service(struct replica *replica);
 struct chassis_service draco_agent_service(struct replica *replica);
+/* Adds the service by which members give each other files, and a runner. */
+void draco_file_peer_setup(struct chassis *c);
 
 #endif

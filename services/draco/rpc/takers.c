@@ -101,6 +101,11 @@ struct absent {
     struct draco_text texts[CHASSIS_CONSENSUS_NODES_MAX];
 };
 
+static int read_everywhere(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    return draco_objects_are_everywhere(txn, *(const struct chassis_view *)data);
+}
+
 /* The members whose files an agent would ask for in vain. */
 static struct record_list find_absent(struct replica *replica, struct absent *room)
 {
@@ -115,7 +120,8 @@ static struct record_list find_absent(struct replica *replica, struct absent *ro
         if (!status.members[i].connected) {
             draco_objects_node_of(status.members[i].name, room->names[n]);
             room->texts[n].text = chassis_view_str(room->names[n]);
-            n++;
+            n += replica_store_read(replica->consensus, read_everywhere, &room->texts[n].text,
+                                    NULL) != 1;
         }
     }
     return (struct record_list){room->texts, n};

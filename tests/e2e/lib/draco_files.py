@@ -1,8 +1,11 @@
 """Executions with files, as a client and an agent see them over HTTP."""
 import contextlib
+import glob
 import json
 import os
+import re
 import socket
+import urllib.parse
 
 from draco import Hub
 from e2e import Failed, processes, wait_for
@@ -37,6 +40,44 @@ def call(node, method, **request):
 def write_private(path, text):
     with open(os.open(path, os.O_CREAT | os.O_WRONLY, 0o600), "w", encoding="utf-8") as f:
         f.write(text)
+
+
+class Upload:
+    """A PUT that the test sends piece by piece."""
+
+    def __init__(self, url, header="Transfer-Encoding: chunked", tls=None):
+        at = urllib.parse.urlsplit(url)
+        self.socket = socket.create_connection((at.hostname, at.port), 60)
+        self.socket = tls.wrap_socket(self.socket, server_hostname=at.hostname) if tls else self.socket
+        head = f"PUT {at.path}?{at.query} HTTP/1.1\r\nHost: localhost\r\n{header}\r\n\r\n"
+        self.socket.sendall(head.encode())
+
+    def send(self, piece):
+        self.socket.sendall(b"%x\r\n%b\r\n" % (len(piece), piece))
+        return self
+
+    def status(self):
+        with self.socket:
+            return int(self.socket.recv(1000).split()[1])
+
+
+def partial(node):
+    return glob.glob(f"{node.data}/objects/.partial-*/*")
+
+
+def await_sweep(node):
+    before = node.metric("draco_objects_sweeps_total") or 0
+    wait_for("a whole sweep", lambda: (node.metric("draco_objects_sweeps_total") or 0) >= before + 2)
+
+
+def await_takeover(cluster):
+    """From then on every instance takes and serves every file."""
+    def hears_all(node):
+        rows = (cluster.status(node) or {}).get("nodes", [])
+        return sum(row["role"] in ("leader", "follower") for row in rows) == len(cluster.living())
+    wait_for("all connections", lambda: all(map(hears_all, cluster.living())), 90, every=0.1)
+    wait_for("files on all instances", lambda: all(
+        node.metric("draco_objects_takeovers_pending") == 0 for node in cluster.living()), 90, every=0.1)
 
 
 class Foreign(processes.Server):
@@ -113,3 +154,25 @@ class Run:
         put(job["files"]["out"]["url"], get(job["files"][name]["url"])[::-1])
         self.report(job, "Succeeded", "out")
         return get(self.result()["url"])
+
+
+def at(node, url):
+    """The same URL at another instance."""
+    return re.sub(r":\d+/", f":{node.ports['http']}/", url, count=1)
+
+
+def upload(url, content):
+    """In a cluster the answer is 503 while a member comes or goes."""
+    return wait_for("an upload", lambda: (status := put(url, content)) not in (0, 503) and status, 90)
+
+
+def download(url, **headers):
+    return wait_for("a download", lambda: (got := get(url, **headers)) not in (0, 503) and [got], 90)[0]
+
+
+def queued(node, content):
+    """A running execution with this input, and the URL by which its agent reads it."""
+    it = Run(node)
+    if upload(it.url(), content) != 201 or it.go_on()[0] != 202:
+        raise Failed("an input was not taken")
+    return it, it.take()["files"]["in"]["url"]
