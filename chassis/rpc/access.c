@@ -206,8 +206,19 @@ static int nonce_use(struct rpc_access *a, const uint8_t nonce[NONCE_LEN], int64
     return rc;
 }
 
+struct chassis_view rpc_access_secret(const struct rpc_access *a)
+{
+    return chassis_buf_view(&a->secret);
+}
+
 int rpc_access_check_proof(struct rpc_access *a, const char *proof, const char *path, int64_t now_s,
                            struct chassis_error *err)
+{
+    return rpc_access_verify(a, proof, path, now_s, RPC_PROOF_ONCE, err);
+}
+
+int rpc_access_verify(struct rpc_access *a, const char *proof, const char *path, int64_t now_s,
+                      enum rpc_proof_life life, struct chassis_error *err)
 {
     uint8_t nonce[NONCE_LEN], mac[CHASSIS_AUTH_MAC_LEN], expected[CHASSIS_AUTH_MAC_LEN];
     char *end = NULL;
@@ -231,12 +242,13 @@ int rpc_access_check_proof(struct rpc_access *a, const char *proof, const char *
         return chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
                                  "proof was not made with the secret of this cluster");
     }
-    if (seconds < now_s - CHASSIS_PROOF_WINDOW_S || seconds > now_s + CHASSIS_PROOF_WINDOW_S) {
+    if (life != RPC_PROOF_FOR_EVER &&
+        (seconds < now_s - CHASSIS_PROOF_WINDOW_S || seconds > now_s + CHASSIS_PROOF_WINDOW_S)) {
         return chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
                                  "proof is %lld s away from this node's clock, %d are allowed",
                                  (long long)(now_s - seconds), CHASSIS_PROOF_WINDOW_S);
     }
-    return nonce_use(a, nonce, now_s, err);
+    return life == RPC_PROOF_ONCE ? nonce_use(a, nonce, now_s, err) : 0;
 }
 
 /* ---- tokens ---- */
@@ -360,6 +372,12 @@ void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct 
                               .process = ""};
     peer->actor = peer->name[0] != '\0' ? peer->name : peer->address;
     call->peer_known = true;
+    if (call->method->intercepted && rpc_relay_resolve(call, err)) {
+        return;
+    }
+    if (call->method->intercepted && call_has_header(call, "draft-relay")) {
+        return; /* the rights of a relaying node are not those of its caller */
+    }
     resolve_token(a, call, err);
     if (a->operator_loopback && peer->loopback) {
         raise(peer, CHASSIS_ACCESS_OPERATOR);
@@ -398,12 +416,17 @@ int rpc_access_check(struct rpc_access *a, struct chassis_call *call, struct cha
         [CHASSIS_ACCESS_PEER] = "use a client certificate of a listed node or the cluster secret",
     };
     enum chassis_access want = call->method->access;
-    if (want == CHASSIS_ACCESS_PUBLIC) {
+    if (want == CHASSIS_ACCESS_PUBLIC && !call->method->relayed_only) {
         return 0;
     }
     struct chassis_error why;
     chassis_error_clear(&why);
     rpc_access_resolve(a, call, &why);
+    if (call->method->relayed_only && !call->relayed) {
+        return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
+                                 "'%s' is only for calls that another node relays%s%s",
+                                 call->method->method->path, why.code != 0 ? ": " : "", why.text);
+    }
     if (call->peer.access >= want) {
         return 0;
     }

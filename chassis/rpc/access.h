@@ -36,6 +36,11 @@ void rpc_access_distrust_loopback(struct chassis_server *server);
 /* CHASSIS_UNAUTHENTICATED with the reason: form, time, mac or replay. */
 int rpc_access_check_proof(struct rpc_access *access, const char *proof, const char *path,
                            int64_t now_s, struct chassis_error *err);
+/* The same for a proof that may be used more often, or at any time. */
+enum rpc_proof_life { RPC_PROOF_ONCE, RPC_PROOF_IN_WINDOW, RPC_PROOF_FOR_EVER };
+int rpc_access_verify(struct rpc_access *access, const char *proof, const char *path, int64_t now_s,
+                      enum rpc_proof_life life, struct chassis_error *err);
+struct chassis_view rpc_access_secret(const struct rpc_access *access);
 /* Fills in call->peer. An invalid credential grants nothing; `err` (may be NULL) says why. */
 void rpc_access_resolve(struct rpc_access *access, struct chassis_call *call,
                         struct chassis_error *err);

@@ -179,6 +179,10 @@ static void call_fail_text(struct chassis_call *call, int code, const char *text
                       chassis_view_str(CHASSIS_TRAILER_LEAVING));
     }
     rpc_children_relay(call, code);
+    if (call->relayed) {
+        rpc_pairs_set(call, &call->trailers, CHASSIS_STATUS_TRAILER,
+                      chassis_view_str(chassis_status_name(code)));
+    }
     const char *kept = chassis_arena_strdup(&call->arena, text);
     call->outcome.code = code != 0 ? code : CHASSIS_UNKNOWN;
     call->outcome.text = kept != NULL ? kept : chassis_status_text(code);

@@ -15,6 +15,7 @@
 #include "rpc/child.h"
 #include "rpc/overload/shed.h"
 #include "rpc/recent.h"
+#include "rpc/relay.h"
 #include "rpc/server.h"
 #include "rpc/span.h"
 #include "rpc/transport.h"
@@ -87,6 +88,7 @@ struct chassis_call {
     void (*on_drain)(struct chassis_call *, void *);
     void *on_drain_data;
     bool drained; /* on_drain has run or is posted */
+    _Atomic enum rpc_dismissal dismissal;
     struct rpc_loop_call loop;
     struct rpc_watchers watchers;
     struct rpc_expiry *expiry; /* NULL: the deadline needs no timer of ours */
@@ -125,6 +127,8 @@ struct chassis_call {
 
     bool peer_known;
     bool proved_operator; /* or peer: by a certificate or the secret, not by its address */
+    bool relayed;         /* by another node; `peer` is who called there */
+    void *relay_slot;
     struct chassis_peer peer;
     const struct chassis_access_token *user; /* NULL: none has been verified */
     struct chassis_logger *logger;           /* child, made on first use */

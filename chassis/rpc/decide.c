@@ -15,14 +15,31 @@ struct rpc_decision { /* in the call's arena */
     /* The return of `begin` and chassis_call_decide may come in any order. The second goes on. */
     atomic_int missing;
     struct chassis_error *refusal;
+    const struct chassis_server_method *instead; /* NULL = the call's own */
     struct rpc_input input;
     void *copy; /* of the input's bytes */
 };
 
 enum progress { PASSED, REFUSED, WAITS };
 
+/* Other threads read the method under one of the two locks. */
+static void change_method(struct chassis_call *call, const struct chassis_server_method *method)
+{
+    pthread_mutex_lock(&call->server->pool_lock);
+    pthread_mutex_lock(&call->lock);
+    call->method = method;
+    call->state = NULL;
+    rpc_deliver_init(call);
+    pthread_mutex_unlock(&call->lock);
+    pthread_mutex_unlock(&call->server->pool_lock);
+}
+
 static enum progress apply_decision(struct rpc_decision *d)
 {
+    if (d->instead != NULL) {
+        change_method(d->call, d->instead);
+        d->instead = NULL;
+    }
     if (d->refusal == NULL) {
         return PASSED;
     }
@@ -145,6 +162,12 @@ void chassis_call_decide(struct chassis_call *call, const struct chassis_error *
         struct chassis_executor *executor = chassis_call_executor(call);
         chassis_post(executor != NULL ? executor : call->server->options.loop, &d->task);
     }
+}
+
+void rpc_relay_divert(struct chassis_call *call, const struct chassis_server_method *method)
+{
+    call->decision->instead = method;
+    chassis_call_decide(call, NULL);
 }
 
 void rpc_decide_end(struct chassis_call *call, uint64_t duration_ns)

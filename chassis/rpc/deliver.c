@@ -77,6 +77,12 @@ bool rpc_deliver_is_too_late(struct chassis_call *call, struct chassis_error *re
     if (rpc_shed_take(call, ret_why) != 0) {
         return true;
     }
+    if (!call->seen && atomic_load(&call->dismissal) == RPC_DISMISS_NOW) {
+        rpc_shed_skip(call);
+        rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1"));
+        chassis_error_set(ret_why, CHASSIS_NOT_LEADER, "this node has stopped leading: call again");
+        return true;
+    }
     if (call->seen || !chassis_call_cancelled(call)) {
         return false;
     }
@@ -495,7 +501,7 @@ static void drain_and_unlock(struct chassis_call *call)
         rpc_context_drain_unlock(call);
         return;
     }
-    bool due = atomic_load(&call->server->refusing) && call->on_drain != NULL && !call->drained &&
+    bool due = rpc_must_leave(call) && call->on_drain != NULL && !call->drained &&
                !chassis_call_ended(call);
     if (due) {
         call->drained = true;
@@ -521,6 +527,13 @@ void chassis_call_on_drain(struct chassis_call *call, void (*cb)(struct chassis_
     pthread_mutex_lock(&call->lock);
     call->on_drain = cb;
     call->on_drain_data = data;
+    drain_and_unlock(call);
+}
+
+void rpc_relay_dismiss(struct chassis_call *call, enum rpc_dismissal how)
+{
+    pthread_mutex_lock(&call->lock);
+    atomic_store(&call->dismissal, how);
     drain_and_unlock(call);
 }
 

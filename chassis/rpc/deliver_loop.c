@@ -60,8 +60,7 @@ static bool may_end(const struct chassis_call *call)
 
 static bool drain_is_due(const struct chassis_call *call)
 {
-    return atomic_load(&call->server->refusing) && !call->drained &&
-           (call->on_drain != NULL || may_end(call));
+    return rpc_must_leave(call) && !call->drained && (call->on_drain != NULL || may_end(call));
 }
 
 static bool cancel_is_due(const struct chassis_call *call)
@@ -216,8 +215,9 @@ static void end_cancelled(struct chassis_call *call, void *data)
 
 static void end_drained(struct chassis_call *call, void *data)
 {
-    chassis_call_fail(call, CHASSIS_SHUTTING_DOWN,
-                      "the service is shutting down: go on at another node or later");
+    chassis_call_fail(call, CHASSIS_SHUTTING_DOWN, "%s: go on at another node or later",
+                      atomic_load(&call->server->refusing) ? "the service is shutting down"
+                                                           : "this node stops leading");
 }
 
 static void run_step(struct chassis_call *call, enum step step)

@@ -210,6 +210,16 @@ chassis_server_add_private(struct chassis_server *server, const struct chassis_s
     return method_new(server, service, binding);
 }
 
+void rpc_relay_serve(struct chassis_server *server, const struct chassis_service *service)
+{
+    CHASSIS_ASSERT(!server->started);
+    for (size_t i = 0; i < service->type->n_methods; i++) {
+        struct chassis_server_method *m = method_new(server, service, &service->type->methods[i]);
+        m->relayed_only = m->rare = true;
+        table_add(server, m);
+    }
+}
+
 int chassis_server_add(struct chassis_server *server, struct chassis_service service,
                        struct chassis_error *err)
 {

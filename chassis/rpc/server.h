@@ -49,7 +49,8 @@ struct chassis_server_method {
     bool encoded;
     bool rare;
     bool never_shed;
-    bool intercepted; /* by the author's interceptors */
+    bool intercepted;  /* by the author's interceptors */
+    bool relayed_only; /* see rpc/relay.h */
     uint32_t timeout_ms;
     size_t request_bytes_max;
     struct chassis_method_metrics *metrics; /* rpc's own */

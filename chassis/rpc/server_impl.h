@@ -63,6 +63,13 @@ struct chassis_server {
     pthread_cond_t idle; /* signalled when the last call went; waits use pool_lock */
 };
 
+/* The server drains, or the call was dismissed. */
+static inline bool rpc_must_leave(const struct chassis_call *call)
+{
+    return atomic_load(&call->server->refusing) ||
+           atomic_load(&call->dismissal) != RPC_DISMISS_NONE;
+}
+
 struct chassis_call *rpc_call_alloc(struct chassis_server *server, bool small); /* zeroed */
 void rpc_call_free(struct chassis_call *call);
 /* Fills in the call's constant fields first, so that readers of `open` can use them. */

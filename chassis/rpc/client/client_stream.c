@@ -6,6 +6,7 @@
 #include "proto/check.h"
 #include "proto/message.h"
 #include "rpc/client/client_stream.h"
+#include "rpc/relay.h"
 
 enum { QUEUE_MAX = 1 << 20 };
 
@@ -82,6 +83,19 @@ static void event_message(struct chassis_client_stream *s)
     rpc_bytes_fini(&bytes);
     chassis_arena_fini(&s->message_arena);
     chassis_arena_init(&s->message_arena, NULL, 0, 64UL << 20);
+    if (!s->paused) {
+        rpc_stream_resume(s);
+    }
+}
+
+void rpc_stream_hold(struct chassis_client_stream *s)
+{
+    s->paused = true;
+}
+
+void rpc_stream_resume(struct chassis_client_stream *s)
+{
+    s->paused = false;
     pthread_mutex_lock(&s->lock);
     grpc_byte_buffer_destroy(s->message);
     s->message = NULL;
