@@ -197,6 +197,11 @@ const struct chassis_settings *chassis_runtime_settings(struct chassis *c)
     return &c->settings;
 }
 
+struct chassis_view chassis_runtime_cluster_secret(struct chassis *c)
+{
+    return chassis_buf_view(&c->cluster_secret);
+}
+
 struct chassis_server *chassis_runtime_server(struct chassis *c)
 {
     return c->server;

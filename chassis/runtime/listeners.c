@@ -61,6 +61,8 @@ static int new_server(struct chassis *c, const char **operators, const char **pe
         .message_bytes_max = s->message_bytes_max,
         .calls_max = (uint32_t)s->calls_max,
         .call_bytes_max = s->call_bytes_max,
+        /* A follower relays the calls of all its clients over one connection. */
+        .streams_max = c->streams != NULL && c->machine != NULL ? (uint32_t)s->calls_max : 0,
         .partial_bytes_max = s->grpc_bytes_max,
         .wait_ms = (uint32_t)s->wait_ms,
         .waits_for_ever = s->wait_ms == 0,

@@ -62,6 +62,8 @@ void chassis_runtime_add_metadata(struct chassis *c, const char *key, const char
 
 /* From the first runner on, any thread. */
 const struct chassis_settings *chassis_runtime_settings(struct chassis *c);
+/* Empty without one. */
+struct chassis_view chassis_runtime_cluster_secret(struct chassis *c);
 struct chassis_server *chassis_runtime_server(struct chassis *c);
 /* The loop object, for code that starts processes. */
 struct chassis_loop *chassis_runtime_loop(struct chassis *c);

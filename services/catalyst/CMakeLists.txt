@@ -11,5 +11,5 @@ target_link_libraries(catalyst_core INTERFACE catalyst_groups catalyst_broker ca
 if(NOT TARGET chassis_runtime)
     return()
 endif()
-chassis_service(NAME catalyst SOURCES main.c LIBS catalyst_rpc catalyst_core catalyst_push catalyst_engines)
+chassis_service(NAME catalyst SOURCES main.c term.c LIBS catalyst_rpc catalyst_core catalyst_push catalyst_engines)
 set_target_properties(catalyst PROPERTIES ENABLE_EXPORTS TRUE) # for the engines' plugins

@@ -1,22 +1,25 @@
 /* Catalyst: a durable broker of CloudEvents. */
 #include <stdio.h>
+#include <unistd.h>
 
-#include "catalyst/broker/broker.h"
+#include "catalyst/broker/catalog.h"
 #include "catalyst/broker/journal_log.h"
+#include "catalyst/broker/standby.h"
 #include "catalyst/engines/engines.h"
-#include "catalyst/groups/groups.h"
-#include "catalyst/push/push.h"
-#include "catalyst/rpc/devices.h"
-#include "catalyst/rpc/rpc.h"
-#include "os/disk.h"
+#include "catalyst/term.h"
 #include "os/os.h"
+#include "runtime/cluster_service.h"
 #include "runtime/fit.h"
 #include "runtime/runtime.h"
+#include "runtime/streams.h"
 
 /* Room for an event of 64 KB in binary mode, plus the server's overhead for about 2,000 headers. */
 enum { HEADER_BYTES_MAX = 192 << 10 };
 
 #define KEYS(KEY)                                                                                  \
+    KEY(replicated, BOOL, "catalyst.replicated", "false",                                          \
+        "Run as a node of a cluster. The first such start converts the directory of a lone node, " \
+        "for good. raft.members with several nodes and --join switch it on too.")                  \
     KEY(directory, STRING, "catalyst.journal.directory", NULL,                                     \
         "Where the events are kept; empty = the folder \"journal\" of the data directory.")        \
     KEY(segment_bytes, SIZE, "catalyst.journal.segment-bytes", "64MiB",                            \
@@ -34,22 +37,12 @@ enum { HEADER_BYTES_MAX = 192 << 10 };
         .max = 1 << 30)
 CONFIG_KEYS(journal, KEYS);
 
-/* Filled in by the tables of keys. */
 static struct {
-    struct cat_broker_options broker;
-    struct cat_push_options push;
-} config;
-
-static struct {
-    struct chassis_executor *writer, *preparer;
-    struct chassis_journal *journal;
     char directory[600]; /* of the journal */
     struct cat_engines engines;
-    struct cat_broker *broker;
-    struct cat_groups *groups;
-    struct cat_push *push;
     struct cat_service service;
     struct cat_device_port devices;
+    struct cat_term term; /* its options are filled in by the tables of keys */
 } node;
 
 static int64_t wall_ns(void *data)
@@ -57,39 +50,36 @@ static int64_t wall_ns(void *data)
     return chassis_wall_ns(chassis_clock_posix());
 }
 
-static int open_journal(struct chassis *c, struct chassis_error *err)
+/* A node that has joined, or was converted, stays a node of its cluster. */
+static bool is_replicated(const struct chassis_settings *s)
+{
+    char path[600];
+    snprintf(path, sizeof path, "%s/consensus/identity", s->data_directory);
+    return journal.replicated || s->raft_members.n > 1 || access(path, F_OK) == 0;
+}
+
+static int configure(struct chassis *c, struct chassis_runtime_streams *ret,
+                     struct chassis_error *err)
 {
     const struct chassis_settings *own = chassis_runtime_settings(c);
-    struct chassis_disk *disk = chassis_disk_posix();
     char *path = node.directory;
     if (journal.directory != NULL && journal.directory[0] != '\0') {
         snprintf(path, sizeof node.directory, "%s", journal.directory);
     } else {
-        int rc = disk->ops->mkdir(disk, own->data_directory);
-        if (rc < 0) {
-            return chassis_error_code(err, rc, "make directory '%s'", own->data_directory);
-        }
         snprintf(path, sizeof node.directory, "%s/journal", own->data_directory);
     }
     if (journal.segment_bytes % 4096 != 0) {
         return chassis_error_set(err, CHASSIS_CONFIG,
                                  "catalyst.journal.segment-bytes: not a multiple of 4096");
     }
-    int rc = chassis_os_thread_start_low_latency("journal", &node.writer);
-    rc = rc == 0 ? chassis_os_thread_start("prepare", &node.preparer) : rc;
-    if (rc < 0) {
-        return chassis_error_code(err, rc, "start the threads of the journal");
-    }
     struct chassis_fit fit = chassis_runtime_fit(path);
     /* More than the reserve of a Blueprint on the same partition, which must keep working. */
     uint64_t reserve = fit.tenth != UINT64_MAX ? fit.tenth * 3 : UINT64_MAX;
-    struct chassis_journal_options options = {
-        .disk = disk,
+    ret->replicated = is_replicated(own);
+    ret->options.log_stream = CAT_LOG_STREAM;
+    ret->options.first_stream = CAT_CATALOG_STREAM;
+    ret->options.journal = (struct chassis_journal_options){
         .directory = path,
-        .owner = chassis_loop(c),
-        .writer = node.writer,
-        .preparer = node.preparer,
-        .log = chassis_log_module("journal"),
         .repair = "Catalyst has no other copy: put back a backup of the whole data directory. "
                   "Without this journal it starts with no streams, groups or events",
         .segment_bytes = chassis_runtime_at_most(c, "catalyst.journal.segment-bytes",
@@ -97,12 +87,15 @@ static int open_journal(struct chassis *c, struct chassis_error *err)
         .reserve_bytes = chassis_runtime_at_most(c, "catalyst.journal.reserve-bytes",
                                                  journal.reserve_bytes, reserve),
         .idle_mark_ms = (unsigned)journal.idle_mark_ms,
-        .pending_bytes_max = 2 * config.broker.publish_bytes_max, /* the broker refuses first */
+        .pending_bytes_max = 2 * node.term.broker.publish_bytes_max, /* the broker refuses first */
         .cache_bytes_per_stream = journal.cache_bytes,
         .sync_interval_ms = CAT_JOURNAL_SYNC_MS,
         .live_percent = 50,
     };
-    return chassis_journal_open(&options, &node.journal, err);
+    if (ret->replicated) {
+        node.term.gate = cat_gate_new(c, &node.service, &node.devices);
+    }
+    return 0;
 }
 
 static int secret(void *data, const char *name, struct chassis_buf *ret_secret,
@@ -113,7 +106,8 @@ static int secret(void *data, const char *name, struct chassis_buf *ret_secret,
 
 static enum chassis_check_state check_engines(void *data, struct chassis_buf *ret_why)
 {
-    bool well = node.broker == NULL || cat_engines_are_well(&node.engines, node.broker, ret_why);
+    bool well =
+        node.service.closed || cat_engines_are_well(&node.engines, node.service.broker, ret_why);
     return well ? CHASSIS_CHECK_OK : CHASSIS_CHECK_DEGRADED;
 }
 
@@ -121,6 +115,7 @@ static int init_engines(struct chassis *c, struct chassis_error *err)
 {
     const struct cat_engines_options options = {.loop = chassis_loop(c),
                                                 .log = chassis_log_module("catalyst.engines"),
+                                                .replicated = node.term.gate != NULL,
                                                 .directory = node.directory,
                                                 .secret = secret,
                                                 .secret_data = c};
@@ -130,97 +125,33 @@ static int init_engines(struct chassis *c, struct chassis_error *err)
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
-    int rc = cat_push_check_origin(config.push.origin, err);
+    struct cat_term *t = &node.term;
+    node.service.loop = chassis_loop(c);
+    node.service.streams = chassis_runtime_streams(c);
+    t->chassis = c;
+    t->service = &node.service;
+    t->devices = &node.devices;
+    t->broker.streams = node.service.streams;
+    t->broker.loop = chassis_loop(c);
+    t->broker.workers = chassis_workers(c);
+    t->broker.log = chassis_logger(c);
+    t->broker.wall_ns = wall_ns;
+    t->broker.engine = cat_engines_get;
+    t->broker.catalog_read = cat_engines_share_owner;
+    t->broker.engine_data = &node.engines;
+    t->push_options.loop = chassis_loop(c);
+    t->push_options.log = chassis_log_module("catalyst.push");
+    t->push_options.secret = secret;
+    t->push_options.secret_data = c;
+    t->push_options.ca = chassis_runtime_settings(c)->tls_ca;
+    int rc = cat_push_check_origin(t->push_options.origin, err);
     rc = rc == 0 ? init_engines(c, err) : rc;
-    rc = rc == 0 ? open_journal(c, err) : rc;
-    if (rc < 0) {
-        return rc;
-    }
-    chassis_runtime_with_journal_checks(c, node.journal);
-    config.broker.journal = node.journal;
-    config.broker.loop = chassis_loop(c);
-    config.broker.workers = chassis_workers(c);
-    config.broker.log = chassis_logger(c);
-    config.broker.wall_ns = wall_ns;
-    config.broker.engine = cat_engines_get;
-    config.broker.engine_data = &node.engines;
-    rc = cat_broker_open(&config.broker, &node.broker, err);
-    if (rc < 0) {
-        return rc;
-    }
-    struct cat_groups_options groups = {
-        .broker = node.broker,
-        .loop = chassis_loop(c),
-        .log = chassis_log_module("catalyst.groups"),
-        .filter = cat_group_filter_of,
-        .push = cat_push_group,
-    };
-    config.push.loop = chassis_loop(c);
-    config.push.log = chassis_log_module("catalyst.push");
-    config.push.secret = secret;
-    config.push.secret_data = c;
-    config.push.ca = chassis_runtime_settings(c)->tls_ca;
-    groups.push_data = node.push = cat_push_new(&config.push);
-    rc = cat_groups_open(&groups, &node.groups, err);
-    if (rc == 0) {
-        cat_push_start(node.push, node.groups);
-        node.service = (struct cat_service){
-            .broker = node.broker, .groups = node.groups, .loop = chassis_loop(c)};
-    }
-    return rc;
-}
-
-/* The closers also run after a start that failed, so their parts may be missing. */
-
-static void close_journal(void *data, void (*closed)(void *closed_data), void *closed_data)
-{
-    if (node.journal != NULL) {
-        chassis_journal_close(node.journal, closed, closed_data);
-    } else {
-        closed(closed_data);
-    }
+    return rc == 0 ? cat_term_start(t, err) : rc;
 }
 
 static void close_engines(void *data, void (*closed)(void *closed_data), void *closed_data)
 {
     cat_engines_close(&node.engines, closed, closed_data);
-}
-
-static void close_broker(void *data, void (*closed)(void *closed_data), void *closed_data)
-{
-    if (node.broker != NULL) {
-        cat_broker_close(node.broker, closed, closed_data);
-    } else {
-        closed(closed_data);
-    }
-}
-
-static void close_groups(void *data, void (*closed)(void *closed_data), void *closed_data)
-{
-    if (node.groups != NULL) {
-        cat_groups_close(node.groups, closed, closed_data);
-    } else {
-        closed(closed_data);
-    }
-}
-
-static void close_push(void *data, void (*closed)(void *closed_data), void *closed_data)
-{
-    if (node.push != NULL) {
-        cat_push_close(node.push, closed, closed_data);
-    } else {
-        closed(closed_data);
-    }
-}
-
-static void stop_threads(void)
-{
-    if (node.writer != NULL) {
-        chassis_os_thread_stop(node.writer);
-    }
-    if (node.preparer != NULL) {
-        chassis_os_thread_stop(node.preparer);
-    }
 }
 
 static const struct chassis_config_pair small_defaults[] = {
@@ -238,19 +169,19 @@ int main(int argc, char **argv)
     chassis_runtime_with_small_defaults(c, small_defaults);
     chassis_runtime_with_http_offset(c, 100);
     chassis_runtime_with_header_bytes(c, HEADER_BYTES_MAX);
-    chassis_with_config(c, cat_broker_keys, &config.broker);
-    chassis_with_config(c, cat_push_keys, &config.push);
+    chassis_with_config(c, cat_broker_keys, &node.term.broker);
+    chassis_with_config(c, cat_push_keys, &node.term.push_options);
+    chassis_runtime_with_streams(c, configure);
+    chassis_runtime_with_cluster_service(c);
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
-    chassis_runtime_with_closer(c, close_journal, NULL); /* runs last */
-    chassis_runtime_with_closer(c, close_engines, NULL);
-    chassis_runtime_with_closer(c, close_broker, NULL);
-    chassis_runtime_with_closer(c, close_groups, NULL);
-    chassis_runtime_with_closer(c, close_push, NULL);
+    chassis_runtime_with_closer(c, close_engines, NULL); /* closers run in reverse order */
+    chassis_runtime_with_closer(c, cat_term_stop, &node.term);
     cat_service_add(c, &node.service);
     cat_device_port_add(c, &node.service, &node.devices);
     chassis_register(c, "catalyst", NULL, 0);
     int code = chassis_run(c);
-    cat_push_free(node.push);
-    stop_threads();
+    cat_gate_free(node.term.gate);
+    cat_standby_free(node.term.broker.standby);
+    chassis_buf_fini(&node.devices.secret);
     return code;
 }

@@ -49,6 +49,9 @@ static void batch_append(struct batch *batch, int64_t now_ns, int64_t wall_ns)
     struct cat_broker *b = s->broker;
     struct chassis_error err = {0};
     int rc = s->phase == STREAM_OPEN ? 0 : cat_stream_not_found(stream_name(s), &err);
+    if (b->deposed) {
+        rc = chassis_error_set(&err, CHASSIS_NOT_LEADER, "this node has stopped leading");
+    }
     if (rc == 0 && s->epoch_state != EPOCH_COMMITTED) {
         cat_epoch_prepare(s);
     }

@@ -24,8 +24,8 @@
 #include "catalyst/broker/log.h"
 #include "catalyst/event/event.h"
 #include "catalyst/filter/filter.h"
-#include "journal/journal.h"
 #include "record/record.h"
+#include "streams/streams.h"
 
 enum {
     CAT_NAME_MAX = 128,
@@ -67,9 +67,11 @@ struct cat_stream_info { /* borrowed from the broker until the loop iteration en
     uint64_t events;
     double rate; /* events stored a second, over about the last ten seconds */
     uint32_t readers;
+    enum cat_durability durability; /* in force: in a cluster the journal always syncs */
 };
 
 struct cat_broker;
+struct cat_standby;
 
 /* Beyond the first limit a publish is CHASSIS_BUSY. The second evicts the oldest fingerprints. */
 #define CAT_BROKER_KEYS(KEY)                                                                       \
@@ -81,7 +83,9 @@ struct cat_broker;
         .min = 1000, .max = 1 << 28)
 
 struct cat_broker_options {
-    struct chassis_journal *journal; /* of the node; recovered */
+    struct chassis_streams *streams; /* of the node; NULL = those of `journal`, as a lone node */
+    struct chassis_journal *journal;
+    struct cat_standby *standby; /* may be NULL */
     struct chassis_executor *loop, *workers;
     struct chassis_logger *log;
     int64_t (*wall_ns)(void *data); /* time since the epoch */
@@ -89,6 +93,8 @@ struct cat_broker_options {
     /* Finds an engine other than the journal by name, when a stream needs it. May be NULL. */
     int (*engine)(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
                   struct chassis_error *err);
+    /* The catalog was read, and no stream is open yet. Gets `engine_data`. May be NULL. */
+    void (*catalog_read)(void *data, struct cat_broker *broker);
     void *engine_data;
     CONFIG_FIELDS(CAT_BROKER_KEYS) /* 0 = no limit */
 };
@@ -96,8 +102,25 @@ extern const struct chassis_config_key cat_broker_keys[];
 /* Reads the catalog; makes the stream "default" if it is not there. */
 int cat_broker_open(const struct cat_broker_options *options, struct cat_broker **ret_broker,
                     struct chassis_error *err);
+/* The same in slices, for a loop that has other work: new, load until it returns 0, open groups and
+ * devices, begin. After an error the broker must be closed. */
+struct cat_broker *cat_broker_new(const struct cat_broker_options *options);
+int cat_broker_load(struct cat_broker *broker, struct chassis_error *err); /* 1 = call it again */
+void cat_broker_begin(struct cat_broker *broker);
+/* The node has stopped leading. Nothing is written any more, even if it leads again before this
+ * broker has closed. */
+void cat_broker_depose(struct cat_broker *broker);
+/* Such a status says nothing about the events. The producer must send them again, in their order. */
+static inline bool cat_is_change_of_leader(int status)
+{
+    return status == CHASSIS_NOT_LEADER || status == CHASSIS_OUTCOME_UNKNOWN;
+}
 /* Readers end with CHASSIS_SHUTTING_DOWN. `closed` runs when all pending work is done. */
 void cat_broker_close(struct cat_broker *broker, void (*closed)(void *data), void *data);
+/* Commits a row that nobody waits for, also on a nearly full disk. */
+struct cat_change;
+int cat_broker_put(struct cat_broker *broker, const struct cat_change *row,
+                   struct chassis_error *err);
 /* The broker's clock, for consumer groups. */
 struct cat_clock *cat_broker_clock(struct cat_broker *broker);
 /* For simulations: frees the broker and its readers after the host crashed and the journal was

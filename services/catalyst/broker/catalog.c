@@ -40,7 +40,7 @@ struct row {
 };
 
 struct cat_catalog {
-    struct chassis_journal *journal;
+    struct chassis_streams *streams;
     struct chassis_logger *log;
     struct chassis_table by_key; /* includes rows that are only pending */
     struct chassis_list rows;
@@ -53,7 +53,7 @@ struct cat_catalog {
     void *idle_data;
     void (*save)(void *data);
     void *save_data;
-    bool urgent;
+    bool urgent, deposed;
 };
 
 /* ---- rows ---- */
@@ -197,8 +197,8 @@ static void trim(struct cat_catalog *c)
     if (!chassis_list_empty(&c->rows)) {
         needed = chassis_list_entry(c->rows.next, struct row, link)->index;
     }
-    if (needed > 1) {
-        chassis_journal_trim(c->journal, CAT_CATALOG_STREAM, needed - 1);
+    if (needed > 1 && !c->deposed) {
+        chassis_streams_trim(c->streams, CAT_CATALOG_STREAM, needed - 1);
     }
     c->trimmed_at = c->written;
 }
@@ -248,14 +248,30 @@ static void compact(struct cat_catalog *c)
 
 /* ---- changes ---- */
 
+int cat_commit_error(const struct cat_commit *commit, struct chassis_error *err)
+{
+    return chassis_error_set(err, commit->status,
+                             "the leader changed meanwhile, so this may or may not be done");
+}
+
+void cat_catalog_depose(struct cat_catalog *c)
+{
+    c->deposed = true;
+}
+
 static void on_durable(struct chassis_journal_append *append)
 {
-    struct cat_commit *commit = chassis_container_of(append, struct cat_commit, append);
+    struct cat_commit *commit = chassis_container_of(append, struct cat_commit, append.journal);
     struct cat_catalog *c = commit->catalog;
     struct chassis_buf payload = chassis_buf_move(&commit->payload);
     struct chassis_error err = {0};
-    int rc = decode(c, chassis_buf_view(&payload), append->last_index, true, &err);
-    CHASSIS_ASSERT(rc == 0);
+    commit->status = commit->append.status;
+    if (commit->status == 0) {
+        int rc = decode(c, chassis_buf_view(&payload), append->last_index, true, &err);
+        CHASSIS_ASSERT(rc == 0);
+    } else {
+        c->deposed = true;
+    }
     chassis_buf_fini(&payload);
     c->under_way--;
     commit->done(commit);
@@ -304,6 +320,9 @@ int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, 
                        struct cat_commit *commit, struct chassis_error *err)
 {
     CHASSIS_ASSERT(n != 0);
+    if (c->deposed) {
+        return chassis_error_set(err, CHASSIS_NOT_LEADER, "this node has stopped leading");
+    }
     if (CHASSIS_FAULT("catalyst.catalog.commit")) {
         return chassis_error_set(err, CHASSIS_NO_SPACE, "catalog: fault point");
     }
@@ -316,18 +335,19 @@ int cat_catalog_commit(struct cat_catalog *c, const struct cat_change *changes, 
     chassis_buf_init(&commit->payload);
     encode(changes, n, &commit->payload);
     struct chassis_journal_record record = {
-        .index = chassis_journal_stream(c->journal, CAT_CATALOG_STREAM).last_index + 1,
+        .index = chassis_streams_stream(c->streams, CAT_CATALOG_STREAM).last_index + 1,
         .type = CATALOG_RECORD,
         .payload = chassis_buf_view(&commit->payload),
     };
     commit->catalog = c;
-    commit->append = (struct chassis_journal_append){.stream = CAT_CATALOG_STREAM,
-                                                     .urgent = c->urgent || makes_room(changes, n),
-                                                     .records = &record,
-                                                     .n_records = 1,
-                                                     .done = on_durable};
-    int rc = chassis_journal_append(c->journal, &commit->append, err);
-    commit->append.records = NULL;
+    commit->append =
+        (struct chassis_streams_append){.journal = {.stream = CAT_CATALOG_STREAM,
+                                                    .urgent = c->urgent || makes_room(changes, n),
+                                                    .records = &record,
+                                                    .n_records = 1,
+                                                    .done = on_durable}};
+    int rc = chassis_streams_append(c->streams, &commit->append, err);
+    commit->append.journal.records = NULL;
     if (rc < 0) {
         chassis_buf_fini(&commit->payload);
         chassis_error_wrap(err, "change the catalog");
@@ -389,7 +409,6 @@ void cat_catalog_each(struct cat_catalog *c, enum cat_row_kind kind,
 struct replay {
     struct cat_catalog *catalog;
     struct chassis_error *err;
-    uint64_t next;
     int rc;
 };
 
@@ -399,33 +418,34 @@ static int replay_one(const struct chassis_journal_record *record, void *data)
     r->rc = record->type == CATALOG_RECORD
                 ? decode(r->catalog, record->payload, record->index, false, r->err)
                 : malformed(record->index, r->err);
-    r->next = record->index + 1;
     return r->rc;
 }
 
-int cat_catalog_open(struct chassis_journal *journal, struct chassis_logger *log,
-                     struct cat_catalog **ret_catalog, struct chassis_error *err)
+struct cat_catalog *cat_catalog_new(struct chassis_streams *streams, struct chassis_logger *log)
 {
     struct cat_catalog *c = chassis_base_zalloc(sizeof *c);
-    c->journal = journal;
+    c->streams = streams;
     c->log = log;
     chassis_list_init(&c->rows);
-    struct chassis_journal_stream s = chassis_journal_stream(journal, CAT_CATALOG_STREAM);
-    struct replay replay = {.catalog = c, .err = err, .next = s.first_index};
-    int rc = 0;
-    while (rc == 0 && s.last_index != 0 && replay.next <= s.last_index) {
-        rc = chassis_journal_read(journal, CAT_CATALOG_STREAM, replay.next, READ_BYTES, replay_one,
-                                  &replay, err);
-        rc = replay.rc < 0 ? replay.rc : rc;
+    return c;
+}
+
+int cat_catalog_load(struct cat_catalog *c, struct chassis_error *err)
+{
+    struct chassis_journal_stream s = chassis_streams_stream(c->streams, CAT_CATALOG_STREAM);
+    uint64_t next = c->applied_index != 0 ? c->applied_index + 1 : s.first_index;
+    if (s.last_index == 0 || next > s.last_index) {
+        trim(c);
+        return 0;
     }
+    struct replay replay = {.catalog = c, .err = err};
+    int rc = chassis_journal_read(chassis_streams_journal(c->streams), CAT_CATALOG_STREAM, next,
+                                  READ_BYTES, replay_one, &replay, err);
+    rc = replay.rc < 0 ? replay.rc : rc;
     if (rc < 0) {
         chassis_error_wrap(err, "read the catalog");
-        cat_catalog_close(c);
-        return rc;
     }
-    trim(c);
-    *ret_catalog = c;
-    return 0;
+    return rc < 0 ? rc : 1;
 }
 
 void cat_catalog_close(struct cat_catalog *c)

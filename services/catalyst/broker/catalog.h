@@ -7,7 +7,8 @@
  * Kinds: 1 stream configuration (key: name), 2 stream floor (key: number), 3 group configuration
  * (key: stream number, name), 4 consumer state (key: group number), 5 counters, 6 device (key: name),
  * 7 where a stream ended when the marks of devices were saved (key: number), 8 epochs of a stream (key:
- * number), 9 fingerprints of removed events (key: number, sequence), 10 their secret key.
+ * number), 9 fingerprints of removed events (key: number, sequence), 10 their secret key,
+ * 11 the name under which a cluster claims streams in other engines.
  *
  * Invariants: `done` runs in order, when the change is synced; memory shows a change only then; a row
  * of a newer format version is refused naming both versions.
@@ -18,9 +19,9 @@
 
 #include <chassis/log.h>
 
-#include "journal/journal.h"
+#include "streams/streams.h"
 
-enum { CAT_CATALOG_STREAM = 1, CAT_FIRST_STREAM = 16 };
+enum { CAT_CATALOG_STREAM = 1, CAT_LOG_STREAM = 2 /* of consensus */, CAT_FIRST_STREAM = 16 };
 enum cat_row_kind {
     CAT_ROW_STREAM = 1,
     CAT_ROW_FLOOR = 2,
@@ -32,6 +33,7 @@ enum cat_row_kind {
     CAT_ROW_EPOCHS = 8,
     CAT_ROW_FINGERPRINTS = 9,
     CAT_ROW_DEDUPE_KEY = 10,
+    CAT_ROW_ENGINES_OWNER = 11,
 };
 
 struct cat_catalog;
@@ -44,14 +46,23 @@ struct cat_change {
 /* Caller's memory until `done`. */
 struct cat_commit {
     void (*done)(struct cat_commit *commit);
+    /* In `done`: 0, or CHASSIS_OUTCOME_UNKNOWN if the node has stopped leading. The next leader may
+     * have the change or not, so nothing may be applied or undone. */
+    int status;
     struct cat_commit *next;              /* the caller's, to keep it in a list */
-    struct chassis_journal_append append; /* private to the catalog from here on */
+    struct chassis_streams_append append; /* private to the catalog from here on */
     struct cat_catalog *catalog;
     struct chassis_buf payload;
 };
 
-int cat_catalog_open(struct chassis_journal *journal, struct chassis_logger *log,
-                     struct cat_catalog **ret_catalog, struct chassis_error *err);
+/* The error of a commit whose status is not 0. Returns that status. */
+int cat_commit_error(const struct cat_commit *commit, struct chassis_error *err);
+
+struct cat_catalog *cat_catalog_new(struct chassis_streams *streams, struct chassis_logger *log);
+/* Reads about a megabyte. Returns 1 while there is more, 0 when the catalog may be used. */
+int cat_catalog_load(struct cat_catalog *catalog, struct chassis_error *err);
+/* The node has stopped leading: commits are refused with CHASSIS_NOT_LEADER from now on. */
+void cat_catalog_depose(struct cat_catalog *catalog);
 /* No commit may be pending, unless the journal was abandoned. NULL is fine. */
 void cat_catalog_close(struct cat_catalog *catalog);
 /* Commits that are not done yet, the catalog's own copying included. */

@@ -13,8 +13,19 @@ void cat_clock_init(struct cat_clock *clock, struct chassis_executor *loop,
                                 .base_ns = begun_ns - (int64_t)chassis_now_ns(loop)};
 }
 
+void cat_clock_continue(struct cat_clock *clock, int64_t now_ns, int64_t set_ns)
+{
+    clock->begun_ns = now_ns;
+    clock->base_ns = now_ns - (int64_t)chassis_now_ns(clock->loop);
+    clock->set_ns = set_ns;
+    clock->continued = clock->held = true;
+}
+
 int64_t cat_clock_set(struct cat_clock *clock)
 {
+    if (clock->held) {
+        return clock->set_ns;
+    }
     int64_t now_ns = cat_clock_now(clock);
     int64_t ahead_ns = clock->wall_ns(clock->wall_data) - now_ns;
     int64_t by_ns = ahead_ns - clock->set_ns;

@@ -14,7 +14,8 @@ static void on_durable(struct cat_commit *commit)
 {
     struct own_commit *c = chassis_container_of(commit, struct own_commit, commit);
     struct cat_sequel sequel = c->sequel;
-    struct stream *s = sequel.run != NULL ? cat_model_by_number(c->broker, sequel.stream) : NULL;
+    bool follows = sequel.run != NULL && commit->status == 0;
+    struct stream *s = follows ? cat_model_by_number(c->broker, sequel.stream) : NULL;
     chassis_list_remove(&c->link);
     free(c);
     if (s != NULL) {
@@ -34,6 +35,14 @@ int cat_broker_commit(struct cat_broker *b, const struct cat_change *changes, si
     }
     chassis_list_append(&b->own_commits, &c->link);
     return 0;
+}
+
+int cat_broker_put(struct cat_broker *b, const struct cat_change *row, struct chassis_error *err)
+{
+    cat_catalog_set_urgent(b->catalog, true);
+    int rc = cat_broker_commit(b, row, 1, (struct cat_sequel){0}, err);
+    cat_catalog_set_urgent(b->catalog, false);
+    return rc;
 }
 
 void cat_broker_commits_abandon(struct cat_broker *b)

@@ -9,6 +9,7 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "base/view.h"
 #include "catalyst/broker/change.h"
 
 int cat_stream_not_found(struct chassis_view name, struct chassis_error *err)
@@ -126,9 +127,38 @@ static void purged(struct cat_stream_change *c)
     cat_fingerprints_release(s);
 }
 
+/* After a change of leader the stream may exist, and its events in another engine with it. */
+static void create_failed(struct cat_stream_change *c, int status, const struct chassis_error *err)
+{
+    struct stream *s = c->stream;
+    struct cat_broker *b = c->broker;
+    if (s->phase == STREAM_OPEN) { /* the stream "default" is shown early */
+        cat_stream_change_abort(c, status, err);
+        return;
+    }
+    cat_model_forget(b, s);
+    if (s->log != NULL) {
+        (cat_is_change_of_leader(status) ? s->log->ops->close : s->log->ops->destroy)(s->log);
+    }
+    change_end(c, status, err);
+    s->changing = false;
+    s->phase = STREAM_DELETED;
+    cat_stream_free_if_unused(s);
+}
+
 static void on_change(struct cat_commit *commit)
 {
     struct cat_stream_change *c = chassis_container_of(commit, struct cat_stream_change, commit);
+    if (commit->status != 0) {
+        struct chassis_error err = {0};
+        cat_commit_error(commit, &err);
+        if (c->apply == created) {
+            create_failed(c, err.code, &err);
+        } else {
+            cat_stream_change_abort(c, err.code, &err);
+        }
+        return;
+    }
     c->stream->changing = false;
     c->apply(c);
     change_end(c, 0, NULL);
@@ -178,19 +208,6 @@ void cat_stream_change_commit(struct cat_stream_change *c, const struct cat_chan
     } else if (apply == deleted) {
         c->stream->epoch_state = EPOCH_COMMITTED; /* a row of epochs would outlive the stream */
     }
-}
-
-static void create_failed(struct cat_stream_change *c, int status, const struct chassis_error *err)
-{
-    struct stream *s = c->stream;
-    cat_model_forget(c->broker, s);
-    if (s->log != NULL) {
-        s->log->ops->destroy(s->log);
-    }
-    change_end(c, status, err);
-    s->changing = false;
-    s->phase = STREAM_DELETED;
-    cat_stream_free_if_unused(s);
 }
 
 void cat_adopt_log(struct stream *s, struct cat_log *log, uint64_t floor)
@@ -442,6 +459,9 @@ static void fill_info(const struct cat_broker *b, const struct stream *s,
         .events = shown,
         .rate = age_s < 0 ? s->rate : s->rate * exp(-age_s / 10),
         .readers = s->n_readers,
+        .durability = b->replicated && chassis_view_is(s->config->is.backend, "journal")
+                          ? CAT_FSYNC
+                          : (enum cat_durability)s->config->is.durability,
     };
     info->log.first = s->first;
     info->log.last = info->log.readable = s->readable;

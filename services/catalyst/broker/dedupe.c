@@ -106,7 +106,7 @@ static void drop_first(struct dedupe *d)
     d->pool->n--;
 }
 
-static void expire(struct dedupe *d, int64_t now_ns)
+void cat_dedupe_expire(struct dedupe *d, int64_t now_ns)
 {
     while (d->first != d->end && d->ring[d->first & (d->cap - 1)].time_ns < now_ns - d->window_ns) {
         drop_first(d);
@@ -140,6 +140,13 @@ void cat_dedupe_free(struct dedupe *d)
     }
 }
 
+void cat_dedupe_move(struct dedupe *d, struct dedupe_pool *pool)
+{
+    d->pool->n -= d->end - d->first;
+    d->pool = pool;
+    d->pool->n += d->end - d->first;
+}
+
 void cat_dedupe_set_window(struct dedupe *d, uint64_t window_ms)
 {
     if (d != NULL) {
@@ -157,7 +164,7 @@ void cat_dedupe_prefetch(const struct dedupe *d, struct fingerprint fingerprint)
 bool cat_dedupe_find(struct dedupe *d, struct fingerprint fingerprint, int64_t now_ns,
                      uint64_t *ret_entry)
 {
-    expire(d, now_ns);
+    cat_dedupe_expire(d, now_ns);
     if (d->cap == 0) {
         return false;
     }
@@ -179,9 +186,17 @@ bool cat_dedupe_find(struct dedupe *d, struct fingerprint fingerprint, int64_t n
 
 uint64_t cat_dedupe_add(struct dedupe *d, struct fingerprint fingerprint, int64_t now_ns)
 {
-    bool full = d->end - d->first == CAT_DEDUPE_EVENTS_MAX || d->pool->n >= d->pool->max;
+    unsigned roomy = now_ns < d->pool->roomy_until_ns && d->pool->roomy_until_ns != 0;
+    bool full = (d->end - d->first) >> roomy >= CAT_DEDUPE_EVENTS_MAX ||
+                d->pool->n >> roomy >= d->pool->max;
     if (full && d->end != d->first) {
         drop_first(d);
+    }
+    if (!roomy && d->end - d->first >= CAT_DEDUPE_EVENTS_MAX) { /* back to its size */
+        drop_first(d);
+        if (d->end - d->first < CAT_DEDUPE_EVENTS_MAX) {
+            resize(d, CAT_DEDUPE_EVENTS_MAX);
+        }
     }
     if (d->end - d->first == d->cap) {
         resize(d, d->cap != 0 ? d->cap * 2 : RING_MIN);

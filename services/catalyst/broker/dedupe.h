@@ -4,7 +4,7 @@
  * is secret: with a collision, an attacker could get another producer's event dropped as a
  * duplicate.
  *
- * Invariants: at most CAT_DEDUPE_EVENTS_MAX entries, none older than the window. Memory grows and
+ * Invariants: at most CAT_DEDUPE_EVENTS_MAX entries, but see the pool; none older than the window. Memory grows and
  * shrinks with the number of entries.
  * Threads: one owner. */
 #ifndef CAT_BROKER_DEDUPE_H
@@ -25,12 +25,19 @@ struct fingerprint cat_dedupe_fingerprint(const uint8_t key[16], struct chassis_
  * that adds an entry drops its oldest. */
 struct dedupe_pool {
     uint64_t n, max;
+    /* Until then rings and pool may grow to twice their size. After a change of leader, the first
+     * producer that returns must not push out the fingerprints that a slower one needs. */
+    int64_t roomy_until_ns;
 };
 struct dedupe;
 
 /* Entries are numbered from `first`, which lies beyond the entries of a replaced table. */
 struct dedupe *cat_dedupe_new(struct dedupe_pool *pool, uint64_t window_ms, uint64_t first);
 void cat_dedupe_free(struct dedupe *dedupe);
+/* Counts the entries in another pool from now on. */
+void cat_dedupe_move(struct dedupe *dedupe, struct dedupe_pool *pool);
+/* Drops what has left the window. A search does so too. */
+void cat_dedupe_expire(struct dedupe *dedupe, int64_t now_ns);
 /* NULL is fine. */
 void cat_dedupe_set_window(struct dedupe *dedupe, uint64_t window_ms);
 /* Prefetches the index slot of a fingerprint that will be looked up soon. */

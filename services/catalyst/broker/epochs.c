@@ -90,9 +90,7 @@ void cat_epoch_prepare(struct stream *s)
                    &row);
     struct cat_change change = {CAT_ROW_EPOCHS, chassis_view(&key, sizeof key),
                                 chassis_buf_view(&row)};
-    cat_catalog_set_urgent(b->catalog, true);
-    int rc = cat_broker_commit(b, &change, 1, (struct cat_sequel){0}, NULL);
-    cat_catalog_set_urgent(b->catalog, false);
+    int rc = cat_broker_put(b, &change, NULL);
     chassis_buf_fini(&row);
     s->epoch_state = rc == 0 ? EPOCH_COMMITTED : EPOCH_BEGUN;
 }

@@ -280,17 +280,27 @@ static int load_row(void *data, struct chassis_view key, struct chassis_view val
     return 0;
 }
 
-int cat_fingerprints_load(struct cat_broker *b, struct chassis_error *err)
+/* In a cluster the key is saved at once, so that the next leader can use what followers keep. */
+void cat_fingerprints_load_key(struct cat_broker *b)
 {
-    struct loading l = {.broker = b, .err = err};
     struct chassis_view key;
     b->sweep.run = on_sweep;
     if (cat_catalog_get(b->catalog, CAT_ROW_DEDUPE_KEY, chassis_view_str(""), &key) == 0 &&
         key.len == sizeof b->dedupe_key) {
         memcpy(b->dedupe_key, key.data, key.len);
-    } else {
-        chassis_base_random_bytes(b->dedupe_key, sizeof b->dedupe_key);
+        return;
     }
+    chassis_base_random_bytes(b->dedupe_key, sizeof b->dedupe_key);
+    if (b->replicated) {
+        const struct cat_change row = {CAT_ROW_DEDUPE_KEY, chassis_view_str(""),
+                                       chassis_view(b->dedupe_key, sizeof b->dedupe_key)};
+        (void)cat_broker_put(b, &row, NULL);
+    }
+}
+
+int cat_fingerprints_load(struct cat_broker *b, struct chassis_error *err)
+{
+    struct loading l = {.broker = b, .err = err};
     cat_catalog_each(b->catalog, CAT_ROW_FINGERPRINTS, load_row, &l);
     return l.rc;
 }

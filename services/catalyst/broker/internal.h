@@ -87,8 +87,16 @@ struct stream {
     struct cat_broker *broker;
 };
 
+enum opening { OPENING_CATALOG, OPENING_STREAMS, OPENING_LOADED, OPENING_DONE };
+
 struct cat_broker {
-    struct chassis_journal *journal;
+    struct chassis_streams *streams, *own_streams;
+    struct cat_standby *standby;
+    bool replicated, deposed;
+    enum opening opening;
+    struct chassis_buf unopened; /* struct chassis_view: rows of streams, while it loads */
+    size_t unopened_at;
+    void (*catalog_read)(void *data, struct cat_broker *broker);
     struct chassis_executor *loop, *workers;
     struct chassis_logger *log;
     struct cat_clock clock;
@@ -144,7 +152,7 @@ struct cat_broker {
     struct chassis_list changes;       /* of streams, under way */
     uint32_t n_unavailable, n_opening; /* unavailable.c */
     struct chassis_timer unavailable;
-    bool loaded, closing, engines_closing;
+    bool closing, engines_closing;
     struct chassis_task close_task, draining;
     void (*closed)(void *data);
     void *closed_data;
@@ -208,6 +216,8 @@ void cat_unavailable_open(struct stream *s);
 /* Why a stream cannot be used: there is none (CHASSIS_NOT_FOUND), or it is unavailable
  * (CHASSIS_UNAVAILABLE). */
 int cat_stream_missing(struct cat_broker *b, struct chassis_view name, struct chassis_error *err);
+/* The same for a publish. A stream that a new leader is still opening gives CHASSIS_NOT_LEADER. */
+int cat_stream_refuses(struct cat_broker *b, struct chassis_view name, struct chassis_error *err);
 
 /* life.c */
 void cat_broker_close_if_idle(struct cat_broker *b);
@@ -268,6 +278,7 @@ uint64_t cat_epoch_of(const struct stream *s, uint64_t sequence);
 uint64_t cat_epochs_resume(const struct stream *s, uint64_t next, uint64_t epoch);
 
 /* fingerprints.c */
+void cat_fingerprints_load_key(struct cat_broker *b);
 int cat_fingerprints_load(struct cat_broker *b, struct chassis_error *err); /* after the streams */
 /* True if events below the durable floor may lie in the dedupe window, and are not saved. */
 bool cat_fingerprints_needed(struct stream *s);

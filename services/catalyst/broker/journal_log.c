@@ -18,6 +18,14 @@ static struct chassis_journal_stream bounds(const struct journal_log *log)
     return s;
 }
 
+/* In a cluster the journal does not have the newest appends and trims yet. */
+static struct chassis_journal_stream accepted(const struct journal_log *log)
+{
+    struct chassis_journal_stream s = chassis_streams_stream(log->engine->streams, log->number);
+    s.first_index = s.first_index != 0 ? s.first_index : 1;
+    return s;
+}
+
 uint64_t cat_journal_readable(const struct journal_log *log, const struct chassis_journal_stream *s)
 {
     return log->durability == CAT_MEMORY ? s->last_index : s->written_index;
@@ -48,7 +56,11 @@ static void know_last_time(struct journal_log *log, const struct chassis_journal
         if (s->last_index >= s->first_index && s->last_index != 0) {
             int64_t begun_ns = log->engine->begun_ns, time_ns;
             log->last_time_ns = time_of(log, s->last_index, &time_ns);
-            log->ahead_ns = time_ns - (log->last_time_ns < begun_ns ? log->last_time_ns : begun_ns);
+            int64_t stored_ns = log->last_time_ns < begun_ns ? log->last_time_ns : begun_ns;
+            if (log->engine->clock_continued) {
+                stored_ns = cat_clock_of_record(time_ns, log->last_time_ns - time_ns, begun_ns);
+            }
+            log->ahead_ns = time_ns - stored_ns;
         }
     }
 }
@@ -65,7 +77,7 @@ static void log_free_if_closed(struct journal_log *log)
 
 static void put_done(struct chassis_journal_append *append)
 {
-    struct put *put = chassis_container_of(append, struct put, append);
+    struct put *put = chassis_container_of(append, struct put, append.journal);
     struct journal_log *log = put->log;
     struct journal_engine *engine = log->engine;
     struct cat_append *of = put->of;
@@ -73,7 +85,14 @@ static void put_done(struct chassis_journal_append *append)
     put->next = engine->free_puts;
     engine->free_puts = put;
     log->n_puts--;
-    of->appended(of, 0, NULL);
+    if (put->append.status == 0) {
+        of->appended(of, 0, NULL);
+    } else {
+        struct chassis_error err = {0};
+        chassis_error_set(&err, put->append.status,
+                          "the leader changed meanwhile: send the unanswered events again");
+        of->appended(of, err.code, &err);
+    }
     log_free_if_closed(log);
     cat_journal_engine_end_if_idle(engine);
 }
@@ -122,7 +141,7 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
 {
     struct journal_log *log = log_of(base);
     struct journal_engine *engine = log->engine;
-    struct chassis_journal_stream s = bounds(log);
+    struct chassis_journal_stream s = accepted(log);
     know_last_time(log, &s);
     int64_t time_ns = append->clock_ns + log->ahead_ns;
     struct chassis_journal_record *records = records_for(engine, append->n_events);
@@ -136,17 +155,22 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
         };
     }
     struct put *put = put_take(log, append);
-    put->append = (struct chassis_journal_append){
+    put->append.status = 0;
+    put->append.dedupe_ms = append->dedupe_ms <= UINT32_MAX ? (uint32_t)append->dedupe_ms : 0;
+    put->append.journal = (struct chassis_journal_append){
         .stream = log->number,
         .durability = durability_of(log),
         .sync_interval_ms = log->durability == CAT_INTERVAL ? log->interval_ms : 0,
         .records = records,
         .n_records = append->n_events,
         .done = put_done};
-    int rc = chassis_journal_append(engine->journal, &put->append, err);
+    int rc = chassis_streams_append(engine->streams, &put->append, err);
     if (rc < 0) {
         put->next = engine->free_puts;
         engine->free_puts = put;
+        if (rc == CHASSIS_UNAVAILABLE) { /* the disk is low, and another node takes over */
+            rc = err->code = CHASSIS_NOT_LEADER;
+        }
         return rc;
     }
     chassis_list_append(&engine->puts, &put->link);
@@ -178,9 +202,10 @@ static int64_t journal_log_time_of(struct cat_log *base, uint64_t sequence)
 static struct cat_log_state journal_log_state(struct cat_log *base)
 {
     struct journal_log *log = log_of(base);
-    struct chassis_journal_stream s = bounds(log);
+    struct chassis_journal_stream s = accepted(log);
     know_last_time(log, &s);
-    bool any = s.first_index <= s.last_index;
+    bool lone = chassis_streams_node(log->engine->streams) == NULL;
+    bool any = s.first_index <= (lone ? s.last_index : s.written_index);
     return (struct cat_log_state){
         .first = s.first_index,
         .last = s.last_index,
@@ -247,7 +272,9 @@ static void journal_log_since(struct cat_log *base, int64_t clock_ns,
 static void journal_log_trim(struct cat_log *base, uint64_t through)
 {
     struct journal_log *log = log_of(base);
-    chassis_journal_trim(log->engine->journal, log->number, through);
+    if (!log->engine->deposed) {
+        chassis_streams_trim(log->engine->streams, log->number, through);
+    }
 }
 
 /* ---- open and close ---- */
@@ -267,7 +294,9 @@ static void journal_log_close(struct cat_log *base)
 static void journal_log_destroy(struct cat_log *base)
 {
     struct journal_log *log = log_of(base);
-    chassis_journal_forget(log->engine->journal, log->number);
+    if (!log->engine->deposed) {
+        chassis_streams_forget(log->engine->streams, log->number);
+    }
     journal_log_close(base);
 }
 
@@ -296,7 +325,8 @@ static void engine_open(struct cat_log_engine *base, const struct cat_log_option
     log->base.ops = &log_ops;
     log->engine = engine;
     log->number = options->number;
-    log->durability = (uint8_t)options->durability;
+    bool lone = chassis_streams_node(engine->streams) == NULL;
+    log->durability = (uint8_t)(lone ? options->durability : CAT_FSYNC);
     log->interval_ms = options->interval_ms;
     chassis_list_append(&engine->logs, &log->link);
     opened(data, &log->base, NULL);
@@ -349,17 +379,24 @@ static void engine_close(struct cat_log_engine *base, void (*closed)(void *data)
 
 static const struct cat_log_engine_ops engine_ops = {.open = engine_open, .close = engine_close};
 
-struct cat_log_engine *cat_journal_engine_new(struct chassis_journal *journal,
-                                              struct chassis_executor *loop,
-                                              struct chassis_executor *workers, int64_t begun_ns)
+void cat_journal_engine_depose(struct cat_log_engine *base)
+{
+    chassis_container_of(base, struct journal_engine, base)->deposed = true;
+}
+
+struct cat_log_engine *cat_journal_engine_new(struct chassis_streams *streams,
+                                              struct chassis_executor *workers,
+                                              const struct cat_clock *clock)
 {
     struct journal_engine *engine = chassis_base_zalloc(sizeof *engine);
     engine->base.ops = &engine_ops;
     engine->base.name = "journal";
-    engine->journal = journal;
-    engine->loop = loop;
+    engine->streams = streams;
+    engine->journal = chassis_streams_journal(streams);
+    engine->loop = clock->loop;
     engine->workers = workers;
-    engine->begun_ns = begun_ns;
+    engine->begun_ns = clock->begun_ns;
+    engine->clock_continued = clock->continued;
     chassis_list_init(&engine->puts);
     chassis_list_init(&engine->logs);
     cat_journal_read_init(engine);

@@ -16,13 +16,16 @@
 #include <chassis/executor.h>
 
 #include "base/list.h"
+#include "catalyst/broker/clock.h"
 #include "catalyst/broker/log.h"
-#include "journal/journal.h"
+#include "streams/streams.h"
 
-/* Reads that would block run on `workers`. `begun_ns` is the start of the broker's clock. */
-struct cat_log_engine *cat_journal_engine_new(struct chassis_journal *journal,
-                                              struct chassis_executor *loop,
-                                              struct chassis_executor *workers, int64_t begun_ns);
+/* Reads that would block run on `workers`. `clock` is the broker's, as it begins. */
+struct cat_log_engine *cat_journal_engine_new(struct chassis_streams *streams,
+                                              struct chassis_executor *workers,
+                                              const struct cat_clock *clock);
+/* The node has stopped leading: nothing is removed any more. */
+void cat_journal_engine_depose(struct cat_log_engine *engine);
 /* Free everything, as a crash would: for simulations, after the host crashed. */
 void cat_journal_engine_abandon(struct cat_log_engine *engine);
 
@@ -46,7 +49,7 @@ struct span {
     size_t n, cap, at; /* at: the next event to deliver */
 };
 struct put { /* a pending append */
-    struct chassis_journal_append append;
+    struct chassis_streams_append append;
     struct cat_append *of;
     struct journal_log *log;
     struct put *next; /* in the free list */
@@ -54,9 +57,11 @@ struct put { /* a pending append */
 };
 struct journal_engine {
     struct cat_log_engine base;
-    struct chassis_journal *journal;
+    struct chassis_streams *streams; /* for changes */
+    struct chassis_journal *journal; /* for reads */
     struct chassis_executor *loop, *workers;
     int64_t begun_ns;
+    bool clock_continued, deposed;
     struct put *free_puts;
     struct chassis_journal_record *records; /* of the append being built */
     uint32_t cap_records;

@@ -5,34 +5,29 @@
 #include "catalyst/broker/codec.h"
 #include "catalyst/broker/internal.h"
 #include "catalyst/broker/journal_log.h"
+#include "catalyst/broker/standby.h"
+
+enum { SLICE_STREAMS = 512 }; /* about 8 ms */
+#define ROOMY_NS (10 * (int64_t)CHASSIS_NS_PER_S)
 
 CONFIG_TABLE(cat_broker_keys, cat_broker_options, CAT_BROKER_KEYS);
 
 /* ---- opening ---- */
 
-struct loading {
-    struct cat_broker *broker;
-    struct chassis_error *err;
-    int rc;
-};
-
-static int load_stream(void *data, struct chassis_view key, struct chassis_view value)
+static int load_stream(struct cat_broker *b, struct chassis_view key, struct chassis_view value,
+                       struct chassis_error *err)
 {
-    struct loading *l = data;
-    struct cat_broker *b = l->broker;
     _Alignas(16) struct cat_selection rules[CAT_SELECTIONS_MAX];
     struct cat_stream_row row;
-    l->rc = cat_row_decode(&cat_stream_row_layout, value, rules, sizeof rules, &row, l->err);
-    if (l->rc < 0) {
-        chassis_error_wrap(l->err, "stream '%.*s'", CHASSIS_VIEW_ARG(key));
-        return 1;
+    int rc = cat_row_decode(&cat_stream_row_layout, value, rules, sizeof rules, &row, err);
+    struct stream *s = rc == 0 ? cat_model_add(b, &row.config, row.number) : NULL;
+    if (s != NULL) {
+        s->created_ns = (int64_t)row.created_ns;
+        rc = cat_epochs_load(s, err);
     }
-    struct stream *s = cat_model_add(b, &row.config, row.number);
-    s->created_ns = (int64_t)row.created_ns;
-    l->rc = cat_epochs_load(s, l->err);
-    if (l->rc < 0) {
-        chassis_error_wrap(l->err, "stream '%.*s'", CHASSIS_VIEW_ARG(key));
-        return 1;
+    if (rc < 0) {
+        chassis_error_wrap(err, "stream '%.*s'", CHASSIS_VIEW_ARG(key));
+        return rc;
     }
     cat_unavailable_open(s);
     return 0;
@@ -58,9 +53,9 @@ static void find_leftover(uint32_t number, void *data)
 static void drop_leftovers(struct cat_broker *b)
 {
     struct leftovers l = {.broker = b};
-    chassis_journal_each_stream(b->journal, find_leftover, &l);
+    chassis_journal_each_stream(chassis_streams_journal(b->streams), find_leftover, &l);
     for (uint32_t i = 0; i < l.n; i++) {
-        chassis_journal_forget(b->journal, l.numbers[i]);
+        chassis_streams_forget(b->streams, l.numbers[i]);
     }
     free(l.numbers);
 }
@@ -70,20 +65,45 @@ static void on_catalog_idle(void *data)
     cat_broker_close_if_idle(data);
 }
 
-static int load(struct cat_broker *b, struct chassis_error *err)
+static int note_row(void *data, struct chassis_view key, struct chassis_view value)
+{
+    const struct chassis_view row[2] = {key, value};
+    chassis_buf_append(data, row, sizeof row);
+    return 0;
+}
+
+/* Rows of streams stay where they are until the broker takes calls. */
+static int load_catalog(struct cat_broker *b, struct chassis_error *err)
 {
     uint64_t next = CAT_FIRST_STREAM;
-    int rc = cat_catalog_open(b->journal, b->log, &b->catalog, err);
+    int rc = cat_catalog_load(b->catalog, err);
     rc = rc == 0 ? cat_catalog_number(b->catalog, CAT_ROW_COUNTER, STREAM_COUNTER, &next, err) : rc;
-    if (rc < 0) {
+    if (rc != 0) {
         return rc;
     }
     b->next_number = (uint32_t)next;
-    cat_catalog_on_idle(b->catalog, on_catalog_idle, b);
-    struct loading l = {.broker = b, .err = err};
-    cat_catalog_each(b->catalog, CAT_ROW_STREAM, load_stream, &l);
-    drop_leftovers(b);
-    return l.rc == 0 ? cat_fingerprints_load(b, err) : l.rc;
+    b->opening = OPENING_STREAMS;
+    cat_fingerprints_load_key(b);
+    if (b->catalog_read != NULL) {
+        b->catalog_read(b->engine_data, b);
+    }
+    cat_catalog_each(b->catalog, CAT_ROW_STREAM, note_row, &b->unopened);
+    return 1;
+}
+
+/* Returns 1 while there are more. */
+static int load_streams(struct cat_broker *b, struct chassis_error *err)
+{
+    for (unsigned i = 0; i < SLICE_STREAMS && b->unopened_at < b->unopened.len; i++) {
+        struct chassis_view row[2];
+        memcpy(row, b->unopened.data + b->unopened_at, sizeof row);
+        b->unopened_at += sizeof row;
+        int rc = load_stream(b, row[0], row[1], err);
+        if (rc < 0) {
+            return rc;
+        }
+    }
+    return b->unopened_at < b->unopened.len;
 }
 
 static void on_default_made(void *data, int status, const struct chassis_error *err)
@@ -164,6 +184,8 @@ static void broker_free(struct cat_broker *b)
     cat_readers_fini(b);
     cat_model_fini(b);
     cat_catalog_close(b->catalog);
+    chassis_streams_free(b->own_streams);
+    chassis_buf_fini(&b->unopened);
     free(b);
 }
 
@@ -180,20 +202,28 @@ static void stop_timers(struct cat_broker *b)
 
 static void on_close_task(struct chassis_task *task);
 
-int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_broker,
-                    struct chassis_error *err)
+struct cat_broker *cat_broker_new(const struct cat_broker_options *o)
 {
     struct cat_broker *b = chassis_base_zalloc(sizeof *b);
-    b->journal = o->journal;
+    b->own_streams = o->streams == NULL ? chassis_streams_lone(o->journal) : NULL;
+    b->streams = o->streams != NULL ? o->streams : b->own_streams;
+    b->replicated = chassis_streams_node(b->streams) != NULL;
+    b->standby = o->standby;
+    b->catalog_read = o->catalog_read;
     b->loop = o->loop;
     b->workers = o->workers;
     b->log = o->log;
     cat_clock_init(&b->clock, o->loop, o->wall_ns, o->wall_data);
+    if (b->standby != NULL) {
+        cat_standby_continue(b->standby, &b->clock);
+    }
     b->engine = o->engine;
     b->engine_data = o->engine_data;
     b->publish_bytes_max = o->publish_bytes_max != 0 ? o->publish_bytes_max : SIZE_MAX;
     b->dedupe_pool.max = o->dedupe_events_max != 0 ? (uint64_t)o->dedupe_events_max : UINT64_MAX;
-    b->journal_engine = cat_journal_engine_new(o->journal, o->loop, o->workers, b->clock.begun_ns);
+    b->journal_engine = cat_journal_engine_new(b->streams, o->workers, &b->clock);
+    b->catalog = cat_catalog_new(b->streams, b->log);
+    cat_catalog_on_idle(b->catalog, on_catalog_idle, b);
     b->rules = cat_subject_index_new();
     b->close_task.run = on_close_task;
     chassis_list_init(&b->own_commits);
@@ -205,15 +235,51 @@ int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_
     cat_readers_init(b);
     cat_retention_init(b);
     cat_unavailable_init(b);
-    int rc = load(b, err);
-    rc = rc == 0 ? make_default(b, err) : rc;
+    return b;
+}
+
+int cat_broker_load(struct cat_broker *b, struct chassis_error *err)
+{
+    if (b->opening == OPENING_CATALOG) {
+        return load_catalog(b, err);
+    }
+    int rc = load_streams(b, err);
+    if (rc != 0) {
+        return rc;
+    }
+    chassis_buf_fini(&b->unopened);
+    b->opening = OPENING_LOADED;
+    drop_leftovers(b);
+    rc = cat_fingerprints_load(b, err);
+    return rc == 0 ? make_default(b, err) : rc;
+}
+
+void cat_broker_begin(struct cat_broker *b)
+{
+    b->opening = OPENING_DONE;
+    b->clock.held = false;
+    if (b->replicated) {
+        b->dedupe_pool.roomy_until_ns = broker_now(b) + ROOMY_NS;
+    }
+    if (b->standby != NULL) {
+        cat_standby_gap(b->standby); /* what was not adopted */
+    }
+    chassis_log_info(b->log, "broker open", chassis_f_u64("streams", b->n_streams));
+}
+
+int cat_broker_open(const struct cat_broker_options *o, struct cat_broker **ret_broker,
+                    struct chassis_error *err)
+{
+    struct cat_broker *b = cat_broker_new(o);
+    int rc;
+    while ((rc = cat_broker_load(b, err)) > 0) {
+    }
     if (rc < 0) {
         stop_timers(b);
         cat_broker_abandon(b);
         return rc;
     }
-    b->loaded = true;
-    chassis_log_info(b->log, "broker open", chassis_f_u64("streams", b->n_streams));
+    cat_broker_begin(b);
     *ret_broker = b;
     return 0;
 }
@@ -239,6 +305,7 @@ static void on_close_task(struct chassis_task *task)
         return;
     }
     b->engines_closing = true;
+    chassis_gauge_set(b->streams_now, 0);
     for (uint32_t i = 0; i < b->n_streams; i++) {
         b->sorted[i]->log->ops->close(b->sorted[i]->log);
         b->sorted[i]->log = NULL;
@@ -250,7 +317,7 @@ static void on_close_task(struct chassis_task *task)
 static void on_drain(struct chassis_task *task)
 {
     struct cat_broker *b = chassis_container_of(task, struct cat_broker, draining);
-    chassis_journal_drain(b->journal);
+    chassis_streams_drain(b->streams);
 }
 
 void cat_broker_close_if_idle(struct cat_broker *b)
@@ -260,10 +327,30 @@ void cat_broker_close_if_idle(struct cat_broker *b)
     }
 }
 
+void cat_broker_depose(struct cat_broker *b)
+{
+    b->deposed = true;
+    cat_catalog_depose(b->catalog);
+    cat_journal_engine_depose(b->journal_engine);
+}
+
+/* The standby hears of its own node's clock too: that node may be the next leader. */
+static void leave_note(struct cat_broker *b)
+{
+    struct chassis_buf note = {0};
+    cat_broker_describe(b, &note);
+    cat_standby_heard(b->standby, chassis_buf_view(&note));
+    chassis_buf_fini(&note);
+}
+
 void cat_broker_close(struct cat_broker *b, void (*closed)(void *data), void *data)
 {
-    struct chassis_error err = {0};
+    struct chassis_error err = {0}, held = {0};
     chassis_error_set(&err, CHASSIS_SHUTTING_DOWN, "the broker is closing");
+    chassis_error_set(&held, b->replicated ? CHASSIS_NOT_LEADER : err.code, "%s", err.text);
+    if (b->standby != NULL && b->opening == OPENING_DONE) {
+        leave_note(b);
+    }
     b->closing = true;
     b->closed = closed;
     b->closed_data = data;
@@ -271,7 +358,7 @@ void cat_broker_close(struct cat_broker *b, void (*closed)(void *data), void *da
     cat_fetches_end(b, NULL, CHASSIS_SHUTTING_DOWN, &err);
     for (uint32_t i = 0; i < b->n_streams; i++) {
         cat_rebuild_cancel(b->sorted[i]);
-        cat_publish_release(b->sorted[i], CHASSIS_SHUTTING_DOWN, &err);
+        cat_publish_release(b->sorted[i], held.code, &held);
     }
     stop_timers(b);
     b->draining.run = on_drain;

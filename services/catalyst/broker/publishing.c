@@ -290,7 +290,7 @@ static void spread_to(void *data, uint32_t number)
     struct stream *s = cat_model_by_number(to->broker, number);
     if (s != NULL && s->phase == STREAM_UNAVAILABLE) {
         struct chassis_error err = {0};
-        cat_stream_missing(to->broker, stream_name(s), &err);
+        cat_stream_refuses(to->broker, stream_name(s), &err);
         cat_refuse_event(to->broker, to->item, err.code, err.text);
     } else if (s != NULL) {
         put(s, to->item, to->marks, to->now_ns);
@@ -339,7 +339,8 @@ static int admit(struct cat_broker *b, struct cat_publish *p, struct stream **re
                  struct chassis_error *err)
 {
     if (b->closing) {
-        return chassis_error_set(err, CHASSIS_SHUTTING_DOWN, "the broker is closing");
+        return chassis_error_set(err, b->replicated ? CHASSIS_NOT_LEADER : CHASSIS_SHUTTING_DOWN,
+                                 "the broker is closing");
     }
     if (b->publish_bytes != p->bytes && b->publish_bytes > b->publish_bytes_max) {
         return chassis_error_set(err, CHASSIS_BUSY,
@@ -348,7 +349,7 @@ static int admit(struct cat_broker *b, struct cat_publish *p, struct stream **re
     }
     *ret_stream = p->stream.len != 0 ? cat_model_open_stream(b, p->stream) : NULL;
     if (p->stream.len != 0 && *ret_stream == NULL) {
-        return cat_stream_missing(b, p->stream, err);
+        return cat_stream_refuses(b, p->stream, err);
     }
     return 0;
 }

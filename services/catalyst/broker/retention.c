@@ -26,7 +26,7 @@ static void on_floors_durable(struct cat_commit *commit)
 {
     struct floors *f = chassis_container_of(commit, struct floors, commit);
     struct cat_broker *b = f->broker;
-    for (uint32_t i = 0; i < f->n; i++) {
+    for (uint32_t i = 0; i < f->n && commit->status == 0; i++) {
         struct stream *s = cat_model_by_number(b, f->of[i].number);
         if (s != NULL && s->floor_durable <= f->of[i].floor) {
             s->floor_durable = f->of[i].floor;
@@ -81,7 +81,7 @@ void cat_retention_flush(struct cat_broker *b)
         return;
     }
     while (!chassis_list_empty(&b->dirty)) {
-        if (commit_some(b) < 0) {
+        if (b->opening != OPENING_DONE || commit_some(b) < 0) { /* devices must see a removal */
             chassis_post_after(b->loop, &b->floors, FLOORS_DELAY_NS); /* retry later */
             return;
         }

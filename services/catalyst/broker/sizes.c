@@ -123,7 +123,7 @@ void cat_sizes_check(struct stream *s)
     }
     z->reading = true;
     z->read.from = z->index.last + 1;
-    if (s->broker->loaded) {
+    if (s->broker->opening == OPENING_DONE) {
         s->log->ops->read(s->log, &z->read);
     } else { /* a broker that fails to open cannot wait for a worker */
         chassis_post_after(s->broker->loop, &z->next_read, 0);

@@ -1,5 +1,6 @@
 /* Unavailable streams: their engine cannot be reached. Opening is tried again until it can. */
 #include "catalyst/broker/internal.h"
+#include "catalyst/broker/standby.h"
 
 #define AGAIN_NS (2 * CHASSIS_NS_PER_S)
 
@@ -23,6 +24,8 @@ static void show(struct stream *s, struct cat_log *log)
     cat_model_show(b, s);
     if (remote) {
         cat_retention_rewind(s);
+    } else if (b->standby != NULL) {
+        s->dedupe = cat_standby_take(b->standby, s);
     }
     cat_retention_arm(s);
     cat_retention_check(s);
@@ -123,4 +126,15 @@ int cat_stream_missing(struct cat_broker *b, struct chassis_view name, struct ch
     return chassis_error_set(err, CHASSIS_UNAVAILABLE,
                              "stream '%.*s' is away: its backend '%.*s' cannot be reached",
                              CHASSIS_VIEW_ARG(name), CHASSIS_VIEW_ARG(s->config->is.backend));
+}
+
+int cat_stream_refuses(struct cat_broker *b, struct chassis_view name, struct chassis_error *err)
+{
+    const struct stream *s = cat_model_find(b, name);
+    if (b->replicated && s != NULL && s->phase == STREAM_UNAVAILABLE && !s->failure_logged) {
+        return chassis_error_set(err, CHASSIS_NOT_LEADER,
+                                 "the new leader is still opening stream '%.*s': send again",
+                                 CHASSIS_VIEW_ARG(name));
+    }
+    return cat_stream_missing(b, name, err);
 }

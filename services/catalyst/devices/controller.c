@@ -92,8 +92,11 @@ static void advance(struct cat_device *d)
     }
     if (d->holds == 0 && d->done != NULL) {
         cat_done_cb done = d->done;
+        struct chassis_error err = {0};
         d->done = NULL;
-        done(d->done_data, 0, NULL);
+        chassis_error_set(&err, d->all->lost,
+                          "the leader changed meanwhile, so this may or may not be done");
+        done(d->done_data, err.code, err.code != 0 ? &err : NULL);
     }
     cat_commands_renew(d);
     cat_exchanges_advance(d);
@@ -103,6 +106,10 @@ static void devices_free(struct cat_devices *all)
 {
     cat_catalog_before_removal(cat_broker_catalog(all->options.broker), NULL, NULL);
     cat_broker_on_stream_opened(all->options.broker, NULL, NULL);
+    chassis_gauge_set(all->metrics.healthy, 0); /* the next leader reports them */
+    chassis_gauge_set(all->metrics.trouble, 0);
+    chassis_gauge_set(all->metrics.silent, 0);
+    chassis_gauge_set(all->metrics.unseen, 0);
     for (size_t i = 0; i < all->n; i++) {
         chassis_buf_fini(&all->sorted[i]->keys);
         free(all->sorted[i]);

@@ -122,6 +122,10 @@ void cat_exchanges_advance(struct cat_device *d)
 {
     chassis_list_foreach_safe (link, &d->exchanges) {
         struct cat_exchange *x = chassis_list_entry(link, struct cat_exchange, link);
+        if (d->all->lost != 0) {
+            cat_exchange_fail(x, d->all->lost, "the leader has changed: call again");
+            continue;
+        }
         if (d->holds == 0 && x->stage == CAT_EXCHANGE_NEW && d->all->scans == 0) {
             x->stage = CAT_EXCHANGE_REPORTED;
             report(d, x);

@@ -66,6 +66,7 @@ struct cat_devices {
     int64_t newest_ns;             /* wall time of the newest event */
     struct cat_setting **settings; /* by name of the record */
     size_t n_settings;
+    int lost; /* not 0: the outcome of a write is unknown, so nothing is confirmed any more */
     bool settings_known, settings_changed;
     struct {
         struct chassis_gauge *healthy, *trouble, *silent, *unseen, *waiting;

@@ -22,6 +22,7 @@ struct writing {
 static void on_written(struct cat_commit *commit)
 {
     struct writing *w = chassis_container_of(commit, struct writing, commit);
+    w->all->lost = commit->status != 0 ? commit->status : w->all->lost;
     cat_devices_release(w->all, w->device);
     free(w);
 }

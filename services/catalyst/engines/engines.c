@@ -9,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/prng.h"
+#include "catalyst/broker/catalog.h"
 #include "config/keys.h"
 #include "os/disk.h"
 #include "os/plugins.h"
@@ -186,6 +187,26 @@ static int find_owner(struct cat_engines *engines, struct chassis_error *err)
     chassis_log_info(engines->options.log, "streams elsewhere are claimed",
                      chassis_f_str("owner", engines->owner));
     return 0;
+}
+
+void cat_engines_share_owner(void *data, struct cat_broker *broker)
+{
+    struct cat_engines *engines = data;
+    struct cat_change row = {.kind = CAT_ROW_ENGINES_OWNER, .key = chassis_view_str("")};
+    struct chassis_error err = {0};
+    if (cat_catalog_get(cat_broker_catalog(broker), row.kind, row.key, &row.value) == 0) {
+        snprintf(engines->owner, sizeof engines->owner, "%.*s", CHASSIS_VIEW_ARG(row.value));
+        return;
+    }
+    if (!engines->options.replicated || (configured(0).url == NULL && configured(1).url == NULL)) {
+        return;
+    }
+    int rc = find_owner(engines, &err);
+    row.value = chassis_view_str(engines->owner);
+    if (rc != 0 || cat_broker_put(broker, &row, &err) != 0) {
+        chassis_log_warn(engines->options.log, "the next leader may not own the streams elsewhere",
+                         chassis_f_err(&err));
+    }
 }
 
 static int open_engine(struct cat_engines *engines, unsigned i, struct chassis_error *err)

@@ -16,6 +16,7 @@ enum { CAT_ENGINES_MAX = 2 };
 struct cat_engines_options {
     struct chassis_executor *loop;
     struct chassis_logger *log;
+    bool replicated;
     const char *directory; /* the journal's: the name of this Catalyst is kept there */
     int (*secret)(void *data, const char *name, struct chassis_buf *ret_secret,
                   struct chassis_error *err);
@@ -41,6 +42,9 @@ bool cat_engines_are_well(struct cat_engines *engines, struct cat_broker *broker
  * unknown name. CHASSIS_FAILED_PRECONDITION names the key that is not set. */
 int cat_engines_get(void *data, struct chassis_view name, struct cat_log_engine **ret_engine,
                     struct chassis_error *err);
+/* For cat_broker_options.catalog_read. The nodes of a cluster claim streams under one name, which is
+ * a row of the catalog. */
+void cat_engines_share_owner(void *data, struct cat_broker *broker);
 /* Call after all their streams are closed. */
 void cat_engines_close(struct cat_engines *engines, void (*closed)(void *data), void *data);
 

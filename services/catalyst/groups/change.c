@@ -71,6 +71,17 @@ void cat_group_change_commit(struct cat_group_change *ch)
     cat_group_save(g, state_saved, ch);
 }
 
+/* True if the node has stopped leading: the change has ended, and nothing is applied. */
+static bool ends_unknown(struct cat_group_change *ch)
+{
+    struct chassis_error err = {0};
+    if (ch->commit.status == 0) {
+        return false;
+    }
+    cat_group_change_end(ch, cat_commit_error(&ch->commit, &err), &err);
+    return true;
+}
+
 /* Commits the first `n` of a group's rows: configuration and state. A row without data is deleted.
  * False if the catalog refuses: the change has ended. */
 static bool commit_rows(struct cat_group_change *ch, const struct chassis_view rows[2], size_t n,
@@ -122,6 +133,9 @@ static void make_committed(struct cat_commit *commit)
     struct cat_group_change *ch = chassis_container_of(commit, struct cat_group_change, commit);
     struct cat_group *g = ch->work.group;
     struct chassis_error err = {0};
+    if (ends_unknown(ch)) {
+        return;
+    }
     if (g->state != CAT_GROUP_MAKING) {
         cat_group_remove_rows(g);
         chassis_error_set(&err, CHASSIS_NOT_FOUND, "stream '%.*s' was deleted meanwhile",
@@ -263,6 +277,9 @@ static void apply(struct cat_group *g, struct chassis_buf *row)
 static void update_committed(struct cat_commit *commit)
 {
     struct cat_group_change *ch = chassis_container_of(commit, struct cat_group_change, commit);
+    if (ends_unknown(ch)) {
+        return;
+    }
     if (ch->work.group->state == CAT_GROUP_LIVE) {
         apply(ch->work.group, &ch->row);
     }
@@ -302,7 +319,10 @@ static const struct chassis_view no_rows[2];
 
 static void removal_committed(struct cat_commit *commit)
 {
-    cat_group_change_end(chassis_container_of(commit, struct cat_group_change, commit), 0, NULL);
+    struct cat_group_change *ch = chassis_container_of(commit, struct cat_group_change, commit);
+    if (!ends_unknown(ch)) {
+        cat_group_change_end(ch, 0, NULL);
+    }
 }
 
 void cat_group_delete(struct cat_groups *all, struct chassis_view stream, struct chassis_view name,

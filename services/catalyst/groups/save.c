@@ -107,13 +107,15 @@ static void committed(struct cat_commit *commit)
     struct cat_saving *s = chassis_container_of(commit, struct cat_saving, commit);
     struct cat_groups *all = s->all;
     uint64_t delay = CAT_SAVE_MS + s->rows.len / (16 << 10);
+    struct chassis_error err = {0};
+    int status = commit->status != 0 ? cat_commit_error(commit, &err) : 0;
     all->saving = NULL;
     for (uint32_t i = 0; i < s->n; i++) {
         struct cat_group *g = s->groups[i].group;
         if (g != NULL) {
-            g->saved_version = s->groups[i].version;
+            g->saved_version = status == 0 ? s->groups[i].version : g->saved_version;
             cat_group_ref(g);
-            wake_savers(g, 0, NULL);
+            wake_savers(g, status, status != 0 ? &err : NULL);
             cat_group_unref(g);
         }
     }
@@ -127,7 +129,7 @@ static void committed(struct cat_commit *commit)
 static void not_taken(struct cat_saving *s, const struct chassis_error *err)
 {
     struct cat_groups *all = s->all;
-    if (!all->save_failed) {
+    if (!all->save_failed && !cat_is_change_of_leader(err->code)) {
         chassis_log_warn(all->options.log, "places of groups cannot be saved now",
                          chassis_f_str("error", chassis_error_text(err)));
     }

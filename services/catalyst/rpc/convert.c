@@ -115,7 +115,12 @@ EV(Stream) * cat_stream_message(struct chassis_arena *arena, const struct cat_st
     m->events = info->events;
     m->bytes = info->log.bytes;
     m->rate = info->rate;
-    count_consumers(info, groups, m);
+    if ((uint32_t)info->durability != info->config.durability) {
+        m->durability_in_force = (EV(Durability))info->durability;
+    }
+    if (groups != NULL) {
+        count_consumers(info, groups, m);
+    }
     return m;
 }
 

@@ -2,31 +2,68 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/hex.h"
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/devices.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "http/http.h"
 #include "os/disk.h"
 #include "platform/blueprint.h"
-#include "rpc/server.h"
+#include "rpc/relay.h"
+#include "runtime/cluster_service.h"
 #include "runtime/runtime.h"
 
 enum { HEADER_BYTES_MAX = 8 << 10 }; /* allocated for each connection */
 
 CONFIG_TABLE(cat_device_keys, cat_device_port, CAT_DEVICE_KEYS);
 
+static void secret_path(const struct chassis_settings *s, void *data, char ret_path[PATH_MAX])
+{
+    const struct cat_device_port *p = data;
+    if (p->secret_file[0] != '\0') {
+        snprintf(ret_path, PATH_MAX, "%s", p->secret_file);
+    } else {
+        snprintf(ret_path, PATH_MAX, "%s/devices.secret", s->data_directory);
+    }
+}
+
+/* Nodes that start without the file derive it from the cluster's secret, so they all make the same. */
+static int share_secret(struct cat_device_port *p, struct chassis_error *err)
+{
+    char path[PATH_MAX], text[2 * CHASSIS_AUTH_MAC_LEN + 2];
+    uint8_t mac[CHASSIS_AUTH_MAC_LEN];
+    secret_path(chassis_runtime_settings(p->chassis), p, path);
+    int rc = chassis_auth_secret_open(path, false, &p->secret, err);
+    if (rc == -ENOENT) {
+        chassis_error_clear(err);
+        chassis_auth_mac(chassis_runtime_cluster_secret(p->chassis),
+                         chassis_view_str("catalyst-devices-secret-v1"), mac);
+        hex_encode(mac, sizeof mac, text);
+        text[2 * sizeof mac] = '\n';
+        rc = chassis_disk_replace_file(chassis_disk_posix(), path,
+                                       chassis_view(text, sizeof text - 1), err);
+        rc = rc == 0 ? chassis_auth_secret_open(path, false, &p->secret, err) : rc;
+    }
+    if (rc != 0) {
+        chassis_error_wrap(err, "catalyst.devices.secret");
+        return rc;
+    }
+    chassis_auth_mac(chassis_buf_view(&p->secret), chassis_view_str("digest of this secret"), mac);
+    memcpy(p->digest, mac, sizeof p->digest);
+    return 0;
+}
+
 int cat_device_port_secret(struct cat_device_port *p, struct chassis_error *err)
 {
     struct chassis_disk *disk = chassis_disk_posix();
-    const char *directory = chassis_runtime_settings(p->chassis)->data_directory;
-    char own[600];
+    const struct chassis_settings *s = chassis_runtime_settings(p->chassis);
+    char path[PATH_MAX];
     if (p->secret.len != 0) {
         return 0;
     }
-    snprintf(own, sizeof own, "%s/devices.secret", directory);
-    const char *path = p->secret_file[0] != '\0' ? p->secret_file : own;
-    if (path == own) {
-        disk->ops->mkdir(disk, directory); /* a failure shows when the file is opened */
+    secret_path(s, p, path);
+    if (p->secret_file[0] == '\0') {
+        disk->ops->mkdir(disk, s->data_directory); /* a failure shows when the file is opened */
     }
     bool in_use = cat_device_first(p->devices, "", &(struct cat_device_info){0});
     int rc = chassis_auth_secret_open(path, !in_use, &p->secret, err);
@@ -65,6 +102,9 @@ static int start_listener(struct cat_device_port *p, struct chassis_error *err)
                                  "way: set service.network.plaintext if a proxy ends TLS");
     }
     p->exchange = cat_device_service(p);
+    if (chassis_consensus(p->chassis) != NULL) {
+        rpc_relay_serve(server, &p->exchange);
+    }
     struct chassis_http_options options = {
         .address = host_port_join(p->address[0] != '\0' ? p->address : s->bind_address,
                                   (unsigned)p->port, p->listen_at, sizeof p->listen_at),
@@ -112,32 +152,37 @@ static void on_end(void *data, uint64_t revision)
     cat_settings_end(data);
 }
 
-static int follow_settings(struct cat_device_port *p, struct chassis_logger *log,
-                           struct chassis_error *err)
+static int connect_to_blueprint(struct cat_device_port *p, struct chassis_error *err)
 {
-    static const struct informer_ops ops = {
-        .begin = on_begin, .put = on_put, .deleted = on_deleted, .end = on_end};
-    struct informer_options options = {.executor = p->catalyst->loop,
-                                       .log = log,
-                                       .kind = BLUEPRINT_KIND_VALUE,
-                                       .prefix = "device",
-                                       .ops = &ops,
-                                       .data = p->devices};
     const struct chassis_config_list *urls = &chassis_runtime_settings(p->chassis)->entrypoints;
     struct chassis_buf target = {0};
     if (urls->n == 0) {
-        chassis_log_info(log, "devices get no settings: service.entrypoint names no Blueprint");
+        chassis_log_info(chassis_log_module("catalyst.devices"),
+                         "devices get no settings: service.entrypoint names no Blueprint");
         return 0;
     }
     int rc = blueprint_target(urls->items, urls->n, &target, err);
     rc = rc == 0 ? chassis_runtime_blueprint_client(p->chassis, (char *)target.data,
-                                                    options.executor, &options.client, err)
+                                                    p->catalyst->loop, &p->blueprint, err)
                  : rc;
     chassis_buf_fini(&target);
-    if (rc == 0) {
+    return rc;
+}
+
+static void follow_settings(struct cat_device_port *p)
+{
+    static const struct informer_ops ops = {
+        .begin = on_begin, .put = on_put, .deleted = on_deleted, .end = on_end};
+    const struct informer_options options = {.client = p->blueprint,
+                                             .executor = p->catalyst->loop,
+                                             .log = chassis_log_module("catalyst.devices"),
+                                             .kind = BLUEPRINT_KIND_VALUE,
+                                             .prefix = "device",
+                                             .ops = &ops,
+                                             .data = p->devices};
+    if (p->blueprint != NULL && p->devices != NULL) {
         informer_start(&p->informer, &options);
     }
-    return rc;
 }
 
 /* ---- start and close ---- */
@@ -159,58 +204,85 @@ static void subject_filter(const char *subject, struct chassis_buf *out)
     chassis_encode(&config, out);
 }
 
-static int start(struct chassis *c, void *data, struct chassis_error *err)
+static void on_devices_closed(void *data)
 {
     struct cat_device_port *p = data;
+    p->devices = NULL;
+    p->closed(p->closed_data);
+}
+
+int cat_device_port_open(struct cat_device_port *p, struct chassis_error *err)
+{
     struct cat_devices_options options = {.broker = p->catalyst->broker,
                                           .groups = p->catalyst->groups,
                                           .loop = p->catalyst->loop,
                                           .log = chassis_log_module("catalyst.devices"),
                                           .subject_filter = subject_filter};
     int rc = cat_devices_open(&options, &p->devices, err);
+    follow_settings(p);
+    return rc;
+}
+
+void cat_device_port_close(struct cat_device_port *p, void (*closed)(void *data), void *data)
+{
+    if (p->informer.options.ops != NULL) {
+        informer_stop(&p->informer);
+        p->informer = (struct informer){0};
+    }
+    if (p->devices != NULL) {
+        p->closed = closed;
+        p->closed_data = data;
+        cat_devices_close(p->devices, on_devices_closed, p);
+    } else {
+        closed(data);
+    }
+}
+
+/* A lone node has opened its devices by now. */
+static int start(struct chassis *c, void *data, struct chassis_error *err)
+{
+    struct cat_device_port *p = data;
+    int rc = chassis_consensus(c) != NULL ? share_secret(p, err) : 0;
     if (rc != 0 || p->port == 0) {
         return rc;
     }
     rc = cat_device_port_secret(p, err);
-    rc = rc == 0 ? follow_settings(p, options.log, err) : rc;
+    rc = rc == 0 ? connect_to_blueprint(p, err) : rc;
     rc = rc == 0 ? start_listener(p, err) : rc;
     if (rc == 0) {
-        chassis_log_info(options.log, "listening for devices",
+        follow_settings(p);
+        chassis_log_info(chassis_log_module("catalyst.devices"), "listening for devices",
                          chassis_f_str("address", p->listen_at), chassis_f_bool("tls", p->tls));
     }
     return rc;
 }
 
-static void close_devices(struct chassis_task *task)
+static void on_listener_stopped(struct chassis_task *task)
 {
-    struct cat_device_port *p = chassis_container_of(task, struct cat_device_port, closing);
-    chassis_buf_fini(&p->secret);
-    cat_devices_close(p->devices, p->closed, p->closed_data);
+    struct cat_device_port *p = chassis_container_of(task, struct cat_device_port, stopping);
+    p->stopped(p->stopped_data);
 }
 
 /* Runs on a worker, because stopping waits for calls that end on the loop. */
 static void stop_listener(struct chassis_task *task)
 {
-    struct cat_device_port *p = chassis_container_of(task, struct cat_device_port, closing);
+    struct cat_device_port *p = chassis_container_of(task, struct cat_device_port, stopping);
     chassis_http_stop(p->http);
-    task->run = close_devices;
+    task->run = on_listener_stopped;
     chassis_post(p->catalyst->loop, task);
 }
 
 static void close_port(void *data, void (*closed)(void *closed_data), void *closed_data)
 {
     struct cat_device_port *p = data;
-    if (p->devices == NULL) {
+    if (p->http == NULL) {
         closed(closed_data);
         return;
     }
-    if (p->informer.options.ops != NULL) {
-        informer_stop(&p->informer);
-    }
-    p->closed = closed;
-    p->closed_data = closed_data;
-    p->closing.run = stop_listener;
-    chassis_post(chassis_workers(p->chassis), &p->closing);
+    p->stopped = closed;
+    p->stopped_data = closed_data;
+    p->stopping.run = stop_listener;
+    chassis_post(chassis_workers(p->chassis), &p->stopping);
 }
 
 void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
@@ -221,5 +293,6 @@ void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
     chassis_with_config(c, cat_device_keys, p);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .data = p});
     chassis_runtime_with_closer(c, close_port, p);
+    chassis_runtime_with_shared_file(c, "devices.secret", secret_path, p);
     chassis_with_rpc_handler(c, cat_device_admin_service(p));
 }

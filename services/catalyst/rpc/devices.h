@@ -2,6 +2,7 @@
  *
  * Threads: the loop. The port's thread reads the secret, which does not change once it is there.
  * Ownership: struct cat_device_port is the caller's, zeroed at first, and outlives chassis_run.
+ * The caller then frees `secret`.
  */
 #ifndef CAT_RPC_DEVICES_H
 #define CAT_RPC_DEVICES_H
@@ -33,20 +34,27 @@ struct cat_device_port {
 
     struct chassis *chassis;
     const struct cat_service *catalyst;
-    struct cat_devices *devices;
+    struct cat_devices *devices; /* NULL between terms */
     struct chassis_buf secret;
+    uint8_t digest[8]; /* of the secret, in a cluster */
+    struct chassis_client *blueprint;
     struct chassis_service exchange;
     struct chassis_http *http;
     char listen_at[HOST_PORT_SIZE];
     struct informer informer;
-    struct chassis_task closing;
-    void (*closed)(void *data);
+    void (*closed)(void *data); /* of the devices */
     void *closed_data;
+    struct chassis_task stopping;
+    void (*stopped)(void *data); /* of the listener */
+    void *stopped_data;
 };
 
-/* After the runner and the closer of `catalyst` were added: this starts later and closes earlier. */
+/* After the runner and the closer of the term were added: this starts later and closes earlier. */
 void cat_device_port_add(struct chassis *c, const struct cat_service *catalyst,
                          struct cat_device_port *port);
+/* The devices of one term, after its groups have opened and before they close. */
+int cat_device_port_open(struct cat_device_port *port, struct chassis_error *err);
+void cat_device_port_close(struct cat_device_port *port, void (*closed)(void *data), void *data);
 /* Reads or creates the secret, once. */
 int cat_device_port_secret(struct cat_device_port *port, struct chassis_error *err);
 

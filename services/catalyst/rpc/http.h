@@ -20,6 +20,7 @@
 #include <chassis/http_route.h>
 
 #include "catalyst/rpc/rpc.h"
+#include "catalyst/rpc/tunnel.h"
 
 enum { CAT_HTTP_ROUTES = 2 };
 

@@ -45,6 +45,10 @@ static unsigned status_of(int code)
 
 static void answer(struct chassis_call *call, const struct cat_producer_batch *batch)
 {
+    if (batch->fate != CAT_BATCH_ANSWERED) {
+        cat_producer_batch_fail(batch, call);
+        return;
+    }
     if (batch->n_items == 0 && batch->publish.status != 0) { /* an empty batch, and no stream */
         chassis_call_fail_error(call, &batch->publish.err);
         return;
@@ -79,7 +83,7 @@ static void answer(struct chassis_call *call, const struct cat_producer_batch *b
     if (status == 503) {
         chassis_call_set_header(call, "retry-after", chassis_view_str("1"));
     }
-    chassis_http_answer(call, status, "application/json", chassis_buf_view(&out));
+    cat_http_answer(call, status, "application/json", chassis_buf_view(&out));
     chassis_buf_fini(&refusals);
     chassis_buf_fini(&out);
 }
@@ -198,9 +202,9 @@ void cat_http_post(struct chassis_call *call, const struct chassis_http_request 
     struct cat_service *service = chassis_call_data(call);
     struct chassis_error err = {0};
     struct cat_producer_batch *batch;
-    const char *type = chassis_call_metadata(call, "content-type");
+    const char *type = cat_http_request_header(call, "content-type");
     enum cat_http_mode mode = cat_http_mode(chassis_view_str(type));
-    struct cat_producer_batch_options options = {.broker = service->broker,
+    struct cat_producer_batch_options options = {.service = service,
                                                  .loop = service->loop,
                                                  .done = published,
                                                  .data = call,
@@ -211,7 +215,7 @@ void cat_http_post(struct chassis_call *call, const struct chassis_http_request 
             "send "
             "application/cloudevents+json, application/cloudevents-batch+json, "
             "application/cloudevents+protobuf, or binary mode\"}";
-        chassis_http_answer(call, 415, "application/json", chassis_view_str(text));
+        cat_http_answer(call, 415, "application/json", chassis_view_str(text));
         return;
     }
     if (strchr(request->rest, '/') != NULL) {

@@ -18,6 +18,7 @@
 #include "catalyst/rpc/rpc.h"
 #include "base/wire.h"
 #include "core/message_broker/actors/v1/actors.chassis.h"
+#include "rpc/relay.h"
 
 enum {
     ITERATION_EVENTS = 256, /* most single events of one publish */
@@ -100,7 +101,7 @@ static void batch_done(struct cat_producer_batch *batch)
 
 static struct cat_producer_batch_options batch_options(struct producer *p)
 {
-    return (struct cat_producer_batch_options){.broker = p->service->broker,
+    return (struct cat_producer_batch_options){.service = p->service,
                                                .loop = p->service->loop,
                                                .executor = p->executor,
                                                .done = batch_done,
@@ -160,8 +161,9 @@ static void end_if_done(struct producer *p)
     } else {
         chassis_call_fail(
             p->call, CHASSIS_SHUTTING_DOWN,
-            "the service is shutting down: what was answered is stored, send the rest "
-            "again, later or elsewhere");
+            "%s: what was answered is stored, send the rest again, later or elsewhere",
+            rpc_relay_is_draining(p->call) ? "the service is shutting down"
+                                           : "this node stops leading");
     }
     chassis_call_unref(p->call);
 }
@@ -241,6 +243,11 @@ static void answer(struct producer *p)
         chassis_call_cork(p->call);
     }
     while (p->head != NULL && p->head->finished && (quiet || p->output != OUTPUT_BLOCKED)) {
+        if (!quiet && p->head->fate != CAT_BATCH_ANSWERED) {
+            chassis_call_uncork(p->call);
+            chassis_call_fail_error(p->call, &p->head->publish.err); /* on_end follows */
+            quiet = true;
+        }
         if (!quiet) {
             uint32_t n = answer_next(p);
             int rc = chassis_call_send_bytes(p->call, chassis_buf_view(&p->out));
@@ -284,7 +291,7 @@ static void on_cancel(struct chassis_call *call, void *data)
 static void on_end(struct chassis_call *call, void *data)
 {
     struct producer *p = data;
-    if (p->output != OUTPUT_DONE) { /* the server ended the call: a message was too large */
+    if (p->output != OUTPUT_DONE) { /* a message was too large, or the leader has changed */
         move_output(p, OUTPUT_CALL_ENDED);
         chassis_defer(p->executor, &p->iteration);
     }

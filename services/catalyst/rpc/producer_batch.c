@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/utf8.h"
 #include "catalyst/event/fields.h"
+#include "rpc/transport.h"
 
 /* The memory for `room` parsed items. */
 static size_t cost(uint32_t room)
@@ -41,6 +42,7 @@ void cat_producer_batch_reset(struct cat_producer_batch *batch)
     batch->bytes = 0;
     batch->texts = NULL;
     batch->finished = false;
+    batch->fate = CAT_BATCH_ANSWERED;
     chassis_arena_fini(&batch->arena);
     chassis_arena_init(&batch->arena, NULL, 0, 0);
 }
@@ -183,10 +185,75 @@ static void complete(struct cat_producer_batch *batch)
     pass_on(batch, executor != NULL ? executor : batch->options.loop);
 }
 
+/* ---- a change of leader ---- */
+
+/* Clients take the refusal of an event as final, so the call fails instead. */
+static void lose(struct cat_producer_batch *batch, bool published)
+{
+    batch->fate = published ? CAT_BATCH_LOST : CAT_BATCH_NOT_RUN;
+    chassis_error_set(&batch->publish.err, CHASSIS_NOT_LEADER,
+                      "the leader has changed: what was answered is stored, send the rest again");
+    if (batch->options.queue != NULL) {
+        batch->options.queue->lost = true;
+    }
+}
+
+static bool met_change_of_leader(const struct cat_publish *publish)
+{
+    for (uint32_t i = 0; publish->err.code != 0 && i < publish->n_events; i++) {
+        if (cat_is_change_of_leader(publish->events[i].status)) {
+            return true;
+        }
+    }
+    return cat_is_change_of_leader(publish->status);
+}
+
+struct barrier {
+    struct chassis_streams_barrier base;
+    struct cat_producer_batch *batch;
+};
+
+static void on_confirmed(struct chassis_streams_barrier *base)
+{
+    struct barrier *b = chassis_container_of(base, struct barrier, base);
+    struct cat_producer_batch *batch = b->batch;
+    if (base->status != 0) {
+        lose(batch, true);
+    }
+    free(b);
+    complete(batch);
+}
+
+/* A refusal follows no commit, so a deposed leader could give an outdated one. */
+static void complete_refused(struct cat_producer_batch *batch)
+{
+    struct chassis_streams *streams = batch->options.service->streams;
+    struct barrier *b = chassis_base_alloc(sizeof *b);
+    *b = (struct barrier){.base.done = on_confirmed, .batch = batch};
+    if (streams == NULL || chassis_streams_confirm(streams, &b->base)) {
+        on_confirmed(&b->base);
+    }
+}
+
+void cat_producer_batch_fail(const struct cat_producer_batch *batch, struct chassis_call *call)
+{
+    if (batch->fate == CAT_BATCH_NOT_RUN) {
+        chassis_call_set_trailer(call, CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1"));
+    }
+    chassis_call_fail_error(call, &batch->publish.err);
+}
+
+/* ---- publishing ---- */
+
 static void publish_again(struct cat_producer_batch *batch)
 {
     struct cat_publish *publish = &batch->publish;
     struct cat_ordered_queue *queue = batch->options.queue;
+    if (batch->options.service->closed || (queue != NULL && queue->lost)) {
+        lose(batch, false);
+        complete(batch);
+        return;
+    }
     batch->texts = NULL;
     *publish = (struct cat_publish){.stream = publish->stream,
                                     .events = publish->events,
@@ -195,7 +262,10 @@ static void publish_again(struct cat_producer_batch *batch)
                                     .order = queue != NULL ? &queue->order : &batch->order,
                                     .refused = event_refused,
                                     .done = publish_done};
-    cat_publish(batch->options.broker, publish);
+    cat_publish(batch->options.service->broker, publish);
+    if (met_change_of_leader(publish)) {
+        lose(batch, true); /* now, before a later batch is stored */
+    }
     if (queue != NULL && publish->status == CHASSIS_BUSY) {
         queue->stalled = true; /* later batches must not overtake this one */
     }
@@ -233,8 +303,13 @@ static void publish_done(struct cat_publish *publish)
     struct cat_producer_batch *batch =
         chassis_container_of(publish, struct cat_producer_batch, publish);
     struct cat_ordered_queue *queue = batch->options.queue;
-    if (publish->status != CHASSIS_BUSY || queue == NULL) {
+    if (met_change_of_leader(publish)) {
+        lose(batch, true);
         complete(batch);
+        return;
+    }
+    if (publish->status != CHASSIS_BUSY || queue == NULL) {
+        (publish->err.code != 0 ? complete_refused : complete)(batch);
         return;
     }
     queue->timer.run = queue_retry;

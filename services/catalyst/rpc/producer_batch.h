@@ -18,7 +18,7 @@
 
 #include <chassis/arena.h>
 
-#include "catalyst/broker/broker.h"
+#include "catalyst/rpc/rpc.h"
 
 enum {
     CAT_BATCH_EVENTS_MAX = 10000, /* of one request */
@@ -35,12 +35,13 @@ struct cat_ordered_queue {
     struct cat_publish_order order;
     struct cat_producer_batch *head; /* waiting, by number */
     bool stalled;                    /* a batch got CHASSIS_BUSY and is not requeued yet */
+    bool lost;                       /* a batch was lost, so no later one may be stored */
     uint64_t next;                   /* number of the next submit; the call's */
     struct chassis_timer timer;
 };
 
 struct cat_producer_batch_options {
-    struct cat_broker *broker;
+    const struct cat_service *service;
     struct chassis_executor *loop;
     struct chassis_executor *executor; /* where `done` runs; NULL = the loop */
     void (*done)(struct cat_producer_batch *batch);
@@ -64,8 +65,14 @@ struct cat_producer_batch {
     struct cat_publish_order order; /* without a queue */
     struct chassis_arena arena;
     size_t counted; /* in *memory */
-    bool finished;  /* the results are there */
-    bool alone;     /* small, and the caller's only pending batch: skips the thread hand-off */
+    enum {
+        CAT_BATCH_ANSWERED,
+        /* The leader changed. The batch has no results, and its call must fail with `publish.err`. */
+        CAT_BATCH_LOST,
+        CAT_BATCH_NOT_RUN, /* likewise, and nothing was published */
+    } fate;
+    bool finished; /* the results are there */
+    bool alone;    /* small, and the caller's only pending batch: skips the thread hand-off */
     struct cat_producer_batch *next; /* the owner's; the queue's on the loop */
     uint64_t request;                /* for the owner's use, like `bytes` */
     size_t bytes;
@@ -92,6 +99,8 @@ int cat_producer_batch_of(const struct cat_producer_batch_options *options,
                           struct chassis_error *err);
 
 void cat_producer_batch_submit(struct cat_producer_batch *batch);
+/* Ends the call of a batch that was not answered. */
+void cat_producer_batch_fail(const struct cat_producer_batch *batch, struct chassis_call *call);
 
 struct cat_producer_batch_result {
     int code; /* 0 = stored */

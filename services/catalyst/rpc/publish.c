@@ -104,7 +104,9 @@ static void publish_done(struct cat_producer_batch *batch)
     for (uint32_t i = 0; i < batch->publish.n_events && none; i++) {
         none = batch->publish.events[i].status != 0;
     }
-    if (batch->publish.status != 0 && none) { /* the publish failed as a whole */
+    if (batch->fate != CAT_BATCH_ANSWERED) {
+        cat_producer_batch_fail(batch, call);
+    } else if (batch->publish.status != 0 && none) { /* the publish failed as a whole */
         if (batch->publish.err.code == 0) {
             chassis_error_code(&batch->publish.err, batch->publish.status, "publish");
         }
@@ -124,7 +126,7 @@ static void publish(struct chassis_call *call, const EV(PublishRequest) * req)
     struct chassis_error err = {0};
     struct cat_producer_batch *batch;
     uint64_t request;
-    struct cat_producer_batch_options options = {.broker = service->broker,
+    struct cat_producer_batch_options options = {.service = service,
                                                  .loop = service->loop,
                                                  .executor = chassis_call_executor(call),
                                                  .done = publish_done,

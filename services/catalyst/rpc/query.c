@@ -24,7 +24,7 @@ int cat_http_check_query(const struct chassis_call *call, const char *const *kno
 {
     unsigned seen = 0;
     const char *name;
-    for (size_t i = 0; (name = chassis_http_query_name(call, i)) != NULL; i++) {
+    for (size_t i = 0; (name = cat_http_query_name(call, i)) != NULL; i++) {
         unsigned k = 0;
         while (known[k] != NULL && strcmp(known[k], name) != 0) {
             k++;

@@ -14,10 +14,13 @@
 
 struct chassis;
 
-/* What every handler is given. It is filled in before the first call comes. */
+/* What every handler is given. Broker and groups are those of the present term, and only the loop
+ * uses them. A call that waits for the broker may outlive the groups. */
 struct cat_service {
     struct cat_broker *broker;
     struct cat_groups *groups;
+    bool closed;                     /* between terms; of the loop */
+    struct chassis_streams *streams; /* NULL = no read barriers */
     struct chassis_executor *loop;
     atomic_size_t batch_memory; /* bytes of all producer batches */
     uint32_t heartbeat_ms;      /* of server-sent events; 0 = 15,000 */

@@ -130,7 +130,7 @@ static void on_writable(struct chassis_call *call, void *data)
 static int pattern_of(struct chassis_call *call, const char *name, struct chassis_view *ret_pattern,
                       struct chassis_error *err)
 {
-    struct chassis_view text = chassis_view_str(chassis_http_query(call, name));
+    struct chassis_view text = chassis_view_str(cat_http_query(call, name));
     *ret_pattern = text;
     return text.len == 0 || cat_subject_valid(text, err) == 0
                ? 0
@@ -140,7 +140,7 @@ static int pattern_of(struct chassis_call *call, const char *name, struct chassi
 static int filter_of(struct chassis_call *call, struct cat_filter **ret_filter,
                      struct chassis_error *err)
 {
-    const char *sql = chassis_http_query(call, "sql"), *json = chassis_http_query(call, "filter");
+    const char *sql = cat_http_query(call, "sql"), *json = cat_http_query(call, "filter");
     if (sql != NULL && json != NULL) {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "parameters 'sql' and 'filter' exclude each other: put the "
@@ -171,7 +171,7 @@ static bool refuses(const char *range, size_t len)
 static bool accepts_events(struct chassis_call *call)
 {
     static const char *const ranges[] = {"*/*", "text/*", "text/event-stream"};
-    const char *accept = chassis_call_metadata(call, "accept");
+    const char *accept = cat_http_request_header(call, "accept");
     size_t best = 0;
     bool accepted = accept == NULL || accept[strspn(accept, " \t,")] == '\0';
     for (; accept != NULL && *accept != '\0'; accept += strcspn(accept, ",")) {
@@ -215,7 +215,7 @@ static void follow(struct chassis_call *call, const struct chassis_http_request 
         static const char text[] =
             "{\"code\":\"invalid_argument\",\"message\":\"events of a stream "
             "come as text/event-stream\"}";
-        chassis_http_answer(call, 406, "application/json", chassis_view_str(text));
+        cat_http_answer(call, 406, "application/json", chassis_view_str(text));
         return;
     }
     const struct cat_reader_options options = {.stream = chassis_view_str(request->rest),
@@ -225,7 +225,7 @@ static void follow(struct chassis_call *call, const struct chassis_http_request 
     }
     chassis_call_on_writable(call, on_writable, f);
     chassis_call_set_header(call, "cache-control", chassis_view_str("no-cache"));
-    chassis_http_begin(call, 200, "text/event-stream");
+    cat_http_begin(call, 200, "text/event-stream");
     chassis_call_send_bytes(call, chassis_view_str(":\n\n"));
     f->r.timer.run = on_heartbeat;
     arm_heartbeat(f);

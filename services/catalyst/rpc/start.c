@@ -2,10 +2,9 @@
 
 #include <stdlib.h>
 
-#include <chassis/http_route.h>
-
 #include "broker/start.h"
 #include "proto/new.h"
+#include "catalyst/rpc/tunnel.h"
 
 /* ---- as a message ---- */
 
@@ -92,8 +91,8 @@ static bool is_number(const char *text)
 int cat_start_of_query(struct chassis_call *call, struct cat_start *ret_start,
                        struct chassis_error *err)
 {
-    const char *last = chassis_call_metadata(call, "last-event-id");
-    const char *text = chassis_http_query(call, "start");
+    const char *last = cat_http_request_header(call, "last-event-id");
+    const char *text = cat_http_query(call, "start");
     if (last != NULL && last[0] != '\0') {
         EV(Start) after = EV_INIT(START);
         if (broker_start_parse_epoch(&after, last)) {

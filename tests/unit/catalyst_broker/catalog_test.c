@@ -37,11 +37,21 @@ static struct chassis_view value_of(uint32_t value, char out[300])
     return chassis_view(out, (size_t)len);
 }
 
+static struct chassis_streams *streams; /* of the last catalog */
+
 static int open_catalog(void)
 {
-    w.catalog = NULL;
+    int rc;
+    chassis_streams_free(streams);
+    streams = chassis_streams_lone(w.rig.journal);
     rig_enter(&w.rig);
-    int rc = cat_catalog_open(w.rig.journal, w.rig.options.log, &w.catalog, &w.rig.err);
+    w.catalog = cat_catalog_new(streams, w.rig.options.log);
+    while ((rc = cat_catalog_load(w.catalog, &w.rig.err)) > 0) {
+    }
+    if (rc < 0) {
+        cat_catalog_close(w.catalog);
+        w.catalog = NULL;
+    }
     rig_leave(&w.rig);
     return rc;
 }
