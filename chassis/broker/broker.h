@@ -16,5 +16,8 @@ int broker_encode(const struct chassis_event *event, const char *source, struct 
 /* The reverse. `ret_event` starts zeroed, and points into the arena. */
 int broker_decode_bytes(struct chassis_view encoded, struct chassis_arena *arena,
                         struct chassis_event *ret_event, struct chassis_error *err);
+/* Makes a client of that target follow the leader, and learn the other nodes. */
+struct chassis_client;
+void chassis_broker_watch_cluster(struct chassis_client *client);
 
 #endif

@@ -6,6 +6,7 @@
 #include "broker/broker.h"
 #include "broker/internal.h"
 #include "os/os.h"
+#include "rpc/client/cluster.h"
 
 enum { TOKEN_ATTEMPTS = 4 }; /* about a second */
 
@@ -64,6 +65,11 @@ int chassis_broker_target(const char *url, char *out, size_t size, struct chassi
         p += len + (p[len] == ',');
     }
     return 0;
+}
+
+void chassis_broker_watch_cluster(struct chassis_client *client)
+{
+    rpc_client_watch_cluster(client, &(struct rpc_cluster_options){.service = "catalyst"});
 }
 
 static void broker_free(struct catalyst_broker *b)
@@ -155,6 +161,7 @@ static int open_broker(const struct chassis_broker_options *o, struct chassis_br
         broker_free(b);
         return chassis_error_wrap(err, "brokers.catalyst.url '%s'", o->url);
     }
+    chassis_broker_watch_cluster(b->client);
     publisher_init(b);
     *ret_broker = &b->broker;
     return 0;

@@ -39,6 +39,7 @@ static int open_sink(struct program *p, struct chassis *c, struct chassis_error 
     int r = chassis_broker_target(url, target, sizeof target, err);
     r = r == 0 ? chassis_runtime_client(c, target, chassis_loop(c), &client, err) : r;
     if (r == 0) {
+        chassis_broker_watch_cluster(client);
         replica_catalyst_init(&p->catalyst, client, chassis_loop(c), p->stream,
                               p->replica->events->description);
         p->replica->sink = &p->catalyst.sink;

@@ -61,6 +61,7 @@ static void send_voters(struct chassis_call *call)
     res.voters = list;
     res.cluster_id = cluster_id;
     res.service = (char *)(uintptr_t)c->name;
+    res.call_the_leader = c->streams != NULL;
     res.node_id = status.id;
     res.term = status.term;
     res.leader_id = status.leader_id;

@@ -5,24 +5,16 @@
 #include "catalyst/rpc/tunnel.h"
 #include "runtime/runtime.h"
 
-enum {
-    QUIESCE_MS = 500, /* for calls to end before a hand-over; consensus waits for a second */
-    RETRY_MS = 1000,  /* after an opening that failed */
-};
+enum { QUIESCE_MS = 500 }; /* for calls to end before a hand-over; consensus waits for a second */
 
 /* ---- closing: each part before those that it uses ---- */
-
-static void on_retry(struct chassis_timer *timer);
 
 static void on_broker_closed(void *data)
 {
     struct cat_term *t = data;
     t->service->broker = NULL;
     t->state = CAT_TERM_CLOSED;
-    if (t->failure.code != 0 && t->stopped == NULL) {
-        t->timer.run = on_retry;
-        chassis_post_after(t->service->loop, &t->timer, RETRY_MS * CHASSIS_NS_PER_MS);
-    } else if (t->gate != NULL) {
+    if (t->gate != NULL) {
         chassis_streams_release(t->service->streams);
     }
     if (t->stopped != NULL) {
@@ -116,29 +108,19 @@ static int open_slice(struct cat_term *t, struct chassis_error *err)
     return rc;
 }
 
-static void on_transferred(int status, const char *text, void *data)
-{
-}
-
-static void on_retry(struct chassis_timer *timer)
-{
-    struct cat_term *t = chassis_container_of(timer, struct cat_term, timer);
-    chassis_streams_release(t->service->streams);
-    chassis_consensus_transfer(chassis_consensus(t->chassis), 0, on_transferred, NULL);
-}
-
 static void on_slice(struct chassis_timer *timer)
 {
     struct cat_term *t = chassis_container_of(timer, struct cat_term, timer);
     uint64_t until_ns = chassis_now_ns(t->service->loop) + 10 * CHASSIS_NS_PER_MS;
+    struct chassis_error err = {0};
     int rc;
-    while ((rc = open_slice(t, &t->failure)) > 0 && chassis_now_ns(t->service->loop) < until_ns) {
+    while ((rc = open_slice(t, &err)) > 0 && chassis_now_ns(t->service->loop) < until_ns) {
     }
     if (rc > 0) {
         chassis_post_after(t->service->loop, timer, 0);
     } else if (rc < 0) {
-        chassis_log_error(t->broker.log, "this node leads, but cannot open the broker",
-                          chassis_f_err(&t->failure));
+        chassis_error_wrap(&err, "open the broker");
+        chassis_runtime_fail(t->chassis, err.text); /* another node may do better */
         close_term(t);
     } else {
         chassis_gauge_set(t->serving, 1);
@@ -156,7 +138,6 @@ static void on_begin(void *data)
     if (t->stopped != NULL) {
         return;
     }
-    chassis_error_clear(&t->failure);
     t->state = CAT_TERM_OPENING;
     t->service->broker = cat_broker_new(&t->broker);
     t->timer.run = on_slice;
@@ -253,8 +234,7 @@ static enum chassis_check_state check_broker(void *data, struct chassis_buf *ret
     bool without = status.role == CHASSIS_ROLE_LEADER && t->state != CAT_TERM_SERVING;
     t->without_ns = !without ? 0 : t->without_ns != 0 ? t->without_ns : now_ns;
     if (without && now_ns - t->without_ns > CAT_LEADER_WAIT_MS * CHASSIS_NS_PER_MS) {
-        chassis_buf_printf(ret_why, "this node leads, but its broker is not open%s%s",
-                           t->failure.code != 0 ? ": " : "", t->failure.text);
+        chassis_buf_append_str(ret_why, "this node leads, but its broker is not open yet");
         return CHASSIS_CHECK_FAILING;
     }
     if (t->other_secret) {
@@ -311,10 +291,7 @@ void cat_term_stop(void *term, void (*stopped)(void *data), void *data)
     }
     if (t->state != CAT_TERM_CLOSED) {
         close_term(t);
-        return;
+    } else {
+        stopped(data);
     }
-    if (t->timer.due_ns != 0) {
-        chassis_cancel(t->service->loop, &t->timer);
-    }
-    stopped(data);
 }

@@ -34,10 +34,9 @@ struct cat_term {
     enum cat_term_state state;
     struct cat_push *push;
     struct chassis_task idle, closing;
-    struct chassis_timer timer;   /* the next slice, or the limit of QUIESCING */
-    struct chassis_error failure; /* of the last opening */
-    uint64_t without_ns;          /* since when this node leads without serving; 0 = it does not */
-    bool other_secret;            /* the leader has another secret of devices */
+    struct chassis_timer timer; /* the next slice, or the limit of QUIESCING */
+    uint64_t without_ns;        /* since when this node leads without serving; 0 = it does not */
+    bool other_secret;          /* the leader has another secret of devices */
     struct chassis_gauge *serving;
     struct chassis_counter *terms;
     void (*stopped)(void *data);

@@ -93,6 +93,7 @@ struct rpc_client_op {
     bool kept;               /* an ended stream, not yet released */
     bool cancelled;          /* the client is being freed */
     bool moved;              /* `call` was ended because its node is lost */
+    bool of_session;         /* it is opened again when it is ended */
     bool unresolved;         /* waits for the resolver's first result */
 };
 

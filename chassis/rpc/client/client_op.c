@@ -93,7 +93,7 @@ void rpc_client_op_move(struct rpc_client_op *op)
     if (op->ending == GRPC_STATUS_OK && !op->moved) {
         op->moved = true;
         grpc_call_cancel_with_status(op->call, GRPC_STATUS_UNAVAILABLE,
-                                     "the leader of its cluster has lost this node", NULL);
+                                     "its cluster has lost this node, or has a new leader", NULL);
     }
 }
 

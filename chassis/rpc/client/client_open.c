@@ -95,6 +95,13 @@ void rpc_stream_peer(struct chassis_client_stream *s, char ret_address[HOST_PORT
     gpr_free(uri);
 }
 
+void rpc_stream_may_move(struct chassis_client_stream *s)
+{
+    pthread_mutex_lock(&s->op.client->lock);
+    s->op.of_session = true;
+    pthread_mutex_unlock(&s->op.client->lock);
+}
+
 bool rpc_stream_was_moved(struct chassis_client_stream *s)
 {
     return s->op.moved;

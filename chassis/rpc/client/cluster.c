@@ -38,6 +38,7 @@ struct rpc_cluster {
     struct rpc_cluster_options options;
     struct chassis_list nodes;
     struct chassis_timer timer;
+    uint64_t leader;              /* that was called last; 0 = none */
     uint64_t first_ns;            /* no watch is opened before */
     char id[RPC_CLUSTER_ID_SIZE]; /* as the endpoints of the target said last */
 };
@@ -70,6 +71,7 @@ static void read_view(const Draft__Cluster__V1__WatchResponse *m, const char *se
         .self = m->node_id,
         .term = m->term,
         .leader = m->leader_id,
+        .call_the_leader = m->call_the_leader,
         .of_service = service != NULL && strcmp(service, m->service) == 0,
     };
     snprintf(view->cluster_id, sizeof view->cluster_id, "%s", m->cluster_id);
@@ -278,6 +280,28 @@ static void judge(struct rpc_cluster *c, const struct rpc_cluster_view *best)
     }
 }
 
+/* A session that began at a follower before the first answer stays there: moving a member of a group
+ * would deliver its events again. */
+static void prefer_leader(struct rpc_cluster *c, const struct node *leader)
+{
+    struct rpc_endpoint *e = leader->endpoint;
+    chassis_list_foreach (it, &c->nodes) {
+        struct rpc_endpoint *other = node_at(it)->endpoint;
+        other->standing = other->standing == RPC_REGULAR ? RPC_SPARE : other->standing;
+    }
+    e->standing = RPC_REGULAR;
+    if (c->leader != 0 && c->leader != leader->view.self) {
+        rpc_ejection_reached(&e->ejection);
+        chassis_list_foreach (it, &c->client->active) {
+            struct rpc_client_op *op = chassis_list_entry(it, struct rpc_client_op, link);
+            if (op->of_session && op->call != NULL && op->channel != e->channel->channel) {
+                rpc_client_op_move(op);
+            }
+        }
+    }
+    c->leader = leader->view.self;
+}
+
 static void add_entry(struct rpc_cluster_node *out, size_t *n, const struct node *node,
                       const char *address)
 {
@@ -339,6 +363,10 @@ static size_t update(struct rpc_cluster *c, uint64_t now_ns, struct rpc_cluster_
     }
     const struct rpc_cluster_view *view = best != NULL ? &best->view : NULL;
     judge(c, view);
+    if (view != NULL && view->call_the_leader && view->leader == view->self &&
+        best->state == RPC_NODE_UP) {
+        prefer_leader(c, best);
+    }
     arm(c, now_ns);
     return entries != NULL ? list_nodes(c, view, entries) : 0;
 }

@@ -8,6 +8,7 @@
  *     repeated elsewhere, outside the budget. A session starts again without a pause.
  *
  * Members that the target does not name become spares: they get calls while no other endpoint can.
+ * Where the followers only relay, as in Catalyst, they are the spares, and sessions move to a new leader.
  * A server without `Watch` is used as by any client.
  *
  * Threads: as marked. Ownership: all ends with chassis_client_free.

@@ -21,6 +21,7 @@ struct rpc_cluster_view {
     uint64_t self; /* 0 = it has never answered */
     uint64_t term, leader;
     bool of_service; /* the one whose members are learned */
+    bool call_the_leader;
     unsigned n_members;
     struct rpc_cluster_member members[RPC_CLUSTER_MEMBERS_MAX];
 };

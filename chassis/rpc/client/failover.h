@@ -22,5 +22,7 @@ void rpc_stream_avoid_endpoint(struct chassis_client_stream *stream);
 void rpc_stream_peer(struct chassis_client_stream *stream, char ret_address[HOST_PORT_SIZE]);
 /* In the stream's `closed`: whether it was ended because its node is lost (cluster.h). */
 bool rpc_stream_was_moved(struct chassis_client_stream *stream);
+/* The stream may be ended for the sake of a new leader. */
+void rpc_stream_may_move(struct chassis_client_stream *stream);
 
 #endif

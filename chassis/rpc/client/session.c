@@ -193,6 +193,7 @@ bool session_open(struct session *s, const struct chassis_method *method, const 
         return false;
     }
     s->generation++;
+    rpc_stream_may_move(s->stream);
     if (first != NULL) {
         (void)chassis_stream_send(s->stream, first); /* fails only if on_closed is due */
     }

@@ -22,7 +22,11 @@ int drs_catalyst_open(struct drs_remote *remote, struct drs_connector *c, bool s
                                  "Catalyst is not known: set brokers.catalyst.url");
     }
     int rc = chassis_broker_target(url, target, sizeof target, err);
-    return rc == 0 ? drs_remote_open(remote, c, target, streams, err) : rc;
+    rc = rc == 0 ? drs_remote_open(remote, c, target, streams, err) : rc;
+    if (rc == 0) {
+        chassis_broker_watch_cluster(remote->client);
+    }
+    return rc;
 }
 
 static int create_stream(struct drs_remote *remote, const char *name, struct chassis_error *err)
