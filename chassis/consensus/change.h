@@ -26,7 +26,7 @@ struct chassis_change {
     char name[MEMBER_NAME_SIZE];
     char address[CHASSIS_CONSENSUS_ADDRESS_MAX]; /* ADD, UPDATE */
     bool learner;                                /* ADD: it waits for PROMOTE */
-    uint8_t token_sha256[MEMBER_HASH_LEN];       /* ADD, ENTER */
+    uint8_t token_sha256[MEMBER_HASH_LEN];       /* ENTER; ADD: zeros = no token */
     uint32_t ttl_s;                              /* ADD: of the token; 0 = 24 h */
 };
 
@@ -35,6 +35,7 @@ struct chassis_change_result {
     uint64_t id;
     char name[MEMBER_NAME_SIZE];
     bool led;                         /* the member was the leader when the request came */
+    uint64_t leader;                  /* the last one that this node asked */
     const struct member_table *table; /* as this node knows it now */
 };
 

@@ -114,13 +114,13 @@ static int check_new(struct chassis_consensus *n, const struct chassis_change *c
 static enum duty_progress add(struct chassis_consensus *n, struct duty *d,
                               struct member_table *table)
 {
+    static const uint8_t no_token[MEMBER_HASH_LEN];
     struct chassis_change *c = &d->change;
-    enum member_wanted wanted = c->learner ? MEMBER_LEARNER : MEMBER_VOTER;
     const struct member_row *old = member_table_named(table, c->name);
     bool same = old != NULL && old->wanted != MEMBER_REMOVED && old->expires_s != 0 &&
                 strcmp(old->address, c->address) == 0;
-    if (same && (old->started || old->wanted == wanted) &&
-        memcmp(old->token_sha256, c->token_sha256, MEMBER_HASH_LEN) == 0) {
+    if (same && (memcmp(c->token_sha256, no_token, MEMBER_HASH_LEN) == 0 ||
+                 memcmp(c->token_sha256, old->token_sha256, MEMBER_HASH_LEN) == 0)) {
         c->id = old->id;
         return DUTY_DONE;
     }
@@ -135,7 +135,7 @@ static enum duty_progress add(struct chassis_consensus *n, struct duty *d,
         memcpy(row->name, c->name, sizeof row->name);
         memcpy(row->address, c->address, sizeof row->address);
     }
-    row->wanted = wanted;
+    row->wanted = c->learner ? MEMBER_LEARNER : MEMBER_VOTER;
     memcpy(row->token_sha256, c->token_sha256, MEMBER_HASH_LEN);
     row->expires_s =
         node_leader_time(n) / (int64_t)CHASSIS_NS_PER_S + (c->ttl_s != 0 ? c->ttl_s : TOKEN_TTL_S);

@@ -1,5 +1,9 @@
 #include "consensus/enter.h"
 
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
 #include "consensus/identity.h"
 
 int chassis_consensus_enter(const struct chassis_consensus_entry *e, struct chassis_error *err)
@@ -18,4 +22,17 @@ int chassis_consensus_enter(const struct chassis_consensus_entry *e, struct chas
     }
     rc = member_table_write(e->disk, e->directory, e->table, err);
     return rc != 0 ? rc : identity_enter(e->disk, e->directory, e->id, &options, err);
+}
+
+bool chassis_consensus_entered(struct chassis_disk *disk, const char *directory,
+                               const uint8_t cluster_id[16], uint64_t id)
+{
+    struct identity *stored = chassis_base_zalloc(sizeof *stored);
+    struct chassis_error err = {0};
+    char path[640];
+    snprintf(path, sizeof path, "%s/identity", directory);
+    bool same = identity_read(disk, path, stored, &err) == 0 && stored->entered &&
+                stored->id == id && memcmp(stored->cluster_id, cluster_id, 16) == 0;
+    free(stored);
+    return same;
 }

@@ -19,5 +19,8 @@ struct chassis_consensus_entry {
 
 /* Writes the files `members` and `identity`, in the place of any that are there. */
 int chassis_consensus_enter(const struct chassis_consensus_entry *entry, struct chassis_error *err);
+/* Whether the directory is that of the member `id` of this cluster, and it entered. */
+bool chassis_consensus_entered(struct chassis_disk *disk, const char *directory,
+                               const uint8_t cluster_id[16], uint64_t id);
 
 #endif

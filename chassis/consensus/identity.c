@@ -220,9 +220,8 @@ static int identity_write(struct chassis_disk *disk, const char *path, const str
     return rc;
 }
 
-/* CHASSIS_NOT_FOUND if there is none. */
-static int identity_read(struct chassis_disk *disk, const char *path, struct identity *ret_stored,
-                         struct chassis_error *err)
+int identity_read(struct chassis_disk *disk, const char *path, struct identity *ret_stored,
+                  struct chassis_error *err)
 {
     struct chassis_buf payload = {0};
     int rc = small_file_read(disk, path, identity_magic, IDENTITY_FORMAT_ENTERED, &payload, err);

@@ -65,6 +65,9 @@ struct identity_options {
 int identity_open(struct chassis_disk *disk, const char *directory,
                   const struct identity_options *options, struct identity *ret_identity,
                   struct chassis_error *err);
+/* Reads the file as it is. CHASSIS_NOT_FOUND if there is none. */
+int identity_read(struct chassis_disk *disk, const char *path, struct identity *ret_stored,
+                  struct chassis_error *err);
 /* Records in `directory`/identity and in `identity` that the node has joined. Call it before the
  * node first takes part, or with `anew` after it lost its log. */
 int identity_join(struct chassis_disk *disk, const char *directory, bool anew,

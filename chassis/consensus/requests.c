@@ -39,7 +39,7 @@ struct task {
 static void finish(struct request *r, const struct chassis_error *err)
 {
     struct chassis_change_result result = {
-        .id = r->change.id, .led = r->led, .table = &r->n->members.table};
+        .id = r->change.id, .led = r->led, .leader = r->sent.leader, .table = &r->n->members.table};
     if (err != NULL) {
         result.error = *err;
     }
@@ -299,7 +299,8 @@ static int find_member(struct chassis_consensus *n, struct request *r, struct ch
 static int check(struct chassis_consensus *n, struct request *r, struct chassis_error *err)
 {
     if (r->change.kind == CHASSIS_CHANGE_ENTER) {
-        return check_token(n, &r->change, err);
+        int rc = check_token(n, &r->change, err);
+        return rc != 0 ? rc : find_member(n, r, err);
     }
     uint32_t level = version_level(atomic_load(&n->version.cluster));
     if (level < VERSION_LEVEL_MEMBERS) {

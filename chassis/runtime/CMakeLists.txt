@@ -4,7 +4,7 @@ if(NOT TARGET chassis_http OR NOT TARGET chassis_platform OR NOT TARGET chassis_
 endif()
 chassis_module(NAME runtime LAYER 6
     SOURCES background.c boot.c brokers.c caches.c chassis.c checks.c claim.c cluster.c cluster_checks.c
-            cluster_backup.c cluster_service.c cluster_status.c cluster_watch.c
+            cluster_backup.c cluster_join.c cluster_members.c cluster_service.c cluster_status.c cluster_watch.c
             command_line.c contract_routes.c extensions.c fetch.c fit.c hung.c life.c listeners.c notify.c
             origin.c plugins.c process.c reachable.c ready.c record_watch.c records.c registered.c routes.c
             run.c schedules.c settings.c stages.c streams.c tracing.c urls.c users.c when.c

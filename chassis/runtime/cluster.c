@@ -27,7 +27,7 @@ struct runtime_cluster {
     struct chassis *c;
     struct chassis_executor *writer, *preparer, *apply;
     struct chassis_consensus *node;
-    struct chassis_transport *transport; /* NULL on a lone node */
+    struct chassis_transport *transport;
     char member[600], directory[512], secret_file[600], owner[64];
     const char *members[CHASSIS_CONSENSUS_NODES_MAX];
 };
@@ -54,17 +54,22 @@ static int start_threads(struct runtime_cluster *k, struct chassis_error *err)
     return rc == 0 ? 0 : chassis_error_code(err, rc, "start the threads of consensus");
 }
 
+void cluster_secret_path(const struct chassis_settings *s, char *out, size_t size)
+{
+    if (s->raft_secret_file != NULL && s->raft_secret_file[0] != '\0') {
+        snprintf(out, size, "%s", s->raft_secret_file);
+    } else {
+        snprintf(out, size, "%s/cluster-secret", s->data_directory);
+    }
+}
+
 /* The secret proves membership of the cluster. A single or bootstrapping node creates it. The other
- * nodes need a copy of the file. */
+ * nodes need a copy of the file, or get one when they join. */
 static int open_secret(struct runtime_cluster *k, struct chassis_error *err)
 {
     const struct chassis_settings *s = &k->c->settings;
-    if (s->raft_secret_file != NULL && s->raft_secret_file[0] != '\0') {
-        snprintf(k->secret_file, sizeof k->secret_file, "%s", s->raft_secret_file);
-    } else {
-        snprintf(k->secret_file, sizeof k->secret_file, "%s/cluster-secret", s->data_directory);
-    }
-    bool create = s->raft_bootstrap || s->raft_members.n <= 1;
+    cluster_secret_path(s, k->secret_file, sizeof k->secret_file);
+    bool create = (s->raft_bootstrap || s->raft_members.n <= 1) && !settings_members_changed(s);
     int rc = chassis_auth_secret_open(k->secret_file, create, &k->c->cluster_secret, err);
     if (rc != 0) {
         chassis_error_wrap(err, "raft.secret_file must name the cluster's secret");
@@ -148,6 +153,16 @@ static void set_sizes(struct chassis *c, struct chassis_consensus_options *o)
     o->command_bytes_max = fits < 2 << 20 ? (uint32_t)fits : 0;
 }
 
+static void on_removed(void *data, const char *text)
+{
+    struct chassis *c = data;
+    chassis_log_fatal(c->log, "this node ends", chassis_f_str("text", text));
+    pthread_mutex_lock(&c->mutex);
+    c->removed = true;
+    pthread_mutex_unlock(&c->mutex);
+    chassis_stop(c);
+}
+
 static int open_node(struct runtime_cluster *k, struct chassis_error *err)
 {
     const struct chassis_settings *s = &k->c->settings;
@@ -156,11 +171,9 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
-    if (n_members > 1) {
-        struct chassis_transport_grpc_options transport = {
-            .tls = k->c->tls, .cluster_secret_file = k->secret_file, .loop = k->c->loop};
-        k->transport = chassis_transport_grpc_new(&transport);
-    }
+    struct chassis_transport_grpc_options transport = {.tls = k->c->tls,
+                                                       .cluster_secret_file = k->secret_file};
+    k->transport = chassis_transport_grpc_new(&transport); /* a lone node may get peers */
     struct chassis_consensus_options options = {
         .name = node_name(s),
         .members = k->members,
@@ -186,6 +199,7 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
         .checkpoint_entries = (uint64_t)s->checkpoint_entries,
         .idle_mark_ms = (unsigned)s->idle_mark_ms,
         .describe = k->c->cluster_ops != NULL ? k->c->cluster_ops->describe : NULL,
+        .removed = on_removed,
         .data = k->c,
     };
     set_sizes(k->c, &options);
@@ -254,8 +268,22 @@ static void open_copy(struct chassis *c)
     }
 }
 
+static int check_joined(const struct chassis *c, struct chassis_error *err)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/" CLUSTER_JOINING_MARK, c->settings.data_directory);
+    return c->cluster_ops == NULL || access(path, F_OK) != 0
+               ? 0
+               : chassis_error_set(err, CHASSIS_CONFIG,
+                                   "--join did not finish in '%s': run it again",
+                                   c->settings.data_directory);
+}
+
 int stage_cluster(struct chassis *c, struct chassis_error *err)
 {
+    if (check_joined(c, err) != 0) {
+        return CHASSIS_CONFIG;
+    }
     if (c->machine == NULL) {
         open_copy(c);
         return 0;
@@ -316,7 +344,11 @@ static void set_own_address(struct chassis *c)
     if (s->raft_members.n != 0) {
         return;
     }
-    if (far && strcmp(s->raft_host, "localhost") == 0) {
+    bool bound = far && strcmp(s->raft_host, "localhost") == 0;
+    if (settings_peer_listener(s)) {
+        host_port_join(bound ? c->host : s->raft_host, (unsigned)s->raft_port, address,
+                       sizeof address);
+    } else if (bound) {
         snprintf(address, sizeof address, "%s", c->rpc_address);
     } else {
         host_port_join(s->raft_host, chassis_server_port(c->server, 0), address, sizeof address);
@@ -331,7 +363,7 @@ static void set_service_address(struct chassis *c)
     const struct chassis_settings *s = &c->settings;
     struct chassis_consensus_status status;
     char address[CHASSIS_CONSENSUS_ADDRESS_MAX + 32];
-    if (!settings_peer_listener(s) || s->raft_members.n == 0) {
+    if (!settings_peer_listener(s)) {
         return;
     }
     chassis_consensus_status(c->cluster->node, &status);
@@ -396,7 +428,7 @@ bool cluster_ready(void *data)
         return false;
     }
     chassis_consensus_status(c->cluster->node, &status);
-    return status.leader_id != 0;
+    return status.leader_id != 0 && !chassis_consensus_member(&status, status.id)->removing;
 }
 
 struct chassis_consensus *chassis_consensus(struct chassis *c)
@@ -419,7 +451,7 @@ int chassis_runtime_member_client_new(struct chassis *c, const char *address,
 
 int cluster_add_services(struct chassis *c, struct chassis_error *err)
 {
-    if (c->cluster == NULL || c->cluster->transport == NULL) {
+    if (c->cluster == NULL) {
         return 0;
     }
     return chassis_server_add(c->server, chassis_transport_grpc_service(c->cluster->transport),

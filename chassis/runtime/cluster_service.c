@@ -67,6 +67,11 @@ static void rpc_backup(struct chassis_call *call, const CL(BackupRequest) * req)
 
 static const struct cluster_handlers cluster_handlers_table = {
     .status = cluster_rpc_status,
+    .add = cluster_rpc_add,
+    .remove = cluster_rpc_remove,
+    .update = cluster_rpc_update,
+    .promote = cluster_rpc_promote,
+    .enter = cluster_rpc_enter,
     .transfer = rpc_transfer,
     .backup = rpc_backup,
     .watch = cluster_rpc_watch,
@@ -105,7 +110,8 @@ static int describe(void *c, struct chassis_buf *ret_answer)
 
 void chassis_runtime_with_cluster_service(struct chassis *c)
 {
-    static const struct runtime_cluster_ops ops = {.service = service_of, .describe = describe};
+    static const struct runtime_cluster_ops ops = {
+        .service = service_of, .describe = describe, .join = cluster_join};
     c->cluster_ops = &ops;
 }
 

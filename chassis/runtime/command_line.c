@@ -22,12 +22,14 @@ static const struct {
     {"--config-reference", "print the table of all keys as Markdown, end"},
     {"--man", "print the manual page, end"},
     {"--migrate", "run the migrations of the service's SQL databases, end"},
+    {"--join FILE", "make the data directory of a new member of a replicated service, end"},
     {"--config FILE", "instead of $DRAFT_CONFIG or ./config.yaml"},
     {"--KEY=VALUE", "any key below; also as variable: service.name is DRAFT_SERVICE_NAME"},
 };
 
 struct flags {
     bool help, version, check, print, reference, man, migrate;
+    const char *join; /* "" if the file is missing */
 };
 
 /* Take our own flags out of the arguments; the rest is the configuration's. */
@@ -49,7 +51,13 @@ static struct flags take_flags(int argc, char **argv, char **ret_argv, int *ret_
     };
     int n = 0;
     for (int i = 0; i < argc; i++) {
-        bool ours = false;
+        bool ours = i > 0 && strncmp(argv[i], "--join=", 7) == 0;
+        if (ours) {
+            flags.join = argv[i] + 7;
+        } else if (i > 0 && strcmp(argv[i], "--join") == 0) {
+            flags.join = i + 1 < argc ? argv[++i] : "";
+            continue;
+        }
         for (size_t k = 0; i > 0 && k < ARRAY_LEN(known); k++) {
             if (strcmp(argv[i], known[k].text) == 0) {
                 *known[k].flag = ours = true;
@@ -186,7 +194,7 @@ static void add_places(const struct chassis_config *config, struct chassis_buf *
 }
 
 /* False: the mistakes were printed. */
-static bool load(struct chassis *c, int argc, char **argv)
+static bool load(struct chassis *c, int argc, char **argv, bool joins)
 {
     struct chassis_buf problems = {0};
     struct chassis_error err = {0};
@@ -200,6 +208,9 @@ static bool load(struct chassis *c, int argc, char **argv)
     int rc = chassis_config_load(&source, &c->config, &problems, &err);
     if (rc == 0) {
         c->settings.name = c->settings.name != NULL ? c->settings.name : c->name;
+        if (joins) {
+            c->settings.raft_members.n = 0; /* the list of the cluster's first start */
+        }
         rc = chassis_settings_check(&c->settings, &problems);
         if (c->schedules != NULL && c->schedules_ops->check(c, &problems) != 0) {
             rc = CHASSIS_CONFIG;
@@ -222,6 +233,17 @@ static bool load(struct chassis *c, int argc, char **argv)
     return rc == 0;
 }
 
+static int join(struct chassis *c, const char *file)
+{
+    if (c->cluster_ops == NULL || file[0] == '\0') {
+        fprintf(stderr, "%s: --join: %s\n", c->name,
+                c->cluster_ops == NULL ? "this service is not replicated"
+                                       : "name the file that `dctl cluster add` printed");
+        return 2;
+    }
+    return c->cluster_ops->join(c, file);
+}
+
 int runtime_load(struct chassis *c)
 {
     char **argv = chassis_base_alloc(((size_t)c->argc + 1) * sizeof *argv);
@@ -242,7 +264,7 @@ int runtime_load(struct chassis *c)
     } else if (flags.version) {
         printf(chassis_service_version != NULL ? "%s %s\n" : "%s (Draft %s)\n", c->name,
                runtime_version());
-    } else if (!load(c, argc, argv)) {
+    } else if (!load(c, argc, argv, flags.join != NULL)) {
         result = 2;
     } else if (flags.print) {
         fputs(chassis_config_warnings(c->config), stderr);
@@ -250,6 +272,8 @@ int runtime_load(struct chassis *c)
     } else if (flags.check) {
         fputs(chassis_config_warnings(c->config), stderr);
         printf("configuration is good\n");
+    } else if (flags.join != NULL) {
+        result = join(c, flags.join);
     } else if (flags.migrate && c->databases == NULL) {
         fprintf(stderr, "%s: --migrate: this service has no SQL database\n", c->name);
         result = 2;

@@ -103,6 +103,7 @@ struct runtime_shared_file {
 struct runtime_cluster_ops {
     struct chassis_service (*service)(struct chassis *c);
     int (*describe)(void *c, struct chassis_buf *ret_answer);
+    int (*join)(struct chassis *c, const char *path);
 };
 
 struct Draft__Cluster__V1__BackupRequest;
@@ -228,6 +229,7 @@ struct chassis {
     bool stop_asked, ready, cluster_ready;
     bool stuck;         /* a check says so; only the loop writes it */
     bool failed;        /* the process ends with 1 */
+    bool removed;       /* from its cluster: it ends with 2, so that it is not restarted */
     uint64_t signal_ns; /* when the first signal to stop came; 0 = none */
     struct chassis_buf checks_json;
     struct chassis_buf problems_json, problems_text; /* empty = none */
@@ -329,6 +331,8 @@ void unstage_routes(struct chassis *c);
 void routes_withdraw(struct chassis *c, bool left);
 
 /* cluster.c */
+#define CLUSTER_JOINING_MARK "joining" /* in the data directory, while --join writes it */
+void cluster_secret_path(const struct chassis_settings *s, char *out, size_t size);
 int stage_cluster(struct chassis *c, struct chassis_error *err);
 void unstage_cluster(struct chassis *c);
 int stage_cluster_start(struct chassis *c, struct chassis_error *err);

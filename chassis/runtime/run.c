@@ -244,7 +244,7 @@ static int serve(struct chassis *c)
     close_in_time(c);
     move_to(c, LIFE_DONE);
     chassis_log_info(c->log, "ended");
-    return c->failed ? 1 : 0;
+    return c->removed ? 2 : c->failed ? 1 : 0;
 }
 
 int chassis_runtime_offline(struct chassis *c,

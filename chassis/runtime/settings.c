@@ -1,5 +1,9 @@
 #include "runtime/settings.h"
 
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
 #include <chassis/log.h>
 
 #include "auth/secret_url.h"
@@ -9,9 +13,16 @@
 
 CONFIG_TABLE(chassis_settings_table, chassis_settings, SETTINGS_KEYS);
 
+bool settings_members_changed(const struct chassis_settings *s)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/consensus/members", s->data_directory);
+    return access(path, F_OK) == 0;
+}
+
 static void check_members(const struct chassis_settings *s, struct chassis_buf *problems)
 {
-    bool here = s->raft_members.n == 0;
+    bool here = s->raft_members.n == 0 || settings_members_changed(s);
     size_t before = problems->len;
     for (size_t i = 0; i < s->raft_members.n; i++) {
         const char *item = s->raft_members.items[i];

@@ -82,7 +82,7 @@ enum settings_store {
     KEY(raft_port, INT, "raft.port", "0", "Port that the other nodes dial; 0 = the gRPC port.", .min = 0, .max = 65535) \
     KEY(raft_scheme, STRING, "raft.scheme", "http", "http or https, as the other nodes write this node's address.") \
     KEY(raft_bootstrap, BOOL, "raft.bootstrap", "false", "This node makes the cluster's secret at its first start.") \
-    KEY(raft_members, LIST, "raft.members", NULL, "Nodes of the cluster, as name@host:port, the same on all; default: this one alone.") \
+    KEY(raft_members, LIST, "raft.members", NULL, "Nodes of a new cluster, as name@host:port, the same on all; default: this one alone. Ignored once members were added or removed.") \
     KEY(raft_secret_file, STRING, "raft.secret_file", NULL, "File of the cluster's secret, mode 0600; default of a node: cluster-secret in the data directory. Other services check proofs with it.") \
     KEY(election_ms, DURATION, "raft.election_timeout", "1s", "Silence of the leader after which another one is elected.", .min = 50, .max = 60000) \
     KEY(heartbeat_ms, DURATION, "raft.heartbeat", "50ms", "Time between signs of life of the leader.", .min = 10, .max = 10000) \
@@ -113,6 +113,8 @@ int chassis_settings_check(const struct chassis_settings *s, struct chassis_buf 
 
 /* Peers have a listener of their own. */
 bool settings_peer_listener(const struct chassis_settings *s);
+/* The node has a member table, so raft.members does not count any more. Looks at the disk. */
+bool settings_members_changed(const struct chassis_settings *s);
 
 /* tracing.c */
 void settings_check_tracing(const struct chassis_settings *s, struct chassis_buf *problems);

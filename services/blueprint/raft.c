@@ -1,25 +1,56 @@
-/* RaftService of the original: statistics of the answering node, as strings. */
+/* RaftService of the original: members, and statistics of the answering node as strings. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "core/consensus/raft/v1/raft.chassis.h"
 #include "raft.h"
+#include "runtime/cluster_service.h"
 
 #define RAFT(name)      Core__Consensus__Raft__V1__##name
 #define RAFT_INIT(name) CORE__CONSENSUS__RAFT__V1__##name##__INIT
 
-static const char fixed[] =
-    "the members of a cluster are fixed at its first start in this version (raft.members): start "
-    "a new cluster from a backup to change them";
+static void joined(const struct chassis_change_result *result, void *call)
+{
+    RAFT(JoinResponse) res = RAFT_INIT(JOIN_RESPONSE);
+    const struct member_row *row = member_table_find(result->table, result->id);
+    if (result->error.code != 0) {
+        chassis_call_fail_error(call, &result->error);
+        return;
+    }
+    res.node_id = chassis_arena_strdup(chassis_call_arena(call), result->name);
+    res.raft_address =
+        chassis_arena_strdup(chassis_call_arena(call), row != NULL ? row->address : "");
+    raft_service_join_reply(call, &res);
+}
 
+/* The member gets no token here. `dctl cluster add` with the same name and address gives it one. */
 static void rpc_join(struct chassis_call *call, const RAFT(JoinRequest) * req)
 {
-    chassis_call_fail(call, CHASSIS_UNIMPLEMENTED, "%s", fixed);
+    struct replica *replica = chassis_call_data(call);
+    struct chassis_change change = {.kind = CHASSIS_CHANGE_ADD};
+    if (cluster_set_member(call, &change, req->node_id, req->raft_address)) {
+        chassis_consensus_change(replica->consensus, &change, 0, joined, call);
+    }
+}
+
+static void removed(const struct chassis_change_result *result, void *call)
+{
+    RAFT(RemoveResponse) res = RAFT_INIT(REMOVE_RESPONSE);
+    if (result->error.code != 0) {
+        chassis_call_fail_error(call, &result->error);
+        return;
+    }
+    res.node_id = chassis_arena_strdup(chassis_call_arena(call), result->name);
+    raft_service_remove_reply(call, &res);
 }
 
 static void rpc_remove(struct chassis_call *call, const RAFT(RemoveRequest) * req)
 {
-    chassis_call_fail(call, CHASSIS_UNIMPLEMENTED, "%s", fixed);
+    struct replica *replica = chassis_call_data(call);
+    struct chassis_change change = {.kind = CHASSIS_CHANGE_REMOVE};
+    if (cluster_set_member(call, &change, req->node_id, "")) {
+        chassis_consensus_change(replica->consensus, &change, 0, removed, call);
+    }
 }
 
 enum { ENTRIES_MAX = 12 };

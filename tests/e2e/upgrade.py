@@ -193,7 +193,7 @@ def to_the_next_build(cluster, writers):
             check(code != 200 and "cluster version 3" in str(answer), f"too early: {answer}")
     check(versions(cluster) == {(2, 3)}, "one old node holds the version")
     replace(cluster, c, "blueprint_next", writers)
-    wait_for("version 3", lambda: versions(cluster) == {(3, 1)}, every=0.1)
+    wait_for("version 3", lambda: versions(cluster) == {(3, 3)}, every=0.1)
     check(b"chassis_consensus_cluster_version 3" in processes.http(
         f"http://127.0.0.1:{a.ports['admin']}/metrics")[2], "status and metrics show version 3")
     check(call(a, "Set", contentType="text/plain")[0] == 200, "now the field is taken")

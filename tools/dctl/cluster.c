@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/hash.h"
+#include "cluster.h"
 #include "connect.h"
 #include "draft/cluster/v1/cluster.chassis.h"
 #include "os/disk.h"
@@ -28,7 +29,11 @@ static void add_node(struct dctl *d, struct dctl_node *nodes, const node_status 
                   n->name[0] != '\0' ? n->name : chassis_arena_printf(a, "%" PRIu64, n->id));
     dctl_add_text(a, node, "address", n->address);
     const char *role = roles[(size_t)n->role < ARRAY_LEN(roles) ? n->role : 0];
-    dctl_add_text(a, node, "role", n->connected ? role : "unreachable");
+    role = n->learner && n->role == DRAFT__CLUSTER__V1__ROLE__ROLE_FOLLOWER ? "learner" : role;
+    dctl_add_text(a, node, "role",
+                  n->connected   ? role
+                  : n->unstarted ? "unstarted"
+                                 : "unreachable");
     dctl_add_u64(a, node, "pid", n->pid);
     dctl_add_u64(a, node, "applied", n->applied);
     dctl_add_u64(a, node, "rss_bytes", n->rss_bytes);
@@ -51,6 +56,10 @@ static void add_node(struct dctl *d, struct dctl_node *nodes, const node_status 
     dctl_add_text(a, node, "problems", n->problems);
     dctl_add_u64(a, node, "disk_free_bytes", n->disk_free_bytes);
     dctl_add_u64(a, node, "disk_reserve_bytes", n->disk_reserve_bytes);
+    dctl_add_text(a, node, "peer_address", n->peer_address);
+    dctl_add_bool(a, node, "learner", n->learner);
+    dctl_add_bool(a, node, "removing", n->removing);
+    dctl_add_u64(a, node, "missing", n->missing);
 }
 
 static bool is_unready(const Draft__Cluster__V1__StatusResponse *res)
@@ -59,9 +68,8 @@ static bool is_unready(const Draft__Cluster__V1__StatusResponse *res)
            res->nodes[0]->health == DRAFT__CLUSTER__V1__HEALTH__HEALTH_NOT_READY;
 }
 
-/* A node answers these commands from what it has, even if it is cut off or has lost its data.
- * Of several nodes, take the first that knows a leader and is ready, else the one that has applied most. */
-static int choose_node(struct dctl *d, struct chassis_error *err)
+/* A node answers these commands from what it has, even if it is cut off or has lost its data. */
+int dctl_cluster_choose_node(struct dctl *d, struct chassis_error *err)
 {
     Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
     Draft__Cluster__V1__StatusResponse *res;
@@ -98,7 +106,8 @@ static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_erro
                                   "HEALTH";
     Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
     Draft__Cluster__V1__StatusResponse *res;
-    if (choose_node(d, err) != 0 || DCTL_READ(d, cluster_status, &req, &res, err) != 0) {
+    if (dctl_cluster_choose_node(d, err) != 0 ||
+        DCTL_READ(d, cluster_status, &req, &res, err) != 0) {
         return err->code;
     }
     struct dctl_node *map = dctl_map(&d->arena);
@@ -117,6 +126,13 @@ static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_erro
     for (size_t i = 0; i < res->n_nodes; i++) {
         if (res->nodes[i]->problems[0] != '\0') {
             dctl_printf(d->out, "%s: %s\n", res->nodes[i]->name, res->nodes[i]->problems);
+        }
+        if (res->nodes[i]->missing != 0) {
+            dctl_printf(d->out, "%s: not complete: %" PRIu64 " missing\n", res->nodes[i]->name,
+                        res->nodes[i]->missing);
+        }
+        if (res->nodes[i]->removing) {
+            dctl_printf(d->out, "%s: is being removed\n", res->nodes[i]->name);
         }
     }
     return rc;
@@ -143,7 +159,7 @@ static int cmd_transfer(struct dctl *d, int argc, char **argv, struct chassis_er
     if (argc != 0) {
         req.name = argv[0];
     }
-    if (choose_node(d, err) != 0 || go_to_leader(d, err) != 0 ||
+    if (dctl_cluster_choose_node(d, err) != 0 || go_to_leader(d, err) != 0 ||
         DCTL_WRITE(d, cluster_transfer, &req, &res, err) != 0) {
         return err->code;
     }
@@ -250,7 +266,7 @@ static int cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_erro
     if (b.fd < 0) {
         return chassis_error_code(err, -errno, "create '%s'", part);
     }
-    int rc = choose_node(d, err);
+    int rc = dctl_cluster_choose_node(d, err);
     rc = rc != 0 ? rc : dctl_follow(d, &cluster_backup_method, &req, &options, &follower, err);
     rc = rc != 0 ? rc : check_backup(&b, err);
     rc = rc != 0 ? rc : sync_and_rename(b.fd, part, argv[0], err);
@@ -267,12 +283,8 @@ static int cmd_backup(struct dctl *d, int argc, char **argv, struct chassis_erro
 }
 
 /* clang-format off */
-static const char *const replicated[] = {"blueprint", "draco", "drasi", NULL};
-static const struct dctl_option cluster_options[] = {
-    {"service", 0, DCTL_CHOICE, "NAME",
-     "Whose cluster, unless --endpoint names one: blueprint (default), draco, drasi.", replicated, false},
-    {0},
-};
+const char *const dctl_replicated_services[] = {"blueprint", "catalyst", "draco", "drasi", NULL};
+static const struct dctl_option cluster_options[] = {DCTL_CLUSTER_SERVICE_OPTION, {0}};
 
 const struct dctl_command dctl_cluster_commands[] = {
     {"cluster status", "", "Nodes of the cluster and who leads.", NULL, 0, 0, cluster_options, cmd_status},

@@ -140,13 +140,14 @@ int dctl_exit_of(int code);
 /* Each table is at the end of the file that implements its commands. */
 extern const struct dctl_command dctl_kv_commands[], dctl_kv_watch_commands[],
     dctl_kv_cas_commands[], dctl_kv_txn_commands[], dctl_services_commands[],
-    dctl_cluster_commands[], dctl_events_produce_commands[], dctl_events_consume_commands[],
-    dctl_streams_commands[], dctl_groups_commands[], dctl_dlq_commands[], dctl_devices_commands[],
-    dctl_route_add_commands[], dctl_routes_commands[], dctl_route_explain_commands[],
-    dctl_routes_validate_commands[], dctl_proxies_commands[], dctl_queries_commands[],
-    dctl_queries_results_commands[], dctl_sources_commands[], dctl_sources_push_commands[],
-    dctl_reactions_commands[], dctl_call_commands[], dctl_trace_commands[], dctl_context_commands[],
-    dctl_run_commands[], dctl_probe_commands[], dctl_completion_commands[], dctl_help_commands[];
+    dctl_cluster_commands[], dctl_cluster_members_commands[], dctl_events_produce_commands[],
+    dctl_events_consume_commands[], dctl_streams_commands[], dctl_groups_commands[],
+    dctl_dlq_commands[], dctl_devices_commands[], dctl_route_add_commands[], dctl_routes_commands[],
+    dctl_route_explain_commands[], dctl_routes_validate_commands[], dctl_proxies_commands[],
+    dctl_queries_commands[], dctl_queries_results_commands[], dctl_sources_commands[],
+    dctl_sources_push_commands[], dctl_reactions_commands[], dctl_call_commands[],
+    dctl_trace_commands[], dctl_context_commands[], dctl_run_commands[], dctl_probe_commands[],
+    dctl_completion_commands[], dctl_help_commands[];
 extern const struct dctl_command dctl_extensions_commands[], dctl_execution_run_commands[],
     dctl_executions_commands[], dctl_agents_commands[];
 extern const struct dctl_command dctl_new_commands[];

@@ -44,6 +44,9 @@ static void report_members(struct reading *r)
 {
     for (unsigned i = 0; i < r->status.n_members; i++) {
         const struct chassis_consensus_member *m = &r->status.members[i];
+        if (m->learner || m->removing) {
+            continue;
+        }
         r->cb(&(struct dns_instance){.service = chassis_view_str("blueprint"),
                                      .id = chassis_view_str(label_of(m, &r->arena)),
                                      .grpc_address = chassis_view_str(m->service),

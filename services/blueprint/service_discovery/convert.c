@@ -203,6 +203,9 @@ SD(ClusterDetails) * bp_sd_cluster_message(struct bp_sd *sd, struct chassis_aren
     SD(ClusterDetails) *m = SD_NEW(arena, cluster_details);
     m->nodes = chassis_arena_alloc(arena, (status.n_members + 1) * sizeof *m->nodes);
     for (unsigned i = 0; i < status.n_members; i++) {
+        if (status.members[i].learner || status.members[i].removing) {
+            continue; /* clients are sent to voters only */
+        }
         SD(Node) *node = SD_NEW(arena, node);
         node->id = chassis_arena_strdup(arena, status.members[i].name);
         node->address = chassis_arena_strdup(arena, status.members[i].service);

@@ -263,8 +263,9 @@ size_t draco_keys_list(struct draco_keys *keys, struct draco_mac ret_list[DRACO_
 void draco_keys_choose(struct draco_keys *keys, const char *name)
 {
     pthread_rwlock_wrlock(&keys->lock);
-    if (strcmp(keys->signing, name) != 0) {
-        snprintf(keys->signing, sizeof keys->signing, "%s", name);
+    if (keys->alone != (name == NULL) || (name != NULL && strcmp(keys->signing, name) != 0)) {
+        keys->alone = name == NULL;
+        snprintf(keys->signing, sizeof keys->signing, "%s", name != NULL ? name : "");
         keys->generation++;
     }
     pthread_rwlock_unlock(&keys->lock);

@@ -32,7 +32,7 @@ int draco_keys_reload(struct draco_keys *keys, struct chassis_error *err);
 uint32_t draco_keys_generation(struct draco_keys *keys);
 /* The names in alphabetical order, each with a fingerprint of both files. Returns their number. */
 size_t draco_keys_list(struct draco_keys *keys, struct draco_mac ret_list[DRACO_KEYS_MAX]);
-/* Sign with this key from now on. "": with none. */
+/* Sign with this key from now on. "": with none. NULL: with the last one, as it is alone. */
 void draco_keys_choose(struct draco_keys *keys, const char *name);
 
 int draco_keys_mac(struct draco_keys *keys, struct chassis_view text, struct draco_mac *ret_mac,

@@ -5,6 +5,7 @@
 #include "os/future.h"
 #include "os/os.h"
 #include "rpc/access.h"
+#include "runtime/cluster_service.h"
 #include "runtime/runtime.h"
 
 enum { LOOK_MS = 1000, LOOK_WITHOUT_KEY_MS = 50, PATIENCE_MS = 5000 };
@@ -44,7 +45,9 @@ static void log_problem(const char *message, const struct chassis_error *now,
 
 static bool is_alone(void)
 {
-    return draco_identity.settings->raft_members.n <= 1;
+    struct chassis_consensus_status status;
+    chassis_consensus_status(draco_identity.consensus, &status);
+    return status.n_members == 1;
 }
 
 static void look(struct chassis_timer *timer)
@@ -52,7 +55,9 @@ static void look(struct chassis_timer *timer)
     struct chassis_error err = {0}, missing = {0};
     struct draco_mac mac;
     draco_keys_reload(draco_identity.keys, &err);
-    if (!is_alone()) {
+    if (is_alone()) {
+        draco_keys_choose(draco_identity.keys, NULL);
+    } else {
         draco_signers_agree(draco_identity.consensus, draco_identity.keys);
     }
     watch.has_key = draco_keys_mac(draco_identity.keys, chassis_view("", 0), &mac, &missing) == 0;
@@ -116,23 +121,27 @@ static int start_verifier(struct draco_identity *self, struct chassis_error *err
     return chassis_runtime_verifier_start(self->chassis, &options, &self->issuer, err);
 }
 
+static void keys_directory(const struct chassis_settings *settings, void *data,
+                           char ret_path[PATH_MAX])
+{
+    const char *named = draco_identity.options.directory;
+    snprintf(ret_path, PATH_MAX, named[0] != '\0' ? "%s" : "%s/keys",
+             named[0] != '\0' ? named : settings->data_directory);
+}
+
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct draco_identity *self = &draco_identity;
-    struct chassis_buf directory = {0};
+    char directory[PATH_MAX];
     self->chassis = c;
     self->settings = chassis_runtime_settings(c);
     self->consensus = chassis_consensus(c);
-    chassis_buf_append_str(&directory, self->options.directory);
-    if (directory.len == 0) {
-        chassis_buf_printf(&directory, "%s/keys", self->settings->data_directory);
-    }
+    keys_directory(self->settings, NULL, directory);
     if (draco_identity_has_issuer()) { /* a backup holds the executions of all tenants */
         rpc_access_distrust_loopback(chassis_runtime_server(c));
     }
     int r = start_verifier(self, err);
-    r = r == 0 ? draco_keys_open((const char *)directory.data, is_alone(), &self->keys, err) : r;
-    chassis_buf_fini(&directory);
+    r = r == 0 ? draco_keys_open(directory, is_alone(), &self->keys, err) : r;
     if (r == 0 && (r = chassis_os_thread_start("identity", &watch.thread)) != 0) {
         chassis_error_code(err, r, "start a thread");
     }
@@ -153,6 +162,7 @@ void draco_identity_setup(struct chassis *c, struct replica *replica)
 {
     chassis_with_config(c, draco_identity_table, &draco_identity.options);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
+    chassis_runtime_with_shared_file(c, "keys", keys_directory, NULL);
     chassis_runtime_with_closer(c, close_keys, NULL);
     chassis_with_readiness(c, "keys", ready, NULL);
 }

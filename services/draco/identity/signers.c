@@ -12,6 +12,7 @@ struct survey {
     size_t n_own;
     unsigned of_all;                  /* a bit for each key that no other instance lacks */
     unsigned holders[DRACO_KEYS_MAX]; /* other instances that have it */
+    unsigned counted;                 /* this instance and the others that vote */
     bool stored;                      /* this instance's row is up to date */
 };
 
@@ -63,6 +64,10 @@ static int read_signers(struct chassis_txn *txn, void *data, struct chassis_erro
     for (unsigned i = 0; i < s->status.n_members; i++) {
         struct replica_key key = {0};
         struct draco_signer signer;
+        if (s->status.members[i].learner && s->status.members[i].id != s->status.id) {
+            continue; /* it may never start */
+        }
+        s->counted++;
         replica_key_append_be64(&key, s->status.members[i].id);
         int r =
             replica_store_get(txn, &draco_signers, replica_key_view(&key), &s->arena, &signer, err);
@@ -81,7 +86,7 @@ static const char *choice(const struct survey *s)
 {
     const char *of_all = NULL, *of_most = "";
     for (size_t i = 0; i < s->n_own; i++) {
-        if (2 * (s->holders[i] + 1) > s->status.n_members) {
+        if (2 * (s->holders[i] + 1) > s->counted) {
             of_most = s->own[i].key;
             of_all = (s->of_all >> i & 1) != 0 ? of_most : of_all;
         }

@@ -1,0 +1,256 @@
+#!/usr/bin/python3
+"""Members are added, removed, replaced and moved while their cluster runs. tests/sim/cluster does the
+same under faults."""
+import json
+import os
+import threading
+
+import lib  # noqa: F401
+import certificates
+import draco
+import drasi
+from e2e import Client, Failed, check, client, main, processes, run, status_of, wait_for
+from growing import Members
+
+SMALL = ["--raft.segment_size=1MiB", "--raft.checkpoint_entries=100"]
+
+
+class Writer(threading.Thread):
+    """Puts new keys at all members in turn. A put is repeated under its request id until it is
+    answered, and would fail if it were applied twice."""
+
+    def __init__(self, members):
+        super().__init__(daemon=True)
+        self.members, self.clients, self.kept, self.failure = members, {}, {}, None
+        self.turn, self.stopping = 0, threading.Event()
+        self.start()
+
+    def put(self, key):
+        self.turn += 1
+        nodes = list(self.members.nodes)
+        address = nodes[self.turn % len(nodes)].address
+        if address not in self.clients:
+            self.clients[address] = Client(address)
+        code, answer = status_of(lambda: self.clients[address].set(
+            key, key, expected=0, metadata=[("draft-request-id", key)]))
+        if code not in ("OK", "UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED"):
+            raise Failed(f"{code}: {answer}")
+        return code == "OK"
+
+    def run(self):
+        try:
+            while not self.stopping.wait(0.01):
+                key = f"load/{len(self.kept)}"
+                wait_for("an answer", lambda: self.put(key), 120)
+                self.kept[key] = key
+        except Failed as error:
+            self.failure = error
+
+    def more(self, n=10):
+        goal = len(self.kept) + n
+        wait_for("the load", lambda: self.failure or len(self.kept) >= goal, 180)
+        if self.failure:
+            raise self.failure
+
+    def remove(self):
+        self.stopping.set()
+        self.join(150)
+
+    def verify(self):
+        self.more()
+        self.remove()
+        for node in self.members.nodes:
+            with client(node.address) as c:
+                def records():
+                    code, answer = status_of(lambda: c.records("load/", page=500)[0])
+                    return code == "OK" and {key: text for key, (text, _) in answer.items()}
+                check(wait_for("a listing", records, 60) == self.kept,
+                      f"{node.name} has exactly the {len(self.kept)} acknowledged records")
+
+
+def refused(done, code, text):
+    check(done.code == code and text in done.err, f"refused with {done.code}: {done.err.strip()}")
+
+
+def one_node_grows_to_three_and_shrinks_again(running):
+    m = Members(running, flags_of=lambda name: SMALL)
+    n1 = m.begin()
+    writer = running.add(Writer(m))
+    writer.more()
+    n2 = m.add("n2")
+    m.wait_voters("n1", "n2")
+    n3 = m.add("n3", "--learner")
+    writer.more()
+    check(m.rows()["n3"]["role"] == "learner", "a learner stays one")
+    wait_for("the metric", lambda: n1.metric("chassis_consensus_learners") == 1)
+    wait_for("the promotion", lambda: m.dctl("promote", "n3").code == 0 or not m.rows()["n3"]["learner"], 120)
+    m.wait_voters("n1", "n2", "n3")
+
+    leader = m.leader()
+    done = m.remove(leader, at=leader)
+    check("was removed" in done.out or done.code == 3, f"the leader is removed: {done.out!r}")
+    check(leader.spawn().server.process.wait(120) == 2 and leader.stop() == 2
+          and "empty the data directory" in leader.output(), "it does not start again, and says why")
+    writer.more()
+    m.remove(m.nodes[0])
+    last = m.nodes[0]
+    check(last in (n2, n3) and list(m.rows()) == [last.name], "a node that joined is left alone")
+    check(last.stop() == 0 and last.start(), "and starts again")
+    writer.verify()
+
+
+def a_dead_node_is_replaced_and_another_moves(running):
+    cluster = running.cluster(3, SMALL)
+    old_list = [flag for flag in cluster.nodes[0].flags if flag.startswith("--raft.members")]
+    m = Members(running, flags_of=lambda name: SMALL + old_list)
+    a, b, c = m.nodes = list(cluster.nodes)
+    writer = running.add(Writer(m))
+    c.kill()
+    refused(m.dctl("remove", "b"), 1, "not enough started members")
+    check("both are needed" in m.remove(c).out, "the dead node is removed first")
+    m.add("d")
+    m.wait_voters("a", "b", "d")
+    check(m.rows()["d"]["number"] == 4, "the new one has a new number, and ignores raft.members")
+    m.wait_ended(c.spawn())
+    check(True, "the old one learns of its removal when it comes back")
+
+    b.stop()
+    b.ports["rpc"] = processes.free_port()
+    wait_for("the move", lambda: m.dctl("update", f"b@{b.address}").code == 0, 120)
+    b.start()
+    m.wait_voters("a", "b", "d")
+    a.kill()
+    m.nodes.remove(a)
+    writer.verify()
+
+
+def changes_that_would_harm_are_refused(running):
+    m = Members(running)
+    n1 = m.begin()
+    refused(m.dctl("remove", "n1"), 1, "no voter would be left")
+    refused(m.dctl("remove", "nobody"), 3, "member not found")
+    refused(m.dctl("promote", "n1"), 1, "can only promote a learner member: 'n1' votes already")
+    refused(m.dctl("add", f"n2@{n1.address}"), 1, "Peer URLs already exists")
+    refused(m.dctl("add", "n1@127.0.0.1:1"), 1, "there is a member 'n1' already")
+    refused(m.dctl("add", "n2@nowhere"), 2, "given member URLs are invalid")
+    absent = [processes.held_address() for _ in range(9)]
+    for i in range(7):
+        m.change("add", f"x{i}@{absent[i]}")
+    code, _, body = processes.http(n1.url("/core.consensus.raft.v1.RaftService/Join"),
+                                   json.dumps({"nodeId": "x7", "raftAddress": absent[7]}).encode(),
+                                   {"Content-Type": "application/json"})
+    check(code == 200, f"RaftService adds, too: {body}")
+    refused(m.dctl("add", f"x8@{absent[8]}"), 1, "too many learner members in cluster")
+    refused(m.dctl("promote", "x0"), 1, "in sync with leader: 'x0' does not answer")
+    refused(m.dctl("update", f"x0@{absent[1]}"), 1, "Peer URLs already exists")
+    with client(n1.address) as c:
+        c.set("key", "value")
+    check(m.rows()["x0"]["role"] == "unstarted", "eight learners that never start do no harm")
+    code, _, body = processes.http(n1.url("/core.consensus.raft.v1.RaftService/Remove"),
+                                   b'{"nodeId": "x7"}', {"Content-Type": "application/json"})
+    check(code == 200 and "x7" not in m.rows(), f"RaftService removes: {body}")
+    for i in range(7):
+        m.change("remove", f"x{i}")
+
+    n2 = m.add("n2")
+    m.wait_voters("n1", "n2")
+    check(m.rows()["n2"]["number"] == 10, "numbers are not used again")
+    refused(m.dctl("update", f"n2@{absent[0]}"), 1, "2 other voters must answer")
+    n2.kill()
+    refused(m.dctl("remove", "n2", "--timeout", "1s"), 4, "")
+
+
+def a_join_file_works_once(running):
+    m = Members(running)
+    m.begin()
+    n2 = m.make("n2")
+    path = m.invite(n2, "--ttl", "1s")
+    wait_for("the expiry", lambda: "has expired" in m.join(m.make("n2"), path).err, every=0.5)
+    os.rename(path, path + ".old")
+    path = m.invite(n2)
+    refused(m.join(n2, path + ".old"), 1, "newer join file")
+    refused(m.join(m.make("n3"), path), 2, "set raft.node-id")
+    with open(path, encoding="utf-8") as f:
+        text = f.read()
+    for content, why in ((text[:text.index("services")], "'services' is missing"), ("", "'name' is missing"),
+                         (text.replace("blueprint:", "draco:"), "is for draco")):
+        with open(path + ".bad", "w", encoding="utf-8") as f:
+            f.write(content)
+        check(why in m.join(n2, path + ".bad").err, why)
+    os.makedirs(n2.data)
+    os.mknod(f"{n2.data}/something")
+    refused(m.join(n2, path), 1, "holds data already ('something')")
+    os.unlink(f"{n2.data}/something")
+    with open(path, "w", encoding="utf-8-sig", newline="\r\n") as f:
+        f.write(text)
+    check(m.join(n2, path).out.startswith("joined: member 2 'n2'"), "a file with BOM and CRLF is taken")
+    check(m.join(n2, path).out.startswith("joined already"), "a second run changes nothing")
+    os.mknod(f"{n2.data}/joining")
+    refused(run(n2.argv()), 2, "--join did not finish")
+    check(m.join(n2, path).code == 0, "an interrupted run is repeated")
+    twin = m.make("n2")
+    check(m.join(twin, path).code == 0, "until the member starts, the file is good")
+    n2.start()
+    m.nodes.append(n2)
+    m.wait_voters("n1", "n2")
+    refused(m.join(m.make("n2"), path), 1, "has started before")
+    twin.spawn()
+    wait_for("the refusal of the twin", lambda: "lost its data" in twin.output(), 60)
+    check(not twin.listening().ready(), "a second node with the same number does not take part")
+
+
+def a_node_joins_over_tls(running):
+    authority = certificates.Authority(running.directory("tls"))
+
+    def flags_of(name):
+        return [*certificates.Files(authority.directory, name, authority, name).flags(),
+                "--service.network.tls.client_required=true", "--service.network.operators=admin",
+                "--service.network.operator_loopback=never", f"--raft.port={processes.free_port()}"]
+    m = Members(running, flags_of=flags_of, credentials=authority.client("guest"))
+    n1 = m.begin()
+    for words in (["add", "n2@127.0.0.1:1"], ["remove", "n1"], ["promote", "n1"], ["update", "n1@127.0.0.1:1"]):
+        refused(m.dctl(*words), 1, "operator")
+    m.credentials = authority.client("admin")
+    n2 = m.make("n2")
+    path = f"{n2.directory}/join"
+    with open(path, "w", encoding="utf-8") as f:
+        f.write(m.change("add", f"n2@127.0.0.1:{n2.flags[-1].partition('=')[2]}").out)
+    check(m.join(n2, path).code == 0, "a node with a certificate of the authority joins")
+    m.nodes.append(n2.spawn().listening())
+    m.wait_voters("n1", "n2")
+    rows = m.rows()
+    check(all(rows[node.name]["address"] == node.address != rows[node.name]["peer_address"] for node in m.nodes),
+          "both have a port for peers, and one for clients")
+    m.remove(n1)
+    m.wait_voters("n2")
+
+
+def moves_to_another_node(m):
+    first = m.nodes[0]
+    second = m.add("n2", "--learner")
+    wait_for("the promotion", lambda: m.dctl("promote", "n2").code == 0 or not m.rows()["n2"]["learner"], 120)
+    m.remove(first)
+    m.wait_voters("n2")
+    return second
+
+
+def draco_moves_with_its_keys(running):
+    m = Members(running, "draco")
+    first = m.begin()
+    draco.Hub(first).publish("thumbnail")
+    second = moves_to_another_node(m)
+    names = sorted(os.listdir(f"{first.data}/keys"))
+    check(names and run(["diff", "-r", f"{first.data}/keys", f"{second.data}/keys"]).code == 0,
+          f"the new node has the keys {names}")
+    check(draco.Hub(second).create("thumbnail"), "and the extension")
+
+
+def drasi_moves_with_its_sources(running):
+    m = Members(running, "drasi")
+    drasi.Rest(m.begin()).source("shop")
+    check(drasi.Rest(moves_to_another_node(m)).status("sources", "shop"), "the new node has the source")
+
+
+main(one_node_grows_to_three_and_shrinks_again, a_dead_node_is_replaced_and_another_moves,
+     changes_that_would_harm_are_refused, a_join_file_works_once, a_node_joins_over_tls,
+     draco_moves_with_its_keys, drasi_moves_with_its_sources)
