@@ -48,6 +48,8 @@ static const uint8_t frame_layout[FRAME_TYPE_END][10] = {
     [FRAME_ASK_NODE] = {F_BOOT, F_SEQUENCE, F_BODY},
     [FRAME_CHANGE] = {F_BOOT, F_SEQUENCE, F_BODY},
     [FRAME_CHANGED] = {F_BOOT, F_SEQUENCE, F_STATUS, F_INDEX, F_OFFSET, F_BODY},
+    [FRAME_RANGE_ASK] = {F_SEQUENCE, F_BODY},
+    [FRAME_RANGE_ANSWER] = {F_SEQUENCE, F_BODY},
 };
 
 /* Fixed-size fields, so that they can be patched after the entries are written. */

@@ -44,6 +44,8 @@ enum frame_type {
     FRAME_ASK_NODE,    /* a query to one node; answered by FRAME_ANSWER */
     FRAME_CHANGE = 21, /* of the members; see requests.h */
     FRAME_CHANGED = 22,
+    FRAME_RANGE_ASK = 23, /* for missing records; see journal/ranges.h */
+    FRAME_RANGE_ANSWER = 24,
     FRAME_TYPE_END,
 };
 

@@ -169,6 +169,10 @@ static int on_message(const struct frame_message *m, void *data)
     case FRAME_CHUNK:
         catchup_receive(in->n, in->peer, m);
         return 0;
+    case FRAME_RANGE_ASK:
+    case FRAME_RANGE_ANSWER:
+        records_receive_range(in->n, in->peer, m);
+        return 0;
     case FRAME_ABOUT:
         status_receive_address(in->n, in->peer, m->body);
         return 0;

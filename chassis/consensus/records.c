@@ -202,3 +202,22 @@ int chassis_consensus_append(struct chassis_consensus *n, struct chassis_buf *en
     *ret_index = n->last_index;
     return 0;
 }
+
+/* --- missing records --------------------------------------------------------------------------- */
+
+bool chassis_consensus_send_range(struct chassis_consensus *n, uint64_t member, bool answer,
+                                  uint64_t sequence, struct chassis_view body)
+{
+    struct frame_message m = {
+        .type = answer ? FRAME_RANGE_ANSWER : FRAME_RANGE_ASK, .sequence = sequence, .body = body};
+    return !n->closing && peer_send(n, member, &m);
+}
+
+void records_receive_range(struct chassis_consensus *n, uint64_t peer,
+                           const struct frame_message *m)
+{
+    const struct chassis_consensus_records *r = n->o.records;
+    if (r != NULL && !n->closing) {
+        r->range(r->data, peer, m->type == FRAME_RANGE_ANSWER, m->sequence, m->body);
+    }
+}

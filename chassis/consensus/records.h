@@ -30,12 +30,19 @@ bool chassis_consensus_may_append(struct chassis_consensus *node);
 int chassis_consensus_append(struct chassis_consensus *node, struct chassis_buf *entry,
                              uint64_t *ret_index);
 
+/* Sends a request for missing records, or an answer. False if the member cannot be reached. */
+bool chassis_consensus_send_range(struct chassis_consensus *node, uint64_t member, bool answer,
+                                  uint64_t sequence, struct chassis_view body);
+
 /* ---- for the other parts; each does nothing unless the options have `records` ---- */
 
 /* Completes the options of the journal. Call it when the store is at the checkpoint. */
 void records_journal_options(struct chassis_consensus *n, struct chassis_journal_options *options);
 void records_restored(struct chassis_consensus *n);
 void records_iterate(struct chassis_consensus *n);
+struct frame_message;
+void records_receive_range(struct chassis_consensus *n, uint64_t peer,
+                           const struct frame_message *message);
 /* Whether a transfer of leadership may start. */
 bool records_released(struct chassis_consensus *n);
 /* How many entries to keep behind the checkpoint. */

@@ -156,6 +156,16 @@ struct copy_job {
     size_t n_moves, cap_moves;
 };
 
+/* A read on another thread (jobs.c). */
+struct journal_job {
+    void (*work)(struct journal_job *job); /* on that thread */
+    void (*done)(struct journal_job *job); /* on the owner */
+    void (*drop)(struct journal_job *job); /* instead, if the journal is abandoned */
+    struct chassis_journal *journal;
+    struct chassis_list link;
+    struct chassis_task task;
+};
+
 struct holes {
     bool kept;    /* the option keeps_holes */
     bool any;     /* some stream has `has_holes` */
@@ -225,6 +235,12 @@ struct chassis_journal {
     bool reading;
     struct chassis_list scans;
 
+    struct chassis_list jobs;
+    struct {
+        unsigned n;
+        uint32_t stream;
+        uint64_t through; /* of the trim that waits */
+    } held;
     struct holes holes;
     struct raft_log raft;
     uint64_t bytes_put;
@@ -335,6 +351,11 @@ uint32_t journal_entry_reach(const struct chassis_journal *j, const struct strea
 uint64_t journal_entries_settle(struct chassis_journal *j, struct stream *s);
 /* Moves entries that point into `seg`, but need none of its records, to the next segment. */
 void journal_entries_leave(struct chassis_journal *j, struct segment *seg);
+
+/* jobs.c */
+void journal_job_start(struct chassis_journal *j, struct journal_job *job,
+                       struct chassis_executor *executor);
+void journal_jobs_drop(struct chassis_journal *j);
 
 /* holes.c */
 uint64_t journal_missing_in(const struct stream *s, uint64_t from, uint64_t to);

@@ -189,7 +189,8 @@ static void give_up_pending(struct chassis_journal *j)
 
 static bool close_if_idle(struct chassis_journal *j)
 {
-    if (!j->closing || j->write.busy || j->prepare.busy || j->copy.busy) {
+    if (!j->closing || j->write.busy || j->prepare.busy || j->copy.busy ||
+        !chassis_list_empty(&j->jobs)) {
         return false;
     }
     if (j->pending != NULL && !j->prepare.failed) {
@@ -459,6 +460,10 @@ void chassis_journal_trim(struct chassis_journal *j, uint32_t stream, uint64_t t
     CHASSIS_ASSERT(chassis_is_current(j->owner) && !j->reading);
     struct stream *s = journal_stream_find(j, stream);
     if (s == NULL || through < s->first || j->closing) {
+        return;
+    }
+    if (j->held.n != 0 && j->held.stream == stream) {
+        j->held.through = through > j->held.through ? through : j->held.through;
         return;
     }
     journal_stream_trim(j, s, through < s->last ? through : s->last);

@@ -142,6 +142,9 @@ int chassis_journal_read(struct chassis_journal *journal, uint32_t stream, uint6
 /* Records of `stream` with index ≤ `through` are no longer needed; whole segments that no stream
  * needs are removed. */
 void chassis_journal_trim(struct chassis_journal *journal, uint32_t stream, uint64_t through);
+/* Trims of the stream wait until each hold is released. Only one stream may be held at a time. */
+void chassis_journal_hold(struct chassis_journal *journal, uint32_t stream);
+void chassis_journal_release(struct chassis_journal *journal);
 /* Drop everything and let the stream go on at `next_index` (after installing a checkpoint);
  * durable with the next append. */
 void chassis_journal_reset(struct chassis_journal *journal, uint32_t stream, uint64_t next_index,

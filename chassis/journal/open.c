@@ -8,6 +8,7 @@
 void journal_free(struct chassis_journal *j)
 {
     journal_scans_detach(j);
+    journal_jobs_drop(j);
     journal_copy_fini(j);
     journal_holes_fini(j);
     free(j->raft.extents);
@@ -304,6 +305,7 @@ static struct chassis_journal *journal_new(const struct chassis_journal_options 
         o->cache_bytes_per_stream != 0 ? o->cache_bytes_per_stream : 8 << 20;
     chassis_list_init(&j->cached);
     chassis_list_init(&j->scans);
+    chassis_list_init(&j->jobs);
     journal_holes_init(j, o->keeps_holes);
     if (o->raft_log != NULL) {
         j->raft.o = *o->raft_log;

@@ -358,3 +358,18 @@ void journal_collect(struct chassis_journal *j)
         journal_flush_soon(j);
     }
 }
+
+void chassis_journal_hold(struct chassis_journal *j, uint32_t stream)
+{
+    CHASSIS_ASSERT(chassis_is_current(j->owner) && (j->held.n == 0 || j->held.stream == stream));
+    j->held.stream = stream;
+    j->held.n++;
+}
+
+void chassis_journal_release(struct chassis_journal *j)
+{
+    if (--j->held.n == 0) {
+        chassis_journal_trim(j, j->held.stream, j->held.through);
+        j->held.through = 0;
+    }
+}

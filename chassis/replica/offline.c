@@ -6,11 +6,11 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "consensus/checkpoint.h"
 #include "consensus/restore.h"
+#include "consensus/verify.h"
 #include "journal/journal.h"
-#include "journal/slots.h"
 #include "os/disk.h"
+#include "runtime/arguments.h"
 #include "runtime/runtime.h"
 #include "os/files.h"
 #include "replica/internal.h"
@@ -50,42 +50,6 @@ static void verify_journal(struct job *job)
     if (rc != 0 && job->faults == before) {
         report(job, rc, &err);
     }
-}
-
-static void verify_checkpoint(struct job *job)
-{
-    struct chassis_error err = {0};
-    struct checkpoint_header header;
-    uint64_t index = 0;
-    char path[512];
-    memset(&header, 0, sizeof header);
-    int rc = checkpoint_newest(job->disk, job->directory, false, &index, &err);
-    if (rc == 0 && index != 0) {
-        checkpoint_path(job->directory, index, path);
-        rc = checkpoint_load(job->disk, path, NULL, &header, &err);
-        checkpoint_header_fini(&header);
-    }
-    report(job, rc, &err);
-}
-
-static void verify_term(struct job *job)
-{
-    char path[600];
-    struct chassis_slots *slots;
-    struct chassis_buf value = {0};
-    struct chassis_error err = {0};
-    snprintf(path, sizeof path, "%s/term", job->directory);
-    FILE *f = fopen(path, "re");
-    if (f == NULL) {
-        return; /* never started: opening would make it */
-    }
-    fclose(f);
-    int rc = chassis_slots_open(job->disk, path, &slots, &value, &err);
-    if (rc == 0) {
-        chassis_slots_close(slots);
-    }
-    chassis_buf_fini(&value);
-    report(job, rc, &err);
 }
 
 static int remove_file(const char *name, void *data)
@@ -150,8 +114,7 @@ static int verify(const struct chassis_settings *settings, void *data)
                 rc == -EBUSY ? " (is the node running? stop it first)" : "");
         return 1;
     }
-    verify_term(&job);
-    verify_checkpoint(&job);
+    chassis_consensus_verify(job.disk, job.directory, fault, &job);
     verify_journal(&job);
     if (job.faults != 0) {
         printf("repair: %s\n", CHASSIS_CONSENSUS_REPAIR);
@@ -165,44 +128,12 @@ static int verify(const struct chassis_settings *settings, void *data)
     return job.faults == 0 ? 0 : 1;
 }
 
-/* Removes `word` from argv. True if it was there. */
-static bool take(int *argc, char **argv, const char *word)
-{
-    for (int i = 1; i < *argc; i++) {
-        if (strcmp(argv[i], word) == 0) {
-            memmove(&argv[i], &argv[i + 1], (size_t)(*argc - i) * sizeof *argv);
-            --*argc;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Removes `word VALUE` or `word=VALUE` from argv and returns the value. NULL if `word` is absent;
- * "" if the value is missing. */
-static const char *take_value(int *argc, char **argv, const char *word)
-{
-    size_t len = strlen(word);
-    for (int i = 1; i < *argc; i++) {
-        if (strncmp(argv[i], word, len) != 0 || (argv[i][len] != '\0' && argv[i][len] != '=')) {
-            continue;
-        }
-        bool next = argv[i][len] == '\0' && i + 1 < *argc;
-        const char *value = argv[i][len] == '=' ? argv[i] + len + 1 : next ? argv[i + 1] : "";
-        int n = next ? 2 : 1;
-        memmove(&argv[i], &argv[i + n], (size_t)(*argc - i - n + 1) * sizeof *argv);
-        *argc -= n;
-        return value;
-    }
-    return NULL;
-}
-
 void replica_offline_parse(struct replica_offline *asked, int *argc, char **argv)
 {
-    asked->restore_file = take_value(argc, argv, "--restore");
-    asked->restore_id = take_value(argc, argv, "--restore-id");
-    asked->verify = take(argc, argv, "--verify");
-    asked->repair = asked->verify && take(argc, argv, "--repair");
+    asked->restore_file = chassis_runtime_take_value(argc, argv, "--restore");
+    asked->restore_id = chassis_runtime_take_value(argc, argv, "--restore-id");
+    asked->verify = chassis_runtime_take_flag(argc, argv, "--verify");
+    asked->repair = asked->verify && chassis_runtime_take_flag(argc, argv, "--repair");
 }
 
 int replica_run(struct chassis *c, struct replica_offline *asked)

@@ -4,8 +4,15 @@
 #include "consensus/options.h"
 #include "runtime/fit.h"
 #include "runtime/internal.h"
+#include "runtime/streams_tools.h"
 
 enum { LOG_BYTES = 256 << 20 }; /* between two checkpoints, and kept behind one */
+
+#define KEYS(KEY)                                                                                  \
+    KEY(rate, SIZE, "raft.copy_rate", "100MiB",                                                    \
+        "Bytes a second at which a node fetches the events that it lacks from the others.",        \
+        .min = 64 << 10, .max = INT64_MAX)
+CONFIG_KEYS(copying, KEYS);
 
 struct runtime_streams {
     struct runtime_streams_ops ops; /* first */
@@ -15,6 +22,7 @@ struct runtime_streams {
     struct chassis_streams *streams;
     struct chassis_journal *lone;
     struct chassis_executor *writer, *preparer; /* of `lone` */
+    struct runtime_backups backups;
 };
 
 static struct runtime_streams *streams_of(struct chassis *c)
@@ -27,6 +35,7 @@ static int configure_streams(struct chassis *c, struct chassis_error *err)
     struct runtime_streams *k = streams_of(c);
     int rc = k->configure(c, &k->wanted, err);
     if (rc == 0 && k->wanted.replicated) {
+        k->wanted.options.copy_rate = copying.rate;
         k->streams = chassis_streams_new(&k->wanted.options);
         chassis_with_consensus(c, chassis_streams_machine(k->streams));
     }
@@ -143,6 +152,12 @@ void chassis_runtime_with_streams(struct chassis *c,
     c->streams = &k->ops;
     chassis_with_runner(c, &(struct chassis_runner){.start = start_lone, .data = k});
     chassis_runtime_with_closer(c, close_streams, k);
+    runtime_backups_init(&k->backups, c, &k->wanted);
+}
+
+const struct chassis_runtime_streams *runtime_streams_wanted(struct chassis *c)
+{
+    return &streams_of(c)->wanted;
 }
 
 struct chassis_streams *chassis_runtime_streams(struct chassis *c)

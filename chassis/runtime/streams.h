@@ -23,5 +23,7 @@ void chassis_runtime_with_streams(struct chassis *c,
 /* From the service's first runner on. In a cluster the node starts after the runners, so they can
  * call chassis_streams_listen. */
 struct chassis_streams *chassis_runtime_streams(struct chassis *c);
+/* As chassis_run, with the commands `--restore FILE` and `--verify`. */
+int chassis_runtime_streams_run(struct chassis *c);
 
 #endif

@@ -3,4 +3,5 @@ if(NOT TARGET chassis_consensus)
 endif()
 chassis_module(NAME streams LAYER 5
     SOURCES follow.c lead.c notes.c open.c streams.c tables.c term.c
+        backup.c backup_file.c fetch.c
     DEPS base log metrics os store journal consensus)

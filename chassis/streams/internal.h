@@ -8,6 +8,7 @@
 #include "consensus/records.h"
 #include "journal/operations.h"
 #include "journal/raft_log.h"
+#include "streams/fetch.h"
 #include "streams/streams.h"
 
 enum term_state { TERM_FOLLOWING, TERM_LEADING, TERM_HANDING_OVER, TERM_LOST };
@@ -46,7 +47,7 @@ struct chassis_streams {
     struct chassis_streams_options options;
     struct chassis_state_machine machine;
     struct chassis_consensus_records records;
-    struct chassis_executor *loop;
+    struct chassis_executor *loop, *worker;
     struct chassis_logger *log;
     size_t entry_bytes_max, record_bytes_max;
 
@@ -58,6 +59,7 @@ struct chassis_streams {
     bool handing_over;   /* consensus is moving the leadership */
     struct pending pending;
     struct notes notes;
+    struct fetching fetching;
 
     uint64_t seen; /* the committed entries up to here are carried out */
     struct chassis_journal_record *records_seen; /* for the event `committed` */

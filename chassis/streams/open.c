@@ -54,6 +54,7 @@ struct chassis_streams *chassis_streams_new(const struct chassis_streams_options
         .restored = follow_restored,
         .iterate = term_iterate,
         .hand_over = term_hand_over,
+        .range = fetch_receive,
     };
     return s;
 }
@@ -138,6 +139,7 @@ int chassis_streams_open(struct chassis_streams *s, const struct chassis_consens
     CHASSIS_ASSERT(o->records == &s->records);
     uint64_t segment = o->segment_bytes != 0 ? o->segment_bytes : UINT64_MAX;
     s->loop = o->loop;
+    s->worker = o->worker;
     s->log = o->log != NULL ? o->log : chassis_log_module("streams");
     s->entry_bytes_max = segment / 4 < ENTRY_BYTES ? (size_t)segment / 4 : ENTRY_BYTES;
     s->record_bytes_max = (segment < RECORD_BYTES ? (size_t)segment : RECORD_BYTES) - HEADER_ROOM;

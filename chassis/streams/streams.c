@@ -16,6 +16,7 @@ void chassis_streams_free(struct chassis_streams *s)
 {
     if (s != NULL) {
         lead_drop(s, 0);
+        fetch_fini(&s->fetching);
         chassis_buf_fini(&s->notes.ask.answer);
         free(s->records_seen);
         free(s->removals);

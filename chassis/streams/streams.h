@@ -37,6 +37,7 @@ struct chassis_streams_options {
     uint32_t log_stream;   /* holds the Raft log; the service never uses this number */
     uint32_t first_stream; /* must be whole on this node before it begins to lead; 0 = none */
     unsigned injected;     /* enum chassis_streams_injected; tests only */
+    uint64_t copy_rate;    /* bytes a second at which missing records are fetched; 0 = 100 MiB */
 };
 enum chassis_streams_injected {
     CHASSIS_INJECTED_LOCAL_COMPLETION = 1, /* an append completes after the local sync */
@@ -46,6 +47,7 @@ enum chassis_streams_injected {
     CHASSIS_INJECTED_INSTALL_CUTS = 16,    /* an install cuts all that is not known as committed */
     CHASSIS_INJECTED_EARLY_TRIM = 32,      /* a trim is done before its commit */
     CHASSIS_INJECTED_NOTHING_MISSING = 64, /* a node that lacks records counts as complete */
+    CHASSIS_INJECTED_HOLE_IS_TRIM = 128,   /* a hole counts as trimmed */
 };
 /* The thread that boots: new, then open. Start and close the node as any other. */
 struct chassis_streams *chassis_streams_new(const struct chassis_streams_options *options);
@@ -58,6 +60,9 @@ void chassis_streams_configure(struct chassis_streams *streams,
 int chassis_streams_open(struct chassis_streams *streams,
                          const struct chassis_consensus_options *options,
                          struct chassis_consensus **ret_node, struct chassis_error *err);
+
+/* The number of committed records that no member has, as far as this node has asked for them. */
+uint64_t chassis_streams_lost(struct chassis_streams *streams);
 
 /* ---- both ---- */
 

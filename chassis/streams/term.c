@@ -84,6 +84,7 @@ uint64_t term_iterate(void *data, const struct chassis_records_state *state)
     try_begin(s);
     lead_submit(s);
     notes_iterate(s, state);
+    fetch_iterate(s, state);
     return s->seen;
 }
 

@@ -172,14 +172,13 @@ int main(int argc, char **argv)
     chassis_with_config(c, cat_broker_keys, &node.term.broker);
     chassis_with_config(c, cat_push_keys, &node.term.push_options);
     chassis_runtime_with_streams(c, configure);
-    chassis_runtime_with_cluster_service(c);
     chassis_with_runner(c, &(struct chassis_runner){.start = start});
     chassis_runtime_with_closer(c, close_engines, NULL); /* closers run in reverse order */
     chassis_runtime_with_closer(c, cat_term_stop, &node.term);
     cat_service_add(c, &node.service);
     cat_device_port_add(c, &node.service, &node.devices);
     chassis_register(c, "catalyst", NULL, 0);
-    int code = chassis_run(c);
+    int code = chassis_runtime_streams_run(c);
     cat_gate_free(node.term.gate);
     cat_standby_free(node.term.broker.standby);
     chassis_buf_fini(&node.devices.secret);

@@ -1,0 +1,52 @@
+#include "consensus/verify.h"
+
+#include <stdio.h>
+
+#include "consensus/checkpoint.h"
+#include "journal/slots.h"
+
+static int verify_term(struct chassis_disk *disk, const char *directory, struct chassis_error *err)
+{
+    char path[600];
+    struct chassis_file *file;
+    struct chassis_slots *slots;
+    struct chassis_buf value = {0};
+    snprintf(path, sizeof path, "%s/term", directory);
+    if (disk->ops->open(disk, path, CHASSIS_DISK_READ, &file) != 0) {
+        return 0; /* never started: opening the slots would make it */
+    }
+    disk->ops->close(file);
+    int rc = chassis_slots_open(disk, path, &slots, &value, err);
+    if (rc == 0) {
+        chassis_slots_close(slots);
+    }
+    chassis_buf_fini(&value);
+    return rc;
+}
+
+static int verify_checkpoint(struct chassis_disk *disk, const char *directory,
+                             struct chassis_error *err)
+{
+    struct checkpoint_header header = {0};
+    uint64_t index = 0;
+    char path[512];
+    int rc = checkpoint_newest(disk, directory, false, &index, err);
+    if (rc == 0 && index != 0) {
+        checkpoint_path(directory, index, path);
+        rc = checkpoint_load(disk, path, NULL, &header, err);
+        checkpoint_header_fini(&header);
+    }
+    return rc;
+}
+
+void chassis_consensus_verify(struct chassis_disk *disk, const char *directory,
+                              void (*fault)(const char *text, void *data), void *data)
+{
+    struct chassis_error err = {0};
+    if (verify_term(disk, directory, &err) != 0) {
+        fault(chassis_error_text(&err), data);
+    }
+    if (verify_checkpoint(disk, directory, &err) != 0) {
+        fault(chassis_error_text(&err), data);
+    }
+}
