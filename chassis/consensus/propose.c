@@ -415,6 +415,10 @@ static void forward(struct chassis_consensus *n)
     }
     while (!chassis_list_empty(&n->queue)) {
         struct chassis_proposal *p = proposal_of(n->queue.next);
+        if (p->leader_only) {
+            fail(n, p, CHASSIS_UNAVAILABLE, "another node leads now");
+            continue;
+        }
         chassis_buf_clear(&bytes);
         encode(n, p, 0, &bytes);
         m.body = chassis_buf_view(&bytes);

@@ -214,12 +214,9 @@ static void not_proposed(struct chassis_task *task)
     p->done(p);
 }
 
-void replica_propose(struct chassis_consensus *consensus, struct chassis_proposal *p,
-                     const struct record_layout *layout, const void *command,
-                     struct chassis_executor *executor,
-                     void (*done)(struct chassis_proposal *proposal))
+static void propose(struct chassis_consensus *consensus, struct chassis_proposal *p,
+                    const struct record_layout *layout, const void *command)
 {
-    *p = (struct chassis_proposal){.executor = executor, .done = done};
     p->status = replica_encode(consensus, layout, command, &p->command, &p->error);
     if (p->status == 0) {
         chassis_consensus_propose(consensus, p);
@@ -227,7 +224,25 @@ void replica_propose(struct chassis_consensus *consensus, struct chassis_proposa
     }
     chassis_buf_fini(&p->command);
     p->task.run = not_proposed;
-    chassis_post(executor, &p->task);
+    chassis_post(p->executor, &p->task);
+}
+
+void replica_propose(struct chassis_consensus *consensus, struct chassis_proposal *p,
+                     const struct record_layout *layout, const void *command,
+                     struct chassis_executor *executor,
+                     void (*done)(struct chassis_proposal *proposal))
+{
+    *p = (struct chassis_proposal){.executor = executor, .done = done};
+    propose(consensus, p, layout, command);
+}
+
+void replica_propose_as_leader(struct chassis_consensus *consensus, struct chassis_proposal *p,
+                               const struct record_layout *layout, const void *command,
+                               struct chassis_executor *executor,
+                               void (*done)(struct chassis_proposal *proposal))
+{
+    *p = (struct chassis_proposal){.executor = executor, .done = done, .leader_only = true};
+    propose(consensus, p, layout, command);
 }
 
 const struct chassis_consensus_member *replica_member(const struct chassis_consensus_status *status,

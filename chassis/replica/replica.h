@@ -56,6 +56,12 @@ void replica_propose(struct chassis_consensus *consensus, struct chassis_proposa
                      const struct record_layout *layout, const void *command,
                      struct chassis_executor *executor,
                      void (*done)(struct chassis_proposal *proposal));
+/* The same for what the leader has found. It fails when another node leads. */
+void replica_propose_as_leader(struct chassis_consensus *consensus,
+                               struct chassis_proposal *proposal,
+                               const struct record_layout *layout, const void *command,
+                               struct chassis_executor *executor,
+                               void (*done)(struct chassis_proposal *proposal));
 /* NULL if there is no such member. */
 const struct chassis_consensus_member *replica_member(const struct chassis_consensus_status *status,
                                                       uint64_t id);

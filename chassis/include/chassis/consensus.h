@@ -113,6 +113,9 @@ struct chassis_proposal {
     /* private */
     struct chassis_task task;
     uint64_t internal[8];
+    /* Fill this too if the command says what the leader has found. It then fails when another node
+     * leads, so that it never follows the findings of a successor. */
+    bool leader_only;
 };
 /* The command is forwarded to the leader in one hop when this node is not it. */
 void chassis_consensus_propose(struct chassis_consensus *node, struct chassis_proposal *proposal);

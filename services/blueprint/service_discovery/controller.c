@@ -365,8 +365,8 @@ static void due(const struct bp_sd_process *process, enum bp_sd_removal kind, co
     removal->sd = sd;
     chassis_buf_append_view(&removal->pid, process->pid);
     sd->removals++;
-    replica_propose(sd->options.consensus, &removal->proposal, &bp_sd_remove_layout, &command,
-                    sd->options.loop, removal_done);
+    replica_propose_as_leader(sd->options.consensus, &removal->proposal, &bp_sd_remove_layout,
+                              &command, sd->options.loop, removal_done);
 }
 
 static int scan_store(struct chassis_txn *txn, void *data, struct chassis_error *err)

@@ -157,8 +157,8 @@ void drs_supervisor_step(struct drs_supervisor *s)
     struct report *report = first_report(s);
     if (report != NULL && !s->reporting) {
         s->reporting = report->proposed = true;
-        replica_propose(replica->consensus, &s->proposal, &drs_report_layout, &report->command,
-                        replica->loop, reported);
+        replica_propose_as_leader(replica->consensus, &s->proposal, &drs_report_layout,
+                                  &report->command, replica->loop, reported);
     }
 }
 

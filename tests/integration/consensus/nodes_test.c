@@ -120,6 +120,25 @@ static void three_nodes_serve_through_any_and_survive_a_leader(void **state)
     assert_string_equal(get(first, "after"), "1");
 }
 
+static int propose_as_leader(unsigned node, const char *command)
+{
+    struct rig_proposal r = {.p = {.done = rig_proposed, .leader_only = true}};
+    chassis_buf_append_str(&r.p.command, command);
+    chassis_consensus_propose(rig.nodes[node].node, &r.p);
+    test_wait_until(r.done);
+    chassis_buf_fini(&r.p.result);
+    return r.p.status;
+}
+
+static void a_finding_of_a_former_leader_is_not_forwarded(void **state)
+{
+    start_cluster(3);
+    unsigned first = leader();
+    assert_ok(propose_as_leader(first, "a=1"));
+    assert_int_equal(propose_as_leader((first + 1) % 3, "a=2"), CHASSIS_UNAVAILABLE);
+    assert_string_equal(get(first, "a"), "1");
+}
+
 static void copy_directory(const char *from, const char *to)
 {
     assert_ok(test_shell("rm -rf '%s' && cp -a '%s' '%s'", to, from, to));
@@ -521,6 +540,7 @@ int main(void)
         TEST(three_nodes_serve_through_any_and_survive_a_leader),
         TEST(an_old_copy_of_a_directory_is_refused),
         TEST(a_question_reaches_the_leader),
+        TEST(a_finding_of_a_former_leader_is_not_forwarded),
         TEST(a_node_that_was_away_is_caught_up_by_checkpoint),
         TEST(a_follower_with_a_store_over_half_full_is_caught_up_while_it_is_read),
         TEST(a_large_store_gets_a_checkpoint_after_a_log_of_its_size),
