@@ -6,6 +6,7 @@ import os
 import pty
 import re
 import subprocess
+from datetime import datetime
 
 import lib  # noqa: F401
 from e2e import Failed, check, dctl, dctl_ok, main, processes, run, wait_for
@@ -104,7 +105,8 @@ def every_verb_speaks_every_format(running):
               f"{' '.join(words)}: a table, JSON, and YAML that says the same")
     letter = broker.json("dlq", "peek", "orders/g")[0]["event"]
     check([letter[f"dead{k}"] for k in ("reason", "stream", "group", "sequence", "attempts")] ==
-          ["broken", "orders", "g", "18", 1] and letter["deadfirsttime"] <= letter["deadtime"],
+          ["broken", "orders", "g", "18", 1] and
+          datetime.fromisoformat(letter["deadfirsttime"]) <= datetime.fromisoformat(letter["deadtime"]),
           "a dead letter says why, where from, after how many attempts, from when to when")
     changes = [("streams", "create", "X"), ("streams", "update", "X", "--max-events", "5"),
                ("events", "produce", "--type", "t", "--stream", "X", "{}"),
