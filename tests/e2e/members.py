@@ -132,7 +132,7 @@ def changes_that_would_harm_are_refused(running):
     refused(m.dctl("promote", "n1"), 1, "can only promote a learner member: 'n1' votes already")
     refused(m.dctl("add", f"n2@{n1.address}"), 1, "Peer URLs already exists")
     refused(m.dctl("add", "n1@127.0.0.1:1"), 1, "there is a member 'n1' already")
-    refused(m.dctl("add", "n2@nowhere"), 2, "given member URLs are invalid")
+    refused(m.dctl("add", "n2@nowhere"), 1, "given member URLs are invalid")
     absent = [processes.held_address() for _ in range(9)]
     for i in range(7):
         m.change("add", f"x{i}@{absent[i]}")
