@@ -1,5 +1,6 @@
 /* Configuration, start and stop, and the thread that follows the key files. */
 #include <stdatomic.h>
+#include <stdio.h>
 
 #include "draco/identity/setup.h"
 #include "os/future.h"
@@ -125,8 +126,11 @@ static void keys_directory(const struct chassis_settings *settings, void *data,
                            char ret_path[PATH_MAX])
 {
     const char *named = draco_identity.options.directory;
-    snprintf(ret_path, PATH_MAX, named[0] != '\0' ? "%s" : "%s/keys",
-             named[0] != '\0' ? named : settings->data_directory);
+    if (named[0] != '\0') {
+        snprintf(ret_path, PATH_MAX, "%s", named);
+    } else {
+        snprintf(ret_path, PATH_MAX, "%s/keys", settings->data_directory);
+    }
 }
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
