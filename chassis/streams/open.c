@@ -25,6 +25,7 @@ static const struct chassis_state_machine_ops machine_ops = {
     .apply = tables_apply,
     .leadership = term_leadership,
     .ask = notes_answer,
+    .version = 1,
     .missing = missing,
 };
 

@@ -39,6 +39,7 @@ static struct cluster *cluster_new(const struct sim_config *config, struct sim_w
     c->workload = workload;
     workload->history = &c->history;
     workload->quiet = config->quiet;
+    workload->copies = config->copies;
     c->n = config->n_nodes;
     c->sim = workload->sim = chassis_sim_new(config->seed);
     chassis_prng_init(&c->prng, config->seed * 7919 + 1);

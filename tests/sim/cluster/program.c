@@ -33,7 +33,7 @@ static struct sim_config config_of(const struct sim_run *run)
     } else {
         config.storm = run->seed % 16 == 9;
         config.grind = run->seed % 16 == 13;
-        config.copies = run->seed % 16 == 5;
+        config.copies = run->seed % 16 == 5 && run->nodes > 1;
         config.lmdb = run->seed % 10 == 3;
     }
     return config;

@@ -37,6 +37,7 @@ struct sim_workload {
     struct chassis_sim_host *hosts[SIM_NODES_MAX];
     bool stopping; /* no operation begins any more */
     bool quiet;    /* do not print what is wrong */
+    bool copies;   /* nodes will come back with old copies of their data */
     bool healed;   /* no fault happens any more */
 
     /* A state machine for one start of one node, and its end (with the executors already gone). */
