@@ -10,7 +10,7 @@
 
 enum { FIRST_INDEX = 2, FIRST_TERM = 1 }; /* libraft never offers a checkpoint of index 1 */
 
-bool chassis_consensus_exists(const struct chassis_consensus_options *o)
+int chassis_consensus_exists(const struct chassis_consensus_options *o, struct chassis_error *err)
 {
     char path[544];
     struct chassis_file *file;
@@ -18,8 +18,9 @@ bool chassis_consensus_exists(const struct chassis_consensus_options *o)
     int rc = o->disk->ops->open(o->disk, path, CHASSIS_DISK_READ, &file);
     if (rc == 0) {
         o->disk->ops->close(file);
+        return 1;
     }
-    return rc != -ENOENT; /* the open reports other errors */
+    return rc == -ENOENT ? 0 : chassis_error_code(err, rc, "open '%s'", path);
 }
 
 static int write_backup(const struct chassis_consensus_options *o, const char *directory,

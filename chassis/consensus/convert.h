@@ -7,8 +7,9 @@
 
 #include "consensus/options.h"
 
-/* Whether the directory of these options belongs to a node already. */
-bool chassis_consensus_exists(const struct chassis_consensus_options *options);
+/* 1 if the directory of these options belongs to a node already, 0 if not, or an error. */
+int chassis_consensus_exists(const struct chassis_consensus_options *options,
+                             struct chassis_error *err);
 /* Makes the directory, with a checkpoint of the rows that `fill` puts. A crash makes nothing. A
  * temporary file is kept in `scratch`, a directory without checkpoints. */
 int chassis_consensus_convert(const struct chassis_consensus_options *options, const char *scratch,

@@ -144,8 +144,9 @@ int chassis_streams_open(struct chassis_streams *s, const struct chassis_consens
     s->log = o->log != NULL ? o->log : chassis_log_module("streams");
     s->entry_bytes_max = segment / 4 < ENTRY_BYTES ? (size_t)segment / 4 : ENTRY_BYTES;
     s->record_bytes_max = (segment < RECORD_BYTES ? (size_t)segment : RECORD_BYTES) - HEADER_ROOM;
-    int rc = chassis_consensus_exists(o) ? 0 : convert(s, o, err);
-    rc = rc == 0 ? chassis_consensus_open(o, &s->node, err) : rc;
+    int rc = chassis_consensus_exists(o, err);
+    rc = rc == 0 ? convert(s, o, err) : rc;
+    rc = rc >= 0 ? chassis_consensus_open(o, &s->node, err) : rc;
     if (rc == 0) {
         s->journal = chassis_consensus_journal(s->node);
         *ret_node = s->node;

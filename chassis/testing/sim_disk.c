@@ -245,6 +245,26 @@ static int sim_truncate(struct chassis_file *file, uint64_t size)
     return 0;
 }
 
+/* Moves the files of a directory, all at once and durably. */
+static int rename_directory(struct sim_disk *disk, const char *from, const char *to)
+{
+    int rc = -ENOENT;
+    for (size_t i = 0; i < disk->n_names;) {
+        if (!is_in(disk->names[i].path, from)) {
+            i++;
+            continue;
+        }
+        char old[1024], path[1024];
+        snprintf(old, sizeof old, "%s", disk->names[i].path);
+        snprintf(path, sizeof path, "%s%s", to, disk->names[i].path + strlen(from));
+        name_set(disk, path, disk->names[i].inode);
+        name_set(disk, old, NULL);
+        rc = 0;
+        i = 0;
+    }
+    return rc;
+}
+
 static int sim_rename(struct chassis_disk *base, const char *from, const char *to)
 {
     struct sim_disk *disk = disk_of(base);
@@ -253,7 +273,7 @@ static int sim_rename(struct chassis_disk *base, const char *from, const char *t
         return -EIO;
     }
     if (inode == NULL) {
-        return -ENOENT;
+        return rename_directory(disk, from, to);
     }
     unsigned group = disk->next_group++;
     name_change(disk, to, inode, group);

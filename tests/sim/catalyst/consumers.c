@@ -107,7 +107,7 @@ static void on_ended(void *data, int status, const struct chassis_error *err)
 {
     struct consumer *c = data;
     c->ended = true;
-    if (status != CHASSIS_SHUTTING_DOWN) {
+    if (status != CHASSIS_SHUTTING_DOWN && !is_passing(status)) {
         wrong("a reader of %s ended: %s", stream_names[c->stream], err->text);
     }
 }
@@ -183,7 +183,7 @@ static void on_member_ended(void *data, int status, const struct chassis_error *
 {
     struct member *m = data;
     m->ended = true;
-    if (status != CHASSIS_SHUTTING_DOWN) {
+    if (status != CHASSIS_SHUTTING_DOWN && !is_passing(status)) {
         wrong("a member of %s ended: %s", groups[m->group].name, err->text);
     }
 }
@@ -353,9 +353,15 @@ static void look_at_groups_now(void *data)
                    count_open, data);
 }
 
-void consumers_check(void)
+bool consumers_idle(void)
 {
     uint64_t open = 0;
+    world_call(look_at_groups_now, &open);
+    return open == 0;
+}
+
+void consumers_check(void)
+{
     for (unsigned s = 0; s < STREAMS; s++) { /* readers of all of it saw every sequence */
         for (uint64_t n = 1; n <= w.last_seen[s]; n++) {
             if (w.truth[s][n].number == 0 && s != 1) {
@@ -378,9 +384,8 @@ void consumers_check(void)
             }
         }
     }
-    world_call(look_at_groups_now, &open);
-    if (open != 0) {
-        wrong("all events were acknowledged, but groups have %" PRIu64 " open", open);
+    if (!consumers_idle()) {
+        wrong("all events were acknowledged, but groups have some open");
     }
 }
 

@@ -10,11 +10,7 @@ static bool passes(const struct sim_run *run)
         return world_run(run->seed, run->bug->workload, run->seconds);
     }
     bool ok = world_run(run->seed, INJECT_NOTHING, run->seconds);
-    const uint64_t *from = (const uint64_t *)&w.report;
-    uint64_t *to = (uint64_t *)&total;
-    for (size_t i = 0; i < sizeof w.report / sizeof *from; i++) {
-        to[i] += from[i];
-    }
+    report_add(&total, &w.report);
     if (!ok) {
         printf("seed %" PRIu64 ": %s\n", run->seed, w.why);
     }

@@ -111,7 +111,7 @@ static void acknowledged(struct producer *p, const struct batch *b, uint32_t i)
 
 static void note_refused(struct producer *p, const struct batch *b)
 {
-    if (b->done && b->publish.status != 0) {
+    if (b->done && b->publish.status != 0 && !cat_is_change_of_leader(b->publish.status)) {
         memset(p->refused + b->numbers[0], 1, b->publish.n_events);
     }
 }
@@ -124,7 +124,7 @@ static void take_answers(struct producer *p)
         if (b->publish.status != 0) {
             if (b->publish.status != CHASSIS_NO_SPACE && b->publish.status != CHASSIS_BUSY &&
                 b->publish.status != CHASSIS_NOT_FOUND &&
-                b->publish.status != CHASSIS_SHUTTING_DOWN) {
+                b->publish.status != CHASSIS_SHUTTING_DOWN && !is_passing(b->publish.status)) {
                 wrong("producer %u: %s", p->number, b->publish.err.text);
             }
             for (const struct batch *later = b; later != NULL; later = later->next) {

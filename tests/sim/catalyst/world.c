@@ -1,39 +1,7 @@
 /* The machine, the node on it, its faults, and the course of a run. */
 #include "world.h"
 
-#include <stdarg.h>
-
-struct world w;
-const char *const stream_names[STREAMS] = {"plain", "short", "keyed", "late"};
-
-enum { SHORT_EVENTS_MAX = 200 };
 #define CALM_NS (120 * CHASSIS_NS_PER_S)
-
-void wrong(const char *format, ...)
-{
-    va_list args;
-    if (!w.failed) {
-        w.failed = true;
-        va_start(args, format);
-        vsnprintf(w.why, sizeof w.why, format, args);
-        va_end(args);
-    }
-}
-
-struct chassis_prng *prng(void)
-{
-    return chassis_sim_prng(w.sim);
-}
-
-bool chance(double probability)
-{
-    return chassis_prng_chance(prng(), probability);
-}
-
-void world_call(void (*fn)(void *data), void *data)
-{
-    chassis_sim_call(w.loop, fn, data);
-}
 
 void run_ns(uint64_t ns)
 {
@@ -45,40 +13,7 @@ static int64_t wall_ns(void *data)
     return chassis_wall_ns(w.clock) + w.ahead_ns;
 }
 
-struct event_id id_of(struct chassis_view text)
-{
-    struct event_id id = {0};
-    char copy[32];
-    snprintf(copy, sizeof copy, "%.*s", CHASSIS_VIEW_ARG(text));
-    if (sscanf(copy, "%" SCNu32 ":%" SCNu32, &id.producer, &id.number) != 2) {
-        wrong("an event has the id '%s'", copy);
-    }
-    return id;
-}
-
-void learn(unsigned stream, uint64_t sequence, struct event_id id)
-{
-    if (sequence == 0 || sequence >= SEQUENCES) {
-        wrong("stream %s: sequence %" PRIu64, stream_names[stream], sequence);
-        return;
-    }
-    struct event_id *truth = &w.truth[stream][sequence];
-    if (truth->number != 0 && (truth->number != id.number || truth->producer != id.producer)) {
-        wrong("stream %s, sequence %" PRIu64 ": was %u:%u, now %u:%u", stream_names[stream],
-              sequence, truth->producer, truth->number, id.producer, id.number);
-    }
-    *truth = id;
-    w.last_seen[stream] = sequence > w.last_seen[stream] ? sequence : w.last_seen[stream];
-}
-
 /* ---- the node ---- */
-
-static int make_filter(struct chassis_view encoded, struct cat_filter **ret_filter,
-                       struct chassis_error *err)
-{
-    *ret_filter = NULL;
-    return 0;
-}
 
 static void open_now(void *data)
 {
@@ -88,30 +23,13 @@ static void open_now(void *data)
                                         .log = chassis_log_module("catalyst"),
                                         .wall_ns = wall_ns};
     struct cat_groups_options groups = {
-        .loop = w.loop, .log = chassis_log_module("catalyst.groups"), .filter = make_filter};
+        .loop = w.loop, .log = chassis_log_module("catalyst.groups"), .filter = no_filter};
     w.broker = NULL;
     w.groups = NULL;
     w.rc = cat_broker_open(&broker, &w.broker, &w.err);
     if (w.rc == 0) {
         groups.broker = w.broker;
         w.rc = cat_groups_open(&groups, &w.groups, &w.err);
-    }
-}
-
-static void on_created(void *data, int status, const struct chassis_error *err)
-{
-    /* With a full disk it is made later: clients meet NOT_FOUND until then. */
-}
-
-static void create_now(void *data)
-{
-    for (unsigned i = 0; i < STREAMS; i++) {
-        struct cat_stream_config config = {.name = chassis_view_str(stream_names[i]),
-                                           .durability = w.injected == INJECT_EARLY_ACK ? CAT_MEMORY
-                                                                                        : CAT_FSYNC,
-                                           .dedupe_ms = 600000,
-                                           .events_max = i == 1 ? SHORT_EVENTS_MAX : 0};
-        cat_stream_create(w.broker, &config, on_created, NULL);
     }
 }
 
@@ -161,7 +79,7 @@ static void start(void)
         return;
     }
     w.up = true;
-    world_call(create_now, NULL);
+    world_call(create_streams, NULL);
 }
 
 static void down(void)

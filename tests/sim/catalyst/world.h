@@ -30,7 +30,7 @@ struct event_id { /* of a producer's event; number 0 = none */
 };
 struct report {
     uint64_t published, duplicates, refused, delivered, gaps, redelivered, acked;
-    uint64_t kills, power_losses, restarts, full_disks, slow_disks, clocks_set;
+    uint64_t kills, power_losses, restarts, full_disks, slow_disks, clocks_set, terms;
     uint64_t virtual_ns;
 };
 struct world {
@@ -44,6 +44,7 @@ struct world {
     struct chassis_journal *journal;
     struct cat_broker *broker;
     struct cat_groups *groups;
+    bool replicated; /* cluster.c: `loop`, `broker` and `groups` are those of a leader */
     bool up, closed, disk_limited;
     int rc;
     struct chassis_error err;
@@ -67,6 +68,17 @@ bool chance(double probability);
 void learn(unsigned stream, uint64_t sequence, struct event_id id);
 struct event_id id_of(struct chassis_view text);
 
+void report_add(struct report *total, const struct report *report);
+int no_filter(struct chassis_view encoded, struct cat_filter **ret_filter,
+              struct chassis_error *err);
+/* On the loop: makes the streams that are not there. */
+void create_streams(void *data);
+/* Whether a client of a cluster must expect this status, and try again. */
+static inline bool is_passing(int status)
+{
+    return w.replicated && (cat_is_change_of_leader(status) || status == CHASSIS_UNAVAILABLE);
+}
+
 bool world_run(uint64_t seed, enum injected injected, uint64_t seconds);
 
 /* producers.c */
@@ -84,6 +96,7 @@ void consumers_act(void);
 void consumers_lost(void);
 void consumers_hungry(void); /* they take all there is from now on, and answer */
 bool consumers_done(void);
+bool consumers_idle(void); /* no group has open events */
 void consumers_check(void);
 void consumers_fini(void);
 
