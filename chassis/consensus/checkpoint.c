@@ -409,7 +409,7 @@ static int read_trailer(struct reader *r, uint64_t begin, uint64_t n_records, ui
     if (rc == 0 && size != r->offset) {
         return corrupt(r, r->offset, "bytes after the trailer", err);
     }
-    return rc;
+    return rc != 0 ? chassis_error_code(err, rc, "read '%s'", r->path) : 0;
 }
 
 static int copy_block(struct writer *w, const struct reader *r, struct chassis_error *err)

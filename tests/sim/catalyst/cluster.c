@@ -212,6 +212,7 @@ static struct sim_workload *workload_new(unsigned injected)
     producers_init();
     consumers_init();
     workload = (struct sim_workload){.name = "catalyst",
+                                     .fragile_installs = true,
                                      .machine_new = machine_new,
                                      .machine_free = machine_free,
                                      .open = open_node,

@@ -78,6 +78,26 @@ static void power_all(struct cluster *c)
     }
 }
 
+static void interrupt(void *data)
+{
+    struct node *node = data;
+    struct cluster *c = node->c;
+    bool power = dice(c, 2) == 0;
+    if (c->faults && !node_down(node)) {
+        node_crash(node, power);
+        happened(c, power ? SIM_FAULT_POWER : SIM_FAULT_KILL);
+        chassis_sim_at(c->sim, ms(dice(c, 100)), restart, node);
+    }
+}
+
+void faults_installed(struct node *node)
+{
+    struct cluster *c = node->c;
+    if (c->workload->fragile_installs && c->faults && !c->config->copies && dice(c, 3) == 0) {
+        chassis_sim_at(c->sim, dice(c, ms(dice(c, 2) == 0 ? 1 : 50)), interrupt, node);
+    }
+}
+
 static void shut_down(struct cluster *c)
 {
     struct node *node = any_node(c);

@@ -130,6 +130,7 @@ bool verify(struct cluster *c);
 
 /* faults.c */
 void faults_start(struct cluster *c);
+void faults_installed(struct node *node); /* it has installed a checkpoint */
 void faults_heal(struct cluster *c);
 
 #endif

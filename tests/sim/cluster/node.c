@@ -115,6 +115,9 @@ static void outer_restored(void *data)
     struct node *node = node_of(data);
     node->c->report.installs++;
     cluster_trace(node->c, "node %u: checkpoint installed", node->index);
+    if (node->consensus != NULL) { /* not while it opens */
+        faults_installed(node);
+    }
     if (node->machine->ops->restored != NULL) {
         node->machine->ops->restored(node->machine->data);
     }

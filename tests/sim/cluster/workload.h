@@ -31,6 +31,7 @@ struct sim_workload {
     const char *name;
     unsigned n_keys;
     bool upgrades; /* its machine works in any cluster version, so the harness may change builds */
+    bool fragile_installs; /* nodes often crash right after they have installed a checkpoint */
     /* Set by the harness. */
     struct sim_history *history;
     struct chassis_sim *sim;

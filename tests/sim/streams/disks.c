@@ -144,9 +144,23 @@ static void look_at_stream(struct machine *m, uint32_t stream)
     }
 }
 
+/* Reads all that is there, between the holes. */
+static void read_stream(struct machine *m, uint32_t stream)
+{
+    struct chassis_journal_stream is = chassis_journal_stream(journal_of(m), stream);
+    struct look l = {.machine = m, .stream = stream, .next = is.first_index};
+    for (l.end = is.written_index + 1; is.first_index != 0 && l.next < l.end;) {
+        read_records(&l);
+        l.next += l.rc != 0;
+    }
+}
+
 void disks_bounded(struct machine *m)
 {
     chassis_journal_each_missing(journal_of(m), check_missing, m);
+    for (unsigned i = 0; i <= LIVE; i++) {
+        read_stream(m, i < LIVE ? w.live[i] : SLOW_STREAM);
+    }
 }
 
 void disks_look(struct machine *m)
@@ -156,7 +170,7 @@ void disks_look(struct machine *m)
     }
     chassis_sim_enter(m->loop);
     totals.missing += chassis_journal_missing(journal_of(m)) != 0;
-    disks_bounded(m);
+    chassis_journal_each_missing(journal_of(m), check_missing, m);
     look_at_stream(m, dice(LIVE + 1) == 0 ? SLOW_STREAM : w.live[dice(LIVE)]);
     chassis_sim_leave(m->loop);
 }

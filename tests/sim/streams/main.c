@@ -17,6 +17,7 @@ static struct chassis_state_machine *machine_new(struct sim_workload *base, unsi
                     .live_percent = 50},
         .log_stream = LOG_STREAM,
         .first_stream = FIRST_STREAM,
+        .copy_rate = dice(3) == 0 ? 0 : 1024U << dice(4),
         .injected = w.injected,
     };
     struct machine *m = w.machines[node] = chassis_base_zalloc(sizeof *m);
@@ -99,6 +100,7 @@ static struct sim_workload *workload_new(unsigned injected)
 {
     w = (struct world){
         .base = {.name = "streams",
+                 .fragile_installs = true,
                  .machine_new = machine_new,
                  .machine_free = machine_free,
                  .open = open_node,
@@ -139,6 +141,7 @@ int main(int argc, char **argv)
         {"truncation leaves the records", .workload = CHASSIS_INJECTED_RECORDS_STAY},
         {"open ignores the terms", .workload = CHASSIS_INJECTED_NO_TERMS},
         {"an install cuts too much", .workload = CHASSIS_INJECTED_INSTALL_CUTS},
+        {"a hole counts as trimmed", .workload = CHASSIS_INJECTED_HOLE_IS_TRIM},
         {"a trim is done before its commit", .workload = CHASSIS_INJECTED_EARLY_TRIM},
     };
     static const struct sim_program program = {

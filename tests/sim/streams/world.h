@@ -103,7 +103,7 @@ void writer_abandon(struct machine *m);
 bool writer_finished(void);
 
 /* disks.c; the first two on the machine's loop, the others on no executor */
-/* The machine lacks none of the records that it has held. */
+/* The machine has set its bounds. It lacks none of the records that it has held, and all are true. */
 void disks_bounded(struct machine *m);
 /* The leader has acknowledged these records: a majority must hold them. */
 void disks_acknowledged(struct machine *leader, uint32_t stream, uint64_t from, uint64_t to);

@@ -122,7 +122,9 @@ static void convert_despite_fault(void *data)
     chassis_fault_armed = armed;
     int rc = node_open(&n);
     chassis_fault_armed = false;
-    assert_true(rc == 0 || n.rig.err.text[0] != '\0');
+    if (rc != 0 && n.rig.err.text[0] == '\0') {
+        fail_msg("a fault at %s gave no text", chassis_fault_fired_at());
+    }
     node_kill(&n, data != NULL);
     for (uint64_t start = 0; start < 2; start++) {
         assert_no_error(node_open(&n), &n.rig.err);
