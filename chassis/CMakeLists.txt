@@ -5,7 +5,7 @@ foreach(module log metrics os                        # L1
                fetch trace
                journal rpc verifier otlp             # L3
                http consensus broker platform        # L4
-               extension cache
+               extension cache probe
                streams                               # L5
                runtime                               # L6
                replica sql                           # L7

@@ -115,6 +115,9 @@ static int ask_node(void *data, uint64_t from, struct chassis_view question,
                     struct chassis_buf *ret_answer)
 {
     struct replica *r = data;
+    if (question.len != 0 && r->ask_node != NULL) {
+        return r->ask_node(r, question, ret_answer);
+    }
     return r->describe != NULL ? r->describe(r, ret_answer) : CHASSIS_UNIMPLEMENTED;
 }
 

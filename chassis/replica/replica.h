@@ -18,6 +18,9 @@ struct replica {
     void (*leadership)(struct replica *replica, bool leader);
     int (*ask)(struct replica *replica, struct chassis_view question,
                struct chassis_buf *ret_answer);
+    /* For a question to this node that is not empty. */
+    int (*ask_node)(struct replica *replica, struct chassis_view question,
+                    struct chassis_buf *ret_answer);
     void (*committed)(struct replica *replica); /* apply thread; also after a restore */
     bool (*watched)(struct replica *replica);   /* apply thread */
     /* Set by replica_main. */

@@ -10,7 +10,7 @@ chassis_module(NAME runtime LAYER 6
             run.c schedules.c settings.c stages.c streams.c tracing.c urls.c users.c when.c
             arguments.c streams_backup.c streams_offline.c
     DEPS base log metrics os config loop store journal proto auth fetch verifier trace otlp rpc http
-         consensus streams broker platform extension cache
+         consensus streams broker platform extension cache probe
     LIBS draft_proto_process draft_proto_cluster)
 target_compile_definitions(chassis_runtime PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
 set_source_files_properties(plugins.c PROPERTIES

@@ -2,6 +2,9 @@
 #include <unistd.h>
 
 #include "base/host_port.h"
+#include <stdio.h>
+
+#include "probe/check.h"
 #include "runtime/internal.h"
 
 enum { LEAVE_TIME_MS = 100 }; /* the drain has waited already */
@@ -262,10 +265,33 @@ void unstage_registry(struct chassis *c)
     c->token_now = NULL;
 }
 
+static int ask_for_probes(struct chassis *c, struct chassis_error *err)
+{
+    const struct chassis_settings *s = &c->settings;
+    struct health_check check;
+    char time[32];
+    if (s->check_probe == NULL || s->check_probe[0] == '\0') {
+        return 0;
+    }
+    if (health_check_parse(chassis_view_str(s->check_probe), &check, err) != 0) {
+        err->code = CHASSIS_CONFIG;
+        return chassis_error_wrap(err, "service.check.probe");
+    }
+    chassis_runtime_add_metadata(c, "draft.check", check.text);
+    snprintf(time, sizeof time, "%ums", (unsigned)s->check_interval_ms);
+    chassis_runtime_add_metadata(c, "draft.check.interval", time);
+    snprintf(time, sizeof time, "%ums", (unsigned)s->check_timeout_ms);
+    chassis_runtime_add_metadata(c, "draft.check.timeout", time);
+    return 0;
+}
+
 int stage_register(struct chassis *c, struct chassis_error *err)
 {
     if (c->registry == NULL || !c->wants_registration) {
         return 0;
+    }
+    if (ask_for_probes(c, err) != 0) {
+        return err->code;
     }
     const struct chassis_service *const *services;
     size_t n = chassis_server_services(c->server, &services);

@@ -20,4 +20,7 @@ target_link_libraries(blueprint_rpc PRIVATE draft_options PUBLIC blueprint_core
 add_library(blueprint_dns STATIC dns/controller.c dns/message.c dns/zone.c)
 target_link_libraries(blueprint_dns PRIVATE draft_options PUBLIC blueprint_core chassis_loop)
 
-chassis_service(NAME blueprint SOURCES main.c LIBS blueprint_rpc blueprint_dns)
+add_library(blueprint_health STATIC health/controller.c health/instance.c health/model.c)
+target_link_libraries(blueprint_health PRIVATE draft_options PUBLIC blueprint_core chassis_probe)
+
+chassis_service(NAME blueprint SOURCES main.c LIBS blueprint_rpc blueprint_dns blueprint_health)

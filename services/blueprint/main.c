@@ -6,6 +6,7 @@
 #include "dns/controller.h"
 #include "draft/routing/v1/routing.pb-c.h"
 #include "events.h"
+#include "health/controller.h"
 #include "raft.h"
 #include "replica/service.h"
 #include "key_value/rpc.h"
@@ -18,6 +19,8 @@ static struct bp_kv_options kv;
 static struct bp_sd_options sd;
 static struct bp_dns_options dns_options;
 static struct bp_dns dns;
+static struct bp_health_options health_options;
+static struct bp_health health;
 static struct chassis_auth_key *key;
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -51,6 +54,25 @@ static void stop_dns(struct chassis *c, void *data)
     bp_dns_stop(&dns);
 }
 
+static int start_health(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const struct chassis_settings *own = chassis_runtime_settings(c);
+    health_options.tls =
+        (struct chassis_tls_files){own->tls_ca, own->tls_certificate, own->tls_key, NULL};
+    return bp_health_start(&health, &health_options, &blueprint.sd, err);
+}
+
+static void stop_health(struct chassis *c, void *data)
+{
+    bp_health_stop(&health);
+}
+
+static int answer_node(struct replica *replica, struct chassis_view question,
+                       struct chassis_buf *ret_answer)
+{
+    return bp_health_answer(&health, question, ret_answer);
+}
+
 static void stop(struct chassis *c, void *data)
 {
     bp_blueprint_stop(&blueprint);
@@ -70,12 +92,14 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_with_config(c, bp_kv_config, &kv);
     chassis_with_config(c, bp_sd_config, &sd);
     chassis_with_config(c, bp_dns_config, &dns_options);
+    chassis_with_config(c, bp_health_config, &health_options);
     chassis_runtime_with_type(c, &core__registry__key_value__v1__value__descriptor);
     chassis_runtime_with_type(c, &core__control_plane__networking__v1__route__descriptor);
     chassis_runtime_with_type(c, &draft__routing__v1__route_version__descriptor);
     chassis_runtime_with_type(c, &draft__routing__v1__quarantine__descriptor);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
     chassis_with_runner(c, &(struct chassis_runner){.start = start_dns, .stop = stop_dns});
+    chassis_with_runner(c, &(struct chassis_runner){.start = start_health, .stop = stop_health});
     chassis_with_rpc_handler(c, bp_kv_service(replica));
     chassis_with_rpc_handler(c, bp_sd_service(replica));
     chassis_with_rpc_handler(c, bp_raft_service(replica));
@@ -85,7 +109,9 @@ int main(int argc, char **argv)
 {
     bp_blueprint_init(&blueprint);
     blueprint.replica.events = &bp_events;
+    blueprint.replica.ask_node = answer_node;
     int code = replica_main(&blueprint.replica, argc, argv, setup);
+    bp_health_fini(&health);
     chassis_auth_key_close(key);
     return code;
 }

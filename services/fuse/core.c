@@ -59,7 +59,7 @@ static struct fuse_arrival arrival(void *data, const char *listener, const char 
         if (strcmp(l->name, listener) == 0) {
             return (struct fuse_arrival){.tls = l->n_secrets != 0,
                                          .trusted =
-                                             fuse_networks_have(l->trusted, l->n_trusted, client)};
+                                             ip_networks_have(l->trusted, l->n_trusted, client)};
         }
     }
     return (struct fuse_arrival){0};

@@ -201,7 +201,7 @@ int main(int argc, char **argv)
     chassis_runtime_with_closer(c, close_core, NULL);
     chassis_runtime_with_closer(c, close_haproxy, NULL);
     chassis_runtime_with_closer(c, close_watch, NULL);
-    chassis_with_rpc_handler(c, fuse_networking_service(&node.core.rpc));
+    chassis_with_rpc_handler(c, ip_networking_service(&node.core.rpc));
     chassis_with_rpc_handler(c, fuse_routing_service(&node.core.rpc));
     fuse_xds_services(&node.core.xds, services);
     for (unsigned i = 0; i < FUSE_XDS_SERVICES; i++) {

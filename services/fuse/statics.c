@@ -88,10 +88,10 @@ static int parse_values(struct parse *p, const char *list, size_t len, struct va
 static int parse_trusted(struct parse *p, const char *const *texts, size_t n,
                          struct fuse_socket_listener *l)
 {
-    struct fuse_network *networks = chassis_arena_alloc(&p->set->arena, (n + 1) * sizeof *networks);
+    struct ip_network *networks = chassis_arena_alloc(&p->set->arena, (n + 1) * sizeof *networks);
     for (size_t i = 0; i < n; i++) {
-        struct fuse_network *network = &networks[l->n_trusted];
-        if (!fuse_network_parse(texts[i], network)) {
+        struct ip_network *network = &networks[l->n_trusted];
+        if (!ip_network_parse(texts[i], network)) {
             return chassis_error_set(p->err, CHASSIS_CONFIG,
                                      "%s: the trusted proxy '%s' is no IP address or network "
                                      "(10.0.0.0/8)",

@@ -90,7 +90,7 @@ static uint64_t fingerprint_of(struct builder *b, unsigned i)
         dctl_checksum_file(&b->checksums, dctl_service_config_file(&arena, s)),
         stamp_of_job(b, 1 + i), s->once, s->auto_ports};
     chassis_buf_append(&facts, numbers, sizeof numbers);
-    append_words(&facts, s->argv);
+    append_words(&facts, dctl_service_words(&arena, s, s->argv[0], ""));
     append_words(&facts, s->environment);
     append_words(&facts, (const char *const[]){s->directory, s->health_url, NULL});
     uint64_t fingerprint = chassis_fnv1a(facts.data, facts.len);

@@ -151,5 +151,6 @@ extern const struct dctl_command dctl_kv_commands[], dctl_kv_watch_commands[],
 extern const struct dctl_command dctl_extensions_commands[], dctl_execution_run_commands[],
     dctl_executions_commands[], dctl_agents_commands[];
 extern const struct dctl_command dctl_new_commands[];
+extern const struct dctl_command dctl_register_commands[];
 
 #endif

@@ -177,14 +177,8 @@ static const char *const *words_of(const struct instance *in, struct chassis_are
     const char *program = dctl_service_path(in->service) != NULL
                               ? dctl_service_program(arena, in->service, in->s->options->path)
                               : NULL;
-    if (program == NULL) {
-        return argv;
-    }
-    const char **words = chassis_arena_zalloc(arena, (DCTL_WORDS_MAX + 1) * sizeof *words);
-    for (unsigned i = 0; argv[i] != NULL; i++) {
-        words[i] = i == 0 ? program : argv[i];
-    }
-    return words;
+    return dctl_service_words(arena, in->service, program != NULL ? program : argv[0],
+                              "/proc/self/exe");
 }
 
 /* Also makes room for the port file, which may be left from a process that was killed. */

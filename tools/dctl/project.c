@@ -309,12 +309,51 @@ static int read_after(const struct reading *r, const struct chassis_yaml_node *s
     return 0;
 }
 
+/* `register` has the options of `dctl services register`. */
+static int read_registration(const struct reading *r, const struct chassis_yaml_node *service,
+                             struct dctl_service *s)
+{
+    static const char *const known[] = {
+        "http",          "grpc",         "check",      "check-interval",
+        "check-timeout", "route-prefix", "route-host", "route-rewrite",
+        "group",         "tls-name",     NULL};
+    const struct chassis_yaml_node *map = chassis_yaml_get(service, "register");
+    if (map == NULL) {
+        return 0;
+    }
+    int rc = map->kind == CHASSIS_YAML_MAP ? check_keys(r, map, known) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    if (map->kind != CHASSIS_YAML_MAP || s->once || s->auto_ports || s->instances > 1 ||
+        (text(r, map, "http", NULL) == NULL && text(r, map, "grpc", NULL) == NULL)) {
+        return wrong(r, map,
+                     "register needs http or grpc, and one process on a fixed port; service",
+                     s->name);
+    }
+    const char **words = chassis_arena_zalloc(r->arena, DCTL_WORDS_MAX * sizeof *words);
+    s->registration = words;
+    *words++ = "services";
+    *words++ = "register";
+    for (const char *const *key = known; *key != NULL; key++) {
+        const char *value = text(r, map, *key, NULL);
+        if (value != NULL) {
+            *words++ = chassis_arena_printf(r->arena, "--%s=%s", *key, value);
+        } else if (chassis_yaml_get(map, *key) != NULL) {
+            return wrong(r, map, "no single value in register for", *key);
+        }
+    }
+    *words++ = s->name;
+    *words = "--";
+    return 0;
+}
+
 static int read_service(const struct reading *r, const struct chassis_yaml_node *n,
                         struct dctl_project *p)
 {
     static const char *const known[] = {"name",  "command", "directory", "environment", "health",
                                         "after", "restart", "domain",    "ports",       "instances",
-                                        "once",  "build",   "watch",     NULL};
+                                        "once",  "build",   "watch",     "register",    NULL};
     if (p->n_services == DCTL_SERVICES_MAX) {
         return wrong(r, n, "at most 64 services; one too many in", r->file);
     }
@@ -334,9 +373,10 @@ static int read_service(const struct reading *r, const struct chassis_yaml_node 
     rc = rc != 0 ? rc : read_health(r, n, s);
     rc = rc != 0 ? rc : read_restart(r, n, s);
     rc = rc != 0 ? rc : read_mode(r, n, s);
+    rc = rc != 0 ? rc : read_registration(r, n, s);
     rc = rc != 0 ? rc : read_build(r, n, s->name, &s->build);
     rc = rc != 0 ? rc : read_after(r, n, p, s);
-    if (rc == 0 && (p->environment != NULL || s->auto_ports)) {
+    if (rc == 0 && (p->environment != NULL || s->auto_ports || s->registration != NULL)) {
         if (s->name[0] == '.' || strchr(s->name, '/') != NULL) {
             return wrong(r, n, "a data directory cannot be called like the service", s->name);
         }

@@ -44,6 +44,8 @@ struct dctl_service {
     bool auto_ports; /* free ports, and health by the port file */
     bool once;       /* a set-up step; `restart` is NEVER */
     struct dctl_build build;
+    /* The arguments of dctl that come before the command, up to "--". NULL = it runs by itself. */
+    const char *const *registration;
 };
 
 struct dctl_project {
@@ -72,6 +74,10 @@ void dctl_service_complete(struct chassis_arena *arena, const struct dctl_projec
                            struct dctl_service *s);
 /* The file that a program on the chassis would read. It need not exist. */
 const char *dctl_service_config_file(struct chassis_arena *arena, const struct dctl_service *s);
+
+/* The service's command, with `program` as its first word. `dctl` runs one that is registered. */
+const char *const *dctl_service_words(struct chassis_arena *arena, const struct dctl_service *s,
+                                      const char *program, const char *dctl);
 
 #define DCTL_SYSTEM_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 /* PATH of the service's `environment`; NULL without. */

@@ -74,6 +74,23 @@ const char *dctl_service_program(struct chassis_arena *arena, const struct dctl_
     return NULL;
 }
 
+const char *const *dctl_service_words(struct chassis_arena *arena, const struct dctl_service *s,
+                                      const char *program, const char *dctl)
+{
+    const char **words = chassis_arena_zalloc(arena, 2 * (DCTL_WORDS_MAX + 1) * sizeof *words);
+    unsigned n = 0;
+    if (s->registration != NULL) {
+        words[n++] = dctl;
+    }
+    for (unsigned i = 0; s->registration != NULL && s->registration[i] != NULL; i++) {
+        words[n++] = s->registration[i];
+    }
+    for (unsigned i = 0; s->argv[i] != NULL; i++) {
+        words[n++] = i == 0 ? program : s->argv[i];
+    }
+    return words;
+}
+
 const char *dctl_service_config_file(struct chassis_arena *arena, const struct dctl_service *s)
 {
     const char *file = value_of(s->environment, "DRAFT_CONFIG=");

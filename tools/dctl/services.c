@@ -46,7 +46,8 @@ static struct dctl_node *process_node(struct dctl *d, const process *p)
                   word_of(d,
                           &core__registry__service_discovery__v1__process_health_state__descriptor,
                           (int)p->health_state));
-    dctl_add_text(a, node, "address", p->ip_address);
+    bool only_http = p->ip_address[0] == '\0' && d->format == DCTL_TABLE;
+    dctl_add_text(a, node, "address", only_http ? p->http_address : p->ip_address);
     dctl_add_text(a, node, "http_address", p->http_address);
     struct dctl_node *rpc = dctl_add(node, "rpc_services", dctl_list(a));
     for (size_t i = 0; i < p->n_rpc_services; i++) {

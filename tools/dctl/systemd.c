@@ -207,7 +207,11 @@ static int make_service(struct emitter *e, unsigned at)
         return e->err.code;
     }
     put_probes_before(e, out, at);
-    put_command(out, "ExecStart", program, s->argv + 1);
+    const char *const *words = dctl_service_words(e->arena, s, program, e->options->dctl);
+    put_command(out, "ExecStart", words[0], words + 1);
+    if (s->registration != NULL) { /* dctl passes SIGTERM on when it has left the registry */
+        chassis_buf_append_str(out, "\nKillMode=mixed");
+    }
     if (s->health != DCTL_HEALTH_NONE) {
         put_probe(e, out, "ExecStartPost", s);
         chassis_buf_append_str(out, " --pid ${MAINPID}");

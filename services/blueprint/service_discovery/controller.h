@@ -45,7 +45,18 @@ struct bp_sd_options {
 };
 extern const struct chassis_config_key bp_sd_config[]; /* fills the options */
 
+/* Who sent a report. */
+struct bp_sd_sender {
+    const char *ip; /* "" = unknown */
+    bool local;     /* on this machine, and behind no proxy */
+};
+
 struct bp_sd {
+    /* Validates the health check of a report, and sets `probed_by`. If the check is ignored,
+     * `ret_warning` says why. Any thread. NULL = there are no checks. */
+    int (*admit)(void *data, struct bp_sd_details *details, const struct bp_sd_sender *sender,
+                 const char **ret_warning, struct chassis_error *err);
+    void *admit_data;
     struct bp_sd_options options;
     struct chassis_logger *log;
     struct bp_expiry expiry;

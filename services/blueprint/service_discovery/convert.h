@@ -33,7 +33,7 @@ static inline struct bp_sd *bp_sd_of(struct chassis_call *call)
     return &bp_of(chassis_call_data(call))->sd;
 }
 
-/* Synchronize, in synchronize.c. Its state is the report under way. */
+/* Synchronize and Report, in synchronize.c. Their state is the report under way. */
 struct bp_sd_sync {
     struct chassis_call *call;
     struct bp_sd *sd;
@@ -41,12 +41,15 @@ struct bp_sd_sync {
     struct chassis_auth_claims claims; /* of the token; `process` is empty until it is verified */
     bool refreshed;                    /* a linearizable read was made for this report */
     bool same;                         /* the report equals the stored state */
+    bool unary;                        /* the call is Report */
+    const char *warning;               /* why its check is ignored; NULL = it is not */
     struct chassis_arena arena;
     struct bp_sd_report report;
     struct replica_step step;
 };
 int bp_sd_sync_prepare(struct chassis_call *call, const void *message, struct chassis_error *err);
 void bp_sd_sync_message(struct chassis_call *call, const SD(ClientDetails) * req);
+void bp_sd_rpc_report(struct chassis_call *call, const SD(ClientDetails) * req);
 
 /* Query, in query.c. */
 struct bp_sd_query {

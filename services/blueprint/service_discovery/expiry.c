@@ -233,6 +233,10 @@ static uint64_t verdict(const struct bp_expiry *e, struct bp_seen *s,
         *ret_reason = "never reported";
         return s->seen_ns + e->limits.first_ns;
     }
+    if (process->details.permanent) { /* a later report may change that */
+        *ret_reason = "";
+        return e->now_ns + e->limits.forget_ns;
+    }
     *ret_removal = BP_SD_EXPIRED;
     *ret_reason = "silent beyond its time to live";
     return silent_ns(e, s);

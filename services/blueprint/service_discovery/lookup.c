@@ -118,12 +118,12 @@ static int remember(const struct bp_sd_process *process, void *data)
         forget(l, p);
     }
     const struct chassis_view name = process->name;
-    size_t n_domains = 1;
+    size_t n_domains = 1, probed = process->details.probed_by != 0;
     for (size_t i = 0; i < name.len; i++) {
         n_domains += name.data[i] == '.';
     }
     p = (struct process *)add(&l->processes, process->pid,
-                              sizeof *p + (2 + n_domains + n) * sizeof(struct member));
+                              sizeof *p + (2 + probed + n_domains + n) * sizeof(struct member));
     for (size_t i = 0; i < name.len; i++) {
         if (i == 0 || name.data[i - 1] == '.') {
             join(l, p, BP_SD_FILTER_DOMAIN, chassis_view(name.data + i, name.len - i));
@@ -131,6 +131,9 @@ static int remember(const struct bp_sd_process *process, void *data)
     }
     join(l, p, BP_SD_FILTER_NAME, process->name);
     join(l, p, BP_SD_FILTER_GROUP, process->details.group);
+    if (probed != 0) {
+        join(l, p, BP_SD_FILTER_PROBED, chassis_view_str(""));
+    }
     for (size_t i = 0; i < n; i++) {
         join(l, p, BP_SD_FILTER_SERVICE, services[i].text);
     }
@@ -254,6 +257,15 @@ bool bp_lookup_step(struct bp_lookup *l, struct chassis_txn *txn)
     bool more = !catch_up(l, txn) && !l->complete && walk(l, txn) > 0;
     pthread_mutex_unlock(&l->lock);
     return more;
+}
+
+bool bp_lookup_position(struct bp_lookup *l, struct replica_position *ret_position)
+{
+    pthread_mutex_lock(&l->lock);
+    bool complete = l->complete;
+    *ret_position = l->tail;
+    pthread_mutex_unlock(&l->lock);
+    return complete;
 }
 
 /* --- queries --- */

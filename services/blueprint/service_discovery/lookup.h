@@ -27,6 +27,8 @@ void bp_lookup_fini(struct bp_lookup *lookup);
 
 /* Does a bounded amount of indexing. True if more is waiting. */
 bool bp_lookup_step(struct bp_lookup *lookup, struct chassis_txn *txn);
+/* Of the last transition that the index has. False while it is not complete. */
+bool bp_lookup_position(struct bp_lookup *lookup, struct replica_position *ret_position);
 /* Calls `each` for the matching processes with a pid greater than `after`, in order. A non-zero
  * result stops the walk and is returned. */
 int bp_lookup_each(struct bp_lookup *lookup, struct chassis_txn *txn,

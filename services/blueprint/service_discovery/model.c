@@ -34,11 +34,23 @@ bool bp_sd_details_equal(const struct bp_sd_details *a, const struct bp_sd_detai
 {
     /* Positions are compared as bits: a NaN must not count as a change each time. */
     return a->running == b->running && a->health == b->health && a->kind == b->kind &&
+           a->probed_by == b->probed_by && a->permanent == b->permanent &&
            memcmp(&a->lat, &b->lat, sizeof a->lat) == 0 &&
            memcmp(&a->lng, &b->lng, sizeof a->lng) == 0 && chassis_view_eq(a->group, b->group) &&
            chassis_view_eq(a->address, b->address) &&
            chassis_view_eq(a->http_address, b->http_address) &&
            texts_equal(&a->services, &b->services) && metadata_equal(&a->metadata, &b->metadata);
+}
+
+struct chassis_view bp_sd_metadata_value(const struct bp_sd_details *details, const char *key)
+{
+    const struct bp_sd_metadata *metadata = details->metadata.items;
+    for (size_t i = details->metadata.n; i > 0; i--) {
+        if (chassis_view_eq(metadata[i - 1].key, chassis_view_str(key))) {
+            return metadata[i - 1].value;
+        }
+    }
+    return chassis_view_str("");
 }
 
 bool bp_sd_report_is_known(const struct bp_sd_process *process, const struct bp_sd_details *details)
@@ -90,6 +102,8 @@ bool bp_sd_matches(const struct bp_sd_filter *filter, const struct bp_sd_process
         return chassis_view_eq(filter->text, process->details.group);
     case BP_SD_FILTER_NAME:
         return chassis_view_eq(filter->text, process->name);
+    case BP_SD_FILTER_PROBED:
+        return process->details.probed_by != 0;
     case BP_SD_FILTER_DOMAIN:
         return is_in_domain(process->name, filter->text);
     case BP_SD_FILTER_SERVICE: {
@@ -292,7 +306,7 @@ static int apply_report(struct replica_change *change, const void *command)
     if (process.left_ns != 0) {
         bp_kv_lease_grant(change, process.pid); /* the process is back */
     }
-    if (process.findings.probed == BP_SD_HOST_LOST) {
+    if (process.findings.probed == BP_SD_HOST_LOST || report->details.probed_by == 0) {
         set_probed(&process, BP_SD_PASSING, report->reason);
     }
     process.details = report->details;
@@ -368,7 +382,9 @@ static void find_on_host(struct replica_change *change, struct chassis_view host
         struct chassis_arena arena;
         chassis_arena_init(&arena, NULL, 0, 0);
         r = replica_store_decode(s.table, s.key, s.value, &arena, &p, &err);
-        if (r == 0 && p.left_ns == 0 && p.findings.probed == BP_SD_PASSING &&
+        /* Only a report or a probe lifts the finding. */
+        bool can_return = r == 0 && (!p.details.permanent || p.details.probed_by != 0);
+        if (can_return && p.left_ns == 0 && p.findings.probed == BP_SD_PASSING &&
             is_on_host(p.details.address, host)) {
             chassis_buf_append_block(pids, p.pid);
         }

@@ -39,6 +39,8 @@ struct chassis_view bp_sd_reason_of(const struct bp_sd_process *process);
 /* Whether a report with these details would change nothing. */
 bool bp_sd_report_is_known(const struct bp_sd_process *process,
                            const struct bp_sd_details *details);
+/* The last entry with this key; empty without one. */
+struct chassis_view bp_sd_metadata_value(const struct bp_sd_details *details, const char *key);
 /* Whether it should get requests. */
 bool bp_sd_is_healthy(const struct bp_sd_process *process);
 /* Whether two reports say the same. */
@@ -51,6 +53,7 @@ enum bp_sd_filter_type {
     BP_SD_FILTER_NAME,
     BP_SD_FILTER_SERVICE, /* serves this RPC service */
     BP_SD_FILTER_DOMAIN,  /* its name is this, or ends in "." and this; case does not matter */
+    BP_SD_FILTER_PROBED,  /* has a health check; the text is empty */
 };
 struct bp_sd_filter {
     enum bp_sd_filter_type type;

@@ -71,7 +71,9 @@ RECORD_DEFINE(bp_sd_metadata, 0, "metadata", BP_SD_METADATA_FIELDS);
 #define BP_SD_TEXT_FIELDS(FIELD, RECORD, LIST, LOCAL) FIELD(text, TEXT, 1, BP_SD_METADATA_VALUE_MAX)
 RECORD_DEFINE(bp_sd_text, 0, "text", BP_SD_TEXT_FIELDS);
 
-/* What a process says about itself. */
+#define BP_SD_ANY_NODE UINT64_MAX
+
+/* What a process says about itself, and what the node that got the report has made of it. */
 #define BP_SD_DETAILS_FIELDS(FIELD, RECORD, LIST, LOCAL)                                           \
     FIELD(running, U32, 1, BP_SD_DISCONNECTED)                                                     \
     FIELD(health, U32, 1, BP_SD_UNHEALTHY)                                                         \
@@ -82,7 +84,9 @@ RECORD_DEFINE(bp_sd_text, 0, "text", BP_SD_TEXT_FIELDS);
     FIELD(address, TEXT, 1, BP_SD_ADDRESS_MAX)                                                     \
     FIELD(http_address, TEXT, 1, BP_SD_METADATA_VALUE_MAX)                                         \
     LIST(metadata, bp_sd_metadata, 1, BP_SD_METADATA_MAX)                                          \
-    LIST(services, bp_sd_text, 1, BP_SD_SERVICES_MAX) /* full RPC service names */
+    LIST(services, bp_sd_text, 1, BP_SD_SERVICES_MAX) /* full RPC service names */                 \
+    FIELD(probed_by, U64, 2, 0)  /* 0 = nobody, the id of a node, or BP_SD_ANY_NODE */             \
+    FIELD(permanent, BOOL, 2, 0) /* it does not expire */
 RECORD_DEFINE(bp_sd_details, 0, "details", BP_SD_DETAILS_FIELDS);
 
 /* What others have found out about a process. Zeros: nothing bad. */

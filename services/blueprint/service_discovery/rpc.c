@@ -54,7 +54,7 @@ static void rpc_initialize(struct chassis_call *call, const SD(InitializeRequest
     replica_write(call, &bp_sd_register_layout, &reg, reply_registered);
 }
 
-/* --- Finalize, ReportHealth --- */
+/* --- Finalize, Remove, ReportHealth --- */
 
 static void reply_finalized(struct chassis_call *call, const void *result)
 {
@@ -114,6 +114,28 @@ static void rpc_finalize(struct chassis_call *call, const SD(FinalizeRequest) * 
     } else if (r != 0) {
         chassis_call_fail_error(call, &err);
     }
+}
+
+static void reply_removed(struct chassis_call *call, const void *result)
+{
+    SD(RemoveResponse) res = SD_INIT(REMOVE_RESPONSE);
+    service_discovery_remove_reply(call, &res);
+}
+
+static void rpc_remove(struct chassis_call *call, const SD(RemoveRequest) * req)
+{
+    struct chassis_error err = {0};
+    struct bp_sd_remove remove = {
+        .actor = bp_sd_actor(call),
+        .pid = chassis_view_str(req->pid),
+        .reason = chassis_view_str("removed"),
+        .removal = BP_SD_FINALIZED,
+    };
+    if (bp_sd_check_pid(remove.pid, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+        return;
+    }
+    replica_write(call, &bp_sd_remove_layout, &remove, reply_removed);
 }
 
 static int reply_process(struct chassis_call *call, struct chassis_txn *txn,
@@ -186,7 +208,9 @@ static void rpc_watch(struct chassis_call *call, const SD(WatchRequest) * req)
 static const struct service_discovery_handlers handlers = {
     .initialize = rpc_initialize,
     .synchronize = {.message = bp_sd_sync_message, .end = chassis_call_finish},
+    .report = bp_sd_rpc_report,
     .finalize = rpc_finalize,
+    .remove = rpc_remove,
     .report_health = rpc_report_health,
     .query = bp_sd_rpc_query,
     .watch = rpc_watch,
@@ -206,6 +230,13 @@ static const struct chassis_method_options options[] = {
      .prepare = bp_sd_sync_prepare,
      .prepare_each = true,
      .never_shed = true},
+    {.method = "Report",
+     .access = CHASSIS_ACCESS_PUBLIC,
+     .runs_on = CHASSIS_ON_LOOP,
+     .state_bytes = sizeof(struct bp_sd_sync),
+     .prepare = bp_sd_sync_prepare,
+     .never_shed = true},
+    {.method = "Remove", .access = CHASSIS_ACCESS_OPERATOR},
     {.method = "Watch",
      .access = CHASSIS_ACCESS_PUBLIC,
      .runs_on = CHASSIS_ON_LOOP,

@@ -1,8 +1,9 @@
-/* Synchronize: the stream on which one process reports.
+/* Synchronize: the stream on which one process reports. Report is one such exchange.
  *
  * A worker validates a report and verifies its token. The loop compares it with the store,
  * proposes a change if there is one, and answers. The stream is held until then.
  */
+#include "base/host_port.h"
 #include "convert.h"
 
 /* Adds a new token when half of the current token's lifetime has passed. */
@@ -28,6 +29,18 @@ static void answer(struct bp_sd_sync *s)
     bp_sd_heartbeat(s->sd, s->report.pid);
     SD(ClusterDetails) *m = bp_sd_cluster_message(s->sd, &s->arena);
     add_token(s, m);
+    if (s->warning != NULL) {
+        m->warning = chassis_arena_printf(&s->arena, "the check is ignored: %s", s->warning);
+    }
+    if (s->warning != NULL && !s->same) {
+        chassis_log_warn(
+            s->sd->log, "the check of a process is ignored", chassis_f_view("pid", s->report.pid),
+            chassis_f_str("name", s->claims.name), chassis_f_str("reason", s->warning));
+    }
+    if (s->unary) {
+        service_discovery_report_reply(s->call, m);
+        return;
+    }
     (void)chassis_call_send(s->call, m); /* if the queue is full, the next answer is newer anyway */
     chassis_arena_fini(&s->arena);
     chassis_call_resume(s->call);
@@ -105,6 +118,39 @@ static void on_end(struct chassis_call *call, void *arena)
     chassis_arena_fini(arena);
 }
 
+/* Nothing but its check can take a permanent process out of service, so that must not be ignored. */
+static int admit_permanent(struct bp_sd_sync *s, struct chassis_error *err)
+{
+    if (chassis_call_peer(s->call)->access < CHASSIS_ACCESS_OPERATOR) {
+        return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
+                                 "draft.permanent needs the rights of an operator");
+    }
+    if (chassis_consensus_version(s->sd->options.consensus) < BP_SD_VERSION_FINDINGS) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "draft.permanent: not all nodes run a release that has it");
+    }
+    if (s->warning != NULL) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "draft.check: %s", s->warning);
+    }
+    s->report.details.permanent = true;
+    return 0;
+}
+
+static int admit(struct bp_sd_sync *s, struct chassis_error *err)
+{
+    const struct chassis_peer *peer = chassis_call_peer(s->call);
+    struct bp_sd_details *details = &s->report.details;
+    struct host_port from;
+    struct bp_sd_sender sender = {host_port_of_peer(peer->address, &from) ? from.host : "",
+                                  peer->loopback};
+    int r = s->sd->admit != NULL
+                ? s->sd->admit(s->sd->admit_data, details, &sender, &s->warning, err)
+                : 0;
+    bool permanent =
+        chassis_view_eq(bp_sd_metadata_value(details, "draft.permanent"), chassis_view_str("true"));
+    return r == 0 && permanent ? admit_permanent(s, err) : r;
+}
+
 int bp_sd_sync_prepare(struct chassis_call *call, const void *message, struct chassis_error *err)
 {
     const SD(ClientDetails) *req = message;
@@ -121,6 +167,7 @@ int bp_sd_sync_prepare(struct chassis_call *call, const void *message, struct ch
     chassis_call_on_end(call, on_end, &s->arena);
     int r = bp_sd_check_pid(s->report.pid, err);
     r = r == 0 ? bp_sd_details_of(req, &s->arena, &s->report.details, err) : r;
+    r = r == 0 ? admit(s, err) : r;
     if (r == 0 && strlen(s->token) >= CHASSIS_AUTH_TOKEN_MAX) {
         r = chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
                               "the token has %zu bytes, the limit is %d", strlen(s->token),
@@ -135,4 +182,11 @@ void bp_sd_sync_message(struct chassis_call *call, const SD(ClientDetails) * req
 {
     chassis_call_hold(call);
     handle(chassis_call_state(call));
+}
+
+void bp_sd_rpc_report(struct chassis_call *call, const SD(ClientDetails) * req)
+{
+    struct bp_sd_sync *s = chassis_call_state(call);
+    s->unary = true;
+    handle(s);
 }

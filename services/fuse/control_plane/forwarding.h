@@ -9,21 +9,13 @@
 
 #include <chassis/arena.h>
 
+#include "base/network.h"
 #include "decide.h"
 
 enum { FUSE_FORWARDING_HEADERS = 11 };
 /* The dropped headers, in lower case. */
 extern const char *const fuse_forwarding_headers[FUSE_FORWARDING_HEADERS];
 bool fuse_is_forwarding_header(const char *name);
-
-struct fuse_network {
-    char address[46]; /* in its shortest form, without the bits of a host */
-    unsigned bits;
-};
-/* "10.0.0.0/8", "::1" */
-bool fuse_network_parse(const char *text, struct fuse_network *ret_network);
-/* False too if `ip` is no IP address. */
-bool fuse_networks_have(const struct fuse_network *networks, unsigned n, const char *ip);
 
 struct fuse_arrival {
     bool tls;     /* of the listener */

@@ -296,7 +296,7 @@ static const struct chassis_method_options networking_options[] = {
     {0},
 };
 
-struct chassis_service fuse_networking_service(struct fuse_rpc *rpc)
+struct chassis_service ip_networking_service(struct fuse_rpc *rpc)
 {
     struct chassis_service service = networking_service(&networking, rpc);
     service.options = networking_options;

@@ -44,7 +44,7 @@ void fuse_rpc_init(struct fuse_rpc *rpc);
 /* A quarantine of this route began or ended. */
 void fuse_rpc_quarantined(struct fuse_rpc *rpc, const char *route);
 
-struct chassis_service fuse_networking_service(struct fuse_rpc *rpc);
+struct chassis_service ip_networking_service(struct fuse_rpc *rpc);
 struct chassis_service fuse_routing_service(struct fuse_rpc *rpc);
 
 #endif

@@ -13,3 +13,4 @@ chassis_test(NAME blueprint-events KIND unit SOURCES events_test.c world.c ${nod
 chassis_test(NAME blueprint-codec KIND unit SOURCES codec_test.c DEPS base LIBS blueprint_core)
 chassis_test(NAME blueprint-kv-limits KIND unit SOURCES kv_limits_test.c ${node}
     DEPS base LIBS blueprint_core)
+chassis_test(NAME blueprint-health KIND unit SOURCES health_test.c DEPS base LIBS blueprint_health)

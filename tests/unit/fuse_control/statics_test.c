@@ -86,10 +86,10 @@ static void parameters_add_up_and_clients_are_verified_alike(void **state)
     const struct fuse_socket_listener *l = fuse_statics_of(set)->listeners;
     assert_true(l->n_secrets == 3 && l->n_groups == 2 && l->n_trusted == 2);
     assert_string_equal(fuse_listener_ca(fuse_statics_of(set), l)->name, "b");
-    assert_true(fuse_networks_have(l->trusted, 2, "10.255.0.1") &&
-                fuse_networks_have(l->trusted, 2, "::1"));
-    assert_false(fuse_networks_have(l->trusted, 2, "11.0.0.1") ||
-                 fuse_networks_have(l->trusted, 2, ""));
+    assert_true(ip_networks_have(l->trusted, 2, "10.255.0.1") &&
+                ip_networks_have(l->trusted, 2, "::1"));
+    assert_false(ip_networks_have(l->trusted, 2, "11.0.0.1") ||
+                 ip_networks_have(l->trusted, 2, ""));
     fuse_statics_close(set);
     struct chassis_config_pair others[] = {{"a", files}, {"b", with_one}, {"c", with_two}};
     struct chassis_error err = {0};

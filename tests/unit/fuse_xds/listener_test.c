@@ -72,7 +72,7 @@ a_socket_with_a_secret_speaks_tls_and_asks_for_certificates_if_it_trusts_any(voi
 static void trusted_proxies_have_a_chain_that_keeps_their_headers(void **state)
 {
     struct fuse_socket_listener listener = world.statics.listeners[1];
-    listener.trusted = &(struct fuse_network){"10.0.0.0", 8};
+    listener.trusted = &(struct ip_network){"10.0.0.0", 8};
     listener.n_trusted = 1;
     listener.secrets = (const char *const[]){"plain", "front"};
     listener.n_secrets = 2;

@@ -29,9 +29,9 @@ struct fuse_socket_listener {
     const char *name; /* "default" */
     const char *address;
     uint16_t port;
-    const char *const *secrets;         /* chosen by SNI; the first is for all other clients */
-    unsigned n_secrets;                 /* 0 = plaintext */
-    const struct fuse_network *trusted; /* proxies whose forwarding headers pass */
+    const char *const *secrets;       /* chosen by SNI; the first is for all other clients */
+    unsigned n_secrets;               /* 0 = plaintext */
+    const struct ip_network *trusted; /* proxies whose forwarding headers pass */
     unsigned n_trusted;
     const char *const *groups;
     unsigned n_groups; /* 0 = all */

@@ -1,0 +1,226 @@
+/* Runs a program that knows nothing of Draft, and keeps it registered.
+ *
+ * The program has a process group of its own. So a Ctrl-C reaches only dctl, which leaves the
+ * registry before it passes the signal on. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include "base/array.h"
+#include "base/host_port.h"
+#include "os/future.h"
+#include "os/os.h"
+#include "probe/probe.h"
+#include "registration.h"
+
+enum { START_POLL_MS = 100, PROBE_MS = 2000, AGAIN_MS = 1000, SLOW_START_MS = 10000 };
+enum stage { STARTING, RUNNING, LEAVING };
+
+struct run {
+    struct dctl *d;
+    struct dctl_registration *registration;
+    pid_t child;
+    int signals; /* a pipe with their numbers */
+    enum stage stage;
+    bool has_route;
+    uint64_t report_at_ms, complain_at_ms;
+    int problem; /* the last that was told */
+    struct health_prober *prober;
+    struct health_probe probe;
+    struct chassis_future *probed;
+};
+
+static const int caught[] = {SIGTERM, SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGCHLD};
+static int signal_pipe[2];
+
+static void on_signal(int number)
+{
+    int saved = errno;
+    uint8_t byte = (uint8_t)number;
+    (void)!write(signal_pipe[1], &byte, 1);
+    errno = saved;
+}
+
+static void handle_signals(void (*handler)(int))
+{
+    struct sigaction action = {.sa_handler = handler, .sa_flags = SA_RESTART};
+    for (size_t i = 0; i < ARRAY_LEN(caught); i++) {
+        sigaction(caught[i], &action, NULL);
+    }
+}
+
+static uint64_t now_ms(void)
+{
+    return chassis_os_monotonic_ns() / CHASSIS_NS_PER_MS;
+}
+
+/* It must not outlive dctl: it would go on without a registration, and hold its port. */
+static _Noreturn void become(char **argv, pid_t parent, int failure)
+{
+    sigset_t none;
+    sigemptyset(&none);
+    handle_signals(SIG_DFL);
+    signal(SIGPIPE, SIG_DFL);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    if (setpgid(0, 0) == 0 && prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent) {
+        execvp(argv[0], argv);
+    }
+    int code = errno;
+    (void)!write(failure, &code, sizeof code);
+    _exit(127);
+}
+
+static int spawn(struct run *run, char **argv, struct chassis_error *err)
+{
+    int failure[2], code = 0;
+    pid_t parent = getpid();
+    if (pipe2(failure, O_CLOEXEC) != 0) {
+        return chassis_error_code(err, -errno, "start '%s'", argv[0]);
+    }
+    run->child = fork();
+    if (run->child == 0) {
+        become(argv, parent, failure[1]);
+    }
+    code = run->child < 0 ? errno : 0;
+    close(failure[1]);
+    if (run->child > 0 && read(failure[0], &code, sizeof code) > 0) {
+        waitpid(run->child, NULL, 0);
+    }
+    close(failure[0]);
+    return code == 0 ? 0 : chassis_error_code(err, -code, "start '%s'", argv[0]);
+}
+
+static void on_probed(struct health_probe *probe)
+{
+    chassis_future_done(chassis_container_of(probe, struct run, probe)->probed);
+}
+
+/* An address with a host name cannot be probed, and counts as ready. */
+static bool is_ready(struct run *run)
+{
+    const struct dctl_registration *r = run->registration;
+    struct chassis_view address =
+        health_check_address(&r->ready, chassis_view_str(r->grpc), chassis_view_str(r->http));
+    struct host_port at;
+    if (host_port_split(address, &at) && !at.bracketed && strcmp(at.host, "localhost") != 0 &&
+        at.host[strspn(at.host, "0123456789.")] != '\0') {
+        return true;
+    }
+    run->probed = chassis_future_new();
+    run->probe = (struct health_probe){
+        .check = r->ready,
+        .address = (const char *)address.data,
+        .timeout_ms = (uint32_t)dctl_duration_ms(run->d, "check-timeout", PROBE_MS),
+        .done = on_probed};
+    health_probe_start(run->prober, &run->probe);
+    chassis_future_wait(run->probed);
+    if (run->probe.problem[0] != '\0' && now_ms() >= run->complain_at_ms) {
+        run->complain_at_ms = UINT64_MAX;
+        dctl_printf(run->d->err, "dctl: %s: gets no requests yet: %s at %s: %s\n", r->name,
+                    r->ready.text, run->probe.address, run->probe.problem);
+    }
+    return run->probe.problem[0] == '\0';
+}
+
+static void report(struct run *run)
+{
+    struct dctl_registration *r = run->registration;
+    struct chassis_error err = {0};
+    int rc = dctl_registration_report(run->d, r, run->stage == RUNNING, &err);
+    if (rc == 0 && !run->has_route) {
+        rc = dctl_registration_route(run->d, r, false, &err);
+        run->has_route = rc == 0;
+    }
+    if (rc != run->problem) {
+        dctl_printf(run->d->err, "dctl: %s: %s%s\n", r->name,
+                    rc != 0 ? chassis_error_text(&err) : "registered",
+                    rc != 0 ? "; trying again" : "");
+    }
+    run->problem = rc;
+    run->report_at_ms =
+        now_ms() + (rc != 0 && r->interval_ms > AGAIN_MS ? AGAIN_MS : r->interval_ms);
+}
+
+static void leave(struct run *run, bool await)
+{
+    struct chassis_error err = {0};
+    run->stage = LEAVING;
+    if (dctl_registration_leave(run->d, run->registration, await, &err) != 0) {
+        dctl_printf(run->d->err, "dctl: %s: stays registered until it expires: %s\n",
+                    run->registration->name, chassis_error_text(&err));
+    }
+}
+
+/* Returns the next signal, or 0 when something else is due. */
+static int await_signal(const struct run *run)
+{
+    uint64_t now = now_ms(), left = run->report_at_ms > now ? run->report_at_ms - now : 0;
+    int ms = run->stage == LEAVING ? AGAIN_MS : run->stage == STARTING ? START_POLL_MS : (int)left;
+    uint8_t number = 0;
+    struct pollfd fd = {.fd = run->signals, .events = POLLIN};
+    (void)poll(&fd, 1, ms);
+    return read(run->signals, &number, 1) == 1 ? number : 0;
+}
+
+static int supervise(struct run *run)
+{
+    int status = 0;
+    while (waitpid(run->child, &status, WNOHANG) == 0) {
+        int number = await_signal(run);
+        if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
+            leave(run, true);
+            kill(-run->child, number);
+        } else if (number != 0 && number != SIGCHLD) {
+            kill(run->child, number);
+        } else if (number == 0 && run->stage == STARTING && is_ready(run)) {
+            run->stage = RUNNING;
+            report(run);
+        } else if (number == 0 && run->stage != LEAVING && now_ms() >= run->report_at_ms) {
+            report(run);
+        }
+    }
+    return status;
+}
+
+/* Mistakes end the command before the program starts. A platform that is down does not. */
+static int try_first(struct run *run, struct chassis_error *err)
+{
+    int rc = dctl_registration_report(run->d, run->registration, false, err);
+    if (rc == 0) {
+        rc = dctl_registration_route(run->d, run->registration, true, err);
+    }
+    if (rc == CHASSIS_INVALID_ARGUMENT || rc == CHASSIS_PERMISSION_DENIED ||
+        rc == CHASSIS_UNIMPLEMENTED) {
+        return rc;
+    }
+    chassis_error_clear(err);
+    return 0;
+}
+
+int dctl_registration_run(struct dctl *d, struct dctl_registration *r, char **argv,
+                          struct chassis_error *err)
+{
+    struct run run = {.d = d, .registration = r, .complain_at_ms = now_ms() + SLOW_START_MS};
+    if (pipe2(signal_pipe, O_CLOEXEC | O_NONBLOCK) != 0) {
+        return chassis_error_code(err, -errno, "make a pipe");
+    }
+    run.signals = signal_pipe[0];
+    int rc = try_first(&run, err);
+    rc = rc == 0 ? health_prober_open(&run.prober, err) : rc;
+    handle_signals(on_signal);
+    rc = rc == 0 ? spawn(&run, argv, err) : rc;
+    int status = rc == 0 ? supervise(&run) : 0;
+    leave(&run, false);
+    health_prober_close(run.prober);
+    handle_signals(SIG_DFL);
+    close(signal_pipe[0]);
+    close(signal_pipe[1]);
+    if (WIFSIGNALED(status) && (WTERMSIG(status) == SIGTERM || WTERMSIG(status) == SIGINT)) {
+        raise(WTERMSIG(status)); /* shells and systemd tell that from a failure */
+    }
+    return rc != 0 ? rc : WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
+}
