@@ -128,8 +128,7 @@ def a_loopback_address_is_probed_by_one_node(running):
 SERVER = """
 import http.server, signal, subprocess, sys
 def stop(*_):
-    found = subprocess.run(sys.argv[2:], capture_output=True, text=True).stdout
-    print("registered at SIGTERM:", found.strip(), file=sys.stderr)
+    subprocess.run(sys.argv[2:], stdout=open("registered", "w"))
     sys.exit(7)
 signal.signal(signal.SIGTERM, stop)
 http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), http.server.SimpleHTTPRequestHandler).serve_forever()
@@ -161,7 +160,8 @@ def a_command_is_registered_while_it_runs(running):
     wait_for("a new registration", lambda: [p["state"] for p in listed(at, "web") or ()] == ["running"])
     os.kill(web.pid, signal.SIGTERM)
     wait_for("its end", lambda: not web.alive(), 90)
-    check(web.stop() == 7 and "registered at SIGTERM: []" in web.tail(), "it leaves before the program gets SIGTERM")
+    check(web.stop() == 7 and Path(folder, "registered").read_text().strip() == "[]",
+          "it leaves before the program gets SIGTERM")
 
 
 def a_project_registers_a_service(running):
