@@ -423,9 +423,10 @@ int rpc_access_check(struct rpc_access *a, struct chassis_call *call, struct cha
     chassis_error_clear(&why);
     rpc_access_resolve(a, call, &why);
     if (call->method->relayed_only && !call->relayed) {
-        return chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
-                                 "'%s' is only for calls that another node relays%s%s",
-                                 call->method->method->path, why.code != 0 ? ": " : "", why.text);
+        bool tried = why.code != 0 && call_has_header(call, "draft-relay");
+        return chassis_error_set(
+            err, CHASSIS_PERMISSION_DENIED, "'%s' is only for calls that another node relays%s%s",
+            call->method->method->path, tried ? ": " : "", tried ? why.text : "");
     }
     if (call->peer.access >= want) {
         return 0;

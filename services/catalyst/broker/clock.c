@@ -18,7 +18,7 @@ void cat_clock_continue(struct cat_clock *clock, int64_t now_ns, int64_t set_ns)
     clock->begun_ns = now_ns;
     clock->base_ns = now_ns - (int64_t)chassis_now_ns(clock->loop);
     clock->set_ns = set_ns;
-    clock->continued = clock->held = true;
+    clock->held = true;
 }
 
 int64_t cat_clock_set(struct cat_clock *clock)

@@ -18,8 +18,7 @@ struct cat_clock {
     int64_t begun_ns; /* wall time at the start */
     int64_t base_ns;  /* offset from the monotonic clock */
     int64_t set_ns;
-    bool continued; /* it is the clock of the last leader */
-    bool held;      /* `set_ns` is still that leader's */
+    bool held; /* `set_ns` is still the last leader's */
 };
 
 void cat_clock_init(struct cat_clock *clock, struct chassis_executor *loop,
@@ -27,7 +26,7 @@ void cat_clock_init(struct cat_clock *clock, struct chassis_executor *loop,
 /* Goes on with another node's clock. Its wall clock counts until `held` is cleared. The difference
  * to this node's then looks like a clock that was set. */
 void cat_clock_continue(struct cat_clock *clock, int64_t now_ns, int64_t set_ns);
-/* When a record was stored, on a continued clock. Its time is that clock's unless the wall clock was
+/* When a record was stored, on the clock of a cluster. Its time is that clock's unless the wall clock was
  * set before a start, and its wall time may be a wrong one. The later of the two removes nothing early. */
 static inline int64_t cat_clock_of_record(int64_t time_ns, int64_t set_ns, int64_t now_ns)
 {

@@ -16,7 +16,8 @@
     RECORD(config, cat_stream_config, 1)
 RECORD_DEFINE(cat_stream_row, 0, "the row of a stream", CAT_STREAM_ROW);
 
-/* Appends the row in its newest version: no other node reads it. */
+/* Appends the row in its newest version. The next leader of a cluster reads it, so a new version
+ * must wait for the cluster version. */
 void cat_row_encode(const struct record_layout *layout, const void *row, struct chassis_buf *out);
 /* CHASSIS_CORRUPT, CHASSIS_BAD_VERSION. The elements of lists are put into `room`.
  * Its address and its size are multiples of 16. */

@@ -57,7 +57,7 @@ static void know_last_time(struct journal_log *log, const struct chassis_journal
             int64_t begun_ns = log->engine->begun_ns, time_ns;
             log->last_time_ns = time_of(log, s->last_index, &time_ns);
             int64_t stored_ns = log->last_time_ns < begun_ns ? log->last_time_ns : begun_ns;
-            if (log->engine->clock_continued) {
+            if (log->engine->shared_clock) {
                 stored_ns = cat_clock_of_record(time_ns, log->last_time_ns - time_ns, begun_ns);
             }
             log->ahead_ns = time_ns - stored_ns;
@@ -204,8 +204,7 @@ static struct cat_log_state journal_log_state(struct cat_log *base)
     struct journal_log *log = log_of(base);
     struct chassis_journal_stream s = accepted(log);
     know_last_time(log, &s);
-    bool lone = chassis_streams_node(log->engine->streams) == NULL;
-    bool any = s.first_index <= (lone ? s.last_index : s.written_index);
+    bool any = s.first_index <= (log->engine->replicated ? s.written_index : s.last_index);
     return (struct cat_log_state){
         .first = s.first_index,
         .last = s.last_index,
@@ -325,8 +324,7 @@ static void engine_open(struct cat_log_engine *base, const struct cat_log_option
     log->base.ops = &log_ops;
     log->engine = engine;
     log->number = options->number;
-    bool lone = chassis_streams_node(engine->streams) == NULL;
-    log->durability = (uint8_t)(lone ? options->durability : CAT_FSYNC);
+    log->durability = (uint8_t)(engine->replicated ? CAT_FSYNC : options->durability);
     log->interval_ms = options->interval_ms;
     chassis_list_append(&engine->logs, &log->link);
     opened(data, &log->base, NULL);
@@ -396,7 +394,8 @@ struct cat_log_engine *cat_journal_engine_new(struct chassis_streams *streams,
     engine->loop = clock->loop;
     engine->workers = workers;
     engine->begun_ns = clock->begun_ns;
-    engine->clock_continued = clock->continued;
+    engine->replicated = chassis_streams_node(streams) != NULL;
+    engine->shared_clock = engine->replicated || clock->held;
     chassis_list_init(&engine->puts);
     chassis_list_init(&engine->logs);
     cat_journal_read_init(engine);

@@ -61,7 +61,8 @@ struct journal_engine {
     struct chassis_journal *journal; /* for reads */
     struct chassis_executor *loop, *workers;
     int64_t begun_ns;
-    bool clock_continued, deposed;
+    bool replicated, deposed;
+    bool shared_clock; /* records may come from leaders with other wall clocks */
     struct put *free_puts;
     struct chassis_journal_record *records; /* of the append being built */
     uint32_t cap_records;

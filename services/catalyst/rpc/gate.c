@@ -20,7 +20,7 @@ struct cat_gate {
     struct cat_relays *relays;
     struct chassis_list waiting; /* tickets */
     struct chassis_timer timer;
-    uint64_t openings;
+    struct chassis_list barriers;
 
     pthread_mutex_t mutex; /* guards what follows; only the loop changes `open` */
     bool open;
@@ -34,14 +34,14 @@ struct ticket { /* in the call's arena */
     struct chassis_call *call;
     struct chassis_task task;
     struct chassis_list waiting, running;
-    uint64_t until_ns; /* 0 = it has not waited yet */
+    uint64_t until_ns; /* of its wait for a leader */
     bool ended;        /* under the mutex */
 };
 
 struct barrier {
     struct chassis_streams_barrier base;
-    struct ticket *ticket;
-    uint64_t opening;
+    struct chassis_list link;
+    struct ticket *ticket; /* NULL once the gate has closed */
 };
 
 /* ---- calls that run here ---- */
@@ -105,9 +105,7 @@ static void route(struct ticket *t);
 static void wait_for_leader(struct ticket *t)
 {
     struct cat_gate *g = t->gate;
-    uint64_t now_ns = chassis_now_ns(g->service->loop);
-    t->until_ns = t->until_ns != 0 ? t->until_ns : now_ns + CAT_LEADER_WAIT_MS * CHASSIS_NS_PER_MS;
-    if (now_ns >= t->until_ns || rpc_relay_is_draining(t->call)) {
+    if (chassis_now_ns(g->service->loop) >= t->until_ns || rpc_relay_is_draining(t->call)) {
         refuse(t, CHASSIS_NOT_LEADER, CAT_NO_LEADER);
         return;
     }
@@ -121,11 +119,12 @@ static void on_confirmed(struct chassis_streams_barrier *base)
 {
     struct barrier *b = chassis_container_of(base, struct barrier, base);
     struct ticket *t = b->ticket;
-    bool leads = base->status == 0 && b->opening == t->gate->openings;
+    bool leads = base->status == 0;
+    chassis_list_remove(&b->link);
     free(b);
-    if (leads && admit(t)) {
+    if (t != NULL && leads && admit(t)) {
         chassis_call_decide(t->call, NULL);
-    } else {
+    } else if (t != NULL) {
         wait_for_leader(t);
     }
 }
@@ -133,7 +132,8 @@ static void on_confirmed(struct chassis_streams_barrier *base)
 static void confirm(struct ticket *t)
 {
     struct barrier *b = chassis_base_alloc(sizeof *b);
-    *b = (struct barrier){.base.done = on_confirmed, .ticket = t, .opening = t->gate->openings};
+    *b = (struct barrier){.base.done = on_confirmed, .ticket = t};
+    chassis_list_append(&t->gate->barriers, &b->link);
     if (is_publish(t->call) || chassis_streams_confirm(t->gate->service->streams, &b->base)) {
         on_confirmed(&b->base);
     }
@@ -169,7 +169,9 @@ static void route_waiting(struct chassis_timer *timer)
 
 static void run_ticket(struct chassis_task *task)
 {
-    route(chassis_container_of(task, struct ticket, task));
+    struct ticket *t = chassis_container_of(task, struct ticket, task);
+    t->until_ns = chassis_now_ns(t->gate->service->loop) + CAT_LEADER_WAIT_MS * CHASSIS_NS_PER_MS;
+    route(t);
 }
 
 static int on_begin(struct chassis_call *call, void *data, struct chassis_error *err)
@@ -202,7 +204,6 @@ void cat_gate_open(struct cat_gate *g)
     pthread_mutex_lock(&g->mutex);
     g->open = true;
     pthread_mutex_unlock(&g->mutex);
-    g->openings++;
     route_waiting(&g->timer);
 }
 
@@ -228,6 +229,12 @@ static void dismiss(struct cat_gate *g, enum rpc_dismissal how, struct chassis_t
         chassis_call_unref(calls[i]);
     }
     free(calls);
+    chassis_list_foreach_safe (link, &g->barriers) { /* without a majority they take long */
+        struct barrier *b = chassis_list_entry(link, struct barrier, link);
+        chassis_list_remove(link);
+        wait_for_leader(b->ticket);
+        b->ticket = NULL;
+    }
     if (n == 0 && idle != NULL) {
         chassis_post(g->service->loop, idle);
     }
@@ -252,6 +259,7 @@ struct cat_gate *cat_gate_new(struct chassis *c, struct cat_service *service, co
     g->timer.run = route_waiting;
     chassis_list_init(&g->waiting);
     chassis_list_init(&g->running);
+    chassis_list_init(&g->barriers);
     pthread_mutex_init(&g->mutex, NULL);
     chassis_with_interceptor(c, &(struct chassis_interceptor){"leader", on_begin, on_end, g});
     return g;

@@ -1,8 +1,8 @@
 /* events_load: one load against one event broker, the result as one JSON object on standard output.
  *
- *   events_load --side catalyst|catalyst-interval|jetstream|redis --address HOST:PORT --do publish|replay|fanout|latency
+ *   events_load --side catalyst|catalyst-interval|jetstream|redis --address HOST:PORT --do publish|replay|fanout|group|latency
  *               --stream NAME [--window EVENTS] [--batch EVENTS] [--consumers N] [--events N]
- *               [--rate PER_S] [--payload BYTES] [--seconds S] [--warmup S]
+ *               [--rate PER_S] [--payload BYTES] [--seconds S] [--warmup S] [--exists 1] [--keep 1]
  *   events_load --do create-streams|create-groups --address HOST:PORT --events N [--first N] [--stream S]
  *   events_load --do bare --stream FILE [--payload BYTES] [--seconds S]
  *
@@ -11,6 +11,8 @@
  * get, keeping at most `window` events unread by the slowest; latency publishes at `rate` and
  * measures from when an event should have been sent to when a reader has it. bare writes and
  * fdatasyncs `payload` bytes, one at a time.
+ * group is fanout to one member that acknowledges each event. The stream is created unless it
+ * `exists`, and removed unless it is to be kept.
  * Every event that is read is checked; after a publish the broker must hold all that it
  * acknowledged.
  */
@@ -28,7 +30,8 @@ enum { CONSUMERS_MAX = 1000, SENT_MAX = 1 << 16 };
 static struct {
     const struct side *side;
     char *address, *stream, *what;
-    unsigned window, batch, consumers, first, payload;
+    unsigned window, batch, consumers, first, payload, exists, keep;
+    bool acks;
     uint64_t events;
     double rate, seconds, warmup;
 } options = {.stream = (char[]){"bench"},
@@ -143,6 +146,20 @@ static void settle(void)
     }
 }
 
+static void create_stream(void)
+{
+    if (!options.exists) {
+        options.side->create(options.address, options.stream);
+    }
+}
+
+static void remove_stream(void)
+{
+    if (!options.keep) {
+        options.side->remove(options.address, options.stream);
+    }
+}
+
 static void producer_start(void)
 {
     producer.stream = options.stream;
@@ -181,13 +198,13 @@ static void run_publish(double seconds)
 
 static void do_publish(void)
 {
-    options.side->create(options.address, options.stream);
+    create_stream();
     producer_start();
     double elapsed = measure(run_publish);
     settle();
     options.side->produce_close(&producer);
     check_count();
-    options.side->remove(options.address, options.stream);
+    remove_stream();
     print_result(elapsed);
 }
 
@@ -226,14 +243,14 @@ static void run_replay(double seconds)
 
 static void do_replay(void)
 {
-    options.side->create(options.address, options.stream);
+    create_stream();
     producer_start();
     publish_for(1e6, options.events);
     settle();
     options.side->produce_close(&producer);
     double elapsed = measure(run_replay);
     options.side->consume_close(&consumers[0]);
-    options.side->remove(options.address, options.stream);
+    remove_stream();
     print_result(elapsed);
 }
 
@@ -254,8 +271,10 @@ static void on_delivered(struct consumer *consumer, uint64_t number, uint64_t se
 static void consumers_start(void)
 {
     for (unsigned i = 0; i < options.consumers; i++) {
-        consumers[i] = (struct consumer){
-            .stream = options.stream, .payload = options.payload, .event = on_delivered};
+        consumers[i] = (struct consumer){.stream = options.stream,
+                                         .payload = options.payload,
+                                         .acks = options.acks,
+                                         .event = on_delivered};
         options.side->consume_open(&consumers[i], options.address);
     }
 }
@@ -304,7 +323,7 @@ static void run_rate(double seconds)
 
 static void do_deliver(void (*run)(double seconds))
 {
-    options.side->create(options.address, options.stream);
+    create_stream();
     producer_start();
     consumers_start();
     double elapsed = measure(run);
@@ -317,7 +336,7 @@ static void do_deliver(void (*run)(double seconds))
         options.side->consume_close(&consumers[i]);
     }
     check_count();
-    options.side->remove(options.address, options.stream);
+    remove_stream();
     print_result(elapsed);
 }
 
@@ -372,6 +391,13 @@ static void do_fanout(void)
     do_deliver(run_fanout);
 }
 
+static void do_group(void)
+{
+    options.acks = true;
+    options.consumers = 1;
+    do_deliver(run_fanout);
+}
+
 static void do_create_streams(void)
 {
     catalyst_create_many(options.address, "streams", NULL, options.first, (unsigned)options.events);
@@ -390,6 +416,7 @@ static const struct {
     {"publish", do_publish},
     {"replay", do_replay},
     {"fanout", do_fanout},
+    {"group", do_group},
     {"latency", do_latency},
     {"bare", do_bare},
     {"create-streams", do_create_streams},
@@ -421,6 +448,8 @@ static void read_options(int argc, char **argv)
         {"--consumers", .number = &options.consumers},
         {"--first", .number = &options.first},
         {"--payload", .number = &options.payload},
+        {"--exists", .number = &options.exists},
+        {"--keep", .number = &options.keep},
         {"--events", .u64 = &options.events},
         {"--rate", .real = &options.rate},
         {"--seconds", .real = &options.seconds},
@@ -445,5 +474,6 @@ int main(int argc, char **argv)
             return 0;
         }
     }
-    die("--do what? publish, replay, fanout, latency, bare, create-streams or create-groups");
+    die("--do what? publish, replay, fanout, group, latency, bare, create-streams or "
+        "create-groups");
 }

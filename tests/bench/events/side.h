@@ -8,7 +8,7 @@
 
 #include "wire.h"
 
-enum { PAYLOAD_MAX = 4096 };
+enum { PAYLOAD_MAX = 4096, IN_FLIGHT_MAX = 4096 /* of a group */ };
 
 struct producer {
     struct wire wire;
@@ -24,6 +24,7 @@ struct consumer {
     const char *stream;
     size_t payload;
     bool from_start; /* else events from now on */
+    bool acks;       /* as the member of a durable group */
     bool ready;      /* will see what is sent from now on */
     uint64_t received;
     /* May be NULL. */

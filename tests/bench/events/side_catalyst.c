@@ -452,10 +452,53 @@ static void on_deliveries(void *owner, const uint8_t *message, size_t len)
     }
 }
 
+/* Each event gets an answer of its own, and those of one message leave together. */
+static void on_joined(void *owner, const uint8_t *message, size_t len)
+{
+    struct consumer *consumer = owner;
+    struct field field, sequence;
+    uint8_t *out = grpc_room(consumer->side, len + 32), *at = out, answer[16] = {1 << 3};
+    uint64_t n = 0;
+    consumer->ready = true;
+    for (const uint8_t *p = message, *end = message + len; p < end;) {
+        p = get_field(p, end, &field);
+        if (field.number == 1) {
+            get_field(field.data, field.data + field.len, &sequence);
+            take_delivery(consumer, field.data, field.data + field.len);
+            at =
+                put_block(at, 6, answer, (size_t)(put_varint(answer + 1, sequence.value) - answer));
+            n++;
+        }
+    }
+    if (n != 0) {
+        grpc_sent(consumer->side, (size_t)(put_varint(put_varint(at, 5 << 3), n) - out));
+    }
+}
+
+static void join(struct consumer *consumer, struct grpc *g)
+{
+    uint8_t config[16] = {7 << 3}, *out;
+    grpc_start(g, SERVICE "GroupService/Join", on_joined, consumer);
+    out = grpc_room(g, 512);
+    uint8_t *p = put_block(out, 1, consumer->stream, strlen(consumer->stream));
+    p = put_block(p, 2, "g", 1);
+    p = put_block(p, 4, config, (size_t)(put_varint(config + 1, IN_FLIGHT_MAX) - config));
+    p = put_varint(put_varint(p, 5 << 3), IN_FLIGHT_MAX);
+    p = put_varint(put_varint(p, 7 << 3), 1000);
+    grpc_sent(g, (size_t)(p - out));
+    while (!consumer->ready) {
+        wires_poll(1000);
+    }
+}
+
 static void consume_open(struct consumer *consumer, const char *address)
 {
     struct grpc *g = grpc_open(&consumer->wire, address);
     consumer->side = g;
+    if (consumer->acks) {
+        join(consumer, g);
+        return;
+    }
     grpc_start(g, SERVICE "EventService/Subscribe", on_deliveries, consumer);
     const uint8_t from_new[] = {1 << 3, 1}, from_earliest[] = {2 << 3, 1};
     uint8_t *out = grpc_room(g, 512);

@@ -36,16 +36,16 @@ static void handle(struct peer *peer, const char *reply, size_t reply_len, const
         ((struct producer *)peer->owner)->acked++;
         return;
     }
-    if (headers_len > 0 &&
-        len == 0) { /* status 100: heartbeat, or flow control that wants an answer */
-        if (reply_len > 0) {
-            uint8_t *out = wire_room(peer->wire, reply_len + 32);
-            peer->wire->out_len +=
-                (size_t)sprintf((char *)out, "PUB %.*s 0\r\n\r\n", (int)reply_len, reply);
-        }
-        return;
+    /* Status 100 is a heartbeat, or flow control that wants an answer. */
+    bool status = headers_len > 0 && len == 0;
+    if (reply_len > 0 && (status || ((struct consumer *)peer->owner)->acks)) {
+        uint8_t *out = wire_room(peer->wire, reply_len + 32);
+        peer->wire->out_len +=
+            (size_t)sprintf((char *)out, "PUB %.*s 0\r\n\r\n", (int)reply_len, reply);
     }
-    consumer_take(peer->owner, body, len);
+    if (!status) {
+        consumer_take(peer->owner, body, len);
+    }
 }
 
 /* One line "MSG subject sid [reply] len" or "HMSG subject sid [reply] headers total". */
@@ -219,6 +219,13 @@ static void consume_open(struct consumer *consumer, const char *address)
              "\"deliver_policy\":\"%s\",\"ack_policy\":\"none\",\"replay_policy\":\"instant\","
              "\"flow_control\":true,\"idle_heartbeat\":5000000000}}",
              consumer->stream, consumer->stream, number, consumer->from_start ? "all" : "new");
+    if (consumer->acks) {
+        snprintf(subject, sizeof subject, "$JS.API.CONSUMER.DURABLE.CREATE.%s.g", consumer->stream);
+        snprintf(text, sizeof text,
+                 "{\"stream_name\":\"%s\",\"config\":{\"deliver_subject\":\"_D.%s.%u\","
+                 "\"durable_name\":\"g\",\"ack_policy\":\"explicit\",\"max_ack_pending\":%d}}",
+                 consumer->stream, consumer->stream, number, IN_FLIGHT_MAX);
+    }
     ask(address, subject, text, NULL);
     consumer->ready = true;
 }

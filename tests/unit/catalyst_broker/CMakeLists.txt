@@ -7,3 +7,4 @@ chassis_test(NAME catalyst-broker-parts KIND unit SOURCES parts_test.c LIBS cata
 chassis_test(NAME catalyst-streams KIND unit SOURCES streams_test.c fixture.c LIBS catalyst_broker)
 chassis_test(NAME catalyst-sizes KIND unit SOURCES sizes_test.c fixture.c LIBS catalyst_broker)
 chassis_test(NAME catalyst-history KIND unit SOURCES history_test.c fixture.c LIBS catalyst_broker)
+chassis_test(NAME catalyst-standby KIND unit SOURCES standby_test.c fixture.c LIBS catalyst_broker)

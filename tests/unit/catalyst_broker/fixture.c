@@ -38,6 +38,7 @@ int fixture_open(void)
         .publish_bytes_max = before.publish_bytes_max,
         .dedupe_events_max = before.dedupe_events_max,
         .engine = before.engine,
+        .standby = before.standby,
     };
     f.broker = NULL;
     rig_enter(&f.rig);
