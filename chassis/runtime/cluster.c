@@ -171,8 +171,8 @@ static int open_node(struct runtime_cluster *k, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
-    struct chassis_transport_grpc_options transport = {.tls = k->c->tls,
-                                                       .cluster_secret_file = k->secret_file};
+    struct chassis_transport_grpc_options transport = {
+        .tls = k->c->tls, .cluster_secret_file = k->secret_file, .loop = k->c->loop};
     k->transport = chassis_transport_grpc_new(&transport); /* a lone node may get peers */
     struct chassis_consensus_options options = {
         .name = node_name(s),
