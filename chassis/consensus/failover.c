@@ -114,19 +114,26 @@ static bool answers_pre_vote(struct chassis_consensus *n, uint64_t peer,
     return true;
 }
 
+static void receive_vote(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
+{
+    enum failover_state state = is_over(n) ? FAILOVER_TRUSTING : n->failover.state;
+    bool stepped_down = peer == n->leader && m->term > n->term; /* it says so by asking */
+    struct frame_message request = *m;
+    request.disrupt = m->disrupt || state != FAILOVER_TRUSTING || stepped_down;
+    if (!m->pre_vote || state != FAILOVER_HURRYING || answers_pre_vote(n, peer, m)) {
+        core_receive(n, peer, &request);
+    }
+}
+
 void failover_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
 {
-    if (m->type != FRAME_VOTE || n->failover.state == FAILOVER_TRUSTING || is_over(n)) {
-        core_receive(n, peer, m);
-        if (m->type == FRAME_APPEND && m->term == n->term && peer == n->leader) {
-            n->failover.state = FAILOVER_TRUSTING;
-            n->failover.suspect = 0;
-        }
+    if (m->type == FRAME_VOTE) {
+        receive_vote(n, peer, m);
         return;
     }
-    if (!m->pre_vote || n->failover.state != FAILOVER_HURRYING || answers_pre_vote(n, peer, m)) {
-        struct frame_message request = *m;
-        request.disrupt = true;
-        core_receive(n, peer, &request);
+    core_receive(n, peer, m);
+    if (m->type == FRAME_APPEND && m->term == n->term && peer == n->leader) {
+        n->failover.state = FAILOVER_TRUSTING;
+        n->failover.suspect = 0;
     }
 }

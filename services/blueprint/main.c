@@ -12,6 +12,7 @@
 #include "key_value/rpc.h"
 #include "machine.h"
 #include "runtime/runtime.h"
+#include "service_discovery/hosts.h"
 #include "service_discovery/rpc.h"
 
 static struct blueprint blueprint;
@@ -21,6 +22,7 @@ static struct bp_dns_options dns_options;
 static struct bp_dns dns;
 static struct bp_health_options health_options;
 static struct bp_health health;
+static struct bp_hosts hosts;
 static struct chassis_auth_key *key;
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -38,6 +40,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     kv.scheme = own->raft_scheme;
     sd.key = key;
     bp_blueprint_start(&blueprint, &kv, &sd);
+    bp_hosts_start(&hosts, &blueprint.sd);
     return 0;
 }
 
@@ -75,6 +78,7 @@ static int answer_node(struct replica *replica, struct chassis_view question,
 
 static void stop(struct chassis *c, void *data)
 {
+    bp_hosts_stop(&hosts);
     bp_blueprint_stop(&blueprint);
 }
 

@@ -43,6 +43,7 @@ SD(Process) * bp_sd_process_message(struct chassis_arena *arena, const struct bp
     m->left_time = chassis_timestamp(arena, p->left_ns);
     m->last_status_time = chassis_timestamp(arena, last_seen_ns);
     m->incarnation = p->incarnation;
+    m->host_lost = p->findings.probed == BP_SD_HOST_LOST;
     m->reason = chassis_arena_text(arena, bp_sd_reason_of(p));
     add_lists(m, arena, p);
     return m;

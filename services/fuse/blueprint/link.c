@@ -149,6 +149,9 @@ static void quarantines_end(void *data, uint64_t revision)
 
 static enum fuse_instance_state state_of(const SD(Process) * p)
 {
+    if (p->host_lost) {
+        return FUSE_INSTANCE_LOST;
+    }
     if (p->running_state == SD_RUNNING(PROCESS_DICONNECTED)) {
         return FUSE_INSTANCE_DISCONNECTED;
     }

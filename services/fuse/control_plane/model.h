@@ -37,6 +37,7 @@ enum fuse_instance_state { /* why it gets no requests; texts by fuse_instance_re
                            FUSE_INSTANCE_STARTING,
                            FUSE_INSTANCE_UNHEALTHY,
                            FUSE_INSTANCE_DISCONNECTED,
+                           FUSE_INSTANCE_LOST, /* with its machine */
 };
 struct fuse_instance {
     const char *pid;

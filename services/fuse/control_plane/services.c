@@ -183,6 +183,7 @@ static const char *const reasons[] = {
     [FUSE_INSTANCE_STARTING] = "starting",
     [FUSE_INSTANCE_UNHEALTHY] = "unhealthy",
     [FUSE_INSTANCE_DISCONNECTED] = "disconnected",
+    [FUSE_INSTANCE_LOST] = "machine lost",
 };
 
 const char *fuse_instance_reason(enum fuse_instance_state state)

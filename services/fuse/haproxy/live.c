@@ -11,6 +11,7 @@ struct live_server {
     unsigned weight;
     bool ready; /* else in maintenance */
     bool seen;
+    bool cut; /* its sessions were ended since it was ready */
 };
 struct live_backend {
     struct live_server *items; /* by name */
@@ -152,6 +153,19 @@ static void bring(struct live_backend *backend, const struct fuse_backend *of,
     }
     is->weight = server->weight;
     is->ready = true;
+    is->cut = false;
+}
+
+/* Requests to a dead machine would wait without a limit. Their callers can try again. */
+static void cut(struct live_server *server, const struct fuse_backend *of,
+                struct fuse_live_change *change)
+{
+    server->cut = true;
+    fuse_runtime_add(change->commands, "shutdown sessions server %s/%s", of->name, server->name);
+    if (change->removals != NULL) {
+        fuse_runtime_add(change->removals, "shutdown sessions server %s/%s", of->name,
+                         server->name);
+    }
 }
 
 void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_model *model,
@@ -179,6 +193,10 @@ void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_mode
                 fuse_runtime_add(change->removals, "set server %s/%s state maint", of->name,
                                  server->name);
             }
+        }
+        if (!server->ready && !server->cut &&
+            fuse_backend_server_is_lost(of, model, server->name)) {
+            cut(server, of, change);
         }
         gone += !server->ready;
     }
