@@ -13,9 +13,10 @@ import lib  # noqa: F401
 import hosts
 from e2e import ALL, Client, alone, check, client, cluster_pb, grpc, main, processes, run, sd_pb, status_of, wait_for
 from lan import HERE, SPEAK, Lan, Service, User, ip
+from routing import add_route
 
 UP, LEAVING, LOST = cluster_pb.NODE_STATE_UP, cluster_pb.NODE_STATE_LEAVING, cluster_pb.NODE_STATE_LOST
-MOVED = "the leader of its cluster has lost this node"
+MOVED = "its cluster has lost this node"
 
 
 def start(running, flags=(), **options):
@@ -92,13 +93,14 @@ def fuse_leaves_a_dead_machine(running):
     n1, n2, _ = lan.nodes
     entry, port = lan.entrypoint(lan.nodes), processes.free_port()
     home = running.add(Home())
-    running.service("fuse", [entry, f"--fuse.listener.port={port}", "--fuse.haproxy.enabled", "--fuse.haproxy.stop",
-                             f"--fuse.haproxy.directory={home.path}", "--service.network.bind_address=0.0.0.0",
-                             f"--service.network.internal.host={HERE}", "--service.network.plaintext"])
+    fuse = running.service("fuse", [
+        entry, f"--fuse.listener.port={port}", "--fuse.haproxy.enabled", "--fuse.haproxy.stop",
+        f"--fuse.haproxy.directory={home.path}", "--service.network.bind_address=0.0.0.0",
+        f"--service.network.internal.host={HERE}", "--service.network.plaintext"])
     echo = running.add(Service(n1.machine, "echo", [entry, "--service.network.plaintext"])).spawn()
 
-    def request():
-        return processes.http(f"http://127.0.0.1:{port}{SPEAK}", b'{"input": "x"}',
+    def request(path=SPEAK):
+        return processes.http(f"http://127.0.0.1:{port}{path}", b'{"input": "x"}',
                               {"content-type": "application/json"}, 120)[0]
 
     def registered():
@@ -108,12 +110,18 @@ def fuse_leaves_a_dead_machine(running):
     wait_for("an answer through HAProxy", lambda: request() == 200, 60)
     echo.server.process.send_signal(signal.SIGSTOP)
     statuses = []
-    threading.Thread(target=lambda: statuses.append(request()), daemon=True).start()
-    wait_for("a request that waits at the instance", lambda: any(
-        row[0] != "0" for row in sockets(echo, "sport", f":{echo.ports['http']}")))
+
+    def hold_a_request(n):
+        threading.Thread(target=lambda: statuses.append(request()), daemon=True).start()
+        wait_for("a request that waits at the instance", lambda: n == sum(
+            row[0] != "0" for row in sockets(echo, "sport", f":{echo.ports['http']}")))
+    hold_a_request(1)
+    add_route(fuse, "other", {"prefix": "/other/"}, [{"service": "other"}])
+    wait_for("a new worker of HAProxy", lambda: request("/other/") == 503)
+    hold_a_request(2)
     n1.machine.cut()
-    wait_for("the end of that request", lambda: statuses)
-    check(statuses[0] != 504, f"the request was ended before any timeout: {statuses}")
+    wait_for("the end of both requests", lambda: len(statuses) == 2)
+    check(504 not in statuses, f"requests in the old and the new worker were ended before any timeout: {statuses}")
     found = wait_for("the finding", lambda: registered().host_lost and registered())
     check(found.health_state == sd_pb.PROCESS_UNHEALTHY and "node 'n1'" in found.reason, found.reason)
     check(request() == 503, "the instance is out of its route")

@@ -98,6 +98,7 @@ static void finish(struct fuse_haproxy *h)
         chassis_buf_fini(&jobs[i]->state);
         fuse_runtime_fini(&jobs[i]->commands);
         fuse_runtime_fini(&jobs[i]->removals);
+        chassis_buf_fini(&jobs[i]->lost);
     }
     free(h->rejected);
     free(h->directory);

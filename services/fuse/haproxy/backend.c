@@ -410,30 +410,30 @@ unsigned fuse_backend_servers(const struct fuse_backend *backend, const struct f
     return n;
 }
 
-static bool is_server_of(const char *name, struct fuse_reach reach)
-{
-    struct place place;
-    if (!place_of(&reach, &place) || strncmp(name, place.name, strlen(place.name)) != 0) {
-        return false;
-    }
-    const char *rest = name + strlen(place.name);
-    return rest[0] == '\0' || strcmp(rest, "-backup") == 0;
-}
-
-bool fuse_backend_server_is_lost(const struct fuse_backend *backend, const struct fuse_model *model,
-                                 const char *name)
+void fuse_backend_lost_servers(const struct fuse_backend *backend, const struct fuse_model *model,
+                               struct chassis_buf *names)
 {
     for (unsigned t = 0; t < backend->n_targets; t++) {
         const struct fuse_service *service = fuse_model_service(model, backend->targets[t].service);
         for (unsigned i = 0; service != NULL && i < service->n_instances; i++) {
-            const struct fuse_instance *instance = service->instances[i];
-            if (instance->state == FUSE_INSTANCE_LOST &&
-                is_server_of(name, fuse_reach_instance(model, instance, backend->http2))) {
-                return true;
+            if (service->instances[i]->state != FUSE_INSTANCE_LOST) {
+                continue;
+            }
+            struct fuse_reach reach =
+                fuse_reach_instance(model, service->instances[i], backend->http2);
+            struct place place;
+            if (place_of(&reach, &place) && !fuse_servers_include(names, place.name)) {
+                chassis_buf_printf(names, " %s %s-backup ", place.name, place.name);
             }
         }
     }
-    return false;
+}
+
+bool fuse_servers_include(const struct chassis_buf *names, const char *name)
+{
+    char word[FUSE_SERVER_NAME_MAX + 2];
+    snprintf(word, sizeof word, " %s ", name);
+    return names->len != 0 && strstr((const char *)names->data, word) != NULL;
 }
 
 void fuse_backend_server_text(const struct fuse_backend *backend, const struct fuse_server *server,

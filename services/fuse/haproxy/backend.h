@@ -63,9 +63,10 @@ struct fuse_server {
 /* The backend's current servers, sorted by name. They live in `arena`. */
 unsigned fuse_backend_servers(const struct fuse_backend *backend, const struct fuse_model *model,
                               struct chassis_arena *arena, struct fuse_server **ret_servers);
-/* Whether the server of this name is an instance whose machine is lost. */
-bool fuse_backend_server_is_lost(const struct fuse_backend *backend, const struct fuse_model *model,
-                                 const char *name);
+/* Adds the servers of the instances whose machine is lost to a set of names. */
+void fuse_backend_lost_servers(const struct fuse_backend *backend, const struct fuse_model *model,
+                               struct chassis_buf *names);
+bool fuse_servers_include(const struct chassis_buf *names, const char *name);
 /* Appends the text that follows "server <name>" or "add server <backend>/<name>". */
 void fuse_backend_server_text(const struct fuse_backend *backend, const struct fuse_server *server,
                               struct chassis_buf *out);

@@ -41,7 +41,8 @@ struct fuse_haproxy_job {
     char file[24];
     bool reload; /* else a start */
     struct chassis_buf words;
-    pid_t stop; /* end this master */
+    struct chassis_buf lost; /* servers whose sessions are to end */
+    pid_t stop;              /* end this master */
     struct fuse_runtime_batch commands, removals;
     /* in and out */
     struct fuse_master master;

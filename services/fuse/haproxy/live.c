@@ -156,18 +156,6 @@ static void bring(struct live_backend *backend, const struct fuse_backend *of,
     is->cut = false;
 }
 
-/* Requests to a dead machine would wait without a limit. Their callers can try again. */
-static void cut(struct live_server *server, const struct fuse_backend *of,
-                struct fuse_live_change *change)
-{
-    server->cut = true;
-    fuse_runtime_add(change->commands, "shutdown sessions server %s/%s", of->name, server->name);
-    if (change->removals != NULL) {
-        fuse_runtime_add(change->removals, "shutdown sessions server %s/%s", of->name,
-                         server->name);
-    }
-}
-
 void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_model *model,
                       struct fuse_live_change *change)
 {
@@ -179,6 +167,9 @@ void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_mode
     unsigned n = fuse_backend_servers(of, model, &arena, &wanted), gone = 0;
     for (unsigned k = 0; k < backend->n; k++) {
         backend->items[k].seen = false;
+    }
+    if (change->lost != NULL) {
+        fuse_backend_lost_servers(of, model, change->lost);
     }
     for (unsigned k = 0; k < n; k++) {
         bring(backend, of, &wanted[k], change);
@@ -194,9 +185,11 @@ void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_mode
                                  server->name);
             }
         }
-        if (!server->ready && !server->cut &&
-            fuse_backend_server_is_lost(of, model, server->name)) {
-            cut(server, of, change);
+        if (!server->ready && !server->cut && change->lost != NULL &&
+            fuse_servers_include(change->lost, server->name)) {
+            server->cut = true; /* its requests would wait without a limit */
+            fuse_runtime_add(change->commands, "shutdown sessions server %s/%s", of->name,
+                             server->name);
         }
         gone += !server->ready;
     }

@@ -23,6 +23,7 @@ struct fuse_live_change {
     struct fuse_runtime_batch *commands; /* additions first */
     struct fuse_runtime_batch *removals; /* the subset for draining workers; may be NULL */
     bool needs_configuration;            /* too many servers have left */
+    struct chassis_buf *lost;            /* gets the servers whose machine is lost; may be NULL */
 };
 /* Computes the commands for backend `i` of the plan. `live` then assumes that they succeed. */
 void fuse_live_change(struct fuse_live *live, unsigned i, const struct fuse_model *model,

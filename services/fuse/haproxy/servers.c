@@ -5,6 +5,29 @@
 
 enum { TRIES_MAX = 3 };
 
+/* A draining worker takes no command about a backend, so its sessions are ended one by one. */
+static void end_lost_sessions(const char *path, long worker, const struct chassis_buf *lost)
+{
+    char command[64];
+    struct chassis_buf sessions = {0};
+    snprintf(command, sizeof command, "@!%ld show sess", worker);
+    fuse_runtime_ask(path, command, FUSE_RUNTIME_TIMEOUT_MS, &sessions, NULL);
+    char *rest = sessions.len != 0 ? (char *)sessions.data : NULL;
+    for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
+        char id[17], server[FUSE_SERVER_NAME_MAX];
+        const char *field = strstr(line, " srv=");
+        if (field != NULL && sscanf(line, "0x%16[0-9a-f]:", id) == 1 &&
+            sscanf(field, " srv=%279s", server) == 1 && fuse_servers_include(lost, server)) {
+            struct chassis_buf answer = {0};
+            snprintf(command, sizeof command, "@!%ld shutdown session 0x%s", worker, id);
+            int rc = fuse_runtime_ask(path, command, FUSE_RUNTIME_TIMEOUT_MS, &answer, NULL);
+            chassis_buf_fini(&answer);
+            rest = rc == 0 ? rest : NULL;
+        }
+    }
+    chassis_buf_fini(&sessions);
+}
+
 /* The first command identifies the worker, to detect commands that reached the wrong one. Removals
  * then also go to draining workers, which may still accept a request. */
 static void work_commands(struct fuse_haproxy_job *job)
@@ -19,7 +42,7 @@ static void work_commands(struct fuse_haproxy_job *job)
         job->rc = chassis_error_set(&job->err, CHASSIS_UNAVAILABLE, "another worker answered: '%s'",
                                     value);
     }
-    if (job->rc != 0 || job->removals.n == 0 || job->master.n_old == 0 ||
+    if (job->rc != 0 || (job->removals.n == 0 && job->lost.len == 0) || job->master.n_old == 0 ||
         fuse_master_look(h->directory, &job->master, NULL) != 0) {
         return;
     }
@@ -36,6 +59,9 @@ static void work_commands(struct fuse_haproxy_job *job)
             fuse_runtime_ask(path, command, FUSE_RUNTIME_TIMEOUT_MS, &answer, NULL);
             chassis_buf_fini(&answer);
             line += len + 1;
+        }
+        if (job->lost.len != 0) {
+            end_lost_sessions(path, (long)job->master.old[i], &job->lost);
         }
     }
 }
@@ -86,8 +112,10 @@ void haproxy_servers(struct fuse_haproxy *h)
     const struct fuse_model *model = fuse_snapshot_model(h->options.snapshot);
     fuse_runtime_fini(&job->commands);
     fuse_runtime_fini(&job->removals);
+    chassis_buf_clear(&job->lost);
     fuse_runtime_add(&job->commands, "show info");
-    struct fuse_live_change change = {.commands = &job->commands, .removals = &job->removals};
+    struct fuse_live_change change = {
+        .commands = &job->commands, .removals = &job->removals, .lost = &job->lost};
     for (unsigned i = 0; i < h->plan->backends.n; i++) {
         if (h->backend_changed[i]) {
             h->backend_changed[i] = false;
@@ -100,7 +128,7 @@ void haproxy_servers(struct fuse_haproxy *h)
         haproxy_schedule(h);
     }
     haproxy_track_sent(h, &h->servers_track, fuse_model_revision(model), 0);
-    if (job->commands.n == 1) {
+    if (job->commands.n == 1 && (job->lost.len == 0 || h->master.n_old == 0)) {
         haproxy_track_acked(h, &h->servers_track);
         return;
     }
