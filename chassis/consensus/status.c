@@ -201,6 +201,12 @@ static unsigned trouble_of(const struct peer *p)
     return p->health.stalled ? CHASSIS_ROOM_FULL + 1 : p->health.disk;
 }
 
+/* Among those that are equally well, a complete one is better. */
+static unsigned rank_of(const struct peer *p)
+{
+    return 2 * trouble_of(p) + (p->member->missing != 0);
+}
+
 /* The most advanced of the connected members that are best off; 0 = let libraft choose. libraft only
  * knows which members answered recently, and its message to a restarting member would be lost. */
 static raft_id best_follower(struct chassis_consensus *n)
@@ -213,8 +219,8 @@ static raft_id best_follower(struct chassis_consensus *n)
             raft_match_index(&n->raft, p->member->id, &match) != 0 || match == 0) {
             continue;
         }
-        if (best == NULL || trouble_of(p) < trouble_of(best) ||
-            (trouble_of(p) == trouble_of(best) && match > furthest)) {
+        if (best == NULL || rank_of(p) < rank_of(best) ||
+            (rank_of(p) == rank_of(best) && match > furthest)) {
             best = p;
             furthest = match;
         }

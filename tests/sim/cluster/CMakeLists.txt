@@ -1,5 +1,5 @@
 # The harness as a library, so that services plug their own workloads in.
-add_library(draft_sim STATIC client.c cluster.c copies.c faults.c history.c network.c node.c program.c
+add_library(draft_sim STATIC client.c cluster.c copies.c faults.c history.c members.c network.c node.c program.c
     register.c stores.c verify.c)
 target_include_directories(draft_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(draft_sim PUBLIC chassis_consensus sim_runner PRIVATE draft_options)
@@ -7,6 +7,7 @@ chassis_test(NAME cluster KIND sim SOURCES main.c LIBS draft_sim DEPS consensus
     ARGS --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 chassis_test(NAME sim-history KIND unit SOURCES history_test.c LIBS draft_sim DEPS consensus)
 chassis_test(NAME sim-failover KIND unit SOURCES failover_test.c LIBS draft_sim DEPS consensus)
+chassis_test(NAME sim-members KIND unit SOURCES members_test.c LIBS draft_sim DEPS consensus)
 add_test(NAME sim/planted COMMAND test_sim_cluster --planted 200)
 set_tests_properties(sim/planted PROPERTIES LABELS sim TIMEOUT 300
     ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")

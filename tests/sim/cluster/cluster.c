@@ -40,7 +40,7 @@ static struct cluster *cluster_new(const struct sim_config *config, struct sim_w
     workload->history = &c->history;
     workload->quiet = config->quiet;
     workload->copies = config->copies;
-    c->n = config->n_nodes;
+    c->n = config->members ? SIM_NODES_MAX : config->n_nodes;
     c->sim = workload->sim = chassis_sim_new(config->seed);
     chassis_prng_init(&c->prng, config->seed * 7919 + 1);
     c->checkpoint_entries = 20 + chassis_prng_below(&c->prng, 200);
@@ -71,6 +71,7 @@ static void cluster_free(struct cluster *c)
     chassis_sim_free(c->sim);
     stores_remove(c);
     sim_history_fini(&c->history);
+    chassis_buf_fini(&c->checkpoints);
     free(c->results);
     free(c);
 }

@@ -37,6 +37,12 @@ enum sim_fault {
     SIM_FAULT_UPGRADE,    /* a node starts with a newer build */
     SIM_FAULT_ROLLBACK,   /* … with the one before, while that is still possible */
     SIM_FAULT_TOO_OLD,    /* … with one that is too old for its data */
+    SIM_FAULT_ADD,        /* a member is added on a spare machine */
+    SIM_FAULT_PROMOTE,
+    SIM_FAULT_REMOVE, /* a member that lives */
+    SIM_FAULT_TOLD,   /* … learns of that */
+    SIM_FAULT_DEATH,  /* a machine dies for good, and its member is removed */
+    SIM_FAULT_MOVE,   /* a member gets another address */
     SIM_FAULTS,
 };
 extern const char *const sim_fault_names[SIM_FAULTS];
@@ -49,12 +55,14 @@ struct sim_config {
     uint64_t fault_ns; /* virtual time with faults */
     unsigned injected; /* enum chassis_consensus_injected */
     bool faults;
-    bool storm;  /* crashes and short splits only, one upon the other: elections all the time */
-    bool grind;  /* leaders cut off above slow disks, losses of power */
-    bool copies; /* nodes come back with old copies of their data, nothing else */
-    bool quiet;  /* do not print what was found (injected bugs are expected) */
-    bool trace;  /* print every fault and operation */
-    bool lmdb;   /* stores of real files under `directory` instead of memory */
+    bool storm;   /* crashes and short splits only, one upon the other: elections all the time */
+    bool grind;   /* leaders cut off above slow disks, losses of power */
+    bool copies;  /* nodes come back with old copies of their data, nothing else */
+    bool members; /* they change: `n_nodes` begin, and all SIM_NODES_MAX machines are used */
+    bool missing; /* every machine has the op of that name, for a script */
+    bool quiet;   /* do not print what was found (injected bugs are expected) */
+    bool trace;   /* print every fault and operation */
+    bool lmdb;    /* stores of real files under `directory` instead of memory */
     const char *directory;
     /* In place of clients, faults and checks: runs the started cluster, with the default timers. */
     void (*script)(struct cluster *c);

@@ -7,7 +7,8 @@ const char *const sim_fault_names[SIM_FAULTS] = {
     "slow networks",    "full disks",        "all disks full",      "slow syncs",
     "transfers",        "checkpoints asked", "clock jumps",         "stores lost",
     "stalls",           "old copies",        "failed syncs",        "upgrades",
-    "rollbacks",        "too old builds",
+    "rollbacks",        "too old builds",    "members added",       "promoted",
+    "removed",          "told so",           "dead for good",       "moved",
 };
 
 static uint64_t dice(struct cluster *c, uint64_t n)
@@ -189,8 +190,9 @@ static void split_leader(struct cluster *c)
 {
     bool stalls = !c->config->storm && !c->config->grind && dice(c, 2) == 0;
     for (unsigned i = 0; i < c->n; i++) {
-        c->side[i] = leads(&c->nodes[i]);
-        if (c->side[i] != 0 && stalls) {
+        /* Learners stay with it: they must not count for it. */
+        c->side[i] = leads(&c->nodes[i]) || (c->config->members && !c->nodes[i].seen_voting);
+        if (leads(&c->nodes[i]) && stalls) {
             stall_node(&c->nodes[i]); /* the others go on before it notices */
         }
     }
@@ -302,7 +304,7 @@ static void transfer(struct cluster *c)
     happened(c, SIM_FAULT_TRANSFER);
     for (unsigned i = 0; i < c->n; i++) {
         if (node_up(&c->nodes[i])) {
-            uint64_t target = dice(c, 2) == 0 ? 0 : 1 + dice(c, c->n);
+            uint64_t target = dice(c, 2) == 0 ? 0 : any_node(c)->id;
             chassis_consensus_transfer(c->nodes[i].consensus, target, transferred, NULL);
         }
     }
@@ -429,6 +431,9 @@ static void on_fault(void *data)
 void faults_start(struct cluster *c)
 {
     c->faults = true;
+    if (c->config->members) {
+        members_start(c);
+    }
     chassis_sim_at(c->sim, CHASSIS_NS_PER_S, on_fault, c);
 }
 

@@ -8,6 +8,10 @@
 #include "base/assert.h"
 #include "base/list.h"
 #include "cluster.h"
+#include "consensus/change.h"
+
+#define SIM_SECRET "simulated"
+enum { SIM_OPERATORS = 2, SIM_DIALS_MAX = 2 * CHASSIS_CONSENSUS_NODES_MAX };
 
 struct cluster;
 
@@ -16,10 +20,32 @@ struct net_link {
     bool up;     /* as its sender knows */
     bool broken; /* a frame was lost: nothing more arrives in this session */
     uint64_t last_ns;
+    uint64_t peer;     /* the member at its end */
+    uint64_t removals; /* of that member's node, when it admitted the sender last */
 };
+/* A member that a node dials. The port of an address is the machine's index plus 1. */
+struct dial {
+    uint64_t id; /* 0 = free */
+    char address[CHASSIS_CONSENSUS_ADDRESS_MAX];
+};
+enum machine_state {
+    MACHINE_SPARE, /* it has no member */
+    MACHINE_MEMBER,
+    MACHINE_LEAVING, /* its member is being removed */
+    MACHINE_DEAD,    /* … and never starts again */
+};
+/* A machine, and the node on it. */
 struct node {
     struct cluster *c;
     unsigned index;
+    enum machine_state state;
+    uint64_t id; /* of its member; 0 = none */
+    char name[16], address[CHASSIS_CONSENSUS_ADDRESS_MAX];
+    struct dial dials[SIM_DIALS_MAX];
+    uint64_t removals;
+    uint64_t missing; /* added to the workload's */
+    bool must_vote, seen_voting, seen_complete;
+    uint64_t checked_checkpoint;
     struct chassis_sim_host *host;
     struct chassis_consensus *consensus;   /* NULL while down */
     struct chassis_state_machine *machine; /* NULL while down; the workload's */
@@ -60,6 +86,12 @@ struct client {
     struct chassis_proposal proposal;
     struct chassis_read read;
 };
+struct operator_state {
+    struct cluster *c;
+    struct node *target; /* NULL while it rests */
+    struct node *at;     /* that has its request */
+    struct chassis_change change;
+};
 struct cluster {
     const struct sim_config *config;
     struct sim_workload *workload;
@@ -81,6 +113,9 @@ struct cluster {
     uint64_t next_id;
     uint64_t checkpoint_entries, segment_bytes;
     uint32_t chunk_bytes;
+    struct operator_state operators[SIM_OPERATORS];
+    unsigned n_named;
+    struct chassis_buf checkpoints; /* index and index of the configuration, of each */
 };
 
 /* A line of the trace. */
@@ -100,7 +135,7 @@ void client_node_down(struct cluster *c, struct node *node);
 
 /* node.c */
 void node_init(struct cluster *c, unsigned index);
-void node_start(struct node *node);
+void node_start(struct node *node); /* nothing happens on a spare or dead machine */
 /* The newest version that every node has announced at some time. */
 uint32_t node_common_build(const struct cluster *c);
 void node_crash(struct node *node, bool power);
@@ -113,6 +148,17 @@ static inline bool node_down(const struct node *node)
 {
     return node->machine == NULL;
 }
+
+/* members.c */
+void members_start(struct cluster *c);
+void members_node_down(struct cluster *c, struct node *node);
+void members_check_frame(struct node *node, struct chassis_view frame);
+/* No change is under way, and every member knows all others. */
+bool members_at_rest(void *cluster);
+struct chassis_change member_to_add(struct node *node, bool learner); /* names the node */
+bool member_enter(struct node *node, uint64_t id, const struct member_table *table);
+void member_wipe(struct node *node);
+void member_removed(void *node, const char *text);
 
 /* stores.c: real files */
 void stores_open(struct cluster *c);

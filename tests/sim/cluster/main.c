@@ -7,6 +7,10 @@ static const struct sim_injected injected[] = {
     {"reading without asking a majority", CHASSIS_INJECTED_STALE_READ, 0, false, false},
     {"applying a command twice", CHASSIS_INJECTED_NO_DEDUPE, 0, false, false},
     {"raising the version too early", CHASSIS_INJECTED_EARLY_UPGRADE, 0, false, false},
+    {"changing members without a barrier", CHASSIS_INJECTED_NO_BARRIER, 0, false, false},
+    {"counting a learner for a read", CHASSIS_INJECTED_LEARNER_READS, 0, false, false},
+    {"a checkpoint with the configuration of its start", CHASSIS_INJECTED_OLD_CONFIGURATION, 0,
+     false, false},
 };
 
 int main(int argc, char **argv)

@@ -3,7 +3,7 @@
 
 #include "internal.h"
 
-enum kind { K_FRAME, K_UP, K_DOWN, K_PROBED };
+enum kind { K_FRAME, K_UP, K_DOWN, K_PROBED, K_INTRODUCED, K_REMOVED };
 struct message {
     struct chassis_list link;
     struct chassis_task task;
@@ -12,6 +12,7 @@ struct message {
     unsigned from, to; /* the link */
     unsigned at;       /* whose loop gets it */
     uint64_t session, incarnation;
+    uint64_t peer; /* the member at the other end */
     bool posted;
     enum chassis_probe_result result;
     struct chassis_buf data;
@@ -32,16 +33,24 @@ static void on_delivered(struct chassis_task *task)
         struct node *other = &m->c->nodes[m->at == m->to ? m->from : m->to];
         switch (m->kind) {
         case K_FRAME:
-            node->events->frame(node->events_data, other->index + 1, chassis_buf_view(&m->data));
+            node->events->frame(node->events_data, m->peer, chassis_buf_view(&m->data));
+            break;
+        case K_INTRODUCED:
+            node->events->introduced(node->events_data, m->peer, (const void *)m->data.data);
+            break;
+        case K_REMOVED:
+            node->events->removed(node->events_data);
             break;
         case K_UP:
-            node->events->up(node->events_data, other->index + 1, other->boot, other->version);
+            if (m->session == m->c->links[m->from][m->to].session) {
+                node->events->up(node->events_data, m->peer, other->boot, other->version);
+            }
             break;
         case K_PROBED:
-            node->events->probed(node->events_data, other->index + 1, m->result);
+            node->events->probed(node->events_data, m->peer, m->result);
             break;
         case K_DOWN:
-            node->events->down(node->events_data, other->index + 1);
+            node->events->down(node->events_data, m->peer);
             break;
         }
     }
@@ -67,7 +76,8 @@ static struct message *message_new(struct cluster *c, enum kind kind, unsigned f
     m->kind = kind;
     m->from = from;
     m->to = to;
-    m->at = kind == K_FRAME ? to : from;
+    m->at = kind == K_FRAME || kind == K_INTRODUCED ? to : from;
+    m->peer = m->at == to ? c->nodes[from].id : c->links[from][to].peer;
     m->session = c->links[from][to].session;
     m->incarnation = c->nodes[m->at].incarnation;
     chassis_list_append(&c->messages, &m->link);
@@ -87,6 +97,20 @@ static bool reachable(const struct cluster *c, unsigned a, unsigned b)
     return passes(c, a, b) && passes(c, b, a);
 }
 
+static int admit(struct node *node, const struct node *other)
+{
+    return node->events->admit(node->events_data, other->id, other->boot, other->version, NULL);
+}
+
+/* As the real transport does it: after a removal, the next frame has its sender checked again. */
+static bool still_admitted(struct cluster *c, unsigned from, unsigned to)
+{
+    struct node *node = &c->nodes[to];
+    bool due = node->events != NULL && c->links[from][to].removals != node->removals;
+    c->links[from][to].removals = node->removals;
+    return !due || admit(node, &c->nodes[from]) != CHASSIS_TRANSPORT_REMOVED;
+}
+
 static void arrive(void *data)
 {
     struct message *m = data;
@@ -95,7 +119,7 @@ static void arrive(void *data)
         message_free(m);
         return;
     }
-    if (!passes(m->c, m->from, m->to)) {
+    if (!passes(m->c, m->from, m->to) || !still_admitted(m->c, m->from, m->to)) {
         link->broken = true;
         message_free(m);
         return;
@@ -114,20 +138,40 @@ static uint64_t delay(struct cluster *c, unsigned from, unsigned to)
     return ns;
 }
 
+static struct dial *dial_of(struct node *node, uint64_t peer)
+{
+    for (unsigned i = 0; i < SIM_DIALS_MAX; i++) {
+        if (node->dials[i].id == peer) {
+            return &node->dials[i];
+        }
+    }
+    return NULL;
+}
+
+static unsigned machine_of(const struct dial *dial)
+{
+    CHASSIS_ASSERT(dial != NULL);
+    return (unsigned)atoi(strchr(dial->address, ':') + 1) - 1;
+}
+
 static int net_send(struct chassis_transport *transport, uint64_t peer, struct chassis_buf *frame)
 {
     struct node *node = chassis_container_of(transport, struct node, transport);
     struct cluster *c = node->c;
-    struct net_link *link = &c->links[node->index][peer - 1];
-    if (!link->up) {
+    unsigned to = machine_of(dial_of(node, peer));
+    struct net_link *link = &c->links[node->index][to];
+    if (!link->up || link->peer != peer) {
         return CHASSIS_UNAVAILABLE;
+    }
+    if (c->config->members) {
+        members_check_frame(node, chassis_buf_view(frame));
     }
     if (c->faults && chassis_prng_chance(&c->prng, 0.0005)) {
         link->broken = true; /* a connection reset: this frame and all behind it are lost */
     }
-    struct message *m = message_new(c, K_FRAME, node->index, (unsigned)peer - 1);
+    struct message *m = message_new(c, K_FRAME, node->index, to);
     m->data = chassis_buf_move(frame);
-    uint64_t at = chassis_sim_now_ns(c->sim) + delay(c, node->index, (unsigned)peer - 1);
+    uint64_t at = chassis_sim_now_ns(c->sim) + delay(c, node->index, to);
     at = at > link->last_ns ? at : link->last_ns + 1;
     link->last_ns = at;
     chassis_sim_at(c->sim, at - chassis_sim_now_ns(c->sim), arrive, m);
@@ -144,8 +188,9 @@ static bool net_probe(struct chassis_transport *transport, uint64_t peer, unsign
 {
     struct node *node = chassis_container_of(transport, struct node, transport);
     struct cluster *c = node->c;
-    unsigned a = node->index, b = (unsigned)peer - 1;
+    unsigned a = node->index, b = machine_of(dial_of(node, peer));
     struct message *m = message_new(c, K_PROBED, a, b);
+    m->peer = peer;
     bool way = c->side[a] == c->side[b] && !c->blocked[a][b] && !c->blocked[b][a];
     m->result = !way || c->nodes[b].without_power ? CHASSIS_PROBE_NO_ANSWER
                 : c->nodes[b].consensus == NULL   ? CHASSIS_PROBE_REFUSED
@@ -164,6 +209,7 @@ static int net_start(struct chassis_transport *transport, const struct chassis_t
                      struct chassis_error *err)
 {
     struct node *node = chassis_container_of(transport, struct node, transport);
+    memset(node->dials, 0, sizeof node->dials);
     node->events = events;
     node->events_data = data;
     node->boot = self->boot;
@@ -178,13 +224,33 @@ static void net_stop(struct chassis_transport *transport, void (*stopped)(void *
     stopped(data);
 }
 
+static void hang_up(struct node *node, struct dial *dial)
+{
+    struct net_link *link = &node->c->links[node->index][machine_of(dial)];
+    if (link->peer == dial->id) {
+        link->up = false;
+        link->session++;
+    }
+    dial->id = 0;
+}
+
 static void net_add(struct chassis_transport *transport,
                     const struct chassis_consensus_member *member)
 {
+    struct node *node = chassis_container_of(transport, struct node, transport);
+    if (dial_of(node, member->id) != NULL) {
+        hang_up(node, dial_of(node, member->id));
+    }
+    struct dial *dial = dial_of(node, 0);
+    dial->id = member->id;
+    memcpy(dial->address, member->address, sizeof dial->address);
 }
 
 static void net_remove(struct chassis_transport *transport, uint64_t peer)
 {
+    struct node *node = chassis_container_of(transport, struct node, transport);
+    hang_up(node, dial_of(node, peer));
+    node->removals++;
 }
 
 const struct chassis_transport_ops network_ops = {.start = net_start,
@@ -193,6 +259,34 @@ const struct chassis_transport_ops network_ops = {.start = net_start,
                                                   .send = net_send,
                                                   .stop = net_stop,
                                                   .probe = net_probe};
+
+/* The hello and its answer. Old copies and old builds are to be found out by the nodes themselves,
+ * so only runs with changing members have them admitted. */
+static bool greet(struct cluster *c, struct node *from, struct node *to)
+{
+    const struct dial *dial = dial_of(from, to->id);
+    struct chassis_transport_introduction self = {0};
+    if (dial == NULL || strcmp(dial->address, to->address) != 0) {
+        return false;
+    }
+    c->links[from->index][to->index].peer = to->id;
+    if (!c->config->members) {
+        return true;
+    }
+    from->events->introduce(from->events_data, &self);
+    int rc = admit(to, from);
+    if (rc == CHASSIS_TRANSPORT_REMOVED) {
+        post(message_new(c, K_REMOVED, from->index, to->index));
+    }
+    if (rc != 0 && (rc != CHASSIS_TRANSPORT_UNKNOWN || self.revision == 0)) {
+        return false;
+    }
+    struct message *m = message_new(c, K_INTRODUCED, from->index, to->index);
+    chassis_buf_append(&m->data, &self, sizeof self);
+    post(m);
+    rc = admit(from, to);
+    return rc == 0 || rc == CHASSIS_TRANSPORT_UNKNOWN;
+}
 
 /* Notice broken links, make new ones. */
 static void maintain(void *data)
@@ -210,7 +304,7 @@ static void maintain(void *data)
                 link->broken = true;
                 post(message_new(c, K_DOWN, a, b));
             } else if (!link->up && reachable(c, a, b) && c->nodes[b].events != NULL &&
-                       chassis_prng_chance(&c->prng, 0.5)) {
+                       chassis_prng_chance(&c->prng, 0.5) && greet(c, &c->nodes[a], &c->nodes[b])) {
                 link->session++;
                 link->up = true;
                 link->broken = false;

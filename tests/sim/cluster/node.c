@@ -19,7 +19,8 @@ uint32_t node_common_build(const struct cluster *c)
 {
     uint32_t least = UINT32_MAX;
     for (unsigned i = 0; i < c->n; i++) {
-        least = c->nodes[i].build_max < least ? c->nodes[i].build_max : least;
+        least = c->nodes[i].build_max != 0 && c->nodes[i].build_max < least ? c->nodes[i].build_max
+                                                                            : least;
     }
     return least;
 }
@@ -38,7 +39,8 @@ static void choose_build(struct node *node)
     }
     node->build = node->build_max;
     /* Only a cluster that has commands waits for all its members. */
-    if (!c->workload->upgrades || !c->faults || c->config->copies || c->cap_results == 0) {
+    if (!c->workload->upgrades || !c->faults || c->config->copies || c->config->members ||
+        c->cap_results == 0) {
         return;
     }
     uint32_t common = node_common_build(c);
@@ -147,6 +149,13 @@ static int outer_ask_node(void *data, uint64_t from, struct chassis_view questio
     return node->machine->ops->ask_node(node->machine->data, from, question, ret_answer);
 }
 
+static uint64_t outer_missing(void *data, uint64_t applied)
+{
+    struct node *node = node_of(data);
+    const struct chassis_state_machine *m = node->machine;
+    return node->missing + (m->ops->missing != NULL ? m->ops->missing(m->data, applied) : 0);
+}
+
 static void watch_machine(struct node *node)
 {
     node->outer_ops = (struct chassis_state_machine_ops){
@@ -157,6 +166,8 @@ static void watch_machine(struct node *node)
         .ask = node->machine->ops->ask != NULL ? outer_ask : NULL,
         .ask_node = node->machine->ops->ask_node != NULL ? outer_ask_node : NULL,
         .version = node->build,
+        .missing =
+            node->machine->ops->missing != NULL || node->c->config->missing ? outer_missing : NULL,
     };
     node->outer =
         (struct chassis_state_machine){&node->outer_ops, node, node->machine->tables,
@@ -216,6 +227,13 @@ void node_init(struct cluster *c, unsigned index)
     struct node *node = &c->nodes[index];
     node->c = c;
     node->index = index;
+    if (index < c->config->n_nodes) {
+        node->id = index + 1;
+        node->state = MACHINE_MEMBER;
+        node->must_vote = true;
+    }
+    snprintf(node->name, sizeof node->name, "%s", names[index]);
+    snprintf(node->address, sizeof node->address, "sim:%u", index + 1);
     node->host = chassis_sim_host_new(c->sim, names[index]);
     c->workload->hosts[index] = node->host;
     node->clock.wall_ns = wall_ns;
@@ -231,10 +249,10 @@ static struct chassis_consensus_options options_of(struct node *node)
     node->loop = chassis_sim_executor(node->host, "loop", 20000);
     node->writer = chassis_sim_executor(node->host, "writer", 100000 + (c->faults ? slow : 0));
     return (struct chassis_consensus_options){
-        .name = names[node->index],
+        .name = node->name,
         .members = members,
-        .n_members = c->n,
-        .secret = chassis_view_str("simulated"),
+        .n_members = c->config->n_nodes,
+        .secret = chassis_view_str(SIM_SECRET),
         .directory = "/data",
         .store_directory = node->store_directory,
         .disk = chassis_sim_disk(node->host),
@@ -243,7 +261,8 @@ static struct chassis_consensus_options options_of(struct node *node)
         .writer = node->writer,
         .preparer = chassis_sim_executor(node->host, "preparer", 200000),
         .apply = chassis_sim_executor(node->host, "apply", 50000),
-        .worker = chassis_sim_executor(node->host, "worker", 5 * CHASSIS_NS_PER_MS),
+        .worker = chassis_sim_executor(node->host, "worker",
+                                       (c->config->members ? 60 : 5) * CHASSIS_NS_PER_MS),
         .repository = c->config->lmdb ? &chassis_repository_lmdb : &chassis_repository_memory,
         .store_bytes_max = 64 << 20,
         .machine = &node->outer,
@@ -259,6 +278,8 @@ static struct chassis_consensus_options options_of(struct node *node)
         .seed = chassis_prng_next(&c->prng) | 1,
         .boot_id = node->boot_id,
         .injected = c->config->injected,
+        .removed = member_removed,
+        .data = node,
     };
 }
 
@@ -266,6 +287,9 @@ void node_start(struct node *node)
 {
     struct cluster *c = node->c;
     struct chassis_error err = {0};
+    if (node->state == MACHINE_SPARE || node->state == MACHINE_DEAD) {
+        return;
+    }
     node->incarnation++;
     node->without_power = false;
     node->ready = node->closing = false;
@@ -290,6 +314,9 @@ void node_start(struct node *node)
     chassis_sim_host_crash(node->host, false);
     if (rc == -ENOSPC || rc == CHASSIS_NO_SPACE || (rc == CHASSIS_BAD_VERSION && too_old(node))) {
         chassis_sim_at(c->sim, CHASSIS_NS_PER_S, try_again, node);
+        return;
+    }
+    if (node->state == MACHINE_LEAVING && strstr(err.text, "was removed") != NULL) {
         return;
     }
     if (!c->config->quiet) {
@@ -317,6 +344,7 @@ static void gone(struct node *node, bool power)
         stores_lose_power(node);
     }
     client_node_down(c, node);
+    members_node_down(c, node);
 }
 
 void node_crash(struct node *node, bool power)

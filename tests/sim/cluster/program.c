@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 static const struct sim_program *self;
 static struct sim_report total;
@@ -29,12 +30,19 @@ static struct sim_config config_of(const struct sim_run *run)
         config.injected = run->bug->consensus;
         config.storm = run->bug->storm;
         config.grind = run->bug->grind;
+        config.members =
+            (config.injected & (CHASSIS_INJECTED_NO_BARRIER | CHASSIS_INJECTED_LEARNER_READS |
+                                CHASSIS_INJECTED_OLD_CONFIGURATION)) != 0;
         config.quiet = true;
     } else {
         config.storm = run->seed % 16 == 9;
         config.grind = run->seed % 16 == 13;
         config.copies = run->seed % 16 == 5 && run->nodes > 1;
         config.lmdb = run->seed % 10 == 3;
+        config.members = run->seed % 8 == 0 || run->seed % 8 == 3 ||
+                         (getenv("DRAFT_SIM_MEMBERS") != NULL && !config.copies);
+        config.storm = config.storm || run->seed % 64 == 8;
+        config.n_nodes = config.members && run->seed % 16 == 11 ? 1 : config.n_nodes;
     }
     return config;
 }

@@ -23,15 +23,27 @@ static bool clients_idle(void *data)
     return true;
 }
 
+static unsigned first_member(const struct cluster *c)
+{
+    unsigned i = 0;
+    while (c->nodes[i].id == 0) {
+        i++;
+    }
+    return i;
+}
+
 static bool all_equal(void *data)
 {
     struct cluster *c = data;
     struct chassis_consensus_status first, s;
-    if (!node_up(&c->nodes[0]) || !c->nodes[0].ready) {
+    if (!node_up(&c->nodes[first_member(c)]) || !c->nodes[first_member(c)].ready) {
         return false;
     }
-    chassis_consensus_status(c->nodes[0].consensus, &first);
+    chassis_consensus_status(c->nodes[first_member(c)].consensus, &first);
     for (unsigned i = 0; i < c->n; i++) {
+        if (c->nodes[i].id == 0) {
+            continue;
+        }
         if (!node_up(&c->nodes[i]) || !c->nodes[i].ready) {
             return false;
         }
@@ -113,6 +125,9 @@ typedef bool on_store(struct sim_workload *w, struct chassis_store *store, unsig
 static bool on_every_store(struct cluster *c, on_store *fn)
 {
     for (unsigned i = 0; i < c->n && fn != NULL; i++) {
+        if (c->nodes[i].id == 0) {
+            continue;
+        }
         struct chassis_store *store = chassis_consensus_store_acquire(c->nodes[i].consensus);
         bool ok = store != NULL && fn(c->workload, store, i);
         if (store != NULL) {
@@ -136,13 +151,16 @@ static bool all_upgraded(void *data)
     struct cluster *c = data;
     uint32_t oldest = UINT32_MAX;
     for (unsigned i = 0; i < c->n; i++) {
-        oldest = c->nodes[i].build < oldest ? c->nodes[i].build : oldest;
+        oldest = c->nodes[i].id != 0 && c->nodes[i].build < oldest ? c->nodes[i].build : oldest;
     }
-    return all_equal(c) && chassis_consensus_version(c->nodes[0].consensus) == oldest;
+    return all_equal(c) && chassis_consensus_version(c->nodes[first_member(c)].consensus) == oldest;
 }
 
 bool verify(struct cluster *c)
 {
+    if (c->config->members && !chassis_sim_run(c->sim, 90 * CHASSIS_NS_PER_S, members_at_rest, c)) {
+        return complain(c, "after everything healed the change of members does not end");
+    }
     for (unsigned i = 0; i < c->config->n_clients; i++) {
         c->clients[i].succeeded = 0;
     }
@@ -163,8 +181,8 @@ bool verify(struct cluster *c)
     if (!chassis_sim_run(c->sim, 60 * CHASSIS_NS_PER_S, all_settled, c)) {
         return complain(c, "the workload does not come to rest");
     }
-    for (unsigned i = 1; i < c->n; i++) {
-        if (!same_stores(c, 0, i)) {
+    for (unsigned i = first_member(c) + 1; i < c->n; i++) {
+        if (c->nodes[i].id != 0 && !same_stores(c, first_member(c), i)) {
             return false;
         }
     }

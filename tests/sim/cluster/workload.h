@@ -51,6 +51,8 @@ struct sim_workload {
     /* On the loop of a node that shuts down. It is closed after `closed` (NULL: at once). */
     void (*close)(struct sim_workload *w, struct chassis_state_machine *machine,
                   void (*closed)(void *data), void *data);
+    /* The machine has an empty disk now, in a new host. Its node is down (NULL: nothing to do). */
+    void (*wiped)(struct sim_workload *w, unsigned node);
     /* The node serves; it is about to be closed. On its loop. NULL: nothing to do. */
     void (*started)(struct sim_workload *w, const struct sim_replica *replica);
     void (*stopped)(struct sim_workload *w, struct chassis_state_machine *machine);

@@ -71,7 +71,7 @@ static struct chassis_state_machine *machine_new(struct sim_workload *w, unsigne
     i->machine = drs_machine_new(&(struct drs_machine_hooks){.injected = injected});
     i->base = (struct chassis_state_machine){
         &ops, i->machine, i->tables,
-        replica_schema_names(drs_machine_schema(i->machine), i->tables)};
+        replica_schema_names(drs_machine_schema(i->machine), i->tables), NULL};
     return &i->base;
 }
 

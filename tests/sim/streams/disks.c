@@ -87,6 +87,15 @@ void disks_acknowledged(struct machine *leader, uint32_t stream, uint64_t from, 
     }
 }
 
+void disks_wiped(struct sim_workload *base, unsigned node)
+{
+    for (uint32_t stream = 0; stream < STREAMS_MAX; stream++) {
+        for (size_t index = 0; index < w.truth[stream].cap; index++) {
+            w.truth[stream].facts[index].holders &= (uint16_t) ~(1U << node);
+        }
+    }
+}
+
 /* ---- all the time ---- */
 
 static int check_missing(struct chassis_journal_range range, void *data)

@@ -102,6 +102,7 @@ static struct sim_workload *workload_new(unsigned injected)
         .base = {.name = "streams",
                  .fragile_installs = true,
                  .machine_new = machine_new,
+                 .wiped = disks_wiped,
                  .machine_free = machine_free,
                  .open = open_node,
                  .close = close_node,

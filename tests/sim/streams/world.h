@@ -109,6 +109,7 @@ void disks_bounded(struct machine *m);
 void disks_acknowledged(struct machine *leader, uint32_t stream, uint64_t from, uint64_t to);
 /* The machine has lost none of the records that it held, and what it reads is true. */
 void disks_look(struct machine *m);
+void disks_wiped(struct sim_workload *base, unsigned node);
 bool disks_settled(struct machine *m);
 void disks_check(struct machine *m);
 
