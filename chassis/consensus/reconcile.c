@@ -50,13 +50,16 @@ static bool stays(const struct chassis_consensus *n, const struct peer *p, uint6
     return node_votes(n, p->member->id) && p->member->id != leaves && !p->member->removing;
 }
 
-int reconcile_check_majority(struct chassis_consensus *n, uint64_t joins, uint64_t leaves,
-                             struct chassis_error *err)
+/* `in_the_end`: when all removals that are decided have been done, too. */
+static int check_voters(struct chassis_consensus *n, uint64_t joins, uint64_t leaves,
+                        bool in_the_end, struct chassis_error *err)
 {
     char silent[200] = "";
     unsigned voters = 0, answering = 0;
     peer_foreach (p, n) {
-        if (!stays(n, p, leaves) && p->member->id != joins) {
+        uint64_t id = p->member->id;
+        bool votes = in_the_end ? stays(n, p, leaves) : node_votes(n, id) && id != leaves;
+        if (!votes && id != joins) {
             continue;
         }
         voters++;
@@ -78,6 +81,13 @@ int reconcile_check_majority(struct chassis_consensus *n, uint64_t joins, uint64
                                    NOT_ENOUGH ": %u of %u voters would be needed, and there is no "
                                               "answer from %s",
                                    voters / 2 + 1, voters, silent);
+}
+
+int reconcile_check_majority(struct chassis_consensus *n, uint64_t joins, uint64_t leaves,
+                             struct chassis_error *err)
+{
+    int rc = check_voters(n, joins, leaves, true, err);
+    return rc != 0 ? rc : check_voters(n, joins, leaves, false, err);
 }
 
 int reconcile_check_move(struct chassis_consensus *n, uint64_t id, struct chassis_error *err)

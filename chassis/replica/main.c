@@ -70,6 +70,17 @@ static void stop(struct chassis *c, void *data)
     replica_stop(((struct program *)data)->replica);
 }
 
+static void in_data_directory(const struct chassis_settings *settings, void *name,
+                              char ret_path[PATH_MAX])
+{
+    snprintf(ret_path, PATH_MAX, "%s/%s", settings->data_directory, (const char *)name);
+}
+
+void replica_with_shared_file(struct chassis *c, const char *name)
+{
+    chassis_runtime_with_shared_file(c, name, in_data_directory, (void *)(uintptr_t)name);
+}
+
 int replica_main(struct replica *replica, int argc, char **argv,
                  void (*setup)(struct chassis *c, struct replica *replica))
 {

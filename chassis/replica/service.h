@@ -19,6 +19,10 @@
 int replica_main(struct replica *replica, int argc, char **argv,
                  void (*setup)(struct chassis *c, struct replica *replica));
 
+/* In `setup`: a file, or a directory of files, that a node gets from a member when it joins.
+ * `name` is in the data directory and is borrowed. At most 8; a file has at most 1 MiB. */
+void replica_with_shared_file(struct chassis *c, const char *name);
+
 /* Propose a command for a unary call. A request id that was seen before gets the first result.
  * `reply` ends the call and must not block. */
 void replica_write(struct chassis_call *call, const struct record_layout *layout,

@@ -268,15 +268,31 @@ static void open_copy(struct chassis *c)
     }
 }
 
-static int check_joined(const struct chassis *c, struct chassis_error *err)
+static bool has_data(const struct chassis *c, const char *name)
 {
     char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/" CLUSTER_JOINING_MARK, c->settings.data_directory);
-    return c->cluster_ops == NULL || access(path, F_OK) != 0
+    snprintf(path, sizeof path, "%s/%s", c->settings.data_directory, name);
+    return access(path, F_OK) == 0;
+}
+
+/* A member without a list that has lost its disk would otherwise serve an empty cluster of its own. */
+static int check_joined(const struct chassis *c, struct chassis_error *err)
+{
+    const char *data = c->settings.data_directory;
+    if (c->cluster_ops == NULL) {
+        return 0;
+    }
+    if (has_data(c, CLUSTER_JOINING_MARK)) {
+        return chassis_error_set(err, CHASSIS_CONFIG, "--join did not finish in '%s': run it again",
+                                 data);
+    }
+    return c->settings.raft_new_cluster || has_data(c, "consensus/identity") ||
+                   has_data(c, "journal")
                ? 0
                : chassis_error_set(err, CHASSIS_CONFIG,
-                                   "--join did not finish in '%s': run it again",
-                                   c->settings.data_directory);
+                                   "'%s' holds no data, and raft.new_cluster is false: put them "
+                                   "back, or remove this node from its cluster and add it again",
+                                   data);
 }
 
 int stage_cluster(struct chassis *c, struct chassis_error *err)

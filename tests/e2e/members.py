@@ -164,6 +164,8 @@ def a_join_file_works_once(running):
     m = Members(running)
     m.begin()
     n2 = m.make("n2")
+    n2.flags.append("--raft.new_cluster=false")
+    refused(run(n2.argv()), 2, "holds no data")
     path = m.invite(n2, "--ttl", "1s")
     wait_for("the expiry", lambda: "has expired" in m.join(m.make("n2"), path).err, every=0.5)
     os.rename(path, path + ".old")
@@ -237,12 +239,12 @@ def moves_to_another_node(m):
 def draco_moves_with_its_keys(running):
     m = Members(running, "draco")
     first = m.begin()
-    draco.Hub(first).publish("thumbnail")
+    extension = draco.Hub(first).publish("thumbnail")
     second = moves_to_another_node(m)
     names = sorted(os.listdir(f"{first.data}/keys"))
     check(names and run(["diff", "-r", f"{first.data}/keys", f"{second.data}/keys"]).code == 0,
           f"the new node has the keys {names}")
-    check(draco.Hub(second).create("thumbnail"), "and the extension")
+    check(draco.Hub(second).create(extension), "and the extension")
 
 
 def drasi_moves_with_its_sources(running):
