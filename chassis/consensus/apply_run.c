@@ -114,7 +114,7 @@ static void raise_run(struct chassis_consensus *n, struct chassis_txn *txn,
                      chassis_f_u64("index", e->entry.index));
 }
 
-static void entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struct apply_entry *e)
+void apply_entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struct apply_entry *e)
 {
     uint8_t id_bytes[1 + 64];
     struct chassis_buf result = {0};
@@ -305,7 +305,7 @@ void apply_batch_run(struct chassis_task *task)
     CHASSIS_ASSERT(b->entries[0].entry.index == n->applier.applied + 1);
     begin_run(n);
     for (unsigned i = 0; i < b->n; i++) {
-        entry_run(n, n->applier.txn, &b->entries[i]);
+        apply_entry_run(n, n->applier.txn, &b->entries[i]);
         atomic_fetch_add_explicit(&n->entries_run, 1, memory_order_relaxed);
     }
     sum_add(n, b);

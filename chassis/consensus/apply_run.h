@@ -23,6 +23,7 @@ int apply_read_meta(struct chassis_consensus *n, struct chassis_txn *txn, uint64
 int apply_read_members(struct chassis_consensus *n, struct chassis_txn *txn,
                        struct chassis_error *err);
 int apply_write_meta(struct chassis_txn *txn, unsigned table, uint64_t index, uint64_t term);
+void apply_entry_run(struct chassis_consensus *n, struct chassis_txn *txn, struct apply_entry *e);
 void apply_batch_run(struct chassis_task *task);
 void apply_store_run(struct chassis_task *task);
 void apply_flush_run(struct chassis_task *task);

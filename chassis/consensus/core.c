@@ -415,6 +415,22 @@ int core_open(struct chassis_consensus *n, struct chassis_error *err)
     return 0;
 }
 
+int core_create_term(struct chassis_disk *disk, const char *directory, uint64_t term,
+                     struct chassis_error *err)
+{
+    char path[544];
+    struct chassis_slots *slots;
+    struct chassis_buf empty = {0};
+    snprintf(path, sizeof path, "%s/term", directory);
+    int rc = chassis_slots_open(disk, path, &slots, &empty, err);
+    chassis_buf_fini(&empty);
+    if (rc == 0) {
+        rc = core_write_term(slots, term, 0, err);
+        chassis_slots_close(slots);
+    }
+    return rc;
+}
+
 void core_encode_members(const struct identity *id, struct chassis_buf *out)
 {
     struct raft_configuration conf;

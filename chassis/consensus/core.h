@@ -18,6 +18,9 @@ void core_encode_members(const struct identity *id, struct chassis_buf *out);
 /* Durable when it returns. */
 int core_write_term(struct chassis_slots *slots, uint64_t term, uint64_t vote,
                     struct chassis_error *err);
+/* Makes the file of the term in a new node's directory. Any thread. */
+int core_create_term(struct chassis_disk *disk, const char *directory, uint64_t term,
+                     struct chassis_error *err);
 void core_receive(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m);
 
 #endif

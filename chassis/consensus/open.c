@@ -11,6 +11,7 @@
 #include "consensus/members.h"
 #include "consensus/records.h"
 #include "consensus/space.h"
+#include "consensus/staging.h"
 #include "consensus/store_state.h"
 #include "consensus/stores.h"
 #include "consensus/iteration.h"
@@ -362,6 +363,7 @@ int chassis_consensus_open(const struct chassis_consensus_options *options,
     int rc = check_store_size(n, err);
     rc = rc != 0 ? rc : check_table_versions(n, err);
     rc = rc != 0 ? rc : open_directory(n, err);
+    rc = rc != 0 ? rc : staging_finish(n->disk, n->directory, err);
     struct identity_options identity = {.name = n->o.name,
                                         .members = n->o.members,
                                         .n_members = n->o.n_members,

@@ -8,7 +8,7 @@
 #include "base/fault.h"
 #include "consensus/core.h"
 #include "consensus/version.h"
-#include "journal/slots.h"
+#include "os/files.h"
 
 static int any_file(const char *name, void *data)
 {
@@ -40,23 +40,6 @@ static int remove_one(const char *name, void *data)
     return o->disk->ops->unlink(o->disk, path);
 }
 
-/* The new cluster goes on in the term of the backup, in which nobody has voted. */
-static int write_term(const struct chassis_consensus_restore *o, const char *directory,
-                      uint64_t term, struct chassis_error *err)
-{
-    char path[544];
-    struct chassis_slots *slots;
-    struct chassis_buf empty = {0};
-    snprintf(path, sizeof path, "%s/term", directory);
-    int rc = chassis_slots_open(o->disk, path, &slots, &empty, err);
-    chassis_buf_fini(&empty);
-    if (rc == 0) {
-        rc = core_write_term(slots, term, 0, err);
-        chassis_slots_close(slots);
-    }
-    return rc;
-}
-
 /* The new node must start with less than 85 % in use, or it would refuse every write at once. */
 static int check_fits(const struct chassis_consensus_restore *o, uint64_t bytes,
                       struct chassis_error *err)
@@ -69,6 +52,55 @@ static int check_fits(const struct chassis_consensus_restore *o, uint64_t bytes,
                      err, CHASSIS_CONFIG,
                      "the backup needs raft.store_size=%lluMiB at least, it is %lluMiB",
                      (unsigned long long)needed, (unsigned long long)(limit >> 20));
+}
+
+static bool prepares(const struct chassis_consensus_restore *o)
+{
+    return o->repository != NULL && o->machine->ops->recover != NULL;
+}
+
+static int prepare_in(const struct chassis_consensus_restore *o, struct chassis_store *store,
+                      const char *directory, const struct checkpoint_header *h,
+                      struct chassis_error *err)
+{
+    const struct chassis_state_machine *m = o->machine;
+    struct chassis_recovery recovery = {version_service(h->version), version_level(h->version),
+                                        true, o->notes};
+    struct chassis_txn *txn;
+    char path[512];
+    checkpoint_path(directory, h->index, path);
+    int rc = checkpoint_load(o->disk, path, store, NULL, err);
+    rc = rc != 0 ? rc : chassis_store_begin(store, true, &txn, err);
+    if (rc != 0) {
+        return rc;
+    }
+    (void)o->disk->ops->unlink(o->disk, path); /* makes room */
+    rc = m->ops->recover(m->data, txn, &recovery, err);
+    rc = rc != 0 ? rc : checkpoint_write(o->disk, directory, h, txn, m->table_versions, err);
+    chassis_txn_abort(txn);
+    return rc;
+}
+
+/* Lets the state machine change the records of the checkpoint, in a store that is then dropped. */
+static int prepare(const struct chassis_consensus_restore *o, const char *directory,
+                   const char *const *tables, const struct checkpoint_header *h,
+                   struct chassis_error *err)
+{
+    char path[544];
+    struct chassis_store *store;
+    snprintf(path, sizeof path, "%s/store", directory);
+    struct chassis_repository_options options = {.path = path,
+                                                 .size_max_bytes = 4 * h->store_bytes + (256 << 20),
+                                                 .tables = tables,
+                                                 .n_tables = o->machine->n_tables + 1};
+    (void)chassis_os_remove_tree(path); /* what a crash has left */
+    int rc = o->repository->open(&options, &store, err);
+    if (rc == 0) {
+        rc = prepare_in(o, store, directory, h, err);
+        chassis_store_close(store);
+    }
+    int removed = chassis_os_remove_tree(path);
+    return rc != 0 || removed == 0 ? rc : chassis_error_code(err, removed, "remove '%s'", path);
 }
 
 /* A digest of the given origin and the file: nodes made from different backups refuse each other. */
@@ -91,6 +123,11 @@ static int derive_origin(const struct chassis_consensus_restore *o,
         memcpy(ret_origin, mac, IDENTITY_ORIGIN_LEN);
     }
     o->disk->ops->close(file);
+    if (prepares(o)) { /* earlier builds made other records of the same file */
+        chassis_auth_mac(chassis_view(ret_origin, IDENTITY_ORIGIN_LEN),
+                         chassis_view_str("prepared"), mac);
+        memcpy(ret_origin, mac, IDENTITY_ORIGIN_LEN);
+    }
     return rc != 0 ? chassis_error_code(err, rc, "read '%s'", o->file) : 0;
 }
 
@@ -120,9 +157,9 @@ static int write_pieces(const struct chassis_consensus_restore *o, const char *d
     }
     rc = rc != 0 ? rc : version_check(o->name, version_of_build(o->machine), copied.version, err);
     rc = rc != 0 ? rc : check_fits(o, copied.store_bytes, err);
-    if (rc == 0) {
-        rc = write_term(o, directory, copied.term, err);
-    }
+    rc = rc != 0 || !prepares(o) ? rc : prepare(o, directory, tables, &copied, err);
+    /* The new cluster goes on in the term of the backup, in which nobody has voted. */
+    rc = rc != 0 ? rc : core_create_term(o->disk, directory, copied.term, err);
     if (rc == 0) {
         ret->index = copied.index;
         ret->term = copied.term;

@@ -25,6 +25,9 @@ struct chassis_consensus_restore {
     const struct chassis_state_machine *machine;
     uint64_t store_bytes_max;            /* the backup must fit; 0 = the default */
     uint8_t origin[IDENTITY_ORIGIN_LEN]; /* the same for all nodes of the new cluster, not zero */
+    /* For the state machine's `recover`: the engine of its store, NULL = it is not called; its notes. */
+    const struct chassis_repository *repository;
+    struct chassis_buf *notes;
 };
 struct chassis_consensus_restored {
     uint64_t index, term;

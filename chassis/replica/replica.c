@@ -3,6 +3,7 @@
 #include <chassis/log.h>
 
 #include "base/assert.h"
+#include "replica/recover.h"
 
 /* A value beyond its bound is refused by all nodes alike. A command with other fields was applied
  * by the build that wrote it: to refuse it would lose its data. */
@@ -156,6 +157,8 @@ struct chassis_state_machine replica_machine(struct replica *r)
         .ask_node = ask_node,
         .version = replica_schema_version(r->schema),
         .frees = frees,
+        .revision = replica_revision,
+        .recover = replica_recover,
         .missing = r->missing != NULL ? missing : NULL,
         .level = r->schema->checks_first ? 0 : REPLICA_LEVEL_UNDO,
     };

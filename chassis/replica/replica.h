@@ -42,6 +42,9 @@ struct replica {
     uint32_t table_versions[REPLICA_TABLES_MAX];
     /* Optional and the service's, as in chassis_state_machine_ops. */
     uint64_t (*missing)(struct replica *replica);
+    /* The revision of `change` has jumped already. */
+    int (*recover)(struct replica *replica, struct replica_change *change,
+                   const struct chassis_recovery *recovery, struct chassis_error *err);
 };
 
 struct chassis_state_machine replica_machine(struct replica *replica);

@@ -158,9 +158,8 @@ void replica_history_append(struct replica_change *change, const struct replica_
     }
 }
 
-int replica_history_floor(const struct replica_schema *schema,
-                          const struct replica_history *history, struct chassis_txn *txn,
-                          uint64_t *ret_floor, struct chassis_error *err)
+static int own_floor(const struct replica_schema *schema, const struct replica_history *history,
+                     struct chassis_txn *txn, uint64_t *ret_floor, struct chassis_error *err)
 {
     if (history->floor != NULL) {
         return replica_store_counter(txn, schema->meta, history->floor, ret_floor, err);
@@ -172,6 +171,17 @@ int replica_history_floor(const struct replica_schema *schema,
     struct replica_scan s = replica_scan_begin(txn, history->table, chassis_view(NULL, 0));
     *ret_floor = s.more ? replica_position_of(s.key).revision : 0;
     return replica_scan_end(&s, 0, err);
+}
+
+int replica_history_floor(const struct replica_schema *schema,
+                          const struct replica_history *history, struct chassis_txn *txn,
+                          uint64_t *ret_floor, struct chassis_error *err)
+{
+    uint64_t floor = 0, jump = 0;
+    int r = own_floor(schema, history, txn, &floor, err);
+    r = r == 0 ? replica_store_counter(txn, schema->meta, REPLICA_COUNTER_JUMP, &jump, err) : r;
+    *ret_floor = jump > floor ? jump : floor;
+    return r;
 }
 
 /* The scan with the smallest key. NULL at the end, and after a failure: no row may be skipped. */

@@ -71,6 +71,8 @@ struct replica_schema {
 /* The kit's own command: it sets the counter of the last revision that was published. */
 RECORD_DEFINE(replica_published, 63, "published command", REPLICA_COUNTER);
 #define REPLICA_COUNTER_PUBLISHED "published"
+/* Where the revision went at the last restore or recovery. No floor is below it. */
+#define REPLICA_COUNTER_JUMP "revision jump"
 
 /* The newest cluster version that this build understands. Asserts that the schema is consistent. */
 uint32_t replica_schema_version(const struct replica_schema *schema);

@@ -510,7 +510,7 @@ static int give_to_owner(const char *data, struct chassis_error *err)
 }
 
 static int restore(struct runtime_cluster *k, const char *file, const char *origin,
-                   struct chassis_error *err)
+                   struct chassis_buf *notes, struct chassis_error *err)
 {
     struct chassis_consensus_restored restored;
     struct chassis_consensus_restore o = {
@@ -520,6 +520,10 @@ static int restore(struct runtime_cluster *k, const char *file, const char *orig
         .directory = k->directory,
         .disk = chassis_disk_posix(),
         .machine = k->c->machine,
+        .repository = k->c->settings.raft_store == SETTINGS_STORE_MEMORY
+                          ? &chassis_repository_memory
+                          : &chassis_repository_lmdb,
+        .notes = notes,
     };
     int rc = read_origin(origin, o.origin, err);
     rc = rc == 0 ? list_members(k, &o.n_members, err) : rc;
@@ -550,7 +554,10 @@ int chassis_runtime_restore(struct chassis *c, const char *file, const char *id)
     if (result < 0) {
         struct runtime_cluster *k = chassis_base_zalloc(sizeof *k);
         k->c = c;
-        int rc = restore(k, file, id, &err);
+        struct chassis_buf notes = {0};
+        int rc = restore(k, file, id, &notes, &err);
+        fputs(rc == 0 && notes.len != 0 ? (const char *)notes.data : "", stdout);
+        chassis_buf_fini(&notes);
         if (rc != 0) {
             fprintf(stderr, "%s: not restored: %s\n", c->name, chassis_error_text(&err));
         }

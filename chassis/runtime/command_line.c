@@ -23,6 +23,9 @@ static const struct {
     {"--man", "print the manual page, end"},
     {"--migrate", "run the migrations of the service's SQL databases, end"},
     {"--join FILE", "make the data directory of a new member of a replicated service, end"},
+    {"--log-end", "a stopped node of a cluster: print where its log ends, end"},
+    {"--recover [PROOF]...",
+     "after a lost majority: begin a new cluster with this node's data, end"},
     {"--config FILE", "instead of $DRAFT_CONFIG or ./config.yaml"},
     {"--KEY=VALUE", "any key below; also as variable: service.name is DRAFT_SERVICE_NAME"},
 };
@@ -30,7 +33,27 @@ static const struct {
 struct flags {
     bool help, version, check, print, reference, man, migrate;
     const char *join; /* "" if the file is missing */
+    struct runtime_survivor survivor;
 };
+
+/* Returns the number of arguments from `argv[0]` on that are for a survivor. */
+static int take_survivor(int argc, char **argv, struct runtime_survivor *survivor)
+{
+    int n = 1;
+    if (strcmp(argv[0], "--log-end") == 0) {
+        survivor->verb = RUNTIME_LOG_END;
+        return 1;
+    }
+    if (strcmp(argv[0], "--recover") != 0 || survivor->verb != RUNTIME_SERVE) {
+        return 0;
+    }
+    while (n < argc && argv[n][0] != '-') {
+        n++;
+    }
+    *survivor =
+        (struct runtime_survivor){RUNTIME_RECOVER, (const char *const *)argv + 1, (unsigned)n - 1};
+    return n;
+}
 
 /* Take our own flags out of the arguments; the rest is the configuration's. */
 static struct flags take_flags(int argc, char **argv, char **ret_argv, int *ret_argc)
@@ -51,6 +74,11 @@ static struct flags take_flags(int argc, char **argv, char **ret_argv, int *ret_
     };
     int n = 0;
     for (int i = 0; i < argc; i++) {
+        int taken = i > 0 ? take_survivor(argc - i, argv + i, &flags.survivor) : 0;
+        if (taken != 0) {
+            i += taken - 1;
+            continue;
+        }
         bool ours = i > 0 && strncmp(argv[i], "--join=", 7) == 0;
         if (ours) {
             flags.join = argv[i] + 7;
@@ -249,6 +277,7 @@ int runtime_load(struct chassis *c)
     char **argv = chassis_base_alloc(((size_t)c->argc + 1) * sizeof *argv);
     int argc;
     struct flags flags = take_flags(c->argc, c->argv, argv, &argc);
+    c->survivor = flags.survivor;
     apply_defaults(c);
     for (const struct config_declared *d = config_declared(); d != NULL; d = d->next) {
         chassis_with_config(c, d->table, d->values);

@@ -108,6 +108,13 @@ struct runtime_cluster_ops {
 
 struct Draft__Cluster__V1__BackupRequest;
 struct chassis_fetch_request;
+/* What the command line asks of the survivor of a lost majority. */
+struct runtime_survivor {
+    enum { RUNTIME_SERVE, RUNTIME_LOG_END, RUNTIME_RECOVER } verb;
+    const char *const *proofs;
+    unsigned n_proofs;
+};
+
 struct runtime_cluster; /* cluster.c: the consensus node with its threads and transport */
 
 struct chassis {
@@ -202,6 +209,7 @@ struct chassis {
     struct chassis_pool *workers;
     struct chassis_executor *closing; /* limits the time for closing */
     struct runtime_cluster *cluster;
+    struct runtime_survivor survivor;
     struct chassis_buf cluster_secret;
     struct chassis_server *server;
     const ProtobufCMessageDescriptor *more_types[RUNTIME_TYPES_MAX];
@@ -341,6 +349,9 @@ void cluster_hand_over(struct chassis *c); /* blocks a moment; leadership goes t
 bool cluster_ready(void *data);
 /* The services the cluster itself needs on the server. */
 int cluster_add_services(struct chassis *c, struct chassis_error *err);
+
+/* recover.c: instead of serving; returns the exit code. */
+int runtime_survivor_run(struct chassis *c);
 
 /* cluster_checks.c */
 void cluster_add_checks(struct chassis *c);

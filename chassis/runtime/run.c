@@ -262,7 +262,7 @@ int chassis_run(struct chassis *c)
     int result = runtime_load(c);
     if (result < 0) {
         block_signals(c);
-        result = serve(c);
+        result = c->survivor.verb != RUNTIME_SERVE ? runtime_survivor_run(c) : serve(c);
     }
     runtime_free(c);
     return result;

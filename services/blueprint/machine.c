@@ -12,9 +12,17 @@ static int ask(struct replica *replica, struct chassis_view question,
     return bp_sd_ask(&bp_of(replica)->sd, question, ret_answer);
 }
 
+/* Compaction counts in revisions, so it must not be left behind the jump. */
+static int recover(struct replica *replica, struct replica_change *change,
+                   const struct chassis_recovery *recovery, struct chassis_error *err)
+{
+    return bp_kv_compact_to(change, change->revision);
+}
+
 void bp_blueprint_init(struct blueprint *b)
 {
-    b->replica = (struct replica){.schema = &bp_schema, .leadership = leadership, .ask = ask};
+    b->replica = (struct replica){
+        .schema = &bp_schema, .leadership = leadership, .ask = ask, .recover = recover};
 }
 
 void bp_blueprint_start(struct blueprint *b, const struct bp_kv_options *kv,

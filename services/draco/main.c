@@ -49,5 +49,6 @@ int main(int argc, char **argv)
     static struct draco draco = {.start_work = start_work, .stop_work = stop_work};
     draco_node_init(&draco, &draco_schema);
     draco.replica.missing = draco_objects_missing;
+    draco.replica.recover = draco_objects_recover;
     return replica_main(&draco.replica, argc, argv, setup);
 }

@@ -106,7 +106,7 @@ def every_change_is_published_once(running):
           "the metrics carry the service's name")
 
 
-def a_backup_restores_values_and_history(running):
+def a_backup_restores_values_and_revisions_jump(running):
     cluster = counters(running)
     cluster.start()
     _, survivor = count_across_a_failover(cluster)
@@ -116,9 +116,11 @@ def a_backup_restores_values_and_history(running):
     node = fresh.nodes[0]
     check(run([*node.argv(), "--restore", file]).code == 0, "--restore takes it")
     fresh.start()
-    check(add(node, 41).value == 861, "the new cluster counts on")
+    count = add(node, 41)
+    check((count.revision, count.value) == (10**9 + 41, 861), "the new cluster counts on")
     with client(node.address) as c:
-        check(take(watch(c, 1), 41) == sums(1, 41), "and has the history")
+        check(take(watch(c, count.revision), 1) == [(count.revision, 861)]
+              and status_of(lambda: take(watch(c, 41), 1))[0] == "OUT_OF_RANGE", "earlier watches end")
 
 
 def verification_finds_damage_and_repairs_it(running):
@@ -221,7 +223,7 @@ def the_example_is_short(_):
 
 
 main(watches_and_history_outlive_the_leader, every_change_is_published_once,
-     a_backup_restores_values_and_history, verification_finds_damage_and_repairs_it,
+     a_backup_restores_values_and_revisions_jump, verification_finds_damage_and_repairs_it,
      bad_requests_change_nothing, methods_on_the_loop_write_and_read, unchecked_requests_do_not_stop_a_node,
      an_unreadable_command_stops_the_node, wrong_tables_are_named_at_the_start,
      wrong_registrations_are_named, the_example_is_short)

@@ -13,6 +13,7 @@ from draco import restart_later, start_cluster  # noqa: E402
 from draco_files import (ODD, SMALL, Run, Upload, at, await_sweep, await_takeover, download,  # noqa: E402
                          partial, put, queued, upload)
 from e2e import check, main, processes, release_only, wait_for  # noqa: E402
+from growing import Members  # noqa: E402
 from small_disk import MIB  # noqa: E402
 
 FULL = "--draco.objects.reserve=1000000GiB"
@@ -188,6 +189,29 @@ def earlier_files_are_taken_over(running):
     check(waiting.reversed() == b"cba", "an execution goes on there")
 
 
+def a_new_member_votes_when_it_has_all_files(running):
+    full, content = [FULL], os.urandom(MIB)
+    members = Members(running, "draco", lambda name: SMALL + full * (name == "n2"))
+    first = members.begin()
+    it, url = queued(first, content)
+    waiting = Run(first)
+    slow = Upload(waiting.url()).send(b"abc")
+    check(os.path.exists(f"{first.data}/objects/{it.id}/input/in"), "a lone instance keeps files by path")
+    wait_for("the upload", lambda: partial(first))
+    second = members.add("n2")
+    wait_for("the count", lambda: second.metric("draco_objects_missing_files") == 1, 90, every=0.1)
+    done = members.dctl("promote", "n2")
+    check(done.code != 0 and members.rows()["n2"]["learner"], f"it is not promoted: {done.err.strip()}")
+    check(slow.send(b"").status() == 201, "an upload outlasts the change")
+    second.stop()
+    second.flags.remove(FULL)
+    second.spawn().listening()
+    members.wait_voters("n1", "n2")
+    check(holds(second, it, content) and holds(second, waiting, b"abc"), "with room it fetches all, and votes")
+    members.remove(first)
+    check(download(at(second, url)) == content, "the first one may go")
+
+
 def files_travel_with_tls(running):
     directory, content = running.directory("tls"), os.urandom(MIB)
     files = Files(directory, "node", Authority(directory), "node")
@@ -208,4 +232,5 @@ def files_travel_with_tls(running):
 main(a_file_outlives_the_instance_that_took_it, replaced_late_and_broken_uploads_leave_nothing,
      an_instance_relays_and_fetches_what_it_lacks, a_file_that_no_majority_takes_is_refused,
      an_instance_that_hangs_holds_up_no_upload, a_damaged_copy_is_not_served_and_is_fetched_anew,
-     uploads_need_a_majority, earlier_files_are_taken_over, files_travel_with_tls)
+     uploads_need_a_majority, earlier_files_are_taken_over, a_new_member_votes_when_it_has_all_files,
+     files_travel_with_tls)

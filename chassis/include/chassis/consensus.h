@@ -47,6 +47,13 @@ enum chassis_room {
     CHASSIS_ROOM_FULL,   /* 97 % is used */
 };
 
+/* A new cluster goes on from the records of an old one, whose last writes may be lost. */
+struct chassis_recovery {
+    uint32_t version, level;   /* of the records, as in an entry */
+    bool from_backup;          /* --restore; else --recover */
+    struct chassis_buf *notes; /* append lines for the operator, such as what this node lacks */
+};
+
 struct chassis_state_machine_ops {
     /* Apply one command inside `txn`. The return value and `ret_result` go to the proposer and into
      * the de-duplication table. A negative value rejects the command, which must then have changed
@@ -83,6 +90,13 @@ struct chassis_state_machine_ops {
      * up to `applied`. 0: it is complete. Return more than 0 while that is not known. Only a complete
      * learner becomes a voter. Asked on the loop, ten times a second. NULL: always complete. */
     uint64_t (*missing)(void *data, uint64_t applied);
+    /* The number by which clients know the state that `txn` sees. --log-end and --recover print it.
+     * NULL: they print the log index. */
+    uint64_t (*revision)(void *data, struct chassis_txn *txn);
+    /* Prepares the records for a new cluster, after the whole log was applied. No runner has started.
+     * It must be as pure as `apply`, but for the notes. An error leaves all as it was. May be NULL. */
+    int (*recover)(void *data, struct chassis_txn *txn, const struct chassis_recovery *recovery,
+                   struct chassis_error *err);
 };
 struct chassis_state_machine {
     const struct chassis_state_machine_ops *ops;

@@ -196,7 +196,11 @@ static int discover(struct bp_expiry *e, struct chassis_txn *txn, struct chassis
         e->walking = true;
         e->begun = false;
     }
-    return e->walking ? walk(e, txn) : follow(e, txn, err);
+    r = e->walking ? walk(e, txn) : follow(e, txn, err);
+    if (floor > e->tail.revision) { /* after a jump the floor is above the last transition */
+        e->tail = (struct replica_position){floor, 0};
+    }
+    return r;
 }
 
 /* --- what is due --- */

@@ -134,18 +134,24 @@ const char *draco_objects_node(void)
     return node;
 }
 
-static int open_directory(struct objects *o, struct chassis_error *err)
+bool objects_find_root(void)
 {
-    struct chassis_disk *disk = chassis_disk_posix();
+    struct objects *o = &draco_objects;
     bool named = objects_is_set(o->directory);
-    if (o->shared && !named) {
-        return chassis_error_set(err, CHASSIS_CONFIG,
-                                 "draco.objects.shared needs draco.objects.directory");
-    }
     int len = snprintf(o->root, sizeof o->root, "%s%s",
                        named ? o->directory : chassis_runtime_settings(o->chassis)->data_directory,
                        named ? "" : "/objects");
-    int rc = (size_t)len < sizeof o->root ? disk->ops->mkdir(disk, o->root) : -ENAMETOOLONG;
+    return (size_t)len < sizeof o->root;
+}
+
+static int open_directory(struct objects *o, struct chassis_error *err)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    if (o->shared && !objects_is_set(o->directory)) {
+        return chassis_error_set(err, CHASSIS_CONFIG,
+                                 "draco.objects.shared needs draco.objects.directory");
+    }
+    int rc = objects_find_root() ? disk->ops->mkdir(disk, o->root) : -ENAMETOOLONG;
     snprintf(o->partial, sizeof o->partial, "%s/.partial-%s", o->root, draco_objects_node());
     rc = rc == 0 ? chassis_os_remove_tree(o->partial) : rc; /* what a crash has left */
     return rc != 0 ? chassis_error_code(err, rc, "open draco.objects.directory '%s'", o->root) : 0;

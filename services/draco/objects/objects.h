@@ -12,12 +12,15 @@
 #include <chassis/chassis.h>
 
 #include "extension/proto.h"
+#include "replica/replica.h"
 
 /* Adds the keys draco.objects, draco.s3 and draco.smb, and a runner. */
-struct replica;
 void draco_objects_setup(struct chassis *c, struct replica *replica);
 /* On the loop: `missing` of the state machine. */
 uint64_t draco_objects_missing(struct replica *replica);
+/* The replica's `recover`: names the files that a survivor lacks. It blocks. */
+int draco_objects_recover(struct replica *replica, struct replica_change *change,
+                          const struct chassis_recovery *recovery, struct chassis_error *err);
 
 /* The name of this instance in URLs. An execution keeps that of the instance that created it. */
 const char *draco_objects_node(void);
@@ -28,7 +31,6 @@ void draco_objects_node_of(const char *member, char ret_node[DRACO_OBJECTS_NODE_
 bool draco_objects_are_shared(void);
 /* Whether every instance serves the files of executions that `node` has created: all members keep
  * them, or that instance is no member any more. URLs then have this in place of its name. */
-struct chassis_txn;
 bool draco_objects_are_everywhere(struct chassis_txn *txn, struct chassis_view node);
 #define DRACO_OBJECTS_EVERYWHERE "~"
 /* Whether a member has this name in URLs. */

@@ -53,6 +53,8 @@ static inline bool objects_is_set(const char *text)
 }
 
 /* objects.c */
+/* Sets `root`. False if it is too long. */
+bool objects_find_root(void);
 void objects_file_path(const char *root, const struct draco_url_grant *grant,
                        char ret_path[PATH_MAX]);
 /* Status and attempt, from this node's store. CHASSIS_NOT_FOUND if there is no such execution. */

@@ -32,6 +32,7 @@ struct rig_node {
     uint32_t command_bytes_max;
     struct chassis_disk *disk;      /* NULL = the machine's */
     const uint32_t *table_versions; /* not NULL: a build with the second table */
+    bool only_open;                 /* consensus is not started */
     bool failed;                    /* a fault point, while it was opened */
 };
 static struct {
@@ -241,10 +242,10 @@ static inline int rig_start(unsigned i, struct chassis_error *err)
     };
     int rc = chassis_consensus_open(&o, &n->node, err);
     n->failed = chassis_fault_disarm();
-    if (rc == 0) {
-        chassis_consensus_start(n->node, rig_ready, n);
-    } else {
+    if (rc != 0) {
         n->node = NULL;
+    } else if (!n->only_open) {
+        chassis_consensus_start(n->node, rig_ready, n);
     }
     return rc;
 }
