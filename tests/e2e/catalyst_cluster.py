@@ -54,7 +54,7 @@ def processes_die_stop_and_hang(running):
         survives(load, "the leader hangs")
     finally:
         node.server.process.send_signal(signal.SIGCONT)
-    wait_for("the old leader's end of term", lambda: "stopped leading" in node.output(), PATIENCE)
+    wait_for("the old leader's end of term", lambda: node.metric("catalyst_leading") == 0, PATIENCE)
     survives(load, "and returns")
     nothing_is_lost(load)
 
@@ -160,7 +160,7 @@ def groups_delays_and_webhooks_go_on(running):
     hook.willing, hook.offered, hook.taken = False, set(), set()
     threading.Thread(target=hook.serve_forever, daemon=True).start()
     cluster = Catalysts(running)
-    many = ["--from", "earliest", "--ack-wait", "3s", "--deliveries", "1000", "--backoff", "200ms"]
+    many = ["--from", "earliest", "--ack-wait", "3s", "--deliveries", "1000", "--backoff", "500ms"]
     ask(cluster.endpoint, "groups", "create", "default/g", *many)
     ask(cluster.endpoint, "groups", "create", "default/hook", *many, "--push",
         f"http://127.0.0.1:{hook.server_port}/")
@@ -237,9 +237,43 @@ def a_stream_in_nats_goes_on(running):
     nothing_is_lost(load)
 
 
-def voters(endpoint):
+def the_chassis_follows_the_leader(running):
+    """Echo finds Catalyst by its name. Audit knows one address, and learns the others."""
+    blueprint = running.cluster(1)
+    entry = f"--service.entrypoint=http://{blueprint.endpoint}"
+    cluster = Catalysts(running, [entry])
+    first = cluster.led()
+    ask(cluster.endpoint, "groups", "create", "default/audit", "--from", "earliest", "--deliveries", "1000")
+    audit = running.service("audit", [f"--brokers.catalyst.url=http://{first.address}"])
+    echo = running.service("echo", [entry, "--brokers.catalyst.url=catalyst", "--service.limits.wait=0"])
+
+    def say(words):
+        with client(echo.address) as c:
+            for word in words:
+                c.speak(word, seconds=PATIENCE)
+
+    def heard(words):
+        wait_for("the events at audit", lambda: all(word in audit.output() for word in words), PATIENCE, 0.1)
+
+    words = [f"<word {n}>" for n in range(40)]
+    say(words[:10])
+    heard(words[:10])
+    wait_for("audit to watch all nodes", lambda: all(node.metric("draft_rpc_server_in_flight") >= 4
+                                                     for node in cluster.nodes), PATIENCE, 0.1)
+    say(words[10:20])
+    first.kill()
+    say(words[20:])
+    heard(words)
+    check(ask(cluster.endpoint, "streams", "get", "default", "-o", "json").json()["events"] == len(words),
+          "each event is stored once and arrives, though the only address of the subscriber is dead")
+
+
+def voters(endpoint, without=()):
+    """How many are at work; 0 while a node of `without` is listed."""
     done = dctl(endpoint, "cluster", "status", "-o", "json")
-    return sum(n["role"] in ("leader", "follower") for n in done.json()["nodes"]) if done.code == 0 else 0
+    nodes = done.json()["nodes"] if done.code == 0 else []
+    listed = any(n["id"] in without for n in nodes)
+    return 0 if listed else sum(n["role"] in ("leader", "follower") for n in nodes)
 
 
 def a_released_directory_grows_to_three_nodes(running):
@@ -261,7 +295,8 @@ def a_released_directory_grows_to_three_nodes(running):
     check(len(orders.out.splitlines()) == 200, "the events of the release are there")
     check(ask(endpoint, "groups", "get", "orders/billing", "-o", "json").json()["lag"] == 140,
           "and its group")
-    ask(endpoint, "cluster", "remove", "n1")
+    wait_for("the removal", lambda: dctl(nodes[0].address, "cluster", "remove", "n1") and
+             voters(nodes[0].address, ("n1",)) == 2, PATIENCE, 0.2)
     nodes.append(join(running, nodes[0].address, "n4", ports={"rpc": ports[2]}))
     wait_for("three voters", lambda: voters(nodes[0].address) == 3, PATIENCE, 0.1)
     wait_for("a leader", lambda: next(filter(leads, nodes), None), PATIENCE).kill()
@@ -271,4 +306,4 @@ def a_released_directory_grows_to_three_nodes(running):
 
 main(processes_die_stop_and_hang, a_majority_is_lost_and_returns, the_disk_of_the_leader_hangs,
      all_disks_are_nearly_full, groups_delays_and_webhooks_go_on, devices_call_any_node,
-     a_stream_in_nats_goes_on, a_released_directory_grows_to_three_nodes)
+     a_stream_in_nats_goes_on, the_chassis_follows_the_leader, a_released_directory_grows_to_three_nodes)

@@ -30,6 +30,7 @@ class Pair:
     """Calls go to the follower. All else, such as a kill, happens to the leader."""
 
     def __init__(self, running, flags=()):
+        flags = ["--raft.election_timeout=60s", *flags]  # a busy leader is not given up
         self.leader = real_service(running, "catalyst", [*SMALL, "--catalyst.replicated=true",
                                                          "--raft.host=127.0.0.1", *flags])
         self.follower = join(running, self.leader.address, "follower", flags, "--learner")

@@ -1,6 +1,6 @@
 /* events_load: one load against one event broker, the result as one JSON object on standard output.
  *
- *   events_load --side catalyst|catalyst-interval|jetstream|redis --address HOST:PORT --do publish|replay|fanout|group|latency
+ *   events_load --side catalyst|catalyst-interval|jetstream|redis --address HOST:PORT --do publish|replay|fanout|group|latency|paced
  *               --stream NAME [--window EVENTS] [--batch EVENTS] [--consumers N] [--events N]
  *               [--rate PER_S] [--payload BYTES] [--seconds S] [--warmup S] [--exists 1] [--keep 1]
  *   events_load --do create-streams|create-groups --address HOST:PORT --events N [--first N] [--stream S]
@@ -11,6 +11,7 @@
  * get, keeping at most `window` events unread by the slowest; latency publishes at `rate` and
  * measures from when an event should have been sent to when a reader has it. bare writes and
  * fdatasyncs `payload` bytes, one at a time.
+ * paced publishes at `rate` and measures the time to the acknowledgement.
  * group is fanout to one member that acknowledges each event. The stream is created unless it
  * `exists`, and removed unless it is to be kept.
  * Every event that is read is checked; after a publish the broker must hold all that it
@@ -316,7 +317,11 @@ static void run_rate(double seconds)
             due_ns = begin + (uint64_t)((double)started * 1e9 / options.rate);
             send_message();
         }
+        uint64_t before = producer.acked;
         wires_poll_ns(TICK_NS);
+        if (options.consumers == 0) {
+            note_acks(before);
+        }
     }
     due_ns = 0;
 }
@@ -386,6 +391,12 @@ static void do_latency(void)
     do_deliver(run_rate);
 }
 
+static void do_paced(void)
+{
+    options.consumers = 0;
+    do_deliver(run_rate);
+}
+
 static void do_fanout(void)
 {
     do_deliver(run_fanout);
@@ -418,6 +429,7 @@ static const struct {
     {"fanout", do_fanout},
     {"group", do_group},
     {"latency", do_latency},
+    {"paced", do_paced},
     {"bare", do_bare},
     {"create-streams", do_create_streams},
     {"create-groups", do_create_groups},
@@ -474,6 +486,6 @@ int main(int argc, char **argv)
             return 0;
         }
     }
-    die("--do what? publish, replay, fanout, group, latency, bare, create-streams or "
+    die("--do what? publish, replay, fanout, group, latency, paced, bare, create-streams or "
         "create-groups");
 }

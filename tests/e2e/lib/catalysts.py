@@ -1,12 +1,13 @@
 """Clusters of Catalyst on loopback, and clients that go on at another node."""
 import itertools
 import queue
+from pathlib import Path
 
-from e2e import Failed, dctl, dctl_ok, events_pb, grpc, processes, run, wait_for
+from e2e import Failed, dctl, events_pb, grpc, processes, run, wait_for
 from worker import Worker
 
 EVENTS = "draft.events.v1"
-SMALL = ["--catalyst.journal.segment-bytes=4MiB"]
+SMALL = ["--catalyst.journal.segment-bytes=4MiB", "--service.limits.wait=0"]  # no call is shed
 PASSING = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "RESOURCE_EXHAUSTED")
 PATIENCE = 120  # seconds
 
@@ -48,11 +49,14 @@ def join(running, endpoint, name, flags=(), *how, **options):
     """A new node of the cluster at `endpoint`, started."""
     node = running.add(processes.service("catalyst", [*SMALL, f"--raft.node-id={name}", *flags], name=name,
                                          **options))
-    with open(f"{node.directory}/join", "w", encoding="utf-8") as f:
-        f.write(dctl_ok(endpoint, "cluster", "add", f"{name}@{node.address}", *how).out)
-    done = run([*node.argv(), "--join", f"{node.directory}/join"], cwd=node.directory)
-    if done.code != 0:
-        raise Failed(f"catalyst --join: {done.code} {done.err}")
+
+    def enter():
+        added = dctl(endpoint, "cluster", "add", f"{name}@{node.address}", *how)
+        Path(f"{node.directory}/join").write_text(added.out, encoding="utf-8")
+        done = added if added.code != 0 else run([*node.argv(), "--join", "join"], cwd=node.directory)
+        print(done.err, end="")
+        return done.code == 0
+    wait_for(f"the joining of {name}", enter, PATIENCE, 0.2)
     return node.start(PATIENCE)
 
 

@@ -7,5 +7,6 @@ set_tests_properties(sim/catalyst-planted PROPERTIES LABELS sim TIMEOUT 300
 chassis_test(NAME catalyst-cluster KIND sim SOURCES cluster.c consumers.c producers.c terms.c truth.c
     LIBS catalyst_core draft_sim ARGS --seeds 8 --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 add_test(NAME sim/catalyst-cluster-alone COMMAND test_sim_catalyst_cluster --nodes 1 --seeds 2)
-set_tests_properties(sim/catalyst-cluster-alone PROPERTIES LABELS sim TIMEOUT 600
+add_test(NAME sim/catalyst-cluster-planted COMMAND test_sim_catalyst_cluster --planted 200)
+set_tests_properties(sim/catalyst-cluster-alone sim/catalyst-cluster-planted PROPERTIES LABELS sim TIMEOUT 600
     ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")

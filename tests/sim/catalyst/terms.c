@@ -169,7 +169,7 @@ static void on_heard(void *data, struct chassis_view note)
     struct machine *m = data;
     cat_standby_heard(m->standby, note);
     if (chance(0.3)) {
-        m->ahead_ns = chance(0.4) ? 0 : (int64_t)chassis_prng_below(prng(), day_ns);
+        m->ahead_ns = chance(0.4) ? 0 : (int64_t)(chassis_prng_below(prng(), 2 * day_ns) - day_ns);
         w.report.clocks_set++;
     }
 }
