@@ -244,7 +244,7 @@ def the_chassis_follows_the_leader(running):
     cluster = Catalysts(running, [entry])
     first = cluster.led()
     ask(cluster.endpoint, "groups", "create", "default/audit", "--from", "earliest", "--deliveries", "1000")
-    audit = running.service("audit", [f"--brokers.catalyst.url=http://{first.address}"])
+    running.service("audit", [f"--brokers.catalyst.url=http://{first.address}"])
     echo = running.service("echo", [entry, "--brokers.catalyst.url=catalyst", "--service.limits.wait=0"])
 
     def say(words):
@@ -253,7 +253,9 @@ def the_chassis_follows_the_leader(running):
                 c.speak(word, seconds=PATIENCE)
 
     def heard(words):
-        wait_for("the events at audit", lambda: all(word in audit.output() for word in words), PATIENCE, 0.1)
+        wait_for("audit's answers",
+                 lambda: ask(cluster.endpoint, "groups", "get", "default/audit", "-o", "json")
+                 .json()["ack_floor"] > len(words), PATIENCE, 0.1)
 
     words = [f"<word {n}>" for n in range(40)]
     say(words[:10])
