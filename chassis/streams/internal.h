@@ -101,6 +101,10 @@ void notes_iterate(struct chassis_streams *s, const struct chassis_records_state
 int notes_answer(void *data, uint64_t from, struct chassis_view question,
                  struct chassis_buf *ret_answer);
 
+/* recover.c */
+int streams_recover(void *data, struct chassis_txn *txn, const struct chassis_recovery *recovery,
+                    struct chassis_error *err);
+
 /* term.c */
 void term_leadership(void *data, bool leader, uint64_t term);
 bool term_hand_over(void *data);

@@ -27,6 +27,7 @@ static const struct chassis_state_machine_ops machine_ops = {
     .ask = notes_answer,
     .version = 1,
     .missing = missing,
+    .recover = streams_recover,
 };
 
 static unsigned records_injected(unsigned injected)

@@ -15,9 +15,9 @@ enum { SIM_NODES_MAX = 5 };
 
 struct sim_injected {
     const char *name;
-    unsigned consensus; /* enum chassis_consensus_injected */
-    unsigned workload;  /* a bug of the simulation's own */
-    bool storm, grind;  /* of a cluster's sim_config */
+    unsigned consensus;         /* enum chassis_consensus_injected */
+    unsigned workload;          /* a bug of the simulation's own */
+    bool storm, grind, members; /* of a cluster's sim_config */
 };
 struct sim_run {
     uint64_t seed, seconds;

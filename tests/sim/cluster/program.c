@@ -30,9 +30,7 @@ static struct sim_config config_of(const struct sim_run *run)
         config.injected = run->bug->consensus;
         config.storm = run->bug->storm;
         config.grind = run->bug->grind;
-        config.members =
-            (config.injected & (CHASSIS_INJECTED_NO_BARRIER | CHASSIS_INJECTED_LEARNER_READS |
-                                CHASSIS_INJECTED_OLD_CONFIGURATION)) != 0;
+        config.members = run->bug->members;
         config.quiet = true;
     } else {
         config.storm = run->seed % 16 == 9;

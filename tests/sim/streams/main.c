@@ -75,6 +75,7 @@ static void close_node(struct sim_workload *base, struct chassis_state_machine *
 
 static void tick(struct sim_workload *base, struct chassis_prng *prng)
 {
+    removals_look();
     for (unsigned node = 0; node < SIM_NODES_MAX; node++) {
         disks_look(w.machines[node]);
     }
@@ -144,6 +145,8 @@ int main(int argc, char **argv)
         {"an install cuts too much", .workload = CHASSIS_INJECTED_INSTALL_CUTS},
         {"a hole counts as trimmed", .workload = CHASSIS_INJECTED_HOLE_IS_TRIM},
         {"a trim is done before its commit", .workload = CHASSIS_INJECTED_EARLY_TRIM},
+        {"a voter is removed while another lacks records",
+         .workload = CHASSIS_INJECTED_NOTHING_MISSING, .members = true},
     };
     static const struct sim_program program = {
         "streams", workload_new, workload_free, injected, sizeof injected / sizeof injected[0],

@@ -19,6 +19,7 @@ enum {
     STREAMS_MAX = 256,
     LIVE = 4, /* streams in use at a time */
     ACKNOWLEDGEMENTS_MAX = 256,
+    BEHIND_LOOKS = 3, /* a member that keeps up has what the leader had so long ago */
     PAYLOAD_MAX = 6000,
     SEGMENT_BYTES = 16384,
 };
@@ -62,6 +63,12 @@ struct machine {
     void *closed_data;
 };
 
+struct calm { /* counts looks in a row, within one term */
+    uint64_t term, n_looks;
+    uint64_t last[BEHIND_LOOKS]; /* the leader's last index, a ring */
+    unsigned keeping_up[SIM_NODES_MAX], lacking[SIM_NODES_MAX];
+};
+
 struct world {
     struct sim_workload base;
     unsigned injected;
@@ -70,6 +77,7 @@ struct world {
     uint32_t live[LIVE], next_stream, next_value;
     struct acknowledgement acknowledgements[ACKNOWLEDGEMENTS_MAX]; /* not checked yet */
     size_t n_acknowledgements;
+    struct calm calm;
     unsigned healed_acks;
     bool failed;
 };
@@ -93,6 +101,9 @@ struct chassis_journal_record record_of(uint32_t value, uint64_t index, uint8_t 
 /* The value of a record; wrong() if it is none that was made. */
 uint32_t value_of(const struct chassis_journal_record *record);
 struct fact *learn(unsigned node, uint32_t stream, uint64_t index, uint32_t value);
+
+/* removals.c */
+void removals_look(void);
 
 /* writer.c */
 extern const struct chassis_streams_events writer_events;

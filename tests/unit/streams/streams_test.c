@@ -2,9 +2,10 @@
 #include "tests/unit/journal/rig.h"
 
 #include "consensus/options.h"
+#include "streams/internal.h"
 #include "streams/streams.h"
 
-enum { LOG = 2, KEPT = 16, EMPTY = 17, SEGMENT_BYTES = 16384 };
+enum { FIRST = 1, LOG = 2, KEPT = 16, EMPTY = 17, SEGMENT_BYTES = 16384 };
 
 struct node {
     struct rig rig;
@@ -54,8 +55,8 @@ static int node_open(struct node *n)
         .boot_id = "boot",
     };
     n->leads = false;
-    n->streams = chassis_streams_new(
-        &(struct chassis_streams_options){.journal.directory = n->journal, .log_stream = LOG});
+    n->streams = chassis_streams_new(&(struct chassis_streams_options){
+        .journal.directory = n->journal, .log_stream = LOG, .first_stream = FIRST});
     chassis_streams_listen(n->streams, &events, n);
     chassis_streams_configure(n->streams, &o);
     chassis_error_clear(&r->err);
@@ -214,6 +215,39 @@ static void a_trim_frees_a_nearly_full_disk(void **state)
     node_fini(&n);
 }
 
+/* The checkpoint has wider bounds than the journal, as after an install. */
+static int recover_with(struct node *n, struct chassis_journal_bounds bounds,
+                        struct chassis_buf *notes)
+{
+    struct chassis_txn *txn;
+    struct chassis_store *store = chassis_consensus_store_acquire(n->consensus);
+    const struct chassis_state_machine *m = chassis_streams_machine(n->streams);
+    assert_ok(chassis_store_begin(store, true, &txn, NULL));
+    assert_ok(tables_put_bounds(txn, bounds));
+    rig_enter(&n->rig);
+    int rc = m->ops->recover(m->data, txn, &(struct chassis_recovery){.notes = notes}, &n->rig.err);
+    rig_leave(&n->rig);
+    chassis_txn_abort(txn);
+    chassis_consensus_store_release(n->consensus, store);
+    return rc;
+}
+
+static void a_recovery_names_missing_records_and_needs_the_first_stream(void **state)
+{
+    struct node n;
+    struct chassis_buf notes = {0};
+    lone_start(&n);
+    assert_no_error(node_open(&n), &n.rig.err);
+    assert_ok(recover_with(&n, (struct chassis_journal_bounds){KEPT, 3, 10}, &notes));
+    assert_contains(notes.data, "has all records");
+    assert_ok(recover_with(&n, (struct chassis_journal_bounds){KEPT, 3, 25}, &notes));
+    assert_contains(notes.data, "lacks records 11 to 25 of the journal's stream 16");
+    assert_error(recover_with(&n, (struct chassis_journal_bounds){FIRST, 4, 6}, &notes), &n.rig.err,
+                 CHASSIS_FAILED_PRECONDITION, "records 4 to 6 of the catalog");
+    chassis_buf_fini(&notes);
+    node_fini(&n);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -222,6 +256,7 @@ int main(void)
         cmocka_unit_test(a_member_needs_its_own_journal_and_its_own_consensus),
         cmocka_unit_test(a_member_refuses_the_journal_of_a_lone_node),
         cmocka_unit_test(a_trim_frees_a_nearly_full_disk),
+        cmocka_unit_test(a_recovery_names_missing_records_and_needs_the_first_stream),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,61 @@
+#!/usr/bin/python3
+"""Two of Catalyst's three disks are lost. The survivor keeps its streams, and says what it lacks."""
+import re
+import shutil
+
+import lib  # noqa: F401
+from catalysts import EVENTS, PATIENCE, Catalysts, ask, batch, join, leads
+from e2e import check, client, dctl, events_pb, main, processes, run, status_of, wait_for
+
+
+def publish(node, numbers):
+    def once():
+        with client(node.address) as c:
+            return status_of(lambda: c.unary(f"{EVENTS}.EventService/Publish", batch("orders", numbers),
+                                             events_pb.PublishResponse, 30))[0] == "OK"
+    wait_for("an acknowledgement", once, PATIENCE, 0.05)
+
+
+def count(node):
+    done = ask(node.address, "events", "consume", "orders", "--from", "earliest", "--until-end", "-o", "json")
+    return len(done.out.splitlines())
+
+
+def metric(node, name):
+    return int(float(re.search(rf"^{name} (\S+)", processes.http(node.url("/metrics"))[2].decode(), re.M)[1]))
+
+
+def voters(node):
+    done = dctl(node.address, "cluster", "status", "-o", "json")
+    return sum(n["role"] in ("leader", "follower") for n in done.json()["nodes"]) if done.code == 0 else 0
+
+
+def a_survivor_keeps_its_streams(running):
+    cluster = Catalysts(running)
+    a, b, c = cluster.nodes
+    wait_for("the stream", lambda: dctl(a.address, "streams", "create", "orders", "--dedupe", "10m").code == 0
+             or dctl(a.address, "streams", "get", "orders").code == 0, PATIENCE, 0.1)
+    publish(a, range(100))
+    committed = max(metric(node, "chassis_consensus_commit_index") for node in cluster.nodes)
+    wait_for("the events at c", lambda: metric(c, "chassis_consensus_applied_index") >= committed, PATIENCE)
+    c.kill()
+    publish(a, range(100, 110))
+    for node in (a, b):
+        node.kill()
+        shutil.rmtree(node.data)
+    program, *flags = c.argv()
+    done = run([program, "--recover", *flags])
+    said = re.search(r"around 20\S+Z or later can be lost\nthis node has all records", done.out)
+    check(done.code == 0 and said, f"{done.out}{done.err}")
+    c.start(PATIENCE)
+    check(count(c) == 100, "it has the events of its log")
+    publish(c, range(95, 105))
+    check(count(c) == 105, "it goes on, and knows duplicates")
+    new = join(running, c.address, "d")
+    wait_for("two voters", lambda: voters(c) == 2, PATIENCE, 0.1)
+    ask(c.address, "cluster", "remove", c.name)
+    wait_for("the new leader", lambda: leads(new), PATIENCE, 0.05)
+    check(count(new) == 105, "a new member gets them all")
+
+
+main(a_survivor_keeps_its_streams)
