@@ -1,0 +1,61 @@
+#!/usr/bin/python3
+"""Stored data take new members: those of a release whose members were fixed, and those of a node that
+joined a cluster and was left alone in it."""
+import glob
+import os
+import subprocess
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
+from e2e import check, dctl_ok, main  # noqa: E402
+from growing import Members  # noqa: E402
+
+
+def grow(running, archive, name, key):
+    """Returns the number of the new member."""
+    m = Members(running)
+    old = m.make(name)
+    os.mkdir(old.data, 0o700)
+    subprocess.run(["tar", "-xJf", archive, "-C", old.data, "--strip-components=1", "blueprint"], check=True)
+    m.nodes.append(old.start())
+    value = dctl_ok(old.address, "kv", "get", key).out
+    new = m.add("new")
+    m.wait_voters(name, "new")
+    m.remove(old)
+    m.wait_voters("new")
+    check(value and dctl_ok(new.address, "kv", "get", key).out == value,
+          f"{os.path.relpath(archive, HERE)} moves to a new node")
+    return m.rows()["new"]["number"]
+
+
+def a_lone_node_of_a_release_grows(running):
+    grow(running, f"{HERE}/c907a7e/killed.tar.xz", "renamed", "k001")
+
+
+def a_member_table_opens(running):
+    archives = sorted(glob.glob(f"{HERE}/*/members/*.tar.xz"))
+    check(archives, f"there are {len(archives)} sets with a member table")
+    for archive in archives:
+        check(grow(running, archive, "n3", "after") == 4, "the numbers go on")
+
+
+def make(running):
+    """A new set from today's programs. Both the checkpoint and the log hold changes of members."""
+    folder = f"{HERE}/{os.environ['DRAFT_COMPAT_NEW']}/members"
+    os.makedirs(folder, exist_ok=True)
+    m = Members(running, flags_of=lambda name: ["--raft.segment_size=1MiB"])
+    n1, n2, n3 = m.begin(), m.add("n2"), m.add("n3")
+    m.wait_voters("n1", "n2", "n3")
+    m.remove(n1)
+    dctl_ok(n3.address, "cluster", "backup", f"{n3.directory}/backup")
+    m.remove(n2)
+    dctl_ok(n3.address, "kv", "set", "after", "the changes")
+    n3.kill()
+    subprocess.run(["tar", "-cJf", f"{folder}/killed.tar.xz", "-C", n3.directory,
+                    "--transform=s/^n3/blueprint/", "n3"], check=True)
+
+
+if "DRAFT_COMPAT_NEW" in os.environ:
+    main(make)
+main(a_lone_node_of_a_release_grows, a_member_table_opens)
