@@ -344,13 +344,32 @@ static void report(struct chassis_consensus *n, uint64_t now)
     }
 }
 
+/* From this mark on, an empty log means lost data. Without it the node sends no report, and so it
+ * does not become a voter. A full disk only delays that. */
+static bool mark_joined(struct chassis_consensus *n, uint64_t now)
+{
+    struct chassis_error err = {0};
+    if (n->identity.joined || n->durable == 0 || n->health.journal_stalled ||
+        now < n->members.mark_ns) {
+        return n->identity.joined;
+    }
+    if (identity_join(n->disk, n->directory, false, &n->identity, &err) != 0) {
+        n->identity.joined = false;
+        n->members.mark_ns = now + SAVE_AGAIN_MS * CHASSIS_NS_PER_MS;
+        chassis_log_warn(n->log, "cannot write that this node takes part", chassis_f_err(&err));
+    }
+    return n->identity.joined;
+}
+
 void members_tick(struct chassis_consensus *n, uint64_t now)
 {
     if (!n->started || n->closing || now - n->members.looked_ns < LOOK_MS * CHASSIS_NS_PER_MS) {
         return;
     }
     n->members.looked_ns = now;
-    report(n, now);
+    if (mark_joined(n, now)) {
+        report(n, now);
+    }
     if (n->members.unsaved && now - n->members.saved_ns >= SAVE_AGAIN_MS * CHASSIS_NS_PER_MS) {
         n->members.saved_ns = now;
         save(n);
@@ -359,12 +378,6 @@ void members_tick(struct chassis_consensus *n, uint64_t now)
 
 void members_iterate(struct chassis_consensus *n)
 {
-    struct chassis_error err = {0};
-    /* Before the first confirmation is sent: from now on an empty log means lost data. */
-    if (!n->identity.joined && n->durable != 0 &&
-        identity_join(n->disk, n->directory, false, &n->identity, &err) != 0) {
-        node_fatal(n, "cannot write that this node takes part", &err);
-    }
     members_adopt(n);
     if (n->self->removing) { /* soon it gets no entries, and its callers would wait in vain */
         atomic_store(&n->refusing, true);

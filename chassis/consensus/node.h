@@ -289,7 +289,7 @@ struct chassis_consensus {
         atomic_bool offered;          /* `applied` is set */
         bool unsaved;                 /* the file `members` is older than `table` */
         bool removed;                 /* this node */
-        uint64_t looked_ns, reported_ns, saved_ns;
+        uint64_t looked_ns, reported_ns, saved_ns, mark_ns;
         struct chassis_consensus_member slots[NODE_SLOTS];
         struct chassis_consensus_member
             configured; /* of a node that was given no list; or no name */

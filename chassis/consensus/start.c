@@ -8,7 +8,7 @@
 #include "consensus/iteration.h"
 #include "consensus/members.h"
 
-/* It entered an existing cluster and has confirmed no entry yet. */
+/* It entered an existing cluster and has never been a voter. */
 static bool awaits_log(const struct chassis_consensus *n)
 {
     return n->identity.entered && !n->identity.joined;
@@ -78,7 +78,7 @@ static void start_transport(struct chassis_consensus *n)
 static void join(struct chassis_consensus *n)
 {
     struct chassis_error err = {0};
-    if (!n->identity.joined && n->last_index != 0 &&
+    if (!n->identity.joined && !n->identity.entered && /* that one waits for its log: members.c */
         identity_join(n->disk, n->directory, false, &n->identity, &err) != 0) {
         node_fatal(n, "cannot write that this node takes part", &err);
     }

@@ -47,6 +47,7 @@ static int apply_unchecked(struct replica_change *change, const void *command)
 
 static void mistaken_handler(struct chassis *c, struct chassis_service service)
 {
+    replica_with_shared_file(c, "rates"); /* no mistake: for a test of joining */
     service.data = is("data") ? NULL : service.data;
     service.options = is("loop") ? NULL : service.options;
     chassis_with_rpc_handler(c, service);

@@ -253,6 +253,14 @@ def drasi_moves_with_its_sources(running):
     check(drasi.Rest(moves_to_another_node(m)).status("sources", "shop"), "the new node has the source")
 
 
+def a_service_on_the_kit_moves_with_its_shared_file(running):
+    m = Members(running, "counter_mistakes")
+    with open(f"{m.begin().data}/rates", "w", encoding="ascii") as f:
+        f.write("1.07")
+    with open(f"{moves_to_another_node(m).data}/rates", encoding="ascii") as f:
+        check(f.read() == "1.07", "the new node has the file")
+
+
 main(one_node_grows_to_three_and_shrinks_again, a_dead_node_is_replaced_and_another_moves,
      changes_that_would_harm_are_refused, a_join_file_works_once, a_node_joins_over_tls,
-     draco_moves_with_its_keys, drasi_moves_with_its_sources)
+     draco_moves_with_its_keys, drasi_moves_with_its_sources, a_service_on_the_kit_moves_with_its_shared_file)
