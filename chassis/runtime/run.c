@@ -229,7 +229,7 @@ static int serve(struct chassis *c)
         }
         move_to(c, LIFE_CLOSING);
         move_to(c, LIFE_DONE);
-        return rc == 0 || stopped ? 0 : rc == CHASSIS_CONFIG ? 2 : 1;
+        return c->removed || rc == CHASSIS_CONFIG ? 2 : rc == 0 || stopped ? 0 : 1;
     }
     move_to(c, LIFE_READY);
     notify_send("READY=1");

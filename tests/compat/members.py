@@ -19,6 +19,7 @@ def grow(running, archive, name, key):
     os.mkdir(old.data, 0o700)
     subprocess.run(["tar", "-xJf", archive, "-C", old.data, "--strip-components=1", "blueprint"], check=True)
     m.nodes.append(old.start())
+    m.row(name)  # a node with a member table takes its new name only when it leads
     value = dctl_ok(old.address, "kv", "get", key).out
     new = m.add("new")
     m.wait_voters(name, "new")
@@ -26,7 +27,7 @@ def grow(running, archive, name, key):
     m.wait_voters("new")
     check(value and dctl_ok(new.address, "kv", "get", key).out == value,
           f"{os.path.relpath(archive, HERE)} moves to a new node")
-    return m.rows()["new"]["number"]
+    return m.row("new")["number"]
 
 
 def a_lone_node_of_a_release_grows(running):

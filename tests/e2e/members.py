@@ -81,9 +81,9 @@ def one_node_grows_to_three_and_shrinks_again(running):
     m.wait_voters("n1", "n2")
     n3 = m.add("n3", "--learner")
     writer.more()
-    check(m.rows()["n3"]["role"] == "learner", "a learner stays one")
+    check(m.row("n3", role="learner"), "a learner stays one")
     wait_for("the metric", lambda: n1.metric("chassis_consensus_learners") == 1)
-    wait_for("the promotion", lambda: m.dctl("promote", "n3").code == 0 or not m.rows()["n3"]["learner"], 120)
+    m.change("promote", "n3")
     m.wait_voters("n1", "n2", "n3")
 
     leader = m.leader()
@@ -94,7 +94,7 @@ def one_node_grows_to_three_and_shrinks_again(running):
     writer.more()
     m.remove(m.nodes[0])
     last = m.nodes[0]
-    check(last in (n2, n3) and list(m.rows()) == [last.name], "a node that joined is left alone")
+    check(last in (n2, n3) and list(wait_for("a status", m.rows)) == [last.name], "a node that joined is left alone")
     check(last.stop() == 0 and last.start(), "and starts again")
     writer.verify()
 
@@ -106,17 +106,20 @@ def a_dead_node_is_replaced_and_another_moves(running):
     a, b, c = m.nodes = list(cluster.nodes)
     writer = running.add(Writer(m))
     c.kill()
-    refused(m.dctl("remove", "b"), 1, "not enough started members")
-    check("both are needed" in m.remove(c).out, "the dead node is removed first")
+    for node in (a, b):
+        m.row("c", at=node, connected=False)
+    refused(m.refusal("remove", "b"), 1, "not enough started members")
+    done = m.remove(c)
+    check("both are needed" in done.out or done.code == 3, "the dead node is removed first")
     m.add("d")
     m.wait_voters("a", "b", "d")
-    check(m.rows()["d"]["number"] == 4, "the new one has a new number, and ignores raft.members")
+    check(m.row("d")["number"] == 4, "the new one has a new number, and ignores raft.members")
     m.wait_ended(c.spawn())
     check(True, "the old one learns of its removal when it comes back")
 
     b.stop()
     b.ports["rpc"] = processes.free_port()
-    wait_for("the move", lambda: m.dctl("update", f"b@{b.address}").code == 0, 120)
+    m.change("update", f"b@{b.address}")
     b.start()
     m.wait_voters("a", "b", "d")
     a.kill()
@@ -127,12 +130,12 @@ def a_dead_node_is_replaced_and_another_moves(running):
 def changes_that_would_harm_are_refused(running):
     m = Members(running)
     n1 = m.begin()
-    refused(m.dctl("remove", "n1"), 1, "no voter would be left")
-    refused(m.dctl("remove", "nobody"), 3, "member not found")
-    refused(m.dctl("promote", "n1"), 1, "can only promote a learner member: 'n1' votes already")
-    refused(m.dctl("add", f"n2@{n1.address}"), 1, "Peer URLs already exists")
-    refused(m.dctl("add", "n1@127.0.0.1:1"), 1, "there is a member 'n1' already")
-    refused(m.dctl("add", "n2@nowhere"), 1, "given member URLs are invalid")
+    refused(m.refusal("remove", "n1"), 1, "no voter would be left")
+    refused(m.refusal("remove", "nobody"), 3, "member not found")
+    refused(m.refusal("promote", "n1"), 1, "can only promote a learner member: 'n1' votes already")
+    refused(m.refusal("add", f"n2@{n1.address}"), 1, "Peer URLs already exists")
+    refused(m.refusal("add", "n1@127.0.0.1:1"), 1, "there is a member 'n1' already")
+    refused(m.refusal("add", "n2@nowhere"), 1, "given member URLs are invalid")
     absent = [processes.held_address() for _ in range(9)]
     for i in range(7):
         m.change("add", f"x{i}@{absent[i]}")
@@ -140,12 +143,12 @@ def changes_that_would_harm_are_refused(running):
                                    json.dumps({"nodeId": "x7", "raftAddress": absent[7]}).encode(),
                                    {"Content-Type": "application/json"})
     check(code == 200, f"RaftService adds, too: {body}")
-    refused(m.dctl("add", f"x8@{absent[8]}"), 1, "too many learner members in cluster")
-    refused(m.dctl("promote", "x0"), 1, "in sync with leader: 'x0' does not answer")
-    refused(m.dctl("update", f"x0@{absent[1]}"), 1, "Peer URLs already exists")
+    refused(m.refusal("add", f"x8@{absent[8]}"), 1, "too many learner members in cluster")
+    refused(m.refusal("promote", "x0"), 1, "in sync with leader: 'x0' does not answer")
+    refused(m.refusal("update", f"x0@{absent[1]}"), 1, "Peer URLs already exists")
     with client(n1.address) as c:
         c.set("key", "value")
-    check(m.rows()["x0"]["role"] == "unstarted", "eight learners that never start do no harm")
+    check(m.row("x0", role="unstarted"), "eight learners that never start do no harm")
     code, _, body = processes.http(n1.url("/core.consensus.raft.v1.RaftService/Remove"),
                                    b'{"nodeId": "x7"}', {"Content-Type": "application/json"})
     check(code == 200 and "x7" not in m.rows(), f"RaftService removes: {body}")
@@ -154,8 +157,8 @@ def changes_that_would_harm_are_refused(running):
 
     n2 = m.add("n2")
     m.wait_voters("n1", "n2")
-    check(m.rows()["n2"]["number"] == 10, "numbers are not used again")
-    refused(m.dctl("update", f"n2@{absent[0]}"), 1, "2 other voters must answer")
+    check(m.row("n2")["number"] == 10, "numbers are not used again")
+    refused(m.refusal("update", f"n2@{absent[0]}"), 1, "2 other voters must answer")
     n2.kill()
     refused(m.dctl("remove", "n2", "--timeout", "1s"), 4, "")
 
@@ -211,7 +214,7 @@ def a_node_joins_over_tls(running):
     m = Members(running, flags_of=flags_of, credentials=authority.client("guest"))
     n1 = m.begin()
     for words in (["add", "n2@127.0.0.1:1"], ["remove", "n1"], ["promote", "n1"], ["update", "n1@127.0.0.1:1"]):
-        refused(m.dctl(*words), 1, "operator")
+        refused(m.refusal(*words), 1, "operator")
     m.credentials = authority.client("admin")
     n2 = m.make("n2")
     path = f"{n2.directory}/join"
@@ -220,7 +223,7 @@ def a_node_joins_over_tls(running):
     check(m.join(n2, path).code == 0, "a node with a certificate of the authority joins")
     m.nodes.append(n2.spawn().listening())
     m.wait_voters("n1", "n2")
-    rows = m.rows()
+    rows = {node.name: m.row(node.name) for node in m.nodes}
     check(all(rows[node.name]["address"] == node.address != rows[node.name]["peer_address"] for node in m.nodes),
           "both have a port for peers, and one for clients")
     m.remove(n1)
@@ -230,7 +233,7 @@ def a_node_joins_over_tls(running):
 def moves_to_another_node(m):
     first = m.nodes[0]
     second = m.add("n2", "--learner")
-    wait_for("the promotion", lambda: m.dctl("promote", "n2").code == 0 or not m.rows()["n2"]["learner"], 120)
+    m.change("promote", "n2")
     m.remove(first)
     m.wait_voters("n2")
     return second

@@ -26,14 +26,24 @@ class Members:
         asked = [at] if at else [node for node in self.nodes if node.alive()]
         return dctl(",".join(node.address for node in asked), "cluster", *words, *self.credentials)
 
-    def change(self, *words, at=None):
-        """A change of leader may leave it unconfirmed, so it is asked for again. Then it may be done."""
+    def tries(self, words, at, again):
+        """Asks `at`, then any member, until the answer is no reason to ask again."""
         tries = []
 
         def answered():
-            tries.append(self.dctl(*words, at=at))
-            return tries[-1].code != 4
+            tries.append(self.dctl(*words, at=None if tries else at))
+            return not again(tries[-1])
         wait_for(f"an answer to {' '.join(words)}", answered, 120, every=0.2)
+        return tries
+
+    def refusal(self, *words):
+        return self.tries(words, None, lambda done: done.code == 4)[-1]
+
+    def change(self, *words, at=None):
+        """On a busy machine it may be left unconfirmed, or a member may seem silent or behind. Then it is
+        asked for again, and may turn out to be done."""
+        tries = self.tries(words, at, lambda done: done.code == 4 or "not enough started" in done.err
+                           or "in sync with leader" in done.err)
         repeated = len(tries) > 1 and (tries[-1].code == 3 or "votes already" in tries[-1].err)
         if tries[-1].code != 0 and not repeated:
             raise Failed(f"dctl cluster {' '.join(words)}: {tries[-1].code} {tries[-1].err}")
@@ -43,6 +53,13 @@ class Members:
         """The status by name; empty without an answer."""
         done = self.dctl("status", "-o", "json", at=at)
         return {row["id"]: row for row in json.loads(done.out)["nodes"]} if done.code == 0 else {}
+
+    def row(self, name, at=None, **wanted):
+        """Waits for the member's row, with these values."""
+        def found():
+            row = self.rows(at).get(name)
+            return row and wanted.items() <= row.items() and row
+        return wait_for(f"the row of {name} with {wanted}", found, 120, every=0.1)
 
     def leader(self):
         def found():
