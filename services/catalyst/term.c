@@ -76,7 +76,7 @@ static void close_term(struct cat_term *t)
 
 /* ---- opening ---- */
 
-static int open_groups(struct cat_term *t, struct chassis_error *err)
+static void begin_groups(struct cat_term *t)
 {
     struct cat_service *s = t->service;
     t->push = cat_push_new(&t->push_options);
@@ -86,20 +86,25 @@ static int open_groups(struct cat_term *t, struct chassis_error *err)
                                                .filter = cat_group_filter_of,
                                                .push = cat_push_group,
                                                .push_data = t->push};
-    int rc = cat_groups_open(&options, &s->groups, err);
-    if (rc == 0) {
-        cat_push_start(t->push, s->groups);
-    }
-    return rc;
+    s->groups = cat_groups_new(&options);
 }
 
 /* Returns 1 while there is more to do. */
 static int open_slice(struct cat_term *t, struct chassis_error *err)
 {
     struct cat_service *s = t->service;
-    int rc = cat_broker_load(s->broker, err);
-    rc = rc == 0 ? open_groups(t, err) : rc;
-    rc = rc == 0 ? cat_device_port_open(t->devices, err) : rc;
+    if (s->groups == NULL) {
+        int rc = cat_broker_load(s->broker, err);
+        if (rc == 0) {
+            begin_groups(t);
+        }
+        return rc < 0 ? rc : 1;
+    }
+    int rc = cat_groups_load(s->groups, err);
+    if (rc == 0) {
+        cat_push_start(t->push, s->groups);
+        rc = cat_device_port_open(t->devices, err);
+    }
     if (rc == 0) {
         cat_broker_begin(s->broker);
         s->closed = false;

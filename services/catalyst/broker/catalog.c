@@ -404,6 +404,33 @@ void cat_catalog_each(struct cat_catalog *c, enum cat_row_kind kind,
     }
 }
 
+/* Copying a row to the end of the log leaves it where it is in memory. */
+static int note_row(void *data, struct chassis_view key, struct chassis_view value)
+{
+    const struct chassis_view row[2] = {key, value};
+    chassis_buf_append(data, row, sizeof row);
+    return 0;
+}
+
+void cat_catalog_rows(struct cat_catalog *c, enum cat_row_kind kind, struct cat_rows *ret_rows)
+{
+    *ret_rows = (struct cat_rows){0};
+    cat_catalog_each(c, kind, note_row, &ret_rows->views);
+}
+
+bool cat_rows_next(struct cat_rows *rows, struct chassis_view *ret_key,
+                   struct chassis_view *ret_value)
+{
+    if (rows->at >= rows->views.len) {
+        chassis_buf_fini(&rows->views);
+        return false;
+    }
+    memcpy(ret_key, rows->views.data + rows->at, sizeof *ret_key);
+    memcpy(ret_value, rows->views.data + rows->at + sizeof *ret_key, sizeof *ret_value);
+    rows->at += 2 * sizeof *ret_key;
+    return true;
+}
+
 /* ---- open and close ---- */
 
 struct replay {

@@ -87,6 +87,16 @@ int cat_catalog_number(struct cat_catalog *catalog, enum cat_row_kind kind, uint
 void cat_catalog_each(struct cat_catalog *catalog, enum cat_row_kind kind,
                       int (*each)(void *data, struct chassis_view key, struct chassis_view value),
                       void *data);
+/* The rows of one kind, to be loaded in slices. They must not be changed or deleted meanwhile. */
+enum { CAT_SLICE_ROWS = 256 }; /* some milliseconds */
+struct cat_rows {
+    struct chassis_buf views; /* key, value, key …; freed after the last */
+    size_t at;
+};
+void cat_catalog_rows(struct cat_catalog *catalog, enum cat_row_kind kind,
+                      struct cat_rows *ret_rows);
+bool cat_rows_next(struct cat_rows *rows, struct chassis_view *ret_key,
+                   struct chassis_view *ret_value);
 /* The catalog of a broker, for groups. */
 struct cat_broker;
 struct cat_catalog *cat_broker_catalog(struct cat_broker *broker);

@@ -94,8 +94,7 @@ struct cat_broker {
     struct cat_standby *standby;
     bool replicated, deposed;
     enum opening opening;
-    struct chassis_buf unopened; /* struct chassis_view: rows of streams, while it loads */
-    size_t unopened_at;
+    struct cat_rows unopened; /* of streams, while it loads */
     void (*catalog_read)(void *data, struct cat_broker *broker);
     struct chassis_executor *loop, *workers;
     struct chassis_logger *log;

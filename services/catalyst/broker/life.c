@@ -7,7 +7,6 @@
 #include "catalyst/broker/journal_log.h"
 #include "catalyst/broker/standby.h"
 
-enum { SLICE_STREAMS = 512 }; /* about 8 ms */
 #define ROOMY_NS (10 * (int64_t)CHASSIS_NS_PER_S)
 
 CONFIG_TABLE(cat_broker_keys, cat_broker_options, CAT_BROKER_KEYS);
@@ -65,14 +64,6 @@ static void on_catalog_idle(void *data)
     cat_broker_close_if_idle(data);
 }
 
-static int note_row(void *data, struct chassis_view key, struct chassis_view value)
-{
-    const struct chassis_view row[2] = {key, value};
-    chassis_buf_append(data, row, sizeof row);
-    return 0;
-}
-
-/* Rows of streams stay where they are until the broker takes calls. */
 static int load_catalog(struct cat_broker *b, struct chassis_error *err)
 {
     uint64_t next = CAT_FIRST_STREAM;
@@ -87,23 +78,24 @@ static int load_catalog(struct cat_broker *b, struct chassis_error *err)
     if (b->catalog_read != NULL) {
         b->catalog_read(b->engine_data, b);
     }
-    cat_catalog_each(b->catalog, CAT_ROW_STREAM, note_row, &b->unopened);
+    cat_catalog_rows(b->catalog, CAT_ROW_STREAM, &b->unopened);
     return 1;
 }
 
 /* Returns 1 while there are more. */
 static int load_streams(struct cat_broker *b, struct chassis_error *err)
 {
-    for (unsigned i = 0; i < SLICE_STREAMS && b->unopened_at < b->unopened.len; i++) {
-        struct chassis_view row[2];
-        memcpy(row, b->unopened.data + b->unopened_at, sizeof row);
-        b->unopened_at += sizeof row;
-        int rc = load_stream(b, row[0], row[1], err);
+    struct chassis_view key, value;
+    for (unsigned i = 0; i < CAT_SLICE_ROWS; i++) {
+        if (!cat_rows_next(&b->unopened, &key, &value)) {
+            return 0;
+        }
+        int rc = load_stream(b, key, value, err);
         if (rc < 0) {
             return rc;
         }
     }
-    return b->unopened_at < b->unopened.len;
+    return 1;
 }
 
 static void on_default_made(void *data, int status, const struct chassis_error *err)
@@ -185,7 +177,7 @@ static void broker_free(struct cat_broker *b)
     cat_model_fini(b);
     cat_catalog_close(b->catalog);
     chassis_streams_free(b->own_streams);
-    chassis_buf_fini(&b->unopened);
+    chassis_buf_fini(&b->unopened.views);
     free(b);
 }
 
@@ -247,7 +239,6 @@ int cat_broker_load(struct cat_broker *b, struct chassis_error *err)
     if (rc != 0) {
         return rc;
     }
-    chassis_buf_fini(&b->unopened);
     b->opening = OPENING_LOADED;
     drop_leftovers(b);
     rc = cat_fingerprints_load(b, err);

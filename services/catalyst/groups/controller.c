@@ -302,9 +302,8 @@ static void check_replayed(struct cat_group *g)
     chassis_buf_fini(&dead);
 }
 
-static int load_one(void *data, struct chassis_view key, struct chassis_view value)
+static int load_one(struct loading *l, struct chassis_view key, struct chassis_view value)
 {
-    struct loading *l = data;
     struct cat_groups *all = l->all;
     struct cat_group_row decoded;
     struct cat_stream_info stream;
@@ -352,15 +351,15 @@ static int load_one(void *data, struct chassis_view key, struct chassis_view val
     return 0;
 }
 
-static void load_finish(struct cat_groups *all, struct loading *l)
+static void load_finish(struct cat_groups *all)
 {
     chassis_list_foreach_safe (link, &all->groups) {
         struct cat_group *g = chassis_list_entry(link, struct cat_group, link);
-        if (g->state == CAT_GROUP_GONE && l->rc == 0) {
+        if (g->state == CAT_GROUP_GONE) {
             cat_group_remove_rows(g);
         }
     }
-    for (size_t i = 0; i < all->n && l->rc == 0; i++) {
+    for (size_t i = 0; i < all->n; i++) {
         cat_group_measured(all->sorted[i]);
         cat_group_touch(all->sorted[i]);
         if (all->sorted[i]->config.push.url.len != 0) {
@@ -377,12 +376,12 @@ static void groups_free(struct cat_groups *all)
     cat_groups_free_left(all); /* the consumer states no longer refer to the members */
     chassis_heap_fini(&all->due);
     chassis_buf_fini(&all->infos);
+    chassis_buf_fini(&all->unopened.views);
     free(all->sorted);
     free(all);
 }
 
-int cat_groups_open(const struct cat_groups_options *options, struct cat_groups **ret_groups,
-                    struct chassis_error *err)
+struct cat_groups *cat_groups_new(const struct cat_groups_options *options)
 {
     struct cat_groups *all = chassis_base_zalloc(sizeof *all);
     all->options = *options;
@@ -398,17 +397,42 @@ int cat_groups_open(const struct cat_groups_options *options, struct cat_groups 
     chassis_list_init(&all->touched);
     chassis_list_init(&all->dirty);
     chassis_list_init(&all->left);
-    struct loading l = {.all = all, .err = err};
-    cat_catalog_each(all->catalog, CAT_ROW_GROUP, load_one, &l);
-    load_finish(all, &l);
-    if (l.rc != 0) {
-        chassis_error_wrap(err, "open groups");
-        chassis_cancel(options->loop, &all->save_timer);
-        groups_free(all);
-        return l.rc;
-    }
+    cat_catalog_rows(all->catalog, CAT_ROW_GROUP, &all->unopened);
     cat_broker_listen(options->broker,
                       (struct cat_stream_listener){cat_groups_stream_deleted, on_rewound, all});
+    return all;
+}
+
+int cat_groups_load(struct cat_groups *all, struct chassis_error *err)
+{
+    struct loading l = {.all = all, .err = err};
+    struct chassis_view key, value;
+    for (unsigned i = 0; i < CAT_SLICE_ROWS; i++) {
+        if (!cat_rows_next(&all->unopened, &key, &value)) {
+            load_finish(all);
+            return 0;
+        }
+        if (load_one(&l, key, value) != 0) {
+            chassis_error_wrap(err, "open groups");
+            return l.rc;
+        }
+    }
+    return 1;
+}
+
+int cat_groups_open(const struct cat_groups_options *options, struct cat_groups **ret_groups,
+                    struct chassis_error *err)
+{
+    struct cat_groups *all = cat_groups_new(options);
+    int rc;
+    while ((rc = cat_groups_load(all, err)) > 0) {
+    }
+    if (rc != 0) {
+        cat_broker_listen(options->broker, (struct cat_stream_listener){0});
+        chassis_cancel(options->loop, &all->save_timer);
+        groups_free(all);
+        return rc;
+    }
     *ret_groups = all;
     return 0;
 }

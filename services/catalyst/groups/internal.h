@@ -117,6 +117,7 @@ struct cat_member {
 struct cat_groups {
     struct cat_groups_options options;
     struct cat_catalog *catalog;
+    struct cat_rows unopened;  /* while they load */
     struct cat_group **sorted; /* by stream, name */
     size_t n, cap;
     struct chassis_list groups, works;
