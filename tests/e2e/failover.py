@@ -11,7 +11,8 @@ import threading
 
 import lib  # noqa: F401
 import hosts
-from e2e import ALL, Client, alone, check, client, cluster_pb, grpc, main, processes, run, sd_pb, status_of, wait_for
+from e2e import (ALL, Client, alone, check, client, cluster_pb, grpc, main, processes, run, sd_pb, status_of,
+                 wait_for)
 from lan import HERE, SPEAK, Lan, Service, User, ip
 from routing import add_route
 
@@ -61,7 +62,8 @@ def a_killed_leader_is_replaced_before_the_election_timeout(running):
     n1, n2, n3 = lan.nodes
     watches = [running.add(Watch(node.address, lan.authority)) for node in (n2, n3)]
     first = watches[0].answers[-1]
-    check([(v.name, v.address, v.state) for v in first.voters] == [(n.machine.name, n.address, UP) for n in lan.nodes]
+    voters = [(v.name, v.address, v.state) for v in first.voters]
+    check(voters == [(n.machine.name, n.address, UP) for n in lan.nodes]
           and (first.service, first.node_id) == ("blueprint", 2), "Watch begins with the voters")
     n1.kill()
     wait_for("the word of the new leader", lambda: any(w.said("n1", LOST) for w in watches))
@@ -78,10 +80,12 @@ def sockets(service, *filters):
 
 
 def clients_leave_a_silent_machine(running):
-    lan = start(running, ["--blueprint.registry.ttl=1h", "--blueprint.registry.interval=1m"], patient=("n2", "n3"))
+    lan = start(running, ["--blueprint.registry.ttl=1h", "--blueprint.registry.interval=1m"],
+                patient=("n2", "n3"))
     n1 = lan.nodes[0]
     user = running.add(User(lan, [n1], "user"))
-    wait_for("connections to the nodes that it has learned", lambda: all(sockets(n, "dst", HERE) for n in lan.nodes))
+    wait_for("connections to the nodes that it has learned",
+             lambda: all(sockets(n, "dst", HERE) for n in lan.nodes))
     user.goes_on()
     n1.machine.cut()
     user.goes_on()
@@ -89,7 +93,8 @@ def clients_leave_a_silent_machine(running):
 
 
 def fuse_leaves_a_dead_machine(running):
-    lan = start(running, ["--blueprint.registry.ttl=1h", "--blueprint.registry.interval=1s"], patient=("n2", "n3"))
+    lan = start(running, ["--blueprint.registry.ttl=1h", "--blueprint.registry.interval=1s"],
+                patient=("n2", "n3"))
     n1, n2, _ = lan.nodes
     entry, port = lan.entrypoint(lan.nodes), processes.free_port()
     home = running.add(Home())
@@ -121,7 +126,7 @@ def fuse_leaves_a_dead_machine(running):
     hold_a_request(2)
     n1.machine.cut()
     wait_for("the end of both requests", lambda: len(statuses) == 2)
-    check(504 not in statuses, f"requests in the old and the new worker were ended before any timeout: {statuses}")
+    check(504 not in statuses, f"requests in an old and a new worker end before any timeout: {statuses}")
     found = wait_for("the finding", lambda: registered().host_lost and registered())
     check(found.health_state == sd_pb.PROCESS_UNHEALTHY and "node 'n1'" in found.reason, found.reason)
     check(request() == 503, "the instance is out of its route")
@@ -157,9 +162,9 @@ def a_lone_node_answers_with_itself(running):
     for program in ("blueprint", "catalyst"):
         node = running.service(program)
         answer = running.add(Watch(node.address)).answers[-1]
-        check(answer.service == program and answer.leader_id == answer.node_id == answer.voters[0].id
-              and [(v.address.rpartition(":")[2], v.state) for v in answer.voters] == [(str(node.ports["rpc"]), UP)],
-              f"{program} is its own leader")
+        voters = [(v.id, int(v.address.rpartition(":")[2]), v.state) for v in answer.voters]
+        check(answer.service == program and answer.leader_id == answer.node_id
+              and voters == [(answer.node_id, node.ports["rpc"], UP)], f"{program} is its own leader")
 
 
 class Busy:

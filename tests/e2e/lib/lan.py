@@ -148,7 +148,8 @@ class User:
         connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
         def speak(text):
-            connection.request("POST", SPEAK, json.dumps({"input": text}), {"content-type": "application/json"})
+            connection.request("POST", SPEAK, json.dumps({"input": text}),
+                               {"content-type": "application/json"})
             answer = connection.getresponse()
             body = json.loads(answer.read())
             if answer.status != 200:
