@@ -12,7 +12,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 from draco import Hub, put, refuses  # noqa: E402
 from drasi import Rest, deletion, node, ordered, relation  # noqa: E402
-from e2e import check, dctl, main, processes, wait_for  # noqa: E402
+from e2e import check, dctl, dctl_ok, main, processes, wait_for  # noqa: E402
 
 LONG = "3650.00:00:00"
 QUERIES = {
@@ -48,6 +48,15 @@ def version_2_goes_on(hub, strict):
     ended = hub.report(*hub.take(strict, waitMs=10000), "Succeeded")
     check(ended["attempt"] == 3 and "required output 'out'" in ended["statusMessage"],
           "and the output is still required")
+
+
+def take_over(running, hub):
+    """A second member is added and removed. It never starts. Files have rows from then on."""
+    absent = running.add(processes.service("draco"))
+    dctl_ok(hub.node.address, "cluster", "add", f"absent@{absent.address}")
+    wait_for("the takeover", lambda: hub.node.metric("draco_objects_takeovers_pending") == 0, 90, every=0.1)
+    dctl_ok(hub.node.address, "cluster", "remove", "absent")
+    check(not glob.glob(f"{hub.node.data}/objects/*/output/*/*"), "no file is kept by path")
 
 
 def store(hub, api):
@@ -103,6 +112,8 @@ def data_of_earlier_releases_opens_whole(running):
         subprocess.run(["tar", "-xJf", archive, "-C", directory], check=True)
         expected = json.loads(Path(directory, "expected.json").read_text())
         hub, api = start(running, directory)
+        if archive.endswith("c907a7e/draco-drasi/killed.tar.xz"):
+            take_over(running, hub)
         draco_goes_on(hub, expected["pdf"])
         if "strict" in expected:
             version_2_goes_on(hub, expected["strict"])
@@ -116,6 +127,7 @@ def make(running):
     for name, how in (("stopped", signal.SIGTERM), ("killed", signal.SIGKILL)):
         directory = running.directory("compat")
         both = start(running, directory)
+        take_over(running, both[0])
         Path(directory, "expected.json").write_text(json.dumps(store(*both)))
         for one in both:
             one.node.stop(how)

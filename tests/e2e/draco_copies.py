@@ -187,6 +187,10 @@ def earlier_files_are_taken_over(running):
     check(download(at(b, url)) == download(at(c, url)) == content[::-1], "an old URL works at the others")
     wait_for("a leader", cluster.leader)
     check(waiting.reversed() == b"cba", "an execution goes on there")
+    wait_for("its copies", lambda: holds(b, done, content, content[::-1]))
+    b.stop()
+    b.spawn(["--draco.objects.shared"]).listening()
+    check(download(at(b, url)) == content[::-1], "a directory that is shared later keeps its files")
 
 
 def a_new_member_votes_when_it_has_all_files(running):
@@ -207,7 +211,7 @@ def a_new_member_votes_when_it_has_all_files(running):
     second.flags.remove(FULL)
     second.spawn().listening()
     members.wait_voters("n1", "n2")
-    check(holds(second, it, content) and holds(second, waiting, b"abc"), "with room it fetches all, and votes")
+    check(holds(second, it, content) and holds(second, waiting, b"abc"), "with room it fetches, and votes")
     members.remove(first)
     check(download(at(second, url)) == content, "the first one may go")
 

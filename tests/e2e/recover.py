@@ -36,7 +36,8 @@ def lose(*nodes):
 
 def proof_of(node):
     done = run([*node.argv(), "--log-end"])
-    found = re.fullmatch(rf"member \d '{node.name}' of cluster \w{{32}}: the log ends with entry \d+ of term \d+\n"
+    found = re.fullmatch(rf"member \d '{node.name}' of cluster \w{{32}}: "
+                         r"the log ends with entry \d+ of term \d+\n"
                          r"applied up to .*\nproof: (\S+)\n", done.out)
     check(done.code == 0 and found, f"--log-end: {done.out}{done.err}")
     return found[1]
@@ -69,10 +70,11 @@ def one_of_three_says_what_may_be_lost(running):
     lost = write(a, "k/lost")
     lose(a, b)
     done = recover(c)
-    said = re.search(r"1 of 3 voters is here\nwrites acknowledged after revision (\d+) \(20\S+Z\) may be lost\n"
+    said = re.search(r"1 of 3 voters is here\n"
+                     r"writes acknowledged after revision (\d+) \(20\S+Z\) may be lost\n"
                      r"new cluster \w{32}: member 3 'c' alone, at revision (\d+)\n", done.out)
     check(done.code == 0 and said, f"{done.out}{done.err}")
-    check(max(kept.values()) <= int(said[1]) < lost["k/lost"], "the revision parts what is kept from the rest")
+    check(max(kept.values()) <= int(said[1]) < lost["k/lost"], "all up to that revision is kept")
     refused(recover(c), "this node is the only voter")
     check(run([*c.argv(), "--verify"]).code == 0, "the directory is sound")
     c.start()

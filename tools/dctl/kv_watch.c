@@ -57,7 +57,7 @@ static bool on_response(struct dctl_follower *f, const void *message, struct cha
     return w->left != 0 && !ferror(f->d->out);
 }
 
-/* A restored cluster has a new id, and uses the revisions since the backup for other changes. */
+/* A restored cluster has a new id, and lacks the changes since the backup. */
 static int check_cluster(struct dctl_follower *f, const struct chassis_call_options *options,
                          struct chassis_error *err)
 {

@@ -60,7 +60,9 @@ static void stat_all(void *op)
         objects_file_path(root, &item->grant, path);
         int rc = !draco_url_grant_valid(&item->grant) || lstat(path, &st) == 0 ? 0 : -errno;
         /* The row comes second, because the file may be taken over meanwhile. */
-        int row = check->provider == OBJECTS_FILE && objects_are_replicated(check->home.node)
+        bool rows =
+            objects_are_replicated(check->home.node) || (draco_objects.shared && rc == -ENOENT);
+        int row = check->provider == OBJECTS_FILE && rows
                       ? objects_file_find(&item->grant, &file, NULL)
                       : CHASSIS_NOT_FOUND;
         if (row == 0) {

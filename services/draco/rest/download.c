@@ -98,8 +98,10 @@ static int find_source(struct download *d)
     struct objects_file file;
     objects_file_path(draco_objects.root, &d->grant, path);
     int rc = open_file(d, path);
-    int row = objects_are_replicated(d->node) ? objects_file_find(&d->grant, &file, NULL)
-                                              : CHASSIS_NOT_FOUND;
+    bool shared_later = draco_objects.shared && rc == -ENOENT; /* members have kept it before */
+    int row = shared_later || objects_are_replicated(d->node)
+                  ? objects_file_find(&d->grant, &file, NULL)
+                  : CHASSIS_NOT_FOUND;
     d->source = SOURCE_DISK;
     if (row != 0) {
         return row == CHASSIS_NOT_FOUND ? rc : row;

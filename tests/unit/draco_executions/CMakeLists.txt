@@ -1,6 +1,6 @@
 add_library(draco_rig STATIC audit.c rig.c)
 target_include_directories(draco_rig PUBLIC .)
 target_link_libraries(draco_rig PRIVATE draft_options PUBLIC draco_core)
-foreach(name executions leases naive order setbacks)
+foreach(name executions files leases naive order setbacks)
     chassis_test(NAME draco-${name} KIND unit SOURCES ${name}_test.c LIBS draco_rig m)
 endforeach()
