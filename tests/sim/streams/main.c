@@ -20,6 +20,9 @@ static struct chassis_state_machine *machine_new(struct sim_workload *base, unsi
         .copy_rate = dice(3) == 0 ? 0 : 1024U << dice(4),
         .injected = w.injected,
     };
+    if (w.injected == CHASSIS_INJECTED_NOTHING_MISSING) {
+        options.copy_rate = 256; /* it shows only while a node lacks records */
+    }
     struct machine *m = w.machines[node] = chassis_base_zalloc(sizeof *m);
     m->node = node;
     m->streams = chassis_streams_new(&options);
