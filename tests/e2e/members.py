@@ -94,7 +94,8 @@ def one_node_grows_to_three_and_shrinks_again(running):
     writer.more()
     m.remove(m.nodes[0])
     last = m.nodes[0]
-    check(last in (n2, n3) and list(wait_for("a status", m.rows)) == [last.name], "a node that joined is left alone")
+    check(last in (n2, n3) and list(wait_for("a status", m.rows)) == [last.name],
+          "a node that joined is left alone")
     check(last.stop() == 0 and last.start(), "and starts again")
     writer.verify()
 
@@ -213,7 +214,8 @@ def a_node_joins_over_tls(running):
                 "--service.network.operator_loopback=never", f"--raft.port={processes.free_port()}"]
     m = Members(running, flags_of=flags_of, credentials=authority.client("guest"))
     n1 = m.begin()
-    for words in (["add", "n2@127.0.0.1:1"], ["remove", "n1"], ["promote", "n1"], ["update", "n1@127.0.0.1:1"]):
+    for words in (["add", "n2@127.0.0.1:1"], ["remove", "n1"], ["promote", "n1"],
+                  ["update", "n1@127.0.0.1:1"]):
         refused(m.refusal(*words), 1, "operator")
     m.credentials = authority.client("admin")
     n2 = m.make("n2")
@@ -224,8 +226,8 @@ def a_node_joins_over_tls(running):
     m.nodes.append(n2.spawn().listening())
     m.wait_voters("n1", "n2")
     rows = {node.name: m.row(node.name) for node in m.nodes}
-    check(all(rows[node.name]["address"] == node.address != rows[node.name]["peer_address"] for node in m.nodes),
-          "both have a port for peers, and one for clients")
+    check(all(rows[node.name]["address"] == node.address != rows[node.name]["peer_address"]
+              for node in m.nodes), "both have a port for peers, and one for clients")
     m.remove(n1)
     m.wait_voters("n2")
 

@@ -20,10 +20,11 @@ ALL = os.environ.get("DRAFT_ALL") == "1"
 FOREIGN = bool(os.environ.get("DRAFT_FOREIGN"))
 TIMEOUT_S = 3600 if ALL else 600
 # The files that also run against the build with ASan and UBSan.
-SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|restored|troubles)|backup|members"
+SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|restored|troubles)|backup"
                        r"|contract|rest|rules|dctl(_events)?|first_steps|routes|tokens|unwell"
-                       r"|blueprint_(dns|health|probers)|front_door|cache|catalyst_(gaps|pull)|contracts?_.*|example_shop|project_watch"
-                       r"|sql(_.*)?|tracing|typed_records")
+                       r"|blueprint_(dns|health|probers)|front_door|cache|catalyst_(gaps|pull)"
+                       r"|contracts?_.*|example_shop|project_watch"
+                       r"|sql(_.*)?|tracing|typed_records|members")
 # Of a program that writes to the test's own output.
 SANITIZER_REPORT = "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: "
 
