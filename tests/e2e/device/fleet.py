@@ -7,9 +7,10 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from e2e import Failed, dctl, processes  # noqa: E402
+from e2e import Failed, dctl, events_pb, processes  # noqa: E402
 
-subprocess.run(["protoc", f"-I{processes.SOURCE}/proto", f"--python_out={sys.path[0]}",  # of e2e's messages
+MESSAGES = events_pb.__file__.rsplit("/draft/", 1)[0]  # where e2e generated its own
+subprocess.run(["protoc", f"-I{processes.SOURCE}/proto", f"--python_out={MESSAGES}",
                 "draft/device/v1/device.proto", "draft/device/v1/admin.proto"], check=True)
 importlib.invalidate_caches()
 pb = importlib.import_module("draft.device.v1.device_pb2")
