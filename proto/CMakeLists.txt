@@ -32,6 +32,8 @@ chassis_proto(TARGET draft_proto_networking SERVICES PREFIX networking LIBS draf
 chassis_proto(TARGET draft_proto_authentication PROTOS core/authentication/basic/v1/basic.proto)
 chassis_proto(TARGET draft_proto_cluster SERVICES PREFIX cluster
     PROTOS draft/cluster/v1/cluster.proto)
+chassis_proto(TARGET draft_proto_certificates SERVICES PREFIX certificates
+    PROTOS draft/certificates/v1/certificates.proto)
 chassis_proto(TARGET draft_proto_events SERVICES PREFIX events LIBS draft_proto_actors
     PROTOS draft/events/v1/events.proto)
 chassis_proto(TARGET draft_proto_extensions SERVICES PREFIX extensions
@@ -58,7 +60,7 @@ chassis_proto(TARGET draft_proto_interop SERVICES PREFIX interop
 
 # chassis::platform: the clients of the platform's services, for programs outside the tree.
 set(contracts key_value service_discovery cluster actors events networking routing routing_policy
-    extensions queries)
+    extensions queries certificates)
 list(TRANSFORM contracts PREPEND draft_proto_)
 add_library(draft_contracts INTERFACE)
 target_link_libraries(draft_contracts INTERFACE ${contracts})

@@ -197,6 +197,11 @@ const struct chassis_settings *chassis_runtime_settings(struct chassis *c)
     return &c->settings;
 }
 
+const char *chassis_runtime_config_file(struct chassis *c)
+{
+    return chassis_config_file(c->config).path;
+}
+
 struct chassis_view chassis_runtime_cluster_secret(struct chassis *c)
 {
     return chassis_buf_view(&c->cluster_secret);

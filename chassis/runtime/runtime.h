@@ -65,6 +65,10 @@ const struct chassis_settings *chassis_runtime_settings(struct chassis *c);
 /* Empty without one. */
 struct chassis_view chassis_runtime_cluster_secret(struct chassis *c);
 struct chassis_server *chassis_runtime_server(struct chassis *c);
+/* NULL if none was read. */
+const char *chassis_runtime_config_file(struct chassis *c);
+/* Empty if the service has none. */
+struct chassis_view chassis_runtime_cluster_secret(struct chassis *c);
 /* The loop object, for code that starts processes. */
 struct chassis_loop *chassis_runtime_loop(struct chassis *c);
 /* brokers.<kind>.url; NULL when it is not set. */

@@ -9,13 +9,13 @@ target_include_directories(blueprint_core PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(blueprint_core PRIVATE draft_options PUBLIC chassis_replica chassis_auth)
 
 add_library(blueprint_rpc STATIC
-    events.c raft.c
+    certificates.c events.c raft.c
     key_value/convert.c key_value/list.c key_value/rpc.c
     service_discovery/convert.c service_discovery/query.c service_discovery/rpc.c
     service_discovery/hosts.c service_discovery/synchronize.c)
 target_link_libraries(blueprint_rpc PRIVATE draft_options PUBLIC blueprint_core
     draft_proto_key_value draft_proto_service_discovery draft_proto_raft draft_proto_networking
-    draft_proto_routing)
+    draft_proto_routing draft_proto_certificates)
 
 add_library(blueprint_dns STATIC dns/controller.c dns/message.c dns/zone.c)
 target_link_libraries(blueprint_dns PRIVATE draft_options PUBLIC blueprint_core chassis_loop)

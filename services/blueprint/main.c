@@ -1,6 +1,7 @@
 /* Blueprint: configuration and registry of a Draft cluster. */
 #include <stdio.h>
 
+#include "certificates.h"
 #include "core/control_plane/networking/v1/networking.pb-c.h"
 #include "core/registry/key_value/v1/key_value.pb-c.h"
 #include "dns/controller.h"
@@ -11,6 +12,7 @@
 #include "replica/service.h"
 #include "key_value/rpc.h"
 #include "machine.h"
+#include "runtime/cluster_service.h"
 #include "runtime/runtime.h"
 #include "service_discovery/hosts.h"
 #include "service_discovery/rpc.h"
@@ -82,6 +84,26 @@ static void stop(struct chassis *c, void *data)
     bp_blueprint_stop(&blueprint);
 }
 
+/* Fuse has no cluster, so dctl machine join gets its configuration from here: the file beside ours.
+ * The path is empty in --join, which therefore leaves the file alone. */
+static char fuse_yaml[PATH_MAX];
+
+static void fuse_yaml_path(const struct chassis_settings *settings, void *data,
+                           char ret_path[PATH_MAX])
+{
+    memcpy(ret_path, fuse_yaml, PATH_MAX);
+}
+
+static int find_fuse_yaml(struct chassis *c, void *data, struct chassis_error *err)
+{
+    const char *own = chassis_runtime_config_file(c),
+               *slash = own != NULL ? strrchr(own, '/') : NULL;
+    if (slash != NULL) {
+        snprintf(fuse_yaml, sizeof fuse_yaml, "%.*s/fuse.yaml", (int)(slash - own), own);
+    }
+    return 0;
+}
+
 static const struct chassis_config_pair small_defaults[] = {
     {"blueprint.history.revisions", "1000"},
     {NULL, NULL},
@@ -104,9 +126,12 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
     chassis_with_runner(c, &(struct chassis_runner){.start = start_dns, .stop = stop_dns});
     chassis_with_runner(c, &(struct chassis_runner){.start = start_health, .stop = stop_health});
+    chassis_with_runner(c, &(struct chassis_runner){.start = find_fuse_yaml});
+    chassis_runtime_with_shared_file(c, "fuse", fuse_yaml_path, NULL);
     chassis_with_rpc_handler(c, bp_kv_service(replica));
     chassis_with_rpc_handler(c, bp_sd_service(replica));
     chassis_with_rpc_handler(c, bp_raft_service(replica));
+    bp_certificates_setup(c, replica);
 }
 
 int main(int argc, char **argv)

@@ -97,6 +97,11 @@ int bp_kv_check_op(const struct bp_kv_op *op, struct chassis_error *err)
     if (r == 0) {
         r = check_text(op->lease, "the lease", BP_KV_LEASE_MAX, err);
     }
+    if (r == 0 && op->type != BP_KV_OP_GET &&
+        chassis_view_eq(op->kind, chassis_view_str(BP_KV_AUTHORITY_KIND))) {
+        r = chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
+                              "only CertificateService changes the authority");
+    }
     return r != 0 ? r : check_value(op->value, err);
 }
 
