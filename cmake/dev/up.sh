@@ -1,18 +1,22 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2016
-# ./dev up and down: a Blueprint of one or three nodes, Catalyst, Fuse with its HAProxy, Draco, Drasi and
-# the examples under `dctl run`.
+# ./dev up and down: Blueprint, Catalyst, Fuse with its HAProxy, Draco and Drasi, once or three times,
+# and the examples under `dctl run`.
 #
 # Everything is under build/up: one folder per size of cluster with its draft.yaml, data, log and
 # (while it runs) the pid of dctl in `pid`. A second run goes on with the stored data.
 
 up_grpc() { echo $(($1 == 1 ? 2221 : 2230 + $2)); } # NODES NTH
 up_http() { echo $(($1 == 1 ? 2321 : 2330 + $2)); }
-up_entry=8080 # where requests from outside come in: HAProxy
+up_port() { echo $(($1 + 1000 * ($2 - 1))); } # DEFAULT NTH, for the other services
+up_name() { [ "$2" = 1 ] && echo "$1" || echo "$1-$3"; } # SERVICE NODES NTH
+up_entry=8080 # where requests from outside come in: HAProxy; the next ports for further nodes
 
 # HAProxy's sockets want a short path.
-up_haproxy_directory() { # DIRECTORY
-    local directory=$1/haproxy
-    [ ${#directory} -le 80 ] || directory=/tmp/draft-up-$(id -u)-$(cksum <<<"$1" | cut -d ' ' -f 1)
+up_haproxy_directory() { # DIRECTORY NTH
+    local suffix=-$2
+    local directory=$1/haproxy${suffix#-1}
+    [ ${#directory} -le 80 ] ||
+        directory=/tmp/draft-up-$(id -u)-$(cksum <<<"$1" | cut -d ' ' -f 1)${suffix#-1}
     echo "$directory"
 }
 
@@ -22,16 +26,18 @@ up_process() { # FILE TEXT
     [ -f "$1" ] && read -r pid <"$1" && grep -qsaF -- "$2" "/proc/$pid/cmdline" && echo "$pid"
 }
 
-up_haproxy() { # DIRECTORY
+up_haproxy() { # DIRECTORY NTH
     local home
-    home=$(up_haproxy_directory "$1")
+    home=$(up_haproxy_directory "$1" "$2")
     up_process "$home/haproxy.pid" "$home"
 }
 
 # Fuse ends it; one that was killed could not.
 down_haproxy() { # DIRECTORY
-    local pid
-    ! pid=$(up_haproxy "$1") || kill -TERM "$pid" || true
+    local pid n
+    for n in 1 2 3; do
+        ! pid=$(up_haproxy "$1" $n) || kill -TERM "$pid" || true
+    done
 }
 
 # One word of a command in the draft.yaml.
@@ -55,6 +61,41 @@ YAML
     done
 }
 
+# TEXT for each node, joined by commas. @N@ is the node's number and @PORT@ its port.
+up_each() { # NODES DEFAULT-PORT TEXT
+    local n item list=''
+    for ((n = 1; n <= $1; n++)); do
+        item=${3//@N@/$n}
+        list+=${list:+,}${item//@PORT@/$(up_port "$2" $n)}
+    done
+    echo "$list"
+}
+
+# All nodes of Catalyst, Draco or Drasi: NAME NODES 'AFTER' DEFAULT-PORT FLAG…
+up_cluster() {
+    local name=$1 nodes=$2 after=$3 port=$4 n own
+    shift 4
+    for ((n = 1; n <= nodes; n++)); do
+        own=()
+        [ "$name" != catalyst ] || own=("--catalyst.devices.port=$(up_port 2520 $n)")
+        [ "$nodes" = 1 ] || own+=("--raft.node-id=n$n" "--raft.secret_file=$up_dir/cluster-secret"
+            "--raft.members=$(up_each "$nodes" "$port" n@N@@127.0.0.1:@PORT@)")
+        up_service "$(up_name "$name" "$nodes" $n)" "$after" "$(up_port "$port" $n)" \
+            "$(up_port $((port + 100)) $n)" "${own[@]}" "$@"
+    done
+}
+
+# The nodes of a Draco need the same keys, and make none.
+up_make_keys() {
+    [ ! -f "$up_dir/keys/1.secret" ] || return 0
+    (
+        umask 077
+        mkdir -p "$up_dir/keys"
+        openssl genrsa -out "$up_dir/keys/1.pem" 2048 2>/dev/null
+        openssl rand -hex 32 >"$up_dir/keys/1.secret"
+    )
+}
+
 up_write_project() {
     local nodes=$1 n members='' entrypoints='' endpoints='' names=''
     for ((n = 1; n <= nodes; n++)); do
@@ -64,38 +105,45 @@ up_write_project() {
         names+=${names:+, }blueprint-$n
     done
     up_endpoint=${endpoints// /}
+    local broker catalysts=catalyst dracos=draco replicated=() keys=()
+    broker=--brokers.catalyst.url=$(up_each "$nodes" 2220 http://127.0.0.1:@PORT@)
+    if [ "$nodes" != 1 ]; then
+        catalysts=$(up_each "$nodes" 0 catalyst-@N@) dracos=$(up_each "$nodes" 0 draco-@N@)
+        replicated=(--catalyst.replicated) keys=("--draco.keys=$up_dir/keys")
+        up_make_keys
+    fi
     if [ ! -f "$up_dir/cluster-secret" ]; then
         (umask 077 && head -c 32 /dev/urandom | od -An -v -tx1 | tr -d ' \n' >"$up_dir/cluster-secret")
     fi
     {
         echo "name: up"
         echo "endpoint: [$endpoints]"
-        echo "events_endpoint: 127.0.0.1:2220"
+        echo "events_endpoint: [$(up_each "$nodes" 2220 127.0.0.1:@PORT@)]"
         echo "services:"
         for ((n = 1; n <= nodes; n++)); do
             up_service "blueprint-$n" "" "$(up_grpc "$nodes" $n)" "$(up_http "$nodes" $n)" \
                 --raft.node-id=n$n "--raft.members=$members" \
                 "--raft.secret_file=$up_dir/cluster-secret" \
-                --brokers.catalyst.url=http://127.0.0.1:2220
+                "$broker"
         done
-        up_service catalyst "$names" 2220 2320 "--service.entrypoint=$entrypoints" \
-            --catalyst.devices.port=2520
-        up_service fuse "$names" 18000 18001 "--service.entrypoint=$entrypoints" \
-            --fuse.listener.port=$up_entry --fuse.haproxy.enabled --fuse.haproxy.stop \
-            "--fuse.haproxy.directory=$(up_haproxy_directory "$up_dir")"
-        up_service draco catalyst 2230 2330 "--service.entrypoint=$entrypoints" \
-            --brokers.catalyst.url=http://127.0.0.1:2220
-        up_service drasi catalyst 2240 2340 "--service.entrypoint=$entrypoints" \
-            --brokers.catalyst.url=http://127.0.0.1:2220
-        up_service echo catalyst 8090 8091 "--service.entrypoint=$entrypoints" \
+        up_cluster catalyst "$nodes" "$names" 2220 "--service.entrypoint=$entrypoints" "${replicated[@]}"
+        for ((n = 1; n <= nodes; n++)); do
+            up_service "$(up_name fuse "$nodes" $n)" "$names" "$(up_port 18000 $n)" "$(up_port 18001 $n)" \
+                "--service.entrypoint=$entrypoints" --fuse.listener.port=$((up_entry + n - 1)) \
+                --fuse.haproxy.enabled --fuse.haproxy.stop \
+                "--fuse.haproxy.directory=$(up_haproxy_directory "$up_dir" $n)"
+        done
+        up_cluster draco "$nodes" "$catalysts" 2230 "--service.entrypoint=$entrypoints" "$broker" "${keys[@]}"
+        up_cluster drasi "$nodes" "$catalysts" 2240 "--service.entrypoint=$entrypoints" "$broker"
+        up_service echo "$catalysts" 8090 8091 "--service.entrypoint=$entrypoints" \
             --brokers.catalyst.url=catalyst
         up_service crud "$names" 8092 8093 "--service.entrypoint=$entrypoints"
-        up_service audit catalyst 8094 8095 "--service.entrypoint=$entrypoints" \
+        up_service audit "$catalysts" 8094 8095 "--service.entrypoint=$entrypoints" \
             --brokers.catalyst.url=catalyst
         cat <<YAML
   - name: upper
-    after: [draco]
-    environment: {DRAFT_EXTENSIONS_ENDPOINT: "127.0.0.1:2230"}
+    after: [$dracos]
+    environment: {DRAFT_EXTENSIONS_ENDPOINT: "$(up_each "$nodes" 2230 127.0.0.1:@PORT@)"}
     command:
       - sh
       - -c
@@ -111,7 +159,7 @@ up_running() { up_process "$1/pid" "build/up/${1##*/}/draft.yaml" >/dev/null; }
 up_check_ports() {
     local port taken=()
     while read -r port; do
-        [ "$port" != $up_entry ] || ! up_haproxy "$up_dir" >/dev/null || continue # Fuse takes it over
+        ! up_haproxy "$up_dir" $((port - up_entry + 1)) >/dev/null || continue # Fuse takes it over
         ! grep -qsE "^ *[0-9]+: (0+|0100007F|7F000001):$(printf %04X "$port") [0:]+ 0A " /proc/net/tcp{,6} ||
             taken+=("$port")
     done < <(sed -n 's/^ *- .\?--[a-z._]*port=\([0-9]*\).*/\1/p' "$up_dir/draft.yaml")
@@ -255,6 +303,14 @@ up_wait_entry() { # METHOD
     return 1
 }
 
+up_list() { # SERVICE NODES GRPC-PORT HTTP-PORT WORD
+    local n
+    for ((n = 1; n <= $2; n++)); do
+        printf '   %-11s  gRPC 127.0.0.1:%d  %s http://127.0.0.1:%d\n' "$(up_name "$1" "$2" $n)" \
+            "$(up_port "$3" $n)" "$5" "$(up_port "$4" $n)"
+    done
+}
+
 up_summary() {
     local nodes=$1 n
     say "running"
@@ -262,11 +318,13 @@ up_summary() {
         printf '   blueprint-%d  gRPC 127.0.0.1:%d  HTTP http://127.0.0.1:%d  data %s\n' $n \
             "$(up_grpc "$nodes" $n)" "$(up_http "$nodes" $n)" "build/up/$nodes/blueprint-$n"
     done
-    printf '   catalyst     gRPC 127.0.0.1:2220  HTTP http://127.0.0.1:2320  data build/up/%d/catalyst\n' "$nodes"
-    printf '   fuse         gRPC 127.0.0.1:18000  HTTP http://127.0.0.1:18001\n'
-    printf '   draco        gRPC 127.0.0.1:2230  page http://127.0.0.1:2330/\n'
-    printf '   drasi        gRPC 127.0.0.1:2240  page http://127.0.0.1:2340/\n'
-    printf '   entry port   http://127.0.0.1:%d  (HAProxy: gRPC and HTTP, by routes)\n' "$up_entry"
+    up_list catalyst "$nodes" 2220 2320 HTTP
+    up_list fuse "$nodes" 18000 18001 HTTP
+    up_list draco "$nodes" 2230 2330 page
+    up_list drasi "$nodes" 2240 2340 page
+    for ((n = 0; n < nodes; n++)); do
+        printf '   entry port   http://127.0.0.1:%d  (HAProxy: gRPC and HTTP, by routes)\n' $((up_entry + n))
+    done
     printf '   echo         gRPC 127.0.0.1:8090  HTTP http://127.0.0.1:8091\n'
     printf '   crud         gRPC 127.0.0.1:8092  HTTP http://127.0.0.1:8093\n'
     printf '   audit        gRPC 127.0.0.1:8094  HTTP http://127.0.0.1:8095\n'
@@ -274,7 +332,7 @@ up_summary() {
     say "worth trying (in another terminal)"
     cat <<TEXT
    export PATH=$(printf %q "$root")/build/release/bin:\$PATH DRAFT_ENDPOINT=$up_endpoint
-   dctl cluster status
+   dctl cluster status; dctl machine list
    dctl kv watch                        # and elsewhere: dctl kv set color blue
    dctl call examples.crud.v1.CrudService/Create -d '{"name":{"firstName":"Ada"}}' --service crud
    curl -d '{"input":"hi"}' -H content-type:application/json http://127.0.0.1:8091/examples.echo.v1.EchoService/Speak
@@ -345,7 +403,7 @@ cmd_up() {
     rm -f "$up_dir/ready"
     up_write_project "$nodes"
     up_check_ports
-    say "starting $nodes Blueprint node$([ "$nodes" = 1 ] || echo s), Catalyst, Fuse, Draco, Drasi and the examples"
+    say "starting Blueprint, Catalyst, Fuse, Draco and Drasi$([ "$nodes" = 1 ] || echo " three times"), and the examples"
     setsid "$root/build/release/bin/dctl" run -f "$up_dir/draft.yaml" --ready-file "$up_dir/ready" \
         >"$up_dir/log" 2>&1 </dev/null 9>&- &
     echo $! >"$up_dir/pid"

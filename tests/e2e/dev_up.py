@@ -10,7 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 from e2e import check, dctl, fixed_ports, main, processes, wait_for  # noqa: E402
 
 ENDPOINT = "127.0.0.1:2231,127.0.0.1:2232,127.0.0.1:2233"
-ENTRY = "http://127.0.0.1:8080/examples.echo.v1.EchoService/Speak"
+ENTRY = "http://127.0.0.1:{}/examples.echo.v1.EchoService/Speak"
 
 
 def dev(*words):
@@ -37,9 +37,9 @@ def whole():
         n["role"] in ("leader", "follower") for n in state["nodes"]) else None
 
 
-def by_entry():
+def by_entry(port=8080):
     """The status of a request at the entry port; 0 when nobody listens there."""
-    return processes.http(ENTRY, b'{"input":"hi"}', {"content-type": "application/json"})[0]
+    return processes.http(ENTRY.format(port), b'{"input":"hi"}', {"content-type": "application/json"})[0]
 
 
 @fixed_ports("./dev up uses them")
@@ -48,7 +48,7 @@ def a_stranger_types_one_command(running):
     code, out = dev("up", "--no-install", "--nodes", "3", "--detach")
     check(code == 0, "./dev up --nodes 3 --detach ends well" + ("" if code == 0 else f": {out}"))
     for word in ("a short conversation", "by name", "by the entry", "by gRPC", "winner  echo-grpc",
-                 "haproxy", "running", "worth trying", "blueprint-3", "BY AN AGENT", "Value/started"):
+                 "haproxy", "running", "worth trying", "blueprint-3", "drasi-3", "BY AN AGENT", "Value/started"):
         check(word in out, f"it says '{word}'")
     check("no work to do" in dev("build", "release", "echo")[1], "nothing is built a second time")
     state = wait_for("three nodes", whole)
@@ -56,7 +56,11 @@ def a_stranger_types_one_command(running):
     listed = dctl(ENDPOINT, "services", "list").out
     check(all(name in listed for name in ("echo", "crud", "catalyst", "audit", "fuse", "draco", "drasi")),
           "services and examples are registered")
-    check(by_entry() == 200, "echo is reached through the entry port")
+    for port in (8080, 8081, 8082):
+        wait_for(f"echo behind port {port}", lambda: by_entry(port) == 200)
+    wait_for("three of each", lambda: dctl(ENDPOINT, "machine", "list").out.count("votes") == 12)
+    check(len(dctl(ENDPOINT, "services", "get", "fuse", "-o", "json").json()) >= 3,
+          "every service runs three times, and echo is reached through every entry port")
     check(dctl(ENDPOINT, "kv", "set", "kept", "over a kill").code == 0, "a record is set")
     victim = next(n["pid"] for n in state["nodes"] if n["id"] == state["leader"])
     os.kill(victim, signal.SIGKILL)
