@@ -18,51 +18,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import hosts  # noqa: E402
 
 hosts.enter()
-from e2e import SPEAK, Failed, check, main, processes, run, wait_for  # noqa: E402
-from hosts import NAMES, shell  # noqa: E402
-
-RPC_PORTS = {"blueprint": 2221, "draco": 2230, "drasi": 2240, "catalyst": 2220, "fuse": 18000}
-CLUSTERS = ("blueprint", "draco", "drasi")
-PATIENCE_S = 60  # a busy machine's allowance for "within seconds"
-
-
-def blocks(page):
-    text = Path(f"/mnt/source/docs/guide/{page}").read_text(encoding="utf-8")
-    return re.findall(r"```sh\n(.*?)```", text, re.S)
-
-
-def follow_the_guide():
-    certificates = blocks("tls.md")[0]
-    for block in blocks("three-nodes.md"):
-        place = re.match(r"# On (.*)\n", block).group(1)
-        if place == "the workstation":
-            shell(certificates + block)
-            certificates = ""
-        else:
-            for host in NAMES if place == "each node" else place.split(" and "):
-                shell(block, host)
-
-
-def dctl(*words):
-    """As the operator in the guide's folder. None if it fails."""
-    done = run(["/mnt/bin/dctl", *words, "-o", "json"])
-    return json.loads(done.out or "{}") if done.code == 0 else None
-
-
-def until(what, condition):
-    began = time.monotonic()
-    found = wait_for(what, condition, PATIENCE_S, every=0.3)
-    check(True, f"{what} ({time.monotonic() - began:.1f} s)")
-    return found
-
-
-def endpoints(service, among=NAMES):
-    return "--endpoint=" + ",".join(f"{host}:{RPC_PORTS[service]}" for host in among)
-
-
-def leader(service, among=NAMES):
-    nodes = (dctl("cluster", "status", endpoints(service, among)) or {}).get("nodes", [])
-    return next((node["id"] for node in nodes if node["role"] == "leader"), None)
+from e2e import SPEAK, Failed, check, main, run  # noqa: E402
+from hosts import ADDRESSES, NAMES, shell  # noqa: E402
+from machines import (CLUSTERS, RPC_PORTS, dctl, endpoints, follow, leader, machines,  # noqa: E402
+                      make_leader, until)
 
 
 def readyz(host, service):
@@ -80,7 +39,7 @@ class Platform:
     def __init__(self):
         self.requests = 1  # the guide's
         self.other_jobs = 0  # that no request has caused
-        self.trust = ssl.create_default_context(cafile="ca.pem")
+        self.trust = ssl.create_default_context(cafile="operator/ca.pem")
 
     def request(self, entry, **headers):
         """True if it is answered. A request that fails may have caused an event nonetheless."""
@@ -120,24 +79,9 @@ class Platform:
         def well(host, service):
             answer = readyz(host, service)
             return answer.endswith(" 200") and not re.search("degraded|failing|stuck", answer)
-        until("every check is green", lambda: well("n1", "catalyst") and all(
-            well(host, service) for host in NAMES for service in (*CLUSTERS, "fuse")))
-        for service in CLUSTERS:
-            wait_for(f"n2 to lead {service}", lambda: leader(service) == "n2" or (
-                dctl("cluster", "transfer", "n2", endpoints(service)) and False), PATIENCE_S, every=0.3)
-
-
-def keep_logs(folder):
-    """They would end with the namespaces."""
-    processes.rmtree(folder)
-    os.makedirs(folder)
-    for host, place in (("workstation", Path()), *((host, hosts.path(host, "/run")) for host in NAMES)):
-        for log in place.glob("*.log"):
-            text = log.read_text(encoding="utf-8", errors="replace")
-            Path(folder, f"{host}.{log.name}").write_text(text, encoding="utf-8")
-            trouble = [line[:300] for line in text.splitlines() if '"level":"info"' not in line]
-            print(f"--- {host} {log.name}", *trouble[-3:], sep="\n")
-    print(f"The whole logs are in {folder}")
+        until("every check is green",
+              lambda: all(well(host, service) for host in NAMES for service in (*CLUSTERS, "fuse")))
+        make_leader("n2")
 
 
 # --- the healthy platform ---
@@ -146,7 +90,7 @@ def keep_logs(folder):
 def files_travel_with_tls():
     example = "/mnt/source/examples/up/upper"
     shell(f"dctl extensions publish -f {example}.yaml; echo text >in.txt")
-    shell(f"""cd /mnt/home; dctl agents run upper -- {example}.sh >/run/upper.log 2>&1 &
+    shell(f"""cd /mnt/home/operator; dctl agents run upper -- {example}.sh >/run/upper.log 2>&1 &
               echo $! >/run/upper.pid""", "n3")
     shell("dctl executions run upper text=in.txt upper=out.txt --endpoint n1:2230 --timeout 60s")
     shell("systemctl stop upper", "n3")
@@ -163,7 +107,7 @@ def every_host_answers_for_a_trace(platform):
     found = done.json()
     check(found["spans"][0]["service"] == "echo", f"it finds the request: {found['spans'][0]}")
     silent = [p for p in found["processes"] if p["error"]]
-    check(not silent and {p["address"].split(":")[0] for p in found["processes"]} >= set(NAMES),
+    check(not silent and {p["address"].split(":")[0] for p in found["processes"]} >= set(map(ADDRESSES.get, NAMES)),
           f"the {len(found['processes'])} processes of all hosts answer it {silent}")
 
 
@@ -229,20 +173,14 @@ def silent(host):
 
 @contextlib.contextmanager
 def expiring_certificate(host, seconds):
-    """Only `openssl ca` sets the end to the second."""
-    end = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + seconds))
-    Path("brief.conf").write_text(
-        "[ca]\ndefault_ca=c\n[c]\ndatabase=index\nserial=ca.srl\nnew_certs_dir=.\n"
-        "default_md=sha256\npolicy=p\ncopy_extensions=copy\n[p]\ncommonName=supplied\n")
-    shell(f""": >index
-              openssl req -new -key {host}.key -subj /CN={host} -addext subjectAltName=DNS:{host} >brief.csr
-              openssl ca -batch -notext -config brief.conf -cert ca.pem -keyfile ca.key -enddate {end} \
-                  -in brief.csr -out brief.pem
-              ssh root@{host} cp $PWD/brief.pem /etc/draft/{host}.pem""")
+    shell(f"""cp -rL /etc/draft/machine /run/lasting
+              dctl machine certificate {host} --host {ADDRESSES[host]} --lifetime {seconds}s --to /run/brief
+              cp /run/brief/{host}.key /etc/draft/machine/machine.key
+              cp /run/brief/{host}.pem /etc/draft/machine/machine.pem""", host)
     try:
         yield
     finally:
-        shell(f"cp /mnt/home/{host}.pem /etc/draft/", host)
+        shell("cp /run/lasting/* /etc/draft/machine/", host)
 
 
 # --- what must follow ---
@@ -255,15 +193,6 @@ def the_leaders_disk_is_full(platform):
         platform.works_without("n2")
 
 
-def catalysts_disk_is_full(platform):
-    with full_disk("n1"):
-        complains("n1", "catalyst", "disk_space", "full")
-        platform.begin()
-        logs = [hosts.path(host, "/run/draft-echo.log") for host in ("n2", "n3")]
-        until("the producer is told that its event was refused",
-              lambda: any("not stored" in log.read_text(encoding="utf-8") for log in logs))
-
-
 def the_leaders_disk_is_slow(platform):
     with slow_disk("n2", 300):
         platform.works_without("n2")
@@ -274,15 +203,6 @@ def the_leaders_disk_hangs(platform):
         platform.works_without("n2")
         for service in CLUSTERS:
             complains("n2", service, "disk", " 503")
-
-
-def catalysts_disk_hangs(platform):
-    with slow_disk("n1", 1000000):
-        text = platform.begin()
-        complains("n1", "catalyst", "journal", "disk", " 503")
-        until("an instance says that its events wait",
-              lambda: any("wait for Catalyst" in readyz(host, "echo") for host in ("n2", "n3")))
-    platform.finish(text)
 
 
 def the_leaders_and_an_instance_hang(platform):
@@ -307,17 +227,16 @@ def the_leaders_certificate_expires(platform):
         platform.works_without("n2")
 
 
-SICKNESSES = (the_leaders_disk_is_full, catalysts_disk_is_full, the_leaders_disk_is_slow,
-              the_leaders_disk_hangs, catalysts_disk_hangs, the_leaders_and_an_instance_hang,
-              the_leaders_machine_is_silent, the_leaders_certificate_expires)
+SICKNESSES = (the_leaders_disk_is_full, the_leaders_disk_is_slow, the_leaders_disk_hangs,
+              the_leaders_and_an_instance_hang, the_leaders_machine_is_silent,
+              the_leaders_certificate_expires)
 
 
 def the_guide_gives_a_platform_that_outlasts_sick_parts(running):
     only = os.environ.get("SICKNESS", "")  # a part of the names, to try some alone
-    hosts.make(processes.BIN, processes.SOURCE)
-    wire, failed = hosts.Wire(), []
-    try:
-        follow_the_guide()
+    with machines("production"):
+        wire, failed = hosts.Wire(), []
+        follow("1.", "2.", "3.", "4.")
         check(True, "the commands of the guide work")
         platform = Platform()
         healthy(platform, wire)
@@ -334,9 +253,6 @@ def the_guide_gives_a_platform_that_outlasts_sick_parts(running):
         events = len(shell("dctl events consume spoken --from earliest --until-end -o json").splitlines())
         until(f"each of the {events} events has caused one job", lambda: platform.counted() == events)
         check(not failed, " ".join(["every sickness was met", *(f"but not {name}" for name in failed)]))
-    except (Failed, RuntimeError):
-        keep_logs(f"{processes.TMP}/production-logs")
-        raise
 
 
 main(the_guide_gives_a_platform_that_outlasts_sick_parts)

@@ -16,6 +16,9 @@ target_link_libraries(dctl_core PUBLIC draft_proto_key_value draft_proto_service
     draft_proto_cluster draft_proto_events draft_proto_routing draft_proto_health draft_proto_reflection draft_proto_crud
     draft_proto_process draft_proto_device_admin draft_proto_queries chassis_rpc chassis_config chassis_loop)
 target_link_libraries(dctl_core PUBLIC chassis_extension)
+target_sources(dctl_core PRIVATE machine.c machine_certificate.c machine_config.c machine_data.c machine_host.c
+    machine_init.c machine_join.c machine_survey.c)
+target_link_libraries(dctl_core PUBLIC draft_proto_certificates)
 add_executable(dctl program.c)
 target_link_libraries(dctl PRIVATE draft_options dctl_core)
 

@@ -127,6 +127,10 @@ const char *dctl_context_upward(struct dctl *d)
 
 int dctl_context_find(struct dctl *d, struct dctl_context *ret_context, struct chassis_error *err)
 {
+    if (d->context != NULL) {
+        *ret_context = *d->context;
+        return 0;
+    }
     struct contexts c;
     const char *name = dctl_string(d, "context");
     const char *file = name == NULL ? dctl_context_upward(d) : NULL;
@@ -158,18 +162,28 @@ int dctl_context_find(struct dctl *d, struct dctl_context *ret_context, struct c
                                        chassis_error_text(&why));
 }
 
-/* Remember the project in `folder`; the first one becomes the default. */
-static int remember(struct dctl *d, const char *folder, struct chassis_error *err)
+int dctl_context_remember(struct dctl *d, const char *name, const char *folder,
+                          struct chassis_error *err)
 {
     struct contexts c;
+    int rc = contexts_load(d, &c, err);
+    if (rc == 0) {
+        rc = contexts_save(&c, name, folder, NULL, err);
+        chassis_yaml_free(c.yaml);
+    }
+    return rc;
+}
+
+/* Remember the project in `folder`. */
+static int remember(struct dctl *d, const char *folder, struct chassis_error *err)
+{
     struct dctl_project *project = chassis_arena_alloc(&d->arena, sizeof *project);
     const char *file = chassis_arena_printf(&d->arena, "%s/draft.yaml", folder);
-    if (dctl_project_load(&d->arena, file, project, err) != 0 || contexts_load(d, &c, err) != 0) {
+    if (dctl_project_load(&d->arena, file, project, err) != 0) {
         return err->code;
     }
     const char *name = dctl_field_or(d, "name", project->context.name);
-    int rc = contexts_save(&c, name, project->context.root, NULL, err);
-    chassis_yaml_free(c.yaml);
+    int rc = dctl_context_remember(d, name, project->context.root, err);
     if (rc != 0) {
         return rc;
     }

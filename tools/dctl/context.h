@@ -26,5 +26,8 @@ struct dctl_context {
 int dctl_context_find(struct dctl *d, struct dctl_context *ret_context, struct chassis_error *err);
 /* The nearest draft.yaml from the working directory upward; NULL without. */
 const char *dctl_context_upward(struct dctl *d);
+/* Adds a folder to the list. The first context becomes the default. */
+int dctl_context_remember(struct dctl *d, const char *name, const char *folder,
+                          struct chassis_error *err);
 
 #endif

@@ -89,6 +89,7 @@ struct dctl {
     struct chassis_client *client;
     const char *target;   /* of the client: "host:port,…" */
     const char *left_out; /* which part of the context was ignored, and why; NULL = none */
+    const struct dctl_context *context; /* in place of the user's; NULL = none */
 };
 
 /* commands.c */
@@ -138,6 +139,7 @@ int dctl_fail(struct dctl *d, const struct chassis_error *err);
 int dctl_exit_of(int code);
 
 /* Each table is at the end of the file that implements its commands. */
+extern const struct dctl_command dctl_machine_commands[];
 extern const struct dctl_command dctl_kv_commands[], dctl_kv_watch_commands[],
     dctl_kv_cas_commands[], dctl_kv_txn_commands[], dctl_services_commands[],
     dctl_cluster_commands[], dctl_cluster_members_commands[], dctl_events_produce_commands[],

@@ -1,7 +1,7 @@
 """Machines on one network, made of namespaces. It needs no root, and nothing outlives the test.
 
 Each has its own name, address, /etc, /run, /var/lib and /opt/draft. The test itself is the workstation.
-All see /mnt. The folder ../hosts has stand-ins for ssh, systemctl and useradd.
+All see /mnt. The folder ../hosts has stand-ins for apt, ssh and systemctl.
 """
 import os
 import socket
@@ -12,7 +12,7 @@ import threading
 from pathlib import Path
 
 NAMES = ("n1", "n2", "n3")
-ADDRESSES = {name: f"192.0.2.{i}" for i, name in enumerate((*NAMES, "workstation"), 1)}
+ADDRESSES = {name: f"192.0.2.{i}" for i, name in enumerate((*NAMES, "n4", "workstation"), 1)}
 
 
 def enter():
@@ -53,6 +53,7 @@ def own_etc(name):
     (etc / "systemd/system").mkdir(parents=True)
     (etc / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{a} {n}\n" for n, a in ADDRESSES.items()))
     (etc / "passwd").write_text("root:x:0:0::/root:/bin/sh\n")
+    (etc / "group").write_text("root:x:0:\n")
     (etc / "nsswitch.conf").write_text("passwd: files\ngroup: files\nhosts: files\n")
     (etc / "resolv.conf").touch()
     for entry in Path("/mnt/etc").iterdir():
@@ -78,7 +79,7 @@ def make(programs, source):
             del os.environ[name]
     os.environ.update(HOME="/mnt/home", TMPDIR="/mnt/home")
     os.chdir("/mnt/home")
-    for name in NAMES:
+    for name in (*NAMES, "n4"):
         holder = subprocess.Popen(["unshare", "--net", "--mount", "--uts",
                                    "sh", "-c", "echo && exec tail -f /dev/null"], stdout=subprocess.PIPE)
         holder.stdout.readline()

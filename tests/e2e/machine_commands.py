@@ -1,0 +1,228 @@
+#!/usr/bin/python3
+"""dctl machine on the machines of lib/hosts.py: interruptions, refusals, certificates, adoption."""
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
+import hosts  # noqa: E402
+
+if len(sys.argv) == 1:  # each case needs namespaces of its own
+    cases = re.search(r"^main\((.*)\)", Path(__file__).read_text(), re.M | re.S)[1].replace(",", " ").split()
+    sys.exit(max(subprocess.run([sys.executable, __file__, case], check=False).returncode for case in cases))
+hosts.enter()
+from e2e import check, main, wait_for  # noqa: E402
+from hosts import ADDRESSES, NAMES, shell  # noqa: E402
+from machines import PATIENCE_S, blocks, dctl, follow, machines, until  # noqa: E402
+
+TAKE_CONTEXT = "ssh root@n1 tar -c -C /etc/draft operator | tar -x; dctl context import operator"
+
+
+def at(host):
+    return f"{host}@{ADDRESSES[host]}"
+
+
+def install(host, *services):
+    shell("apt install ./dctl_1.deb " + " ".join(f"./draft-{name}_1.deb" for name in services), host, 300)
+
+
+def on(host, script):
+    return shell(f"export HOME=/opt/root; {script}" if host else script, host, 300)
+
+
+def refused(host, script, words):
+    printed = on(host, f"if {script}; then echo succeeded; fi")
+    check("succeeded" not in printed and words in printed, printed.strip())
+
+
+def states():
+    return {m["name"]: set(m["services"].values()) for m in dctl("machine", "list")["machines"]}
+
+
+def first_machine(*services):
+    install("n1", *services)
+    on("n1", f"dctl machine init {at('n1')}")
+    shell(TAKE_CONTEXT)
+
+
+def interrupted(host, command, step, where=None):
+    """The stand-in for systemctl kills dctl at that step."""
+    hosts.path(host, "/run/interrupt").write_text(step)
+    on(where, f"! {command}")
+    check(not hosts.path(host, "/run/interrupt").exists(), f"interrupted at '{step}'")
+
+
+def interrupted_commands_are_run_again(running):
+    services = ("blueprint", "catalyst", "draco", "fuse")
+    with machines("machine-interrupted"):
+        for host in ("n1", "n2"):
+            install(host, *services)
+        on("n1", "dctl kv set before init; dctl events produce --type before.init '{}'")
+        init = f"dctl machine init {at('n1')}"
+        for step in ("daemon-reload", "stop draft-catalyst", "start draft-catalyst", "enable draft-renew.timer"):
+            interrupted("n1", init, step, "n1")
+        on("n1", init)
+        shell(TAKE_CONTEXT)
+        check("before.init" in shell("dctl kv get before; dctl events consume --from earliest --until-end"),
+              "init finishes, and the data of the packages' services are there")
+        add = f"dctl machine add {at('n2')} --ssh root@n2"
+        refused(None, f"dctl machine add {at('n2')} --ssh root@nowhere", "run this command again")
+        check(states()["n2"] == {"invited", "-"} and dctl("kv", "set", "k", "v"), "an invited machine does no harm")
+        for step in ("stop draft-catalyst", "daemon-reload", "enable draft-blueprint", "start draft-draco",
+                     "enable draft-renew.timer"):
+            interrupted("n2", add, step)
+        on(None, add)
+        check(states() == {host: {"votes", "running"} for host in ("n1", "n2")}, "add finishes")
+        check(on("n2", "ls -d /var/lib/draft/*/aside-* | wc -l") == "3\n", "each directory was cleared once")
+        check(on("n2", "cat /etc/draft/*.yaml") == on("n1", "cat /etc/draft/*.yaml"), "NAME.yaml are the same")
+        check("before.init" in on("n2", "dctl events consume --from earliest --until-end"),
+              "root has a context on the new machine")
+        pids = on("n2", "cat /run/*.pid")
+        on(None, add)
+        check(on("n2", "cat /run/*.pid") == pids, "one more run restarts nothing")
+
+
+def invitations_work_once_and_in_their_time(running):
+    with machines("machine-invitations"):
+        first_machine("blueprint")
+        for host in ("n2", "n3"):
+            install(host, "blueprint")
+        for wrong in ("'n2;id@n2'", "'n2@$(id)'", "n2@n2:2221", "n2", "n2@n2 --ssh=-oProxyCommand=id",
+                      "n2@n2 --ssh 'n2 id'", "n2@n2 --bind x"):
+            check(on(None, f"dctl machine add {wrong} 2>/dev/null || echo $?") == "2\n", f"{wrong} is wrong usage")
+        refused(None, f"dctl machine add n2@{ADDRESSES['n1']}", "has the member 'n1'")
+        refused("n1", f"dctl machine init {at('n2')}", "no address of this machine")
+        shell(f"dctl machine add {at('n2')} --lifetime 1s >late")
+        expires = int(re.search(r"expires: (\d+)", Path("late").read_text())[1])
+        wait_for("its end", lambda: int(shell("date +%s")) >= expires, PATIENCE_S)
+        refused("n2", "dctl machine join /mnt/home/late", "has expired")
+        shell(f"dctl machine add {at('n2')} >cancelled; dctl machine add {at('n2')} >good")
+        refused("n2", "dctl machine join /mnt/home/cancelled", "token")
+        refused("n2", "head -n -3 /mnt/home/good | dctl machine join", "dctl:")
+        refused("n3", "dctl machine join /mnt/home/good", "no address of this machine")
+        on("n2", "dctl kv set mine precious")
+        refused("n2", "dctl machine join /mnt/home/good", "is in use")
+        check(on("n2", "dctl kv get mine; ls /etc/draft") == "precious\nblueprint.yaml\n", "nothing has changed")
+        printed = on("n2", r"sed '1s/^/\xef\xbb\xbf/; s/$/\r/' /mnt/home/good | dctl machine join --force")
+        on("n2", "grep -rq precious " + re.search(r"moved the old data to (.*)", printed)[1])
+        check("votes" in shell(f"dctl machine add {at('n2')}"), "--force keeps the data; a second add finishes")
+        refused("n2", "dctl machine join /mnt/home/good", "was used")
+        refused("n3", "dctl machine join /mnt/home/good", "was used")
+
+
+def machines_are_replaced_and_removed(running):
+    with machines("machine-replaced"):
+        first_machine("blueprint", "drasi")
+        for host in ("n2", "n3", "n4"):
+            install(host, "blueprint", "drasi", *["fuse"] * (host == "n4"))
+        follow("3.")
+        on("n2", "systemctl stop draft-drasi; find /var/lib/draft/drasi -mindepth 1 -delete")
+        refused("n2", "systemctl start draft-drasi", "Assertion failed")
+        until("a member that has lost its data is away", lambda: "unreachable" in states()["n2"])
+        refused(None, f"dctl machine add {at('n2')} --ssh root@n2", "--replace")
+        on(None, f"dctl machine add {at('n2')} --replace n2 --ssh root@n2")
+        check(dctl("machine", "list")["one_may_fail"], "it returns under its old name")
+        follow("Rolling restart")
+        until("a rolling restart ends", lambda: (dctl("machine", "list") or {}).get("one_may_fail"))
+        printed = on(None, f"dctl machine add {at('n4')} --replace n1 --ssh root@n4")
+        check(set(states()) == {"n2", "n3", "n4"} and "the platform has no fuse" in printed,
+              f"a healthy machine is replaced:\n{printed}")
+        check(ADDRESSES["n4"] in Path("operator/draft.yaml").read_text(), "the context knows the new one")
+        check("would stop blueprint, drasi" in on(None, "dctl machine remove n3"), "one is removed")
+        refused(None, "dctl machine remove n3", "no service has a member")
+        on(None, "dctl machine remove n2")
+        refused(None, "dctl machine remove n4", "only member")
+        check(dctl("machine", "certificate", "late"), "the authority has outlived the machines that saw it made")
+
+
+def served(host):
+    """The serial number of the certificate that Blueprint shows."""
+    return shell(f"""openssl s_client -connect {ADDRESSES[host]}:2321 </dev/null 2>/dev/null |
+                     openssl x509 -noout -serial || true""")
+
+
+def certificates_are_signed_and_renewed(running):
+    with machines("machine-certificates"):
+        first_machine("blueprint")
+        shell("dctl machine certificate app --host app.internal --host 192.0.2.9 --with-context --to 'my app'")
+        text = shell("cd 'my app'; openssl verify -x509_strict -CAfile ca.pem app.pem; stat -c %a app.key; "
+                     "openssl x509 -in app.pem -noout -ext subjectAltName; dctl kv set by app")
+        check("OK\n600" in text and "DNS:app, DNS:app.internal, IP Address:192.0.2.9" in text, "openssl agrees")
+        refused(None, "cd 'my app'; dctl machine certificate operator", "operator")
+        refused(None, "dctl machine certificate a --host 'b,DNS:operator'", "neither a DNS name")
+        refused(None, f"curl -sSf --cacert operator/ca.pem https://{ADDRESSES['n1']}:2321/readyz", "403")
+        call = "cd 'my app'; dctl call core.registry.key_value.v1.KeyValueService/"
+        record = json.dumps({"key": "authority", "value": {
+            "@type": "type.googleapis.com/draft.certificates.v1.Authority"}})
+        refused(None, f"{call}Delete -d '{record}'", "only CertificateService")
+        shell("dctl cluster backup all.draft; grep -q 'BEGIN CERTIFICATE' all.draft")
+        check(shell("grep -c 'PRIVATE KEY' all.draft || true") == "0\n" and on(
+            "n1", "grep -rl 'PRIVATE KEY' /etc/draft | sort") ==
+            "/etc/draft/machine.1/machine.key\n/etc/draft/operator/operator.key\n",
+            "the authority's key is in no backup and no file")
+        check("is good until" in on("n1", "dctl machine renew"), "a young certificate stays")
+        shell(f"dctl machine certificate n1 --host {ADDRESSES['n1']} --lifetime 1d --to short")
+        on("n1", "cat /mnt/home/short/n1.key >/etc/draft/machine/machine.key; "
+                 "cat /mnt/home/short/n1.pem >/etc/draft/machine/machine.pem; systemctl start draft-renew")
+        serial = on("n1", "openssl x509 -in /etc/draft/machine/machine.pem -checkend 31000000 -serial -noout")
+        until("the timer's unit renews an old one, and Blueprint shows it",
+              lambda: (shown := served("n1")) and shown in serial)
+        on("n1", "rm -r /etc/draft/operator; cd /run; dctl machine certificate operator --with-context; "
+                 "dctl machine certificate other")
+        check(True, "root makes a lost context anew")
+
+
+def an_authority_of_ones_own(running):
+    with machines("machine-own"):
+        shell(blocks("tls.md", "An authority")[0] + """issue operator DNS:operator
+              issue n1 DNS:draft-machine,DNS:n1; issue n2 DNS:draft-machine,DNS:n2""")
+        Path("draft.yaml").write_text("endpoint: n1:2221\n"
+                                      "tls: {ca: ca.pem, certificate: operator.pem, key: operator.key}\n")
+
+        def files(host):
+            return (f"--machine-ca /mnt/home/ca.pem --machine-cert /mnt/home/{host}.pem "
+                    f"--machine-key /mnt/home/{host}.key")
+        for host in ("n1", "n2"):
+            install(host, "blueprint")
+        refused("n1", f"dctl machine init n1@n1 {files('n2')}", "not made out to 'n1'")
+        refused("n1", f"dctl machine init n3@n3 --bind 0.0.0.0 {files('n3')}", "draft-machine")
+        check("signs nothing" in on("n1", f"dctl machine init n1@n1 {files('n1')}"), "init takes the files")
+        refused(None, "dctl machine add n2@n2 --ssh root@n2", "--machine-ca")
+        on(None, f"dctl machine add n2@n2 --ssh root@n2 {files('n2')}")
+        check(states() == {"n1": {"votes"}, "n2": {"votes"}}, "and so does add")
+        refused("n2", "dctl machine renew --force", "does not keep its authority")
+
+
+def a_cluster_made_by_hand_is_adopted(running):
+    with machines("machine-adopted"):
+        guide = Path("/mnt/source/docs/guide/three-nodes.md").read_text(encoding="utf-8")
+        config = re.search(r"## By hand.*?```yaml\n(.*?)```", guide, re.S)[1]
+        shell(blocks("tls.md", "An authority")[0] + "umask 077; openssl rand -hex 32 >cluster-secret")
+        unit = "[Service]\nType=notify\nExecStart=/opt/draft/bin/{0} --config /etc/draft/{0}.yaml\n"
+        for host in NAMES:
+            on(host, f"""mkdir /etc/draft; cd /mnt/home; cp -p ca.pem {host}.pem {host}.key cluster-secret /etc/draft
+                         echo draft:x:0:0::/:/bin/false >>/etc/passwd""")
+            own = re.sub(r"(host: |node-id: |/)n1(?!:)", rf"\g<1>{host}", config)
+            for name, text in (("blueprint", own), ("catalyst", own.split("raft:")[0])):
+                hosts.path(host, f"/etc/draft/{name}.yaml").write_text(text.replace("-blueprint", f"-{name}"))
+                hosts.path(host, f"/etc/systemd/system/draft-{name}.service").write_text(unit.format(name))
+            on(host, "systemctl enable --now draft-blueprint" + " draft-catalyst" * (host == "n1"))
+        Path("draft.yaml").write_text("endpoint: [n1:2221, n2:2221, n3:2221]\n"
+                                      "tls: {ca: ca.pem, certificate: ops.pem, key: ops.key}\n")
+        until("it runs", lambda: dctl("events", "produce", "--type", "by.hand", "{}") is not None)
+        refused("n1", "dctl machine init first@n1", "calls this machine 'n1'")
+        on("n1", "dctl machine init n1@n1 --authority-key /mnt/home/ca.key")
+        on(None, "dctl machine add n2@n2 --ssh root@n2; dctl machine add n3@n3 --ssh root@n3")
+        check(dctl("machine", "list")["one_may_fail"], "its machines are adopted, and Catalyst runs on all")
+        install("n4", "blueprint", "catalyst")
+        on(None, "dctl machine add n4@n4 --replace n1 --ssh root@n4")
+        check("by.hand" in on("n4", "dctl events consume --from earliest --until-end"),
+              "a machine with the packages replaces the first")
+
+
+main(interrupted_commands_are_run_again, invitations_work_once_and_in_their_time,
+     machines_are_replaced_and_removed, certificates_are_signed_and_renewed, an_authority_of_ones_own,
+     a_cluster_made_by_hand_is_adopted)

@@ -1,0 +1,334 @@
+/* dctl machine init: the first machine of a platform. */
+#include <errno.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <chassis/plugin/secret_store.h>
+
+#include "auth/authority.h"
+#include "draft/certificates/v1/certificates.chassis.h"
+#include "machine.h"
+#include "os/os.h"
+
+/* The authority's key, from before the first certificate until Blueprint has it. */
+#define PENDING_KEY MACHINE_ETC "/authority.key.pending"
+
+struct init {
+    struct machine machine;
+    struct machine_config configs[MACHINE_SERVICES]; /* without a program: it does not run here */
+    struct machine_tls tls;                          /* without a ca: the present files stay */
+    const char *authority_key;                       /* for Blueprint; NULL = none */
+    const char *yamls[MACHINE_SERVICES];             /* new contents; NULL = unchanged */
+    const char *made;                                /* for the report */
+};
+
+static int find_services(struct dctl *d, struct init *in, struct chassis_error *err)
+{
+    for (enum machine_service s = 0; s < MACHINE_SERVICES; s++) {
+        struct chassis_error ignored = {0};
+        struct machine_config *c = &in->configs[s];
+        if (s != MACHINE_BLUEPRINT &&
+            machine_systemctl(d, "is-enabled", machine_unit(d, s), &ignored) != 0) {
+            continue;
+        }
+        if (machine_config_read(d, s, machine_yaml(d, s), c, err) != 0) {
+            return dctl_code_of(err);
+        }
+    }
+    const char *name = in->configs[MACHINE_BLUEPRINT].node_id;
+    const char *host = machine_env_get(d, "DRAFT_RAFT_HOST");
+    if (host != NULL &&
+        (strcmp(host, in->machine.host) != 0 || strcmp(name, in->machine.name) != 0)) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "this machine is %s@%s already",
+                                 name, host);
+    }
+    if (name[0] != '\0' && strcmp(name, in->machine.name) != 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "raft.node-id calls this machine '%s': give that name", name);
+    }
+    return 0;
+}
+
+/* A new authority would cut a node off from peers that talk in plain text. */
+static int check_alone(struct dctl *d, const struct init *in, struct chassis_error *err)
+{
+    const char *port = in->configs[MACHINE_BLUEPRINT].port;
+    const char *own =
+        MACHINE_TEXT(d, "127.0.0.1:%s,%s", port, machine_address(d, in->machine.host, port));
+    Draft__Cluster__V1__StatusRequest req = DRAFT__CLUSTER__V1__STATUS_REQUEST__INIT;
+    machine_cluster *cluster;
+    machine_call_with(d, NULL, NULL);
+    if (machine_systemctl(d, "start", machine_unit(d, MACHINE_BLUEPRINT), err) != 0 ||
+        dctl_client_at(d, own, err) != 0 ||
+        DCTL_READ(d, cluster_status, &req, &cluster, err) != 0) {
+        return chassis_error_wrap(err, "ask this machine's Blueprint");
+    }
+    return cluster->n_nodes <= 1
+               ? 0
+               : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                   "Blueprint has %zu nodes without TLS: give them all "
+                                   "certificates first",
+                                   cluster->n_nodes);
+}
+
+static int make_authority(struct dctl *d, struct init *in, struct chassis_error *err)
+{
+    struct chassis_buf ca = {0}, ca_key = {0}, request = {0}, key = {0}, certificate = {0};
+    const char *names[] = {MACHINE_HOLDER, in->machine.name, in->machine.host};
+    authority_make(time(NULL), &ca, &ca_key);
+    authority_request(&request, &key);
+    struct authority a = {chassis_buf_view(&ca), chassis_buf_view(&ca_key)};
+    struct authority_order order = {chassis_buf_view(&request), names,
+                                    2 + (strcmp(names[1], names[2]) != 0), time(NULL),
+                                    AUTHORITY_YEAR_S};
+    int rc = authority_sign(&a, &order, &certificate, err);
+    in->tls = (struct machine_tls){MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(ca)),
+                                   MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(certificate)),
+                                   MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(key))};
+    in->authority_key = MACHINE_TEXT(d, "%.*s", CHASSIS_VIEW_ARG(ca_key));
+    chassis_secret_wipe(&ca_key);
+    chassis_secret_wipe(&key);
+    chassis_buf_fini(&ca);
+    chassis_buf_fini(&request);
+    chassis_buf_fini(&certificate);
+    return rc;
+}
+
+static int take_authority_key(struct dctl *d, struct init *in, const char *file,
+                              struct chassis_error *err)
+{
+    const char *ca = in->tls.ca != NULL ? in->tls.ca : machine_read(d, MACHINE_TLS "/ca.pem", NULL);
+    if (ca == NULL) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "--authority-key needs the files of this machine: give "
+                                 "--machine-ca, --machine-cert and --machine-key");
+    }
+    in->authority_key = machine_read(d, file, err);
+    struct authority a = {chassis_view_str(ca), chassis_view_str(in->authority_key)};
+    return in->authority_key == NULL || authority_check(&a, time(NULL), err) != 0
+               ? chassis_error_wrap(err, "--authority-key")
+               : 0;
+}
+
+/* The files of the options, else those that the machine has, else those of a new authority. */
+static int choose_tls(struct dctl *d, struct init *in, struct chassis_error *err)
+{
+    const struct machine_tls *configured = &in->configs[MACHINE_BLUEPRINT].tls_files;
+    const char *key_file = dctl_string(d, "authority-key");
+    bool has_tls = configured->certificate != NULL;
+    bool begun = access(MACHINE_ENV, F_OK) == 0;
+    if (machine_tls_of_options(d, &in->tls, err) != 0 ||
+        (!has_tls && check_alone(d, in, err) != 0)) {
+        return dctl_code_of(err);
+    }
+    if (has_tls && configured->ca == NULL && in->tls.ca == NULL) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "Blueprint has a certificate, and no service.network.tls.ca");
+    }
+    if (in->tls.ca == NULL && has_tls && !begun &&
+        machine_tls_load(d, configured, &in->tls, err) != 0) {
+        return dctl_code_of(err);
+    }
+    in->made = in->tls.ca != NULL ? "took" : "kept";
+    if (key_file != NULL && take_authority_key(d, in, key_file, err) != 0) {
+        return dctl_code_of(err);
+    }
+    if (in->tls.ca == NULL && !begun) {
+        in->made = "made the authority and";
+        return make_authority(d, in, err);
+    }
+    if (in->tls.ca == NULL) {
+        return 0;
+    }
+    int rc = machine_tls_check(&in->tls, in->machine.host, err);
+    return rc != 0 ? rc
+                   : machine_tls_check_holder(&in->tls, in->configs[MACHINE_BLUEPRINT].peers, err);
+}
+
+/* The key is the same on all machines and people add to it, so it stands in NAME.yaml. */
+static int plan_operators(struct dctl *d, struct init *in, struct chassis_error *err)
+{
+    const char *name = in->configs[MACHINE_BLUEPRINT].first_operator;
+    const char *trial = MACHINE_ETC "/.trial.yaml";
+    for (enum machine_service s = 0; s < MACHINE_SERVICES; s++) {
+        struct machine_config c = in->configs[s];
+        if (c.program == NULL || c.first_operator != NULL) {
+            continue;
+        }
+        const char *text = machine_read(d, machine_yaml(d, s), err);
+        if (text == NULL) {
+            return dctl_code_of(err);
+        }
+        in->yamls[s] = MACHINE_TEXT(
+            d,
+            "%s%s# Certificates with these names are operators.\nservice.network.operators: [%s]\n",
+            text, text[0] != '\0' && text[strlen(text) - 1] != '\n' ? "\n" : "",
+            name != NULL && authority_name_valid(name) ? name : "operator");
+        int rc = machine_write(trial, chassis_view_str(in->yamls[s]), 0600, false, err);
+        rc = rc != 0 ? rc : machine_config_read(d, s, trial, &c, err);
+        unlink(trial);
+        if (rc != 0) {
+            return chassis_error_wrap(
+                err, "add 'operator' to service.network.operators in '%s' yourself",
+                machine_yaml(d, s));
+        }
+    }
+    return 0;
+}
+
+static int each_unit(struct dctl *d, const struct init *in, const char *verb,
+                     struct chassis_error *err)
+{
+    int rc = 0;
+    for (int i = 0; rc == 0 && i < MACHINE_SERVICES; i++) {
+        enum machine_service s = strcmp(verb, "stop") == 0 ? MACHINE_SERVICES - 1 - i : i;
+        rc = in->configs[s].program != NULL ? machine_systemctl(d, verb, machine_unit(d, s), err)
+                                            : 0;
+    }
+    return rc;
+}
+
+static int fit_units(struct dctl *d, const struct init *in, struct chassis_error *err)
+{
+    int rc = 0;
+    for (enum machine_service s = 0; rc == 0 && s < MACHINE_SERVICES; s++) {
+        const char *data = in->configs[s].data;
+        if (in->configs[s].program != NULL) {
+            bool member = access(MACHINE_TEXT(d, "%s/consensus", data), F_OK) == 0;
+            rc = machine_fit_unit(d, s, data, member, err);
+        }
+    }
+    return rc != 0 ? rc : machine_systemctl(d, "daemon-reload", NULL, err);
+}
+
+/* It keeps its mode and its owner: it may hold a password. */
+static int replace_yaml(const char *path, const char *text, struct chassis_error *err)
+{
+    struct stat old;
+    int rc = stat(path, &old) != 0
+                 ? chassis_error_code(err, -errno, "read '%s'", path)
+                 : machine_write(path, chassis_view_str(text), old.st_mode & 0777, true, err);
+    return rc == 0 && chown(path, old.st_uid, old.st_gid) != 0
+               ? chassis_error_code(err, -errno, "change the owner of '%s'", path)
+               : rc;
+}
+
+static const char *own_address(struct dctl *d, const struct init *in, enum machine_service s)
+{
+    const struct machine_config *c = &in->configs[s];
+    return c->program != NULL ? machine_address(d, in->machine.host, c->port) : NULL;
+}
+
+/* No service runs while its files change, so those that run have the present ones. */
+static int write_files(struct dctl *d, const struct init *in, struct chassis_error *err)
+{
+    bool begun = access(MACHINE_ENV, F_OK) == 0, changes = !begun;
+    const char *folder;
+    for (enum machine_service s = 0; s < MACHINE_SERVICES; s++) {
+        changes = changes || in->yamls[s] != NULL;
+    }
+    int rc = fit_units(d, in, err);
+    if (rc == 0 && in->authority_key != NULL) {
+        rc = machine_write(PENDING_KEY, chassis_view_str(in->authority_key), 0600, false, err);
+    } else if (!begun) {
+        unlink(PENDING_KEY);
+    }
+    if (rc == 0 && in->tls.ca != NULL) {
+        rc = machine_tls_stage(d, &in->tls, &folder, err);
+        rc = rc != 0 ? rc : machine_tls_commit(d, folder, err);
+    }
+    rc = rc == 0 && changes ? each_unit(d, in, "stop", err) : rc;
+    for (enum machine_service s = 0; rc == 0 && s < MACHINE_SERVICES; s++) {
+        rc = in->yamls[s] != NULL ? replace_yaml(machine_yaml(d, s), in->yamls[s], err) : 0;
+    }
+    if (rc != 0 || begun) {
+        return rc;
+    }
+    const char *env = machine_env_text(d, &in->machine, in->configs[MACHINE_BLUEPRINT].peers,
+                                       own_address(d, in, MACHINE_BLUEPRINT),
+                                       own_address(d, in, MACHINE_CATALYST));
+    return machine_write(MACHINE_ENV, chassis_view_str(env), 0644, false, err);
+}
+
+static int await_services(struct dctl *d, const struct init *in, struct chassis_error *err)
+{
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    struct machine_survey survey = {0};
+    int rc = machine_call_as_self(d, err);
+    for (enum machine_service s = MACHINE_CATALYST; rc == 0 && s < MACHINE_SERVICES; s++) {
+        while (rc == 0 && in->configs[s].program != NULL &&
+               !machine_runs(d, &survey, s, in->machine.host)) {
+            rc = machine_pause(began_ns, MACHINE_PATIENCE_MS)
+                     ? machine_survey_led(d, &survey, MACHINE_PATIENCE_MS, err)
+                     : chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                                         "%s is not ready: see journalctl -u draft-%s",
+                                         machine_services[s], machine_services[s]);
+        }
+    }
+    return rc != 0 ? rc : machine_survey_led(d, &survey, MACHINE_PATIENCE_MS, err);
+}
+
+static int hand_over_authority(struct dctl *d, struct chassis_error *err)
+{
+    Draft__Certificates__V1__SetAuthorityRequest req =
+        DRAFT__CERTIFICATES__V1__SET_AUTHORITY_REQUEST__INIT;
+    Draft__Certificates__V1__SetAuthorityResponse *res;
+    if (access(PENDING_KEY, F_OK) != 0) {
+        return 0;
+    }
+    const char *key = machine_read(d, PENDING_KEY, err);
+    const char *ca = key != NULL ? machine_read(d, MACHINE_TLS "/ca.pem", err) : NULL;
+    if (ca == NULL || machine_call_as_self(d, err) != 0) {
+        return dctl_code_of(err);
+    }
+    req.certificate = MACHINE_TEXT(d, "%s", ca);
+    req.key = MACHINE_TEXT(d, "%s", key);
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    int rc;
+    do {
+        rc = DCTL_WRITE(d, certificates_set_authority, &req, &res, err);
+    } while (dctl_exit_of(rc) == DCTL_UNAVAILABLE && machine_pause(began_ns, MACHINE_PATIENCE_MS));
+    if (rc != 0) {
+        return chassis_error_wrap(err, "give the authority to Blueprint");
+    }
+    unlink(PENDING_KEY);
+    return machine_sync_folder(MACHINE_ETC, err);
+}
+
+static int init(struct dctl *d, struct init *in, struct chassis_error *err)
+{
+    bool signs = false;
+    if (machine_check_here(&in->machine, err) != 0 || find_services(d, in, err) != 0 ||
+        choose_tls(d, in, err) != 0 || plan_operators(d, in, err) != 0 ||
+        write_files(d, in, err) != 0 || each_unit(d, in, "start", err) != 0 ||
+        await_services(d, in, err) != 0 || fit_units(d, in, err) != 0 ||
+        hand_over_authority(d, err) != 0 || machine_settle(d, &signs, err) != 0) {
+        return dctl_code_of(err);
+    }
+    unsigned n = 0;
+    for (enum machine_service s = 0; s < MACHINE_SERVICES; s++) {
+        n += in->configs[s].program != NULL;
+    }
+    struct dctl_node *map = dctl_map(&d->arena);
+    dctl_add_text(&d->arena, map, "name", in->machine.name);
+    dctl_add_u64(&d->arena, map, "services", n);
+    dctl_add_text(&d->arena, map, "context", signs ? MACHINE_ETC "/operator" : NULL);
+    return dctl_print_or(d, map, "%s the certificate of %s; %u service%s with TLS\n%s\n", in->made,
+                         in->machine.name, n, n == 1 ? " runs" : "s run",
+                         signs ? "an operator's context is in " MACHINE_ETC "/operator"
+                               : "Blueprint signs nothing: certificates come from your authority");
+}
+
+int machine_cmd_init(struct dctl *d, int argc, char **argv, struct chassis_error *err)
+{
+    struct init in = {0};
+    int rc = machine_parse(d, argv[0], &in.machine);
+    int lock = rc == 0 ? machine_lock(err) : -1;
+    if (lock < 0) {
+        return rc != 0 ? rc : lock;
+    }
+    rc = init(d, &in, err);
+    close(lock);
+    return rc;
+}
