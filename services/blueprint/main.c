@@ -1,7 +1,7 @@
 /* Blueprint: configuration and registry of a Draft cluster. */
 #include <stdio.h>
 
-#include "certificates.h"
+#include "certificates/rpc.h"
 #include "core/control_plane/networking/v1/networking.pb-c.h"
 #include "core/registry/key_value/v1/key_value.pb-c.h"
 #include "dns/controller.h"

@@ -48,7 +48,8 @@ def a_stranger_types_one_command(running):
     code, out = dev("up", "--no-install", "--nodes", "3", "--detach")
     check(code == 0, "./dev up --nodes 3 --detach ends well" + ("" if code == 0 else f": {out}"))
     for word in ("a short conversation", "by name", "by the entry", "by gRPC", "winner  echo-grpc",
-                 "haproxy", "running", "worth trying", "blueprint-3", "drasi-3", "BY AN AGENT", "Value/started"):
+                 "haproxy", "running", "worth trying", "blueprint-3", "drasi-3",
+                 "BY AN AGENT", "Value/started"):
         check(word in out, f"it says '{word}'")
     check("no work to do" in dev("build", "release", "echo")[1], "nothing is built a second time")
     state = wait_for("three nodes", whole)

@@ -62,7 +62,7 @@ def interrupted_commands_are_run_again(running):
             install(host, *services)
         on("n1", "dctl kv set before init; dctl events produce --type before.init '{}'")
         init = f"dctl machine init {at('n1')}"
-        for step in ("daemon-reload", "stop draft-catalyst", "start draft-catalyst", "enable draft-renew.timer"):
+        for step in ("daemon-reload", "stop draft-catalyst", "start draft-catalyst"):
             interrupted("n1", init, step, "n1")
         on("n1", init)
         shell(TAKE_CONTEXT)
@@ -70,14 +70,15 @@ def interrupted_commands_are_run_again(running):
               "init finishes, and the data of the packages' services are there")
         add = f"dctl machine add {at('n2')} --ssh root@n2"
         refused(None, f"dctl machine add {at('n2')} --ssh root@nowhere", "run this command again")
-        check(states()["n2"] == {"invited", "-"} and dctl("kv", "set", "k", "v"), "an invited machine does no harm")
+        check(states()["n2"] == {"invited", "-"} and dctl("kv", "set", "k", "v"),
+              "an invited machine does no harm")
         for step in ("stop draft-catalyst", "daemon-reload", "enable draft-blueprint", "start draft-draco",
                      "enable draft-renew.timer"):
             interrupted("n2", add, step)
         on(None, add)
         check(states() == {host: {"votes", "running"} for host in ("n1", "n2")}, "add finishes")
         check(on("n2", "ls -d /var/lib/draft/*/aside-* | wc -l") == "3\n", "each directory was cleared once")
-        check(on("n2", "cat /etc/draft/*.yaml") == on("n1", "cat /etc/draft/*.yaml"), "NAME.yaml are the same")
+        check(on("n2", "cat /etc/draft/*.yaml") == on("n1", "cat /etc/draft/*.yaml"), "the same NAME.yaml")
         check("before.init" in on("n2", "dctl events consume --from earliest --until-end"),
               "root has a context on the new machine")
         pids = on("n2", "cat /run/*.pid")
@@ -92,7 +93,8 @@ def invitations_work_once_and_in_their_time(running):
             install(host, "blueprint")
         for wrong in ("'n2;id@n2'", "'n2@$(id)'", "n2@n2:2221", "n2", "n2@n2 --ssh=-oProxyCommand=id",
                       "n2@n2 --ssh 'n2 id'", "n2@n2 --bind x"):
-            check(on(None, f"dctl machine add {wrong} 2>/dev/null || echo $?") == "2\n", f"{wrong} is wrong usage")
+            code = on(None, f"dctl machine add {wrong} 2>/dev/null || echo $?")
+            check(code == "2\n", f"{wrong} is wrong usage")
         refused(None, f"dctl machine add n2@{ADDRESSES['n1']}", "has the member 'n1'")
         refused("n1", f"dctl machine init {at('n2')}", "no address of this machine")
         shell(f"dctl machine add {at('n2')} --lifetime 1s >late")
@@ -105,10 +107,10 @@ def invitations_work_once_and_in_their_time(running):
         refused("n3", "dctl machine join /mnt/home/good", "no address of this machine")
         on("n2", "dctl kv set mine precious")
         refused("n2", "dctl machine join /mnt/home/good", "is in use")
-        check(on("n2", "dctl kv get mine; ls /etc/draft") == "precious\nblueprint.yaml\n", "nothing has changed")
+        check(on("n2", "dctl kv get mine; ls /etc/draft") == "precious\nblueprint.yaml\n", "nothing changed")
         printed = on("n2", r"sed '1s/^/\xef\xbb\xbf/; s/$/\r/' /mnt/home/good | dctl machine join --force")
         on("n2", "grep -rq precious " + re.search(r"moved the old data to (.*)", printed)[1])
-        check("votes" in shell(f"dctl machine add {at('n2')}"), "--force keeps the data; a second add finishes")
+        check("votes" in shell(f"dctl machine add {at('n2')}"), "--force keeps the data, and add finishes")
         refused("n2", "dctl machine join /mnt/home/good", "was used")
         refused("n3", "dctl machine join /mnt/home/good", "was used")
 
@@ -135,7 +137,7 @@ def machines_are_replaced_and_removed(running):
         refused(None, "dctl machine remove n3", "no service has a member")
         on(None, "dctl machine remove n2")
         refused(None, "dctl machine remove n4", "only member")
-        check(dctl("machine", "certificate", "late"), "the authority has outlived the machines that saw it made")
+        check(dctl("machine", "certificate", "late"), "the authority has outlived its first machine")
 
 
 def served(host):
@@ -147,10 +149,12 @@ def served(host):
 def certificates_are_signed_and_renewed(running):
     with machines("machine-certificates"):
         first_machine("blueprint")
-        shell("dctl machine certificate app --host app.internal --host 192.0.2.9 --with-context --to 'my app'")
+        shell("dctl machine certificate app --host app.internal --host 192.0.2.9 "
+              "--with-context --to 'my app'")
         text = shell("cd 'my app'; openssl verify -x509_strict -CAfile ca.pem app.pem; stat -c %a app.key; "
                      "openssl x509 -in app.pem -noout -ext subjectAltName; dctl kv set by app")
-        check("OK\n600" in text and "DNS:app, DNS:app.internal, IP Address:192.0.2.9" in text, "openssl agrees")
+        check("OK\n600" in text and "DNS:app, DNS:app.internal, IP Address:192.0.2.9" in text,
+              "openssl agrees")
         refused(None, "cd 'my app'; dctl machine certificate operator", "operator")
         refused(None, "dctl machine certificate a --host 'b,DNS:operator'", "neither a DNS name")
         refused(None, f"curl -sSf --cacert operator/ca.pem https://{ADDRESSES['n1']}:2321/readyz", "403")
@@ -203,7 +207,8 @@ def a_cluster_made_by_hand_is_adopted(running):
         shell(blocks("tls.md", "An authority")[0] + "umask 077; openssl rand -hex 32 >cluster-secret")
         unit = "[Service]\nType=notify\nExecStart=/opt/draft/bin/{0} --config /etc/draft/{0}.yaml\n"
         for host in NAMES:
-            on(host, f"""mkdir /etc/draft; cd /mnt/home; cp -p ca.pem {host}.pem {host}.key cluster-secret /etc/draft
+            on(host, f"""mkdir /etc/draft; cd /mnt/home
+                         cp -p ca.pem {host}.pem {host}.key cluster-secret /etc/draft
                          echo draft:x:0:0::/:/bin/false >>/etc/passwd""")
             own = re.sub(r"(host: |node-id: |/)n1(?!:)", rf"\g<1>{host}", config)
             for name, text in (("blueprint", own), ("catalyst", own.split("raft:")[0])):

@@ -42,8 +42,10 @@ class Load:
                   sed 's/name: upper$/name: load/; /Objects/d' {UPPER}.yaml | dctl extensions publish -f -
                   dctl events consume load --group reader -o json >group.out 2>group.log &
                   dctl agents run upper -- {UPPER}.sh >upper.log 2>&1 &""")
+        version = dctl("extensions", "get", "load")["versions"][0]
+        argv = ["/mnt/bin/writers", "operator", version["extensionId"], version["id"]]
         with open("writers.out", "w") as out, open("writers.log", "w") as log:
-            self.writers = subprocess.Popen(["/mnt/bin/writers", "operator", *map(ADDRESSES.get, NAMES)],
+            self.writers = subprocess.Popen([*argv, *map(ADDRESSES.get, NAMES)],
                                             stdin=subprocess.PIPE, stdout=out, stderr=log)
         self.trust = ssl.create_default_context(cafile="operator/ca.pem")
         self.trust.load_cert_chain("operator/operator.pem", "operator/operator.key")
@@ -105,7 +107,7 @@ def cut_off(host):
     """Without a word, as when the power fails."""
     shell(f"ip link set {host} nomaster")
     moment = time.monotonic()
-    shell("kill -9 $(cat /run/*.pid /var/lib/draft/fuse/haproxy/haproxy.pid)", host)
+    shell("kill -9 $(grep -h . /run/*.pid /var/lib/draft/fuse/haproxy/haproxy.pid)", host)
     return moment
 
 
@@ -145,7 +147,7 @@ def nothing_is_lost(load):
     for service in CLUSTERS:
         written = load.acknowledged(service)
         lost = written - stored[service]()
-        check(not lost, f"{service} has all {len(written)} writes that it acknowledged {sorted(lost)[:5] or ''}")
+        check(not lost, f"{service} has all {len(written)} acknowledged writes {sorted(lost)[:5] or ''}")
     until("the group got every event", lambda: load.acknowledged("catalyst") <= set(
         re.findall(r'"id": ?"(w\d+)"', Path("group.out").read_text())))
 
@@ -153,12 +155,12 @@ def nothing_is_lost(load):
 def every_file_is_readable(load):
     wrong = []
     for execution, text in load.files.items():
-        url = urllib.parse.urlsplit(dctl("executions", "get", execution)["outputObjects"]["upper"]["accessor"][
-            "getUrl"])
+        output = dctl("executions", "get", execution)["outputObjects"]["upper"]
+        url = urllib.parse.urlsplit(output["toDownload"]["url"])
         for host in SURVIVORS:
             there = url._replace(netloc=f"{host}:2330").geturl()
-            with contextlib.suppress(OSError), urllib.request.urlopen(there, None, 60, context=load.trust) as got:
-                if got.read().decode() == text:
+            with contextlib.suppress(OSError):
+                if urllib.request.urlopen(there, None, 60, context=load.trust).read().decode() == text:
                     continue
             wrong.append((execution, host))
     check(not wrong, f"both survivors serve the files of all {len(load.files)} jobs {wrong or ''}")
@@ -192,7 +194,7 @@ def two_machines_die_one_after_the_other(running):
         check(not dctl("machine", "list")["one_may_fail"], "dctl machine list says that no other may fail")
         phases.append(("n4 replaces it", time.monotonic()))
         printed = follow("5.")
-        check(re.search(r"catalyst +removed +votes +votes +votes\n(.*\n){3}any one machine may fail", printed),
+        check(re.search(r"catalyst +removed( +votes){3}\n(.*\n){3}any one machine may fail", printed),
               f"n4 replaces it:\n{printed}")
         make_leader("n2", ("n2", *SURVIVORS))
         load.goes_on("with n4")

@@ -10,7 +10,6 @@ import re
 import signal
 import ssl
 import sys
-import time
 import urllib.request
 from pathlib import Path
 
@@ -107,7 +106,8 @@ def every_host_answers_for_a_trace(platform):
     found = done.json()
     check(found["spans"][0]["service"] == "echo", f"it finds the request: {found['spans'][0]}")
     silent = [p for p in found["processes"] if p["error"]]
-    check(not silent and {p["address"].split(":")[0] for p in found["processes"]} >= set(map(ADDRESSES.get, NAMES)),
+    asked = {p["address"].split(":")[0] for p in found["processes"]}
+    check(not silent and asked >= set(map(ADDRESSES.get, NAMES)),
           f"the {len(found['processes'])} processes of all hosts answer it {silent}")
 
 

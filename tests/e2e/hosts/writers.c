@@ -1,6 +1,8 @@
 /* The load of machine_loss.py: one writer for each replicated service, with the client that dctl uses.
  *
- *     writers FOLDER HOST…      FOLDER has ca.pem, operator.pem and operator.key
+ *     writers FOLDER EXTENSION-ID VERSION-ID HOST…
+ *
+ * FOLDER has ca.pem, operator.pem and operator.key
  *
  * Until its input ends, it prints a line for each write that was acknowledged: "SERVICE NUMBER BEGAN
  * ENDED", from the first attempt on, in nanoseconds of the monotonic clock. Lines "stall CPU BEGAN
@@ -24,6 +26,7 @@
 enum { NAP_MS = 5, LATE_MS = 20, AGAIN_MS = 20, CPUS_MAX = 64 };
 
 static atomic_bool ending;
+static char *extension_id, *version_id;
 static const struct chassis_call_options repeatable = {.idempotent = true};
 
 struct attempt {
@@ -74,8 +77,9 @@ static int create_execution(struct attempt *a)
         DRAFT__EXTENSIONS__V1__REQUEST__PROPERTIES_ENTRY__INIT;
     Draft__Extensions__V1__Request__PropertiesEntry *properties[] = {&property};
     Draft__Extensions__V1__Execution *res;
-    req.extension_id = property.key = TEXT(a, "load");
-    req.extension_version_id = TEXT(a, "1.0");
+    property.key = TEXT(a, "load");
+    req.extension_id = extension_id;
+    req.extension_version_id = version_id;
     req.idempotency_key = property.value = a->name;
     req.properties = properties;
     req.n_properties = 1;
@@ -171,11 +175,13 @@ int main(int argc, char **argv)
     char ca[512], certificate[512], key[512];
     cpu_set_t allowed;
     size_t n = 0;
-    CHASSIS_ASSERT(argc >= 3 && sched_getaffinity(0, sizeof allowed, &allowed) == 0);
+    CHASSIS_ASSERT(argc >= 5 && sched_getaffinity(0, sizeof allowed, &allowed) == 0);
     snprintf(ca, sizeof ca, "%s/ca.pem", argv[1]);
     snprintf(certificate, sizeof certificate, "%s/operator.pem", argv[1]);
     snprintf(key, sizeof key, "%s/operator.key", argv[1]);
     const struct chassis_tls_files tls = {.ca = ca, .certificate = certificate, .key = key};
+    extension_id = argv[2];
+    version_id = argv[3];
     setvbuf(stdout, NULL, _IOLBF, 0);
     for (int cpu = 0; cpu < CPU_SETSIZE && n < CPUS_MAX; cpu++) {
         if (CPU_ISSET(cpu, &allowed)) {
@@ -185,7 +191,7 @@ int main(int argc, char **argv)
         }
     }
     for (size_t i = 0; i < ARRAY_LEN(writers); i++) {
-        start(&writers[i], &tls, argv + 2);
+        start(&writers[i], &tls, argv + 4);
     }
     while (getchar() != EOF) {
     }

@@ -23,7 +23,7 @@ def blocks(page, section=""):
 
 
 def follow(*sections, machines=NAMES):
-    """Runs the blocks of the guide's sections, which are named by their beginning. Returns what they print."""
+    """Runs the blocks of the guide's sections, named by their beginning. Returns what they print."""
     printed = ""
     for block in (block for section in sections for block in blocks("three-nodes.md", section)):
         place = re.match(r"# On (.*)\n", block).group(1)

@@ -1,4 +1,4 @@
-#include "certificates.h"
+#include "rpc.h"
 
 #include <time.h>
 
@@ -7,8 +7,8 @@
 #include "auth/authority.h"
 #include "base/bytes.h"
 #include "draft/certificates/v1/certificates.chassis.h"
-#include "key_value/controller.h"
-#include "key_value/model.h"
+#include "../key_value/controller.h"
+#include "../key_value/model.h"
 #include "runtime/runtime.h"
 
 #define CERT(name)      Draft__Certificates__V1__##name

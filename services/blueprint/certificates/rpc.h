@@ -2,8 +2,8 @@
  *
  * Threads: handlers run on workers.
  */
-#ifndef BP_CERTIFICATES_H
-#define BP_CERTIFICATES_H
+#ifndef BP_CERTIFICATES_RPC_H
+#define BP_CERTIFICATES_RPC_H
 
 #include "replica/service.h"
 
