@@ -181,7 +181,10 @@ def groups_delays_and_webhooks_go_on(running):
     check(len(ask(cluster.endpoint, *letters).out.splitlines()) == 1, "the dead letter is there once")
     wait_for("the posts", lambda: len(hook.taken) >= 4, PATIENCE)
     check(hook.taken == {"done", "dead", "open", "soon"}, "the webhook gets all that is due")
-    ask(cluster.endpoint, "events", "produce", "--type", "t", "--source", "/s", "--id", "done", "{}")
+    addresses = cluster.endpoint.split(",")
+    for at in range(3):  # the dead node in each place
+        ask(",".join(addresses[at:] + addresses[:at]), "events", "produce", "--type", "t", "--source", "/s",
+            "--id", "done", "{}")
     check(ask(cluster.endpoint, "streams", "get", "default", "-o", "json").json()["last_sequence"] == 5,
           "the new leader knows a duplicate")
     hook.shutdown()

@@ -66,7 +66,7 @@ SHAPES = {
     "fuse": (r"(control_plane|xds)/rpc\w*\.[ch]$",
              r"xds/|control_plane/(convert\w*|proxies)\.[ch]$|local_haproxy\.c$"),
 }
-WIRING = re.compile(r"services/(\w+/main\.c|fuse/core\.[ch])$")
+WIRING = re.compile(r"services/(\w+/main\.c|fuse/core\.[ch]|catalyst/term\.[ch])$")
 CALL = re.compile(r"\bstruct chassis_call\b|\bchassis_call_\w+\(")
 BELOW_THE_STEP = re.compile(r'\bchassis_consensus_propose\b|"rpc/deliver\.h"')
 BELOW_THE_STEP_FOR_CALLS = re.compile(r"\b(replica_propose|chassis_consensus_read)\(")

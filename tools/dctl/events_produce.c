@@ -302,6 +302,31 @@ static int finish(struct producing *p, int rc, struct chassis_error *err)
     return 0;
 }
 
+/* The stream is not opened again, so of several nodes it goes to the first that answers.
+ * A refusal is an answer too. If none answers in time, the client chooses. */
+static int choose_node(struct dctl *d, struct chassis_error *err)
+{
+    Draft__Events__V1__GetStreamRequest req = DRAFT__EVENTS__V1__GET_STREAM_REQUEST__INIT;
+    Draft__Events__V1__GetStreamResponse *res;
+    const struct chassis_call_options brief = {.timeout_ms = DCTL_ATTEMPT_MS};
+    const char *all = d->target;
+    for (const char *at = all; *at != '\0'; at += *at == ',') {
+        size_t len = strcspn(at, ",");
+        char *one = chassis_arena_zalloc(&d->arena, len + 1);
+        memcpy(one, at, len);
+        at += len;
+        if (dctl_client_at(d, one, err) != 0) {
+            return err->code;
+        }
+        int rc = DCTL_CALL(d, events_stream_service_get, &brief, &req, &res, err);
+        chassis_error_clear(err);
+        if (rc != CHASSIS_UNAVAILABLE && rc != CHASSIS_DEADLINE_EXCEEDED) {
+            return 0;
+        }
+    }
+    return dctl_client_at(d, all, err);
+}
+
 static int cmd_produce(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     uint64_t batch_max = dctl_number(d, "batch", 1);
@@ -311,7 +336,8 @@ static int cmd_produce(struct dctl *d, int argc, char **argv, struct chassis_err
     if (dctl_flag(d, "id") && dctl_number(d, "count", 1) != 1) {
         return dctl_usage(d, "--id is of one event, and --count makes several");
     }
-    if (!dctl_connect(d, &events_event_service_publish_stream_method, err)) {
+    if (!dctl_connect(d, &events_event_service_publish_stream_method, err) ||
+        (dctl_n_endpoints(d) > 1 && choose_node(d, err) != 0)) {
         return err->code;
     }
     struct producing *p = chassis_arena_zalloc(&d->arena, sizeof *p);
