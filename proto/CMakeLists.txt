@@ -70,6 +70,7 @@ add_library(chassis::platform ALIAS draft_contracts)
 # method per form of the protocol, and one prefix can be used once).
 chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_status PROTOS
     envoy/admin/v3/config_dump_shared.proto
+    envoy/config/accesslog/v3/accesslog.proto
     envoy/config/cluster/v3/circuit_breaker.proto
     envoy/config/cluster/v3/cluster.proto
     envoy/config/cluster/v3/outlier_detection.proto
@@ -80,6 +81,7 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/config/core/v3/extension.proto
     envoy/config/core/v3/health_check.proto
     envoy/config/core/v3/protocol.proto
+    envoy/config/core/v3/substitution_format_string.proto
     envoy/config/endpoint/v3/endpoint.proto
     envoy/config/endpoint/v3/endpoint_components.proto
     envoy/config/listener/v3/api_listener.proto
@@ -87,20 +89,30 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/config/listener/v3/listener_components.proto
     envoy/config/route/v3/route.proto
     envoy/config/route/v3/route_components.proto
+    envoy/extensions/access_loggers/file/v3/file.proto
+    envoy/extensions/common/ratelimit/v3/ratelimit.proto
+    envoy/extensions/compression/gzip/compressor/v3/gzip.proto
+    envoy/extensions/filters/http/compressor/v3/compressor.proto
+    envoy/extensions/filters/http/cors/v3/cors.proto
+    envoy/extensions/filters/http/local_ratelimit/v3/local_rate_limit.proto
     envoy/extensions/filters/http/router/v3/router.proto
+    envoy/extensions/filters/http/stateful_session/v3/stateful_session.proto
     envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.proto
     envoy/extensions/http/early_header_mutation/header_mutation/v3/header_mutation.proto
+    envoy/extensions/http/stateful_session/cookie/v3/cookie.proto
     envoy/extensions/transport_sockets/tls/v3/common.proto
     envoy/extensions/transport_sockets/tls/v3/secret.proto
     envoy/extensions/transport_sockets/tls/v3/tls.proto
     envoy/extensions/upstreams/http/v3/http_protocol_options.proto
     envoy/service/discovery/v3/discovery.proto
+    envoy/type/http/v3/cookie.proto
     envoy/type/matcher/v3/node.proto
     envoy/type/matcher/v3/regex.proto
     envoy/type/matcher/v3/string.proto
     envoy/type/v3/percent.proto
     envoy/type/v3/range.proto
-    envoy/type/v3/semantic_version.proto)
+    envoy/type/v3/semantic_version.proto
+    envoy/type/v3/token_bucket.proto)
 add_library(draft_proto_envoy INTERFACE)
 target_link_libraries(draft_proto_envoy INTERFACE draft_proto_envoy_messages)
 foreach(service discovery/v3/ads listener/v3/lds route/v3/rds cluster/v3/cds endpoint/v3/eds

@@ -57,7 +57,7 @@ static struct fuse_arrival arrival(void *data, const char *listener, const char 
     for (unsigned i = 0; i < statics->n_listeners; i++) {
         const struct fuse_socket_listener *l = &statics->listeners[i];
         if (strcmp(l->name, listener) == 0) {
-            return (struct fuse_arrival){.tls = l->n_secrets != 0,
+            return (struct fuse_arrival){.entrance = fuse_listener_entrance(l),
                                          .trusted =
                                              ip_networks_have(l->trusted, l->n_trusted, client)};
         }

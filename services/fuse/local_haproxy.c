@@ -31,6 +31,8 @@
         "A reload leaves a worker behind while that has connections. Of more than so many, the "   \
         "oldest is ended.",                                                                        \
         .min = 1, .max = 100)                                                                      \
+    KEY(route_metrics, BOOL, "fuse.haproxy.route_metrics", "true",                                 \
+        "Count the requests of each route. HAProxy then reports every request to Fuse.")           \
     KEY(stop, BOOL, "fuse.haproxy.stop", "false",                                                  \
         "End it with Fuse; else it goes on and the next Fuse takes it over.")
 CONFIG_KEYS(config, KEYS);
@@ -170,6 +172,7 @@ int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *
         .directory = directory,
         .max_connections = (unsigned)config.max_connections,
         .max_old_workers = (unsigned)config.max_old_workers,
+        .route_metrics = config.route_metrics,
         .stop_with_us = config.stop,
         .quarantine = on_refused,
         .looking_up = looking_up,

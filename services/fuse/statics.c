@@ -8,8 +8,10 @@
 #include <string.h>
 
 #include "auth/identity.h"
+#include "base/amount.h"
 #include "base/assert.h"
 #include "base/host_port.h"
+#include "base/view.h"
 
 CONFIG_TABLE(fuse_statics_keys, fuse_statics_config, FUSE_STATICS_KEYS);
 
@@ -45,6 +47,7 @@ struct parse {
     struct fuse_static_set *set;
     const char *key; /* "fuse.listeners.<name>" */
     struct chassis_error *err;
+    const char **redirect; /* gets redirect_to_https, which may name a later listener */
 };
 
 static int bad(struct parse *p, const char *what)
@@ -108,12 +111,60 @@ static int parse_trusted(struct parse *p, const char *const *texts, size_t n,
     return 0;
 }
 
+static bool is_set(const char *text)
+{
+    return text != NULL && text[0] != '\0';
+}
+
+static int parse_options(struct parse *p, const char *access_log, const char *header_size,
+                         struct fuse_socket_listener *l)
+{
+    enum { KIB = 1024, HEADER_BYTES_MAX = 96 * KIB };
+    uint64_t bytes = 0;
+    if (is_set(header_size) &&
+        (!amount_parse_bytes(header_size, &bytes) || bytes < KIB || bytes > HEADER_BYTES_MAX)) {
+        return chassis_error_set(p->err, CHASSIS_CONFIG,
+                                 "%s: max_header_size '%s' is not 1KiB to 96KiB", p->key,
+                                 header_size);
+    }
+    l->header_bytes_max = (uint32_t)bytes;
+    l->access_log = is_set(access_log) ? chassis_arena_strdup(&p->set->arena, access_log) : NULL;
+    return 0;
+}
+
+static int resolve_redirect(struct fuse_static_set *set, struct fuse_socket_listener *l,
+                            const char *to, struct chassis_error *err)
+{
+    uint64_t port = 0;
+    if (!is_set(to) || strcmp(to, "false") == 0) {
+        return 0;
+    }
+    bool is_port = chassis_view_decimal(chassis_view_str(to), UINT16_MAX, &port);
+    for (unsigned i = 0; !is_port && port == 0 && i < set->statics.n_listeners; i++) {
+        const struct fuse_socket_listener *other = &set->listeners[i];
+        if (other->n_secrets != 0 && (strcmp(to, "true") == 0 || strcmp(to, other->name) == 0)) {
+            port = other->port;
+        }
+    }
+    if (port == 0 || l->n_secrets != 0) {
+        return chassis_error_set(
+            err, CHASSIS_CONFIG, "redirect_to_https '%s' of listener '%s': %s", to, l->name,
+            port == 0 ? "fuse.listeners has no such listener with https" : "it has TLS itself");
+    }
+    l->https_port = (uint16_t)port;
+    l->named_only = chassis_arena_printf(&set->arena, FUSE_NAMED_ONLY "%s", l->name);
+    return 0;
+}
+
 static int parse_query(struct parse *p, const char *query, struct fuse_socket_listener *l)
 {
     struct values groups = {.parameter = "group", .max = FUSE_LIST_MAX};
     struct values secrets = {.parameter = "secret", .max = LISTENER_SECRETS_MAX};
     struct values trusted = {.parameter = "trusted_proxies", .max = TRUSTED_MAX};
-    struct values *all[] = {&groups, &secrets, &trusted, NULL};
+    struct values log = {.parameter = "access_log", .max = 1};
+    struct values size = {.parameter = "max_header_size", .max = 1};
+    struct values redirect = {.parameter = "redirect_to_https", .max = 1};
+    struct values *all[] = {&groups, &secrets, &trusted, &log, &size, &redirect, NULL};
     while (*query != '\0') {
         size_t len = strcspn(query, "&"), name = strcspn(query, "=&");
         struct values **values = all;
@@ -133,7 +184,10 @@ static int parse_query(struct parse *p, const char *query, struct fuse_socket_li
     l->n_groups = groups.n;
     l->secrets = secrets.items;
     l->n_secrets = secrets.n;
-    return parse_trusted(p, trusted.items, trusted.n, l);
+    *p->redirect = redirect.n != 0 ? redirect.items[0] : NULL;
+    int rc =
+        parse_options(p, log.n != 0 ? log.items[0] : NULL, size.n != 0 ? size.items[0] : NULL, l);
+    return rc != 0 ? rc : parse_trusted(p, trusted.items, trusted.n, l);
 }
 
 /* A client may ask for any host after its handshake, so a listener verifies all clients alike. */
@@ -194,6 +248,7 @@ static int open_listeners(struct fuse_static_set *set, const struct fuse_statics
         return chassis_error_set(err, CHASSIS_CONFIG, "fuse.listeners: %zu are more than %d", n,
                                  LISTENERS_MAX);
     }
+    const char *redirects[LISTENERS_MAX + 1] = {NULL};
     set->listeners = chassis_base_zalloc((n + 1) * sizeof *set->listeners);
     if (config->listener_port != 0) {
         if (strlen(config->listener_address) >= HOST_SIZE) {
@@ -206,16 +261,21 @@ static int open_listeners(struct fuse_static_set *set, const struct fuse_statics
             .address = chassis_arena_strdup(&set->arena, config->listener_address),
             .port = (uint16_t)config->listener_port,
         };
-        struct parse p = {set, "fuse.listener.trusted_proxies", err};
+        struct parse p = {set, "fuse.listener.trusted_proxies", err, NULL};
         int rc = parse_trusted(&p, config->trusted_proxies.items, config->trusted_proxies.n,
                                set->listeners);
+        p.key = "fuse.listener";
+        rc = rc != 0
+                 ? rc
+                 : parse_options(&p, config->access_log, config->max_header_size, set->listeners);
+        redirects[0] = config->redirect_to_https;
         if (rc != 0) {
             return rc;
         }
     }
     for (size_t i = 0; i < n; i++) {
         struct fuse_socket_listener *l = &set->listeners[set->statics.n_listeners];
-        struct parse p = {set, NULL, err};
+        struct parse p = {set, NULL, err, &redirects[set->statics.n_listeners]};
         l->name = chassis_arena_strdup(&set->arena, config->listeners.items[i].name);
         p.key = chassis_arena_printf(&set->arena, "fuse.listeners.%s", l->name);
         if (strcmp(l->name, "default") == 0) {
@@ -228,7 +288,11 @@ static int open_listeners(struct fuse_static_set *set, const struct fuse_statics
         set->statics.n_listeners++;
     }
     set->statics.listeners = set->listeners;
-    return 0;
+    int rc = 0;
+    for (unsigned i = 0; i < set->statics.n_listeners && rc == 0; i++) {
+        rc = resolve_redirect(set, &set->listeners[i], redirects[i], err);
+    }
+    return rc;
 }
 
 /* ---- secrets ---- */

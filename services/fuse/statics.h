@@ -21,10 +21,18 @@
     KEY(trusted_proxies, LIST, "fuse.listener.trusted_proxies", NULL,                              \
         "Addresses or networks (10.0.0.0/8) of the load balancers in front of it. Their "          \
         "X-Forwarded-Proto and the like pass; those of other clients are replaced.")               \
+    KEY(access_log, STRING, "fuse.listener.access_log", NULL,                                      \
+        "File that gets a line of JSON for each of its requests; - = standard output.")            \
+    KEY(max_header_size, STRING, "fuse.listener.max_header_size", NULL,                            \
+        "Most bytes in the headers of a request, 1KiB to 96KiB; empty = the proxy's own limit.")   \
+    KEY(redirect_to_https, STRING, "fuse.listener.redirect_to_https", NULL,                        \
+        "Redirect all requests, except those of routes that name this listener: true = to the "    \
+        "first listener with TLS; or the name of one, or a port.")                                 \
     KEY(listeners, PAIRS, "fuse.listeners.*", NULL,                                                \
         "Further listeners of proxies: http://address:port?group=a,b (node groups that have "      \
         "it; none = all) or https://address:port?secret=a,b (certificates, chosen by SNI). "       \
-        "Both take trusted_proxies=a,b; join parameters by &.")                                    \
+        "Further parameters, joined by &: trusted_proxies, access_log, max_header_size and "       \
+        "redirect_to_https.")                                                                      \
     KEY(secrets, PAIRS, "fuse.secrets.*", NULL,                                                    \
         "TLS files of listeners: certificate.pem,key.pem[,ca.pem]; with a ca clients must show"    \
         " a certificate. Read again when they change.")                                            \

@@ -4,6 +4,7 @@
 #include <google/protobuf/duration.pb-c.h>
 
 #include "base/assert.h"
+#include "proto/schema.h"
 #include "value.h"
 #include "base/json_text.h"
 
@@ -95,7 +96,8 @@ static void add_scalar(const struct printing *p, struct dctl_node *to, const cha
         dctl_add_bool(a, to, key, *(const protobuf_c_boolean *)at);
         return;
     case PROTOBUF_C_TYPE_DOUBLE:
-        add_literal(a, to, key, chassis_arena_printf(a, "%.1f", *(const double *)at));
+        add_literal(a, to, key,
+                    chassis_arena_printf(a, p->as_input ? "%.15g" : "%.1f", *(const double *)at));
         return;
     case PROTOBUF_C_TYPE_ENUM:
         add_enum(p, to, key, f->descriptor, *(const int *)at);
@@ -140,12 +142,32 @@ static bool is_zero(const ProtobufCFieldDescriptor *f, const void *at)
     return f->type != PROTOBUF_C_TYPE_MESSAGE && memcmp(at, zero, size_of(f)) == 0;
 }
 
+/* A map with texts as keys. */
+static void add_entries(const struct printing *p, struct dctl_node *to,
+                        const ProtobufCMessageDescriptor *type, const uint8_t *const *entries,
+                        size_t n)
+{
+    const ProtobufCFieldDescriptor *key = &type->fields[0], *value = &type->fields[1];
+    for (size_t i = 0; i < n; i++) {
+        const char *name = *(char *const *)(const void *)(entries[i] + key->offset);
+        add_scalar(p, to, chassis_arena_strdup(p->arena, name), value, entries[i] + value->offset);
+    }
+}
+
 static void add_list(const struct printing *p, struct dctl_node *map, const uint8_t *message,
                      const ProtobufCFieldDescriptor *f)
 {
     size_t n = *(const size_t *)(const void *)(message + f->quantifier_offset);
     const uint8_t *items = *(const uint8_t *const *)(const void *)(message + f->offset);
     if (n == 0 && p->as_input) {
+        return;
+    }
+    const ProtobufCMessageDescriptor *entry =
+        p->as_input
+            ? schema_map_entry(((const ProtobufCMessage *)(const void *)message)->descriptor, f)
+            : NULL;
+    if (entry != NULL && entry->fields[0].type == PROTOBUF_C_TYPE_STRING) {
+        add_entries(p, dctl_add(map, f->name, dctl_map(p->arena)), entry, (const void *)items, n);
         return;
     }
     struct dctl_node *list = dctl_add(map, f->name, dctl_list(p->arena));

@@ -209,8 +209,11 @@ static route_message *route_of(struct dctl *d, const struct dctl_registration *r
     route->match =
         chassis_message_new(a, &core__control_plane__networking__v1__route_match__descriptor);
     route->match->host = dctl_field(d, "route-host");
-    route->match->prefix = dctl_field(d, "route-prefix");
-    route->prefix_rewrite = dctl_field(d, "route-rewrite");
+    route->match->path_prefix = dctl_field(d, "route-prefix");
+    if (dctl_flag(d, "route-rewrite")) {
+        route->rewrite = chassis_message_new(a, &draft__routing__v1__rewrite__descriptor);
+        route->rewrite->prefix = dctl_field(d, "route-rewrite");
+    }
     route->enable_http2 = r->http[0] == '\0';
     route->n_targets = 1;
     route->targets = chassis_arena_alloc(a, sizeof *route->targets);

@@ -147,6 +147,8 @@ static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_er
     {"host", 0, DCTL_STRING, "HOST", "Only requests for it: a name, *.suffix, or * (default).", \
      NULL, false}, \
     {"prefix", 0, DCTL_STRING, "PATH", "Paths that begin so.", NULL, false}, \
+    {"path-prefix", 0, DCTL_STRING, "PATH", \
+     "This path and all below it, by whole segments.", NULL, false}, \
     {"path", 0, DCTL_STRING, "PATH", "Exactly this path.", NULL, false}, \
     {"regex", 0, DCTL_STRING, "REGEX", "Paths that match as a whole.", NULL, false}, \
     {"grpc", 0, DCTL_STRING, "SERVICE[/METHOD]", "gRPC calls of it; sets --http2.", NULL, false}, \
@@ -161,7 +163,63 @@ static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_er
     {"rewrite", 0, DCTL_STRING, "PATH", "Replaces the matched prefix or path.", NULL, false}, \
     {"request-timeout", 0, DCTL_DURATION, "TIME", "Of a whole request (none).", NULL, false}, \
     {"group", 0, DCTL_STRING, "GROUP", "Only for proxies of this node group.", NULL, true}, \
-    {"listener", 0, DCTL_STRING, "NAME", "Only on this listener.", NULL, true}
+    {"listener", 0, DCTL_STRING, "NAME", "Only on this listener.", NULL, true}, \
+    {"rewrite-path", 0, DCTL_STRING, "PATH", \
+     "Replaces the whole path.", NULL, false}, \
+    {"rewrite-host", 0, DCTL_STRING, "HOST", \
+     "Replaces the header Host.", NULL, false}, \
+    {"set-header", 0, DCTL_STRING, "NAME: VALUE", \
+     "Replaces a header of the request.", NULL, true}, \
+    {"add-header", 0, DCTL_STRING, "NAME: VALUE", \
+     "Adds a header to the request.", NULL, true}, \
+    {"remove-header", 0, DCTL_STRING, "NAME", \
+     "Removes a header from the request.", NULL, true}, \
+    {"set-response-header", 0, DCTL_STRING, "NAME: VALUE", \
+     "Replaces a header of the response.", NULL, true}, \
+    {"add-response-header", 0, DCTL_STRING, "NAME: VALUE", \
+     "Adds a header to the response.", NULL, true}, \
+    {"remove-response-header", 0, DCTL_STRING, "NAME", \
+     "Removes a header from the response.", NULL, true}, \
+    {"redirect-scheme", 0, DCTL_STRING, "SCHEME", \
+     "Redirect to http or https, instead of targets.", NULL, false}, \
+    {"redirect-host", 0, DCTL_STRING, "HOST", \
+     "Redirect to this host.", NULL, false}, \
+    {"redirect-port", 0, DCTL_NUMBER, "PORT", \
+     "Redirect to this port.", NULL, false}, \
+    {"redirect-path", 0, DCTL_STRING, "PATH", \
+     "Redirect to this path.", NULL, false}, \
+    {"redirect-prefix", 0, DCTL_STRING, "PATH", \
+     "Redirect with this in the place of --path-prefix.", NULL, false}, \
+    {"redirect-status", 0, DCTL_NUMBER, "STATUS", \
+     "301, 302 (default), 303, 307 or 308.", NULL, false}, \
+    {"respond", 0, DCTL_NUMBER, "STATUS", \
+     "Answer with this status, instead of targets.", NULL, false}, \
+    {"respond-body", 0, DCTL_STRING, "TEXT", \
+     "The body of that answer.", NULL, false}, \
+    {"respond-type", 0, DCTL_STRING, "TYPE", \
+     "Its content type (text/plain).", NULL, false}, \
+    {"cors-origin", 0, DCTL_STRING, "ORIGIN", \
+     "Pages of this origin may call; * = all.", NULL, true}, \
+    {"cors-method", 0, DCTL_STRING, "METHOD", \
+     "A method that they may use.", NULL, true}, \
+    {"cors-header", 0, DCTL_STRING, "NAME", \
+     "A header that they may send.", NULL, true}, \
+    {"cors-expose", 0, DCTL_STRING, "NAME", \
+     "A header that they may read.", NULL, true}, \
+    {"cors-credentials", 0, DCTL_FLAG, NULL, \
+     "They may send cookies.", NULL, false}, \
+    {"cors-max-age", 0, DCTL_DURATION, "TIME", \
+     "How long browsers remember that (5s).", NULL, false}, \
+    {"rate-limit", 0, DCTL_STRING, "REQUESTS/TIME", \
+     "Such as 100/1s; further requests get 429.", NULL, false}, \
+    {"rate-limit-by", 0, DCTL_STRING, "KEY", \
+     "Count for each address, or for each value of header:NAME.", NULL, false}, \
+    {"sticky", 0, DCTL_STRING, "COOKIE", \
+     "Keep a client at its instance by this cookie.", NULL, false}, \
+    {"mirror", 0, DCTL_STRING, "NAME[=PERCENT]", \
+     "Copy requests to this service; not in HAProxy.", NULL, true}, \
+    {"compress", 0, DCTL_FLAG, NULL, \
+     "Compress responses that are text.", NULL, false}
 static const struct dctl_option routes_add_options[] = {
     ROUTE,
     {"expect", 0, DCTL_NUMBER, "VERSION", "Only if the route is at this version; 0 = is new.",

@@ -66,15 +66,29 @@ static void print_explained(struct dctl *d, const explain_request *req, explain_
         dctl_printf(d->out, "winner  none: the answer is 400, because %s\n", res->refusal);
         return;
     }
-    dctl_printf(d->out, "winner  %s\n", found ? res->winner : "none: the answer is 404");
+    dctl_printf(d->out, "winner  %s\n",
+                found              ? res->winner
+                : res->status != 0 ? "none: the listener redirects"
+                                   : "none: the answer is 404");
     dctl_printf(d->out, "host    %s\n",
                 res->virtual_host[0] != '\0' ? res->virtual_host : "none that fits");
     if (found && strcmp(res->rewritten_path, req->path) != 0 && res->rewritten_path[0] != '\0') {
         dctl_printf(d->out, "path    %s\n", res->rewritten_path);
     }
+    if (res->status != 0) {
+        dctl_printf(d->out, "answer  %u%s%s%s\n", res->status,
+                    res->location[0] != '\0' || res->body[0] != '\0' ? " " : "", res->location,
+                    res->body);
+    }
+    if (res->rewritten_host[0] != '\0') {
+        dctl_printf(d->out, "header  host: %s\n", res->rewritten_host);
+    }
     for (size_t i = 0; i < res->n_forwarding_headers; i++) {
         dctl_printf(d->out, "header  %s: %s\n", res->forwarding_headers[i]->name,
                     res->forwarding_headers[i]->value);
+    }
+    for (size_t i = 0; i < res->n_effects; i++) {
+        dctl_printf(d->out, "filter  %s: %s\n", res->effects[i]->filter, res->effects[i]->text);
     }
     if (res->retries[0] != '\0') {
         dctl_printf(d->out, "retries %s\n", res->retries);
@@ -106,7 +120,7 @@ static int cmd_explain(struct dctl *d, int argc, char **argv, struct chassis_err
     } else {
         dctl_print_message(d, res);
     }
-    return res->winner[0] != '\0' ? DCTL_OK : DCTL_NOT_FOUND;
+    return res->winner[0] != '\0' || res->status != 0 ? DCTL_OK : DCTL_NOT_FOUND;
 }
 
 /* clang-format off */

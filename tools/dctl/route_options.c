@@ -1,8 +1,6 @@
 /* The input of `routes add` and `routes validate`: a file, or one route built from options. */
 #include <string.h>
 
-#include <google/protobuf/duration.pb-c.h>
-
 #include "base/array.h"
 #include "routes.h"
 #include "base/host_port.h"
@@ -57,6 +55,9 @@ static int targets_of(struct dctl *d, route_message *route)
     char **services = dctl_fields(d, "service", &n_services);
     char **addresses = dctl_fields(d, "address", &n_addresses);
     size_t n = n_services + n_addresses;
+    if (n == 0 && (route->redirect != NULL || route->respond != NULL)) {
+        return 0;
+    }
     if (n == 0 || n > TARGETS_MAX) {
         return dctl_usage(d, n == 0 ? "where to? --service NAME or --address HOST:PORT (or -f FILE)"
                                     : "a route has at most 16 targets");
@@ -112,6 +113,7 @@ static void match_of(struct dctl *d, route_match *m)
     core__control_plane__networking__v1__route_match__init(m);
     m->host = dctl_field(d, "host");
     m->prefix = dctl_field(d, "prefix");
+    m->path_prefix = dctl_field(d, "path-prefix");
     m->path = dctl_field(d, "path");
     m->regex = dctl_field(d, "regex");
     m->methods = dctl_fields(d, "method", &m->n_methods);
@@ -151,30 +153,26 @@ static int route_of_options(struct dctl *d, const char *name, route_message *rou
     route->match = chassis_arena_alloc(&d->arena, sizeof *route->match);
     match_of(d, route->match);
     route->enable_http2 = dctl_flag(d, "http2") || dctl_flag(d, "grpc");
-    route->prefix_rewrite = dctl_field(d, "rewrite");
     route->listeners = dctl_fields(d, "listener", &route->n_listeners);
     route->groups = dctl_fields(d, "group", &route->n_groups);
     uint64_t ms = dctl_duration_ms(d, "request-timeout", 0);
-    if (ms != 0) {
-        route->timeout = chassis_arena_alloc(&d->arena, sizeof *route->timeout);
-        google__protobuf__duration__init(route->timeout);
-        route->timeout->seconds = (int64_t)(ms / 1000);
-        route->timeout->nanos = (int32_t)(ms % 1000) * 1000000;
-    }
+    route->timeout = ms != 0 ? dctl_route_duration(d, ms) : NULL;
     int code = parse_priority(d, &route->priority);
+    code = code != 0 ? code : dctl_route_filters(d, route);
     return code != 0 ? code : targets_of(d, route);
 }
 
 /* The name of a given option that describes a route, or NULL. */
 static const char *option_given(const struct dctl *d)
 {
-    static const char *const names[] = {"host",    "prefix",   "path",           "regex",
-                                        "grpc",    "method",   "header",         "service",
-                                        "address", "http2",    "priority",       "rewrite",
-                                        "group",   "listener", "request-timeout"};
-    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
-        if (dctl_flag(d, names[i])) {
-            return names[i];
+    static const char *const others[] = {"file", "expect", "dry-run"};
+    for (const struct dctl_option *o = d->command->options; o->name != NULL; o++) {
+        bool describes = dctl_flag(d, o->name);
+        for (size_t i = 0; i < ARRAY_LEN(others); i++) {
+            describes = describes && strcmp(o->name, others[i]) != 0;
+        }
+        if (describes) {
+            return o->name;
         }
     }
     return NULL;

@@ -23,6 +23,9 @@ static const char *matcher(struct dctl *d, const route_match *m)
     if (m->prefix[0] != '\0') {
         return chassis_arena_printf(a, "prefix %s", m->prefix);
     }
+    if (m->path_prefix[0] != '\0') {
+        return chassis_arena_printf(a, "path_prefix %s", m->path_prefix);
+    }
     if (m->regex[0] != '\0') {
         return chassis_arena_printf(a, "regex %s", m->regex);
     }
@@ -30,6 +33,9 @@ static const char *matcher(struct dctl *d, const route_match *m)
         return "every path";
     }
     const Core__ControlPlane__Networking__V1__GrpcMatchOptions *g = m->grpc_match_options;
+    if (g->service[0] == '\0' && g->method[0] != '\0') {
+        return chassis_arena_printf(a, "gRPC */%s", g->method);
+    }
     return g->service[0] != '\0' ? chassis_arena_printf(a, "gRPC %s%s%s", g->service,
                                                         g->method[0] != '\0' ? "/" : "", g->method)
                                  : "gRPC";
@@ -61,6 +67,16 @@ static const char *targets_text(struct dctl *d, const route_message *route)
     struct chassis_arena *a = &d->arena;
     const char *text = "";
     char *address = chassis_arena_alloc(a, HOST_PORT_SIZE);
+    if (route->redirect != NULL) {
+        const Draft__Routing__V1__Redirect *r = route->redirect;
+        return chassis_arena_printf(a, "redirect %u %s%s%s%s%s%s", r->status != 0 ? r->status : 302,
+                                    r->scheme, r->scheme[0] != '\0' ? "://" : "", r->host,
+                                    r->port != 0 ? chassis_arena_printf(a, ":%u", r->port) : "",
+                                    r->path, r->prefix);
+    }
+    if (route->respond != NULL) {
+        return chassis_arena_printf(a, "respond %u", route->respond->status);
+    }
     if (route->n_targets == 0) {
         return route->endpoint != NULL && route->endpoint->host[0] != '\0'
                    ? host_port_join(route->endpoint->host, route->endpoint->port, address,

@@ -31,6 +31,10 @@ int dctl_routes_given(struct dctl *d, const char *name, struct dctl_routes *ret_
 /* Splits an argument such as 'k: v' at `at`. False if the separator is missing. */
 bool dctl_split(struct dctl *d, const char *text, char at, char **ret_left, char **ret_right);
 
+/* route_filters.c: adds the filters of the options. Returns as a command. */
+int dctl_route_filters(struct dctl *d, route_message *route);
+Google__Protobuf__Duration *dctl_route_duration(struct dctl *d, uint64_t ms);
+
 /* route_show.c */
 /* The route in file form, with Fuse's state under `status`. Listings omit the `targets`. */
 struct dctl_node *dctl_route_state_node(struct dctl *d, const route_state *state, bool targets);

@@ -3,11 +3,15 @@
 add_library(fuse_control_plane STATIC
     warnings.c
     convert.c
+    convert_filters.c
+    convert_headers.c
     convert_match.c
     convert_policy.c
     decide.c
     dots.c
+    effects.c
     encode.c
+    filters.c
     forwarding.c
     hosts.c
     match.c

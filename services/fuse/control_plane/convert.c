@@ -64,9 +64,8 @@ static const char *plain_address(struct fuse_converting *c, const char *host)
     return chassis_arena_strdup(c->arena, inet_ntop(family, binary, text, sizeof text));
 }
 
-static void convert_address(struct fuse_converting *c, const char *host_field,
-                            const char *port_field, const char *host, uint32_t port,
-                            struct fuse_target *target)
+void fuse_convert_address(struct fuse_converting *c, const char *host_field, const char *port_field,
+                          const char *host, uint32_t port, struct fuse_target *target)
 {
     if (fuse_convert_fine(c, host_field, host, fuse_check_address(host))) {
         target->host = plain_address(c, host);
@@ -103,9 +102,9 @@ static void convert_target(struct fuse_converting *c, size_t i, const ROUTING(Ta
         fuse_problem_error(c->problems, fuse_convert_field(c, "targets", i, ""),
                            "has a service and an address: give one of them");
     } else if (by_address) {
-        convert_address(c, fuse_convert_field(c, "targets", i, "host"),
-                        fuse_convert_field(c, "targets", i, "port"), message->host, message->port,
-                        target);
+        fuse_convert_address(c, fuse_convert_field(c, "targets", i, "host"),
+                             fuse_convert_field(c, "targets", i, "port"), message->host,
+                             message->port, target);
     } else if (*message->service == '\0') {
         fuse_problem_error(c->problems, fuse_convert_field(c, "targets", i, ""),
                            "is empty: give a service, or a host and a port");
@@ -167,8 +166,8 @@ static void convert_endpoint(struct fuse_converting *c, const NET(Endpoint) * en
     c->draft->n_targets = 1;
     if (endpoint != NULL && *endpoint->host != '\0') {
         c->draft->by_endpoint = true;
-        convert_address(c, "endpoint.host", "endpoint.port", endpoint->host, endpoint->port,
-                        target);
+        fuse_convert_address(c, "endpoint.host", "endpoint.port", endpoint->host, endpoint->port,
+                             target);
         return;
     }
     if (*service == '\0') {
@@ -189,6 +188,10 @@ static void convert_endpoint(struct fuse_converting *c, const NET(Endpoint) * en
 static void convert_where(struct fuse_converting *c, const NET(Route) * message,
                           const char *service)
 {
+    if (message->redirect != NULL || message->respond != NULL) {
+        return;
+    }
+    c->draft->strict_weights = message->strict_weights;
     if (message->n_targets == 0) {
         convert_endpoint(c, message->endpoint, service);
         return;
@@ -227,6 +230,10 @@ static void convert_rewrite(struct fuse_converting *c, const char *rewrite)
         fuse_problem_error(c->problems, "prefix_rewrite",
                            "does not go with match.regex, which has no prefix: use match.prefix");
     }
+    if (c->draft->by_segments) {
+        fuse_problem_error(c->problems, "prefix_rewrite",
+                           "does not go with match.path_prefix: use rewrite.prefix");
+    }
     if (fuse_convert_fine(c, "prefix_rewrite", rewrite, fuse_check_path(rewrite))) {
         c->draft->prefix_rewrite = rewrite;
     }
@@ -248,6 +255,7 @@ static void convert_all(struct fuse_converting *c, const NET(Route) * message,
     }
     convert_rewrite(c, message->prefix_rewrite);
     fuse_convert_policies(c, message);
+    fuse_convert_filters(c, message);
     draft->listeners = (const char *const *)message->listeners;
     draft->n_listeners = fuse_convert_names(c, "listeners", message->listeners,
                                             message->n_listeners, fuse_check_name);
@@ -278,6 +286,7 @@ static struct fuse_route *convert(const NET(Route) * message,
                                .path_kind = FUSE_PATH_PREFIX,
                                .path = "/",
                                .prefix_rewrite = "",
+                               .filters = &fuse_no_filters,
                                .hash_name = ""};
     struct fuse_converting c = {.arena = arena, .problems = problems, .draft = &draft};
     bool name = defaults != NULL && defaults->name != NULL;
@@ -286,7 +295,7 @@ static struct fuse_route *convert(const NET(Route) * message,
                 &(const struct fuse_route_defaults){name ? defaults->name : "",
                                                     service ? defaults->service : ""});
     if (problems->n_errors != 0) {
-        fuse_route_free_regexes(&draft);
+        fuse_route_free_parts(&draft);
         return NULL;
     }
     return finish(&c);

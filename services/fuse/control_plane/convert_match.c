@@ -68,8 +68,13 @@ static void convert_grpc(struct fuse_converting *c, const NET(GrpcMatchOptions) 
     struct fuse_route *draft = c->draft;
     draft->grpc = true;
     if (*grpc->service == '\0') {
-        if (*grpc->method != '\0') {
-            fuse_problem_error(c->problems, field, "is not set, but a method is: give its service");
+        const char *method = "match.grpc_match_options.method";
+        if (*grpc->method != '\0' &&
+            fuse_convert_fine(c, method, grpc->method, fuse_check_grpc_method(grpc->method))) {
+            draft->by_method = true;
+            draft->path_kind = FUSE_PATH_REGEX;
+            draft->path = chassis_arena_printf(c->arena, FUSE_ANY_SERVICE "%s", grpc->method);
+            draft->path_regex = convert_regex(c, method, draft->path);
         }
         return;
     }
@@ -85,6 +90,17 @@ static void convert_grpc(struct fuse_converting *c, const NET(GrpcMatchOptions) 
     }
 }
 
+static void convert_segments(struct fuse_converting *c, const char *prefix)
+{
+    size_t len = strlen(prefix);
+    if (strstr(prefix, "//") != NULL) {
+        fuse_convert_fine(c, "match.path_prefix", prefix, "has an empty segment");
+    }
+    c->draft->by_segments = true;
+    c->draft->path =
+        chassis_arena_strndup(c->arena, prefix, len - (len > 1 && prefix[len - 1] == '/'));
+}
+
 static void convert_path(struct fuse_converting *c, const NET(RouteMatch) * match)
 {
     const NET(GrpcMatchOptions) *grpc =
@@ -94,8 +110,9 @@ static void convert_path(struct fuse_converting *c, const NET(RouteMatch) * matc
         enum fuse_path_kind kind;
     } ways[] = {{match->prefix, "match.prefix", FUSE_PATH_PREFIX},
                 {match->path, "match.path", FUSE_PATH_EXACT},
+                {match->path_prefix, "match.path_prefix", FUSE_PATH_PREFIX},
                 {match->regex, "match.regex", FUSE_PATH_REGEX}};
-    unsigned n_set = grpc != NULL && *grpc->service != '\0';
+    unsigned n_set = grpc != NULL && (*grpc->service != '\0' || *grpc->method != '\0');
     if (grpc != NULL) {
         convert_grpc(c, grpc);
     }
@@ -104,9 +121,10 @@ static void convert_path(struct fuse_converting *c, const NET(RouteMatch) * matc
             continue;
         }
         if (++n_set > 1) {
-            fuse_problem_error(c->problems, ways[i].field,
-                               "stands beside another: give one of prefix, path, regex and the "
-                               "service of grpc_match_options");
+            fuse_problem_error(
+                c->problems, ways[i].field,
+                "stands beside another: give one of prefix, path_prefix, path, regex "
+                "and the names in grpc_match_options");
             continue;
         }
         c->draft->path_kind = ways[i].kind;
@@ -115,6 +133,9 @@ static void convert_path(struct fuse_converting *c, const NET(RouteMatch) * matc
             c->draft->path_regex = convert_regex(c, ways[i].field, ways[i].text);
         } else {
             fuse_convert_fine(c, ways[i].field, ways[i].text, fuse_check_path(ways[i].text));
+        }
+        if (ways[i].text == match->path_prefix) {
+            convert_segments(c, match->path_prefix);
         }
     }
 }

@@ -6,6 +6,7 @@
 
 #include "fuse/control_plane/contract.h"
 #include "fuse/control_plane/convert.h"
+#include "fuse/control_plane/filters.h"
 
 struct fuse_converting {
     struct chassis_arena *arena;
@@ -25,8 +26,31 @@ const char *fuse_convert_lower(struct fuse_converting *c, const char *text);
 /* Checks each element of a list, and that none comes twice. Returns their number. */
 unsigned fuse_convert_names(struct fuse_converting *c, const char *field, char **names,
                             size_t n_names, const char *(*check)(const char *));
+void fuse_convert_address(struct fuse_converting *c, const char *host_field, const char *port_field,
+                          const char *host, uint32_t port, struct fuse_target *target);
+struct fuse_time_range {
+    uint64_t min_ms, max_ms;
+    const char *text;
+};
+/* Milliseconds; 0 when it is not set or wrong. */
+uint64_t fuse_convert_duration(struct fuse_converting *c, const char *field,
+                               const Google__Protobuf__Duration *duration,
+                               const struct fuse_time_range *range);
+/* Whole seconds, up to 400 days. */
+uint64_t fuse_convert_seconds(struct fuse_converting *c, const char *field,
+                              const Google__Protobuf__Duration *duration, unsigned min_s);
+/* As the checks of validate.h, for a value that a route writes. */
+const char *fuse_check_header_value(const char *value);
 
 void fuse_convert_match(struct fuse_converting *c, const NET(RouteMatch) * match);
 void fuse_convert_policies(struct fuse_converting *c, const NET(Route) * message);
+/* After the match. The filters get an arena of their own, which the next two are called with. */
+void fuse_convert_filters(struct fuse_converting *c, const NET(Route) * message);
+void fuse_convert_header_changes(struct fuse_converting *c, NET(Route) * message,
+                                 struct fuse_filters *filters);
+void fuse_convert_cors(struct fuse_converting *c, const ROUTING(Cors) * message,
+                       struct fuse_cors *cors);
+/* Lets `to`, which has its targets, borrow the filters of another Route. */
+void fuse_filters_to_message(const void *filters_message, NET(Route) * to);
 
 #endif

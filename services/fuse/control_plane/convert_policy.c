@@ -19,19 +19,16 @@ enum {
 
 /* ---- durations ---- */
 
-struct range {
-    uint64_t min_ms, max_ms;
-    const char *text;
-};
-static const struct range whole_request = {1, DAY_MS, "1 ms to 24 h are allowed, unset is none"};
-static const struct range one_try = {1, HOUR_MS, "1 ms to 1 h are allowed, unset is none"};
-static const struct range pause = {1, MINUTE_MS, "1 ms to 1 min are allowed"};
-static const struct range ejection = {100, HOUR_MS, "100 ms to 1 h are allowed"};
+static const struct fuse_time_range whole_request = {1, DAY_MS,
+                                                     "1 ms to 24 h are allowed, unset is none"};
+static const struct fuse_time_range one_try = {1, HOUR_MS,
+                                               "1 ms to 1 h are allowed, unset is none"};
+static const struct fuse_time_range pause = {1, MINUTE_MS, "1 ms to 1 min are allowed"};
+static const struct fuse_time_range ejection = {100, HOUR_MS, "100 ms to 1 h are allowed"};
 
-/* Milliseconds; 0 when it is not set or wrong. */
-static uint64_t convert_duration(struct fuse_converting *c, const char *field,
-                                 const Google__Protobuf__Duration *duration,
-                                 const struct range *range)
+uint64_t fuse_convert_duration(struct fuse_converting *c, const char *field,
+                               const Google__Protobuf__Duration *duration,
+                               const struct fuse_time_range *range)
 {
     if (duration == NULL) {
         return 0;
@@ -58,12 +55,58 @@ static uint64_t convert_duration(struct fuse_converting *c, const char *field,
     return ms;
 }
 
+uint64_t fuse_convert_seconds(struct fuse_converting *c, const char *field,
+                              const Google__Protobuf__Duration *duration, unsigned min_s)
+{
+    struct fuse_time_range range = {
+        min_s * SECOND_MS, 400 * DAY_MS,
+        chassis_arena_printf(c->arena, "%u s to 400 days are allowed", min_s)};
+    uint64_t ms = fuse_convert_duration(c, field, duration, &range);
+    if (ms % SECOND_MS != 0) {
+        fuse_problem_error(c->problems, field, "is not a whole number of seconds");
+    }
+    return ms / SECOND_MS;
+}
+
+static void convert_attempt_timeout(struct fuse_converting *c, const NET(Route) * message)
+{
+    struct fuse_route *draft = c->draft;
+    draft->attempt_timeout_ms =
+        fuse_convert_duration(c, "attempt_timeout", message->attempt_timeout, &one_try);
+    if (draft->timeout_ms != 0 && draft->attempt_timeout_ms > draft->timeout_ms) {
+        fuse_problem_error(c->problems, "attempt_timeout",
+                           "is longer than the timeout of the whole request");
+    }
+    if (draft->attempt_timeout_ms != 0 && draft->retry.per_try_timeout_ms != 0) {
+        fuse_problem_error(c->problems, "retry.per_try_timeout",
+                           "stands beside attempt_timeout: give one of them");
+    }
+}
+
 /* ---- retry ---- */
+
+static void convert_retry_codes(struct fuse_converting *c, const ROUTING(RetryPolicy) * retry)
+{
+    unsigned n = fuse_convert_count(c, "retry.codes", retry->n_codes);
+    for (unsigned i = 0; i < n; i++) {
+        unsigned bit = 0;
+        while (bit < FUSE_RETRY_STATUSES && fuse_retry_statuses[bit] != retry->codes[i]) {
+            bit++;
+        }
+        if (bit == FUSE_RETRY_STATUSES) {
+            fuse_problem_error(c->problems, fuse_convert_field(c, "retry.codes", i, ""),
+                               "is %u: 401, 403, 404, 408, 425 and 500 to 504 are allowed",
+                               retry->codes[i]);
+        }
+        c->draft->retry.codes |= (uint16_t)(1U << bit);
+        c->draft->retry.on |= FUSE_RETRY_CODES;
+    }
+}
 
 static void convert_retry_on(struct fuse_converting *c, const ROUTING(RetryPolicy) * retry)
 {
     unsigned n = fuse_convert_count(c, "retry.on", retry->n_on);
-    if (n == 0) {
+    if (n == 0 && retry->n_codes == 0) {
         fuse_problem_error(c->problems, "retry.on",
                            "is empty: name at least one condition (CONNECT_FAILURE ...)");
     }
@@ -86,6 +129,7 @@ static void convert_retry(struct fuse_converting *c, const ROUTING(RetryPolicy) 
         return;
     }
     convert_retry_on(c, retry);
+    convert_retry_codes(c, retry);
     if (retry->retries == 0 || retry->retries > RETRIES_MAX) {
         fuse_problem_error(c->problems, "retry.retries",
                            "is %u: 1 to 10 are allowed; leave retry out for none", retry->retries);
@@ -93,9 +137,10 @@ static void convert_retry(struct fuse_converting *c, const ROUTING(RetryPolicy) 
     to->retries = retry->retries;
     to->all_methods = retry->all_methods;
     to->per_try_timeout_ms =
-        convert_duration(c, "retry.per_try_timeout", retry->per_try_timeout, &one_try);
-    to->backoff_base_ms = convert_duration(c, "retry.backoff_base", retry->backoff_base, &pause);
-    to->backoff_max_ms = convert_duration(c, "retry.backoff_max", retry->backoff_max, &pause);
+        fuse_convert_duration(c, "retry.per_try_timeout", retry->per_try_timeout, &one_try);
+    to->backoff_base_ms =
+        fuse_convert_duration(c, "retry.backoff_base", retry->backoff_base, &pause);
+    to->backoff_max_ms = fuse_convert_duration(c, "retry.backoff_max", retry->backoff_max, &pause);
     uint64_t base = to->backoff_base_ms != 0 ? to->backoff_base_ms : BACKOFF_DEFAULT_MS;
     if (to->backoff_max_ms != 0 && to->backoff_max_ms < base) {
         fuse_problem_error(c->problems, "retry.backoff_max",
@@ -188,9 +233,9 @@ static void convert_outlier(struct fuse_converting *c, const ROUTING(OutlierDete
         return;
     }
     uint64_t interval =
-        convert_duration(c, "outlier_detection.interval", outlier->interval, &ejection);
-    uint64_t base = convert_duration(c, "outlier_detection.base_ejection_time",
-                                     outlier->base_ejection_time, &ejection);
+        fuse_convert_duration(c, "outlier_detection.interval", outlier->interval, &ejection);
+    uint64_t base = fuse_convert_duration(c, "outlier_detection.base_ejection_time",
+                                          outlier->base_ejection_time, &ejection);
     c->draft->outlier = (struct fuse_outlier){
         .set = true,
         .consecutive_errors = at_most(c, "outlier_detection.consecutive_errors",
@@ -205,8 +250,9 @@ static void convert_outlier(struct fuse_converting *c, const ROUTING(OutlierDete
 
 void fuse_convert_policies(struct fuse_converting *c, const NET(Route) * message)
 {
-    c->draft->timeout_ms = convert_duration(c, "timeout", message->timeout, &whole_request);
+    c->draft->timeout_ms = fuse_convert_duration(c, "timeout", message->timeout, &whole_request);
     convert_retry(c, message->retry);
+    convert_attempt_timeout(c, message);
     convert_hash(c, message->hash_key);
     convert_breaker(c, message->circuit_breaker);
     convert_outlier(c, message->outlier_detection);

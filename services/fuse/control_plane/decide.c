@@ -179,6 +179,12 @@ static bool not_here(struct explain *x, const struct fuse_entry *entry)
         return true;
     }
     if (x->listener != NULL && !fuse_route_on_listener(route, x->listener)) {
+        if (x->listener[0] == FUSE_NAMED_ONLY[0]) {
+            chassis_buf_printf(&x->reason,
+                               "does not name the listener '%s', which redirects to HTTPS",
+                               x->listener + 1);
+            return true;
+        }
         chassis_buf_append_str(&x->reason, "only on listener ");
         list_names(&x->reason, route->listeners, route->n_listeners);
         chassis_buf_printf(&x->reason, ", not '%s'", x->listener);
@@ -307,6 +313,13 @@ void fuse_decide_explain(const struct fuse_snapshot *snapshot, const char *liste
 const char *fuse_rewrite(const struct fuse_route *route, const char *path,
                          struct chassis_arena *arena)
 {
+    if (route->filters->rewrite_path.kind != FUSE_PATH_STAYS) {
+        struct chassis_buf changed = {0};
+        fuse_path_change_apply(&route->filters->rewrite_path, path, &changed);
+        const char *copy = chassis_arena_strndup(arena, changed.data, changed.len);
+        chassis_buf_fini(&changed);
+        return copy != NULL ? copy : "";
+    }
     size_t matched = 0;
     const char *rewrite = route->prefix_rewrite;
     if (rewrite[0] == '\0' || route->path_kind == FUSE_PATH_REGEX) {

@@ -7,12 +7,9 @@
 
 #include <chassis/arena.h>
 
+#include "filters.h"
 #include "snapshot.h"
 
-struct fuse_header {
-    const char *name; /* lower case */
-    const char *value;
-};
 struct fuse_request {
     const char *method;
     const char *host; /* as it is sent; "" = none */

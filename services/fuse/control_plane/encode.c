@@ -103,7 +103,11 @@ static void path_of(struct chassis_arena *arena, const struct fuse_route *route,
         match->_grpc_match_options_case =
             CORE__CONTROL_PLANE__NETWORKING__V1__ROUTE_MATCH___GRPC_MATCH_OPTIONS_GRPC_MATCH_OPTIONS;
         match->grpc_match_options = grpc;
-        if (split_grpc(arena, route, grpc)) {
+        if (route->by_method) {
+            grpc->method = text_of(route->path + strlen(FUSE_ANY_SERVICE));
+            return;
+        }
+        if (!route->by_segments && split_grpc(arena, route, grpc)) {
             return;
         }
     }
@@ -112,7 +116,7 @@ static void path_of(struct chassis_arena *arena, const struct fuse_route *route,
         match->path = text_of(route->path);
         break;
     case FUSE_PATH_PREFIX:
-        match->prefix = text_of(route->path);
+        *(route->by_segments ? &match->path_prefix : &match->prefix) = text_of(route->path);
         break;
     case FUSE_PATH_REGEX:
         match->regex = text_of(route->path);
@@ -167,8 +171,14 @@ static ROUTING(RetryPolicy) * retry_of(struct chassis_arena *arena, const struct
     ROUTING(RetryPolicy) *m = ROUTING_NEW(arena, retry_policy);
     m->on = chassis_arena_alloc(arena, BITS * sizeof *m->on);
     for (unsigned bit = 0; bit < BITS; bit++) {
-        if ((retry->on >> bit & 1) != 0) {
+        if (((retry->on & ~(uint32_t)FUSE_RETRY_CODES) >> bit & 1) != 0) {
             m->on[m->n_on++] = (ROUTING(RetryOn))bit;
+        }
+    }
+    m->codes = chassis_arena_alloc(arena, FUSE_RETRY_STATUSES * sizeof *m->codes);
+    for (unsigned bit = 0; bit < FUSE_RETRY_STATUSES; bit++) {
+        if ((retry->codes >> bit & 1) != 0) {
+            m->codes[m->n_codes++] = fuse_retry_statuses[bit];
         }
     }
     m->retries = retry->retries;
@@ -232,5 +242,10 @@ NET(Route) * fuse_route_to_message(const struct fuse_route *route, struct chassi
     message->listeners = texts_of(route->listeners);
     message->n_groups = route->n_groups;
     message->groups = texts_of(route->groups);
+    message->attempt_timeout = duration_of(arena, route->attempt_timeout_ms);
+    message->strict_weights = route->strict_weights;
+    if (route->filters->message != NULL) {
+        fuse_filters_to_message(route->filters->message, message);
+    }
     return message;
 }

@@ -45,7 +45,7 @@ void fuse_forwarding_apply(struct fuse_request *request, struct fuse_arrival arr
             headers[n++] = request->headers[i];
         }
     }
-    add_if_missing(headers, &n, "x-forwarded-proto", arrival.tls ? "https" : "http");
+    add_if_missing(headers, &n, "x-forwarded-proto", arrival.entrance.tls ? "https" : "http");
     add_if_missing(headers, &n, "x-forwarded-host", request->host);
     request->headers = headers;
     request->n_headers = n;

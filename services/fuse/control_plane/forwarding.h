@@ -18,8 +18,8 @@ extern const char *const fuse_forwarding_headers[FUSE_FORWARDING_HEADERS];
 bool fuse_is_forwarding_header(const char *name);
 
 struct fuse_arrival {
-    bool tls;     /* of the listener */
-    bool trusted; /* the client is one of its trusted proxies */
+    struct fuse_entrance entrance; /* the listener */
+    bool trusted;                  /* the client is one of its trusted proxies */
 };
 /* Changes the request's headers as a proxy does. The new list lives in `arena`. */
 void fuse_forwarding_apply(struct fuse_request *request, struct fuse_arrival arrival,

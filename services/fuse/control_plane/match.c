@@ -152,7 +152,10 @@ static bool path_matches(const struct fuse_look *look, const struct fuse_route *
         break;
     case FUSE_PATH_PREFIX:
         matches = chassis_view_starts_with(look->path, text);
-        how = "does not begin with";
+        how = !matches ? "does not begin with" : "does not begin with the whole segments";
+        if (matches && fuse_route_needs_boundary(route) && look->path.len > text.len) {
+            matches = look->path.data[text.len] == '/';
+        }
         break;
     case FUSE_PATH_REGEX:
         matches = fuse_regex_matches(route->path_regex, look->path);

@@ -126,21 +126,24 @@ static struct route *route_new(const struct fuse_route *route, const char *actor
     return r;
 }
 
-/* These create, announce and drop the services that a route names, at most FUSE_LIST_MAX. */
+/* These create, announce and drop the services that a route names, as targets or mirrors. */
+enum { NAMED_MAX = 2 * FUSE_LIST_MAX };
+
 static void targets_hold(struct fuse_model *model, const struct fuse_route *route)
 {
-    for (unsigned i = 0; i < route->n_targets; i++) {
-        if (route->targets[i].service[0] != '\0') {
-            fuse_services_get(&model->services, route->targets[i].service)->service.n_targets++;
+    const struct fuse_target *to;
+    for (unsigned i = 0; (to = fuse_route_destination(route, i)) != NULL; i++) {
+        if (to->service[0] != '\0') {
+            fuse_services_get(&model->services, to->service)->service.n_targets++;
         }
     }
 }
 
 static void notify_targets(struct fuse_model *model, const struct fuse_route *route)
 {
-    for (unsigned i = 0; i < route->n_targets; i++) {
-        struct fuse_service_node *s =
-            fuse_services_find(&model->services, route->targets[i].service);
+    const struct fuse_target *to;
+    for (unsigned i = 0; (to = fuse_route_destination(route, i)) != NULL; i++) {
+        struct fuse_service_node *s = fuse_services_find(&model->services, to->service);
         if (s != NULL && s->fresh) {
             notify_service(model, s);
         }
@@ -148,18 +151,18 @@ static void notify_targets(struct fuse_model *model, const struct fuse_route *ro
 }
 
 static unsigned targets_release(struct fuse_model *model, const struct fuse_route *route,
-                                struct fuse_service_node *gone[FUSE_LIST_MAX])
+                                struct fuse_service_node *gone[NAMED_MAX])
 {
     unsigned n = 0;
-    for (unsigned i = 0; i < route->n_targets; i++) {
-        if (route->targets[i].service[0] == '\0') {
+    const struct fuse_target *to;
+    for (unsigned i = 0; (to = fuse_route_destination(route, i)) != NULL; i++) {
+        if (to->service[0] == '\0') {
             continue;
         }
-        struct fuse_service_node *s =
-            fuse_services_find(&model->services, route->targets[i].service);
+        struct fuse_service_node *s = fuse_services_find(&model->services, to->service);
         s->service.n_targets--;
         if (fuse_services_drop(&model->services, s)) {
-            CHASSIS_ASSERT(n < FUSE_LIST_MAX);
+            CHASSIS_ASSERT(n < NAMED_MAX);
             gone[n++] = s;
         }
     }
@@ -169,7 +172,7 @@ static unsigned targets_release(struct fuse_model *model, const struct fuse_rout
 /* `after` is new, or NULL; `before` is in the model, or NULL. */
 static void route_change(struct fuse_model *model, struct route *before, struct route *after)
 {
-    struct fuse_service_node *gone[FUSE_LIST_MAX];
+    struct fuse_service_node *gone[NAMED_MAX];
     unsigned n_gone = 0;
     if (before != NULL) {
         fuse_hosts_remove(&model->hosts, &before->entry);

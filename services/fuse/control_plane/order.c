@@ -4,16 +4,22 @@
 #include "fuse/control_plane/order.h"
 
 /* The criteria of precedence. The first that differs decides. */
-enum reason { PRIORITY, PATH_KIND, PATH_LENGTH, CONDITIONS, AGE, NAME };
+enum reason { PRIORITY, PATH_KIND, PATH_LENGTH, CONDITIONS, SEGMENTS, AGE, NAME };
 
 static int compare(uint64_t a, uint64_t b)
 {
     return a < b ? -1 : a > b;
 }
 
+/* A gRPC method of any service ranks as a prefix: after every service, and before "/". */
+static enum fuse_path_kind path_kind(const struct fuse_route *route)
+{
+    return route->by_method ? FUSE_PATH_PREFIX : route->path_kind;
+}
+
 static uint64_t path_length(const struct fuse_route *route)
 {
-    return route->path_kind == FUSE_PATH_PREFIX ? strlen(route->path) : 0;
+    return route->by_method ? 2 : route->path_kind == FUSE_PATH_PREFIX ? strlen(route->path) : 0;
 }
 
 static int order(const struct fuse_entry *a, const struct fuse_entry *b, enum reason *ret_reason)
@@ -24,8 +30,8 @@ static int order(const struct fuse_entry *a, const struct fuse_entry *b, enum re
         return x->priority > y->priority ? -1 : 1;
     }
     *ret_reason = PATH_KIND;
-    if (x->path_kind != y->path_kind) {
-        return x->path_kind < y->path_kind ? -1 : 1;
+    if (path_kind(x) != path_kind(y)) {
+        return path_kind(x) < path_kind(y) ? -1 : 1;
     }
     *ret_reason = PATH_LENGTH;
     int by = compare(path_length(y), path_length(x));
@@ -33,7 +39,12 @@ static int order(const struct fuse_entry *a, const struct fuse_entry *b, enum re
         return by;
     }
     *ret_reason = CONDITIONS;
-    by = compare(fuse_route_conditions(y), fuse_route_conditions(x));
+    by = compare(fuse_route_rank(y), fuse_route_rank(x));
+    if (by != 0) {
+        return by;
+    }
+    *ret_reason = SEGMENTS;
+    by = compare(fuse_route_needs_boundary(y), fuse_route_needs_boundary(x));
     if (by != 0) {
         return by;
     }
@@ -70,13 +81,27 @@ void fuse_order_reason(const struct fuse_entry *a, const struct fuse_entry *b,
                            (int)y->priority);
         return;
     case PATH_KIND:
-        chassis_buf_printf(out, "%s goes before %s", path_kinds[x->path_kind],
-                           path_kinds[y->path_kind]);
+        chassis_buf_printf(out, "%s goes before %s", path_kinds[path_kind(x)],
+                           path_kinds[path_kind(y)]);
         return;
     case PATH_LENGTH:
+        if (x->by_method || y->by_method) {
+            chassis_buf_append_str(out,
+                                   "a gRPC method of any service goes before the prefix '/' only");
+            return;
+        }
         chassis_buf_printf(out, "its prefix '%s' is longer than '%s'", x->path, y->path);
         return;
+    case SEGMENTS:
+        chassis_buf_append_str(out, "a prefix of whole segments goes before a plain one");
+        return;
     case CONDITIONS:
+        if (fuse_route_conditions(x) <= fuse_route_conditions(y)) {
+            chassis_buf_append_str(
+                out,
+                "with path_prefix a method goes before headers, and those before query parameters");
+            return;
+        }
         chassis_buf_printf(out, "it has more conditions than the other: %u, not %u",
                            fuse_route_conditions(x), fuse_route_conditions(y));
         return;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/regex.h"
 
 /* ---- copying: arrays first, then the encoded bytes, then texts, in one allocation ---- */
@@ -125,6 +126,7 @@ struct fuse_route *fuse_route_new(const struct fuse_route *from)
     if (route->path_kind == FUSE_PATH_PREFIX && *route->path == '\0') {
         route->path = "/";
     }
+    route->filters = route->filters != NULL ? route->filters : &fuse_no_filters;
     route->refs = 1;
     return route;
 }
@@ -139,8 +141,9 @@ struct fuse_route *fuse_route_ref(const struct fuse_route *route)
     return r;
 }
 
-void fuse_route_free_regexes(const struct fuse_route *route)
+void fuse_route_free_parts(const struct fuse_route *route)
 {
+    fuse_filters_free(route->filters);
     fuse_regex_free(route->path_regex);
     for (unsigned i = 0; i < route->n_headers; i++) {
         fuse_regex_free(route->headers[i].value.regex);
@@ -159,7 +162,7 @@ void fuse_route_unref(const struct fuse_route *route)
     uint32_t before = __atomic_fetch_sub(&r->refs, 1, __ATOMIC_ACQ_REL);
     CHASSIS_ASSERT(before != 0);
     if (before == 1) {
-        fuse_route_free_regexes(r);
+        fuse_route_free_parts(r);
         free(r);
     }
 }
@@ -170,6 +173,31 @@ unsigned fuse_route_conditions(const struct fuse_route *route)
 {
     return (route->n_methods != 0) + route->n_headers + route->n_queries + route->grpc;
 }
+
+unsigned fuse_route_rank(const struct fuse_route *route)
+{
+    enum { HEADER = 100, METHOD = 100 * HEADER };
+    return !route->by_segments ? HEADER * fuse_route_conditions(route)
+                               : METHOD * (route->n_methods != 0) +
+                                     HEADER * (route->n_headers + route->grpc) + route->n_queries;
+}
+
+bool fuse_route_needs_boundary(const struct fuse_route *route)
+{
+    return route->by_segments && route->path[1] != '\0';
+}
+
+const struct fuse_target *fuse_route_destination(const struct fuse_route *route, unsigned i)
+{
+    if (i < route->n_targets) {
+        return &route->targets[i];
+    }
+    i -= route->n_targets;
+    return i < route->filters->n_mirrors ? &route->filters->mirrors[i].target : NULL;
+}
+
+const uint16_t fuse_retry_statuses[FUSE_RETRY_STATUSES] = {401, 403, 404, 408, 425,
+                                                           500, 501, 502, 503, 504};
 
 bool fuse_route_has_policies(const struct fuse_route *route)
 {
@@ -209,5 +237,8 @@ bool fuse_route_in_group(const struct fuse_route *route, const char *group)
 
 bool fuse_route_on_listener(const struct fuse_route *route, const char *listener)
 {
-    return fuse_list_admits(route->listeners, route->n_listeners, listener);
+    bool named_only = listener[0] == FUSE_NAMED_ONLY[0];
+    return route->n_listeners == 0
+               ? !named_only
+               : fuse_list_admits(route->listeners, route->n_listeners, listener + named_only);
 }

@@ -5,7 +5,7 @@
  * lower case, IP addresses in their shortest form.
  * Threads: any; the reference count is atomic.
  * Ownership: every owner calls fuse_route_unref. A route is one allocation, apart from its regular
- * expressions. */
+ * expressions and its filters. */
 #ifndef FUSE_CONTROL_PLANE_ROUTE_H
 #define FUSE_CONTROL_PLANE_ROUTE_H
 
@@ -14,6 +14,7 @@
 
 #include <chassis/buf.h>
 
+struct fuse_filters;
 struct fuse_regex;
 
 enum {
@@ -58,12 +59,17 @@ struct fuse_target {
 /* Bits of fuse_retry.on: 1 << (number of draft.routing.v1.RetryOn). */
 enum {
     FUSE_RETRY_CONNECT = 0x002,
-    FUSE_RETRY_SENT = 0x01c, /* RESET, GATEWAY_ERROR, SERVER_ERROR: the request may have run */
-    FUSE_RETRY_GRPC = 0x3e0, /* these look at gRPC's trailers */
+    FUSE_RETRY_CODES = 0x400, /* no RetryOn: there are `codes` */
+    FUSE_RETRY_SENT = 0x41c,  /* that, RESET, GATEWAY_ERROR, SERVER_ERROR: it may have run */
+    FUSE_RETRY_GRPC = 0x3e0,  /* these look at gRPC's trailers */
 };
+/* The statuses that every proxy can retry on. */
+enum { FUSE_RETRY_STATUSES = 10 };
+extern const uint16_t fuse_retry_statuses[FUSE_RETRY_STATUSES];
 struct fuse_retry {
     uint32_t on; /* 0 = no retries */
     uint32_t retries;
+    uint16_t codes;   /* a bit for each of fuse_retry_statuses */
     bool all_methods; /* requests with side effects are repeated too */
     uint64_t per_try_timeout_ms, backoff_base_ms, backoff_max_ms; /* 0 = unset */
 };
@@ -87,6 +93,8 @@ struct fuse_outlier {
     uint64_t interval_ms, base_ejection_ms;
 };
 
+#define FUSE_ANY_SERVICE "/[^/]+/"
+
 struct fuse_route {
     const char *name;
     const char *host; /* "*", "*.suffix" or a name */
@@ -94,18 +102,22 @@ struct fuse_route {
     const char *path;              /* for gRPC: "/pkg.Svc/" or "/pkg.Svc/Method" */
     struct fuse_regex *path_regex; /* of FUSE_PATH_REGEX */
     bool grpc;                     /* only gRPC requests */
+    bool
+        by_segments; /* the prefix ends at a "/" or at the end; it has no final "/" unless it is one */
+    bool by_method; /* the regular expression is FUSE_ANY_SERVICE and a gRPC method */
     const char *const *methods;
     unsigned n_methods;
     const struct fuse_named_match *headers; /* includes HeaderMatchOptions */
     unsigned n_headers;
     const struct fuse_named_match *queries;
     unsigned n_queries;
-    const struct fuse_target *targets; /* at least one */
+    const struct fuse_target *targets; /* none only if the proxy answers itself */
     unsigned n_targets;
-    bool http2;
+    bool http2, strict_weights;
     int32_t priority;
     const char *prefix_rewrite;
-    uint64_t timeout_ms; /* 0 = none */
+    uint64_t timeout_ms, attempt_timeout_ms; /* 0 = none */
+    const struct fuse_filters *filters;      /* never NULL; see filters.h */
     struct fuse_retry retry;
     enum fuse_hash_kind hash_kind;
     const char *hash_name;
@@ -123,16 +135,24 @@ struct fuse_route {
     uint32_t refs;               /* private to route.c */
 };
 
-/* Returns a deep copy with one reference, and takes over the regular expressions. NULL strings
+/* Returns a deep copy with one reference, and takes over expressions and filters. NULL strings
  * become "", an empty host "*", and an empty prefix "/". */
 struct fuse_route *fuse_route_new(const struct fuse_route *from);
 struct fuse_route *fuse_route_ref(const struct fuse_route *route);
 /* NULL is fine. */
 void fuse_route_unref(const struct fuse_route *route);
-/* For a draft that is abandoned before fuse_route_new takes over its regular expressions. */
-void fuse_route_free_regexes(const struct fuse_route *route);
+/* For a draft that is abandoned before fuse_route_new takes over those parts. */
+void fuse_route_free_parts(const struct fuse_route *route);
 /* Counts the extra conditions: one each for the method list, a header, a query parameter, gRPC. */
 unsigned fuse_route_conditions(const struct fuse_route *route);
+/* Of routes with the same path, the higher one comes first. A route that matches by segments ranks
+ * its method above any number of headers, and those above query parameters. In the others each
+ * condition counts like a header. */
+unsigned fuse_route_rank(const struct fuse_route *route);
+/* True if the path that a prefix has matched must end there or go on with "/". */
+bool fuse_route_needs_boundary(const struct fuse_route *route);
+/* The targets, then those of the mirrors. NULL beyond. */
+const struct fuse_target *fuse_route_destination(const struct fuse_route *route, unsigned i);
 /* True if the route's targets need clusters or backends of their own. */
 bool fuse_route_has_policies(const struct fuse_route *route);
 /* The methods without side effects (RFC 9110, 9.2.1). */
@@ -145,6 +165,8 @@ bool fuse_target_is_used(const struct fuse_route *route, unsigned i);
 /* True if `text` is in the list. An empty list stands for all texts. */
 bool fuse_list_admits(const char *const *list, unsigned n, const char *text);
 bool fuse_route_in_group(const struct fuse_route *route, const char *group);
+/* Before the name of a listener: it has only the routes that name it. */
+#define FUSE_NAMED_ONLY "="
 bool fuse_route_on_listener(const struct fuse_route *route, const char *listener);
 
 #endif

@@ -67,7 +67,7 @@ typedef NET(Route) route_message;
 static bool needs_its_sender(const route_message *m, struct chassis_call *call)
 {
     bool has_target =
-        m->n_targets != 0 ||
+        m->n_targets != 0 || m->redirect != NULL || m->respond != NULL ||
         (m->endpoint != NULL && (m->endpoint->host[0] != '\0' || m->endpoint->port != 0));
     return chassis_call_peer(call)->process[0] != '\0' && (m->name[0] == '\0' || !has_target);
 }

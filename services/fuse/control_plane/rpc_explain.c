@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "decide.h"
+#include "effects.h"
 #include "rpc_parts.h"
 
 enum { HEADERS_MAX = 128, TEXT_MAX = 8192 };
@@ -83,8 +84,25 @@ static char *retries_of(const struct fuse_retry *retry, const char *method,
                           : chassis_arena_strdup(arena, "");
 }
 
+static void add_effects(ROUTING(ExplainResponse) * res, struct fuse_effects effects,
+                        struct chassis_arena *arena)
+{
+    res->status = effects.status;
+    res->location = chassis_arena_strdup(arena, effects.location);
+    res->body = chassis_arena_strdup(arena, effects.body);
+    res->rewritten_host = chassis_arena_strdup(arena, effects.host);
+    res->effects = chassis_arena_alloc(arena, (effects.n + 1) * sizeof(void *));
+    for (; res->n_effects < effects.n; res->n_effects++) {
+        ROUTING(ExplainResponse__Effect) *effect = ROUTING_NEW(arena, explain_response__effect);
+        effect->filter = (char *)(uintptr_t)effects.items[res->n_effects].filter;
+        effect->text = (char *)(uintptr_t)effects.items[res->n_effects].text;
+        res->effects[res->n_effects] = effect;
+    }
+}
+
 static void reply(struct chassis_call *call, const struct fuse_request *request,
-                  const struct fuse_decision *decision, struct chassis_arena *arena)
+                  const struct fuse_decision *decision, const struct fuse_entrance *entrance,
+                  struct chassis_arena *arena)
 {
     struct fuse_rpc *rpc = chassis_call_data(call);
     ROUTING(ExplainResponse) res = ROUTING_INIT(EXPLAIN_RESPONSE);
@@ -99,9 +117,12 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
         res.verdicts[res.n_verdicts++] = verdict;
     }
     res.virtual_host = (char *)(uintptr_t)decision->host;
-    if (decision->winner != NULL) {
-        const struct fuse_route *route = decision->winner->route;
-        res.winner = (char *)(uintptr_t)route->name;
+    const struct fuse_route *route = decision->winner != NULL ? decision->winner->route : NULL;
+    if (decision->refusal == NULL) {
+        add_effects(&res, fuse_effects_of(route, request, entrance, arena), arena);
+    }
+    res.winner = route != NULL ? (char *)(uintptr_t)route->name : res.winner;
+    if (route != NULL && res.status == 0) {
         res.targets = fuse_message_targets(arena, rpc->model, route, &res.n_targets);
         res.rewritten_path = (char *)(uintptr_t)decision->rewritten_path;
         res.retries = retries_of(&route->retry, request->method, arena);
@@ -129,9 +150,13 @@ void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) *
     struct fuse_snapshot *snapshot =
         known != NULL ? known : fuse_snapshot_new(rpc->model, req->group);
     const char *listener = req->listener[0] != '\0' ? req->listener : "default";
-    fuse_forwarding_apply(&request, rpc->arrival(rpc->data, listener, req->client), arena);
+    struct fuse_arrival arrival = rpc->arrival(rpc->data, listener, req->client);
+    if (arrival.entrance.https_port != 0) {
+        listener = chassis_arena_printf(arena, FUSE_NAMED_ONLY "%s", listener);
+    }
+    fuse_forwarding_apply(&request, arrival, arena);
     fuse_decide_explain(snapshot, listener, &request, arena, &decision);
-    reply(call, &request, &decision, arena);
+    reply(call, &request, &decision, &arrival.entrance, arena);
     if (known == NULL) {
         fuse_snapshot_free(snapshot);
     }

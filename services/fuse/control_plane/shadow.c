@@ -129,6 +129,13 @@ static struct chassis_view literal_beginning(const char *pattern)
     return chassis_view(pattern, len);
 }
 
+/* True if every path that `b` matches goes on with "/" or ends after so many bytes, which it has. */
+static bool has_boundary(const struct fuse_route *b, struct chassis_view known, size_t len)
+{
+    return known.len > len ? known.data[len] == '/'
+                           : b->path_kind == FUSE_PATH_EXACT || fuse_route_needs_boundary(b);
+}
+
 static bool path_covers(const struct fuse_route *a, const struct fuse_route *b)
 {
     struct chassis_view x = chassis_view_str(a->path), y = chassis_view_str(b->path);
@@ -136,8 +143,9 @@ static bool path_covers(const struct fuse_route *a, const struct fuse_route *b)
     case FUSE_PATH_EXACT:
         return b->path_kind == FUSE_PATH_EXACT && chassis_view_eq(x, y);
     case FUSE_PATH_PREFIX:
-        return chassis_view_starts_with(
-            b->path_kind == FUSE_PATH_REGEX ? literal_beginning(b->path) : y, x);
+        y = b->path_kind == FUSE_PATH_REGEX ? literal_beginning(b->path) : y;
+        return chassis_view_starts_with(y, x) &&
+               (!fuse_route_needs_boundary(a) || has_boundary(b, y, x.len));
     case FUSE_PATH_REGEX:
         return b->path_kind == FUSE_PATH_REGEX
                    ? chassis_view_eq(x, y)
@@ -176,8 +184,9 @@ bool fuse_covers(const struct fuse_route *a, const struct fuse_route *b)
 static bool conflict(const struct fuse_route *a, const struct fuse_route *b)
 {
     return a->priority == b->priority && a->path_kind == b->path_kind &&
-           fuse_route_conditions(a) == fuse_route_conditions(b) && request_covers(a, b) &&
-           request_covers(b, a) && lists_meet(a->groups, a->n_groups, b->groups, b->n_groups) &&
+           fuse_route_rank(a) == fuse_route_rank(b) && a->by_method == b->by_method &&
+           request_covers(a, b) && request_covers(b, a) &&
+           lists_meet(a->groups, a->n_groups, b->groups, b->n_groups) &&
            lists_meet(a->listeners, a->n_listeners, b->listeners, b->n_listeners);
 }
 

@@ -116,7 +116,7 @@ static bool visible(const struct fuse_snapshot *snapshot, const struct fuse_entr
 {
     const struct fuse_route *route = entry->route;
     return (route->n_groups == 0 || fuse_route_in_group(route, snapshot->group)) &&
-           (route->n_listeners == 0 || listener == NULL || fuse_route_on_listener(route, listener));
+           (listener == NULL || fuse_route_on_listener(route, listener));
 }
 
 const struct fuse_entry *fuse_snapshot_route(const struct fuse_snapshot *snapshot, const char *name)

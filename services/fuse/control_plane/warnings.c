@@ -41,7 +41,9 @@ static bool never_repeats(const struct fuse_route *r)
 static void advise_path(const struct fuse_route *r, struct fuse_problems *problems)
 {
     bool exact = r->path_kind == FUSE_PATH_EXACT;
-    const char *field = exact ? "match.path" : "match.prefix";
+    const char *field = exact            ? "match.path"
+                        : r->by_segments ? "match.path_prefix"
+                                         : "match.prefix";
     if (r->path_kind == FUSE_PATH_REGEX) {
         return;
     }
@@ -56,7 +58,7 @@ static void advise_path(const struct fuse_route *r, struct fuse_problems *proble
             "':name' is no parameter here and matches only itself: use match.regex");
     }
     char longer[1032]; /* a prefix "/." matches "/.well-known" */
-    snprintf(longer, sizeof longer, "%s%s", r->path, exact ? "" : "x");
+    snprintf(longer, sizeof longer, "%s%s", r->path, exact || r->by_segments ? "" : "x");
     if (fuse_dots_in_path(longer)) {
         fuse_problem_warning(problems, field, NULL,
                              "has a segment '.' or '..': such requests are refused, so the route "
@@ -100,13 +102,52 @@ static void advise_route(const struct fuse_route *r, struct fuse_problems *probl
         {b->max_retries != 0, "circuit_breaker.max_retries", "HAProxy does not limit retries"},
         {r->http2 && r->outlier.set, "outlier_detection",
          "proxyless gRPC clients do not count errors in a row: they leave no instance out"},
-        {r->grpc && !r->http2, "enable_http2",
+        {r->grpc && !r->http2 && r->n_targets != 0, "enable_http2",
          "is off, so gRPC requests are sent on in HTTP/1.1, where their trailers get lost: set it"},
         {r->grpc && !fuse_list_admits(r->methods, r->n_methods, "POST"), "match.methods",
          "gRPC requests are POST: the route never matches"},
         {rewrite_joins(r), "prefix_rewrite",
          "ends with '/' where the matched prefix does not, or the other way round: '/a/' to '/b' "
          "makes '/bx' of '/a/x'"},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(warnings); i++) {
+        if (warnings[i].holds) {
+            fuse_problem_warning(problems, warnings[i].field, NULL, "%s", warnings[i].text);
+        }
+    }
+}
+
+static void advise_filters(const struct fuse_route *r, struct fuse_problems *problems)
+{
+    static const char ignored[] = "proxyless gRPC clients take the route without it";
+    static const char left_out[] = "proxyless gRPC clients do not take this route";
+    const struct fuse_filters *f = r->filters;
+    bool cors = f->cors.n_origins != 0, sticky = *f->sticky.cookie != '\0';
+    bool grpc = r->http2 || r->grpc;
+    const struct {
+        bool holds;
+        const char *field, *text;
+    } warnings[] = {
+        {f->n_mirrors != 0, "mirror",
+         "HAProxy and proxyless gRPC clients send no copies: they only serve the request"},
+        {cors && !fuse_list_admits(r->methods, r->n_methods, "OPTIONS"), "cors",
+         "preflight requests are OPTIONS, which match.methods does not have"},
+        {cors && f->cors.credentials && fuse_list_admits(f->cors.origins, f->cors.n_origins, "*"),
+         "cors.credentials",
+         "with the origin '*', every site can read answers in the name of your users"},
+        {sticky && r->n_targets > 1, "sticky",
+         "Envoy chooses among several targets by chance: a client stays at its instance with one "
+         "target only"},
+        {grpc && (f->rewrite_path.kind != FUSE_PATH_STAYS || *f->rewrite_host != '\0'), "rewrite",
+         left_out},
+        {grpc && f->redirect.status != 0, "redirect", left_out},
+        {grpc && f->respond.status != 0, "respond", left_out},
+        {grpc && fuse_changes_any(&f->headers.request), "request_headers", ignored},
+        {grpc && fuse_changes_any(&f->headers.response), "response_headers", ignored},
+        {grpc && f->of_targets != NULL, "targets", "proxyless gRPC clients change no headers"},
+        {grpc && f->rate_limit.requests != 0, "rate_limit", ignored},
+        {grpc && sticky, "sticky", ignored},
+        {grpc && r->attempt_timeout_ms != 0, "attempt_timeout", ignored},
     };
     for (size_t i = 0; i < ARRAY_LEN(warnings); i++) {
         if (warnings[i].holds) {
@@ -194,6 +235,7 @@ static void advise_headers(const struct fuse_route *route, struct fuse_problems 
 void fuse_route_warnings(const struct fuse_route *route, struct fuse_problems *problems)
 {
     advise_route(route, problems);
+    advise_filters(route, problems);
     advise_path(route, problems);
     advise_regex(route->path_regex, "match.regex", problems);
     advise_matches("match.header_matches", route->headers, route->by_header_option,

@@ -1,5 +1,6 @@
 # The data plane where there is no Envoy: render is pure, the adapter lives on the loop.
-add_library(fuse_haproxy_render STATIC condition.c lookup.c backend.c deadline.c render.c text.c)
+add_library(fuse_haproxy_render STATIC condition.c lookup.c backend.c deadline.c filters.c render.c
+    report.c text.c)
 target_include_directories(fuse_haproxy_render PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_haproxy_render PRIVATE draft_options PUBLIC fuse_control_plane)
 
@@ -10,6 +11,7 @@ add_library(fuse_haproxy STATIC
     nack.c
     live.c
     process.c
+    requests.c
     runtime.c
     servers.c
 )

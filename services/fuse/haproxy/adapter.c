@@ -100,6 +100,7 @@ static void finish(struct fuse_haproxy *h)
         fuse_runtime_fini(&jobs[i]->removals);
         chassis_buf_fini(&jobs[i]->lost);
     }
+    fuse_requests_close(h->requests);
     free(h->rejected);
     free(h->directory);
     free(h->program);
@@ -325,7 +326,14 @@ int fuse_haproxy_open(const struct fuse_haproxy_options *options, struct fuse_ha
         return chassis_error_code(err, -errno, "make directory of haproxy '%s'",
                                   options->directory);
     }
+    struct fuse_requests *requests;
+    int rc = fuse_requests_open(options->directory, options->statics,
+                                fuse_snapshot_group(options->snapshot), &requests, err);
+    if (rc != 0) {
+        return rc;
+    }
     struct fuse_haproxy *h = chassis_base_zalloc(sizeof *h);
+    h->requests = requests;
     h->options = *options;
     h->directory = chassis_base_strdup(options->directory);
     h->program = chassis_base_strdup(options->program);

@@ -34,6 +34,7 @@ struct fuse_haproxy_options {
     const char *directory;    /* its files and sockets: 0700; absolute, at most 80 bytes */
     unsigned max_connections; /* of clients; 0 = bounded by the open file limit */
     unsigned max_old_workers; /* replaced ones that still have connections; 0 = no limit */
+    bool route_metrics;       /* HAProxy reports every request (requests.h) */
     bool stop_with_us;        /* stop HAProxy on close; else it keeps running */
     /* Reports that HAProxy rejected this version of a route, with its error text. The adapter omits
      * the route until the snapshot has another version. May be NULL. */

@@ -10,6 +10,9 @@
 #include "fuse/control_plane/reach.h"
 #include "fuse/control_plane/validate.h"
 #include "fuse/haproxy/backend.h"
+#include "fuse/haproxy/deadline.h"
+#include "fuse/haproxy/filters.h"
+#include "fuse/haproxy/report.h"
 
 enum {
     CONNECT_TIMEOUT_MS = 5000,
@@ -52,6 +55,14 @@ static void write_retry(const struct fuse_route *route, struct chassis_buf *out)
             chassis_buf_printf(out, " %s", retry_words[i]);
         }
     }
+    for (unsigned i = 0; i < FUSE_RETRY_STATUSES; i++) {
+        if ((route->retry.codes >> i & 1) != 0) {
+            chassis_buf_printf(out, " %u", fuse_retry_statuses[i]);
+        }
+    }
+    if (route->attempt_timeout_ms != 0 && (route->retry.on & FUSE_RETRY_SENT) != 0) {
+        chassis_buf_append_str(out, " response-timeout");
+    }
     chassis_buf_append_byte(out, '\n');
     /* Only a request that was whole when it was sent is repeated. A gRPC stream cannot wait. */
     if (route->retry.all_methods && !route->http2) {
@@ -68,14 +79,20 @@ static void write_retry(const struct fuse_route *route, struct chassis_buf *out)
 
 static void write_timeouts(const struct fuse_route *route, struct chassis_buf *out)
 {
-    if (route->timeout_ms == 0) {
+    unsigned long long whole = route->timeout_ms;
+    unsigned long long ms = route->attempt_timeout_ms != 0 ? route->attempt_timeout_ms : whole;
+    if (ms == 0) {
         return;
     }
-    unsigned long long ms = route->timeout_ms;
-    chassis_buf_append_str(out, "    option abortonclose\n"); /* the first pass has given up */
+    if (whole != 0) {
+        chassis_buf_append_str(out, "    option abortonclose\n"); /* the first pass has given up */
+        chassis_buf_printf(out, "    timeout queue %llums\n", whole);
+        chassis_buf_append_str(out, "    http-after-response set-header " FUSE_INSTANCE_HEADER
+                                    " %s,%rc if " FUSE_SECOND_PASS "\n");
+    }
     chassis_buf_printf(out, "    http-request set-header x-envoy-expected-rq-timeout-ms %llu\n",
                        ms);
-    chassis_buf_printf(out, "    timeout server %llums\n    timeout queue %llums\n", ms, ms);
+    chassis_buf_printf(out, "    timeout server %llums\n", ms);
     if (ms < CONNECT_TIMEOUT_MS) {
         chassis_buf_printf(out, "    timeout connect %llums\n", ms);
     }
@@ -187,7 +204,8 @@ static bool place_of(const struct fuse_reach *reach, struct place *ret_place)
 static const struct fuse_target *copy_targets(struct fuse_backends *backends,
                                               const struct fuse_route *route, unsigned *ret_n)
 {
-    struct fuse_target *out = chassis_arena_alloc(&backends->arena, route->n_targets * sizeof *out);
+    struct fuse_target *out =
+        chassis_arena_alloc(&backends->arena, (route->n_targets + 1) * sizeof *out);
     unsigned n = 0;
     for (unsigned i = 0; i < route->n_targets; i++) {
         const struct fuse_target *t = &route->targets[i];
@@ -223,9 +241,10 @@ static const char *make_name(struct fuse_backends *backends, const struct fuse_b
     }
     uint64_t hash = chassis_fnv1a(key.data, key.len);
     for (bool is_new = false;; hash++) {
-        char *name = chassis_arena_printf(&backends->arena, "%s%s.%016llx",
-                                          route->timeout_ms != 0 ? FUSE_BACKEND_TIMED : "p-", start,
-                                          (unsigned long long)hash);
+        char *name =
+            chassis_arena_printf(&backends->arena, "%s%s.%016llx",
+                                 route->timeout_ms != 0 ? FUSE_BACKEND_TIMED : FUSE_BACKEND_PLAIN,
+                                 start, (unsigned long long)hash);
         fuse_texts_put(&backends->names, chassis_view_str(name), 0, &is_new);
         if (is_new) {
             return name;
@@ -246,7 +265,9 @@ static void write_key(const struct fuse_route *route, const struct chassis_buf *
 }
 
 const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends,
-                                                  const struct fuse_route *route)
+                                                  const struct fuse_route *route,
+                                                  const struct fuse_headers *of_target,
+                                                  const struct fuse_entrance *entrance)
 {
     struct chassis_buf head = {0}, params = {0}, key = {0};
     bool own = fuse_route_has_policies(route);
@@ -262,6 +283,7 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
         write_outlier(route, &params);
     }
     write_rewrite(route, &head);
+    fuse_filters_write(route, of_target, entrance, &head);
     write_key(route, &head, &params, own, &key);
     uint32_t at = fuse_texts_put(&backends->keys, chassis_buf_view(&key), backends->n, &is_new);
     if (is_new) {
@@ -276,6 +298,7 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
         backend->http2 = route->http2;
         backend->retries = route->retry.on != 0;
         backend->hashed = hashed;
+        backend->sticky = route->filters->sticky.cookie[0] != '\0';
         backend->checked = route->outlier.set;
         backend->name = make_name(backends, backend, route, own, chassis_buf_view(&key));
     }

@@ -15,6 +15,7 @@
 
 #include <chassis/arena.h>
 
+#include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/model.h"
 #include "fuse/haproxy/text.h"
 
@@ -22,6 +23,7 @@
     "http-request return status 400 content-type text/plain string \"dot segment in the path\\n\""
 /* The name of a backend with a timeout begins so. A request reaches it in two passes (deadline.h). */
 #define FUSE_BACKEND_TIMED "t-"
+#define FUSE_BACKEND_PLAIN "p-"
 
 struct fuse_backend {
     const char *name;
@@ -34,6 +36,7 @@ struct fuse_backend {
     bool http2;
     bool retries; /* by a policy, so also after an answer */
     bool hashed;  /* servers have stable numbers */
+    bool sticky;  /* servers have cookies */
     bool checked; /* HAProxy runs its own health checks too */
 };
 struct fuse_backends {
@@ -47,9 +50,11 @@ struct fuse_backends {
 
 void fuse_backends_init(struct fuse_backends *backends);
 void fuse_backends_fini(struct fuse_backends *backends);
-/* The backend a route's requests go to, made if it is new. */
+/* The backend a route's requests go to, made if it is new. `of_target` may be NULL. */
 const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends,
-                                                  const struct fuse_route *route);
+                                                  const struct fuse_route *route,
+                                                  const struct fuse_headers *of_target,
+                                                  const struct fuse_entrance *entrance);
 
 enum { FUSE_SERVER_WEIGHT_MAX = 256, FUSE_SERVER_NAME_MAX = 280 };
 struct fuse_server {

@@ -1,5 +1,7 @@
 #include "fuse/haproxy/deadline.h"
 
+#include "fuse/haproxy/report.h"
+
 /* A single slow attempt times out in the second pass, where it counts against its server. */
 enum { MARGIN_MS = 50 };
 
@@ -35,6 +37,9 @@ void fuse_deadline_backend(const char *directory, unsigned number,
 {
     chassis_buf_printf(out, "backend %s-f%u\n    timeout server %llums\n", backend->name, number,
                        (unsigned long long)backend->timeout_ms + MARGIN_MS);
+    chassis_buf_append_str(
+        out, "    http-after-response set-var(txn.i) res.fhdr(" FUSE_INSTANCE_HEADER ")\n"
+             "    http-after-response del-header " FUSE_INSTANCE_HEADER "\n");
     write_server(directory, number, "second", backend->http2 || backend->retries ? " proto h2" : "",
                  out);
     if (backend->retries && !backend->http2) {

@@ -103,7 +103,7 @@ enum chassis_check_state fuse_haproxy_check(const struct fuse_haproxy *h,
         chassis_buf_append_str(ret_why, "HAProxy serves an older configuration: see Fuse's log");
         return CHASSIS_CHECK_DEGRADED;
     }
-    return CHASSIS_CHECK_OK;
+    return fuse_requests_check(h->requests, ret_why);
 }
 
 const struct fuse_proxy_ops haproxy_proxy_ops = {.describe = describe, .settled = settled};

@@ -16,6 +16,7 @@
 #include "fuse/haproxy/adapter.h"
 #include "fuse/haproxy/live.h"
 #include "fuse/haproxy/process.h"
+#include "fuse/haproxy/requests.h"
 
 enum fuse_haproxy_phase {
     FUSE_HAPROXY_IDLE,
@@ -84,6 +85,7 @@ struct fuse_haproxy {
     struct fuse_haproxy_options options;
     char *directory, *program;
     struct fuse_proxy proxy;
+    struct fuse_requests *requests;
     struct chassis_executor *loop;
     struct chassis_timer iteration, watch;
     enum fuse_haproxy_phase phase;

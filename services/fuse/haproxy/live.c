@@ -141,6 +141,9 @@ static void bring(struct live_backend *backend, const struct fuse_backend *of,
         fuse_runtime_add(commands, "add server %s/%s %s", of->name, server->name,
                          (const char *)text.data);
         chassis_buf_fini(&text);
+        if (of->sticky) { /* computes the cookies of all its servers */
+            fuse_runtime_add(commands, "enable dynamic-cookie backend %s", of->name);
+        }
         if (of->checked && !server->backup) {
             fuse_runtime_add(commands, "enable health %s/%s", of->name, server->name);
         }

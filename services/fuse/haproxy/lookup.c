@@ -1,8 +1,9 @@
 #include <stdlib.h>
 
+#include <chassis/arena.h>
+
 #include "base/array.h"
 #include "fuse/haproxy/condition.h"
-#include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/lookup.h"
 
 /* A route whose path is not a regular expression. */
@@ -32,6 +33,7 @@ struct builder {
     unsigned n_above;
     size_t above_cap;
     struct indexes candidates, list;
+    struct chassis_arena arena; /* of paths */
 };
 
 void fuse_lookup_fini(struct fuse_lookup *lookup)
@@ -141,16 +143,15 @@ static void write_steps(struct fuse_lookup *l, unsigned list, const struct fuse_
 static void write_rule(struct fuse_lookup *l, unsigned list, const struct fuse_lookup_route *r)
 {
     struct fuse_conditions conditions;
-    const char *pass = r->route->timeout_ms != 0 ? FUSE_PASS_SUFFIX : "";
     fuse_conditions_init(&conditions, r->route, &l->headers);
+    chassis_buf_printf(&l->rules,
+                       "    http-request set-var(txn.n) str(%s/%s) if { var(txn.n) -m str !%u }",
+                       r->backend, r->route->name, list);
     if (conditions.n <= CONDITIONS_OF_A_LINE) {
-        chassis_buf_printf(&l->rules, "    use_backend %s%s if { var(txn.n) -m str !%u }",
-                           r->backend, pass, list);
         chassis_buf_append_view(&l->rules, chassis_buf_view(&conditions.text));
     } else {
         write_steps(l, list, &conditions);
-        chassis_buf_printf(&l->rules, "    use_backend %s%s if { var(txn.w) -m str %u }",
-                           r->backend, pass, l->n_long);
+        chassis_buf_printf(&l->rules, " { var(txn.w) -m str %u }", l->n_long);
     }
     chassis_buf_append_byte(&l->rules, '\n');
     l->n_rules++;
@@ -176,7 +177,7 @@ static void write_place(struct builder *b, bool grpc, const char *method, struct
             continue;
         }
         if (b->list.n == 0 && !needs_rule(r->route)) {
-            chassis_buf_append_str(out, r->backend);
+            chassis_buf_printf(out, "%s/%s", r->backend, r->route->name);
             return;
         }
         push(&b->list, b->candidates.items[i]);
@@ -322,12 +323,16 @@ static void write_paths(struct builder *b)
 
 static void take_apart(struct builder *b, unsigned n)
 {
-    b->refs = chassis_base_alloc(n * sizeof *b->refs);
+    b->refs = chassis_base_alloc(2 * (size_t)n * sizeof *b->refs);
     b->regexes = chassis_base_alloc(n * sizeof *b->regexes);
     for (unsigned i = 0; i < n; i++) {
         const struct fuse_route *route = b->routes[i].route;
         if (route->path_kind == FUSE_PATH_REGEX) {
             b->regexes[b->n_regexes++] = i;
+        } else if (fuse_route_needs_boundary(route)) {
+            const char *below = chassis_arena_printf(&b->arena, "%s/", route->path);
+            b->refs[b->n_refs++] = (struct path_ref){route->path, i, true};
+            b->refs[b->n_refs++] = (struct path_ref){below, i, false};
         } else if (fuse_text_is_key(route->path)) {
             b->refs[b->n_refs++] =
                 (struct path_ref){route->path, i, route->path_kind == FUSE_PATH_EXACT};
@@ -369,8 +374,10 @@ void fuse_lookup_add_host(struct fuse_lookup *lookup, const char *host,
         return;
     }
     struct builder b = {.lookup = lookup, .routes = routes, .number = ++lookup->n_hosts};
+    chassis_arena_init(&b.arena, NULL, 0, 0);
     take_apart(&b, n);
     write_paths(&b);
+    chassis_arena_fini(&b.arena);
     free(b.refs);
     free(b.regexes);
     free(b.above);

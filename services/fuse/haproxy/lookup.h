@@ -4,10 +4,12 @@
  *   "<number>:<path>" ──exact, then longest of prefix──▶ a place: every route that can match there
  *
  * A place is one of
- *   <backend>   its first route has no conditions: decided
+ *   <backend>/<route>   its first route has no conditions: decided
  *   ?<n>     depends on the method or on gRPC: "?<n>.<g>.<method>", then "?<n>.<g>", in `classes`
- *   !<n>     depends on headers, query parameters or a regular expression: the rules of list n, in order
+ *   !<n>     depends on headers, query parameters or a regular expression: the rules of list n, in order.
+ *            The first that holds makes the place "<backend>/<route>".
  *
+ * A prefix of whole segments is entered twice: as an exact path, and as a prefix that ends with "/".
  * The routes of a place are precomputed: those of the exact path, of all its prefixes, and the
  * host's regular expressions. They are in order of precedence, up to the first that always matches.
  *
@@ -26,7 +28,7 @@
 
 enum { FUSE_LOOKUP_RULES_MAX = 500000 };
 
-/* One route of a virtual host and the backend it goes to. */
+/* One route of a virtual host and the backend it goes to, or the name of its split. */
 struct fuse_lookup_route {
     const struct fuse_route *route;
     const char *backend;

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "fuse/haproxy/process.h"
 #include "fuse/haproxy/render.h"
+#include "fuse/haproxy/report.h"
 #include "fuse/haproxy/runtime.h"
 
 enum {
@@ -290,12 +291,15 @@ static void on_exited(struct chassis_child *child, int exit_code, int signal, vo
 int fuse_run_start(const struct fuse_run_options *o, struct fuse_run **ret_run,
                    struct chassis_error *err)
 {
-    char file[512], pid_file[512], master[512];
+    char file[512], pid_file[512], master[512], reports[512];
     snprintf(file, sizeof file, "%s/%s", o->directory, o->file);
     snprintf(pid_file, sizeof pid_file, "%s/haproxy.pid", o->directory);
     snprintf(master, sizeof master, "%s/%s,mode,600", o->directory, FUSE_PLAN_MASTER_SOCKET);
     const char *check[] = {o->program, "-c", "-f", file, NULL};
-    const char *start[] = {o->program, "-W", "-D", "-f", file, "-p", pid_file, "-S", master, NULL};
+    snprintf(reports, sizeof reports, "%s/" FUSE_REPORT_PIPE, o->directory);
+    const char *start[] = {
+        "/bin/sh", "-c", FUSE_REPORT_SCRIPT, reports, o->program, "-W", "-D", "-f",
+        file,      "-p", pid_file,           "-S",    master,     NULL};
     struct fuse_run *run = chassis_base_zalloc(sizeof *run);
     run->done = o->done;
     run->data = o->data;

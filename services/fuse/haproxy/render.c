@@ -6,11 +6,15 @@
 #include "base/host_port.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/haproxy/deadline.h"
+#include "fuse/haproxy/filters.h"
 #include "fuse/haproxy/lookup.h"
 #include "fuse/haproxy/render.h"
+#include "fuse/haproxy/report.h"
 
 static const char description_start[] = "fuse structure ";
 enum { OWN_FILES = 200 }; /* of HAProxy: listeners, sockets, checks */
+enum { DRAWS = 1000000 }; /* txn.d is one of so many numbers */
+enum { BUFFER_BYTES = 16384, BUFFER_SPARE_BYTES = 8192 };
 
 /* Requests and tunnels have no time limit; TCP keep-alive detects dead peers. Headers and idle
  * connections do time out, so that a replaced worker can exit. Such a worker still answers the next
@@ -32,6 +36,14 @@ static const char defaults[] = "defaults\n"
                                "    timeout http-keep-alive 1m\n"
                                "    timeout check 5s\n\n";
 
+/* A gRPC call gets UNIMPLEMENTED. HAProxy gives an answer without a body no content type. */
+static const char no_route[] =
+    "backend none\n"
+    "    http-request return status 200 hdr grpc-status 12 hdr grpc-message 'no route'"
+    " if { req.fhdr(content-type) -m reg '^application/grpc(?:\\+|$)' }\n"
+    "    http-request return status 404 content-type text/plain string \"no route\\n\"\n"
+    "    http-after-response set-header content-type application/grpc if { status 200 }\n\n";
+
 struct render {
     const struct fuse_plan_options *options;
     struct fuse_plan *plan;
@@ -40,8 +52,13 @@ struct render {
     struct fuse_lookup_route *routes; /* of the present host */
     unsigned n_routes;
     size_t cap;
+    struct fuse_texts limited; /* the routes that have their table of rates */
+    struct chassis_buf tables;
+    unsigned n_splits;
     /* of the present listener */
     const char *listener;
+    struct fuse_entrance entrance;
+    struct chassis_buf splits; /* rules */
     unsigned number;
     struct fuse_texts timed; /* the backends that have their first pass */
     struct chassis_buf first_passes;
@@ -138,21 +155,63 @@ static bool write_bind(struct render *r, const struct fuse_socket_listener *list
     return true;
 }
 
+static const char *backend_of(struct render *r, const struct fuse_route *route,
+                              const struct fuse_headers *of_target)
+{
+    const struct fuse_backend *backend =
+        fuse_backends_of_route(&r->plan->backends, route, of_target, &r->entrance);
+    bool is_new = false;
+    if (backend->timeout_ms != 0) {
+        fuse_texts_put(&r->timed, chassis_view_str(backend->name), 0, &is_new);
+    }
+    if (is_new) {
+        fuse_deadline_backend(r->options->directory, r->number, backend, &r->first_passes);
+    }
+    return backend->name;
+}
+
+/* Gives each target a backend of its own, and draws one for each request. Returns the split's name. */
+static const char *split_of(struct render *r, const struct fuse_route *route)
+{
+    const struct fuse_headers *of_targets = route->filters->of_targets;
+    const char *name = chassis_arena_printf(&r->plan->arena, "s-%u", ++r->n_splits);
+    uint64_t total = 0, sum = 0;
+    for (unsigned i = 0; i < route->n_targets; i++) {
+        total += route->targets[i].weight;
+    }
+    for (unsigned i = 0; i < route->n_targets && sum < total; i++) {
+        struct fuse_route one = *route;
+        one.targets = &route->targets[i];
+        one.n_targets = 1;
+        sum += one.targets->weight;
+        if (fuse_target_is_used(route, i)) {
+            chassis_buf_printf(
+                &r->splits,
+                "    use_backend %s%s if { var(txn.n) -m beg %s/ } { var(txn.d) -m int lt %llu }\n",
+                backend_of(r, &one, of_targets != NULL ? &of_targets[i] : NULL),
+                route->timeout_ms != 0 ? FUSE_PASS_SUFFIX : "", name,
+                (unsigned long long)(sum * DRAWS / total));
+        }
+    }
+    return name;
+}
+
 static bool add_route(const struct fuse_entry *entry, void *data)
 {
     struct render *r = data;
-    if (r->options->hidden == NULL || !r->options->hidden(entry, r->options->data)) {
-        r->routes = array_grow(r->routes, &r->cap, r->n_routes + 1, sizeof *r->routes);
-        const struct fuse_backend *backend =
-            fuse_backends_of_route(&r->plan->backends, entry->route);
-        r->routes[r->n_routes++] = (struct fuse_lookup_route){entry->route, backend->name};
-        bool is_new = false;
-        if (backend->timeout_ms != 0) {
-            fuse_texts_put(&r->timed, chassis_view_str(backend->name), 0, &is_new);
-        }
-        if (is_new) {
-            fuse_deadline_backend(r->options->directory, r->number, backend, &r->first_passes);
-        }
+    const struct fuse_route *route = entry->route;
+    if (r->options->hidden != NULL && r->options->hidden(entry, r->options->data)) {
+        return true;
+    }
+    bool split = route->strict_weights || route->filters->of_targets != NULL, is_new = false;
+    r->routes = array_grow(r->routes, &r->cap, r->n_routes + 1, sizeof *r->routes);
+    r->routes[r->n_routes++] =
+        (struct fuse_lookup_route){route, split ? split_of(r, route) : backend_of(r, route, NULL)};
+    if (route->filters->rate_limit.requests != 0) {
+        fuse_texts_put(&r->limited, chassis_view_str(route->name), 0, &is_new);
+    }
+    if (is_new) {
+        fuse_filters_write_table(route, &r->tables);
     }
     return true;
 }
@@ -266,6 +325,69 @@ static void write_path_rules(struct render *r)
     }
 }
 
+/* txn.a = the client's address, where it is not the connection's or a report needs it. */
+static void write_arrival(struct render *r, const struct fuse_socket_listener *listener,
+                          unsigned number)
+{
+    struct chassis_buf *out = &r->frontends;
+    if (r->options->reports || listener->access_log != NULL) {
+        fuse_report_frontend(number, listener->access_log != NULL, out);
+    }
+    if (listener->access_log != NULL) {
+        chassis_buf_append_str(out, "    http-request set-var(txn.a) src\n");
+    }
+    for (unsigned i = 0; i < listener->n_trusted; i++) {
+        chassis_buf_printf(out, "    acl balancer src %s/%u\n", listener->trusted[i].address,
+                           listener->trusted[i].bits);
+    }
+    if (listener->n_trusted != 0) {
+        chassis_buf_append_str(
+            out, "    http-request set-var(txn.a) req.hdr_ip(x-forwarded-for,-1) if balancer\n");
+    }
+    if (listener->header_bytes_max != 0) {
+        chassis_buf_printf(out,
+                           "    http-request return status 431 if !" FUSE_SECOND_PASS
+                           " { req.hdrs,length gt %u }\n",
+                           (unsigned)listener->header_bytes_max);
+    }
+}
+
+/* Ends with txn.n = "<backend>/<route>". A request that the maps have decided skips the rules. */
+static void write_choice(struct render *r)
+{
+    struct chassis_buf *out = &r->frontends;
+    write_host_rules(r);
+    write_path_rules(r);
+    if (r->splits.len != 0) {
+        chassis_buf_printf(out, "    http-request set-var(txn.d) rand(%d)\n", DRAWS);
+    }
+    if (r->lookup.rules.len != 0) {
+        chassis_buf_append_str(out, "    http-request allow unless { var(txn.n) -m beg ! }\n");
+    }
+    chassis_buf_append_view(out, chassis_buf_view(&r->lookup.headers.rules));
+    chassis_buf_append_view(out, chassis_buf_view(&r->lookup.steps));
+    chassis_buf_append_view(out, chassis_buf_view(&r->lookup.rules));
+    chassis_buf_append_str(
+        out,
+        "    use_backend %[var(txn.n),field(1,/)] if { var(txn.n) -m beg " FUSE_BACKEND_PLAIN " }\n"
+        "    use_backend %[var(txn.n),field(1,/)]" FUSE_PASS_SUFFIX
+        " if { var(txn.n) -m beg " FUSE_BACKEND_TIMED " }\n");
+    chassis_buf_append_view(out, chassis_buf_view(&r->splits));
+}
+
+static void write_default(struct render *r)
+{
+    if (r->entrance.https_port == 0) {
+        chassis_buf_append_str(&r->frontends, "    default_backend none\n\n");
+        return;
+    }
+    struct fuse_redirect redirect = fuse_redirect_to_https(&r->entrance);
+    chassis_buf_printf(&r->frontends, "    default_backend https-f%u\n\nbackend https-f%u\n",
+                       r->number, r->number);
+    fuse_filters_write_redirect(&redirect, &r->entrance, &r->frontends);
+    chassis_buf_append_byte(&r->frontends, '\n');
+}
+
 static int write_frontend(struct render *r, const struct fuse_socket_listener *listener,
                           unsigned number, struct chassis_error *err)
 {
@@ -276,12 +398,14 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
         return 0;
     }
     fuse_deadline_frontend(r->options->directory, number, &r->frontends);
+    write_arrival(r, listener, number);
     chassis_buf_printf(&r->frontends, "    " FUSE_RULE_REFUSE " if { path -m reg '%s' }\n",
                        FUSE_DOTS_BEFORE FUSE_DOTS "(?:" FUSE_DOTS_AFTER "|$)");
     write_forwarding(r, listener);
     r->number = number;
-    r->listener = listener->name;
-    fuse_snapshot_each_host(r->options->snapshot, listener->name, add_host, r);
+    r->listener = fuse_listener_selector(listener);
+    r->entrance = fuse_listener_entrance(listener);
+    fuse_snapshot_each_host(r->options->snapshot, r->listener, add_host, r);
     int rc = 0;
     if (fuse_lookup_is_too_large(&r->lookup)) {
         rc = chassis_error_set(err, CHASSIS_TOO_LARGE,
@@ -289,17 +413,10 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
                                "parameters and regular expressions",
                                listener->name, FUSE_LOOKUP_RULES_MAX);
     } else if (r->lookup.n_hosts != 0) {
-        write_host_rules(r);
-        write_path_rules(r);
-        chassis_buf_append_view(&r->frontends, chassis_buf_view(&r->lookup.headers.rules));
-        chassis_buf_append_view(&r->frontends, chassis_buf_view(&r->lookup.steps));
-        chassis_buf_append_str(&r->frontends,
-                               "    use_backend %[var(txn.n)]" FUSE_PASS_SUFFIX
-                               " if { var(txn.n) -m beg " FUSE_BACKEND_TIMED " }\n"
-                               "    use_backend %[var(txn.n)] unless { var(txn.n) -m beg ! ? }\n");
-        chassis_buf_append_view(&r->frontends, chassis_buf_view(&r->lookup.rules));
+        write_choice(r);
     }
-    chassis_buf_append_str(&r->frontends, "    default_backend none\n\n");
+    write_default(r);
+    chassis_buf_clear(&r->splits);
     chassis_buf_append_view(&r->frontends, chassis_buf_view(&r->first_passes));
     chassis_buf_fini(&r->first_passes);
     fuse_texts_fini(&r->timed);
@@ -324,6 +441,12 @@ static int write_frontends(struct render *r, struct chassis_error *err)
         chassis_buf_append_str(&r->frontends, "frontend idle\n    bind 'unix@");
         fuse_text_inner(&r->frontends, r->options->directory);
         chassis_buf_append_str(&r->frontends, "/idle.sock' mode 600\n    default_backend none\n\n");
+    }
+    if (r->tables.len != 0) { /* an old worker hands its counts to the new one */
+        chassis_buf_append_str(&r->frontends, "peers " FUSE_PEERS "\n    bind 'unix@");
+        fuse_text_inner(&r->frontends, r->options->directory);
+        chassis_buf_append_str(&r->frontends, "/peers.sock' mode 600\n    server fuse\n\n");
+        chassis_buf_append_view(&r->frontends, chassis_buf_view(&r->tables));
     }
     if (r->plan->backends.tls[0] != '\0') { /* "add server" takes only files that are loaded */
         chassis_buf_printf(&r->frontends,
@@ -382,6 +505,17 @@ static void write_global(struct render *r, struct chassis_buf *out)
         fuse_text_word(out, r->options->directory);
         chassis_buf_append_byte(out, '\n');
     }
+    if (r->tables.len != 0) {
+        chassis_buf_append_str(out, "    localpeer fuse\n");
+    }
+    uint32_t buffer = BUFFER_BYTES;
+    for (unsigned i = 0; i < r->options->statics->n_listeners; i++) {
+        uint32_t needed = r->options->statics->listeners[i].header_bytes_max + BUFFER_SPARE_BYTES;
+        buffer = needed > buffer ? needed : buffer;
+    }
+    if (buffer != BUFFER_BYTES) {
+        chassis_buf_printf(out, "    tune.bufsize %u\n", (unsigned)buffer);
+    }
     if (r->options->max_connections != 0) {
         /* One file for the client, one for the server. maxconn would refuse to start where fewer files
          * may be open. */
@@ -401,15 +535,14 @@ static void put_together(struct render *r)
     chassis_buf_append_view(&structure, chassis_buf_view(out));
     chassis_buf_append_view(&structure, chassis_buf_view(&r->frontends));
     chassis_buf_append_str(&structure, defaults);
+    chassis_buf_append_str(&structure, no_route);
     plan->structure = chassis_fnv1a(structure.data, structure.len);
     plan->structure += plan->structure == 0; /* 0 = none */
     chassis_buf_printf(out, "    description '%s%016llx'\n\n", description_start,
                        (unsigned long long)plan->structure);
     chassis_buf_append_str(out, defaults);
     chassis_buf_append_view(out, chassis_buf_view(&r->frontends));
-    chassis_buf_append_str(out, "backend none\n"
-                                "    http-request return status 404 content-type text/plain "
-                                "string \"no route\\n\"\n\n");
+    chassis_buf_append_str(out, no_route);
     chassis_buf_append_view(out, chassis_buf_view(&backends));
     chassis_buf_fini(&backends);
     chassis_buf_fini(&structure);
@@ -432,6 +565,9 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
         fuse_plan_free(plan);
     }
     fuse_texts_fini(&r.files);
+    fuse_texts_fini(&r.limited);
+    chassis_buf_fini(&r.tables);
+    chassis_buf_fini(&r.splits);
     chassis_buf_fini(&r.frontends);
     free(r.routes);
     return rc;

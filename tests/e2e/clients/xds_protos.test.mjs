@@ -57,6 +57,10 @@ function describe(root) {
   return found;
 }
 
+// Fields of Envoy 1.34, which is newer than the contracts that the package ships.
+const newer = ["rate_limits", "max_dynamic_descriptors"]
+  .map((name) => `.envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit.${name}`);
+
 // What ours says and the truth does not, as text.
 function differences(mine, truth) {
   const list = [];
@@ -65,7 +69,7 @@ function differences(mine, truth) {
     for (const key of want ? Object.keys(thing) : []) {
       if (thing[key] !== want[key]) list.push(`${name}: ${key} is '${thing[key]}', not '${want[key]}'`);
     }
-    if (!want) list.push(`${name}: there is no such ${thing.kind}`);
+    if (!want && !newer.includes(name)) list.push(`${name}: there is no such ${thing.kind}`);
   }
   return list;
 }

@@ -114,6 +114,20 @@ static void stage_end(void)
     test_rmtree(stage.dir);
 }
 
+/* Such a call gets its status in a header. */
+static bool is_grpc(const struct fuse_request *request)
+{
+    bool grpc = false;
+    for (unsigned i = 0; i < request->n_headers; i++) {
+        const struct fuse_header *h = &request->headers[i];
+        if (strcmp(h->name, "content-type") == 0) {
+            grpc = strcmp(h->value, "application/grpc") == 0 ||
+                   strncmp(h->value, "application/grpc+", 17) == 0;
+        }
+    }
+    return grpc;
+}
+
 static void compare(const struct random_request *r)
 {
     struct chassis_arena arena;
@@ -123,7 +137,7 @@ static void compare(const struct random_request *r)
     const char *path = winner != NULL ? fuse_rewrite(winner->route, r->path, &arena) : "";
     struct lab_answer a;
     lab_ask(&stage.client, r->head, &a);
-    int status = winner != NULL ? 200 : 404;
+    int status = winner != NULL || is_grpc(&r->request) ? 200 : 404;
     const char *host = strstr(r->head, "\nHost: ");
     if (a.status == 400 && host != NULL && host[strcspn(host, ",\r")] == ',') {
         lab_client_close(&stage.client); /* HAProxy 3.0 refuses a host with a comma */

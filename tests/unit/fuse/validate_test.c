@@ -79,7 +79,7 @@ static const struct row refused[] = {
     {MATCH("'path':'/a','grpcMatchOptions':{'service':'S'}"), "match.path", "stands beside"},
     {MATCH("'regex':'('"), "match.regex", "a group without its ')' at byte 1 of '('"},
     {MATCH("'regex':'(?=a)'"), "match.regex", "look-around"},
-    {MATCH("'grpcMatchOptions':{'method':'M'}"), "match.grpc_match_options.service", "is not set"},
+    {MATCH("'grpcMatchOptions':{'method':'1'}"), "match.grpc_match_options.method", "digit"},
     {MATCH("'grpcMatchOptions':{'service':'/S'}"), "match.grpc_match_options.service", "slashes"},
     {MATCH("'grpcMatchOptions':{'service':'a..S'}"), "match.grpc_match_options.service", "empty"},
     {MATCH("'grpcMatchOptions':{'service':'a-S'}"), "match.grpc_match_options.service", "protobuf"},

@@ -6,8 +6,9 @@
     "'@type':'type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3."    \
     "HttpConnectionManager'"
 #define ROUTES(name) "'rds':{'configSource':" SOURCE ",'routeConfigName':'" name "'}"
-#define ROUTER                                                                                     \
-    "'httpFilters':[{'name':'envoy.filters.http.router','typedConfig':{'@type':"                   \
+#define ROUTER       "'httpFilters':[" LAST_FILTER
+#define LAST_FILTER                                                                                \
+    "{'name':'envoy.filters.http.router','typedConfig':{'@type':"                                  \
     "'type.googleapis.com/envoy.extensions.filters.http.router.v3.Router'}}]"
 #define FORWARD                                                                                    \
     "'earlyHeaderMutationExtensions':[{'name':'envoy.http.early_header_mutation.header_mutation'," \

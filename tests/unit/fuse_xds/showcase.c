@@ -117,6 +117,14 @@ static void for_envoy(void)
     PUT(70, .name = "query", .queries = queries, .n_queries = TEST_COUNT(queries));
     PUT(71, .name = "rewrite", .host = "*.example.com", PREFIX("/old/"), .prefix_rewrite = "/new/");
     world_route(72, .name = "http1", .targets = plain, .n_targets = 1, LISTENERS("tls"));
+    world_put_json(73,
+                   "{'name':'shop','match':{'host':'web','pathPrefix':'/api'},'listeners':['tls'],"
+                   "'targets':[{'service':'echo'}],'rewrite':{'host':'in','prefix':'/'},"
+                   "'requestHeaders':{'set':{'a':'b'}},'cors':{'origins':['https://a.test']},"
+                   "'rateLimit':{'requests':9},'sticky':{'cookie':'at'},'compress':true,"
+                   "'mirror':{'service':'echo','percent':10}}");
+    world_put_json(74, "{'name':'old','match':{'host':'web'},'redirect':{'host':'a.test'},"
+                       "'listeners':['tls']}");
 }
 
 void showcase_fill(const uint16_t ports[SHOWCASE_PORTS])

@@ -2,12 +2,20 @@
 
 #include "envoy/config/cluster/v3/cluster.pb-c.h"
 #include "envoy/config/listener/v3/listener.pb-c.h"
+#include "envoy/extensions/access_loggers/file/v3/file.pb-c.h"
+#include "envoy/extensions/compression/gzip/compressor/v3/gzip.pb-c.h"
+#include "envoy/extensions/filters/http/compressor/v3/compressor.pb-c.h"
+#include "envoy/extensions/filters/http/cors/v3/cors.pb-c.h"
+#include "envoy/extensions/filters/http/local_ratelimit/v3/local_rate_limit.pb-c.h"
+#include "envoy/extensions/filters/http/stateful_session/v3/stateful_session.pb-c.h"
+#include "envoy/extensions/http/stateful_session/cookie/v3/cookie.pb-c.h"
 #include "envoy/extensions/filters/http/router/v3/router.pb-c.h"
 #include "envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.pb-c.h"
 #include "envoy/extensions/http/early_header_mutation/header_mutation/v3/header_mutation.pb-c.h"
 #include "envoy/extensions/transport_sockets/tls/v3/tls.pb-c.h"
 #include "envoy/extensions/upstreams/http/v3/http_protocol_options.pb-c.h"
 #include "proto/message.h"
+#include "unit/fuse/json.h"
 
 #include <chassis/message.h>
 
@@ -19,6 +27,16 @@ static const ProtobufCMessageDescriptor *const descriptors[FUSE_N_TYPES] = {
     [FUSE_SECRET] = &envoy__extensions__transport_sockets__tls__v3__secret__descriptor,
 };
 static const ProtobufCMessageDescriptor *const inside_any[] = {
+    &envoy__extensions__access_loggers__file__v3__file_access_log__descriptor,
+    &envoy__extensions__compression__gzip__compressor__v3__gzip__descriptor,
+    &envoy__extensions__filters__http__compressor__v3__compressor__descriptor,
+    &envoy__extensions__filters__http__compressor__v3__compressor_per_route__descriptor,
+    &envoy__extensions__filters__http__cors__v3__cors__descriptor,
+    &envoy__extensions__filters__http__cors__v3__cors_policy__descriptor,
+    &envoy__extensions__filters__http__local_ratelimit__v3__local_rate_limit__descriptor,
+    &envoy__extensions__filters__http__stateful_session__v3__stateful_session__descriptor,
+    &envoy__extensions__filters__http__stateful_session__v3__stateful_session_per_route__descriptor,
+    &envoy__extensions__http__stateful_session__cookie__v3__cookie_based_session_state__descriptor,
     &envoy__extensions__filters__http__router__v3__router__descriptor,
     &envoy__extensions__filters__network__http_connection_manager__v3__http_connection_manager__descriptor,
     &envoy__extensions__transport_sockets__tls__v3__downstream_tls_context__descriptor,
@@ -81,6 +99,13 @@ void world_put(uint64_t version, const struct fuse_route *from)
     }
     full.host = full.host != NULL ? full.host : "*";
     struct fuse_route *route = fuse_route_new(&full);
+    fuse_model_put_route(world.model, route, version, version, 0, "somebody");
+    fuse_route_unref(route);
+}
+
+void world_put_json(uint64_t version, const char *json)
+{
+    struct fuse_route *route = json_accepted(json);
     fuse_model_put_route(world.model, route, version, version, 0, "somebody");
     fuse_route_unref(route);
 }

@@ -28,6 +28,8 @@ int world_tear_down(void **state);
  * its path "/" unless given. */
 void world_put(uint64_t version, const struct fuse_route *from);
 #define world_route(version, ...) world_put(version, &(struct fuse_route){__VA_ARGS__})
+/* The same for a route as users write it. */
+void world_put_json(uint64_t version, const char *json);
 void world_instance(uint64_t revision, const char *service, const char *pid,
                     const char *rpc_address, const char *http_address);
 

@@ -1,13 +1,22 @@
 #include "base/assert.h"
+#include "fuse/xds/resources/filters.h"
 #include "fuse/xds/resources/names.h"
-#include "fuse/xds/resources/route_message.h"
 
 #include <string.h>
 
 /* Envoy's names for the bits of fuse_retry.on, in the order of draft.routing.v1.RetryOn. */
 static const char *const retry_words[] = {
-    NULL,        "connect-failure",   "reset",    "gateway-error",      "5xx",
-    "cancelled", "deadline-exceeded", "internal", "resource-exhausted", "unavailable",
+    NULL,
+    "connect-failure",
+    "reset",
+    "gateway-error",
+    "5xx",
+    "cancelled",
+    "deadline-exceeded",
+    "internal",
+    "resource-exhausted",
+    "unavailable",
+    "retriable-status-codes",
 };
 
 /* A proxy can always retry after a connection failure. */
@@ -27,6 +36,14 @@ static ROUTE(RetryPolicy) * retry_of(const struct fuse_retry *retry, enum fuse_a
     policy->retry_on =
         chassis_arena_strndup(arena, words.len != 0 ? (char *)words.data : "", words.len);
     chassis_buf_fini(&words);
+    policy->retriable_status_codes =
+        chassis_arena_alloc(arena, FUSE_RETRY_STATUSES * sizeof(uint32_t));
+    for (unsigned i = 0; i < FUSE_RETRY_STATUSES && (on & FUSE_RETRY_CODES) != 0; i++) {
+        if ((retry->codes >> i & 1) != 0) {
+            policy->retriable_status_codes[policy->n_retriable_status_codes++] =
+                fuse_retry_statuses[i];
+        }
+    }
     policy->num_retries = fuse_message_u32(arena, retry->retries);
     if (retry->per_try_timeout_ms != 0) {
         policy->per_try_timeout = fuse_message_ms(arena, retry->per_try_timeout_ms);
@@ -111,6 +128,9 @@ static void split(ROUTE(RouteAction) * action, const struct fuse_route *route,
             ROUTE_NEW(arena, weighted_cluster__cluster_weight);
         cluster->name = fuse_message_text(fuse_cluster_name(route, i, arena));
         cluster->weight = fuse_message_u32(arena, route->targets[i].weight);
+        if (audience == FUSE_FOR_ENVOY && route->filters->of_targets != NULL) {
+            fuse_filters_target_headers(cluster, &route->filters->of_targets[i], arena);
+        }
         sum += route->targets[i].weight;
         split->clusters[split->n_clusters++] = cluster;
     }
@@ -139,7 +159,7 @@ ROUTE(RouteAction) * fuse_action_build(const struct fuse_route *route, enum fuse
                                        bool side_effects, struct chassis_arena *arena)
 {
     ROUTE(RouteAction) *action = ROUTE_NEW(arena, route_action);
-    if (route->n_targets == 1) {
+    if (route->n_targets == 1 && route->filters->of_targets == NULL) {
         action->cluster_specifier_case =
             ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__CLUSTER_SPECIFIER_CLUSTER;
         action->cluster = fuse_message_text(fuse_cluster_name(route, 0, arena));
@@ -150,6 +170,13 @@ ROUTE(RouteAction) * fuse_action_build(const struct fuse_route *route, enum fuse
     add_timeout(action, route->timeout_ms, audience, arena);
     if (route->retry.on != 0) {
         action->retry_policy = retry_of(&route->retry, audience, side_effects, arena);
+    }
+    if (audience == FUSE_FOR_ENVOY && route->attempt_timeout_ms != 0) {
+        *(route->retry.on != 0 ? &action->retry_policy->per_try_timeout : &action->timeout) =
+            fuse_message_ms(arena, route->attempt_timeout_ms);
+    }
+    if (audience == FUSE_FOR_ENVOY) {
+        fuse_filters_of_action(action, route, arena);
     }
     add_hash(action, route, audience, arena);
     return action;

@@ -1,10 +1,12 @@
 /* Listeners: configured sockets for Envoy, and API listeners for proxyless clients. */
 #include "envoy/config/listener/v3/listener.pb-c.h"
+#include "base/array.h"
+#include "envoy/extensions/access_loggers/file/v3/file.pb-c.h"
 #include "envoy/extensions/filters/http/router/v3/router.pb-c.h"
 #include "envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.pb-c.h"
 #include "envoy/extensions/transport_sockets/tls/v3/tls.pb-c.h"
 #include "envoy/extensions/http/early_header_mutation/header_mutation/v3/header_mutation.pb-c.h"
-#include "fuse/xds/resources/message.h"
+#include "fuse/xds/resources/filters.h"
 #include "fuse/xds/resources/part.h"
 #include "fuse/xds/resources/tls.h"
 
@@ -118,6 +120,56 @@ static void forward(HTTP(HttpConnectionManager) * http, bool trusted, struct cha
     http->xff_num_trusted_hops = trusted;
 }
 
+/* The members of HAProxy's access log that Envoy has too. The query string may hold a secret. */
+static const struct fuse_header log_fields[] = {
+    {"time", "%START_TIME%"},
+    {"client", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"},
+    {"method", "%REQ(:METHOD)%"},
+    {"host", "%REQ(X-FORWARDED-HOST?:AUTHORITY)%"},
+    {"path", "%PATH(NQ:ORIG_OR_PATH)%"},
+    {"route", "%ROUTE_NAME%"},
+    {"instance", "%UPSTREAM_HOST%"},
+    {"status", "%RESPONSE_CODE%"},
+    {"bytes", "%BYTES_SENT%"},
+    {"duration_ms", "%DURATION%"},
+    {"wait_ms", "%RESPONSE_DURATION%"},
+    {"flags", "%RESPONSE_FLAGS%"},
+    {"traceparent", "%REQ(TRACEPARENT):55%"},
+};
+
+static void log_requests(HTTP(HttpConnectionManager) * http, const char *path,
+                         struct chassis_arena *arena)
+{
+    Google__Protobuf__Struct *json =
+        chassis_message_new(arena, &google__protobuf__struct__descriptor);
+    json->fields = chassis_arena_alloc(arena, ARRAY_LEN(log_fields) * sizeof(void *));
+    for (; json->n_fields < ARRAY_LEN(log_fields); json->n_fields++) {
+        Google__Protobuf__Struct__FieldsEntry *entry =
+            chassis_message_new(arena, &google__protobuf__struct__fields_entry__descriptor);
+        entry->key = fuse_message_text(log_fields[json->n_fields].name);
+        entry->value = chassis_message_new(arena, &google__protobuf__value__descriptor);
+        entry->value->kind_case = GOOGLE__PROTOBUF__VALUE__KIND_STRING_VALUE;
+        entry->value->string_value = fuse_message_text(log_fields[json->n_fields].value);
+        json->fields[json->n_fields] = entry;
+    }
+    Envoy__Extensions__AccessLoggers__File__V3__FileAccessLog *file =
+        ENVOY_NEW(arena, extensions__access_loggers__file__v3__file_access_log);
+    file->path = fuse_message_text(strcmp(path, "-") == 0 ? "/dev/stdout" : path);
+    file->access_log_format_case =
+        ENVOY__EXTENSIONS__ACCESS_LOGGERS__FILE__V3__FILE_ACCESS_LOG__ACCESS_LOG_FORMAT_LOG_FORMAT;
+    file->log_format = CORE_NEW(arena, substitution_format_string);
+    file->log_format->format_case =
+        ENVOY__CONFIG__CORE__V3__SUBSTITUTION_FORMAT_STRING__FORMAT_JSON_FORMAT;
+    file->log_format->json_format = json;
+    Envoy__Config__Accesslog__V3__AccessLog *log =
+        ENVOY_NEW(arena, config__accesslog__v3__access_log);
+    log->name = fuse_message_text("envoy.access_loggers.file");
+    log->config_type_case = ENVOY__CONFIG__ACCESSLOG__V3__ACCESS_LOG__CONFIG_TYPE_TYPED_CONFIG;
+    log->typed_config = fuse_message_any(arena, &file->base);
+    http->n_access_log = 1;
+    http->access_log = fuse_message_list(arena, log);
+}
+
 static LISTENER(FilterChainMatch) *
     from_trusted(const struct fuse_socket_listener *listener, struct chassis_arena *arena)
 {
@@ -140,6 +192,13 @@ static LISTENER(FilterChain) * chain_of(const char *routes, const struct fuse_st
     HTTP(HttpConnectionManager) *http = http_of(routes, arena);
     serve_strangers(http, listener->name, arena);
     forward(http, trusted, arena);
+    fuse_http_filters_add(http, arena);
+    if (listener->access_log != NULL) {
+        log_requests(http, listener->access_log, arena);
+    }
+    if (listener->header_bytes_max != 0) {
+        http->max_request_headers_kb = fuse_message_u32(arena, listener->header_bytes_max / 1024);
+    }
     LISTENER(Filter) *filter = LISTENER_NEW(arena, filter);
     filter->name = fuse_message_text("envoy.filters.network.http_connection_manager");
     filter->config_type_case = ENVOY__CONFIG__LISTENER__V3__FILTER__CONFIG_TYPE_TYPED_CONFIG;

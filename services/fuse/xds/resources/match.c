@@ -1,4 +1,5 @@
 #include "base/assert.h"
+#include "fuse/control_plane/filters.h"
 #include "fuse/xds/resources/route_message.h"
 
 #include <string.h>
@@ -52,6 +53,13 @@ static const char *take(struct chassis_buf *pattern, struct chassis_arena *arena
     const char *text = chassis_arena_strndup(arena, pattern->data, pattern->len);
     chassis_buf_fini(pattern);
     return text;
+}
+
+const char *fuse_match_quote(const char *text, struct chassis_arena *arena)
+{
+    struct chassis_buf pattern = {0};
+    append_quoted(&pattern, text);
+    return take(&pattern, arena);
 }
 
 /* ---- values ---- */
@@ -275,10 +283,29 @@ unsigned fuse_match_pieces(const struct fuse_route *route, enum fuse_audience au
         n_inverted += is_inverted_value(&route->headers[i]);
     }
     bool followed = route->http2 && route->n_listeners == 0 && route->n_queries == 0 &&
-                    route->prefix_rewrite[0] == '\0' &&
+                    route->prefix_rewrite[0] == '\0' && route->n_targets != 0 &&
+                    route->filters->rewrite_path.kind == FUSE_PATH_STAYS &&
+                    route->filters->rewrite_host[0] == '\0' &&
                     fuse_list_admits(route->methods, route->n_methods, "POST") &&
                     may_be_grpc_path(route) && n_inverted <= INVERTED_MAX;
     return followed ? 1U << n_inverted : 0;
+}
+
+/* A proxyless client knows no prefix of whole segments. For it one segment is a service, and two
+ * are a method. */
+static void match_segments(ROUTE(RouteMatch) * match, const char *path, enum fuse_audience audience,
+                           struct chassis_arena *arena)
+{
+    if (audience == FUSE_FOR_ENVOY) {
+        match->path_specifier_case =
+            ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_PATH_SEPARATED_PREFIX;
+        match->path_separated_prefix = fuse_message_text(path);
+    } else if (strchr(path + 1, '/') == NULL) {
+        match->prefix = chassis_arena_printf(arena, "%s/", path);
+    } else {
+        match->path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_PATH;
+        match->path = fuse_message_text(path);
+    }
 }
 
 ROUTE(RouteMatch) * fuse_match_build(const struct fuse_route *route, enum fuse_audience audience,
@@ -293,6 +320,9 @@ ROUTE(RouteMatch) * fuse_match_build(const struct fuse_route *route, enum fuse_a
     case FUSE_PATH_PREFIX:
         match->path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_PREFIX;
         match->prefix = fuse_message_text(route->path);
+        if (fuse_route_needs_boundary(route)) {
+            match_segments(match, route->path, audience, arena);
+        }
         break;
     case FUSE_PATH_REGEX:
         match->path_specifier_case =

@@ -56,6 +56,17 @@ Google__Protobuf__BoolValue *fuse_message_true(struct chassis_arena *arena)
     return message;
 }
 
+CORE(RuntimeFractionalPercent) *
+    fuse_message_share(struct chassis_arena *arena, uint32_t millionths)
+{
+    CORE(RuntimeFractionalPercent) *share = CORE_NEW(arena, runtime_fractional_percent);
+    share->default_value = ENVOY_NEW(arena, type__v3__fractional_percent);
+    share->default_value->numerator = millionths;
+    share->default_value->denominator =
+        ENVOY__TYPE__V3__FRACTIONAL_PERCENT__DENOMINATOR_TYPE__MILLION;
+    return share;
+}
+
 CORE(HeaderValueOption) * fuse_message_header(struct chassis_arena *arena, const char *name,
                                               const char *value, bool replace)
 {

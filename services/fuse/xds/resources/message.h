@@ -47,6 +47,8 @@ Google__Protobuf__Any *fuse_message_any(struct chassis_arena *arena,
 Google__Protobuf__Duration *fuse_message_ms(struct chassis_arena *arena, uint64_t ms);
 Google__Protobuf__UInt32Value *fuse_message_u32(struct chassis_arena *arena, uint32_t value);
 Google__Protobuf__BoolValue *fuse_message_true(struct chassis_arena *arena);
+CORE(RuntimeFractionalPercent) *
+    fuse_message_share(struct chassis_arena *arena, uint32_t millionths);
 /* Sets a header. Without `replace`, one that is there stays. */
 CORE(HeaderValueOption) * fuse_message_header(struct chassis_arena *arena, const char *name,
                                               const char *value, bool replace);

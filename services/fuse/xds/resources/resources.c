@@ -83,6 +83,11 @@ static bool collect_clusters(const struct fuse_entry *newest, void *data)
         names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
         names->items[names->n++] = fuse_cluster_name(entry->route, i, &names->arena);
     }
+    for (unsigned i = 0; entry != NULL && i < entry->route->filters->n_mirrors; i++) {
+        names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
+        names->items[names->n++] = fuse_endpoints_name(&entry->route->filters->mirrors[i].target,
+                                                       entry->route->http2, &names->arena);
+    }
     return true;
 }
 
@@ -201,6 +206,10 @@ static void touch_route(struct touching *t, const struct fuse_entry *entry)
     for (unsigned i = 0; i < route->n_targets; i++) {
         /* Services that appear or vanish with the route are reported separately. */
         touch(t, FUSE_CLUSTER, fuse_cluster_name(route, i, &t->arena));
+    }
+    for (unsigned i = 0; i < route->filters->n_mirrors; i++) {
+        touch(t, FUSE_CLUSTER,
+              fuse_endpoints_name(&route->filters->mirrors[i].target, route->http2, &t->arena));
     }
     if (route->host[0] != '*') {
         touch_proxyless(t, route->host);

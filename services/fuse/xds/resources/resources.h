@@ -34,7 +34,11 @@ struct fuse_socket_listener {
     const struct ip_network *trusted; /* proxies whose forwarding headers pass */
     unsigned n_trusted;
     const char *const *groups;
-    unsigned n_groups; /* 0 = all */
+    unsigned n_groups;         /* 0 = all */
+    const char *access_log;    /* a path, or "-"; NULL = none */
+    uint32_t header_bytes_max; /* of a request; 0 = the proxy's own limit */
+    uint16_t https_port;       /* see fuse_entrance */
+    const char *named_only;    /* with an `https_port`: FUSE_NAMED_ONLY and its name */
 };
 struct fuse_secret_files { /* contents, as PEM */
     const char *name;
@@ -62,6 +66,17 @@ static inline bool fuse_listener_in_group(const struct fuse_socket_listener *lis
                                           const char *group)
 {
     return fuse_list_admits(listener->groups, listener->n_groups, group);
+}
+
+/* What a snapshot takes to list the routes of this listener. */
+static inline const char *fuse_listener_selector(const struct fuse_socket_listener *listener)
+{
+    return listener->https_port != 0 ? listener->named_only : listener->name;
+}
+
+static inline struct fuse_entrance fuse_listener_entrance(const struct fuse_socket_listener *l)
+{
+    return (struct fuse_entrance){l->n_secrets != 0, l->n_trusted != 0, l->port, l->https_port};
 }
 
 /* NULL if there is none. */

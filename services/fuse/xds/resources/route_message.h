@@ -21,6 +21,8 @@ enum fuse_audience { FUSE_FOR_ENVOY, FUSE_FOR_PROXYLESS };
 unsigned fuse_match_pieces(const struct fuse_route *route, enum fuse_audience audience);
 ROUTE(RouteMatch) * fuse_match_build(const struct fuse_route *route, enum fuse_audience audience,
                                      unsigned piece, struct chassis_arena *arena);
+/* A regular expression for exactly this text. */
+const char *fuse_match_quote(const char *text, struct chassis_arena *arena);
 /* Narrows a match for Envoy: the whole value of this header must match the expression too. */
 void fuse_match_narrow(ROUTE(RouteMatch) * match, const char *header, const char *regex,
                        struct chassis_arena *arena);

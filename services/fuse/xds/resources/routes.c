@@ -3,8 +3,8 @@
 #include "envoy/config/route/v3/route.pb-c.h"
 #include "fuse/control_plane/contract.h"
 #include "fuse/control_plane/dots.h"
+#include "fuse/xds/resources/filters.h"
 #include "fuse/xds/resources/part.h"
-#include "fuse/xds/resources/route_message.h"
 
 #include <chassis/message.h>
 
@@ -19,7 +19,9 @@ enum {
 struct building {
     const struct fuse_resource_source *source;
     const char *listener; /* NULL: for proxyless clients */
+    struct fuse_entrance entrance;
     enum fuse_audience audience;
+    bool has_any_host;
     struct chassis_buf *out;
     struct chassis_buf vhost, piece; /* scratch */
     uint64_t revision;
@@ -76,8 +78,18 @@ static void append_forward(struct building *b, const struct fuse_route *from,
     ROUTE(Route) *route = ROUTE_NEW(arena, route);
     route->name = fuse_message_text(from->name);
     route->match = match;
-    route->action_case = ENVOY__CONFIG__ROUTE__V3__ROUTE__ACTION_ROUTE;
-    route->route = fuse_action_build(from, b->audience, side_effects, arena);
+    if (from->filters->redirect.status != 0) {
+        fuse_filters_redirect(route, &from->filters->redirect, from, &b->entrance, arena);
+    } else if (from->filters->respond.status != 0) {
+        fuse_filters_respond(route, &from->filters->respond, arena);
+    } else {
+        route->action_case = ENVOY__CONFIG__ROUTE__V3__ROUTE__ACTION_ROUTE;
+        route->route = fuse_action_build(from, b->audience, side_effects, arena);
+    }
+    if (b->audience == FUSE_FOR_ENVOY && from->filters != &fuse_no_filters) {
+        fuse_filters_headers(route, from->filters, arena);
+        fuse_http_filters_configure(route, from->filters, arena);
+    }
     append_route(b, route);
 }
 
@@ -141,12 +153,31 @@ static void begin_host(struct building *b, const char *host, const char *domain)
     chassis_encode(&vhost, &b->vhost);
 }
 
+static void append_redirect_to_https(struct building *b)
+{
+    struct fuse_redirect redirect = fuse_redirect_to_https(&b->entrance);
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    ROUTE(Route) *route = ROUTE_NEW(&arena, route);
+    route->match = ROUTE_NEW(&arena, route_match);
+    route->match->path_specifier_case =
+        ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_PREFIX;
+    route->match->prefix = fuse_message_text("/");
+    fuse_filters_redirect(route, &redirect, NULL, &b->entrance, &arena);
+    append_route(b, route);
+    chassis_arena_fini(&arena);
+}
+
 static bool append_host(const char *host, void *data)
 {
     struct building *b = data;
     begin_host(b, host, host);
     refuse_dots(b);
     fuse_snapshot_each_entry(b->source->snapshot, host, b->listener, append_entry, b);
+    if (b->entrance.https_port != 0) {
+        append_redirect_to_https(b);
+    }
+    b->has_any_host = b->has_any_host || strcmp(host, "*") == 0;
     wire_append_bytes(b->out, FIELD_VIRTUAL_HOSTS, chassis_buf_view(&b->vhost));
     return true;
 }
@@ -175,9 +206,13 @@ bool fuse_routes_build(const struct fuse_resource_source *source, const char *na
     head.name = fuse_message_text(name);
     chassis_encode(&head, out);
     if (listener != NULL) {
-        b.listener = listener->name;
+        b.listener = fuse_listener_selector(listener);
+        b.entrance = fuse_listener_entrance(listener);
         b.audience = FUSE_FOR_ENVOY;
-        fuse_snapshot_each_host(source->snapshot, listener->name, append_host, &b);
+        fuse_snapshot_each_host(source->snapshot, b.listener, append_host, &b);
+        if (listener->https_port != 0 && !b.has_any_host) {
+            append_host("*", &b);
+        }
         tail.ignore_port_in_host_matching = true;
         if (source->statics->upstream.secret != NULL) {
             tail.n_request_headers_to_add = 1;

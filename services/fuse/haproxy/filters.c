@@ -1,0 +1,291 @@
+#include "fuse/haproxy/filters.h"
+
+#include <ctype.h>
+
+#include "base/hash.h"
+#include "fuse/haproxy/text.h"
+
+enum { RATE_KEYS_MAX = 100000 }; /* of a route; the oldest are dropped */
+
+/* Any bytes as one word. */
+static void write_bytes(const char *text, struct chassis_buf *out)
+{
+    for (const uint8_t *p = (const uint8_t *)text; *p != '\0'; p++) {
+        if (*p < 0x80 && isalnum(*p)) {
+            chassis_buf_append_byte(out, *p);
+        } else {
+            chassis_buf_printf(out, "\\x%02x", *p);
+        }
+    }
+}
+
+/* ---- headers ---- */
+
+static void write_header(const char *rule, const char *action, const struct fuse_header *header,
+                         const char *condition, struct chassis_buf *out)
+{
+    /* A value that is "if" or "unless" is still taken as the value. */
+    chassis_buf_printf(out, "    %s %s %s '", rule, action, header->name);
+    fuse_text_format(out, header->value);
+    chassis_buf_printf(out, "'%s\n", condition);
+}
+
+static void write_changes(const char *rule, const struct fuse_header_changes *changes,
+                          struct chassis_buf *out)
+{
+    for (unsigned i = 0; i < changes->n_remove; i++) {
+        chassis_buf_printf(out, "    %s del-header %s\n", rule, changes->remove[i]);
+    }
+    for (unsigned i = 0; i < changes->n_set; i++) {
+        write_header(rule, "set-header", &changes->set[i], "", out);
+    }
+    for (unsigned i = 0; i < changes->n_add; i++) {
+        write_header(rule, "add-header", &changes->add[i], "", out);
+    }
+}
+
+static void write_headers(const struct fuse_headers *headers, struct chassis_buf *out)
+{
+    write_changes("http-request", &headers->request, out);
+    write_changes("http-after-response", &headers->response, out);
+}
+
+/* ---- CORS ---- */
+
+/* txn.o = the origin, if it is allowed. txn.f = the method that a preflight request asks for. */
+#define ALLOWED   " if { var(txn.o) -m found }"
+#define PREFLIGHT " { var(txn.f) -m found }"
+
+static void write_origin(const char *origin, struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, "    acl origin req.fhdr(origin,-1) -m ");
+    if (strcmp(origin, "*") == 0) {
+        chassis_buf_append_str(out, "found\n");
+        return;
+    }
+    chassis_buf_append_str(out, "reg '^");
+    for (char one[2] = ""; *origin != '\0'; origin++) {
+        one[0] = *origin;
+        if (*origin == '*') {
+            chassis_buf_append_str(out, FUSE_ORIGIN_WILDCARD);
+        } else {
+            fuse_text_literal(out, one);
+        }
+    }
+    chassis_buf_append_str(out, "$'\n");
+}
+
+static void write_cors_header(const char *name, const char *value, const char *condition,
+                              struct chassis_buf *out)
+{
+    if (*value != '\0') {
+        write_header("http-after-response", "set-header", &(struct fuse_header){name, value},
+                     condition, out);
+    }
+}
+
+/* With credentials browsers take "*" as a name, so what they ask for is repeated instead. */
+static void write_allowed(const char *name, const char *value, const char *variable,
+                          struct chassis_buf *out)
+{
+    if (strcmp(value, "*") != 0) {
+        write_cors_header(name, value, ALLOWED PREFLIGHT, out);
+        return;
+    }
+    chassis_buf_printf(out,
+                       "    http-after-response set-header %s %%[var(%s)]" ALLOWED PREFLIGHT
+                       " { var(%s) -m found }\n",
+                       name, variable, variable);
+}
+
+static void write_cors(const struct fuse_cors *cors, struct chassis_buf *out)
+{
+    for (unsigned i = 0; i < cors->n_origins; i++) {
+        write_origin(cors->origins[i], out);
+    }
+    chassis_buf_append_str(
+        out, "    http-request set-var(txn.o) req.fhdr(origin,-1) if origin\n"
+             "    http-request set-var(txn.f) req.fhdr(access-control-request-method,-1)"
+             " if METH_OPTIONS { req.fhdr(origin) -m found }\n"
+             "    http-request set-var(txn.e) req.fhdr(access-control-request-headers,-1)"
+             " if" PREFLIGHT "\n"
+             "    http-request return status 200 if" PREFLIGHT "\n"
+             "    http-after-response del-header access-control-allow- -m beg\n"
+             "    http-after-response add-header vary Origin\n"
+             "    http-after-response set-header access-control-allow-origin %[var(txn.o)]" ALLOWED
+             "\n");
+    write_cors_header("access-control-allow-credentials", cors->credentials ? "true" : "", ALLOWED,
+                      out);
+    write_cors_header("access-control-expose-headers", cors->expose_headers, ALLOWED, out);
+    write_allowed("access-control-allow-methods", cors->methods, "txn.f", out);
+    write_allowed("access-control-allow-headers", cors->headers, "txn.e", out);
+    chassis_buf_printf(
+        out,
+        "    http-after-response set-header access-control-max-age %llu" ALLOWED PREFLIGHT "\n",
+        (unsigned long long)cors->max_age_s);
+}
+
+/* ---- rate limits ---- */
+
+static void write_table_name(const struct fuse_route *route, struct chassis_buf *out)
+{
+    chassis_buf_printf(out, "r-%016llx-%llu",
+                       (unsigned long long)chassis_fnv1a(route->name, strlen(route->name)),
+                       (unsigned long long)route->filters->rate_limit.per_ms);
+}
+
+void fuse_filters_write_table(const struct fuse_route *route, struct chassis_buf *out)
+{
+    unsigned long long ms = route->filters->rate_limit.per_ms;
+    chassis_buf_append_str(out, "backend ");
+    write_table_name(route, out);
+    chassis_buf_printf(out,
+                       "\n    stick-table type binary len 20 size %d expire %llums"
+                       " store gpc0_rate(%llums) peers " FUSE_PEERS "\n\n",
+                       RATE_KEYS_MAX, 2 * ms, ms);
+}
+
+/* Only requests that pass are counted, so a client that goes on still gets its share. */
+static void write_rate_limit(const struct fuse_route *route, struct chassis_buf *out)
+{
+    const struct fuse_rate_limit *limit = &route->filters->rate_limit;
+    chassis_buf_append_str(out, "    http-request set-var(txn.l) str(-)\n");
+    if (limit->key == FUSE_RATE_BY_ADDRESS) {
+        chassis_buf_append_str(out, "    http-request set-var(txn.l) src\n"
+                                    "    http-request set-var(txn.l) var(txn.a)\n");
+    } else if (limit->key == FUSE_RATE_BY_HEADER) {
+        chassis_buf_printf(out, "    http-request set-var(txn.l) req.fhdr(%s,1)\n", limit->header);
+    }
+    chassis_buf_append_str(out, "    http-request track-sc0 var(txn.l),sha1 table ");
+    write_table_name(route, out);
+    chassis_buf_printf(out,
+                       "\n    http-request return status 429 content-type text/plain"
+                       " string \"too many requests\\n\" hdr retry-after %llu"
+                       " if { sc0_gpc0_rate ge %u }\n"
+                       "    http-request sc-inc-gpc0(0)\n",
+                       (unsigned long long)fuse_retry_after_s(limit), (unsigned)limit->requests);
+}
+
+/* ---- paths, and answers of the proxy ---- */
+
+/* The path with its query string, between the single quotes of a log-format string. */
+static void write_path(const struct fuse_path_change *change, struct chassis_buf *out)
+{
+    fuse_text_format(out, change->text);
+    switch (change->kind) {
+    case FUSE_PATH_STAYS:
+        chassis_buf_append_str(out, "%[pathq]");
+        break;
+    case FUSE_PATH_REPLACED:
+        chassis_buf_append_str(out, "%[pathq,regsub(^[^?]*,)]");
+        break;
+    case FUSE_PREFIX_REPLACED:
+        chassis_buf_printf(out,
+                           change->text[0] != '\0' ? "%%[pathq,bytes(%zu)]"
+                                                   : "/%%[pathq,bytes(%zu),regsub(^/,)]",
+                           change->matched);
+        break;
+    }
+}
+
+static void write_location(const struct fuse_redirect *redirect, const char *scheme, int port,
+                           const char *condition, struct chassis_buf *out)
+{
+    chassis_buf_printf(
+        out, "    http-request redirect code %u location '%s://%s", redirect->status, scheme,
+        redirect->host[0] != '\0'      ? redirect->host
+        : port == FUSE_PORT_OF_REQUEST ? "%[req.fhdr(host)]"
+                                       : "%[req.fhdr(host),host_only,regsub(\\.$,)]");
+    if (port > 0) {
+        chassis_buf_printf(out, ":%d", port);
+    }
+    write_path(&redirect->path, out);
+    chassis_buf_printf(out, "'%s\n", condition);
+}
+
+void fuse_filters_write_redirect(const struct fuse_redirect *redirect,
+                                 const struct fuse_entrance *entrance, struct chassis_buf *out)
+{
+    int port = fuse_redirect_port(redirect, entrance);
+    if (redirect->scheme[0] != '\0') {
+        write_location(redirect, redirect->scheme, port, "", out);
+        return;
+    }
+    write_location(redirect, "https", port, " if { req.fhdr(x-forwarded-proto,-1) -m str https }",
+                   out);
+    write_location(redirect, "http", port, "", out);
+}
+
+static void write_respond(const struct fuse_respond *respond, struct chassis_buf *out)
+{
+    chassis_buf_printf(out, "    http-request return status %u", respond->status);
+    if (respond->body[0] != '\0') {
+        chassis_buf_append_str(out, " content-type ");
+        fuse_text_word(out, respond->content_type);
+        chassis_buf_append_str(out, " string ");
+        write_bytes(respond->body, out);
+    }
+    chassis_buf_append_byte(out, '\n');
+}
+
+/* ---- the whole ---- */
+
+/* The cookie is a hash of the server's address, and so the same in every HAProxy. */
+static void write_sticky(const struct fuse_route *route, bool tls, struct chassis_buf *out)
+{
+    const struct fuse_sticky *sticky = &route->filters->sticky;
+    chassis_buf_printf(out,
+                       "    dynamic-cookie-key draft\n"
+                       "    cookie %s insert indirect nocache dynamic httponly%s attr SameSite=Lax",
+                       sticky->cookie, tls ? " secure" : "");
+    if (sticky->max_age_s != 0) {
+        chassis_buf_printf(out, " attr Max-Age=%llu", (unsigned long long)sticky->max_age_s);
+    }
+    chassis_buf_append_byte(out, '\n');
+}
+
+static void write_compression(struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, "    compression algo gzip\n    compression type");
+    for (unsigned i = 0; i < FUSE_COMPRESSED_TYPES; i++) {
+        chassis_buf_printf(out, " %s", fuse_compressed_types[i]);
+    }
+    chassis_buf_append_byte(out, '\n');
+}
+
+void fuse_filters_write(const struct fuse_route *route, const struct fuse_headers *of_target,
+                        const struct fuse_entrance *entrance, struct chassis_buf *out)
+{
+    const struct fuse_filters *f = route->filters;
+    if (f->cors.n_origins != 0) {
+        write_cors(&f->cors, out);
+    }
+    if (f->rate_limit.requests != 0) {
+        write_rate_limit(route, out);
+    }
+    if (f->redirect.status != 0) {
+        fuse_filters_write_redirect(&f->redirect, entrance, out);
+    }
+    if (f->respond.status != 0) {
+        write_respond(&f->respond, out);
+    }
+    if (f->rewrite_path.kind != FUSE_PATH_STAYS) {
+        chassis_buf_append_str(out, "    http-request set-pathq '");
+        write_path(&f->rewrite_path, out);
+        chassis_buf_append_str(out, "'\n");
+    }
+    if (f->rewrite_host[0] != '\0') {
+        write_header("http-request", "set-header", &(struct fuse_header){"host", f->rewrite_host},
+                     "", out);
+    }
+    if (of_target != NULL) {
+        write_headers(of_target, out);
+    }
+    write_headers(&f->headers, out);
+    if (f->sticky.cookie[0] != '\0') {
+        write_sticky(route, entrance->tls, out);
+    }
+    if (f->compress) {
+        write_compression(out);
+    }
+}

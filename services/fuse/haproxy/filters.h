@@ -1,0 +1,21 @@
+/* A route's filters as lines of its backend.
+ *
+ * The order is CORS, rate limit, the proxy's own answer, rewrite, headers. Responses are changed by
+ * "http-after-response", which also sees the answers of HAProxy itself.
+ * Threads: any. */
+#ifndef FUSE_HAPROXY_FILTERS_H
+#define FUSE_HAPROXY_FILTERS_H
+
+#include "fuse/control_plane/filters.h"
+
+/* `of_target` may be NULL. */
+void fuse_filters_write(const struct fuse_route *route, const struct fuse_headers *of_target,
+                        const struct fuse_entrance *entrance, struct chassis_buf *out);
+void fuse_filters_write_redirect(const struct fuse_redirect *redirect,
+                                 const struct fuse_entrance *entrance, struct chassis_buf *out);
+/* The section with the counters of a route's rate limit. Its name stays the same, so that a new
+ * worker takes the counts over from the peer FUSE_PEERS. */
+void fuse_filters_write_table(const struct fuse_route *route, struct chassis_buf *out);
+#define FUSE_PEERS "workers"
+
+#endif

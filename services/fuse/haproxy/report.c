@@ -1,0 +1,205 @@
+#include "fuse/haproxy/report.h"
+
+#include "base/hex.h"
+#include "base/json_text.h"
+#include "base/utf8.h"
+#include "base/view.h"
+#include "fuse/haproxy/deadline.h"
+
+/* The words of a line. */
+enum word {
+    MARK,
+    LISTENER,
+    ROUTE,
+    STATUS,
+    DURATION,
+    END, /* the first of the details */
+    WAIT,
+    BYTES,
+    RETRIES,
+    ENDED,
+    CLIENT,
+    SERVER,
+    SECOND_PASS, /* "<server>,<retries>" */
+    METHOD,
+    HOST,
+    PATH,
+    TRACEPARENT,
+    N_WORDS
+};
+
+void fuse_report_frontend(unsigned number, bool details, struct chassis_buf *out)
+{
+    chassis_buf_printf(out,
+                       ".if defined(FUSE_REPORTS)\n"
+                       "    log fd@3 len %d format raw local0\n"
+                       "    option dontlognull\n"
+                       "    log-format 'request %u %%[var(txn.n),field(2,/)] %%ST %%Ta%s'\n"
+                       "    http-request set-log-level silent if " FUSE_SECOND_PASS "\n"
+                       ".endif\n",
+                       FUSE_REPORT_MAX, number,
+                       !details ? ""
+                                : " %[date(0,ms)] %Tr %B %rc %ts %[var(txn.a)] %s %[var(txn.i)]"
+                                  " %[var(txn.m)] %[var(txn.j),hex] %[var(txn.u),hex]"
+                                  " %[var(txn.r),hex]");
+    if (details) { /* the query string stays out: it may hold a secret */
+        chassis_buf_append_str(
+            out, "    http-request set-var(txn.m) method,concat(),bytes(0,32)\n"
+                 "    http-request set-var(txn.j) req.fhdr(host),bytes(0,260)\n"
+                 "    http-request set-var(txn.u) path,bytes(0,1024)\n"
+                 "    http-request set-var(txn.r) req.fhdr(traceparent),bytes(0,55)\n");
+    }
+}
+
+static int64_t number_of(struct chassis_view word)
+{
+    size_t sign = word.len != 0 && word.data[0] == '+'; /* after a change of server */
+    uint64_t n;
+    return chassis_view_decimal(chassis_view(word.data + sign, word.len - sign), INT64_MAX / 2, &n)
+               ? (int64_t)n
+               : -1;
+}
+
+static struct chassis_view up_to(struct chassis_view text, char end)
+{
+    const uint8_t *at = text.len != 0 ? memchr(text.data, end, text.len) : NULL;
+    return chassis_view(text.data, at != NULL ? (size_t)(at - text.data) : text.len);
+}
+
+static struct chassis_view after(struct chassis_view text, size_t len)
+{
+    return len < text.len ? chassis_view(text.data + len + 1, text.len - len - 1)
+                          : chassis_view("", 0);
+}
+
+static void parse_details(const struct chassis_view *words, struct fuse_report *r)
+{
+    bool twice = words[SECOND_PASS].len != 0;
+    struct chassis_view server = twice ? up_to(words[SECOND_PASS], ',') : words[SERVER];
+    r->end_ms = number_of(words[END]);
+    r->wait_ms = number_of(words[WAIT]);
+    r->bytes = number_of(words[BYTES]);
+    r->retries = number_of(twice ? after(words[SECOND_PASS], server.len) : words[RETRIES]);
+    r->ended = words[ENDED];
+    r->client = words[CLIENT];
+    r->method = words[METHOD];
+    server = up_to(server, '-'); /* see place_of in backend.c */
+    r->instance = up_to(server, ':').len < server.len ? server : chassis_view("", 0);
+    r->host = words[HOST];
+    r->path = words[PATH];
+    r->traceparent = words[TRACEPARENT];
+}
+
+bool fuse_report_parse(struct chassis_view line, struct fuse_report *ret_report)
+{
+    struct chassis_view words[N_WORDS];
+    unsigned n = 0;
+    for (; line.len != 0 && n < N_WORDS; n++) {
+        words[n] = up_to(line, ' ');
+        line = after(line, words[n].len);
+        words[n].len = chassis_view_eq(words[n], chassis_view_str("-")) ? 0 : words[n].len;
+    }
+    if ((n != END && n != N_WORDS) || !chassis_view_eq(words[MARK], chassis_view_str("request"))) {
+        return false;
+    }
+    *ret_report = (struct fuse_report){.listener = number_of(words[LISTENER]),
+                                       .route = words[ROUTE],
+                                       .status = number_of(words[STATUS]),
+                                       .duration_ms = number_of(words[DURATION]),
+                                       .has_details = n == N_WORDS};
+    if (n == N_WORDS) {
+        parse_details(words, ret_report);
+    }
+    return true;
+}
+
+/* ---- the access log ---- */
+
+/* Bytes that are no UTF-8 become U+FFFD. */
+static void print_text(const char *key, struct chassis_view text, struct chassis_buf *out)
+{
+    struct chassis_buf valid = {0};
+    for (size_t at = 0; at < text.len;) {
+        size_t len = chassis_utf8_len(text.data + at, text.len - at);
+        chassis_buf_append(&valid, len != 0 ? (const char *)text.data + at : "\xef\xbf\xbd",
+                           len != 0 ? len : 3);
+        at += len != 0 ? len : 1;
+    }
+    chassis_buf_printf(out, ",\"%s\":", key);
+    if (text.len != 0) {
+        text_print_string(chassis_buf_view(&valid), out);
+    } else {
+        chassis_buf_append_str(out, "null");
+    }
+    chassis_buf_fini(&valid);
+}
+
+static void print_number(const char *key, int64_t n, struct chassis_buf *out)
+{
+    if (n >= 0) {
+        chassis_buf_printf(out, ",\"%s\":%lld", key, (long long)n);
+    } else {
+        chassis_buf_printf(out, ",\"%s\":null", key);
+    }
+}
+
+static struct chassis_view decode(struct chassis_view hex, uint8_t room[FUSE_REPORT_MAX / 2])
+{
+    size_t n = 0;
+    for (; n < hex.len / 2 && n < FUSE_REPORT_MAX / 2; n++) {
+        unsigned high = (unsigned)hex_value((char)hex.data[2 * n], HEX_ANY_CASE);
+        unsigned low = (unsigned)hex_value((char)hex.data[2 * n + 1], HEX_ANY_CASE);
+        room[n] = (uint8_t)(high << 4 | (low & 15));
+    }
+    return chassis_view(room, n);
+}
+
+/* "00-<trace id>-<span id>-01" */
+static struct chassis_view trace_id_of(struct chassis_view traceparent)
+{
+    enum { LEN = 32 };
+    struct chassis_view id = up_to(after(traceparent, 2), '-');
+    for (size_t i = 0; i < id.len; i++) {
+        id.len = hex_value((char)id.data[i], HEX_ANY_CASE) >= 0 ? id.len : 0;
+    }
+    return id.len == LEN ? id : chassis_view("", 0);
+}
+
+static void print_instance(struct chassis_view name, struct chassis_buf *out)
+{
+    const uint8_t *colon = name.len != 0 ? memrchr(name.data, ':', name.len) : NULL;
+    size_t len = colon != NULL ? (size_t)(colon - name.data) : 0;
+    struct chassis_buf address = {0};
+    if (up_to(name, ':').len < len) {
+        chassis_buf_printf(&address, "[%.*s]%.*s", (int)len, (const char *)name.data,
+                           (int)(name.len - len), (const char *)colon);
+        name = chassis_buf_view(&address);
+    }
+    print_text("instance", name, out);
+    chassis_buf_fini(&address);
+}
+
+void fuse_report_print(const struct fuse_report *r, const char *listener, struct chassis_buf *out)
+{
+    uint8_t room[FUSE_REPORT_MAX / 2];
+    int64_t began_ms = r->end_ms > r->duration_ms ? r->end_ms - r->duration_ms : 0;
+    chassis_buf_append_str(out, "{\"time\":");
+    if (!text_print_timestamp(began_ms / 1000, began_ms % 1000 * 1000000, out)) {
+        chassis_buf_append_str(out, "null");
+    }
+    print_text("listener", chassis_view_str(listener), out);
+    print_text("client", r->client, out);
+    print_text("method", r->method, out);
+    print_text("host", decode(r->host, room), out);
+    print_text("path", decode(r->path, room), out);
+    print_text("route", r->route, out);
+    print_instance(r->instance, out);
+    print_number("status", r->status, out);
+    print_number("bytes", r->bytes, out);
+    print_number("duration_ms", r->duration_ms, out);
+    print_number("wait_ms", r->wait_ms, out);
+    print_number("retries", r->retries, out);
+    print_text("flags", r->ended, out);
+    print_text("trace_id", trace_id_of(decode(r->traceparent, room)), out);
+    chassis_buf_append_str(out, "}\n");
+}

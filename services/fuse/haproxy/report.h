@@ -1,0 +1,36 @@
+/* HAProxy's report of each request: one line in a named pipe of its directory.
+ *
+ * HAProxy inherits the pipe as a descriptor and never blocks on it. The pipe keeps the lines while
+ * Fuse restarts, and old workers write to it too. An HAProxy without the descriptor reports nothing.
+ * Threads: any. */
+#ifndef FUSE_HAPROXY_REPORT_H
+#define FUSE_HAPROXY_REPORT_H
+
+#include <chassis/buf.h>
+
+#define FUSE_REPORT_PIPE "requests.pipe"
+/* For sh -c, with the pipe and then HAProxy's command as its arguments. */
+#define FUSE_REPORT_SCRIPT "[ -p \"$0\" ] && exec 3<>\"$0\" && export FUSE_REPORTS=3; exec \"$@\""
+/* Tells the first pass of a request which instance the second one chose (deadline.h). */
+#define FUSE_INSTANCE_HEADER "x-fuse-instance"
+enum { FUSE_REPORT_MAX = 4000 }; /* bytes of a line; a pipe takes that many in one piece */
+
+/* The lines of frontend `number`. With `details`, reports have all that an access log needs. */
+void fuse_report_frontend(unsigned number, bool details, struct chassis_buf *out);
+
+/* Views point into the line. They are empty, and numbers are -1, where HAProxy had nothing. */
+struct fuse_report {
+    int64_t listener, status, duration_ms;
+    struct chassis_view route;
+    bool has_details;
+    int64_t end_ms, wait_ms, bytes, retries;
+    struct chassis_view ended, client, method, instance;
+    struct chassis_view host, path, traceparent; /* in hexadecimal */
+};
+/* False for HAProxy's other messages. `line` has no newline. */
+bool fuse_report_parse(struct chassis_view line, struct fuse_report *ret_report);
+/* Appends the line of the access log for a report that has details. */
+void fuse_report_print(const struct fuse_report *report, const char *listener,
+                       struct chassis_buf *out);
+
+#endif

@@ -1,0 +1,295 @@
+#include "fuse/haproxy/requests.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <chassis/log.h>
+#include <chassis/metrics.h>
+
+#include "base/assert.h"
+#include "fuse/haproxy/render.h"
+#include "fuse/haproxy/report.h"
+#include "fuse/haproxy/text.h"
+#include "os/future.h"
+#include "os/os.h"
+
+enum {
+    PIPE_BYTES = 1 << 20, /* the most that Linux gives without privileges */
+    PAUSE_MS = 10,        /* between reads, so that each takes many lines */
+    ROUTES_MAX = 998,     /* with metrics of their own; a family has 1,000 members */
+    NAMES_MAX = 100000,   /* that are remembered */
+};
+
+struct route_metrics {
+    struct chassis_counter *requests, *client_errors, *errors;
+    struct chassis_histogram *seconds;
+};
+struct access_log {
+    const char *path; /* NULL = none */
+    int fd;
+    struct chassis_buf lines;
+    bool failing;
+};
+struct fuse_requests {
+    const struct fuse_statics *statics;
+    struct chassis_logger *log;
+    struct chassis_executor *thread;
+    int pipe, stop;
+    size_t capacity; /* of the pipe */
+    struct chassis_buf input;
+    struct fuse_texts names; /* the index in `routes` */
+    struct route_metrics routes[ROUTES_MAX + 2];
+    struct access_log *logs; /* by listener */
+    atomic_uint n_failing;
+    bool overrun; /* at the last read */
+    struct chassis_counter *overruns, *write_errors;
+};
+
+/* ---- metrics ---- */
+
+static struct route_metrics metrics_named(const char *route)
+{
+    static const double bounds[] = {0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25,
+                                    0.5,   1,     2.5,  5,     10,   30};
+    const struct chassis_label label = {"route", route};
+    return (struct route_metrics){
+        chassis_counter("fuse_route_requests_total", "Requests that HAProxy has ended.", &label, 1),
+        chassis_counter("fuse_route_client_errors_total", "Those with a status of 4xx.", &label, 1),
+        chassis_counter("fuse_route_errors_total", "Those with a status of 5xx.", &label, 1),
+        chassis_histogram("fuse_route_request_seconds", "From their first byte to their end.",
+                          bounds, sizeof bounds / sizeof *bounds, &label, 1)};
+}
+
+static const struct route_metrics *metrics_of(struct fuse_requests *q, struct chassis_view route)
+{
+    uint32_t at = route.len == 0 ? ROUTES_MAX : ROUTES_MAX + 1;
+    bool is_new = false;
+    if (route.len != 0 && q->names.n < NAMES_MAX) {
+        at = fuse_texts_put(&q->names, route, q->names.n < ROUTES_MAX ? q->names.n : at, &is_new);
+    }
+    if (q->routes[at].requests == NULL) {
+        char name[FUSE_NAME_MAX + 1];
+        snprintf(name, sizeof name, "%.*s", CHASSIS_VIEW_ARG(route));
+        q->routes[at] = metrics_named(at < ROUTES_MAX    ? name
+                                      : at == ROUTES_MAX ? "(none)"
+                                                         : "(other)");
+    }
+    return &q->routes[at];
+}
+
+static void count(struct fuse_requests *q, const struct fuse_report *report)
+{
+    const struct route_metrics *m = metrics_of(q, report->route);
+    chassis_counter_add(m->client_errors, report->status / 100 == 4);
+    chassis_counter_add(m->errors, report->status / 100 == 5);
+    if (report->duration_ms >= 0) {
+        chassis_histogram_observe(m->seconds, (double)report->duration_ms / 1000);
+    }
+    chassis_counter_add(m->requests, 1);
+}
+
+/* ---- access logs ---- */
+
+/* Opens the file again if it was moved or removed, as logrotate does. Returns 0 or -errno. */
+static int follow_file(struct access_log *log)
+{
+    struct stat named, opened;
+    if (strcmp(log->path, "-") == 0) {
+        log->fd = log->fd < 0 ? fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0) : log->fd;
+    } else if (log->fd < 0 || stat(log->path, &named) != 0 || fstat(log->fd, &opened) != 0 ||
+               named.st_ino != opened.st_ino || named.st_dev != opened.st_dev) {
+        if (log->fd >= 0) {
+            close(log->fd);
+        }
+        log->fd = open(log->path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0640);
+    }
+    return log->fd >= 0 ? 0 : -errno;
+}
+
+static void flush(struct fuse_requests *q, struct access_log *log)
+{
+    int rc = follow_file(log);
+    for (size_t at = 0; rc == 0 && at < log->lines.len;) {
+        ssize_t n = write(log->fd, log->lines.data + at, log->lines.len - at);
+        rc = n >= 0 || errno == EINTR ? 0 : -errno;
+        at += n > 0 ? (size_t)n : 0;
+    }
+    chassis_buf_clear(&log->lines);
+    chassis_counter_add(q->write_errors, rc != 0);
+    if (rc != 0 && !log->failing) {
+        atomic_fetch_add(&q->n_failing, 1);
+        chassis_log_error(q->log, "cannot write the access log", chassis_f_str("path", log->path),
+                          chassis_f_code(rc));
+    } else if (rc == 0 && log->failing) {
+        atomic_fetch_sub(&q->n_failing, 1);
+    }
+    log->failing = rc != 0;
+}
+
+/* ---- reading ---- */
+
+static void take_line(struct fuse_requests *q, struct chassis_view line)
+{
+    struct fuse_report report;
+    if (!fuse_report_parse(line, &report)) {
+        return;
+    }
+    count(q, &report);
+    if (report.has_details && report.listener >= 0 && report.listener < q->statics->n_listeners &&
+        q->logs[report.listener].path != NULL) {
+        fuse_report_print(&report, q->statics->listeners[report.listener].name,
+                          &q->logs[report.listener].lines);
+    }
+}
+
+/* A line does not straddle the pages of a pipe, so a full one may hold little more than half. */
+static void note_level(struct fuse_requests *q, size_t len)
+{
+    bool overrun = len > q->capacity / 2;
+    chassis_counter_add(q->overruns, overrun);
+    if (overrun && !q->overrun) {
+        chassis_log_warn(q->log, "HAProxy's reports have piled up: some requests may be missing "
+                                 "from the metrics and the access log");
+    }
+    q->overrun = overrun;
+}
+
+/* Lines are written whole, so a read of the whole pipe ends with one. */
+static void read_pipe(struct fuse_requests *q)
+{
+    chassis_buf_reserve(&q->input, q->capacity);
+    ssize_t n = read(q->pipe, q->input.data, q->capacity);
+    if (n <= 0) {
+        return;
+    }
+    note_level(q, (size_t)n);
+    const uint8_t *at = q->input.data, *end = at + n;
+    for (const uint8_t *eol; (eol = memchr(at, '\n', (size_t)(end - at))) != NULL; at = eol + 1) {
+        take_line(q, chassis_view(at, (size_t)(eol - at)));
+    }
+    for (unsigned i = 0; i < q->statics->n_listeners; i++) {
+        if (q->logs[i].lines.len != 0) {
+            flush(q, &q->logs[i]);
+        }
+    }
+}
+
+static void run(void *data)
+{
+    struct fuse_requests *q = data;
+    struct pollfd fds[] = {{.fd = q->stop, .events = POLLIN}, {.fd = q->pipe, .events = POLLIN}};
+    while (fds[0].revents == 0) {
+        if (poll(fds, 2, -1) > 0) {
+            (void)poll(fds, 1, PAUSE_MS);
+            read_pipe(q);
+        }
+    }
+}
+
+/* ---- lifecycle ---- */
+
+static int open_pipe(struct fuse_requests *q, const char *directory, struct chassis_error *err)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/" FUSE_PLAN_MASTER_SOCKET, directory);
+    bool has_run = access(path, F_OK) == 0;
+    snprintf(path, sizeof path, "%s/" FUSE_REPORT_PIPE, directory);
+    if (mkfifo(path, 0600) == 0 && has_run) {
+        chassis_log_warn(q->log, "an HAProxy that an earlier release has started reports no "
+                                 "requests: end it once, and Fuse starts a new one");
+    }
+    q->pipe = open(path, O_RDWR | O_NONBLOCK | O_CLOEXEC); /* as a writer too: it never ends */
+    (void)fcntl(q->pipe, F_SETPIPE_SZ, PIPE_BYTES);
+    int capacity = q->pipe >= 0 ? fcntl(q->pipe, F_GETPIPE_SZ) : -1;
+    q->stop = capacity > 0 ? eventfd(0, EFD_CLOEXEC) : -1;
+    q->capacity = (size_t)capacity;
+    return q->stop >= 0 ? 0 : chassis_error_code(err, -errno, "open the pipe '%s'", path);
+}
+
+static int open_logs(struct fuse_requests *q, const char *group, struct chassis_error *err)
+{
+    for (unsigned i = 0; i < q->statics->n_listeners; i++) {
+        const struct fuse_socket_listener *listener = &q->statics->listeners[i];
+        if (listener->access_log == NULL || !fuse_listener_in_group(listener, group)) {
+            continue;
+        }
+        q->logs[i] = (struct access_log){.path = listener->access_log, .fd = -1};
+        int rc = follow_file(&q->logs[i]);
+        if (rc != 0) {
+            return chassis_error_code(err, rc, "open the access log '%s' of listener '%s'",
+                                      listener->access_log, listener->name);
+        }
+    }
+    return 0;
+}
+
+int fuse_requests_open(const char *directory, const struct fuse_statics *statics, const char *group,
+                       struct fuse_requests **ret_requests, struct chassis_error *err)
+{
+    struct fuse_requests *q = chassis_base_zalloc(sizeof *q);
+    q->statics = statics;
+    q->log = chassis_log_module("fuse.haproxy");
+    q->logs = chassis_base_zalloc((statics->n_listeners + 1) * sizeof *q->logs);
+    q->overruns =
+        chassis_counter("fuse_haproxy_report_overruns_total",
+                        "Times that HAProxy's reports of requests may have been lost.", NULL, 0);
+    q->write_errors = chassis_counter("fuse_access_log_errors_total",
+                                      "Writes to an access log that failed.", NULL, 0);
+    int rc = open_pipe(q, directory, err);
+    rc = rc == 0 ? open_logs(q, group, err) : rc;
+    if (rc == 0 && (rc = chassis_os_thread_start("requests", &q->thread)) != 0) {
+        chassis_error_code(err, rc, "start a thread");
+    }
+    if (rc != 0) {
+        fuse_requests_close(q);
+        return rc;
+    }
+    chassis_os_post_call(q->thread, run, q);
+    *ret_requests = q;
+    return 0;
+}
+
+enum chassis_check_state fuse_requests_check(const struct fuse_requests *q,
+                                             struct chassis_buf *ret_why)
+{
+    if (atomic_load(&q->n_failing) == 0) {
+        return CHASSIS_CHECK_OK;
+    }
+    chassis_buf_append_str(ret_why, "an access log cannot be written");
+    return CHASSIS_CHECK_DEGRADED;
+}
+
+void fuse_requests_close(struct fuse_requests *q)
+{
+    if (q == NULL) {
+        return;
+    }
+    if (q->thread != NULL) {
+        (void)eventfd_write(q->stop, 1);
+        chassis_os_thread_stop(q->thread);
+    }
+    for (unsigned i = 0; i < q->statics->n_listeners; i++) {
+        if (q->logs[i].path != NULL && q->logs[i].fd >= 0) {
+            close(q->logs[i].fd);
+        }
+        chassis_buf_fini(&q->logs[i].lines);
+    }
+    if (q->stop >= 0) {
+        close(q->stop);
+    }
+    if (q->pipe >= 0) {
+        close(q->pipe);
+    }
+    fuse_texts_fini(&q->names);
+    chassis_buf_fini(&q->input);
+    free(q->logs);
+    free(q);
+}

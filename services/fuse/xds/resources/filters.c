@@ -1,0 +1,215 @@
+/* The filters that are fields of Envoy's route: redirects, answers, rewrites, headers, mirrors. */
+#include "fuse/xds/resources/filters.h"
+
+#include "fuse/xds/resources/names.h"
+
+/* ---- paths ---- */
+
+static MATCHER(RegexMatchAndSubstitute) *
+    substitute(const char *pattern, const char *text, struct chassis_arena *arena)
+{
+    MATCHER(RegexMatchAndSubstitute) *m = MATCHER_NEW(arena, regex_match_and_substitute);
+    m->pattern = MATCHER_NEW(arena, regex_matcher);
+    m->pattern->regex = fuse_message_text(pattern);
+    m->substitution = fuse_message_text(text);
+    return m;
+}
+
+/* Envoy swaps the text that was matched, and cannot swap it for nothing. One of the two is set. */
+struct prefix_change {
+    char *swap;
+    MATCHER(RegexMatchAndSubstitute) * regex;
+};
+
+static struct prefix_change prefix_change_of(const struct fuse_route *route,
+                                             const struct fuse_path_change *change,
+                                             struct chassis_arena *arena)
+{
+    if (route->path[change->matched] == '/') {
+        return (struct prefix_change){.swap = chassis_arena_printf(arena, "%s/", change->text)};
+    }
+    if (change->text[0] != '\0') {
+        return (struct prefix_change){.swap = fuse_message_text(change->text)};
+    }
+    const char *pattern =
+        chassis_arena_printf(arena, "^%s/?", fuse_match_quote(route->path, arena));
+    return (struct prefix_change){.regex = substitute(pattern, "/", arena)};
+}
+
+/* ---- answers of the proxy ---- */
+
+#define REDIRECT(name) ENVOY__CONFIG__ROUTE__V3__REDIRECT_ACTION__##name
+
+static void redirect_path(ROUTE(RedirectAction) * to, const struct fuse_path_change *path,
+                          const struct fuse_route *route, struct chassis_arena *arena)
+{
+    if (path->kind == FUSE_PATH_REPLACED) {
+        to->path_rewrite_specifier_case = REDIRECT(PATH_REWRITE_SPECIFIER_PATH_REDIRECT);
+        to->path_redirect = fuse_message_text(path->text);
+    } else if (path->kind == FUSE_PREFIX_REPLACED) {
+        struct prefix_change change = prefix_change_of(route, path, arena);
+        if (change.swap != NULL) {
+            to->path_rewrite_specifier_case = REDIRECT(PATH_REWRITE_SPECIFIER_PREFIX_REWRITE);
+            to->prefix_rewrite = change.swap;
+        } else {
+            to->path_rewrite_specifier_case = REDIRECT(PATH_REWRITE_SPECIFIER_REGEX_REWRITE);
+            to->regex_rewrite = change.regex;
+        }
+    }
+}
+
+/* Envoy keeps an unusual port of the request's host, unless it is given another host or port. */
+static uint32_t port_of(const struct fuse_redirect *redirect, const struct fuse_entrance *entrance)
+{
+    int port = fuse_redirect_port(redirect, entrance);
+    bool usual = entrance->behind_proxies || entrance->port == (entrance->tls ? 443 : 80);
+    if (port != FUSE_PORT_OMITTED || redirect->host[0] != '\0' || usual) {
+        return port > 0 ? (uint32_t)port : 0;
+    }
+    bool tls = redirect->scheme[0] != '\0' ? strcmp(redirect->scheme, "https") == 0 : entrance->tls;
+    return tls ? 443 : 80;
+}
+
+void fuse_filters_redirect(ROUTE(Route) * to, const struct fuse_redirect *redirect,
+                           const struct fuse_route *route, const struct fuse_entrance *entrance,
+                           struct chassis_arena *arena)
+{
+    ROUTE(RedirectAction) *action = ROUTE_NEW(arena, redirect_action);
+    if (redirect->scheme[0] != '\0') {
+        action->scheme_rewrite_specifier_case = REDIRECT(SCHEME_REWRITE_SPECIFIER_SCHEME_REDIRECT);
+        action->scheme_redirect = fuse_message_text(redirect->scheme);
+    }
+    action->host_redirect = fuse_message_text(redirect->host);
+    action->port_redirect = port_of(redirect, entrance);
+    redirect_path(action, &redirect->path, route, arena);
+    /* Envoy numbers 301, 302, 303, 307 and 308 from 0. */
+    action->response_code = (ROUTE(RedirectAction__RedirectResponseCode))(
+        redirect->status - (redirect->status <= 303 ? 301 : 304));
+    to->action_case = ENVOY__CONFIG__ROUTE__V3__ROUTE__ACTION_REDIRECT;
+    to->redirect = action;
+}
+
+void fuse_filters_respond(ROUTE(Route) * to, const struct fuse_respond *respond,
+                          struct chassis_arena *arena)
+{
+    ROUTE(DirectResponseAction) *action = ROUTE_NEW(arena, direct_response_action);
+    action->status = respond->status;
+    if (respond->body[0] != '\0') {
+        action->body = CORE_NEW(arena, data_source);
+        action->body->specifier_case =
+            ENVOY__CONFIG__CORE__V3__DATA_SOURCE__SPECIFIER_INLINE_STRING;
+        action->body->inline_string = fuse_message_text(respond->body);
+    }
+    to->action_case = ENVOY__CONFIG__ROUTE__V3__ROUTE__ACTION_DIRECT_RESPONSE;
+    to->direct_response = action;
+}
+
+/* ---- on the way to a target ---- */
+
+static void add_mirrors(ROUTE(RouteAction) * to, const struct fuse_route *route,
+                        struct chassis_arena *arena)
+{
+    const struct fuse_filters *f = route->filters;
+    to->n_request_mirror_policies = f->n_mirrors;
+    to->request_mirror_policies = chassis_arena_alloc(arena, (f->n_mirrors + 1) * sizeof(void *));
+    for (unsigned i = 0; i < f->n_mirrors; i++) {
+        ROUTE(RouteAction__RequestMirrorPolicy) *policy =
+            ROUTE_NEW(arena, route_action__request_mirror_policy);
+        policy->cluster =
+            fuse_message_text(fuse_endpoints_name(&f->mirrors[i].target, route->http2, arena));
+        policy->runtime_fraction = fuse_message_share(arena, f->mirrors[i].millionths);
+        policy->disable_shadow_host_suffix_append = true;
+        to->request_mirror_policies[i] = policy;
+    }
+}
+
+void fuse_filters_of_action(ROUTE(RouteAction) * to, const struct fuse_route *route,
+                            struct chassis_arena *arena)
+{
+    const struct fuse_filters *f = route->filters;
+    if (f->rewrite_path.kind == FUSE_PATH_REPLACED) {
+        to->regex_rewrite = substitute("^/\\C*$", f->rewrite_path.text, arena);
+    } else if (f->rewrite_path.kind == FUSE_PREFIX_REPLACED) {
+        struct prefix_change change = prefix_change_of(route, &f->rewrite_path, arena);
+        to->prefix_rewrite = change.swap != NULL ? change.swap : to->prefix_rewrite;
+        to->regex_rewrite = change.regex;
+    }
+    if (f->rewrite_host[0] != '\0') {
+        to->host_rewrite_specifier_case =
+            ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__HOST_REWRITE_SPECIFIER_HOST_REWRITE_LITERAL;
+        to->host_rewrite_literal = fuse_message_text(f->rewrite_host);
+    }
+    add_mirrors(to, route, arena);
+}
+
+/* ---- headers ---- */
+
+/* Envoy takes a value as a format, in which "%%" stands for "%". */
+static CORE(HeaderValueOption) *
+    option_of(const struct fuse_header *header, bool replace, struct chassis_arena *arena)
+{
+    char *value = chassis_arena_zalloc(arena, 2 * strlen(header->value) + 1), *at = value;
+    for (const char *c = header->value; *c != '\0'; c++) {
+        *at++ = *c;
+        if (*c == '%') {
+            *at++ = '%';
+        }
+    }
+    CORE(HeaderValueOption) *option = fuse_message_header(arena, header->name, value, true);
+    if (!replace) {
+        option->append_action =
+            ENVOY__CONFIG__CORE__V3__HEADER_VALUE_OPTION__HEADER_APPEND_ACTION__APPEND_IF_EXISTS_OR_ADD;
+    }
+    return option;
+}
+
+/* `first` may be NULL. */
+static CORE(HeaderValueOption) * *options_of(const struct fuse_header *first,
+                                             const struct fuse_header_changes *changes,
+                                             size_t *ret_n, struct chassis_arena *arena)
+{
+    CORE(HeaderValueOption) **options =
+        chassis_arena_alloc(arena, (1 + changes->n_set + changes->n_add) * sizeof(void *));
+    size_t n = 0;
+    if (first != NULL) {
+        options[n++] = option_of(first, true, arena);
+    }
+    for (unsigned i = 0; i < changes->n_set; i++) {
+        options[n++] = option_of(&changes->set[i], true, arena);
+    }
+    for (unsigned i = 0; i < changes->n_add; i++) {
+        options[n++] = option_of(&changes->add[i], false, arena);
+    }
+    *ret_n = n;
+    return options;
+}
+
+static char **removals_of(const struct fuse_header_changes *changes, size_t *ret_n)
+{
+    *ret_n = changes->n_remove;
+    return (char **)(uintptr_t)changes->remove;
+}
+
+void fuse_filters_headers(ROUTE(Route) * to, const struct fuse_filters *filters,
+                          struct chassis_arena *arena)
+{
+    const struct fuse_headers *h = &filters->headers;
+    const struct fuse_header type = {"content-type", filters->respond.content_type};
+    to->request_headers_to_add =
+        options_of(NULL, &h->request, &to->n_request_headers_to_add, arena);
+    to->response_headers_to_add = options_of(filters->respond.body[0] != '\0' ? &type : NULL,
+                                             &h->response, &to->n_response_headers_to_add, arena);
+    to->request_headers_to_remove = removals_of(&h->request, &to->n_request_headers_to_remove);
+    to->response_headers_to_remove = removals_of(&h->response, &to->n_response_headers_to_remove);
+}
+
+void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
+                                 const struct fuse_headers *h, struct chassis_arena *arena)
+{
+    to->request_headers_to_add =
+        options_of(NULL, &h->request, &to->n_request_headers_to_add, arena);
+    to->response_headers_to_add =
+        options_of(NULL, &h->response, &to->n_response_headers_to_add, arena);
+    to->request_headers_to_remove = removals_of(&h->request, &to->n_request_headers_to_remove);
+    to->response_headers_to_remove = removals_of(&h->response, &to->n_response_headers_to_remove);
+}

@@ -1,0 +1,34 @@
+/* A route's filters as Envoy's messages.
+ *
+ * Every socket listener has Envoy's HTTP filters for CORS, rate limits, sticky cookies and
+ * compression. They do nothing until a route configures them.
+ * Threads: any. Ownership: messages live in the arena and borrow from the route. */
+#ifndef FUSE_XDS_FILTERS_H
+#define FUSE_XDS_FILTERS_H
+
+#include "envoy/extensions/filters/network/http_connection_manager/v3/http_connection_manager.pb-c.h"
+#include "fuse/control_plane/filters.h"
+#include "fuse/xds/resources/route_message.h"
+
+/* filters.c */
+/* Sets the action of a route that redirects or responds. */
+void fuse_filters_redirect(ROUTE(Route) * to, const struct fuse_redirect *redirect,
+                           const struct fuse_route *route, const struct fuse_entrance *entrance,
+                           struct chassis_arena *arena);
+void fuse_filters_respond(ROUTE(Route) * to, const struct fuse_respond *respond,
+                          struct chassis_arena *arena);
+/* Rewrites and mirrors. */
+void fuse_filters_of_action(ROUTE(RouteAction) * to, const struct fuse_route *route,
+                            struct chassis_arena *arena);
+void fuse_filters_headers(ROUTE(Route) * to, const struct fuse_filters *filters,
+                          struct chassis_arena *arena);
+void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
+                                 const struct fuse_headers *headers, struct chassis_arena *arena);
+
+/* http_filters.c */
+/* Puts the HTTP filters before the router, which is the only one so far. */
+void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_arena *arena);
+void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_filters *filters,
+                                 struct chassis_arena *arena);
+
+#endif

@@ -1,0 +1,279 @@
+#!/usr/bin/python3
+"""What routes do beyond choosing a target, in a real HAProxy; its access log and its metrics."""
+import gzip
+import json
+import os
+import ssl
+from pathlib import Path
+
+import lib  # noqa: F401
+import grpc
+from door import Door, Web
+from e2e import check, client, dctl, main, run, status_of, wait_for
+from probed import register
+from processes import free_port
+
+NASTY = "a  'b' \"c\" %[src] %% %s ${HOME} $x #y \\n \\ } if"
+
+
+def paths_and_precedence(running):
+    door = Door(running)
+    door.add({"name": "root", "match": {"path_prefix": "/"}},
+             {"name": "api", "match": {"path_prefix": "/api/"}},
+             {"name": "plain", "match": {"prefix": "/api"}},
+             {"name": "exact", "match": {"path": "/api/"}},
+             {"name": "queries", "match": {"path_prefix": "/p", "query_matches": [
+                 {"name": n, "value": {"present": True}} for n in "abc"]}},
+             {"name": "headers", "match": {"path_prefix": "/p", "header_matches": [
+                 {"name": n, "value": {"present": True}} for n in ("x-a", "x-b")]}},
+             {"name": "method", "match": {"path_prefix": "/p", "methods": ["PUT"]}},
+             {"name": "service", "match": {"grpc_match_options": {"service": "a.B"}}},
+             {"name": "any-service", "match": {"grpc_match_options": {"method": "Get"}}},
+             each=lambda route: {"response_headers": {"set": {"x-route": route["name"]}}})
+    both, call = {"x-a": "1", "x-b": "1"}, {"content-type": "application/grpc"}
+    for method, path, headers, route in (
+            ("GET", "/api", {}, "api"), ("GET", "/api?x", {}, "api"), ("GET", "/api/x", {}, "api"),
+            ("GET", "/api/", {}, "exact"), ("GET", "/apix", {}, "plain"), ("GET", "/API", {}, "root"),
+            ("GET", "/p?a&b&c", {}, "queries"), ("GET", "/p/x?a&b&c", both, "headers"),
+            ("PUT", "/p?a&b&c", both, "method"), ("PUT", "/px", both, "root"),
+            ("POST", "/a.B/Get", call, "service"), ("POST", "/c.D/Get", call, "any-service"),
+            ("POST", "/c.D/Got", call, "root")):
+        check(door.ask(path, method, headers).headers["x-route"] == route
+              == door.explain(path, method, headers)["winner"], f"{method} {path} takes {route}")
+
+
+def rewrites_and_redirects(running):
+    door = Door(running)
+    changes = {"strip": {"prefix": "/"}, "swap": {"prefix": "/x%20'$/"}, "whole": {"path": "/one"}}
+    door.add(*({"name": n, "match": {"path_prefix": f"/{n}"}, "rewrite": c} for n, c in changes.items()),
+             *({"name": f"r{n}", "match": {"path_prefix": f"/r/{n}/"}, "redirect": c} for n, c in changes.items()),
+             {"name": "host", "match": {"host": "shop"}, "rewrite": {"host": "inner:81", "prefix": "/v2"}},
+             {"name": "tls", "match": {"path": "/tls"}, "redirect": {"scheme": "https", "status": 308}},
+             {"name": "port", "match": {"path": "/port"}, "redirect": {"host": "b.test", "port": 80, "status": 301}},
+             {"name": "all", "match": {"path": "/all"},
+              "redirect": {"scheme": "https", "host": "b.test", "port": 8443, "path": "/p", "status": 303}})
+    for path, wanted in (("/strip", "/"), ("/strip/", "/"), ("/strip?q=/", "/?q=/"), ("/strip/a/?q", "/a/?q"),
+                         ("/strip//evil.test", "//evil.test"), ("/swap", "/x%20'$"), ("/swap/", "/x%20'$/"),
+                         ("/swap/a%2fb?q=1", "/x%20'$/a%2fb?q=1"), ("/whole/a?q=1", "/one?q=1"), ("/whole", "/one")):
+        check(door.ask(path).json["path"] == wanted == door.explain(path)["rewritten_path"], f"{path} → {wanted}")
+        got, url = door.ask("/r" + path), f"http://a.test:{door.port}{wanted}"
+        check((got.status, got.headers["location"], door.explain("/r" + path)["location"]) == (302, url, url), url)
+    for path, status, url in (("/tls?a=%20", 308, "https://a.test/tls?a=%20"), ("/port", 301, "http://b.test/port"),
+                              ("/all?q", 303, "https://b.test:8443/p?q")):
+        got, said = door.ask(path, headers={"host": "a.test:1234"}), door.explain(path)
+        check((got.status, got.headers["location"]) == (status, url) == (said["status"], said["location"]), url)
+    seen = door.ask("/a", headers={"host": "shop"}).json
+    check((seen["path"], seen["headers"]["host"], seen["headers"]["x-forwarded-host"])
+          == ("/v2/a", ["inner:81"], ["shop"]), "another host")
+
+
+def values_stay_text(running):
+    door = Door(running)
+    body = f"{NASTY}\r\n\n    http-request deny\n\tä€"
+    door.add({"name": "h", "match": {"path": "/h"}, "timeout": "60s",
+              "request_headers": {"set": {"X-Set": NASTY}, "add": {"x-add": "if"}, "remove": ["X-Gone"]},
+              "response_headers": {"set": {"x-set": NASTY}, "add": {"x-web": "%"}, "remove": ["server"]}},
+             {"name": "fixed", "match": {"path": "/fixed"}, "response_headers": {"set": {"x-a": "b"}},
+              "respond": {"status": 403, "body": body, "content_type": f"text/x; a={NASTY}"}},
+             {"name": "empty", "match": {"path": "/empty"}, "respond": {"status": 204}})
+    got = door.ask("/h", headers={"x-set": "old", "x-add": "old", "x-gone": "1"})
+    seen = got.json["headers"]
+    check((seen["x-set"], seen["x-add"], "x-gone" in seen) == ([NASTY], ["old", "if"], False), f"request: {seen}")
+    check((got.headers["x-set"], got.headers.get_all("x-web"), got.headers["server"], got.headers["x-fuse-instance"])
+          == (NASTY, [door.web.address, "%"], None, None), "response")
+    check({"filter": "request_headers", "text": f"set x-set: {NASTY}"} in door.explain("/h")["effects"], "explained")
+    got = door.ask("/fixed")
+    check((got.status, got.body.decode(), got.headers["content-type"], got.headers["x-a"])
+          == (403, body, f"text/x; a={NASTY}", "b"), "a fixed answer")
+    check(door.ask("/empty").status == 204 and door.explain("/fixed")["body"] == body, "and one without a body")
+    with client(f"127.0.0.1:{door.port}") as c:
+        check(status_of(lambda: c.speak("x", seconds=60, wait_for_ready=True))
+              == (grpc.StatusCode.UNIMPLEMENTED.name, "no route"), "a gRPC call without a route")
+
+
+def cors_and_compression(running):
+    door = Door(running)
+    door.add({"name": "app", "match": {"path_prefix": "/app"}, "compress": True, "cors": {
+        "origins": ["https://App.test:443", "https://*.shop.test"], "methods": ["GET", "PUT"], "headers": ["*"],
+        "expose_headers": ["x-web"], "credentials": True, "max_age": "600s"}})
+    ask = {"access-control-request-method": "PUT", "access-control-request-headers": "x-a, x-b"}
+    for origin, allowed in (("https://app.test", True), ("https://a.b.shop.test", True), ("https://shop.test", False),
+                            ("http://app.test", False), ("https://appxtest", False),
+                            ("https://a.shop.test.evil.test", False), ("https://evil.test/.shop.test", False)):
+        for method, headers in (("OPTIONS", {"origin": origin, **ask}), ("GET", {"origin": origin})):
+            got = door.ask("/app", method, headers)
+            sent = {f"set {k.lower()}: {v}" for k, v in got.headers.items() if k.lower().startswith("access-control-")}
+            said = {e["text"] for e in door.explain("/app", method, headers)["effects"] if e["text"].startswith("set")}
+            check(got.status == 200 and sent == said and len(sent) == allowed * (3 if method == "GET" else 6)
+                  and ("x-web" in got.headers) == (method == "GET") and "Origin" in got.headers.get_all("vary"),
+                  f"{method} from {origin}")
+    check("x-web" in door.ask("/app", "OPTIONS").headers, "another OPTIONS request goes to the target")
+    got = door.ask("/app", headers={"accept-encoding": "gzip"})
+    check(got.headers["content-encoding"] == "gzip" and json.loads(gzip.decompress(got.body))["path"] == "/app", "gzip")
+    check(door.ask("/app").json["path"] == "/app", "only for a client that takes it")
+    check("content-encoding" not in door.ask("/app?type=text/event-stream", headers={"accept-encoding": "gzip"}).headers,
+          "and not for an event stream")
+
+
+def rate_limits(running):
+    door = Door(running, "--fuse.listener.trusted_proxies=127.0.0.2")
+    door.add(*({"name": n, "match": {"path": f"/{n}"}, "rate_limit": {"requests": 3, "per": "86400s", **by}}
+               for n, by in (("all", {}), ("key", {"by": {"header": "X-Key"}}),
+                             ("ip", {"by": {"source_address": True}}))))
+
+    def passed(path, headers=None, source=None):
+        return [door.ask(path, headers=headers, source=source).status for _ in range(5)].count(200)
+
+    check((passed("/all"), passed("/all", source="127.0.0.3")) == (3, 0), "three of all clients")
+    got = door.ask("/all")
+    check((got.status, got.headers["retry-after"]) == (429, "86400"), "then 429")
+    check([passed("/key", h) for h in ({"x-key": "a"}, {"x-key": "b"}, {"x-key": "a"}, None, None)] == [3, 3, 0, 3, 0],
+          "three for each value, and for those without one")
+    check([passed("/ip", {"x-forwarded-for": f"192.0.2.{n}"}, f"127.0.0.{s}")
+           for n, s in ((1, 1), (2, 1), (1, 3), (1, 2), (2, 2), (2, 2))] == [3, 0, 3, 3, 3, 0],
+          "three for each address, which only a trusted proxy can name")
+
+
+def sticky_cookies_and_targets(running):
+    door = Door(running)
+    other, late = running.add(Web()), running.add(Web())
+    pids = {web.address: register(door.registry, "web", "--http", web.address) for web in (door.web, other)}
+    door.add({"name": "s", "match": {"path": "/s"}, "targets": [{"service": "web"}], "sticky": {"cookie": "at"}},
+             {"name": "split", "match": {"path": "/split"}, "targets": [
+                 {**web.target, "weight": 1, "request_headers": {"set": {"x-to": web.address}}}
+                 for web in (door.web, other)]},
+             {"name": "strict", "match": {"path": "/strict"}, "strict_weights": True, "timeout": "60s",
+              "targets": [{"service": "web", "weight": 1}, {"service": "nobody", "weight": 1}]},
+             {"name": "again", "match": {"path": "/again"}, "retry": {"codes": [500], "retries": 2}},
+             {"name": "slow", "match": {"path": "/slow"}, "attempt_timeout": "0.1s"})
+    pids[late.address] = register(door.registry, "web", "--http", late.address)
+    cookies = {}
+
+    def visit():
+        got = door.ask("/s")
+        cookies[got.headers["x-web"]] = got.headers["set-cookie"]
+        return set(cookies) == set(pids)
+
+    wait_for("a visit at each instance, also at one that came later", visit, 90, 0.01)
+    for address, cookie in cookies.items():
+        mine = {"cookie": cookie.partition(";")[0]}
+        check("HttpOnly" in cookie and {door.ask("/s", headers=mine).headers["x-web"] for _ in range(10)} == {address},
+              f"{cookie} stays")
+    dctl(door.registry, "services", "remove", pids[address])
+    wait_for("a new cookie when the instance has gone", lambda: door.ask("/s", headers=mine).headers["set-cookie"])
+    answers = [door.ask("/split") for _ in range(50)]
+    check({(a.headers["x-web"], *a.json["headers"]["x-to"]) for a in answers}
+          == {(web.address, web.address) for web in (door.web, other)}, "each target has its own headers")
+    check({door.ask("/strict").status for _ in range(50)} == {200, 503}, "a target without instances keeps its share")
+    for status, attempts in ((500, 3), (503, 1)):
+        path = f"/again?status={status}"
+        check((door.ask(path).status, door.web.paths.count(path)) == (status, attempts), f"{attempts} for {status}")
+    check(door.ask("/slow?hang").status == 504, "an attempt that takes too long")
+
+
+def the_log_and_the_metrics(running):
+    log = Path(running.directory("log"), "access log")
+    door = Door(running, f"--fuse.listener.access_log={log}")
+    door.add({"name": "plain", "match": {"path_prefix": "/plain"}, "rewrite": {"path": "/x"}},
+             {"name": "timed", "match": {"regex": "/timed"}, "timeout": "60s"})
+    trace = "4bf92f3577b34da6a3ce929d0e0e4736"
+
+    def lines(wanted):
+        def read():
+            text = log.read_text() if log.exists() else ""
+            found = [json.loads(line) for line in text.split("\n")[:-1] if '"/ready' not in line]
+            return len(found) >= wanted and sorted(found, key=lambda line: line["path"])
+        return wait_for(f"{wanted} lines", read, 60)
+
+    door.ask('/plain/"a\\?secret=1', headers={"traceparent": f"00-{trace}-00f067aa0ba902b7-01"})
+    door.ask("/timed?status=502", "POST")
+    door.ask("/unknown")
+    plain, timed, unknown = lines(3)
+    check({"route": "plain", "path": '/plain/"a\\', "host": "a.test", "method": "GET", "status": 200, "trace_id": trace,
+           "client": "127.0.0.1", "instance": door.web.address, "listener": "default"}.items() <= plain.items()
+          and plain["duration_ms"] >= 0 and plain["bytes"] > 0 and "secret" not in log.read_text(), str(plain))
+    check((timed["route"], timed["status"], timed["instance"], timed["retries"]) == ("timed", 502, door.web.address, 0),
+          f"one line for both passes: {timed}")
+    check((unknown["route"], unknown["status"], unknown["instance"]) == (None, 404, None), str(unknown))
+    check([door.fuse.metric(f'fuse_route_{name}{{route="{route}"}}') for name, route in (
+        ("requests_total", "timed"), ("errors_total", "timed"), ("errors_total", "plain"),
+        ("request_seconds_count", "plain"))] == [1, 1, 0, 1], "metrics for each route")
+    os.rename(log, f"{log}.1")
+    door.add({"name": "more", "match": {"path": "/more"}})
+    door.fuse.kill()
+    door.ask("/more")
+    door.fuse.start()
+    check(lines(1)[0]["route"] == "more", "a new file, a new worker, and a request while Fuse was down")
+
+
+def a_listener_redirects_to_https(running):
+    folder, port = running.directory("tls"), free_port()
+    run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
+         "/CN=a.test", "-keyout", "key.pem", "-out", "cert.pem"], cwd=folder)
+    door = Door(running, "--fuse.listener.redirect_to_https=true", "--fuse.listener.max_header_size=32KiB",
+                f"--fuse.secrets.a={folder}/cert.pem,{folder}/key.pem",
+                f"--fuse.listeners.tls=https://127.0.0.1:{port}?secret=a")
+    door.add({"name": "app", "match": {"host": "a.test"}, "sticky": {"cookie": "at"}},
+             {"name": "acme", "match": {"path_prefix": "/.well-known/acme-challenge"}, "listeners": ["default"]})
+    got, url = door.ask("/cart?a=1", "POST"), f"https://a.test:{port}/cart?a=1"
+    check((got.status, got.headers["location"], door.explain("/cart?a=1")["location"]) == (308, url, url), url)
+    acme = "/.well-known/acme-challenge/x"
+    check(door.ask(acme).status == 200 and door.explain(acme)["winner"] == "acme", "but not a route that names it")
+    check([door.ask(acme, headers={"x-big": "x" * n}).status for n in (30000, 33000)] == [200, 431], "large headers")
+    context = ssl.create_default_context(cafile=f"{folder}/cert.pem")
+    context.check_hostname = False
+    check("Secure" in door.ask("/cart", tls=(port, context)).headers["set-cookie"], "with TLS a cookie is Secure")
+
+
+def options_files_and_refusals(running):
+    door = Door(running)
+    at = door.fuse.address
+    done = dctl(at, "routes", "add", "shop", "--path-prefix", "/api", "-s", "shop", "--rewrite", "/", "--compress",
+                "--rewrite-host", "in", "--set-header", "b: 1", "--set-header", "a: 2", "--remove-response-header", "c",
+                "--cors-origin", "*", "--rate-limit", "100/s", "--rate-limit-by", "address", "--sticky", "at",
+                "--mirror", "next=12.5")
+    check(done.code == 0 and "mirror: HAProxy" in done.err, "options, with a warning of the mirror")
+    saved = dctl(at, "routes", "get", "shop", "-o", "yaml").out
+    again = dctl(at, "routes", "add", "-f", "-", stdin=saved)
+    check(again.out == done.out, f"its file is the same version: {again.out}{again.err}")
+    shown, told = dctl(at, "routes", "get", "shop").out, dctl(at, "routes", "explain", "/api/x").out
+    check(all(word in shown and word in told for word in ("cors", "rate_limit", "sticky", "12.5", "compress"))
+          and "path    /x" in told and "header  host: in" in told, shown + told)
+    dctl(at, "routes", "add", "old", "--path-prefix", "/old", "--redirect-scheme", "https", "--redirect-prefix", "/new")
+    dctl(at, "routes", "add", "-f", "-", stdin="name: no\nmatch: {path: /no}\nrespond: {status: 403, body: no}\n")
+    check("answer  302 https://a/new/x" in dctl(at, "routes", "explain", "http://a/old/x").out
+          and "answer  403 no" in dctl(at, "routes", "explain", "/no").out
+          and "respond 403" in dctl(at, "routes", "list").out, "answers of the proxy")
+    to = {"targets": [{"service": "a"}]}
+    wrong = (
+        ("match.path_prefix", {**to, "match": {"path_prefix": "/a", "prefix": "/a"}}),
+        ("match.path_prefix", {**to, "match": {"path_prefix": "a"}}),
+        ("targets", {**to, "respond": {"status": 200}}), ("redirect", {"redirect": {}}),
+        ("rewrite", {"redirect": {"port": 1}, "rewrite": {"path": "/"}}),
+        ("respond", {"redirect": {"port": 1}, "respond": {"status": 200}}),
+        ("redirect.status", {"redirect": {"port": 1, "status": 304}}), ("redirect.port", {"redirect": {"port": 65536}}),
+        ("redirect.scheme", {"redirect": {"scheme": "ftp"}}), ("redirect.host", {"redirect": {"host": "a/b'"}}),
+        ("redirect.prefix", {"match": {"path": "/a"}, "redirect": {"prefix": "/b"}}),
+        ("respond.status", {"respond": {"body": "x"}}), ("respond.body", {"respond": {"status": 204, "body": "x"}}),
+        ("respond.body", {"respond": {"status": 200, "body": "x" * 4097}}),
+        ("rewrite.path", {**to, "rewrite": {"path": "/a", "prefix": "/b"}}),
+        ("rewrite.prefix", {**to, "rewrite": {"prefix": "/a/.."}}), ("rewrite.host", {**to, "rewrite": {"host": "a b"}}),
+        ("request_headers.set", {**to, "request_headers": {"set": {"a": "b\r\nc: d"}}}),
+        ("request_headers.set", {**to, "request_headers": {"set": {"Host": "b"}}}),
+        ("request_headers.remove[0]", {**to, "request_headers": {"remove": ["x-draft-proxy"]}}),
+        ("response_headers.remove[0]", {**to, "response_headers": {"add": {"a": "b"}, "remove": ["A"]}}),
+        ("cors.origins", {**to, "cors": {}}), ("cors.origins[0]", {**to, "cors": {"origins": ["https://a/"]}}),
+        ("cors.methods[1]", {**to, "cors": {"origins": ["*"], "methods": ["GET", "*"]}}),
+        ("rate_limit.requests", {**to, "rate_limit": {}}), ("rate_limit.by", {**to, "rate_limit": {"requests": 1, "by": {}}}),
+        ("sticky.cookie", {**to, "sticky": {}}),
+        ("sticky", {**to, "sticky": {"cookie": "a"}, "hash_key": {"source_address": True}}),
+        ("mirror", {**to, "mirror": {}}), ("mirror.percent", {**to, "mirror": {"service": "a", "percent": 101}}),
+        ("retry.codes[0]", {**to, "retry": {"codes": [418], "retries": 1}}),
+        ("attempt_timeout", {**to, "timeout": "1s", "attempt_timeout": "2s"}))
+    done = dctl(at, "routes", "add", "-f", "-", stdin=json.dumps([{"name": f"w{i}", **w[1]} for i, w in enumerate(wrong)]))
+    missing = [field for i, (field, _) in enumerate(wrong) if f"route 'w{i}': error: {field}: " not in done.err]
+    check(done.out == "" and not missing, f"{len(wrong)} routes are refused with their field {missing}")
+
+
+main(paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
+     sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https, options_files_and_refusals)

@@ -1,0 +1,144 @@
+/* A route's filters in Envoy's words. */
+#include "world.h"
+
+#define TO_WEB "'targets':[{'service':'web'}]"
+
+/* Puts the only route, and returns the routes of a listener. */
+static const char *put(const char *listener, const char *fields)
+{
+    static uint64_t version;
+    world_put_json(++version, test_printf("{'name':'r',%s}", fields));
+    return world_json(FUSE_ROUTES, test_printf("listener/%s", listener));
+}
+
+static void prefixes_and_rewrites(void **state)
+{
+    static const char *const rows[][3] = {
+        {"/a.b/", "'prefix':'/x/'", "'prefixRewrite':'/x',"},
+        {"/", "'prefix':'/x'", "'prefixRewrite':'/x/',"},
+        {"/", "'prefix':'/'", "'prefixRewrite':'/',"},
+        {"/a.b", "'prefix':'/'", "{'pattern':{'regex':'^\\\\/a\\\\.b/?'},'substitution':'/'}"},
+        {"/a", "'path':'/x'", "{'pattern':{'regex':'^/\\\\C*$'},'substitution':'/x'}"},
+        {"/a.b/", "'host':'in:81'", "'hostRewriteLiteral':'in:81'"},
+    };
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        assert_has(put("default", test_printf(TO_WEB ",'match':{'pathPrefix':'%s'},'rewrite':{%s}",
+                                              rows[i][0], rows[i][1])),
+                   rows[i][2]);
+    }
+    assert_json(world_match("listener/default", 0, 0), "{'pathSeparatedPrefix':'/a.b'}");
+    put("default", TO_WEB ",'enableHttp2':true,'match':{'host':'web','pathPrefix':'/a.B'}");
+    assert_json(world_match("web", 0, 0), "{'prefix':'/a.B/'}");
+}
+
+static void redirects_and_answers(void **state)
+{
+    static const char *const rows[][2] = {
+        {"'host':'b'", "{'hostRedirect':'b','responseCode':'FOUND','portRedirect':10000}"},
+        {"'host':'b','scheme':'https','status':301",
+         "{'hostRedirect':'b','schemeRedirect':'https'}"},
+        {"'scheme':'https','status':308",
+         "{'responseCode':'PERMANENT_REDIRECT','schemeRedirect':'https','portRedirect':443}"},
+        {"'path':'/p','port':81,'status':307",
+         "{'pathRedirect':'/p','responseCode':'TEMPORARY_REDIRECT','portRedirect':81}"},
+        {"'prefix':'/p','status':303", "{'responseCode':'SEE_OTHER','prefixRewrite':'/p',"},
+    };
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        assert_has(
+            put("default", test_printf("'match':{'pathPrefix':'/a'},'redirect':{%s}", rows[i][0])),
+            rows[i][1]);
+    }
+    const char *json =
+        put("default", "'respond':{'status':403,'body':'1%\\n','contentType':'a/%'}");
+    assert_has(json, "'directResponse':{'status':403,'body':{'inlineString':'1%\\n'}}");
+    assert_has(json, "{'key':'content-type','value':'a/%%'}");
+}
+
+static void values_of_headers_stay_text(void **state)
+{
+    const char *json =
+        put("default", "'requestHeaders':{'set':{'A':'%REQ(b)%'},'add':{'c':'d'}},"
+                       "'responseHeaders':{'remove':['E']},"
+                       "'targets':[{'service':'web','requestHeaders':{'remove':['f']}}]");
+    assert_has(json,
+               "'requestHeadersToAdd':[{'header':{'key':'a','value':'%%REQ(b)%%'},"
+               "'appendAction':'OVERWRITE_IF_EXISTS_OR_ADD'},{'header':{'key':'c','value':'d'}}]");
+    assert_has(json, "'responseHeadersToRemove':['e']");
+    assert_has(json, "{'name':'web/http','weight':1,'requestHeadersToRemove':['f']}");
+}
+
+static void http_filters_are_configured_by_the_route(void **state)
+{
+    const char *json =
+        put("tls", TO_WEB ",'compress':true,'sticky':{'cookie':'at','maxAge':'60s'},"
+                          "'cors':{'origins':['https://*.a.b','http://c:80']},"
+                          "'rateLimit':{'requests':5,'per':'1.5s','by':{'header':'K'}}");
+    static const char *const parts[] = {
+        "[{'safeRegex':{'regex':'https://[a-z0-9._-]+\\\\.a\\\\.b'}},{'exact':'http://c'}]",
+        "'maxAge':'5','forwardNotMatchingPreflights':false",
+        "'descriptors':[{'entries':[{'key':'header'}],'tokenBucket':{'maxTokens':5,",
+        "{'requestHeaders':{'headerName':'k','descriptorKey':'header'}}",
+        "'filterEnforced':{'defaultValue':{'numerator':1000000,'denominator':'MILLION'}}",
+        "{'key':'retry-after','value':'2'}",
+        "{'name':'at','ttl':'60s','path':'/'}",
+        "'overrides':{'responseDirectionConfig':{}}"};
+    for (size_t i = 0; i < TEST_COUNT(parts); i++) {
+        assert_has(json, parts[i]);
+    }
+    static const char *const names[] = {"cors", "local_ratelimit", "stateful_session",
+                                        "compressor"};
+    for (size_t i = 0; i < TEST_COUNT(names); i++) {
+        const char *name = test_printf("'envoy.filters.http.%s'", names[i]);
+        assert_has(json, name);
+        assert_has(world_json(FUSE_LISTENER, "listener/tls"), name);
+    }
+}
+
+static void note_cluster(const char *name, void *names)
+{
+    assert_true(world_exists(FUSE_CLUSTER, name));
+    chassis_buf_printf(names, "%s ", name);
+}
+
+static void mirrors_have_clusters(void **state)
+{
+    struct chassis_buf *names = test_buf();
+    assert_has(put("default",
+                   TO_WEB ",'mirrors':[{'service':'next','percent':0.5},{'host':'::1','port':1}]"),
+               "{'cluster':'next/http','runtimeFraction':{'defaultValue':{'numerator':5000,");
+    fuse_resource_each(&world.source, FUSE_CLUSTER, note_cluster, names);
+    assert_string_equal(names->data, "[::1]:1/http next/http web/http ");
+    assert_has(put("default", TO_WEB
+                   ",'attemptTimeout':'1s','retry':{'codes':[503],'retries':1,'allMethods':true}"),
+               "'connect-failure,retriable-status-codes','numRetries':1,'perTryTimeout':'1s','"
+               "retriableStatusCodes':[503]");
+    assert_false(world_exists(FUSE_CLUSTER, "next/http"));
+}
+
+static void a_listener_logs_and_redirects(void **state)
+{
+    world.statics.n_listeners = 1;
+    world.statics.listeners = &(struct fuse_socket_listener){.name = "l",
+                                                             .address = "::",
+                                                             .port = 80,
+                                                             .access_log = "-",
+                                                             .header_bytes_max = 8192,
+                                                             .https_port = 443,
+                                                             .named_only = FUSE_NAMED_ONLY "l"};
+    const char *json = put("l", TO_WEB);
+    assert_has(json, "'redirect':{'responseCode':'PERMANENT_REDIRECT','schemeRedirect':'https'}");
+    assert_lacks(json, "web/http");
+    assert_contains(put("l", TO_WEB ",'listeners':['l']"), "web/http");
+    assert_has(world_json(FUSE_LISTENER, "listener/l"), "'path':'/dev/stdout'");
+    assert_has(world_json(FUSE_LISTENER, "listener/l"), "'maxRequestHeadersKb':8");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(prefixes_and_rewrites),       TEST(redirects_and_answers),
+        TEST(values_of_headers_stay_text), TEST(http_filters_are_configured_by_the_route),
+        TEST(mirrors_have_clusters),       TEST(a_listener_logs_and_redirects),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
