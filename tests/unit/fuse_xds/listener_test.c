@@ -10,6 +10,23 @@
 #define LAST_FILTER                                                                                \
     "{'name':'envoy.filters.http.router','typedConfig':{'@type':"                                  \
     "'type.googleapis.com/envoy.extensions.filters.http.router.v3.Router'}}]"
+#define FILTER(name, type)                                                                         \
+    "{'name':'envoy.filters.http." name                                                            \
+    "','typedConfig':{'@type':'type.googleapis.com/envoy.extensions.filters.http." name            \
+    ".v3." type "'"
+#define IDLE_COMPRESSOR                                                                            \
+    ",'compressorLibrary':{'name':'gzip','typedConfig':{'@type':'type.googleapis.com/"             \
+    "envoy.extensions.compression.gzip.compressor.v3.Gzip'}},'responseDirectionConfig':{'"         \
+    "commonConfig':{'enabled':{'defaultValue':false,'runtimeKey':'fuse.compress_all_routes'},'"    \
+    "contentType':['text/html','text/plain','text/css','text/csv','text/xml','text/"               \
+    "javascript','text/markdown','application/javascript','application/json','application/"        \
+    "problem+json','application/xml','application/xhtml+xml','application/wasm','image/"           \
+    "svg+xml']}}"
+#define IDLE_FILTERS                                                                               \
+    FILTER("cors", "Cors")                                                                         \
+    "}}," FILTER("local_ratelimit", "LocalRateLimit") ",'statPrefix':'routes'}}," FILTER(          \
+        "stateful_session", "StatefulSession") "}}," FILTER("compressor", "Compressor")            \
+        IDLE_COMPRESSOR "}},"
 #define FORWARD                                                                                    \
     "'earlyHeaderMutationExtensions':[{'name':'envoy.http.early_header_mutation.header_mutation'," \
     "'typedConfig':{'@type':'type.googleapis.com/envoy.extensions.http.early_header_mutation."     \
@@ -28,7 +45,8 @@
     "','portValue':" port "}},'filterChains':[{'filters':[{'name':"                                \
     "'envoy.filters.network.http_connection_manager','typedConfig':{" HTTP_TYPE                    \
     ",'statPrefix':'" name "'," ROUTES(                                                            \
-        "listener/" name) "," ROUTER ",'http2ProtocolOptions':{'maxConcurrentStreams':"            \
+        "listener/" name) ",'httpFilters':[" IDLE_FILTERS LAST_FILTER                              \
+                          ",'http2ProtocolOptions':{'maxConcurrentStreams':"                       \
                           "1024,'allowConnect':true,"                                              \
                           "'connectionKeepalive':{'interval':'30s','timeout':'5s'}},'"             \
                           "useRemoteAddress':true,"                                                \
