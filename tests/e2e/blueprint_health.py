@@ -60,10 +60,12 @@ def each_probe_takes_an_instance_out_and_brings_it_back(running):
         for name in ("page", "rpc", "plain"):
             until(at, name, "healthy")
     check(Dig(port, "page.draft").data == ["127.0.0.1"], "it is back, long after the time to live")
-    check("is unhealthy: new disk" in dctl_ok(at, "services", "health", pid, "unhealthy", "--reason", "new disk").out,
+    check("is unhealthy: new disk" in dctl_ok(at, "services", "health", pid, "unhealthy", "--reason",
+                                              "new disk").out,
           "an operator takes it out")
     again = register(at, "page", "--http", page.address)
-    check([p["pid"] for p in listed(at, "page")] == [again], "the same address again replaces the registration")
+    check([p["pid"] for p in listed(at, "page")] == [again],
+          "the same address again replaces the registration")
     dctl_ok(at, "services", "remove", "page")
     check(listed(at, "page") == [] and dctl(at, "services", "remove", "page").code == 3, "it is removed")
     register(at, "hangs", "--http", silent.address, "--check", "http:/hangs", *FAST)
@@ -84,11 +86,13 @@ def a_program_joins_by_json(running):
 
     def report(token=me["token"]["jwt"], **entries):
         return call(node, "Report", {
-            "pid": me["pid"], "token": token, "runningState": "PROCESS_RUNNING", "healthState": "PROCESS_HEALTHY",
+            "pid": me["pid"], "token": token, "runningState": "PROCESS_RUNNING",
+            "healthState": "PROCESS_HEALTHY",
             "metadata": [{"key": f"draft.{key}", "value": value} for key, value in entries.items()]})
 
     status, answer = report(http_address="127.0.0.1:3000")
-    check(status == 200 and answer["intervalMs"] == 5000 and not answer.get("warning"), "a report is answered")
+    check(status == 200 and answer["intervalMs"] == 5000 and not answer.get("warning"),
+          "a report is answered")
     until(node.address, "web", "healthy")
     check(report(token="x")[0] == 401, "not without its token")
     for entries, word in (({"check": "ping"}, "draft.check"), ({"check": "grpc"}, "advertise_address"),
@@ -145,14 +149,18 @@ def a_command_is_registered_while_it_runs(running):
     Path(folder, "a.txt").write_text("hello")
     words = ["services", "register", "web", "--http", f"127.0.0.1:{port}", "--check", "http:/a.txt",
              "--timeout", "30s"]
-    for more, code, text in ((["--route-prefix", "app", "--", "true"], 1, "match."), (["--", "no-such"], 1, "no-such"),
-                             (["--check", "grpc", "--", "true"], 2, "--grpc"), (["--", "sh", "-c", "exit 9"], 9, "")):
+    for more, code, text in ((["--route-prefix", "app", "--", "true"], 1, "match."),
+                             (["--", "no-such"], 1, "no-such"),
+                             (["--check", "grpc", "--", "true"], 2, "--grpc"),
+                             (["--", "sh", "-c", "exit 9"], 9, "")):
         done = dctl(None, "--endpoint", at, *words, *more)
-        check(done.code != 0 and text in done.err and (code == 1 or done.code == code) and listed(at, "web") == [],
+        check(done.code != 0 and text in done.err and (code == 1 or done.code == code) and listed(at, "web")
+              == [],
               f"{more}: {done.code} {done.err.strip()}")
     web = running.add(processes.Server(
         [DCTL, "--endpoint", at, *words, "--route-prefix", "/app/", "--route-rewrite", "/", "--",
-         sys.executable, "-uc", SERVER, str(port), DCTL, "--endpoint", at, "services", "list", "--name=web", "-ojson"],
+         sys.executable, "-uc", SERVER, str(port), DCTL, "--endpoint", at, "services", "list", "--name=web",
+         "-ojson"],
         cwd=folder))
     wait_for("an answer by the route", lambda: http(f"http://127.0.0.1:{entry}/app/a.txt")[0] == 200, 90)
     first = listed(at, "web")[0]["pid"]
@@ -182,5 +190,6 @@ services:
 
 
 main(each_probe_takes_an_instance_out_and_brings_it_back, a_program_joins_by_json,
-     only_an_operator_registers_for_good, a_loopback_address_is_probed_by_one_node, a_command_is_registered_while_it_runs,
+     only_an_operator_registers_for_good, a_loopback_address_is_probed_by_one_node,
+     a_command_is_registered_while_it_runs,
      a_project_registers_a_service)

@@ -46,22 +46,29 @@ def rewrites_and_redirects(running):
     door = Door(running)
     changes = {"strip": {"prefix": "/"}, "swap": {"prefix": "/x%20'$/"}, "whole": {"path": "/one"}}
     door.add(*({"name": n, "match": {"path_prefix": f"/{n}"}, "rewrite": c} for n, c in changes.items()),
-             *({"name": f"r{n}", "match": {"path_prefix": f"/r/{n}/"}, "redirect": c} for n, c in changes.items()),
+             *({"name": f"r{n}", "match": {"path_prefix": f"/r/{n}/"}, "redirect": c} for n,
+               c in changes.items()),
              {"name": "host", "match": {"host": "shop"}, "rewrite": {"host": "inner:81", "prefix": "/v2"}},
              {"name": "tls", "match": {"path": "/tls"}, "redirect": {"scheme": "https", "status": 308}},
-             {"name": "port", "match": {"path": "/port"}, "redirect": {"host": "b.test", "port": 80, "status": 301}},
+             {"name": "port", "match": {"path": "/port"},
+              "redirect": {"host": "b.test", "port": 80, "status": 301}},
              {"name": "all", "match": {"path": "/all"},
               "redirect": {"scheme": "https", "host": "b.test", "port": 8443, "path": "/p", "status": 303}})
     for path, wanted in (("/strip", "/"), ("/strip/", "/"), ("/strip?q=/", "/?q=/"), ("/strip/a/?q", "/a/?q"),
                          ("/strip//evil.test", "//evil.test"), ("/swap", "/x%20'$"), ("/swap/", "/x%20'$/"),
-                         ("/swap/a%2fb?q=1", "/x%20'$/a%2fb?q=1"), ("/whole/a?q=1", "/one?q=1"), ("/whole", "/one")):
-        check(door.ask(path).json["path"] == wanted == door.explain(path)["rewritten_path"], f"{path} → {wanted}")
+                         ("/swap/a%2fb?q=1", "/x%20'$/a%2fb?q=1"), ("/whole/a?q=1", "/one?q=1"),
+                         ("/whole", "/one")):
+        check(door.ask(path).json["path"] == wanted == door.explain(path)["rewritten_path"],
+              f"{path} → {wanted}")
         got, url = door.ask("/r" + path), f"http://a.test:{door.port}{wanted}"
-        check((got.status, got.headers["location"], door.explain("/r" + path)["location"]) == (302, url, url), url)
-    for path, status, url in (("/tls?a=%20", 308, "https://a.test/tls?a=%20"), ("/port", 301, "http://b.test/port"),
+        check((got.status, got.headers["location"], door.explain("/r" + path)["location"]) == (302, url, url),
+              url)
+    for path, status, url in (("/tls?a=%20", 308, "https://a.test/tls?a=%20"),
+                              ("/port", 301, "http://b.test/port"),
                               ("/all?q", 303, "https://b.test:8443/p?q")):
         got, said = door.ask(path, headers={"host": "a.test:1234"}), door.explain(path)
-        check((got.status, got.headers["location"]) == (status, url) == (said["status"], said["location"]), url)
+        check((got.status, got.headers["location"]) == (status, url) == (said["status"], said["location"]),
+              url)
     seen = door.ask("/a", headers={"host": "shop"}).json
     check((seen["path"], seen["headers"]["host"], seen["headers"]["x-forwarded-host"])
           == ("/v2/a", ["inner:81"], ["shop"]), "another host")
@@ -78,14 +85,18 @@ def values_stay_text(running):
              {"name": "empty", "match": {"path": "/empty"}, "respond": {"status": 204}})
     got = door.ask("/h", headers={"x-set": "old", "x-add": "old", "x-gone": "1"})
     seen = got.json["headers"]
-    check((seen["x-set"], seen["x-add"], "x-gone" in seen) == ([NASTY], ["old", "if"], False), f"request: {seen}")
-    check((got.headers["x-set"], got.headers.get_all("x-web"), got.headers["server"], got.headers["x-fuse-instance"])
+    check((seen["x-set"], seen["x-add"], "x-gone" in seen) == ([NASTY], ["old", "if"], False),
+          f"request: {seen}")
+    check((got.headers["x-set"], got.headers.get_all("x-web"), got.headers["server"],
+           got.headers["x-fuse-instance"])
           == (NASTY, [door.web.address, "%"], None, None), "response")
-    check({"filter": "request_headers", "text": f"set x-set: {NASTY}"} in door.explain("/h")["effects"], "explained")
+    check({"filter": "request_headers", "text": f"set x-set: {NASTY}"} in door.explain("/h")["effects"],
+          "explained")
     got = door.ask("/fixed")
     check((got.status, got.body.decode(), got.headers["content-type"], got.headers["x-a"])
           == (403, body, f"text/x; a={NASTY}", "b"), "a fixed answer")
-    check(door.ask("/empty").status == 204 and door.explain("/fixed")["body"] == body, "and one without a body")
+    check(door.ask("/empty").status == 204 and door.explain("/fixed")["body"] == body,
+          "and one without a body")
     with client(f"127.0.0.1:{door.port}") as c:
         check(status_of(lambda: c.speak("x", seconds=60, wait_for_ready=True))
               == (grpc.StatusCode.UNIMPLEMENTED.name, "no route"), "a gRPC call without a route")
@@ -94,24 +105,32 @@ def values_stay_text(running):
 def cors_and_compression(running):
     door = Door(running)
     door.add({"name": "app", "match": {"path_prefix": "/app"}, "compress": True, "cors": {
-        "origins": ["https://App.test:443", "https://*.shop.test"], "methods": ["GET", "PUT"], "headers": ["*"],
+        "origins": ["https://App.test:443", "https://*.shop.test"], "methods": ["GET", "PUT"],
+        "headers": ["*"],
         "expose_headers": ["x-web"], "credentials": True, "max_age": "600s"}})
     ask = {"access-control-request-method": "PUT", "access-control-request-headers": "x-a, x-b"}
-    for origin, allowed in (("https://app.test", True), ("https://a.b.shop.test", True), ("https://shop.test", False),
+    for origin, allowed in (("https://app.test", True), ("https://a.b.shop.test", True),
+                            ("https://shop.test", False),
                             ("http://app.test", False), ("https://appxtest", False),
-                            ("https://a.shop.test.evil.test", False), ("https://evil.test/.shop.test", False)):
+                            ("https://a.shop.test.evil.test", False),
+                            ("https://evil.test/.shop.test", False)):
         for method, headers in (("OPTIONS", {"origin": origin, **ask}), ("GET", {"origin": origin})):
             got = door.ask("/app", method, headers)
-            sent = {f"set {k.lower()}: {v}" for k, v in got.headers.items() if k.lower().startswith("access-control-")}
-            said = {e["text"] for e in door.explain("/app", method, headers)["effects"] if e["text"].startswith("set")}
+            sent = {f"set {k.lower()}: {v}" for k, v in got.headers.items()
+                    if k.lower().startswith("access-control-")}
+            said = {e["text"] for e in door.explain("/app", method, headers)["effects"]
+                    if e["text"].startswith("set")}
             check(got.status == 200 and sent == said and len(sent) == allowed * (3 if method == "GET" else 6)
-                  and ("x-web" in got.headers) == (method == "GET") and "Origin" in got.headers.get_all("vary"),
+                  and ("x-web" in got.headers) == (method == "GET")
+                  and "Origin" in got.headers.get_all("vary"),
                   f"{method} from {origin}")
     check("x-web" in door.ask("/app", "OPTIONS").headers, "another OPTIONS request goes to the target")
     got = door.ask("/app", headers={"accept-encoding": "gzip"})
-    check(got.headers["content-encoding"] == "gzip" and json.loads(gzip.decompress(got.body))["path"] == "/app", "gzip")
+    check(got.headers["content-encoding"] == "gzip" and json.loads(gzip.decompress(got.body))["path"]
+          == "/app", "gzip")
     check(door.ask("/app").json["path"] == "/app", "only for a client that takes it")
-    check("content-encoding" not in door.ask("/app?type=text/event-stream", headers={"accept-encoding": "gzip"}).headers,
+    check("content-encoding" not in door.ask("/app?type=text/event-stream",
+                                             headers={"accept-encoding": "gzip"}).headers,
           "and not for an event stream")
 
 
@@ -127,7 +146,8 @@ def rate_limits(running):
     check((passed("/all"), passed("/all", source="127.0.0.3")) == (3, 0), "three of all clients")
     got = door.ask("/all")
     check((got.status, got.headers["retry-after"]) == (429, "86400"), "then 429")
-    check([passed("/key", h) for h in ({"x-key": "a"}, {"x-key": "b"}, {"x-key": "a"}, None, None)] == [3, 3, 0, 3, 0],
+    check([passed("/key", h) for h in ({"x-key": "a"}, {"x-key": "b"}, {"x-key": "a"}, None, None)]
+          == [3, 3, 0, 3, 0],
           "three for each value, and for those without one")
     check([passed("/ip", {"x-forwarded-for": f"192.0.2.{n}"}, f"127.0.0.{s}")
            for n, s in ((1, 1), (2, 1), (1, 3), (1, 2), (2, 2), (2, 2))] == [3, 0, 3, 3, 3, 0],
@@ -138,7 +158,8 @@ def sticky_cookies_and_targets(running):
     door = Door(running)
     other, late = running.add(Web()), running.add(Web())
     pids = {web.address: register(door.registry, "web", "--http", web.address) for web in (door.web, other)}
-    door.add({"name": "s", "match": {"path": "/s"}, "targets": [{"service": "web"}], "sticky": {"cookie": "at"}},
+    door.add({"name": "s", "match": {"path": "/s"}, "targets": [{"service": "web"}],
+              "sticky": {"cookie": "at"}},
              {"name": "split", "match": {"path": "/split"}, "targets": [
                  {**web.target, "weight": 1, "request_headers": {"set": {"x-to": web.address}}}
                  for web in (door.web, other)]},
@@ -157,17 +178,21 @@ def sticky_cookies_and_targets(running):
     wait_for("a visit at each instance, also at one that came later", visit, 90, 0.01)
     for address, cookie in cookies.items():
         mine = {"cookie": cookie.partition(";")[0]}
-        check("HttpOnly" in cookie and {door.ask("/s", headers=mine).headers["x-web"] for _ in range(10)} == {address},
+        check("HttpOnly" in cookie and {door.ask("/s", headers=mine).headers["x-web"] for _ in range(10)}
+              == {address},
               f"{cookie} stays")
     dctl(door.registry, "services", "remove", pids[address])
-    wait_for("a new cookie when the instance has gone", lambda: door.ask("/s", headers=mine).headers["set-cookie"])
+    wait_for("a new cookie when the instance has gone",
+             lambda: door.ask("/s", headers=mine).headers["set-cookie"])
     answers = [door.ask("/split") for _ in range(50)]
     check({(a.headers["x-web"], *a.json["headers"]["x-to"]) for a in answers}
           == {(web.address, web.address) for web in (door.web, other)}, "each target has its own headers")
-    check({door.ask("/strict").status for _ in range(50)} == {200, 503}, "a target without instances keeps its share")
+    check({door.ask("/strict").status for _ in range(50)} == {200, 503},
+          "a target without instances keeps its share")
     for status, attempts in ((500, 3), (503, 1)):
         path = f"/again?status={status}"
-        check((door.ask(path).status, door.web.paths.count(path)) == (status, attempts), f"{attempts} for {status}")
+        check((door.ask(path).status, door.web.paths.count(path)) == (status, attempts),
+              f"{attempts} for {status}")
     check(door.ask("/slow?hang").status == 504, "an attempt that takes too long")
 
 
@@ -189,10 +214,14 @@ def the_log_and_the_metrics(running):
     door.ask("/timed?status=502", "POST")
     door.ask("/unknown")
     plain, timed, unknown = lines(3)
-    check({"route": "plain", "path": '/plain/"a\\', "host": "a.test", "method": "GET", "status": 200, "trace_id": trace,
-           "client": "127.0.0.1", "instance": door.web.address, "listener": "default"}.items() <= plain.items()
-          and plain["duration_ms"] >= 0 and plain["bytes"] > 0 and "secret" not in log.read_text(), str(plain))
-    check((timed["route"], timed["status"], timed["instance"], timed["retries"]) == ("timed", 502, door.web.address, 0),
+    check({"route": "plain", "path": '/plain/"a\\', "host": "a.test", "method": "GET", "status": 200,
+           "trace_id": trace,
+           "client": "127.0.0.1", "instance": door.web.address,
+           "listener": "default"}.items() <= plain.items()
+          and plain["duration_ms"] >= 0 and plain["bytes"] > 0 and "secret" not in log.read_text(),
+          str(plain))
+    check((timed["route"], timed["status"], timed["instance"], timed["retries"])
+          == ("timed", 502, door.web.address, 0),
           f"one line for both passes: {timed}")
     check((unknown["route"], unknown["status"], unknown["instance"]) == (None, 404, None), str(unknown))
     check([door.fuse.metric(f'fuse_route_{name}{{route="{route}"}}') for name, route in (
@@ -214,22 +243,29 @@ def a_listener_redirects_to_https(running):
                 f"--fuse.secrets.a={folder}/cert.pem,{folder}/key.pem",
                 f"--fuse.listeners.tls=https://127.0.0.1:{port}?secret=a")
     door.add({"name": "app", "match": {"host": "a.test"}, "sticky": {"cookie": "at"}},
-             {"name": "acme", "match": {"path_prefix": "/.well-known/acme-challenge"}, "listeners": ["default"]})
+             {"name": "acme", "match": {"path_prefix": "/.well-known/acme-challenge"},
+              "listeners": ["default"]})
     got, url = door.ask("/cart?a=1", "POST"), f"https://a.test:{port}/cart?a=1"
-    check((got.status, got.headers["location"], door.explain("/cart?a=1")["location"]) == (308, url, url), url)
+    check((got.status, got.headers["location"], door.explain("/cart?a=1")["location"]) == (308, url, url),
+          url)
     acme = "/.well-known/acme-challenge/x"
-    check(door.ask(acme).status == 200 and door.explain(acme)["winner"] == "acme", "but not a route that names it")
-    check([door.ask(acme, headers={"x-big": "x" * n}).status for n in (30000, 33000)] == [200, 431], "large headers")
+    check(door.ask(acme).status == 200 and door.explain(acme)["winner"] == "acme",
+          "but not a route that names it")
+    check([door.ask(acme, headers={"x-big": "x" * n}).status for n in (30000, 33000)] == [200, 431],
+          "large headers")
     context = ssl.create_default_context(cafile=f"{folder}/cert.pem")
     context.check_hostname = False
-    check("Secure" in door.ask("/cart", tls=(port, context)).headers["set-cookie"], "with TLS a cookie is Secure")
+    check("Secure" in door.ask("/cart", tls=(port, context)).headers["set-cookie"],
+          "with TLS a cookie is Secure")
 
 
 def options_files_and_refusals(running):
     door = Door(running)
     at = door.fuse.address
-    done = dctl(at, "routes", "add", "shop", "--path-prefix", "/api", "-s", "shop", "--rewrite", "/", "--compress",
-                "--rewrite-host", "in", "--set-header", "b: 1", "--set-header", "a: 2", "--remove-response-header", "c",
+    done = dctl(at, "routes", "add", "shop", "--path-prefix", "/api", "-s", "shop", "--rewrite", "/",
+                "--compress",
+                "--rewrite-host", "in", "--set-header", "b: 1", "--set-header", "a: 2",
+                "--remove-response-header", "c",
                 "--cors-origin", "*", "--rate-limit", "100/s", "--rate-limit-by", "address", "--sticky", "at",
                 "--mirror", "next=12.5")
     check(done.code == 0 and "mirror: HAProxy" in done.err, "options, with a warning of the mirror")
@@ -239,8 +275,10 @@ def options_files_and_refusals(running):
     shown, told = dctl(at, "routes", "get", "shop").out, dctl(at, "routes", "explain", "/api/x").out
     check(all(word in shown and word in told for word in ("cors", "rate_limit", "sticky", "12.5", "compress"))
           and "path    /x" in told and "header  host: in" in told, shown + told)
-    dctl(at, "routes", "add", "old", "--path-prefix", "/old", "--redirect-scheme", "https", "--redirect-prefix", "/new")
-    dctl(at, "routes", "add", "-f", "-", stdin="name: no\nmatch: {path: /no}\nrespond: {status: 403, body: no}\n")
+    dctl(at, "routes", "add", "old", "--path-prefix", "/old", "--redirect-scheme", "https",
+         "--redirect-prefix", "/new")
+    dctl(at, "routes", "add", "-f", "-",
+         stdin="name: no\nmatch: {path: /no}\nrespond: {status: 403, body: no}\n")
     check("answer  302 https://a/new/x" in dctl(at, "routes", "explain", "http://a/old/x").out
           and "answer  403 no" in dctl(at, "routes", "explain", "/no").out
           and "respond 403" in dctl(at, "routes", "list").out, "answers of the proxy")
@@ -251,29 +289,39 @@ def options_files_and_refusals(running):
         ("targets", {**to, "respond": {"status": 200}}), ("redirect", {"redirect": {}}),
         ("rewrite", {"redirect": {"port": 1}, "rewrite": {"path": "/"}}),
         ("respond", {"redirect": {"port": 1}, "respond": {"status": 200}}),
-        ("redirect.status", {"redirect": {"port": 1, "status": 304}}), ("redirect.port", {"redirect": {"port": 65536}}),
-        ("redirect.scheme", {"redirect": {"scheme": "ftp"}}), ("redirect.host", {"redirect": {"host": "a/b'"}}),
+        ("redirect.status", {"redirect": {"port": 1, "status": 304}}),
+        ("redirect.port", {"redirect": {"port": 65536}}),
+        ("redirect.scheme", {"redirect": {"scheme": "ftp"}}),
+        ("redirect.host", {"redirect": {"host": "a/b'"}}),
         ("redirect.prefix", {"match": {"path": "/a"}, "redirect": {"prefix": "/b"}}),
-        ("respond.status", {"respond": {"body": "x"}}), ("respond.body", {"respond": {"status": 204, "body": "x"}}),
+        ("respond.status", {"respond": {"body": "x"}}),
+        ("respond.body", {"respond": {"status": 204, "body": "x"}}),
         ("respond.body", {"respond": {"status": 200, "body": "x" * 4097}}),
         ("rewrite.path", {**to, "rewrite": {"path": "/a", "prefix": "/b"}}),
-        ("rewrite.prefix", {**to, "rewrite": {"prefix": "/a/.."}}), ("rewrite.host", {**to, "rewrite": {"host": "a b"}}),
+        ("rewrite.prefix", {**to, "rewrite": {"prefix": "/a/.."}}),
+        ("rewrite.host", {**to, "rewrite": {"host": "a b"}}),
         ("request_headers.set", {**to, "request_headers": {"set": {"a": "b\r\nc: d"}}}),
         ("request_headers.set", {**to, "request_headers": {"set": {"Host": "b"}}}),
         ("request_headers.remove[0]", {**to, "request_headers": {"remove": ["x-draft-proxy"]}}),
         ("response_headers.remove[0]", {**to, "response_headers": {"add": {"a": "b"}, "remove": ["A"]}}),
-        ("cors.origins", {**to, "cors": {}}), ("cors.origins[0]", {**to, "cors": {"origins": ["https://a/"]}}),
+        ("cors.origins", {**to, "cors": {}}),
+        ("cors.origins[0]", {**to, "cors": {"origins": ["https://a/"]}}),
         ("cors.methods[1]", {**to, "cors": {"origins": ["*"], "methods": ["GET", "*"]}}),
-        ("rate_limit.requests", {**to, "rate_limit": {}}), ("rate_limit.by", {**to, "rate_limit": {"requests": 1, "by": {}}}),
+        ("rate_limit.requests", {**to, "rate_limit": {}}),
+        ("rate_limit.by", {**to, "rate_limit": {"requests": 1, "by": {}}}),
         ("sticky.cookie", {**to, "sticky": {}}),
         ("sticky", {**to, "sticky": {"cookie": "a"}, "hash_key": {"source_address": True}}),
-        ("mirror", {**to, "mirror": {}}), ("mirror.percent", {**to, "mirror": {"service": "a", "percent": 101}}),
+        ("mirror", {**to, "mirror": {}}),
+        ("mirror.percent", {**to, "mirror": {"service": "a", "percent": 101}}),
         ("retry.codes[0]", {**to, "retry": {"codes": [418], "retries": 1}}),
         ("attempt_timeout", {**to, "timeout": "1s", "attempt_timeout": "2s"}))
-    done = dctl(at, "routes", "add", "-f", "-", stdin=json.dumps([{"name": f"w{i}", **w[1]} for i, w in enumerate(wrong)]))
-    missing = [field for i, (field, _) in enumerate(wrong) if f"route 'w{i}': error: {field}: " not in done.err]
+    done = dctl(at, "routes", "add", "-f", "-",
+                stdin=json.dumps([{"name": f"w{i}", **w[1]} for i, w in enumerate(wrong)]))
+    missing = [field for i, (field, _) in enumerate(wrong)
+               if f"route 'w{i}': error: {field}: " not in done.err]
     check(done.out == "" and not missing, f"{len(wrong)} routes are refused with their field {missing}")
 
 
 main(paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
-     sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https, options_files_and_refusals)
+     sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https,
+     options_files_and_refusals)

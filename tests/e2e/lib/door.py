@@ -66,7 +66,8 @@ class Door:
         self.web, self.port, self.changes = running.add(Web()), free_port(), 0
         self.registry = running.service("blueprint").address
         self.fuse = running.service("fuse", [
-            f"--service.entrypoint={self.registry}", "--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true",
+            f"--service.entrypoint={self.registry}", "--fuse.haproxy.enabled=true",
+            "--fuse.haproxy.stop=true",
             f"--fuse.listener.port={self.port}", *flags])
         running.add(self)
 
@@ -81,7 +82,8 @@ class Door:
         self.changes += 1
         ready = {"name": "ready", "match": {"host": "ready", "path": f"/ready{self.changes}"},
                  "listeners": ["default"], "respond": {"status": 200}}
-        text = json.dumps([{**({} if {"redirect", "respond"} & set(route) else {"targets": [self.web.target]}),
+        text = json.dumps([{**({} if {"redirect",
+                                      "respond"} & set(route) else {"targets": [self.web.target]}),
                             **route, **each(route)} for route in routes] + [ready])
         done = dctl(self.fuse.address, "routes", "add", "--timeout", "60s", "-f", "-", stdin=text)
         if done.code != 0:
@@ -113,5 +115,6 @@ class Door:
 
     def explain(self, path, method="GET", headers=None):
         options = [word for name, value in (headers or {}).items() for word in ("-H", f"{name}: {value}")]
-        return dctl(self.fuse.address, "routes", "explain", "-o", "json", "--timeout", "60s", *options, method,
+        return dctl(self.fuse.address, "routes", "explain", "-o", "json", "--timeout", "60s", *options,
+                    method,
                     f"http://a.test{path}").json()

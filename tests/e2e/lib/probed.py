@@ -50,4 +50,5 @@ def until(endpoint, name, health, reason=""):
 
 def register(endpoint, name, *words):
     """A new cluster takes a moment to agree on its version."""
-    return wait_for(f"{name} registered", lambda: dctl(endpoint, "services", "register", name, *words).out.strip())
+    return wait_for(f"{name} registered",
+                    lambda: dctl(endpoint, "services", "register", name, *words).out.strip())
