@@ -7,7 +7,8 @@ from probed import FAST, Page, register, until
 
 
 def a_follower_probes_and_a_second_node_confirms(running):
-    hosts.shell("ip link set lo up; ip address add 192.0.2.1/32 dev lo; ip address add 198.51.100.1/32 dev lo")
+    hosts.shell("ip link set lo up; ip address add 192.0.2.1/32 dev lo;"
+                "ip address add 198.51.100.1/32 dev lo")
     cluster = running.cluster(3, ["--blueprint.health.networks=192.0.2.0/24"])
     page, foreign = running.add(Page("192.0.2.1")), running.add(Page("198.51.100.1"))
     page.status = lambda n: 200 if n % 4 == 0 else 500  # every fourth probe is the second opinion
