@@ -6,7 +6,7 @@ add_library(dctl_core STATIC
     options.c output.c probe.c probe_command.c project.c proxies.c queries.c queries_results.c sources_push.c reflect.c
     route_add.c route_explain.c route_file.c route_options.c route_show.c routes.c run.c services.c streams.c supervisor.c systemd.c
     trace.c trace_ask.c trace_tree.c value.c)
-target_sources(dctl_core PRIVATE builder.c instance.c project_environment.c stamp.c supervisor_output.c)
+target_sources(dctl_core PRIVATE builder.c instance.c project_environment.c proxies_bootstrap.c stamp.c supervisor_output.c)
 target_sources(dctl_core PRIVATE register.c register_run.c registration.c route_filters.c)
 target_link_libraries(dctl_core PUBLIC chassis_probe)
 target_compile_definitions(dctl_core PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")
