@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "consensus/core.h"
 #include "consensus/peer.h"
+#include "journal/damage.h"
 
 struct chassis_journal *chassis_consensus_journal(struct chassis_consensus *n)
 {
@@ -64,6 +65,7 @@ void records_journal_options(struct chassis_consensus *n, struct chassis_journal
         .prefix = prefix_of,
         .verdict = verdict,
         .data = n,
+        .checkpoint_index = n->checkpoint_index,
         .trailing_bytes = n->o.trailing_bytes,
         .must_exist = n->checkpoint_index != 0,
         .records_stay = (r->injected & CHASSIS_RECORDS_STAY) != 0,
@@ -73,6 +75,7 @@ void records_journal_options(struct chassis_consensus *n, struct chassis_journal
     o->directory = r->journal.directory;
     o->cache_bytes_per_stream = r->journal.cache_bytes_per_stream;
     o->live_percent = r->journal.live_percent;
+    o->scrub_interval_ms = r->journal.scrub_interval_ms;
     /* The journal wants its reserve and a segment. The node must refuse well before that. */
     o->reserve_bytes = n->o.reserve_bytes > n->o.segment_bytes
                            ? (n->o.reserve_bytes - n->o.segment_bytes + 1) / 2
@@ -82,10 +85,18 @@ void records_journal_options(struct chassis_consensus *n, struct chassis_journal
 uint64_t records_trailing(struct chassis_consensus *n, uint64_t checkpoint_index)
 {
     uint64_t from = chassis_journal_log_within(n->journal, n->o.trailing_bytes);
+    uint64_t damaged = chassis_journal_damaged_log(n->journal);
+    from = from > damaged ? from : damaged + 1;
     uint64_t keep = from <= checkpoint_index ? checkpoint_index - from + 1 : 1;
     return n->space.disk != CHASSIS_ROOM_ENOUGH ? 1
            : keep < n->o.trailing_entries       ? keep
                                                 : n->o.trailing_entries;
+}
+
+bool records_need_checkpoint(struct chassis_consensus *n)
+{
+    uint64_t damaged = n->o.records != NULL ? chassis_journal_damaged_log(n->journal) : 0;
+    return damaged != 0 && n->applied >= damaged;
 }
 
 void records_restored(struct chassis_consensus *n)

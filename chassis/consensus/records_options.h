@@ -18,7 +18,7 @@ struct chassis_records_state {
 };
 
 struct chassis_consensus_records {
-    /* Of these count: directory, cache_bytes_per_stream and live_percent. */
+    /* Of these count: directory, cache_bytes_per_stream, live_percent and scrub_interval_ms. */
     struct chassis_journal_options journal;
     uint32_t log_stream;
     unsigned injected; /* enum chassis_records_injected */

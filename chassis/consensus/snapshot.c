@@ -223,7 +223,10 @@ static void note_first_configuration(struct chassis_consensus *n, struct checkpo
         h->configuration_index = 1;
         (void)chassis_journal_read(n->journal, n->log_stream, 1, 1, copy_first_entry,
                                    &h->configuration, &err);
-        if (h->configuration.len == 0) {
+        /* If it is damaged: either the members have not changed, or the store has the change. */
+        if (h->configuration.len == 0 && n->raft.configuration_committed_index <= n->applied) {
+            configuration_encode(&n->raft.configuration_committed, &h->configuration);
+        } else if (h->configuration.len == 0) {
             node_fatal(n, "cannot read the first entry of the log", &err);
         }
     }
@@ -281,8 +284,9 @@ void snapshot_iterate(struct chassis_consensus *n)
     uint64_t entries = n->o.checkpoint_entries != 0 ? n->o.checkpoint_entries : DEFAULT_ENTRIES;
     uint64_t since =
         n->checkpoint_retry > n->checkpoint_index ? n->checkpoint_retry : n->checkpoint_index;
+    bool due = n->applied - since >= entries || n->log_bytes >= n->o.checkpoint_bytes;
     if (!n->closing && n->job == NULL && n->applied > since &&
-        (n->applied - since >= entries || n->log_bytes >= n->o.checkpoint_bytes) && !can_wait(n)) {
+        ((due && !can_wait(n)) || records_need_checkpoint(n))) {
         (void)snapshot_begin(n, NULL, NULL);
     }
 }

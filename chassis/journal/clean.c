@@ -45,6 +45,14 @@ static void copy_read(struct chassis_task *task)
 
 static void stop(struct chassis_journal *j, const char *why, int rc)
 {
+    struct position at = {j->copy.segment->number, j->copy.offset};
+    if (at.segment >= j->free_to) {
+        journal_suspect_segment(j, at.segment);
+    }
+    if (j->holes.kept && position_before(j->copy.failed, at)) {
+        j->copy.failed = at; /* it tries again when the damage is known */
+        return;
+    }
     chassis_log_error(j->log, "segment cleaning stopped: old records keep their segments", //
                       chassis_f_str("reason", why), chassis_f_str("directory", j->directory),
                       chassis_f_u64("segment", j->copy.segment->number),
@@ -87,6 +95,9 @@ static void put_copies(struct chassis_journal *j)
         const uint8_t *bytes = job->bytes.data + at;
         struct record_header h;
         struct position from = {job->segment->number, job->offset};
+        if (j->holes.kept && journal_spans_skip(job->segment->damage, job->offset) != job->offset) {
+            return;
+        }
         if (!record_header_decode(bytes, &h) ||
             record_size(h.length) > job->segment->end - job->offset) {
             stop(j, "no valid record", CHASSIS_CORRUPT);
@@ -96,11 +107,12 @@ static void put_copies(struct chassis_journal *j)
             job->want = record_size(h.length) > job->want ? record_size(h.length) : job->want;
             break;
         }
-        if (is_live(j, &h, from)) {
-            if (!record_crc_ok(bytes, h.length)) {
-                stop(j, "wrong checksum", CHASSIS_CORRUPT);
-                return;
-            }
+        bool live = is_live(j, &h, from);
+        if ((live || j->holes.kept) && !record_crc_ok(bytes, h.length)) {
+            stop(j, "wrong checksum", CHASSIS_CORRUPT);
+            return;
+        }
+        if (live) {
             put_copy(j, &h, bytes, from);
         }
         at += record_size(h.length);
@@ -198,6 +210,12 @@ void journal_copy(struct chassis_journal *j)
         return;
     }
     apply_moves(j);
+    if (j->holes.kept && j->damage.pending) {
+        return;
+    }
+    if (job->segment != NULL && j->holes.kept) {
+        job->offset = journal_spans_skip(job->segment->damage, job->offset);
+    }
     if (job->segment != NULL && (job->offset >= job->segment->end || job->segment->n_live == 0)) {
         end_segment(j);
     }

@@ -40,7 +40,9 @@ enum {
 
 enum record_kind {
     RECORD_DATA = 1,
-    RECORD_MARKER = 2, /* all earlier records are durable; type 1: a clean shutdown */
+    RECORD_MARKER =
+        2, /* all earlier records are durable; type 1: a clean shutdown. With a Raft log:
+                          stream, index and term of its last entry */
     RECORD_RESET =
         3,           /* the stream is empty and goes on after `index`, whose term is `term`; type 1:
                           it is forgotten */

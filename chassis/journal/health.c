@@ -16,5 +16,6 @@ struct chassis_journal_health chassis_journal_health(struct chassis_journal *j)
 void chassis_journal_measure_space(struct chassis_journal *j)
 {
     CHASSIS_ASSERT(chassis_is_current(j->owner));
+    journal_scrub_start(j); /* also if nothing is ever written */
     journal_prepare(j);
 }

@@ -235,9 +235,12 @@ static bool must_wait(struct chassis_journal *j, struct chassis_journal_await *a
     uint64_t before = a->missing.from;
     struct chassis_journal_range range = {a->stream, a->from, a->to};
     if (!chassis_journal_first_missing(j, range, &a->missing)) {
-        return false;
+        a->missing = (struct chassis_journal_range){0};
+        if (!j->damage.pending || !j->holes.kept) {
+            return false;
+        }
     }
-    if (a->missing.from != before) {
+    if (a->missing.from != before || a->journal == NULL) {
         unsigned ms = a->timeout_ms != 0 ? a->timeout_ms : AWAIT_MS;
         chassis_post_after(j->owner, &a->timer, ms * CHASSIS_NS_PER_MS);
     }

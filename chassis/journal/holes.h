@@ -64,7 +64,7 @@ struct chassis_journal_await {
     struct chassis_timer timer;
     int status;
 };
-/* False if nothing is missing: `done` does not run. */
+/* It also waits while damage is looked for (damage.h). False if there is nothing to wait for: `done` does not run. */
 bool chassis_journal_await(struct chassis_journal *journal, struct chassis_journal_await *await);
 /* Also for a zeroed or finished wait, and after the journal is gone. */
 void chassis_journal_await_cancel(struct chassis_journal_await *await);

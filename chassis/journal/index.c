@@ -262,6 +262,32 @@ void journal_entries_fill(struct chassis_journal *j, struct stream *s,
     }
 }
 
+void journal_entries_punch(struct chassis_journal *j, struct stream *s, uint64_t from, uint64_t to,
+                           int64_t time_ns)
+{
+    uint32_t i = (uint32_t)(journal_entry(s, from) - s->entries);
+    struct entry rest = s->entries[i];
+    if (to < (i + 1 < s->n_entries ? s->entries[i + 1].index - 1 : s->last)) {
+        rest.index = to + 1;
+        rest.time_ns = time_ns;
+        insert(j, s, i + 1, rest);
+    }
+    if (s->entries[i].index == from) {
+        remove_some(j, s, i, 1);
+    } else {
+        i++;
+    }
+    if (i < s->n_entries) {
+        s->entries[i].forced = 1;
+        remove_some(j, s, i, s->entries[i].segment == 0);
+    }
+    if (i == 0 || s->entries[i - 1].segment != 0) {
+        insert(j, s, i, (struct entry){.index = from, .forced = 1});
+    }
+    s->has_holes = j->holes.any = true;
+    s->next_read = 0;
+}
+
 bool journal_hole_find(const struct stream *s, uint64_t from, uint64_t to,
                        struct chassis_journal_range *ret_hole)
 {

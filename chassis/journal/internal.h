@@ -44,6 +44,8 @@ struct segment {
     unsigned refs;             /* of the journal and of scans */
     unsigned n_live;           /* entries of streams that point here */
     struct chassis_list empty; /* streams without records whose state is stored here */
+    struct journal_span *damage;
+    bool suspect; /* it is to be inspected */
 };
 
 struct term_run {
@@ -147,6 +149,7 @@ struct copy_job {
     struct chassis_task task, done;
     bool busy;               /* the preparer reads */
     bool stopped;            /* damage was found */
+    struct position failed;  /* where it last could not read */
     struct segment *segment; /* the oldest, being copied; NULL: none */
     uint32_t offset;
     struct chassis_buf bytes; /* from `offset` on */
@@ -175,6 +178,36 @@ struct holes {
     uint64_t fills_accepted, fills_written;
     void (*on_change)(void *data);
     void *on_change_data;
+};
+
+/* At open: what damage may have taken from the Raft log. */
+enum doubt {
+    DOUBT_NONE,
+    DOUBT_LOG,   /* entries, unless the log goes on as it was */
+    DOUBT_ENTRY, /* an entry */
+};
+
+struct damage {
+    struct position written,
+        audited;                /* the end of the written records, now and at the last audit */
+    bool pending;               /* a suspicion is not settled */
+    bool busy;                  /* a job is under way */
+    uint32_t to_seal, to_audit; /* segments; 0 = none */
+    uint64_t log_through;
+    enum doubt doubt;
+    struct position doubted; /* the damage that raised the doubt, and its first record */
+    uint64_t doubted_sequence;
+    uint64_t scrub_ms;
+    struct position scrubbed;
+    struct chassis_timer scrub;
+};
+
+/* Reads the records of one segment in order, on any thread (scrub.c). */
+struct journal_pass {
+    struct journal_window window;
+    const struct journal_span *damage; /* known, and skipped */
+    uint32_t offset, end;
+    uint64_t sequence; /* of the record before; 0 = not known */
 };
 
 struct raft_log {
@@ -242,6 +275,7 @@ struct chassis_journal {
         uint64_t through; /* of the trim that waits */
     } held;
     struct holes holes;
+    struct damage damage;
     struct raft_log raft;
     uint64_t bytes_put;
     struct copy_job copy;
@@ -341,6 +375,9 @@ void journal_entries_hole(struct chassis_journal *j, struct stream *s, uint64_t 
 /* As journal_entries_move, for a record in a hole. */
 void journal_entries_fill(struct chassis_journal *j, struct stream *s,
                           const struct record_header *h, struct position at);
+/* Makes a hole of records of one run. `time_ns` is that of the record behind them. */
+void journal_entries_punch(struct chassis_journal *j, struct stream *s, uint64_t from, uint64_t to,
+                           int64_t time_ns);
 /* The first missing records from `from` to `to`. False if there are none. */
 bool journal_hole_find(const struct stream *s, uint64_t from, uint64_t to,
                        struct chassis_journal_range *ret_hole);
@@ -351,6 +388,26 @@ uint32_t journal_entry_reach(const struct chassis_journal *j, const struct strea
 uint64_t journal_entries_settle(struct chassis_journal *j, struct stream *s);
 /* Moves entries that point into `seg`, but need none of its records, to the next segment. */
 void journal_entries_leave(struct chassis_journal *j, struct segment *seg);
+
+/* damage.c */
+void journal_suspect_segment(struct chassis_journal *j, uint32_t number);
+void journal_damage_step(struct chassis_journal *j);
+/* At open: the walk has skipped these bytes. `sequence` is that of their first record. */
+void journal_damage_replay(struct chassis_journal *j, struct position from, struct position to,
+                           uint64_t sequence);
+/* At open, before each record is replayed. */
+void journal_damage_weigh(struct chassis_journal *j, const struct record_header *h,
+                          uint32_t segment);
+
+/* scrub.c */
+/* A pass over what is written of the segment. */
+struct journal_pass journal_pass(const struct chassis_journal *j, const struct segment *seg);
+/* CHASSIS_EOF_REACHED. CHASSIS_CORRUPT, also if the disk cannot read it: the position stays. */
+int journal_pass_next(struct journal_pass *pass, struct record_header *ret_header);
+/* Skips a damaged record, or else the rest of the segment. */
+void journal_pass_skip(struct journal_pass *pass);
+/* Only its first call counts. */
+void journal_scrub_start(struct chassis_journal *j);
 
 /* jobs.c */
 void journal_job_start(struct chassis_journal *j, struct journal_job *job,
@@ -411,6 +468,8 @@ uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
                      struct chassis_view payload, struct position *ret_at);
 /* The next `len` bytes go into one segment. False if no segment is that large. */
 bool journal_keep_together(struct chassis_journal *j, size_t len);
+/* The log goes on in the next segment, with a marker. */
+void journal_leave_segment(struct chassis_journal *j);
 void journal_flush_soon(struct chassis_journal *j);
 void journal_waiting_free(struct chassis_journal *j);
 void journal_files_free(struct chassis_journal *j, struct files *files);

@@ -19,18 +19,23 @@ static size_t payload_max(const struct chassis_journal *j)
     return max - SEGMENT_HEADER_SIZE - RECORD_HEADER_SIZE - 8;
 }
 
+static struct segment *next_segment(struct chassis_journal *j)
+{
+    journal_segment(j, j->tail_segment)->end = j->tail_offset;
+    j->full_bytes += j->tail_offset;
+    uint32_t next = ++j->tail_segment;
+    j->tail_offset = SEGMENT_HEADER_SIZE;
+    bool there = next - j->segments[0]->number < j->n_segments;
+    return there ? journal_segment(j, next)
+                 : journal_segment_add(j, next, journal_segment_size(j, next));
+}
+
 /* Makes room for `len` bytes at the tail and returns their part. */
 static struct part *make_room(struct chassis_journal *j, size_t len)
 {
     struct segment *seg = journal_segment(j, j->tail_segment);
     if (j->tail_offset + len > seg->size) {
-        seg->end = j->tail_offset;
-        j->full_bytes += seg->end;
-        uint32_t next = ++j->tail_segment;
-        j->tail_offset = SEGMENT_HEADER_SIZE;
-        bool there = next - j->segments[0]->number < j->n_segments;
-        seg = there ? journal_segment(j, next)
-                    : journal_segment_add(j, next, journal_segment_size(j, next));
+        seg = next_segment(j);
         CHASSIS_ASSERT(len <= seg->size - SEGMENT_HEADER_SIZE);
     }
     struct part *part = j->newest;
@@ -69,6 +74,14 @@ uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
 {
     size_t size = record_size(payload.len);
     struct part *part = make_room(j, size);
+    const struct stream *log = h->kind == RECORD_MARKER && j->raft.o.stream != 0
+                                   ? journal_stream_find(j, j->raft.o.stream)
+                                   : NULL;
+    if (log != NULL) { /* it says where the log ends, in case that is damaged */
+        h->stream = j->raft.o.stream;
+        h->index = log->last;
+        h->term = log->last_term;
+    }
     h->format = format_of(j, h);
     h->sequence = ++j->last_sequence;
     h->durable = j->synced_sequence;
@@ -81,6 +94,15 @@ uint64_t journal_put(struct chassis_journal *j, struct record_header *h,
     j->last_is_marker = h->kind == RECORD_MARKER;
     j->sync_through = h->sequence; /* undone by an append that needs no sync */
     return h->sequence;
+}
+
+void journal_leave_segment(struct chassis_journal *j)
+{
+    struct record_header h = {.kind = RECORD_MARKER};
+    struct position at;
+    next_segment(j);
+    journal_put(j, &h, chassis_view(NULL, 0), &at);
+    journal_flush_soon(j);
 }
 
 void journal_flush_soon(struct chassis_journal *j)
@@ -201,6 +223,7 @@ static bool close_if_idle(struct chassis_journal *j)
     }
     chassis_cancel(j->owner, &j->idle);
     chassis_cancel(j->owner, &j->space);
+    chassis_cancel(j->owner, &j->damage.scrub);
     chassis_cancel(j->owner, &j->sync);
     void (*closed)(void *) = j->closed;
     void *data = j->closed_data;
@@ -255,6 +278,8 @@ static void start_job(struct chassis_journal *j)
 static void flush(struct chassis_task *task)
 {
     struct chassis_journal *j = chassis_container_of(task, struct chassis_journal, flush);
+    journal_damage_step(j);
+    journal_scrub_start(j);
     journal_prepare(j);
     if (j->holes.kept) {
         journal_holes_step(j);

@@ -48,6 +48,7 @@ struct chassis_journal_options {
     unsigned live_percent;
     bool keeps_holes; /* other nodes have copies, so records may be missing (holes.h) */
     const struct chassis_journal_raft_log *raft_log; /* NULL = none; copied (raft_log.h) */
+    uint64_t scrub_interval_ms; /* the scrubber reads everything once in this time; 0 = never */
 };
 
 struct chassis_journal_record {

@@ -53,6 +53,7 @@ static int replay(struct journal_walk *walk, const struct record_header *h, uint
 {
     struct chassis_journal *j = walk->data;
     journal_segment(j, segment)->end = offset + (uint32_t)record_size(h->length);
+    journal_damage_weigh(j, h, segment);
     if (h->kind == RECORD_MARKER || (j->raft.o.stream != 0 && !journal_log_replay(j, h))) {
         return 0;
     }
@@ -89,6 +90,27 @@ static int replay(struct journal_walk *walk, const struct record_header *h, uint
         journal_stream_reset(j, s, h, segment);
     }
     return ok ? 0 : does_not_follow(walk, h, at, err);
+}
+
+static void replay_damage(struct journal_walk *walk, struct position from, struct position to,
+                          uint64_t sequence)
+{
+    struct chassis_journal *j = walk->data;
+    if (j->damage.doubt == DOUBT_NONE) {
+        j->damage.doubted = from;
+        j->damage.doubted_sequence = sequence;
+    }
+    journal_damage_replay(j, from, to, sequence);
+}
+
+/* The node may have promised entries that it no longer has. */
+static int check_doubt(const struct chassis_journal *j, const struct journal_walk *walk,
+                       struct chassis_error *err)
+{
+    return j->damage.doubt == DOUBT_NONE
+               ? 0
+               : journal_walk_damaged(walk, j->damage.doubted, j->damage.doubted_sequence,
+                                      walk->durable, err);
 }
 
 /* Zeroes the bytes after the tail. Otherwise a stale record there would join the log if new records
@@ -226,7 +248,9 @@ static int recover(struct chassis_journal *j, struct journal_walk *walk, bool co
     for (unsigned i = 0; i < walk->n_segments; i++) {
         journal_segment_add(j, walk->segments[i].number, walk->segments[i].size);
     }
+    walk->skipped = j->holes.kept ? replay_damage : NULL;
     rc = journal_walk_records(walk, err);
+    rc = rc == 0 ? check_doubt(j, walk, err) : rc;
     if (rc == CHASSIS_CORRUPT && converting && walk->high_water.replicated) {
         return of_a_cluster(j, err);
     }
@@ -306,6 +330,7 @@ static struct chassis_journal *journal_new(const struct chassis_journal_options 
     chassis_list_init(&j->cached);
     chassis_list_init(&j->scans);
     chassis_list_init(&j->jobs);
+    j->damage.scrub_ms = o->scrub_interval_ms;
     journal_holes_init(j, o->keeps_holes);
     if (o->raft_log != NULL) {
         j->raft.o = *o->raft_log;
@@ -401,6 +426,20 @@ static int only_look(struct journal_walk *walk, const struct record_header *h, u
     return 0;
 }
 
+struct verifier {
+    void (*fault)(const char *text, void *data);
+    void *data;
+};
+
+static void report_damage(struct journal_walk *walk, struct position from, struct position to,
+                          uint64_t sequence)
+{
+    const struct verifier *v = walk->data;
+    struct chassis_error found = {0};
+    journal_walk_damaged(walk, from, sequence, walk->durable, &found);
+    v->fault(found.text, v->data);
+}
+
 int chassis_journal_verify(struct chassis_disk *disk, const char *directory,
                            void (*fault)(const char *text, void *data), void *data,
                            struct chassis_error *err)
@@ -408,7 +447,12 @@ int chassis_journal_verify(struct chassis_disk *disk, const char *directory,
     if (strlen(directory) > JOURNAL_PATH_MAX - 64) {
         return chassis_error_code(err, -ENAMETOOLONG, "verify journal");
     }
-    struct journal_walk walk = {.disk = disk, .directory = directory, .each = only_look};
+    struct verifier verifier = {fault, data};
+    struct journal_walk walk = {.disk = disk,
+                                .directory = directory,
+                                .each = only_look,
+                                .skipped = report_damage,
+                                .data = &verifier};
     struct chassis_error found = {0};
     int rc = journal_walk_files(&walk, &found);
     if (rc == 0 && !walk.is_new) {

@@ -29,9 +29,10 @@ struct chassis_journal_raft_log {
     /* What the checkpoint says of an entry. Asked at open, and by a reset of the log's stream. */
     enum chassis_journal_verdict (*verdict)(void *data, uint64_t index, uint64_t term);
     void *data;
-    uint64_t trailing_bytes; /* open drops committed headers that lie further back */
-    bool must_exist;         /* a new journal is refused with CHASSIS_CORRUPT */
-    bool records_stay;       /* an injected bug, for tests: replaced entries leave their records */
+    uint64_t checkpoint_index; /* at open; 0 = none */
+    uint64_t trailing_bytes;   /* open drops committed headers that lie further back */
+    bool must_exist;           /* a new journal is refused with CHASSIS_CORRUPT */
+    bool records_stay; /* an injected bug, for tests: replaced entries leave their records */
 };
 
 /* The most that an entry takes in a segment, given its whole length. */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "journal/damage.h"
 #include "journal/internal.h"
 
 /* ---- as bytes ---- */
@@ -162,6 +163,11 @@ static void answering_free(struct journal_job *job)
 static void answered(struct journal_job *job)
 {
     struct answering *a = chassis_container_of(job, struct answering, job);
+    for (size_t i = 0; i < a->ranges.n; i++) {
+        if (a->ranges.verdicts[i] == RANGE_UNREADABLE) {
+            chassis_journal_suspect(job->journal, a->ranges.of[i].stream, a->ranges.of[i].from);
+        }
+    }
     a->done(a->data, &a->ranges, &a->err);
     answering_free(job);
 }

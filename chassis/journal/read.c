@@ -1,6 +1,7 @@
 /* Reading a stream on the owner: the old part from the disk, the newest from memory. */
 #include <stdlib.h>
 
+#include "journal/damage.h"
 #include "journal/internal.h"
 
 static bool find_source(void *context, uint32_t number, struct source *ret)
@@ -15,6 +16,7 @@ static bool find_source(void *context, uint32_t number, struct source *ret)
         .size = seg->size,
         .end = number < j->tail_segment ? seg->end : 0,
         .file = seg->file,
+        .damage = j->holes.kept ? seg->damage : NULL,
     };
     return true;
 }
@@ -103,6 +105,9 @@ static int read_stream(struct chassis_journal *j, uint32_t stream, uint64_t inde
         read_cache(j, s, &r);
     }
     j->reading = false;
+    if (rc < 0 && rc != CHASSIS_UNAVAILABLE) {
+        chassis_journal_suspect(j, stream, r.index);
+    }
     chassis_buf_fini(&r.window.bytes);
     return rc;
 }

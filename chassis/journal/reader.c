@@ -72,11 +72,31 @@ int journal_reader_go(struct journal_reader *r, struct position at, struct chass
     return 0;
 }
 
+uint32_t journal_spans_skip(const struct journal_span *spans, uint32_t offset)
+{
+    for (const struct journal_span *s = spans; s != NULL;) {
+        bool inside = offset >= s->from && offset < s->to;
+        offset = inside ? s->to : offset;
+        s = inside ? spans : s->next;
+    }
+    return offset;
+}
+
+static void skip_damage(struct journal_reader *r)
+{
+    uint32_t offset = journal_spans_skip(r->in.damage, r->offset);
+    r->sequence = offset == r->offset ? r->sequence : 0;
+    r->offset = offset;
+}
+
 /* Reads the header at the current position, or the first one of the next segment. Checks the
  * framing and that no record was missed, but not the checksum. */
 static int next_header(struct journal_reader *r, struct record_header *ret,
                        struct chassis_error *err)
 {
+    if (r->in.damage != NULL) {
+        skip_damage(r);
+    }
     while (r->in.end != 0 && r->offset >= r->in.end) {
         uint64_t sequence = r->sequence;
         int rc =
@@ -85,6 +105,7 @@ static int next_header(struct journal_reader *r, struct record_header *ret,
             return rc;
         }
         r->sequence = sequence;
+        skip_damage(r);
     }
     const uint8_t *bytes;
     int rc = CHASSIS_EOF_REACHED;
@@ -147,6 +168,7 @@ static int join(struct journal_reader *r, const struct record_header *entry,
         r->offset += (uint32_t)record_size(h.length);
         r->sequence = h.sequence;
         rc = next_header(r, &h, err);
+        rc = rc == 0 && h.sequence != entry->sequence + i + 1 ? damaged(r, err) : rc;
         rc = rc == 0 ? get_payload(r, &h, payload, err) : rc;
         if (rc == 0) {
             operations_encode_record(r->whole, h.type, *payload);

@@ -44,11 +44,25 @@ static inline bool entry_takes(const struct entry *run, const struct record_head
            ((h->kind == RECORD_DATA || h->kind == RECORD_ENTRY) && !run->copies);
 }
 
+static inline bool position_before(struct position a, struct position b)
+{
+    return a.segment != b.segment ? a.segment < b.segment : a.offset < b.offset;
+}
+
+/* Damaged bytes of a segment. The list grows only at its head, so other threads may read it. */
+struct journal_span {
+    uint32_t from, to;
+    struct journal_span *next;
+};
+/* The first offset from this one on that lies in no span. */
+uint32_t journal_spans_skip(const struct journal_span *spans, uint32_t offset);
+
 /* A segment as a reader sees it. */
 struct source {
     uint32_t number, size;
     uint32_t end; /* of its last record; 0: no record is known in the next segment */
     struct chassis_file *file;
+    const struct journal_span *damage; /* to be skipped */
 };
 
 struct journal_reader {

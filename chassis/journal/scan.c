@@ -78,7 +78,8 @@ static void pin(struct chassis_journal_scan *scan, uint32_t number)
         .source = {.number = number,
                    .size = seg->size,
                    .end = number < j->tail_segment ? seg->end : 0,
-                   .file = seg->file},
+                   .file = seg->file,
+                   .damage = j->holes.kept ? seg->damage : NULL},
         .segment = seg,
     };
 }

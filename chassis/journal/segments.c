@@ -45,6 +45,10 @@ void journal_segment_unref(struct chassis_disk *disk, struct segment *seg)
 {
     if (--seg->refs == 0) {
         disk->ops->close(seg->file);
+        for (struct journal_span *s = seg->damage, *next; s != NULL; s = next) {
+            next = s->next;
+            free(s);
+        }
         free(seg);
     }
 }

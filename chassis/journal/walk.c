@@ -157,21 +157,18 @@ int journal_walk_files(struct journal_walk *s, struct chassis_error *err)
     return rc;
 }
 
-/* The record at `offset`, payload included: 0, CHASSIS_NOT_FOUND (none, or a broken one), or a read
- * error. Its bytes live until the window is used again. */
-static int record_at(struct journal_walk *s, struct journal_window *w,
-                     const struct walk_segment *seg, uint64_t offset, struct record_header *ret,
-                     const uint8_t **ret_bytes)
+int journal_record_at(struct journal_window *w, uint32_t size, uint64_t offset,
+                      struct record_header *ret, const uint8_t **ret_bytes)
 {
     const uint8_t *bytes;
-    if (offset + RECORD_HEADER_SIZE > seg->size) {
+    if (offset + RECORD_HEADER_SIZE > size) {
         return CHASSIS_NOT_FOUND;
     }
     int rc = journal_window_get(w, offset, RECORD_HEADER_SIZE, &bytes);
     if (rc < 0) {
         return rc == CHASSIS_EOF_REACHED ? CHASSIS_NOT_FOUND : rc;
     }
-    if (!record_header_decode(bytes, ret) || record_size(ret->length) > seg->size - offset) {
+    if (!record_header_decode(bytes, ret) || record_size(ret->length) > size - offset) {
         return CHASSIS_NOT_FOUND;
     }
     rc = journal_window_get(w, offset, RECORD_HEADER_SIZE + (size_t)ret->length, &bytes);
@@ -182,24 +179,37 @@ static int record_at(struct journal_walk *s, struct journal_window *w,
     return record_crc_ok(bytes, ret->length) ? 0 : CHASSIS_NOT_FOUND;
 }
 
-/* As record_at, but an entry that is not known to be durable must have its whole body. */
+uint32_t journal_record_behind(struct journal_window *w, uint32_t size, uint32_t offset,
+                               uint64_t sequence)
+{
+    const uint8_t *bytes;
+    struct record_header h;
+    if (journal_window_get(w, offset, RECORD_HEADER_SIZE, &bytes) < 0) {
+        return 0;
+    }
+    uint64_t next = (uint64_t)offset + record_size(chassis_get_le32(bytes + 20) & 0x7fffffff);
+    uint64_t want = sequence != 0 ? sequence + 2 : chassis_get_le64(bytes + 24) + 1;
+    return journal_record_at(w, size, next, &h, &bytes) == 0 && h.sequence == want ? (uint32_t)next
+                                                                                   : 0;
+}
+
+/* As journal_record_at, but an entry that is not known to be durable must have its whole body. */
 static int entry_at(struct journal_walk *s, struct journal_window *w,
                     const struct walk_segment *seg, uint64_t offset, struct record_header *ret,
                     const uint8_t **ret_bytes)
 {
-    int rc = record_at(s, w, seg, offset, ret, ret_bytes);
-    if (rc != 0 || ret->kind != RECORD_ENTRY ||
-        ret->sequence + ret->following <= s->high_water.sequence) {
+    int rc = journal_record_at(w, seg->size, offset, ret, ret_bytes);
+    if (rc != 0 || ret->kind != RECORD_ENTRY || ret->sequence + ret->following <= s->durable) {
         return rc;
     }
     struct record_header h = *ret;
     uint64_t at = offset;
     for (unsigned i = 1; rc == 0 && i <= ret->following; i++) {
         at += record_size(h.length);
-        rc = record_at(s, w, seg, at, &h, ret_bytes);
+        rc = journal_record_at(w, seg->size, at, &h, ret_bytes);
         rc = rc == 0 && h.sequence != ret->sequence + i ? CHASSIS_NOT_FOUND : rc;
     }
-    return rc != 0 ? rc : record_at(s, w, seg, offset, ret, ret_bytes);
+    return rc != 0 ? rc : journal_record_at(w, seg->size, offset, ret, ret_bytes);
 }
 
 static bool all_zero(const uint8_t *p, size_t len)
@@ -228,7 +238,7 @@ static int search_beyond(struct journal_walk *s, struct journal_window *w, unsig
         s->torn = true;
         for (uint64_t end = offset + len; offset < end; offset += 8) {
             struct record_header h;
-            rc = record_at(s, w, seg, offset, &h, &bytes);
+            rc = journal_record_at(w, seg->size, offset, &h, &bytes);
             if (rc == 0 && h.sequence > s->last_sequence && h.durable < h.sequence &&
                 h.durable > *durable) {
                 *durable = h.durable;
@@ -243,7 +253,8 @@ static int search_beyond(struct journal_walk *s, struct journal_window *w, unsig
 
 static int judge_tail(struct journal_walk *s, struct journal_window *w, struct chassis_error *err)
 {
-    uint64_t durable = s->high_water.sequence;
+    uint64_t durable = s->durable;
+    s->torn = false;
     /* Open appends another marker after a clean-shutdown marker, if there is room. */
     bool room = s->segments[s->tail].size - s->tail_offset >= RECORD_HEADER_SIZE;
     if (durable <= s->last_sequence && !(s->clean && room)) {
@@ -255,15 +266,23 @@ static int judge_tail(struct journal_walk *s, struct journal_window *w, struct c
             return chassis_error_code(err, rc, "read the journal in '%s'", s->directory);
         }
     }
+    s->durable = durable;
     if (durable <= s->last_sequence) {
         return 0;
     }
+    struct position tail = {s->segments[s->tail].number, s->tail_offset};
+    return journal_walk_damaged(s, tail, s->last_sequence + 1, durable, err);
+}
+
+int journal_walk_damaged(const struct journal_walk *s, struct position at, uint64_t sequence,
+                         uint64_t durable, struct chassis_error *err)
+{
     char path[JOURNAL_PATH_MAX];
-    journal_segment_path(path, s->directory, s->segments[s->tail].number);
+    journal_segment_path(path, s->directory, at.segment);
     return chassis_error_set(err, CHASSIS_CORRUPT,
                              "segment '%s' is damaged at offset %u: record %llu is not readable, "
                              "but all up to %llu were durable",
-                             path, s->tail_offset, (unsigned long long)s->last_sequence + 1,
+                             path, at.offset, (unsigned long long)sequence,
                              (unsigned long long)durable);
 }
 
@@ -294,29 +313,59 @@ static int write_again(struct journal_walk *s, const struct walk_segment *seg, u
                : 0;
 }
 
-int journal_walk_records(struct journal_walk *s, struct chassis_error *err)
+/* Whether the next record was durable, and the walk may skip it. */
+static bool may_skip(const struct journal_walk *s)
+{
+    return s->skipped != NULL && s->last_sequence < s->durable;
+}
+
+/* Finds the record that follows the last valid one, at `*offset` or behind one that is damaged. */
+static int next_record(struct journal_walk *s, struct journal_window *w, unsigned i,
+                       uint32_t *offset, struct record_header *h, const uint8_t **ret_bytes)
+{
+    const struct walk_segment *seg = &s->segments[i];
+    struct position from = {s->segments[s->tail].number, s->tail_offset};
+    uint64_t last = s->last_sequence;
+    int rc = entry_at(s, w, seg, *offset, h, ret_bytes);
+    if (rc == 0 && (h->sequence == last + 1 || (last == 0 && i == 0))) {
+        return 0;
+    }
+    if ((rc < 0 && rc != CHASSIS_NOT_FOUND) || !may_skip(s)) {
+        return rc < 0 ? rc : CHASSIS_NOT_FOUND;
+    }
+    bool begins = *offset == SEGMENT_HEADER_SIZE;
+    if (rc != 0 || !begins || h->sequence <= last) { /* else the segment before has lost its end */
+        uint32_t next = journal_record_behind(w, seg->size, *offset, begins ? 0 : last);
+        rc = next != 0 ? entry_at(s, w, seg, next, h, ret_bytes) : CHASSIS_NOT_FOUND;
+        if (rc != 0 || h->sequence < last + 2) {
+            return rc < 0 ? rc : CHASSIS_NOT_FOUND;
+        }
+        from = h->sequence == last + 2 ? (struct position){seg->number, *offset} : from;
+        *offset = next;
+    }
+    s->skipped(s, from, (struct position){seg->number, *offset}, last + 1);
+    return 0;
+}
+
+static int walk_from_tail(struct journal_walk *s, struct chassis_error *err)
 {
     struct journal_window w = {.disk = s->disk};
-    bool first = true, end = false;
+    bool end = false;
     int rc = 0;
-    s->tail = 0;
-    s->tail_offset = SEGMENT_HEADER_SIZE;
-    for (unsigned i = 0; rc == 0 && !end && i < s->n_segments; i++) {
-        uint64_t offset = SEGMENT_HEADER_SIZE;
-        bool any = false;
+    for (unsigned i = s->tail; rc == 0 && !end && i < s->n_segments; i++) {
+        uint32_t offset = i == s->tail ? s->tail_offset : SEGMENT_HEADER_SIZE;
         journal_window_move(&w, s->segments[i].file);
         for (;;) {
             struct record_header h;
             const uint8_t *bytes;
-            rc = entry_at(s, &w, &s->segments[i], offset, &h, &bytes);
-            bool next = rc == 0 && (first || h.sequence == s->last_sequence + 1);
-            if (!next) {
+            rc = next_record(s, &w, i, &offset, &h, &bytes);
+            if (rc != 0) {
                 /* After a record the log may go on in the next segment, else this is its end. */
-                end = !any;
+                end = offset == SEGMENT_HEADER_SIZE && !may_skip(s);
                 rc = rc == CHASSIS_NOT_FOUND ? 0 : rc;
                 break;
             }
-            rc = take(s, &h, s->segments[i].number, (uint32_t)offset, err);
+            rc = take(s, &h, s->segments[i].number, offset, err);
             if (rc < 0) {
                 chassis_buf_fini(&w.bytes);
                 return rc;
@@ -325,11 +374,9 @@ int journal_walk_records(struct journal_walk *s, struct chassis_error *err)
             if (rc < 0) {
                 break;
             }
-            first = false;
-            any = true;
-            offset += record_size(h.length);
+            offset += (uint32_t)record_size(h.length);
             s->tail = i;
-            s->tail_offset = (uint32_t)offset;
+            s->tail_offset = offset;
         }
     }
     if (rc < 0) {
@@ -338,6 +385,25 @@ int journal_walk_records(struct journal_walk *s, struct chassis_error *err)
         rc = judge_tail(s, &w, err);
     }
     chassis_buf_fini(&w.bytes);
+    return rc;
+}
+
+/* After a loss of power the high-water mark may be old. Later records then show what was durable. */
+int journal_walk_records(struct journal_walk *s, struct chassis_error *err)
+{
+    s->tail = 0;
+    s->tail_offset = SEGMENT_HEADER_SIZE;
+    s->durable = s->high_water.sequence;
+    struct chassis_error found = {0};
+    int rc;
+    for (bool again = true; again;) {
+        uint64_t durable = s->durable;
+        rc = walk_from_tail(s, &found);
+        again = rc == CHASSIS_CORRUPT && s->skipped != NULL && s->durable > durable;
+    }
+    if (rc < 0 && err != NULL) {
+        *err = found;
+    }
     return rc;
 }
 

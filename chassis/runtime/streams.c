@@ -1,7 +1,11 @@
 /* The journal of a service's streams: its own with two threads, or that of the consensus node. */
 #include "runtime/streams.h"
 
+#include <chassis/metrics.h>
+
 #include "consensus/options.h"
+#include "journal/damage.h"
+#include "journal/holes.h"
 #include "runtime/fit.h"
 #include "runtime/internal.h"
 #include "runtime/streams_tools.h"
@@ -108,6 +112,38 @@ static int start_lone(struct chassis *c, void *data, struct chassis_error *err)
     return rc;
 }
 
+/* ---- damage and missing records ---- */
+
+/* The node stays ready: it serves all other records. */
+static enum chassis_check_state check_records(void *data, struct chassis_buf *ret_why)
+{
+    struct runtime_streams *k = data;
+    struct chassis_journal *journal =
+        k->streams != NULL && !k->backups.closed ? chassis_streams_journal(k->streams) : NULL;
+    if (journal == NULL) {
+        return CHASSIS_CHECK_OK;
+    }
+    if (!k->wanted.replicated) {
+        if (chassis_journal_damaged_places(journal) != 0) {
+            chassis_buf_append_str(ret_why, "the journal is damaged, so the next start will be "
+                                            "refused: take a backup now, and restore it");
+        }
+        return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
+    }
+    uint64_t missing = chassis_journal_missing(journal), lost = chassis_streams_lost(k->streams);
+    chassis_gauge_set(chassis_gauge("chassis_streams_missing_records",
+                                    "Committed records that this node lacks.", NULL, 0),
+                      (int64_t)missing);
+    if (missing != 0 && lost != 0) {
+        chassis_buf_printf(ret_why, "%llu records are lost: no member has them",
+                           (unsigned long long)lost);
+    } else if (missing != 0) {
+        chassis_buf_printf(ret_why, "%llu records are missing here, and are being fetched",
+                           (unsigned long long)missing);
+    }
+    return missing != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
+}
+
 /* ---- the end ---- */
 
 /* It also runs after a start that failed. */
@@ -152,6 +188,7 @@ void chassis_runtime_with_streams(struct chassis *c,
     c->streams = &k->ops;
     chassis_with_runner(c, &(struct chassis_runner){.start = start_lone, .data = k});
     chassis_runtime_with_closer(c, close_streams, k);
+    chassis_with_check(c, "records", check_records, k);
     runtime_backups_init(&k->backups, c, &k->wanted);
 }
 

@@ -131,7 +131,7 @@ static void on_current(struct chassis_read *read)
     struct chassis_consensus_status status;
     if (read->status != 0 || s->all->closed) {
         end(s, CHASSIS_UNAVAILABLE,
-            "this node reaches no majority, so it may lack acknowledged events: ask another");
+            "this node reaches no leader with a majority, so it may lack events: ask another");
         return;
     }
     chassis_consensus_status(chassis_consensus(s->all->c), &status);

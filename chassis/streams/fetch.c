@@ -517,7 +517,7 @@ void fetch_receive(void *data, uint64_t member, bool answer, uint64_t sequence,
                    struct chassis_view body)
 {
     struct chassis_streams *s = data;
-    struct ranges ranges;
+    struct ranges ranges = {0};
     if (s->fetching.closing || !s->fetching.started) {
         return;
     }

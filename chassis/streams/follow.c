@@ -70,6 +70,12 @@ void follow_committed(struct chassis_streams *s, uint64_t index)
     slice.whole = s->term == 0 && s->events != NULL && s->events->committed != NULL;
     int rc = (slice.whole ? chassis_journal_read_whole : chassis_journal_read)(
         s->journal, s->options.log_stream, s->seen + 1, SLICE_BYTES, see_entry, &slice, &err);
+    if (slice.last == s->seen && slice.whole) { /* a damaged body; its header is enough */
+        slice = (struct slice){.s = s, .through = s->seen + 1, .last = s->seen};
+        rc = chassis_journal_read(s->journal, s->options.log_stream, s->seen + 1, 1, see_entry,
+                                  &slice, &err);
+        tell_gap(s);
+    }
     if (slice.last == s->seen) {
         chassis_log_fatal(s->log, "cannot read a committed entry", chassis_f_err(&err));
         CHASSIS_PANIC("read log entry %llu: %s", (unsigned long long)s->seen + 1,

@@ -56,6 +56,7 @@ struct chassis_streams {
     enum term_state state;
     uint64_t term;       /* of Raft, while this node leads and has applied all before; else 0 */
     uint64_t spent_term; /* was released unasked, so it does not begin again */
+    uint64_t damaged_ns; /* since then it leads with damaged entries */
     bool handing_over;   /* consensus is moving the leadership */
     struct pending pending;
     struct notes notes;

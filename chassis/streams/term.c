@@ -1,4 +1,5 @@
 /* Terms begin and end, and each iteration of consensus moves the entries on. */
+#include "journal/damage.h"
 #include "journal/holes.h"
 #include "streams/internal.h"
 
@@ -71,6 +72,41 @@ void chassis_streams_release(struct chassis_streams *s)
     chassis_consensus_wake(s->node);
 }
 
+static void on_transferred(int status, const char *text, void *log)
+{
+    if (status != 0) {
+        chassis_log_warn(log, "cannot hand over, although the log is damaged",
+                         chassis_f_str("reason", text));
+    }
+}
+
+/* A checkpoint soon takes the place of damaged entries. If it does not, and a follower waits for one
+ * of them, another leader must send it. */
+static void leave_if_damaged(struct chassis_streams *s, const struct chassis_records_state *state)
+{
+    uint64_t damaged = chassis_journal_damaged_log(s->journal), now = chassis_now_ns(s->loop);
+    if (damaged == 0 || !state->leads || state->closing || state->handing_over) {
+        s->damaged_ns = now;
+    }
+    if (now - s->damaged_ns < CHASSIS_NS_PER_S) {
+        return;
+    }
+    struct chassis_consensus_status status;
+    unsigned behind = 0, able = 0;
+    chassis_consensus_status(s->node, &status);
+    s->damaged_ns = now;
+    for (const struct chassis_consensus_member *m = status.members;
+         m != status.members + status.n_members; m++) {
+        if (m->id != status.id && m->connected) {
+            behind += m->match_index < damaged;
+            able += m->match_index >= damaged && !m->learner;
+        }
+    }
+    if (behind != 0 && able != 0) {
+        chassis_consensus_transfer(s->node, 0, on_transferred, s->log);
+    }
+}
+
 uint64_t term_iterate(void *data, const struct chassis_records_state *state)
 {
     struct chassis_streams *s = data;
@@ -85,6 +121,7 @@ uint64_t term_iterate(void *data, const struct chassis_records_state *state)
     lead_submit(s);
     notes_iterate(s, state);
     fetch_iterate(s, state);
+    leave_if_damaged(s, state);
     return s->seen;
 }
 

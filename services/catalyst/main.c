@@ -32,6 +32,9 @@ enum { HEADER_BYTES_MAX = 192 << 10 };
         .min = 1 << 20, .max = INT64_MAX)                                                          \
     KEY(idle_mark_ms, DURATION, "catalyst.journal.idle-mark", "5ms",                               \
         "As raft.idle_mark, for the journal of the events.", .min = 1, .max = 3600000)             \
+    KEY(scrub_ms, DURATION, "catalyst.journal.scrub-interval", "168h",                             \
+        "The whole journal is read once in this time, to find damage; 0 = never.", .min = 0,       \
+        .max = INT64_MAX / 1000000)                                                                \
     KEY(cache_bytes, SIZE, "catalyst.journal.cache-bytes", "1MiB",                                 \
         "Newest events of one stream kept in memory, bytes; 64 MiB over all.", .min = 64 << 10,    \
         .max = 1 << 30)
@@ -80,7 +83,7 @@ static int configure(struct chassis *c, struct chassis_runtime_streams *ret,
     ret->options.first_stream = CAT_CATALOG_STREAM;
     ret->options.journal = (struct chassis_journal_options){
         .directory = path,
-        .repair = "Catalyst has no other copy: put back a backup of the whole data directory. "
+        .repair = "Catalyst has no other copy: put back a backup, with catalyst --restore. "
                   "Without this journal it starts with no streams, groups or events",
         .segment_bytes = chassis_runtime_at_most(c, "catalyst.journal.segment-bytes",
                                                  journal.segment_bytes, fit.segment),
@@ -91,6 +94,7 @@ static int configure(struct chassis *c, struct chassis_runtime_streams *ret,
         .cache_bytes_per_stream = journal.cache_bytes,
         .sync_interval_ms = CAT_JOURNAL_SYNC_MS,
         .live_percent = 50,
+        .scrub_interval_ms = (uint64_t)journal.scrub_ms,
     };
     if (ret->replicated) {
         node.term.gate = cat_gate_new(c, &node.service, &node.devices);

@@ -292,7 +292,7 @@ const struct dctl_command dctl_cluster_commands[] = {
      NULL, 0, 1, cluster_options, cmd_transfer},
     {"cluster backup", "FILE", "Write the replicated state of one service to FILE.",
      "The file is complete and checked when it has its name. `blueprint --restore FILE` starts a\n"
-     "new cluster from it. Draco and Drasi each need a backup of their own.",
+     "new cluster from it. Catalyst, Draco and Drasi each need a backup of their own.",
      1, 1, cluster_options, cmd_backup},
     {0},
 };

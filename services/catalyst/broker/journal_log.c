@@ -3,19 +3,13 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "journal/holes.h"
 
 enum { RECORDS_KEPT_MAX = 4096, RECORD_OVERHEAD = 64 + 7 };
 
 static struct journal_log *log_of(struct cat_log *base)
 {
     return chassis_container_of(base, struct journal_log, base);
-}
-
-static struct chassis_journal_stream bounds(const struct journal_log *log)
-{
-    struct chassis_journal_stream s = chassis_journal_stream(log->engine->journal, log->number);
-    s.first_index = s.first_index != 0 ? s.first_index : 1;
-    return s;
 }
 
 /* In a cluster the journal does not have the newest appends and trims yet. */
@@ -67,9 +61,9 @@ static void know_last_time(struct journal_log *log, const struct chassis_journal
 
 /* ---- appending ---- */
 
-static void log_free_if_closed(struct journal_log *log)
+void cat_journal_log_free_if_closed(struct journal_log *log)
 {
-    if (log->closing && log->n_puts == 0) {
+    if (log->closing && log->n_pending == 0) {
         chassis_list_remove(&log->link);
         free(log);
     }
@@ -84,7 +78,7 @@ static void put_done(struct chassis_journal_append *append)
     chassis_list_remove(&put->link);
     put->next = engine->free_puts;
     engine->free_puts = put;
-    log->n_puts--;
+    log->n_pending--;
     if (put->append.status == 0) {
         of->appended(of, 0, NULL);
     } else {
@@ -93,7 +87,7 @@ static void put_done(struct chassis_journal_append *append)
                           "the leader changed meanwhile: send the unanswered events again");
         of->appended(of, err.code, &err);
     }
-    log_free_if_closed(log);
+    cat_journal_log_free_if_closed(log);
     cat_journal_engine_end_if_idle(engine);
 }
 
@@ -174,7 +168,7 @@ static int journal_log_append(struct cat_log *base, struct cat_append *append,
         return rc;
     }
     chassis_list_append(&engine->puts, &put->link);
-    log->n_puts++;
+    log->n_pending++;
     log->last_time_ns = append->time_ns;
     append->first_sequence = s.last_index + 1;
     if (engine->cap_records > RECORDS_KEPT_MAX) {
@@ -192,8 +186,10 @@ static int64_t journal_log_time_of(struct cat_log *base, uint64_t sequence)
 {
     struct journal_log *log = log_of(base);
     if (log->first_time_of != sequence) {
-        log->first_time_of = sequence;
         int64_t time_ns;
+        struct chassis_journal_range range = {log->number, sequence, sequence};
+        bool missing = chassis_journal_first_missing(log->engine->journal, range, &range);
+        log->first_time_of = missing ? 0 : sequence;
         log->first_time_ns = time_of(log, sequence, &time_ns);
     }
     return log->first_time_ns;
@@ -220,54 +216,6 @@ static size_t stored_size(size_t len)
     return (len + RECORD_OVERHEAD) & ~(size_t)7;
 }
 
-/* The first record of this time or later; last + 1 if there is none. */
-static int search(const struct journal_log *log, int64_t time_ns, uint64_t *ret_sequence)
-{
-    struct chassis_journal_stream s = bounds(log);
-    *ret_sequence = s.last_index + 1;
-    return s.first_index > s.last_index ? 0
-                                        : chassis_journal_at_time(log->engine->journal, log->number,
-                                                                  time_ns, ret_sequence, NULL);
-}
-
-/* How far the wall clock was ahead of a record's time. */
-static int64_t set_at(const struct journal_log *log, uint64_t sequence)
-{
-    return (int64_t)chassis_journal_term(log->engine->journal, log->number, sequence);
-}
-
-static void journal_log_at_time(struct cat_log *base, int64_t time_ns,
-                                void (*found)(void *data, int status, uint64_t sequence),
-                                void *data)
-{
-    struct journal_log *log = log_of(base);
-    int64_t set_ns = set_at(log, bounds(log).last_index);
-    uint64_t sequence, before;
-    int rc = search(log, time_ns - set_ns, &sequence);
-    int64_t set_before_ns = rc == 0 ? set_at(log, sequence) : set_ns;
-    if (set_before_ns != set_ns && search(log, time_ns - set_before_ns, &before) == 0 &&
-        set_at(log, before) == set_before_ns) {
-        sequence = before; /* from before the clock was set */
-    }
-    found(data, rc, sequence);
-}
-
-static void journal_log_since(struct cat_log *base, int64_t clock_ns,
-                              void (*found)(void *data, int status, uint64_t sequence), void *data)
-{
-    struct journal_log *log = log_of(base);
-    struct chassis_journal_stream s = bounds(log);
-    know_last_time(log, &s);
-    int64_t time_ns = clock_ns + log->ahead_ns;
-    uint64_t sequence = s.first_index;
-    int rc = 0;
-    if (s.first_index <= s.last_index &&
-        journal_log_time_of(base, s.first_index) - set_at(log, s.first_index) < time_ns) {
-        rc = search(log, time_ns, &sequence); /* skipped in the common case: all are newer */
-    }
-    found(data, rc, sequence);
-}
-
 static void journal_log_trim(struct cat_log *base, uint64_t through)
 {
     struct journal_log *log = log_of(base);
@@ -287,7 +235,7 @@ static void journal_log_close(struct cat_log *base)
 {
     struct journal_log *log = log_of(base);
     log->closing = true;
-    log_free_if_closed(log);
+    cat_journal_log_free_if_closed(log);
 }
 
 static void journal_log_destroy(struct cat_log *base)
@@ -303,8 +251,8 @@ static const struct cat_log_ops log_ops = {
     .append = journal_log_append,
     .read = cat_journal_log_read,
     .cancel = cat_journal_log_cancel,
-    .at_time = journal_log_at_time,
-    .since = journal_log_since,
+    .at_time = cat_journal_log_at_time,
+    .since = cat_journal_log_since,
     .state = journal_log_state,
     .stored_size = stored_size,
     .trim = journal_log_trim,
@@ -338,6 +286,7 @@ static void engine_free(struct journal_engine *engine)
         engine->free_puts = next;
     }
     cat_journal_read_fini(engine);
+    cat_journal_searches_drop(engine);
     free(engine->records);
     free(engine);
 }
@@ -398,6 +347,7 @@ struct cat_log_engine *cat_journal_engine_new(struct chassis_streams *streams,
     engine->shared_clock = engine->replicated || clock->held;
     chassis_list_init(&engine->puts);
     chassis_list_init(&engine->logs);
+    chassis_list_init(&engine->searches);
     cat_journal_read_init(engine);
     return &engine->base;
 }

@@ -31,7 +31,7 @@ void cat_journal_engine_abandon(struct cat_log_engine *engine);
 
 enum { CAT_JOURNAL_SYNC_MS = 100 }; /* the journal's sync_interval_ms */
 
-/* ---- shared by journal_log.c and journal_read.c ---- */
+/* ---- shared by journal_log.c, journal_read.c and journal_search.c ---- */
 
 enum { CAT_READS_MAX = 4 }; /* on workers at a time */
 
@@ -69,9 +69,10 @@ struct journal_engine {
     struct chassis_list puts, logs;
     struct span *free_spans;
     uint32_t n_free_spans;
-    struct chassis_list waiting; /* reads for a worker */
-    struct chassis_list halfway; /* reads that hold a span, oldest first */
-    struct chassis_list jobs;    /* all reads */
+    struct chassis_list waiting;  /* reads for a worker */
+    struct chassis_list halfway;  /* reads that hold a span, oldest first */
+    struct chassis_list searches; /* that wait for a missing event */
+    struct chassis_list jobs;     /* all reads */
     uint32_t n_running, n_halfway, n_jobs;
     struct chassis_journal_scratch *scratches[CAT_READS_MAX]; /* from n_running on: free */
     void (*closed)(void *data);
@@ -84,7 +85,7 @@ struct journal_log {
     struct journal_engine *engine;
     uint32_t number;
     uint32_t interval_ms;
-    uint32_t n_puts;
+    uint32_t n_pending; /* appends and searches */
     uint8_t durability; /* an enum cat_durability; small, as every stream has a log */
     bool times_known, closing;
     int64_t ahead_ns;                    /* lead of record times over the broker's clock */
@@ -95,10 +96,17 @@ struct journal_log {
 /* The newest sequence that is as durable as the stream promises, and so readable. */
 uint64_t cat_journal_readable(const struct journal_log *log,
                               const struct chassis_journal_stream *s);
+void cat_journal_log_free_if_closed(struct journal_log *log);
 void cat_journal_read_init(struct journal_engine *engine);
 void cat_journal_read_fini(struct journal_engine *engine);
 void cat_journal_log_read(struct cat_log *log, struct cat_read *read);
 void cat_journal_log_cancel(struct cat_log *log, struct cat_read *read);
+void cat_journal_log_at_time(struct cat_log *log, int64_t time_ns,
+                             void (*found)(void *data, int status, uint64_t sequence), void *data);
+void cat_journal_log_since(struct cat_log *log, int64_t clock_ns,
+                           void (*found)(void *data, int status, uint64_t sequence), void *data);
+/* After a simulated crash. */
+void cat_journal_searches_drop(struct journal_engine *engine);
 /* Free the engine if it is closing and nothing is under way. */
 void cat_journal_engine_end_if_idle(struct journal_engine *engine);
 

@@ -4,17 +4,21 @@
  * CAT_READS_MAX slots. A worker then scans into a span, and the loop delivers it.
  *
  * An idle read keeps its scan, so that it continues without a search. It also keeps a partly
- * consumed span. */
+ * consumed span.
+ *
+ * In a cluster a read of a missing or damaged event waits until it is fetched, and then begins anew. */
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/assert.h"
 #include "base/fault.h"
 #include "catalyst/broker/journal_log.h"
+#include "journal/damage.h"
+#include "journal/holes.h"
 
-enum { HALFWAY_MAX = 64, SPANS_KEPT_MAX = 8, SPAN_KEPT_BYTES = 512 << 10 };
+enum { HALFWAY_MAX = 64, SPANS_KEPT_MAX = 8, SPAN_KEPT_BYTES = 512 << 10, FAILURES_MAX = 3 };
 
-enum job_state { JOB_IDLE, JOB_WAITING, JOB_RUNNING, JOB_GIVING };
+enum job_state { JOB_IDLE, JOB_WAITING, JOB_RUNNING, JOB_GIVING, JOB_AWAITING };
 
 struct job {
     struct chassis_task task; /* on the worker, and back on the loop */
@@ -30,6 +34,8 @@ struct job {
     size_t bytes_max; /* copied, because only the loop may access `read` */
     uint32_t events_max;
     uint64_t readable;
+    struct chassis_journal_await await;
+    unsigned failures; /* of the present read */
     int rc;
     struct chassis_error err;
 };
@@ -100,6 +106,7 @@ static void job_free(struct job *job)
     drop_span(job);
     chassis_list_remove(&job->link);
     chassis_list_remove(&job->all);
+    chassis_journal_await_cancel(&job->await);
     chassis_journal_scan_close(job->scan);
     job->engine->n_jobs--;
     free(job);
@@ -122,6 +129,7 @@ static void finish(struct job *job, int status, uint64_t next, const struct chas
         copy = *err;
     }
     job->state = JOB_IDLE;
+    job->failures = 0;
     if (job->span != NULL && status == 0 && job->span->at < job->span->n) {
         keep_halfway(job);
     } else {
@@ -195,6 +203,48 @@ static void job_run(struct chassis_task *task)
 
 /* ---- on the loop ---- */
 
+static void on_awaited(struct chassis_journal_await *await, int status)
+{
+    struct job *job = chassis_container_of(await, struct job, await);
+    unsigned long long from = await->missing.from, to = await->missing.to;
+    job->state = JOB_IDLE;
+    if (status == 0) {
+        cat_journal_log_read(&job->log->base, job->read);
+        return;
+    }
+    if (status == CHASSIS_DATA_LOSS) {
+        chassis_error_set(&job->err, status,
+                          "events %llu to %llu are lost on every node: read from %llu on, or purge "
+                          "the stream with --before %llu",
+                          from, to, to + 1, to + 1);
+    } else {
+        chassis_error_set(&job->err, status,
+                          "event %llu is missing on the leader, and no other node has sent it yet",
+                          (unsigned long long)await->from);
+    }
+    finish(job, status, job->read->from, &job->err);
+}
+
+/* The read failed with `rc`. A node of a cluster waits for a copy. */
+static void await_or_fail(struct job *job, int rc)
+{
+    struct chassis_journal *journal = job->engine->journal;
+    uint64_t from = job->read->from;
+    if (rc != CHASSIS_UNAVAILABLE) {
+        chassis_journal_suspect(journal, job->log->number, from);
+    }
+    job->await = (struct chassis_journal_await){
+        .stream = job->log->number, .from = from, .to = from, .done = on_awaited};
+    drop_span(job);
+    chassis_journal_scan_close(job->scan); /* it may predate a repair */
+    job->scan = NULL;
+    if (++job->failures <= FAILURES_MAX && chassis_journal_await(journal, &job->await)) {
+        job->state = JOB_AWAITING;
+    } else {
+        finish(job, rc, from, &job->err);
+    }
+}
+
 static void start_waiting(struct journal_engine *engine)
 {
     while (engine->n_running < CAT_READS_MAX && !chassis_list_empty(&engine->waiting)) {
@@ -220,7 +270,7 @@ static void job_done(struct chassis_task *task)
         job_free(job);
         cat_journal_engine_end_if_idle(engine);
     } else if (job->rc < 0 && job->span->n == 0) {
-        finish(job, job->rc, job->read->from, &job->err);
+        await_or_fail(job, job->rc);
     } else {
         give(job); /* an error after good events recurs at the next read */
     }
@@ -311,6 +361,10 @@ void cat_journal_log_read(struct cat_log *base, struct cat_read *read)
         read_memory(job, from);
     } else {
         int rc = ready_scan(job, from);
+        if (rc == CHASSIS_UNAVAILABLE) {
+            await_or_fail(job, rc);
+            return;
+        }
         if (rc < 0) {
             finish(job, rc, rc == CHASSIS_NOT_FOUND ? s.first_index : from, &job->err);
             return;
@@ -333,6 +387,7 @@ void cat_journal_log_cancel(struct cat_log *base, struct cat_read *read)
     switch (job->state) {
     case JOB_IDLE:
     case JOB_WAITING:
+    case JOB_AWAITING:
         job_free(job);
         cat_journal_engine_end_if_idle(engine);
         break;

@@ -89,6 +89,7 @@ void disks_acknowledged(struct machine *leader, uint32_t stream, uint64_t from, 
 
 void disks_wiped(struct sim_workload *base, unsigned node)
 {
+    w.damage.n_risky = w.damage.node == node ? 0 : w.damage.n_risky;
     for (uint32_t stream = 0; stream < STREAMS_MAX; stream++) {
         for (size_t index = 0; index < w.truth[stream].cap; index++) {
             w.truth[stream].facts[index].holders &= (uint16_t) ~(1U << node);
@@ -104,7 +105,7 @@ static int check_missing(struct chassis_journal_range range, void *data)
     const struct truth *t = &w.truth[range.stream];
     uint64_t from = range.from > t->trim_asked ? range.from : t->trim_asked + 1;
     for (uint64_t index = from; !t->doomed && index <= range.to && index <= t->last; index++) {
-        if (t->facts[index].holders & 1U << m->node) {
+        if (t->facts[index].holders & 1U << m->node && !damage_has_hit(m)) {
             wrong("node %u has lost record %" PRIu64 " of stream %u", m->node, index, range.stream);
             return 1;
         }
@@ -148,20 +149,24 @@ static void look_at_stream(struct machine *m, uint32_t stream)
     l.next = dice(2) == 0 ? readable : is.first_index + dice(n);
     l.end = l.next + 8 <= readable ? l.next + 8 : readable + 1;
     read_records(&l);
-    if (l.rc != 0 && l.rc != CHASSIS_UNAVAILABLE) {
+    if (l.rc != 0 && l.rc != CHASSIS_UNAVAILABLE &&
+        !(l.rc == CHASSIS_CORRUPT && damage_has_hit(m))) {
         wrong("node %u: %s", m->node, l.err.text);
     }
 }
 
-/* Reads all that is there, between the holes. */
-static void read_stream(struct machine *m, uint32_t stream)
+/* Reads all that is there, between the holes. False if there are any, or damage. */
+static bool read_stream(struct machine *m, uint32_t stream)
 {
     struct chassis_journal_stream is = chassis_journal_stream(journal_of(m), stream);
     struct look l = {.machine = m, .stream = stream, .next = is.first_index};
+    bool whole = true;
     for (l.end = is.written_index + 1; is.first_index != 0 && l.next < l.end;) {
         read_records(&l);
         l.next += l.rc != 0;
+        whole = whole && l.rc == 0;
     }
+    return whole;
 }
 
 void disks_bounded(struct machine *m)
@@ -190,6 +195,9 @@ bool disks_settled(struct machine *m)
 {
     chassis_sim_enter(m->loop);
     bool whole = chassis_journal_missing(journal_of(m)) == 0;
+    for (uint32_t stream = 1; whole && damage_has_hit(m) && stream < w.next_stream; stream++) {
+        whole = stream == LOG_STREAM || read_stream(m, stream);
+    }
     chassis_sim_leave(m->loop);
     return whole && chassis_list_empty(&m->appends);
 }

@@ -14,6 +14,7 @@ static struct chassis_state_machine *machine_new(struct sim_workload *base, unsi
         .journal = {.directory = "/data/journal",
                     .cache_bytes_per_stream = 256U << dice(4),
                     .pending_bytes_max = 32 << 10,
+                    .scrub_interval_ms = damage_scrub_ms(),
                     .live_percent = 50},
         .log_stream = LOG_STREAM,
         .first_stream = FIRST_STREAM,
@@ -62,6 +63,9 @@ static int open_node(struct sim_workload *base, struct chassis_state_machine *ma
     o->checkpoint_bytes = o->trailing_bytes = 3 * SEGMENT_BYTES;
     m->loop = o->loop;
     int rc = chassis_streams_open(m->streams, o, ret_node, err);
+    if (rc == CHASSIS_CORRUPT && damage_undo(m)) {
+        return CHASSIS_NO_SPACE; /* so the harness starts it again */
+    }
     if (rc == 0) {
         chassis_sim_enter(m->loop);
         writer_start(m);
@@ -82,6 +86,7 @@ static void tick(struct sim_workload *base, struct chassis_prng *prng)
     for (unsigned node = 0; node < SIM_NODES_MAX; node++) {
         disks_look(w.machines[node]);
     }
+    damage_tick();
 }
 
 static bool is_wrong(struct sim_workload *base)
@@ -136,6 +141,8 @@ static void summary(void)
            " looks at a node that lacked records\n",
            totals.acknowledged, totals.read, totals.unknown, totals.refused, totals.terms,
            totals.missing);
+    printf("  %" PRIu64 " damaged places, %" PRIu64 " starts refused for them\n", totals.damaged,
+           totals.refusals);
 }
 
 int main(int argc, char **argv)

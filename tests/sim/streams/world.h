@@ -69,6 +69,16 @@ struct calm { /* counts looks in a row, within one term */
     unsigned keeping_up[SIM_NODES_MAX], lacking[SIM_NODES_MAX];
 };
 
+enum { RISKY_MAX = 64 };
+struct damage_plan {
+    bool any;
+    unsigned node;
+    struct spoiled {
+        uint32_t segment, offset, len;
+    } risky[RISKY_MAX]; /* behind the checkpoint's entry, when they were made */
+    size_t n_risky;
+};
+
 struct world {
     struct sim_workload base;
     unsigned injected;
@@ -79,11 +89,12 @@ struct world {
     size_t n_acknowledgements;
     struct calm calm;
     unsigned healed_acks;
+    struct damage_plan damage;
     bool failed;
 };
 extern struct world w;
 extern struct totals {
-    uint64_t acknowledged, unknown, refused, read, terms, missing;
+    uint64_t acknowledged, unknown, refused, read, terms, missing, damaged, refusals;
 } totals;
 
 static inline uint64_t dice(uint64_t n)
@@ -112,6 +123,13 @@ void writer_start(struct machine *m);
 void writer_close(struct machine *m, void (*closed)(void *data), void *data);
 void writer_abandon(struct machine *m);
 bool writer_finished(void);
+
+/* damage.c */
+uint64_t damage_scrub_ms(void);
+void damage_tick(void);
+bool damage_has_hit(const struct machine *m);
+/* The machine refuses to start. True if it had a reason, which is gone now. */
+bool damage_undo(const struct machine *m);
 
 /* disks.c; the first two on the machine's loop, the others on no executor */
 /* The machine has set its bounds. It lacks none of the records that it has held, and all are true. */

@@ -1,0 +1,131 @@
+/* Searches by time in the built-in engine.
+ *
+ * A search that ends at missing events waits for the one in their middle, and begins anew. So it
+ * needs few of them. Its limit is short, because a broker that closes waits for it. */
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "catalyst/broker/journal_log.h"
+#include "journal/holes.h"
+
+enum { AWAIT_MS = 2000 };
+
+struct search {
+    struct journal_log *log;
+    int (*find)(struct journal_log *log, int64_t ns, uint64_t *ret_sequence);
+    int64_t ns;
+    void (*found)(void *data, int status, uint64_t sequence);
+    void *data;
+    uint64_t missing; /* the first event that it needed */
+    struct chassis_journal_await await;
+    struct chassis_list link;
+};
+
+/* The first record of this time or later; last + 1 if there is none. */
+static int find_record(const struct journal_log *log, int64_t time_ns, uint64_t *ret_sequence)
+{
+    struct chassis_journal_stream s = chassis_journal_stream(log->engine->journal, log->number);
+    *ret_sequence = s.last_index + 1;
+    return s.last_index == 0 || s.first_index > s.last_index
+               ? 0
+               : chassis_journal_at_time(log->engine->journal, log->number, time_ns, ret_sequence,
+                                         NULL);
+}
+
+/* How far the wall clock was ahead of a record's time. */
+static int64_t set_at(const struct journal_log *log, uint64_t sequence)
+{
+    return (int64_t)chassis_journal_term(log->engine->journal, log->number, sequence);
+}
+
+static int find_wall_time(struct journal_log *log, int64_t time_ns, uint64_t *ret_sequence)
+{
+    uint64_t before, last = chassis_journal_stream(log->engine->journal, log->number).last_index;
+    int64_t set_ns = set_at(log, last);
+    int rc = find_record(log, time_ns - set_ns, ret_sequence);
+    int64_t set_before_ns = rc == 0 ? set_at(log, *ret_sequence) : set_ns;
+    if (set_before_ns != set_ns && find_record(log, time_ns - set_before_ns, &before) == 0 &&
+        set_at(log, before) == set_before_ns) {
+        *ret_sequence = before; /* from before the clock was set */
+    }
+    return rc;
+}
+
+static int find_clock_time(struct journal_log *log, int64_t clock_ns, uint64_t *ret_sequence)
+{
+    struct cat_log_state state = log->base.ops->state(&log->base); /* sets ahead_ns */
+    int64_t time_ns = clock_ns + log->ahead_ns;
+    *ret_sequence = state.first;
+    bool all_newer =
+        state.first_time_ns != 0 && state.first_time_ns - set_at(log, state.first) >= time_ns;
+    int rc = state.first > state.last || all_newer ? 0 : find_record(log, time_ns, ret_sequence);
+    *ret_sequence = *ret_sequence > state.first ? *ret_sequence : state.first;
+    return rc;
+}
+
+static void on_awaited(struct chassis_journal_await *await, int status);
+
+static void run(struct search search)
+{
+    struct journal_engine *engine = search.log->engine;
+    int rc = search.find(search.log, search.ns, &search.missing);
+    struct chassis_journal_range hole = {search.log->number, search.missing, UINT64_MAX};
+    if (rc != CHASSIS_UNAVAILABLE || engine->deposed ||
+        !chassis_journal_first_missing(engine->journal, hole, &hole)) {
+        search.found(search.data, rc, search.missing);
+        return;
+    }
+    struct search *waiting = chassis_base_alloc(sizeof *waiting);
+    uint64_t middle = hole.from + (hole.to - hole.from) / 2;
+    *waiting = search;
+    waiting->await = (struct chassis_journal_await){.stream = hole.stream,
+                                                    .from = middle,
+                                                    .to = middle,
+                                                    .timeout_ms = AWAIT_MS,
+                                                    .done = on_awaited};
+    search.log->n_pending++;
+    chassis_list_append(&engine->searches, &waiting->link);
+    CHASSIS_ASSERT(chassis_journal_await(engine->journal, &waiting->await));
+}
+
+/* Lost events may be of that time. Who reads from there on is told of them. */
+static void on_awaited(struct chassis_journal_await *await, int status)
+{
+    struct search *waiting = chassis_container_of(await, struct search, await), search = *waiting;
+    chassis_list_remove(&waiting->link);
+    free(waiting);
+    search.log->n_pending--;
+    if (search.log->closing) {
+        cat_journal_log_free_if_closed(search.log);
+        search.found(search.data, CHASSIS_NOT_FOUND, 0);
+    } else if (status == 0) {
+        run(search);
+    } else {
+        search.found(search.data, status == CHASSIS_DATA_LOSS ? 0 : status, search.missing);
+    }
+}
+
+void cat_journal_log_at_time(struct cat_log *base, int64_t time_ns,
+                             void (*found)(void *data, int status, uint64_t sequence), void *data)
+{
+    struct journal_log *log = chassis_container_of(base, struct journal_log, base);
+    run((struct search){
+        .log = log, .find = find_wall_time, .ns = time_ns, .found = found, .data = data});
+}
+
+void cat_journal_log_since(struct cat_log *base, int64_t clock_ns,
+                           void (*found)(void *data, int status, uint64_t sequence), void *data)
+{
+    struct journal_log *log = chassis_container_of(base, struct journal_log, base);
+    run((struct search){
+        .log = log, .find = find_clock_time, .ns = clock_ns, .found = found, .data = data});
+}
+
+void cat_journal_searches_drop(struct journal_engine *engine)
+{
+    chassis_list_foreach_safe (link, &engine->searches) {
+        struct search *search = chassis_list_entry(link, struct search, link);
+        chassis_journal_await_cancel(&search->await);
+        free(search);
+    }
+}
