@@ -49,10 +49,39 @@ static uint32_t segment_of(struct chassis_journal *j, uint64_t index)
     return e != NULL ? e->segment : 0;
 }
 
+static void undo(void)
+{
+    while (w.damage.n != 0) {
+        spoil(&w.damage.places[--w.damage.n]);
+    }
+    w.damage.risky = false;
+}
+
+/* Damage that nobody has found cannot keep the other members from being removed. */
+static void spare_the_last_copies(void)
+{
+    for (unsigned node = 0; node < SIM_NODES_MAX && w.damage.n != 0; node++) {
+        struct machine *m = w.machines[node];
+        struct chassis_consensus_status status;
+        unsigned voters = 0;
+        if (m == NULL || m->state != MACHINE_LEADING) {
+            continue;
+        }
+        chassis_consensus_status(chassis_streams_node(m->streams), &status);
+        for (unsigned i = 0; i < status.n_members; i++) {
+            voters += !status.members[i].learner && !status.members[i].removing;
+        }
+        if (voters < 3) {
+            undo();
+        }
+    }
+}
+
 void damage_tick(void)
 {
     struct damage_plan *plan = &w.damage;
-    if (w.base.healed || w.base.copies || dice(ONE_IN) != 0 || plan->n_risky == RISKY_MAX) {
+    spare_the_last_copies();
+    if (w.base.healed || w.base.copies || dice(ONE_IN) != 0 || plan->n == SPOILED_MAX) {
         return;
     }
     plan->node = plan->any ? plan->node : (unsigned)dice(SIM_NODES_MAX);
@@ -75,16 +104,15 @@ void damage_tick(void)
     spoil(&d);
     plan->any = true;
     totals.damaged++;
-    if (d.segment >= segment_of(j, status.checkpoint_index)) {
-        plan->risky[plan->n_risky++] = d;
-    }
+    plan->places[plan->n++] = d;
+    plan->risky |= d.segment >= segment_of(j, status.checkpoint_index);
 }
 
 bool damage_undo(const struct machine *m)
 {
-    bool any = damage_has_hit(m) && w.damage.n_risky != 0;
-    while (any && w.damage.n_risky != 0) {
-        spoil(&w.damage.risky[--w.damage.n_risky]);
+    bool any = damage_has_hit(m) && w.damage.risky;
+    if (any) {
+        undo();
     }
     totals.refusals += any;
     return any;

@@ -89,7 +89,7 @@ void disks_acknowledged(struct machine *leader, uint32_t stream, uint64_t from, 
 
 void disks_wiped(struct sim_workload *base, unsigned node)
 {
-    w.damage.n_risky = w.damage.node == node ? 0 : w.damage.n_risky;
+    w.damage.n = w.damage.node == node ? 0 : w.damage.n;
     for (uint32_t stream = 0; stream < STREAMS_MAX; stream++) {
         for (size_t index = 0; index < w.truth[stream].cap; index++) {
             w.truth[stream].facts[index].holders &= (uint16_t) ~(1U << node);

@@ -69,14 +69,15 @@ struct calm { /* counts looks in a row, within one term */
     unsigned keeping_up[SIM_NODES_MAX], lacking[SIM_NODES_MAX];
 };
 
-enum { RISKY_MAX = 64 };
+enum { SPOILED_MAX = 64 };
 struct damage_plan {
     bool any;
     unsigned node;
     struct spoiled {
         uint32_t segment, offset, len;
-    } risky[RISKY_MAX]; /* behind the checkpoint's entry, when they were made */
-    size_t n_risky;
+    } places[SPOILED_MAX];
+    size_t n;
+    bool risky; /* one lay behind the checkpoint's entry when it was made */
 };
 
 struct world {
