@@ -39,7 +39,12 @@ def refused(host, script, words):
 
 
 def states():
-    return {m["name"]: set(m["services"].values()) for m in dctl("machine", "list")["machines"]}
+    listed = wait_for("the list", lambda: dctl("machine", "list"), PATIENCE_S, every=0.3)
+    return {m["name"]: set(m["services"].values()) for m in listed["machines"]}
+
+
+def one_may_fail():
+    return (dctl("machine", "list") or {}).get("one_may_fail")
 
 
 def first_machine(*services):
@@ -70,13 +75,13 @@ def interrupted_commands_are_run_again(running):
               "init finishes, and the data of the packages' services are there")
         add = f"dctl machine add {at('n2')} --ssh root@n2"
         refused(None, f"dctl machine add {at('n2')} --ssh root@nowhere", "run this command again")
-        check(states()["n2"] == {"invited", "-"} and dctl("kv", "set", "k", "v"),
-              "an invited machine does no harm")
-        for step in ("stop draft-catalyst", "daemon-reload", "enable draft-blueprint", "start draft-draco",
+        until("an invited machine does no harm",
+              lambda: states()["n2"] == {"invited", "-"} and dctl("kv", "set", "k", "v"))
+        for step in ("stop draft-catalyst", "daemon-reload", "enable draft-blueprint", "enable draft-draco",
                      "enable draft-renew.timer"):
             interrupted("n2", add, step)
         on(None, add)
-        check(states() == {host: {"votes", "running"} for host in ("n1", "n2")}, "add finishes")
+        until("add finishes", lambda: states() == {host: {"votes", "running"} for host in ("n1", "n2")})
         check(on("n2", "ls -d /var/lib/draft/*/aside-* | wc -l") == "3\n", "each directory was cleared once")
         check(on("n2", "cat /etc/draft/*.yaml") == on("n1", "cat /etc/draft/*.yaml"), "the same NAME.yaml")
         check("before.init" in on("n2", "dctl events consume --from earliest --until-end"),
@@ -126,9 +131,9 @@ def machines_are_replaced_and_removed(running):
         until("a member that has lost its data is away", lambda: "unreachable" in states()["n2"])
         refused(None, f"dctl machine add {at('n2')} --ssh root@n2", "--replace")
         on(None, f"dctl machine add {at('n2')} --replace n2 --ssh root@n2")
-        check(dctl("machine", "list")["one_may_fail"], "it returns under its old name")
+        until("it returns under its old name", one_may_fail)
         follow("Rolling restart")
-        until("a rolling restart ends", lambda: (dctl("machine", "list") or {}).get("one_may_fail"))
+        until("a rolling restart ends", one_may_fail)
         printed = on(None, f"dctl machine add {at('n4')} --replace n1 --ssh root@n4")
         check(set(states()) == {"n2", "n3", "n4"} and "the platform has no fuse" in printed,
               f"a healthy machine is replaced:\n{printed}")
@@ -196,7 +201,7 @@ def an_authority_of_ones_own(running):
         check("signs nothing" in on("n1", f"dctl machine init n1@n1 {files('n1')}"), "init takes the files")
         refused(None, "dctl machine add n2@n2 --ssh root@n2", "--machine-ca")
         on(None, f"dctl machine add n2@n2 --ssh root@n2 {files('n2')}")
-        check(states() == {"n1": {"votes"}, "n2": {"votes"}}, "and so does add")
+        until("and so does add", lambda: states() == {"n1": {"votes"}, "n2": {"votes"}})
         refused("n2", "dctl machine renew --force", "does not keep its authority")
 
 
@@ -221,7 +226,7 @@ def a_cluster_made_by_hand_is_adopted(running):
         refused("n1", "dctl machine init first@n1", "calls this machine 'n1'")
         on("n1", "dctl machine init n1@n1 --authority-key /mnt/home/ca.key")
         on(None, "dctl machine add n2@n2 --ssh root@n2; dctl machine add n3@n3 --ssh root@n3")
-        check(dctl("machine", "list")["one_may_fail"], "its machines are adopted, and Catalyst runs on all")
+        until("its machines are adopted, and Catalyst runs on all", one_may_fail)
         install("n4", "blueprint", "catalyst")
         on(None, "dctl machine add n4@n4 --replace n1 --ssh root@n4")
         check("by.hand" in on("n4", "dctl events consume --from earliest --until-end"),

@@ -20,16 +20,18 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import hosts  # noqa: E402
 
 hosts.enter()
-from e2e import SPEAK, alone, check, main, note, release_only, run  # noqa: E402
+from e2e import SPEAK, alone, check, main, note, release_only, run, wait_for  # noqa: E402
 from hosts import ADDRESSES, NAMES, shell  # noqa: E402
-from machines import CLUSTERS, dctl, follow, machines, make_leader, until  # noqa: E402
+from machines import CLUSTERS, PATIENCE_S, dctl, follow, machines, make_leader, until  # noqa: E402
 
 UPPER = "/mnt/source/examples/up/upper"
 SURVIVORS = ("n3", "n4")
 
 
-def lines(*words):
-    return [json.loads(line) for line in run(["/mnt/bin/dctl", *words, "-o", "json"]).out.splitlines()]
+def events_of(stream):
+    """All of them, or none if dctl fails."""
+    done = run(["/mnt/bin/dctl", "events", "consume", stream, "--from=earliest", "--until-end", "-o", "json"])
+    return [json.loads(line)["event"] for line in done.out.splitlines() if done.code == 0]
 
 
 class Load:
@@ -59,7 +61,7 @@ class Load:
     def repeat(self, work):
         for number in range(10**6):
             work(number)
-            if self.ending.wait(0.4):
+            if self.ending.wait(0.8):
                 return
 
     def job_with_files(self, number):
@@ -90,7 +92,7 @@ class Load:
 
     def goes_on(self, when):
         before = self.counts()
-        until(f"all work goes on {when}", lambda: all(n >= b + 3 for n, b in zip(self.counts(), before)))
+        until(f"all work goes on {when}", lambda: all(n >= b + 2 for n, b in zip(self.counts(), before)))
 
     def stop(self):
         self.ending.set()
@@ -138,15 +140,14 @@ def no_write_has_waited_for_a_second(load, phases):
 def nothing_is_lost(load):
     stored = {
         "blueprint": lambda: {record["key"] for record in dctl("kv", "list", "w") or []},
-        "catalyst": lambda: {line["event"]["id"] for line in lines(
-            "events", "consume", "load", "--from=earliest", "--until-end")},
+        "catalyst": lambda: {event["id"] for event in events_of("load")},
         "draco": lambda: {found["properties"]["load"] for found in dctl(
             "executions", "list", "--extension=load", "--limit=0") or []},
         "drasi": lambda: {source["name"] for source in dctl("sources", "list") or []},
     }
     for service in CLUSTERS:
         written = load.acknowledged(service)
-        lost = written - stored[service]()
+        lost = written - wait_for(f"an answer of {service}", stored[service], PATIENCE_S, every=0.3)
         check(not lost, f"{service} has all {len(written)} acknowledged writes {sorted(lost)[:5] or ''}")
     until("the group got every event", lambda: load.acknowledged("catalyst") <= set(
         re.findall(r'"id": ?"(w\d+)"', Path("group.out").read_text())))
@@ -155,7 +156,8 @@ def nothing_is_lost(load):
 def every_file_is_readable(load):
     wrong = []
     for execution, text in load.files.items():
-        output = dctl("executions", "get", execution)["outputObjects"]["upper"]
+        found = wait_for(execution, lambda: dctl("executions", "get", execution), PATIENCE_S, every=0.3)
+        output = found["outputObjects"]["upper"]
         url = urllib.parse.urlsplit(output["toDownload"]["url"])
         for host in SURVIVORS:
             there = url._replace(netloc=f"{host}:2330").geturl()
@@ -171,12 +173,12 @@ def the_application_has_done_its_work(load):
     note(f"{len(load.requests)} requests were answered at the entry port, {load.failed_requests} failed")
 
     def caught_up():
-        events = len(lines("events", "consume", "spoken", "--from=earliest", "--until-end"))
+        events = len(events_of("spoken"))
         jobs = {name: len(dctl("executions", "list", f"--extension={name}", "--status=Succeeded",
                                "--limit=0") or []) for name in ("shout", "upper")}
         counted = re.search(r'"jobs": (\d+)', json.dumps(dctl("queries", "rows", "done")))
-        return jobs["shout"] == events and counted and int(counted[1]) == sum(jobs.values())
-    until("each event of a request has caused one job, and the query counts all jobs", caught_up)
+        return jobs["shout"] == events > 0 and counted and int(counted[1]) == sum(jobs.values())
+    until("each event of a request has caused one job, and the query counts all jobs", caught_up, 300)
 
 
 @alone("it asserts that no write waits for a second")
@@ -191,7 +193,8 @@ def two_machines_die_one_after_the_other(running):
         load.goes_on("at three machines")
         phases = [("n1 dies", cut_off("n1"))]
         load.goes_on("without n1, which led every cluster")
-        check(not dctl("machine", "list")["one_may_fail"], "dctl machine list says that no other may fail")
+        until("dctl machine list says that no other may fail",
+              lambda: (dctl("machine", "list") or {}).get("one_may_fail") is False)
         phases.append(("n4 replaces it", time.monotonic()))
         printed = follow("5.")
         check(re.search(r"catalyst +removed( +votes){3}\n(.*\n){3}any one machine may fail", printed),

@@ -80,8 +80,8 @@ static int run_with(struct dctl *d, struct machine_run *run, const int fds[3],
                           run->environment != NULL ? run->environment : environ);
     posix_spawn_file_actions_destroy(&actions);
     if (rc != 0) {
-        return chassis_error_code(err, CHASSIS_FAILED_PRECONDITION, "cannot run '%s' (%s)",
-                                  run->argv[0], strerror(rc));
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION, "cannot run '%s': %s",
+                                 run->argv[0], strerror(rc));
     }
     int status = wait_for(pid, run->limit_ms != 0 ? run->limit_ms : RUN_MS);
     run->printed = tail_of(d, fds[1], FILE_MAX);
@@ -220,21 +220,21 @@ int machine_give_away(const char *path, struct chassis_error *err)
     return rc == 0 ? 0 : chassis_error_code(err, rc, "give '%s' to the user draft", path);
 }
 
-/* With its drop-ins. NULL if there is none. */
+/* With its drop-ins. Empty if there is none. */
 static const char *unit_text(struct dctl *d, enum machine_service s)
 {
     struct chassis_error err = {0};
     struct machine_run run = {.argv =
                                   (const char *[]){"systemctl", "cat", machine_unit(d, s), NULL}};
-    return machine_run(d, &run, &err) == 0 ? run.printed : NULL;
+    return machine_run(d, &run, &err) == 0 ? run.printed : "";
 }
 
 /* The first word of the last ExecStart. */
 const char *machine_program(struct dctl *d, enum machine_service s)
 {
     static const char key[] = "\nExecStart=";
-    const char *program = NULL, *at = unit_text(d, s);
-    while (at != NULL && (at = strstr(at, key)) != NULL) {
+    const char *program = NULL, *text = unit_text(d, s);
+    for (const char *at = strstr(text, key); at != NULL; at = strstr(at, key)) {
         at += strlen(key);
         bool quoted = at[0] == '"';
         program = chassis_arena_strndup(&d->arena, at + quoted,

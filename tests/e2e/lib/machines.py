@@ -39,9 +39,9 @@ def dctl(*words):
     return json.loads(done.out or "{}") if done.code == 0 else None
 
 
-def until(what, condition):
+def until(what, condition, seconds=PATIENCE_S):
     began = time.monotonic()
-    found = wait_for(what, condition, PATIENCE_S, every=0.3)
+    found = wait_for(what, condition, seconds, every=0.3)
     check(True, f"{what} ({time.monotonic() - began:.1f} s)")
     return found
 
