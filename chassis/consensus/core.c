@@ -172,6 +172,21 @@ static void forget_old_leader(struct chassis_consensus *n, const struct raft_eve
     }
 }
 
+/* In its answer to an append of an earlier term, libraft leaves the last index uninitialised. The
+ * sender may lead this term by now, and would take that for a confirmation. So only the term is told. */
+static void clear_stale_answer(struct chassis_consensus *n, const struct raft_event *event,
+                               struct raft_update *update)
+{
+    if (event->type != RAFT_RECEIVE || event->receive.message->type != RAFT_APPEND_ENTRIES ||
+        event->receive.message->append_entries.term >= raft_current_term(&n->raft)) {
+        return;
+    }
+    for (unsigned i = 0; i < update->messages.n; i++) {
+        update->messages.batch[i].append_entries_result.rejected = 0;
+        update->messages.batch[i].append_entries_result.last_log_index = 0;
+    }
+}
+
 /* A lone node has nobody to send heartbeats to, and need not wake up for them. */
 static unsigned heartbeat_ms(const struct chassis_consensus *n)
 {
@@ -200,6 +215,7 @@ int core_step(struct chassis_consensus *n, struct raft_event *event)
         node_fatal(n, "logs diverged", &err);
     }
     if (rc == 0) {
+        clear_stale_answer(n, event, &update);
         meet_obligations(n, &update);
     }
     n->stepping = false;

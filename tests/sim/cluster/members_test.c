@@ -1,4 +1,5 @@
 /* Changes of members, one scene at a time, in virtual time. */
+#include "consensus/frame.h"
 #include "internal.h"
 #include "test.h"
 
@@ -275,6 +276,64 @@ static void an_only_voter_does_not_reuse_a_term(void **state)
     play(1, 2, only_the_learner_has_an_entry);
 }
 
+static struct {
+    struct node *at, *from;
+    uint64_t term;
+    unsigned answers, claims;
+} stale;
+
+static int see_answer(const struct frame_message *m, void *data)
+{
+    if (m->type == FRAME_APPEND_RESULT) {
+        stale.answers++;
+        stale.claims += m->index != 0 || m->rejected != 0 || m->term != stale.term;
+    }
+    return 0;
+}
+
+static int send_and_see(struct chassis_transport *t, uint64_t peer, struct chassis_buf *frame)
+{
+    assert_ok(frame_decode(chassis_buf_view(frame), see_answer, NULL, NULL));
+    return network_ops.send(t, peer, frame);
+}
+
+/* The first is anchored before entry 1, as for a new member. There `rejected` is 0 anyway. */
+static void deliver_stale_appends(void *data)
+{
+    struct chassis_buf frame = {0};
+    frame_begin(&frame);
+    for (uint64_t prev = 0; prev < 2; prev++) {
+        frame_append(&frame,
+                     &(struct frame_message){
+                         .type = FRAME_APPEND, .term = 1, .index = prev, .index_term = prev});
+    }
+    frame_seal(&frame);
+    stale.at->events->frame(stale.at->events_data, stale.from->id, chassis_buf_view(&frame));
+    chassis_buf_fini(&frame);
+}
+
+/* The leader gets them, because it sends no other answers to appends. */
+static void an_append_comes_late(void)
+{
+    struct chassis_transport_ops ops = network_ops;
+    uint64_t leader = status_of(&c->nodes[0]).leader_id;
+    stale.at = &c->nodes[leader == c->nodes[0].id ? 0 : leader == c->nodes[1].id ? 1 : 2];
+    stale.from = &c->nodes[(stale.at->index + 1) % 3];
+    stale.term = status_of(stale.at).term;
+    ops.send = send_and_see;
+    stale.at->transport.ops = &ops;
+    chassis_sim_call(stale.at->loop, deliver_stale_appends, NULL);
+    run_for(MS(100));
+    stale.at->transport.ops = &network_ops;
+    assert_int_equal(stale.answers, 2);
+    assert_int_equal(stale.claims, 0);
+}
+
+static void the_answer_to_an_earlier_term_confirms_nothing(void **state)
+{
+    play(3, 1, an_append_comes_late);
+}
+
 static void data_are_missing(void)
 {
     struct node *n = c->nodes;
@@ -352,6 +411,7 @@ int main(void)
         cmocka_unit_test(a_new_member_may_restart_before_its_first_entry),
         cmocka_unit_test(a_learner_that_missed_its_promotion_still_votes),
         cmocka_unit_test(an_only_voter_does_not_reuse_a_term),
+        cmocka_unit_test(the_answer_to_an_earlier_term_confirms_nothing),
         cmocka_unit_test(only_complete_members_are_relied_on),
         cmocka_unit_test(a_learner_does_not_confirm_a_read),
         cmocka_unit_test(nothing_changes_without_a_majority),
