@@ -278,6 +278,16 @@ static void name_secret_stores(const struct joining *j)
     }
 }
 
+/* Nothing in the data directory can guard against its own loss. */
+static void advise_guard(const struct joining *j)
+{
+    if (j->c->settings.raft_new_cluster) {
+        fputs("set raft.new_cluster: false on every member: else one that has lost its disk starts "
+              "as an empty cluster of its own\n",
+              stderr);
+    }
+}
+
 static int join(struct joining *j, const char *path, struct chassis_error *err)
 {
     int rc = read_file(j, path, err);
@@ -295,6 +305,7 @@ static int join(struct joining *j, const char *path, struct chassis_error *err)
             return rc;
         }
         name_secret_stores(j);
+        advise_guard(j);
     }
     printf("joined%s: member %llu '%s' of cluster %s; start it as usual\n", done ? " already" : "",
            (unsigned long long)j->service->member, j->file.name, j->service->cluster);

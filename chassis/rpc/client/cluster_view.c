@@ -9,7 +9,11 @@ static bool leads(const struct rpc_cluster_view *view)
 
 bool rpc_cluster_view_outranks(const struct rpc_cluster_view *a, const struct rpc_cluster_view *b)
 {
-    return b == NULL || a->term > b->term || (a->term == b->term && leads(a) && !leads(b));
+    if (b == NULL || a->term != b->term) {
+        return b == NULL || a->term > b->term;
+    }
+    /* Two leaders of one term: the smaller cluster is a member that has lost its disk. */
+    return leads(a) && (!leads(b) || a->n_members > b->n_members);
 }
 
 const struct rpc_cluster_member *rpc_cluster_view_find(const struct rpc_cluster_view *best,
@@ -43,7 +47,11 @@ enum rpc_node_state rpc_cluster_view_state(const struct rpc_cluster_view *best,
     if (best == NULL) {
         return RPC_NODE_UP;
     }
-    if (leads(best) && said_by(best, own, address) == RPC_NODE_LOST) {
+    /* A member that has lost its disk may answer at its address as a cluster of its own. */
+    static const struct rpc_cluster_view nothing;
+    const struct rpc_cluster_view *known =
+        strcmp(own->cluster_id, best->cluster_id) == 0 ? own : &nothing;
+    if (leads(best) && said_by(best, known, address) == RPC_NODE_LOST) {
         return RPC_NODE_LOST;
     }
     switch (watch) {

@@ -39,8 +39,20 @@ static void a_node_is_known_by_its_answer_or_else_by_its_address(void **state)
     assert_int_equal(rpc_cluster_view_state(&leader, &never_answered, RPC_WATCH_SILENT, "gone:1"),
                      RPC_NODE_AVOIDED);
     own.cluster_id[1] = '2';
-    assert_int_equal(rpc_cluster_view_state(&leader, &own, RPC_WATCH_ANSWERED, "n1:1"),
+    assert_int_equal(rpc_cluster_view_state(&leader, &own, RPC_WATCH_ANSWERED, "other:1"),
                      RPC_NODE_UP);
+}
+
+static void a_member_that_came_back_empty_and_alone_stays_lost(void **state)
+{
+    struct rpc_cluster_view leader = view(2, 1, 2), emptied = view(1, 1, 1);
+    emptied.cluster_id[1] = '2';
+    emptied.n_members = 1;
+    leader.members[2].state = RPC_NODE_LOST;
+    assert_true(rpc_cluster_view_outranks(&leader, &emptied));
+    assert_false(rpc_cluster_view_outranks(&emptied, &leader));
+    assert_int_equal(rpc_cluster_view_state(&leader, &emptied, RPC_WATCH_ANSWERED, "n3:1"),
+                     RPC_NODE_LOST);
 }
 
 static void leaving_nodes_and_learners_are_avoided_and_older_builds_are_not(void **state)
@@ -82,6 +94,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_leader_of_the_highest_term_is_believed),
         cmocka_unit_test(a_node_is_known_by_its_answer_or_else_by_its_address),
+        cmocka_unit_test(a_member_that_came_back_empty_and_alone_stays_lost),
         cmocka_unit_test(leaving_nodes_and_learners_are_avoided_and_older_builds_are_not),
         cmocka_unit_test(a_spare_gets_calls_only_in_place_of_a_named_node),
     };
