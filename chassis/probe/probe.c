@@ -88,12 +88,15 @@ static void start_http(struct health_probe *probe)
     probe->url = (struct chassis_buf){0};
     chassis_buf_printf(&probe->url, "http://%s%s", probe->address,
                        health_check_argument(&probe->check));
-    probe->request = (struct chassis_fetch_request){.url = (const char *)probe->url.data,
-                                                    .headers = "connection: close\0",
-                                                    .timeout_ms = probe->timeout_ms,
-                                                    .at_most_once = true,
-                                                    .no_proxy = true,
-                                                    .done = on_fetched};
+    /* Whoever registers chooses the URL. With Via the request is no caller from this machine, which
+     * would be an operator. */
+    probe->request =
+        (struct chassis_fetch_request){.url = (const char *)probe->url.data,
+                                       .headers = "connection: close\0via: 1.1 draft-probe\0",
+                                       .timeout_ms = probe->timeout_ms,
+                                       .at_most_once = true,
+                                       .no_proxy = true,
+                                       .done = on_fetched};
     chassis_fetch_send(prober->fetcher, &probe->request);
 }
 

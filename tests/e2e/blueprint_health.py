@@ -53,6 +53,7 @@ def each_probe_takes_an_instance_out_and_brings_it_back(running):
             until(at, name, "unhealthy", reason)
         check(Dig(port, "page.draft").data == [], "and not one that fails")
         check(set(page.paths) == {"/healthz?a=1"}, "a redirect is not followed")
+        check(set(page.vias) == {"1.1 draft-probe"}, "a probe does not pass for a local caller")
         check("still unhealthy: probe" in dctl_ok(at, "services", "health", pid, "healthy").out,
               "an operator does not overrule a probe")
         page.status, health.serving = 204, True

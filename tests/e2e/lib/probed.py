@@ -12,10 +12,12 @@ class Page:
 
     def __init__(self, host="127.0.0.1"):
         self.status, self.over, self.paths = 200, threading.Event(), []
+        self.vias = set()
         page = self
 
         class Handler(BaseHTTPRequestHandler):
             def do_GET(self):
+                page.vias.add(self.headers["via"])
                 page.paths.append(self.path)
                 if page.status == 0:
                     page.over.wait()
