@@ -303,6 +303,7 @@ def options_files_and_refusals(running):
         ("request_headers.set", {**to, "request_headers": {"set": {"a": "b\r\nc: d"}}}),
         ("request_headers.set", {**to, "request_headers": {"set": {"Host": "b"}}}),
         ("request_headers.remove[0]", {**to, "request_headers": {"remove": ["x-draft-proxy"]}}),
+        ("request_headers.remove[0]", {**to, "request_headers": {"remove": ["X-Forwarded-For"]}}),
         ("response_headers.remove[0]", {**to, "response_headers": {"add": {"a": "b"}, "remove": ["A"]}}),
         ("cors.origins", {**to, "cors": {}}),
         ("cors.origins[0]", {**to, "cors": {"origins": ["https://a/"]}}),

@@ -107,7 +107,12 @@ static struct fuse_header_changes convert_changes(struct fuse_converting *c, con
     to.remove = (const char *const *)m->remove;
     for (unsigned i = 0; i < to.n_remove; i++) {
         m->remove[i] = lower(c, m->remove[i]);
-        name_header(c, &named, fuse_convert_field(c, list, i, ""), m->remove[i]);
+        const char *at = fuse_convert_field(c, list, i, "");
+        name_header(c, &named, at, m->remove[i]);
+        /* Without it, a service would take the callers of a proxy on its machine for operators. */
+        if (strcmp(m->remove[i], "x-forwarded-for") == 0) {
+            fuse_problem_error(c->problems, at, "'x-forwarded-for' is the proxy's own to write");
+        }
     }
     if (named.bytes > bytes_max) {
         fuse_problem_error(c->problems, field, "has %zu bytes, at most %zu are allowed",
