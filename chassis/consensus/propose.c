@@ -8,17 +8,7 @@
 #include "consensus/peer.h"
 #include "consensus/space.h"
 
-enum { BUCKETS = 16384, ROUND_FORWARDED_MAX = 65536 };
-
-static struct proposal_state *proposal_state(struct chassis_proposal *p)
-{
-    return (struct proposal_state *)(void *)p->internal;
-}
-static struct chassis_proposal *proposal_of(struct chassis_list *link)
-{
-    return (struct chassis_proposal *)(void *)((char *)link -
-                                               offsetof(struct chassis_proposal, internal));
-}
+enum { ROUND_FORWARDED_MAX = 65536 };
 
 /* A forwarded command waiting to be submitted. */
 struct forwarded {
@@ -37,7 +27,7 @@ void propose_init(struct chassis_consensus *n)
     pthread_mutex_init(&n->arriving.lock, NULL);
     chassis_queue_init(&n->arriving.tasks);
     n->arriving.task.run = arriving_run;
-    n->buckets = chassis_base_zalloc(BUCKETS * sizeof(struct chassis_proposal *));
+    n->buckets = chassis_base_zalloc(PROPOSAL_BUCKETS * sizeof(struct chassis_proposal *));
 }
 
 void propose_fini(struct chassis_consensus *n)
@@ -51,95 +41,6 @@ void propose_fini(struct chassis_consensus *n)
     free(n->buckets);
 }
 
-/* --- ends -------------------------------------------------------------------------------------- */
-
-static void run_done(struct chassis_task *task)
-{
-    struct chassis_proposal *p = chassis_container_of(task, struct chassis_proposal, task);
-    p->done(p);
-}
-
-void propose_finish(struct chassis_consensus *n, struct chassis_proposal *p)
-{
-    uint32_t held = proposal_state(p)->held_bytes;
-    if (held != 0) {
-        uint64_t timeout = p->timeout_ns != 0 ? p->timeout_ns : 10 * CHASSIS_NS_PER_S;
-        uint64_t accepted = proposal_state(p)->deadline_ns - timeout;
-        chassis_histogram_observe(n->metrics.proposal, (double)(node_now(n) - accepted) / 1e9);
-    }
-    chassis_buf_fini(&p->command);
-    atomic_fetch_sub(&n->outstanding_bytes, held);
-    atomic_fetch_sub(&n->outstanding, held != 0);
-    if (p->executor == NULL) {
-        p->done(p);
-        return;
-    }
-    p->task.run = run_done;
-    chassis_post(p->executor, &p->task);
-}
-
-static struct chassis_proposal **bucket(struct chassis_consensus *n, uint64_t sequence)
-{
-    return &n->buckets[sequence % BUCKETS];
-}
-
-static void forget(struct chassis_consensus *n, struct chassis_proposal *p)
-{
-    struct proposal_state *s = proposal_state(p);
-    struct chassis_proposal **at = bucket(n, s->sequence);
-    while (*at != p) {
-        CHASSIS_ASSERT(*at != NULL);
-        at = &proposal_state(*at)->next_in_bucket;
-    }
-    *at = s->next_in_bucket;
-    chassis_list_remove(&s->link);
-}
-
-static struct chassis_proposal *lookup(struct chassis_consensus *n, uint64_t sequence)
-{
-    struct chassis_proposal *p = *bucket(n, sequence);
-    while (p != NULL && proposal_state(p)->sequence != sequence) {
-        p = proposal_state(p)->next_in_bucket;
-    }
-    return p;
-}
-
-struct chassis_proposal *propose_take(struct chassis_consensus *n, uint64_t sequence)
-{
-    struct chassis_proposal *p = lookup(n, sequence);
-    if (p != NULL) {
-        forget(n, p);
-    }
-    return p;
-}
-
-static void fail(struct chassis_consensus *n, struct chassis_proposal *p, int status,
-                 const char *text)
-{
-    forget(n, p);
-    /* A proposal that was sent may be in a log. Its outcome is unknown, whatever failed now. */
-    p->status = proposal_state(p)->attempts != 0 ? CHASSIS_OUTCOME_UNKNOWN : status;
-    if (proposal_state(p)->attempts != 0) {
-        chassis_error_set(&p->error, p->status,
-                          "the command was sent to the log but not confirmed (%s): ask again with "
-                          "the same request id",
-                          text);
-    } else {
-        chassis_error_set(&p->error, p->status, "%s", text);
-    }
-    propose_finish(n, p);
-}
-
-void propose_fail_all(struct chassis_consensus *n, int status, const char *text)
-{
-    chassis_list_foreach_safe (link, &n->queue) {
-        fail(n, proposal_of(link), status, text);
-    }
-    chassis_list_foreach_safe (link, &n->sent) {
-        fail(n, proposal_of(link), status, text);
-    }
-}
-
 /* --- accepting --------------------------------------------------------------------------------- */
 
 static void accept(struct chassis_consensus *n, struct chassis_proposal *p)
@@ -147,14 +48,12 @@ static void accept(struct chassis_consensus *n, struct chassis_proposal *p)
     struct proposal_state *s = proposal_state(p);
     s->sequence = ++n->next_sequence;
     s->deadline_ns = node_now(n) + (p->timeout_ns != 0 ? p->timeout_ns : 10 * CHASSIS_NS_PER_S);
-    s->next_in_bucket = *bucket(n, s->sequence);
-    *bucket(n, s->sequence) = p;
-    chassis_list_append(&n->queue, &s->link);
+    proposal_enqueue(n, p);
     const char *why = "this node is shutting down";
     int rc =
         n->closing ? CHASSIS_SHUTTING_DOWN : space_accept(n, chassis_buf_view(&p->command), &why);
     if (rc != 0) {
-        fail(n, p, rc, why);
+        proposal_fail(n, p, rc, why);
     }
 }
 
@@ -340,7 +239,7 @@ static void choose_own(struct chassis_consensus *n, struct round *r)
                 ? SPACE_ADMITTED
                 : space_admit(n, chassis_buf_view(&p->command), &r->takes, &why);
         if (result == SPACE_REFUSED) {
-            fail(n, p, CHASSIS_NO_SPACE, why);
+            proposal_fail(n, p, CHASSIS_NO_SPACE, why);
             continue;
         }
         r->waits = result == SPACE_WAITS;
@@ -416,7 +315,7 @@ static void forward(struct chassis_consensus *n)
     while (!chassis_list_empty(&n->queue)) {
         struct chassis_proposal *p = proposal_of(n->queue.next);
         if (p->leader_only) {
-            fail(n, p, CHASSIS_UNAVAILABLE, "another node leads now");
+            proposal_fail(n, p, CHASSIS_UNAVAILABLE, "another node leads now");
             continue;
         }
         chassis_buf_clear(&bytes);
@@ -559,7 +458,7 @@ void propose_receive(struct chassis_consensus *n, uint64_t peer, const struct fr
         receive_forwarded(n, peer, m);
         return;
     }
-    struct chassis_proposal *p = m->boot == n->identity.boot ? lookup(n, m->sequence) : NULL;
+    struct chassis_proposal *p = m->boot == n->identity.boot ? proposal_find(n, m->sequence) : NULL;
     if (p == NULL) {
         return;
     }
@@ -575,21 +474,7 @@ void propose_receive(struct chassis_consensus *n, uint64_t peer, const struct fr
     }
     char text[256]; /* the leader's reason */
     snprintf(text, sizeof text, "%.*s", CHASSIS_VIEW_ARG(m->body));
-    fail(n, p, m->status, text[0] != '\0' ? text : chassis_status_text(m->status));
-}
-
-/* --- time -------------------------------------------------------------------------------------- */
-
-static void expire(struct chassis_consensus *n, struct chassis_list *list, uint64_t now)
-{
-    chassis_list_foreach_safe (link, list) {
-        struct chassis_proposal *p = proposal_of(link);
-        if (proposal_state(p)->deadline_ns <= now) {
-            fail(n, p, CHASSIS_NO_QUORUM,
-                 n->leader == 0 ? "no leader within the timeout: too few nodes are reachable"
-                                : "the leader did not take the command within the timeout");
-        }
-    }
+    proposal_fail(n, p, m->status, text[0] != '\0' ? text : chassis_status_text(m->status));
 }
 
 void propose_tick(struct chassis_consensus *n, uint64_t now)
@@ -597,6 +482,5 @@ void propose_tick(struct chassis_consensus *n, uint64_t now)
     if (propose_accept(n)) { /* start their timeouts even during a slow write */
         node_schedule(n);
     }
-    expire(n, &n->queue, now);
-    expire(n, &n->sent, now);
+    proposal_expire(n, now);
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""examples/python and examples/node, by the commands of their guide and with TLS; the bootstrap files of dctl."""
+"""examples/python and examples/node, by the commands of their guide and with TLS; dctl's bootstrap files."""
 import json
 import os
 import shutil
@@ -35,7 +35,8 @@ def checkout(running):
         (work / folder).symlink_to(f"{SOURCE}/{folder}")
     wanted, installed = (json.loads((folder / "package.json").read_text())["dependencies"]
                          for folder in (work / "examples/node", CLIENTS))
-    check(wanted.items() <= installed.items() and run([CLIENTS / "run.sh", "--version"], seconds=500).code == 0,
+    check(wanted.items() <= installed.items() and
+          run([CLIENTS / "run.sh", "--version"], seconds=500).code == 0,
           "the example's packages are installed")
     return work
 
@@ -65,7 +66,8 @@ def both_work_with_tls(running):
     authority = Authority(work)
     files = Files(work, "all", authority, "all")
     flags = [*files.flags(), "--service.network.tls.client_required=true"]
-    env = {"CONTRACTS": f"{SOURCE}/proto", "TLS_CA": files.ca, "TLS_CERT": files.certificate, "TLS_KEY": files.key}
+    env = {"CONTRACTS": f"{SOURCE}/proto", "TLS_CA": files.ca, "TLS_CERT": files.certificate,
+           "TLS_KEY": files.key}
     for name in ("blueprint", "catalyst", "echo"):
         service = running.add(processes.service(name, flags)).spawn().listening()
         wait_for(name, lambda s=service: '"msg":"ready"' in s.output())
@@ -75,8 +77,8 @@ def both_work_with_tls(running):
     os.symlink(MODULES, build / "node_modules")
     for program, file in (("/usr/bin/python3", "python/greeter.py"), ("node", "node/greeter.mjs")):
         address = f"127.0.0.1:{processes.free_port()}"
-        server = running.add(processes.Server([program, shutil.copy(work / "examples" / file, build), address],
-                                              env={**os.environ, **env}, log=f"{work}/log"))
+        argv = [program, shutil.copy(work / "examples" / file, build), address]
+        server = running.add(processes.Server(argv, env={**os.environ, **env}, log=f"{work}/log"))
 
         def get(path, address=address):
             return processes.http(f"http://{address}{path}", seconds=30)[2]
