@@ -202,9 +202,10 @@ def wrong_tables_are_named_at_the_start(running):
     dctl(node.address, "cluster", "backup", f"{node.data}/backup")
     node.stop()
     does_not_start(node, "order", "table 'changes' has number 2")
-    does_not_start(node, "table", "table was added")
-    check(get(node.start()).value == 1, "the earlier build finds its data")
-    node.stop()
+    for mistake, build in (("none", "the earlier build"), ("table", "a build with one more table")):
+        node.env = {"MISTAKE": mistake}
+        check(get(node.start()).value == 1, f"{build} finds the data")
+        node.stop()
     shutil.rmtree(f"{node.data}/consensus")
     check("--service.data_directory" in run([*node.argv(), "--verify"]).err, "nothing to verify")
 

@@ -95,7 +95,8 @@ def bootstrap_files(running):
     fuses = "n1:18000,[::1]:18001"
     grpc = dctl_ok(fuses, "proxies", "bootstrap", "grpc", "--id", 'a"b', "--group", "edge", *tls).json()
     files = {"ca_certificate_file": authority.ca, "certificate_file": certificate, "private_key_file": key}
-    check(grpc["node"] == {"id": 'a"b', "cluster": "edge", "metadata": {"draft.tls": True}}, "the node")
+    check(grpc["node"] == {"id": 'a"b', "cluster": "edge", "locality": {}, "metadata": {"draft.tls": True}},
+          "the node")
     check([(server["server_uri"], server["channel_creds"]) for server in grpc["xds_servers"]] ==
           [(address, [{"type": "tls", "config": files}]) for address in fuses.split(",")],
           "every Fuse, and not the operator's certificate")

@@ -64,10 +64,11 @@ static void add_grpc_files(struct bootstrap *b)
     add(b, "}");
 }
 
+/* grpc-js demands a locality. */
 static void add_grpc(struct bootstrap *b)
 {
     const char *rest = b->target, *address;
-    add(b, "{'node':{'id':$,'cluster':$$},'xds_servers':[", b->id, b->group,
+    add(b, "{'node':{'id':$,'cluster':$,'locality':{}$},'xds_servers':[", b->id, b->group,
         b->ca != NULL ? ",\"metadata\":{\"draft.tls\":true}" : "");
     while ((address = next_address(b, &rest)) != NULL) {
         add(b, "{'server_uri':$,'server_features':['xds_v3'],'channel_creds':[{",
