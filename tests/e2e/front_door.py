@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """What routes do beyond choosing a target, in a real HAProxy; its access log and its metrics."""
+import fcntl
 import gzip
 import json
 import os
@@ -102,6 +103,27 @@ def values_stay_text(running):
               == (grpc.StatusCode.UNIMPLEMENTED.name, "no route"), "a gRPC call without a route")
 
 
+def headers_are_changed_once_and_always(running):
+    door = Door(running)
+    large = {"set": {f"x-{i}": "v" * 1000 for i in range(4)}}
+    marked = {"cors": {"origins": ["*"]}, "response_headers": {"add": {"x-a": "1"}}}
+    door.add({"name": "large", "match": {"path": "/large"}, "request_headers": large,
+              "response_headers": large},
+             {"name": "hidden", "match": {"path": "/hidden"},
+              "request_headers": {"set": {"x-forwarded-for": "unknown"}}},
+             {"name": "timed", "match": {"path": "/timed"}, "timeout": "60s", **marked},
+             {"name": "late", "match": {"path": "/late"}, "timeout": "0.3s", "attempt_timeout": "0.2s",
+              "retry": {"on": ["GATEWAY_ERROR"], "retries": 5}, **marked})
+    answers = [door.ask("/large?size=50000", "POST", body=b"x" * 50000) for _ in range(10)]
+    check(all(a.status == 200 and a.headers["x-3"] == a.json["headers"]["x-3"][0] for a in answers),
+          "large changes fit beside large bodies")
+    check(door.ask("/hidden").json["headers"]["x-forwarded-for"] == ["unknown"], "no client is named")
+    for path in ("/timed", "/late?hang"):
+        got = door.ask(path, headers={"origin": "http://b.test"})
+        check([got.headers.get_all(name) for name in ("x-a", "vary", "access-control-allow-origin")]
+              == [["1"], ["Origin"], ["http://b.test"]], f"{path}: {got.status} has each header once")
+
+
 def cors_and_compression(running):
     door = Door(running)
     door.add({"name": "app", "match": {"path_prefix": "/app"}, "compress": True, "cors": {
@@ -138,12 +160,14 @@ def rate_limits(running):
     door = Door(running, "--fuse.listener.trusted_proxies=127.0.0.2")
     door.add(*({"name": n, "match": {"path": f"/{n}"}, "rate_limit": {"requests": 3, "per": "86400s", **by}}
                for n, by in (("all", {}), ("key", {"by": {"header": "X-Key"}}),
-                             ("ip", {"by": {"source_address": True}}))))
+                             ("ip", {"by": {"source_address": True}}))),
+             {"name": "one", "match": {"path": "/one"}, "rate_limit": {"requests": 1, "per": "86400s"}})
 
     def passed(path, headers=None, source=None):
         return [door.ask(path, headers=headers, source=source).status for _ in range(5)].count(200)
 
     check((passed("/all"), passed("/all", source="127.0.0.3")) == (3, 0), "three of all clients")
+    check(passed("/one") == 1, "a limit of one")
     got = door.ask("/all")
     check((got.status, got.headers["retry-after"]) == (429, "86400"), "then 429")
     check([passed("/key", h) for h in ({"x-key": "a"}, {"x-key": "b"}, {"x-key": "a"}, None, None)]
@@ -235,6 +259,23 @@ def the_log_and_the_metrics(running):
     check(lines(1)[0]["route"] == "more", "a new file, a new worker, and a request while Fuse was down")
 
 
+def a_full_pipe_gets_whole_lines(running):
+    log = Path(running.directory("log"), "pipe")
+    os.mkfifo(log)
+    with open(os.open(log, os.O_RDWR | os.O_NONBLOCK), "rb", 0) as pipe:
+        size = fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, 4096)
+        door = Door(running, f"--fuse.listener.access_log={log}")
+        door.add()
+        door.fuse.kill()
+        pipe.read()
+        for _ in range(size // 1000 + 10):
+            door.ask("/" + "x" * 1000)
+        door.fuse.start()
+        wait_for("lost lines", lambda: door.fuse.metric("fuse_access_log_errors_total"), 60)
+        text = pipe.read(size)
+        check(text.endswith(b"\n") and all(map(json.loads, text.splitlines())), "no line is torn")
+
+
 def a_listener_redirects_to_https(running):
     folder, port = running.directory("tls"), free_port()
     run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj",
@@ -290,6 +331,8 @@ def options_files_and_refusals(running):
         ("rewrite", {"redirect": {"port": 1}, "rewrite": {"path": "/"}}),
         ("respond", {"redirect": {"port": 1}, "respond": {"status": 200}}),
         ("redirect.status", {"redirect": {"port": 1, "status": 304}}),
+        ("redirect", {"match": {"path": "/a"}, "redirect": {"path": "/a"}}),
+        ("redirect", {"match": {"path_prefix": "/a"}, "redirect": {"prefix": "/a/"}}),
         ("redirect.port", {"redirect": {"port": 65536}}),
         ("redirect.scheme", {"redirect": {"scheme": "ftp"}}),
         ("redirect.host", {"redirect": {"host": "a/b'"}}),
@@ -305,6 +348,7 @@ def options_files_and_refusals(running):
         ("request_headers.remove[0]", {**to, "request_headers": {"remove": ["x-draft-proxy"]}}),
         ("request_headers.remove[0]", {**to, "request_headers": {"remove": ["X-Forwarded-For"]}}),
         ("response_headers.remove[0]", {**to, "response_headers": {"add": {"a": "b"}, "remove": ["A"]}}),
+        ("request_headers.remove", {**to, "request_headers": {"remove": ["X-Forwarded-For"]}}),
         ("cors.origins", {**to, "cors": {}}),
         ("cors.origins[0]", {**to, "cors": {"origins": ["https://a/"]}}),
         ("cors.methods[1]", {**to, "cors": {"origins": ["*"], "methods": ["GET", "*"]}}),
@@ -325,4 +369,4 @@ def options_files_and_refusals(running):
 
 main(paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
      sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https,
-     options_files_and_refusals)
+     options_files_and_refusals, headers_are_changed_once_and_always, a_full_pipe_gets_whole_lines)

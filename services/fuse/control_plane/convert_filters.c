@@ -70,6 +70,15 @@ static void convert_rewrite(struct fuse_converting *c, const ROUTING(Rewrite) * 
 
 /* ---- answers of the proxy ---- */
 
+static bool changes_nothing(const struct fuse_path_change *change, const struct fuse_route *route)
+{
+    if (change->kind == FUSE_PATH_REPLACED) {
+        return route->path_kind == FUSE_PATH_EXACT && strcmp(change->text, route->path) == 0;
+    }
+    return strlen(change->text) == change->matched &&
+           strncmp(change->text, route->path, change->matched) == 0;
+}
+
 static void convert_redirect(struct fuse_converting *c, const ROUTING(Redirect) * m,
                              struct fuse_redirect *to)
 {
@@ -93,10 +102,11 @@ static void convert_redirect(struct fuse_converting *c, const ROUTING(Redirect) 
                            m->port);
     }
     if (*m->scheme != '\0' || *m->host != '\0' || m->port != 0 ||
-        to->path.kind != FUSE_PATH_STAYS) {
+        !changes_nothing(&to->path, c->draft)) {
         return;
     }
-    static const char text[] = "leads to the same URL: give scheme, host, port, path or prefix";
+    static const char text[] =
+        "leads to the same URL: give another scheme, host, port, path or prefix";
     if (m->status == 0) {
         fuse_problem_error(c->problems, "redirect", "%s", text);
     } else { /* after a POST, 303 does lead somewhere */

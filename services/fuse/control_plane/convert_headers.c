@@ -121,17 +121,31 @@ static struct fuse_header_changes convert_changes(struct fuse_converting *c, con
     return to;
 }
 
+/* Without a forwarding header, a service would take the proxy for an operator of its own machine. */
+static struct fuse_header_changes convert_of_request(struct fuse_converting *c, const char *field,
+                                                     ROUTING(HeaderChanges) * m, size_t bytes_max)
+{
+    struct fuse_header_changes to = convert_changes(c, field, m, bytes_max);
+    if (to.n_remove != 0 && fuse_list_admits(to.remove, to.n_remove, "x-forwarded-for")) {
+        fuse_problem_error(
+            c->problems, chassis_arena_printf(c->arena, "%s.remove", field),
+            "x-forwarded-for marks a request as not local: set it to 'unknown' instead");
+    }
+    return to;
+}
+
 void fuse_convert_header_changes(struct fuse_converting *c, NET(Route) * m,
                                  struct fuse_filters *filters)
 {
     filters->headers.request =
-        convert_changes(c, "request_headers", m->request_headers, ROUTE_BYTES_MAX);
+        convert_of_request(c, "request_headers", m->request_headers, ROUTE_BYTES_MAX);
     filters->headers.response =
         convert_changes(c, "response_headers", m->response_headers, ROUTE_BYTES_MAX);
     struct fuse_headers *of = chassis_arena_zalloc(c->arena, (m->n_targets + 1) * sizeof *of);
     for (size_t i = 0; i < m->n_targets; i++) {
-        of[i].request = convert_changes(c, fuse_convert_field(c, "targets", i, "request_headers"),
-                                        m->targets[i]->request_headers, TARGET_BYTES_MAX);
+        of[i].request =
+            convert_of_request(c, fuse_convert_field(c, "targets", i, "request_headers"),
+                               m->targets[i]->request_headers, TARGET_BYTES_MAX);
         of[i].response = convert_changes(c, fuse_convert_field(c, "targets", i, "response_headers"),
                                          m->targets[i]->response_headers, TARGET_BYTES_MAX);
         if (fuse_changes_any(&of[i].request) || fuse_changes_any(&of[i].response)) {

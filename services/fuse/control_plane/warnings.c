@@ -135,6 +135,7 @@ static void advise_filters(const struct fuse_route *r, struct fuse_problems *pro
         {cors && f->cors.credentials && fuse_list_admits(f->cors.origins, f->cors.n_origins, "*"),
          "cors.credentials",
          "with the origin '*', every site can read answers in the name of your users"},
+        {cors && r->n_targets == 0, "cors", "Envoy ignores it beside redirect and respond"},
         {sticky && r->n_targets > 1, "sticky",
          "Envoy chooses among several targets by chance: a client stays at its instance with one "
          "target only"},

@@ -285,6 +285,8 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
     write_rewrite(route, &head);
     fuse_filters_write(route, of_target, entrance, &head);
     write_key(route, &head, &params, own, &key);
+    uint32_t room = fuse_filters_room(route, of_target);
+    backends->room = room > backends->room ? room : backends->room;
     uint32_t at = fuse_texts_put(&backends->keys, chassis_buf_view(&key), backends->n, &is_new);
     if (is_new) {
         struct fuse_backend *backend = chassis_arena_zalloc(&backends->arena, sizeof *backend);
@@ -292,6 +294,10 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
         backends->items[backends->n++] = backend;
         backend->head = chassis_arena_strndup(&backends->arena, head.data, head.len);
         backend->params = chassis_arena_strndup(&backends->arena, params.data, params.len);
+        chassis_buf_clear(&head);
+        fuse_filters_write_first_pass(route, of_target, &head);
+        backend->first_pass = chassis_arena_strndup(&backends->arena, head.data, head.len);
+        backend->names_client = !fuse_filters_set(route, of_target, "x-forwarded-for");
         backend->targets = copy_targets(backends, route, &backend->n_targets);
         backend->tls = backends->tls;
         backend->timeout_ms = route->timeout_ms;

@@ -27,22 +27,25 @@
 
 struct fuse_backend {
     const char *name;
-    const char *head;   /* its section without the first line and the servers */
-    const char *params; /* appended to each server's address; begins with a space */
-    const char *tls;    /* appended for servers with TLS: the files */
+    const char *head;       /* its section without the first line and the servers */
+    const char *first_pass; /* the lines that filters add to that section (deadline.h) */
+    const char *params;     /* appended to each server's address; begins with a space */
+    const char *tls;        /* appended for servers with TLS: the files */
     const struct fuse_target *targets;
     unsigned n_targets;
     uint64_t timeout_ms; /* of a whole request; 0 = none */
     bool http2;
-    bool retries; /* by a policy, so also after an answer */
-    bool hashed;  /* servers have stable numbers */
-    bool sticky;  /* servers have cookies */
-    bool checked; /* HAProxy runs its own health checks too */
+    bool names_client; /* in X-Forwarded-For; HAProxy adds that after the route's changes */
+    bool retries;      /* by a policy, so also after an answer */
+    bool hashed;       /* servers have stable numbers */
+    bool sticky;       /* servers have cookies */
+    bool checked;      /* HAProxy runs its own health checks too */
 };
 struct fuse_backends {
     struct chassis_arena arena;
     struct fuse_texts keys, names;
     const char *tls; /* for every backend; set before the first is made */
+    uint32_t room;   /* the most that one needs (fuse_filters_room) */
     struct fuse_backend **items;
     unsigned n;
     size_t cap;

@@ -50,6 +50,50 @@ static void write_headers(const struct fuse_headers *headers, struct chassis_buf
     write_changes("http-after-response", &headers->response, out);
 }
 
+static bool sets(const struct fuse_header_changes *changes, const char *header)
+{
+    bool found = false;
+    for (unsigned i = 0; i < changes->n_set; i++) {
+        found = found || strcmp(changes->set[i].name, header) == 0;
+    }
+    return found;
+}
+
+bool fuse_filters_set(const struct fuse_route *route, const struct fuse_headers *of_target,
+                      const char *header)
+{
+    return sets(&route->filters->headers.request, header) ||
+           (of_target != NULL && sets(&of_target->request, header));
+}
+
+static size_t bytes_added(const struct fuse_header_changes *changes)
+{
+    enum { BLOCK_BYTES = 8 }; /* HAProxy's own, for each header */
+    size_t bytes = 0;
+    for (unsigned i = 0; i < changes->n_set + changes->n_add; i++) {
+        const struct fuse_header *header =
+            i < changes->n_set ? &changes->set[i] : &changes->add[i - changes->n_set];
+        bytes += BLOCK_BYTES + strlen(header->name) + strlen(header->value);
+    }
+    return bytes;
+}
+
+uint32_t fuse_filters_room(const struct fuse_route *route, const struct fuse_headers *of_target)
+{
+    enum { SPARE_BYTES = 256, KIB = 1024 }; /* forwarding headers leave that much of the reserve */
+    const struct fuse_filters *f = route->filters;
+    size_t request = bytes_added(&f->headers.request) + strlen(route->prefix_rewrite) +
+                     strlen(f->rewrite_path.text) + 2 * strlen(f->rewrite_host);
+    size_t response = bytes_added(&f->headers.response) + strlen(f->cors.expose_headers) +
+                      strlen(f->sticky.cookie);
+    if (of_target != NULL) {
+        request += bytes_added(&of_target->request);
+        response += bytes_added(&of_target->response);
+    }
+    size_t most = request > response ? request : response;
+    return most <= SPARE_BYTES ? 0 : (uint32_t)((most + KIB - 1) / KIB * KIB);
+}
+
 /* ---- CORS ---- */
 
 /* txn.o = the origin, if it is allowed. txn.f = the method that a preflight request asks for. */
@@ -145,10 +189,12 @@ void fuse_filters_write_table(const struct fuse_route *route, struct chassis_buf
                        RATE_KEYS_MAX, 2 * ms, ms);
 }
 
-/* Only requests that pass are counted, so a client that goes on still gets its share. */
+/* Only requests that pass are counted, so a client that goes on still gets its share. HAProxy lets a
+ * count of 1 stand for two whole periods, so with that limit a request counts twice. */
 static void write_rate_limit(const struct fuse_route *route, struct chassis_buf *out)
 {
     const struct fuse_rate_limit *limit = &route->filters->rate_limit;
+    unsigned weight = limit->requests == 1 ? 2 : 1;
     chassis_buf_append_str(out, "    http-request set-var(txn.l) str(-)\n");
     if (limit->key == FUSE_RATE_BY_ADDRESS) {
         chassis_buf_append_str(out, "    http-request set-var(txn.l) src\n"
@@ -161,9 +207,11 @@ static void write_rate_limit(const struct fuse_route *route, struct chassis_buf 
     chassis_buf_printf(out,
                        "\n    http-request return status 429 content-type text/plain"
                        " string \"too many requests\\n\" hdr retry-after %llu"
-                       " if { sc0_gpc0_rate ge %u }\n"
-                       "    http-request sc-inc-gpc0(0)\n",
-                       (unsigned long long)fuse_retry_after_s(limit), (unsigned)limit->requests);
+                       " if { sc0_gpc0_rate ge %u }\n",
+                       (unsigned long long)fuse_retry_after_s(limit), weight * limit->requests);
+    for (unsigned i = 0; i < weight; i++) {
+        chassis_buf_append_str(out, "    http-request sc-inc-gpc0(0)\n");
+    }
 }
 
 /* ---- paths, and answers of the proxy ---- */
@@ -288,4 +336,24 @@ void fuse_filters_write(const struct fuse_route *route, const struct fuse_header
     if (f->compress) {
         write_compression(out);
     }
+}
+
+/* txn.b = the answer comes from the second pass, which has changed it. */
+void fuse_filters_write_first_pass(const struct fuse_route *route,
+                                   const struct fuse_headers *of_target, struct chassis_buf *out)
+{
+    const struct fuse_filters *f = route->filters;
+    if (f->cors.n_origins == 0 && !fuse_changes_any(&f->headers.response) &&
+        (of_target == NULL || !fuse_changes_any(&of_target->response))) {
+        return;
+    }
+    chassis_buf_append_str(out, "    http-response set-var(txn.b) int(1)\n"
+                                "    http-after-response allow if { var(txn.b) -m found }\n");
+    if (f->cors.n_origins != 0) {
+        write_cors(&f->cors, out);
+    }
+    if (of_target != NULL) {
+        write_changes("http-after-response", &of_target->response, out);
+    }
+    write_changes("http-after-response", &f->headers.response, out);
 }

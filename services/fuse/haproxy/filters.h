@@ -11,6 +11,15 @@
 /* `of_target` may be NULL. */
 void fuse_filters_write(const struct fuse_route *route, const struct fuse_headers *of_target,
                         const struct fuse_entrance *entrance, struct chassis_buf *out);
+/* The lines of a first pass (deadline.h). They change only the answers that it gives itself. */
+void fuse_filters_write_first_pass(const struct fuse_route *route,
+                                   const struct fuse_headers *of_target, struct chassis_buf *out);
+/* The bytes that HAProxy must keep free in a buffer for the route, beyond its usual reserve. It
+ * answers 500 if a change does not fit beside the beginning of a body. */
+uint32_t fuse_filters_room(const struct fuse_route *route, const struct fuse_headers *of_target);
+/* True if the request's header is set by the route or the target. */
+bool fuse_filters_set(const struct fuse_route *route, const struct fuse_headers *of_target,
+                      const char *header);
 void fuse_filters_write_redirect(const struct fuse_redirect *redirect,
                                  const struct fuse_entrance *entrance, struct chassis_buf *out);
 /* The section with the counters of a route's rate limit. Its name stays the same, so that a new

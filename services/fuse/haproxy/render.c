@@ -14,7 +14,7 @@
 static const char description_start[] = "fuse structure ";
 enum { OWN_FILES = 200 }; /* of HAProxy: listeners, sockets, checks */
 enum { DRAWS = 1000000 }; /* txn.d is one of so many numbers */
-enum { BUFFER_BYTES = 16384, BUFFER_SPARE_BYTES = 8192 };
+enum { BUFFER_BYTES = 16384, BUFFER_SPARE_BYTES = 8192, RESERVE_BYTES = 1024 };
 
 /* Requests and tunnels have no time limit; TCP keep-alive detects dead peers. Headers and idle
  * connections do time out, so that a replaced worker can exit. Such a worker still answers the next
@@ -477,8 +477,8 @@ static void write_backends(struct render *r, struct chassis_buf *structure, stru
         struct fuse_plan_servers *servers = &plan->servers[i];
         servers->n = fuse_backend_servers(backend, model, &plan->arena, &servers->items);
         chassis_buf_printf(structure, "%s %s\n", backend->name, backend->head);
-        chassis_buf_printf(out, "backend %s\n    option forwardfor\n%s", backend->name,
-                           backend->head);
+        chassis_buf_printf(out, "backend %s\n%s%s", backend->name,
+                           backend->names_client ? "    option forwardfor\n" : "", backend->head);
         for (unsigned s = 0; s < servers->n; s++) {
             chassis_buf_printf(out, "    server %s ", servers->items[s].name);
             fuse_backend_server_text(backend, &servers->items[s], out);
@@ -508,13 +508,14 @@ static void write_global(struct render *r, struct chassis_buf *out)
     if (r->tables.len != 0) {
         chassis_buf_append_str(out, "    localpeer fuse\n");
     }
-    uint32_t buffer = BUFFER_BYTES;
+    uint32_t buffer = BUFFER_BYTES, room = r->plan->backends.room;
     for (unsigned i = 0; i < r->options->statics->n_listeners; i++) {
         uint32_t needed = r->options->statics->listeners[i].header_bytes_max + BUFFER_SPARE_BYTES;
         buffer = needed > buffer ? needed : buffer;
     }
-    if (buffer != BUFFER_BYTES) {
-        chassis_buf_printf(out, "    tune.bufsize %u\n", (unsigned)buffer);
+    if (buffer + room != BUFFER_BYTES) {
+        chassis_buf_printf(out, "    tune.bufsize %u\n    tune.maxrewrite %u\n",
+                           (unsigned)(buffer + room), (unsigned)(RESERVE_BYTES + room));
     }
     if (r->options->max_connections != 0) {
         /* One file for the client, one for the server. maxconn would refuse to start where fewer files

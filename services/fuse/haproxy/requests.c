@@ -24,6 +24,7 @@
 enum {
     PIPE_BYTES = 1 << 20, /* the most that Linux gives without privileges */
     PAUSE_MS = 10,        /* between reads, so that each takes many lines */
+    WRITE_MS = 1000,      /* for the reader of an access log to take them */
     ROUTES_MAX = 998,     /* with metrics of their own; a family has 1,000 members */
     NAMES_MAX = 100000,   /* that are remembered */
 };
@@ -114,14 +115,37 @@ static int follow_file(struct access_log *log)
     return log->fd >= 0 ? 0 : -errno;
 }
 
+/* The log may be a pipe, and standard output may block. A pipe that is ready takes PIPE_BUF bytes in
+ * one piece. So a reader that stalls loses whole lines, and holds up neither metrics nor the end. */
+static int write_lines(const struct access_log *log)
+{
+    uint64_t give_up_ns = chassis_os_monotonic_ns() + WRITE_MS * CHASSIS_NS_PER_MS;
+    for (size_t at = 0; at < log->lines.len;) {
+        const uint8_t *from = log->lines.data + at;
+        size_t most = log->lines.len - at < PIPE_BUF ? log->lines.len - at : PIPE_BUF;
+        const uint8_t *eol = memrchr(from, '\n', most);
+        uint64_t now_ns = chassis_os_monotonic_ns();
+        int ms = log->failing || now_ns > give_up_ns
+                     ? 0
+                     : (int)((give_up_ns - now_ns) / CHASSIS_NS_PER_MS);
+        int ready = poll(&(struct pollfd){.fd = log->fd, .events = POLLOUT}, 1, ms);
+        if (ready == 0) {
+            return -ETIMEDOUT;
+        }
+        ssize_t n =
+            ready < 0 ? -1 : write(log->fd, from, eol != NULL ? (size_t)(eol + 1 - from) : most);
+        if (n < 0 && errno != EINTR) {
+            return -errno;
+        }
+        at += n > 0 ? (size_t)n : 0;
+    }
+    return 0;
+}
+
 static void flush(struct fuse_requests *q, struct access_log *log)
 {
     int rc = follow_file(log);
-    for (size_t at = 0; rc == 0 && at < log->lines.len;) {
-        ssize_t n = write(log->fd, log->lines.data + at, log->lines.len - at);
-        rc = n >= 0 || errno == EINTR ? 0 : -errno;
-        at += n > 0 ? (size_t)n : 0;
-    }
+    rc = rc == 0 ? write_lines(log) : rc;
     chassis_buf_clear(&log->lines);
     chassis_counter_add(q->write_errors, rc != 0);
     if (rc != 0 && !log->failing) {

@@ -10,7 +10,7 @@ from processes import free_port, http
 
 
 class Web:
-    """Answers with the request as JSON. The query may ask for a `status`, a `type`, or to `hang`."""
+    """Answers with the request as JSON. The query may ask for a `status`, `type` or `size`, or to `hang`."""
 
     def __init__(self):
         self.paths, self.over = [], threading.Event()
@@ -21,12 +21,14 @@ class Web:
 
             def do_GET(self):
                 web.paths.append(self.path)
+                self.rfile.read(int(self.headers.get("content-length", 0)))
                 query = parse_qs(urlsplit(self.path).query, True)
                 if "hang" in query:
                     web.over.wait()
                     return
                 body = json.dumps({"path": self.requestline.split()[1], "headers": {
                     name.lower(): self.headers.get_all(name) for name in self.headers}}).encode()
+                body = body.ljust(int(query.get("size", [0])[0]))
                 self.send_response(int(query.get("status", [200])[0]))
                 self.send_header("content-type", query.get("type", ["application/json"])[0])
                 self.send_header("content-length", len(body))
@@ -103,12 +105,12 @@ class Door:
         return proxies[0] != 200 or not json.loads(proxies[2])["proxies"][0].get("inSync") or bool(
             self.fuse.metric("fuse_haproxy_old_workers"))
 
-    def ask(self, path, method="GET", headers=None, source=None, tls=None):
+    def ask(self, path, method="GET", headers=None, source=None, tls=None, body=None):
         options = {"timeout": 60, "source_address": source and (source, 0)}
         connection = (HTTPSConnection("127.0.0.1", tls[0], context=tls[1], **options) if tls
                       else HTTPConnection("127.0.0.1", self.port, **options))
         try:
-            connection.request(method, path, headers={"host": "a.test", **(headers or {})})
+            connection.request(method, path, body, headers={"host": "a.test", **(headers or {})})
             return Answer(connection.getresponse())
         finally:
             connection.close()

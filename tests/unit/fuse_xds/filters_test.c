@@ -79,6 +79,7 @@ static void http_filters_are_configured_by_the_route(void **state)
         "'descriptors':[{'entries':[{'key':'header'}],'tokenBucket':{'maxTokens':5,",
         "{'requestHeaders':{'headerName':'k','descriptorKey':'header'}}",
         "'filterEnforced':{'defaultValue':{'numerator':1000000,'denominator':'MILLION'}}",
+        "'responseHeadersToAdd':[{'header':{'key':'vary','value':'Origin'}}]",
         "{'key':'retry-after','value':'2'}",
         "{'name':'at','ttl':'60s','path':'/'}",
         "'overrides':{'responseDirectionConfig':{}}"};

@@ -164,7 +164,7 @@ static CORE(HeaderValueOption) *
 }
 
 /* `first` may be NULL. */
-static CORE(HeaderValueOption) * *options_of(const struct fuse_header *first,
+static CORE(HeaderValueOption) * *options_of(CORE(HeaderValueOption) * first,
                                              const struct fuse_header_changes *changes,
                                              size_t *ret_n, struct chassis_arena *arena)
 {
@@ -172,7 +172,7 @@ static CORE(HeaderValueOption) * *options_of(const struct fuse_header *first,
         chassis_arena_alloc(arena, (1 + changes->n_set + changes->n_add) * sizeof(void *));
     size_t n = 0;
     if (first != NULL) {
-        options[n++] = option_of(first, true, arena);
+        options[n++] = first;
     }
     for (unsigned i = 0; i < changes->n_set; i++) {
         options[n++] = option_of(&changes->set[i], true, arena);
@@ -195,10 +195,16 @@ void fuse_filters_headers(ROUTE(Route) * to, const struct fuse_filters *filters,
 {
     const struct fuse_headers *h = &filters->headers;
     const struct fuse_header type = {"content-type", filters->respond.content_type};
+    /* Envoy's filter does not tell caches that a response depends on the origin. */
+    const struct fuse_header vary = {"vary", "Origin"};
+    CORE(HeaderValueOption) *first = filters->respond.body[0] != '\0'
+                                         ? option_of(&type, true, arena)
+                                     : filters->cors.n_origins != 0 ? option_of(&vary, false, arena)
+                                                                    : NULL;
     to->request_headers_to_add =
         options_of(NULL, &h->request, &to->n_request_headers_to_add, arena);
-    to->response_headers_to_add = options_of(filters->respond.body[0] != '\0' ? &type : NULL,
-                                             &h->response, &to->n_response_headers_to_add, arena);
+    to->response_headers_to_add =
+        options_of(first, &h->response, &to->n_response_headers_to_add, arena);
     to->request_headers_to_remove = removals_of(&h->request, &to->n_request_headers_to_remove);
     to->response_headers_to_remove = removals_of(&h->response, &to->n_response_headers_to_remove);
 }
