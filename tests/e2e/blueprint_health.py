@@ -131,7 +131,8 @@ def a_loopback_address_is_probed_by_one_node(running):
 
 
 SERVER = """
-import http.server, signal, subprocess, sys
+import http.server, os, pathlib, signal, subprocess, sys
+pathlib.Path("pid").write_text(str(os.getpid()))
 def stop(*_):
     subprocess.run(sys.argv[2:], stdout=open("registered", "w"))
     sys.exit(7)
@@ -167,6 +168,7 @@ def a_command_is_registered_while_it_runs(running):
     first = listed(at, "web")[0]["pid"]
     dctl_ok(at, "services", "remove", first)
     wait_for("a new registration", lambda: [p["state"] for p in listed(at, "web") or ()] == ["running"])
+    os.kill(int(Path(folder, "pid").read_text()), signal.SIGSTOP)  # as if it had read from the terminal
     os.kill(web.pid, signal.SIGTERM)
     wait_for("its end", lambda: not web.alive(), 90)
     check(web.stop() == 7 and Path(folder, "registered").read_text().strip() == "[]",

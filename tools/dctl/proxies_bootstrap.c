@@ -166,7 +166,7 @@ static int cmd_bootstrap(struct dctl *d, int argc, char **argv, struct chassis_e
         .arena = a,
         .target = d->target,
         .id = quoted(a, dctl_field_or(d, "id", host)),
-        .group = quoted(a, dctl_field(d, "group")),
+        .group = quoted(a, dctl_field_or(d, "group", envoy ? "envoy" : "")), /* Envoy demands one */
         .ca = quoted_path(a, tls.ca),
         .certificate = quoted_path(a, dctl_string(d, "proxy-cert")),
         .key = quoted_path(a, dctl_string(d, "proxy-key")),
@@ -183,7 +183,7 @@ static int cmd_bootstrap(struct dctl *d, int argc, char **argv, struct chassis_e
 /* clang-format off */
 static const struct dctl_option options[] = {
     {"id", 0, DCTL_STRING, "ID", "The proxy's name in 'proxies list' (this machine's).", NULL, false},
-    {"group", 0, DCTL_STRING, "NAME", "Its node group.", NULL, false},
+    {"group", 0, DCTL_STRING, "NAME", "Its node group (for Envoy: envoy).", NULL, false},
     {"proxy-cert", 0, DCTL_FILE, "FILE", "PEM certificate that it presents.", NULL, false},
     {"proxy-key", 0, DCTL_FILE, "FILE", "PEM key of that certificate.", NULL, false},
     {0},

@@ -174,6 +174,7 @@ static int supervise(struct run *run)
         if (number == SIGTERM || number == SIGINT || number == SIGQUIT) {
             leave(run, true);
             kill(-run->child, number);
+            kill(-run->child, SIGCONT); /* it is stopped if it has read from the terminal */
         } else if (number != 0 && number != SIGCHLD) {
             kill(run->child, number);
         } else if (number == 0 && run->stage == STARTING && is_ready(run)) {
