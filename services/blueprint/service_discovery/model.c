@@ -385,7 +385,8 @@ static void find_on_host(struct replica_change *change, struct chassis_view host
         /* Only a report or a probe lifts the finding. */
         bool can_return = r == 0 && (!p.details.permanent || p.details.probed_by != 0);
         if (can_return && p.left_ns == 0 && p.findings.probed == BP_SD_PASSING &&
-            is_on_host(p.details.address, host)) {
+            is_on_host(p.details.address.len != 0 ? p.details.address : p.details.http_address,
+                       host)) {
             chassis_buf_append_block(pids, p.pid);
         }
         chassis_arena_fini(&arena);

@@ -162,6 +162,13 @@ static void a_lost_host_fails_its_processes_until_they_report(void **state)
     assert_ok(report("q", 0, BP_SD_RUNNING));
     assert_string_equal(health("p"), "healthy");
     assert_string_equal(health("q"), "status 503");
+    struct bp_sd_report web = {.pid = V("p"),
+                               .details = {.running = BP_SD_RUNNING,
+                                           .health = BP_SD_HEALTHY,
+                                           .http_address = V("127.0.0.2:80")}};
+    assert_ok(apply(&bp_sd_report_layout, &web));
+    lose("127.0.0.2");
+    assert_string_equal(health("p"), "no answer");
 }
 
 static void beside_older_builds_a_report_replaces_a_decision(void **state)
