@@ -17,5 +17,5 @@ add_custom_command(OUTPUT ${files}
 set_source_files_properties(${out}/${contract}.pb-c.c ${out}/${contract}.chassis.c
     PROPERTIES COMPILE_OPTIONS -w)
 chassis_service(NAME blueprint_next SOURCES ${files}
-    LIBS draft_proto_service_discovery draft_proto_raft draft_proto_routing)
+    LIBS draft_proto_service_discovery draft_proto_raft draft_proto_routing draft_proto_certificates)
 target_include_directories(blueprint_next SYSTEM BEFORE PRIVATE ${out})
