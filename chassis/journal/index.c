@@ -269,7 +269,7 @@ void journal_entries_punch(struct chassis_journal *j, struct stream *s, uint64_t
     struct entry rest = s->entries[i];
     if (to < (i + 1 < s->n_entries ? s->entries[i + 1].index - 1 : s->last)) {
         rest.index = to + 1;
-        rest.time_ns = time_ns;
+        rest.time_ns = time_ns != 0 ? time_ns : rest.time_ns; /* searches need rising times */
         insert(j, s, i + 1, rest);
     }
     if (s->entries[i].index == from) {

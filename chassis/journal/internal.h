@@ -375,7 +375,7 @@ void journal_entries_hole(struct chassis_journal *j, struct stream *s, uint64_t 
 /* As journal_entries_move, for a record in a hole. */
 void journal_entries_fill(struct chassis_journal *j, struct stream *s,
                           const struct record_header *h, struct position at);
-/* Makes a hole of records of one run. `time_ns` is that of the record behind them. */
+/* Makes a hole of records of one run. `time_ns` is that of the record behind them, or 0. */
 void journal_entries_punch(struct chassis_journal *j, struct stream *s, uint64_t from, uint64_t to,
                            int64_t time_ns);
 /* The first missing records from `from` to `to`. False if there are none. */
