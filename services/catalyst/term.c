@@ -5,7 +5,11 @@
 #include "catalyst/rpc/tunnel.h"
 #include "runtime/runtime.h"
 
-enum { QUIESCE_MS = 500 }; /* for calls to end before a hand-over; consensus waits for a second */
+enum {
+    QUIESCE_MS = 500, /* for calls to end before a hand-over; consensus waits for a second */
+    REPAIR_PAUSE_MS = 100,
+    REPAIR_PAUSES_MAX = 300, /* for a damaged catalog to come from another node */
+};
 
 /* ---- closing: each part before those that it uses ---- */
 
@@ -123,6 +127,9 @@ static void on_slice(struct chassis_timer *timer)
     }
     if (rc > 0) {
         chassis_post_after(t->service->loop, timer, 0);
+    } else if (rc == CHASSIS_UNAVAILABLE && t->service->groups == NULL &&
+               t->repair_pauses++ < REPAIR_PAUSES_MAX) {
+        chassis_post_after(t->service->loop, timer, REPAIR_PAUSE_MS * CHASSIS_NS_PER_MS);
     } else if (rc < 0) {
         chassis_error_wrap(&err, "open the broker");
         chassis_runtime_fail(t->chassis, err.text); /* another node may do better */
@@ -145,6 +152,7 @@ static void on_begin(void *data)
     }
     t->state = CAT_TERM_OPENING;
     t->service->broker = cat_broker_new(&t->broker);
+    t->repair_pauses = 0;
     t->timer.run = on_slice;
     chassis_post_after(t->service->loop, &t->timer, 0);
 }

@@ -36,6 +36,7 @@ struct cat_term {
     struct chassis_task idle, closing;
     struct chassis_timer timer; /* the next slice, or the limit of QUIESCING */
     uint64_t without_ns;        /* since when this node leads without serving; 0 = it does not */
+    unsigned repair_pauses;     /* of this opening */
     bool other_secret;          /* the leader has another secret of devices */
     struct chassis_gauge *serving;
     struct chassis_counter *terms;

@@ -1,12 +1,13 @@
 #!/usr/bin/python3
 """Catalyst's backups, and damage that heals from the other nodes."""
 import glob
+import json
 import os
 import signal
 from pathlib import Path
 
 import lib  # noqa: F401
-from catalysts import EVENTS, PATIENCE, SMALL, Catalysts, Load, ask, batch
+from catalysts import EVENTS, PATIENCE, SMALL, Catalysts, Load, ask, batch, leads
 from e2e import check, client, dctl, events_pb, grpc, main, processes, run, wait_for
 from frozen import flip
 from streams import ids
@@ -148,16 +149,51 @@ def a_flipped_bit_heals(running):
     check(True, "the node starts again, with the damage in its journal")
 
 
-def damage_on_every_node_is_named_and_purged(running):
-    cluster = filled(running, SCRUBBING)
+def lead_after_a_start(cluster, node, spoilt=None):
+    """Its caches are empty, and it has no dedupe window."""
+    def transferred():
+        dctl(cluster.endpoint, "cluster", "transfer", node.name, "--cluster-secret", cluster.secret)
+        return leads(node)
+    node.stop()
+    node.start(PATIENCE)
+    if spoilt:  # a backup waits until the node has gone through its log
+        ask(node.address, "cluster", "backup", f"{node.directory}/unused.draft", "--service", "catalyst")
+        check(spoil(node, spoilt), "a bit is flipped")
+    wait_for("the new leader", lambda: not node.alive() or transferred(), PATIENCE, 0.2)
+    check(node.alive(), "the node leads")
+
+
+def a_new_leader_repairs_its_catalog_and_its_searches(running):
+    cluster = filled(running, [])
+    ask(cluster.led().address, "streams", "create", "other", "--description", "<in the catalog>")
+    leader = cluster.led()
+    node = next(n for n in cluster.nodes if n is not leader)
+    lead_after_a_start(cluster, node, "<in the catalog>")
+    check("<in the catalog>" in ask(node.address, "streams", "get", "other").out, "the row is back")
+    check(spoil(node, "<1>"), "the event at which a search by time begins is damaged")
+
+    def all_are_read():
+        done = dctl(node.address, "events", "consume", "orders", "--from", "1h", "-o", "json", "--until-end")
+        check(done.code == 0 or not any(word in done.err.lower() for word in ("damaged", "corrupt")),
+              f"no reader hears of the damage {done.err}")
+        return done.code == 0 and len(done.out.splitlines()) == 300
+    wait_for("all events", all_are_read, PATIENCE)
+
+
+def spoil_everywhere(cluster, text):
     for node in cluster.nodes:
         node.server.process.send_signal(signal.SIGSTOP)
     for node in cluster.nodes:
-        spoil(node, "<7>")
+        spoil(node, text)
     for node in cluster.nodes:
         node.server.process.send_signal(signal.SIGCONT)
     for node in cluster.nodes:
         wait_for("the scrubber's finding", lambda: "1 records are lost" in problems(node), PATIENCE)
+
+
+def damage_on_every_node_is_named_and_purged(running):
+    cluster = filled(running, SCRUBBING)
+    spoil_everywhere(cluster, "<7>")
     endpoint = ",".join(cluster.addresses)
     wait_for("a read that names the loss", lambda: "events 7 to 7 are lost" in dctl(
         endpoint, "events", "consume", "orders", "--from", "earliest", "--until-end").err, PATIENCE)
@@ -168,5 +204,38 @@ def damage_on_every_node_is_named_and_purged(running):
     check(len(done.out.splitlines()) == 293, "a purge gets past it")
 
 
+def refusals(node, request):
+    with client(node.address) as c:
+        try:
+            return [r for answer in c.bidi(f"{EVENTS}.EventService/PublishStream", iter([request]),
+                                           events_pb.PublishResponse, PATIENCE) for r in answer.refusals]
+        except grpc.RpcError:
+            return []
+
+
+def lost_events_stop_neither_producers_nor_limits(running):
+    cluster = filled(running, SCRUBBING)
+    spoil_everywhere(cluster, "<7>")
+    endpoint = ",".join(cluster.addresses)
+    ask(endpoint, "streams", "update", "orders", "--dedupe", "2h")  # the window is read anew
+    leader = cluster.led()
+    silent = next(n for n in cluster.nodes if n is not leader).server.process
+    silent.send_signal(signal.SIGSTOP)  # it may have the event
+    try:
+        check(not refusals(leader, batch("orders", [8])), "events are not refused, but are to be sent again")
+    finally:
+        silent.send_signal(signal.SIGCONT)
+    publish(cluster.addresses, "orders", [7, 8])
+
+    def consumed(start):
+        done = dctl(endpoint, "events", "consume", "orders", "--from", start, "-o", "json", "--until-end")
+        lines = done.out.splitlines() if done.code == 0 else []
+        return [int(json.loads(line)["event"]["id"]) for line in lines]
+    wait_for("the lost event, sent again", lambda: consumed("300") == [300, 7], PATIENCE)
+    ask(endpoint, "streams", "update", "orders", "--max-bytes", "100KiB")
+    wait_for("the limit of bytes", lambda: 0 < len(consumed("earliest")) < 110, PATIENCE)
+
+
 main(a_lone_node_is_backed_up_restored_and_verified, a_cluster_is_backed_up_at_a_follower,
-     a_flipped_bit_heals, damage_on_every_node_is_named_and_purged)
+     a_flipped_bit_heals, a_new_leader_repairs_its_catalog_and_its_searches,
+     damage_on_every_node_is_named_and_purged, lost_events_stop_neither_producers_nor_limits)

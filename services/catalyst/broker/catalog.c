@@ -468,6 +468,9 @@ int cat_catalog_load(struct cat_catalog *c, struct chassis_error *err)
     struct replay replay = {.catalog = c, .err = err};
     int rc = chassis_journal_read(chassis_streams_journal(c->streams), CAT_CATALOG_STREAM, next,
                                   READ_BYTES, replay_one, &replay, err);
+    if (rc < 0 && replay.rc == 0 && chassis_streams_node(c->streams) != NULL) {
+        rc = CHASSIS_UNAVAILABLE; /* the journal fetches what it cannot read */
+    }
     rc = replay.rc < 0 ? replay.rc : rc;
     if (rc < 0) {
         chassis_error_wrap(err, "read the catalog");

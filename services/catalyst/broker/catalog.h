@@ -59,7 +59,8 @@ struct cat_commit {
 int cat_commit_error(const struct cat_commit *commit, struct chassis_error *err);
 
 struct cat_catalog *cat_catalog_new(struct chassis_streams *streams, struct chassis_logger *log);
-/* Reads about a megabyte. Returns 1 while there is more, 0 when the catalog may be used. */
+/* Reads about a megabyte. Returns 1 while there is more, 0 when the catalog may be used.
+ * CHASSIS_UNAVAILABLE, only in a cluster: a record is being repaired, so call again later. */
 int cat_catalog_load(struct cat_catalog *catalog, struct chassis_error *err);
 /* The node has stopped leading: commits are refused with CHASSIS_NOT_LEADER from now on. */
 void cat_catalog_depose(struct cat_catalog *catalog);

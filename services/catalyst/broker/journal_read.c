@@ -222,7 +222,7 @@ static void on_awaited(struct chassis_journal_await *await, int status)
                           "event %llu is missing on the leader, and no other node has sent it yet",
                           (unsigned long long)await->from);
     }
-    finish(job, status, job->read->from, &job->err);
+    finish(job, status, status == CHASSIS_DATA_LOSS ? to + 1 : job->read->from, &job->err);
 }
 
 /* The read failed with `rc`. A node of a cluster waits for a copy. */

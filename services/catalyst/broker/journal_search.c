@@ -1,14 +1,15 @@
 /* Searches by time in the built-in engine.
  *
  * A search that ends at missing events waits for the one in their middle, and begins anew. So it
- * needs few of them. Its limit is short, because a broker that closes waits for it. */
+ * needs few of them. One that meets damage waits until the journal knows what is missing. Its limit
+ * is short, because a broker that closes waits for it. */
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "catalyst/broker/journal_log.h"
 #include "journal/holes.h"
 
-enum { AWAIT_MS = 2000 };
+enum { AWAIT_MS = 2000, FAILURES_MAX = 3 };
 
 struct search {
     struct journal_log *log;
@@ -17,6 +18,7 @@ struct search {
     void (*found)(void *data, int status, uint64_t sequence);
     void *data;
     uint64_t missing; /* the first event that it needed */
+    unsigned failures;
     struct chassis_journal_await await;
     struct chassis_list link;
 };
@@ -70,22 +72,28 @@ static void run(struct search search)
     struct journal_engine *engine = search.log->engine;
     int rc = search.find(search.log, search.ns, &search.missing);
     struct chassis_journal_range hole = {search.log->number, search.missing, UINT64_MAX};
-    if (rc != CHASSIS_UNAVAILABLE || engine->deposed ||
-        !chassis_journal_first_missing(engine->journal, hole, &hole)) {
+    bool lacks =
+        rc == CHASSIS_UNAVAILABLE && chassis_journal_first_missing(engine->journal, hole, &hole);
+    bool damaged = rc < 0 && rc != CHASSIS_UNAVAILABLE && ++search.failures <= FAILURES_MAX;
+    if (engine->deposed || !(lacks || damaged)) {
         search.found(search.data, rc, search.missing);
         return;
     }
     struct search *waiting = chassis_base_alloc(sizeof *waiting);
-    uint64_t middle = hole.from + (hole.to - hole.from) / 2;
+    uint64_t middle = lacks ? hole.from + (hole.to - hole.from) / 2 : 0;
     *waiting = search;
     waiting->await = (struct chassis_journal_await){.stream = hole.stream,
                                                     .from = middle,
                                                     .to = middle,
                                                     .timeout_ms = AWAIT_MS,
                                                     .done = on_awaited};
+    if (!chassis_journal_await(engine->journal, &waiting->await)) { /* a lone node has no copy */
+        free(waiting);
+        search.found(search.data, rc, search.missing);
+        return;
+    }
     search.log->n_pending++;
     chassis_list_append(&engine->searches, &waiting->link);
-    CHASSIS_ASSERT(chassis_journal_await(engine->journal, &waiting->await));
 }
 
 /* Lost events may be of that time. Who reads from there on is told of them. */

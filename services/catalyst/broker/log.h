@@ -93,7 +93,8 @@ struct cat_read {
     /* Non-zero stops the read; negative: this event was not taken and is the next one. */
     int (*event)(struct cat_read *read, const struct cat_log_event *event);
     /* Runs once, possibly before `read` returns. Continue at `next`. CHASSIS_NOT_FOUND: `from` was
-     * removed, and `next` is the first retained sequence. */
+     * removed, and `next` is the first retained sequence. CHASSIS_DATA_LOSS: the events from `from`
+     * to before `next` are lost for good. */
     void (*done)(struct cat_read *read, int status, uint64_t next, const struct chassis_error *err);
     void *engine;
 };

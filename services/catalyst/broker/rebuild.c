@@ -2,6 +2,7 @@
  * removed events, then from the stream's events. */
 #include <stdlib.h>
 
+#include "base/view.h"
 #include "catalyst/broker/internal.h"
 
 enum { REBUILD_EVENTS = 1024, REBUILD_BYTES = 256 << 10 };
@@ -15,6 +16,22 @@ struct rebuild {
     bool reading;
 };
 
+/* A new leader may still lack the window's events. Clients take a refusal as final, so the events
+ * that wait for the window end as in a change of leader, and are sent again. */
+static void release_held(struct stream *s, int status, const struct chassis_error *err)
+{
+    struct chassis_error again = {0};
+    if (status != CHASSIS_UNAVAILABLE || !s->broker->replicated ||
+        !chassis_view_is(s->config->is.backend, "journal")) {
+        cat_publish_release(s, status, err);
+        return;
+    }
+    chassis_log_warn(s->broker->log, "a stream takes no events until its dedupe window is read",
+                     chassis_f_view("stream", stream_name(s)), chassis_f_err(err));
+    chassis_error_set(&again, CHASSIS_NOT_LEADER, "%s", chassis_error_text(err));
+    cat_publish_release(s, again.code, &again);
+}
+
 static void finish(struct rebuild *r, int status, const struct chassis_error *err)
 {
     struct stream *s = r->stream;
@@ -23,7 +40,7 @@ static void finish(struct rebuild *r, int status, const struct chassis_error *er
     /* Tried again at the next publish, if it failed or the window was widened meanwhile. */
     s->dedupe_stale = status != 0 || s->config->is.dedupe_ms > r->dedupe_ms;
     free(r);
-    cat_publish_release(s, status, err);
+    release_held(s, status, err);
     if (status == 0) {
         cat_fingerprints_release(s);
     } else if (s->floor_durable > 1) { /* a purge must be able to remove damaged events */
@@ -51,7 +68,8 @@ static void on_done(struct cat_read *read, int status, uint64_t next,
                     const struct chassis_error *err)
 {
     struct rebuild *r = chassis_container_of(read, struct rebuild, read);
-    if (status == 0 || status == CHASSIS_NOT_FOUND) { /* the latter: trimmed meanwhile */
+    bool lost = status == CHASSIS_DATA_LOSS && next > read->from; /* so they may come again */
+    if (status == 0 || status == CHASSIS_NOT_FOUND /* trimmed meanwhile */ || lost) {
         r->next = next;
         read_on(r);
     } else {

@@ -72,6 +72,9 @@ static void on_read(struct cat_read *read, int status, uint64_t next,
     } else if (status == CHASSIS_CORRUPT) {
         count(z, read->from, 0); /* a damaged event must not lift the limit */
     }
+    for (uint64_t lost = read->from; status == CHASSIS_DATA_LOSS && lost < next; lost++) {
+        count(z, lost, 0);
+    }
     drop_excess(z);
     bool stuck = z->index.last + 1 == read->from;
     chassis_post_after(z->stream->broker->loop, &z->next_read, stuck ? CHASSIS_NS_PER_S : 0);

@@ -159,6 +159,9 @@ static void event_refused(struct cat_publish *publish, uint32_t event, const cha
 {
     struct cat_producer_batch *batch =
         chassis_container_of(publish, struct cat_producer_batch, publish);
+    if (batch->options.queue != NULL && cat_is_change_of_leader(publish->events[event].status)) {
+        batch->options.queue->lost = true; /* now, before a later batch is stored */
+    }
     if (batch->texts == NULL) {
         batch->texts =
             chassis_arena_zalloc(&batch->arena, publish->n_events * sizeof *batch->texts);
