@@ -399,6 +399,7 @@ static int add(struct dctl *d, struct adding *a, struct chassis_error *err)
 static int cmd_add(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct adding a = {.old = dctl_string(d, "replace"),
+                       .survey.invites = true,
                        .lifetime_s = dctl_duration_ms(d, "lifetime", DAY_MS) / 1000};
     int rc = machine_parse(d, argv[0], &a.machine);
     rc = rc != 0 ? rc : check_ssh(d);

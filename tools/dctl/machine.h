@@ -160,6 +160,8 @@ struct machine_survey {
     machine_cluster *clusters[MACHINE_CLUSTERS];
     const char *problems[MACHINE_CLUSTERS]; /* why a cluster takes no change; NULL = it does */
     const char *others;                     /* further replicated services; NULL = none */
+    bool invites; /* set by the caller: a cluster is looked for only where Blueprint has a member */
+    bool elsewhere[MACHINE_SERVICES]; /* an instance was left out for that */
 };
 /* Fails only if the registry cannot be read. */
 int machine_survey(struct dctl *d, struct machine_survey *s, struct chassis_error *err);

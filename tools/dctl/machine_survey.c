@@ -79,17 +79,35 @@ int machine_status(struct dctl *d, const char *targets, machine_cluster **ret_cl
     return rc != 0 ? rc : ask_status(d, ret_cluster, err);
 }
 
+static bool is_on_a_machine(struct dctl *d, const struct machine_survey *s, const char *address)
+{
+    const machine_cluster *c = s->clusters[MACHINE_BLUEPRINT];
+    const char *host = machine_host_of(d, address);
+    bool found = false;
+    for (size_t i = 0; i < c->n_nodes && !found; i++) {
+        found = strcasecmp(host, machine_host_of(d, c->nodes[i]->address)) == 0 ||
+                strcasecmp(host, machine_host_of(d, c->nodes[i]->peer_address)) == 0;
+    }
+    return found;
+}
+
 static void note_process(struct dctl *d, struct machine_survey *s, const SD(Process) * p,
                          const char *known[MACHINE_SERVICES])
 {
     bool runs = p->running_state == SD_NAME(PROCESS_RUNNING_STATE__PROCESS_RUNNING) &&
                 p->health_state != SD_NAME(PROCESS_HEALTH_STATE__PROCESS_UNHEALTHY);
     for (size_t i = MACHINE_CATALYST; i < MACHINE_SERVICES; i++) {
-        if (strcmp(p->name, machine_services[i]) == 0) {
+        if (strcmp(p->name, machine_services[i]) != 0) {
+            continue;
+        }
+        /* Any program may register under this name, and would be shown the invitation's token. */
+        if (s->invites && i < MACHINE_CLUSTERS && !is_on_a_machine(d, s, p->ip_address)) {
+            s->elsewhere[i] = true;
+        } else {
             list_add(d, &known[i], p->ip_address);
             list_add(d, &s->running[i], runs ? p->ip_address : "");
-            return;
         }
+        return;
     }
     for (size_t i = 0; i < p->n_rpc_services; i++) {
         if (strcmp(p->rpc_services[i], cluster_status_method.service) == 0) {
@@ -125,6 +143,9 @@ static int read_registry(struct dctl *d, struct machine_survey *s, struct chassi
             s->targets[i] = s->running[i] != NULL ? s->running[i]
                             : known[i] != NULL    ? known[i]
                                                   : s->targets[i];
+        }
+        if (s->targets[i] == NULL && s->elsewhere[i]) {
+            list_add(d, &s->others, machine_services[i]);
         }
     }
     return 0;
