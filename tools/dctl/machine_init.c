@@ -314,8 +314,11 @@ static int init(struct dctl *d, struct init *in, struct chassis_error *err)
     dctl_add_text(&d->arena, map, "name", in->machine.name);
     dctl_add_u64(&d->arena, map, "services", n);
     dctl_add_text(&d->arena, map, "context", signs ? MACHINE_ETC "/operator" : NULL);
-    return dctl_print_or(d, map, "%s the certificate of %s; %u service%s with TLS\n%s\n", in->made,
-                         in->machine.name, n, n == 1 ? " runs" : "s run",
+    if (d->format == DCTL_TABLE) {
+        dctl_printf(d->out, "%s the certificate of %s; %u service%s with TLS\n", in->made,
+                    in->machine.name, n, n == 1 ? " runs" : "s run");
+    }
+    return dctl_print_or(d, map, "%s\n",
                          signs ? "an operator's context is in " MACHINE_ETC "/operator"
                                : "Blueprint signs nothing: certificates come from your authority");
 }
