@@ -65,6 +65,17 @@ static struct fuse_arrival arrival(void *data, const char *listener, const char 
     return (struct fuse_arrival){0};
 }
 
+static const char *tls_listener(void *data)
+{
+    const struct fuse_statics *statics = ((struct fuse_core *)data)->options.statics;
+    for (unsigned i = 0; i < statics->n_listeners; i++) {
+        if (statics->listeners[i].n_secrets != 0) {
+            return statics->listeners[i].name;
+        }
+    }
+    return NULL;
+}
+
 static void more_follow(void *data, bool more)
 {
     struct fuse_core *core = data;
@@ -195,6 +206,7 @@ void fuse_core_start(struct fuse_core *core, const struct fuse_core_options *opt
         .snapshot = snapshot,
         .each_quarantine = each_quarantine,
         .arrival = arrival,
+        .tls_listener = tls_listener,
         .more_follow = more_follow,
         .data = core,
     };

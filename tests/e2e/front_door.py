@@ -289,6 +289,8 @@ def a_listener_redirects_to_https(running):
     got, url = door.ask("/cart?a=1", "POST"), f"https://a.test:{port}/cart?a=1"
     check((got.status, got.headers["location"], door.explain("/cart?a=1")["location"]) == (308, url, url),
           url)
+    check("winner  app" in dctl(door.fuse.address, "routes", "explain", "--timeout", "60s", url).out,
+          "explain takes that URL to the listener with TLS")
     acme = "/.well-known/acme-challenge/x"
     check(door.ask(acme).status == 200 and door.explain(acme)["winner"] == "acme",
           "but not a route that names it")

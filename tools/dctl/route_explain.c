@@ -108,6 +108,7 @@ static int cmd_explain(struct dctl *d, int argc, char **argv, struct chassis_err
     req.method = argc == 2 ? argv[0] : req.method;
     req.group = dctl_field(d, "group");
     req.listener = dctl_field(d, "listener");
+    req.https = strncmp(argv[argc - 1], "https://", strlen("https://")) == 0;
     req.client = dctl_field(d, "client");
     int rc = split_url(d, argv[argc - 1], &req);
     rc = rc != 0 ? rc : headers_of(d, &req);

@@ -33,6 +33,8 @@ struct fuse_rpc {
                             void *each_data);
     /* How a client's request arrives at a listener. `client` is an IP address, or "". */
     struct fuse_arrival (*arrival)(void *data, const char *listener, const char *client);
+    /* The name of the first listener with TLS; NULL = none. */
+    const char *(*tls_listener)(void *data);
     /* Whether the caller of AddRoute has more routes to add. */
     void (*more_follow)(void *data, bool more);
     void *data;

@@ -132,6 +132,17 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
     routing_explain_reply(call, &res);
 }
 
+static const char *listener_of(const struct fuse_rpc *rpc, const ROUTING(ExplainRequest) * req)
+{
+    if (req->listener[0] != '\0') {
+        return req->listener;
+    }
+    struct fuse_entrance usual = rpc->arrival(rpc->data, "default", "").entrance;
+    bool elsewhere = req->https && (usual.port == 0 || usual.https_port != 0);
+    const char *tls = elsewhere ? rpc->tls_listener(rpc->data) : NULL;
+    return tls != NULL ? tls : "default";
+}
+
 void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) * req)
 {
     struct fuse_rpc *rpc = fuse_rpc_begin(call);
@@ -149,7 +160,7 @@ void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) *
     struct fuse_snapshot *known = rpc->snapshot(rpc->data, req->group);
     struct fuse_snapshot *snapshot =
         known != NULL ? known : fuse_snapshot_new(rpc->model, req->group);
-    const char *listener = req->listener[0] != '\0' ? req->listener : "default";
+    const char *listener = listener_of(rpc, req);
     struct fuse_arrival arrival = rpc->arrival(rpc->data, listener, req->client);
     if (arrival.entrance.https_port != 0) {
         listener = chassis_arena_printf(arena, FUSE_NAMED_ONLY "%s", listener);
