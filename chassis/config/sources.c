@@ -5,9 +5,9 @@
 #include "config/entry.h"
 
 /* Variables of the platform that are not configuration keys. */
-static const char *const other_variables[] = {"DRAFT_CONFIG",  "DRAFT_TMP",     "DRAFT_BIN",
-                                              "DRAFT_SOURCE",  "DRAFT_CONTEXT", "DRAFT_ENDPOINT",
-                                              "DRAFT_TIMEOUT", "DRAFT_PROCESS", "DRAFT_TOKEN"};
+static const char *const other_variables[] = {
+    "DRAFT_CONFIG",   "DRAFT_TMP",        "DRAFT_BIN",     "DRAFT_SOURCE",  "DRAFT_CONTEXT",
+    "DRAFT_ENDPOINT", "DRAFT_TOKEN_FILE", "DRAFT_TIMEOUT", "DRAFT_PROCESS", "DRAFT_TOKEN"};
 
 static void unknown(struct chassis_config *config, const char *where, const char *name,
                     bool section)

@@ -19,23 +19,33 @@ const contracts = loader.loadSync(
   ["core/registry/key_value/v1/key_value.proto", "draft/events/v1/events.proto", "examples/echo/v1/echo.proto"],
   { includeDirs: [env.CONTRACTS ?? "/usr/share/chassis/proto"], defaults: true });
 
+/** Catalyst wants the token of a registered process. dctl renews it, so it is read for each call. */
+function bearer() {
+  const metadata = new grpc.Metadata();
+  if (env.DRAFT_TOKEN_FILE) metadata.set("authorization", `Bearer ${readFileSync(env.DRAFT_TOKEN_FILE)}`.trim());
+  return metadata;
+}
+
 /** A function that calls the unary methods of a service.
- * @param {string} service @param {string} target
+ * @param {string} service @param {string} variable @param {string} otherwise
  * @returns {(method: string, request: object, ms?: number) => Promise<any>} */
-function connect(service, target) {
+function connect(service, variable, otherwise) {
   const [ca, key, certificate] = [env.TLS_CA, env.TLS_KEY, env.TLS_CERT].map((pem) => (pem ? readFileSync(pem) : null));
   const credentials = ca ? grpc.credentials.createSsl(ca, key, certificate) : grpc.credentials.createInsecure();
-  const client = new (grpc.makeClientConstructor(contracts[service], service))(target, credentials);
+  const name = env[`${variable}_NAME`]; // in the certificates, if it is not the one that is dialed
+  const options = name ? { "grpc.default_authority": name, "grpc.ssl_target_name_override": name } : {};
+  const Client = grpc.makeClientConstructor(contracts[service], service);
+  const client = new Client(env[variable] ?? otherwise, credentials, options);
   return (method, request, ms = 5000) => new Promise((resolve, reject) => {
-    client[method](request, { deadline: Date.now() + ms },
+    client[method](request, bearer(), { deadline: Date.now() + ms },
       (/** @type {Error} */ error, /** @type {object} */ response) => (error ? reject(error) : resolve(response)));
   });
 }
 
-const records = connect("core.registry.key_value.v1.KeyValueService", env.BLUEPRINT ?? "127.0.0.1:2221");
-const echo = connect("examples.echo.v1.EchoService", env.ECHO ?? "xds:///echo");
-const events = connect("draft.events.v1.EventService", env.CATALYST ?? "xds:///catalyst");
-const groups = connect("draft.events.v1.GroupService", env.CATALYST ?? "xds:///catalyst");
+const records = connect("core.registry.key_value.v1.KeyValueService", "BLUEPRINT", "127.0.0.1:2221");
+const echo = connect("examples.echo.v1.EchoService", "ECHO", "xds:///echo");
+const events = connect("draft.events.v1.EventService", "CATALYST", "xds:///catalyst");
+const groups = connect("draft.events.v1.GroupService", "CATALYST", "xds:///catalyst");
 /** @type {Map<string, number>} */
 const greeted = new Map();
 

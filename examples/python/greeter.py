@@ -28,8 +28,15 @@ def connect(variable: str, otherwise: str) -> grpc.Channel:
     if "TLS_CA" not in os.environ:
         return grpc.insecure_channel(target)
     pems = (os.environ.get(name) for name in ("TLS_CA", "TLS_KEY", "TLS_CERT"))
-    return grpc.secure_channel(target, grpc.ssl_channel_credentials(
-        *(Path(pem).read_bytes() if pem else None for pem in pems)))
+    credentials = grpc.ssl_channel_credentials(*(Path(pem).read_bytes() if pem else None for pem in pems))
+    name = os.environ.get(f"{variable}_NAME")  # in the certificates, if it is not the one that is dialed
+    return grpc.secure_channel(target, credentials, [("grpc.default_authority", name)] if name else [])
+
+
+def bearer() -> list[tuple[str, str]]:
+    """Catalyst wants the token of a registered process. dctl renews it, so it is read for each call."""
+    file = os.environ.get("DRAFT_TOKEN_FILE")
+    return [("authorization", f"Bearer {Path(file).read_text()}".strip())] if file else []
 
 
 records = key_value_pb2_grpc.KeyValueServiceStub(connect("BLUEPRINT", "127.0.0.1:2221"))
@@ -54,7 +61,7 @@ def greet(name: str) -> dict[str, str]:
     spoken = echo.Speak(echo_pb2.SpeakRequest(input=f"{greeting()}, {name}"), timeout=SECONDS)
     event = CloudEvent(id=str(uuid.uuid4()), source="greeter", spec_version="1.0", type=TYPE, text_data=name)
     stored = events_pb2_grpc.EventServiceStub(catalyst).Publish(
-        events.PublishRequest(stream="default", batch={"events": [event]}), timeout=SECONDS)
+        events.PublishRequest(stream="default", batch={"events": [event]}), timeout=SECONDS, metadata=bearer())
     if stored.refusals:  # the call succeeds although single events are refused
         raise RuntimeError(stored.refusals[0].text)
     return {"text": spoken.output}
@@ -67,11 +74,12 @@ def consume() -> None:
     while True:
         try:
             pulled = groups.Pull(events.PullRequest(**group, create=create, max=100, wait_ms=20000),
-                                 timeout=20 + SECONDS)
+                                 timeout=20 + SECONDS, metadata=bearer())
             greeted.update(delivery.event.text_data for delivery in pulled.deliveries)
             answers = [{"token": delivery.token, "kind": "ACK"} for delivery in pulled.deliveries]
             if answers:
-                groups.Answer(events.AnswerRequest(**group, answers=answers), timeout=SECONDS)
+                groups.Answer(events.AnswerRequest(**group, answers=answers), timeout=SECONDS,
+                              metadata=bearer())
         except grpc.RpcError as error:  # what was not acknowledged comes again
             logging.warning("group: %s", error.details())
             time.sleep(1)

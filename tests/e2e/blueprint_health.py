@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Programs that know nothing of Draft: dctl services register, unary JSON calls, and Blueprint's probes."""
+import base64
 import json
 import os
 import secrets
@@ -175,6 +176,25 @@ def a_command_is_registered_while_it_runs(running):
           "it leaves before the program gets SIGTERM")
 
 
+def a_worker_gets_a_token(running):
+    node, folder = running.service("blueprint"), running.directory("worker")
+    worker = running.add(processes.Server(
+        [DCTL, "--endpoint", node.address, "services", "register", "worker", "--", "sh", "-c",
+         'echo "$DRAFT_TOKEN_FILE" >path; mv path done; exec sleep 1000'], cwd=folder))
+    wait_for("its start", Path(folder, "done").exists, 90)
+    file = Path(Path(folder, "done").read_text().strip())
+    for _ in range(2):
+        until(node.address, "worker", "healthy")
+        pid = listed(node.address, "worker")[0]["pid"]
+        wait_for("the file has the token of this registration",
+                 lambda: pid in base64.urlsafe_b64decode((file.read_text() + ".").split(".")[1] + "==")
+                 .decode(), 90)
+        dctl_ok(node.address, "services", "remove", pid)
+    os.kill(worker.pid, signal.SIGTERM)
+    wait_for("its end", lambda: not worker.alive(), 90)
+    worker.stop()
+
+
 def a_project_registers_a_service(running):
     node, port = running.service("blueprint"), free_port()
     folder = running.directory("project")
@@ -195,4 +215,4 @@ services:
 main(each_probe_takes_an_instance_out_and_brings_it_back, a_program_joins_by_json,
      only_an_operator_registers_for_good, a_loopback_address_is_probed_by_one_node,
      a_command_is_registered_while_it_runs,
-     a_project_registers_a_service)
+     a_worker_gets_a_token, a_project_registers_a_service)

@@ -44,9 +44,10 @@ def checkout(running):
 def the_guide(running):
     work, cluster = checkout(running), running.cluster(1)
     entry, python, node = processes.free_ports(3)
+    no_rights = "--service.network.operator_loopback=never"  # as for a program on another machine
     fuse = running.member("fuse", cluster, ["--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true",
-                                            f"--fuse.listener.port={entry}"])
-    running.member("catalyst", cluster)
+                                            f"--fuse.listener.port={entry}", no_rights])
+    running.member("catalyst", cluster, [no_rights])
     running.echo(cluster)
     wait_for("three services", lambda: dctl(cluster.endpoint, "services", "list").out.count(" healthy") == 3)
     url = "http://127.0.0.1:8080/greet/"
@@ -71,7 +72,8 @@ def both_work_with_tls(running):
     for name in ("blueprint", "catalyst", "echo"):
         service = running.add(processes.service(name, flags)).spawn().listening()
         wait_for(name, lambda s=service: '"msg":"ready"' in s.output())
-        env[name.upper()] = f"localhost:{service.ports['rpc']}"
+        env[name.upper()] = f"ipv4:127.0.0.1:{service.ports['rpc']},127.0.0.1:1"
+        env[f"{name.upper()}_NAME"] = "localhost"
     build = work / "build"
     check(run([f"{SOURCE}/examples/python/generate.sh"], cwd=build, env=env).code == 0, "the modules")
     os.symlink(MODULES, build / "node_modules")

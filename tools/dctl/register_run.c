@@ -103,6 +103,9 @@ static void on_probed(struct health_probe *probe)
 static bool is_ready(struct run *run)
 {
     const struct dctl_registration *r = run->registration;
+    if (r->grpc[0] == '\0' && r->http[0] == '\0') {
+        return true;
+    }
     struct chassis_view address =
         health_check_address(&r->ready, chassis_view_str(r->grpc), chassis_view_str(r->http));
     struct host_port at;

@@ -1,6 +1,10 @@
 #include "registration.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/host_port.h"
 #include "base/prng.h"
@@ -41,12 +45,33 @@ static int check_address(struct dctl *d, const char *option, const char *text)
     return 0;
 }
 
+static bool is_loopback(const char *address)
+{
+    return strncmp(address, "127.", strlen("127.")) == 0 ||
+           strncmp(address, "localhost:", strlen("localhost:")) == 0 ||
+           strncmp(address, "[::1]", strlen("[::1]")) == 0;
+}
+
+/* The proxy of each machine would look for the program on its own. */
+static void warn_of_loopback(struct dctl *d, const struct dctl_registration *r)
+{
+    const char *address = is_loopback(r->http) ? r->http : r->grpc;
+    if (is_loopback(address) && !is_loopback(d->target)) {
+        dctl_printf(d->err,
+                    "dctl: %s: warning: proxies and callers on other machines cannot reach %s\n",
+                    r->name, address);
+    }
+}
+
 static int read_check(struct dctl *d, struct dctl_registration *r)
 {
     struct chassis_error err = {0};
     const char *text = dctl_string(d, "check");
     if (text == NULL && (dctl_flag(d, "check-interval") || dctl_flag(d, "check-timeout"))) {
         return dctl_usage(d, "--check-interval and --check-timeout need --check");
+    }
+    if (text == NULL && r->grpc[0] == '\0' && r->http[0] == '\0') {
+        return 0;
     }
     if (health_check_parse(chassis_view_str(text != NULL ? text : "tcp"), &r->ready, &err) != 0) {
         return dctl_usage(d, "--check: %s", chassis_error_text(&err));
@@ -65,6 +90,35 @@ static int read_check(struct dctl *d, struct dctl_registration *r)
     return 0;
 }
 
+/* A new file takes the descriptor's place at once, so a reader never sees half a token. */
+static int write_token(struct dctl_registration *r, struct chassis_error *err)
+{
+    int fd = memfd_create("token", MFD_CLOEXEC);
+    bool done =
+        fd >= 0 &&
+        (r->token.len == 0 || write(fd, r->token.data, r->token.len) == (ssize_t)r->token.len) &&
+        (r->token_fd < 0 || dup3(fd, r->token_fd, O_CLOEXEC) >= 0);
+    int rc = done ? 0 : chassis_error_code(err, -errno, "write the token's file");
+    if (done && r->token_fd < 0) {
+        r->token_fd = fd;
+    } else if (fd >= 0) {
+        close(fd);
+    }
+    return rc;
+}
+
+/* It changes the environment, so it must come before the threads of the client. */
+static int share_token(struct dctl_registration *r, struct chassis_error *err)
+{
+    char path[64];
+    int rc = write_token(r, err);
+    if (rc == 0) {
+        snprintf(path, sizeof path, "/proc/%d/fd/%d", (int)getpid(), r->token_fd);
+        setenv("DRAFT_TOKEN_FILE", path, 1);
+    }
+    return rc;
+}
+
 int dctl_registration_init(struct dctl *d, const char *name, bool permanent,
                            struct dctl_registration *r, struct chassis_error *err)
 {
@@ -72,8 +126,10 @@ int dctl_registration_init(struct dctl *d, const char *name, bool permanent,
                                     .grpc = dctl_field(d, "grpc"),
                                     .http = dctl_field(d, "http"),
                                     .report = SD_NAME(CLIENT_DETAILS__INIT),
+                                    .token_fd = -1,
                                     .interval_ms = INTERVAL_MS};
-    if (r->grpc[0] == '\0' && r->http[0] == '\0') {
+    bool is_called = permanent || dctl_flag(d, "route-prefix") || dctl_flag(d, "route-host");
+    if (is_called && r->grpc[0] == '\0' && r->http[0] == '\0') {
         return dctl_usage(d, "where does it listen? --http HOST:PORT or --grpc HOST:PORT");
     }
     r->report.metadata = chassis_arena_alloc(&d->arena, ENTRIES_MAX * sizeof *r->report.metadata);
@@ -99,13 +155,34 @@ int dctl_registration_init(struct dctl *d, const char *name, bool permanent,
     if (code == 0 && dctl_flag(d, "route-rewrite") && !dctl_flag(d, "route-prefix")) {
         return dctl_usage(d, "--route-rewrite needs --route-prefix");
     }
-    return code != 0 ? code : dctl_connect(d, NULL, err) ? 0 : dctl_code_of(err);
+    code = code != 0 || permanent ? code : share_token(r, err);
+    if (code != 0 || !dctl_connect(d, NULL, err)) {
+        return code != 0 ? code : dctl_code_of(err);
+    }
+    warn_of_loopback(d, r);
+    return 0;
 }
 
 void dctl_registration_fini(struct dctl_registration *r)
 {
     chassis_buf_fini(&r->pid);
     chassis_buf_fini(&r->token);
+    if (r->token_fd >= 0) {
+        close(r->token_fd);
+    }
+}
+
+/* For a call in the name of the registered process. */
+static struct chassis_call_options *as_process(struct dctl *d, const struct dctl_registration *r)
+{
+    struct chassis_call_options *options = chassis_arena_zalloc(&d->arena, sizeof *options);
+    struct chassis_metadata *bearer = chassis_arena_alloc(&d->arena, sizeof *bearer);
+    *bearer = (struct chassis_metadata){
+        "authorization", chassis_arena_printf(&d->arena, "Bearer %s", (const char *)r->token.data)};
+    options->idempotent = true;
+    options->metadata = bearer;
+    options->n_metadata = 1;
+    return options;
 }
 
 static void keep(struct chassis_buf *buf, const char *text)
@@ -172,7 +249,7 @@ int dctl_registration_report(struct dctl *d, struct dctl_registration *r, bool r
         rc = rc == 0 ? report(d, r, &arena, err) : rc;
     }
     chassis_arena_fini(&arena);
-    return rc;
+    return rc == 0 && r->token_fd >= 0 ? write_token(r, err) : rc;
 }
 
 /* ---- Fuse ---- */
@@ -222,12 +299,12 @@ static route_message *route_of(struct dctl *d, const struct dctl_registration *r
     return route;
 }
 
-static int validate(struct dctl *fuse, route_message *route, struct chassis_error *err)
+static int validate(struct dctl *fuse, const struct dctl_registration *r, struct chassis_error *err)
 {
     Draft__Routing__V1__ValidateRequest req = DRAFT__ROUTING__V1__VALIDATE_REQUEST__INIT;
     Draft__Routing__V1__ValidateResponse *res;
-    req.route = route;
-    int rc = DCTL_READ(fuse, routing_validate, &req, &res, err);
+    req.route = route_of(fuse, r);
+    int rc = DCTL_CALL(fuse, routing_validate, as_process(fuse, r), &req, &res, err);
     for (size_t i = 0; rc == 0 && i < res->n_problems; i++) {
         if (res->problems[i]->severity == DRAFT__ROUTING__V1__PROBLEM__SEVERITY__ERROR) {
             rc = chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s: %s", res->problems[i]->field,
@@ -237,14 +314,13 @@ static int validate(struct dctl *fuse, route_message *route, struct chassis_erro
     return rc;
 }
 
-static int add(struct dctl *fuse, route_message *route, struct chassis_error *err)
+static int add(struct dctl *fuse, const struct dctl_registration *r, struct chassis_error *err)
 {
     Core__ControlPlane__Networking__V1__AddRouteRequest req =
         CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_REQUEST__INIT;
     Core__ControlPlane__Networking__V1__AddRouteResponse *res;
-    req.route = route;
-    int rc =
-        DCTL_READ(fuse, networking_add_route, &req, &res, err); /* the same again is no change */
+    req.route = route_of(fuse, r); /* the same again is no change */
+    int rc = DCTL_CALL(fuse, networking_add_route, as_process(fuse, r), &req, &res, err);
     if (rc == 0 && res->code != CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK) {
         rc = chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s",
                                res->n_problems != 0 ? res->problems[0] : "refused");
@@ -260,22 +336,23 @@ int dctl_registration_route(struct dctl *d, const struct dctl_registration *r, b
         return 0;
     }
     int rc = fuse_open(d, &fuse, err);
-    rc = rc == 0 ? (dry ? validate : add)(&fuse, route_of(&fuse, r), err) : rc;
+    rc = rc == 0 ? (dry ? validate : add)(&fuse, r, err) : rc;
     fuse_close(&fuse);
     return rc == 0 ? 0 : chassis_error_wrap(err, "route '%s'", r->name);
 }
 
 /* There may be no Fuse at all, so nothing here is an error. */
-static void await_withdrawn(const struct dctl *d, char *pid)
+static void await_withdrawn(const struct dctl *d, char *pid, struct chassis_call_options options)
 {
     Draft__Routing__V1__AwaitWithdrawnRequest req =
         DRAFT__ROUTING__V1__AWAIT_WITHDRAWN_REQUEST__INIT;
     Draft__Routing__V1__AwaitWithdrawnResponse *res;
-    struct chassis_call_options options = {.timeout_ms = 2 * (uint64_t)WITHDRAW_MS};
     struct chassis_error ignored = {0};
     struct dctl fuse;
     req.pid = pid;
     req.timeout_ms = WITHDRAW_MS;
+    options.timeout_ms = 2 * (uint64_t)WITHDRAW_MS;
+    options.idempotent = false;
     if (fuse_open(d, &fuse, &ignored) == 0) {
         (void)routing_await_withdrawn_sync(fuse.client, &req, &options, &fuse.arena, &res,
                                            &ignored);
@@ -292,16 +369,12 @@ int dctl_registration_leave(struct dctl *d, struct dctl_registration *r, bool aw
     if (r->pid.len == 0) {
         return 0;
     }
-    struct chassis_metadata bearer = {
-        "authorization", chassis_arena_printf(&d->arena, "Bearer %s", (const char *)r->token.data)};
-    struct chassis_call_options options = {.timeout_ms = dctl_duration_ms(d, "timeout", LEAVE_MS),
-                                           .idempotent = true,
-                                           .metadata = &bearer,
-                                           .n_metadata = 1};
+    struct chassis_call_options options = *as_process(d, r);
+    options.timeout_ms = dctl_duration_ms(d, "timeout", LEAVE_MS);
     req.pid = (char *)r->pid.data;
     int rc = service_discovery_finalize_sync(d->client, &req, &options, &d->arena, &res, err);
     if (rc == 0 && await) {
-        await_withdrawn(d, req.pid);
+        await_withdrawn(d, req.pid, options);
     }
     chassis_buf_clear(&r->pid);
     return rc == CHASSIS_NOT_FOUND ? 0 : rc;

@@ -16,6 +16,7 @@ struct dctl_registration {
     struct health_check ready;      /* shows that the program has started */
     SD(ClientDetails) report;
     struct chassis_buf pid, token; /* empty while it is not registered */
+    int token_fd;                  /* the file that the program reads; -1 = none */
     uint32_t interval_ms;
     bool warned;
 };

@@ -88,7 +88,7 @@ uint64_t bp_check_admit(const struct bp_check *check, const struct bp_check_orig
     } else if (check->check.kind == HEALTH_CHECK_HTTP && check->tls_name[0] != '\0') {
         *ret_why = "the process has TLS, which the HTTP probe does not speak: use grpc or tcp";
     } else if (is_within("127.0.0.0/8", host) || is_within("::1", host)) {
-        *ret_why = "the address is a loopback address, but the report came from another machine";
+        *ret_why = "the address is a loopback address, but the report did not come over loopback";
         return origin->local || listed ? origin->node : 0;
     } else if (listed || is_within(origin->ip, host)) {
         return BP_SD_ANY_NODE;
