@@ -12,7 +12,7 @@ import grpc
 from door import Door, Web
 from e2e import check, client, dctl, main, run, status_of, wait_for
 from probed import register
-from processes import free_port
+from processes import free_port, http
 
 NASTY = "a  'b' \"c\" %[src] %% %s ${HOME} $x #y \\n \\ } if"
 
@@ -259,21 +259,44 @@ def the_log_and_the_metrics(running):
     check(lines(1)[0]["route"] == "more", "a new file, a new worker, and a request while Fuse was down")
 
 
-def a_full_pipe_gets_whole_lines(running):
-    log = Path(running.directory("log"), "pipe")
-    os.mkfifo(log)
-    with open(os.open(log, os.O_RDWR | os.O_NONBLOCK), "rb", 0) as pipe:
-        size = fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, 4096)
-        door = Door(running, f"--fuse.listener.access_log={log}")
-        door.add()
-        door.fuse.kill()
-        pipe.read()
-        for _ in range(size // 1000 + 10):
-            door.ask("/" + "x" * 1000)
+def an_access_log_that_is_not_read(running):
+    pipe = f"{running.directory('log')}/pipe"
+    os.mkfifo(pipe)
+    with open(os.open(pipe, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as reader:
+        fcntl.fcntl(reader, fcntl.F_SETPIPE_SZ, 4096)
+        door = Door(running, "--fuse.listener.access_log=-")
+        door.fuse.stop()
+        argv = door.fuse.argv
+        door.fuse.argv = lambda: ["sh", "-c", 'exec "$@" >"$0"', pipe, *argv()]
         door.fuse.start()
-        wait_for("lost lines", lambda: door.fuse.metric("fuse_access_log_errors_total"), 60)
-        text = pipe.read(size)
-        check(text.endswith(b"\n") and all(map(json.loads, text.splitlines())), "no line is torn")
+        door.fuse.argv = argv
+        door.add({"name": "a", "match": {"path_prefix": "/a"}, "respond": {"status": 200}})
+
+        def stall():
+            for _ in range(100):
+                door.ask("/a/" + "x" * 300)
+
+        def problem():
+            return json.loads(http(door.fuse.url("/readyz"))[2] or "{}").get("problems", {}).get("haproxy")
+
+        def counted():
+            return door.fuse.metric('fuse_route_requests_total{route="a"}')
+
+        def read_all():
+            text.extend(reader.read() or b"")
+            return text.count(b'"/a/x') == 200 and text.endswith(b"\n")
+
+        text = bytearray()
+        stall()
+        wait_for("the cause in /readyz", lambda: "its reader" in (problem() or ""), 90, 0.1)
+        stall()
+        wait_for("the count of all requests", lambda: counted() == 200, 90, 0.1)
+        wait_for("all lines", read_all, 90)
+        check(all(json.loads(line) for line in text.splitlines()), "the reader gets whole lines later")
+        wait_for("a well Fuse", lambda: not problem(), 90, 0.1)
+        stall()
+        wait_for("the count of all requests", lambda: counted() == 300, 90, 0.1)
+        check(door.fuse.server.stop(seconds=120) == 0, "Fuse stops although nobody reads")
 
 
 def a_listener_redirects_to_https(running):
@@ -371,4 +394,4 @@ def options_files_and_refusals(running):
 
 main(paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
      sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https,
-     options_files_and_refusals, headers_are_changed_once_and_always, a_full_pipe_gets_whole_lines)
+     an_access_log_that_is_not_read, options_files_and_refusals, headers_are_changed_once_and_always)

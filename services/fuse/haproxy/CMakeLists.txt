@@ -5,6 +5,7 @@ target_include_directories(fuse_haproxy_render PUBLIC ${PROJECT_SOURCE_DIR}/serv
 target_link_libraries(fuse_haproxy_render PRIVATE draft_options PUBLIC fuse_control_plane)
 
 add_library(fuse_haproxy STATIC
+    access_log.c
     adapter.c
     apply.c
     describe.c

@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
@@ -15,6 +14,7 @@
 #include <chassis/metrics.h>
 
 #include "base/assert.h"
+#include "fuse/haproxy/access_log.h"
 #include "fuse/haproxy/render.h"
 #include "fuse/haproxy/report.h"
 #include "fuse/haproxy/text.h"
@@ -24,7 +24,6 @@
 enum {
     PIPE_BYTES = 1 << 20, /* the most that Linux gives without privileges */
     PAUSE_MS = 10,        /* between reads, so that each takes many lines */
-    WRITE_MS = 1000,      /* for the reader of an access log to take them */
     ROUTES_MAX = 998,     /* with metrics of their own; a family has 1,000 members */
     NAMES_MAX = 100000,   /* that are remembered */
 };
@@ -34,10 +33,8 @@ struct route_metrics {
     struct chassis_histogram *seconds;
 };
 struct access_log {
-    const char *path; /* NULL = none */
-    int fd;
+    struct fuse_access_log *file; /* NULL = none */
     struct chassis_buf lines;
-    bool failing;
 };
 struct fuse_requests {
     const struct fuse_statics *statics;
@@ -49,9 +46,8 @@ struct fuse_requests {
     struct fuse_texts names; /* the index in `routes` */
     struct route_metrics routes[ROUTES_MAX + 2];
     struct access_log *logs; /* by listener */
-    atomic_uint n_failing;
-    bool overrun; /* at the last read */
-    struct chassis_counter *overruns, *write_errors;
+    bool overrun;            /* at the last read */
+    struct chassis_counter *overruns;
 };
 
 /* ---- metrics ---- */
@@ -97,67 +93,6 @@ static void count(struct fuse_requests *q, const struct fuse_report *report)
     chassis_counter_add(m->requests, 1);
 }
 
-/* ---- access logs ---- */
-
-/* Opens the file again if it was moved or removed, as logrotate does. Returns 0 or -errno. */
-static int follow_file(struct access_log *log)
-{
-    struct stat named, opened;
-    if (strcmp(log->path, "-") == 0) {
-        log->fd = log->fd < 0 ? fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0) : log->fd;
-    } else if (log->fd < 0 || stat(log->path, &named) != 0 || fstat(log->fd, &opened) != 0 ||
-               named.st_ino != opened.st_ino || named.st_dev != opened.st_dev) {
-        if (log->fd >= 0) {
-            close(log->fd);
-        }
-        log->fd = open(log->path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0640);
-    }
-    return log->fd >= 0 ? 0 : -errno;
-}
-
-/* The log may be a pipe, and standard output may block. A pipe that is ready takes PIPE_BUF bytes in
- * one piece. So a reader that stalls loses whole lines, and holds up neither metrics nor the end. */
-static int write_lines(const struct access_log *log)
-{
-    uint64_t give_up_ns = chassis_os_monotonic_ns() + WRITE_MS * CHASSIS_NS_PER_MS;
-    for (size_t at = 0; at < log->lines.len;) {
-        const uint8_t *from = log->lines.data + at;
-        size_t most = log->lines.len - at < PIPE_BUF ? log->lines.len - at : PIPE_BUF;
-        const uint8_t *eol = memrchr(from, '\n', most);
-        uint64_t now_ns = chassis_os_monotonic_ns();
-        int ms = log->failing || now_ns > give_up_ns
-                     ? 0
-                     : (int)((give_up_ns - now_ns) / CHASSIS_NS_PER_MS);
-        int ready = poll(&(struct pollfd){.fd = log->fd, .events = POLLOUT}, 1, ms);
-        if (ready == 0) {
-            return -ETIMEDOUT;
-        }
-        ssize_t n =
-            ready < 0 ? -1 : write(log->fd, from, eol != NULL ? (size_t)(eol + 1 - from) : most);
-        if (n < 0 && errno != EINTR) {
-            return -errno;
-        }
-        at += n > 0 ? (size_t)n : 0;
-    }
-    return 0;
-}
-
-static void flush(struct fuse_requests *q, struct access_log *log)
-{
-    int rc = follow_file(log);
-    rc = rc == 0 ? write_lines(log) : rc;
-    chassis_buf_clear(&log->lines);
-    chassis_counter_add(q->write_errors, rc != 0);
-    if (rc != 0 && !log->failing) {
-        atomic_fetch_add(&q->n_failing, 1);
-        chassis_log_error(q->log, "cannot write the access log", chassis_f_str("path", log->path),
-                          chassis_f_code(rc));
-    } else if (rc == 0 && log->failing) {
-        atomic_fetch_sub(&q->n_failing, 1);
-    }
-    log->failing = rc != 0;
-}
-
 /* ---- reading ---- */
 
 static void take_line(struct fuse_requests *q, struct chassis_view line)
@@ -168,7 +103,7 @@ static void take_line(struct fuse_requests *q, struct chassis_view line)
     }
     count(q, &report);
     if (report.has_details && report.listener >= 0 && report.listener < q->statics->n_listeners &&
-        q->logs[report.listener].path != NULL) {
+        q->logs[report.listener].file != NULL) {
         fuse_report_print(&report, q->statics->listeners[report.listener].name,
                           &q->logs[report.listener].lines);
     }
@@ -201,7 +136,8 @@ static void read_pipe(struct fuse_requests *q)
     }
     for (unsigned i = 0; i < q->statics->n_listeners; i++) {
         if (q->logs[i].lines.len != 0) {
-            flush(q, &q->logs[i]);
+            fuse_access_log_write(q->logs[i].file, chassis_buf_view(&q->logs[i].lines));
+            chassis_buf_clear(&q->logs[i].lines);
         }
     }
 }
@@ -245,8 +181,7 @@ static int open_logs(struct fuse_requests *q, const char *group, struct chassis_
         if (listener->access_log == NULL || !fuse_listener_in_group(listener, group)) {
             continue;
         }
-        q->logs[i] = (struct access_log){.path = listener->access_log, .fd = -1};
-        int rc = follow_file(&q->logs[i]);
+        int rc = fuse_access_log_open(listener->access_log, &q->logs[i].file);
         if (rc != 0) {
             return chassis_error_code(err, rc, "open the access log '%s' of listener '%s'",
                                       listener->access_log, listener->name);
@@ -265,8 +200,6 @@ int fuse_requests_open(const char *directory, const struct fuse_statics *statics
     q->overruns =
         chassis_counter("fuse_haproxy_report_overruns_total",
                         "Times that HAProxy's reports of requests may have been lost.", NULL, 0);
-    q->write_errors = chassis_counter("fuse_access_log_errors_total",
-                                      "Writes to an access log that failed.", NULL, 0);
     int rc = open_pipe(q, directory, err);
     rc = rc == 0 ? open_logs(q, group, err) : rc;
     if (rc == 0 && (rc = chassis_os_thread_start("requests", &q->thread)) != 0) {
@@ -284,11 +217,15 @@ int fuse_requests_open(const char *directory, const struct fuse_statics *statics
 enum chassis_check_state fuse_requests_check(const struct fuse_requests *q,
                                              struct chassis_buf *ret_why)
 {
-    if (atomic_load(&q->n_failing) == 0) {
-        return CHASSIS_CHECK_OK;
+    for (unsigned i = 0; i < q->statics->n_listeners; i++) {
+        const char *why = q->logs[i].file != NULL ? fuse_access_log_problem(q->logs[i].file) : NULL;
+        if (why != NULL) {
+            chassis_buf_printf(ret_why, "the access log of listener '%s' cannot be written: %s",
+                               q->statics->listeners[i].name, why);
+            return CHASSIS_CHECK_DEGRADED;
+        }
     }
-    chassis_buf_append_str(ret_why, "an access log cannot be written");
-    return CHASSIS_CHECK_DEGRADED;
+    return CHASSIS_CHECK_OK;
 }
 
 void fuse_requests_close(struct fuse_requests *q)
@@ -301,9 +238,7 @@ void fuse_requests_close(struct fuse_requests *q)
         chassis_os_thread_stop(q->thread);
     }
     for (unsigned i = 0; i < q->statics->n_listeners; i++) {
-        if (q->logs[i].path != NULL && q->logs[i].fd >= 0) {
-            close(q->logs[i].fd);
-        }
+        fuse_access_log_close(q->logs[i].file);
         chassis_buf_fini(&q->logs[i].lines);
     }
     if (q->stop >= 0) {

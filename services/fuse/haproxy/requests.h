@@ -1,7 +1,7 @@
 /* Reads HAProxy's reports of requests (report.h) into the metrics of routes and the access logs.
  *
- * Threads: open, check and close on any; the work has a thread of its own, so that a slow disk
- * delays nothing else. Ownership: the listeners are borrowed until close. */
+ * Threads: open, check and close on any; the work has a thread of its own.
+ * Ownership: the listeners are borrowed until close. */
 #ifndef FUSE_HAPROXY_REQUESTS_H
 #define FUSE_HAPROXY_REQUESTS_H
 
