@@ -125,7 +125,8 @@ int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err
         .target = target,
         .tls = secure ? &tls : NULL,
         .executor = callbacks,
-        .timeout_ms = dctl_duration_ms(d, "timeout", DEFAULT_TIMEOUT_MS),
+        .timeout_ms =
+            dctl_duration_ms(d, "timeout", d->timeout_ms != 0 ? d->timeout_ms : DEFAULT_TIMEOUT_MS),
         .response_bytes_max = 64 << 20,
         .token_now = token_file != NULL ? chassis_token_file_now : NULL,
         .token_data = token_file,

@@ -85,6 +85,7 @@ struct dctl {
     int out_errno;                     /* of the first failed write of a result */
     const struct dctl_column *columns; /* of a streamed table */
     unsigned documents;                /* written so far, for separators */
+    uint32_t timeout_ms;               /* of calls without --timeout; 0 = the default */
     uint32_t keepalive_ms;             /* of clients that are opened from now on; 0 = the default */
     struct chassis_client *client;
     const char *target;   /* of the client: "host:port,…" */

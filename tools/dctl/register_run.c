@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <poll.h>
@@ -12,13 +13,16 @@
 
 #include "base/array.h"
 #include "base/host_port.h"
-#include "os/future.h"
 #include "os/os.h"
 #include "probe/probe.h"
 #include "registration.h"
 
 enum { START_POLL_MS = 100, PROBE_MS = 2000, AGAIN_MS = 1000, SLOW_START_MS = 10000 };
+/* A signal waits for the call under way, and then for the call that leaves. Both must fit into the
+ * 10 s that container runtimes allow for a stop. */
+enum { CALL_MS = 3000 };
 enum stage { STARTING, RUNNING, LEAVING };
+enum probing { PROBE_NONE, PROBE_UNDER_WAY, PROBE_DONE };
 
 struct run {
     struct dctl *d;
@@ -31,7 +35,7 @@ struct run {
     int problem; /* the last that was told */
     struct health_prober *prober;
     struct health_probe probe;
-    struct chassis_future *probed;
+    _Atomic enum probing probing;
 };
 
 static const int caught[] = {SIGTERM, SIGINT, SIGQUIT, SIGHUP, SIGUSR1, SIGUSR2, SIGCHLD};
@@ -96,10 +100,11 @@ static int spawn(struct run *run, char **argv, struct chassis_error *err)
 
 static void on_probed(struct health_probe *probe)
 {
-    chassis_future_done(chassis_container_of(probe, struct run, probe)->probed);
+    chassis_container_of(probe, struct run, probe)->probing = PROBE_DONE;
 }
 
-/* An address with a host name cannot be probed, and counts as ready. */
+/* Starts a probe or takes its result. It does not wait: reports and signals go on while the program
+ * hangs. An address with a host name cannot be probed, and counts as ready. */
 static bool is_ready(struct run *run)
 {
     const struct dctl_registration *r = run->registration;
@@ -113,14 +118,19 @@ static bool is_ready(struct run *run)
         at.host[strspn(at.host, "0123456789.")] != '\0') {
         return true;
     }
-    run->probed = chassis_future_new();
-    run->probe = (struct health_probe){
-        .check = r->ready,
-        .address = (const char *)address.data,
-        .timeout_ms = (uint32_t)dctl_duration_ms(run->d, "check-timeout", PROBE_MS),
-        .done = on_probed};
-    health_probe_start(run->prober, &run->probe);
-    chassis_future_wait(run->probed);
+    if (run->probing == PROBE_NONE) {
+        run->probing = PROBE_UNDER_WAY;
+        run->probe = (struct health_probe){
+            .check = r->ready,
+            .address = (const char *)address.data,
+            .timeout_ms = (uint32_t)dctl_duration_ms(run->d, "check-timeout", PROBE_MS),
+            .done = on_probed};
+        health_probe_start(run->prober, &run->probe);
+    }
+    if (run->probing != PROBE_DONE) {
+        return false;
+    }
+    run->probing = PROBE_NONE;
     if (run->probe.problem[0] != '\0' && now_ms() >= run->complain_at_ms) {
         run->complain_at_ms = UINT64_MAX;
         dctl_printf(run->d->err, "dctl: %s: gets no requests yet: %s at %s: %s\n", r->name,
@@ -215,6 +225,7 @@ int dctl_registration_run(struct dctl *d, struct dctl_registration *r, char **ar
     run.signals = signal_pipe[0];
     int rc = try_first(&run, err);
     rc = rc == 0 ? health_prober_open(&run.prober, err) : rc;
+    d->timeout_ms = CALL_MS;
     handle_signals(on_signal);
     rc = rc == 0 ? spawn(&run, argv, err) : rc;
     int status = rc == 0 ? supervise(&run) : 0;

@@ -191,7 +191,11 @@ static void keep(struct chassis_buf *buf, const char *text)
     chassis_buf_printf(buf, "%s", text);
 }
 
-static const struct chassis_call_options repeatable = {.idempotent = true};
+static struct chassis_call_options repeatable(const struct dctl *d)
+{
+    return (struct chassis_call_options){
+        .timeout_ms = dctl_duration_ms(d, "timeout", d->timeout_ms), .idempotent = true};
+}
 
 static int initialize(struct dctl *d, struct dctl_registration *r, struct chassis_arena *arena,
                       struct chassis_error *err)
@@ -202,7 +206,8 @@ static int initialize(struct dctl *d, struct dctl_registration *r, struct chassi
     chassis_base_uuid(nonce);
     req.name = chassis_arena_strdup(arena, r->name);
     req.nonce = nonce;
-    int rc = service_discovery_initialize_sync(d->client, &req, &repeatable, arena, &res, err);
+    struct chassis_call_options options = repeatable(d);
+    int rc = service_discovery_initialize_sync(d->client, &req, &options, arena, &res, err);
     if (rc == 0 && (res->process_identity == NULL || res->process_identity->token == NULL)) {
         return chassis_error_set(err, CHASSIS_MALFORMED, "the answer to Initialize has no token");
     }
@@ -219,7 +224,8 @@ static int report(struct dctl *d, struct dctl_registration *r, struct chassis_ar
     SD(ClusterDetails) * res;
     r->report.pid = (char *)r->pid.data;
     r->report.token = (char *)r->token.data;
-    int rc = service_discovery_report_sync(d->client, &r->report, &repeatable, arena, &res, err);
+    struct chassis_call_options options = repeatable(d);
+    int rc = service_discovery_report_sync(d->client, &r->report, &options, arena, &res, err);
     if (rc != 0) {
         return rc;
     }
