@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Programs that know nothing of Draft: dctl services register, unary JSON calls, and Blueprint's probes."""
 import base64
+import contextlib
 import json
 import os
 import secrets
@@ -12,9 +13,10 @@ from pathlib import Path
 
 import lib  # noqa: F401
 import grpc
-from e2e import Client, check, dctl, dctl_ok, main, processes, wait_for
+from e2e import ALL, Client, check, client, dctl, dctl_ok, main, processes, sd_pb, wait_for
 from probed import FAST, Page, listed, register, until
 from processes import free_port, http
+from registered import initialize
 from resolver import Dig, with_dns
 
 DCTL = os.path.join(os.environ["DRAFT_BIN"], "dctl")
@@ -131,6 +133,30 @@ def a_loopback_address_is_probed_by_one_node(running):
     until(cluster.endpoint, "page", "unhealthy", "status 500")
 
 
+def processes_that_hang_do_not_delay_other_probes(running):
+    node, page = running.service("blueprint", ["--blueprint.registry.ttl=1h"]), running.add(Page())
+    register(node.address, "page", "--http", page.address, "--check", "http:/", *FAST)
+    with socket.socket() as mute, contextlib.ExitStack() as held:
+        mute.bind(("127.0.0.1", 0))
+        metadata = {"draft.http_address": f"127.0.0.1:{mute.getsockname()[1]}", "draft.check": "http:/",
+                    "draft.check.interval": "2s", "draft.check.timeout": "60s"}
+        c = held.enter_context(client(node.address))
+        for me in [initialize(c, "mute") for _ in range(256)]:
+            c.unary(f"{c.SD}/Report", sd_pb.ClientDetails(
+                pid=me.pid, token=me.token.jwt, running_state=3, health_state=1, process_kind=1,
+                metadata=[sd_pb.Metadata(key=k, value=v) for k, v in metadata.items()]),
+                sd_pb.ClusterDetails, 60)
+        wait_for("256 that fail", lambda: [p["health"] for p in listed(node.address, "mute") or ()]
+                 == ["unhealthy"] * 256, 120, 1)
+        mute.listen(512)
+        mute.settimeout(120)
+        for _ in range(256):
+            held.enter_context(mute.accept()[0])
+        before = len(page.paths)
+        wait_for("probes of the page", lambda: len(page.paths) >= before + 2, 50)
+        check(True, "a page is probed while 256 probes hang")
+
+
 SERVER = """
 import http.server, os, pathlib, signal, subprocess, sys
 pathlib.Path("pid").write_text(str(os.getpid()))
@@ -195,6 +221,17 @@ def a_worker_gets_a_token(running):
     worker.stop()
 
 
+def a_command_that_hangs_is_stopped(running):
+    node, page = running.service("blueprint"), running.add(Page())
+    page.status, folder = 0, running.directory("hangs")
+    web = running.add(processes.Server(
+        [DCTL, "--endpoint", node.address, "services", "register", "web", "--http", page.address,
+         "--check", "http:/", "--check-timeout", "1m", "--check-interval", "5m", "--timeout", "30s", "--",
+         "sh", "-c", "trap 'exit 7' TERM; touch trapped; while :; do kill -STOP $$; done"], cwd=folder))
+    wait_for("a probe", lambda: page.paths and Path(folder, "trapped").exists(), 90)
+    check(web.stop(seconds=50) == 7, "SIGTERM passes a probe that hangs, and reaches a stopped program")
+
+
 def a_project_registers_a_service(running):
     node, port = running.service("blueprint"), free_port()
     folder = running.directory("project")
@@ -214,5 +251,5 @@ services:
 
 main(each_probe_takes_an_instance_out_and_brings_it_back, a_program_joins_by_json,
      only_an_operator_registers_for_good, a_loopback_address_is_probed_by_one_node,
-     a_command_is_registered_while_it_runs,
-     a_worker_gets_a_token, a_project_registers_a_service)
+     a_command_is_registered_while_it_runs, a_worker_gets_a_token, a_command_that_hangs_is_stopped,
+     a_project_registers_a_service, *[processes_that_hang_do_not_delay_other_probes] * ALL)

@@ -180,7 +180,11 @@ int bp_health_start(struct bp_health *h, const struct bp_health_options *options
     h->unconfirmed =
         chassis_counter("blueprint_health_unconfirmed_total",
                         "Failures of probes that a second node did not share.", NULL, 0);
-    chassis_list_init(&h->due);
+    h->late =
+        chassis_counter("blueprint_health_probes_late_total",
+                        "Probes that waited for others for longer than their interval.", NULL, 0);
+    chassis_list_init(&h->passing.due);
+    chassis_list_init(&h->failing.due);
     h->timer.run = follow;
     chassis_post_after(sd->options.loop, &h->timer, FOLLOW_MS * CHASSIS_NS_PER_MS);
     sd->admit = admit;

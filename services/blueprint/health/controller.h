@@ -24,6 +24,13 @@ struct bp_health_options {
 };
 extern const struct chassis_config_key bp_health_config[]; /* fills the options */
 
+/* Processes that hang keep their probes under way for long. So those that fail have a queue of their
+ * own, and do not delay the probes of the others. */
+struct bp_probe_queue {
+    struct chassis_list due; /* waiting for one of the probes under way to end */
+    unsigned n_probing;
+};
+
 struct bp_health {
     struct bp_sd *sd;
     struct chassis_tls_files tls;
@@ -32,8 +39,8 @@ struct bp_health {
     struct chassis_logger *log;
     struct health_prober *prober;   /* NULL until the first probe */
     struct chassis_table instances; /* by pid */
-    struct chassis_list due;        /* waiting for one of the probes under way to end */
-    unsigned n_probing;
+    struct bp_probe_queue passing, failing;
+    uint64_t warn_ns; /* no warning of late probes before this */
     struct bp_probers probers;
     struct replica_position read; /* the last transition that `instances` has */
     uint64_t round;               /* of reading */
@@ -41,7 +48,7 @@ struct bp_health {
     struct chassis_timer timer;
     bool stopping;
     struct chassis_gauge *share;
-    struct chassis_counter *successes, *failures, *errors, *unconfirmed;
+    struct chassis_counter *successes, *failures, *errors, *unconfirmed, *late;
 };
 
 /* CHASSIS_CONFIG for a network that is none. Sets sd->admit. */

@@ -5,11 +5,12 @@
 
 #include "base/assert.h"
 
-enum { PROBING_MAX = 256, ASK_AGAIN_MS = 200, ASK_MARGIN_MS = 5000 };
+enum { PROBING_MAX = 256, ASK_AGAIN_MS = 200, ASK_MARGIN_MS = 5000, WARN_S = 60 };
 
 /* One probe and what follows from it. */
 struct bp_attempt {
     struct bp_instance *instance;
+    struct bp_probe_queue *queue;
     struct health_probe probe;
     char address[HOST_PORT_SIZE], tls_name[HOST_SIZE];
     struct chassis_tls_files tls;
@@ -183,7 +184,7 @@ enum bp_opinion bp_instance_opinion(struct bp_instance *in, uint64_t question)
 
 /* ---- probing ---- */
 
-static void start_due(struct bp_health *h);
+static void start_due(struct bp_probe_queue *queue);
 
 static void judge(struct bp_instance *in, const struct health_probe *probe)
 {
@@ -216,16 +217,16 @@ static void judge(struct bp_instance *in, const struct health_probe *probe)
 
 static void on_probed(struct health_probe *probe)
 {
-    struct bp_instance *in = chassis_container_of(probe, struct bp_attempt, probe)->instance;
-    struct bp_health *h = in->health;
-    if (!h->stopping) {
-        h->n_probing--;
-        judge(in, probe);
-        start_due(h);
+    const struct bp_attempt *a = chassis_container_of(probe, struct bp_attempt, probe);
+    struct bp_probe_queue *queue = a->queue;
+    if (!a->instance->health->stopping) {
+        queue->n_probing--;
+        judge(a->instance, probe);
+        start_due(queue);
     }
 }
 
-static void start_probe(struct bp_instance *in)
+static void start_probe(struct bp_instance *in, struct bp_probe_queue *queue)
 {
     struct bp_health *h = in->health;
     struct chassis_error err = {0};
@@ -237,6 +238,7 @@ static void start_probe(struct bp_instance *in)
     }
     struct bp_attempt *a = in->attempt = chassis_base_zalloc(sizeof *a);
     a->instance = in;
+    a->queue = queue;
     host_port_join(in->check.at.host, in->check.at.port, a->address, sizeof a->address);
     memcpy(a->tls_name, in->check.tls_name, sizeof a->tls_name);
     a->tls = h->tls;
@@ -248,16 +250,33 @@ static void start_probe(struct bp_instance *in)
                                      .executor = loop_of(in),
                                      .done = on_probed};
     in->state = BP_INSTANCE_PROBING;
-    h->n_probing++;
+    queue->n_probing++;
     health_probe_start(h->prober, &a->probe);
 }
 
-static void start_due(struct bp_health *h)
+static void note_delay(const struct bp_instance *in)
 {
-    while (h->n_probing < PROBING_MAX && !chassis_list_empty(&h->due)) {
-        struct bp_instance *in = chassis_list_entry(h->due.next, struct bp_instance, due);
+    struct bp_health *h = in->health;
+    uint64_t now_ns = chassis_now_ns(loop_of(in));
+    uint64_t waited_ms = (now_ns - in->due_ns) / CHASSIS_NS_PER_MS;
+    if (waited_ms <= in->check.interval_ms) {
+        return;
+    }
+    chassis_counter_add(h->late, 1);
+    if (now_ns >= h->warn_ns) {
+        h->warn_ns = now_ns + WARN_S * CHASSIS_NS_PER_S;
+        chassis_log_warn(h->log, "probes are late: too many wait for processes that do not answer",
+                         chassis_f_u64("waited_ms", waited_ms));
+    }
+}
+
+static void start_due(struct bp_probe_queue *queue)
+{
+    while (queue->n_probing < PROBING_MAX && !chassis_list_empty(&queue->due)) {
+        struct bp_instance *in = chassis_list_entry(queue->due.next, struct bp_instance, due);
         chassis_list_remove(&in->due);
-        start_probe(in);
+        note_delay(in);
+        start_probe(in, queue);
     }
 }
 
@@ -268,9 +287,11 @@ static void on_timer(struct chassis_timer *timer)
         ask(in);
         return;
     }
+    struct bp_probe_queue *queue = in->failing ? &in->health->failing : &in->health->passing;
     in->state = BP_INSTANCE_DUE;
-    chassis_list_append(&in->health->due, &in->due);
-    start_due(in->health);
+    in->due_ns = chassis_now_ns(loop_of(in));
+    chassis_list_append(&queue->due, &in->due);
+    start_due(queue);
 }
 
 struct bp_instance *bp_instance_new(struct bp_health *health, struct chassis_view pid)

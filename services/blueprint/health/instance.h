@@ -39,6 +39,7 @@ struct bp_instance {
     struct bp_streak streak;
     struct chassis_timer timer;
     struct chassis_list due;
+    uint64_t due_ns;
     struct bp_attempt *attempt; /* NULL while it rests or is due */
     unsigned n_confirmations;   /* each goes to another node */
     /* Of a question from another node. */
