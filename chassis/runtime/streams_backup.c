@@ -1,6 +1,7 @@
 /* ClusterService.Backup for streams. Any node sends one. In a cluster it first waits until it has all
  * that was acknowledged. Everything but the handler runs on the loop. */
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/assert.h"
 #include "base/hash.h"
@@ -11,7 +12,8 @@
 
 enum {
     CHUNK_BYTES = 256 << 10,
-    AGAIN_MS = 2,       /* while the client's queue is full */
+    AGAIN_MS = 2, /* while the client's queue is full, and longer the longer it is */
+    AGAIN_MAX_MS = 200,
     STALLED_MS = 60000, /* a client that reads nothing for so long is given up */
 };
 
@@ -74,9 +76,10 @@ static void send_piece(struct chassis_timer *timer)
     while (rc == 0 && s->left.len != 0) {
         rc = send_chunk(s);
     }
-    if (rc == CHASSIS_RESOURCE_EXHAUSTED &&
-        chassis_now_ns(loop) - s->sent_ns < STALLED_MS * CHASSIS_NS_PER_MS) {
-        chassis_post_after(loop, &s->again, AGAIN_MS * CHASSIS_NS_PER_MS);
+    uint64_t stalled_ms = (chassis_now_ns(loop) - s->sent_ns) / CHASSIS_NS_PER_MS;
+    if (rc == CHASSIS_RESOURCE_EXHAUSTED && stalled_ms < STALLED_MS) {
+        uint64_t ms = MIN(AGAIN_MS + stalled_ms / 8, AGAIN_MAX_MS);
+        chassis_post_after(loop, &s->again, ms * CHASSIS_NS_PER_MS);
     } else if (rc != 0 || s->last) {
         end(s, rc, "the backup was not sent completely: take it again");
     } else {
