@@ -6,9 +6,11 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/hash.h"
 
 pthread_mutex_t chassis_metrics_lock = PTHREAD_MUTEX_INITIALIZER;
 struct chassis_metrics_family *chassis_metrics_families;
+static struct chassis_table all_members;
 
 static const double default_bounds[] = {
     0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025,
@@ -101,15 +103,20 @@ static struct chassis_metrics_family *family_get(const char *name, const char *h
     return family;
 }
 
-/* The link to the member with these labels, else the end of the list. */
-static struct chassis_metrics_member **member_find(struct chassis_metrics_family *family,
-                                                   const char *labels)
+static uint32_t hash_of(const struct chassis_metrics_family *family, const char *labels)
 {
-    struct chassis_metrics_member **place = &family->members;
-    while (*place != NULL && strcmp((*place)->labels, labels) != 0) {
-        place = &(*place)->next;
+    return (uint32_t)(chassis_fnv1a(family->name, strlen(family->name)) ^
+                      chassis_fnv1a(labels, strlen(labels)));
+}
+
+static struct chassis_metrics_member *member_find(const struct chassis_metrics_family *family,
+                                                  const char *labels)
+{
+    struct chassis_metrics_member *m = chassis_table_chain(&all_members, hash_of(family, labels));
+    while (m != NULL && (m->family != family || strcmp(m->labels, labels) != 0)) {
+        m = m->link.next;
     }
-    return place;
+    return m;
 }
 
 /* Finds or creates the member with these labels. Beyond the limit, new labels are
@@ -119,20 +126,24 @@ static struct chassis_metrics_member *member_get(struct chassis_metrics_family *
                                                  const struct chassis_label *labels, size_t n)
 {
     char *text = labels_render(labels, n, NULL);
-    struct chassis_metrics_member **place = member_find(family, text);
-    if (*place == NULL && n != 0 && family->n_members >= CHASSIS_METRICS_PER_FAMILY_MAX) {
+    struct chassis_metrics_member *m = member_find(family, text);
+    if (m == NULL && n != 0 && family->n_members >= CHASSIS_METRICS_PER_FAMILY_MAX) {
         free(text);
         text = labels_render(labels, n, "other");
-        place = member_find(family, text);
+        m = member_find(family, text);
     }
-    if (*place != NULL) {
+    if (m != NULL) {
         free(text);
-        return *place;
+        return m;
     }
-    *place = chassis_base_zalloc(sizeof **place);
-    (*place)->labels = text;
+    m = chassis_base_zalloc(sizeof *m);
+    m->family = family;
+    m->labels = text;
+    chassis_table_add(&all_members, &m->link, hash_of(family, text));
+    *(family->last != NULL ? &family->last->next : &family->members) = m;
+    family->last = m;
     family->n_members++;
-    return *place;
+    return m;
 }
 
 static void *line_alloc(size_t len)

@@ -11,6 +11,8 @@
 
 #include <chassis/metrics.h>
 
+#include "base/table.h"
+
 enum { CHASSIS_METRICS_PER_FAMILY_MAX = 1000 };
 
 enum chassis_metrics_kind {
@@ -35,6 +37,8 @@ struct chassis_histogram {
 };
 
 struct chassis_metrics_member {
+    struct chassis_table_link link; /* first; by family and labels */
+    const struct chassis_metrics_family *family;
     struct chassis_metrics_member *next;
     char *labels; /* `a="x",b="y"`, escaped; empty without labels */
     union {
@@ -56,7 +60,7 @@ struct chassis_metrics_family {
     double *bounds;
     size_t n_bounds;
     size_t n_members;
-    struct chassis_metrics_member *members;
+    struct chassis_metrics_member *members, *last;
 };
 
 extern pthread_mutex_t chassis_metrics_lock;
