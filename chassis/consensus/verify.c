@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "consensus/checkpoint.h"
+#include "consensus/identity.h"
 #include "journal/slots.h"
 
 static int verify_term(struct chassis_disk *disk, const char *directory, struct chassis_error *err)
@@ -39,10 +40,27 @@ static int verify_checkpoint(struct chassis_disk *disk, const char *directory,
     return rc;
 }
 
+static int verify_identity(struct chassis_disk *disk, const char *directory,
+                           struct chassis_error *err)
+{
+    char path[600];
+    struct identity identity;
+    snprintf(path, sizeof path, "%s/identity", directory);
+    int rc = identity_read(disk, path, &identity, err);
+    return rc == CHASSIS_NOT_FOUND ? 0 : rc;
+}
+
 void chassis_consensus_verify(struct chassis_disk *disk, const char *directory,
                               void (*fault)(const char *text, void *data), void *data)
 {
     struct chassis_error err = {0};
+    struct member_table members;
+    if (verify_identity(disk, directory, &err) != 0) {
+        fault(chassis_error_text(&err), data);
+    }
+    if (member_table_read(disk, directory, &members, &err) != 0) {
+        fault(chassis_error_text(&err), data);
+    }
     if (verify_term(disk, directory, &err) != 0) {
         fault(chassis_error_text(&err), data);
     }

@@ -1,4 +1,5 @@
-/* Checks the term and the newest checkpoint of a stopped node. Threads: any; blocking. */
+/* Checks the identity, the members, the term and the newest checkpoint of a stopped node.
+ * Threads: any; blocking. */
 #ifndef CHASSIS_CONSENSUS_VERIFY_H
 #define CHASSIS_CONSENSUS_VERIFY_H
 

@@ -151,7 +151,7 @@ def damage_that_verify_finds(running):
     done = verify(frozen)
     check(done.code == 0 and "sound" in done.out, f"verify of sound data: {done.out.strip()[-60:]}")
     for name, offset in (("consensus/term", 20), ("consensus/journal/high-water", 20),
-                         (frozen.files("consensus", ".ckpt")[-1], 1000)):
+                         ("consensus/identity", 30), (frozen.files("consensus", ".ckpt")[-1], 1000)):
         frozen.thaw()
         frozen.flip(name, offset)
         done = verify(frozen)
