@@ -11,6 +11,10 @@ import loader from "@grpc/proto-loader";
 
 const TYPE = "greeter.greeted";
 const VALUE = "core.registry.key_value.v1.Value";
+// A dead machine closes no connection. Pings find that out.
+const PINGS = {
+  "grpc.keepalive_time_ms": 10000, "grpc.keepalive_timeout_ms": 5000, "grpc.keepalive_permit_without_calls": 1,
+};
 const { env } = process;
 
 xds.register();
@@ -35,7 +39,7 @@ function connect(service, variable, otherwise) {
   const name = env[`${variable}_NAME`]; // in the certificates, if it is not the one that is dialed
   const options = name ? { "grpc.default_authority": name, "grpc.ssl_target_name_override": name } : {};
   const Client = grpc.makeClientConstructor(contracts[service], service);
-  const client = new Client(env[variable] ?? otherwise, credentials, options);
+  const client = new Client(env[variable] ?? otherwise, credentials, { ...PINGS, ...options });
   return (method, request, ms = 5000) => new Promise((resolve, reject) => {
     client[method](request, bearer(), { deadline: Date.now() + ms },
       (/** @type {Error} */ error, /** @type {object} */ response) => (error ? reject(error) : resolve(response)));

@@ -21,16 +21,20 @@ from examples.echo.v1 import echo_pb2, echo_pb2_grpc
 
 TYPE = "greeter.greeted"
 SECONDS = 5
+# A dead machine closes no connection. Pings find that out.
+PINGS = [("grpc.keepalive_time_ms", 10000), ("grpc.keepalive_timeout_ms", 5000),
+         ("grpc.keepalive_permit_without_calls", 1), ("grpc.http2.max_pings_without_data", 0)]
 
 
 def connect(variable: str, otherwise: str) -> grpc.Channel:
     target = os.environ.get(variable, otherwise)
     if "TLS_CA" not in os.environ:
-        return grpc.insecure_channel(target)
+        return grpc.insecure_channel(target, PINGS)
     pems = (os.environ.get(name) for name in ("TLS_CA", "TLS_KEY", "TLS_CERT"))
     credentials = grpc.ssl_channel_credentials(*(Path(pem).read_bytes() if pem else None for pem in pems))
     name = os.environ.get(f"{variable}_NAME")  # in the certificates, if it is not the one that is dialed
-    return grpc.secure_channel(target, credentials, [("grpc.default_authority", name)] if name else [])
+    authority = [("grpc.default_authority", name)] if name else []
+    return grpc.secure_channel(target, credentials, [*PINGS, *authority])
 
 
 def bearer() -> list[tuple[str, str]]:
@@ -61,7 +65,8 @@ def greet(name: str) -> dict[str, str]:
     spoken = echo.Speak(echo_pb2.SpeakRequest(input=f"{greeting()}, {name}"), timeout=SECONDS)
     event = CloudEvent(id=str(uuid.uuid4()), source="greeter", spec_version="1.0", type=TYPE, text_data=name)
     stored = events_pb2_grpc.EventServiceStub(catalyst).Publish(
-        events.PublishRequest(stream="default", batch={"events": [event]}), timeout=SECONDS, metadata=bearer())
+        events.PublishRequest(stream="default", batch={"events": [event]}), timeout=SECONDS,
+        metadata=bearer())
     if stored.refusals:  # the call succeeds although single events are refused
         raise RuntimeError(stored.refusals[0].text)
     return {"text": spoken.output}
