@@ -54,7 +54,9 @@ static int run_there(struct dctl *d, const char *command, const char *input,
                               .limit_ms = SSH_MS};
     return machine_run(d, &run, err) == 0
                ? 0
-               : chassis_error_wrap(err, "run this command again when %s can do `%s`", to, command);
+               : chassis_error_wrap(
+                     err, "`%s` on %s (run this command again once the cause above is gone)",
+                     command, to);
 }
 
 /* --- removing --- */
