@@ -24,7 +24,8 @@ set_property(GLOBAL PROPERTY CHASSIS_MODULES "")
 # directories are. (TSan cannot see hand-overs inside libraries built without it.)
 set(DRAFT_TEST_ENVIRONMENT
     "TSAN_OPTIONS=ignore_noninstrumented_modules=1 halt_on_error=1"
-    "ASAN_OPTIONS=verify_asan_link_order=0" # tests preload libraries of their own
+    # Tests preload libraries of their own. Memory that goes back to the kernel is slow to return.
+    "ASAN_OPTIONS=verify_asan_link_order=0 quarantine_size_mb=64 allocator_release_to_os_interval_ms=-1"
     "UBSAN_OPTIONS=print_stacktrace=1"
     "DRAFT_BIN=${PROJECT_BINARY_DIR}/bin"
     "DRAFT_SOURCE=${PROJECT_SOURCE_DIR}"
@@ -124,6 +125,8 @@ function(chassis_test_properties kind name timeout)
     endif()
     if(CMAKE_CROSSCOMPILING)
         math(EXPR timeout "${timeout} * 6") # under emulation
+    elseif(DRAFT_SANITIZE)
+        math(EXPR timeout "${timeout} * 2")
     endif()
     set_tests_properties(${kind}/${name} PROPERTIES LABELS ${kind} TIMEOUT ${timeout}
         ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")

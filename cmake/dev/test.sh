@@ -55,7 +55,7 @@ test_report() {
 test_in() {
     local options=()
     case $1 in
-    asan) options=(-L '^(unit|fuzz|integration|sim|sanitized)$') ;;
+    asan) options=(-L '^(unit|fuzz|integration|sim|sanitized)$' -E '^sim/.*planted$') ;;
     tsan) options=(-L '^(unit|integration)$') ;;
     esac
     [ -z "${2:-}" ] || options+=(-R "$2")

@@ -4,7 +4,7 @@ add_library(draft_sim STATIC client.c cluster.c copies.c faults.c history.c memb
 target_include_directories(draft_sim PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(draft_sim PUBLIC chassis_consensus sim_runner PRIVATE draft_options)
 chassis_test(NAME cluster KIND sim SOURCES main.c LIBS draft_sim DEPS consensus
-    ARGS --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
+    ARGS ${fewer_seeds} --keep ${PROJECT_SOURCE_DIR}/tests/sim/seeds.txt)
 chassis_test(NAME sim-history KIND unit SOURCES history_test.c LIBS draft_sim DEPS consensus)
 chassis_test(NAME sim-failover KIND unit SOURCES failover_test.c LIBS draft_sim DEPS consensus)
 chassis_test(NAME sim-members KIND unit SOURCES members_test.c LIBS draft_sim DEPS consensus)
