@@ -47,6 +47,12 @@ void rpc_relay_dismiss(struct chassis_call *call, enum rpc_dismissal how);
 
 /* ---- for the code that passes a call on ---- */
 
+/* As chassis_client_new, with a small flow-control window. Each caller that does not read costs one
+ * window of memory, which no limit of the server counts. */
+enum { RPC_RELAY_WINDOW_BYTES = 128 << 10 };
+int rpc_relay_client_new(const struct chassis_client_options *options,
+                         struct chassis_client **ret_client, struct chassis_error *err);
+
 enum { RPC_RELAY_HEADERS = 3 };
 /* The headers of one attempt at `path`, in `arena`. Returns their count. */
 size_t rpc_relay_headers(struct chassis_call *call, const char *path, struct chassis_arena *arena,

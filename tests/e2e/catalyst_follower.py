@@ -97,7 +97,8 @@ def slow_clients_deadlines_and_cancellation(running):
         got = [d.sequence for d in next(stream).deliveries]
         processes.pause(1)
         sent = pair.leader.metric("catalyst_events_delivered_total")
-        check(sent < n, f"a subscriber that does not read holds the leader back, after {sent:.0f} events")
+        check(sent < (32 if ALL else n),  # 35 with a window of 1 MiB
+              f"a subscriber that does not read holds the leader back, after {sent:.0f} events")
         while len(got) <= sent:
             got += [d.sequence for d in next(stream).deliveries]
         check(got == list(range(1, len(got) + 1)), "and gets more when it does")

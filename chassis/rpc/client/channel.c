@@ -204,7 +204,7 @@ static grpc_channel *channel_create(const struct rpc_channel_options *o)
     args[n++] = rpc_arg_int(GRPC_ARG_ENABLE_CHANNELZ, 0);
     args[n++] = rpc_arg_int(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
     args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_BDP_PROBE, 0);
-    args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, RPC_WINDOW_BYTES);
+    args[n++] = rpc_arg_int(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, o->window_bytes);
     args[n++] = rpc_arg_int(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, o->response_bytes_max);
     if (o->server_name != NULL && o->tls != NULL) {
         args[n++] = arg_string(GRPC_SSL_TARGET_NAME_OVERRIDE_ARG, o->server_name);
@@ -230,10 +230,10 @@ static grpc_channel *channel_create(const struct rpc_channel_options *o)
 struct rpc_channel *rpc_channel_acquire(const struct rpc_channel_options *o)
 {
     struct chassis_buf key = {0};
-    chassis_buf_printf(&key, "%s|%llu|%s|%zu|%u", o->address,
+    chassis_buf_printf(&key, "%s|%llu|%s|%zu|%u|%u", o->address,
                        o->tls != NULL ? (unsigned long long)o->tls->generation : 0,
                        o->server_name != NULL ? o->server_name : "", o->response_bytes_max,
-                       o->keepalive_ms);
+                       o->keepalive_ms, o->window_bytes);
     pthread_mutex_lock(&env.lock);
     struct rpc_channel *c = env.channels;
     while (c != NULL && strcmp(c->key, (const char *)key.data) != 0) {

@@ -25,6 +25,7 @@ struct rpc_channel_options {
     const char *server_name;
     size_t response_bytes_max;
     uint32_t keepalive_ms;
+    uint32_t window_bytes; /* of each stream */
 };
 
 /* The first ref starts the queue's thread. The last unref waits for it to end. */

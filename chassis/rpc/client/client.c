@@ -15,6 +15,7 @@
 #include "rpc/access.h"
 #include "rpc/client/policies.h"
 #include "rpc/transport.h"
+#include "rpc/relay.h"
 
 enum {
     ENDPOINTS_MAX = 256,
@@ -52,6 +53,7 @@ static struct rpc_endpoint *endpoint_new(struct chassis_client *client, const ch
         .server_name = client->server_name,
         .response_bytes_max = client->response_bytes_max,
         .keepalive_ms = client->keepalive_ms,
+        .window_bytes = client->window_bytes,
     };
     endpoint->address = chassis_base_strdup(address);
     endpoint->https = https;
@@ -413,8 +415,8 @@ void rpc_client_set_policies(struct chassis_client *client, const struct chassis
     }
 }
 
-int chassis_client_new(const struct chassis_client_options *o, struct chassis_client **ret_client,
-                       struct chassis_error *err)
+static int client_new(const struct chassis_client_options *o, uint32_t window_bytes,
+                      struct chassis_client **ret_client, struct chassis_error *err)
 {
     int rc = rpc_client_env_ref(err);
     if (rc != 0) {
@@ -429,6 +431,7 @@ int chassis_client_new(const struct chassis_client_options *o, struct chassis_cl
     client->keepalive_ms = o->keepalive_ms != 0            ? o->keepalive_ms
                            : is_registered(client->target) ? CHASSIS_KEEPALIVE_MS
                                                            : FOREIGN_KEEPALIVE_MS;
+    client->window_bytes = window_bytes;
     client->resolver = o->resolver;
     client->token_now = o->token_now;
     client->token_data = o->token_data;
@@ -466,6 +469,18 @@ int chassis_client_new(const struct chassis_client_options *o, struct chassis_cl
     rpc_target_add_client(client->metrics, client);
     *ret_client = client;
     return 0;
+}
+
+int chassis_client_new(const struct chassis_client_options *o, struct chassis_client **ret_client,
+                       struct chassis_error *err)
+{
+    return client_new(o, RPC_WINDOW_BYTES, ret_client, err);
+}
+
+int rpc_relay_client_new(const struct chassis_client_options *o, struct chassis_client **ret_client,
+                         struct chassis_error *err)
+{
+    return client_new(o, RPC_RELAY_WINDOW_BYTES, ret_client, err);
 }
 
 /* The thread that runs callbacks cannot wait for them. There the last callback frees the client. */

@@ -48,7 +48,7 @@ struct chassis_client {
     uint32_t attempt_ms; /* 0 = until the deadline */
     bool of_nodes;       /* of a replicated service: see failover.h */
     size_t response_bytes_max;
-    uint32_t keepalive_ms;
+    uint32_t keepalive_ms, window_bytes;
     char *authorization; /* "Bearer …"; NULL = none */
     void (*token_now)(void *data, struct chassis_buf *out);
     void *token_data;

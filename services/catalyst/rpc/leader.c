@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "catalyst/rpc/relay.h"
+#include "rpc/relay.h"
 #include "runtime/runtime.h"
 
 enum { WATCH_MS = 25, RETIRE_MS = 100, ANSWER_BYTES_MAX = 64 << 20 };
@@ -84,7 +85,7 @@ static void connect_to_leader(struct cat_leader *l)
                                                    .response_bytes_max = ANSWER_BYTES_MAX,
                                                    .keepalive_ms = CHASSIS_KEEPALIVE_MS};
     struct chassis_error err = {0};
-    if (chassis_client_new(&options, &l->client, &err) != 0) {
+    if (rpc_relay_client_new(&options, &l->client, &err) != 0) {
         chassis_log_error(chassis_logger(l->chassis), "the leader cannot be called",
                           chassis_f_str("address", l->address), chassis_f_err(&err));
     }
