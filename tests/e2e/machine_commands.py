@@ -189,7 +189,7 @@ def certificates_are_signed_and_renewed(running):
 
 def an_authority_of_ones_own(running):
     with machines("machine-own"):
-        shell(blocks("tls.md", "An authority")[0] + """issue operator DNS:operator
+        shell(blocks("tls.md", "An authority")[0] + """issue operator DNS:operator; issue app DNS:app
               issue n1 DNS:draft-machine,DNS:n1; issue n2 DNS:draft-machine,DNS:n2""")
         Path("draft.yaml").write_text("endpoint: n1:2221\n"
                                       "tls: {ca: ca.pem, certificate: operator.pem, key: operator.key}\n")
@@ -202,8 +202,15 @@ def an_authority_of_ones_own(running):
         refused("n1", f"dctl machine init n1@n1 {files('n2')}", "not made out to 'n1'")
         refused("n1", f"dctl machine init n3@n3 --bind 0.0.0.0 {files('n3')}", "draft-machine")
         check("signs nothing" in on("n1", f"dctl machine init n1@n1 {files('n1')}"), "init takes the files")
+        local = ("curl -sS --resolve n1:2321:127.0.0.1 --cacert /mnt/home/ca.pem --cert /mnt/home/{0}.pem "
+                 "--key /mnt/home/{0}.key -H content-type:application/json -d {{}} "
+                 "https://n1:2321/draft.certificates.v1.CertificateService/GetAuthority || true")
+        until("a local caller is no operator", lambda: "class operator" in on("n1", local.format("app")))
+        until("unless its certificate says so", lambda: "not_found" in on("n1", local.format("operator")))
+        on("n1", "dctl probe --wait 120s http://127.0.0.1:2421/readyz")
         refused(None, "dctl machine add n2@n2 --ssh root@n2", "--machine-ca")
-        on(None, f"dctl machine add n2@n2 --ssh root@n2 {files('n2')}")
+        check("no draco is registered" in on(None, f"dctl machine add n2@n2 --ssh root@n2 {files('n2')}"),
+              "add names the services that it leaves out")
         until("and so does add", lambda: states() == {"n1": {"votes"}, "n2": {"votes"}})
         refused("n2", "dctl machine renew --force", "does not keep its authority")
 

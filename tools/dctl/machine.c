@@ -26,9 +26,19 @@ struct adding {
     bool invites; /* a member has yet to start */
 };
 
+/* The registry forgets a service that has been down for long, as if it had never been installed. */
 static int survey(struct dctl *d, struct machine_survey *s, struct chassis_error *err)
 {
-    return machine_survey_led(d, s, dctl_duration_ms(d, "timeout", LEADER_MS), err);
+    int rc = machine_survey_led(d, s, dctl_duration_ms(d, "timeout", LEADER_MS), err);
+    for (size_t i = 0; rc == 0 && i < MACHINE_CLUSTERS; i++) {
+        if (s->targets[i] == NULL && !s->elsewhere[i]) {
+            dctl_printf(d->err,
+                        "dctl: no %s is registered; if the platform has one, start it and run this "
+                        "command again\n",
+                        machine_services[i]);
+        }
+    }
+    return rc;
 }
 
 static int check_ssh(struct dctl *d)

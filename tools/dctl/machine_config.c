@@ -212,6 +212,8 @@ const char *machine_env_text(struct dctl *d, const struct machine *m, const char
         {"DRAFT_SERVICE_NETWORK_TLS_KEY", tls.key},
         {"DRAFT_SERVICE_NETWORK_TLS_CLIENT_REQUIRED", "true"},
         {"DRAFT_SERVICE_NETWORK_PEERS", peers},
+        /* An operator can have certificates signed, and can fetch the cluster secret. */
+        {"DRAFT_SERVICE_NETWORK_OPERATOR_LOOPBACK", "never"},
         {"DRAFT_SERVICE_ENTRYPOINT", urls_of(d, blueprints)},
         {"DRAFT_BROKERS_CATALYST_URL", catalysts != NULL ? urls_of(d, catalysts) : NULL},
         {"DRAFT_CATALYST_REPLICATED", catalysts != NULL ? "true" : NULL},
