@@ -91,6 +91,16 @@ static void on_writable(struct chassis_client_stream *stream, void *data)
     }
 }
 
+/* A node that has lost its data has lost the secret too, so only the others can tell. */
+static void warn_of_stranger(const struct outbound *o)
+{
+    chassis_log_warn(o->t->log, "a member runs, and does not know this cluster or this node",
+                     chassis_f_str("peer", o->member.name),
+                     chassis_f_str("address", o->member.address),
+                     chassis_f_str("advice", "if it has lost its data directory, it serves callers "
+                                             "from an empty one: stop it, and replace it"));
+}
+
 static void on_closed(struct chassis_client_stream *stream, const struct chassis_reply *status,
                       void *data)
 {
@@ -115,6 +125,9 @@ static void on_closed(struct chassis_client_stream *stream, const struct chassis
                          chassis_f_str("peer", o->member.name),
                          chassis_f_str("address", o->member.address), chassis_f_code(status->code),
                          chassis_f_str("reason", status->text));
+        if (status->code == CHASSIS_UNAUTHENTICATED || status->code == CHASSIS_PERMISSION_DENIED) {
+            warn_of_stranger(o);
+        }
     }
     if (was_up) {
         o->t->events->down(o->t->data, o->member.id);

@@ -207,6 +207,16 @@ def a_join_file_works_once(running):
     check(not twin.listening().ready(), "a second node with the same number does not take part")
 
 
+def a_member_that_starts_empty_is_named(running):
+    m = Members(running)
+    n1, n2 = m.begin(), m.add("n2", "--learner")
+    n2.kill()
+    processes.rmtree(n2.data)
+    n2.spawn()
+    wait_for("the warning", lambda: any("does not know this cluster" in line and "n2" in line
+                                        for line in n1.output().splitlines()), 120, every=0.1)
+
+
 def a_node_joins_over_tls(running):
     authority = certificates.Authority(running.directory("tls"))
 
@@ -270,4 +280,5 @@ def a_service_on_the_kit_moves_with_its_shared_file(running):
 
 main(one_node_grows_to_three_and_shrinks_again, a_dead_node_is_replaced_and_another_moves,
      changes_that_would_harm_are_refused, a_join_file_works_once, a_node_joins_over_tls,
-     draco_moves_with_its_keys, drasi_moves_with_its_sources, a_service_on_the_kit_moves_with_its_shared_file)
+     a_member_that_starts_empty_is_named, draco_moves_with_its_keys, drasi_moves_with_its_sources,
+     a_service_on_the_kit_moves_with_its_shared_file)
