@@ -12,7 +12,8 @@ from pathlib import Path
 
 import lib  # noqa: F401
 from catalysts import EVENTS, PATIENCE, SMALL, Catalysts, Load, ask, batch, join, leads
-from e2e import (check, client, dctl, events_pb, main, processes, refused, release_only, status_of, wait_for)
+from e2e import (check, client, dctl, events_pb, main, processes, refused, release_only, run, status_of,
+                 wait_for)
 from nats_server import Nats
 
 sys.path.insert(0, f"{processes.SOURCE}/tests/e2e/device")
@@ -227,6 +228,21 @@ def devices_call_any_node(running):
     check(True, "a node with another secret says so")
 
 
+def a_conversion_needs_the_secret_of_the_devices(running):
+    node = running.service("catalyst", SMALL)
+    ask(node.address, "devices", "add", "d")
+    node.stop()
+    secret = Path(f"{node.data}/devices.secret")
+    kept = secret.rename(f"{node.directory}/kept")
+    node.flags.append("--catalyst.replicated=true")
+    done = run(node.argv(), cwd=node.directory, seconds=PATIENCE)
+    check(done.code != 0 and "devices.secret' is missing" in done.out + done.err and not secret.exists(),
+          "it ends, and makes no other secret")
+    kept.rename(secret)
+    node.start(PATIENCE)
+    ask(node.address, "devices", "add", "e")
+
+
 def a_stream_in_nats_goes_on(running):
     nats = running.add(Nats()).start()
     cluster = Catalysts(running, [f"--catalyst.engines.nats.url={nats.url}"])
@@ -311,4 +327,5 @@ def a_released_directory_grows_to_three_nodes(running):
 
 main(processes_die_stop_and_hang, a_majority_is_lost_and_returns, the_disk_of_the_leader_hangs,
      all_disks_are_nearly_full, groups_delays_and_webhooks_go_on, devices_call_any_node,
-     a_stream_in_nats_goes_on, the_chassis_follows_the_leader, a_released_directory_grows_to_three_nodes)
+     a_conversion_needs_the_secret_of_the_devices, a_stream_in_nats_goes_on, the_chassis_follows_the_leader,
+     a_released_directory_grows_to_three_nodes)

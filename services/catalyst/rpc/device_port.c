@@ -27,22 +27,55 @@ static void secret_path(const struct chassis_settings *s, void *data, char ret_p
     }
 }
 
-/* Nodes that start without the file derive it from the cluster's secret, so they all make the same. */
+static int refuse_missing(const char *path, struct chassis_error *err)
+{
+    return chassis_error_set(
+        err, CHASSIS_CONFIG,
+        "'%s' is missing, and the keys of all devices come from it: restore it, or write 64 "
+        "new hexadecimal digits there and add the devices again",
+        path);
+}
+
+static int save_secret(struct cat_device_port *p, const char *path, struct chassis_error *err)
+{
+    char text[2 * CHASSIS_AUTH_MAC_LEN + 2];
+    *hex_encode(p->secret.data, CHASSIS_AUTH_MAC_LEN, text) = '\n';
+    int rc = chassis_disk_replace_file(chassis_disk_posix(), path,
+                                       chassis_view(text, sizeof text - 1), err);
+    p->unsaved = rc != 0;
+    return rc;
+}
+
+/* The devices of a node that was converted or restored have keys of another secret. */
+static int confirm_secret(struct cat_device_port *p, struct chassis_error *err)
+{
+    char path[PATH_MAX];
+    secret_path(chassis_runtime_settings(p->chassis), p, path);
+    bool in_use = cat_device_first(p->devices, "", &(struct cat_device_info){0});
+    int rc = in_use ? refuse_missing(path, err) : save_secret(p, path, err);
+    if (rc != 0) {
+        chassis_error_wrap(err, "catalyst.devices.secret");
+    }
+    return rc;
+}
+
+/* Nodes that start without the file derive it from the cluster's secret, so they all make the same.
+ * The only member saves it when its first term has shown that there are no devices. */
 static int share_secret(struct cat_device_port *p, struct chassis_error *err)
 {
-    char path[PATH_MAX], text[2 * CHASSIS_AUTH_MAC_LEN + 2];
+    char path[PATH_MAX];
     uint8_t mac[CHASSIS_AUTH_MAC_LEN];
     secret_path(chassis_runtime_settings(p->chassis), p, path);
     int rc = chassis_auth_secret_open(path, false, &p->secret, err);
     if (rc == -ENOENT) {
+        struct chassis_consensus_status status;
+        chassis_consensus_status(chassis_consensus(p->chassis), &status);
         chassis_error_clear(err);
         chassis_auth_mac(chassis_runtime_cluster_secret(p->chassis),
                          chassis_view_str("catalyst-devices-secret-v1"), mac);
-        hex_encode(mac, sizeof mac, text);
-        text[2 * sizeof mac] = '\n';
-        rc = chassis_disk_replace_file(chassis_disk_posix(), path,
-                                       chassis_view(text, sizeof text - 1), err);
-        rc = rc == 0 ? chassis_auth_secret_open(path, false, &p->secret, err) : rc;
+        chassis_buf_append(&p->secret, mac, sizeof mac);
+        p->unsaved = true;
+        rc = status.n_members > 1 ? save_secret(p, path, err) : 0;
     }
     if (rc != 0) {
         chassis_error_wrap(err, "catalyst.devices.secret");
@@ -68,11 +101,7 @@ int cat_device_port_secret(struct cat_device_port *p, struct chassis_error *err)
     bool in_use = cat_device_first(p->devices, "", &(struct cat_device_info){0});
     int rc = chassis_auth_secret_open(path, !in_use, &p->secret, err);
     if (rc == -ENOENT && in_use) {
-        rc = chassis_error_set(
-            err, CHASSIS_CONFIG,
-            "'%s' is missing, and the keys of all devices come from it: restore it, or write 64 "
-            "new hexadecimal digits there and add the devices again",
-            path);
+        rc = refuse_missing(path, err);
     }
     if (rc != 0) {
         chassis_error_wrap(err, "catalyst.devices.secret");
@@ -219,6 +248,7 @@ int cat_device_port_open(struct cat_device_port *p, struct chassis_error *err)
                                           .log = chassis_log_module("catalyst.devices"),
                                           .subject_filter = subject_filter};
     int rc = cat_devices_open(&options, &p->devices, err);
+    rc = rc == 0 && p->unsaved ? confirm_secret(p, err) : rc;
     follow_settings(p);
     return rc;
 }

@@ -37,6 +37,7 @@ struct cat_device_port {
     struct cat_devices *devices; /* NULL between terms */
     struct chassis_buf secret;
     uint8_t digest[8]; /* of the secret, in a cluster */
+    bool unsaved;      /* the secret was derived, and is in no file yet */
     struct chassis_client *blueprint;
     struct chassis_service exchange;
     struct chassis_http *http;
