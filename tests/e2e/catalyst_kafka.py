@@ -8,6 +8,7 @@ import sys
 import threading
 
 import lib  # noqa: F401
+from catalysts import PATIENCE, Catalysts, Load
 from e2e import Client, Failed, actors_pb, check, dctl, events_pb, grpc, main, processes, wait_for
 from streams import ids, wait_for_stream
 
@@ -208,7 +209,19 @@ def what_kafka_does_not_take_is_refused(running):
     client.close()
 
 
+def a_group_goes_on_at_the_next_leader(running):
+    kafka = running.add(Kafka())
+    cluster = Catalysts(running, [f"--catalyst.engines.kafka.url={kafka.servers}"])
+    load = Load(running, cluster.addresses, "far", "--backend", "kafka")
+    wait_for("the group's first events", lambda: load.member.seen, PATIENCE)
+    cluster.led().kill()
+    load.producer.goes_on()
+    wrong = load.judge()
+    check(wrong is None, wrong or "the events are there once and in order, and the group has missed none")
+
+
 if not os.path.exists(f"{processes.BIN}/kafka_mock"):
     print("  skip built without librdkafka")
     sys.exit(0)
-main(a_stream_in_kafka, killed_while_producing, what_kafka_does_not_take_is_refused)
+main(a_stream_in_kafka, killed_while_producing, what_kafka_does_not_take_is_refused,
+     a_group_goes_on_at_the_next_leader)
