@@ -151,6 +151,8 @@ static int judge(const struct survivors *s, struct chassis_buf *out, struct chas
     if (in_every_majority(s, newest) && (settled || in_every_majority(s, before))) {
         chassis_buf_append_str(out, "no acknowledged write is lost, unless the voters were changed "
                                     "while all these nodes were away\n");
+    } else if (s->certain->applied_index == 0) { /* as with a store in memory */
+        chassis_buf_append_str(out, "acknowledged writes that this log lacks may be lost\n");
     } else {
         chassis_buf_append_str(out, "writes acknowledged after ");
         print_applied(s->certain, out);

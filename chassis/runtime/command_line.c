@@ -23,6 +23,8 @@ static const struct {
     {"--man", "print the manual page, end"},
     {"--migrate", "run the migrations of the service's SQL databases, end"},
     {"--join FILE", "make the data directory of a new member of a replicated service, end"},
+    {"--restore FILE", "a service that has backups: make its data directory from one, end"},
+    {"--verify", "a service that has backups: check the data of a stopped node, end"},
     {"--log-end", "a stopped node of a cluster: print where its log ends, end"},
     {"--recover [PROOF]...",
      "after a lost majority: begin a new cluster with this node's data, end"},

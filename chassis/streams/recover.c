@@ -10,6 +10,7 @@
 enum { NAMED_MAX = 100 };
 
 struct lacking {
+    struct chassis_streams *streams;
     struct chassis_buf *notes;
     uint32_t first_stream;
     struct chassis_journal_range of_first; /* from 0: that stream is whole */
@@ -24,12 +25,19 @@ static void lacks(struct lacking *l, struct chassis_journal_range range)
     if (range.stream == l->first_stream && l->of_first.from == 0) {
         l->of_first = range;
     }
-    if (l->n_ranges++ < NAMED_MAX) {
-        chassis_buf_printf(l->notes,
-                           "this node lacks records %" PRIu64 " to %" PRIu64
-                           " of the journal's stream %u\n",
-                           range.from, range.to, range.stream);
+    if (l->n_ranges++ >= NAMED_MAX) {
+        return;
     }
+    chassis_buf_printf(l->notes, "this node lacks records %" PRIu64 " to %" PRIu64 " of ",
+                       range.from, range.to);
+    size_t before = l->notes->len;
+    if (l->streams->options.name != NULL) {
+        l->streams->options.name(l->streams->journal, range.stream, l->notes);
+    }
+    if (l->notes->len == before) {
+        chassis_buf_printf(l->notes, "the journal's stream %u", range.stream);
+    }
+    chassis_buf_append_byte(l->notes, '\n');
 }
 
 static void look(struct chassis_journal *journal, struct chassis_journal_bounds b,
@@ -82,7 +90,8 @@ int streams_recover(void *data, struct chassis_txn *txn, const struct chassis_re
                     struct chassis_error *err)
 {
     struct chassis_streams *s = data;
-    struct lacking l = {.notes = recovery->notes, .first_stream = s->options.first_stream};
+    struct lacking l = {
+        .streams = s, .notes = recovery->notes, .first_stream = s->options.first_stream};
     CHASSIS_ASSERT(!recovery->from_backup); /* a backup of streams makes a lone node */
     note_last_entry(s, l.notes);
     size_t n;

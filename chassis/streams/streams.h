@@ -38,6 +38,8 @@ struct chassis_streams_options {
     uint32_t first_stream; /* must be whole on this node before it begins to lead; 0 = none */
     unsigned injected;     /* enum chassis_streams_injected; tests only */
     uint64_t copy_rate;    /* bytes a second at which missing records are fetched; 0 = 100 MiB */
+    /* For --recover: appends what users call the stream, or nothing. May be NULL. */
+    void (*name)(struct chassis_journal *journal, uint32_t stream, struct chassis_buf *out);
 };
 enum chassis_streams_injected {
     CHASSIS_INJECTED_LOCAL_COMPLETION = 1, /* an append completes after the local sync */

@@ -81,6 +81,7 @@ static int configure(struct chassis *c, struct chassis_runtime_streams *ret,
     ret->replicated = is_replicated(own);
     ret->options.log_stream = CAT_LOG_STREAM;
     ret->options.first_stream = CAT_CATALOG_STREAM;
+    ret->options.name = cat_catalog_name_stream;
     ret->options.journal = (struct chassis_journal_options){
         .directory = path,
         .repair = "Catalyst has no other copy: put back a backup, with catalyst --restore. "

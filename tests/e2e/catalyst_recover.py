@@ -47,6 +47,7 @@ def a_survivor_keeps_its_streams(running):
     done = run([program, "--recover", *flags])
     said = re.search(r"around 20\S+Z or later can be lost\nthis node has all records", done.out)
     check(done.code == 0 and said, f"{done.out}{done.err}")
+    check("after entry 0" not in done.out, "it names no entry that says nothing")
     c.start(PATIENCE)
     check(count(c) == 100, "it has the events of its log")
     publish(c, range(95, 105))

@@ -90,6 +90,7 @@ def holds_all_before_the_backup(running, addresses):
 
 def a_lone_node_is_backed_up_restored_and_verified(running):
     node, file = holds_all_before_the_backup(running, [running.service("catalyst", SMALL).address])
+    check(all(f"  {flag} " in offline(node, "--help").out for flag in ("--restore", "--verify")), "--help")
     check("stop it first" in offline(node, "--verify").err, "--verify wants a stopped node")
     node.stop()
     check(offline(node, "--verify").out.startswith("sound: "), "--verify: sound")

@@ -487,3 +487,36 @@ void cat_catalog_close(struct cat_catalog *c)
     chassis_buf_fini(&c->copy.payload);
     free(c);
 }
+
+/* ---- a stopped node ---- */
+
+static int take_record(const struct chassis_journal_record *record, void *data)
+{
+    return decode(data, record->payload, record->index, false, NULL) != 0;
+}
+
+void cat_catalog_name_stream(struct chassis_journal *journal, uint32_t number,
+                             struct chassis_buf *out)
+{
+    struct cat_catalog *c = cat_catalog_new(NULL, NULL);
+    uint64_t next = chassis_journal_stream(journal, CAT_CATALOG_STREAM).first_index, from;
+    do {
+        from = next;
+        (void)chassis_journal_read(journal, CAT_CATALOG_STREAM, from, READ_BYTES, take_record, c,
+                                   NULL);
+        next = c->applied_index + 1;
+    } while (next > from);
+    chassis_list_foreach (link, &c->rows) {
+        const struct row *r = chassis_list_entry(link, struct row, link);
+        _Alignas(16) struct cat_selection rules[CAT_SELECTIONS_MAX];
+        struct cat_stream_row row;
+        if (r->kind == CAT_ROW_STREAM &&
+            cat_row_decode(&cat_stream_row_layout,
+                           chassis_view(r->bytes + r->key_len, r->value_len), rules, sizeof rules,
+                           &row, NULL) == 0 &&
+            row.number == number) {
+            chassis_buf_printf(out, "stream '%.*s'", (int)r->key_len, (const char *)r->bytes);
+        }
+    }
+    cat_catalog_close(c);
+}

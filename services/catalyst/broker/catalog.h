@@ -98,6 +98,9 @@ void cat_catalog_rows(struct cat_catalog *catalog, enum cat_row_kind kind,
                       struct cat_rows *ret_rows);
 bool cat_rows_next(struct cat_rows *rows, struct chassis_view *ret_key,
                    struct chassis_view *ret_value);
+/* Appends "stream 'NAME'" if the catalog in the journal of a stopped node has this number. */
+void cat_catalog_name_stream(struct chassis_journal *journal, uint32_t number,
+                             struct chassis_buf *out);
 /* The catalog of a broker, for groups. */
 struct cat_broker;
 struct cat_catalog *cat_broker_catalog(struct cat_broker *broker);

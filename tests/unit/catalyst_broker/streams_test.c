@@ -8,6 +8,27 @@ static void change_to(const struct cat_stream_config *config)
     assert_no_error(stream_update(config), &change_err);
 }
 
+static void name_all(void *data)
+{
+    for (uint32_t number = CAT_FIRST_STREAM; number < CAT_FIRST_STREAM + 10; number++) {
+        cat_catalog_name_stream(f.rig.journal, number, data);
+    }
+}
+
+static void a_recovery_finds_the_names_of_streams(void **state)
+{
+    struct chassis_buf names = {0};
+    fixture_begin(1, 1 << 20);
+    make_stream(.name = V("gone"));
+    make_stream(.name = V("orders"));
+    assert_int_equal(stream_delete("gone"), 0);
+    fixture_reopen(false);
+    fixture_call(name_all, &names);
+    assert_string_equal(names.data, "stream 'default'stream 'orders'");
+    chassis_buf_fini(&names);
+    fixture_end();
+}
+
 /* ---- limits ---- */
 
 static void removed_events_stay_removed_when_the_limit_is_lifted(void **state)
@@ -561,6 +582,7 @@ int main(void)
         cmocka_unit_test(a_reader_may_go_while_its_place_is_looked_for),
         cmocka_unit_test(a_stream_may_go_while_its_events_are_looked_for),
         cmocka_unit_test(a_slow_stream_does_not_pin_the_segments_of_a_fast_one),
+        cmocka_unit_test(a_recovery_finds_the_names_of_streams),
         cmocka_unit_test(a_hundred_thousand_streams_are_fine),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
