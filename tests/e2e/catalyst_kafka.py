@@ -212,7 +212,7 @@ def what_kafka_does_not_take_is_refused(running):
 def a_group_goes_on_at_the_next_leader(running):
     kafka = running.add(Kafka())
     cluster = Catalysts(running, [f"--catalyst.engines.kafka.url={kafka.servers}"])
-    load = Load(running, cluster.addresses, "far", "--backend", "kafka")
+    load = Load(running, cluster.addresses, "far", "--backend", "kafka", "--timeout", "50s")
     wait_for("the group's first events", lambda: load.member.seen, PATIENCE)
     cluster.led().kill()
     load.producer.goes_on()
