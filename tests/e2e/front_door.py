@@ -10,7 +10,7 @@ from pathlib import Path
 import lib  # noqa: F401
 import grpc
 from door import Door, Web
-from e2e import check, client, dctl, main, run, status_of, wait_for
+from e2e import ALL, check, client, dctl, main, processes, run, status_of, wait_for
 from probed import register
 from processes import free_port, http
 
@@ -176,6 +176,19 @@ def rate_limits(running):
     check([passed("/ip", {"x-forwarded-for": f"192.0.2.{n}"}, f"127.0.0.{s}")
            for n, s in ((1, 1), (2, 1), (1, 3), (1, 2), (2, 2), (2, 2))] == [3, 0, 3, 3, 3, 0],
           "three for each address, which only a trusted proxy can name")
+
+
+def old_workers_end_beside_many_rate_limits(running):
+    door = Door(running)
+    routes = [{"name": f"r{i}", "match": {"path": f"/r{i}"}, "rate_limit": {"requests": 100, "per": "1s"}}
+              for i in range(602)]
+    door.add(*routes[:2])
+    door.ask("/r0")
+    door.add()
+    door.add(*routes[2:])
+    processes.pause(6)  # until Fuse has counted them anew
+    wait_for("their end", lambda: door.fuse.metric("fuse_haproxy_old_workers") == 0, 90, 0.2)
+    check(True, "no old worker is left")
 
 
 def sticky_cookies_and_targets(running):
@@ -394,4 +407,5 @@ def options_files_and_refusals(running):
 
 main(paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
      sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https,
-     an_access_log_that_is_not_read, options_files_and_refusals, headers_are_changed_once_and_always)
+     an_access_log_that_is_not_read, options_files_and_refusals, headers_are_changed_once_and_always,
+     *[old_workers_end_beside_many_rate_limits] * ALL)

@@ -505,8 +505,9 @@ static void write_global(struct render *r, struct chassis_buf *out)
         fuse_text_word(out, r->options->directory);
         chassis_buf_append_byte(out, '\n');
     }
-    if (r->tables.len != 0) {
-        chassis_buf_append_str(out, "    localpeer fuse\n");
+    if (r->tables.len != 0) { /* with more tables than that, an old worker may never end */
+        chassis_buf_append_str(out, "    localpeer fuse\n"
+                                    "    tune.peers.max-updates-at-once 1000000\n");
     }
     uint32_t buffer = BUFFER_BYTES, room = r->plan->backends.room;
     for (unsigned i = 0; i < r->options->statics->n_listeners; i++) {
