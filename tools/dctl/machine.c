@@ -233,7 +233,7 @@ static int add_member(struct dctl *d, struct adding *a, enum machine_service ser
                       uint64_t *ret_id, struct chassis_error *err)
 {
     Draft__Cluster__V1__AddRequest req = DRAFT__CLUSTER__V1__ADD_REQUEST__INIT;
-    Draft__Cluster__V1__AddResponse *res;
+    Draft__Cluster__V1__AddResponse *res = NULL;
     const machine_cluster *c = a->survey.clusters[service];
     const char *port = machine_port_of(machine_find(c, c->leader)->peer_address);
     uint8_t hash[CHASSIS_AUTH_MAC_LEN];

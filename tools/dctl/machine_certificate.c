@@ -353,7 +353,7 @@ static int ask_authority(struct dctl *d, struct renewal *r, struct chassis_error
 {
     Draft__Certificates__V1__GetAuthorityRequest req =
         DRAFT__CERTIFICATES__V1__GET_AUTHORITY_REQUEST__INIT;
-    Draft__Certificates__V1__GetAuthorityResponse *res;
+    Draft__Certificates__V1__GetAuthorityResponse *res = NULL;
     uint64_t began_ns = chassis_os_monotonic_ns();
     int rc;
     do {

@@ -169,6 +169,11 @@ struct fate fakes_next_fate(const char *name)
 
 void fakes_route(struct exchange *ex)
 {
+    /* The chassis asks this by itself. A fake is no cluster, and its faults are for the service. */
+    if (strcmp(ex->path, "/draft.cluster.v1.ClusterService/Watch") == 0) {
+        ex->fault = CHASSIS_UNIMPLEMENTED;
+        return;
+    }
     const struct fake *f = other_of(ex->name)->fakes;
     struct fate fate = fakes_next_fate(ex->name);
     ex->delay_ns = fate.delay_ns;
