@@ -1,5 +1,6 @@
 #include "runtime/fit.h"
 
+#include <stdio.h>
 #include <sys/statvfs.h>
 
 #include "os/disk.h"
@@ -7,12 +8,25 @@
 
 enum { SEGMENT_LEAST = 4 << 20 }; /* holds the largest command and the largest event */
 
+/* Of the nearest directory that exists. */
+static bool file_system_of(const char *directory, struct statvfs *ret_vfs)
+{
+    char path[4096], parent[4096];
+    snprintf(path, sizeof path, "%s", directory);
+    while (statvfs(path, ret_vfs) != 0) {
+        chassis_disk_parent(path, parent);
+        if (strcmp(path, parent) == 0) {
+            return false;
+        }
+        memcpy(path, parent, sizeof path);
+    }
+    return true;
+}
+
 struct chassis_fit chassis_runtime_fit(const char *directory)
 {
-    char parent[4096];
     struct statvfs vfs;
-    chassis_disk_parent(directory, parent);
-    if ((statvfs(directory, &vfs) != 0 && statvfs(parent, &vfs) != 0) || vfs.f_blocks == 0) {
+    if (!file_system_of(directory, &vfs) || vfs.f_blocks == 0) {
         return (struct chassis_fit){UINT64_MAX, UINT64_MAX};
     }
     uint64_t tenth = (uint64_t)vfs.f_blocks * vfs.f_frsize / 10;
