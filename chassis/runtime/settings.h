@@ -33,11 +33,12 @@ enum settings_store {
     KEY(drain_grace_ms, DURATION, "service.drain_grace", "5s", "Time that calls have to finish on shutdown.", .min = 0, .max = 600000) \
     KEY(stall_ms, DURATION, "service.stall_timeout", "2s", "Time without progress of the journal or the apply thread after which the process is not ready and a leader hands over.", .min = 100, .max = 3600000) \
     KEY(report_interval_ms, DURATION, "service.report_interval", "5s", "Time between reports to Blueprint.", .min = 100, .max = 60000) \
+    KEY(workers, INT, "service.workers", "2", "Threads that run handlers which may block, at least.", .min = 1, .max = 256) \
+    KEY(workers_max, INT, "service.workers_max", "64", "Most such threads: they are added while calls wait and processors are idle.", .min = 1, .max = 1024) \
+    \
     KEY(check_probe, STRING, "service.check.probe", NULL, "Health check that Blueprint's nodes make of this process: tcp, http:/PATH, grpc or grpc:SERVICE.") \
     KEY(check_interval_ms, DURATION, "service.check.interval", "10s", "Time between its probes.", .min = 1000, .max = 300000) \
     KEY(check_timeout_ms, DURATION, "service.check.timeout", "2s", "Time for the answer to a probe.", .min = 10, .max = 60000) \
-    KEY(workers, INT, "service.workers", "2", "Threads that run handlers which may block, at least.", .min = 1, .max = 256) \
-    KEY(workers_max, INT, "service.workers_max", "64", "Most such threads: they are added while calls wait and processors are idle.", .min = 1, .max = 1024) \
     \
     KEY(client_attempts, INT, "service.clients.attempts", "3", "Most attempts of a call of another service, or of an HTTP request.", .min = 1, .max = 100) \
     KEY(client_retries, INT, "service.clients.retries", "10", "Retries that a client may make, in percent of its calls, beyond 10 a second; 0 = none.", .min = 0, .max = 1000) \
