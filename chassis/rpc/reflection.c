@@ -166,6 +166,9 @@ static void answer_services(const struct chassis_server *server, struct chassis_
 {
     struct chassis_buf list = {0}, one = {0};
     for (size_t i = 0; i < server->n_services; i++) {
+        if (server->services[i]->type->file == NULL) { /* clients would ask for it, and give up */
+            continue;
+        }
         chassis_buf_clear(&one);
         wire_append_bytes(&one, 1, chassis_view_str(server->services[i]->type->name));
         wire_append_bytes(&list, 1, chassis_buf_view(&one));
