@@ -124,7 +124,7 @@ def messages_no_client_would_send(running):
                 "UNIMPLEMENTED", "no.such.Service", "an unknown service")
         refused(lambda: c.unary("core.consensus.raft.v1.RaftService/Join",
                                 raft_pb.JoinRequest(node_id="x", raft_address="y"),
-                                raft_pb.JoinResponse), "UNIMPLEMENTED", "", "RaftService/Join")
+                                raft_pb.JoinResponse), "INVALID_ARGUMENT", "host:port", "RaftService/Join")
         code, message = status_of(lambda: c.unary(f"{KV}/Get", raw_set(b"k"), kv_pb.GetResponse,
                                                   metadata=[("x-long", "v" * 100000)]))
         check(code in ("RESOURCE_EXHAUSTED", "INTERNAL", "UNAVAILABLE"),

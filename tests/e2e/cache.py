@@ -126,7 +126,7 @@ def redis_down_and_silent(running):
     wait_for("the end of the complaint", lambda: "Redis fails" not in readyz(service)[1])
 
     says(service, "set price old")
-    redis.server.process.send_signal(signal.SIGSTOP)
+    redis.server.freeze()
     check(says(service, "get other loaded") == "loaded", "a silent Redis means loading")
     check(says(service, "get other 1;" * 100) == "1" * 100,
           "further gets do not wait for it, or this would time out")
@@ -159,7 +159,7 @@ def a_short_deadline_is_no_failure_of_redis(running):
     service = running.service("traced_service", [redis.url, "--caches.main.timeout=1s"])
     wait_for("a connection", lambda: says(service, "get k 2") == "1")
     before = service.output().count("Redis fails")
-    redis.server.process.send_signal(signal.SIGSTOP)
+    redis.server.freeze()
     wait_for("a silence of the whole timeout, seen by hasty calls alone",
              lambda: status_of(lambda: says(service, "get k 2", seconds=0.5))
              and service.output().count("Redis fails") > before)

@@ -49,7 +49,7 @@ def processes_die_stop_and_hang(running):
         survives(load, text)
         node.start(PATIENCE)
     node = cluster.led()
-    node.server.process.send_signal(signal.SIGSTOP)
+    node.server.freeze()
     try:
         cluster.led(but=node)
         survives(load, "the leader hangs")

@@ -130,7 +130,7 @@ def what_nats_stored_after_the_timeout_stands_once(running):
     nats = running.add(Nats()).start()
     far = started(running, "nats", nats.url)
     far.store([0])
-    nats.server.process.send_signal(signal.SIGSTOP)
+    nats.server.freeze()
     answer = far.publish([1, 2])
     nats.server.process.send_signal(signal.SIGCONT)
     check(answer.accepted == 0 and "may have been stored" in answer.refusals[0].text, "no answer, no promise")
@@ -202,7 +202,7 @@ def a_window_that_could_not_be_set_is_set_later(running):
     far = started(running, "nats", nats.url)
     far.store([0])
     far.dctl("streams", "update", "far", "--dedupe", "1m")
-    nats.server.process.send_signal(signal.SIGSTOP)
+    nats.server.freeze()
     answer = far.publish([1, 2])
     nats.server.process.send_signal(signal.SIGCONT)
     far.store([1, 2])
@@ -213,7 +213,7 @@ def a_silent_server_does_not_hold_up_the_end(running):
     nats = running.add(Nats()).start()
     far = started(running, "nats", nats.url)
     far.store([0])
-    nats.server.process.send_signal(signal.SIGSTOP)
+    nats.server.freeze()
     with client(far.catalyst.address) as c:
         request = events_pb.ReadRequest(stream="far", start={"time_ns": 5})
         for _ in range(10):

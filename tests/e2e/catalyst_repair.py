@@ -183,7 +183,7 @@ def a_new_leader_repairs_its_catalog_and_its_searches(running):
 
 def spoil_everywhere(cluster, text):
     for node in cluster.nodes:
-        node.server.process.send_signal(signal.SIGSTOP)
+        node.server.freeze()
     for node in cluster.nodes:
         spoil(node, text)
     for node in cluster.nodes:

@@ -124,7 +124,7 @@ def readers_that_reconnect(running):
     publish(catalyst, [3, 4, 5])
     wait_for("the events", lambda: alone.has("<5>") and member.has("<5>") and "<5>" in audit.output())
     for held in alone, member, audit:
-        held.server.process.send_signal(signal.SIGSTOP)
+        held.server.freeze()
     set_back(catalyst)
     publish(catalyst, NEW)
     for held in alone, member, audit:

@@ -115,7 +115,7 @@ def an_instance_that_hangs_holds_up_no_upload(running):
     it, nodes = Run(taker), [node for node in cluster.nodes if node is not hung]
     upload(it.url(), bytes(4 * MIB))
     before, most = [node.server.memory()["RssAnon"] for node in nodes], 0
-    hung.server.process.send_signal(signal.SIGSTOP)
+    hung.server.freeze()
     try:
         stream = Upload(it.url())
         for _ in range(48):

@@ -179,7 +179,7 @@ def freeze_the_leader(hub):
     hub.create(once)
     job, = hub.take(once)
     hub.beat([job])
-    hub.node.server.process.send_signal(signal.SIGSTOP)
+    hub.node.server.freeze()
     processes.pause(15.5)  # longer than a lease
     hub.node.server.process.send_signal(signal.SIGCONT)
     check(hub.get(job, waitMs=1000)["status"] == "Processing" and not hub.beat([job]),

@@ -165,7 +165,7 @@ def a_leader_frozen_amid_a_reset_does_not_go_on(running):
         def process(self, request, context):
             if not terms and applied.wait(60):
                 self.frozen = wait_for("the caller", nodes.leader)
-                self.frozen.server.process.send_signal(signal.SIGSTOP)
+                self.frozen.server.freeze()
             terms.append(int(dict(context.invocation_metadata())["drasi-leader"].split("/")[1]))
             return super().process(request, context)
     api, consumer = with_rooms(Rest(nodes.nodes[0])), running.add(Freezing())

@@ -146,7 +146,7 @@ def leader_killed(w):
 def leader_frozen(w):
     node = w.leader().node
     other = drasi.Rest(next(n for n in w.cluster.nodes if n is not node))
-    node.server.process.send_signal(signal.SIGSTOP)
+    node.server.freeze()
     try:
         n = int(w.pg.sql("SELECT n FROM counter"))
         wait_for("its successor", lambda: folded(w.ours.events, "counter")[0]["n"] > n, 90, 0.2)

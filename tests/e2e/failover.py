@@ -113,7 +113,7 @@ def fuse_leaves_a_dead_machine(running):
             code, found = status_of(lambda: list(c.processes(name="echo").values()))
         return found[0] if code == "OK" else sd_pb.Process()
     wait_for("an answer through HAProxy", lambda: request() == 200, 60)
-    echo.server.process.send_signal(signal.SIGSTOP)
+    echo.server.freeze()
     statuses = []
 
     def hold_a_request(n):
@@ -187,7 +187,7 @@ def stays_leader(running, lan, leader, cut_off, seconds):
     before = wait_for("the term", terms)
     busy = running.add(Busy())
     processes.pause(seconds / 2)
-    leader.server.process.send_signal(signal.SIGSTOP)
+    leader.server.freeze()
     processes.pause(0.7)
     leader.server.process.send_signal(signal.SIGCONT)
     user.goes_on()

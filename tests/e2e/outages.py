@@ -11,7 +11,7 @@ from e2e import Client, check, client, dctl, main, processes, refused, sd_pb, wa
 
 @contextlib.contextmanager
 def frozen(node):
-    node.server.process.send_signal(signal.SIGSTOP)
+    node.server.freeze()
     try:
         yield
     finally:

@@ -318,7 +318,7 @@ def the_living_stay_and_the_dead_go_when_blueprint_was_away(running):
     wait_for("both", lambda: len(states(cluster) or {}) == 2)
     for what, away, stop, start in (("restarted", 12, node.kill, node.start),
                                     ("stopped for a while", 4,
-                                     lambda: node.server.process.send_signal(signal.SIGSTOP),
+                                     lambda: node.server.freeze(),
                                      lambda: node.server.process.send_signal(signal.SIGCONT))):
         stop()
         if dead.alive():

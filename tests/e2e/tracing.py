@@ -80,7 +80,7 @@ def a_slow_trace_is_whole_without_sampling(running):
     check([s["service"] for s in trace(slow, f"--address={c.address}")["spans"]] == ["c"],
           "--address needs no Blueprint")
 
-    b.server.process.send_signal(signal.SIGSTOP)
+    b.server.freeze()
     try:
         done = dctl_ok(cluster.endpoint, "trace", slow)
     finally:

@@ -81,7 +81,7 @@ def a_watch_survives_blueprint(running):
         node.stop()
         wait_for("the outage in /readyz", lambda: "'watched/*'" in readyz(service)[1])
         check(readyz(service)[0] == 200, "the service stays ready with what it knows")
-        service.server.process.send_signal(signal.SIGSTOP)  # it must miss the changes
+        service.server.freeze()  # it must miss the changes
         try:
             node.start()
             with client(cluster.endpoint) as restarted:

@@ -152,6 +152,12 @@ class Server:
         assert self.process.stdout
         return self.process.stdout.readline().decode().strip()
 
+    def freeze(self) -> None:
+        """SIGSTOP. On a busy machine threads run on for a while, so this waits for the last."""
+        self.process.send_signal(signal.SIGSTOP)
+        wait_for("the stop", lambda: not self.alive() or
+                 os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WNOWAIT | os.WNOHANG))
+
     def cpu_s(self) -> float:
         """User and system time of the process, its ended threads included."""
         with open(f"/proc/{self.pid}/stat", encoding="ascii") as f:

@@ -51,7 +51,7 @@ def it_beats_the_watchdog_while_its_loop_runs(running):
     for _ in range(4):
         manager.wait("WATCHDOG=1")
         manager.heard.remove("WATCHDOG=1")
-    service.server.process.send_signal(signal.SIGSTOP)
+    service.server.freeze()
     try:  # a process that hangs is silent: its manager will notice
         manager.socket.settimeout(1)
         while True:

@@ -41,7 +41,7 @@ def start_call(c, method, ms, **options):
 @contextlib.contextmanager
 def stopped(service):
     """What is sent meanwhile arrives at once, however slowly it was sent."""
-    service.server.process.send_signal(signal.SIGSTOP)
+    service.server.freeze()
     try:
         yield
     finally:
