@@ -4,6 +4,7 @@ import fcntl
 import gzip
 import json
 import os
+import signal
 import ssl
 from pathlib import Path
 
@@ -233,7 +234,29 @@ def sticky_cookies_and_targets(running):
     check(door.ask("/slow?hang").status == 504, "an attempt that takes too long")
 
 
+def use_one_processor():
+    """HAProxy then has one thread. With several, it may drop a report on a busy machine."""
+    os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
+
+
+def dropped_reports_are_counted(running):
+    door = Door(running)
+    door.add({"name": "a", "match": {"path_prefix": "/a"}, "respond": {"status": 200}})
+    door.fuse.server.freeze()
+    try:
+        with open(next(Path(door.fuse.data).rglob("requests.pipe")), "wb", buffering=0) as pipe:
+            os.set_blocking(pipe.fileno(), False)
+            while pipe.write(b"\n" * 4096):
+                pass
+        check(all(door.ask("/a").status == 200 for _ in range(5)), "a full pipe stops no request")
+    finally:
+        door.fuse.server.process.send_signal(signal.SIGCONT)
+    wait_for("the metric", lambda: door.fuse.metric("fuse_haproxy_reports_dropped_total"), 90, 0.2)
+    wait_for("the log", lambda: "HAProxy has dropped reports" in door.fuse.output())
+
+
 def the_log_and_the_metrics(running):
+    use_one_processor()
     log = Path(running.directory("log"), "access log")
     door = Door(running, f"--fuse.listener.access_log={log}")
     door.add({"name": "plain", "match": {"path_prefix": "/plain"}, "rewrite": {"path": "/x"}},
@@ -273,6 +296,7 @@ def the_log_and_the_metrics(running):
 
 
 def an_access_log_that_is_not_read(running):
+    use_one_processor()
     pipe = f"{running.directory('log')}/pipe"
     os.mkfifo(pipe)
     with open(os.open(pipe, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as reader:
@@ -405,7 +429,8 @@ def options_files_and_refusals(running):
     check(done.out == "" and not missing, f"{len(wrong)} routes are refused with their field {missing}")
 
 
-main(paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
+main(dropped_reports_are_counted,
+     paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
      sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https,
      an_access_log_that_is_not_read, options_files_and_refusals, headers_are_changed_once_and_always,
      *[old_workers_end_beside_many_rate_limits] * ALL)

@@ -17,6 +17,7 @@
 #include "fuse/haproxy/access_log.h"
 #include "fuse/haproxy/render.h"
 #include "fuse/haproxy/report.h"
+#include "fuse/haproxy/runtime.h"
 #include "fuse/haproxy/text.h"
 #include "os/future.h"
 #include "os/os.h"
@@ -24,8 +25,10 @@
 enum {
     PIPE_BYTES = 1 << 20, /* the most that Linux gives without privileges */
     PAUSE_MS = 10,        /* between reads, so that each takes many lines */
-    ROUTES_MAX = 998,     /* with metrics of their own; a family has 1,000 members */
-    NAMES_MAX = 100000,   /* that are remembered */
+    ASK_EVERY_MS = 5000,  /* for dropped reports, while reports come */
+    ASK_TIMEOUT_MS = 200,
+    ROUTES_MAX = 998,   /* with metrics of their own; a family has 1,000 members */
+    NAMES_MAX = 100000, /* that are remembered */
 };
 
 struct route_metrics {
@@ -47,7 +50,9 @@ struct fuse_requests {
     struct route_metrics routes[ROUTES_MAX + 2];
     struct access_log *logs; /* by listener */
     bool overrun;            /* at the last read */
-    struct chassis_counter *overruns;
+    struct chassis_counter *overruns, *drops;
+    char socket[PATH_MAX];    /* HAProxy's runtime socket */
+    uint64_t worker, dropped; /* as it last said */
 };
 
 /* ---- metrics ---- */
@@ -142,14 +147,44 @@ static void read_pipe(struct fuse_requests *q)
     }
 }
 
+/* A thread of HAProxy also drops its line if another one is held up while it writes to the pipe. */
+static void ask_for_drops(struct fuse_requests *q)
+{
+    struct chassis_buf answer = {0};
+    char pid[32], number[32];
+    if (fuse_runtime_ask(q->socket, "show info", ASK_TIMEOUT_MS, &answer, NULL) == 0 &&
+        fuse_runtime_info((const char *)answer.data, "Pid", pid, sizeof pid) &&
+        fuse_runtime_info((const char *)answer.data, "DroppedLogs", number, sizeof number)) {
+        uint64_t worker = strtoull(pid, NULL, 10), dropped = strtoull(number, NULL, 10);
+        uint64_t known = worker == q->worker ? q->dropped : 0;
+        if (dropped > known) {
+            chassis_counter_add(q->drops, dropped - known);
+            chassis_log_warn(q->log,
+                             "HAProxy has dropped reports: these requests are missing from the "
+                             "metrics and the access log",
+                             chassis_f_u64("requests", dropped - known));
+        }
+        q->worker = worker;
+        q->dropped = dropped;
+    }
+    chassis_buf_fini(&answer);
+}
+
 static void run(void *data)
 {
     struct fuse_requests *q = data;
     struct pollfd fds[] = {{.fd = q->stop, .events = POLLIN}, {.fd = q->pipe, .events = POLLIN}};
+    uint64_t ask_ns = 0; /* 0 = no report since the last question */
     while (fds[0].revents == 0) {
-        if (poll(fds, 2, -1) > 0) {
+        if (poll(fds, 2, ask_ns != 0 ? ASK_EVERY_MS : -1) > 0) {
             (void)poll(fds, 1, PAUSE_MS);
             read_pipe(q);
+            ask_ns =
+                ask_ns != 0 ? ask_ns : chassis_os_monotonic_ns() + ASK_EVERY_MS * CHASSIS_NS_PER_MS;
+        }
+        if (ask_ns != 0 && chassis_os_monotonic_ns() >= ask_ns) {
+            ask_for_drops(q);
+            ask_ns = 0;
         }
     }
 }
@@ -200,6 +235,9 @@ int fuse_requests_open(const char *directory, const struct fuse_statics *statics
     q->overruns =
         chassis_counter("fuse_haproxy_report_overruns_total",
                         "Times that HAProxy's reports of requests may have been lost.", NULL, 0);
+    q->drops = chassis_counter("fuse_haproxy_reports_dropped_total",
+                               "Requests that HAProxy could not report.", NULL, 0);
+    snprintf(q->socket, sizeof q->socket, "%s/" FUSE_PLAN_RUNTIME_SOCKET, directory);
     int rc = open_pipe(q, directory, err);
     rc = rc == 0 ? open_logs(q, group, err) : rc;
     if (rc == 0 && (rc = chassis_os_thread_start("requests", &q->thread)) != 0) {
