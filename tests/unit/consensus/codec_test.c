@@ -103,7 +103,7 @@ static void an_envelope_keeps_everything(void **state)
     assert_int_equal(got.floor, 5);
     assert_view_equal(got.request_id, e.request_id);
     assert_view_equal(got.command, e.command);
-    out->data[0] = 2;
+    out->data[0] = 3;
     assert_int_equal(envelope_decode(chassis_buf_view(out), &got), CHASSIS_BAD_VERSION);
 }
 
