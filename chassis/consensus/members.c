@@ -191,7 +191,7 @@ static int removed_error(const char *name, struct chassis_error *err)
 {
     return chassis_error_set(err, CHASSIS_CONFIG,
                              "node '%s' was removed from its cluster: to use this machine again, "
-                             "empty the data directory and add it anew",
+                             "empty the data directory and add it again",
                              name);
 }
 

@@ -122,7 +122,7 @@ static void ping(struct chassis_consensus *n)
     }
 }
 
-/* The voters may change during a round, so they are counted anew each time. */
+/* The voters may change during a round, so they are counted again each time. */
 static bool majority_agrees(const struct chassis_consensus *n)
 {
     unsigned agree = 0;

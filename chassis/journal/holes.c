@@ -229,7 +229,7 @@ static void on_timeout(struct chassis_timer *timer)
     a->done(a, CHASSIS_UNAVAILABLE);
 }
 
-/* Whether it must wait. Progress starts its time anew. */
+/* Whether it must wait. Progress starts its time again. */
 static bool must_wait(struct chassis_journal *j, struct chassis_journal_await *a)
 {
     uint64_t before = a->missing.from;

@@ -218,7 +218,7 @@ def lost_events_stop_neither_producers_nor_limits(running):
     cluster = filled(running, SCRUBBING)
     spoil_everywhere(cluster, "<7>")
     endpoint = ",".join(cluster.addresses)
-    ask(endpoint, "streams", "update", "orders", "--dedupe", "2h")  # the window is read anew
+    ask(endpoint, "streams", "update", "orders", "--dedupe", "2h")  # the window is read again
     leader = cluster.led()
     silent = next(n for n in cluster.nodes if n is not leader).server.process
     silent.send_signal(signal.SIGSTOP)  # it may have the event

@@ -127,7 +127,7 @@ def an_instance_that_hangs_holds_up_no_upload(running):
     wait_for("its copy", lambda: holds(hung, it, bytes(48 * MIB)), 90, every=0.3)
 
 
-def a_damaged_copy_is_not_served_and_is_fetched_anew(running):
+def a_damaged_copy_is_not_served_and_is_fetched_again(running):
     cluster, content = three(running, "--draco.objects.sweep-interval=200ms"), os.urandom(1000)
     a, b, c = cluster.nodes
     it, url = queued(a, content)
@@ -235,6 +235,6 @@ def files_travel_with_tls(running):
 
 main(a_file_outlives_the_instance_that_took_it, replaced_late_and_broken_uploads_leave_nothing,
      an_instance_relays_and_fetches_what_it_lacks, a_file_that_no_majority_takes_is_refused,
-     an_instance_that_hangs_holds_up_no_upload, a_damaged_copy_is_not_served_and_is_fetched_anew,
+     an_instance_that_hangs_holds_up_no_upload, a_damaged_copy_is_not_served_and_is_fetched_again,
      uploads_need_a_majority, earlier_files_are_taken_over, a_new_member_votes_when_it_has_all_files,
      files_travel_with_tls)

@@ -187,7 +187,7 @@ def old_workers_end_beside_many_rate_limits(running):
     door.ask("/r0")
     door.add()
     door.add(*routes[2:])
-    processes.pause(6)  # until Fuse has counted them anew
+    processes.pause(6)  # until Fuse has counted them again
     wait_for("their end", lambda: door.fuse.metric("fuse_haproxy_old_workers") == 0, 90, 0.2)
     check(True, "no old worker is left")
 

@@ -184,7 +184,7 @@ def certificates_are_signed_and_renewed(running):
               lambda: (shown := served("n1")) and shown in serial)
         on("n1", "rm -r /etc/draft/operator; cd /run; dctl machine certificate operator --with-context; "
                  "dctl machine certificate other")
-        check(True, "root makes a lost context anew")
+        check(True, "root makes a lost context again")
 
 
 def an_authority_of_ones_own(running):

@@ -109,7 +109,7 @@ def two_of_four_lose_nothing(running):
     wait_for("the refusal of the old node", lambda: "another cluster" in c.output() + d.output())
 
 
-def fuse_reads_its_routes_anew(running):
+def fuse_reads_its_routes_again(running):
     cluster = running.cluster(3, SMALL)
     a, b, c = cluster.nodes
     fuse = running.member("fuse", cluster)
@@ -179,6 +179,6 @@ def only_a_replicated_service_with_data_is_a_survivor(running):
     check(done.code == 2 and "not replicated" in done.err, done.err)
 
 
-main(one_of_three_says_what_may_be_lost, two_of_four_lose_nothing, fuse_reads_its_routes_anew,
+main(one_of_three_says_what_may_be_lost, two_of_four_lose_nothing, fuse_reads_its_routes_again,
      draco_names_the_files_that_the_survivor_lacks, drasi_goes_on_with_its_queries,
      only_a_replicated_service_with_data_is_a_survivor)

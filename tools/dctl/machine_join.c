@@ -297,11 +297,11 @@ static int enter(struct dctl *d, const struct joining *j, enum machine_service s
 }
 
 /* Services that run must not get the certificate of an invitation, which has no rights. */
-static int take_tls(struct dctl *d, const struct joining *j, bool anew, struct chassis_error *err)
+static int take_tls(struct dctl *d, const struct joining *j, bool again, struct chassis_error *err)
 {
     struct machine_tls present, paths = machine_tls_paths(d, MACHINE_TLS);
     struct chassis_error ignored = {0};
-    if (anew || says(j, "lasting") || machine_tls_load(d, &paths, &present, &ignored) != 0 ||
+    if (again || says(j, "lasting") || machine_tls_load(d, &paths, &present, &ignored) != 0 ||
         machine_tls_check(&(struct machine_tls){j->file.ca, present.certificate, present.key},
                           j->machine.host, &ignored) != 0) {
         return machine_tls_commit(d, j->tls_folder, err);
@@ -317,12 +317,12 @@ static int change(struct dctl *d, const struct joining *j, struct chassis_error 
     const char *env =
         machine_env_text(d, &j->machine, j->configs[MACHINE_BLUEPRINT].peers,
                          list_for(d, j, MACHINE_BLUEPRINT), list_for(d, j, MACHINE_CATALYST));
-    bool anew = host == NULL || j->parts[MACHINE_BLUEPRINT] == PART_JOINS;
-    int rc = stop_services(d, j, anew, err);
+    bool again = host == NULL || j->parts[MACHINE_BLUEPRINT] == PART_JOINS;
+    int rc = stop_services(d, j, again, err);
     for (enum machine_service s = 0; rc == 0 && s < MACHINE_SERVICES; s++) {
         rc = j->parts[s] >= PART_STAYS ? prepare(d, j, s, err) : 0;
     }
-    rc = rc != 0 ? rc : take_tls(d, j, anew, err);
+    rc = rc != 0 ? rc : take_tls(d, j, again, err);
     rc = rc != 0 ? rc : machine_write(MACHINE_ENV, chassis_view_str(env), 0644, false, err);
     rc = rc != 0 ? rc : machine_systemctl(d, "daemon-reload", NULL, err);
     for (enum machine_service s = 0; rc == 0 && s < MACHINE_SERVICES; s++) {

@@ -6,7 +6,7 @@
  * An idle read keeps its scan, so that it continues without a search. It also keeps a partly
  * consumed span.
  *
- * In a cluster a read of a missing or damaged event waits until it is fetched, and then begins anew. */
+ * In a cluster a read of a missing or damaged event waits until it is fetched, and then begins again. */
 #include <stdlib.h>
 
 #include "base/array.h"

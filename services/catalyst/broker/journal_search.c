@@ -1,6 +1,6 @@
 /* Searches by time in the built-in engine.
  *
- * A search that ends at missing events waits for the one in their middle, and begins anew. So it
+ * A search that ends at missing events waits for the one in their middle, and begins again. So it
  * needs few of them. One that meets damage waits until the journal knows what is missing. Its limit
  * is short, because a broker that closes waits for it. */
 #include <stdlib.h>

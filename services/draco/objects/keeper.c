@@ -405,7 +405,7 @@ void objects_keeper_damaged(const struct objects_file *file)
         return;
     }
     chassis_log_error(
-        chassis_logger(draco_objects.chassis), "a file is damaged, and is fetched anew",
+        chassis_logger(draco_objects.chassis), "a file is damaged, and is fetched again",
         chassis_f_str("execution", file->execution_id), chassis_f_str("file", file->uuid));
     pthread_mutex_lock(&self.lock);
     if (self.n_damaged < DAMAGED_MAX) { /* else the next download notices it again */

@@ -16,7 +16,7 @@ void objects_keeper_stop(void);
 void objects_keeper_problem(struct chassis_buf *ret_why);
 /* Any thread. Looks at all files again, not only at new ones. */
 void objects_keeper_look_again(void);
-/* Any thread. This copy is damaged. It is distrusted until it was fetched anew. */
+/* Any thread. This copy is damaged. It is distrusted until it was fetched again. */
 void objects_keeper_damaged(const struct objects_file *file);
 bool objects_keeper_distrusts(const struct objects_file *file);
 
