@@ -140,7 +140,7 @@ services:
         with open(os.path.join(folder, "gate"), "w", encoding="utf-8"):
             pass
         run.wait(r"migrate \| -- failed for good: the project is not ready")
-        assert not os.path.exists(ready)
+        wait_for("no ready file", lambda: not os.path.exists(ready), DEADLINE)
         assert run.stop() == 1
 
 
