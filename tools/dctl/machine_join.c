@@ -162,13 +162,14 @@ static int ask_cluster(struct dctl *d, struct joining *j, enum machine_service s
         return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
                                  "the invited member was removed: run dctl machine add again");
     }
-    if (m->unstarted) {
+    /* One that has entered may be about to vote. Stopping it would then cost the majority. */
+    bool has_data = access(MACHINE_TEXT(d, "%s/consensus", c->data), F_OK) == 0;
+    if (m->unstarted && !(has_data && is_noted(d, stage_line(d, j, s, "entered")))) {
         j->parts[s] = PART_JOINS;
         return fetch_yamls(d, j, s, err);
     }
     j->parts[s] = PART_STAYS;
-    return strcmp(c->node_id, m->name) == 0 &&
-                   access(MACHINE_TEXT(d, "%s/consensus", c->data), F_OK) == 0
+    return strcmp(c->node_id, m->name) == 0 && has_data
                ? 0
                : chassis_error_set(err, CHASSIS_ALREADY_EXISTS,
                                    "the invitation was used: '%s' has started before, and its data "
@@ -293,7 +294,7 @@ static int enter(struct dctl *d, const struct joining *j, enum machine_service s
     if (rc == 0 && c->draco_keys != NULL && access(c->draco_keys, F_OK) == 0) {
         rc = machine_give_away(c->draco_keys, err);
     }
-    return rc;
+    return rc != 0 ? rc : note(d, stage_line(d, j, s, "entered"), err);
 }
 
 /* Services that run must not get the certificate of an invitation, which has no rights. */
