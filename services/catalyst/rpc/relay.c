@@ -315,7 +315,7 @@ static void attempt(struct chassis_timer *timer)
     }
 }
 
-/* ---- the stand-in's handlers ---- */
+/* ---- handlers of relayed methods ---- */
 
 static struct relay *relay_new(const void *handlers, struct chassis_call *call)
 {
