@@ -22,6 +22,8 @@ chassis_proto(TARGET draft_proto_key_value SERVICES PREFIX key_value
     PROTOS core/registry/key_value/v1/key_value.proto)
 chassis_proto(TARGET draft_proto_service_discovery SERVICES PREFIX service_discovery
     PROTOS core/registry/service_discovery/v1/service_discovery.proto)
+chassis_proto(TARGET draft_proto_history SERVICES PREFIX history LIBS draft_proto_key_value
+    PROTOS draft/registry/v1/history.proto)
 chassis_proto(TARGET draft_proto_raft SERVICES PREFIX raft_service
     PROTOS core/consensus/raft/v1/raft.proto)
 chassis_proto(TARGET draft_proto_actors SERVICES PREFIX actors
@@ -60,7 +62,7 @@ chassis_proto(TARGET draft_proto_interop SERVICES PREFIX interop
 
 # chassis::platform: the clients of the platform's services, for programs outside the tree.
 set(contracts key_value service_discovery cluster actors events networking routing routing_policy
-    extensions queries certificates)
+    extensions queries certificates history)
 list(TRANSFORM contracts PREPEND draft_proto_)
 add_library(draft_contracts INTERFACE)
 target_link_libraries(draft_contracts INTERFACE ${contracts})
