@@ -1,0 +1,122 @@
+/* The result of a survey: what is wrong, and the figures of services, clusters, groups and routes.
+ *
+ * Invariants: texts are UTF-8 and never NULL. They come from other processes, so whoever shows them
+ * must escape them. Times are in nanoseconds since 1970; 0 = not known.
+ * Threads: constant. Ownership: everything lives as long as the report.
+ */
+#ifndef SURVEY_REPORT_H
+#define SURVEY_REPORT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define SURVEY_SECOND_NS UINT64_C(1000000000)
+#define SURVEY_STEP_NS   (10 * SURVEY_SECOND_NS) /* of a series */
+
+struct survey_finding {
+    const char *id; /* "KIND/SUBJECT"; the same while the finding lasts */
+    bool error;     /* else a warning */
+    const char *text, *reason;
+    uint64_t since_ns;
+    const char *address; /* of the console's screen: "#/routes/shop" */
+    const char *command; /* of dctl, which shows more */
+    const char *advice;  /* what to do */
+};
+
+/* The series of ProcessService.Look, with its units. */
+enum survey_figure {
+    SURVEY_CALLS,
+    SURVEY_ERRORS,
+    SURVEY_REFUSED,
+    SURVEY_P50,
+    SURVEY_P99,
+    SURVEY_CPU,
+    SURVEY_MEMORY,
+    SURVEY_FIGURES,
+};
+extern const char *const survey_figure_names[SURVEY_FIGURES];
+
+struct survey_load { /* of the last 10 to 20 s */
+    bool known;
+    double figures[SURVEY_FIGURES];
+};
+
+struct survey_instance {
+    const char *pid; /* "" for a node of Blueprint, and whatever else is not registered */
+    const char *address, *version;
+    const char *state; /* healthy, degraded, starting, unhealthy, silent, expired */
+    struct survey_load load;
+};
+
+/* Its figures are the sums of those of its instances. Its percentiles are their highest. */
+struct survey_service {
+    const char *name;
+    const struct survey_instance *instances;
+    size_t n_instances, n_healthy;
+    struct survey_load load;
+    const float *series[SURVEY_FIGURES]; /* `n_values` each, oldest first */
+    size_t n_values;
+    uint64_t last_ns;
+};
+
+struct survey_node {
+    const char *name, *address, *version;
+    const char *role; /* leader, follower, learner, candidate, starting; "" if not connected */
+    bool connected, learner, unstarted, removing, not_ready;
+    const char *problems;
+    uint64_t applied, commit;
+    uint64_t store_used_bytes, store_limit_bytes, disk_free_bytes, disk_reserve_bytes;
+};
+
+struct survey_cluster {
+    const char *service, *leader; /* `leader` "" = none */
+    const struct survey_node *nodes;
+    size_t n_nodes;
+};
+
+enum survey_push { SURVEY_PUSH_FINE, SURVEY_PUSH_UNVERIFIED, SURVEY_PUSH_GONE };
+
+struct survey_group {
+    const char *stream, *name;
+    uint64_t lag, lost, oldest_ns;
+    size_t n_members;
+    uint64_t dead_letters, last_dead_ns;
+    enum survey_push push;
+    const char *push_reason;
+};
+
+struct survey_route {
+    const char *name;
+    size_t n_targets, n_endpoints, n_usable; /* a redirect or a fixed answer has no target */
+    const char *unusable_reason;
+    bool quarantined;
+    const char *quarantine_reason;
+    uint64_t quarantined_ns;
+};
+
+/* A call by which an operator changed something. Changes of records, routes and registrations are
+ * left out, because Blueprint's history has them. */
+struct survey_action {
+    const char *service, *pid;
+    uint64_t time_ns;
+    const char *actor, *method, *subject;
+};
+
+struct survey_report {
+    uint64_t time_ns;
+    const struct survey_finding *findings; /* errors first */
+    size_t n_findings, n_errors;
+    const struct survey_service *services; /* by name */
+    size_t n_services;
+    const struct survey_cluster *clusters;
+    size_t n_clusters;
+    const struct survey_group *groups;
+    size_t n_groups;
+    const struct survey_route *routes;
+    size_t n_routes;
+    const struct survey_action *actions; /* of the last hour, newest first, at most 100 */
+    size_t n_actions;
+};
+
+#endif
