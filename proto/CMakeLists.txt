@@ -34,6 +34,7 @@ chassis_proto(TARGET draft_proto_networking SERVICES PREFIX networking LIBS draf
 chassis_proto(TARGET draft_proto_authentication PROTOS core/authentication/basic/v1/basic.proto)
 chassis_proto(TARGET draft_proto_cluster SERVICES PREFIX cluster
     PROTOS draft/cluster/v1/cluster.proto)
+chassis_proto(TARGET draft_proto_access SERVICES PREFIX access_service PROTOS draft/access/v1/access.proto)
 chassis_proto(TARGET draft_proto_certificates SERVICES PREFIX certificates
     PROTOS draft/certificates/v1/certificates.proto)
 chassis_proto(TARGET draft_proto_events SERVICES PREFIX events LIBS draft_proto_actors
