@@ -1,6 +1,7 @@
 // Start the servers under test and wait until they are ready; everything ends with the test.
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 
@@ -25,7 +26,22 @@ function ended(child) {
   });
 }
 
-// A service of the chassis on free ports: { rpc, http, stop() }.
+function listen(...address) {
+  return new Promise((resolve) => {
+    const server = createServer().on("error", () => resolve(null)).listen(...address, () => resolve(server));
+  });
+}
+
+// A port below those that the kernel and harness.py give out. It is claimed until this process ends.
+export async function freePort() {
+  for (;;) {
+    const port = 7000 + Math.floor(Math.random() * 1000);
+    const probe = (await listen(`\0draft-test-port-${port}`))?.unref() && await listen(port, "127.0.0.1");
+    if (probe) return new Promise((resolve) => probe.close(() => resolve(port)));
+  }
+}
+
+// A service of the chassis on free ports: { rpc, http, dir, child, log(), stop() }.
 export async function service(name, flags = []) {
   mkdirSync(tmp, { recursive: true });
   const dir = mkdtempSync(join(tmp, `e2e-${name}-`));
@@ -57,7 +73,7 @@ export async function service(name, flags = []) {
         return false;
       }
     });
-    return { ...ports, stop, dir };
+    return { ...ports, stop, dir, child, log: () => log };
   } catch (error) {
     child.kill("SIGKILL");
     error.message += `\n${log}`;
