@@ -7,7 +7,7 @@ include(Options)       # language level, warnings, sanitizers
 include(Dependencies)  # the outside libraries, one imported target each
 include(Proto)         # chassis_proto()
 include(Chassis)       # chassis_module(), chassis_service(), chassis_test() …
-include(Web)           # draft_web_page()
+include(Web)           # draft_web_files()
 
 if(NOT PROJECT_IS_TOP_LEVEL) # only what the other project uses or names is built
     foreach(folder chassis proto services tools)

@@ -57,6 +57,8 @@ chassis_proto(TARGET draft_proto_reflection_v1alpha SERVICES PREFIX reflection_v
     PROTOS grpc/reflection/v1alpha/reflection.proto)
 chassis_proto(TARGET draft_proto_process SERVICES PREFIX process_service PROTOS draft/process/v1/process.proto
     opentelemetry/proto/common/v1/common.proto opentelemetry/proto/trace/v1/trace.proto)
+chassis_proto(TARGET draft_proto_console SERVICES PREFIX console LIBS draft_proto_process draft_proto_history
+    PROTOS draft/console/v1/console.proto)
 chassis_proto(TARGET draft_proto_rpc_status PROTOS google/rpc/status.proto)
 chassis_proto(TARGET draft_proto_interop SERVICES PREFIX interop
     PROTOS grpc/testing/empty.proto grpc/testing/messages.proto grpc/testing/test.proto)

@@ -3,6 +3,7 @@
 #include <strings.h>
 #include <time.h>
 
+#include "base/host_port.h"
 #include "http/internal.h"
 #include "rpc/access.h"
 #include "rpc/recent.h"
@@ -21,6 +22,28 @@ static void html(struct chassis_buf *out, const char *text)
     }
 }
 
+static void link_to_console(const struct http_exchange *x, const char *text,
+                            struct chassis_buf *out)
+{
+    enum { CONSOLE_PORT = 2300 };
+    const struct chassis_http_options *o = &x->http->options;
+    char address[HOST_PORT_SIZE];
+    struct host_port at;
+    chassis_buf_append_str(out, "<a href=\"");
+    if (o->console_url != NULL) {
+        html(out, o->console_url);
+    } else {
+        /* With TLS the admin pages are on loopback, and the console is where the service is. */
+        const char *host = x->listener->admin && o->identity != NULL ? o->address : http_host(x);
+        bool named = host_port_split(chassis_view_str(host), &at) && at.host[0] != '\0' &&
+                     strcmp(at.host, "0.0.0.0") != 0 && strcmp(at.host, "::") != 0;
+        chassis_buf_append_str(out, o->identity != NULL ? "https://" : "http://");
+        html(out,
+             host_port_join(named ? at.host : "localhost", CONSOLE_PORT, address, sizeof address));
+    }
+    chassis_buf_printf(out, "\">%s</a>", text);
+}
+
 static void page_begin(struct http_exchange *x, struct chassis_buf *out, const char *title)
 {
     const char *name = x->http->options.name != NULL ? x->http->options.name : "service";
@@ -35,8 +58,10 @@ static void page_begin(struct http_exchange *x, struct chassis_buf *out, const c
     chassis_buf_printf(
         out,
         " %s</h1><p><a href=/>index</a> · <a href=/requests>requests</a> · <a href=/config>"
-        "configuration</a> · <a href=/metrics>metrics</a> · <a href=/openapi.json>OpenAPI</a></p>",
+        "configuration</a> · <a href=/metrics>metrics</a> · <a href=/openapi.json>OpenAPI</a> · ",
         title);
+    link_to_console(x, "console", out);
+    chassis_buf_append_str(out, "</p>");
 }
 
 static bool wants_json(const struct http_exchange *x)
@@ -49,6 +74,24 @@ static bool wants_json(const struct http_exchange *x)
 static enum MHD_Result answer_html(struct http_exchange *x, struct chassis_buf *body)
 {
     return http_answer(x, 200, "text/html; charset=utf-8", body);
+}
+
+bool http_front_page(struct http_exchange *x, enum MHD_Result *ret_result)
+{
+    const struct chassis_http_options *o = &x->http->options;
+    if (!o->links_to_console || strcmp(x->path, "/") != 0 || !http_is_get(x)) {
+        return false;
+    }
+    struct chassis_buf out = {0};
+    chassis_buf_append_str(&out, "<!doctype html><html lang=en><meta charset=utf-8><title>");
+    html(&out, o->name);
+    chassis_buf_append_str(&out, "</title><p>This is ");
+    html(&out, o->name);
+    chassis_buf_append_str(&out, " of the Draft platform. Its state is shown in ");
+    link_to_console(x, "the console", &out);
+    chassis_buf_append_str(&out, ".</p>");
+    *ret_result = answer_html(x, &out);
+    return true;
 }
 
 static enum MHD_Result page_index(struct http_exchange *x)

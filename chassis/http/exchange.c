@@ -332,7 +332,8 @@ static enum MHD_Result on_head(struct http_exchange *x)
         return http_rpc_accept(x);
     }
     bool known = http_page(x, &result) || http_rest_accept(x, &result) ||
-                 http_route_accept(x, &result) || http_web_file(x, &result);
+                 http_route_accept(x, &result) || http_web_file(x, &result) ||
+                 http_front_page(x, &result);
     return known ? result : no_page(x);
 }
 

@@ -371,6 +371,7 @@ void http_cors_headers(const struct http_exchange *x, struct MHD_Response *respo
 /* pages.c, admin.c, web.c: false when the path is none of theirs */
 bool http_is_page(const char *path);
 bool http_page(struct http_exchange *x, enum MHD_Result *ret_result);
+bool http_front_page(struct http_exchange *x, enum MHD_Result *ret_result); /* public listener */
 bool http_admin_page(struct http_exchange *x, enum MHD_Result *ret_result);
 bool http_web_file(struct http_exchange *x, enum MHD_Result *ret_result);
 

@@ -498,6 +498,10 @@ int chassis_dynamic_method(const struct chassis_dynamic *d, const char *service,
             .name = m->name,
             .kind = in ? (out ? CHASSIS_BIDI_STREAM : CHASSIS_CLIENT_STREAM)
                        : (out ? CHASSIS_SERVER_STREAM : CHASSIS_UNARY),
+            .no_side_effects =
+                m->options != NULL && m->options->has_idempotency_level &&
+                m->options->idempotency_level ==
+                    GOOGLE__PROTOBUF__METHOD_OPTIONS__IDEMPOTENCY_LEVEL__NO_SIDE_EFFECTS,
             .request = &request->message,
             .response = &response->message};
         snprintf(ret_method->path, sizeof ret_method->path, "/%s/%s", s->name, m->name);

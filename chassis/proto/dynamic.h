@@ -44,6 +44,7 @@ struct chassis_dynamic_method {
     const char *name;
     char path[512]; /* "/examples.echo.v1.EchoService/Speak" */
     enum chassis_method_kind kind;
+    bool no_side_effects; /* says its option idempotency_level */
     const ProtobufCMessageDescriptor *request, *response;
 };
 /* Looks up by full service name and method name. CHASSIS_NOT_FOUND lists the available names. */
@@ -57,5 +58,8 @@ const ProtobufCMessageDescriptor *chassis_dynamic_message(const struct chassis_d
                                                           struct chassis_view name);
 /* All message types, for resolving the content of an Any. */
 const struct chassis_type_registry *chassis_dynamic_types(const struct chassis_dynamic *d);
+/* Lets `types` find the messages of `d` too, unless it has one of that name. It borrows `d`. */
+void chassis_type_registry_add_dynamic(struct chassis_type_registry *types,
+                                       const struct chassis_dynamic *d);
 
 #endif

@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "base/hex.h"
 #include "base/prng.h"
+#include "rpc/actor.h"
 #include "rpc/grpc_env.h"
 #include "rpc/server_impl.h"
 
@@ -332,6 +333,17 @@ static void resolve_token(struct rpc_access *a, struct chassis_call *call,
     call->peer.actor = keep(call, claims.name[0] != '\0' ? claims.name : claims.process);
 }
 
+static void resolve_actor(struct chassis_call *call)
+{
+    char name[CHASSIS_ACTOR_BYTES_MAX + 1];
+    const char *header = call->peer.access >= CHASSIS_ACCESS_OPERATOR
+                             ? chassis_call_metadata(call, CHASSIS_ACTOR_HEADER)
+                             : NULL;
+    if (header != NULL && rpc_actor_decode(header, name)) {
+        call->peer.actor = keep(call, name);
+    }
+}
+
 bool chassis_request_is_local(const char *address,
                               bool (*has_header)(const void *request, const char *name),
                               const void *request)
@@ -397,6 +409,7 @@ void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct 
         raise(peer, CHASSIS_ACCESS_PEER);
     }
     call->proved_operator = call->proved_operator || peer->access == CHASSIS_ACCESS_PEER;
+    resolve_actor(call);
 }
 
 const char *rpc_access_name(enum chassis_access access)

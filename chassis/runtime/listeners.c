@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "probe/check.h"
+#include "runtime/console_url.h"
 #include "runtime/internal.h"
 
 enum { LEAVE_TIME_MS = 100 }; /* the drain has waited already */
@@ -175,6 +176,8 @@ int stage_http(struct chassis *c, struct chassis_error *err)
         .n_origins = s->origins.n,
         .name = s->name,
         .version = runtime_version(),
+        .console_url = runtime_console_url(),
+        .links_to_console = c->platform,
         .config = c->config,
         .ready = ready_http,
         .ready_data = c,

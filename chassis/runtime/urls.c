@@ -1,5 +1,6 @@
 /* The keys whose URLs name other services, and what their schemes say about TLS. */
 #include "base/host_port.h"
+#include "runtime/console_url.h"
 #include "runtime/settings.h"
 
 /* Goes through all such URLs. Start from zeroed memory. */
@@ -46,6 +47,7 @@ static bool next_url(const struct chassis_settings *s, struct urls *it)
 
 void settings_check_urls(const struct chassis_settings *s, struct chassis_buf *problems)
 {
+    runtime_console_url_check(problems);
     const char *key = "";
     bool key_has_tls = false;
     for (struct urls it = {0}; next_url(s, &it);) {

@@ -1,5 +1,6 @@
 /* The client of a run. */
 #include <chassis/uuid.h>
+#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -14,6 +15,7 @@
 #include "context.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
 #include "os/os.h"
+#include "rpc/actor.h"
 #include "rpc/client/cluster.h"
 #include "rpc/client/failover.h"
 
@@ -100,6 +102,33 @@ static int plain_target(struct dctl *d, const char *target, bool secure, const c
     return 0;
 }
 
+const char *dctl_actor(struct dctl *d)
+{
+    char host[65] = "";
+    const struct passwd *user = getpwuid(geteuid());
+    gethostname(host, sizeof host - 1);
+    return user != NULL ? chassis_arena_printf(&d->arena, "%s@%s", user->pw_name, host)
+                        : chassis_arena_printf(&d->arena, "%u@%s", (unsigned)geteuid(), host);
+}
+
+static int add_actor(struct chassis_outgoing *call, void *header, struct chassis_error *err)
+{
+    chassis_outgoing_add_metadata(call, CHASSIS_ACTOR_HEADER, chassis_buf_view(header));
+    return 0;
+}
+
+/* A header of `dctl call -H` comes first, and so it counts. */
+static const struct chassis_client_interceptor *actor_interceptor(struct dctl *d)
+{
+    static struct chassis_buf header; /* one for the process */
+    static const struct chassis_client_interceptor interceptor = {"actor", add_actor, NULL,
+                                                                  &header};
+    if (header.len == 0) {
+        rpc_actor_encode(dctl_actor(d), &header);
+    }
+    return &interceptor;
+}
+
 int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err)
 {
     struct dctl_context context;
@@ -132,6 +161,8 @@ int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err
         .token_data = token_file,
         .cluster_secret_file = dctl_field_or(d, "cluster-secret", context.cluster_secret),
         .keepalive_ms = d->keepalive_ms != 0 ? d->keepalive_ms : CHASSIS_KEEPALIVE_MS,
+        .interceptors = actor_interceptor(d),
+        .n_interceptors = 1,
     };
     struct chassis_client *client;
     if (chassis_client_new(&options, &client, err) != 0) {

@@ -46,6 +46,8 @@ int dctl_print_all(struct dctl *d, const struct chassis_method *method, void *re
 /* The executor of the client's callbacks, and its TLS files. Valid once the client exists. */
 struct chassis_executor *dctl_executor(void);
 struct chassis_tls_files dctl_tls(void);
+/* USER@HOST. Servers that accept dctl as an operator record it as the actor of changes. */
+const char *dctl_actor(struct dctl *d);
 /* From here on talk to `target` ("host:port,…"). */
 int dctl_client_at(struct dctl *d, const char *target, struct chassis_error *err);
 /* From here on talk to the processes registered as `service` (services.c finds them). */

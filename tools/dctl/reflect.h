@@ -1,4 +1,4 @@
-/* What a server says about itself: gRPC server reflection, v1 and, for older servers, v1alpha.
+/* Server reflection (rpc/client/reflect.h) at the server that dctl talks to.
  *
  * Threads: the main thread. Ownership: texts live in dctl->arena; `dynamic` is the caller's.
  */

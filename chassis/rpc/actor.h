@@ -1,0 +1,23 @@
+/* An operator names the person for whom it calls:
+ *
+ *     draft-actor: ann@laptop        UTF-8, percent-encoded
+ *
+ * The name becomes the call's actor in histories and logs. It gives no rights and takes none. The
+ * header of any other caller is ignored, and so is a name that is not valid.
+ * Threads: any.
+ */
+#ifndef CHASSIS_RPC_ACTOR_H
+#define CHASSIS_RPC_ACTOR_H
+
+#include <chassis/buf.h>
+
+#define CHASSIS_ACTOR_HEADER "draft-actor"
+enum { CHASSIS_ACTOR_BYTES_MAX = 128 };
+
+/* Not empty, not too long, UTF-8, and without control characters. */
+bool rpc_actor_valid(struct chassis_view name);
+/* Appends the header's value. */
+void rpc_actor_encode(const char *name, struct chassis_buf *out);
+bool rpc_actor_decode(const char *header, char ret_name[CHASSIS_ACTOR_BYTES_MAX + 1]);
+
+#endif
