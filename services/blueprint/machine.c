@@ -23,6 +23,7 @@ void bp_blueprint_init(struct blueprint *b)
 {
     b->replica = (struct replica){
         .schema = &bp_schema, .leadership = leadership, .ask = ask, .recover = recover};
+    bp_history_init(&b->history);
 }
 
 void bp_blueprint_start(struct blueprint *b, const struct bp_kv_options *kv,

@@ -5,6 +5,7 @@
 #ifndef BP_MACHINE_H
 #define BP_MACHINE_H
 
+#include "history/controller.h"
 #include "key_value/controller.h"
 #include "service_discovery/controller.h"
 
@@ -12,6 +13,7 @@ struct blueprint {
     struct replica replica;
     struct bp_kv kv;
     struct bp_sd sd;
+    struct bp_history history;
 };
 static inline struct blueprint *bp_of(struct replica *replica)
 {

@@ -8,6 +8,7 @@
 #include "draft/routing/v1/routing.pb-c.h"
 #include "events.h"
 #include "health/controller.h"
+#include "history/rpc.h"
 #include "raft.h"
 #include "replica/service.h"
 #include "key_value/rpc.h"
@@ -130,6 +131,7 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_runtime_with_shared_file(c, "fuse", fuse_yaml_path, NULL);
     chassis_with_rpc_handler(c, bp_kv_service(replica));
     chassis_with_rpc_handler(c, bp_sd_service(replica));
+    chassis_with_rpc_handler(c, bp_history_service(replica));
     chassis_with_rpc_handler(c, bp_raft_service(replica));
     bp_certificates_setup(c, replica);
 }
@@ -141,6 +143,7 @@ int main(int argc, char **argv)
     blueprint.replica.ask_node = answer_node;
     int code = replica_main(&blueprint.replica, argc, argv, setup);
     bp_health_fini(&health);
+    bp_history_fini(&blueprint.history);
     chassis_auth_key_close(key);
     return code;
 }

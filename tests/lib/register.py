@@ -23,7 +23,7 @@ TIMEOUT_S = 3600 if ALL else 600
 SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|restored|troubles)|backup"
                        r"|contract|rest|rules|dctl(_events)?|first_steps|routes|tokens|unwell"
                        r"|blueprint_(dns|health|probers)|front_door|cache|catalyst_(gaps|pull)"
-                       r"|contracts?_.*|example_shop|project_watch"
+                       r"|contracts?_.*|example_shop|history|project_watch"
                        r"|sql(_.*)?|tracing|typed_records|members"
                        r"|catalyst_(cluster|recover|repair)|recover")
 # Of a program that writes to the test's own output.

@@ -19,6 +19,8 @@ target_link_libraries(dctl_core PUBLIC chassis_extension)
 target_sources(dctl_core PRIVATE machine.c machine_certificate.c machine_config.c machine_data.c machine_host.c
     machine_init.c machine_join.c machine_survey.c)
 target_link_libraries(dctl_core PUBLIC draft_proto_certificates)
+target_sources(dctl_core PRIVATE history.c)
+target_link_libraries(dctl_core PUBLIC draft_proto_history)
 add_executable(dctl program.c)
 target_link_libraries(dctl PRIVATE draft_options dctl_core)
 

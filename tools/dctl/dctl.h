@@ -140,7 +140,7 @@ int dctl_fail(struct dctl *d, const struct chassis_error *err);
 int dctl_exit_of(int code);
 
 /* Each table is at the end of the file that implements its commands. */
-extern const struct dctl_command dctl_machine_commands[];
+extern const struct dctl_command dctl_machine_commands[], dctl_history_commands[];
 extern const struct dctl_command dctl_kv_commands[], dctl_kv_watch_commands[],
     dctl_kv_cas_commands[], dctl_kv_txn_commands[], dctl_services_commands[],
     dctl_cluster_commands[], dctl_cluster_members_commands[], dctl_events_produce_commands[],

@@ -21,13 +21,27 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
 }
 
+bool dctl_parse_time_ns(const char *text, uint64_t *ret_ns)
+{
+    int64_t seconds;
+    int32_t nanos;
+    uint64_t ms;
+    if (text_parse_timestamp(chassis_view_str(text), &seconds, &nanos) && seconds >= 0 &&
+        (uint64_t)seconds < UINT64_MAX / 1000000000) {
+        *ret_ns = (uint64_t)seconds * 1000000000 + (uint64_t)nanos;
+        return true;
+    }
+    if (dctl_parse_duration_ms(text, &ms) == 0 && ms < now_ns() / 1000000) {
+        *ret_ns = now_ns() - ms * 1000000;
+        return true;
+    }
+    return false;
+}
+
 int dctl_start_parse(struct dctl *d, const char *text, Draft__Events__V1__Start **ret_start,
                      struct chassis_error *err)
 {
     Draft__Events__V1__Start *start = chassis_arena_alloc(&d->arena, sizeof *start);
-    int64_t seconds;
-    int32_t nanos;
-    uint64_t ms;
     draft__events__v1__start__init(start);
     if (text == NULL || broker_start_parse(start, text)) {
         *ret_start = text != NULL ? start : NULL;
@@ -35,13 +49,8 @@ int dctl_start_parse(struct dctl *d, const char *text, Draft__Events__V1__Start 
     }
     if (dctl_parse_number(text, &start->sequence) == 0) {
         start->at_case = DRAFT__EVENTS__V1__START__AT_SEQUENCE;
-    } else if (text_parse_timestamp(chassis_view_str(text), &seconds, &nanos) && seconds >= 0 &&
-               (uint64_t)seconds < UINT64_MAX / 1000000000) {
+    } else if (dctl_parse_time_ns(text, &start->time_ns)) {
         start->at_case = DRAFT__EVENTS__V1__START__AT_TIME_NS;
-        start->time_ns = (uint64_t)seconds * 1000000000 + (uint64_t)nanos;
-    } else if (dctl_parse_duration_ms(text, &ms) == 0 && ms < now_ns() / 1000000) {
-        start->at_case = DRAFT__EVENTS__V1__START__AT_TIME_NS;
-        start->time_ns = now_ns() - ms * 1000000;
     } else {
         return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
                                  "--from is new, earliest, a sequence, a time such as "

@@ -23,7 +23,8 @@ struct consuming {
     struct dctl_reconnect again;
     uint64_t left; /* events still to be shown */
     struct broker_position position;
-    uint64_t credit; /* events the server may still send */
+    uint64_t credit;     /* events the server may still send */
+    uint32_t per_second; /* 0 = every event */
     bool quiet, opened;
     bool group;
     answer answer;                /* to every event, but for its sequence */
@@ -88,6 +89,23 @@ static bool on_subscribed(struct dctl_follower *f, const void *message, struct c
     bool more = c->left != 0 && !ferror(f->d->out);
     dctl_meter_end(&c->meter, n, encoded.len);
     dctl_duplex_poke(f->duplex);
+    return more;
+}
+
+static bool on_tailed(struct dctl_follower *f, const void *message, struct chassis_view encoded)
+{
+    const Draft__Events__V1__TailResponse *res = message;
+    struct consuming *c = f->data;
+    dctl_meter_begin(&c->meter);
+    take_gap(c, res->gap);
+    uint64_t n = show_all(c, res->deliveries, res->n_deliveries);
+    if (res->left_out != 0 && c->left != 0) {
+        dctl_printf(f->d->err, "dctl: %llu more left out\n", (unsigned long long)res->left_out);
+    }
+    broker_position_advance(&c->position, res->next_sequence, res->epoch);
+    c->opened = true;
+    bool more = c->left != 0 && !ferror(f->d->out);
+    dctl_meter_end(&c->meter, n, encoded.len);
     return more;
 }
 
@@ -197,6 +215,19 @@ static int subscribe_once(struct consuming *c, const subscribe_request *sub,
     return dctl_duplex_close(f.duplex, c->left == 0 || ferror(c->d->out), err);
 }
 
+static int tail_once(struct consuming *c, const subscribe_request *sub, struct chassis_error *err)
+{
+    struct dctl_follower f = {.message = on_tailed, .d = c->d, .data = c};
+    Draft__Events__V1__TailRequest req = DRAFT__EVENTS__V1__TAIL_REQUEST__INIT;
+    start_at resume;
+    req.stream = sub->stream;
+    req.start = broker_position_start(&c->position, &resume);
+    req.filters = sub->filters;
+    req.n_filters = sub->n_filters;
+    req.per_second = c->per_second;
+    return dctl_follow(c->d, &events_event_service_tail_method, &req, &c->again.options, &f, err);
+}
+
 /* Consumes until enough events were shown. Reconnects after a broken connection. */
 static int consume(struct consuming *c, subscribe_request *sub, join_request *join)
 {
@@ -208,7 +239,9 @@ static int consume(struct consuming *c, subscribe_request *sub, join_request *jo
     while (c->left != 0) {
         c->opened = false;
         c->credit = 0;
-        int rc = join != NULL ? join_once(c, join, &err) : subscribe_once(c, sub, &err);
+        int rc = join != NULL         ? join_once(c, join, &err)
+                 : c->per_second != 0 ? tail_once(c, sub, &err)
+                                      : subscribe_once(c, sub, &err);
         if (c->left == 0 || ferror(d->out) || (rc == 0 && sub->until_end)) {
             break;
         }
@@ -290,10 +323,14 @@ static int cmd_tail(struct dctl *d, int argc, char **argv, struct chassis_error 
     sub.progress_ms = PROGRESS_MS;
     dctl_filters(d, &sub.filters, &sub.n_filters);
     get.name = sub.stream;
+    if (dctl_check_32_bits(d, (const char *[]){"per-second", NULL}) != 0) {
+        return DCTL_USAGE;
+    }
     if (DCTL_READ(d, events_stream_service_get, &get, &stream, err) != 0) {
         return err->code;
     }
     struct consuming *c = consuming_new(d);
+    c->per_second = (uint32_t)dctl_number(d, "per-second", 0);
     uint64_t first = stream->stream->first_sequence, next = stream->stream->last_sequence + 1;
     c->position.next = next > lines && next - lines > first ? next - lines : first;
     c->position.next = c->position.next != 0 ? c->position.next : 1;
@@ -325,6 +362,8 @@ static const struct dctl_option tail_options[] = {
     DCTL_FILTER_OPTIONS,
     {"lines", 'l', DCTL_NUMBER, "COUNT", "Begin with those of the last COUNT events (10).",
      NULL, false},
+    {"per-second", 0, DCTL_NUMBER, "COUNT",
+     "Print at most this many a second, up to 1,000, and count the others (all).", NULL, false},
     COUNT_EVENTS,
     DCTL_QUIET_OPTION,
     {0},

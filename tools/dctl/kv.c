@@ -203,9 +203,6 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
 }
 
 /* clang-format off */
-#define STALE \
-    {"stale", 0, DCTL_FLAG, NULL, "Answer from the node asked, which may lag behind.", NULL, \
-     false}
 #define AT {"at", 0, DCTL_NUMBER, "REVISION", "As it was at this revision.", NULL, false}
 #define LEASE \
     {"lease", 0, DCTL_STRING, "PID", "The record goes when this registered process does.", NULL, \
@@ -216,7 +213,7 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
 static const struct dctl_option kv_set_options[] = {DCTL_TYPE_OPTIONS, EXPECT, LEASE, {0}};
 static const struct dctl_option kv_get_options[] = {
     DCTL_TYPE_OPTIONS,
-    STALE,
+    DCTL_STALE_OPTION,
     AT,
     {"raw", 0, DCTL_FLAG, NULL, "Exactly what was stored, byte for byte.", NULL, false},
     {0},
@@ -225,7 +222,7 @@ static const struct dctl_option kv_del_options[] = {DCTL_TYPE_OPTIONS, EXPECT, {
 static const struct dctl_option kv_cas_options[] = {DCTL_TYPE_OPTIONS, LEASE, {0}};
 static const struct dctl_option kv_list_options[] = {
     DCTL_TYPE_OPTIONS,
-    STALE,
+    DCTL_STALE_OPTION,
     AT,
     {"limit", 'n', DCTL_NUMBER, "COUNT", "At most this many records (all).", NULL, false},
     {"page", 0, DCTL_NUMBER, "COUNT", "Records asked for at a time (500).", NULL, false},

@@ -16,6 +16,9 @@ void dctl_kv_add_meta(struct dctl *d, struct dctl_node *record, const kv_meta *m
      "Message type of the value (core.registry.key_value.v1.Value).", NULL, false}, \
     {"bytes", 0, DCTL_FLAG, NULL, \
      "Values are bytes instead of text: google.protobuf.BytesValue.", NULL, false}
+#define DCTL_STALE_OPTION \
+    {"stale", 0, DCTL_FLAG, NULL, "Answer from the node asked, which may lag behind.", NULL, \
+     false}
 /* clang-format on */
 
 #endif

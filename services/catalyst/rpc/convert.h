@@ -79,6 +79,9 @@ void cat_subscribe_end(struct chassis_call *call);
 extern const struct chassis_method_options cat_read_options;
 void cat_rpc_read(struct chassis_call *call, const EV(ReadRequest) * req);
 
+extern const struct chassis_method_options cat_tail_options;
+void cat_rpc_tail(struct chassis_call *call, const EV(TailRequest) * req);
+
 extern const struct chassis_method_options cat_join_options;
 void cat_join_message(struct chassis_call *call, const EV(JoinRequest) * req);
 void cat_join_end(struct chassis_call *call);

@@ -146,12 +146,13 @@ static const struct events_event_service_handlers handlers = {
                        .end = cat_publish_stream_end},
     .subscribe = {.message = cat_subscribe_message, .end = cat_subscribe_end},
     .read = cat_rpc_read,
+    .tail = cat_rpc_tail,
 };
 
 struct chassis_service cat_event_service(struct cat_service *data)
 {
     struct chassis_service service = events_event_service_service(&handlers, data);
-    static struct chassis_method_options options[6] = {
+    static struct chassis_method_options options[7] = {
         {.method = "Publish",
          .access = CHASSIS_ACCESS_SERVICE,
          .runs_on = CHASSIS_ON_QUEUE,
@@ -161,6 +162,7 @@ struct chassis_service cat_event_service(struct cat_service *data)
     options[2] = cat_publish_stream_options;
     options[3] = cat_subscribe_options;
     options[4] = cat_read_options;
+    options[5] = cat_tail_options;
     service.options = options;
     return service;
 }
