@@ -20,5 +20,6 @@ chassis_module(NAME rpc LAYER 3
             socket/accept.c socket/coalesce.c socket/disconnect.c socket/inflow.c socket/window.c
     DEPS base log metrics os proto auth trace
     LIBS outside::grpc draft_proto_cluster draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)
+target_sources(chassis_rpc PRIVATE actions.c load.c)
 target_sources(chassis_rpc PRIVATE decide.c relay.c overload/jam.c overload/queue.c overload/rate.c overload/shed.c)
 target_sources(chassis_rpc PRIVATE actor.c client/reflect.c)

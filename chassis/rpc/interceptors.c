@@ -80,6 +80,9 @@ static void recent_end(struct chassis_call *call, uint64_t duration_ns)
         chassis_utf8_show(entry.text, sizeof entry.text);
     }
     chassis_recent_add(server->recent, &entry, slow);
+    if (call->method->metrics->has_actions) {
+        rpc_actions_note(call);
+    }
 }
 
 /* ---- access log ---- */

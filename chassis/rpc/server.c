@@ -57,6 +57,7 @@ int chassis_server_new(const struct chassis_server_options *options,
     server->log = chassis_log_module("rpc");
     server->access = rpc_access_new(options);
     server->recent = chassis_recent_new();
+    rpc_actions_init(&server->actions);
     server->shed = rpc_shed_new(options);
     server->in_flight = chassis_gauge("draft_rpc_server_in_flight", "Calls being served.", NULL, 0);
     server->refused =
@@ -200,6 +201,9 @@ static struct chassis_server_method *method_new(struct chassis_server *server,
     m->metrics->seconds =
         chassis_histogram("draft_rpc_server_seconds",
                           "Time from arrival to the end of the handler.", NULL, 0, &label, 1);
+    m->metrics->has_actions = rpc_actions_concern(m);
+    m->metrics->older = atomic_load(&server->newest_method);
+    atomic_store(&server->newest_method, m);
     return m;
 }
 
@@ -375,6 +379,7 @@ void chassis_server_free(struct chassis_server *server)
     rpc_health_free(server->health);
     rpc_access_free(server->access);
     chassis_recent_free(server->recent);
+    rpc_actions_fini(&server->actions);
     rpc_shed_free(server->shed);
     pthread_mutex_destroy(&server->pool_lock);
     pthread_cond_destroy(&server->idle);

@@ -10,6 +10,7 @@
 
 #include "base/list.h"
 #include "rpc/access.h"
+#include "rpc/actions.h"
 #include "rpc/call_impl.h"
 #include "rpc/overload/jam.h"
 #include "rpc/overload/queue.h"
@@ -21,6 +22,8 @@ struct chassis_method_metrics {
     struct chassis_histogram *seconds;
     struct overload_method overload;
     struct overload_jam jam;
+    bool has_actions;                          /* see actions.h */
+    const struct chassis_server_method *older; /* the list of all methods, unlisted ones too */
 };
 
 struct rpc_listener; /* one gRPC server */
@@ -39,9 +42,11 @@ struct chassis_server {
     size_t n_methods;
     struct chassis_server_method **table; /* open addressing by path; power of two */
     size_t table_size;
+    _Atomic(const struct chassis_server_method *) newest_method;
 
     struct rpc_access *access;
     struct chassis_recent *recent;
+    struct rpc_actions actions;
     struct rpc_health *health;
     struct rpc_shed *shed;
     struct rpc_grpc *grpc; /* NULL until started with listeners */

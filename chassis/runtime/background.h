@@ -29,6 +29,10 @@ struct runtime_schedules_ops {
     void (*start)(struct chassis *c);
     /* Begins no further run, and waits for those that need the registry. May be repeated. */
     void (*stop)(struct chassis *c);
+    /* Any thread. Appends the field `schedules` of a LookResponse. */
+    void (*encode)(struct chassis *c, struct chassis_buf *out);
+    /* On the loop. Ends the call of RunNow. False, without that, if there is no such schedule. */
+    bool (*run_now)(struct chassis *c, const char *name, struct chassis_call *call);
 };
 
 void background_init(struct runtime_background *b);

@@ -115,14 +115,29 @@ void checks_add(struct chassis *c)
     }
 }
 
+static struct chassis_gauge *free_gauge(void)
+{
+    return chassis_gauge("chassis_disk_free_bytes", "Free on the file system of the journal.", NULL,
+                         0);
+}
+
+static struct chassis_gauge *reserve_gauge(void)
+{
+    return chassis_gauge("chassis_disk_reserve_bytes",
+                         "Writes are refused when less than this is free.", NULL, 0);
+}
+
 void checks_show_space(uint64_t free_bytes, uint64_t reserve_bytes)
 {
-    chassis_gauge_set(chassis_gauge("chassis_disk_free_bytes",
-                                    "Free on the file system of the journal.", NULL, 0),
-                      free_bytes < INT64_MAX ? (int64_t)free_bytes : INT64_MAX);
-    chassis_gauge_set(chassis_gauge("chassis_disk_reserve_bytes",
-                                    "Writes are refused when less than this is free.", NULL, 0),
+    chassis_gauge_set(free_gauge(), free_bytes < INT64_MAX ? (int64_t)free_bytes : INT64_MAX);
+    chassis_gauge_set(reserve_gauge(),
                       reserve_bytes < INT64_MAX ? (int64_t)reserve_bytes : INT64_MAX);
+}
+
+void checks_shown_space(uint64_t *ret_free_bytes, uint64_t *ret_reserve_bytes)
+{
+    *ret_reserve_bytes = (uint64_t)chassis_gauge_value(reserve_gauge());
+    *ret_free_bytes = (uint64_t)chassis_gauge_value(free_gauge());
 }
 
 static enum chassis_check_state check_journal(void *data, struct chassis_buf *ret_why)

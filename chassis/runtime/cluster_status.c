@@ -12,19 +12,6 @@
 
 enum { ASK_TIMEOUT_MS = 1000 };
 
-static uint64_t rss_bytes(void)
-{
-    unsigned long long pages = 0;
-    FILE *f = fopen("/proc/self/statm", "re");
-    if (f != NULL) {
-        if (fscanf(f, "%*u %llu", &pages) != 1) {
-            pages = 0;
-        }
-        fclose(f);
-    }
-    return pages * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
 /* One node that is asked. */
 struct asked {
     struct gather *gather;
@@ -69,7 +56,7 @@ static void own_status(struct chassis *c, const struct chassis_consensus_status 
     node->role = roles[s->role];
     node->pid = (uint64_t)getpid();
     node->applied = s->applied;
-    node->rss_bytes = rss_bytes();
+    node->rss_bytes = series_resident_bytes();
     node->term = s->term;
     node->commit = s->commit;
     node->last_index = s->last_index;
@@ -99,6 +86,9 @@ static void read_status(struct chassis *c, struct chassis_consensus_status *s)
     *s = (struct chassis_consensus_status){
         .id = 1, .leader_id = 1, .role = CHASSIS_ROLE_LEADER, .n_members = 1, .members[0].id = 1};
     struct chassis_consensus_member *m = s->members;
+    if (c->journal != NULL) {
+        checks_shown_space(&s->disk_free_bytes, &s->disk_reserve_bytes);
+    }
     snprintf(m->name, sizeof m->name, "%s",
              c->settings.node_id != NULL ? c->settings.node_id : c->settings.name);
     snprintf(m->service, sizeof m->service, "%.*s", (int)sizeof m->service - 1, c->rpc_address);

@@ -20,6 +20,7 @@
 #include "runtime/background.h"
 #include "runtime/databases.h"
 #include "runtime/life.h"
+#include "runtime/process.h"
 #include "runtime/runtime.h"
 
 enum {
@@ -223,6 +224,7 @@ struct chassis {
     char host[256]; /* at which others reach this process */
     char rpc_address[280], http_address[280];
     uint64_t booted_ns;
+    struct runtime_process process;
     bool ignores_sighup; /* was ignored at the start, as under nohup(1) */
 
     /* readiness; owner: loop, but for what the mutex guards */
@@ -240,6 +242,7 @@ struct chassis {
     bool removed;       /* from its cluster: it ends with 2, so that it is not restarted */
     uint64_t signal_ns; /* when the first signal to stop came; 0 = none */
     struct chassis_buf checks_json;
+    struct chassis_buf checks_encoded; /* with their problems, as fields of a LookResponse */
     struct chassis_buf problems_json, problems_text; /* empty = none */
     unsigned polls_missed; /* looks of the main thread since the loop's last poll */
     struct chassis_client *clients[RUNTIME_CLIENTS_MAX];
@@ -370,6 +373,7 @@ void ready_watch_loop(struct chassis *c);
 #define CHECKS_DISK_HANGS "the disk does not answer: a write has waited for service.stall_timeout"
 void checks_add(struct chassis *c); /* those that every service has */
 void checks_show_space(uint64_t free_bytes, uint64_t reserve_bytes);
+void checks_shown_space(uint64_t *ret_free_bytes, uint64_t *ret_reserve_bytes);
 
 /* notify.c: to the service manager, if there is one */
 void notify_send(const char *state);

@@ -121,6 +121,8 @@ int stage_server(struct chassis *c, struct chassis_error *err)
     rc = rc == 0 ? cluster_add_services(c, err) : rc;
     if (rc != 0) {
         unstage_server(c);
+    } else {
+        process_init(c);
     }
     return rc;
 }
@@ -129,6 +131,7 @@ void unstage_server(struct chassis *c)
 {
     chassis_server_free(c->server);
     c->server = NULL;
+    process_fini(c);
 }
 
 int stage_listen(struct chassis *c, struct chassis_error *err)

@@ -6,17 +6,20 @@
 
 #include <chassis/metrics.h>
 
+#include "base/wire.h"
 #include "http/connect.h"
 #include "os/future.h"
 #include "runtime/internal.h"
 
 enum { POLL_MS = 250, POLL_FIRST_MS = 10, LATE_MS = 10000, LOOP_HANGS_S = 5 };
+enum { KEY = 1, VALUE }; /* of an entry of a map */
 
 /* The result of one poll. */
 struct findings {
     enum chassis_check_state worst;
     struct chassis_buf checks, problems; /* JSON objects */
     struct chassis_buf text;
+    struct chassis_buf encoded; /* both, for Look */
 };
 
 static struct chassis_gauge *state_gauge(const char *check)
@@ -27,8 +30,22 @@ static struct chassis_gauge *state_gauge(const char *check)
                          1);
 }
 
+/* Written in place, because this runs for every check at every poll. */
+static void encode_check(struct findings *f, const char *name, bool ok)
+{
+    struct chassis_view key = chassis_view_str(name);
+    wire_append_tag(&f->encoded, LOOK_CHECKS, WIRE_BYTES);
+    chassis_buf_append_varint(&f->encoded, 1 + wire_varint_size(key.len) + key.len + 2);
+    wire_append_bytes(&f->encoded, KEY, key);
+    wire_append_varint(&f->encoded, VALUE, ok);
+}
+
 static void add_problem(struct findings *f, const char *name, const char *why)
 {
+    struct chassis_buf entry = {0};
+    process_append_text(&entry, KEY, name);
+    process_append_text(&entry, VALUE, why);
+    process_append_message(&f->encoded, LOOK_PROBLEMS, &entry);
     chassis_buf_append_byte(&f->problems, f->problems.len == 0 ? '{' : ',');
     connect_json_string(name, &f->problems);
     chassis_buf_append_byte(&f->problems, ':');
@@ -67,6 +84,7 @@ static void run_check(struct chassis *c, struct runtime_check *k, struct finding
     k->gauge = k->gauge != NULL ? k->gauge : state_gauge(k->name);
     chassis_gauge_set(k->gauge, k->state);
     f->worst = k->state > f->worst ? k->state : f->worst;
+    encode_check(f, k->name, k->state == CHASSIS_CHECK_OK);
     connect_json_string(k->name, &f->checks);
     chassis_buf_append_str(&f->checks, k->state == CHASSIS_CHECK_OK ? ":true" : ":false");
 }
@@ -95,6 +113,8 @@ static void publish(struct chassis *c, struct findings *f)
     chassis_buf_fini(&c->checks_json);
     chassis_buf_fini(&c->problems_json);
     chassis_buf_fini(&c->problems_text);
+    chassis_buf_fini(&c->checks_encoded);
+    c->checks_encoded = f->encoded;
     c->checks_json = f->checks;
     c->problems_json = f->problems;
     c->problems_text = f->text;
@@ -108,6 +128,7 @@ void ready_watch_loop(struct chassis *c)
     }
     struct findings f = {0};
     chassis_buf_append_str(&f.checks, "{\"loop\":false}");
+    encode_check(&f, "loop", false);
     add_problem(&f, "loop", why);
     publish(c, &f);
     c->ready = false;
@@ -164,6 +185,7 @@ static void on_poll(struct chassis_timer *timer)
 {
     struct chassis *c = chassis_container_of(timer, struct chassis, poll);
     check(c);
+    process_poll(c);
     chassis_server_name_late_calls(c->server, LATE_MS);
     unsigned ms = chassis_runtime_is_ready(c) ? POLL_MS : POLL_FIRST_MS;
     chassis_post_after(chassis_loop(c), timer, ms * CHASSIS_NS_PER_MS);

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "base/backoff.h"
+#include "base/wire.h"
 #include "rpc/context.h"
 #include "runtime/claim.h"
 #include "runtime/internal.h"
@@ -43,6 +44,12 @@ struct schedule {
     int run_failure, claim_failure; /* of the last ones; 0 = none */
     struct chassis_histogram *seconds;
     struct chassis_counter *ok, *failed, *skipped;
+    struct chassis_call *asker; /* of RunNow, while it is claimed */
+    struct {                    /* for Look; under the chassis' mutex */
+        int64_t last_ms, next_ms;
+        bool running;
+        char error[200];
+    } shown;
 };
 
 struct runtime_schedules {
@@ -109,9 +116,25 @@ static int run(void *data)
 
 /* ---- on the loop ---- */
 
+static void show_run(struct schedule *s, bool running)
+{
+    pthread_mutex_lock(&s->c->mutex);
+    s->shown.running = running;
+    if (running) {
+        s->shown.last_ms = wall_ms();
+    } else {
+        snprintf(s->shown.error, sizeof s->shown.error, "%.199s",
+                 s->result != 0 ? chassis_error_text(&s->err) : "");
+    }
+    pthread_mutex_unlock(&s->c->mutex);
+}
+
 static void step_start(struct schedule *s, bool runs)
 {
     s->state = runs ? RUNNING : CLAIMING;
+    if (runs) {
+        show_run(s, true);
+    }
     s->call = chassis_context_new(
         &(struct chassis_context_options){.kind = runs ? "schedule" : "claim",
                                           .name = s->given.name,
@@ -156,8 +179,28 @@ static void on_lease_look(struct chassis_timer *timer)
     chassis_post_after(chassis_loop(s->c), timer, LEASE_LOOK_MS * CHASSIS_NS_PER_MS);
 }
 
+/* False if the run cannot begin. It is not tried again. */
+static bool answer_asker(struct schedule *s)
+{
+    struct chassis_call *call = s->asker;
+    s->asker = NULL;
+    if (s->result == 0) {
+        chassis_call_reply_bytes(call, chassis_view_str(""));
+    } else if (s->result == CHASSIS_BUSY || s->result == CHASSIS_ALREADY_EXISTS) {
+        chassis_call_fail(call, CHASSIS_FAILED_PRECONDITION,
+                          "it is the turn of another process to run '%s': ask that one",
+                          s->given.name);
+    } else {
+        chassis_call_fail_error(call, &s->err);
+    }
+    return s->result == 0;
+}
+
 static void claimed(struct schedule *s)
 {
+    if (s->asker != NULL && !answer_asker(s)) {
+        return;
+    }
     bool early = s->pid[0] == '\0' &&
                  s->member_ns - s->c->schedules->started_ns < REGISTERING_MS * CHASSIS_NS_PER_MS;
     bool fine =
@@ -189,6 +232,7 @@ static void on_step_done(struct chassis_task *task)
     if (ran) {
         chassis_cancel(chassis_loop(s->c), &s->lease);
         s->run_failure = s->result;
+        show_run(s, false);
     } else {
         claimed(s);
     }
@@ -220,8 +264,34 @@ static void on_due(struct chassis_timer *timer)
     if (now_ms >= s->next_ms || s->next_ms - next_ms > SET_BACK_MAX_MS) {
         s->next_ms = next_ms;
     }
+    pthread_mutex_lock(&s->c->mutex);
+    s->shown.next_ms = s->next_ms;
+    pthread_mutex_unlock(&s->c->mutex);
     chassis_post_after(chassis_loop(s->c), timer,
                        (uint64_t)MIN(s->next_ms - now_ms, LOOK_MS) * CHASSIS_NS_PER_MS);
+}
+
+static bool run_now(struct chassis *c, const char *name, struct chassis_call *call)
+{
+    struct schedule *s = c->schedules->items, *end = s + c->schedules->n;
+    while (s != end && strcmp(s->given.name, name) != 0) {
+        s++;
+    }
+    if (s == end) {
+        return false;
+    }
+    if (s->due.run == NULL || c->schedules->stopped) {
+        chassis_call_fail(call, CHASSIS_UNAVAILABLE, "the process is starting or shutting down");
+    } else if (s->state != IDLE) {
+        chassis_call_fail(call, CHASSIS_FAILED_PRECONDITION, "a run of '%s' is under way", name);
+    } else if (is_leased(s)) {
+        s->asker = call;
+        begin(s, wall_ms());
+    } else {
+        begin(s, wall_ms());
+        chassis_call_reply_bytes(call, chassis_view_str(""));
+    }
+    return true;
 }
 
 static enum chassis_check_state check_runs(void *data, struct chassis_buf *ret_why)
@@ -294,6 +364,26 @@ static void cancel_leased(void *data)
     }
 }
 
+/* ---- on any thread ---- */
+
+static void encode(struct chassis *c, struct chassis_buf *out)
+{
+    enum { NAME = 1, WHEN, LAST, NEXT, ERROR, IS_RUNNING };
+    pthread_mutex_lock(&c->mutex);
+    for (unsigned i = 0; i < c->schedules->n; i++) {
+        const struct schedule *s = &c->schedules->items[i];
+        struct chassis_buf message = {0};
+        process_append_text(&message, NAME, s->given.name);
+        process_append_text(&message, WHEN, s->given.when);
+        wire_append_nonzero(&message, LAST, (uint64_t)s->shown.last_ms * CHASSIS_NS_PER_MS);
+        wire_append_nonzero(&message, NEXT, (uint64_t)s->shown.next_ms * CHASSIS_NS_PER_MS);
+        process_append_text(&message, ERROR, s->shown.error);
+        wire_append_nonzero(&message, IS_RUNNING, s->shown.running);
+        process_append_message(out, LOOK_SCHEDULES, &message);
+    }
+    pthread_mutex_unlock(&c->mutex);
+}
+
 /* ---- on the main thread ---- */
 
 static void start(struct chassis *c)
@@ -354,7 +444,7 @@ static int check(struct chassis *c, struct chassis_buf *problems)
 
 void chassis_with_schedule(struct chassis *c, const struct chassis_schedule *schedule)
 {
-    static const struct runtime_schedules_ops ops = {check, start, stop};
+    static const struct runtime_schedules_ops ops = {check, start, stop, encode, run_now};
     if (c->schedules == NULL) {
         c->schedules = chassis_base_zalloc(sizeof *c->schedules);
         c->schedules_ops = &ops;

@@ -50,27 +50,59 @@ static bool matches(const struct trace_logs_query *q, const char *member,
            memmem(json.data, json.len, member, strlen(member)) != NULL;
 }
 
+enum { MEMBER_SIZE = 48 };
+
+static void trace_member(const struct trace_logs_query *query, char ret_member[MEMBER_SIZE])
+{
+    char id[33];
+    ret_member[0] = '\0';
+    if (query->trace_id != NULL) {
+        hex_encode(query->trace_id, 16, id);
+        snprintf(ret_member, MEMBER_SIZE, "\"trace_id\":\"%s\"", id);
+    }
+}
+
+/* Under the lock. */
+static void append_from(const struct trace_logs_query *query, const char *member,
+                        const struct trace_record *first, uint32_t number, struct chassis_buf *out)
+{
+    for (const struct trace_record *r = first; r != NULL; r = r->newer) {
+        if (matches(query, member, r)) {
+            wire_append_bytes(out, number, json_of(r));
+        }
+    }
+    if (query->ret_position != NULL) {
+        *query->ret_position = ring.last;
+    }
+}
+
 size_t trace_logs_find(const struct trace_logs_query *query, uint32_t number,
                        struct chassis_buf *out)
 {
-    char member[48] = "", id[33];
-    if (query->trace_id != NULL) {
-        hex_encode(query->trace_id, 16, id);
-        snprintf(member, sizeof member, "\"trace_id\":\"%s\"", id);
-    }
+    char member[MEMBER_SIZE];
     size_t found = 0;
     const struct trace_record *first = NULL;
+    trace_member(query, member);
     pthread_mutex_lock(&lock);
     for (const struct trace_record *r = ring.newest; r != NULL; r = r->older) {
         if (matches(query, member, r) && ++found <= query->last) {
             first = r;
         }
     }
-    for (const struct trace_record *r = first; r != NULL; r = r->newer) {
-        if (matches(query, member, r)) {
-            wire_append_bytes(out, number, json_of(r));
-        }
-    }
+    append_from(query, member, first, number, out);
     pthread_mutex_unlock(&lock);
     return found > query->last ? found - query->last : 0;
+}
+
+uint64_t trace_logs_after(const struct trace_logs_query *query, uint64_t position, uint32_t number,
+                          struct chassis_buf *out)
+{
+    char member[MEMBER_SIZE];
+    trace_member(query, member);
+    pthread_mutex_lock(&lock);
+    const struct trace_record *first = trace_ring_after(&ring, position);
+    uint64_t lost = (first != NULL ? first->number - 1 : ring.last) - position;
+    append_from(query, member, first, number, out);
+    pthread_mutex_unlock(&lock);
+    return lost;
 }

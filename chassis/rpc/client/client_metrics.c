@@ -78,6 +78,46 @@ static int64_t count_endpoints(void *data)
     return n;
 }
 
+static struct rpc_endpoint_info describe(const struct chassis_client *client,
+                                         const struct rpc_endpoint *endpoint, uint64_t now_ns)
+{
+    const struct rpc_ejection *e = &endpoint->ejection;
+    uint64_t until_ns = MAX(rpc_ejection_absent_until_ns(e), e->open_until_ns);
+    return (struct rpc_endpoint_info){
+        .target = client->name,
+        .address = endpoint->address,
+        .latency_ns = (uint64_t)endpoint->cost.latency_ns,
+        .under_way = endpoint->cost.under_way,
+        .why_out = !rpc_ejection_is_out(e, now_ns)    ? NULL
+                   : now_ns < e->leaving_until_ns     ? "it is shutting down"
+                   : now_ns < e->unreachable_until_ns ? "it cannot be reached"
+                   : now_ns < e->silent_until_ns      ? "it is silent"
+                                                      : "more than half of its calls failed",
+        .out_for_ns = MAX(until_ns, now_ns) - now_ns,
+    };
+}
+
+void rpc_targets_each_endpoint(void (*each)(const struct rpc_endpoint_info *endpoint, void *data),
+                               void *data)
+{
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    pthread_mutex_lock(&all.lock);
+    for (unsigned t = 0; t < all.n; t++) {
+        chassis_list_foreach (it, &all.targets[t]->clients) {
+            struct chassis_client *client =
+                chassis_list_entry(it, struct chassis_client, of_target);
+            pthread_mutex_lock(&client->lock);
+            for (size_t i = 0; i < client->balancer.n; i++) {
+                struct rpc_endpoint_info info =
+                    describe(client, client->balancer.endpoints[i], now_ns);
+                each(&info, data);
+            }
+            pthread_mutex_unlock(&client->lock);
+        }
+    }
+    pthread_mutex_unlock(&all.lock);
+}
+
 void rpc_target_add_client(struct rpc_target *target, struct chassis_client *client)
 {
     static const char *const names[] = {"used", "ejected", "leaving"};

@@ -13,6 +13,7 @@
 
 enum {
     WAIT_MS = 20,
+    LATELY_MS = 5000,
     /* To refuse a call that needs less on the transport's thread would save nothing. */
     WORTH_REFUSING_NS = 100000,
     MANY = 1000, /* calls behind, where they cannot be counted */
@@ -134,6 +135,22 @@ bool rpc_shed_lately(const struct rpc_shed *shed, uint64_t ms)
 {
     uint64_t at_ns = atomic_load_explicit(&shed->refused_ns, memory_order_relaxed);
     return at_ns != 0 && chassis_os_monotonic_ns() < at_ns + ms * CHASSIS_NS_PER_MS;
+}
+
+unsigned rpc_shed_admitted(const struct rpc_shed *shed)
+{
+    unsigned share = 0;
+    for (unsigned i = 0; i < PLACES; i++) {
+        unsigned here = atomic_load_explicit(&shed->queues[i].share, memory_order_relaxed);
+        share = MAX(share, MIN(here, RPC_RANKS));
+    }
+    /* A share is adapted only when calls come. */
+    return rpc_shed_lately(shed, LATELY_MS) ? 1000 - share * 1000 / RPC_RANKS : 1000;
+}
+
+const struct chassis_histogram *rpc_shed_waits(const struct rpc_shed *shed)
+{
+    return shed->wait_seconds;
 }
 
 /* ---- the transport's thread ---- */

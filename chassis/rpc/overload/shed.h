@@ -9,6 +9,7 @@
 
 #include <chassis/call.h>
 
+struct chassis_histogram;
 struct chassis_server_method;
 struct chassis_server_options;
 struct rpc_shed;
@@ -48,5 +49,8 @@ void rpc_shed_thread_resume(const struct chassis_call *call);
 
 /* Whether calls were refused for overload in the last `ms`, other than by their caller's rate. */
 bool rpc_shed_lately(const struct rpc_shed *shed, uint64_t ms);
+/* Per mille of the calls that are admitted now. */
+unsigned rpc_shed_admitted(const struct rpc_shed *shed);
+const struct chassis_histogram *rpc_shed_waits(const struct rpc_shed *shed);
 
 #endif

@@ -149,6 +149,8 @@ void cat_stream_purge(struct cat_broker *broker, struct chassis_view name, uint6
 /* CHASSIS_NOT_FOUND names the stream. */
 int cat_stream_get(struct cat_broker *broker, struct chassis_view name,
                    struct cat_stream_info *ret_info, struct chassis_error *err);
+/* When the event was stored, or the first that is kept after it; 0 = there is none, or not known. */
+int64_t cat_stream_time_of(struct cat_broker *broker, struct chassis_view name, uint64_t sequence);
 struct cat_stream_listener {
     /* A stream and its events were deleted, so its consumer groups must be too. A new stream with
      * another number may reuse the name. */

@@ -202,6 +202,16 @@ void cat_stream_since(struct stream *s, int64_t clock_ns,
     }
 }
 
+int64_t cat_stream_time_of(struct cat_broker *b, struct chassis_view name, uint64_t sequence)
+{
+    const struct stream *s = cat_model_open_stream(b, name);
+    if (s == NULL || s->log->ops->time_of == NULL) {
+        return 0;
+    }
+    sequence = sequence > s->first ? sequence : s->first;
+    return sequence <= s->readable ? s->log->ops->time_of(s->log, sequence) : 0;
+}
+
 void cat_resolve(struct cat_broker *b, struct chassis_view stream, struct cat_start start,
                  cat_count_cb resolved, void *data)
 {

@@ -74,7 +74,7 @@ struct cat_member_info {
 };
 struct cat_group_info { /* borrowed until the loop iteration ends */
     struct cat_group_config config;
-    int64_t created_ns;
+    int64_t created_ns, oldest_ns, lost_ms;
     uint64_t ack_floor, next_sequence, lag, delivered, redelivered, dead_lettered, lost;
     uint32_t in_flight, waiting;
     const struct cat_member_info *members;

@@ -72,6 +72,7 @@ struct cat_group {
     uint64_t generation; /* a seek raises it, which invalidates pending work */
     struct cat_ranges replayed;
     uint64_t delivered, redelivered, dead_lettered, lost;
+    int64_t lost_ms; /* when `lost` last grew, since the epoch */
 
     struct chassis_list members; /* struct cat_member, link */
     uint32_t n_members;

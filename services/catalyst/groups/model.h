@@ -21,7 +21,7 @@
  *    WAITING or BLOCKED, and at most cat_state_entries_max are not. Held entries that have become
  *    due may exceed the latter.
  *  - There is no clock: the caller gives `now` in monotonic nanoseconds. It never decreases.
- * Every operation takes O(log n), except cat_state_reopen, each and restore.
+ * Every operation takes O(log n), except cat_state_reopen, oldest_due, each and restore.
  * Threads: one owner. Ownership: the state owns the entries, which are valid until removed. The
  * caller owns a holder and must release it before freeing it.
  */
@@ -123,6 +123,8 @@ void cat_state_shrink(struct cat_state *consumer);
 
 /* All events before this sequence are done. */
 uint64_t cat_state_floor(const struct cat_state *consumer);
+/* The same, but delayed events and those behind another of their key are passed over. */
+uint64_t cat_state_oldest_due(const struct cat_state *consumer);
 /* UINT64_MAX = nothing waits for a time. */
 uint64_t cat_state_due(const struct cat_state *consumer);
 /* The limit on entries that are neither WAITING nor BLOCKED. */

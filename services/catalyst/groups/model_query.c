@@ -11,6 +11,18 @@ uint64_t cat_state_floor(const struct cat_state *p)
     return p->n_slots != 0 ? p->slots[p->head].sequence : p->next;
 }
 
+uint64_t cat_state_oldest_due(const struct cat_state *p)
+{
+    for (size_t i = p->head; i < p->head + p->n_slots; i++) {
+        const struct cat_entry *e = p->slots[i].entry;
+        if (e != NULL && e->state != CAT_ENTRY_BLOCKED &&
+            (e->state != CAT_ENTRY_WAITING || e->attempts != 0)) {
+            return e->sequence;
+        }
+    }
+    return p->next;
+}
+
 uint64_t cat_state_due(const struct cat_state *p)
 {
     const struct cat_entry *e = chassis_heap_top(&p->due);

@@ -136,6 +136,7 @@ static void reader_gap(void *data, struct chassis_view stream, uint64_t from, ui
                          chassis_f_u64("first kept", to));
         cat_group_measure(g, CAT_MEASURE_LOST, lost);
         g->lost += lost;
+        g->lost_ms = cat_groups_wall_ms(g->all);
         cat_state_pass(&g->consumer, to);
         cat_group_dirty(g);
         cat_group_notify_gap(g, to - lost, to);
@@ -263,6 +264,7 @@ static void not_fetched(struct cat_fetching *f, int status, uint64_t next,
                          chassis_f_view("group", g->config.name), chassis_f_u64("events", lost));
         cat_group_measure(g, CAT_MEASURE_LOST, lost);
         g->lost += lost;
+        g->lost_ms = cat_groups_wall_ms(g->all);
     }
     g->fetch_fails = failed;
 }

@@ -147,6 +147,8 @@ EV(Group) * cat_group_message(struct chassis_arena *arena, const struct cat_grou
     m->dead_lettered = info->dead_lettered;
     m->push = push_status(arena, info->push);
     m->lost = info->lost;
+    m->oldest_time_ns = (uint64_t)info->oldest_ns;
+    m->lost_time_ns = (uint64_t)info->lost_ms * CHASSIS_NS_PER_MS;
     m->n_members = info->n_members;
     m->members = chassis_arena_alloc(arena, (info->n_members + 1) * sizeof(void *));
     for (uint32_t i = 0; i < info->n_members; i++) {

@@ -1,0 +1,110 @@
+/* ProcessService.Look. */
+#include <chassis/metrics.h>
+
+#include "auth/identity.h"
+#include "base/wire.h"
+#include "metrics/registry.h"
+#include "rpc/actions.h"
+#include "rpc/client/client_metrics.h"
+#include "rpc/load.h"
+#include "runtime/internal.h"
+
+enum { ENDPOINTS_MAX = 1000 };
+
+/* The highest value of the gauges with this name; -1 if there are none. */
+static int64_t highest_gauge(const char *name)
+{
+    int64_t highest = -1;
+    pthread_mutex_lock(&chassis_metrics_lock);
+    const struct chassis_metrics_family *f = chassis_metrics_families;
+    while (f != NULL && (f->kind != CHASSIS_METRICS_GAUGE || strcmp(f->name, name) != 0)) {
+        f = f->next;
+    }
+    for (const struct chassis_metrics_member *m = f != NULL ? f->members : NULL; m != NULL;
+         m = m->next) {
+        int64_t value = chassis_gauge_value(m->is.gauge);
+        highest = value > highest ? value : highest;
+    }
+    pthread_mutex_unlock(&chassis_metrics_lock);
+    return highest;
+}
+
+static void add_certificate(struct chassis_buf *out, const char *file, int64_t ends_s, bool refused)
+{
+    enum { FILE_NAME = 1, NOT_AFTER, REFUSED };
+    const int64_t latest_s = (int64_t)(UINT64_MAX / CHASSIS_NS_PER_S);
+    if (file == NULL || ends_s <= 0) {
+        return;
+    }
+    struct chassis_buf message = {0};
+    process_append_text(&message, FILE_NAME, file);
+    wire_append_varint(&message, NOT_AFTER,
+                       (uint64_t)(ends_s < latest_s ? ends_s : latest_s) * CHASSIS_NS_PER_S);
+    wire_append_nonzero(&message, REFUSED, refused);
+    process_append_message(out, LOOK_CERTIFICATES, &message);
+}
+
+static void add_certificates(struct chassis *c, struct chassis_buf *out)
+{
+    if (c->identity == NULL) {
+        return;
+    }
+    const struct chassis_auth_tls *tls = chassis_auth_identity_ref(c->identity);
+    bool refused = highest_gauge("chassis_certificate_refused") > 0;
+    add_certificate(out, c->settings.tls_certificate, tls->ends_s, refused);
+    add_certificate(out, c->settings.tls_ca, tls->ca_ends_s, refused && tls->ends_s == 0);
+    chassis_auth_identity_unref(tls);
+}
+
+struct endpoints {
+    struct chassis_buf *out;
+    uint64_t now_ns;
+    unsigned n;
+};
+
+static void add_endpoint(const struct rpc_endpoint_info *e, void *data)
+{
+    enum { TARGET = 1, ADDRESS, LATENCY, IN_FLIGHT, OUT_UNTIL, REASON };
+    struct endpoints *all = data;
+    if (all->n++ >= ENDPOINTS_MAX) {
+        return;
+    }
+    struct chassis_buf message = {0};
+    process_append_text(&message, TARGET, e->target);
+    process_append_text(&message, ADDRESS, e->address);
+    wire_append_nonzero(&message, LATENCY, e->latency_ns);
+    wire_append_nonzero(&message, IN_FLIGHT, e->under_way);
+    if (e->why_out != NULL) {
+        wire_append_varint(&message, OUT_UNTIL, all->now_ns + e->out_for_ns);
+        process_append_text(&message, REASON, e->why_out);
+    }
+    process_append_message(all->out, LOOK_ENDPOINTS, &message);
+}
+
+void process_look(struct chassis *c, uint64_t after_ns, struct chassis_buf *out)
+{
+    uint64_t now_ns = (uint64_t)chassis_wall_ns(chassis_clock_posix());
+    char pid[64];
+    process_append_text(out, LOOK_NAME, c->settings.name);
+    process_append_text(out, LOOK_VERSION, runtime_version());
+    wire_append_varint(out, LOOK_STARTED, now_ns - (chassis_os_monotonic_ns() - c->booted_ns));
+    wire_append_varint(out, LOOK_NOW, now_ns);
+    process_append_text(out, LOOK_PID, chassis_runtime_pid(c, pid) ? pid : "");
+    wire_append_nonzero(out, LOOK_ADMITTED, rpc_load_admitted(c->server));
+    wire_append_nonzero(out, LOOK_BEYOND_LOOPBACK, chassis_server_is_exposed(c->server));
+    wire_append_nonzero(out, LOOK_ACCESS_RULES,
+                        (uint64_t)(highest_gauge("chassis_access_rules") + 1));
+    pthread_mutex_lock(&c->mutex);
+    wire_append_nonzero(out, LOOK_READY, c->ready);
+    chassis_buf_append_view(out, chassis_buf_view(&c->checks_encoded));
+    pthread_mutex_unlock(&c->mutex);
+    pthread_mutex_lock(&c->process.lock);
+    series_encode(c->process.series, after_ns, out);
+    pthread_mutex_unlock(&c->process.lock);
+    rpc_targets_each_endpoint(add_endpoint, &(struct endpoints){out, now_ns, 0});
+    rpc_actions_encode(c->server, LOOK_ACTIONS, out);
+    add_certificates(c, out);
+    if (c->schedules_ops != NULL) {
+        c->schedules_ops->encode(c, out);
+    }
+}
