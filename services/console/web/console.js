@@ -1,12 +1,62 @@
 // The console's page: all screens in one frame.
 import { start } from "./app.js";
-import { services } from "./platform.js";
+import { CONSOLE, findings, platform, services } from "./platform.js";
+import { call, codeOf, reason } from "./rpc.js";
+import { access } from "./screens/access.js";
+import { cluster } from "./screens/cluster.js";
 import { overview } from "./screens/overview.js";
+import { records } from "./screens/records.js";
+import { servicesScreen } from "./screens/services.js";
+import { button, closeDialog, command, dctl, facts, h, heading, link, notice, openDialog, page, plural, state, time } from "./ui.js";
+import { Poll } from "./view.js";
+
+/** @typedef {{name?: string, role: string, via: string, expiresNs?: string, warning?: string, version?: string}} Caller */
+
+/** @type {Poll<Caller>} */
+const caller = new Poll(async () => {
+  const answer = await call("", `${CONSOLE}/Whoami`);
+  page.viewer = answer.role !== "operator";
+  return answer;
+}, 15000);
+
+/** @param {Caller} who */
+function showCaller({ name, role, via, expiresNs, version }) {
+  async function signOut() {
+    await call("", `${CONSOLE}/SignOut`);
+    closeDialog();
+    location.reload();
+  }
+  openDialog("Signed in", () => [
+    facts([["Name", name], ["Role", role], ["Known by", via], ["Until", expiresNs && time(expiresNs)], ["Console", version]]),
+    via === "session" && h("div.bar.end", {}, button("Sign out", signOut))]);
+}
+
+function status() {
+  const errors = findings().filter((finding) => finding.error).length;
+  const who = caller.value;
+  return [
+    platform.error ? link("#/overview", state("warn", "Not connected")) : platform.value && link("#/overview", errors > 0 ? state("bad", plural(errors, "error"))
+      : findings().length > 0 ? state("warn", plural(findings().length, "warning")) : state("ok", "All is well")),
+    who && button(who.role, () => showCaller(who), { class: "user", title: who.name }),
+  ];
+}
+
+function signIn() {
+  return codeOf(platform.error) === "unauthenticated" && [heading("Sign in"),
+    h("div.card", {}, h("div.body.stack", {}, h("p", {}, reason(platform.error)), command(dctl("console invite", ["NAME"], { role: "viewer" }))))];
+}
 
 start({
   title: "Draft",
   screens: [
     overview,
+    servicesScreen,
+    records,
+    cluster,
+    access,
   ],
   exists: (screen) => !screen.service || services().some(({ name }) => name === screen.service),
+  status,
+  banner: () => caller.value?.warning && notice("warn", caller.value.warning),
+  instead: signIn,
 });

@@ -3,16 +3,25 @@ import { call } from "./rpc.js";
 import { Poll } from "./view.js";
 
 /** @typedef {{name: string, values?: number[], lastNs?: string}} Series */
-/** @typedef {{id: string, error?: boolean, text: string, reason?: string, sinceNs?: string, address?: string, command?: string}} Finding */
-/** @typedef {{name: string, instances?: number, healthy?: number, series?: Series[]}} Service */
+/**
+ * @typedef {{id: string, error?: boolean, text: string, reason?: string, sinceNs?: string, address?: string, command?: string,
+ *   advice?: string}} Finding
+ */
+/** @typedef {{name: string, instances?: number, healthy?: number, series?: Series[], load?: Record<string, number>}} Service */
 /**
  * @typedef {{revision?: string, timeNs?: string, actor?: string, kind?: string, key?: string, pid?: string, name?: string,
- *   what: string, reason?: string}} Change
+ *   what: string, reason?: string, version?: string}} Change
  */
+/** @typedef {{service?: string, pid?: string, timeNs?: string, actor?: string, method: string, subject?: string, code?: number}} Action */
 
 export const CONSOLE = "draft.console.v1.ConsoleService";
+export const CLUSTER = "draft.cluster.v1.ClusterService";
+export const HISTORY = "draft.registry.v1.HistoryService";
+export const KEY_VALUE = "core.registry.key_value.v1.KeyValueService";
+export const PROCESS = "draft.process.v1.ProcessService";
+export const REGISTRY = "core.registry.service_discovery.v1.ServiceDiscoveryService";
 
-/** @type {Poll<{findings?: Finding[], services?: Service[], changes?: Change[]}>} */
+/** @type {Poll<{findings?: Finding[], services?: Service[], changes?: Change[], changesError?: string, actions?: Action[]}>} */
 export const platform = new Poll(() => call("", `${CONSOLE}/Overview`), 2000);
 
 export const services = () => platform.value?.services ?? [];

@@ -53,10 +53,10 @@ function unreachable(error) {
   throw error;
 }
 
-/** @param {string} target @param {string} method @param {string} type @param {BodyInit} body @param {AbortSignal} signal */
-async function post(target, method, type, body, signal) {
+/** @param {string} target @param {string} method @param {Record<string, string>} more headers @param {BodyInit} body @param {AbortSignal} signal */
+async function post(target, method, more, body, signal) {
   const token = sessionStorage.getItem("token");
-  const headers = { "content-type": type, "connect-protocol-version": "1", ...token ? { authorization: `Bearer ${token}` } : {} };
+  const headers = { ...more, "connect-protocol-version": "1", ...token ? { authorization: `Bearer ${token}` } : {} };
   const path = connection.direct || target === "" ? method : `call/${encodeURIComponent(target)}/${method}`;
   const answer = await fetch(path, { method: "POST", headers, body, signal }).catch(unreachable);
   if (answer.ok) return answer;
@@ -69,10 +69,11 @@ async function post(target, method, type, body, signal) {
 /**
  * A unary call. It throws a CallError with the service's own words.
  * @param {string} target a registered name, a pid, "blueprint", or "" for the server of the page
- * @param {string} method @param {object} [request] @returns {Promise<any>}
+ * @param {string} method @param {object} [request] @param {number} [deadlineMs] @returns {Promise<any>}
  */
-export async function call(target, method, request = {}) {
-  const answer = await post(target, method, "application/json", JSON.stringify(request), AbortSignal.timeout(TIMEOUT_MS));
+export async function call(target, method, request = {}, deadlineMs = 10000) {
+  const headers = { "content-type": "application/json", "connect-timeout-ms": String(deadlineMs) };
+  const answer = await post(target, method, headers, JSON.stringify(request), AbortSignal.timeout(TIMEOUT_MS));
   return JSON.parse(await answer.text().catch(unreachable), exact);
 }
 
@@ -109,7 +110,7 @@ export async function* stream(target, method, request, signal = AbortSignal.time
   const body = new Uint8Array(5 + json.length);
   new DataView(body.buffer).setUint32(1, json.length);
   body.set(json, 5);
-  const answer = await post(target, method, "application/connect+json", body, signal);
+  const answer = await post(target, method, { "content-type": "application/connect+json" }, body, signal);
   for await (const { flags, text } of answer.body ? envelopes(answer.body) : []) {
     const message = JSON.parse(text, exact);
     if (flags & 2 && message.error) throw new CallError(message.error.code ?? "unknown", message.error.message);

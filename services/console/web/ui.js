@@ -30,7 +30,6 @@ const TEXT_SHOWN = 20000;
 
 /** Who looks at the page, and what belongs to the open view. */
 export const page = {
-  user: "",
   viewer: false,
   /** @type {View | undefined} */
   view: undefined,
@@ -147,7 +146,7 @@ export class Pages {
 
 /**
  * @template T @typedef {[title: string, cell: (row: T) => Child, classes?: string]} Column
- * Classes: number (to the right), mono, wide (takes the rest), nowrap, soft, actions (its title is not shown).
+ * Classes: number (to the right), mono, wide (takes the rest), fit (as wide as its text), nowrap, soft, actions (its title is not shown).
  */
 
 /**

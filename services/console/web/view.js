@@ -63,6 +63,12 @@ export class Poll {
     return this.running ??= Promise.resolve().then(() => this.run());
   }
 
+  /** Drops the value, which no longer answers the question. */
+  forget() {
+    this.value = this.error = undefined;
+    this.loadedAt = 0;
+  }
+
   async run() {
     clearTimeout(this.timer);
     while (this.again && !this.signal?.aborted) {

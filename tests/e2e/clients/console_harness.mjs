@@ -96,12 +96,13 @@ export function flow(name, body) {
   test(name, async (t) => {
     const pages = [];
     const problems = [];
-    async function open(address, { url = platform.url, context = platform.browser, window = false } = {}) {
+    async function open(address, { url = platform.url, context = platform.browser, window = false, prepare } = {}) {
       const page = await context.newPage(window ? { type: "window" } : undefined);
       pages.push(page);
       page.on("pageerror", (error) => problems.push(error.stack));
       page.on("request", (request) => request.url().startsWith(url) || request.url().startsWith("data:") || problems.push(request.url()));
       await page.setViewport(DESKTOP);
+      if (prepare) await page.evaluateOnNewDocument(prepare);
       await page.goto(url + address);
       return page;
     }

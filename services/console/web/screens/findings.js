@@ -1,0 +1,20 @@
+// What needs attention.
+import { findings } from "../platform.js";
+import { command, h, link, state, time } from "../ui.js";
+
+/** @param {import("../platform.js").Finding[]} list */
+export function findingList(list) {
+  return list.length > 0 && h("ul.findings.card", { "aria-label": "Findings" }, list.map((finding) =>
+    h("li", { key: finding.id, class: finding.error ? "bad" : "warn" },
+      state(finding.error ? "bad" : "warn", finding.error ? "Error" : "Warning"),
+      h("div", {},
+        h("h2", {}, finding.address && finding.address !== location.hash ? link(finding.address, finding.text) : finding.text),
+        finding.reason && h("p.reason", {}, finding.reason),
+        finding.advice && h("p.note", {}, finding.advice)),
+      h("div.aside", {}, finding.sinceNs && h("span.note", {}, "since ", time(finding.sinceNs)), finding.command && command(finding.command)))));
+}
+
+/** The findings whose screen has this address or one below it. @param {string} address */
+export function findingsAt(address) {
+  return findingList(findings().filter((finding) => `${finding.address}/`.startsWith(`${address}/`)));
+}

@@ -1,0 +1,308 @@
+// The console's frame and its screens Overview, Services, Key-value, Cluster and Access, in a real
+// browser. The flows share one platform; the last one stops Blueprint.
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { all, call, dctl, fill, flow, inspect, MARKUP, platform, press, row, rows, shell, shows, start, tabTo, until, usePlatform }
+  from "./console_harness.mjs";
+
+const KEY_VALUE = "core.registry.key_value.v1.KeyValueService";
+const TEXT = "core.registry.key_value.v1.Value";
+const SECRET = "open-sesame";
+const LIMITS = (max) => `{\n  "currency": "EUR",\n  "max": ${max},\n  "review": true\n}`;
+
+let echo;
+usePlatform({ nodes: 3, blueprint: ["--blueprint.registry.ttl=6s", "--blueprint.registry.interval=500ms"] }, async () => {
+  [echo] = await all([start("echo", [`--service.tracing.headers=authorization=${SECRET}`]), start("catalyst"), start("fuse")]);
+});
+
+const record = (key, kind = TEXT) => `#/records/${kind}/${encodeURIComponent(key)}`;
+const stored = (key) => dctl("kv", "get", key, "--raw");
+const speak = (input) => call("echo", "examples.echo.v1.EchoService/Speak", { input });
+const texts = (page, selector) => page.$$eval(selector, (found) => found.map((e) => e.textContent));
+const shownCommand = async (page, within = "dialog") => (await texts(page, `${within} .same code`))[0];
+
+// In the page: polls never repeat, so only a stream can bring news.
+function withoutPolls() {
+  const later = window.setTimeout;
+  window.setTimeout = (run, ms) => ms >= 2000 ? 0 : later(run, ms);
+}
+
+flow("1: the overview shows all services as healthy, and no screen of a service that is absent", async (open) => {
+  const page = await open("");
+  await row(page, "Services", "blueprint", "3 of 3 healthy");
+  for (const name of ["catalyst", "echo", "fuse"]) await row(page, "Services", name, "1 of 1 healthy");
+  await shows(page, ".verdict .state", ["All is well"]);
+  assert.ok(!(await texts(page, ".top nav a")).some((title) => ["Jobs", "Queries"].includes(title)));
+  await press(page, "blueprint");
+  await row(page, "Instances", "n2", "healthy", /MiB$/);
+  await inspect(page, "service");
+});
+
+flow("3: a change by dctl appears by the stream, with user and host", async (open) => {
+  await dctl("kv", "set", "shop/owner", "kim");
+  const page = await open("#/records", { prepare: withoutPolls });
+  await row(page, "Records", "shop/owner", "kim");
+  await page.keyboard.press("j");
+  await page.evaluate(() => getSelection().selectAllChildren(document.activeElement.cells[1]));
+  await dctl("kv", "set", "shop/currency", "EUR");
+  const [, , , actor] = await row(page, "Records", "shop/currency", "EUR");
+  assert.match(actor, new RegExp(`^\\S+@${hostname()}`));
+  // The new row came above the one with the focus and the selection.
+  assert.deepEqual(await page.evaluate(() => [document.activeElement.cells[0].textContent, String(getSelection())]), ["shop/owner", "kim"]);
+  await inspect(page, "records");
+});
+
+flow("4, 18: with the keyboard alone, a person finds a record, compares two versions and undoes the change", async (open) => {
+  for (const max of [5, 500, 50]) await dctl("kv", "set", "shop/limits", LIMITS(max));
+  const page = await open("");
+  await row(page, "Changes", "changed shop/limits", "max: 500 → 50");
+  await page.keyboard.press("/");
+  await page.keyboard.type("shop/li");
+  await shows(page, ".hits [aria-selected=true] span", ["shop/limits", "record, Text"]);
+  await inspect(page, "search");
+  await page.keyboard.press("Enter");
+  await shows(page, ".diff :is(del, ins)", ['-  "max": 500,', '+  "max": 50,']);
+  await tabTo(page, "Compare with");
+  await page.keyboard.press("ArrowDown");
+  await shows(page, ".diff mark", ["5", "50"]);
+  await inspect(page, "record");
+  await tabTo(page, "Undo");
+  await page.keyboard.press("Enter");
+  await shows(page, "dialog .diff mark", ["50", "500"]);
+  await page.keyboard.press("Enter");
+  await row(page, "History", "version 4");
+  assert.equal(await stored("shop/limits"), LIMITS(500));
+
+  await page.keyboard.type("gv");
+  await row(page, "Records", "shop/limits");
+  await page.keyboard.type("jjk");
+  const [[first]] = await rows(page, "Records");
+  await page.keyboard.press("Enter");
+  await shows(page, "h1", [first]);
+  await page.keyboard.press("?");
+  await tabTo(page, "Use these keys");
+  await page.keyboard.press("Space");
+  await page.keyboard.press("Escape");
+  await page.keyboard.type("go");
+  assert.equal(await page.evaluate(() => (localStorage.clear(), location.hash)), record(first));
+});
+
+flow("5: if somebody else changes the record first, undo changes nothing and shows the newer value", async (open) => {
+  for (const value of ["red", "green"]) await dctl("kv", "set", "shop/colour", value);
+  const page = await open(record("shop/colour"));
+  await press(page, "Undo");
+  await dctl("kv", "set", "shop/colour", "blue");
+  await press(page, "Restore");
+  await shows(page, "dialog [role=alert]", /^Nothing was changed: somebody else/);
+  await shows(page, "dialog .newer pre", ["blue"]);
+  assert.equal(await stored("shop/colour"), "blue");
+  await inspect(page, "undo-refused");
+});
+
+flow("6: a deleted record comes back, and the list as of an earlier time equals dctl kv list --at", async (open) => {
+  await dctl("kv", "set", "old/a", "1");
+  await dctl("kv", "set", "old/b", "2");
+  const { meta } = await call("blueprint", `${KEY_VALUE}/Get`, { key: "old/b", value: { "@type": `type.googleapis.com/${TEXT}` } });
+  const page = await open(record("old/a"));
+  await press(page, "Delete");
+  await page.keyboard.press("Enter"); // without the name, nothing happens
+  await fill(page, "confirm", "old/a");
+  await press(page, "Delete");
+  await row(page, "History", "deleted");
+  await assert.rejects(stored("old/a"), { code: 3 });
+  await dctl("kv", "set", "old/b", "3");
+  await dctl("kv", "set", "old/c", "4");
+
+  await page.goto(`${platform.url}#/records?prefix=old/&at=${meta.time}`);
+  await shows(page, "[aria-label=Records] td:nth-child(-n+2)", ["old/a", "1", "old/b", "2"]);
+  const line = await shownCommand(page, "main");
+  assert.equal(line, `dctl kv list old/ --at ${meta.revision}`);
+  assert.equal(await shell(`${line} --keys`), "old/a\nold/b\n");
+  await press(page, "Back to now");
+  await shows(page, "[aria-label=Records] td:nth-child(-n+2)", ["old/b", "3", "old/c", "4"]);
+
+  await press(page, "old/a", "[aria-label=Changes]");
+  await press(page, "Bring back");
+  await press(page, "Restore");
+  await shows(page, "pre", ["1"]);
+  assert.equal(await stored("old/a"), "1");
+});
+
+flow("7: values with HTML, of an unknown type and of a megabyte are shown as text", async (open) => {
+  const large = `${MARKUP}\n`.repeat(34000);
+  writeFileSync(join(platform.dir, "large"), large);
+  await dctl("kv", "set", `text/${MARKUP}`, `<script>alert(1)</script>${MARKUP}`);
+  await dctl("kv", "set", "text/large", "small");
+  await dctl("kv", "set", "text/large", "@large");
+  const unknown = (bytes) => ({ key: "thing", value: { "@type": "type.googleapis.com/acme.Unknown", "@bytes": btoa(bytes) } });
+  for (const bytes of ["\x0a\x03one", "\x0a\x03two"]) await call("blueprint", `${KEY_VALUE}/Set`, unknown(bytes));
+
+  const page = await open("");
+  const onlyText = async () => assert.equal(await page.$("body :is(img, script)"), null);
+  await row(page, "Changes", `created text/${MARKUP}`);
+  await onlyText();
+  await press(page, `text/${MARKUP}`);
+  await shows(page, "h1, pre", [`text/${MARKUP}`, `<script>alert(1)</script>${MARKUP}`]);
+  await onlyText();
+  await page.goto(platform.url + record("text/large"));
+  await press(page, `Show all ${large.length.toLocaleString("en")} characters`);
+  await page.waitForFunction((length) => document.querySelector("pre").textContent.length === length, {}, large.length);
+  await onlyText();
+  await page.goto(platform.url + record("thing", "acme.Unknown"));
+  await press(page, "Undo");
+  await press(page, "Restore");
+  await row(page, "History", "version 3");
+  await shows(page, "pre", new RegExp(btoa("\x0a\x03one")));
+});
+
+flow("the dctl command that a dialog shows does the same, whatever the text", async (open) => {
+  const page = await open("#/records");
+  await press(page, "New record");
+  for (const [key, value] of [["odd/it's $HOME", "`id` \"a\" \\n !x"], ["-odd", "@large"], ["odd/lines", "a'\n\tb\\\n"]]) {
+    await fill(page, "Key", key);
+    await fill(page, "Value", value);
+    await page.evaluate(() => new Promise(requestAnimationFrame));
+    await shell(await shownCommand(page));
+    assert.equal(await shell('dctl kv get --raw -- "$1"', key), value);
+  }
+  await press(page, "Create");
+  await shows(page, "dialog [role=alert]", ["Nothing was changed: the record exists."]);
+  await fill(page, "Key", "odd/new");
+  await press(page, "Create");
+  await press(page, "Edit");
+  await fill(page, "Value", "edited");
+  await press(page, "Save");
+  await row(page, "History", "version 2");
+  assert.equal(await stored("odd/new"), "edited");
+  await press(page, "Undo");
+  await shell(await shownCommand(page));
+  assert.equal(await stored("odd/new"), "a'\n\tb\\\n");
+});
+
+flow("8: a log level set on the page changes the log and appears among the changes; secrets are ***", async (open) => {
+  const page = await open("#/services/echo");
+  await row(page, "Instances", "healthy");
+  await page.click("[aria-label=Instances] a");
+  await row(page, "Changes", /echo \w+ joined/);
+  await inspect(page, "instance");
+  await press(page, "Log");
+  await press(page, "Set log level");
+  await fill(page, "Level", "debug");
+  assert.doesNotMatch(echo.log(), /"level":"debug"/);
+  await press(page, "Set");
+  await shows(page, ".toast", ["The log level of all modules is debug."]);
+  await speak(MARKUP);
+  await row(page, "Log", "debug");
+  await until("a debug record in the output", () => echo.log().includes('"level":"debug"'));
+  await inspect(page, "log");
+  await press(page, "Requests");
+  await until("a sampled call", async () => (await speak("hello"), await rows(page, "Requests")).some(([name]) => name.includes("Speak")));
+  await inspect(page, "requests");
+  await press(page, "Calls to");
+  await row(page, "Calls to", `127.0.0.1:${platform.nodes[0].rpc}`);
+  await press(page, "Settings");
+  await row(page, "Settings", /^service\.tracing\.headers/, "***");
+  assert.ok(!(await page.content()).includes(SECRET));
+  await inspect(page, "settings");
+  await press(page, "Overview", "header");
+  await row(page, "Changes", /^set the log level at echo/, /debug/);
+});
+
+flow("2, 24: a killed instance is a finding, on the page as in dctl status and top, until it returns", async (open) => {
+  const victim = await start("echo", ["--service.name=shop"]);
+  const page = await open("");
+  await row(page, "Services", "shop", "1 of 1 healthy");
+  victim.child.kill("SIGKILL");
+  await row(page, "Changes", /^shop \w+ expired$/);
+  await shows(page, ".findings .bad h2", /shop/);
+  const findingsOf = async (command) => JSON.parse(await dctl(command, "-o", "json").catch((error) => error.stdout)).findings.map(({ text }) => text);
+  let lists;
+  await until("equal findings", async () => {
+    lists = await Promise.all([texts(page, ".findings h2"), findingsOf("status"), findingsOf("top")]);
+    return lists[0].length > 0 && new Set(lists.map(String)).size === 1;
+  }).catch(() => assert.fail(JSON.stringify(lists)));
+  await inspect(page, "overview");
+  await start("echo", ["--service.name=shop"]);
+  await shows(page, ".verdict .state", ["All is well"]);
+});
+
+flow("16: the leader is changed on the page", async (open) => {
+  const page = await open("#/cluster");
+  const [follower] = await row(page, "Nodes of blueprint", "follower", "healthy");
+  const name = follower.split(" ")[0];
+  await row(page, "Machines", name, "votes");
+  await press(page, `Make leader of blueprint: ${name}`);
+  assert.equal(await shownCommand(page), `dctl cluster transfer ${name}`);
+  await press(page, "Make leader");
+  await row(page, "Nodes of blueprint", follower, "leader");
+  assert.equal(JSON.parse(await dctl("cluster", "status", "-o", "json")).leader, name);
+  await inspect(page, "cluster");
+});
+
+flow("the Access screen shows the mode, the roles and who changed them", async (open) => {
+  const page = await open("#/access");
+  await shows(page, ".title .state", ["off"]);
+  await dctl("access", "role", "grant", "orders", "write", "records", "orders/*");
+  await dctl("access", "bind", "orders", "cert:orders.example.com");
+  await row(page, "Roles", /^orders/, "write records orders/*", "cert:orders.example.com");
+  await row(page, "Changes", "changed the access rules", new RegExp(`@${hostname()}`));
+  await inspect(page, "access");
+});
+
+flow("a viewer is offered no change", async (open, t) => {
+  await dctl("kv", "set", "shop/motto", "hello");
+  const { link } = await call("", "draft.console.v1.ConsoleService/Invite", { name: "kim", role: "viewer" });
+  const context = await platform.browser.createBrowserContext();
+  t.after(() => context.close());
+  const page = await open(link.replace(/^.*?\/\/.*?\//, ""), { context });
+  await page.waitForSelector(".user");
+  await page.goto(platform.url + record("shop/motto"));
+  await shows(page, ".user, .heading [aria-disabled=true]", ["viewer", "Delete", "Edit"]);
+  await page.click(".heading .primary");
+  await shows(page, ".toast", ["A viewer cannot change anything."]);
+  assert.equal(await page.$("dialog[open]"), null);
+});
+
+flow("20: the page can reach no other origin, and an injected script does not run", async (open) => {
+  const page = await open("");
+  await page.waitForSelector("h1");
+  const blocked = await page.evaluate((other) => new Promise((resolve) => {
+    const directives = [];
+    document.addEventListener("securitypolicyviolation", (event) => directives.push(event.effectiveDirective) === 2 && resolve(directives.sort()));
+    document.head.append(Object.assign(document.createElement("script"), { textContent: "window.injected = true" }));
+    fetch(other, { mode: "no-cors" }).then(() => resolve("fetched"), () => {});
+    if (window.injected) resolve("injected");
+  }), `http://127.0.0.1:${echo.http}/readyz`);
+  assert.deepEqual(blocked, ["connect-src", "script-src-elem"]);
+});
+
+flow("21: eight tabs stay up to date, although a browser opens six connections", async (open) => {
+  await dctl("kv", "set", "tabs", "before");
+  const pages = [];
+  for (let n = 0; n < 8; n++) {
+    pages.push(await open(record("tabs"), { window: n < 7, prepare: withoutPolls }));
+    await shows(pages[n], "pre", ["before"]);
+  }
+  const hidden = await Promise.all(pages.map((page) => page.evaluate(() => document.hidden)));
+  assert.equal(hidden.filter(Boolean).length, 1);
+  await dctl("kv", "set", "tabs", "after");
+  await Promise.all(pages.filter((_, n) => !hidden[n]).map((page) => shows(page, "pre", ["after"])));
+  await pages[hidden.indexOf(true)].bringToFront();
+  await shows(pages[hidden.indexOf(true)], "pre", ["after"]);
+});
+
+flow("15: without Blueprint the page says so, and streams and traces still work", async (open) => {
+  await dctl("streams", "create", "orders");
+  const page = await open("#/cluster");
+  await row(page, "Nodes of blueprint", "leader");
+  for (const node of platform.nodes) node.child.kill("SIGKILL");
+  await shows(page, ".findings .bad h2", /blueprint/i);
+  await shows(page, "[data-title=blueprint] .notice", /^Not updated since/);
+  await inspect(page, "blueprint-down");
+  await press(page, "Streams", "header");
+  await row(page, "Streams", "orders");
+  await press(page, "Traces", "header");
+  await until("a trace", async () => (await speak("still there"), await texts(page, "main td")).some((text) => text.includes("Speak")));
+});
