@@ -14,7 +14,7 @@ const SUMMARIES_KEPT = 500;
 
 /** @type {Record<string, [import("../ui.js").Tone, string]>} */
 const PROCESS_CHANGES = { joined: ["idle", "joined"], starting: ["busy", "is starting"], healthy: ["ok", "became healthy"],
-  unhealthy: ["bad", "became unhealthy"], left: ["idle", "left"], expired: ["bad", "expired"] };
+  unhealthy: ["bad", "became unhealthy"], left: ["idle", "left"], expired: ["bad", "expired"], forgotten: ["idle", "was forgotten"] };
 
 /** @type {Record<string, string>} other methods are shown by their names */
 const ACTIONS = { SetLogLevel: "set the log level", RunNow: "started a schedule", Transfer: "changed the leader", Invite: "made an invitation" };
