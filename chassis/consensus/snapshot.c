@@ -23,6 +23,7 @@ struct snapshot_job {
     int status;
     struct chassis_error err;
     struct checkpoint_header header;
+    uint64_t kept_bytes; /* of the disk, which a checkpoint must leave free */
     char path[512];
     char part[512]; /* the fetched file */
     snapshot_cb fetched;
@@ -132,29 +133,36 @@ static void on_written(struct chassis_task *task)
     job_end(n);
 }
 
-/* Replicated streams free their space only after a checkpoint, and theirs is small. */
+/* Replicated streams free their space only after a checkpoint, and theirs is small. A small disk
+ * refuses deletions below half its reserve, so a checkpoint stays above that: by a sixth for the
+ * journal's next segment, and by what the admitted commands will take in journal and store. */
 static uint64_t kept_free(const struct chassis_consensus *n)
 {
-    return n->o.records != NULL ? 0 : n->o.reserve_bytes / 2;
+    if (n->o.records != NULL) {
+        return 0;
+    }
+    return space_small_disk(n->o.disk_tenth_bytes)
+               ? n->o.reserve_bytes / 3 * 2 + 2 * (n->space.coming_bytes + n->space.later_bytes)
+               : n->o.reserve_bytes / 2;
 }
 
 /* A checkpoint is about as large as the store's data. It must not use up the reserve that accepted
  * commands need. A longer log is the lesser harm. */
-static int check_room(struct chassis_consensus *n, struct chassis_error *err)
+static int check_room(struct chassis_consensus *n, uint64_t kept_bytes, struct chassis_error *err)
 {
     struct chassis_store_space space;
     uint64_t free_bytes;
     if (n->store->ops->space(n->store, &space) != 0 ||
         n->disk->ops->space(n->disk, n->directory, &free_bytes) != 0 ||
-        free_bytes >= space.used_bytes + kept_free(n)) {
+        free_bytes >= space.used_bytes + kept_bytes) {
         return 0;
     }
     return chassis_error_set(
         err, CHASSIS_NO_SPACE,
         "'%s' has %llu bytes free, a checkpoint takes up to %llu and %llu must "
-        "stay free (half of raft.reserve)",
+        "stay free (see raft.reserve)",
         n->directory, (unsigned long long)free_bytes, (unsigned long long)space.used_bytes,
-        (unsigned long long)kept_free(n));
+        (unsigned long long)kept_bytes);
 }
 
 /* The members may have changed since the job began. The header must show them as of its index. */
@@ -183,7 +191,7 @@ static void write_run(struct chassis_task *task)
     struct chassis_consensus *n = job->n;
     struct chassis_txn *txn;
     uint64_t newest;
-    job->status = check_room(n, &job->err);
+    job->status = check_room(n, job->kept_bytes, &job->err);
     if (job->status == 0) {
         job->status = chassis_store_begin(n->store, false, &txn, &job->err);
     }
@@ -246,6 +254,7 @@ static int snapshot_begin(struct chassis_consensus *n, void (*done)(int, uint64_
     memcpy(job->header.cluster_id, n->identity.cluster_id, sizeof n->identity.cluster_id);
     job->done = done;
     job->data = data;
+    job->kept_bytes = kept_free(n);
     job->task.run = write_run;
     chassis_post(n->o.worker, &job->task);
     return 0;
