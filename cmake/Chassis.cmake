@@ -27,6 +27,7 @@ set(DRAFT_TEST_ENVIRONMENT
     # Tests preload libraries of their own. Memory that goes back to the kernel is slow to return.
     "ASAN_OPTIONS=verify_asan_link_order=0 quarantine_size_mb=64 allocator_release_to_os_interval_ms=-1"
     "UBSAN_OPTIONS=print_stacktrace=1"
+    "PYTHONDONTWRITEBYTECODE=" # hundreds of tests import the same modules
     "DRAFT_BIN=${PROJECT_BINARY_DIR}/bin"
     "DRAFT_SOURCE=${PROJECT_SOURCE_DIR}"
     "DRAFT_BUILD=${PROJECT_BINARY_DIR}"
@@ -114,6 +115,9 @@ function(chassis_test)
     endforeach()
     target_link_libraries(${target} PRIVATE test_support)
     target_link_options(${target} PRIVATE ${DRAFT_TEST_LINK_OPTIONS})
+    if(NOT ARG_KIND STREQUAL sim) # optimising the others' own code takes longer than running it
+        target_compile_options(${target} PRIVATE -O0)
+    endif()
     add_test(NAME ${ARG_KIND}/${ARG_NAME} COMMAND ${target} ${ARG_ARGS})
     chassis_test_properties(${ARG_KIND} ${ARG_NAME} "${ARG_TIMEOUT}")
 endfunction()
@@ -171,6 +175,8 @@ function(chassis_fuzz)
         target_link_options(${target} PRIVATE -fsanitize=fuzzer)
     else()
         add_executable(${target} ${ARG_SOURCES} ${PROJECT_SOURCE_DIR}/tests/fuzz/replay.c)
+        target_compile_options(${target} PRIVATE -O0)
+        target_link_options(${target} PRIVATE ${DRAFT_TEST_LINK_OPTIONS})
     endif()
     target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR})
     target_link_libraries(${target} PRIVATE draft_options ${ARG_LIBS})

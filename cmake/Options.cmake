@@ -3,6 +3,7 @@ option(DRAFT_TESTS "Build the tests; the presets do" OFF)
 option(DRAFT_FUZZ "Build the fuzz targets for libFuzzer (clang)" OFF)
 option(DRAFT_WERROR "Warnings are errors; in the presets they are" OFF)
 set(DRAFT_SANITIZE "" CACHE STRING "Value for -fsanitize, empty for none")
+set(DRAFT_DEBUG_LEVEL 2 CACHE STRING "Debug information of RelWithDebInfo: 1 has lines, 2 also variables")
 
 if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE)
     set(CMAKE_BUILD_TYPE RelWithDebInfo)
@@ -10,7 +11,8 @@ endif()
 set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
-set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g") # no NDEBUG: asserts stay on
+set(CMAKE_C_FLAGS_RELWITHDEBINFO "-O2 -g${DRAFT_DEBUG_LEVEL}") # no NDEBUG: asserts stay on
+set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g${DRAFT_DEBUG_LEVEL} -DNDEBUG") # peers in tests
 set(CMAKE_C_VISIBILITY_PRESET default)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)

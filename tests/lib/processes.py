@@ -82,14 +82,17 @@ def pause(seconds: float) -> None:
 
 def wait_for(what: str, condition: Callable[[], Any], seconds: float = 30.0,
              every: float = 0.01) -> Any:
-    """Poll a condition; what is waited for is named when it never comes."""
+    """Poll a condition; what is waited for is named when it never comes. The last look begins after
+    the limit, so a stall of this process fails nothing. A dear condition is polled less often."""
     end = time.monotonic() + seconds
-    while time.monotonic() < end:
+    while True:
+        began = time.monotonic()
         value = condition()
         if value:
             return value
-        pause(every)
-    raise Failed(f"{what} did not happen within {seconds:g} s")
+        if began >= end:
+            raise Failed(f"{what} did not happen within {seconds:g} s")
+        pause(max(every, min(time.monotonic() - began, 10 * every)))
 
 
 RUNNING: set[Server] = set()  # every Server that was started and not stopped

@@ -19,3 +19,4 @@ set_source_files_properties(${out}/${contract}.pb-c.c ${out}/${contract}.chassis
 chassis_service(NAME blueprint_next SOURCES ${files}
     LIBS draft_proto_service_discovery draft_proto_raft draft_proto_routing draft_proto_certificates)
 target_include_directories(blueprint_next SYSTEM BEFORE PRIVATE ${out})
+target_compile_options(blueprint_next PRIVATE -O0)

@@ -17,7 +17,9 @@ if(CMAKE_CXX_COMPILER AND BENCH_GRPCPP_FOUND AND GRPC_CPP_PLUGIN)
         COMMAND ${PROTOC_EXECUTABLE} -I${CMAKE_CURRENT_SOURCE_DIR} --cpp_out=${out} --grpc_out=${out}
             --plugin=protoc-gen-grpc=${GRPC_CPP_PLUGIN} bench.proto
         DEPENDS bench.proto VERBATIM)
-    add_executable(bench_cpp_async ../peers/cpp_async.cc ${out}/bench.pb.cc ${out}/bench.grpc.pb.cc)
+    add_executable(bench_cpp_async EXCLUDE_FROM_ALL ../peers/cpp_async.cc
+        ${out}/bench.pb.cc ${out}/bench.grpc.pb.cc)
+    add_dependencies(bench_peers bench_cpp_async)
     target_include_directories(bench_cpp_async PRIVATE ${out})
     target_compile_features(bench_cpp_async PRIVATE cxx_std_17)
     target_link_libraries(bench_cpp_async PRIVATE PkgConfig::BENCH_GRPCPP protobuf
