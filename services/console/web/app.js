@@ -107,8 +107,9 @@ export function start(application) {
       scrollTo(0, 0);
       document.querySelector("h1")?.focus({ preventScroll: true });
     }
-    document.querySelector(".top [aria-current]")?.parentElement?.scrollTo({
-      left: /** @type {HTMLElement} */ (document.querySelector(".top [aria-current]")).offsetLeft - innerWidth / 2 });
+    for (const current of document.querySelectorAll("nav [aria-current=page]")) { // on a phone, not all links are in view
+      current.parentElement?.scrollBy({ left: current.getBoundingClientRect().left - innerWidth / 2 });
+    }
   }
 
   connection.direct = application.direct ?? false;

@@ -226,7 +226,8 @@ async function copy(event, text) {
 
 /** A command line with a button that copies it. @param {string} text from `dctl()` */
 export function command(text) {
-  return h("div.command", {}, h("code", {}, clip(text, 2000)),
+  const words = clip(text, 2000).split(/(?<= )(--[\w-]{1,24})/).map((part, i) => i % 2 ? h("span.nowrap", {}, part) : part);
+  return h("div.command", {}, h("code", {}, words),
     button("Copy", (event) => copy(event, text), { class: "quiet", "aria-label": `Copy: ${clip(text, 80)}` }));
 }
 

@@ -42,7 +42,7 @@ flow("1: the overview shows all services as healthy, and no screen of a service 
 
 flow("3: a change by dctl appears by the stream, with user and host", async (open) => {
   await dctl("kv", "set", "shop/owner", "kim");
-  const page = await open("#/records", { prepare: withoutPolls });
+  const page = await open("#/records?prefix=shop/", { prepare: withoutPolls });
   await row(page, "Records", "shop/owner", "kim");
   await page.keyboard.press("j");
   await page.evaluate(() => getSelection().selectAllChildren(document.activeElement.cells[1]));
@@ -119,7 +119,7 @@ flow("6: a deleted record comes back, and the list as of an earlier time equals 
   await shows(page, "[aria-label=Records] td:nth-child(-n+2)", ["old/a", "1", "old/b", "2"]);
   const line = await shownCommand(page, "main");
   assert.equal(line, `dctl kv list old/ --at ${meta.revision}`);
-  assert.equal(await shell(`${line} --keys`), "old/a\nold/b\n");
+  assert.equal(await shell(`${line} --keys`), "KEY\nold/a\nold/b\n");
   await press(page, "Back to now");
   await shows(page, "[aria-label=Records] td:nth-child(-n+2)", ["old/b", "3", "old/c", "4"]);
 
@@ -232,7 +232,7 @@ flow("16: the leader is changed on the page", async (open) => {
   const page = await open("#/cluster");
   const [follower] = await row(page, "Nodes of blueprint", "follower", "healthy");
   const name = follower.split(" ")[0];
-  await row(page, "Machines", name, "votes");
+  await row(page, "Machines", name, "votes", "running");
   await press(page, `Make leader of blueprint: ${name}`);
   assert.equal(await shownCommand(page), `dctl cluster transfer ${name}`);
   await press(page, "Make leader");
@@ -263,6 +263,30 @@ flow("a viewer is offered no change", async (open, t) => {
   await page.click(".heading .primary");
   await shows(page, ".toast", ["A viewer cannot change anything."]);
   assert.equal(await page.$("dialog[open]"), null);
+});
+
+flow("differences are complete and short, and a list in any order keeps its focus", async (open) => {
+  const page = await open("");
+  const wrong = await page.evaluate(async () => {
+    const [{ compare }, { h, render }] = await Promise.all([import("./diff.js"), import("./dom.js")]);
+    let seed = 1;
+    const random = (n) => (seed = seed * 48271 % 2147483647) % n;
+    const list = document.documentElement.appendChild(document.createElement("div"));
+    for (let round = 0; round < 300; round++) {
+      const before = Array.from({ length: random(12) }, () => "abc"[random(3)]);
+      const kept = before.filter(() => random(4) > 0);
+      const after = kept.flatMap((line) => random(4) > 0 ? [line] : ["new", line]);
+      const lines = compare(before.join("\n"), after.join("\n"));
+      const without = (signs) => lines.filter(([sign]) => !signs.includes(sign)).map(([, text]) => text);
+      if (`${without("+")}|${without("-")}` !== `${before}|${after}` || without("+-").length !== kept.length) return { before, after, lines };
+
+      const keys = [..."abcdefg"].filter((key) => key === "d" || random(4) > 0).map((key) => [random(100), key]).sort().map(([, key]) => key);
+      render(list, keys.map((key) => h("button", { key }, key)));
+      if (round === 0) list.children[keys.indexOf("d")].focus();
+      if (list.textContent !== keys.join("") || document.activeElement.textContent !== "d") return { keys, shown: list.textContent };
+    }
+  });
+  assert.equal(wrong, undefined);
 });
 
 flow("20: the page can reach no other origin, and an injected script does not run", async (open) => {

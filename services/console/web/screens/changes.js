@@ -44,7 +44,7 @@ export function instanceLink(name, pid) {
 
 /** @param {Change} change */
 function sentence({ what, kind = "", key = "", pid, name = "", revision, version }) {
-  if (pid) return state(PROCESS_CHANGES[what]?.[0] ?? "idle", h("span", {}, instanceLink(name, pid), " ", PROCESS_CHANGES[what]?.[1] ?? what));
+  if (pid) return state(PROCESS_CHANGES[what]?.[0] ?? "idle", h("span.plain", {}, instanceLink(name, pid), " ", PROCESS_CHANGES[what]?.[1] ?? what));
   const verb = what === "deleted" ? "deleted" : version === "1" ? "created" : "changed";
   const href = kind === ROUTE && what !== "deleted" ? address(["routes", key]) : recordAddress(kind, key, { version: revision });
   return state("busy", h("span", {}, verb, kind === ROUTE ? " route " : kind === RULES ? " the access " : " ", link(href, key)));
@@ -69,7 +69,7 @@ export function actionLines(actions) {
     const name = method.replace(/.*\//, "");
     const what = ACTIONS[name] ?? `called ${method.replace(/.*\./, "").replace("Service/", ".")}`;
     return { key: `${timeNs} ${pid} ${method}`, timeNs, actor, details: () => subject,
-      what: () => state(code ? "warn" : "busy", h("span", {}, what, service && [" at ", instanceLink(service, pid)], !!code && ", which failed")) };
+      what: () => state(code ? "warn" : "busy", h("span.plain", {}, what, service && [" at ", instanceLink(service, pid)], !!code && ", which failed")) };
   });
 }
 

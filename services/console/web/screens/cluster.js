@@ -1,6 +1,6 @@
 // Cluster: the nodes of every replicated service, and the machines that they run on.
 import { CLUSTER } from "../platform.js";
-import { call, codeOf } from "../rpc.js";
+import { call } from "../rpc.js";
 import { action, address, big, bytes, count, dctl, h, heading, link, loaded, meter, NONE, sameWithDctl, section, state, table } from "../ui.js";
 import { findingsAt } from "./findings.js";
 import { fromNode, healthOf, isAbsent, registered } from "./instances.js";
@@ -28,13 +28,13 @@ function survivesALoss(status) {
   return voters.filter((node) => node.connected).length > Math.floor(voters.length / 2) + 1;
 }
 
-/** @param {string} service @param {Member} node @returns {import("../ui.js").Action} */
-function makeLeader(service, node) {
+/** @param {string} service @param {Member} node @param {string} target the present leader @returns {import("../ui.js").Action} */
+function makeLeader(service, node, target) {
   return {
     title: `Make ${node.name} the leader of ${service}`, verb: "Make leader",
     body: () => h("p", {}, "Writes wait for a moment while the leader changes."),
     command: dctl("cluster transfer", [node.name], OF_THE_PLATFORM.includes(service) ? { service: service !== "blueprint" && service } : { endpoint: node.address }),
-    run: async () => `${(await call(service, `${CLUSTER}/Transfer`, { name: node.name })).leader} leads ${service}.`,
+    run: async () => `${(await call(target, `${CLUSTER}/Transfer`, { name: node.name })).leader} leads ${service}.`,
   };
 }
 
@@ -54,7 +54,9 @@ function freeDisk({ diskFreeBytes, diskReserveBytes }) {
 /** @param {string} service @param {Status} status @param {Instance[]} instances */
 function nodeTable(service, { leader, nodes }, instances) {
   const newest = nodes.reduce((most, node) => big(node.applied) > most ? big(node.applied) : most, 0n);
-  const idOf = (/** @type {Member} */ node) => service === "blueprint" ? node.name : instances.find((one) => one.address === node.address)?.id;
+  const idOf = (/** @type {Member} */ node) => service === "blueprint" ? node.name : instances.find((one) => one.address === node.address && !isAbsent(one))?.id;
+  const leading = nodes.find((node) => node.name === leader);
+  const target = service === "blueprint" ? `blueprint:${leader}` : leading && idOf(leading) || service;
   const role = (/** @type {Member} */ node) => node.learner ? "learner" : node.role?.slice("ROLE_".length).toLowerCase() ?? NONE;
   return table({
     label: `Nodes of ${service}`, rows: nodes, key: (node) => node.id ?? node.name,
@@ -65,17 +67,25 @@ function nodeTable(service, { leader, nodes }, instances) {
       ["Applied", (node) => node.connected ? count(node.applied) : NONE, "number"],
       ["Behind", (node) => node.connected ? count(newest - big(node.applied)) : NONE, "number"],
       ["Store", store, "nowrap"], ["Free disk", freeDisk, "number"], ["Version", (node) => node.version ?? NONE],
-      ["Actions", (node) => node.connected && !node.learner && node.name !== leader
-        && action("Make leader", () => makeLeader(service, node), { "aria-label": `Make leader of ${service}: ${node.name}` }), "actions"],
+      ["Actions", (node) => leading && node.connected && !node.learner && node !== leading
+        && action("Make leader", () => makeLeader(service, node, target), { "aria-label": `Make leader of ${service}: ${node.name}` }), "actions"],
     ],
   });
 }
 
-/** A machine is the members with one name, and the Fuse at their host. @param {[string, Status | undefined][]} clusters @param {Instance[]} fuses */
-function machinesCard(clusters, fuses) {
+/**
+ * A machine is the members with one name, and what runs at their host without being a member.
+ * @param {[string, Status | undefined][]} clusters @param {Instance[]} others
+ */
+function machinesCard(clusters, others) {
   const hosts = new Map(clusters.flatMap(([, status]) => status?.nodes ?? []).reverse().map((node) => [node.name, hostOf(node.address || node.peerAddress)]));
-  const running = fuses.filter((fuse) => !isAbsent(fuse));
-  const fragile = [...clusters.filter(([, status]) => !survivesALoss(status)).map(([service]) => service), ...fuses.length > 0 && running.length < 2 ? ["fuse"] : []];
+  const single = [...new Set(others.map((instance) => instance.process?.name))].sort();
+  const hostsOf = (/** @type {string} */ service) =>
+    others.filter((instance) => instance.process?.name === service && !isAbsent(instance)).map((instance) => hostOf(instance.address));
+  const fragile = [...clusters.filter(([, status]) => !survivesALoss(status)).map(([service]) => service),
+    ...single.filter((service) => service !== "fuse" || hostsOf(service).length < 2)];
+  /** @param {string} service @returns {import("../ui.js").Column<string>} */
+  const running = (service) => [service, (name) => hostsOf(service).includes(hosts.get(name) ?? "") ? state("ok", "running") : NONE];
   /** @param {[string, Status | undefined]} cluster @returns {import("../ui.js").Column<string>} */
   const column = ([service, status]) => [service, (name) => {
     const member = status?.nodes.find((node) => node.name === name);
@@ -85,8 +95,7 @@ function machinesCard(clusters, fuses) {
     { note: fragile.length > 0 ? state("idle", `The loss of one machine would stop ${fragile.join(", ")}.`) : state("ok", "Any one machine may fail.") },
     table({
       label: "Machines", rows: [...hosts.keys()].sort(), key: (name) => name,
-      columns: [["Machine", (name) => h("strong", {}, name)], ["Host", (name) => hosts.get(name), "mono"], ...clusters.map(column),
-        fuses.length > 0 && ["fuse", (name) => running.some((fuse) => hostOf(fuse.address) === hosts.get(name)) ? state("ok", "running") : NONE]],
+      columns: [["Machine", (name) => h("strong", {}, name)], ["Host", (name) => hosts.get(name), "mono"], ...clusters.map(column), ...single.map(running)],
     }));
 }
 
@@ -103,16 +112,17 @@ function open(view) {
   });
   return () => {
     const order = (/** @type {string} */ service) => `${OF_THE_PLATFORM.includes(service) ? 0 : 1}${service}`;
-    const replicated = [...clusters].filter(([, poll]) => !["unimplemented", "failed_precondition"].includes(codeOf(poll.error)))
-      .sort(([a], [b]) => order(a).localeCompare(order(b)));
+    const isSingle = (/** @type {string} */ service) => clusters.get(service)?.value?.clusterId === undefined && !!clusters.get(service)?.value;
+    const replicated = [...clusters].filter(([service]) => !isSingle(service)).sort(([a], [b]) => order(a).localeCompare(order(b)));
     return [heading("Cluster"), findingsAt("#/cluster"),
       replicated.map(([service, poll]) => section(service, { note: poll.value && !poll.error && [
         poll.value.leader ? state("ok", `${poll.value.leader} leads`) : state("bad", "no leader"),
         `, term ${count(Math.max(...poll.value.nodes.map((node) => Number(node.term ?? 0))))}`],
       actions: poll.value?.clusterId && h("span.note.mono", {}, `cluster ${poll.value.clusterId.slice(0, 8)}`) },
       loaded(poll, (status) => nodeTable(service, status, registry.value?.members ?? [])))),
-      loaded(registry, ({ fuses }) => machinesCard(replicated.filter(([service]) => OF_THE_PLATFORM.includes(service))
-        .map(([service, poll]) => [service, poll.error ? undefined : poll.value]), fuses)),
+      loaded(registry, ({ members, fuses }) => machinesCard(replicated.filter(([service]) => OF_THE_PLATFORM.includes(service))
+        .map(([service, poll]) => [service, poll.error ? undefined : poll.value]),
+      [...members.filter(({ process }) => OF_THE_PLATFORM.includes(process?.name) && isSingle(process?.name)), ...fuses])),
       sameWithDctl(`${dctl("cluster status")}; ${dctl("machine list")}`)];
   };
 }

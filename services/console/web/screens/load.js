@@ -43,7 +43,7 @@ export function loadTiles(load, series = []) {
     return { values, format, note: top > 0 ? `peak ${format(top)} in ${duration(values.length * 10e9)}` : "\u00a0" };
   }
   return h("div.tiles", {},
-    tile("Calls per second", known(load.calls, rate), course("calls", rate)),
+    tile("Calls/s", known(load.calls, rate), course("calls", rate)),
     tile("Errors", errorShare(load), { ...course("errors", (n) => `${rate(n)}/s`), tone: valuesOf(series, "errors").some(Boolean) ? "bad" : "" }),
     tile("Median latency", known(load.p50, seconds), course("p50", seconds)),
     tile("p99 latency", known(load.p99, seconds), course("p99", seconds)),

@@ -31,7 +31,7 @@ function setLevel(subject) {
 
 /** @param {Entry} entry */
 function message({ fields }) {
-  return [fields.msg, Object.entries(fields).filter(([name]) => !OWN_COLUMN.includes(name)).map(([name, value]) =>
+  return [fields.msg, Object.entries(fields).filter(([name, value]) => value !== "" && !OWN_COLUMN.includes(name)).map(([name, value]) =>
     [" ", h("span.soft", {}, `${name}=`), typeof value === "string" ? value : JSON.stringify(value)]),
   fields.trace_id && [" ", link(address(["traces", String(fields.trace_id)]), "trace")]];
 }
