@@ -61,6 +61,7 @@ SHAPES = {
     "": (r"rpc/|(\w+/)?rpc\w*\.[ch]$", r"$"),
     "blueprint": (r"raft\.[ch]$|events\.c$|\w+/(rpc|convert|list|query|synchronize)\.[ch]$", r"$"),
     "catalyst": (r"rpc/", r"$"),
+    "console": (r"rpc/", r"traces/|targets/registry\.c$|survey/ask\w*\.[ch]$"),
     "draco": (r"(rpc|rest|agents)/", r"(hooks|http_json|io|json|objects)/"),
     "drasi": (r"rpc/", r"(connectors|formats)/"),
     "fuse": (r"(control_plane|xds)/rpc\w*\.[ch]$",

@@ -1,10 +1,10 @@
 /* dctl trace: finding the processes, and asking them. */
-#include <pthread.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "base/view.h"
 #include "connect.h"
+#include "console/traces/gather.h"
 #include "core/registry/service_discovery/v1/service_discovery.chassis.h"
 #include "trace.h"
 
@@ -12,7 +12,7 @@ typedef Core__Registry__ServiceDiscovery__V1__Filter filter;
 typedef Core__Registry__ServiceDiscovery__V1__QueryRequest query_request;
 typedef Core__Registry__ServiceDiscovery__V1__QueryResponse__DataEntry query_entry;
 
-enum { AT_ONCE = 256, TIMEOUT_MS = 3000, PAGE_SIZE = 10000, LOG_BYTES_MAX = 64 << 20 };
+enum { PAGE_SIZE = 10000 };
 
 /* ---- whom to ask ---- */
 
@@ -108,150 +108,47 @@ static int find_parts(struct dctl *d, struct dctl_parts *ret_parts, struct chass
     return rc;
 }
 
-/* ---- asking: callbacks run on dctl's executor, and only collect ---- */
+/* ---- asking ---- */
 
-struct round {
-    pthread_mutex_t lock;
-    pthread_cond_t changed;
-    size_t open; /* calls; each has a deadline */
-};
-
-struct question {
-    struct round *round;
-    struct chassis_client *client;
-    struct chassis_buf spans, logs; /* the responses; several of a stream read as one */
-    struct chassis_error error;
-};
-
-static void on_end(struct question *q, const struct chassis_reply *reply)
+static void take_answer(struct dctl *d, const struct traces_question *q, struct dctl_part *part)
 {
-    pthread_mutex_lock(&q->round->lock);
-    if (reply->code != 0 && q->error.code == 0) {
-        chassis_error_set(&q->error, reply->code, "%s",
-                          reply->code == CHASSIS_UNIMPLEMENTED
-                              ? "it keeps no spans: it is older, or not made with the chassis"
-                              : reply->text);
-    }
-    q->round->open--;
-    pthread_cond_signal(&q->round->changed);
-    pthread_mutex_unlock(&q->round->lock);
-}
-
-static void on_spans(const struct chassis_reply *reply, void *data)
-{
-    struct question *q = data;
-    chassis_buf_append_view(&q->spans, reply->encoded);
-    on_end(q, reply);
-}
-
-static void on_logs(struct chassis_client_stream *stream, const void *message,
-                    struct chassis_view encoded, void *data)
-{
-    struct question *q = data;
-    if (q->logs.len < LOG_BYTES_MAX) {
-        chassis_buf_append_view(&q->logs, encoded);
-    }
-}
-
-static void on_logs_closed(struct chassis_client_stream *stream, const struct chassis_reply *status,
-                           void *data)
-{
-    on_end(data, status);
-}
-
-static void ask(struct dctl *d, struct question *q, const void *spans, const void *logs)
-{
-    static const struct chassis_stream_handlers handlers = {on_logs, NULL, on_logs_closed};
-    struct chassis_call_options options = dctl_call_options(d, TIMEOUT_MS);
-    struct chassis_client_stream *stream;
-    struct chassis_error err;
-    options.timeout_ms = options.timeout_ms != 0 ? options.timeout_ms : TIMEOUT_MS;
-    pthread_mutex_lock(&q->round->lock);
-    q->round->open += logs != NULL ? 2 : 1;
-    pthread_mutex_unlock(&q->round->lock);
-    chassis_client_call(q->client, &process_service_spans_method, spans, &options, on_spans, q);
-    if (logs == NULL) {
+    if (q->spans == NULL) {
+        part->code = q->error.code;
+        part->error = chassis_arena_strdup(&d->arena, chassis_error_text(&q->error));
         return;
     }
-    if (chassis_stream_open(q->client, &process_service_logs_method, &options, &handlers, q,
-                            &stream, &err) != 0) {
-        on_end(q, &(struct chassis_reply){.code = err.code, .text = err.text});
-        return;
-    }
-    (void)chassis_stream_send(stream, logs); /* after a failure `closed` says why */
-    chassis_stream_half_close(stream);
-}
-
-/* ---- the answers ---- */
-
-static int take_spans(struct dctl *d, struct question *q, struct dctl_part *part)
-{
-    Draft__Process__V1__SpansResponse *res;
-    int rc = draft__process__v1__spans_response__decode(chassis_buf_view(&q->spans), &d->arena,
-                                                        &res, &q->error);
-    if (rc != 0) {
-        return rc;
-    }
-    part->name = part->pid == NULL && res->name[0] != '\0' ? res->name : part->name;
-    part->left_out += res->left_out;
-    part->spans = res->spans;
-    for (size_t i = 0; i < res->n_spans; i++) {
-        if (res->spans[i]->trace_id.len == 16 && res->spans[i]->span_id.len == 8) {
-            part->spans[part->n_spans++] = res->spans[i];
-        }
-    }
-    return 0;
-}
-
-static int take_logs(struct dctl *d, struct question *q, struct dctl_part *part)
-{
-    Draft__Process__V1__LogsResponse *res;
-    int rc = draft__process__v1__logs_response__decode(chassis_buf_view(&q->logs), &d->arena, &res,
-                                                       &q->error);
-    for (size_t i = 0; rc == 0 && i < res->n_records; i++) {
+    part->name = part->pid == NULL && q->spans->name[0] != '\0' ? q->spans->name : part->name;
+    part->spans = q->spans->spans;
+    part->n_spans = q->spans->n_spans;
+    part->left_out = q->spans->left_out + q->logs->left_out;
+    for (size_t i = 0; i < q->logs->n_records; i++) {
         struct dctl_node *record;
         struct chassis_error ignored;
-        if (dctl_json_parse(&d->arena, chassis_view_str(res->records[i]), &record, &ignored) == 0 &&
+        if (dctl_json_parse(&d->arena, chassis_view_str(q->logs->records[i]), &record, &ignored) ==
+                0 &&
             record->kind == DCTL_MAP) {
             dctl_add(part->records, NULL, record);
         } else {
             part->left_out++;
         }
     }
-    part->left_out += rc == 0 ? res->left_out : 0;
-    return rc;
-}
-
-static void take_answer(struct dctl *d, struct question *q, struct dctl_part *part)
-{
-    chassis_client_free(q->client);
-    if (q->error.code != 0 || take_spans(d, q, part) != 0 || take_logs(d, q, part) != 0) {
-        part->code = q->error.code;
-        part->error = chassis_arena_strdup(&d->arena, chassis_error_text(&q->error));
-    }
-    chassis_buf_fini(&q->spans);
-    chassis_buf_fini(&q->logs);
 }
 
 static void ask_round(struct dctl *d, struct dctl_part *parts, size_t n, const void *spans,
                       const void *logs)
 {
-    struct round round = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0};
-    struct question *all = chassis_arena_zalloc(&d->arena, n * sizeof *all);
+    struct traces_question *all = chassis_arena_zalloc(&d->arena, n * sizeof *all);
+    struct chassis_call_options options = dctl_call_options(d, TRACES_TIMEOUT_MS);
+    options.timeout_ms = options.timeout_ms != 0 ? options.timeout_ms : TRACES_TIMEOUT_MS;
     for (size_t i = 0; i < n; i++) {
-        all[i].round = &round;
         if (dctl_client_at(d, parts[i].address, &all[i].error) == 0) {
             all[i].client = d->client;
             d->client = NULL;
-            ask(d, &all[i], spans, logs);
         }
     }
-    pthread_mutex_lock(&round.lock);
-    while (round.open != 0) {
-        pthread_cond_wait(&round.changed, &round.lock);
-    }
-    pthread_mutex_unlock(&round.lock);
+    traces_gather(all, n, spans, logs, &options, &d->arena);
     for (size_t i = 0; i < n; i++) {
+        chassis_client_free(all[i].client);
         take_answer(d, &all[i], &parts[i]);
     }
 }
@@ -261,8 +158,8 @@ int dctl_trace_ask(struct dctl *d, const Draft__Process__V1__SpansRequest *spans
                    struct chassis_error *err)
 {
     int rc = find_parts(d, ret_parts, err);
-    for (size_t at = 0; rc == 0 && at < ret_parts->n; at += AT_ONCE) {
-        ask_round(d, ret_parts->items + at, MIN(ret_parts->n - at, AT_ONCE), spans, logs);
+    for (size_t at = 0; rc == 0 && at < ret_parts->n; at += TRACES_AT_ONCE) {
+        ask_round(d, ret_parts->items + at, MIN(ret_parts->n - at, TRACES_AT_ONCE), spans, logs);
     }
     return rc;
 }
