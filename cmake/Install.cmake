@@ -90,6 +90,7 @@ set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME programs)
 install(FILES LICENSE NOTICE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY chassis/device DESTINATION ${CMAKE_INSTALL_DATADIR}/chassis
     FILES_MATCHING PATTERN "*.[ch]")
+install(DIRECTORY monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/draft)
 install(FILES chassis/codegen/protoc-gen-chassis.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
 foreach(program protoc-gen-chassis dctl)
     if(TARGET ${program})

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "metrics/registry.h"
@@ -106,12 +107,20 @@ static double start_time_seconds(void)
     return found ? (double)boot + (double)ticks / (double)sysconf(_SC_CLK_TCK) : NAN;
 }
 
+static double time_seconds(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+}
+
 void chassis_metrics_process(void)
 {
     static const struct {
         const char *name, *help;
         double (*read)(void);
     } rows[] = {
+        {"chassis_time_seconds", "The clock of this machine, since the epoch.", time_seconds},
         {"process_cpu_seconds_total", "User and system CPU time in seconds.", cpu_seconds},
         {"process_max_fds", "Limit of open file descriptors.", max_fds},
         {"process_open_fds", "Open file descriptors.", open_fds},

@@ -7,6 +7,7 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "metrics/series.h"
 
 pthread_mutex_t chassis_metrics_lock = PTHREAD_MUTEX_INITIALIZER;
 struct chassis_metrics_family *chassis_metrics_families;
@@ -44,6 +45,7 @@ static void check_family(const char *name, enum chassis_metrics_kind kind)
         /* fall through */
     case CHASSIS_METRICS_GAUGE:
     case CHASSIS_METRICS_GAUGE_FN:
+    case CHASSIS_METRICS_SERIES:
         CHASSIS_ASSERT(!ends_with(name, "_total") && !ends_with(name, "_count"));
         return;
     case CHASSIS_METRICS_DOUBLE_FN:
@@ -241,4 +243,41 @@ void chassis_metrics_double_fn(const char *name, const char *help, double (*read
         member_get(family_get(name, help, CHASSIS_METRICS_DOUBLE_FN), NULL, 0);
     m->is.fn.read_double = read;
     pthread_mutex_unlock(&chassis_metrics_lock);
+}
+
+static void put_line(struct chassis_series *set, char *labels, int64_t value)
+{
+    chassis_buf_printf(&set->lines, "%s{%s} %lld\n", set->name, labels, (long long)value);
+    free(labels);
+}
+
+void chassis_series_add(struct chassis_series *set, const struct chassis_label *labels,
+                        size_t n_labels, int64_t value)
+{
+    if (set->n < CHASSIS_SERIES_MAX) {
+        set->n++;
+        put_line(set, labels_render(labels, n_labels, NULL), value);
+    } else if (set->other_labels == NULL) {
+        set->other_labels = labels_render(labels, n_labels, "(other)");
+        set->other = value;
+    } else if (!set->greatest) {
+        set->other += value;
+    } else if (value > set->other) {
+        set->other = value;
+    }
+}
+
+void chassis_series_publish(struct chassis_series *set)
+{
+    if (set->other_labels != NULL) {
+        put_line(set, set->other_labels, set->other);
+    }
+    pthread_mutex_lock(&chassis_metrics_lock);
+    struct chassis_metrics_family *family =
+        family_get(set->name, set->help, CHASSIS_METRICS_SERIES);
+    chassis_buf_fini(&family->lines);
+    family->lines = chassis_buf_move(&set->lines);
+    pthread_mutex_unlock(&chassis_metrics_lock);
+    set->n = 0;
+    set->other_labels = NULL;
 }

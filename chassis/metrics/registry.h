@@ -21,6 +21,7 @@ enum chassis_metrics_kind {
     CHASSIS_METRICS_HISTOGRAM,
     CHASSIS_METRICS_GAUGE_FN,
     CHASSIS_METRICS_DOUBLE_FN, /* of the process itself; a counter if the name ends in _total */
+    CHASSIS_METRICS_SERIES,    /* gauges without members; see series.h */
 };
 
 struct chassis_counter {
@@ -61,6 +62,7 @@ struct chassis_metrics_family {
     size_t n_bounds;
     size_t n_members;
     struct chassis_metrics_member *members, *last;
+    struct chassis_buf lines; /* of CHASSIS_METRICS_SERIES, rendered */
 };
 
 extern pthread_mutex_t chassis_metrics_lock;

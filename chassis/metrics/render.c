@@ -84,6 +84,7 @@ static void put_member(struct chassis_buf *out, const struct chassis_metrics_fam
         chassis_buf_printf(out, "%s\n", number(m->is.fn.read_double(), text));
         return;
     case CHASSIS_METRICS_HISTOGRAM:
+    case CHASSIS_METRICS_SERIES:
         break;
     }
     CHASSIS_PANIC("unknown kind %d of metric '%s'", (int)family->kind, family->name);
@@ -97,6 +98,7 @@ static const char *type_name(const struct chassis_metrics_family *family)
         return "counter";
     case CHASSIS_METRICS_GAUGE:
     case CHASSIS_METRICS_GAUGE_FN:
+    case CHASSIS_METRICS_SERIES:
         return "gauge";
     case CHASSIS_METRICS_DOUBLE_FN:
         return len > 6 && strcmp(family->name + len - 6, "_total") == 0 ? "counter" : "gauge";
@@ -121,6 +123,7 @@ void chassis_metrics_render(struct chassis_buf *out)
     for (const struct chassis_metrics_family *f = chassis_metrics_families; f != NULL;
          f = f->next) {
         put_help(out, f);
+        chassis_buf_append_view(out, chassis_buf_view(&f->lines));
         for (const struct chassis_metrics_member *m = f->members; m != NULL; m = m->next) {
             put_member(out, f, m);
         }

@@ -1,4 +1,5 @@
 /* The checks of /readyz of a replicated node. */
+#include "metrics/series.h"
 #include "runtime/internal.h"
 
 static const char disk_text[] = "the disk is nearly full: less than raft.reserve is free";
@@ -61,10 +62,30 @@ static enum chassis_check_state check_disk(void *data, struct chassis_buf *ret_w
                                                        : CHASSIS_CHECK_DEGRADED;
 }
 
+static void show_status(const struct chassis_consensus_status *s)
+{
+    struct chassis_series peers = {.name = "chassis_consensus_peer_connected",
+                                   .help = "1 if this node is connected to the member."};
+    for (unsigned i = 0; i < s->n_members; i++) {
+        const struct chassis_consensus_member *m = &s->members[i];
+        if (m->id != s->id) {
+            chassis_series_add(&peers, &(struct chassis_label){"peer", m->name}, 1, m->connected);
+        }
+    }
+    chassis_series_publish(&peers);
+    chassis_gauge_set(
+        chassis_gauge("chassis_consensus_has_leader", "1 if this node knows a leader.", NULL, 0),
+        s->leader_id != 0);
+    chassis_gauge_set(
+        chassis_gauge("chassis_consensus_store_limit_bytes", "raft.store_size.", NULL, 0),
+        (int64_t)s->store_limit_bytes);
+}
+
 static enum chassis_check_state check_store(void *data, struct chassis_buf *ret_why)
 {
     struct chassis_consensus_status s;
     chassis_consensus_status(data, &s);
+    show_status(&s);
     if (store_text(&s) == NULL) {
         return CHASSIS_CHECK_OK;
     }

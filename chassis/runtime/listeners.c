@@ -1,6 +1,8 @@
 /* Boot stages for the network: rpc, http, the registry. */
 #include <unistd.h>
 
+#include <chassis/metrics.h>
+
 #include "base/host_port.h"
 #include <stdio.h>
 
@@ -153,6 +155,16 @@ static int64_t derived_port(int64_t configured, int64_t base, unsigned offset)
     return configured >= 0 ? configured : base != 0 ? base + offset : 0;
 }
 
+static void show_versions(void)
+{
+    const struct chassis_label labels[] = {{"version", runtime_version()},
+                                           {"chassis_version", DRAFT_VERSION}};
+    chassis_gauge_set(chassis_gauge("chassis_build_info",
+                                    "1, with the versions of the service and of the chassis.",
+                                    labels, 2),
+                      1);
+}
+
 int stage_http(struct chassis *c, struct chassis_error *err)
 {
     const struct chassis_settings *s = &c->settings;
@@ -188,6 +200,7 @@ int stage_http(struct chassis *c, struct chassis_error *err)
         .header_bytes_max = c->header_bytes_max,
         .body_bytes_max = s->message_bytes_max,
     };
+    show_versions();
     int rc = chassis_http_start(&options, &c->http, err);
     if (rc == 0) {
         host_port_join(c->host, (unsigned)chassis_http_port(c->http), c->http_address,

@@ -13,6 +13,8 @@
 #include "replica/service.h"
 #include "key_value/rpc.h"
 #include "machine.h"
+#include "monitoring/controller.h"
+#include "monitoring/rpc.h"
 #include "runtime/cluster_service.h"
 #include "runtime/runtime.h"
 #include "service_discovery/hosts.h"
@@ -26,6 +28,7 @@ static struct bp_dns dns;
 static struct bp_health_options health_options;
 static struct bp_health health;
 static struct bp_hosts hosts;
+static struct bp_monitoring monitoring;
 static struct chassis_auth_key *key;
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -44,6 +47,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     sd.key = key;
     bp_blueprint_start(&blueprint, &kv, &sd);
     bp_hosts_start(&hosts, &blueprint.sd);
+    bp_monitoring_start(&monitoring, &blueprint, chassis_loop(c), chassis_workers(c));
     return 0;
 }
 
@@ -134,6 +138,8 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_with_rpc_handler(c, bp_history_service(replica));
     chassis_with_rpc_handler(c, bp_raft_service(replica));
     bp_certificates_setup(c, replica);
+    bp_monitoring_setup(c, replica);
+    chassis_runtime_with_closer(c, bp_monitoring_stop, &monitoring);
 }
 
 int main(int argc, char **argv)

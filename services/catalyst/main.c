@@ -6,6 +6,7 @@
 #include "catalyst/broker/journal_log.h"
 #include "catalyst/broker/standby.h"
 #include "catalyst/engines/engines.h"
+#include "catalyst/rpc/measure.h"
 #include "catalyst/term.h"
 #include "os/os.h"
 #include "runtime/cluster_service.h"
@@ -181,6 +182,7 @@ int main(int argc, char **argv)
     chassis_runtime_with_closer(c, close_engines, NULL); /* closers run in reverse order */
     chassis_runtime_with_closer(c, cat_term_stop, &node.term);
     cat_service_add(c, &node.service);
+    cat_measure_add(c, &node.service);
     cat_device_port_add(c, &node.service, &node.devices);
     chassis_register(c, "catalyst", NULL, 0);
     int code = chassis_runtime_streams_run(c);

@@ -13,5 +13,5 @@ target_link_libraries(fuse_statics PRIVATE draft_options PUBLIC fuse_resources c
 if(NOT TARGET chassis_runtime)
     return()
 endif()
-chassis_service(NAME fuse SOURCES core.c handshakes.c local_haproxy.c lookups.c main.c
+chassis_service(NAME fuse SOURCES core.c measure.c handshakes.c local_haproxy.c lookups.c main.c
     LIBS fuse_rpc fuse_blueprint fuse_xds_rpc fuse_statics fuse_haproxy)

@@ -3,6 +3,7 @@
 #include <chassis/metrics.h>
 
 #include "fuse/control_plane/convert.h"
+#include "fuse/measure.h"
 
 enum { MEASURE_MS = 1000, CUT_OFF_MEASURES = 3 /* an election takes less */ };
 
@@ -112,6 +113,7 @@ static void on_measure(struct chassis_timer *timer)
     chassis_gauge_set(core->streams, (link->routes.session.stream != NULL) +
                                          (link->quarantines.session.stream != NULL) +
                                          (link->processes.session.stream != NULL));
+    fuse_measure(core->model, &core->proxies);
     bool follows =
         link->routes.state == INFORMER_WATCHING && link->processes.state == INFORMER_WATCHING;
     core->measures_cut_off = follows ? 0 : core->measures_cut_off + 1;

@@ -5,8 +5,6 @@
 #include "../service_discovery/model.h"
 #include "base/array.h"
 
-enum { JOB_PROCESS = 2 }; /* as on the wire */
-
 /* A cursor that goes back through a table whose keys are positions. */
 struct past {
     const struct replica_table *table;
@@ -84,7 +82,7 @@ static int read_transition(const struct past *p, struct bp_change *ret_change,
                                          .pid = t.process.pid,
                                          .name = t.process.name,
                                          .reason = t.process.reason,
-                                         .job = t.process.details.kind == JOB_PROCESS};
+                                         .job = t.process.details.kind == BP_SD_JOB};
     }
     chassis_arena_fini(&arena);
     return r;

@@ -39,6 +39,7 @@ enum bp_sd_running {
     BP_SD_DISCONNECTED = 4,
 };
 enum bp_sd_health { BP_SD_HEALTHY = 1, BP_SD_UNHEALTHY = 2 };
+enum bp_sd_kind { BP_SD_SERVER = 1, BP_SD_JOB = 2 };
 
 /* From this cluster version on, a process has findings beside what it reports. */
 enum { BP_SD_VERSION_FINDINGS = 2 };

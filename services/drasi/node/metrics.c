@@ -3,6 +3,7 @@
 
 #include "drasi/formats/formats.h"
 #include "drasi/node/node.h"
+#include "metrics/series.h"
 
 enum { CHANGES, RESULTS, STEPS, VALUE_ERRORS, COUNTS };
 
@@ -30,6 +31,7 @@ struct sampling {
     struct sample *former; /* by number */
     size_t n_former;
     struct chassis_buf present;
+    struct chassis_series failed;
 };
 
 static int by_number(const void *a, const void *b)
@@ -105,14 +107,21 @@ static int take_all(struct chassis_txn *txn, void *data, struct chassis_error *e
         if (!resource->spec.temporary) {
             take(s, txn, resource, err);
         }
+        if (!resource->spec.temporary && resource->state == DRS_STATE_TERMINAL_ERROR &&
+            i >= n_sources) {
+            const char *name = chassis_arena_text(&s->arena, resource->spec.name);
+            chassis_series_add(&s->failed, &(struct chassis_label){"query", name}, 1, 1);
+        }
     }
     return rc;
 }
 
 void drs_metrics_sample(struct drs_node *node)
 {
-    struct sampling s = {.former = (void *)node->samples.data,
-                         .n_former = node->samples.len / sizeof(struct sample)};
+    struct sampling s = {
+        .former = (void *)node->samples.data,
+        .n_former = node->samples.len / sizeof(struct sample),
+        .failed = {.name = "drasi_query_failed", .help = "1 if a query is in TerminalError."}};
     struct chassis_error err = {0};
     chassis_arena_init(&s.arena, NULL, 0, 0);
     if (s.n_former != 0) {
@@ -126,6 +135,7 @@ void drs_metrics_sample(struct drs_node *node)
         }
         chassis_buf_fini(&node->samples);
         node->samples = s.present;
+        chassis_series_publish(&s.failed);
     }
     chassis_arena_fini(&s.arena);
 }

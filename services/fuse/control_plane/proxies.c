@@ -111,6 +111,7 @@ void fuse_proxies_add(struct fuse_proxies *proxies, struct fuse_proxy *proxy, co
     }
     snprintf(proxy->id, sizeof proxy->id, last == 0 ? "%.*s" : "%.*s#%lu", (int)len, id, last + 1);
     proxy->settled_at = proxies->round + 1; /* existing waiters do not wait for this proxy */
+    proxy->unsettled = 0;
     chassis_list_append(&proxies->all, &proxy->link);
     proxies->n++;
 }
@@ -121,6 +122,17 @@ void fuse_proxies_remove(struct fuse_proxies *proxies, struct fuse_proxy *proxy)
     chassis_list_remove(&proxy->link);
     proxies->n--;
     fuse_proxies_moved(proxies);
+}
+
+unsigned fuse_proxies_count_behind(struct fuse_proxies *proxies, unsigned calls)
+{
+    unsigned n = 0;
+    chassis_list_foreach (it, &proxies->all) {
+        struct fuse_proxy *proxy = chassis_list_entry(it, struct fuse_proxy, link);
+        proxy->unsettled = proxy->ops->settled(proxy) ? 0 : proxy->unsettled + 1;
+        n += proxy->unsettled >= calls;
+    }
+    return n;
 }
 
 void fuse_proxies_moved(struct fuse_proxies *proxies)

@@ -25,6 +25,7 @@ struct fuse_proxy {
     /* Private to proxies.c. */
     struct chassis_list link;
     uint64_t settled_at; /* the last check (`round`) that found it settled */
+    unsigned unsettled;  /* calls of fuse_proxies_count_behind in a row */
 };
 
 struct fuse_proxies {
@@ -40,6 +41,8 @@ void fuse_proxies_fini(struct fuse_proxies *proxies);
 void fuse_proxies_add(struct fuse_proxies *proxies, struct fuse_proxy *proxy, const char *id);
 void fuse_proxies_remove(struct fuse_proxies *proxies, struct fuse_proxy *proxy);
 struct fuse_proxy *fuse_proxies_find(const struct fuse_proxies *proxies, const char *id);
+/* The proxies that were not settled at any of the last `calls` calls of this function. */
+unsigned fuse_proxies_count_behind(struct fuse_proxies *proxies, unsigned calls);
 /* Call when a proxy may have settled. Checks waiters once per loop iteration, if there are any. */
 void fuse_proxies_moved(struct fuse_proxies *proxies);
 /* Calls `done` once, never before returning. It gets true when every current proxy has settled once

@@ -137,12 +137,25 @@ static void waiting_has_an_end(void **state)
     assert_int_equal(rig.yes, 0);
 }
 
+static void a_proxy_is_behind_when_it_never_settles_meanwhile(void **state)
+{
+    assert_int_equal(fuse_proxies_count_behind(&rig.proxies, 3), 0);
+    rig.b.settled = true;
+    assert_int_equal(fuse_proxies_count_behind(&rig.proxies, 3), 0);
+    rig.b.settled = false;
+    assert_int_equal(fuse_proxies_count_behind(&rig.proxies, 3), 1);
+    rig.a.settled = true;
+    assert_int_equal(fuse_proxies_count_behind(&rig.proxies, 3), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(proxies_of_one_name_are_numbered, set_up, tear_down),
         cmocka_unit_test_setup_teardown(waiting_ends_when_each_has_settled_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(nobody_waits_for_proxies_that_go_or_come_later, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_proxy_is_behind_when_it_never_settles_meanwhile, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(waiting_has_an_end, set_up, tear_down),
     };

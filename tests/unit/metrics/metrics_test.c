@@ -7,6 +7,7 @@
 
 #include <chassis/metrics.h>
 
+#include "metrics/series.h"
 #include "metrics/trace.h"
 #include "lib/metrics_page.h"
 #include "lib/system.h"
@@ -88,6 +89,28 @@ static void a_family_does_not_grow_without_bound(void **state)
     assert_true(test_metric("many_total{l='v999'}") == 1);
     assert_true(test_metric("many_total{l='other'}") == 2000);
     assert_lacks(test_metrics(), "v1000");
+}
+
+static void series_are_replaced_together_and_bounded(void **state)
+{
+    struct chassis_series sum = {.name = "queue_items", .help = "Items."};
+    struct chassis_series greatest = {.name = "queue_age", .help = "Age.", .greatest = true};
+    for (int i = 0; i < CHASSIS_SERIES_MAX + 3; i++) {
+        struct chassis_label label = {"queue", test_printf("q%d", i)};
+        chassis_series_add(&sum, &label, 1, i);
+        chassis_series_add(&greatest, &label, 1, i % 1002);
+    }
+    assert_true(test_metric("queue_items{queue='q7'}") == -1);
+    chassis_series_publish(&sum);
+    chassis_series_publish(&greatest);
+    assert_true(test_metric("queue_items{queue='q7'}") == 7);
+    assert_true(test_metric("queue_items{queue='(other)'}") == 3003);
+    assert_true(test_metric("queue_age{queue='(other)'}") == 1001);
+    chassis_series_add(&sum, &(struct chassis_label){"queue", "new"}, 1, 5);
+    chassis_series_publish(&sum);
+    assert_true(test_metric("queue_items{queue='new'}") == 5);
+    assert_true(test_metric("queue_items{queue='q7'}") == -1);
+    assert_true(test_metric("queue_items{queue='(other)'}") == -1);
 }
 
 static void the_process_tells_of_itself(void **state)
@@ -279,6 +302,7 @@ int main(void)
         cmocka_unit_test(a_histogram_counts_what_is_at_or_below_each_bound),
         cmocka_unit_test(a_function_is_asked_when_rendering_until_it_is_taken_away),
         cmocka_unit_test(a_family_does_not_grow_without_bound),
+        cmocka_unit_test(series_are_replaced_together_and_bounded),
         cmocka_unit_test(the_process_tells_of_itself),
         TEST_IN_DIR(promtool_finds_nothing_to_complain_about),
         cmocka_unit_test(families_are_sorted_by_name),

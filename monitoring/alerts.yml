@@ -1,0 +1,248 @@
+# Alert rules for a Draft platform. docs/guide/monitoring.md says what to do about each alert.
+# They expect the job "draft" and the label "service", as prometheus.yml sets them.
+groups:
+  - name: draft-services
+    rules:
+      # Every node of Blueprint counts the instances. The leader's numbers are the newest.
+      - record: name:blueprint_instances_healthy:leader
+        expr: max without (instance, service) (blueprint_instances_healthy and ignoring (name) chassis_consensus_role == 3)
+      - record: name:blueprint_instances_unhealthy:leader
+        expr: max without (instance, service) (blueprint_instances_unhealthy and ignoring (name) chassis_consensus_role == 3)
+      - record: name:blueprint_instances_expired:leader
+        expr: max without (instance, service) (blueprint_instances_expired and ignoring (name) chassis_consensus_role == 3)
+      - record: name:blueprint_instances_gone:bool
+        expr: (name:blueprint_instances_healthy:leader == bool 0) * (name:blueprint_instances_expired:leader > bool 0)
+
+      - alert: DraftPlatformDown
+        expr: max without (instance) (up{job="draft", service=~"blueprint|catalyst|fuse"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.service }} answers."
+          description: "Start it, or read its log. dctl status shows what else is affected."
+      # Blueprint forgets an expired process after ten minutes. The alert stays for a day.
+      - alert: DraftServiceDown
+        expr: >-
+          (name:blueprint_instances_unhealthy:leader > 0 and name:blueprint_instances_healthy:leader == 0)
+          or last_over_time(name:blueprint_instances_gone:bool[1d]) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Service {{ $labels.name }} has no healthy instance."
+          description: "dctl changes --service {{ $labels.name }} shows what happened to its processes."
+      - alert: DraftInstanceUnhealthy
+        expr: name:blueprint_instances_unhealthy:leader > 0 and name:blueprint_instances_healthy:leader > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} instances of {{ $labels.name }} are unhealthy."
+          description: "dctl services get {{ $labels.name }} gives the reason."
+      - alert: DraftInstanceDown
+        expr: up{job="draft"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} at {{ $labels.instance }} does not answer Prometheus."
+          description: "Start it again. If it runs, Prometheus' page of targets has the error."
+      - alert: DraftNotRegistered
+        expr: chassis_registry_registered == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} at {{ $labels.instance }} does not reach Blueprint."
+          description: "Its log has the cause. Check service.entrypoint and the network."
+      - alert: DraftCheckFailing
+        expr: chassis_check_state > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The check {{ $labels.check }} of {{ $labels.service }} at {{ $labels.instance }} fails."
+          description: "GET /readyz at that address gives the cause."
+      - alert: DraftCallsFailing
+        expr: >-
+          sum without (instance, method, code) (rate(draft_rpc_server_handled_total{code=~"UNKNOWN|INTERNAL|UNAVAILABLE|DATA_LOSS|DEADLINE_EXCEEDED"}[5m]))
+          / sum without (instance, method, code) (rate(draft_rpc_server_handled_total[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.service }} fail."
+          description: "dctl top shows the instances, and their admin pages the failed calls."
+      - alert: DraftCallsRefused
+        expr: rate(draft_rpc_server_refused_total[2m]) > 0 or max without (check) (chassis_check_state{check="overload"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} at {{ $labels.instance }} refuses calls."
+          description: "It is overloaded or at a limit. Add instances or raise service.limits."
+      - alert: DraftInstanceEjected
+        expr: sum without (instance, state) (draft_rpc_client_endpoints{state="ejected"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} avoids an instance of {{ $labels.target }}."
+          description: "Calls to that instance fail. The caller's log names it."
+      - alert: DraftVersionsDiffer
+        expr: count without (version) (count without (instance, chassis_version) (chassis_build_info)) > 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} runs in {{ $value }} versions."
+          description: "Finish the upgrade, or undo it."
+
+  - name: draft-machines
+    rules:
+      - alert: DraftDiskLow
+        expr: chassis_disk_free_bytes < 2 * chassis_disk_reserve_bytes and chassis_disk_free_bytes > chassis_disk_reserve_bytes
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.service }} at {{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left."
+          description: "Free space before the reserve is reached."
+      - alert: DraftDiskFull
+        expr: chassis_disk_free_bytes <= chassis_disk_reserve_bytes
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.service }} at {{ $labels.instance }} is full, and writes are refused."
+          description: "Free space, or delete records or events."
+      - alert: DraftCertificateExpiring
+        expr: chassis_certificate_not_after_seconds - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} of {{ $labels.service }} at {{ $labels.instance }} expires within 14 days."
+          description: "Replace the file. No restart is needed."
+      - alert: DraftCertificateRefused
+        expr: chassis_certificate_refused == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} at {{ $labels.instance }} cannot use the changed file {{ $labels.file }}."
+          description: "The old certificate stays in use until a restart. The log has the cause."
+      - alert: DraftClockOff
+        expr: abs(chassis_time_seconds - timestamp(chassis_time_seconds)) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock at {{ $labels.instance }} differs from Prometheus' by {{ $value | humanizeDuration }}."
+          description: "Check the time synchronization of both machines."
+
+  - name: draft-clusters
+    rules:
+      - alert: DraftNoLeader
+        expr: max without (instance) (chassis_consensus_has_leader) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster of {{ $labels.service }} has no leader."
+          description: "Bring a majority of its nodes back. dctl cluster status shows them."
+      - alert: DraftNodeDisconnected
+        expr: max without (instance) (chassis_consensus_peer_connected == 0 and ignoring (peer) chassis_consensus_role == 3)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.peer }} of {{ $labels.service }} is not connected to the leader."
+          description: "Start it or repair the network. Remove it if it will not return."
+      - alert: DraftNodeStuck
+        expr: >-
+          chassis_consensus_applied_index < ignoring (instance) group_left max without (instance) (chassis_consensus_applied_index offset 1m)
+          and changes(chassis_consensus_applied_index[2m]) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.service }} at {{ $labels.instance }} does not apply what the other nodes commit."
+          description: "Check its disk and its log."
+      - alert: DraftStoreFilling
+        expr: chassis_consensus_store_used_bytes / chassis_consensus_store_limit_bytes > 0.8 < 0.9
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store of {{ $labels.service }} at {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
+          description: "Delete data or raise raft.store_size."
+      - alert: DraftStoreFull
+        expr: chassis_consensus_store_used_bytes / chassis_consensus_store_limit_bytes >= 0.9 or chassis_consensus_store_room > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The store of {{ $labels.service }} at {{ $labels.instance }} is full, and only deletions are accepted."
+          description: "Delete data or raise raft.store_size."
+      - alert: DraftFrequentElections
+        expr: sum without (instance) (increase(chassis_consensus_elections_total[30m])) > 4
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster of {{ $labels.service }} keeps electing leaders."
+          description: "Look for a slow disk or network, or raise raft.election_timeout."
+      - alert: DraftSlowDisk
+        expr: histogram_quantile(0.99, rate(chassis_consensus_persist_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes of {{ $labels.service }} at {{ $labels.instance }} take {{ $value | humanizeDuration }} to reach the disk."
+          description: "Give it a faster disk, or one of its own."
+
+  - name: draft-events
+    rules:
+      - alert: DraftGroupBehind
+        expr: max without (instance) (catalyst_group_behind_seconds > 300 and delta(catalyst_group_behind_seconds[5m]) > 0)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.stream }}/{{ $labels.group }} is {{ $value | humanizeDuration }} behind and falls further behind."
+          description: "Start or add members. dctl groups get {{ $labels.stream }}/{{ $labels.group }} shows them."
+      - alert: DraftGroupLostEvents
+        expr: sum without (instance) (increase(catalyst_group_lost_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.stream }}/{{ $labels.group }} has lost events."
+          description: "The stream removed them before they were done. Raise its limits or add members."
+      - alert: DraftDeadLetters
+        expr: sum without (instance) (increase(catalyst_group_dead_letters_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.stream }}/{{ $labels.group }} has new dead letters."
+          description: "dctl dlq peek {{ $labels.stream }}/{{ $labels.group }} gives the reasons."
+      - alert: DraftWebhookBlocked
+        expr: max without (instance) (catalyst_group_webhook_blocked) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The webhook of group {{ $labels.stream }}/{{ $labels.group }} has not given its permission, or is gone."
+          description: "dctl groups get {{ $labels.stream }}/{{ $labels.group }} has its last answer."
+
+  - name: draft-routes
+    rules:
+      - alert: DraftRouteUnusable
+        expr: max without (instance) (fuse_route_unusable) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Route {{ $labels.route }} has no usable instance."
+          description: "dctl routes get {{ $labels.route }} says why for each instance."
+      - alert: DraftRouteQuarantined
+        expr: max without (instance) (fuse_xds_quarantines) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Proxies have refused {{ $value }} routes."
+          description: "dctl routes list shows which. Correct them or roll them back."
+      - alert: DraftProxyBehind
+        expr: fuse_proxies_behind > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} proxies of the Fuse at {{ $labels.instance }} are out of date."
+          description: "dctl proxies list shows which."
+
+  - name: draft-jobs-and-queries
+    rules:
+      - alert: DraftDeadExecutions
+        expr: sum without (instance) (increase(draco_dead_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Executions of Draco have failed for good."
+          description: "dctl executions list --dead shows them. Remove the cause and retry them."
+      - alert: DraftQueryFailed
+        expr: max without (instance) (drasi_query_failed) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Query {{ $labels.query }} is in TerminalError, and its result is no longer updated."
+          description: "dctl queries get {{ $labels.query }} gives the error."

@@ -1,0 +1,144 @@
+#!/usr/bin/python3
+"""Each rule of monitoring/alerts.yml fires for trouble, and is silent just short of it: promtool test rules.
+
+A row has the series of the trouble, the same series when nothing is wrong, and the labels of the alert.
+A series has one value a minute: "0+60x20" begins at 0 and adds 60 twenty times. "_" is a missing one.
+All rows are one test, told apart by the label `case`. So the rules must keep labels that a user adds."""
+import json
+import re
+
+import lib  # noqa: F401
+from e2e import check, main, processes, run
+
+RULES = f"{processes.SOURCE}/monitoring/alerts.yml"
+MINUTES = 20
+DAY = 86400
+
+
+class Row:
+    """`series` maps a metric with labels to its values, or to (in trouble, otherwise)."""
+
+    def __init__(self, alert, labels, series, minutes=MINUTES):
+        self.alert, self.labels, self.series, self.minutes = f"Draft{alert}", labels, series, minutes
+
+    def inputs(self, case, trouble):
+        for series, values in self.series.items():
+            name, *words = series.split()
+            values = values[not trouble] if isinstance(values, tuple) else values
+            yield {"series": selector(name, {**NODE, "case": case, **dict(w.split("=") for w in words)}),
+                   "values": values if isinstance(values, str) else f"{values}+0x{self.minutes}"}
+
+    def expectation(self, case, trouble):
+        firing = f'ALERTS{{alertname="{self.alert}", alertstate="firing", case="{case}"}}'
+        return {"expr": f"max without (alertname, alertstate, severity, case) ({firing})",
+                "eval_time": f"{self.minutes}m",
+                "exp_samples": [{"labels": selector("", self.labels), "value": 1}] if trouble else []}
+
+
+def selector(name, labels):
+    return name + "{" + ", ".join(f'{key}="{value}"' for key, value in labels.items()) + "}"
+
+
+JOB = {"job": "draft"}
+SERVICE = {**JOB, "service": "fuse"}
+NODE = {**SERVICE, "instance": "a"}
+SHOP = {**JOB, "name": "shop"}
+GROUP = {**SERVICE, "stream": "s", "group": "g"}
+HEALTHY, UNHEALTHY, EXPIRED = (f"blueprint_instances_{state} name=shop"
+                               for state in ("healthy", "unhealthy", "expired"))
+ROLE, APPLIED = "chassis_consensus_role", "chassis_consensus_applied_index"
+USED, LIMIT = "chassis_consensus_store_used_bytes", "chassis_consensus_store_limit_bytes"
+FREE, RESERVE = "chassis_disk_free_bytes", "chassis_disk_reserve_bytes"
+CALLS, PERSIST = "draft_rpc_server_handled_total method=M", "chassis_consensus_persist_seconds_bucket"
+BEHIND = "catalyst_group_behind_seconds stream=s group=g"
+BLIP = "0+0x19 1"  # too short for an alert
+ONCE = "3+0x10 4+0x9"
+
+ROWS = [
+    Row("PlatformDown", SERVICE, {"up": 0, "up instance=b": (0, 1), "up instance=c service=shop": 0}),
+    Row("ServiceDown", SHOP, {ROLE: 3, HEALTHY: (0, 1), UNHEALTHY: 1, EXPIRED: 0}),
+    # The numbers of a follower do not count.
+    Row("ServiceDown", SHOP, {ROLE: (3, 1), HEALTHY: 0, UNHEALTHY: 0, EXPIRED: 1}),
+    # Forgotten after it has expired, or stopped in order after it was unhealthy.
+    Row("ServiceDown", SHOP, {ROLE: 3, HEALTHY: "1 0 0 stale", UNHEALTHY: ("0 0 0 stale", "0 1 1 stale"),
+                              EXPIRED: ("0 1 1 stale", "0 0 0 stale")}),
+    # Forgotten, and back or not.
+    Row("ServiceDown", SHOP, {ROLE: 3, HEALTHY: ("1 0 0 stale", "1 0 0 stale _x10 1+0x6"),
+                              EXPIRED: ("0 1 1 stale", "0 1 1 stale _x10 0+0x6")}),
+    Row("InstanceUnhealthy", SHOP, {ROLE: 3, HEALTHY: 2, UNHEALTHY: (1, BLIP)}),
+    Row("InstanceDown", NODE, {"up": (0, "1+0x19 0"), "up job=node": 0}),
+    Row("NotRegistered", NODE, {"chassis_registry_registered": (0, 1)}),
+    Row("CheckFailing", {**NODE, "check": "log"}, {"chassis_check_state check=log": (1, BLIP)}),
+    Row("CallsFailing", SERVICE, {f"{CALLS} code=OK": "0+90x20", f"{CALLS} code=NOT_FOUND": "0+10x20",
+                                  f"{CALLS} code=INTERNAL instance=b": ("0+6x20", "0+5x20")}),
+    Row("CallsRefused", NODE, {"draft_rpc_server_refused_total": ("0+1x20", 7)}),
+    Row("CallsRefused", NODE, {"chassis_check_state check=overload": (1, 0),
+                               "chassis_check_state check=log": 1}),
+    Row("InstanceEjected", {**SERVICE, "target": "shop"},
+        {"draft_rpc_client_endpoints target=shop state=ejected": (1, BLIP),
+         "draft_rpc_client_endpoints target=shop state=used": 2}),
+    Row("VersionsDiffer", SERVICE, {"chassis_build_info version=1 chassis_version=1": 1,
+                                    "chassis_build_info version=1 chassis_version=2 instance=c": 1,
+                                    "chassis_build_info version=2 instance=b": (1, "_x10 1+0x52")}, 62),
+    Row("DiskLow", NODE, {FREE: (199, 200), RESERVE: 100}),
+    Row("DiskLow", NODE, {FREE: (101, 100), RESERVE: 100}),
+    Row("DiskFull", NODE, {FREE: (100, 101), RESERVE: 100}),
+    Row("CertificateExpiring", {**NODE, "file": "f"},
+        {"chassis_certificate_not_after_seconds file=f": (13 * DAY, 15 * DAY)}),
+    Row("CertificateRefused", {**NODE, "file": "f"}, {"chassis_certificate_refused file=f": (1, BLIP)}),
+    Row("ClockOff", NODE, {"chassis_time_seconds": ("2+60x20", "0.5+60x20")}),
+    Row("ClockOff", NODE, {"chassis_time_seconds": ("-2+60x20", "-0.5+60x20")}),
+    Row("NoLeader", SERVICE, {"chassis_consensus_has_leader": 0,
+                              "chassis_consensus_has_leader instance=b": (0, 1)}),
+    Row("NodeDisconnected", {**SERVICE, "peer": "c"},
+        {ROLE: 3, "chassis_consensus_peer_connected peer=c": (0, 1),
+         f"{ROLE} instance=b": 1, "chassis_consensus_peer_connected peer=c instance=b": 0}),
+    Row("NodeStuck", NODE, {APPLIED: (500, "0+9x20"), f"{APPLIED} instance=b": "500+9x20"}),
+    Row("NodeStuck", NODE, {APPLIED: (499, 500), f"{APPLIED} instance=b": 500}),
+    Row("StoreFilling", NODE, {USED: (81, 80), LIMIT: 100}),
+    Row("StoreFilling", NODE, {USED: (89, 90), LIMIT: 100}),
+    Row("StoreFull", NODE, {USED: (90, 89), LIMIT: 100}),
+    Row("StoreFull", NODE, {USED: 86, LIMIT: 100, "chassis_consensus_store_room": (1, 0)}),
+    Row("FrequentElections", SERVICE, {"chassis_consensus_elections_total": ("0+1x20", ONCE)}),
+    Row("SlowDisk", NODE, {f"{PERSIST} le=0.1": ("0+98x20", "0+100x20"), f"{PERSIST} le=1": "0+100x20",
+                           f"{PERSIST} le=+Inf": "0+100x20"}),
+    Row("GroupBehind", GROUP, {BEHIND: ("0+30x20", "0+14x20")}),
+    Row("GroupBehind", GROUP, {BEHIND: ("900+1x20", "900-1x20")}),
+    Row("GroupLostEvents", GROUP, {"catalyst_group_lost_total stream=s group=g": (ONCE, 3)}),
+    Row("DeadLetters", GROUP, {"catalyst_group_dead_letters_total stream=s group=g": (ONCE, 3)}),
+    Row("WebhookBlocked", GROUP, {"catalyst_group_webhook_blocked stream=s group=g": (1, "_x19 1 1")}),
+    Row("RouteUnusable", {**SERVICE, "route": "r"}, {"fuse_route_unusable route=r": (1, "1+0x18 stale")}),
+    Row("RouteQuarantined", SERVICE, {"fuse_xds_quarantines": (1, BLIP)}),
+    Row("ProxyBehind", NODE, {"fuse_proxies_behind": (1, BLIP)}),
+    Row("DeadExecutions", SERVICE, {"draco_dead_total": (ONCE, 3)}),
+    Row("QueryFailed", {**SERVICE, "query": "q"}, {"drasi_query_failed query=q": (1, "1+0x18 stale")}),
+]
+
+
+def read(path):
+    with open(path, encoding="utf-8") as f:
+        return f.read()
+
+
+def each_alert_fires_and_is_silent(running):
+    rules = dict(re.findall(r"- alert: (\w+)\n(.*?description: [^\n]*)", read(RULES), re.S))
+    check(set(rules) == {row.alert for row in ROWS}, f"each of {len(rules)} alerts has a row")
+    for row in ROWS:
+        missing = set(re.findall(r"\$labels\.(\w+)", rules[row.alert])) - set(row.labels)
+        if missing:
+            check(False, f"the texts of {row.alert} use labels that it does not have: {missing}")
+    guide = read(f"{processes.SOURCE}/docs/guide/monitoring.md")
+    documented = dict(re.findall(r"^\| `(Draft\w+)` \| (\w+) ", guide, re.M))
+    check(documented == {name: re.search(r"severity: (\w+)", rule)[1] for name, rule in rules.items()},
+          "and is in the guide, with its severity")
+    path = running.directory("alerts") + "/tests.json"
+    cases = [(row, f"{n}-{trouble}", trouble) for n, row in enumerate(ROWS) for trouble in (True, False)]
+    test = {"interval": "1m", "input_series": [s for row, *case in cases for s in row.inputs(*case)],
+            "promql_expr_test": [row.expectation(*case) for row, *case in cases]}
+    with open(path, "w", encoding="utf-8") as f:
+        json.dump({"rule_files": [RULES], "evaluation_interval": "1m", "tests": [test]}, f)
+    done = run(["promtool", "test", "rules", path], seconds=300)
+    check(done.code == 0, f"promtool agrees with {2 * len(ROWS)} expectations {done.err}")
+
+
+main(each_alert_fires_and_is_silent)
