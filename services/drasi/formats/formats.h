@@ -27,6 +27,8 @@ void drs_row_print(const struct drs_header *header, const struct drs_value *row,
                    struct chassis_buf *out);
 Google__Protobuf__Struct *drs_row_message(const struct drs_header *header,
                                           const struct drs_value *row, struct chassis_arena *arena);
+/* The names of the columns, for a message. */
+char **drs_header_names(const struct drs_header *header, struct chassis_arena *arena);
 
 /* One line of JSON, without its end. A control event needs no header. */
 void drs_event_print(const char *query, const struct drs_header *header,

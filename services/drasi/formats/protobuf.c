@@ -89,6 +89,15 @@ Google__Protobuf__Struct *drs_row_message(const struct drs_header *header,
     return m;
 }
 
+char **drs_header_names(const struct drs_header *header, struct chassis_arena *arena)
+{
+    char **names = DRS_NEW(arena, char *, header->n);
+    for (size_t i = 0; i < header->n; i++) {
+        names[i] = chassis_arena_text(arena, header->names[i]);
+    }
+    return names;
+}
+
 /* The decoder of messages has bounded their depth. */
 static struct drs_value value_of(const Google__Protobuf__Value *m, struct chassis_arena *arena)
 {

@@ -250,6 +250,8 @@ static int evaluate(struct drs_request *r, struct drs_naive *naive, const struct
     response.warnings = warnings.items;
     response.n_warnings = warnings.n;
     response.complete = true;
+    response.n_columns = header.n;
+    response.columns = drs_header_names(&header, &r->arena);
     chassis_encode(&response, &r->answer);
     return rc;
 }

@@ -178,6 +178,8 @@ static int read_rows(struct step *s, struct chassis_txn *txn, struct chassis_err
         response.complete = last;
         response.sequence = last ? s->next.after : 0;
         response.cluster_id = last ? w->cluster_id : response.cluster_id;
+        response.n_columns = last ? page.header.n : 0;
+        response.columns = drs_header_names(&page.header, &s->arena);
         chassis_encode(&response, &s->out);
         return 0;
     }
