@@ -29,6 +29,7 @@ struct chassis_service draco_execution_service(struct replica *replica)
         .cancel = on_cancel,
         .retry = on_retry,
         .list = draco_executions_list,
+        .count = draco_executions_count,
         .watch = draco_executions_watch,
         .delete = on_delete,
     };

@@ -4,6 +4,7 @@
 
 #include "base/hex.h"
 #include "draco/catalog/catalog.h"
+#include "draco/node/index.h"
 #include "draco/node/node.h"
 #include "draco/rpc/convert.h"
 #include "proto/message.h"
@@ -12,6 +13,7 @@ enum {
     PAGE_ROWS = 100,
     PAGE_BYTES = 1 << 20,
     SLICE_ROWS = 1000,
+    COUNTED_ROWS = 10000,
     CHECK_MS = 1000,
     LEADERLESS_CHECKS = 5
 };
@@ -23,11 +25,17 @@ struct position {
     struct replica_position next; /* of the log; revision 0 before the first page */
 };
 
+/* Of one extension. */
+struct tally {
+    struct draco_entry entry;
+    uint32_t waiting, running, dead;
+};
+
 struct listing {
     struct draco_op *op;
     const EXT(ListRequest) *request;
     uint32_t status;
-    bool one, watch, idle, blocked;
+    bool one, watch, counting, idle, blocked;
     unsigned leaderless;
     struct position at;
     struct chassis_timer timer;
@@ -37,12 +45,15 @@ struct listing {
     EXT(Execution) *rows[PAGE_ROWS];
     size_t bytes;
     char token[2 * DRACO_KEY_LEN + 1];
+    /* Instead, when counting. */
+    struct draco_index tallies;
+    size_t counted;
 };
 
 static bool is_full(const struct listing *l)
 {
     return l->page.n_executions == PAGE_ROWS || l->bytes >= PAGE_BYTES ||
-           l->arena.used >= 4 * PAGE_BYTES;
+           l->arena.used >= 4 * PAGE_BYTES || l->counted == COUNTED_ROWS;
 }
 
 /* `before` is the status before the change, or 0. */
@@ -96,6 +107,18 @@ static int add(struct listing *l, struct chassis_txn *txn, const struct draco_su
     return 0;
 }
 
+static void count(struct listing *l, const struct draco_summary *s)
+{
+    struct chassis_view extension = chassis_view(s->id.data, DRACO_UUID_LEN);
+    l->counted++;
+    if (draco_has_ended(s->status) && !s->dead) {
+        return;
+    }
+    struct tally *t = draco_index_find(&l->tallies, extension);
+    t = t != NULL ? t : draco_index_add(&l->tallies, extension, sizeof *t);
+    (*(s->dead ? &t->dead : draco_is_running(s->status) ? &t->running : &t->waiting))++;
+}
+
 /* What has changed since a watch began is left to the log. */
 static int consider(struct listing *l, struct chassis_txn *txn, struct chassis_view key,
                     struct chassis_error *err)
@@ -111,6 +134,10 @@ static int consider(struct listing *l, struct chassis_txn *txn, struct chassis_v
     }
     bool wanted =
         r == 0 && (!l->watch || e.revision < l->at.next.revision) && matches(l, &e.now, 0);
+    if (wanted && l->counting) {
+        count(l, &e.now);
+        return 0;
+    }
     return wanted ? add(l, txn, &e.now, e.revision, err) : r;
 }
 
@@ -175,6 +202,7 @@ static void on_end(struct chassis_call *call, void *data)
     struct listing *l = data;
     chassis_cancel(l->op->draco->replica.loop, &l->timer);
     draco_op_stop_waiting(l->op);
+    draco_index_clear(&l->tallies);
     chassis_arena_fini(&l->arena);
 }
 
@@ -191,6 +219,7 @@ static struct listing *listing_new(struct chassis_call *call, const EXT(ListRequ
     l->one = m->execution_id[0] != '\0';
     rewind_to_newest(l, 0);
     new_page(l);
+    draco_index_init(&l->tallies);
     chassis_call_on_end(call, on_end, l);
     if (draco_status_parse(m->status, &l->status, &op->error) != 0) {
         draco_op_end(op);
@@ -206,6 +235,25 @@ static struct listing *listing_new(struct chassis_call *call, const EXT(ListRequ
     return !l->one || draco_op_target(op, m->execution_id) ? l : NULL;
 }
 
+static EXT(CountResponse) *counts(struct listing *l)
+{
+    EXT(CountResponse) *answer = chassis_arena_alloc(&l->arena, sizeof *answer);
+    *answer = (EXT(CountResponse))EXT_INIT(COUNT_RESPONSE);
+    answer->counts = chassis_arena_alloc(&l->arena, (l->tallies.n + 1) * sizeof(void *));
+    answer->truncated = !l->at.listed;
+    chassis_list_foreach (it, &l->tallies.all) {
+        const struct tally *t = (const void *)it;
+        EXT(ExecutionCount) *m = chassis_arena_alloc(&l->arena, sizeof *m);
+        *m = (EXT(ExecutionCount))EXT_INIT(EXECUTION_COUNT);
+        m->extension_id = chassis_arena_text(&l->arena, t->entry.key);
+        m->waiting = t->waiting;
+        m->running = t->running;
+        m->dead = t->dead;
+        answer->counts[answer->n_counts++] = m;
+    }
+    return answer;
+}
+
 static void list(struct draco_op *op)
 {
     struct listing *l = op->state;
@@ -213,7 +261,7 @@ static void list(struct draco_op *op)
         return;
     }
     if (l->at.listed || is_full(l) || op->interrupted) {
-        draco_op_answer(op, page(l));
+        draco_op_answer(op, l->counting ? (void *)counts(l) : page(l));
     } else {
         draco_op_wait(op, 1, list);
     }
@@ -223,6 +271,16 @@ void draco_executions_list(struct chassis_call *call, const EXT(ListRequest) *re
 {
     struct listing *l = listing_new(call, request);
     if (l != NULL) {
+        draco_op_barrier(l->op, list);
+    }
+}
+
+void draco_executions_count(struct chassis_call *call, const EXT(CountRequest) *request)
+{
+    static const EXT(ListRequest) all = EXT_INIT(LIST_REQUEST);
+    struct listing *l = listing_new(call, &all);
+    if (l != NULL) {
+        l->counting = true;
         draco_op_barrier(l->op, list);
     }
 }
