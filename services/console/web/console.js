@@ -4,9 +4,14 @@ import { CONSOLE, findings, platform, services } from "./platform.js";
 import { call, codeOf, reason } from "./rpc.js";
 import { access } from "./screens/access.js";
 import { cluster } from "./screens/cluster.js";
+import { jobs } from "./screens/jobs.js";
 import { overview } from "./screens/overview.js";
+import { queries } from "./screens/queries.js";
 import { records } from "./screens/records.js";
+import { routes } from "./screens/routes.js";
 import { servicesScreen } from "./screens/services.js";
+import { streams } from "./screens/streams.js";
+import { traces } from "./screens/traces.js";
 import { button, closeDialog, command, dctl, facts, h, heading, link, notice, openDialog, page, plural, state, time } from "./ui.js";
 import { Poll } from "./view.js";
 
@@ -53,6 +58,11 @@ start({
     servicesScreen,
     records,
     cluster,
+    streams,
+    routes,
+    traces,
+    jobs,
+    queries,
     access,
   ],
   exists: (screen) => !screen.service || services().some(({ name }) => name === screen.service),
