@@ -1,6 +1,7 @@
 # draft_web_files(NAME URL_PATH=FILE…): a library that holds the files, as `NAME_files` and `NAME_n_files`.
 # Its `void NAME_add(struct chassis *)` serves them. As a script, this file writes that library's source.
-# draft_web_page(NAME FILE…): the same for files of this folder, and those of services/web.
+# draft_web_page(NAME SCREEN_FILE…): the same for a service's own page: this folder, the console's frame, and
+# some files of its screens. Paths are those below services/, so imports are the same on disk and in a browser.
 if(NOT CMAKE_SCRIPT_MODE_FILE)
     function(draft_web_files name)
         list(TRANSFORM ARGN REPLACE "^/[^=]*=" "" OUTPUT_VARIABLE files)
@@ -11,9 +12,17 @@ if(NOT CMAKE_SCRIPT_MODE_FILE)
     endfunction()
 
     function(draft_web_page name)
-        list(TRANSFORM ARGN REPLACE ".+" "/\\0=${CMAKE_CURRENT_SOURCE_DIR}/\\0" OUTPUT_VARIABLE files)
-        draft_web_files(${name} ${files} /page.js=${PROJECT_SOURCE_DIR}/services/web/page.js
-            /page.css=${PROJECT_SOURCE_DIR}/services/web/page.css)
+        set(console ${PROJECT_SOURCE_DIR}/services/console/web)
+        file(GLOB files CONFIGURE_DEPENDS ${console}/*.js ${console}/console.css ${console}/icon.svg
+            ${console}/screens/screens.css ${CMAKE_CURRENT_SOURCE_DIR}/*.js)
+        list(FILTER files EXCLUDE REGEX "/(console|platform|login)\\.js$")
+        list(TRANSFORM ARGN PREPEND ${console}/screens/)
+        set(pairs /index.html=${CMAKE_CURRENT_SOURCE_DIR}/index.html)
+        foreach(file IN LISTS files ARGN)
+            file(RELATIVE_PATH url_path ${PROJECT_SOURCE_DIR}/services ${file})
+            list(APPEND pairs /${url_path}=${file})
+        endforeach()
+        draft_web_files(${name} ${pairs})
     endfunction()
     return()
 endif()

@@ -21,12 +21,11 @@ lint_python() {
 # ESLint reads all JavaScript. What is no test is typed by JSDoc. Both tools get copies of the files
 # beside the installed packages, where imports are found.
 lint_javascript() {
-    local work=$root/build/deps/foreign-clients/lint typed page
+    local work=$root/build/deps/foreign-clients/lint typed
     DRAFT_SOURCE=$root tests/e2e/clients/run.sh --version >/dev/null || return 1
     rm -rf "$work" && mkdir "$work"
     git ls-files '*.js' '*.mjs' | xargs cp --parents -t "$work"
     cp tests/lint/eslint.config.mjs "$work"
-    for page in services/*/web; do cp services/web/page.js "$work/$page"; done
     mapfile -t typed < <(git ls-files '*.js' '*.mjs' ':!tests/e2e' ':!tests/lint')
     (cd "$work" && ../node_modules/.bin/eslint . &&
         ../node_modules/.bin/tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 \

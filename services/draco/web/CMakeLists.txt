@@ -1,1 +1,1 @@
-draft_web_page(draco_web index.html draco.js)
+draft_web_page(draco_web jobs.js rights.js)

@@ -1,1 +1,1 @@
-draft_web_page(drs_web index.html drasi.js)
+draft_web_page(drs_web queries.js query_rows.js rights.js)

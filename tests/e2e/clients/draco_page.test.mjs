@@ -4,8 +4,11 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { exportJWK, generateKeyPair, SignJWT } from "jose";
-import { accessible, launch, MARKUP, open, shows, tabTo } from "./browser.mjs";
+import { accessible, launch, MARKUP, open, shows } from "./browser.mjs";
+import { fill, press, tabTo } from "./console_harness.mjs";
 import { service } from "./servers.mjs";
+
+const [CATALOG, DEAD, EXECUTIONS] = ["Catalog", "Dead letters", "Executions"].map((title) => `[data-title="${title}"]`);
 
 let browser, draco, base;
 before(async () => {
@@ -28,40 +31,54 @@ const publish = (name) => call("ExtensionService/Publish", { name, description: 
 test("an execution is followed to its dead letter, which the keyboard alone retries", async (t) => {
   const page = await open(t, browser, base);
   const { id, versions } = await publish("pdf");
-  await shows(page, "#catalog td", ["pdf", "default", "", "", MARKUP]);
+  await shows(page, `${CATALOG} td`, ["pdf", "0", "0", "0", "default", "", "", MARKUP]);
   const { executionId } = await call("ExecutionService/Create", { extensionId: id, extensionVersionId: versions[0].id });
-  await shows(page, "#executions td", /^Queued$/);
+  await shows(page, `${EXECUTIONS} td`, /^Queued$/);
+  assert.deepEqual(await call("ExecutionService/Count", {}), { counts: [{ extensionId: id, waiting: 1 }] });
   const [{ statusUpdateKey }] = (await call("AgentService/Take", { agent: "a", extensions: [id] })).jobs;
   await call("AgentService/Beat", { agent: "a", running: [{ executionId, attempt: 1 }] });
   const report = (more) => call("ExecutionService/Report", { executionId, statusUpdateKey, ...more });
   await report({ status: "Processing", percentComplete: 40 });
-  await shows(page, "#executions td", /^Processing 40 %$/);
+  await shows(page, `${EXECUTIONS} td`, /^Processing 40 %$/);
+  assert.deepEqual(await call("ExecutionService/Count", {}), { counts: [{ extensionId: id, running: 1 }] });
   await report({ status: "Queued", statusMessage: MARKUP });
-  await shows(page, "#dead td", /^Failed$/);
+  await shows(page, `${DEAD} td`, /^Failed$/);
+  assert.deepEqual(await call("ExecutionService/Count", {}), { counts: [{ extensionId: id, dead: 1 }] });
   await accessible(page);
   assert.equal(await page.$("img"), null);
 
   await tabTo(page, "Retry");
   await publish("other");
-  await shows(page, "#catalog td", /^other$/); // the focus outlasts this refresh
+  await shows(page, `${CATALOG} td`, /^other$/); // the focus outlasts this refresh
   await page.keyboard.press("Enter");
-  await shows(page, "#dead td", []);
+  await shows(page, "dialog :focus", ["Retry"]);
+  await page.keyboard.press("Enter");
+  await shows(page, `${DEAD} td`, []);
   assert.equal((await call("ExecutionService/Get", { executionId })).status, "Queued");
-  await shows(page, "#executions button", /^Cancel$/);
+  await shows(page, `${EXECUTIONS} button`, /^Cancel$/);
   await tabTo(page, "Cancel");
   await page.keyboard.press("Enter");
-  await shows(page, "#executions td", /^Canceled$/);
+  await shows(page, "dialog :focus", ["Cancel the execution"]);
+  await page.keyboard.press("Enter");
+  await shows(page, `${EXECUTIONS} td`, /^Canceled$/);
+  await fill(page, "Status", "Queued");
+  await shows(page, `${EXECUTIONS} td`, []);
+  await fill(page, "Status", "Canceled");
+  await press(page, executionId.slice(-8));
+  await press(page, "Show JSON");
+  await shows(page, "pre", /"status": "Canceled"/);
 });
 
 test("the catalog has search, pages and details", async (t) => {
   for (let n = 10; n < 21; n++) await publish(`tool ${n}`);
   const page = await open(t, browser, base);
-  await page.type("#search", "tool");
-  await shows(page, "#catalog button", Array.from({ length: 10 }, (_, n) => `tool ${n + 10}`));
-  await page.click("#catalog-next");
-  await shows(page, "#catalog button", ["tool 20"]);
-  await page.click("#catalog button");
-  await shows(page, "#details", /"executionModel": "agent\/v1"/);
+  await fill(page, "Search", "tool");
+  await shows(page, `${CATALOG} td a`, Array.from({ length: 10 }, (_, n) => `tool ${n + 10}`));
+  await press(page, "Next", CATALOG);
+  await shows(page, `${CATALOG} td a`, ["tool 20"]);
+  await press(page, "tool 20");
+  await press(page, "Show JSON");
+  await shows(page, "pre", /"executionModel": "agent\/v1"/);
   await accessible(page);
 });
 
@@ -78,8 +95,10 @@ test("it asks for a token, and keeps it in this tab only", async (t) => {
   await page.keyboard.sendCharacter(await new SignJWT({ iss: "shop", aud: "draco", sub: "kim", tid: "acme" })
     .setProtectedHeader({ alg: "ES256" }).setExpirationTime("1h").sign(privateKey));
   await page.keyboard.press("Enter");
-  await shows(page, "#executions-note", ["None."]);
+  await shows(page, `${EXECUTIONS} .empty`, ["None."]);
   await page.reload();
-  await shows(page, "#executions-note", ["None."]);
-  await (await open(t, browser, page.url())).waitForSelector("#login", { visible: true });
+  await shows(page, `${EXECUTIONS} .empty`, ["None."]);
+  await press(page, "Agents");
+  await shows(page, "[role=alert]", /^Not allowed: this call needs the role 'operator', which 'kim' does not have/);
+  await (await open(t, browser, page.url().split("#")[0])).waitForSelector("#token", { visible: true });
 });
