@@ -96,8 +96,8 @@ export function flow(name, body) {
   test(name, async (t) => {
     const pages = [];
     const problems = [];
-    async function open(address, { url = platform.url, context = platform.browser, window = false, prepare } = {}) {
-      const page = await context.newPage(window ? { type: "window" } : undefined);
+    async function open(address, { url = platform.url, context = platform.browser, prepare } = {}) {
+      const page = await context.newPage();
       pages.push(page);
       page.on("pageerror", (error) => problems.push(error.stack));
       page.on("request", (request) => request.url().startsWith(url) || request.url().startsWith("data:") || problems.push(request.url()));

@@ -228,6 +228,22 @@ flow("2, 24: a killed instance is a finding, on the page as in dctl status and t
   await shows(page, ".verdict .state", ["All is well"]);
 });
 
+flow("a schedule is run on the page", async (open) => {
+  await dctl("streams", "create", "shop", "--take", "type=invoice.>");
+  await start("orders", ["--brokers.catalyst.url=catalyst"]);
+  const page = await open("#/services/orders");
+  await row(page, "Instances", "healthy");
+  await page.click("[aria-label=Instances] a");
+  await press(page, "Schedules");
+  await press(page, "Run now: overdue");
+  await press(page, "Run");
+  await shows(page, ".toast", ["overdue has started."]);
+  await row(page, "Schedules", "overdue", "every 1m", "succeeded");
+  await inspect(page, "schedules");
+  await press(page, "Summary");
+  await row(page, "Calls of operators", "started a schedule", "overdue");
+});
+
 flow("16: the leader is changed on the page", async (open) => {
   const page = await open("#/cluster");
   const [follower] = await row(page, "Nodes of blueprint", "follower", "healthy");
@@ -306,15 +322,16 @@ flow("21: eight tabs stay up to date, although a browser opens six connections",
   await dctl("kv", "set", "tabs", "before");
   const pages = [];
   for (let n = 0; n < 8; n++) {
-    pages.push(await open(record("tabs"), { window: n < 7, prepare: withoutPolls }));
+    pages.push(await open(record("tabs"), { prepare: withoutPolls }));
+    if (n > 0) await pages[n].emulateFocusedPage(true); // it stays visible, like a window of its own
     await shows(pages[n], "pre", ["before"]);
   }
   const hidden = await Promise.all(pages.map((page) => page.evaluate(() => document.hidden)));
-  assert.equal(hidden.filter(Boolean).length, 1);
+  assert.deepEqual(hidden, pages.map((_, n) => n === 0));
   await dctl("kv", "set", "tabs", "after");
-  await Promise.all(pages.filter((_, n) => !hidden[n]).map((page) => shows(page, "pre", ["after"])));
-  await pages[hidden.indexOf(true)].bringToFront();
-  await shows(pages[hidden.indexOf(true)], "pre", ["after"]);
+  await Promise.all(pages.slice(1).map((page) => shows(page, "pre", ["after"])));
+  await pages[0].bringToFront();
+  await shows(pages[0], "pre", ["after"]);
 });
 
 flow("15: without Blueprint the page says so, and streams and traces still work", async (open) => {

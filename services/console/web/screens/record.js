@@ -1,8 +1,8 @@
 // One record: its versions, their differences, and the changes that a person can make.
 import { HISTORY, KEY_VALUE } from "../platform.js";
 import { call, codeOf } from "../rpc.js";
-import { action, address, big, button, code, count, dctl, difference, empty, h, heading, input, link, loaded, notice, Pages, sameWithDctl,
-  section, select, state, table, time } from "../ui.js";
+import { action, address, big, button, code, count, dctl, difference, empty, h, heading, input, link, loaded, notice, page, Pages,
+  sameWithDctl, section, select, state, table, time } from "../ui.js";
 import { BYTES, kindName, kindOptions, kindTitle, recordAddress, ROUTE, setCommand, TEXT, textOf, valueOf } from "./values.js";
 
 /** @typedef {{revision: string, version?: string, time?: string, actor?: string}} Meta */
@@ -33,8 +33,11 @@ const expected = (/** @type {Version} */ { meta, value }) => value ? meta.revisi
 
 /** @param {"Set" | "Delete"} method @param {string} key @param {object} value @param {string} expectedRevision */
 async function write(method, key, value, expectedRevision) {
+  const { view } = page;
   try {
-    return await call("blueprint", `${KEY_VALUE}/${method}`, { key, value, expectedRevision });
+    const answer = await call("blueprint", `${KEY_VALUE}/${method}`, { key, value, expectedRevision });
+    view?.set({ version: "", with: "" }); // shows the new version
+    return answer;
   } catch (error) {
     if (codeOf(error) !== "aborted") throw error;
     throw new Error(`Nothing was changed: ${expectedRevision === "0" ? "the record exists" : "somebody else changed the record first"}.`, { cause: error });
