@@ -1,3 +1,5 @@
+add_subdirectory(survey)
+
 # dctl links this one too.
 add_library(console_traces STATIC traces/gather.c)
 target_include_directories(console_traces PUBLIC ${PROJECT_SOURCE_DIR}/services)

@@ -21,6 +21,8 @@ target_sources(dctl_core PRIVATE machine.c machine_certificate.c machine_config.
 target_link_libraries(dctl_core PUBLIC draft_proto_certificates)
 target_sources(dctl_core PRIVATE history.c)
 target_link_libraries(dctl_core PUBLIC draft_proto_history)
+target_sources(dctl_core PRIVATE status.c status_tree.c top.c top_views.c)
+target_link_libraries(dctl_core PUBLIC console_survey)
 add_executable(dctl program.c)
 target_link_libraries(dctl PRIVATE draft_options dctl_core)
 

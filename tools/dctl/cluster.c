@@ -123,7 +123,9 @@ static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_erro
     dctl_printf(d->out, "cluster %s, leader %s\n", res->cluster_id,
                 res->leader[0] != '\0' ? res->leader : "unknown");
     int rc = dctl_print_table(d, nodes, columns);
+    bool well = res->leader[0] != '\0';
     for (size_t i = 0; i < res->n_nodes; i++) {
+        well = well && (res->nodes[i]->connected || res->nodes[i]->unstarted);
         if (res->nodes[i]->problems[0] != '\0') {
             dctl_printf(d->out, "%s: %s\n", res->nodes[i]->name, res->nodes[i]->problems);
         }
@@ -134,6 +136,10 @@ static int cmd_status(struct dctl *d, int argc, char **argv, struct chassis_erro
         if (res->nodes[i]->removing) {
             dctl_printf(d->out, "%s: is being removed\n", res->nodes[i]->name);
         }
+    }
+    if (!well) {
+        dctl_printf(d->err, "dctl: the cluster is not well; for an exit code that says so, use "
+                            "dctl status\n");
     }
     return rc;
 }
@@ -287,7 +293,8 @@ const char *const dctl_replicated_services[] = {"blueprint", "catalyst", "draco"
 static const struct dctl_option cluster_options[] = {DCTL_CLUSTER_SERVICE_OPTION, {0}};
 
 const struct dctl_command dctl_cluster_commands[] = {
-    {"cluster status", "", "Nodes of the cluster and who leads.", NULL, 0, 0, cluster_options, cmd_status},
+    {"cluster status", "", "Nodes of the cluster and who leads.",
+     "The exit code is 0 whenever a node answers. For monitoring use dctl status.", 0, 0, cluster_options, cmd_status},
     {"cluster transfer", "[NODE]", "Hand leadership to NODE, or to the most advanced follower.",
      NULL, 0, 1, cluster_options, cmd_transfer},
     {"cluster backup", "FILE", "Write the replicated state of one service to FILE.",

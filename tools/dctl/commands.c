@@ -34,7 +34,8 @@ const struct dctl_option dctl_global_options[] = {
 };
 
 /* In the order of the help and the reference. */
-static const struct dctl_command *const tables[] = {dctl_kv_commands,
+static const struct dctl_command *const tables[] = {dctl_status_commands,
+                                                    dctl_kv_commands,
                                                     dctl_kv_watch_commands,
                                                     dctl_kv_cas_commands,
                                                     dctl_kv_txn_commands,

@@ -18,6 +18,7 @@
 #include "rpc/actor.h"
 #include "rpc/client/cluster.h"
 #include "rpc/client/failover.h"
+#include "status.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10000, WATCH_AFTER_MS = 100 };
 
@@ -237,7 +238,7 @@ static int routes_by_record(struct dctl *d, struct chassis_error *err)
     return dctl_client_at(d, chassis_arena_strdup(&d->arena, endpoint), err);
 }
 
-enum { BLUEPRINT, CATALYST, FUSE, DRACO, DRASI };
+enum { BLUEPRINT, CATALYST, FUSE, DRACO, DRASI }; /* as in enum survey_part */
 static const struct service {
     const char *name, *title; /* in the registry, in errors */
     const char *variable, *address;
@@ -302,6 +303,36 @@ bool dctl_connect(struct dctl *d, const struct chassis_method *method, struct ch
         return service_by_name(d, &services[i], platform, err) == 0;
     }
     return dctl_client_at(d, target != NULL ? target : services[i].address, err) == 0;
+}
+
+int dctl_survey_options(struct dctl *d, struct survey_options *ret_options,
+                        struct chassis_error *err)
+{
+    struct dctl_context c;
+    const char *given = dctl_field_or(d, "endpoint", variable(services[BLUEPRINT].variable));
+    if (!dctl_connect(d, NULL, err) || find_context(d, true, &c, err) != 0) {
+        return dctl_code_of(err);
+    }
+    chassis_client_free(d->client); /* it has shown that the credentials can be used */
+    d->client = NULL;
+    bool secure = tls.ca != NULL || tls.certificate != NULL;
+    *ret_options = (struct survey_options){
+        .endpoints[SURVEY_BLUEPRINT] = d->target,
+        .tls = secure ? &tls : NULL,
+        .cluster_secret_file = dctl_field_or(d, "cluster-secret", c.cluster_secret),
+        .token_now = token_file != NULL ? chassis_token_file_now : NULL,
+        .token_data = token_file};
+    const char *const of_context[] = {c.endpoint, c.events_endpoint, c.routes_endpoint,
+                                      c.extensions_endpoint, c.queries_endpoint};
+    /* With another Blueprint, the context's endpoints may be those of another platform. */
+    bool by_context = given == NULL || dctl_flag(d, "context");
+    int rc = 0;
+    for (size_t i = CATALYST; rc == 0 && i < ARRAY_LEN(services); i++) {
+        const char *target = variable(services[i].variable);
+        target = target == NULL && by_context ? of_context[i] : target;
+        rc = target != NULL ? plain_target(d, target, secure, &ret_options->endpoints[i], err) : 0;
+    }
+    return rc;
 }
 
 bool dctl_worth_another_try(int code)

@@ -79,7 +79,7 @@ enum survey_push { SURVEY_PUSH_FINE, SURVEY_PUSH_UNVERIFIED, SURVEY_PUSH_GONE };
 
 struct survey_group {
     const char *stream, *name;
-    uint64_t lag, lost, oldest_ns;
+    uint64_t lag, oldest_ns, lost, lost_ns;
     size_t n_members;
     uint64_t dead_letters, last_dead_ns;
     enum survey_push push;

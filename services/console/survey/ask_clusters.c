@@ -1,0 +1,128 @@
+/* Makes one picture of a cluster from the answers of its nodes. */
+#include <string.h>
+
+#include "draft/cluster/v1/cluster.pb-c.h"
+#include "round.h"
+
+#define CL(name)      Draft__Cluster__V1__##name
+#define CL_NAME(name) DRAFT__CLUSTER__V1__##name
+
+static bool names_leader(const CL(StatusResponse) * s)
+{
+    bool found = false;
+    for (size_t i = 0; i < s->n_nodes; i++) {
+        found |= s->nodes[i]->connected && strcmp(s->nodes[i]->name, s->leader) == 0;
+    }
+    return found;
+}
+
+bool survey_entry_knows_leader(const struct survey_entry *e)
+{
+    return e->status != NULL && names_leader(e->status);
+}
+
+/* A node that is cut off answers too. The one that sees most is believed. */
+static size_t rank_of(const CL(StatusResponse) * s)
+{
+    size_t connected = 0;
+    for (size_t i = 0; i < s->n_nodes; i++) {
+        connected += s->nodes[i]->connected;
+    }
+    return 1 + 2 * connected + names_leader(s);
+}
+
+static struct survey_node node_of(const CL(NodeStatus) * n)
+{
+    const char *role = !n->connected                              ? ""
+                       : n->learner                               ? "learner"
+                       : n->role == CL_NAME(ROLE__ROLE_LEADER)    ? "leader"
+                       : n->role == CL_NAME(ROLE__ROLE_FOLLOWER)  ? "follower"
+                       : n->role == CL_NAME(ROLE__ROLE_CANDIDATE) ? "candidate"
+                                                                  : "starting";
+    return (struct survey_node){.name = n->name,
+                                .address = n->address[0] != '\0' ? n->address : n->peer_address,
+                                .version = n->version,
+                                .role = role,
+                                .connected = n->connected,
+                                .learner = n->learner,
+                                .unstarted = n->unstarted,
+                                .removing = n->removing,
+                                .not_ready = n->health == CL_NAME(HEALTH__HEALTH_NOT_READY),
+                                .problems = n->problems,
+                                .applied = n->applied,
+                                .commit = n->commit,
+                                .store_used_bytes = n->store_used_bytes,
+                                .store_limit_bytes = n->store_limit_bytes,
+                                .disk_free_bytes = n->disk_free_bytes,
+                                .disk_reserve_bytes = n->disk_reserve_bytes};
+}
+
+/* What a process did not say itself, its cluster may know. */
+static void complete(struct survey_process *p, const struct survey_entry *e,
+                     const struct survey_cluster *c)
+{
+    for (size_t i = 0; i < c->n_nodes && (p->reply == SURVEY_OLDER || p->reply == SURVEY_DENIED);
+         i++) {
+        const struct survey_node *n = &c->nodes[i];
+        if (strcmp(n->address, p->address) == 0 || strcmp(n->name, e->node_name) == 0) {
+            p->not_ready = n->not_ready;
+            p->problems = n->problems;
+            p->version = n->version;
+        }
+    }
+}
+
+static bool is_member(const struct survey_entry *e, const char *service)
+{
+    /* Blueprint is not in its own registry: a process of that name is none of its nodes. */
+    return strcmp(e->process.name, service) == 0 &&
+           (e->part == SURVEY_BLUEPRINT) == (strcmp(service, "blueprint") == 0);
+}
+
+bool survey_cluster_of(struct survey_round *r, const char *service,
+                       struct survey_cluster *ret_cluster)
+{
+    const CL(StatusResponse) *best = NULL;
+    for (size_t i = 0; i < r->n_entries; i++) {
+        const struct survey_entry *e = &r->entries[i];
+        if (e->status != NULL && is_member(e, service) &&
+            (best == NULL || rank_of(e->status) > rank_of(best))) {
+            best = e->status;
+        }
+    }
+    if (best == NULL) {
+        return false;
+    }
+    struct survey_node *nodes = chassis_arena_alloc(&r->arena, (best->n_nodes + 1) * sizeof *nodes);
+    for (size_t i = 0; i < best->n_nodes; i++) {
+        nodes[i] = node_of(best->nodes[i]);
+    }
+    *ret_cluster = (struct survey_cluster){service, names_leader(best) ? best->leader : "", nodes,
+                                           best->n_nodes};
+    return true;
+}
+
+void survey_take_clusters(struct survey_round *r)
+{
+    struct chassis_buf list = {0};
+    for (size_t i = 0; i < r->n_entries; i++) {
+        const struct survey_cluster *known = (const void *)list.data;
+        const char *name = r->entries[i].process.name;
+        struct survey_cluster c;
+        bool is_new = r->entries[i].status != NULL;
+        for (size_t k = 0; is_new && k < list.len / sizeof c; k++) {
+            is_new = strcmp(known[k].service, name) != 0;
+        }
+        if (!is_new || !survey_cluster_of(r, name, &c)) {
+            continue;
+        }
+        chassis_buf_append(&list, &c, sizeof c);
+        for (size_t k = 0; k < r->n_entries; k++) {
+            if (is_member(&r->entries[k], name)) {
+                complete(&r->entries[k].process, &r->entries[k], &c);
+            }
+        }
+    }
+    r->facts.clusters =
+        survey_round_keep(r, &list, sizeof *r->facts.clusters, &r->facts.n_clusters);
+}

@@ -1,0 +1,108 @@
+/* Reads from Blueprint's history how the last process of each service ended. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/array.h"
+#include "draft/registry/v1/history.chassis.h"
+#include "model.h"
+#include "round.h"
+
+#define OVERLAP_NS (60 * SURVEY_SECOND_NS) /* the clock of a new leader may be behind */
+enum { PAGE_SIZE = 1000, PAGES_MAX = 100 };
+
+struct survey_left {
+    char *name;
+    uint64_t revision, time_ns;
+    bool expired;
+    bool meant; /* a job has ended, or an operator has removed it */
+};
+
+static void note(struct survey_history *h, const Draft__Registry__V1__Change *c)
+{
+    bool expired = strcmp(c->what, "expired") == 0;
+    if (expired || strcmp(c->what, "left") == 0) {
+        h->items = array_grow(h->items, &h->cap, h->n + 1, sizeof *h->items);
+        h->items[h->n++] =
+            (struct survey_left){chassis_base_strdup(c->name), c->revision, c->time_ns, expired,
+                                 c->job || strcmp(c->reason, "removed") == 0};
+    }
+}
+
+static int by_name_then_newest(const void *a, const void *b)
+{
+    const struct survey_left *x = a, *y = b;
+    int order = strcmp(x->name, y->name);
+    return order != 0 ? order : (x->revision < y->revision) - (x->revision > y->revision);
+}
+
+static void keep_newest(struct survey_history *h, uint64_t since_ns)
+{
+    size_t n = 0;
+    if (h->n != 0) {
+        qsort(h->items, h->n, sizeof *h->items, by_name_then_newest);
+    }
+    for (size_t i = 0; i < h->n; i++) {
+        if (h->items[i].time_ns < since_ns ||
+            (n != 0 && strcmp(h->items[n - 1].name, h->items[i].name) == 0)) {
+            free(h->items[i].name);
+        } else {
+            h->items[n++] = h->items[i];
+        }
+    }
+    h->n = n;
+}
+
+static void read_changes(struct survey_round *r, struct survey_history *h, uint64_t since_ns,
+                         bool stale)
+{
+    Draft__Registry__V1__ChangesRequest req = DRAFT__REGISTRY__V1__CHANGES_REQUEST__INIT;
+    uint64_t newest_ns = h->read_ns;
+    req.since_ns = MAX(since_ns, h->read_ns - MIN(h->read_ns, OVERLAP_NS));
+    req.processes_only = true;
+    req.limit = PAGE_SIZE;
+    req.stale = stale;
+    for (unsigned page = 0; page < PAGES_MAX; page++) {
+        const Draft__Registry__V1__ChangesResponse *res =
+            survey_round_call(r, SURVEY_BLUEPRINT, "history", &history_changes_method, &req);
+        if (res == NULL) {
+            return;
+        }
+        for (size_t i = 0; i < res->n_changes; i++) {
+            note(h, res->changes[i]);
+            newest_ns = MAX(newest_ns, res->changes[i]->time_ns);
+        }
+        req.page_token = res->next_page_token;
+        if (req.page_token[0] == '\0') {
+            break;
+        }
+    }
+    h->read_ns = newest_ns;
+}
+
+void survey_ask_history(struct survey_round *r, struct survey_history *h, bool stale)
+{
+    uint64_t now_ns = survey_now_ns(), since_ns = now_ns - MIN(now_ns, SURVEY_GONE_NS);
+    struct survey_facts *f = &r->facts;
+    read_changes(r, h, since_ns, stale);
+    keep_newest(h, since_ns);
+    f->departures = chassis_arena_alloc(&r->arena, (h->n + 1) * sizeof *f->departures);
+    for (size_t i = 0; i < h->n; i++) {
+        const struct survey_left *left = &h->items[i];
+        struct survey_departure d = {.name = chassis_arena_strdup(&r->arena, left->name),
+                                     .time_ns = left->time_ns,
+                                     .expired = left->expired};
+        for (enum survey_part part = 0; part < SURVEY_PARTS; part++) {
+            d.platform |= strcmp(d.name, survey_part_names[part]) == 0;
+        }
+        if (!left->meant) {
+            f->departures[f->n_departures++] = d;
+        }
+    }
+}
+
+void survey_history_fini(struct survey_history *h)
+{
+    keep_newest(h, UINT64_MAX);
+    free(h->items);
+}

@@ -1,0 +1,247 @@
+/* Asks Catalyst, Fuse, Draco and Drasi about their work. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "ask_time.h"
+#include "core/control_plane/networking/v1/networking.chassis.h"
+#include "draft/events/v1/events.chassis.h"
+#include "draft/extensions/v1/extensions.chassis.h"
+#include "draft/queries/v1/queries.chassis.h"
+#include "draft/routing/v1/routing.chassis.h"
+#include "model.h"
+#include "round.h"
+
+#define EV(name) Draft__Events__V1__##name
+#define RT(name) Draft__Routing__V1__##name
+
+enum { PAGE_SIZE = 1000, PAGES_MAX = 1000, ROUTES_PAGE_SIZE = 200 };
+
+/* ---- Catalyst ---- */
+
+static struct survey_group group_of(const EV(Group) * g)
+{
+    int push = g->push != NULL ? (int)g->push->state : 0;
+    return (struct survey_group){
+        .stream = g->config->stream,
+        .name = g->config->name,
+        .lag = g->lag,
+        .oldest_ns = g->oldest_time_ns,
+        .lost = g->lost,
+        .lost_ns = g->lost_time_ns,
+        .n_members = g->n_members,
+        .push = push == DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_UNVERIFIED
+                    ? SURVEY_PUSH_UNVERIFIED
+                : push == DRAFT__EVENTS__V1__PUSH_STATE__PUSH_STATE_GONE ? SURVEY_PUSH_GONE
+                                                                         : SURVEY_PUSH_FINE,
+        .push_reason = g->push != NULL ? g->push->reason : ""};
+}
+
+static void ask_dead_letters(struct survey_round *r)
+{
+    EV(ListDeadLettersRequest) req = DRAFT__EVENTS__V1__LIST_DEAD_LETTERS_REQUEST__INIT;
+    const EV(ListDeadLettersResponse) *res = survey_round_call(
+        r, SURVEY_CATALYST, "dead letters", &events_dead_letter_service_list_method, &req);
+    for (size_t i = 0; res != NULL && i < res->n_dead_letters; i++) {
+        const EV(DeadLetters) *d = res->dead_letters[i];
+        const struct survey_group key = {.stream = d->stream, .name = d->group};
+        struct survey_group *g =
+            bsearch(&key, r->facts.groups, r->facts.n_groups, sizeof key, survey_group_cmp);
+        if (g != NULL) {
+            g->dead_letters = d->events;
+            g->last_dead_ns = d->last_time_ns;
+        }
+    }
+}
+
+static void ask_groups(struct survey_round *r)
+{
+    EV(ListGroupsRequest) req = DRAFT__EVENTS__V1__LIST_GROUPS_REQUEST__INIT;
+    struct survey_facts *f = &r->facts;
+    struct chassis_buf list = {0};
+    req.limit = PAGE_SIZE;
+    for (unsigned page = 0; page < PAGES_MAX && (page == 0 || req.page_token[0] != '\0'); page++) {
+        const EV(ListGroupsResponse) *res = survey_round_call(
+            r, SURVEY_CATALYST, "groups", &events_group_service_list_method, &req);
+        if (res == NULL) {
+            break;
+        }
+        for (size_t i = 0; i < res->n_groups; i++) {
+            if (res->groups[i]->config != NULL) {
+                struct survey_group g = group_of(res->groups[i]);
+                chassis_buf_append(&list, &g, sizeof g);
+            }
+        }
+        req.page_token = res->next_page_token;
+    }
+    f->groups = survey_round_keep(r, &list, sizeof *f->groups, &f->n_groups);
+    if (f->n_groups != 0) {
+        qsort(f->groups, f->n_groups, sizeof *f->groups, survey_group_cmp);
+        ask_dead_letters(r);
+    }
+}
+
+/* ---- Fuse ---- */
+
+static struct survey_route route_of(struct survey_round *r, const char *name,
+                                    const RT(RouteState) * s)
+{
+    struct survey_route route = {
+        .name = name, .n_targets = s->n_targets, .unusable_reason = "", .quarantine_reason = ""};
+    for (size_t i = 0; i < s->n_targets; i++) {
+        const RT(TargetState) *t = s->targets[i];
+        size_t n_usable = 0;
+        for (size_t k = 0; k < t->n_endpoints; k++) {
+            n_usable += t->endpoints[k]->usable;
+        }
+        route.n_endpoints += t->n_endpoints;
+        route.n_usable += t->share != 0 ? n_usable : 0;
+        if (n_usable == 0 && t->share != 0) {
+            route.unusable_reason = chassis_arena_printf(
+                &r->arena, "%s: %s", t->target,
+                t->n_endpoints != 0 ? t->endpoints[0]->reason : "no instance is registered");
+        }
+    }
+    if (s->n_quarantines != 0) {
+        const RT(Quarantine) *q = s->quarantines[0];
+        route.quarantined = true;
+        route.quarantined_ns = survey_time_ns(q->time);
+        route.quarantine_reason =
+            chassis_arena_printf(&r->arena, "proxy %s said: %s", q->proxy, q->text);
+    }
+    return route;
+}
+
+/* False after a failure: more calls would only take more time. */
+static bool ask_states(struct survey_round *r,
+                       const Core__ControlPlane__Networking__V1__ListRoutesResponse *page,
+                       struct chassis_buf *list)
+{
+    size_t n = page->n_routes;
+    struct survey_question *q = chassis_arena_alloc(&r->arena, (n + 1) * sizeof *q);
+    RT(GetRouteRequest) *requests = chassis_arena_alloc(&r->arena, (n + 1) * sizeof *requests);
+    struct survey_peer *peer = survey_round_peer(r, SURVEY_FUSE);
+    for (size_t i = 0; i < n; i++) {
+        draft__routing__v1__get_route_request__init(&requests[i]);
+        requests[i].name = page->routes[i]->name;
+        q[i] = (struct survey_question){
+            .peer = peer, .method = &routing_get_route_method, .request = &requests[i]};
+    }
+    survey_ask(r->peers, q, n, &r->arena);
+    for (size_t i = 0; i < n; i++) {
+        if (q[i].code == CHASSIS_NOT_FOUND) { /* deleted meanwhile */
+            continue;
+        }
+        const RT(RouteState) *state = survey_round_answer(r, &q[i], SURVEY_FUSE, "routes");
+        if (state == NULL) {
+            return false;
+        }
+        struct survey_route route = route_of(r, requests[i].name, state);
+        chassis_buf_append(list, &route, sizeof route);
+    }
+    return true;
+}
+
+static void ask_routes(struct survey_round *r)
+{
+    Core__ControlPlane__Networking__V1__ListRoutesRequest req =
+        CORE__CONTROL_PLANE__NETWORKING__V1__LIST_ROUTES_REQUEST__INIT;
+    struct chassis_buf list = {0};
+    req.limit = ROUTES_PAGE_SIZE;
+    for (unsigned page = 0; page < PAGES_MAX && (page == 0 || req.page_token[0] != '\0'); page++) {
+        const Core__ControlPlane__Networking__V1__ListRoutesResponse *res =
+            survey_round_call(r, SURVEY_FUSE, "routes", &networking_list_routes_method, &req);
+        if (res == NULL || !ask_states(r, res, &list)) {
+            break;
+        }
+        req.page_token = res->next_page_token;
+    }
+    r->facts.routes = survey_round_keep(r, &list, sizeof *r->facts.routes, &r->facts.n_routes);
+}
+
+static struct survey_proxy proxy_of(const RT(Proxy) * p)
+{
+    struct survey_proxy proxy = {.id = p->id, .refusal = ""};
+    for (size_t i = 0; i < p->n_resources; i++) {
+        const RT(ProxyResources) *resources = p->resources[i];
+        uint64_t sent_ns = survey_time_ns(resources->sent_time);
+        if (strcmp(resources->sent_version, resources->acked_version) != 0 &&
+            (proxy.sent_ns == 0 || sent_ns < proxy.sent_ns)) {
+            proxy.sent_ns = sent_ns;
+            proxy.refusal =
+                survey_time_ns(resources->last_nack_time) >= sent_ns ? resources->last_nack : "";
+        }
+    }
+    return proxy;
+}
+
+/* Each Fuse has proxies of its own. */
+static void ask_proxies(struct survey_round *r)
+{
+    RT(ListProxiesRequest) req = DRAFT__ROUTING__V1__LIST_PROXIES_REQUEST__INIT;
+    struct chassis_buf questions = {0}, list = {0};
+    for (size_t i = 0; i < r->n_entries; i++) {
+        const struct survey_entry *e = &r->entries[i];
+        struct survey_question q = {
+            .peer = e->peer, .method = &routing_list_proxies_method, .request = &req};
+        if (e->part == SURVEY_FUSE && !e->process.not_ready &&
+            (e->process.reply == SURVEY_ANSWERED || e->process.reply == SURVEY_OLDER)) {
+            chassis_buf_append(&questions, &q, sizeof q);
+        }
+    }
+    size_t n;
+    struct survey_question *q = survey_round_keep(r, &questions, sizeof *q, &n);
+    survey_ask(r->peers, q, n, &r->arena);
+    for (size_t i = 0; i < n; i++) {
+        const RT(ListProxiesResponse) *res = survey_round_answer(r, &q[i], SURVEY_FUSE, "proxies");
+        for (size_t k = 0; res != NULL && k < res->n_proxies; k++) {
+            if (!res->proxies[k]->in_sync) {
+                struct survey_proxy proxy = proxy_of(res->proxies[k]);
+                chassis_buf_append(&list, &proxy, sizeof proxy);
+            }
+        }
+    }
+    r->facts.stale_proxies =
+        survey_round_keep(r, &list, sizeof *r->facts.stale_proxies, &r->facts.n_stale_proxies);
+}
+
+/* ---- Draco and Drasi ---- */
+
+static void ask_executions(struct survey_round *r)
+{
+    Draft__Extensions__V1__ListRequest req = DRAFT__EXTENSIONS__V1__LIST_REQUEST__INIT;
+    req.dead = req.without_results = true;
+    const Draft__Extensions__V1__ListResponse *res = survey_round_call(
+        r, SURVEY_DRACO, "executions", &extensions_execution_service_list_method, &req);
+    if (res != NULL) {
+        r->facts.n_dead_executions = res->n_executions;
+        r->facts.more_dead_executions = res->next_page_token[0] != '\0';
+    }
+}
+
+static void ask_queries(struct survey_round *r)
+{
+    Draft__Queries__V1__ListRequest req = DRAFT__QUERIES__V1__LIST_REQUEST__INIT;
+    struct chassis_buf list = {0};
+    req.kind = chassis_arena_strdup(&r->arena, "ContinuousQuery");
+    const Draft__Queries__V1__ListResponse *res =
+        survey_round_call(r, SURVEY_DRASI, "queries", &queries_resource_service_list_method, &req);
+    for (size_t i = 0; res != NULL && i < res->n_resources; i++) {
+        const Draft__Queries__V1__Resource *q = res->resources[i];
+        if (q->spec_case == DRAFT__QUERIES__V1__RESOURCE__SPEC_CONTINUOUS_QUERY &&
+            q->status != NULL && strcmp(q->status->state, "TerminalError") == 0) {
+            struct survey_query query = {q->continuous_query->name, q->status->error};
+            chassis_buf_append(&list, &query, sizeof query);
+        }
+    }
+    r->facts.failed_queries =
+        survey_round_keep(r, &list, sizeof *r->facts.failed_queries, &r->facts.n_failed_queries);
+}
+
+void survey_ask_work(struct survey_round *r)
+{
+    ask_groups(r);
+    ask_routes(r);
+    ask_proxies(r);
+    ask_executions(r);
+    ask_queries(r);
+}

@@ -1,0 +1,44 @@
+/* What the files of the model share. */
+#ifndef SURVEY_JUDGE_H
+#define SURVEY_JUDGE_H
+
+#include "model.h"
+
+struct judge {
+    const struct survey_facts *facts, *before;
+    struct chassis_arena *arena;
+    struct chassis_buf findings;   /* struct survey_finding */
+    struct chassis_buf dead_hosts; /* const char * */
+};
+
+#define JUDGE_TEXT(j, ...) chassis_arena_printf((j)->arena, __VA_ARGS__)
+
+/* model.c. Texts of the finding that are NULL become "". */
+void judge_add(struct judge *j, struct survey_finding finding);
+uint64_t judge_age_ns(const struct judge *j, uint64_t time_ns);         /* 0 if it lies ahead */
+const char *judge_duration(struct judge *j, uint64_t ns);               /* "14 min" */
+const char *judge_size(struct judge *j, uint64_t bytes);                /* "1.2 GiB" */
+const char *judge_count(struct judge *j, uint64_t n, const char *noun); /* "2 events" */
+const char *judge_word(struct judge *j, const char *text); /* as one argument of a shell */
+const char *judge_part(struct judge *j, const char *text); /* as one part of an address */
+/* Adds an item to a list for people, which ends with "…" when it gets long. */
+const char *judge_list(struct judge *j, const char *list, const char *item);
+
+/* model_clusters.c */
+void judge_clusters(struct judge *j);
+bool judge_node_is_behind(const struct survey_cluster *cluster, const struct survey_node *node);
+/* Whether a finding about its machine, its node or its cluster says what is wrong with it. */
+bool judge_is_explained(const struct judge *j, const struct survey_process *process);
+
+/* model_services.c: after judge_clusters. The processes are sorted by name and time of joining. */
+void judge_services(struct judge *j, struct survey_report *report);
+
+/* model_processes.c: what Look tells of the processes of one service, and of all together. */
+void judge_instances(struct judge *j, const struct survey_process *processes, size_t n);
+void judge_all_processes(struct judge *j);
+
+/* model_work.c: groups, routes, proxies, executions and queries. */
+void judge_work(struct judge *j);
+bool judge_group_is_behind(const struct survey_facts *facts, const struct survey_group *group);
+
+#endif

@@ -1,0 +1,198 @@
+/* Findings from what processes say about themselves: calls, certificates, versions and clocks. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "judge.h"
+
+#define CERTIFICATE_NS (14 * SURVEY_DAY_NS)
+enum { ERRORS_PERCENT = 5, CALLS_MIN = 3 }; /* fewer failed or refused calls are chance */
+
+static struct survey_finding about(struct judge *j, const char *kind, const char *service)
+{
+    return (struct survey_finding){.id = JUDGE_TEXT(j, "%s/%s", kind, service),
+                                   .address =
+                                       JUDGE_TEXT(j, "#/services/%s", judge_part(j, service))};
+}
+
+static void judge_calls(struct judge *j, const struct survey_process *all, size_t n)
+{
+    uint64_t calls = 0, errors = 0, refused = 0;
+    for (size_t i = 0; i < n; i++) {
+        calls += all[i].calls;
+        errors += all[i].errors;
+        refused += all[i].refused;
+    }
+    double percent = calls != 0 ? 100 * (double)errors / (double)calls : 0;
+    const char *command =
+        JUDGE_TEXT(j, "dctl trace --failed --service %s", judge_word(j, all->name));
+    if (errors >= CALLS_MIN && percent > ERRORS_PERCENT) {
+        struct survey_finding f = about(j, "calls-fail", all->name);
+        f.text = JUDGE_TEXT(j, "%.0f %% of the calls of %s fail", percent, all->name);
+        f.reason = JUDGE_TEXT(j, "%" PRIu64 " of %" PRIu64 " in the last seconds", errors, calls);
+        f.command = command;
+        f.advice = "Read its log.";
+        judge_add(j, f);
+    }
+    if (refused >= CALLS_MIN) {
+        struct survey_finding f = about(j, "calls-refused", all->name);
+        f.text = JUDGE_TEXT(j, "Service %s refuses calls", all->name);
+        f.reason = JUDGE_TEXT(j, "%" PRIu64 " of %" PRIu64 " in the last seconds", refused, calls);
+        f.command = command;
+        f.advice = "If it is overloaded, add instances. Else a limit was reached.";
+        judge_add(j, f);
+    }
+}
+
+static void judge_certificates(struct judge *j, const struct survey_process *all, size_t n)
+{
+    const struct survey_process *first = NULL, *refusing = NULL;
+    for (const struct survey_process *p = all; p != all + n; p++) {
+        refusing = p->certificate_refused ? p : refusing;
+        if (p->certificate_end_ns != 0 &&
+            (first == NULL || p->certificate_end_ns < first->certificate_end_ns)) {
+            first = p;
+        }
+    }
+    if (first != NULL && first->certificate_end_ns < j->facts->time_ns + CERTIFICATE_NS) {
+        struct survey_finding f = about(j, "certificate-ends", all->name);
+        f.error = first->certificate_end_ns <= j->facts->time_ns;
+        f.text = f.error
+                     ? JUDGE_TEXT(j, "A certificate of %s has expired", all->name)
+                     : JUDGE_TEXT(j, "A certificate of %s ends in %s", all->name,
+                                  judge_duration(j, first->certificate_end_ns - j->facts->time_ns));
+        f.reason = JUDGE_TEXT(j, "%s at %s", first->certificate_file, first->address);
+        f.advice = "Replace the file, for example with dctl machine renew. No restart is needed.";
+        judge_add(j, f);
+    }
+    if (refusing != NULL) {
+        struct survey_finding f = about(j, "certificate-refused", all->name);
+        f.error = true;
+        f.text = JUDGE_TEXT(j, "The changed TLS files of %s cannot be used", all->name);
+        f.reason = JUDGE_TEXT(j, "%s goes on with the old ones, and would not start again",
+                              refusing->address);
+        f.advice = "Its log says what is wrong with them.";
+        judge_add(j, f);
+    }
+}
+
+/* The oldest process that has told its start, with another version than `other`, which may be NULL. */
+static const struct survey_process *oldest(const struct survey_process *all, size_t n,
+                                           const struct survey_process *other)
+{
+    const struct survey_process *found = NULL;
+    for (const struct survey_process *p = all; p != all + n; p++) {
+        if (p->started_ns != 0 && (other == NULL || strcmp(p->version, other->version) != 0) &&
+            (found == NULL || p->started_ns < found->started_ns)) {
+            found = p;
+        }
+    }
+    return found;
+}
+
+static void judge_versions(struct judge *j, const struct survey_process *all, size_t n)
+{
+    const struct survey_process *first = oldest(all, n, NULL);
+    const struct survey_process *second = first != NULL ? oldest(all, n, first) : NULL;
+    if (second != NULL && judge_age_ns(j, second->started_ns) >= SURVEY_HOUR_NS) {
+        struct survey_finding f = about(j, "versions-differ", all->name);
+        f.text = JUDGE_TEXT(j, "The instances of %s have different versions", all->name);
+        f.reason = JUDGE_TEXT(j, "%s at %s, %s at %s", first->version, first->address,
+                              second->version, second->address);
+        f.since_ns = second->started_ns;
+        f.advice = "Finish the upgrade, or undo it.";
+        judge_add(j, f);
+    }
+}
+
+/* Such an instance has a finding of its own. */
+static bool is_known_unwell(const struct judge *j, const char *address)
+{
+    bool found = false;
+    for (size_t i = 0; i < j->facts->n_processes && !found; i++) {
+        const struct survey_process *p = &j->facts->processes[i];
+        found =
+            (p->reply == SURVEY_SILENT || p->not_ready || p->registration >= SURVEY_UNHEALTHY) &&
+            strcmp(p->address, address) == 0;
+    }
+    return found;
+}
+
+static void judge_ejections(struct judge *j, const struct survey_process *p)
+{
+    for (size_t i = 0; i < p->n_ejections; i++) {
+        const struct survey_ejection *e = &p->ejections[i];
+        if (is_known_unwell(j, e->address)) {
+            continue;
+        }
+        struct survey_finding f = about(j, "ejected", p->name);
+        f.id = JUDGE_TEXT(j, "%s/%s", f.id, e->address);
+        f.text = strcmp(e->target, e->address) == 0 || strchr(e->target, ',') != NULL
+                     ? JUDGE_TEXT(j, "Service %s avoids %s", p->name, e->address)
+                     : JUDGE_TEXT(j, "Service %s avoids instance %s of %s", p->name, e->address,
+                                  e->target);
+        f.reason = e->reason;
+        f.advice = "Check that instance, and the network between the two.";
+        judge_add(j, f);
+    }
+}
+
+void judge_instances(struct judge *j, const struct survey_process *all, size_t n)
+{
+    judge_calls(j, all, n);
+    judge_certificates(j, all, n);
+    judge_versions(j, all, n);
+    for (size_t i = 0; i < n; i++) {
+        judge_ejections(j, &all[i]);
+        if (all[i].reply == SURVEY_OUT_OF_REACH) {
+            struct survey_finding f = about(j, "unchecked", all->name);
+            f.text = JUDGE_TEXT(j, "Cannot check %s from here", all->name);
+            f.reason = JUDGE_TEXT(j, "it is registered at the loopback address %s", all[i].address);
+            f.advice = "Ask on its machine.";
+            judge_add(j, f);
+        }
+    }
+}
+
+/* Each clock is known within the duration of a call. Only a difference beyond that counts. */
+static void judge_clocks(struct judge *j)
+{
+    const struct survey_process *fast = NULL, *slow = NULL;
+    for (size_t i = 0; i < j->facts->n_processes; i++) {
+        const struct survey_process *p = &j->facts->processes[i];
+        if (p->reply == SURVEY_ANSWERED) {
+            fast = fast == NULL || p->ahead_min_ns > fast->ahead_min_ns ? p : fast;
+            slow = slow == NULL || p->ahead_max_ns < slow->ahead_max_ns ? p : slow;
+        }
+    }
+    double seconds = fast != NULL && slow != NULL
+                         ? ((double)fast->ahead_min_ns - (double)slow->ahead_max_ns) / 1e9
+                         : 0;
+    if (seconds > 1) {
+        judge_add(j, (struct survey_finding){
+                         .id = "clocks-differ",
+                         .text = JUDGE_TEXT(j, "Clocks differ by %.1f s", seconds),
+                         .reason = JUDGE_TEXT(j, "%s at %s is ahead of %s at %s", fast->name,
+                                              fast->address, slow->name, slow->address),
+                         .address = "#/cluster",
+                         .advice = "Run a time service, such as systemd-timesyncd, on both."});
+    }
+}
+
+void judge_all_processes(struct judge *j)
+{
+    const char *open = NULL;
+    for (size_t i = 0; i < j->facts->n_processes; i++) {
+        const struct survey_process *p = &j->facts->processes[i];
+        open = p->open ? judge_list(j, open, p->name) : open;
+    }
+    if (open != NULL) {
+        judge_add(
+            j, (struct survey_finding){
+                   .id = "no-access-rules",
+                   .text = "The platform listens beyond loopback without access rules",
+                   .reason = JUDGE_TEXT(j, "whoever can connect to %s can change their data", open),
+                   .address = "#/access",
+                   .advice = "Begin with dctl access enable --dry-run."});
+    }
+    judge_clocks(j);
+}

@@ -1,0 +1,278 @@
+/* Findings about services whose instances are missing or unwell, and the figures of each service. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "judge.h"
+
+#define STARTING_MAX_NS (300 * SURVEY_SECOND_NS)
+#define TOGETHER_NS     (10 * SURVEY_SECOND_NS)
+#define SILENCE_NS      (60 * SURVEY_SECOND_NS) /* before an expiry, if the last report is unknown */
+
+enum state { HEALTHY, DEGRADED, STARTING, UNHEALTHY, SILENT, EXPIRED, REPLACED };
+static const char *const state_names[] = {"healthy",   "degraded", "starting",
+                                          "unhealthy", "silent",   "expired"};
+
+static enum state state_of(const struct judge *j, const struct survey_process *p)
+{
+    if (p->reply == SURVEY_SUCCEEDED) {
+        return REPLACED;
+    }
+    if (p->registration == SURVEY_EXPIRED || p->reply == SURVEY_SILENT) {
+        return p->registration == SURVEY_EXPIRED ? EXPIRED : SILENT;
+    }
+    if (p->registration == SURVEY_STARTING) {
+        return judge_age_ns(j, p->joined_ns) < STARTING_MAX_NS ? STARTING : UNHEALTHY;
+    }
+    return p->registration == SURVEY_UNHEALTHY || p->not_ready ? UNHEALTHY
+           : p->problems[0] != '\0'                            ? DEGRADED
+                                                               : HEALTHY;
+}
+
+/* ---- processes that have returned ---- */
+
+struct death {
+    uint64_t alive_ns; /* its last sign of life */
+    size_t index;
+};
+
+static int by_time(const void *a, const void *b)
+{
+    const struct death *x = a, *y = b;
+    return (x->alive_ns > y->alive_ns) - (x->alive_ns < y->alive_ns);
+}
+
+/* It lived at least until its last report. Instances that were started together must not count as
+ * each other's successors, unless they have the same address. */
+static uint64_t last_alive_ns(const struct survey_process *p, const struct survey_process *end)
+{
+    uint64_t alive_ns =
+        p->reported_ns != 0 ? p->reported_ns : p->left_ns - MIN(p->left_ns, SILENCE_NS);
+    alive_ns = MAX(alive_ns, p->joined_ns + TOGETHER_NS);
+    for (const struct survey_process *next = p + 1; next != end && next->joined_ns <= alive_ns;
+         next++) {
+        if (p->address[0] != '\0' && strcmp(next->address, p->address) == 0) {
+            return next->joined_ns - 1;
+        }
+    }
+    return alive_ns;
+}
+
+/* A process that restarts gets a new pid. So each one that joined after the last sign of life of
+ * another takes the place of that one. */
+static void mark_replaced(struct judge *j, const struct survey_process *all, size_t n,
+                          enum state *states)
+{
+    struct death *deaths = chassis_arena_alloc(j->arena, n * sizeof *deaths);
+    size_t n_deaths = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (states[i] == EXPIRED || states[i] == REPLACED) {
+            deaths[n_deaths++] = (struct death){last_alive_ns(all + i, all + n), i};
+        }
+    }
+    qsort(deaths, n_deaths, sizeof *deaths, by_time);
+    for (size_t i = 0, next = 0; i < n && next < n_deaths; i++) {
+        if (all[i].joined_ns > deaths[next].alive_ns) {
+            states[deaths[next++].index] = REPLACED;
+        }
+    }
+}
+
+/* ---- one service ---- */
+
+static const char *why_unwell(struct judge *j, const struct survey_process *p, enum state state)
+{
+    return state == SILENT                              ? p->failure
+           : state != EXPIRED && p->problems[0] != '\0' ? p->problems
+           : p->registration == SURVEY_STARTING         ? "it has been starting for over 5 min"
+           : state == EXPIRED || p->reason[0] != '\0'   ? p->reason
+                                                        : "it is not ready";
+}
+
+static const char *list_command(struct judge *j, const char *name)
+{
+    return strcmp(name, "blueprint") == 0
+               ? "dctl cluster status"
+               : JUDGE_TEXT(j, "dctl services list --name %s", judge_word(j, name));
+}
+
+static void judge_instance(struct judge *j, const struct survey_process *p, enum state state)
+{
+    static const char *const verbs[] = {[DEGRADED] = "is degraded",
+                                        [UNHEALTHY] = "is unhealthy",
+                                        [SILENT] = "does not answer",
+                                        [EXPIRED] = "has expired"};
+    bool has_pid = p->pid[0] != '\0';
+    judge_add(
+        j,
+        (struct survey_finding){
+            .id = JUDGE_TEXT(j, "instance-%s/%s/%s", state == DEGRADED ? "degraded" : "down",
+                             p->name, has_pid ? p->pid : p->address),
+            .text = JUDGE_TEXT(j, "Instance %s of %s %s",
+                               p->address[0] != '\0' ? p->address : p->pid, p->name, verbs[state]),
+            .reason = why_unwell(j, p, state),
+            .since_ns = p->left_ns,
+            .address = JUDGE_TEXT(j, "#/services/%s%s%s", judge_part(j, p->name),
+                                  has_pid ? "/" : "", judge_part(j, p->pid)),
+            .command = has_pid ? JUDGE_TEXT(j, "dctl services get %s", judge_word(j, p->pid))
+                               : list_command(j, p->name),
+            .advice = state == EXPIRED ? "Start it again, or end its registration with dctl "
+                                         "services remove."
+                                       : "Read its log."});
+}
+
+static void judge_down(struct judge *j, const struct survey_process *p, enum state state)
+{
+    bool silent = state == SILENT || state == EXPIRED;
+    judge_add(j,
+              (struct survey_finding){
+                  .id = JUDGE_TEXT(j, "service-down/%s", p->name),
+                  .error = true,
+                  .text = JUDGE_TEXT(j, "Service %s %s", p->name,
+                                     silent ? "does not answer" : "has no healthy instance"),
+                  .reason = JUDGE_TEXT(j, "%s%s%s", p->address, p->address[0] != '\0' ? ": " : "",
+                                       why_unwell(j, p, state)),
+                  .since_ns = p->left_ns,
+                  .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, p->name)),
+                  .command = p->pid[0] != '\0' ? list_command(j, p->name) : NULL,
+                  .advice = silent ? "Start it, or check its address." : "Read its log."});
+}
+
+static void add_load(struct survey_load *sum, const struct survey_load *load)
+{
+    sum->known |= load->known;
+    for (unsigned i = 0; i < SURVEY_FIGURES; i++) {
+        sum->figures[i] = i == SURVEY_P50 || i == SURVEY_P99
+                              ? MAX(sum->figures[i], load->figures[i])
+                              : sum->figures[i] + load->figures[i];
+    }
+}
+
+static void judge_health(struct judge *j, const struct survey_process *all, size_t n,
+                         const enum state *states, size_t n_healthy)
+{
+    size_t last_unwell = n;
+    for (size_t i = 0; i < n; i++) {
+        const struct survey_process *p = &all[i];
+        bool unwell = states[i] >= UNHEALTHY && states[i] != REPLACED && !p->job;
+        if (unwell && n_healthy == 0) {
+            last_unwell = i;
+        } else if ((unwell || states[i] == DEGRADED) && !judge_is_explained(j, p)) {
+            judge_instance(j, p, states[i]);
+        }
+    }
+    if (last_unwell != n) {
+        judge_down(j, &all[last_unwell], states[last_unwell]);
+    }
+}
+
+static struct survey_service judge_service(struct judge *j, const struct survey_process *all,
+                                           size_t n)
+{
+    enum state *states = chassis_arena_alloc(j->arena, n * sizeof *states);
+    struct survey_instance *instances = chassis_arena_alloc(j->arena, n * sizeof *instances);
+    struct survey_service s = {.name = all->name, .instances = instances};
+    size_t n_answering = 0;
+    for (size_t i = 0; i < n; i++) {
+        states[i] = state_of(j, &all[i]);
+    }
+    mark_replaced(j, all, n, states);
+    for (size_t i = 0; i < n; i++) {
+        const struct survey_process *p = &all[i];
+        if (states[i] != REPLACED) {
+            instances[s.n_instances++] = (struct survey_instance){p->pid, p->address, p->version,
+                                                                  state_names[states[i]], p->load};
+            s.n_healthy += states[i] <= DEGRADED;
+            /* Without a leader no node is ready, and that finding says enough. */
+            n_answering += states[i] == UNHEALTHY && p->not_ready && judge_is_explained(j, p);
+            add_load(&s.load, &p->load);
+        }
+    }
+    judge_health(j, all, n, states, s.n_healthy + n_answering);
+    judge_instances(j, all, n);
+    return s;
+}
+
+/* ---- services without a process ---- */
+
+static int by_name(const void *name, const void *service)
+{
+    return strcmp(name, ((const struct survey_service *)service)->name);
+}
+
+static const struct survey_service *find(const struct survey_report *r, const char *name)
+{
+    return bsearch(name, r->services, r->n_services, sizeof *r->services, by_name);
+}
+
+static bool is_expected(const struct judge *j, const char *name)
+{
+    const char *const *expected = j->facts->expected;
+    while (expected != NULL && *expected != NULL && strcmp(*expected, name) != 0) {
+        expected++;
+    }
+    return expected != NULL && *expected != NULL;
+}
+
+static struct survey_finding gone(struct judge *j, const char *name)
+{
+    return (struct survey_finding){
+        .id = JUDGE_TEXT(j, "service-gone/%s", name),
+        .text = JUDGE_TEXT(j, "Service %s is gone", name),
+        .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, name)),
+        .command = JUDGE_TEXT(j, "dctl changes --since 7d --service %s", judge_word(j, name)),
+        .advice = "Start it again, unless it is no longer wanted."};
+}
+
+/* Nothing says which services should run, so the finding fades: one that was stopped may be meant to. */
+static void judge_departure(struct judge *j, const struct survey_departure *d)
+{
+    uint64_t age_ns = judge_age_ns(j, d->time_ns);
+    uint64_t error_ns = d->expired || d->platform ? SURVEY_DAY_NS : 0;
+    uint64_t warning_ns = d->expired ? SURVEY_GONE_NS : SURVEY_HOUR_NS;
+    if (age_ns >= MAX(error_ns, warning_ns) || is_expected(j, d->name)) {
+        return;
+    }
+    struct survey_finding f = gone(j, d->name);
+    f.error = age_ns < error_ns;
+    f.reason = d->expired ? "its last instance fell silent and did not return"
+                          : "its last instance was stopped";
+    f.since_ns = d->time_ns;
+    judge_add(j, f);
+}
+
+static void judge_absent(struct judge *j, const struct survey_report *r)
+{
+    const struct survey_facts *facts = j->facts;
+    for (size_t i = 0; i < facts->n_departures; i++) {
+        if (find(r, facts->departures[i].name) == NULL) {
+            judge_departure(j, &facts->departures[i]);
+        }
+    }
+    for (const char *const *name = facts->expected; name != NULL && *name != NULL; name++) {
+        if (find(r, *name) == NULL) {
+            struct survey_finding f = gone(j, *name);
+            f.error = true;
+            f.reason = "it is expected, and no instance is registered";
+            f.advice = "Start it.";
+            judge_add(j, f);
+        }
+    }
+}
+
+void judge_services(struct judge *j, struct survey_report *r)
+{
+    const struct survey_process *all = j->facts->processes;
+    size_t n = j->facts->n_processes;
+    struct survey_service *services = chassis_arena_alloc(j->arena, (n + 1) * sizeof *services);
+    for (size_t first = 0, end = 0; first < n; first = end) {
+        while (end < n && strcmp(all[end].name, all[first].name) == 0) {
+            end++;
+        }
+        services[r->n_services++] = judge_service(j, all + first, end - first);
+    }
+    r->services = services;
+    if (j->facts->registry_read) {
+        judge_absent(j, r);
+    }
+}

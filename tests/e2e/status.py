@@ -1,0 +1,332 @@
+#!/usr/bin/python3
+"""dctl status, dctl top and ProcessService against real processes. tests/unit/survey has the rules."""
+import fcntl
+import json
+import os
+import pty
+import re
+import select
+import signal
+import struct
+import subprocess
+import termios
+from concurrent.futures import ThreadPoolExecutor
+
+import lib  # noqa: F401
+from certificates import Authority, Files
+from e2e import (check, client, dctl, dctl_ok, grpc, main, net_pb, processes, sd_pb, status_of,
+                 wait_for)
+from registered import Registered
+from routing import add_route
+
+PROCESS = "draft.process.v1.ProcessService"
+OFTEN = "--service.report_interval=200ms"
+OF_THE_CHASSIS = [sd_pb.Metadata(key="draft.rpc_services", value="")]
+
+
+def ids(endpoint, *words):
+    """The exit code and the findings; an error begins with "!"."""
+    done = dctl(endpoint, "status", "-o", "json", "--timeout=30s", "--ignore=disk-full", *words)
+    found = {"!" * (f["severity"] == "error") + f["id"] for f in done.json()["findings"]}
+    return done.code, found
+
+
+def finds(text, endpoint, wanted, *words):
+    code = int(any(finding.startswith("!") for finding in wanted))
+    seen = []
+    try:
+        wait_for(text, lambda: seen.append(ids(endpoint, *words)) or seen[-1] == (code, set(wanted)), 60, 0.2)
+    finally:
+        print(f"       {seen[-1:]}")
+    check(True, text)
+
+
+def pid_of(cluster, service):
+    with client(cluster.living()[0].address) as c:
+        return wait_for("its registration", lambda: next(
+            (p.pid for p in c.processes(all="all").values()
+             if p.ip_address == service.address and not p.HasField("left_time")), None))
+
+
+def call(service, method, request=None, **headers):
+    _, _, body = processes.http(service.url(f"/{PROCESS}/{method}"), json.dumps(request or {}).encode(),
+                                {"content-type": "application/json", **headers}, seconds=60)
+    return json.loads(body)
+
+
+def failures_of_processes_and_nodes(running):
+    cluster = running.cluster(3)
+    at = cluster.endpoint
+    first, second = (running.member("traced_service", cluster, [OFTEN, "--service.name=shop"], name=name)
+                     for name in ("first", "second"))
+    pid = pid_of(cluster, first)
+    pid_of(cluster, second)
+    finds("all is well", at, [], "--expect=shop")
+    done = dctl_ok(at, "status", "--timeout=30s", "--ignore=disk-full")
+    check(done.out.startswith("All is well. Checked 2 services, 5 instances"), done.out)
+    check(dctl_ok(at, "status", "-q", "--timeout=30s").out == "", "--quiet prints nothing")
+    finds("a service is expected", at, ["!service-gone/other"], "--expect=other")
+
+    def failing():
+        with client(second.address) as c:
+            for _ in range(5):
+                status_of(lambda: c.speak("fail"))
+        return "calls-fail/shop" in ids(at)[1] and ids(at, "--strict")[0] == 1
+    wait_for("failed calls", failing)
+    check(True, "one run sees failed calls, and --strict makes a warning fail")
+
+    quiet = ("--ignore=calls-fail", "--timeout=2s")
+    first.server.freeze()
+    try:
+        finds("a process hangs", at, [f"instance-down/shop/{pid}"], *quiet)
+    finally:
+        first.server.process.send_signal(signal.SIGCONT)
+    first.kill()
+    second.kill()
+    finds("the last instance is killed", at, ["!service-down/shop"], *quiet)
+    first.start()
+    second.start()
+    finds("both return with new pids", at, [])
+
+    cluster.nodes[2].kill()
+    finds("a node is down", at, ["!node-down/blueprint/c"], "--ignore=calls-fail")
+    old = dctl_ok(at, "cluster", "status")
+    check("dctl status" in old.err, "dctl cluster status exits with 0 and points to dctl status")
+    cluster.nodes[1].kill()
+    wait_for("no leader", lambda: "!no-leader/blueprint" in ids(at)[1])
+    cluster.nodes[0].kill()
+    done = dctl(at, "status", "-q")
+    check(done.code == 1 and "error    Service blueprint does not answer" in done.out, done.out)
+
+
+def services_that_are_gone(running):
+    cluster = running.cluster(1, ["--blueprint.registry.ttl=500ms", "--blueprint.registry.forget=100ms"])
+    at = cluster.endpoint
+    with client(at) as c:
+        Registered(c, "job", process_kind=2).end()
+        Registered(c, "crashed").end()
+        wait_for("an empty registry", lambda: not c.processes(all="all"))
+        finds("a service that the registry has forgotten is found", at, ["!service-gone/crashed"])
+    dctl_ok(at, "services", "register", "crashed", "--http", processes.held_address())
+    finds("it returns", at, [])
+    dctl_ok(at, "services", "remove", "crashed")
+    finds("an operator removes it", at, [])
+
+
+def events_and_routes(running):
+    cluster = running.cluster(1)
+    at = cluster.endpoint
+    catalyst, fuse = (running.member(name, cluster, [OFTEN]) for name in ("catalyst", "fuse"))
+    echo = running.echo(cluster)
+    add_route(fuse, "api", net_pb.RouteMatch(prefix="/"))
+    for words in ("streams create orders --take type=order", "groups create orders/billing",
+                  "groups create orders/idle", "events produce --type order {}",
+                  "events consume orders --group billing --answer term -n 1"):
+        dctl_ok(catalyst.address, *words.split())
+    finds("a dead letter", at, ["dead-letters/orders/billing"])
+    top = dctl_ok(at, "top", "-o", "json", "--timeout=30s").json()
+    check({g["name"]: g["oldest"] is not None for g in top["groups"]} == {"billing": False, "idle": True},
+          "a group tells the time of its oldest event")
+    check({"name": "api", "instances": 1, "usable": 1, "quarantined": False} in top["routes"],
+          f"routes: {top['routes']}")
+    check(all(c["nodes"][0]["disk_free_bytes"] > 0 for c in top["clusters"]) and len(top["clusters"]) == 2,
+          "a lone Catalyst tells its free space too")
+    dctl_ok(catalyst.address, "dlq", "purge", "orders/billing")
+    dctl_ok(catalyst.address, "streams", "purge", "orders")
+    dctl_ok(catalyst.address, "events", "produce", "--type", "order", "{}")
+    dctl_ok(catalyst.address, *"events consume orders --group idle -n 1".split())
+    echo.stop()
+    finds("events are lost, and a service is stopped", at,
+          ["!group-lost/orders/idle", "!route-unusable/api", "service-gone/echo"],
+          "--ignore=route-unusable/default-echo", "--ignore=route-unusable/echo-grpc")
+    print(dctl(at, "status").out, dctl_ok(at, "top").out)
+    actions = [(a["method"].split(".")[-1], a["subject"]) for a in call(catalyst, "Look")["actions"]]
+    check(actions[:2] == [("StreamService/Purge", "orders"), ("DeadLetterService/Purge", "orders billing")]
+          and len(actions) == 5, f"what operators changed, newest first: {actions}")
+    catalyst.stop()
+    finds("Catalyst is stopped", at, ["!service-gone/catalyst"], "--ignore=route-unusable",
+          "--ignore=service-gone/echo")
+
+
+class Recorder(grpc.GenericRpcHandler):
+    """A server without any method, as one of an older release is to Look."""
+
+    def __init__(self):
+        self.headers = []
+        self.server = grpc.server(ThreadPoolExecutor(2), handlers=[self])
+        self.address = f"127.0.0.1:{self.server.add_insecure_port('127.0.0.1:0')}"
+        self.server.start()
+
+    def service(self, handler_call_details):
+        self.headers.append(dict(handler_call_details.invocation_metadata))
+
+    def remove(self):
+        self.server.stop(0).wait()
+
+
+def rights_and_strangers(running):
+    cluster = running.cluster(1, ["--service.network.operator_loopback=never", "--blueprint.registry.ttl=1h"])
+    at, secret = cluster.endpoint, f"--cluster-secret={cluster.secret}"
+    finds("without rights nothing is green", at, ["!no-rights"])
+    older, foreign = running.add(Recorder()), running.add(Recorder())
+    with client(at) as c:
+        for name, server, metadata in (("catalyst", older, OF_THE_CHASSIS), ("web", foreign, [])):
+            Registered(c, name, server.address, metadata=metadata).end()
+    finds("the secret gives rights, and a process without Look is well", at, [], secret)
+    check(older.headers and not any("draft-proof" in sent for sent in older.headers),
+          "a registered address gets no proof")
+    check(not foreign.headers, "a process that is not made with the chassis is not called")
+    check("Of 2 instances only the health is known" in dctl_ok(
+        at, "status", secret, "--timeout=30s", "--ignore=disk-full").out, "and the output says so")
+    dctl(at, "status", secret, "--timeout=30s", env={"DRAFT_EVENTS_ENDPOINT": older.address})
+    check("draft-proof" in older.headers[-1], "a configured one does")
+
+
+def tls_and_certificates(running):
+    folder = running.directory("tls")
+    authority = Authority(folder)
+    operator = authority.client("operator")
+    flags = ["--service.network.operator_loopback=never", "--service.network.operators=operator"]
+    files = {name: Files(folder, name, authority, name) for name in ("blueprint", "echo")}
+    blueprint = running.add(processes.service("blueprint", [*flags, *files["blueprint"].flags()]))
+    blueprint.spawn().listening()
+    at = blueprint.address
+    member = [f"--service.entrypoint=https://{at}", OFTEN]
+    running.add(processes.service("echo", [*flags, *member, *files["echo"].flags()])).spawn()
+    running.add(processes.service("echo", [*member, "--service.name=plain",
+                                           f"--service.network.tls.ca={authority.ca}"])).spawn()
+    finds("services with and without TLS", at, [], *operator, "--expect=echo", "--expect=plain")
+    finds("another certificate has no rights", at, ["!no-rights"], *authority.client("stranger"))
+    certificate, key = authority.issue("echo", "IP:127.0.0.1", days=3)
+    os.replace(key, files["echo"].key)
+    finds("a key without its certificate", at, ["!certificate-refused/echo"], *operator)
+    os.replace(certificate, files["echo"].certificate)
+    finds("a certificate that ends soon", at, ["certificate-ends/echo"], *operator)
+
+
+class Terminal:
+    def __init__(self, *words):
+        self.ours, self.theirs = pty.openpty()
+        fcntl.ioctl(self.ours, termios.TIOCSWINSZ, struct.pack("HHHH", 20, 120, 0, 0))
+        self.modes, self.seen = termios.tcgetattr(self.theirs), b""
+        self.process = subprocess.Popen([f"{processes.BIN}/dctl", *words], stdin=self.theirs,
+                                        stdout=self.theirs, env={**os.environ, "TERM": "xterm"})
+
+    def shows(self, keys, pattern):
+        start = len(self.seen)
+        os.write(self.ours, keys)
+
+        def look():
+            while select.select([self.ours], [], [], 0)[0]:
+                self.seen += os.read(self.ours, 65536)
+            return re.search(pattern, self.seen[start:], re.S)
+        wait_for(f"{pattern!r} on the terminal", look, 60)
+        check(True, f"{keys!r} shows {pattern!r}")
+
+    def is_restored(self):
+        self.shows(b"", rb"\x1b\[\?25h\x1b\[\?1049l$")
+        return self.process.wait(30) == 0 and termios.tcgetattr(self.theirs) == self.modes
+
+    def remove(self):
+        self.process.kill()
+        self.process.wait()
+        os.close(self.ours)
+        os.close(self.theirs)
+
+
+def top_on_a_terminal(running):
+    cluster = running.cluster(1, ["--blueprint.registry.ttl=1h"])
+    echo = running.echo(cluster)
+    pid = pid_of(cluster, echo)
+    words = ("top", f"--endpoint={cluster.endpoint}", "--timeout=30s", "--ignore=disk-full")
+    top = running.add(Terminal(*words))
+    top.shows(b"", rb"All is well.*SERVICE +INST +CALLS/S.*echo +1/1")
+    check(not termios.tcgetattr(top.theirs)[3] & termios.ECHO, "keys are not echoed")
+    top.shows(b"\x1b[B\r", rb"ADDRESS +STATE.*healthy.*" + pid.encode())
+    top.shows(b"3", rb"blueprint +a +leader")
+    top.shows(b"1s", rb"s sort: calls")
+    with client(cluster.endpoint) as c:
+        name = "x\x1b]0;title\x07\x1b[2J\u009b\nAll is well"
+        Registered(c, name, health_state=2).end()
+    top.shows(b"", rb"1 error: Service x\\x1b\]0;title")
+    top.shows(b"5", rb"Read its log")
+    printed = top.seen + dctl(cluster.endpoint, "status").out.encode() + dctl_ok(None, *words).out.encode()
+    check(not re.search(rb"\x1b\]|\x07|\x1b\[2J|\xc2\x9b|\nAll is well", printed), "a name stays text")
+    cluster.nodes[0].kill()
+    top.shows(b"1", rb"Service blueprint does not answer.*echo +1/1")
+    os.write(top.ours, b"q")
+    check(top.is_restored(), "q restores the terminal")
+    top = running.add(Terminal(*words))
+    top.shows(b"", rb"q quit")
+    top.process.terminate()
+    check(top.is_restored(), "so does a signal")
+
+
+def a_process_tells_about_itself(running):
+    other = processes.held_address()
+    service = running.service("traced_service", ["--service.tracing.headers=authorization=hunter2"])
+    with client(service.address) as c:
+        for text in ("wait 0", "invalid", f"call {other} wait 0"):
+            status_of(lambda: c.speak(text, seconds=30))
+        look = call(service, "Look")
+        check(look["ready"] and look["checks"]["workers"] and look["admitted"] == 1000
+              and "beyondLoopback" not in look and int(look["load"]["memoryBytes"]) > 0, "its state")
+        check([e["address"] for e in look["endpoints"]] == [other], "the instances that it calls")
+
+        request = b"\x10\x01\x1a\x04warn"  # follow, level
+        stream = c.channel.unary_stream(f"/{PROCESS}/Logs")(request, timeout=60)
+        next(stream)
+        c.speak("log first")
+        check(b'"msg":"first"' in next(stream), "a new record is sent")
+        c.speak("log second")
+        got = next(stream)
+        check(b'"msg":"second"' in got and b"first" not in got, "and only once")
+
+    settings = {s["key"]: s for s in call(service, "Config")["settings"]}
+    check(settings["service.tracing.headers"]["value"] == "***" and "hunter2" not in json.dumps(settings)
+          and settings["service.network.bind_port"]["value"] == str(service.ports["rpc"]),
+          "no secret is shown")
+    check(call(service, "SetLogLevel", {"level": "loud"})["code"] == "invalid_argument", "a wrong level")
+    call(service, "SetLogLevel", {"module": "rpc", "level": "debug"}, **{"draft-actor": "ann"})
+    latest = call(service, "Look")["actions"][0]
+    check((latest["actor"], latest["subject"]) == ("ann", "rpc debug"), "the action has its actor")
+    wait_for("a record of the level debug", lambda: '"level":"debug"' in service.output())
+    for _ in range(101):
+        call(service, "RunNow", {"schedule": "none"})
+    check([a["code"] for a in call(service, "Look")["actions"]] == [5] * 100, "the last 100 are kept")
+
+
+def schedules_run_when_asked(running):
+    cluster = running.cluster(1)
+    first, second = (running.member("serving_service", cluster, [OFTEN], name=name,
+                                    env={"SERVING_WHEN": "0 0 29 2 *"}) for name in ("first", "second"))
+    (schedule,) = call(first, "Look")["schedules"]
+    check(schedule["name"] == "tick" and "lastNs" not in schedule, "a schedule that has not run")
+    wait_for("RunNow", lambda: call(first, "RunNow", {"schedule": "tick"}) == {})
+    wait_for("the run", lambda: first.metric('chassis_schedule_runs_total{name="tick",result="ok"}') == 1)
+    check("lastNs" in call(first, "Look")["schedules"][0], "it has run")
+    wait_for("a refusal",
+             lambda: "another process" in call(second, "RunNow", {"schedule": "tick"})["message"])
+    check(True, "a schedule with `once` runs only where it has its turn")
+
+
+def series_count_the_calls(running):
+    service = running.service("traced_service")
+    with client(service.address) as c:
+        def counted():
+            c.speak("wait 0")
+            status_of(lambda: c.speak("fail"))
+            series = {s["name"]: s for s in call(service, "Look")["series"]}
+            return any(series["errors"].get("values", [])) and series
+        series = wait_for("a sample", counted, 60, 0.3)
+    last = {name: s["values"][-1] for name, s in series.items()}
+    check(last["calls"] >= last["errors"] > 0 == last["refused"] and last["p99"] >= last["p50"] > 0
+          and last["memory"] > 1e6 and int(series["calls"]["lastNs"]) % 10**10 == 0, f"a sample: {last}")
+    later = call(service, "Look", {"afterNs": series["calls"]["lastNs"]})["series"][0]
+    check(len(later.get("values", [])) * 10**10 == int(later["lastNs"]) - int(series["calls"]["lastNs"]),
+          "after_ns leaves out what the caller has")
+
+
+main(failures_of_processes_and_nodes, services_that_are_gone, events_and_routes, rights_and_strangers,
+     tls_and_certificates, top_on_a_terminal, a_process_tells_about_itself, schedules_run_when_asked,
+     series_count_the_calls)

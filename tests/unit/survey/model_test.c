@@ -1,0 +1,489 @@
+/* The rules of findings. Each case changes the facts of a platform that is well. */
+#include "test.h"
+
+#include "console/survey/model.h"
+
+#define S    SURVEY_SECOND_NS
+#define HOUR SURVEY_HOUR_NS
+#define DAY  SURVEY_DAY_NS
+#define NOW  (20000 * DAY)
+#define MIB  (UINT64_C(1) << 20)
+
+enum { B1, B2, B3, SHOP1, SHOP2 }; /* processes: three nodes of Blueprint, and a service */
+
+struct world {
+    struct survey_facts facts;
+    struct survey_process p[12];
+    struct survey_cluster clusters[2];
+    struct survey_node nodes[3], other_nodes[3];
+    struct survey_group group;
+    struct survey_route route;
+};
+
+static struct world w;
+static const struct survey_facts *before;
+static struct survey_report report;
+
+static struct survey_process *add(const char *name, const char *pid, const char *address)
+{
+    struct survey_process *p = &w.p[w.facts.n_processes++];
+    bool registered = pid[0] != '\0';
+    *p = (struct survey_process){.name = name,
+                                 .pid = pid,
+                                 .address = address,
+                                 .platform = !registered,
+                                 .registration = registered ? SURVEY_HEALTHY : SURVEY_UNREGISTERED,
+                                 .reason = "",
+                                 .joined_ns = registered ? NOW - DAY : 0,
+                                 .reported_ns = registered ? NOW - S : 0,
+                                 .reply = SURVEY_ANSWERED,
+                                 .failure = "",
+                                 .problems = "",
+                                 .version = "1",
+                                 .started_ns = NOW - DAY,
+                                 .certificate_file = ""};
+    return p;
+}
+
+static int well(void **state)
+{
+    w = (struct world){.facts = {.time_ns = NOW,
+                                 .processes = w.p,
+                                 .clusters = w.clusters,
+                                 .n_clusters = 1,
+                                 .registry_read = true,
+                                 .groups = &w.group,
+                                 .n_groups = 1,
+                                 .routes = &w.route,
+                                 .n_routes = 1},
+                       .clusters = {{"blueprint", "n1", w.nodes, 3}},
+                       .group = {.stream = "orders", .name = "billing", .push_reason = ""},
+                       .route = {"shop", 1, 2, 2, "", false, "", 0}};
+    for (int i = 0; i < 3; i++) {
+        w.nodes[i] = (struct survey_node){.name = test_printf("n%d", i + 1),
+                                          .address = test_printf("h%d:2221", i + 1),
+                                          .connected = true,
+                                          .applied = 100,
+                                          .store_limit_bytes = 100 * MIB,
+                                          .disk_free_bytes = 1000 * MIB,
+                                          .disk_reserve_bytes = 100 * MIB};
+        add("blueprint", "", w.nodes[i].address);
+    }
+    add("shop", "p1", "h1:80");
+    add("shop", "p2", "h2:80");
+    before = NULL;
+    return 0;
+}
+
+/* The ids in their order; an error begins with "!". */
+static const char *found(void)
+{
+    struct survey_facts facts = w.facts;
+    facts.processes = memcpy(test_alloc(sizeof w.p), w.p, sizeof w.p);
+    survey_judge(&facts, before, test_arena(), &report);
+    const char *text = "";
+    for (size_t i = 0; i < report.n_findings; i++) {
+        const struct survey_finding *f = &report.findings[i];
+        assert_true(f->text[0] != '\0' && f->advice[0] != '\0' && f->address[0] == '#');
+        assert_int_equal(f->error, i < report.n_errors);
+        text = test_printf("%s%s%s%s", text, i != 0 ? " " : "", f->error ? "!" : "", f->id);
+    }
+    return text;
+}
+#define assert_found(ids) assert_string_equal(found(), ids)
+
+/* What is now becomes the round before. */
+static void two_seconds_pass(void)
+{
+    struct world *old = memcpy(test_alloc(sizeof w), &w, sizeof w);
+    old->facts.clusters = old->clusters;
+    old->clusters[0].nodes = old->nodes;
+    old->facts.groups = &old->group;
+    before = &old->facts;
+    w.facts.time_ns += 2 * S;
+}
+
+static void silence(struct survey_process *p)
+{
+    p->reply = SURVEY_SILENT;
+    p->failure = "no answer";
+    p->started_ns = 0;
+}
+
+static void expire(struct survey_process *p, uint64_t ago_ns)
+{
+    p->reply = SURVEY_NOT_ASKED;
+    p->registration = SURVEY_EXPIRED;
+    p->left_ns = NOW - ago_ns;
+    p->reported_ns = p->left_ns - 15 * S;
+    p->started_ns = 0;
+}
+
+static void all_is_well(void **state)
+{
+    w.p[SHOP1].load = (struct survey_load){true, {[SURVEY_CALLS] = 3, [SURVEY_P99] = 0.5}};
+    w.p[SHOP2].load = (struct survey_load){true, {[SURVEY_CALLS] = 4, [SURVEY_P99] = 0.25}};
+    w.p[B2].reply = SURVEY_OLDER;
+    add("web", "p9", "h1:3000")->reply = SURVEY_NOT_ASKED;
+    assert_found("");
+    assert_false(survey_needs_two_rounds(&w.facts));
+    assert_int_equal(report.n_services, 3);
+    assert_int_equal(report.services[0].n_healthy, 3);
+    assert_int_equal((int)report.services[1].load.figures[SURVEY_CALLS], 7);
+    assert_int_equal((int)(100 * report.services[1].load.figures[SURVEY_P99]), 50);
+    assert_false(report.services[2].load.known);
+}
+
+static void blueprint_does_not_answer(void **state)
+{
+    for (int i = B1; i <= B3; i++) {
+        silence(&w.p[i]);
+    }
+    w.facts.n_clusters = 0;
+    w.facts.registry_read = false;
+    w.facts.expected = (const char *[]){"unknown", NULL};
+    assert_found("!service-down/blueprint");
+}
+
+static void a_node_is_lost_and_then_the_leader(void **state)
+{
+    w.nodes[2].connected = false;
+    silence(&w.p[B3]);
+    assert_found("!node-down/blueprint/n3");
+    w.nodes[1].connected = false;
+    silence(&w.p[B2]);
+    w.p[B1].not_ready = true;
+    assert_found("!no-leader/blueprint !node-down/blueprint/n2 !node-down/blueprint/n3");
+}
+
+static void members_that_come_and_go_are_no_error(void **state)
+{
+    w.nodes[2] =
+        (struct survey_node){.name = "n3", .address = "", .learner = true, .unstarted = true};
+    assert_found("node-unstarted/blueprint/n3");
+    w.nodes[2] = (struct survey_node){.name = "n3", .address = "", .removing = true};
+    assert_found("");
+}
+
+static void a_node_stands_still(void **state)
+{
+    w.nodes[1].applied = w.nodes[2].applied = 90;
+    assert_found("");
+    assert_true(survey_needs_two_rounds(&w.facts));
+    two_seconds_pass();
+    w.nodes[0].applied = 200;
+    w.nodes[1].applied = 91;
+    assert_found("!node-stalled/blueprint/n3");
+    w.nodes[2].learner = true;
+    assert_found("");
+}
+
+static void a_node_that_has_just_got_work_does_not_stand_still(void **state)
+{
+    two_seconds_pass();
+    w.nodes[0].applied++;
+    assert_found("");
+}
+
+static void stores_and_disks_fill(void **state)
+{
+    w.nodes[0].store_used_bytes = 80 * MIB;
+    w.nodes[1].disk_free_bytes = 200 * MIB;
+    assert_found("");
+    w.nodes[0].store_used_bytes = 81 * MIB;
+    w.nodes[1].disk_free_bytes = 199 * MIB;
+    assert_found("disk-full/blueprint/n2 store-full/blueprint/n1");
+    w.nodes[0].store_used_bytes = 90 * MIB;
+    w.nodes[1].disk_free_bytes = 100 * MIB;
+    assert_found("!disk-full/blueprint/n2 !store-full/blueprint/n1");
+}
+
+static void a_dead_machine_is_one_finding(void **state)
+{
+    w.nodes[1].connected = false;
+    silence(&w.p[B2]);
+    silence(&w.p[SHOP2]);
+    assert_found("!node-down/blueprint/n2 instance-down/shop/p2");
+    w.p[SHOP2].host_lost = true;
+    assert_found("!machine-down/n2");
+    assert_contains(report.findings[0].reason, "blueprint, shop");
+    silence(add("only", "p3", "H2:81"));
+    assert_found("!machine-down/n2 !service-down/only");
+    w.p[SHOP2].reply = SURVEY_ANSWERED;
+    assert_found("!node-down/blueprint/n2 !service-down/only");
+}
+
+static void two_lost_nodes_show_a_dead_machine(void **state)
+{
+    w.nodes[2].connected = false;
+    silence(&w.p[B3]);
+    memcpy(w.other_nodes, w.nodes, sizeof w.nodes);
+    w.other_nodes[2].address = "h3:2220";
+    w.clusters[w.facts.n_clusters++] = (struct survey_cluster){"catalyst", "n1", w.other_nodes, 3};
+    assert_found("!machine-down/n3");
+}
+
+static void the_last_instance_makes_it_an_error(void **state)
+{
+    w.p[SHOP1].problems = "log: full";
+    assert_found("instance-degraded/shop/p1");
+    w.p[SHOP1].not_ready = true;
+    assert_found("instance-down/shop/p1");
+    assert_string_equal(report.findings[0].reason, "log: full");
+    w.p[SHOP2].registration = SURVEY_UNHEALTHY;
+    assert_found("!service-down/shop");
+    silence(&w.p[SHOP1]);
+    expire(&w.p[SHOP2], 5 * S);
+    assert_found("!service-down/shop");
+    w.p[SHOP1].job = w.p[SHOP2].job = true;
+    assert_found("");
+}
+
+static void an_instance_may_start_for_five_minutes(void **state)
+{
+    w.p[SHOP1].registration = SURVEY_STARTING;
+    w.p[SHOP1].joined_ns = NOW - 299 * S;
+    assert_found("");
+    w.p[SHOP1].joined_ns = NOW - 301 * S;
+    assert_found("instance-down/shop/p1");
+}
+
+static void each_new_instance_replaces_one_that_died_before(void **state)
+{
+    expire(&w.p[SHOP1], 60 * S);
+    assert_found("instance-down/shop/p1");
+    struct survey_process *next = add("shop", "p3", "h1:81");
+    next->joined_ns = NOW - 80 * S;
+    assert_found("instance-down/shop/p1");
+    next->joined_ns = NOW - 70 * S;
+    assert_found("");
+    assert_int_equal(report.services[1].n_instances, 2);
+    expire(&w.p[SHOP2], 59 * S);
+    assert_found("instance-down/shop/p2");
+    expire(next, 30 * S);
+    add("shop", "p4", "h1:82")->joined_ns = NOW - 40 * S;
+    assert_found("instance-down/shop/p3");
+    add("shop", "p5", "h1:83")->joined_ns = NOW - 10 * S;
+    assert_found("");
+}
+
+static void instances_that_start_together_do_not_replace_each_other(void **state)
+{
+    expire(&w.p[SHOP1], 60 * S);
+    w.p[SHOP1].joined_ns = w.p[SHOP1].reported_ns;
+    w.p[SHOP2].joined_ns = w.p[SHOP1].joined_ns + S;
+    assert_found("instance-down/shop/p1");
+    w.p[SHOP2].address = w.p[SHOP1].address;
+    assert_found("");
+}
+
+static void a_service_that_is_gone_fades(void **state)
+{
+    static const struct {
+        bool expired, platform;
+        uint64_t ago_ns;
+        const char *ids;
+    } rows[] = {
+        {true, false, 23 * HOUR, "!service-gone/x"},
+        {true, false, 25 * HOUR, "service-gone/x"},
+        {true, false, 8 * DAY, ""},
+        {false, false, HOUR - S, "service-gone/x"},
+        {false, false, HOUR, ""},
+        {false, true, 23 * HOUR, "!service-gone/x"},
+        {false, true, 25 * HOUR, ""},
+    };
+    struct survey_departure d[] = {{"shop", NOW - S, true, false}, {"x", 0, false, false}};
+    w.facts.departures = d;
+    w.facts.n_departures = 2;
+    for (size_t i = 0; i < TEST_COUNT(rows); i++) {
+        d[1] =
+            (struct survey_departure){"x", NOW - rows[i].ago_ns, rows[i].expired, rows[i].platform};
+        assert_found(rows[i].ids);
+    }
+    d[1] = (struct survey_departure){"x", NOW - S, false, false};
+    w.facts.expected = (const char *[]){"shop", "x", NULL};
+    assert_found("!service-gone/x");
+}
+
+static void calls_fail_or_are_refused(void **state)
+{
+    w.p[SHOP1].calls = w.p[SHOP1].errors = 2;
+    assert_found("");
+    w.p[SHOP1].calls = w.p[SHOP1].errors = 5;
+    w.p[SHOP2].calls = 95;
+    assert_found("");
+    w.p[SHOP2].errors = 1;
+    w.p[SHOP2].refused = 3;
+    assert_found("calls-fail/shop calls-refused/shop");
+    assert_contains(report.findings[0].text, "6 %");
+}
+
+static void a_client_avoids_an_instance(void **state)
+{
+    struct survey_process *p = add("front", "p3", "h3:80");
+    p->ejections = &(struct survey_ejection){"shop", "h2:80", "it is silent"};
+    p->n_ejections = 1;
+    assert_found("ejected/front/h2:80");
+    silence(&w.p[SHOP2]);
+    assert_found("instance-down/shop/p2");
+}
+
+static void certificates_end(void **state)
+{
+    w.p[SHOP1].certificate_end_ns = NOW + 15 * DAY;
+    assert_found("");
+    w.p[SHOP2].certificate_end_ns = NOW + 13 * DAY;
+    assert_found("certificate-ends/shop");
+    assert_contains(report.findings[0].text, "in 13 days");
+    w.p[SHOP2].certificate_end_ns = NOW;
+    w.p[B2].certificate_refused = true;
+    assert_found("!certificate-ends/shop !certificate-refused/blueprint");
+}
+
+static void versions_differ_for_an_hour(void **state)
+{
+    w.p[SHOP2].version = "2";
+    w.p[SHOP2].started_ns = NOW - HOUR + S;
+    assert_found("");
+    w.p[SHOP2].started_ns = NOW - HOUR;
+    assert_found("versions-differ/shop");
+}
+
+static void clocks_differ_beyond_the_time_of_a_call(void **state)
+{
+    w.p[SHOP1].ahead_min_ns = -4 * (int64_t)S;
+    w.p[SHOP1].ahead_max_ns = 4 * (int64_t)S;
+    assert_found("");
+    w.p[SHOP1].ahead_max_ns = -2 * (int64_t)S;
+    assert_found("clocks-differ");
+    assert_contains(report.findings[0].text, "2.0 s");
+    for (size_t i = 0; i < w.facts.n_processes; i++) { /* only our own is wrong */
+        w.p[i].ahead_min_ns = w.p[i].ahead_max_ns = 60 * (int64_t)S;
+    }
+    assert_found("");
+}
+
+static void a_group_is_behind_unless_it_catches_up(void **state)
+{
+    w.group.lag = 10;
+    w.group.oldest_ns = NOW - 299 * S;
+    assert_found("");
+    w.group.oldest_ns = NOW - 840 * S;
+    assert_true(survey_needs_two_rounds(&w.facts));
+    two_seconds_pass();
+    w.group.oldest_ns += S;
+    assert_found("group-behind/orders/billing");
+    assert_contains(report.findings[0].text, "14 min");
+    w.group.oldest_ns += 2 * S;
+    assert_found("");
+}
+
+static void lost_events_and_dead_letters_count_for_a_day(void **state)
+{
+    w.group.lost = w.group.dead_letters = 3;
+    w.group.lost_ns = w.group.last_dead_ns = NOW - 23 * HOUR;
+    assert_found("!group-lost/orders/billing dead-letters/orders/billing");
+    assert_string_equal(report.findings[1].command, "dctl dlq peek orders/billing");
+    w.group.lost_ns = w.group.last_dead_ns = NOW - 25 * HOUR;
+    assert_found("");
+}
+
+static void webhooks(void **state)
+{
+    w.group.push = SURVEY_PUSH_UNVERIFIED;
+    assert_found("webhook/orders/billing");
+    assert_contains(report.findings[0].text, "permission");
+    w.group.push = SURVEY_PUSH_GONE;
+    assert_found("webhook/orders/billing");
+    assert_contains(report.findings[0].text, "is gone");
+}
+
+static void routes_and_proxies(void **state)
+{
+    struct survey_proxy proxy = {"it's/1", "", NOW - 9 * S};
+    w.facts.stale_proxies = &proxy;
+    w.facts.n_stale_proxies = 1;
+    assert_found("");
+    proxy.sent_ns = NOW - 10 * S;
+    w.route.unusable_reason = "unhealthy";
+    w.route.quarantined = true;
+    assert_found("!proxy-stale/it's/1 !route-quarantined/shop !route-unusable/shop");
+    assert_string_equal(report.findings[0].command, "dctl proxies get 'it'\\''s/1'");
+}
+
+static void executions_and_queries(void **state)
+{
+    w.facts.n_dead_executions = 1;
+    w.facts.failed_queries = &(struct survey_query){"a b/c", "overflow"};
+    w.facts.n_failed_queries = 1;
+    assert_found("!query-failed/a b/c dead-executions");
+    assert_string_equal(report.findings[0].address, "#/queries/a%20b%2Fc");
+}
+
+static void what_cannot_be_checked_is_not_green(void **state)
+{
+    w.p[SHOP1].reply = SURVEY_OUT_OF_REACH;
+    assert_found("unchecked/shop");
+    w.p[SHOP1].reply = w.p[SHOP2].reply = SURVEY_DENIED;
+    assert_found("no-rights");
+    assert_string_equal(report.findings[0].text, "No rights to check shop");
+    struct survey_gap gap = {"catalyst", "groups", "refused", true};
+    w.facts.gaps = &gap;
+    w.facts.n_gaps = 1;
+    assert_found("!no-rights");
+    gap.denied = false;
+    assert_found("!unchecked/catalyst/groups no-rights");
+}
+
+static void an_open_platform(void **state)
+{
+    w.p[B1].open = w.p[B2].open = true;
+    assert_found("no-access-rules");
+}
+
+static void actions_of_the_last_hour(void **state)
+{
+    struct survey_action actions[] = {
+        {.time_ns = NOW - 9 * S}, {.time_ns = NOW - 2 * HOUR}, {.time_ns = NOW - S}};
+    w.facts.actions = actions;
+    w.facts.n_actions = 3;
+    assert_found("");
+    assert_int_equal(report.n_actions, 2);
+    assert_true(report.actions[0].time_ns == NOW - S);
+}
+
+#define CASE(name) cmocka_unit_test_setup(name, well)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        CASE(all_is_well),
+        CASE(blueprint_does_not_answer),
+        CASE(a_node_is_lost_and_then_the_leader),
+        CASE(members_that_come_and_go_are_no_error),
+        CASE(a_node_stands_still),
+        CASE(a_node_that_has_just_got_work_does_not_stand_still),
+        CASE(stores_and_disks_fill),
+        CASE(a_dead_machine_is_one_finding),
+        CASE(two_lost_nodes_show_a_dead_machine),
+        CASE(the_last_instance_makes_it_an_error),
+        CASE(an_instance_may_start_for_five_minutes),
+        CASE(each_new_instance_replaces_one_that_died_before),
+        CASE(instances_that_start_together_do_not_replace_each_other),
+        CASE(a_service_that_is_gone_fades),
+        CASE(calls_fail_or_are_refused),
+        CASE(a_client_avoids_an_instance),
+        CASE(certificates_end),
+        CASE(versions_differ_for_an_hour),
+        CASE(clocks_differ_beyond_the_time_of_a_call),
+        CASE(a_group_is_behind_unless_it_catches_up),
+        CASE(lost_events_and_dead_letters_count_for_a_day),
+        CASE(webhooks),
+        CASE(routes_and_proxies),
+        CASE(executions_and_queries),
+        CASE(what_cannot_be_checked_is_not_green),
+        CASE(an_open_platform),
+        CASE(actions_of_the_last_hour),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
