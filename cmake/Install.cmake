@@ -116,13 +116,13 @@ install_printed(${CMAKE_INSTALL_MANDIR}/man1/dctl.1 dctl dctl "docs --man")
 install_printed(${CMAKE_INSTALL_DATADIR}/bash-completion/completions/dctl dctl dctl "completion bash")
 install_printed(${CMAKE_INSTALL_DATADIR}/zsh/site-functions/_dctl dctl dctl "completion zsh")
 install_printed(${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d/dctl.fish dctl dctl "completion fish")
-foreach(service blueprint catalyst fuse draco drasi)
+foreach(service blueprint catalyst fuse draco drasi console)
     set(name ${DRAFT_SERVICE_PREFIX}${service})
     install(PROGRAMS $<TARGET_FILE:${service}> DESTINATION ${CMAKE_INSTALL_BINDIR} RENAME ${name})
     install_printed(${CMAKE_INSTALL_MANDIR}/man8/${name}.8 ${service} ${name} --man)
 endforeach()
 add_custom_target(installed) # all that is installed
-add_dependencies(installed package_in_build dctl blueprint catalyst fuse draco drasi)
+add_dependencies(installed package_in_build dctl blueprint catalyst fuse draco drasi console)
 # The services look in lib/draft, whatever the system calls its folder of libraries.
 foreach(plugin catalyst-engine-nats catalyst-engine-kafka drasi-postgres sql-sqlite sql-postgres
         cache-redis)

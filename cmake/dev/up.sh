@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154,SC2034,SC2016
 # ./dev up and down: Blueprint, Catalyst, Fuse with its HAProxy, Draco and Drasi, once or three times,
-# and the examples under `dctl run`.
+# the console and the examples under `dctl run`.
 #
 # Everything is under build/up: one folder per size of cluster with its draft.yaml, data, log and
 # (while it runs) the pid of dctl in `pid`. A second run goes on with the stored data.
@@ -135,6 +135,7 @@ up_write_project() {
         done
         up_cluster draco "$nodes" "$catalysts" 2230 "--service.entrypoint=$entrypoints" "$broker" "${keys[@]}"
         up_cluster drasi "$nodes" "$catalysts" 2240 "--service.entrypoint=$entrypoints" "$broker"
+        up_service console "$names" 2200 2300 "--service.entrypoint=$entrypoints"
         up_service echo "$catalysts" 8090 8091 "--service.entrypoint=$entrypoints" \
             --brokers.catalyst.url=catalyst
         up_service crud "$names" 8092 8093 "--service.entrypoint=$entrypoints"
@@ -183,7 +184,7 @@ up_wait() {
 # The examples register in the background once they are ready.
 up_wait_registered() {
     local i name
-    for name in catalyst fuse draco drasi echo crud audit; do
+    for name in catalyst fuse draco drasi console echo crud audit; do
         for ((i = 0; i < 100; i++)); do
             ! "$root/build/release/bin/dctl" --endpoint "$up_endpoint" services get $name \
                 >/dev/null 2>&1 || continue 2
@@ -314,6 +315,7 @@ up_list() { # SERVICE NODES GRPC-PORT HTTP-PORT WORD
 up_summary() {
     local nodes=$1 n
     say "running"
+    printf '   console      http://127.0.0.1:2300\n'
     for ((n = 1; n <= nodes; n++)); do
         printf '   blueprint-%d  gRPC 127.0.0.1:%d  HTTP http://127.0.0.1:%d  data %s\n' $n \
             "$(up_grpc "$nodes" $n)" "$(up_http "$nodes" $n)" "build/up/$nodes/blueprint-$n"
@@ -403,7 +405,7 @@ cmd_up() {
     rm -f "$up_dir/ready"
     up_write_project "$nodes"
     up_check_ports
-    say "starting Blueprint, Catalyst, Fuse, Draco and Drasi$([ "$nodes" = 1 ] || echo " three times"), and the examples"
+    say "starting Blueprint, Catalyst, Fuse, Draco and Drasi$([ "$nodes" = 1 ] || echo " three times"), the console and the examples"
     setsid "$root/build/release/bin/dctl" run -f "$up_dir/draft.yaml" --ready-file "$up_dir/ready" \
         >"$up_dir/log" 2>&1 </dev/null 9>&- &
     echo $! >"$up_dir/pid"

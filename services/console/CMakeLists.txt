@@ -22,7 +22,7 @@ endforeach()
 draft_web_files(console_web ${pairs})
 
 chassis_service(NAME console
-    SOURCES main.c rpc/caller.c rpc/files.c rpc/relay.c rpc/service.c rpc/trace.c
+    SOURCES main.c rpc/caller.c rpc/files.c rpc/overview.c rpc/relay.c rpc/service.c rpc/trace.c
         targets/contract.c targets/plan.c targets/registry.c targets/targets.c
-    LIBS console_rules console_traces console_web draft_proto_console)
+    LIBS console_rules console_survey console_traces console_web draft_proto_console)
 target_compile_definitions(console PRIVATE DRAFT_VERSION="${PROJECT_VERSION}")

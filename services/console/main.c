@@ -106,10 +106,16 @@ static int open_platform(struct chassis *c, enum url_scheme scheme, struct chass
         .workers = chassis_workers(c),
         .log = chassis_logger(c),
     };
+    struct survey_options survey = {.tls = targets.tls,
+                                    .cluster_secret_file = config.secret_file,
+                                    .token_now = targets.token_now,
+                                    .token_data = token,
+                                    .series = true};
     for (size_t i = 0; i < SURVEY_PARTS; i++) {
-        targets.addresses[i] = (const char *)addresses[i].data;
+        survey.endpoints[i] = targets.addresses[i] = (const char *)addresses[i].data;
     }
-    return console_targets_open(&targets, &console.targets, err);
+    int rc = console_targets_open(&targets, &console.targets, err);
+    return rc != 0 ? rc : survey_new(&survey, &console.survey, err);
 }
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -170,6 +176,7 @@ static void close_platform(void *data, void (*closed)(void *closed_data), void *
 {
     struct console_targets *targets = console.targets;
     console.targets = NULL;
+    survey_free(console.survey);
     if (targets != NULL) {
         console_targets_close(targets, closed, closed_data);
     } else {

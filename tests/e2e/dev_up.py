@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """The first command of the README: ./dev up with three nodes, one of them killed, ./dev down, and up
 again with what was stored."""
+import json
 import os
 import signal
 import subprocess
@@ -42,6 +43,13 @@ def by_entry(port=8080):
     return processes.http(ENTRY.format(port), b'{"input":"hi"}', {"content-type": "application/json"})[0]
 
 
+def all_healthy():
+    status, _, body = processes.http("http://127.0.0.1:2300/draft.console.v1.ConsoleService/Overview", b"{}",
+                                     {"content-type": "application/json"}, 30)
+    services = json.loads(body).get("services", []) if status == 200 else []
+    return len(services) >= 9 and all(s.get("healthy") == s["instances"] for s in services)
+
+
 @fixed_ports("./dev up uses them")
 def a_stranger_types_one_command(running):
     running.add(Down())
@@ -49,7 +57,7 @@ def a_stranger_types_one_command(running):
     check(code == 0, "./dev up --nodes 3 --detach ends well" + ("" if code == 0 else f": {out}"))
     for word in ("a short conversation", "by name", "by the entry", "by gRPC", "winner  echo-grpc",
                  "haproxy", "running", "worth trying", "blueprint-3", "drasi-3",
-                 "BY AN AGENT", "Value/started"):
+                 "BY AN AGENT", "Value/started", "console      http://127.0.0.1:2300"):
         check(word in out, f"it says '{word}'")
     check("no work to do" in dev("build", "release", "echo")[1], "nothing is built a second time")
     state = wait_for("three nodes", whole)
@@ -62,6 +70,7 @@ def a_stranger_types_one_command(running):
     wait_for("three of each", lambda: dctl(ENDPOINT, "machine", "list").out.count("votes") == 12)
     check(len(dctl(ENDPOINT, "services", "get", "fuse", "-o", "json").json()) >= 3,
           "every service runs three times, and echo is reached through every entry port")
+    wait_for("the console to show all services as healthy", all_healthy)
     check(dctl(ENDPOINT, "kv", "set", "kept", "over a kill").code == 0, "a record is set")
     victim = next(n["pid"] for n in state["nodes"] if n["id"] == state["leader"])
     os.kill(victim, signal.SIGKILL)

@@ -8,7 +8,7 @@ import lib  # noqa: F401
 from e2e import check, dctl, main, processes, run
 
 BIN, DEBIAN = processes.BIN, Path(processes.SOURCE, "debian")
-SERVICES = ("blueprint", "catalyst", "fuse", "draco", "drasi")
+SERVICES = ("blueprint", "catalyst", "fuse", "draco", "drasi", "console")
 
 
 def man_pages_say_what_help_says(running):

@@ -21,12 +21,14 @@ def try_out(running, programs):
     """Follows the guide, in a folder that is too deep for HAProxy's sockets and has a space."""
     work = f"{running.directory('new')}/my projects/{'deep' * 8}"
     os.makedirs(work)
-    port, entry = processes.free_ports(2)
+    port, entry, page = processes.free_ports(3)
     env = {"PATH": f"{programs}:{os.environ['PATH']}", "DRAFT_ENDPOINT": ""}
     console.follow("docs/guide/projects.md", env, r"\b\d+\b",
-                   {"dctl new shop": f"cd '{work}' && dctl new shop --port {port} --entry-port {entry}"})
+                   {"dctl new shop": f"cd '{work}' && dctl new shop --port {port} --entry-port {entry}"
+                                     f" --console-port {page}"})
     project = Project(running, f"{work}/shop", programs).run("--watch")
-    check(len(started(project.healthy(280))) == 6, "it builds, and runs the platform and the service")
+    check(len(started(project.healthy(280))) == 7, "it builds, and runs the platform and the service")
+    wait_for("the address", lambda: f"The console is at http://127.0.0.1:{page}" in project.output())
     item = wait_for("the route", lambda: ask(entry, "/v1/orders", {"name": "it's tea"}))
     check(ask(entry, f"/v1/orders/{item['id']}")["name"] == "it's tea", "the entry port leads to it")
     document = json.loads((project.folder / "build/orders.openapi.json").read_text())

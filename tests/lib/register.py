@@ -24,7 +24,7 @@ SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|r
                        r"|contract|rest|rules|dctl(_events)?|first_steps|routes|tokens|unwell"
                        r"|blueprint_(dns|health|probers)|front_door|cache|catalyst_(gaps|pull)"
                        r"|contracts?_.*|example_shop|history|project_watch"
-                       r"|sql(_.*)?|status|tracing|typed_records|members"
+                       r"|console_(calls|access)|sql(_.*)?|status|tracing|typed_records|members"
                        r"|catalyst_(cluster|recover|repair)|recover")
 # Of a program that writes to the test's own output.
 SANITIZER_REPORT = "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: "

@@ -14,7 +14,7 @@ PORTS = {"blueprint": 2221, "catalyst": 2220, "fuse": 18000}
 UNITS = " ".join(f"draft-{name}" for name in PORTS)
 PLATFORM = [*UNITS.split(), "dctl"]
 ALL = [*PLATFORM, "draft-draco", "draft-drasi", "draft-catalyst-engines", "draft-small", "libchassis-dev",
-       "draft-sql-sqlite", "draft-sql-postgres", "draft-cache-redis", "draft-monitoring"]
+       "draft-sql-sqlite", "draft-sql-postgres", "draft-cache-redis", "draft-console", "draft-monitoring"]
 TEXTS = ["100%", "%h", "$HOME", "${HOME}", "$$", "a 'b' \"c\"", "one\nUser=root", "end\\", ";", "", " ä\t#"]
 
 
@@ -133,7 +133,7 @@ def haproxy_in_the_unit_of_fuse(c):
 
 
 def extensions_and_queries(c):
-    install(c, ["draft-draco", "draft-drasi"])
+    install(c, ["draft-draco", "draft-drasi", "draft-console"])
     shutil.copytree(Path(SOURCE, "examples/up"), c.root / "opt/up")
     c.sh("dctl probe --wait 60s grpc://127.0.0.1:2230; dctl probe --wait 60s grpc://127.0.0.1:2240")
     c.sh("cd /opt/up; dctl extensions publish -f upper.yaml; dctl queries apply -f platform.yaml;"
@@ -141,7 +141,9 @@ def extensions_and_queries(c):
          "echo hello >in; dctl executions run upper text=in upper=out; systemctl stop upper")
     check(c.sh("cat /opt/up/out") == "HELLO", "an execution with files")
     eventually(c, "dctl queries rows processes | grep greet", "a query over the registry")
-    c.sh("dpkg --purge draft-draco draft-drasi")
+    check(c.succeeds("dctl probe --wait 60s http://127.0.0.1:2300/"), "the console serves its page")
+    eventually(c, "dctl console invite ann | grep :2300/login", "and invites")
+    c.sh("dpkg --purge draft-draco draft-drasi draft-console")
 
 
 def upgrade(c):

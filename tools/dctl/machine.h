@@ -59,6 +59,8 @@ int machine_run(struct dctl *d, struct machine_run *run, struct chassis_error *e
 /* `unit` may be NULL. */
 int machine_systemctl(struct dctl *d, const char *verb, const char *unit,
                       struct chassis_error *err);
+/* Restarts the console if it runs here, so that it reads machine.env. It is no member of anything. */
+void machine_restart_console(struct dctl *d);
 const char *machine_unit(struct dctl *d, enum machine_service s);
 /* Fails unless we may change /etc/draft. Waits for another command that does. Close the result. */
 int machine_lock(struct chassis_error *err);

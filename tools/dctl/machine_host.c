@@ -122,6 +122,13 @@ int machine_systemctl(struct dctl *d, const char *verb, const char *unit, struct
                : chassis_error_wrap(err, "%s %s", verb, unit != NULL ? unit : "");
 }
 
+void machine_restart_console(struct dctl *d)
+{
+    struct chassis_error ignored = {
+        0}; /* the package may be missing; else its unit shows the cause */
+    machine_systemctl(d, "try-restart", "draft-console.service", &ignored);
+}
+
 const char *machine_unit(struct dctl *d, enum machine_service s)
 {
     return MACHINE_TEXT(d, "draft-%s.service", machine_services[s]);

@@ -306,6 +306,7 @@ static int init(struct dctl *d, struct init *in, struct chassis_error *err)
         hand_over_authority(d, err) != 0 || machine_settle(d, &signs, err) != 0) {
         return dctl_code_of(err);
     }
+    machine_restart_console(d);
     unsigned n = 0;
     for (enum machine_service s = 0; s < MACHINE_SERVICES; s++) {
         n += in->configs[s].program != NULL;

@@ -336,6 +336,9 @@ static int change(struct dctl *d, const struct joining *j, struct chassis_error 
             rc = rc != 0 ? rc : machine_systemctl(d, "start", machine_unit(d, s), err);
         }
     }
+    if (rc == 0) {
+        machine_restart_console(d);
+    }
     return rc;
 }
 

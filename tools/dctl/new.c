@@ -35,7 +35,7 @@ static bool is_taken(const char *name)
     static const char *const taken[] = {
         "blueprint", "catalyst", "fuse", "draco", "drasi",   "dctl",  "chassis", "raft",
         "grpc",      "uv",       "mdb",  "json",  "bp",      "cat",   "build",   "data",
-        "proto",     "all",      "help", "test",  "install", "clean", "package"};
+        "proto",     "all",      "help", "test",  "install", "clean", "package", "console"};
     for (size_t i = 0; i < ARRAY_LEN(taken); i++) {
         if (strcmp(name, taken[i]) == 0) {
             return true;
@@ -96,7 +96,7 @@ static int report(struct dctl *d, const struct dctl_plan *plan, const char *advi
 /* --- a project --- */
 
 /* `wanted`, unless something on this machine has it, such as another project. */
-static unsigned free_port(unsigned wanted)
+unsigned dctl_free_port(unsigned wanted)
 {
     for (unsigned port = wanted; port < wanted + 100; port++) {
         struct sockaddr_in address = {.sin_family = AF_INET,
@@ -133,15 +133,22 @@ static int cmd_project(struct dctl *d, int argc, char **argv, struct chassis_err
     struct chassis_arena *arena = &d->arena;
     struct dctl_plan plan = {.arena = arena, .folder = argv[0]};
     const char *name = folder_name(arena, argv[0]);
-    uint64_t port = dctl_flag(d, "port") ? dctl_number(d, "port", 0) : free_port(BLUEPRINT_PORT);
+    uint64_t port =
+        dctl_flag(d, "port") ? dctl_number(d, "port", 0) : dctl_free_port(BLUEPRINT_PORT);
     uint64_t entry =
-        dctl_flag(d, "entry-port") ? dctl_number(d, "entry-port", 0) : free_port(ENTRY_PORT);
+        dctl_flag(d, "entry-port") ? dctl_number(d, "entry-port", 0) : dctl_free_port(ENTRY_PORT);
+    uint64_t console = dctl_flag(d, "console-port") ? dctl_number(d, "console-port", 0)
+                                                    : dctl_free_port(DCTL_CONSOLE_PORT);
     if (name[0] == '\0') {
         return dctl_usage(d, "'%s' is no name for a project's folder", argv[0]);
     }
     if (port == 0 || port > UINT16_MAX || entry == 0 || entry > UINT16_MAX || port == entry) {
         return dctl_usage(d, "--port and --entry-port are two numbers from 1 to 65535");
     }
+    if (console == 0 || console > UINT16_MAX || console == port || console == entry) {
+        return dctl_usage(d, "--console-port is a third number from 1 to 65535");
+    }
+    dctl_plan_set(&plan, "console_port", chassis_arena_printf(arena, "%u", (unsigned)console));
     dctl_plan_set(&plan, "project", identifier(arena, name));
     dctl_plan_set(&plan, "port", chassis_arena_printf(arena, "%u", (unsigned)port));
     dctl_plan_set(&plan, "entry_port", chassis_arena_printf(arena, "%u", (unsigned)entry));
@@ -305,6 +312,8 @@ static int cmd_service(struct dctl *d, int argc, char **argv, struct chassis_err
 static const struct dctl_option project_options[] = {
     {"port", 0, DCTL_NUMBER, "PORT", "Of the project's Blueprint (2221, or the next free one).", NULL,
      false},
+    {"console-port", 0, DCTL_NUMBER, "PORT", "Of the project's console (2300, or the next free one).",
+     NULL, false},
     {"entry-port", 0, DCTL_NUMBER, "PORT",
      "Where requests from outside come in (8080, or the next free one).", NULL, false},
     {0},

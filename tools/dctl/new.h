@@ -44,4 +44,8 @@ const char *dctl_text_append(struct chassis_arena *arena, const char *text, cons
 /* A draft.yaml with the service at the end of its list; NULL if its layout does not allow that. */
 const char *dctl_yaml_add_service(struct chassis_arena *arena, const char *text, const char *name);
 
+enum { DCTL_CONSOLE_PORT = 2300 };
+/* new.c: the first port from `wanted` on that has no listener. */
+unsigned dctl_free_port(unsigned wanted);
+
 #endif

@@ -57,9 +57,7 @@ static const char *own_program(struct dctl *d)
     return n > 0 ? chassis_arena_strndup(&d->arena, path, (size_t)n) : "/usr/bin/dctl";
 }
 
-/* The folder of the platform's programs: lib/draft/bin if packages have put their short names
- * there, else the folder of dctl. */
-static const char *platform_folder(struct dctl *d)
+const char *dctl_platform_folder(struct dctl *d)
 {
     char path[PATH_MAX];
     char *folder = chassis_arena_strdup(&d->arena, own_program(d));
@@ -83,7 +81,7 @@ static int emit_units(struct dctl *d, const struct dctl_project *project, const 
         .directory = dctl_string(d, "to"),
         .user = dctl_field_or(d, "user", owner_of(d, file)),
         .dctl = own_program(d),
-        .path = platform_folder(d),
+        .path = dctl_platform_folder(d),
     };
     if (options.directory == NULL || dctl_flag(d, "ready-file") || dctl_flag(d, "watch")) {
         return dctl_usage(d, "--emit needs --to DIRECTORY and takes no --ready-file or --watch");
@@ -130,7 +128,7 @@ static int cmd_run(struct dctl *d, int argc, char **argv, struct chassis_error *
         .project = project,
         .file = file,
         .ready_file = dctl_string(d, "ready-file"),
-        .path = platform_folder(d),
+        .path = dctl_platform_folder(d),
         .reload = dctl_flag(d, "watch") ? load : NULL,
     };
     return dctl_supervise(d, &options);

@@ -36,4 +36,8 @@ int dctl_supervise(struct dctl *d, const struct dctl_supervisor_options *options
 int dctl_on_stop(struct chassis_loop *loop, void (*stop)(int signal, void *data), void *data,
                  struct chassis_error *err);
 
+/* run.c: the folder of the platform's programs. It is lib/draft/bin if packages have put their short
+ * names there, else the folder of dctl. */
+const char *dctl_platform_folder(struct dctl *d);
+
 #endif

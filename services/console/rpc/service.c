@@ -157,6 +157,7 @@ static void sign_out(struct chassis_call *call, const CONSOLE(SignOutRequest) * 
 struct chassis_service console_rpc_service(struct console *console)
 {
     static const struct console_handlers handlers = {
+        .overview = console_rpc_overview,
         .trace = console_rpc_trace,
         .traces = console_rpc_traces,
         .whoami = whoami,
