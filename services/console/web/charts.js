@@ -2,7 +2,7 @@
 import { h } from "./dom.js";
 import { percent, rate } from "./format.js";
 
-const POINTS_MIN = 12; // fewer values take only the right part of the width
+const POINTS_MIN = 6; // fewer values take only the right part of the width
 
 /**
  * A line from zero to the largest value, the newest at the right.

@@ -128,6 +128,7 @@ export async function inspect(page, name) {
   for (const [form, [viewport, value]] of Object.entries(FORMS)) {
     await page.setViewport(viewport);
     await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }]);
+    await page.evaluate(() => scrollTo(0, 0));
     await page.screenshot({ path: join(SCREENSHOTS, `${name}-${form}.png`), fullPage: !await page.$("dialog[open]"), optimizeForSpeed: true });
     found.push(...await page.evaluate(async (prefix) => {
       const { violations, passes } = await window.axe.run({ resultTypes: ["violations"] });
