@@ -84,7 +84,9 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/config/core/v3/base.proto
     envoy/config/core/v3/config_source.proto
     envoy/config/core/v3/extension.proto
+    envoy/config/core/v3/grpc_service.proto
     envoy/config/core/v3/health_check.proto
+    envoy/config/core/v3/http_uri.proto
     envoy/config/core/v3/protocol.proto
     envoy/config/core/v3/substitution_format_string.proto
     envoy/config/endpoint/v3/endpoint.proto
@@ -99,6 +101,7 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/extensions/compression/gzip/compressor/v3/gzip.proto
     envoy/extensions/filters/http/compressor/v3/compressor.proto
     envoy/extensions/filters/http/cors/v3/cors.proto
+    envoy/extensions/filters/http/ext_authz/v3/ext_authz.proto
     envoy/extensions/filters/http/local_ratelimit/v3/local_rate_limit.proto
     envoy/extensions/filters/http/router/v3/router.proto
     envoy/extensions/filters/http/stateful_session/v3/stateful_session.proto
@@ -114,6 +117,7 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/type/matcher/v3/node.proto
     envoy/type/matcher/v3/regex.proto
     envoy/type/matcher/v3/string.proto
+    envoy/type/v3/http_status.proto
     envoy/type/v3/percent.proto
     envoy/type/v3/range.proto
     envoy/type/v3/semantic_version.proto

@@ -5,6 +5,10 @@ lint_shell() {
     git ls-files '*.sh' | xargs shellcheck -x dev .ci/run
 }
 
+lint_lua() {
+    git ls-files '*.lua' | xargs luacheck --quiet --globals core --max-line-length 110 --
+}
+
 python_sources() { git ls-files '*.py' 'tests/bench/*/run'; }
 
 # Every Python file is read by flake8 (.flake8). Tools and benchmarks are typed (mypy.ini), one at
@@ -57,7 +61,7 @@ lint_rules() {
 
 cmd_lint() {
     local failed=0 linter
-    [ $# != 0 ] || set -- rules shell python javascript cppcheck clang_tidy
+    [ $# != 0 ] || set -- rules shell lua python javascript cppcheck clang_tidy
     for linter; do
         declare -F "lint_$linter" >/dev/null || usage_error "lint: there is no linter '$linter'"
     done

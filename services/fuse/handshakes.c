@@ -140,9 +140,10 @@ static bool use_service(const struct fuse_service *service, void *data)
 static bool use_route(const struct fuse_entry *entry, void *data)
 {
     struct fuse_handshakes *h = data;
-    for (unsigned i = 0; i < entry->route->n_targets; i++) {
-        if (entry->route->targets[i].tls_name[0] != '\0') {
-            use(h, fuse_reach_target(h->options.model, &entry->route->targets[i]));
+    const struct fuse_target *to;
+    for (unsigned i = 0; (to = fuse_route_destination(entry->route, i)) != NULL; i++) {
+        if (to->tls_name[0] != '\0') {
+            use(h, fuse_reach_target(h->options.model, to));
         }
     }
     return true;

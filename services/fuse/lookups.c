@@ -10,6 +10,7 @@
 
 #include "base/assert.h"
 #include "base/list.h"
+#include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/reach.h"
 #include "fuse/control_plane/tree.h"
 
@@ -243,6 +244,9 @@ static bool use_route(const struct fuse_entry *entry, void *data)
     for (unsigned v = 0; v < 2 && versions[v] != NULL; v++) {
         for (unsigned i = 0; i < versions[v]->route->n_targets; i++) {
             use_host(l, versions[v]->route->targets[i].host);
+        }
+        if (versions[v]->route->filters->auth != NULL) {
+            use_host(l, versions[v]->route->filters->auth->server.host);
         }
     }
     return true;

@@ -11,6 +11,7 @@ import processes
 from application import Application, ask
 from certificates import Authority, Files, bundle
 from e2e import SPEAK, check, client, dctl, dctl_ok, main, run, wait_for
+from probed import FAST, register
 from processes import free_port, http
 from registered import Registered
 from routing import xds_bootstrap
@@ -192,8 +193,28 @@ def proxyless_clients_verify_instances(running):
         instance.end()
 
 
+def a_grpc_probe_verifies_the_instance(running):
+    site = Installation(running)
+    at, echo = site.blueprint.address, site.start("echo", site.files("echo").flags())
+    for name, tls in (("right", ["--tls-name", "echo"]), ("wrong", ["--tls-name", "other"]), ("plain", [])):
+        register(at, name, "--grpc", echo.address, "--check", "grpc", *tls, *FAST, *site.ops)
+
+    def unhealthy():
+        return {p["name"] for p in dctl_ok(at, "services", "list", "-o", "json", *site.ops).json()
+                if p["health"] == "unhealthy"}
+
+    def passed():
+        metrics = http(f"http://127.0.0.1:{site.blueprint.ports['admin']}/metrics")[2]
+        return re.search(rb'blueprint_health_probes_total\{result="success"\} [1-9]', metrics)
+
+    wait_for("a probe that passes", passed, 90, 0.2)
+    wait_for("two that fail", lambda: unhealthy() >= {"wrong", "plain"}, 90, 0.2)
+    check("right" not in unhealthy(), "only a probe with TLS and the certificate's name passes")
+
+
 if __name__ == "__main__":
-    main(the_entry_port_reaches_instances_that_demand_certificates,
+    main(a_grpc_probe_verifies_the_instance,
+         the_entry_port_reaches_instances_that_demand_certificates,
          a_certificate_of_another_name_or_authority_gets_no_request,
          an_instance_of_another_authority_is_shown_until_fuse_trusts_it,
          a_route_to_one_process_has_tls_and_goes_with_it,

@@ -164,6 +164,8 @@ static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_er
     {"request-timeout", 0, DCTL_DURATION, "TIME", "Of a whole request (none).", NULL, false}, \
     {"group", 0, DCTL_STRING, "GROUP", "Only for proxies of this node group.", NULL, true}, \
     {"listener", 0, DCTL_STRING, "NAME", "Only on this listener.", NULL, true}, \
+    {"gateway-api", 0, DCTL_FLAG, NULL, \
+     "Rank it, and fall back to it, as the Gateway API says.", NULL, false}, \
     {"rewrite-path", 0, DCTL_STRING, "PATH", \
      "Replaces the whole path.", NULL, false}, \
     {"rewrite-host", 0, DCTL_STRING, "HOST", \
@@ -214,6 +216,16 @@ static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_er
      "Such as 100/1s; further requests get 429.", NULL, false}, \
     {"rate-limit-by", 0, DCTL_STRING, "KEY", \
      "Count for each address, or for each value of header:NAME.", NULL, false}, \
+    {"auth", 0, DCTL_STRING, "NAME|HOST:PORT", \
+     "Ask this service or address whether a request may pass.", NULL, false}, \
+    {"auth-prefix", 0, DCTL_STRING, "PATH", \
+     "Put before the path that it gets.", NULL, false}, \
+    {"auth-send", 0, DCTL_STRING, "NAME", \
+     "A header that it gets besides Authorization.", NULL, true}, \
+    {"auth-copy", 0, DCTL_STRING, "NAME", \
+     "A header of its answer that the target gets.", NULL, true}, \
+    {"auth-grpc", 0, DCTL_FLAG, NULL, \
+     "It speaks Envoy's gRPC protocol; not in HAProxy.", NULL, false}, \
     {"sticky", 0, DCTL_STRING, "COOKIE", \
      "Keep a client at its instance by this cookie.", NULL, false}, \
     {"mirror", 0, DCTL_STRING, "NAME[=PERCENT]", \

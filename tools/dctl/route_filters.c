@@ -4,6 +4,7 @@
 #include <google/protobuf/duration.pb-c.h>
 
 #include "base/amount.h"
+#include "base/host_port.h"
 #include "proto/new.h"
 #include "routes.h"
 
@@ -174,6 +175,26 @@ static int mirrors_of(struct dctl *d, route_message *route)
     return 0;
 }
 
+/* "NAME" or "HOST:PORT". */
+static void auth_of(struct dctl *d, route_message *route)
+{
+    if (!any_of(d, "auth")) {
+        return;
+    }
+    ROUTING(ExternalAuth) *a = route->external_auth = ROUTING_NEW(d, external_auth);
+    struct host_port at;
+    if (host_port_parse(dctl_field(d, "auth"), &at)) {
+        a->host = chassis_arena_strdup(&d->arena, at.host);
+        a->port = at.port;
+    } else {
+        a->service = dctl_field(d, "auth");
+    }
+    a->grpc = dctl_flag(d, "auth-grpc");
+    a->path_prefix = dctl_field(d, "auth-prefix");
+    a->request_headers = dctl_fields(d, "auth-send", &a->n_request_headers);
+    a->response_headers = dctl_fields(d, "auth-copy", &a->n_response_headers);
+}
+
 int dctl_route_filters(struct dctl *d, route_message *route)
 {
     int code = dctl_check_32_bits(
@@ -181,6 +202,7 @@ int dctl_route_filters(struct dctl *d, route_message *route)
     answers_of(d, route);
     rewrite_of(d, route);
     cors_of(d, route);
+    auth_of(d, route);
     if (dctl_flag(d, "sticky")) {
         route->sticky = ROUTING_NEW(d, sticky);
         route->sticky->cookie = dctl_field(d, "sticky");

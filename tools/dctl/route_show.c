@@ -85,7 +85,9 @@ static const char *targets_text(struct dctl *d, const route_message *route)
     }
     for (size_t i = 0; i < route->n_targets; i++) {
         const Draft__Routing__V1__Target *t = route->targets[i];
-        const char *one = t->service[0] != '\0'
+        const char *one = t->redirect != NULL  ? "redirect"
+                          : t->respond != NULL ? "respond"
+                          : t->service[0] != '\0'
                               ? t->service
                               : host_port_join(t->host, t->port, address, HOST_PORT_SIZE);
         text = chassis_arena_printf(a, "%s%s%s", text, i != 0 ? ", " : "", one);
@@ -122,7 +124,8 @@ void dctl_print_targets(struct dctl *d, target_state *const *targets, size_t n)
     for (size_t i = 0; i < n; i++) {
         const target_state *t = targets[i];
         dctl_printf(d->out, "target  %s  %s%s\n", t->target, share_text(d, t->share),
-                    t->n_endpoints == 0 ? "  no endpoint" : "");
+                    t->n_endpoints == 0 && strncmp(t->target, "service ", 8) == 0 ? "  no endpoint"
+                                                                                  : "");
         for (size_t e = 0; e < t->n_endpoints; e++) {
             const Draft__Routing__V1__EndpointState *at = t->endpoints[e];
             dctl_printf(d->out, "  %-21s  %s%s%s%s%s%s%s\n", at->address,

@@ -3,6 +3,7 @@
 add_library(fuse_control_plane STATIC
     warnings.c
     convert.c
+    convert_auth.c
     convert_filters.c
     convert_headers.c
     convert_match.c

@@ -89,6 +89,17 @@ static void convert_tls_name(struct fuse_converting *c, size_t i, const ROUTING(
     }
 }
 
+bool fuse_target_has_action(const ROUTING(Target) * message)
+{
+    return message->rewrite != NULL || message->redirect != NULL || message->respond != NULL;
+}
+
+bool fuse_target_has_filters(const ROUTING(Target) * message)
+{
+    return fuse_target_has_action(message) || message->request_headers != NULL ||
+           message->response_headers != NULL;
+}
+
 static void convert_target(struct fuse_converting *c, size_t i, const ROUTING(Target) * message,
                            struct fuse_target *target)
 {
@@ -98,7 +109,9 @@ static void convert_target(struct fuse_converting *c, size_t i, const ROUTING(Ta
     if (*message->tls_name != '\0') {
         convert_tls_name(c, i, message, target);
     }
-    if (*message->service != '\0' && by_address) {
+    if (message->redirect != NULL || message->respond != NULL) {
+        /* fuse_convert_filters refuses a place beside them */
+    } else if (*message->service != '\0' && by_address) {
         fuse_problem_error(c->problems, fuse_convert_field(c, "targets", i, ""),
                            "has a service and an address: give one of them");
     } else if (by_address) {
@@ -120,11 +133,11 @@ static void convert_target(struct fuse_converting *c, size_t i, const ROUTING(Ta
     }
 }
 
-static void check_same_target(struct fuse_converting *c, const struct fuse_target *targets,
-                              unsigned i)
+static void check_same_target(struct fuse_converting *c, const NET(Route) * message,
+                              const struct fuse_target *targets, unsigned i)
 {
-    for (unsigned k = 0; k < i; k++) {
-        if (targets[k].port == targets[i].port &&
+    for (unsigned k = 0; k < i && !fuse_target_has_filters(message->targets[i]); k++) {
+        if (!fuse_target_has_filters(message->targets[k]) && targets[k].port == targets[i].port &&
             strcmp(targets[k].service, targets[i].service) == 0 &&
             strcmp(targets[k].host, targets[i].host) == 0) {
             fuse_problem_error(c->problems, fuse_convert_field(c, "targets", i, ""),
@@ -145,7 +158,7 @@ static void convert_targets(struct fuse_converting *c, const NET(Route) * messag
         sum += targets[i].weight;
     }
     for (unsigned i = 1; i < n && before == c->problems->n_errors; i++) {
-        check_same_target(c, targets, i);
+        check_same_target(c, message, targets, i);
     }
     if (n == 1) {
         targets[0].weight = 1;
@@ -248,6 +261,7 @@ static void convert_all(struct fuse_converting *c, const NET(Route) * message,
     fuse_convert_match(c, message->match);
     convert_where(c, message, defaults->service);
     draft->http2 = message->enable_http2;
+    draft->gateway_api = message->gateway_api;
     draft->priority = message->priority;
     if (message->priority < -PRIORITY_MAX || message->priority > PRIORITY_MAX) {
         fuse_problem_error(c->problems, "priority", "is %d: -1,000 to 1,000 are allowed",

@@ -8,6 +8,12 @@
 
 enum { BODY_MAX = 4096, REQUESTS_MAX = 1000000, MILLION = 1000000 };
 
+/* `owner` is such as "redirect" or "targets[1].redirect". */
+static const char *member(struct fuse_converting *c, const char *owner, const char *name)
+{
+    return chassis_arena_printf(c->arena, "%s.%s", owner, name);
+}
+
 /* ---- paths and hosts ---- */
 
 static size_t without_final_slash(const char *path)
@@ -22,7 +28,7 @@ static struct fuse_path_change convert_path_change(struct fuse_converting *c, co
     const struct fuse_route *route = c->draft;
     bool whole = *path != '\0';
     const char *text = whole ? path : prefix;
-    const char *field = chassis_arena_printf(c->arena, "%s.%s", owner, whole ? "path" : "prefix");
+    const char *field = member(c, owner, whole ? "path" : "prefix");
     if (*text == '\0') {
         return (struct fuse_path_change){.text = ""};
     }
@@ -52,19 +58,19 @@ static const char *check_plain_host(const char *host)
                                      : fuse_check_address(host);
 }
 
-static void convert_rewrite(struct fuse_converting *c, const ROUTING(Rewrite) * m,
-                            struct fuse_filters *to)
+static void convert_rewrite(struct fuse_converting *c, const char *owner,
+                            const ROUTING(Rewrite) * m, struct fuse_target_action *to)
 {
     struct host_port at;
-    to->rewrite_path = convert_path_change(c, "rewrite", m->path, m->prefix);
+    to->rewrite_path = convert_path_change(c, owner, m->path, m->prefix);
     to->rewrite_host = m->host;
     if (*m->host != '\0') {
         bool fine = host_port_split(chassis_view_str(m->host), &at) && !at.bracketed &&
                     (!at.has_port || at.port != 0);
-        fuse_convert_fine(c, "rewrite.host", m->host,
+        fuse_convert_fine(c, member(c, owner, "host"), m->host,
                           fine ? check_plain_host(at.host) : "is no host, or host:port");
     } else if (to->rewrite_path.kind == FUSE_PATH_STAYS) {
-        fuse_problem_error(c->problems, "rewrite", "is empty: give host, path or prefix");
+        fuse_problem_error(c->problems, owner, "is empty: give host, path or prefix");
     }
 }
 
@@ -79,27 +85,27 @@ static bool changes_nothing(const struct fuse_path_change *change, const struct 
            strncmp(change->text, route->path, change->matched) == 0;
 }
 
-static void convert_redirect(struct fuse_converting *c, const ROUTING(Redirect) * m,
-                             struct fuse_redirect *to)
+static void convert_redirect(struct fuse_converting *c, const char *owner,
+                             const ROUTING(Redirect) * m, struct fuse_redirect *to)
 {
     *to = (struct fuse_redirect){.status = m->status != 0 ? m->status : 302,
                                  .scheme = m->scheme,
                                  .host = m->host,
                                  .port = (uint16_t)m->port,
-                                 .path = convert_path_change(c, "redirect", m->path, m->prefix)};
+                                 .path = convert_path_change(c, owner, m->path, m->prefix)};
     if ((to->status < 301 || to->status > 303) && to->status != 307 && to->status != 308) {
-        fuse_problem_error(c->problems, "redirect.status",
+        fuse_problem_error(c->problems, member(c, owner, "status"),
                            "is %u: 301, 302, 303, 307 and 308 are allowed", m->status);
     }
     if (*m->scheme != '\0' && strcmp(m->scheme, "http") != 0 && strcmp(m->scheme, "https") != 0) {
-        fuse_convert_fine(c, "redirect.scheme", m->scheme, "is neither http nor https");
+        fuse_convert_fine(c, member(c, owner, "scheme"), m->scheme, "is neither http nor https");
     }
     if (*m->host != '\0') {
-        fuse_convert_fine(c, "redirect.host", m->host, check_plain_host(m->host));
+        fuse_convert_fine(c, member(c, owner, "host"), m->host, check_plain_host(m->host));
     }
     if (m->port > UINT16_MAX) {
-        fuse_problem_error(c->problems, "redirect.port", "is %u: give a port from 1 to 65535",
-                           m->port);
+        fuse_problem_error(c->problems, member(c, owner, "port"),
+                           "is %u: give a port from 1 to 65535", m->port);
     }
     if (*m->scheme != '\0' || *m->host != '\0' || m->port != 0 ||
         !changes_nothing(&to->path, c->draft)) {
@@ -108,32 +114,74 @@ static void convert_redirect(struct fuse_converting *c, const ROUTING(Redirect) 
     static const char text[] =
         "leads to the same URL: give another scheme, host, port, path or prefix";
     if (m->status == 0) {
-        fuse_problem_error(c->problems, "redirect", "%s", text);
+        fuse_problem_error(c->problems, owner, "%s", text);
     } else { /* after a POST, 303 does lead somewhere */
-        fuse_problem_warning(c->problems, "redirect", NULL, "%s", text);
+        fuse_problem_warning(c->problems, owner, NULL, "%s", text);
     }
 }
 
-static void convert_respond(struct fuse_converting *c, const ROUTING(Respond) * m,
-                            struct fuse_respond *to)
+static void convert_respond(struct fuse_converting *c, const char *owner,
+                            const ROUTING(Respond) * m, struct fuse_respond *to)
 {
     bool has_type = *m->content_type != '\0';
     *to = (struct fuse_respond){m->status, m->body,
                                 has_type ? m->content_type : "text/plain; charset=utf-8"};
     if (m->status < 200 || m->status > 599) {
-        fuse_problem_error(c->problems, "respond.status", "is %u: give one from 200 to 599",
-                           m->status);
+        fuse_problem_error(c->problems, member(c, owner, "status"),
+                           "is %u: give one from 200 to 599", m->status);
     }
     if (strlen(m->body) > BODY_MAX) {
-        fuse_problem_error(c->problems, "respond.body", "is longer than 4,096 bytes");
+        fuse_problem_error(c->problems, member(c, owner, "body"), "is longer than 4,096 bytes");
     } else if (*m->body != '\0' && (m->status == 204 || m->status == 205 || m->status == 304)) {
-        fuse_problem_error(c->problems, "respond.body", "does not go with the status %u",
+        fuse_problem_error(c->problems, member(c, owner, "body"), "does not go with the status %u",
                            m->status);
     }
     if (has_type) {
-        fuse_convert_fine(c, "respond.content_type", m->content_type,
+        fuse_convert_fine(c, member(c, owner, "content_type"), m->content_type,
                           *m->body != '\0' ? fuse_check_header_value(m->content_type)
                                            : "needs a body");
+    }
+}
+
+/* ---- of a route or of a target ---- */
+
+/* `at` is "" or such as "targets[1].". */
+static struct fuse_target_action convert_action(struct fuse_converting *c, const char *at,
+                                                const ROUTING(Target) * m)
+{
+    const struct fuse_filters *none = &fuse_no_filters;
+    struct fuse_target_action to = {"", none->rewrite_path, none->redirect, none->respond};
+    if (m->rewrite != NULL) {
+        convert_rewrite(c, chassis_arena_printf(c->arena, "%srewrite", at), m->rewrite, &to);
+    }
+    if (m->redirect != NULL) {
+        convert_redirect(c, chassis_arena_printf(c->arena, "%sredirect", at), m->redirect,
+                         &to.redirect);
+    }
+    if (m->respond != NULL) {
+        convert_respond(c, chassis_arena_printf(c->arena, "%srespond", at), m->respond,
+                        &to.respond);
+    }
+    return to;
+}
+
+static void convert_actions(struct fuse_converting *c, const NET(Route) * m,
+                            struct fuse_filters *to)
+{
+    ROUTING(Target) *of_route = ROUTING_NEW(c->arena, target);
+    of_route->rewrite = m->rewrite;
+    of_route->redirect = m->redirect;
+    of_route->respond = m->respond;
+    struct fuse_target_action own = convert_action(c, "", of_route);
+    to->rewrite_host = own.rewrite_host;
+    to->rewrite_path = own.rewrite_path;
+    to->redirect = own.redirect;
+    to->respond = own.respond;
+    struct fuse_target_action *of = chassis_arena_alloc(c->arena, (m->n_targets + 1) * sizeof *of);
+    for (size_t i = 0; i < m->n_targets; i++) {
+        of[i] =
+            convert_action(c, chassis_arena_printf(c->arena, "targets[%zu].", i), m->targets[i]);
+        to->actions = fuse_target_has_action(m->targets[i]) ? of : to->actions;
     }
 }
 
@@ -241,6 +289,35 @@ static void refuse_beside_answer(struct fuse_converting *c, const NET(Route) * m
     }
 }
 
+static void refuse_in_target(struct fuse_converting *c, const NET(Route) * route, size_t i)
+{
+    const ROUTING(Target) *m = route->targets[i];
+    const struct {
+        bool is_set;
+        const char *field;
+    } fields[] = {
+        {m->redirect != NULL && m->respond != NULL, "respond"},
+        {*m->service != '\0', "service"},
+        {*m->host != '\0', "host"},
+        {m->port != 0, "port"},
+        {*m->tls_name != '\0', "tls_name"},
+        {m->rewrite != NULL, "rewrite"},
+        {m->request_headers != NULL, "request_headers"},
+    };
+    for (size_t k = 0; k < ARRAY_LEN(fields) && (m->redirect != NULL || m->respond != NULL); k++) {
+        if (fields[k].is_set) {
+            fuse_problem_error(c->problems, fuse_convert_field(c, "targets", i, fields[k].field),
+                               "does not go with %s, which the proxy answers itself",
+                               m->redirect != NULL ? "redirect" : "respond");
+        }
+    }
+    if (m->rewrite != NULL && (*m->rewrite->path != '\0' || *m->rewrite->prefix != '\0') &&
+        *route->prefix_rewrite != '\0') {
+        fuse_problem_error(c->problems, fuse_convert_field(c, "targets", i, "rewrite"),
+                           "stands beside prefix_rewrite: use rewrite for the route too");
+    }
+}
+
 static void refuse_rivals(struct fuse_converting *c, const NET(Route) * m,
                           const struct fuse_filters *filters)
 {
@@ -254,9 +331,9 @@ static void refuse_rivals(struct fuse_converting *c, const NET(Route) * m,
         {m->sticky != NULL && m->hash_key != NULL, "sticky",
          "stands beside hash_key: both choose the instance, so give one of them"},
         {m->sticky != NULL && split, "sticky",
-         "does not go with strict_weights or headers of targets, which draw a target each time"},
+         "does not go with strict_weights or filters of targets, which draw a target each time"},
         {m->hash_key != NULL && split, "hash_key",
-         "does not go with strict_weights or headers of targets, which draw a target each time"},
+         "does not go with strict_weights or filters of targets, which draw a target each time"},
         {m->mirror != NULL && m->n_mirrors != 0, "mirror",
          "stands beside mirrors: give one of them"},
     };
@@ -264,6 +341,9 @@ static void refuse_rivals(struct fuse_converting *c, const NET(Route) * m,
         if (errors[i].holds) {
             fuse_problem_error(c->problems, errors[i].field, "%s", errors[i].text);
         }
+    }
+    for (size_t i = 0; i < m->n_targets && i < FUSE_LIST_MAX; i++) {
+        refuse_in_target(c, m, i);
     }
 }
 
@@ -284,11 +364,13 @@ void fuse_filters_to_message(const void *filters_message, NET(Route) * to)
     to->n_mirrors = from->n_mirrors;
     to->mirrors = from->mirrors;
     to->compress = from->compress;
-    for (size_t i = 0; i < to->n_targets; i++) {
-        to->targets[i]->request_headers =
-            i < from->n_targets ? from->targets[i]->request_headers : NULL;
-        to->targets[i]->response_headers =
-            i < from->n_targets ? from->targets[i]->response_headers : NULL;
+    to->external_auth = from->external_auth;
+    for (size_t i = 0; i < to->n_targets && i < from->n_targets; i++) {
+        to->targets[i]->request_headers = from->targets[i]->request_headers;
+        to->targets[i]->response_headers = from->targets[i]->response_headers;
+        to->targets[i]->rewrite = from->targets[i]->rewrite;
+        to->targets[i]->redirect = from->targets[i]->redirect;
+        to->targets[i]->respond = from->targets[i]->respond;
     }
 }
 
@@ -299,8 +381,7 @@ static bool encode_filters(struct fuse_converting *c, const NET(Route) * message
     NET(Route) *only = NET_NEW(c->arena, route);
     only->targets = chassis_arena_alloc(c->arena, FUSE_LIST_MAX * sizeof *only->targets);
     for (size_t i = 0; i < message->n_targets && i < FUSE_LIST_MAX; i++) {
-        const ROUTING(Target) *target = message->targets[i];
-        while ((target->request_headers != NULL || target->response_headers != NULL) &&
+        while (fuse_target_has_filters(message->targets[i]) &&
                only->n_targets < message->n_targets && only->n_targets < FUSE_LIST_MAX) {
             only->targets[only->n_targets++] = ROUTING_NEW(c->arena, target);
         }
@@ -312,14 +393,9 @@ static bool encode_filters(struct fuse_converting *c, const NET(Route) * message
 
 static void convert_each(struct fuse_converting *c, NET(Route) * m, struct fuse_filters *to)
 {
-    if (m->rewrite != NULL) {
-        convert_rewrite(c, m->rewrite, to);
-    }
-    if (m->redirect != NULL) {
-        convert_redirect(c, m->redirect, &to->redirect);
-    }
-    if (m->respond != NULL) {
-        convert_respond(c, m->respond, &to->respond);
+    convert_actions(c, m, to);
+    if (m->external_auth != NULL) {
+        to->auth = fuse_convert_auth(c, m->external_auth);
     }
     if (m->cors != NULL) {
         fuse_convert_cors(c, m->cors, &to->cors);

@@ -16,7 +16,7 @@ static char *lower(struct fuse_converting *c, const char *text)
     return (char *)(uintptr_t)fuse_convert_lower(c, text);
 }
 
-static const char *check_changed_header(const char *name)
+const char *fuse_check_changed_header(const char *name)
 {
     static const char *const framing[] = {"content-length", "upgrade", "x-draft-proxy",
                                           "x-fuse-instance"};
@@ -51,7 +51,7 @@ struct named {
 static void name_header(struct fuse_converting *c, struct named *named, const char *field,
                         const char *name)
 {
-    if (fuse_convert_fine(c, field, name, check_changed_header(name)) && named->n != 0 &&
+    if (fuse_convert_fine(c, field, name, fuse_check_changed_header(name)) && named->n != 0 &&
         fuse_list_admits(named->names, named->n, name)) {
         fuse_problem_error(c->problems, field, "'%.64s' is changed twice: name a header once",
                            name);
@@ -148,7 +148,8 @@ void fuse_convert_header_changes(struct fuse_converting *c, NET(Route) * m,
                                m->targets[i]->request_headers, TARGET_BYTES_MAX);
         of[i].response = convert_changes(c, fuse_convert_field(c, "targets", i, "response_headers"),
                                          m->targets[i]->response_headers, TARGET_BYTES_MAX);
-        if (fuse_changes_any(&of[i].request) || fuse_changes_any(&of[i].response)) {
+        if (fuse_changes_any(&of[i].request) || fuse_changes_any(&of[i].response) ||
+            fuse_target_has_action(m->targets[i])) {
             filters->of_targets = of;
         }
     }

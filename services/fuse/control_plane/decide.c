@@ -58,6 +58,7 @@ static const char *candidates_next(struct candidates *c)
 /* The routes of one host in this snapshot and listener. */
 struct search {
     struct fuse_look *look;
+    const char *host;
     bool any; /* the host has at least one route */
     const struct fuse_entry *winner;
 };
@@ -75,8 +76,25 @@ static bool search_entry(const struct fuse_entry *entry, void *data)
 static struct search search_host(const struct fuse_snapshot *snapshot, const char *listener,
                                  const char *host, struct fuse_look *look)
 {
-    struct search s = {.look = look};
+    struct search s = {.look = look, .host = host};
     fuse_snapshot_each_entry(snapshot, host, listener, search_entry, &s);
+    return s;
+}
+
+static bool search_fallback(const struct fuse_entry *entry, void *data)
+{
+    const struct search *s = data;
+    return strcmp(entry->route->host, s->host) == 0 || search_entry(entry, data);
+}
+
+/* If the host has routes and none matches, the fallbacks of less exact hosts are tried. */
+static struct search search_from(const struct fuse_snapshot *snapshot, const char *listener,
+                                 const char *host, struct fuse_look *look)
+{
+    struct search s = search_host(snapshot, listener, host, look);
+    if (s.any && s.winner == NULL) {
+        fuse_snapshot_each_candidate(snapshot, host, listener, search_fallback, &s);
+    }
     return s;
 }
 
@@ -89,7 +107,7 @@ const struct fuse_entry *fuse_decide(const struct fuse_snapshot *snapshot, const
     fuse_look_init(&look, request);
     candidates_init(&hosts, look.host);
     for (const char *host; !s.any && (host = candidates_next(&hosts)) != NULL;) {
-        s = search_host(snapshot, listener, host, &look);
+        s = search_from(snapshot, listener, host, &look);
     }
     candidates_fini(&hosts);
     fuse_look_fini(&look);
@@ -124,14 +142,18 @@ static void say(struct explain *x, const struct fuse_entry *entry, enum fuse_out
     chassis_buf_clear(&x->reason);
 }
 
-/* Explains one route of the chosen host. The winner is included even if there are too many. */
+/* Explains one candidate of the chosen host. The winner is included even if there are too many. */
 static bool say_entry(const struct fuse_entry *entry, void *data)
 {
     struct explain *x = data;
     const struct fuse_entry *winner = x->decision->winner;
     if (entry == winner) {
         chassis_buf_printf(&x->reason, "the first route of host '%s' that matches",
-                           x->decision->host);
+                           entry->route->host);
+        if (strcmp(entry->route->host, x->decision->host) != 0) {
+            chassis_buf_printf(&x->reason, " and has gateway_api; none of '%s' matches",
+                               x->decision->host);
+        }
         x->winner_said = true;
         say(x, entry, FUSE_WINS);
     } else if (winner != NULL && !x->winner_said &&
@@ -208,7 +230,7 @@ static void say_not_here(struct explain *x, const char *host)
 static void say_less_exact(struct explain *x, const char *host)
 {
     struct search s = search_host(x->snapshot, x->listener, host, &x->look);
-    if (s.winner != NULL) {
+    if (s.winner != NULL && !fuse_route_is_fallback(s.winner->route)) {
         chassis_buf_printf(&x->reason,
                            "would match, but its host '%s' is less exact than '%s', whose routes "
                            "alone are looked at",
@@ -239,7 +261,7 @@ static void choose(struct explain *x, const char *name)
     struct candidates hosts;
     candidates_init(&hosts, name);
     for (const char *host; !s.any && (host = candidates_next(&hosts)) != NULL;) {
-        s = search_host(x->snapshot, x->listener, host, &x->look);
+        s = search_from(x->snapshot, x->listener, host, &x->look);
         if (s.any) {
             const char *copy = chassis_arena_strdup(x->arena, host);
             x->decision->host = copy != NULL ? copy : "";
@@ -297,7 +319,7 @@ void fuse_decide_explain(const struct fuse_snapshot *snapshot, const char *liste
         return;
     }
     if (ret_decision->host[0] != '\0') {
-        fuse_snapshot_each_entry(snapshot, ret_decision->host, listener, say_entry, &x);
+        fuse_snapshot_each_candidate(snapshot, ret_decision->host, listener, say_entry, &x);
         say_not_here(&x, ret_decision->host);
     }
     say_other_candidates(&x, x.look.host);

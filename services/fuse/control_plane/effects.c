@@ -7,10 +7,11 @@
 #include "fuse/control_plane/match.h"
 
 /* The headers of the route and of each target, and a few lines more. */
-enum { EFFECTS_MAX = (FUSE_LIST_MAX + 1) * 6 * FUSE_LIST_MAX + 2 * FUSE_LIST_MAX };
+enum { EFFECTS_MAX = (FUSE_LIST_MAX + 1) * 6 * FUSE_LIST_MAX + 4 * FUSE_LIST_MAX };
 
 struct telling {
     const struct fuse_request *request;
+    const struct fuse_entrance *entrance;
     struct chassis_arena *arena;
     struct fuse_effects effects;
 };
@@ -38,9 +39,9 @@ static const char *header_of(const struct fuse_request *request, const char *nam
     return NULL;
 }
 
-static void redirect(struct telling *t, const struct fuse_redirect *to,
-                     const struct fuse_entrance *entrance)
+static const char *location_of(struct telling *t, const struct fuse_redirect *to)
 {
+    const struct fuse_entrance *entrance = t->entrance;
     const char *proto = header_of(t->request, "x-forwarded-proto");
     bool tls = proto != NULL ? strcmp(proto, "https") == 0 : entrance->tls;
     int port = fuse_redirect_port(to, entrance);
@@ -58,10 +59,16 @@ static void redirect(struct telling *t, const struct fuse_redirect *to,
         chassis_buf_printf(&url, ":%d", port);
     }
     fuse_path_change_apply(&to->path, t->request->path, &url);
-    t->effects.status = to->status;
-    t->effects.location = chassis_arena_text(t->arena, chassis_buf_view(&url));
+    const char *location = chassis_arena_text(t->arena, chassis_buf_view(&url));
     fuse_look_fini(&look);
     chassis_buf_fini(&url);
+    return location;
+}
+
+static void redirect(struct telling *t, const struct fuse_redirect *to)
+{
+    t->effects.status = to->status;
+    t->effects.location = location_of(t, to);
 }
 
 static void tell_changes(struct telling *t, const char *filter, const struct fuse_header_changes *c)
@@ -115,11 +122,67 @@ static void tell_rate_limit(struct telling *t, const struct fuse_rate_limit *lim
          (double)limit->per_ms / 1000, keys[limit->key], limit->header);
 }
 
+static const char *place_of(struct telling *t, const struct fuse_target *to)
+{
+    return *to->service != '\0' ? to->service
+                                : chassis_arena_printf(t->arena, "%s:%u", to->host, to->port);
+}
+
+static void tell_auth(struct telling *t, const struct fuse_auth *auth)
+{
+    const char *server = place_of(t, &auth->server);
+    if (auth->grpc) {
+        tell(t, "external_auth", "Envoy asks %s by gRPC; HAProxy cannot, and answers 503", server);
+    } else {
+        tell(t, "external_auth", "%s must answer 200 to %s %s%s", server, t->request->method,
+             auth->path_prefix, t->request->path);
+    }
+    if (auth->body_bytes_max != 0) {
+        tell(t, "external_auth", "it gets the body; more than %u bytes get 413",
+             (unsigned)auth->body_bytes_max);
+    }
+    struct chassis_buf names = {0};
+    for (unsigned i = 0; i < auth->n_response_headers; i++) {
+        chassis_buf_printf(&names, " %s", auth->response_headers[i]);
+    }
+    if (names.len != 0) {
+        tell(t, "external_auth", "copied from its answer:%s", (const char *)names.data);
+    }
+    chassis_buf_fini(&names);
+}
+
+static void tell_action(struct telling *t, const struct fuse_target_action *action, unsigned i)
+{
+    const char *filter = chassis_arena_printf(t->arena, "targets[%u].%s", i,
+                                              action->redirect.status != 0  ? "redirect"
+                                              : action->respond.status != 0 ? "respond"
+                                                                            : "rewrite");
+    if (action->redirect.status != 0) {
+        tell(t, filter, "%u %s", action->redirect.status, location_of(t, &action->redirect));
+    }
+    if (action->respond.status != 0) {
+        tell(t, filter, "%u%s%s", action->respond.status, *action->respond.body != '\0' ? " " : "",
+             action->respond.body);
+    }
+    if (*action->rewrite_host != '\0') {
+        tell(t, filter, "host %s", action->rewrite_host);
+    }
+    if (action->rewrite_path.kind != FUSE_PATH_STAYS) {
+        struct chassis_buf path = {0};
+        fuse_path_change_apply(&action->rewrite_path, t->request->path, &path);
+        tell(t, filter, "path %s", (const char *)path.data);
+        chassis_buf_fini(&path);
+    }
+}
+
 static void tell_forwarding(struct telling *t, const struct fuse_route *route)
 {
     const struct fuse_filters *f = route->filters;
     t->effects.host = f->rewrite_host;
     for (unsigned i = 0; f->of_targets != NULL && i < route->n_targets; i++) {
+        if (f->actions != NULL) {
+            tell_action(t, &f->actions[i], i);
+        }
         tell_changes(t, chassis_arena_printf(t->arena, "targets[%u].request_headers", i),
                      &f->of_targets[i].request);
         tell_changes(t, chassis_arena_printf(t->arena, "targets[%u].response_headers", i),
@@ -130,11 +193,8 @@ static void tell_forwarding(struct telling *t, const struct fuse_route *route)
         tell(t, "sticky", "the cookie %s names the instance; the proxy sets it", f->sticky.cookie);
     }
     for (unsigned i = 0; i < f->n_mirrors; i++) {
-        const struct fuse_target *to = &f->mirrors[i].target;
         tell(t, "mirror", "%g%% are copied to %s, but not by HAProxy",
-             f->mirrors[i].millionths / 1e4,
-             *to->service != '\0' ? to->service
-                                  : chassis_arena_printf(t->arena, "%s:%u", to->host, to->port));
+             f->mirrors[i].millionths / 1e4, place_of(t, &f->mirrors[i].target));
     }
     if (f->compress) {
         const char *accepted = header_of(t->request, "accept-encoding");
@@ -150,10 +210,10 @@ struct fuse_effects fuse_effects_of(const struct fuse_route *route,
                                     const struct fuse_entrance *entrance,
                                     struct chassis_arena *arena)
 {
-    struct telling t = {request, arena, {.location = "", .body = "", .host = ""}};
+    struct telling t = {request, entrance, arena, {.location = "", .body = "", .host = ""}};
     if (route == NULL && entrance->https_port != 0) {
         struct fuse_redirect to = fuse_redirect_to_https(entrance);
-        redirect(&t, &to, entrance);
+        redirect(&t, &to);
     }
     if (route == NULL) {
         return t.effects;
@@ -164,10 +224,13 @@ struct fuse_effects fuse_effects_of(const struct fuse_route *route,
     if (!preflight && f->rate_limit.requests != 0) {
         tell_rate_limit(&t, &f->rate_limit);
     }
+    if (!preflight && f->auth != NULL) {
+        tell_auth(&t, f->auth);
+    }
     if (preflight) {
         t.effects.status = 200;
     } else if (f->redirect.status != 0) {
-        redirect(&t, &f->redirect, entrance);
+        redirect(&t, &f->redirect);
     } else if (f->respond.status != 0) {
         t.effects.status = f->respond.status;
         t.effects.body = f->respond.body;

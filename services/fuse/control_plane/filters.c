@@ -31,6 +31,28 @@ void fuse_filters_free(const struct fuse_filters *filters)
     }
 }
 
+bool fuse_target_is_answered(const struct fuse_filters *filters, unsigned i)
+{
+    return filters->actions != NULL &&
+           (filters->actions[i].redirect.status != 0 || filters->actions[i].respond.status != 0);
+}
+
+struct fuse_filters fuse_filters_of_target(const struct fuse_filters *filters, unsigned i)
+{
+    struct fuse_filters one = *filters;
+    if (filters->actions == NULL) {
+        return one;
+    }
+    const struct fuse_target_action *action = &filters->actions[i];
+    one.redirect = action->redirect;
+    one.respond = action->respond;
+    one.rewrite_host = *action->rewrite_host != '\0' ? action->rewrite_host : one.rewrite_host;
+    if (action->rewrite_path.kind != FUSE_PATH_STAYS) {
+        one.rewrite_path = action->rewrite_path;
+    }
+    return one;
+}
+
 void fuse_path_change_apply(const struct fuse_path_change *change, const char *path,
                             struct chassis_buf *out)
 {

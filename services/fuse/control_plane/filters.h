@@ -64,13 +64,33 @@ struct fuse_mirror {
     uint32_t millionths;
 };
 
+struct fuse_auth {
+    struct fuse_target server;
+    bool grpc;
+    const char *path_prefix; /* without a final "/" */
+    const char *const *request_headers, *const *response_headers;
+    unsigned n_request_headers, n_response_headers;
+    bool copies_all; /* the only response header is "*" */
+    uint32_t body_bytes_max;
+    uint64_t timeout_ms;
+};
+/* What a target does otherwise than its route. */
+struct fuse_target_action {
+    const char *rewrite_host;
+    struct fuse_path_change rewrite_path;
+    struct fuse_redirect redirect;
+    struct fuse_respond respond;
+};
+
 struct fuse_filters {
     const char *rewrite_host;
     struct fuse_path_change rewrite_path;
     struct fuse_redirect redirect;
     struct fuse_respond respond;
     struct fuse_headers headers;
-    const struct fuse_headers *of_targets; /* one for each target; NULL = none has any */
+    const struct fuse_headers *of_targets;    /* one for each target; NULL = none has any filter */
+    const struct fuse_target_action *actions; /* one for each target; NULL = none has one */
+    const struct fuse_auth *auth;             /* NULL = none */
     struct fuse_cors cors;
     struct fuse_rate_limit rate_limit;
     struct fuse_sticky sticky;
@@ -84,6 +104,11 @@ struct fuse_filters {
 extern const struct fuse_filters fuse_no_filters;
 /* NULL and fuse_no_filters are fine. */
 void fuse_filters_free(const struct fuse_filters *filters);
+
+/* True if the proxy answers in the place of target i. */
+bool fuse_target_is_answered(const struct fuse_filters *filters, unsigned i);
+/* The route's filters with the action of target i. The result borrows, and is not freed. */
+struct fuse_filters fuse_filters_of_target(const struct fuse_filters *filters, unsigned i);
 
 /* Beginnings of the content types that are compressed. An event stream is none of them. */
 enum { FUSE_COMPRESSED_TYPES = 14 };

@@ -50,3 +50,13 @@ void fuse_forwarding_apply(struct fuse_request *request, struct fuse_arrival arr
     request->headers = headers;
     request->n_headers = n;
 }
+
+bool fuse_forwarding_is_https(const struct fuse_request *request)
+{
+    for (unsigned i = request->n_headers; i > 0; i--) {
+        if (strcmp(request->headers[i - 1].name, "x-forwarded-proto") == 0) {
+            return strcmp(request->headers[i - 1].value, "https") == 0;
+        }
+    }
+    return false;
+}

@@ -24,5 +24,7 @@ struct fuse_arrival {
 /* Changes the request's headers as a proxy does. The new list lives in `arena`. */
 void fuse_forwarding_apply(struct fuse_request *request, struct fuse_arrival arrival,
                            struct chassis_arena *arena);
+/* After that: true if the client has used HTTPS, to this proxy or to a trusted one before it. */
+bool fuse_forwarding_is_https(const struct fuse_request *request);
 
 #endif

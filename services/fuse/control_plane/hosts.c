@@ -73,6 +73,8 @@ void fuse_hosts_add(struct fuse_hosts *hosts, struct fuse_entry *entry)
     memmove(h->entries + at + 1, h->entries + at, (n - at) * sizeof *h->entries);
     h->entries[at] = entry;
     h->vhost.n_entries++;
+    h->vhost.n_fallbacks += fuse_route_is_fallback(entry->route);
+    hosts->n_fallbacks += fuse_route_is_fallback(entry->route);
     if (entry->version > h->vhost.revision) {
         h->vhost.revision = entry->version;
     }
@@ -84,6 +86,8 @@ void fuse_hosts_remove(struct fuse_hosts *hosts, const struct fuse_entry *entry)
     CHASSIS_ASSERT(h != NULL);
     unsigned at = place_of(h, entry), n = --h->vhost.n_entries;
     CHASSIS_ASSERT(at <= n && h->entries[at] == entry);
+    h->vhost.n_fallbacks -= fuse_route_is_fallback(entry->route);
+    hosts->n_fallbacks -= fuse_route_is_fallback(entry->route);
     if (n == 0) {
         fuse_tree_remove(&hosts->tree, &h->node);
         host_free(h);

@@ -10,6 +10,7 @@
 
 struct fuse_hosts {
     struct fuse_tree tree;
+    unsigned n_fallbacks;
 };
 
 void fuse_hosts_fini(struct fuse_hosts *hosts);

@@ -126,8 +126,8 @@ static struct route *route_new(const struct fuse_route *route, const char *actor
     return r;
 }
 
-/* These create, announce and drop the services that a route names, as targets or mirrors. */
-enum { NAMED_MAX = 2 * FUSE_LIST_MAX };
+/* These create, announce and drop the services that a route names, as any destination. */
+enum { NAMED_MAX = 2 * FUSE_LIST_MAX + 1 };
 
 static void targets_hold(struct fuse_model *model, const struct fuse_route *route)
 {
@@ -394,6 +394,16 @@ void fuse_model_each_service(const struct fuse_model *model,
 unsigned fuse_model_n_routes(const struct fuse_model *model)
 {
     return model->routes.n;
+}
+
+unsigned fuse_model_n_hosts(const struct fuse_model *model)
+{
+    return model->hosts.tree.n;
+}
+
+unsigned fuse_model_n_fallbacks(const struct fuse_model *model)
+{
+    return model->hosts.n_fallbacks;
 }
 
 uint64_t fuse_model_revision(const struct fuse_model *model)

@@ -30,6 +30,7 @@ struct fuse_vhost {
     uint64_t revision; /* newest among its entries; a deletion can lower it, as a restart would */
     struct fuse_entry *const *entries; /* in order of precedence */
     unsigned n_entries;
+    unsigned n_fallbacks; /* entries for which fuse_route_is_fallback holds */
 };
 
 enum fuse_instance_state { /* why it gets no requests; texts by fuse_instance_reason */
@@ -135,6 +136,8 @@ void fuse_model_each_service(const struct fuse_model *model,
                              bool (*each)(const struct fuse_service *service, void *data),
                              void *data);
 unsigned fuse_model_n_routes(const struct fuse_model *model);
+unsigned fuse_model_n_hosts(const struct fuse_model *model);
+unsigned fuse_model_n_fallbacks(const struct fuse_model *model);
 /* The newest revision seen, including deletions. Shows progress; not for versions of resources. */
 uint64_t fuse_model_revision(const struct fuse_model *model);
 

@@ -74,6 +74,10 @@ void fuse_order_reason(const struct fuse_entry *a, const struct fuse_entry *b,
 {
     const struct fuse_route *x = a->route, *y = b->route;
     enum reason reason;
+    if (strcmp(x->host, y->host) != 0) {
+        chassis_buf_printf(out, "its host '%s' is more exact than '%s'", x->host, y->host);
+        return;
+    }
     order(a, b, &reason);
     switch (reason) {
     case PRIORITY:
@@ -97,9 +101,9 @@ void fuse_order_reason(const struct fuse_entry *a, const struct fuse_entry *b,
         return;
     case CONDITIONS:
         if (fuse_route_conditions(x) <= fuse_route_conditions(y)) {
-            chassis_buf_append_str(
-                out,
-                "with path_prefix a method goes before headers, and those before query parameters");
+            chassis_buf_printf(
+                out, "with %s a method goes before headers, and those before query parameters",
+                x->gateway_api || y->gateway_api ? "gateway_api" : "path_prefix");
             return;
         }
         chassis_buf_printf(out, "it has more conditions than the other: %u, not %u",

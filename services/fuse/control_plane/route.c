@@ -177,9 +177,16 @@ unsigned fuse_route_conditions(const struct fuse_route *route)
 unsigned fuse_route_rank(const struct fuse_route *route)
 {
     enum { HEADER = 100, METHOD = 100 * HEADER };
-    return !route->by_segments ? HEADER * fuse_route_conditions(route)
-                               : METHOD * (route->n_methods != 0) +
-                                     HEADER * (route->n_headers + route->grpc) + route->n_queries;
+    if (!route->by_segments && !route->gateway_api) {
+        return HEADER * fuse_route_conditions(route);
+    }
+    return METHOD * (route->n_methods != 0) + HEADER * (route->n_headers + route->grpc) +
+           route->n_queries;
+}
+
+bool fuse_route_is_fallback(const struct fuse_route *route)
+{
+    return route->gateway_api && route->host[0] == '*';
 }
 
 bool fuse_route_needs_boundary(const struct fuse_route *route)
@@ -193,7 +200,11 @@ const struct fuse_target *fuse_route_destination(const struct fuse_route *route,
         return &route->targets[i];
     }
     i -= route->n_targets;
-    return i < route->filters->n_mirrors ? &route->filters->mirrors[i].target : NULL;
+    const struct fuse_filters *f = route->filters;
+    if (i < f->n_mirrors) {
+        return &f->mirrors[i].target;
+    }
+    return i == f->n_mirrors && f->auth != NULL ? &f->auth->server : NULL;
 }
 
 const uint16_t fuse_retry_statuses[FUSE_RETRY_STATUSES] = {401, 403, 404, 408, 425,
@@ -218,7 +229,8 @@ bool fuse_retry_is_for_safe_methods(const struct fuse_retry *retry)
 
 bool fuse_target_is_used(const struct fuse_route *route, unsigned i)
 {
-    return route->n_targets == 1 || route->targets[i].weight != 0;
+    return (route->n_targets == 1 || route->targets[i].weight != 0) &&
+           !fuse_target_is_answered(route->filters, i);
 }
 
 bool fuse_list_admits(const char *const *list, unsigned n, const char *text)

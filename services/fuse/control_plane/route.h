@@ -49,7 +49,7 @@ enum fuse_path_kind { /* in the order of precedence */
 };
 
 struct fuse_target {
-    const char *service; /* "" = host and port */
+    const char *service; /* "" = host and port; without those, the proxy answers (filters.h) */
     const char *host;
     uint16_t port;
     uint32_t weight;      /* 1 for a single target */
@@ -113,7 +113,7 @@ struct fuse_route {
     unsigned n_queries;
     const struct fuse_target *targets; /* none only if the proxy answers itself */
     unsigned n_targets;
-    bool http2, strict_weights;
+    bool http2, strict_weights, gateway_api;
     int32_t priority;
     const char *prefix_rewrite;
     uint64_t timeout_ms, attempt_timeout_ms; /* 0 = none */
@@ -145,13 +145,15 @@ void fuse_route_unref(const struct fuse_route *route);
 void fuse_route_free_parts(const struct fuse_route *route);
 /* Counts the extra conditions: one each for the method list, a header, a query parameter, gRPC. */
 unsigned fuse_route_conditions(const struct fuse_route *route);
-/* Of routes with the same path, the higher one comes first. A route that matches by segments ranks
- * its method above any number of headers, and those above query parameters. In the others each
- * condition counts like a header. */
+/* Of routes with the same path, the higher one comes first. A route that matches by segments or has
+ * `gateway_api` ranks its method above any number of headers, and those above query parameters. In the
+ * others each condition counts like a header. */
 unsigned fuse_route_rank(const struct fuse_route *route);
 /* True if the path that a prefix has matched must end there or go on with "/". */
 bool fuse_route_needs_boundary(const struct fuse_route *route);
-/* The targets, then those of the mirrors. NULL beyond. */
+/* True if the route also serves more exact hosts, after their own routes. */
+bool fuse_route_is_fallback(const struct fuse_route *route);
+/* The targets, then those of the mirrors, then the authorization server. NULL beyond. */
 const struct fuse_target *fuse_route_destination(const struct fuse_route *route, unsigned i);
 /* True if the route's targets need clusters or backends of their own. */
 bool fuse_route_has_policies(const struct fuse_route *route);
@@ -160,7 +162,8 @@ enum { FUSE_SAFE_METHODS = 4 };
 extern const char *const fuse_safe_methods[FUSE_SAFE_METHODS];
 /* True if the route has conditions of retries that hold for those methods only. */
 bool fuse_retry_is_for_safe_methods(const struct fuse_retry *retry);
-/* False for a target of weight 0 among several. Such a target gets no cluster. */
+/* False for a target of weight 0 among several, or one that the proxy answers for. Such a target gets
+ * no cluster. */
 bool fuse_target_is_used(const struct fuse_route *route, unsigned i);
 /* True if `text` is in the list. An empty list stands for all texts. */
 bool fuse_list_admits(const char *const *list, unsigned n, const char *text);

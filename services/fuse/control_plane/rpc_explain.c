@@ -162,10 +162,13 @@ void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) *
         known != NULL ? known : fuse_snapshot_new(rpc->model, req->group);
     const char *listener = listener_of(rpc, req);
     struct fuse_arrival arrival = rpc->arrival(rpc->data, listener, req->client);
+    fuse_forwarding_apply(&request, arrival, arena);
+    if (fuse_forwarding_is_https(&request)) {
+        arrival.entrance.https_port = 0;
+    }
     if (arrival.entrance.https_port != 0) {
         listener = chassis_arena_printf(arena, FUSE_NAMED_ONLY "%s", listener);
     }
-    fuse_forwarding_apply(&request, arrival, arena);
     fuse_decide_explain(snapshot, listener, &request, arena, &decision);
     reply(call, &request, &decision, &arrival.entrance, arena);
     if (known == NULL) {

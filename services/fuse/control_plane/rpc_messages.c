@@ -1,6 +1,7 @@
 /* Converts the model's state to API messages. */
 #include "base/host_port.h"
 #include "reach.h"
+#include "filters.h"
 #include "rpc_parts.h"
 #include "shadow.h"
 #include "proto/timestamp.h"
@@ -86,6 +87,8 @@ ROUTING(TargetState) * *fuse_message_targets(struct chassis_arena *arena,
         if (target->service[0] != '\0') {
             t->target = chassis_arena_printf(arena, "service %s", target->service);
             add_instances(t, arena, model, target->service, route->http2, room);
+        } else if (fuse_target_is_answered(route->filters, i)) {
+            t->target = chassis_arena_strdup(arena, "the proxy's own answer");
         } else {
             add_fixed(t, arena, model, target);
         }

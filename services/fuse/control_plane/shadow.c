@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/match.h"
 #include "fuse/control_plane/order.h"
 #include "fuse/control_plane/regex.h"
@@ -180,12 +181,12 @@ bool fuse_covers(const struct fuse_route *a, const struct fuse_route *b)
            request_covers(a, b);
 }
 
-/* Only their age decides which comes first, and some proxy has both. */
+/* Only their age decides which comes first, and some proxy has both. The Gateway API allows that. */
 static bool conflict(const struct fuse_route *a, const struct fuse_route *b)
 {
-    return a->priority == b->priority && a->path_kind == b->path_kind &&
-           fuse_route_rank(a) == fuse_route_rank(b) && a->by_method == b->by_method &&
-           request_covers(a, b) && request_covers(b, a) &&
+    return !a->gateway_api && !b->gateway_api && a->priority == b->priority &&
+           a->path_kind == b->path_kind && fuse_route_rank(a) == fuse_route_rank(b) &&
+           a->by_method == b->by_method && request_covers(a, b) && request_covers(b, a) &&
            lists_meet(a->groups, a->n_groups, b->groups, b->n_groups) &&
            lists_meet(a->listeners, a->n_listeners, b->listeners, b->n_listeners);
 }
@@ -247,7 +248,7 @@ static void check_places(const struct fuse_model *model, const struct fuse_route
         const struct fuse_target *target = &route->targets[i];
         const struct fuse_service *service = fuse_model_service(model, target->service);
         bool warned = false;
-        if (target->service[0] == '\0') {
+        if (target->host[0] != '\0') {
             struct fuse_reach reach = fuse_reach_target(model, target);
             warned = check_reach(&reach, target->host, i, problems);
         }
@@ -277,6 +278,37 @@ static void check_targets(const struct fuse_model *model, const struct fuse_rout
     }
 }
 
+static void check_auth(const struct fuse_model *model, const struct fuse_auth *auth,
+                       struct fuse_problems *problems)
+{
+    const char *name = auth->server.service;
+    const struct fuse_service *service = fuse_model_service(model, name);
+    if (name[0] != '\0' && (service == NULL || service->n_instances == 0)) {
+        fuse_problem_warning(problems, "external_auth.service", "",
+                             "no instance of service '%s' is registered: requests get 503 until "
+                             "one is",
+                             name);
+    }
+}
+
+/* A proxy's configuration repeats a fallback for each host. */
+static void check_fallbacks(const struct fuse_model *model, const struct fuse_route *route,
+                            const struct fuse_entry *old, struct fuse_problems *problems)
+{
+    enum { REPEATS_MAX = 200000 };
+    bool new_host = fuse_model_vhost(model, route->host) == NULL;
+    bool new_fallback =
+        fuse_route_is_fallback(route) && (old == NULL || !fuse_route_is_fallback(old->route));
+    unsigned hosts = fuse_model_n_hosts(model) + new_host;
+    unsigned fallbacks = fuse_model_n_fallbacks(model) + new_fallback;
+    if ((new_host || new_fallback) && (uint64_t)hosts * fallbacks > REPEATS_MAX) {
+        fuse_problem_error(problems, new_fallback ? "gateway_api" : "match.host",
+                           "%u routes with gateway_api and a wildcard host, times %u hosts, are "
+                           "more than 200,000: give such routes their host",
+                           fallbacks, hosts);
+    }
+}
+
 void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *route,
                        struct fuse_problems *problems)
 {
@@ -294,4 +326,8 @@ void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *
     }
     check_targets(model, route, problems);
     check_places(model, route, problems);
+    check_fallbacks(model, route, old, problems);
+    if (route->filters->auth != NULL) {
+        check_auth(model, route->filters->auth, problems);
+    }
 }

@@ -200,6 +200,46 @@ void fuse_snapshot_each_entry(const struct fuse_snapshot *snapshot, const char *
     }
 }
 
+/* Makes "*.b" of "a.b" or "*.a.b", and "*" of that, in place. NULL after "*". */
+static char *less_exact(char *host)
+{
+    if (strcmp(host, "*") == 0) {
+        return NULL;
+    }
+    char *dot = strchr(host + (host[0] == '*' ? 2 : 1), '.');
+    char *next = (dot != NULL ? dot : strchr(host, '\0')) - 1;
+    *next = '*';
+    return next;
+}
+
+static bool has_fallbacks(const struct fuse_vhost *vhost)
+{
+    return vhost != NULL && vhost->n_fallbacks != 0;
+}
+
+void fuse_snapshot_each_candidate(const struct fuse_snapshot *snapshot, const char *host,
+                                  const char *listener,
+                                  bool (*each)(const struct fuse_entry *entry, void *data),
+                                  void *data)
+{
+    CHASSIS_ASSERT(host[0] != '\0');
+    char *text = chassis_base_strdup(host);
+    bool chosen = false, goes_on = true;
+    for (char *at = text; at != NULL && goes_on; at = less_exact(at)) {
+        struct merge m;
+        merge_begin(&m, snapshot, at, listener);
+        bool all = !chosen;
+        if (!all && !has_fallbacks(m.own) && !has_fallbacks(m.replaced)) {
+            continue;
+        }
+        for (const struct fuse_entry *entry; goes_on && (entry = merge_next(&m)) != NULL;) {
+            chosen = true;
+            goes_on = (!all && !fuse_route_is_fallback(entry->route)) || each(entry, data);
+        }
+    }
+    free(text);
+}
+
 struct host_walk {
     const struct fuse_snapshot *snapshot;
     const char *listener;

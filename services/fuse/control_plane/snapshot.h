@@ -35,6 +35,12 @@ const struct fuse_entry *fuse_snapshot_route(const struct fuse_snapshot *snapsho
 void fuse_snapshot_each_entry(const struct fuse_snapshot *snapshot, const char *host,
                               const char *listener,
                               bool (*each)(const struct fuse_entry *entry, void *data), void *data);
+/* The routes that are tried for a request of this host or pattern, in order: those of the most exact
+ * host that has any on the listener, then the fallbacks of each less exact one. */
+void fuse_snapshot_each_candidate(const struct fuse_snapshot *snapshot, const char *host,
+                                  const char *listener,
+                                  bool (*each)(const struct fuse_entry *entry, void *data),
+                                  void *data);
 /* Visits the hosts with a route on this listener, by name, until `each` returns false. */
 void fuse_snapshot_each_host(const struct fuse_snapshot *snapshot, const char *listener,
                              bool (*each)(const char *host, void *data), void *data);

@@ -275,8 +275,9 @@ static void tidy(const struct fuse_haproxy *h, const struct fuse_plan *plan)
     DIR *dir = opendir(h->directory);
     for (struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
         const char *dot = strrchr(entry->d_name, '.'), *dash = strrchr(entry->d_name, '-');
-        bool ours = dash != NULL && dot == dash + 17 &&
-                    (strcmp(dot, ".map") == 0 || strcmp(dot, ".pem") == 0);
+        bool ours =
+            dash != NULL && dot == dash + 17 &&
+            (strcmp(dot, ".map") == 0 || strcmp(dot, ".pem") == 0 || strcmp(dot, ".lua") == 0);
         for (unsigned i = 0; i < plan->n_files && ours; i++) {
             ours = strcmp(plan->files[i].name, entry->d_name) != 0;
         }

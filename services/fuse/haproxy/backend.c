@@ -9,6 +9,7 @@
 #include "fuse/control_plane/dots.h"
 #include "fuse/control_plane/reach.h"
 #include "fuse/control_plane/validate.h"
+#include "fuse/haproxy/auth.h"
 #include "fuse/haproxy/backend.h"
 #include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/filters.h"
@@ -75,6 +76,16 @@ static void write_retry(const struct fuse_route *route, struct chassis_buf *out)
         }
         chassis_buf_append_str(out, " }\n");
     }
+}
+
+/* HAProxy's own 502 says that the target closed the connection. txn.z = the target has answered. */
+static void write_no_answer(struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, "    http-response set-var(txn.z) int(1)\n"
+                                "    http-error status 502 content-type text/plain"
+                                " string \"no answer from the target\\n\"\n"
+                                "    http-after-response set-status 503"
+                                " if { status 502 } !{ var(txn.z) -m found }\n");
 }
 
 static void write_timeouts(const struct fuse_route *route, struct chassis_buf *out)
@@ -264,10 +275,11 @@ static void write_key(const struct fuse_route *route, const struct chassis_buf *
     }
 }
 
-const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends,
-                                                  const struct fuse_route *route,
-                                                  const struct fuse_headers *of_target,
-                                                  const struct fuse_entrance *entrance)
+static const struct fuse_backend *backend_with(struct fuse_backends *backends,
+                                               const struct fuse_route *route,
+                                               const struct fuse_headers *of_target,
+                                               const struct fuse_entrance *entrance,
+                                               const char *auth)
 {
     struct chassis_buf head = {0}, params = {0}, key = {0};
     bool own = fuse_route_has_policies(route);
@@ -282,8 +294,11 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
         chassis_buf_append_str(&head, "    option allbackups\n");
         write_outlier(route, &params);
     }
+    if (route->gateway_api && route->n_targets != 0) {
+        write_no_answer(&head);
+    }
+    fuse_filters_write(route, of_target, entrance, auth, &head);
     write_rewrite(route, &head);
-    fuse_filters_write(route, of_target, entrance, &head);
     write_key(route, &head, &params, own, &key);
     uint32_t room = fuse_filters_room(route, of_target);
     backends->room = room > backends->room ? room : backends->room;
@@ -300,7 +315,7 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
         backend->names_client = !fuse_filters_set(route, of_target, "x-forwarded-for");
         backend->targets = copy_targets(backends, route, &backend->n_targets);
         backend->tls = backends->tls;
-        backend->timeout_ms = route->timeout_ms;
+        backend->timeout_ms = fuse_deadline_ms(route);
         backend->http2 = route->http2;
         backend->retries = route->retry.on != 0;
         backend->hashed = hashed;
@@ -312,6 +327,43 @@ const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends
     chassis_buf_fini(&params);
     chassis_buf_fini(&key);
     return backends->items[at];
+}
+
+/* The lines that ask the route's authorization server, which gets a backend of its own. */
+static void write_auth(struct fuse_backends *backends, const struct fuse_auth *auth,
+                       const struct fuse_entrance *entrance, struct chassis_buf *out)
+{
+    if (auth->grpc) {
+        fuse_auth_write_closed("HAProxy cannot ask an authorization server by gRPC", out);
+        return;
+    }
+    const struct fuse_route to_server = {.name = "",
+                                         .targets = &auth->server,
+                                         .n_targets = 1,
+                                         .prefix_rewrite = "",
+                                         .attempt_timeout_ms = auth->timeout_ms,
+                                         .filters = &fuse_no_filters,
+                                         .hash_name = ""};
+    const char *name = backend_with(backends, &to_server, NULL, entrance, "")->name;
+    fuse_auth_write_rules(auth, backends->directory, name, out);
+    backends->asks = true;
+    uint32_t buffer = fuse_auth_buffer(auth);
+    backends->buffer = buffer > backends->buffer ? buffer : backends->buffer;
+}
+
+const struct fuse_backend *fuse_backends_of_route(struct fuse_backends *backends,
+                                                  const struct fuse_route *route,
+                                                  const struct fuse_headers *of_target,
+                                                  const struct fuse_entrance *entrance)
+{
+    struct chassis_buf auth = {0};
+    if (route->filters->auth != NULL) {
+        write_auth(backends, route->filters->auth, entrance, &auth);
+    }
+    const struct fuse_backend *backend = backend_with(backends, route, of_target, entrance,
+                                                      auth.len != 0 ? (const char *)auth.data : "");
+    chassis_buf_fini(&auth);
+    return backend;
 }
 
 struct share {

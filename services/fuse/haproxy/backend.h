@@ -33,7 +33,7 @@ struct fuse_backend {
     const char *tls;        /* appended for servers with TLS: the files */
     const struct fuse_target *targets;
     unsigned n_targets;
-    uint64_t timeout_ms; /* of a whole request; 0 = none */
+    uint64_t timeout_ms; /* of the first pass; 0 = none */
     bool http2;
     bool names_client; /* in X-Forwarded-For; HAProxy adds that after the route's changes */
     bool retries;      /* by a policy, so also after an answer */
@@ -44,8 +44,11 @@ struct fuse_backend {
 struct fuse_backends {
     struct chassis_arena arena;
     struct fuse_texts keys, names;
-    const char *tls; /* for every backend; set before the first is made */
-    uint32_t room;   /* the most that one needs (fuse_filters_room) */
+    const char *tls;       /* for every backend; set before the first is made */
+    const char *directory; /* of HAProxy's sockets; set like `tls` */
+    bool asks;             /* one has an authorization server (auth.h) */
+    uint32_t buffer;       /* the most that one needs (fuse_auth_buffer) */
+    uint32_t room;         /* the most that one needs (fuse_filters_room) */
     struct fuse_backend **items;
     unsigned n;
     size_t cap;

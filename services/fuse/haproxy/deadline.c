@@ -2,8 +2,16 @@
 
 #include "fuse/haproxy/report.h"
 
-/* A single slow attempt times out in the second pass, where it counts against its server. */
-enum { MARGIN_MS = 50 };
+/* With a margin, a single slow attempt times out in the second pass, where it counts against its
+ * server. A shorter limit of attempts does that too. */
+uint64_t fuse_deadline_ms(const struct fuse_route *route)
+{
+    enum { MARGIN_MS = 50 };
+    bool exact =
+        (route->attempt_timeout_ms != 0 && route->attempt_timeout_ms < route->timeout_ms) ||
+        (route->gateway_api && !route->outlier.set);
+    return route->timeout_ms + (route->timeout_ms == 0 || exact ? 0 : MARGIN_MS);
+}
 
 static void write_socket(const char *directory, unsigned number, struct chassis_buf *out)
 {
@@ -36,7 +44,7 @@ void fuse_deadline_backend(const char *directory, unsigned number,
                            const struct fuse_backend *backend, struct chassis_buf *out)
 {
     chassis_buf_printf(out, "backend %s-f%u\n    timeout server %llums\n", backend->name, number,
-                       (unsigned long long)backend->timeout_ms + MARGIN_MS);
+                       (unsigned long long)backend->timeout_ms);
     chassis_buf_append_str(
         out, "    http-after-response set-var(txn.i) res.fhdr(" FUSE_INSTANCE_HEADER ")\n"
              "    http-after-response del-header " FUSE_INSTANCE_HEADER "\n");

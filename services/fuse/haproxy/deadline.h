@@ -21,6 +21,8 @@
 /* Follows the name of a backend with a timeout in use_backend. */
 #define FUSE_PASS_SUFFIX "%[var(txn.p)]"
 
+/* The time that the first pass gives a request of the route; 0 = it has one pass only. */
+uint64_t fuse_deadline_ms(const struct fuse_route *route);
 /* The lines of frontend `number` that tell the passes apart. */
 void fuse_deadline_frontend(const char *directory, unsigned number, struct chassis_buf *out);
 /* The section of the first pass from that frontend. */

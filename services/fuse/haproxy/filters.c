@@ -6,6 +6,7 @@
 #include "fuse/haproxy/text.h"
 
 enum { RATE_KEYS_MAX = 100000 }; /* of a route; the oldest are dropped */
+enum { COPIED_BYTES = 8192 };    /* of the headers from an authorization server */
 
 /* Any bytes as one word. */
 static void write_bytes(const char *text, struct chassis_buf *out)
@@ -90,6 +91,7 @@ uint32_t fuse_filters_room(const struct fuse_route *route, const struct fuse_hea
         request += bytes_added(&of_target->request);
         response += bytes_added(&of_target->response);
     }
+    request += f->auth != NULL && f->auth->n_response_headers != 0 ? COPIED_BYTES : 0;
     size_t most = request > response ? request : response;
     return most <= SPARE_BYTES ? 0 : (uint32_t)((most + KIB - 1) / KIB * KIB);
 }
@@ -259,8 +261,7 @@ void fuse_filters_write_redirect(const struct fuse_redirect *redirect,
         write_location(redirect, redirect->scheme, port, "", out);
         return;
     }
-    write_location(redirect, "https", port, " if { req.fhdr(x-forwarded-proto,-1) -m str https }",
-                   out);
+    write_location(redirect, "https", port, " if " FUSE_IS_HTTPS, out);
     write_location(redirect, "http", port, "", out);
 }
 
@@ -302,7 +303,8 @@ static void write_compression(struct chassis_buf *out)
 }
 
 void fuse_filters_write(const struct fuse_route *route, const struct fuse_headers *of_target,
-                        const struct fuse_entrance *entrance, struct chassis_buf *out)
+                        const struct fuse_entrance *entrance, const char *auth,
+                        struct chassis_buf *out)
 {
     const struct fuse_filters *f = route->filters;
     if (f->cors.n_origins != 0) {
@@ -311,6 +313,7 @@ void fuse_filters_write(const struct fuse_route *route, const struct fuse_header
     if (f->rate_limit.requests != 0) {
         write_rate_limit(route, out);
     }
+    chassis_buf_append_str(out, auth);
     if (f->redirect.status != 0) {
         fuse_filters_write_redirect(&f->redirect, entrance, out);
     }

@@ -1,6 +1,6 @@
 /* A route's filters as lines of its backend.
  *
- * The order is CORS, rate limit, the proxy's own answer, rewrite, headers. Responses are changed by
+ * The order is CORS, rate limit, authorization, the proxy's own answer, rewrite, headers. Responses are changed by
  * "http-after-response", which also sees the answers of HAProxy itself.
  * Threads: any. */
 #ifndef FUSE_HAPROXY_FILTERS_H
@@ -8,9 +8,13 @@
 
 #include "fuse/control_plane/filters.h"
 
-/* `of_target` may be NULL. */
+/* A condition of rules: the client has used HTTPS, to HAProxy or to a trusted proxy. */
+#define FUSE_IS_HTTPS "{ req.fhdr(x-forwarded-proto,-1) -m str https }"
+
+/* `of_target` may be NULL. `auth` has the lines of auth.h, if any. */
 void fuse_filters_write(const struct fuse_route *route, const struct fuse_headers *of_target,
-                        const struct fuse_entrance *entrance, struct chassis_buf *out);
+                        const struct fuse_entrance *entrance, const char *auth,
+                        struct chassis_buf *out);
 /* The lines of a first pass (deadline.h). They change only the answers that it gives itself. */
 void fuse_filters_write_first_pass(const struct fuse_route *route,
                                    const struct fuse_headers *of_target, struct chassis_buf *out);

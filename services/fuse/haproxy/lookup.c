@@ -367,13 +367,23 @@ static bool add_name(struct fuse_lookup *lookup, const char *host, unsigned numb
     return true;
 }
 
-void fuse_lookup_add_host(struct fuse_lookup *lookup, const char *host,
+bool fuse_lookup_add_host(struct fuse_lookup *lookup, const char *host,
                           const struct fuse_lookup_route *routes, unsigned n)
 {
     if (n == 0 || !add_name(lookup, host, lookup->n_hosts + 1)) {
+        return false;
+    }
+    fuse_lookup_add_next(lookup, routes, n);
+    return true;
+}
+
+void fuse_lookup_add_next(struct fuse_lookup *lookup, const struct fuse_lookup_route *routes,
+                          unsigned n)
+{
+    struct builder b = {.lookup = lookup, .routes = routes, .number = ++lookup->n_hosts};
+    if (n == 0) {
         return;
     }
-    struct builder b = {.lookup = lookup, .routes = routes, .number = ++lookup->n_hosts};
     chassis_arena_init(&b.arena, NULL, 0, 0);
     take_apart(&b, n);
     write_paths(&b);

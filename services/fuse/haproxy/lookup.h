@@ -44,9 +44,13 @@ struct fuse_lookup {
 };
 
 void fuse_lookup_fini(struct fuse_lookup *lookup);
-/* `routes` is in order of precedence. `lookup` must start zeroed. */
-void fuse_lookup_add_host(struct fuse_lookup *lookup, const char *host,
+/* `routes` is in order of precedence. `lookup` must start zeroed. False if no request can have
+ * that host, or there is no route. */
+bool fuse_lookup_add_host(struct fuse_lookup *lookup, const char *host,
                           const struct fuse_lookup_route *routes, unsigned n);
+/* Adds a virtual host without a name. Its number follows that of the last one. */
+void fuse_lookup_add_next(struct fuse_lookup *lookup, const struct fuse_lookup_route *routes,
+                          unsigned n);
 /* More than FUSE_LOOKUP_RULES_MAX rules: the result is incomplete and must not be used. */
 bool fuse_lookup_is_too_large(const struct fuse_lookup *lookup);
 

@@ -3,9 +3,10 @@
 
 #include "base/array.h"
 #include "base/hash.h"
-#include "base/host_port.h"
 #include "fuse/control_plane/dots.h"
+#include "fuse/haproxy/auth.h"
 #include "fuse/haproxy/deadline.h"
+#include "fuse/haproxy/files.h"
 #include "fuse/haproxy/filters.h"
 #include "fuse/haproxy/lookup.h"
 #include "fuse/haproxy/render.h"
@@ -47,7 +48,6 @@ static const char no_route[] =
 struct render {
     const struct fuse_plan_options *options;
     struct fuse_plan *plan;
-    struct fuse_texts files;
     struct chassis_buf frontends;
     struct fuse_lookup_route *routes; /* of the present host */
     unsigned n_routes;
@@ -57,6 +57,8 @@ struct render {
     unsigned n_splits;
     /* of the present listener */
     const char *listener;
+    const char
+        *plain; /* what selects the routes for plain HTTP, if HTTPS comes here too; or NULL */
     struct fuse_entrance entrance;
     struct chassis_buf splits; /* rules */
     unsigned number;
@@ -64,96 +66,6 @@ struct render {
     struct chassis_buf first_passes;
     struct fuse_lookup lookup;
 };
-
-/* Returns the name of the file with this content. Adds the file to the plan if it is new. */
-static const char *file_of(struct render *r, const char *kind, const char *extension,
-                           struct chassis_view content)
-{
-    char name[sizeof((struct fuse_plan_file *)0)->name];
-    snprintf(name, sizeof name, "%s-%016llx.%s", kind,
-             (unsigned long long)chassis_fnv1a(content.data, content.len), extension);
-    struct fuse_plan *plan = r->plan;
-    bool is_new = false;
-    uint32_t at = fuse_texts_put(&r->files, chassis_view_str(name), plan->n_files, &is_new);
-    if (is_new) {
-        plan->files =
-            array_grow(plan->files, &plan->files_cap, plan->n_files + 1, sizeof *plan->files);
-        struct fuse_plan_file *file = &plan->files[plan->n_files++];
-        *file = (struct fuse_plan_file){.content = {0}};
-        memcpy(file->name, name, sizeof name);
-        chassis_buf_append_view(&file->content, content);
-    }
-    return plan->files[at].name;
-}
-
-static void write_crt(struct render *r, struct chassis_view certificate, struct chassis_view key,
-                      struct chassis_buf *out)
-{
-    struct chassis_buf pem = {0};
-    chassis_buf_append_view(&pem, certificate);
-    chassis_buf_append_byte(&pem, '\n');
-    chassis_buf_append_view(&pem, key);
-    chassis_buf_printf(out, " crt %s", file_of(r, "tls", "pem", chassis_buf_view(&pem)));
-    chassis_buf_fini(&pem);
-}
-
-/* The files of servers with TLS. Empty without an authority: then no server has TLS. */
-static const char *upstream_files(struct render *r)
-{
-    const struct fuse_upstream *upstream = &r->options->statics->upstream;
-    if (upstream->ca.len == 0) {
-        return "";
-    }
-    struct chassis_buf text = {0};
-    chassis_buf_printf(&text, " ca-file %s", file_of(r, "ca", "pem", upstream->ca));
-    if (upstream->certificate.len != 0) {
-        write_crt(r, upstream->certificate, upstream->key, &text);
-    }
-    const char *files = chassis_arena_strndup(&r->plan->arena, text.data, text.len);
-    chassis_buf_fini(&text);
-    return files;
-}
-
-static void write_tls(struct render *r, const struct fuse_socket_listener *listener)
-{
-    const struct fuse_statics *statics = r->options->statics;
-    chassis_buf_append_str(&r->frontends, " ssl");
-    for (unsigned i = 0; i < listener->n_secrets; i++) {
-        const struct fuse_secret_files *secret = fuse_secret_find(statics, listener->secrets[i]);
-        write_crt(r, secret->certificate, secret->key, &r->frontends);
-    }
-    chassis_buf_append_str(&r->frontends, " alpn h2,http/1.1");
-    const struct fuse_secret_files *verifier = fuse_listener_ca(statics, listener);
-    if (verifier != NULL) {
-        chassis_buf_printf(&r->frontends, " ca-file %s verify required",
-                           file_of(r, "ca", "pem", verifier->ca));
-    }
-}
-
-/* False if one of the listener's certificates is missing. */
-static bool write_bind(struct render *r, const struct fuse_socket_listener *listener)
-{
-    for (unsigned i = 0; i < listener->n_secrets; i++) {
-        const struct fuse_secret_files *secret =
-            fuse_secret_find(r->options->statics, listener->secrets[i]);
-        if (secret == NULL || secret->certificate.len == 0 || secret->key.len == 0) {
-            return false;
-        }
-    }
-    const char *address = listener->address != NULL ? listener->address : "";
-    char where[HOST_PORT_SIZE];
-    if (!fuse_text_is_plain(host_port_join(address, listener->port, where, sizeof where))) {
-        return false;
-    }
-    chassis_buf_append_str(&r->frontends, "    bind ");
-    fuse_text_word(&r->frontends, where);
-    chassis_buf_append_str(&r->frontends, strcmp(address, "::") == 0 ? " v4v6" : "");
-    if (listener->n_secrets != 0) {
-        write_tls(r, listener);
-    }
-    chassis_buf_append_byte(&r->frontends, '\n');
-    return true;
-}
 
 static const char *backend_of(struct render *r, const struct fuse_route *route,
                               const struct fuse_headers *of_target)
@@ -181,10 +93,12 @@ static const char *split_of(struct render *r, const struct fuse_route *route)
     }
     for (unsigned i = 0; i < route->n_targets && sum < total; i++) {
         struct fuse_route one = *route;
+        struct fuse_filters filters = fuse_filters_of_target(route->filters, i);
+        one.filters = &filters;
         one.targets = &route->targets[i];
-        one.n_targets = 1;
+        one.n_targets = !fuse_target_is_answered(route->filters, i);
         sum += one.targets->weight;
-        if (fuse_target_is_used(route, i)) {
+        if (one.targets->weight != 0) {
             chassis_buf_printf(
                 &r->splits,
                 "    use_backend %s%s if { var(txn.n) -m beg %s/ } { var(txn.d) -m int lt %llu }\n",
@@ -220,15 +134,22 @@ static bool add_host(const char *host, void *data)
 {
     struct render *r = data;
     r->n_routes = 0;
-    fuse_snapshot_each_entry(r->options->snapshot, host, r->listener, add_route, r);
-    r->plan->n_routes += r->n_routes;
-    fuse_lookup_add_host(&r->lookup, host, r->routes, r->n_routes);
+    fuse_snapshot_each_candidate(r->options->snapshot, host, r->listener, add_route, r);
+    for (unsigned i = 0; i < r->n_routes; i++) {
+        r->plan->n_routes += strcmp(r->routes[i].route->host, host) == 0;
+    }
+    if (fuse_lookup_add_host(&r->lookup, host, r->routes, r->n_routes) && r->plain != NULL) {
+        r->n_routes = 0;
+        fuse_snapshot_each_candidate(r->options->snapshot, host, r->plain, add_route, r);
+        fuse_lookup_add_next(&r->lookup, r->routes, r->n_routes);
+    }
     return true;
 }
 
 static void write_map(struct render *r, const char *kind, const struct chassis_buf *lines)
 {
-    chassis_buf_append_str(&r->frontends, file_of(r, kind, "map", chassis_buf_view(lines)));
+    chassis_buf_append_str(&r->frontends,
+                           fuse_files_add(r->plan, kind, "map", chassis_buf_view(lines)));
 }
 
 /* See forwarding.h. In the second pass the headers are our own. */
@@ -285,6 +206,10 @@ static void write_host_rules(struct render *r)
     }
     if (l->any_host != 0) {
         chassis_buf_printf(out, "    http-request set-var(txn.v) str(%u)%s", l->any_host, none_yet);
+    }
+    if (r->plain != NULL) {
+        chassis_buf_append_str(out, "    http-request set-var(txn.v) var(txn.v),add(1)"
+                                    " unless " FUSE_IS_HTTPS "\n");
     }
 }
 
@@ -381,6 +306,9 @@ static void write_default(struct render *r)
         chassis_buf_append_str(&r->frontends, "    default_backend none\n\n");
         return;
     }
+    if (r->plain != NULL) {
+        chassis_buf_append_str(&r->frontends, "    use_backend none if " FUSE_IS_HTTPS "\n");
+    }
     struct fuse_redirect redirect = fuse_redirect_to_https(&r->entrance);
     chassis_buf_printf(&r->frontends, "    default_backend https-f%u\n\nbackend https-f%u\n",
                        r->number, r->number);
@@ -393,7 +321,7 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
 {
     size_t before = r->frontends.len;
     chassis_buf_printf(&r->frontends, "frontend f%u\n", number);
-    if (!write_bind(r, listener)) {
+    if (!fuse_files_write_bind(r->plan, r->options->statics, listener, &r->frontends)) {
         r->frontends.len = before;
         return 0;
     }
@@ -404,6 +332,7 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
     write_forwarding(r, listener);
     r->number = number;
     r->listener = fuse_listener_selector(listener);
+    r->plain = fuse_listener_plain_selector(listener);
     r->entrance = fuse_listener_entrance(listener);
     fuse_snapshot_each_host(r->options->snapshot, r->listener, add_host, r);
     int rc = 0;
@@ -447,6 +376,9 @@ static int write_frontends(struct render *r, struct chassis_error *err)
         fuse_text_inner(&r->frontends, r->options->directory);
         chassis_buf_append_str(&r->frontends, "/peers.sock' mode 600\n    server fuse\n\n");
         chassis_buf_append_view(&r->frontends, chassis_buf_view(&r->tables));
+    }
+    if (r->plan->backends.asks) {
+        fuse_auth_write_frontend(r->options->directory, &r->frontends);
     }
     if (r->plan->backends.tls[0] != '\0') { /* "add server" takes only files that are loaded */
         chassis_buf_printf(&r->frontends,
@@ -509,7 +441,12 @@ static void write_global(struct render *r, struct chassis_buf *out)
         chassis_buf_append_str(out, "    localpeer fuse\n"
                                     "    tune.peers.max-updates-at-once 1000000\n");
     }
+    if (r->plan->backends.asks) {
+        fuse_auth_write_global(r->options->directory,
+                               fuse_files_add(r->plan, "auth", "lua", fuse_auth_script()), out);
+    }
     uint32_t buffer = BUFFER_BYTES, room = r->plan->backends.room;
+    buffer = r->plan->backends.buffer > buffer ? r->plan->backends.buffer : buffer;
     for (unsigned i = 0; i < r->options->statics->n_listeners; i++) {
         uint32_t needed = r->options->statics->listeners[i].header_bytes_max + BUFFER_SPARE_BYTES;
         buffer = needed > buffer ? needed : buffer;
@@ -557,7 +494,8 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
     struct render r = {.options = options, .plan = plan};
     chassis_arena_init(&plan->arena, NULL, 0, 0);
     fuse_backends_init(&plan->backends);
-    plan->backends.tls = upstream_files(&r);
+    plan->backends.tls = fuse_files_of_upstream(plan, &options->statics->upstream);
+    plan->backends.directory = options->directory;
     plan->revision = fuse_model_revision(fuse_snapshot_model(options->snapshot));
     int rc = write_frontends(&r, err);
     if (rc == 0) {
@@ -566,7 +504,6 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
     } else {
         fuse_plan_free(plan);
     }
-    fuse_texts_fini(&r.files);
     fuse_texts_fini(&r.limited);
     chassis_buf_fini(&r.tables);
     chassis_buf_fini(&r.splits);
@@ -584,6 +521,7 @@ void fuse_plan_free(struct fuse_plan *plan)
         chassis_buf_fini(&plan->files[i].content);
     }
     free(plan->files);
+    fuse_texts_fini(&plan->file_names);
     free(plan->servers);
     chassis_buf_fini(&plan->config);
     fuse_backends_fini(&plan->backends);

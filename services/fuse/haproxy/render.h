@@ -42,6 +42,7 @@ struct fuse_plan {
     struct fuse_plan_file *files;
     unsigned n_files;
     size_t files_cap;
+    struct fuse_texts file_names;
     struct fuse_backends backends;     /* by name */
     struct fuse_plan_servers *servers; /* of each backend */
     struct chassis_arena arena;

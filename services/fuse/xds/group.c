@@ -263,7 +263,7 @@ static bool same_targets(const struct fuse_route *a, const struct fuse_route *b)
                 a->hash_kind == b->hash_kind && a->breaker.set == b->breaker.set &&
                 a->outlier.set == b->outlier.set && a->n_groups == 0 && b->n_groups == 0 &&
                 a->n_listeners == 0 && b->n_listeners == 0 && a->filters->n_mirrors == 0 &&
-                b->filters->n_mirrors == 0;
+                b->filters->n_mirrors == 0 && a->filters->auth == NULL && b->filters->auth == NULL;
     for (unsigned i = 0; same && i < a->n_targets; i++) {
         const struct fuse_target *x = &a->targets[i], *y = &b->targets[i];
         same = strcmp(x->service, y->service) == 0 && strcmp(x->host, y->host) == 0 &&

@@ -57,9 +57,11 @@ function describe(root) {
   return found;
 }
 
-// Fields of Envoy 1.34, which is newer than the contracts that the package ships.
-const newer = ["rate_limits", "max_dynamic_descriptors"]
-  .map((name) => `.envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit.${name}`);
+// Fields that are newer than the contracts that the package ships.
+const newer = [
+  "local_ratelimit.v3.LocalRateLimit.rate_limits", "local_ratelimit.v3.LocalRateLimit.max_dynamic_descriptors",
+  "ext_authz.v3.CheckSettings.grpc_service", "ext_authz.v3.CheckSettings.http_service",
+].map((name) => `.envoy.extensions.filters.http.${name}`);
 
 // What ours says and the truth does not, as text.
 function differences(mine, truth) {

@@ -22,6 +22,9 @@ class Web:
             def do_GET(self):
                 web.paths.append(self.path)
                 self.rfile.read(int(self.headers.get("content-length", 0)))
+                while self.headers["transfer-encoding"] and len(
+                        self.rfile.read(int(self.rfile.readline(), 16) + 2)) > 2:
+                    pass
                 query = parse_qs(urlsplit(self.path).query, True)
                 if "hang" in query:
                     web.over.wait()
@@ -115,8 +118,7 @@ class Door:
         finally:
             connection.close()
 
-    def explain(self, path, method="GET", headers=None):
+    def explain(self, path, method="GET", headers=None, *more):
         options = [word for name, value in (headers or {}).items() for word in ("-H", f"{name}: {value}")]
         return dctl(self.fuse.address, "routes", "explain", "-o", "json", "--timeout", "60s", *options,
-                    method,
-                    f"http://a.test{path}").json()
+                    *more, method, f"http://a.test{path}").json()

@@ -122,6 +122,7 @@ static inline struct fuse_route *random_route(struct chassis_prng *prng, unsigne
                                     .methods = route_methods};
     spec.rest.by_segments = i % 2 == 1 && spec.path != NULL && spec.rewrite == NULL &&
                             (spec.path[1] == '\0' || spec.path[strlen(spec.path) - 1] != '/');
+    spec.rest.gateway_api = i % 3 == 0;
     spec.rest.n_methods = chassis_prng_chance(prng, 0.2) ? 2 : 0;
     return fixture_route(spec);
 }

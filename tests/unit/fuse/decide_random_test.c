@@ -145,8 +145,11 @@ static void ref_rank(const struct fuse_entry *e, char out[256])
     unsigned length = t->path_kind == FUSE_PATH_PREFIX ? (unsigned)strlen(t->path) : 0;
     unsigned conditions =
         t->n_headers + t->n_queries + (t->n_methods > 0 ? 1 : 0) + (t->grpc ? 1 : 0);
-    snprintf(out, 256, "%04d %d %04u %04u %08u %s", 1000 - (int)t->priority, (int)t->path_kind,
-             9999 - length, 9999 - conditions, (unsigned)e->created_version, t->name);
+    unsigned weight = !t->gateway_api ? 100 * conditions
+                                      : (t->n_methods > 0 ? 10000 : 0) +
+                                            100 * (t->n_headers + t->grpc) + t->n_queries;
+    snprintf(out, 256, "%04d %d %04u %05u %08u %s", 1000 - (int)t->priority, (int)t->path_kind,
+             9999 - length, 99999 - weight, (unsigned)e->created_version, t->name);
 }
 
 struct ref_world {
@@ -160,7 +163,7 @@ struct ref_world {
 static const struct fuse_entry *ref_decide(const struct ref_world *w, const char *group,
                                            const char *listener, const struct fuse_request *r)
 {
-    size_t exact = 0;
+    size_t exact = 0, best_how = 0;
     const struct fuse_entry *best = NULL;
     char best_rank[256] = "", rank[256];
     for (int pass = 0; pass < 2; pass++) {
@@ -173,9 +176,11 @@ static const struct fuse_entry *ref_decide(const struct ref_world *w, const char
             size_t how = ref_host(e->route->host, r->host);
             if (pass == 0) {
                 exact = how > exact ? how : exact;
-            } else if (how == exact && how > 0 && ref_matches(e->route, r)) {
+            } else if ((how == exact || e->route->gateway_api) && how > 0 &&
+                       ref_matches(e->route, r)) {
                 ref_rank(e, rank);
-                if (best == NULL || strcmp(rank, best_rank) < 0) {
+                if (how > best_how || (how == best_how && strcmp(rank, best_rank) < 0)) {
+                    best_how = how;
                     best = e;
                     strcpy(best_rank, rank);
                 }
@@ -200,6 +205,7 @@ static void world_init(struct ref_world *w, unsigned seed, const char *group)
             continue;
         }
         struct fuse_route *r = random_route(prng, name);
+        r->gateway_api = i % 3 == 0;
         struct fuse_entry e = {.route = r,
                                .version = 1000 + i,
                                .created_version = 1 + chassis_prng_below(prng, 8),

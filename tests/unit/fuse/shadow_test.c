@@ -259,6 +259,31 @@ static void a_service_nobody_registered_is_named(void **state)
     assert_string_equal(check(route(.name = "a", .service = "gone")), " targets[0].service");
 }
 
+static void the_gateway_api_allows_the_same_match_twice(void **state)
+{
+    fixture_put(model, 1, route(.name = "old", .path = "/a"));
+    assert_string_equal(check(route(.name = "new", .path = "/a", .rest = {.gateway_api = true})),
+                        "old match");
+    assert_int_equal(problems.n_errors, 0);
+    assert_contains(problems.items[0].text, "it is older");
+}
+
+static void fallbacks_times_hosts_are_limited(void **state)
+{
+    for (unsigned i = 1; i <= 1000; i++) {
+        fixture_put(model, i,
+                    route(.name = test_printf("h%u", i), .host = test_printf("*.h%u", i),
+                          .rest = {.gateway_api = i <= 200}));
+    }
+    assert_string_equal(check(route(.name = "a", .host = "*.h1", .path = "/a")), "");
+    check(route(.name = "a", .host = "*.h1", .path = "/a", .rest = {.gateway_api = true}));
+    assert_string_equal(problems.items[0].field, "gateway_api");
+    check(route(.name = "a", .host = "more"));
+    assert_int_equal(problems.n_errors, 1);
+    fuse_model_delete_route(model, "h1", 1001);
+    assert_string_equal(check(route(.name = "a", .host = "more")), "");
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -267,6 +292,8 @@ int main(void)
         cmocka_unit_test(a_covered_route_never_has_a_request_of_its_own),
         cmocka_unit_test(no_comparison_covers_what_it_does_not),
         TEST(the_same_match_twice_is_refused),
+        TEST(the_gateway_api_allows_the_same_match_twice),
+        TEST(fallbacks_times_hosts_are_limited),
         TEST(routes_that_never_win_are_named),
         TEST(a_service_nobody_registered_is_named),
     };

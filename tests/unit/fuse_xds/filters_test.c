@@ -134,12 +134,117 @@ static void a_listener_logs_and_redirects(void **state)
     assert_has(world_json(FUSE_LISTENER, "listener/l"), "'maxRequestHeadersKb':8");
 }
 
+static const char *route_name(const char *configuration, size_t h, size_t i)
+{
+    return world_route_of(configuration, h, i)->name;
+}
+
+static void https_from_a_trusted_proxy_is_served(void **state)
+{
+    world.statics.n_listeners = 1;
+    world.statics.listeners =
+        &(struct fuse_socket_listener){.name = "l",
+                                       .address = "::",
+                                       .port = 80,
+                                       .trusted = &(struct ip_network){.address = "10.0.0.1"},
+                                       .n_trusted = 1,
+                                       .https_port = 443,
+                                       .named_only = FUSE_NAMED_ONLY "l"};
+    world_put_json(1, "{'name':'acme','listeners':['l'],'match':{'path':'/a'}," TO_WEB "}");
+    put("l", TO_WEB ",'match':{'host':'h'}");
+    for (size_t i = 0; i < 2; i++) {
+        assert_has(world_match("listener/l", 1, i),
+                   "{'name':'x-forwarded-proto','invertMatch':true,'stringMatch':{'safeRegex':{"
+                   "'regex':'https'}}");
+    }
+    assert_string_equal(route_name("listener/l", 1, 0), "acme");
+    assert_non_null(world_route_of("listener/l", 1, 1)->redirect);
+    assert_string_equal(route_name("listener/l", 1, 2), "r");
+    assert_json(world_match("listener/l", 1, 2), "{'prefix':'/'}");
+}
+
+static void a_host_has_the_fallbacks_after_its_own_routes(void **state)
+{
+    world_put_json(1, "{'name':'any','gatewayApi':true,'priority':9," TO_WEB "}");
+    world_put_json(2, "{'name':'wild','gatewayApi':true,'match':{'host':'*.b'}," TO_WEB "}");
+    world_put_json(3, "{'name':'stays','match':{'host':'*.b','path':'/s'}," TO_WEB "}");
+    put("default", TO_WEB ",'match':{'host':'a.b','path':'/a'}");
+    static const char *const order[] = {"r", "wild", "any"};
+    for (size_t i = 0; i < TEST_COUNT(order); i++) {
+        assert_string_equal(route_name("listener/default", 2, i), order[i]);
+    }
+}
+
+static void targets_with_actions_get_routes(void **state)
+{
+    struct chassis_buf *names = test_buf();
+    put("default", "'match':{'pathPrefix':'/a'},'rewrite':{'host':'all'},'targets':["
+                   "{'service':'web','weight':1,'rewrite':{'prefix':'/b'}},"
+                   "{'weight':0,'respond':{'status':418}},{'weight':2,'redirect':{'host':'c'}},"
+                   "{'service':'next','weight':1}]");
+    assert_has(world_match("listener/default", 0, 0), "'numerator':250000");
+    assert_has(world_action("listener/default", 0, 0),
+               "{'clusters':[{'name':'web/http','weight':1}]},'prefixRewrite':'/b',"
+               "'hostRewriteLiteral':'all'");
+    assert_has(world_match("listener/default", 0, 1), "'numerator':750000");
+    assert_string_equal(world_route_of("listener/default", 0, 1)->redirect->host_redirect, "c");
+    assert_json(world_match("listener/default", 0, 2), "{'pathSeparatedPrefix':'/a'}");
+    assert_lacks(world_action("listener/default", 0, 2), "prefixRewrite");
+    fuse_resource_each(&world.source, FUSE_CLUSTER, note_cluster, names);
+    assert_string_equal(names->data, "next/http web/http ");
+}
+
+static void cors_holds_beside_a_redirect(void **state)
+{
+    const char *json = put("default", "'redirect':{'host':'c'},"
+                                      "'cors':{'origins':['https://a.b'],'credentials':true}");
+    assert_has(world_match("listener/default", 0, 0), "'name':'access-control-request-method'");
+    assert_json(world_action("listener/default", 0, 0), "{'cluster':'route/closed'}");
+    assert_has(world_match("listener/default", 0, 1), "'regex':'https\\\\:\\\\/\\\\/a\\\\.b'");
+    assert_has(json, "{'key':'access-control-allow-origin','value':'%REQ(origin)%'}");
+    assert_int_equal(world_route_of("listener/default", 0, 1)->n_response_headers_to_add, 3);
+    assert_json(world_match("listener/default", 0, 2), "{'prefix':'/'}");
+    assert_int_equal(world_route_of("listener/default", 0, 2)->n_response_headers_to_add, 1);
+}
+
+static void a_route_names_its_authorization_server(void **state)
+{
+    struct chassis_buf *names = test_buf();
+    const char *json =
+        put("default", TO_WEB ",'externalAuth':{'service':'guard','pathPrefix':'/c/',"
+                              "'responseHeaders':['X-User'],'maxBodyBytes':9}");
+    assert_has(json, "'checkSettings':{'withRequestBody':{'maxRequestBytes':9},'httpService':{"
+                     "'serverUri':{'uri':'guard/http','cluster':'guard/http','timeout':'5s'},"
+                     "'pathPrefix':'/c','authorizationResponse':{'allowedUpstreamHeaders':{"
+                     "'patterns':[{'exact':'x-user'}]}}}}");
+    assert_has(world_json(FUSE_LISTENER, "listener/default"), "'clusterName':'route/closed'");
+    fuse_resource_each(&world.source, FUSE_CLUSTER, note_cluster, names);
+    assert_string_equal(names->data, "guard/http web/http ");
+
+    json = put("default", TO_WEB ",'enableHttp2':true,'match':{'host':'web'},'externalAuth':{"
+                                 "'host':'::1','port':1,'tlsName':'guard','grpc':true}");
+    assert_has(json, "'envoyGrpc':{'clusterName':'route/r/16','authority':'guard'},'timeout':'5s'");
+    assert_has(world_json(FUSE_CLUSTER, "route/r/16"), "'serviceName':'[::1]:1'");
+    assert_false(world_exists(FUSE_CLUSTER, "guard/http"));
+    assert_json(world_action("web", 0, 0), "{'cluster':'route/closed'}");
+    assert_true(world_exists(FUSE_CLUSTER, "route/closed"));
+    assert_lacks(world_json(FUSE_ENDPOINTS, "route/closed"), "address");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(prefixes_and_rewrites),       TEST(redirects_and_answers),
-        TEST(values_of_headers_stay_text), TEST(http_filters_are_configured_by_the_route),
-        TEST(mirrors_have_clusters),       TEST(a_listener_logs_and_redirects),
+        TEST(https_from_a_trusted_proxy_is_served),
+        TEST(a_host_has_the_fallbacks_after_its_own_routes),
+        TEST(targets_with_actions_get_routes),
+        TEST(cors_holds_beside_a_redirect),
+        TEST(a_route_names_its_authorization_server),
+        TEST(prefixes_and_rewrites),
+        TEST(redirects_and_answers),
+        TEST(values_of_headers_stay_text),
+        TEST(http_filters_are_configured_by_the_route),
+        TEST(mirrors_have_clusters),
+        TEST(a_listener_logs_and_redirects),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,11 +22,15 @@
     "javascript','text/markdown','application/javascript','application/json','application/"        \
     "problem+json','application/xml','application/xhtml+xml','application/wasm','image/"           \
     "svg+xml']}}"
+#define IDLE_AUTH                                                                                  \
+    FILTER("ext_authz", "ExtAuthz")                                                                \
+    ",'grpcService':{'envoyGrpc':{'clusterName':'route/closed','authority':'closed'}},"            \
+    "'statusOnError':{'code':'ServiceUnavailable'},'transportApiVersion':'V3'},'disabled':true},"
 #define IDLE_FILTERS                                                                               \
     FILTER("cors", "Cors")                                                                         \
-    "}}," FILTER("local_ratelimit", "LocalRateLimit") ",'statPrefix':'routes'}}," FILTER(          \
-        "stateful_session", "StatefulSession") "}}," FILTER("compressor", "Compressor")            \
-        IDLE_COMPRESSOR "}},"
+    "}}," FILTER("local_ratelimit", "LocalRateLimit") ",'statPrefix':'routes'}}," IDLE_AUTH        \
+        FILTER("stateful_session", "StatefulSession") "}}," FILTER("compressor", "Compressor")     \
+            IDLE_COMPRESSOR "}},"
 #define FORWARD                                                                                    \
     "'earlyHeaderMutationExtensions':[{'name':'envoy.http.early_header_mutation.header_mutation'," \
     "'typedConfig':{'@type':'type.googleapis.com/envoy.extensions.http.early_header_mutation."     \

@@ -33,15 +33,20 @@ static void hosts_come_with_their_routes_in_order_of_precedence(void **state)
 #define TO_ECHO(prefix, name)                                                                      \
     "{'match':{'prefix':'" prefix "'},'route':{'cluster':'echo','timeout':'0s'},'name':'" name "'" \
     "}"
+#define NO_AUTH                                                                                    \
+    ",'typedPerFilterConfig':{'envoy.filters.http.ext_authz':{'@type':'type.googleapis.com/"       \
+    "envoy.extensions.filters.http.ext_authz.v3.ExtAuthzPerRoute','disabled':true}}}"
     assert_resource(
         FUSE_ROUTES, "listener/default",
-        test_printf("{'name':'listener/default','virtualHosts':["
-                    "{'name':'*','domains':['*'],'routes':[%s,%s,%s,%s]},"
-                    "{'name':'*.example.com','domains':['*.example.com'],'routes':[%s,%s]},"
-                    "{'name':'shop.example.com','domains':['shop.example.com'],'routes':[%s,%s]}],"
-                    "'ignorePortInHostMatching':true}",
-                    dots, TO_ECHO("/", "first"), TO_ECHO("/a/", "long"), TO_ECHO("/", "short"),
-                    dots, TO_ECHO("/", "any"), dots, TO_ECHO("/", "shop")));
+        test_printf(
+            "{'name':'listener/default','virtualHosts':["
+            "{'name':'*','domains':['*'],'routes':[%s,%s,%s,%s]" NO_AUTH ","
+            "{'name':'*.example.com','domains':['*.example.com'],'routes':[%s,%s]" NO_AUTH ","
+            "{'name':'shop.example.com','domains':['shop.example.com'],'routes':[%s,%s]" NO_AUTH
+            "],"
+            "'ignorePortInHostMatching':true}",
+            dots, TO_ECHO("/", "first"), TO_ECHO("/a/", "long"), TO_ECHO("/", "short"), dots,
+            TO_ECHO("/", "any"), dots, TO_ECHO("/", "shop")));
     assert_int_equal(world.revision, 9);
 }
 

@@ -6,6 +6,7 @@
 #include "envoy/extensions/compression/gzip/compressor/v3/gzip.pb-c.h"
 #include "envoy/extensions/filters/http/compressor/v3/compressor.pb-c.h"
 #include "envoy/extensions/filters/http/cors/v3/cors.pb-c.h"
+#include "envoy/extensions/filters/http/ext_authz/v3/ext_authz.pb-c.h"
 #include "envoy/extensions/filters/http/local_ratelimit/v3/local_rate_limit.pb-c.h"
 #include "envoy/extensions/filters/http/stateful_session/v3/stateful_session.pb-c.h"
 #include "envoy/extensions/http/stateful_session/cookie/v3/cookie.pb-c.h"
@@ -33,6 +34,8 @@ static const ProtobufCMessageDescriptor *const inside_any[] = {
     &envoy__extensions__filters__http__compressor__v3__compressor_per_route__descriptor,
     &envoy__extensions__filters__http__cors__v3__cors__descriptor,
     &envoy__extensions__filters__http__cors__v3__cors_policy__descriptor,
+    &envoy__extensions__filters__http__ext_authz__v3__ext_authz__descriptor,
+    &envoy__extensions__filters__http__ext_authz__v3__ext_authz_per_route__descriptor,
     &envoy__extensions__filters__http__local_ratelimit__v3__local_rate_limit__descriptor,
     &envoy__extensions__filters__http__stateful_session__v3__stateful_session__descriptor,
     &envoy__extensions__filters__http__stateful_session__v3__stateful_session_per_route__descriptor,

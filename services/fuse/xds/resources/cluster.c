@@ -2,6 +2,7 @@
 #include "envoy/config/cluster/v3/cluster.pb-c.h"
 #include "base/assert.h"
 #include "envoy/extensions/upstreams/http/v3/http_protocol_options.pb-c.h"
+#include "fuse/control_plane/filters.h"
 #include "fuse/xds/resources/message.h"
 #include "fuse/xds/resources/names.h"
 #include "fuse/xds/resources/part.h"
@@ -140,6 +141,10 @@ static const struct fuse_entry *owner(const struct fuse_resource_source *source,
                                       const struct fuse_cluster_name *name)
 {
     const struct fuse_entry *entry = fuse_snapshot_route(source->snapshot, name->route);
+    if (entry != NULL && name->target == FUSE_AUTH_TARGET) {
+        const struct fuse_auth *auth = entry->route->filters->auth;
+        return auth != NULL && auth->server.tls_name[0] != '\0' ? entry : NULL;
+    }
     return entry != NULL && name->target < entry->route->n_targets &&
                    fuse_route_has_policies(entry->route) &&
                    fuse_target_is_used(entry->route, name->target)
@@ -168,16 +173,20 @@ bool fuse_cluster_build(const struct fuse_resource_source *source, const char *n
         if (entry == NULL) {
             return false;
         }
-        target = &entry->route->targets[parsed.target];
+        const struct fuse_auth *auth =
+            parsed.target == FUSE_AUTH_TARGET ? entry->route->filters->auth : NULL;
+        target = auth != NULL ? &auth->server : &entry->route->targets[parsed.target];
         revision = entry->version;
-        parsed.http2 = entry->route->http2;
+        parsed.http2 = auth != NULL ? auth->grpc : entry->route->http2;
         parsed.service = target->service[0] != '\0' ? target->service : NULL;
         parsed.host = target->host;
         parsed.port = target->port;
         endpoints = fuse_endpoints_name(target, parsed.http2, arena);
-        apply_policies(cluster, entry->route, arena);
+        if (auth == NULL) {
+            apply_policies(cluster, entry->route, arena);
+        }
     }
-    if (parsed.service != NULL || fuse_is_ip(parsed.host)) {
+    if (parsed.kind == FUSE_CLUSTER_CLOSED || parsed.service != NULL || fuse_is_ip(parsed.host)) {
         discover_by_eds(cluster, endpoints, arena);
     } else {
         discover_by_dns(cluster, parsed.host, parsed.port, arena);

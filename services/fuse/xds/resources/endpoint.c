@@ -164,6 +164,10 @@ bool fuse_endpoints_build(const struct fuse_resource_source *source, const char 
         *ret_revision = 0;
         return true;
     }
+    case FUSE_CLUSTER_CLOSED:
+        append(name, &(struct place){0}, 0, arena, out);
+        *ret_revision = 0;
+        return true;
     case FUSE_CLUSTER_OF_ROUTE:
         break; /* its endpoints go by the name of the cluster without policies */
     }

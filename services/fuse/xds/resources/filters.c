@@ -1,6 +1,7 @@
 /* The filters that are fields of Envoy's route: redirects, answers, rewrites, headers, mirrors. */
 #include "fuse/xds/resources/filters.h"
 
+#include "base/array.h"
 #include "fuse/xds/resources/names.h"
 
 /* ---- paths ---- */
@@ -163,25 +164,33 @@ static CORE(HeaderValueOption) *
     return option;
 }
 
-/* `first` may be NULL. */
-static CORE(HeaderValueOption) * *options_of(CORE(HeaderValueOption) * first,
-                                             const struct fuse_header_changes *changes,
-                                             size_t *ret_n, struct chassis_arena *arena)
+/* The options that a message has so far. */
+struct options {
+    CORE(HeaderValueOption) * **items;
+    size_t *n;
+};
+#define OPTIONS(message, field) ((struct options){&(message)->field, &(message)->n_##field})
+
+static void append_option(struct options to, CORE(HeaderValueOption) * option,
+                          struct chassis_arena *arena)
 {
-    CORE(HeaderValueOption) **options =
-        chassis_arena_alloc(arena, (1 + changes->n_set + changes->n_add) * sizeof(void *));
-    size_t n = 0;
-    if (first != NULL) {
-        options[n++] = first;
+    CORE(HeaderValueOption) **items = chassis_arena_alloc(arena, (*to.n + 1) * sizeof(void *));
+    for (size_t i = 0; i < *to.n; i++) {
+        items[i] = (*to.items)[i];
     }
+    items[(*to.n)++] = option;
+    *to.items = items;
+}
+
+static void append_changes(struct options to, const struct fuse_header_changes *changes,
+                           struct chassis_arena *arena)
+{
     for (unsigned i = 0; i < changes->n_set; i++) {
-        options[n++] = option_of(&changes->set[i], true, arena);
+        append_option(to, option_of(&changes->set[i], true, arena), arena);
     }
     for (unsigned i = 0; i < changes->n_add; i++) {
-        options[n++] = option_of(&changes->add[i], false, arena);
+        append_option(to, option_of(&changes->add[i], false, arena), arena);
     }
-    *ret_n = n;
-    return options;
 }
 
 static char **removals_of(const struct fuse_header_changes *changes, size_t *ret_n)
@@ -190,21 +199,41 @@ static char **removals_of(const struct fuse_header_changes *changes, size_t *ret
     return (char **)(uintptr_t)changes->remove;
 }
 
+void fuse_filters_allow_origin(ROUTE(Route) * to, const struct fuse_cors *cors,
+                               struct chassis_arena *arena)
+{
+    struct options response = OPTIONS(to, response_headers_to_add);
+    const struct fuse_header others[] = {
+        {"access-control-allow-credentials", cors->credentials ? "true" : ""},
+        {"access-control-expose-headers", cors->expose_headers}};
+    append_option(response,
+                  fuse_message_header(arena, "access-control-allow-origin", "%REQ(origin)%", true),
+                  arena);
+    for (size_t i = 0; i < ARRAY_LEN(others); i++) {
+        if (others[i].value[0] != '\0') {
+            append_option(response, option_of(&others[i], true, arena), arena);
+        }
+    }
+}
+
 void fuse_filters_headers(ROUTE(Route) * to, const struct fuse_filters *filters,
-                          struct chassis_arena *arena)
+                          const struct fuse_headers *of_target, struct chassis_arena *arena)
 {
     const struct fuse_headers *h = &filters->headers;
-    const struct fuse_header type = {"content-type", filters->respond.content_type};
-    /* Envoy's filter does not tell caches that a response depends on the origin. */
-    const struct fuse_header vary = {"vary", "Origin"};
-    CORE(HeaderValueOption) *first = filters->respond.body[0] != '\0'
-                                         ? option_of(&type, true, arena)
-                                     : filters->cors.n_origins != 0 ? option_of(&vary, false, arena)
-                                                                    : NULL;
-    to->request_headers_to_add =
-        options_of(NULL, &h->request, &to->n_request_headers_to_add, arena);
-    to->response_headers_to_add =
-        options_of(first, &h->response, &to->n_response_headers_to_add, arena);
+    struct options response = OPTIONS(to, response_headers_to_add);
+    if (filters->respond.body[0] != '\0') {
+        const struct fuse_header type = {"content-type", filters->respond.content_type};
+        append_option(response, option_of(&type, true, arena), arena);
+    }
+    if (filters->cors.n_origins != 0) { /* Envoy's filter does not tell caches */
+        append_option(response, option_of(&(struct fuse_header){"vary", "Origin"}, false, arena),
+                      arena);
+    }
+    if (of_target != NULL) {
+        append_changes(response, &of_target->response, arena);
+    }
+    append_changes(response, &h->response, arena);
+    append_changes(OPTIONS(to, request_headers_to_add), &h->request, arena);
     to->request_headers_to_remove = removals_of(&h->request, &to->n_request_headers_to_remove);
     to->response_headers_to_remove = removals_of(&h->response, &to->n_response_headers_to_remove);
 }
@@ -212,10 +241,8 @@ void fuse_filters_headers(ROUTE(Route) * to, const struct fuse_filters *filters,
 void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
                                  const struct fuse_headers *h, struct chassis_arena *arena)
 {
-    to->request_headers_to_add =
-        options_of(NULL, &h->request, &to->n_request_headers_to_add, arena);
-    to->response_headers_to_add =
-        options_of(NULL, &h->response, &to->n_response_headers_to_add, arena);
+    append_changes(OPTIONS(to, request_headers_to_add), &h->request, arena);
+    append_changes(OPTIONS(to, response_headers_to_add), &h->response, arena);
     to->request_headers_to_remove = removals_of(&h->request, &to->n_request_headers_to_remove);
     to->response_headers_to_remove = removals_of(&h->response, &to->n_response_headers_to_remove);
 }

@@ -1,6 +1,6 @@
 /* A route's filters as Envoy's messages.
  *
- * Every socket listener has Envoy's HTTP filters for CORS, rate limits, sticky cookies and
+ * Every socket listener has Envoy's HTTP filters for CORS, rate limits, authorization, sticky cookies and
  * compression. They do nothing until a route configures them.
  * Threads: any. Ownership: messages live in the arena and borrow from the route. */
 #ifndef FUSE_XDS_FILTERS_H
@@ -20,15 +20,28 @@ void fuse_filters_respond(ROUTE(Route) * to, const struct fuse_respond *respond,
 /* Rewrites and mirrors. */
 void fuse_filters_of_action(ROUTE(RouteAction) * to, const struct fuse_route *route,
                             struct chassis_arena *arena);
+/* `of_target` is for a target that the proxy answers for, and otherwise NULL. */
 void fuse_filters_headers(ROUTE(Route) * to, const struct fuse_filters *filters,
-                          struct chassis_arena *arena);
+                          const struct fuse_headers *of_target, struct chassis_arena *arena);
+/* Adds what Envoy's filter for CORS leaves out where the proxy answers itself. */
+void fuse_filters_allow_origin(ROUTE(Route) * to, const struct fuse_cors *cors,
+                               struct chassis_arena *arena);
 void fuse_filters_target_headers(ROUTE(WeightedCluster__ClusterWeight) * to,
                                  const struct fuse_headers *headers, struct chassis_arena *arena);
 
 /* http_filters.c */
 /* Puts the HTTP filters before the router, which is the only one so far. */
 void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_arena *arena);
-void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_filters *filters,
+void fuse_http_filters_of_host(ROUTE(VirtualHost) * to, struct chassis_arena *arena);
+void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route,
                                  struct chassis_arena *arena);
+/* A regular expression for the values of Origin that this entry of `cors` allows. */
+const char *fuse_http_filters_origin(const char *origin, struct chassis_arena *arena);
+
+/* auth.c: the configurations of that HTTP filter */
+const ProtobufCMessage *fuse_auth_of_listener(struct chassis_arena *arena);
+const ProtobufCMessage *fuse_auth_off(struct chassis_arena *arena);
+const ProtobufCMessage *fuse_auth_of_route(const struct fuse_route *route,
+                                           struct chassis_arena *arena);
 
 #endif

@@ -1,4 +1,5 @@
-/* The filters that are HTTP filters of Envoy: CORS, rate limits, sticky cookies, compression. */
+/* The filters that are HTTP filters of Envoy: CORS, rate limits, authorization, sticky cookies,
+ * compression. */
 #include "envoy/extensions/compression/gzip/compressor/v3/gzip.pb-c.h"
 #include "envoy/extensions/filters/http/compressor/v3/compressor.pb-c.h"
 #include "envoy/extensions/filters/http/cors/v3/cors.pb-c.h"
@@ -11,9 +12,9 @@
 #define FILTER_NEW(arena, name) ENVOY_NEW(arena, extensions__filters__http__##name)
 
 /* In the order of the chain. */
-enum filter { CORS, RATE_LIMIT, STICKY, COMPRESS, N_FILTERS };
+enum filter { CORS, RATE_LIMIT, AUTH, STICKY, COMPRESS, N_FILTERS };
 static const char *const names[N_FILTERS] = {
-    "envoy.filters.http.cors", "envoy.filters.http.local_ratelimit",
+    "envoy.filters.http.cors", "envoy.filters.http.local_ratelimit", "envoy.filters.http.ext_authz",
     "envoy.filters.http.stateful_session", "envoy.filters.http.compressor"};
 
 enum { ALL = 1000000, RATE_KEYS_MAX = 100000 };
@@ -60,7 +61,8 @@ void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_ar
 {
     const ProtobufCMessage *configs[N_FILTERS] = {
         FILTER_NEW(arena, cors__v3__cors), &idle_rate_limit(arena)->base,
-        FILTER_NEW(arena, stateful_session__v3__stateful_session), idle_compressor(arena)};
+        fuse_auth_of_listener(arena), FILTER_NEW(arena, stateful_session__v3__stateful_session),
+        idle_compressor(arena)};
     HTTP(HttpFilter) **filters = chassis_arena_alloc(arena, (N_FILTERS + 1) * sizeof(void *));
     for (unsigned i = 0; i < N_FILTERS; i++) {
         filters[i] = HTTP_NEW(arena, http_filter);
@@ -68,12 +70,34 @@ void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_ar
         filters[i]->config_type_case = http->http_filters[0]->config_type_case;
         filters[i]->typed_config = fuse_message_any(arena, configs[i]);
     }
+    filters[AUTH]->disabled = true;
     filters[N_FILTERS] = http->http_filters[0];
     http->http_filters = filters;
     http->n_http_filters = N_FILTERS + 1;
 }
 
+/* An Envoy that does not know `disabled` of a filter would ask about every request. */
+void fuse_http_filters_of_host(ROUTE(VirtualHost) * to, struct chassis_arena *arena)
+{
+    ROUTE(VirtualHost__TypedPerFilterConfigEntry) *entry =
+        ROUTE_NEW(arena, virtual_host__typed_per_filter_config_entry);
+    entry->key = fuse_message_text(names[AUTH]);
+    entry->value = fuse_message_any(arena, fuse_auth_off(arena));
+    to->n_typed_per_filter_config = 1;
+    to->typed_per_filter_config = fuse_message_list(arena, entry);
+}
+
 /* ---- of a route ---- */
+
+const char *fuse_http_filters_origin(const char *origin, struct chassis_arena *arena)
+{
+    const char *star = strchr(origin, '*');
+    if (star == NULL || star == origin) {
+        return star == NULL ? fuse_match_quote(origin, arena) : ".+";
+    }
+    return chassis_arena_printf(arena, "%.*s" FUSE_ORIGIN_WILDCARD "%s", (int)(star - origin),
+                                origin, fuse_match_quote(star + 1, arena));
+}
 
 /* A matcher that matches "*" lets every origin in. */
 static MATCHER(StringMatcher) * origin_of(const char *origin, struct chassis_arena *arena)
@@ -88,9 +112,7 @@ static MATCHER(StringMatcher) * origin_of(const char *origin, struct chassis_are
     matcher->match_pattern_case =
         ENVOY__TYPE__MATCHER__V3__STRING_MATCHER__MATCH_PATTERN_SAFE_REGEX;
     matcher->safe_regex = MATCHER_NEW(arena, regex_matcher);
-    matcher->safe_regex->regex =
-        chassis_arena_printf(arena, "%.*s" FUSE_ORIGIN_WILDCARD "%s", (int)(star - origin), origin,
-                             fuse_match_quote(star + 1, arena));
+    matcher->safe_regex->regex = fuse_message_text(fuse_http_filters_origin(origin, arena));
     return matcher;
 }
 
@@ -205,12 +227,14 @@ static const ProtobufCMessage *compression_on(struct chassis_arena *arena)
     return &to->base;
 }
 
-void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_filters *f,
+void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *route,
                                  struct chassis_arena *arena)
 {
+    const struct fuse_filters *f = route->filters;
     const ProtobufCMessage *configs[N_FILTERS] = {
         f->cors.n_origins != 0 ? cors_of(&f->cors, arena) : NULL,
         f->rate_limit.requests != 0 ? rate_limit_of(&f->rate_limit, arena) : NULL,
+        f->auth != NULL ? fuse_auth_of_route(route, arena) : NULL,
         f->sticky.cookie[0] != '\0' ? sticky_of(&f->sticky, arena) : NULL,
         f->compress ? compression_on(arena) : NULL};
     to->typed_per_filter_config = chassis_arena_alloc(arena, N_FILTERS * sizeof(void *));

@@ -282,10 +282,12 @@ unsigned fuse_match_pieces(const struct fuse_route *route, enum fuse_audience au
     for (unsigned i = 0; i < route->n_headers; i++) {
         n_inverted += is_inverted_value(&route->headers[i]);
     }
-    bool followed = route->http2 && route->n_listeners == 0 && route->n_queries == 0 &&
-                    route->prefix_rewrite[0] == '\0' && route->n_targets != 0 &&
-                    route->filters->rewrite_path.kind == FUSE_PATH_STAYS &&
-                    route->filters->rewrite_host[0] == '\0' &&
+    const struct fuse_filters *f = route->filters;
+    bool forwards = route->http2 && route->prefix_rewrite[0] == '\0' && route->n_targets != 0 &&
+                    f->rewrite_path.kind == FUSE_PATH_STAYS && f->rewrite_host[0] == '\0' &&
+                    f->actions == NULL;
+    bool followed = (forwards || f->auth != NULL) && route->n_listeners == 0 &&
+                    route->n_queries == 0 &&
                     fuse_list_admits(route->methods, route->n_methods, "POST") &&
                     may_be_grpc_path(route) && n_inverted <= INVERTED_MAX;
     return followed ? 1U << n_inverted : 0;
@@ -358,4 +360,12 @@ void fuse_match_narrow(ROUTE(RouteMatch) * match, const char *header, const char
     }
     headers[match->n_headers++] = matcher;
     match->headers = headers;
+}
+
+void fuse_match_exclude(ROUTE(RouteMatch) * match, const char *header, const char *regex,
+                        struct chassis_arena *arena)
+{
+    fuse_match_narrow(match, header, regex, arena);
+    match->headers[match->n_headers - 1]->invert_match = true;
+    match->headers[match->n_headers - 1]->treat_missing_header_as_empty = true;
 }

@@ -4,6 +4,7 @@
 
 #include "base/host_port.h"
 #include "base/view.h"
+#include "fuse/control_plane/filters.h"
 
 static const char route_prefix[] = "route/";
 static const char http_suffix[] = "/http";
@@ -56,15 +57,28 @@ const char *fuse_cluster_name(const struct fuse_route *route, unsigned i,
     return fuse_endpoints_name(&route->targets[i], route->http2, arena);
 }
 
+const char *fuse_auth_cluster_name(const struct fuse_route *route, struct chassis_arena *arena)
+{
+    const struct fuse_auth *auth = route->filters->auth;
+    if (auth->server.tls_name[0] != '\0') {
+        return chassis_arena_printf(arena, "%s%s/%d", route_prefix, route->name, FUSE_AUTH_TARGET);
+    }
+    return fuse_endpoints_name(&auth->server, auth->grpc, arena);
+}
+
 bool fuse_cluster_parse(const struct fuse_model *model, const char *name,
                         struct chassis_arena *arena, struct fuse_cluster_name *ret_name)
 {
     struct fuse_cluster_name parsed = {.http2 = true};
     size_t len = strlen(name);
+    if (strcmp(name, FUSE_CLOSED_CLUSTER) == 0) {
+        *ret_name = (struct fuse_cluster_name){.kind = FUSE_CLUSTER_CLOSED, .http2 = true};
+        return true;
+    }
     if (strncmp(name, route_prefix, sizeof route_prefix - 1) == 0) {
         const char *begin = name + sizeof route_prefix - 1, *slash = strrchr(begin, '/');
         if (slash == NULL || slash == begin ||
-            !number_parse(slash + 1, FUSE_LIST_MAX - 1, &parsed.target)) {
+            !number_parse(slash + 1, FUSE_AUTH_TARGET, &parsed.target)) {
             return false;
         }
         parsed.kind = FUSE_CLUSTER_OF_ROUTE;

@@ -13,7 +13,12 @@ enum fuse_cluster_kind {
     FUSE_CLUSTER_OF_SERVICE,
     FUSE_CLUSTER_OF_ADDRESS,
     FUSE_CLUSTER_OF_ROUTE, /* with policies of its own */
+    FUSE_CLUSTER_CLOSED,   /* without endpoints, for requests that must go nowhere */
 };
+#define FUSE_CLOSED_CLUSTER "route/closed"
+/* The number that stands for a route's authorization server among its targets. */
+enum { FUSE_AUTH_TARGET = FUSE_LIST_MAX };
+
 struct fuse_cluster_name {
     enum fuse_cluster_kind kind;
     bool http2;
@@ -26,6 +31,8 @@ struct fuse_cluster_name {
 
 const char *fuse_cluster_name(const struct fuse_route *route, unsigned i,
                               struct chassis_arena *arena);
+/* Of a route that has an authorization server. */
+const char *fuse_auth_cluster_name(const struct fuse_route *route, struct chassis_arena *arena);
 /* Endpoints have the name of the cluster without policies. */
 const char *fuse_endpoints_name(const struct fuse_target *target, bool http2,
                                 struct chassis_arena *arena);

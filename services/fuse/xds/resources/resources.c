@@ -88,6 +88,10 @@ static bool collect_clusters(const struct fuse_entry *newest, void *data)
         names->items[names->n++] = fuse_endpoints_name(&entry->route->filters->mirrors[i].target,
                                                        entry->route->http2, &names->arena);
     }
+    if (entry != NULL && entry->route->filters->auth != NULL) {
+        names->items = array_grow(names->items, &names->cap, names->n + 1, sizeof *names->items);
+        names->items[names->n++] = fuse_auth_cluster_name(entry->route, &names->arena);
+    }
     return true;
 }
 
@@ -210,6 +214,9 @@ static void touch_route(struct touching *t, const struct fuse_entry *entry)
     for (unsigned i = 0; i < route->filters->n_mirrors; i++) {
         touch(t, FUSE_CLUSTER,
               fuse_endpoints_name(&route->filters->mirrors[i].target, route->http2, &t->arena));
+    }
+    if (route->filters->auth != NULL) {
+        touch(t, FUSE_CLUSTER, fuse_auth_cluster_name(route, &t->arena));
     }
     if (route->host[0] != '*') {
         touch_proxyless(t, route->host);

@@ -68,10 +68,18 @@ static inline bool fuse_listener_in_group(const struct fuse_socket_listener *lis
     return fuse_list_admits(listener->groups, listener->n_groups, group);
 }
 
-/* What a snapshot takes to list the routes of this listener. */
+/* What a snapshot takes to list the routes of this listener. One that redirects to HTTPS has only
+ * those that name it, unless trusted proxies may bring it requests that were HTTPS. */
 static inline const char *fuse_listener_selector(const struct fuse_socket_listener *listener)
 {
-    return listener->https_port != 0 ? listener->named_only : listener->name;
+    return listener->https_port != 0 && listener->n_trusted == 0 ? listener->named_only
+                                                                 : listener->name;
+}
+
+/* In that last case, the same for the requests that were not HTTPS. Otherwise NULL. */
+static inline const char *fuse_listener_plain_selector(const struct fuse_socket_listener *listener)
+{
+    return listener->https_port != 0 && listener->n_trusted != 0 ? listener->named_only : NULL;
 }
 
 static inline struct fuse_entrance fuse_listener_entrance(const struct fuse_socket_listener *l)

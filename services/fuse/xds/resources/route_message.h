@@ -26,6 +26,9 @@ const char *fuse_match_quote(const char *text, struct chassis_arena *arena);
 /* Narrows a match for Envoy: the whole value of this header must match the expression too. */
 void fuse_match_narrow(ROUTE(RouteMatch) * match, const char *header, const char *regex,
                        struct chassis_arena *arena);
+/* The same, but it must not match. */
+void fuse_match_exclude(ROUTE(RouteMatch) * match, const char *header, const char *regex,
+                        struct chassis_arena *arena);
 /* `side_effects`: of requests that must not be repeated once they were sent. */
 ROUTE(RouteAction) * fuse_action_build(const struct fuse_route *route, enum fuse_audience audience,
                                        bool side_effects, struct chassis_arena *arena);

@@ -4,6 +4,7 @@
 #include "fuse/control_plane/contract.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/xds/resources/filters.h"
+#include "fuse/xds/resources/names.h"
 #include "fuse/xds/resources/part.h"
 
 #include <chassis/message.h>
@@ -19,6 +20,8 @@ enum {
 struct building {
     const struct fuse_resource_source *source;
     const char *listener; /* NULL: for proxyless clients */
+    const char *plain;    /* see fuse_listener_plain_selector */
+    bool plain_only;      /* the present routes are not for requests that were HTTPS */
     struct fuse_entrance entrance;
     enum fuse_audience audience;
     bool has_any_host;
@@ -29,8 +32,14 @@ struct building {
 
 static void append_route(struct building *b, ROUTE(Route) * route)
 {
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    if (b->plain_only) {
+        fuse_match_exclude(route->match, "x-forwarded-proto", "https", &arena);
+    }
     chassis_buf_clear(&b->piece);
     chassis_encode(route, &b->piece);
+    chassis_arena_fini(&arena);
     wire_append_bytes(&b->vhost, FIELD_ROUTES, chassis_buf_view(&b->piece));
 }
 
@@ -71,26 +80,113 @@ static void refuse_dots_of_rewrite(struct building *b, const struct fuse_route *
     }
 }
 
-static void append_forward(struct building *b, const struct fuse_route *from,
+/* One of the routes that Envoy gets for a route of ours. */
+struct variant {
+    const struct fuse_route *route;
+    ROUTE(RouteMatch) match; /* a copy can be narrowed by itself */
+    bool side_effects;
+    const struct fuse_headers *of_target; /* if the proxy answers for that target */
+    enum { AS_IT_IS, ALLOWED_ORIGIN, CLOSED } kind;
+};
+
+static void append_variant(struct building *b, struct variant v, struct chassis_arena *arena)
+{
+    const struct fuse_filters *f = v.route->filters;
+    ROUTE(Route) *route = ROUTE_NEW(arena, route);
+    route->name = fuse_message_text(v.route->name);
+    route->match = &v.match;
+    route->action_case = ENVOY__CONFIG__ROUTE__V3__ROUTE__ACTION_ROUTE;
+    if (v.kind == CLOSED) {
+        route->route = ROUTE_NEW(arena, route_action);
+        route->route->cluster_specifier_case =
+            ENVOY__CONFIG__ROUTE__V3__ROUTE_ACTION__CLUSTER_SPECIFIER_CLUSTER;
+        route->route->cluster = fuse_message_text(FUSE_CLOSED_CLUSTER);
+    } else if (f->redirect.status != 0) {
+        fuse_filters_redirect(route, &f->redirect, v.route, &b->entrance, arena);
+    } else if (f->respond.status != 0) {
+        fuse_filters_respond(route, &f->respond, arena);
+    } else {
+        route->route = fuse_action_build(v.route, b->audience, v.side_effects, arena);
+    }
+    if (v.kind == ALLOWED_ORIGIN) {
+        fuse_filters_allow_origin(route, &f->cors, arena);
+    }
+    if (b->audience == FUSE_FOR_ENVOY && f != &fuse_no_filters) {
+        fuse_filters_headers(route, f, v.of_target, arena);
+        fuse_http_filters_configure(route, v.route, arena);
+    }
+    append_route(b, route);
+}
+
+/* Envoy's filter for CORS skips a route that does not forward. So preflight requests get a route
+ * that does, which they never leave, and each allowed origin gets one with the headers. */
+static void append_with_cors(struct building *b, struct variant v, struct chassis_arena *arena)
+{
+    const struct fuse_filters *f = v.route->filters;
+    if (f->cors.n_origins != 0 && (f->redirect.status != 0 || f->respond.status != 0)) {
+        struct variant preflight = v;
+        preflight.kind = CLOSED;
+        fuse_match_narrow(&preflight.match, ":method", "OPTIONS", arena);
+        fuse_match_narrow(&preflight.match, "origin", ".+", arena);
+        fuse_match_narrow(&preflight.match, "access-control-request-method", ".+", arena);
+        append_variant(b, preflight, arena);
+        for (unsigned i = 0; i < f->cors.n_origins; i++) {
+            struct variant allowed = v;
+            allowed.kind = ALLOWED_ORIGIN;
+            fuse_match_narrow(&allowed.match, "origin",
+                              fuse_http_filters_origin(f->cors.origins[i], arena), arena);
+            append_variant(b, allowed, arena);
+        }
+    }
+    append_variant(b, v, arena);
+}
+
+/* A weighted cluster cannot change the path or answer, so each target gets a route. Envoy compares
+ * one random number of the request with the shares of all routes, so those are running sums. */
+static void append_each_target(struct building *b, struct variant v, struct chassis_arena *arena)
+{
+    enum { MILLION = 1000000 };
+    const struct fuse_route *route = v.route;
+    uint64_t total = 0, sum = 0;
+    for (unsigned i = 0; i < route->n_targets; i++) {
+        total += route->targets[i].weight;
+    }
+    for (unsigned i = 0; i < route->n_targets && sum < total; i++) {
+        struct fuse_target targets[FUSE_LIST_MAX];
+        for (unsigned k = 0; k < route->n_targets; k++) {
+            targets[k] = route->targets[k];
+            targets[k].weight = k == i ? targets[k].weight : 0;
+        }
+        struct fuse_filters filters = fuse_filters_of_target(route->filters, i);
+        struct fuse_route only = *route;
+        only.targets = targets;
+        only.filters = &filters;
+        struct variant one = v;
+        one.route = &only;
+        one.of_target = fuse_target_is_answered(&filters, i) ? &filters.of_targets[i] : NULL;
+        sum += targets[i].weight;
+        one.match.runtime_fraction =
+            sum < total ? fuse_message_share(arena, (uint32_t)(sum * MILLION / total)) : NULL;
+        if (targets[i].weight != 0) {
+            append_with_cors(b, one, arena);
+        }
+    }
+}
+
+/* A proxyless client cannot ask an authorization server, so its calls of such a route fail. */
+static void append_forward(struct building *b, const struct fuse_route *route,
                            ROUTE(RouteMatch) * match, bool side_effects,
                            struct chassis_arena *arena)
 {
-    ROUTE(Route) *route = ROUTE_NEW(arena, route);
-    route->name = fuse_message_text(from->name);
-    route->match = match;
-    if (from->filters->redirect.status != 0) {
-        fuse_filters_redirect(route, &from->filters->redirect, from, &b->entrance, arena);
-    } else if (from->filters->respond.status != 0) {
-        fuse_filters_respond(route, &from->filters->respond, arena);
+    struct variant v = {.route = route, .match = *match, .side_effects = side_effects};
+    if (b->audience == FUSE_FOR_PROXYLESS) {
+        v.kind = route->filters->auth != NULL ? CLOSED : AS_IT_IS;
+        append_variant(b, v, arena);
+    } else if (route->filters->actions != NULL) {
+        append_each_target(b, v, arena);
     } else {
-        route->action_case = ENVOY__CONFIG__ROUTE__V3__ROUTE__ACTION_ROUTE;
-        route->route = fuse_action_build(from, b->audience, side_effects, arena);
+        append_with_cors(b, v, arena);
     }
-    if (b->audience == FUSE_FOR_ENVOY && from->filters != &fuse_no_filters) {
-        fuse_filters_headers(route, from->filters, arena);
-        fuse_http_filters_configure(route, from->filters, arena);
-    }
-    append_route(b, route);
 }
 
 /* Envoy can limit only a whole retry policy to some methods, so those get a route of their own. */
@@ -149,8 +245,14 @@ static void begin_host(struct building *b, const char *host, const char *domain)
     vhost.name = fuse_message_text(host);
     vhost.n_domains = 1;
     vhost.domains = domains;
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    if (b->audience == FUSE_FOR_ENVOY) {
+        fuse_http_filters_of_host(&vhost, &arena);
+    }
     chassis_buf_clear(&b->vhost);
     chassis_encode(&vhost, &b->vhost);
+    chassis_arena_fini(&arena);
 }
 
 static void append_redirect_to_https(struct building *b)
@@ -173,8 +275,14 @@ static bool append_host(const char *host, void *data)
     struct building *b = data;
     begin_host(b, host, host);
     refuse_dots(b);
-    fuse_snapshot_each_entry(b->source->snapshot, host, b->listener, append_entry, b);
-    if (b->entrance.https_port != 0) {
+    if (b->plain != NULL) {
+        b->plain_only = true;
+        fuse_snapshot_each_candidate(b->source->snapshot, host, b->plain, append_entry, b);
+        append_redirect_to_https(b);
+        b->plain_only = false;
+    }
+    fuse_snapshot_each_candidate(b->source->snapshot, host, b->listener, append_entry, b);
+    if (b->entrance.https_port != 0 && b->plain == NULL) {
         append_redirect_to_https(b);
     }
     b->has_any_host = b->has_any_host || strcmp(host, "*") == 0;
@@ -207,6 +315,7 @@ bool fuse_routes_build(const struct fuse_resource_source *source, const char *na
     chassis_encode(&head, out);
     if (listener != NULL) {
         b.listener = fuse_listener_selector(listener);
+        b.plain = fuse_listener_plain_selector(listener);
         b.entrance = fuse_listener_entrance(listener);
         b.audience = FUSE_FOR_ENVOY;
         fuse_snapshot_each_host(source->snapshot, b.listener, append_host, &b);

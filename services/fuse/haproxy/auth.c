@@ -1,0 +1,101 @@
+#include "fuse/haproxy/auth.h"
+
+#include "fuse/haproxy/text.h"
+
+#define IF_LUA ".if feature(LUA)\n"
+
+/* The buffer holds the headers, the largest body, and more. So a body that fills it is too large. */
+enum { HEAD_BYTES_MAX = 16384, SPARE_BYTES = 8192 };
+
+static const uint8_t script[] = {
+#include "auth.lua.inc"
+};
+
+struct chassis_view fuse_auth_script(void)
+{
+    return chassis_view(script, sizeof script);
+}
+
+static void write_path(const char *before, const char *directory, const char *name,
+                       struct chassis_buf *out)
+{
+    chassis_buf_printf(out, "'%s", before);
+    fuse_text_inner(out, directory);
+    chassis_buf_printf(out, "/%s'", name);
+}
+
+/* Other threads than the first load it after default-path has ended, so the path is absolute. */
+void fuse_auth_write_global(const char *directory, const char *name, struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, IF_LUA "    lua-load-per-thread ");
+    write_path("", directory, name, out);
+    chassis_buf_append_str(out, "\n.endif\n");
+}
+
+void fuse_auth_write_frontend(const char *directory, struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, "frontend auth\n    bind ");
+    write_path("unix@", directory, "auth.sock", out);
+    chassis_buf_append_str(out, " mode 600\n"
+                                "    http-request set-var(txn.n) req.fhdr(x-fuse-backend,1)\n"
+                                "    http-request del-header x-fuse-backend\n"
+                                "    use_backend %[var(txn.n)]\n\n");
+}
+
+static void write_refusal(const char *why, const char *condition, struct chassis_buf *out)
+{
+    chassis_buf_printf(
+        out, "    http-request return status 503 content-type text/plain string \"%s\\n\"%s\n", why,
+        condition);
+}
+
+void fuse_auth_write_closed(const char *why, struct chassis_buf *out)
+{
+    write_refusal(why, "", out);
+}
+
+/* An argument cannot be empty, so each name follows a comma, and another ends the list. */
+static void write_names(const char *const *names, unsigned n, struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, " '");
+    for (unsigned i = 0; i < n; i++) {
+        chassis_buf_append_byte(out, ',');
+        fuse_text_inner(out, names[i]);
+    }
+    chassis_buf_append_str(out, ",'");
+}
+
+void fuse_auth_write_rules(const struct fuse_auth *auth, const char *directory, const char *backend,
+                           struct chassis_buf *out)
+{
+    if (auth->body_bytes_max != 0) {
+        chassis_buf_printf(
+            out,
+            "    http-request return status 414 if { url,length gt %d }\n"
+            "    http-request return status 431 if { req.hdrs,length gt %d }\n"
+            "    http-request wait-for-body time 30s unless { req.body_size gt %u }\n"
+            "    http-request return status 413 if { req.body_size gt %u }\n",
+            SPARE_BYTES / 2, HEAD_BYTES_MAX, (unsigned)auth->body_bytes_max,
+            (unsigned)auth->body_bytes_max);
+    }
+    chassis_buf_append_str(out, IF_LUA "    http-request lua.authorize ");
+    write_path("unix@", directory, "auth.sock", out);
+    chassis_buf_printf(out, " %s '", backend);
+    fuse_text_inner(out, auth->path_prefix);
+    chassis_buf_append_str(out, "/'");
+    write_names(auth->request_headers, auth->n_request_headers, out);
+    write_names(auth->response_headers, auth->n_response_headers, out);
+    chassis_buf_printf(out, " %s %llu\n.else\n", auth->body_bytes_max != 0 ? "body" : "none",
+                       (unsigned long long)auth->timeout_ms);
+    fuse_auth_write_closed("HAProxy needs Lua to ask an authorization server", out);
+    chassis_buf_append_str(out, ".endif\n");
+    write_refusal("the authorization server has failed", " unless { var(txn.y) -m found }", out);
+}
+
+uint32_t fuse_auth_buffer(const struct fuse_auth *auth)
+{
+    enum { KIB = 1024 };
+    return auth->body_bytes_max == 0
+               ? 0
+               : (auth->body_bytes_max + KIB - 1) / KIB * KIB + HEAD_BYTES_MAX + SPARE_BYTES;
+}

@@ -1,0 +1,26 @@
+/* A route's authorization server, which HAProxy asks through the script auth.lua.
+ *
+ *   request ──▶ the route's backend: the script ──▶ frontend "auth" ──▶ the server's backend
+ *
+ * So the server is reached like any target: balanced, with TLS, and changed without a reload.
+ * Invariants: a request passes only if the script has set txn.y. It gets 503 if the script fails, or
+ * if HAProxy was built without Lua.
+ * Threads: any. */
+#ifndef FUSE_HAPROXY_AUTH_H
+#define FUSE_HAPROXY_AUTH_H
+
+#include "fuse/control_plane/filters.h"
+
+struct chassis_view fuse_auth_script(void);
+/* The lines of the global section. `script` is the name of the file with that text. */
+void fuse_auth_write_global(const char *directory, const char *script, struct chassis_buf *out);
+void fuse_auth_write_frontend(const char *directory, struct chassis_buf *out);
+/* The lines of a route's backend. `backend` is that of the server. */
+void fuse_auth_write_rules(const struct fuse_auth *auth, const char *directory, const char *backend,
+                           struct chassis_buf *out);
+/* A line that refuses every request. `why` is a constant text without quotes. */
+void fuse_auth_write_closed(const char *why, struct chassis_buf *out);
+/* The size of a buffer that holds the body which the server gets; 0 = any. */
+uint32_t fuse_auth_buffer(const struct fuse_auth *auth);
+
+#endif
