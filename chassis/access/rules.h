@@ -14,12 +14,16 @@
 #define ACCESS_RULES_KEY    "rules"
 #define ACCESS_TOKEN_PREFIX "draft_"
 #define ACCESS_ANYONE       "anyone"
+/* The platform's services register this key, since they enforce the rules. Blueprint sets its value
+ * to the caller that has registered. */
+#define ACCESS_METADATA "draft.access"
 
 enum {
     ACCESS_RULES_BYTES_MAX = 256 << 10,
     ACCESS_NAME_MAX = 128, /* of a role or a token */
     ACCESS_TEXT_MAX = 512, /* of a caller, a pattern or a type */
     ACCESS_HASH_LEN = 32,
+    ACCESS_TOKEN_LEN = 46, /* the prefix, and 160 random bits in hexadecimal */
 };
 
 /* The numbers of these two are those of the contract. */
@@ -68,6 +72,7 @@ struct access_rules {
     struct chassis_view *change_streams;
     size_t n_permissions, n_bindings, n_tokens, n_change_streams;
     struct chassis_view issuer;
+    bool has_builtins; /* some binding is of a built-in role */
     struct chassis_arena arena;
 };
 
@@ -75,11 +80,11 @@ struct access_rules {
 struct access_caller {
     const struct chassis_view *names;
     size_t n;
-    bool writes; /* the call changes something, so the role viewer lets it consume nothing */
+    bool writes; /* the call changes something, so the role viewer does not count */
 };
 
 struct access_need {
-    enum access_right right;
+    enum access_right right;  /* ACCESS_NO_RIGHT: any name will do */
     struct chassis_view name; /* of routes: the host, "*.suffix" or "*" */
     struct chassis_view type; /* of records: the message's full name; empty = all types */
     bool prefix;              /* all names that begin with `name` */
@@ -103,6 +108,8 @@ int access_rules_change(const struct access_rules *rules, const struct access_ru
                         const struct access_rules *remove, struct chassis_buf *out,
                         struct chassis_error *err);
 int access_check_caller(struct chassis_view caller, struct chassis_error *err);
+int access_check_permission(enum access_right right, struct chassis_view pattern,
+                            struct chassis_view type, struct chassis_error *err);
 
 /* --- decide.c; the mode does not count here --- */
 
@@ -125,8 +132,14 @@ const struct access_token *access_token_by_hash(const struct access_rules *rules
 /* Whether a stream has Blueprint's changes, or by its name is one for their dead letters. */
 bool access_is_change_stream(const struct access_rules *rules, struct chassis_view stream);
 
+/* What it takes to see all that those changes show. */
+enum { ACCESS_CHANGE_NEEDS = 3 };
+extern const struct access_need access_change_needs[ACCESS_CHANGE_NEEDS];
+/* The name by which a caller is shown. */
+struct chassis_view access_name_of(const struct access_caller *caller, enum access_right right);
+
 /* What it takes to read or write records. `kind` is a type URL or a type. Routes that are kept as
- * records need the right on all routes. */
+ * records need the right on all routes. Every caller with a name may read the rules. */
 struct access_need access_need_of_records(bool write, struct chassis_view kind,
                                           struct chassis_view key, bool prefix);
 /* The need that a pattern stands for, and back. */

@@ -39,11 +39,12 @@ struct informer_options {
     struct chassis_client *client;
     struct chassis_executor *executor;
     struct chassis_logger *log;
-    const char *kind;    /* of the records; NULL = follow processes */
-    const char *prefix;  /* of the records' keys; NULL = all */
-    const char *name;    /* of the processes; NULL = all */
-    unsigned page_size;  /* 0 = 1,000 */
-    unsigned silence_ms; /* after which a watch of records leaves its node; 0 = 2,000 */
+    const char *kind;      /* of the records; NULL = follow processes */
+    const char *prefix;    /* of the records' keys; NULL = all */
+    const char *name;      /* of the processes; NULL = all */
+    unsigned page_size;    /* 0 = 1,000 */
+    unsigned silence_ms;   /* after which a watch of records leaves its node; 0 = 2,000 */
+    unsigned pause_max_ms; /* between attempts; 0 = 5,000 */
     const struct informer_ops *ops;
     void *data;
 };

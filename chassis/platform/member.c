@@ -27,6 +27,7 @@
 #include "auth/name.h"
 #include "base/hex.h"
 #include "platform/registry_impl.h"
+#include "access/rules.h"
 
 enum { NONCE_LIFE_S = 90, ANSWER_MIN_MS = 1000, INTERVAL_MIN_MS = 100, INTERVAL_MAX_MS = 60000 };
 enum { FINALIZE_MS = 1000, FINALIZE_PAUSE_MS = 100 }; /* of one attempt, and between two */
@@ -180,10 +181,18 @@ static void on_report_due(struct chassis_timer *timer)
     member_report_now(chassis_container_of(timer, struct chassis_registry, member.next_report));
 }
 
+static void announce(const struct chassis_registry *r, unsigned access_mode)
+{
+    if (r->options.access_mode != NULL) {
+        r->options.access_mode(r->options.data, access_mode);
+    }
+}
+
 static void on_answer(void *data, const void *message)
 {
     struct chassis_registry *r = data;
     const SD(ClusterDetails) *details = message;
+    announce(r, details->access_mode);
     nodes_learn(r, details->nodes, details->n_nodes);
     registry_learn_keys(r, details->node_keys, details->n_node_keys);
     if (details->token != NULL && details->token->jwt[0] != '\0') {
@@ -300,6 +309,9 @@ static void on_lost(void *data, int code, const char *text)
         return;
     }
     chassis_cancel(r->loop, &m->next_report);
+    if (code == CHASSIS_PERMISSION_DENIED && strstr(text, "has no right") != NULL) {
+        announce(r, ACCESS_ON);
+    }
     if (code == CHASSIS_UNAUTHENTICATED || code == CHASSIS_NOT_FOUND) {
         m->pid[0] = '\0';
         m->nonce_ns = 0;

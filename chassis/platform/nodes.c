@@ -110,7 +110,7 @@ unsigned nodes_next(const struct chassis_registry *r, unsigned node)
     return node;
 }
 
-static int new_client(const struct chassis_registry *r, const char *target,
+static int new_client(struct chassis_registry *r, const char *target,
                       struct chassis_client **ret_client, struct chassis_error *err)
 {
     struct chassis_client_options options = {
@@ -122,6 +122,8 @@ static int new_client(const struct chassis_registry *r, const char *target,
         .timeout_ms = r->options.call_timeout_ms,
         .attempts_max = 1, /* the session tries again, at another node */
         .keepalive_ms = RPC_KEEPALIVE_SHORT_MS,
+        .token_now = registry_token_for_blueprint,
+        .token_data = r,
     };
     return chassis_client_new(&options, ret_client, err);
 }

@@ -19,6 +19,7 @@
 #include "rpc/client/resolver.h"
 
 struct chassis_registry;
+struct chassis_token_file;
 
 struct chassis_registry_options {
     const char *const *entrypoints; /* Blueprint nodes: host:port or http(s)://host:port */
@@ -30,6 +31,11 @@ struct chassis_registry_options {
     uint64_t backoff_min_ms;             /* 0 = 100 */
     uint64_t backoff_max_ms;  /* 0 = 10,000; never more than the interval between reports */
     uint64_t call_timeout_ms; /* of Initialize; 0 = 3,000 */
+    /* Optional: the token for Blueprint, and for others until the process is registered. */
+    struct chassis_token_file *token_file;
+    /* Optional, on the loop: the mode of the access rules, before the keys of tokens are used. */
+    void (*access_mode)(void *data, unsigned mode);
+    void *data;
 };
 int chassis_registry_open(const struct chassis_registry_options *options,
                           struct chassis_registry **ret_registry, struct chassis_error *err);

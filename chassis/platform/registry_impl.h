@@ -89,6 +89,7 @@ bool nodes_connect(struct chassis_registry *r, unsigned *node, struct session *s
 /* tokens.c */
 void registry_learn_keys(struct chassis_registry *r, SD(NodeKey) *const *keys, size_t n);
 void registry_set_token(struct chassis_registry *r, const char *token); /* "" = none */
+void registry_token_for_blueprint(void *registry, struct chassis_buf *out);
 
 /* member.c */
 void member_report_now(void *registry);

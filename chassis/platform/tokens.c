@@ -2,6 +2,7 @@
 #include <time.h>
 
 #include "platform/registry_impl.h"
+#include "auth/token_file.h"
 
 enum { ASK_KEYS_NS = 1000000000 }; /* between early reports for unknown keys */
 
@@ -35,8 +36,22 @@ void registry_set_token(struct chassis_registry *r, const char *token)
 void chassis_registry_token(struct chassis_registry *r, struct chassis_buf *out)
 {
     pthread_mutex_lock(&r->mutex);
+    bool registered = r->token.len != 0;
     chassis_buf_append_view(out, chassis_buf_view(&r->token));
     pthread_mutex_unlock(&r->mutex);
+    if (!registered && r->options.token_file != NULL) {
+        chassis_token_file_now(r->options.token_file, out);
+    }
+}
+
+void registry_token_for_blueprint(void *registry, struct chassis_buf *out)
+{
+    struct chassis_registry *r = registry;
+    if (r->options.token_file != NULL) {
+        chassis_token_file_now(r->options.token_file, out);
+    } else {
+        chassis_registry_token(r, out);
+    }
 }
 
 /* The key may be a new node's. The answer to a report has all keys, so one is sent now. */

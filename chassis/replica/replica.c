@@ -74,6 +74,10 @@ static bool watched(void *data)
 /* Watchers compare their position with the new store's floor by themselves. */
 static void restored(void *data)
 {
+    struct replica *r = data;
+    if (r->restored != NULL) {
+        r->restored(r);
+    }
     committed(data, 0);
 }
 

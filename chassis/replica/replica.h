@@ -45,6 +45,7 @@ struct replica {
     /* The revision of `change` has jumped already. */
     int (*recover)(struct replica *replica, struct replica_change *change,
                    const struct chassis_recovery *recovery, struct chassis_error *err);
+    void (*restored)(struct replica *replica); /* apply thread; also before the start */
 };
 
 struct chassis_state_machine replica_machine(struct replica *replica);

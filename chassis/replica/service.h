@@ -51,6 +51,8 @@ struct replica_watch_options {
     const void *(*event_message)(struct chassis_arena *arena, const void *event);
     const void *(*batch_message)(struct chassis_arena *arena,
                                  const struct replica_feed_batch *batch);
+    /* Optional, with the first: whether this watcher gets an event. It then shares no messages. */
+    bool (*wants)(struct chassis_call *call, const void *event);
 };
 /* Serve a server stream from a history. The method must run on the loop.
  * A slow client costs at most the rest of one batch. */

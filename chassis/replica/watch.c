@@ -15,10 +15,14 @@ struct watch_call {
 };
 
 /* Each message becomes a block: its length, then its bytes. */
-static void encode(const struct replica_watch_options *o, struct replica_feed_batch *batch)
+static void encode(const struct watch_call *w, struct replica_feed_batch *batch,
+                   struct chassis_buf *out)
 {
-    struct chassis_buf *out = &batch->encoded;
+    const struct replica_watch_options *o = &w->options;
     for (size_t i = 0; i < (o->batch_message != NULL ? 1 : batch->n); i++) {
+        if (o->wants != NULL && !o->wants(w->call, batch->events[i])) {
+            continue;
+        }
         const void *message = o->batch_message != NULL
                                   ? o->batch_message(&batch->arena, batch)
                                   : o->event_message(&batch->arena, batch->events[i]);
@@ -54,15 +58,17 @@ static int send_batch(struct replica_watcher *watcher, struct replica_feed_batch
     if (w->pending.len != 0) {
         return CHASSIS_RESOURCE_EXHAUSTED;
     }
-    if (batch->encoded.len == 0) {
-        encode(&w->options, batch);
+    struct chassis_buf own = {0}, *encoded = w->options.wants != NULL ? &own : &batch->encoded;
+    if (encoded->len == 0) {
+        encode(w, batch, encoded);
     }
-    struct chassis_view all = chassis_buf_view(&batch->encoded), left;
+    struct chassis_view all = chassis_buf_view(encoded), left;
     int r = send_blocks(w, all, &left);
     if (r == CHASSIS_RESOURCE_EXHAUSTED && left.len < all.len) {
         chassis_buf_append_view(&w->pending, left);
         r = 0;
     }
+    chassis_buf_fini(&own);
     return r;
 }
 

@@ -18,8 +18,9 @@ chassis_module(NAME rpc LAYER 3
             client/ejection.c client/hedge.c client/outgoing.c client/stream_states.c client/throttle.c
 
             socket/accept.c socket/coalesce.c socket/disconnect.c socket/inflow.c socket/window.c
-    DEPS base log metrics os proto auth trace
+    DEPS base log metrics os proto auth trace access
     LIBS outside::grpc draft_proto_cluster draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)
 target_sources(chassis_rpc PRIVATE actions.c load.c)
 target_sources(chassis_rpc PRIVATE decide.c relay.c overload/jam.c overload/queue.c overload/rate.c overload/shed.c)
 target_sources(chassis_rpc PRIVATE actor.c client/reflect.c)
+target_sources(chassis_rpc PRIVATE guard.c guard_caller.c guard_streams.c)

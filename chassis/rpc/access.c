@@ -14,6 +14,7 @@
 #include "rpc/actor.h"
 #include "rpc/grpc_env.h"
 #include "rpc/server_impl.h"
+#include "rpc/guard_impl.h"
 
 enum {
     NONCE_LEN = 16,
@@ -325,20 +326,20 @@ static void resolve_token(struct rpc_access *a, struct chassis_call *call,
 {
     const char *bearer = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
     struct chassis_auth_claims claims = {0};
-    if (bearer == NULL || token_check(a, bearer, &claims, err) != 0) {
+    if (bearer == NULL || strncmp(bearer, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 ||
+        token_check(a, bearer, &claims, err) != 0) {
         return;
     }
     raise(&call->peer, CHASSIS_ACCESS_SERVICE);
     call->peer.process = keep(call, claims.process);
     call->peer.actor = keep(call, claims.name[0] != '\0' ? claims.name : claims.process);
+    call->service = call->peer.actor;
 }
 
 static void resolve_actor(struct chassis_call *call)
 {
     char name[CHASSIS_ACTOR_BYTES_MAX + 1];
-    const char *header = call->peer.access >= CHASSIS_ACCESS_OPERATOR
-                             ? chassis_call_metadata(call, CHASSIS_ACTOR_HEADER)
-                             : NULL;
+    const char *header = chassis_call_metadata(call, CHASSIS_ACTOR_HEADER);
     if (header != NULL && rpc_actor_decode(header, name)) {
         call->peer.actor = keep(call, name);
     }
@@ -366,7 +367,8 @@ static bool call_has_header(const void *request, const char *name)
     return call->ops->header(call, name, &value);
 }
 
-void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct chassis_error *err)
+static void resolve_class(struct rpc_access *a, struct chassis_call *call,
+                          struct chassis_error *err)
 {
     struct chassis_transport_peer from = {0};
     struct chassis_peer *peer = &call->peer;
@@ -409,7 +411,25 @@ void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct 
         raise(peer, CHASSIS_ACCESS_PEER);
     }
     call->proved_operator = call->proved_operator || peer->access == CHASSIS_ACCESS_PEER;
-    resolve_actor(call);
+}
+
+void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct chassis_error *err)
+{
+    struct chassis_error own;
+    bool rules = guard_mode(call->server) != ACCESS_OFF;
+    if (rules && err == NULL) {
+        err = &own;
+        chassis_error_clear(err);
+    }
+    resolve_class(a, call, err);
+    /* A role does not let its holder act under another name. */
+    bool names_actor = !call->relayed && call->peer.access >= CHASSIS_ACCESS_OPERATOR;
+    if (rules) {
+        rpc_guard_identify(call, err);
+    }
+    if (names_actor) {
+        resolve_actor(call);
+    }
 }
 
 const char *rpc_access_name(enum chassis_access access)
@@ -440,6 +460,10 @@ int rpc_access_check(struct rpc_access *a, struct chassis_call *call, struct cha
         return chassis_error_set(
             err, CHASSIS_PERMISSION_DENIED, "'%s' is only for calls that another node relays%s%s",
             call->method->method->path, tried ? ": " : "", tried ? why.text : "");
+    }
+    int by_rules = want != CHASSIS_ACCESS_PEER ? rpc_guard_admit(call, err) : GUARD_BY_CLASS;
+    if (by_rules != GUARD_BY_CLASS) {
+        return by_rules;
     }
     if (call->peer.access >= want) {
         return 0;

@@ -7,6 +7,7 @@
 #include "rpc/deliver.h"
 #include "rpc/interceptors.h"
 #include "rpc/server_impl.h"
+#include "rpc/guard_impl.h"
 
 enum { SEND_STANDS_MS = 30000 }; /* a worker's longest wait for a stalled client */
 
@@ -51,6 +52,9 @@ void chassis_call_unref(struct chassis_call *call)
     rpc_children_fini(call);
     rpc_intercept_release(call);
     rpc_span_release(call);
+    if (call->guard != NULL) {
+        rpc_guard_release(call);
+    }
     if (call->ops->freed != NULL) {
         call->ops->freed(call->transport);
     }
@@ -317,7 +321,7 @@ static int wait_writable(struct chassis_call *call, unsigned seen)
 
 static int call_send(struct chassis_call *call, const void *message, struct chassis_view encoded)
 {
-    int rc = rpc_call_check_answer(call, message) ? 0 : CHASSIS_INTERNAL;
+    int rc = rpc_call_check_answer(call, message) || is_over(call) ? 0 : CHASSIS_INTERNAL;
     while (rc == 0) {
         if (is_over(call)) {
             return CHASSIS_CANCELLED;

@@ -130,6 +130,10 @@ struct chassis_call {
     bool relayed;         /* by another node; `peer` is who called there */
     void *relay_slot;
     struct chassis_peer peer;
+    const char *service;                     /* the name in its process token; NULL = none */
+    struct guard_call *guard;                /* NULL while there are no access rules */
+    atomic_bool unchecked;                   /* a stream that began while they were off */
+    bool lasts;                              /* the guard treats it as a stream */
     const struct chassis_access_token *user; /* NULL: none has been verified */
     struct chassis_logger *logger;           /* child, made on first use */
 

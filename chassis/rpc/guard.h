@@ -35,6 +35,9 @@ int access_check_changes(struct chassis_call *call, struct chassis_error *err);
 /* Before the checks of a unary call that waits long: it is treated as a stream. It needs on_cancel. */
 void access_lasts(struct chassis_call *call);
 
+/* While the rules are off: the stream ends when they are switched on, even that of an operator. */
+void access_end_when_on(struct chassis_call *call);
+
 /* Before a list or watch is filtered. A stream then ends with UNAVAILABLE when the caller's
  * permissions with this right change. Fails if the caller's token does not hold, or the rules are not
  * known. */
@@ -42,21 +45,29 @@ int access_begin_filter(struct chassis_call *call, enum access_right right,
                         struct chassis_error *err);
 /* Whether the caller may see one item. Only a dry run remembers the denial, unless `remember`. */
 bool access_shows(struct chassis_call *call, const struct access_need *need, bool remember);
+/* Whether a check would pass. Nothing is remembered. */
+bool access_passes(struct chassis_call *call, const struct access_need *need);
 
 /* ACCESS_OPERATOR also for callers of class operator or peer. Bindings count unless the rules are off. */
 enum access_builtin access_builtin_role(struct chassis_call *call);
 /* The caller's names, also while the rules are off. The first is the one that denials show. */
 struct access_caller access_caller_of(struct chassis_call *call);
+/* An operator or a peer by the configuration, whatever the rules say. */
+bool access_is_exempt(struct chassis_call *call);
+struct chassis_server *access_server_of(const struct chassis_call *call);
 
 /* ---- for the service; any thread ---- */
 
 /* Before the server starts. `name` is the service's, for the right `call`. The methods of `paths` check
  * rights by themselves: callers below their class may reach them, and `call` is not asked for. The
- * list ends with NULL. All is borrowed. */
+ * list ends with NULL. A caller without a name reaches them if `anyone` has one of `rights`, which are
+ * bits as in struct access_need. All is borrowed. */
 void access_guard_set_name(struct chassis_server *server, const char *name);
-void access_guard_set_methods(struct chassis_server *server, const char *const *paths);
+void access_guard_set_methods(struct chassis_server *server, const char *const *paths,
+                              unsigned rights);
 /* The issuer whose tokens the server's `verify_user` accepts, and the claim with a user's groups. */
 void access_guard_set_issuer(struct chassis_server *server, const char *issuer, const char *groups);
+const char *access_guard_issuer(const struct chassis_server *server); /* NULL: none */
 
 /* Takes the rules. NULL: they are on but not known, so only operators are served. */
 void access_guard_set_rules(struct chassis_server *server, struct access_rules *rules);

@@ -102,6 +102,7 @@ bool rpc_relay_resolve(struct chassis_call *call, struct chassis_error *err)
     call->peer.name = read_text(call, &reader);
     call->peer.process = read_text(call, &reader);
     call->peer.actor = read_text(call, &reader);
+    call->service = call->peer.process[0] != '\0' ? call->peer.actor : NULL;
     call->proved_operator = (flags & PROVED) != 0;
     call->relayed = true;
     return true;

@@ -11,6 +11,7 @@
 #include "rpc/deliver.h"
 #include "rpc/quota.h"
 #include "rpc/server_impl.h"
+#include "rpc/guard_impl.h"
 
 #define DEFAULT(field, value)                                                                      \
     do {                                                                                           \
@@ -56,6 +57,7 @@ int chassis_server_new(const struct chassis_server_options *options,
     server->options.listeners = server->listeners;
     server->log = chassis_log_module("rpc");
     server->access = rpc_access_new(options);
+    server->guard = rpc_guard_new();
     server->recent = chassis_recent_new();
     rpc_actions_init(&server->actions);
     server->shed = rpc_shed_new(options);
@@ -378,6 +380,7 @@ void chassis_server_free(struct chassis_server *server)
     chassis_arena_fini(&server->arena);
     rpc_health_free(server->health);
     rpc_access_free(server->access);
+    rpc_guard_free(server->guard);
     chassis_recent_free(server->recent);
     rpc_actions_fini(&server->actions);
     rpc_shed_free(server->shed);

@@ -22,6 +22,7 @@ struct chassis_method_metrics {
     struct chassis_histogram *seconds;
     struct overload_method overload;
     struct overload_jam jam;
+    atomic_uchar checks_rights;                /* the guard's; 0 = not looked up yet */
     bool has_actions;                          /* see actions.h */
     const struct chassis_server_method *older; /* the list of all methods, unlisted ones too */
 };
@@ -45,6 +46,8 @@ struct chassis_server {
     _Atomic(const struct chassis_server_method *) newest_method;
 
     struct rpc_access *access;
+    struct rpc_guard *guard;
+    atomic_int access_mode; /* enum access_mode */
     struct chassis_recent *recent;
     struct rpc_actions actions;
     struct rpc_health *health;

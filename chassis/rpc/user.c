@@ -5,8 +5,9 @@
 #include "base/view.h"
 #include "rpc/call_impl.h"
 #include "rpc/server_impl.h"
+#include "rpc/guard_impl.h"
 
-static int verify(struct chassis_call *call, struct chassis_error *err)
+int rpc_user_verify(struct chassis_call *call, struct chassis_error *err)
 {
     const struct chassis_server_options *o = &call->server->options;
     if (call->user != NULL) {
@@ -40,7 +41,7 @@ static int verify(struct chassis_call *call, struct chassis_error *err)
 int chassis_call_check_scope(struct chassis_call *call, const char *scope,
                              struct chassis_error *err)
 {
-    int rc = verify(call, err);
+    int rc = rpc_user_verify(call, err);
     if (rc == CHASSIS_UNAUTHENTICATED) {
         chassis_call_set_header(call, "www-authenticate", chassis_view_str("Bearer"));
     }
@@ -62,7 +63,7 @@ const char *chassis_call_claim(struct chassis_call *call, const char *name)
 {
     struct chassis_view value;
     if (call->user == NULL) {
-        verify(call, NULL);
+        rpc_user_verify(call, NULL);
     }
     if (call->user == NULL) {
         return NULL;

@@ -1,6 +1,7 @@
 /* The boot stages, in order. Closing undoes the started ones in reverse order. */
 #include "base/fault.h"
 #include "runtime/internal.h"
+#include "runtime/access.h"
 
 /* Jobs may use everything else, so agents start last. The drain stops them first. */
 static int stage_agents(struct chassis *c, struct chassis_error *err)
@@ -73,7 +74,9 @@ static const struct runtime_stage stages[] = {
     {"caches", stage_caches, unstage_caches},
     {"consensus", stage_cluster, unstage_cluster},
     {"rpc", stage_server, unstage_server},
+    {"access", stage_access, unstage_access},
     {"registry", stage_registry, unstage_registry},
+    {"rules", stage_rules, unstage_rules},
     {"brokers", stage_brokers, unstage_brokers},
     {"outboxes", stage_outboxes, unstage_outboxes},
     {"runners", stage_runners, unstage_runners},

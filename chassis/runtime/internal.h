@@ -218,6 +218,11 @@ struct chassis {
     struct chassis_dynamic *types; /* of all services' files: what an Any can hold in JSON */
     struct chassis_http *http;
     struct chassis_registry *registry;
+    struct runtime_access *access;
+    int (*verify_token)(void *data, const char *token, struct chassis_auth_claims *ret_claims,
+                        struct chassis_error *err); /* Blueprint's; NULL = by the registry */
+    void *verify_token_data;
+    const char *issuer;                /* of `verifier` */
     struct chassis_resolver *resolver; /* this and the next: of the registry, else NULL */
     void (*token_now)(void *registry, struct chassis_buf *out);
     struct chassis_routing *routing;

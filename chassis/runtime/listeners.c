@@ -9,6 +9,8 @@
 #include "probe/check.h"
 #include "runtime/console_url.h"
 #include "runtime/internal.h"
+#include "rpc/guard.h"
+#include "runtime/access.h"
 
 enum { LEAVE_TIME_MS = 100 }; /* the drain has waited already */
 
@@ -34,6 +36,9 @@ static int verify_by_registry(void *data, const char *token, struct chassis_auth
                               struct chassis_error *err)
 {
     struct chassis *c = data;
+    if (c->verify_token != NULL && access_guard_mode(c->server) != ACCESS_OFF) {
+        return c->verify_token(c->verify_token_data, token, ret_claims, err);
+    }
     return c->registry != NULL
                ? chassis_registry_verify_token(c->registry, token, ret_claims, err)
                : chassis_error_set(err, CHASSIS_UNAUTHENTICATED,
@@ -259,6 +264,9 @@ int stage_registry(struct chassis *c, struct chassis_error *err)
         .tls = c->tls,
         .ca = c->tls_files.ca,
         .interval_ms = s->report_interval_ms,
+        .token_file = runtime_access_token(c),
+        .access_mode = runtime_access_announced,
+        .data = c,
     };
     int rc = chassis_registry_open(&options, &c->registry, err);
     if (rc == 0) {

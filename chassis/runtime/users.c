@@ -2,6 +2,8 @@
 #include "config/keys.h"
 #include "runtime/internal.h"
 #include "verifier/verifier.h"
+#include "rpc/guard.h"
+#include "runtime/access.h"
 
 /* clang-format off */
 #define KEYS(KEY) \
@@ -11,6 +13,7 @@
     KEY(ca, STRING, "service.identity.ca", NULL, "PEM file of further authorities for the issuer's URLs.") \
     KEY(tenants, LIST, "service.identity.tenants", NULL, "Values of the claim tid that are accepted; none = all, but an issuer that stands for many tenants needs a list.") \
     KEY(scope_claim, STRING, "service.identity.scope_claim", NULL, "Claim with the scopes; default: scope, else scp.") \
+    KEY(groups_claim, STRING, "service.identity.groups_claim", "groups", "Claim with the groups of a user, for access rules.") \
     KEY(id_tokens, BOOL, "service.identity.id_tokens", "false", "Accept ID tokens too, for an issuer whose access tokens look like them.") \
     KEY(strict_type, BOOL, "service.identity.strict_type", "false", "Accept only tokens of the type at+jwt (RFC 9068).")
 /* clang-format on */
@@ -37,6 +40,13 @@ static enum chassis_check_state check_issuer(void *verifier, struct chassis_buf 
     return CHASSIS_CHECK_DEGRADED;
 }
 
+void users_name_issuer(struct chassis *c)
+{
+    if (c->server != NULL) {
+        access_guard_set_issuer(c->server, c->issuer, config.groups_claim);
+    }
+}
+
 int chassis_runtime_verifier_start(struct chassis *c,
                                    const struct chassis_verifier_options *options,
                                    struct chassis_verifier **ret_verifier,
@@ -48,6 +58,8 @@ int chassis_runtime_verifier_start(struct chassis *c,
         chassis_with_readiness(c, "issuer_asked", issuer_asked, c->verifier);
         chassis_with_check(c, "issuer", check_issuer, c->verifier);
         *ret_verifier = c->verifier;
+        c->issuer = options->issuer;
+        users_name_issuer(c);
     }
     return rc;
 }
@@ -57,8 +69,10 @@ int stage_users(struct chassis *c, struct chassis_error *err)
     if (!is_set(config.issuer) && config.audiences.n == 0 && config.jwks.n == 0) {
         return 0;
     }
-    if (c->platform) {
-        chassis_log_warn(c->log, "service.identity has no effect on a service of the platform");
+    if (c->platform && (strcmp(c->name, "draco") == 0 || strcmp(c->name, "drasi") == 0)) {
+        chassis_log_warn(
+            c->log,
+            "service.identity has no effect on a service with keys of its own for an issuer");
         return 0;
     }
     if (!is_set(config.issuer)) {

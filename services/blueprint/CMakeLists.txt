@@ -2,7 +2,8 @@
 add_library(blueprint_core STATIC
     machine.c offset.c schema.c
     key_value/controller.c key_value/history.c key_value/lease.c key_value/model.c key_value/read.c
-    key_value/watch.c
+    key_value/rules.c key_value/watch.c
+    access/advice.c access/controller.c access/model.c access/platform.c
     history/changes.c history/controller.c history/model.c
     service_discovery/controller.c service_discovery/expiry.c service_discovery/lookup.c
     service_discovery/model.c service_discovery/watch.c)
@@ -10,13 +11,13 @@ target_include_directories(blueprint_core PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(blueprint_core PRIVATE draft_options PUBLIC chassis_replica chassis_auth)
 
 add_library(blueprint_rpc STATIC
-    certificates/rpc.c events.c history/rpc.c raft.c
+    access/list.c access/rpc.c certificates/rpc.c events.c history/rpc.c raft.c
     key_value/convert.c key_value/list.c key_value/rpc.c
     service_discovery/convert.c service_discovery/query.c service_discovery/rpc.c
     service_discovery/hosts.c service_discovery/synchronize.c)
 target_link_libraries(blueprint_rpc PRIVATE draft_options PUBLIC blueprint_core
     draft_proto_key_value draft_proto_service_discovery draft_proto_raft draft_proto_networking
-    draft_proto_routing draft_proto_certificates draft_proto_history)
+    draft_proto_routing draft_proto_certificates draft_proto_access draft_proto_history)
 
 add_library(blueprint_dns STATIC dns/controller.c dns/message.c dns/zone.c)
 target_link_libraries(blueprint_dns PRIVATE draft_options PUBLIC blueprint_core chassis_loop)

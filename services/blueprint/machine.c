@@ -19,10 +19,21 @@ static int recover(struct replica *replica, struct replica_change *change,
     return bp_kv_compact_to(change, change->revision);
 }
 
+static void restored(struct replica *replica)
+{
+    bp_rules_restored(&bp_of(replica)->rules);
+}
+
 void bp_blueprint_init(struct blueprint *b)
 {
-    b->replica = (struct replica){
-        .schema = &bp_schema, .leadership = leadership, .ask = ask, .recover = recover};
+    b->schema = bp_schema;
+    b->schema.data = &b->rules;
+    bp_rules_init(&b->rules);
+    b->replica = (struct replica){.schema = &b->schema,
+                                  .leadership = leadership,
+                                  .ask = ask,
+                                  .recover = recover,
+                                  .restored = restored};
     bp_history_init(&b->history);
 }
 

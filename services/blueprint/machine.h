@@ -7,10 +7,13 @@
 
 #include "history/controller.h"
 #include "key_value/controller.h"
+#include "key_value/rules.h"
 #include "service_discovery/controller.h"
 
 struct blueprint {
     struct replica replica;
+    struct replica_schema schema; /* with `rules` as its data */
+    struct bp_rules rules;
     struct bp_kv kv;
     struct bp_sd sd;
     struct bp_history history;

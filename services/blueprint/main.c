@@ -1,6 +1,8 @@
 /* Blueprint: configuration and registry of a Draft cluster. */
 #include <stdio.h>
 
+#include "access/controller.h"
+#include "access/rpc.h"
 #include "certificates/rpc.h"
 #include "core/control_plane/networking/v1/networking.pb-c.h"
 #include "core/registry/key_value/v1/key_value.pb-c.h"
@@ -15,6 +17,7 @@
 #include "machine.h"
 #include "monitoring/controller.h"
 #include "monitoring/rpc.h"
+#include "runtime/access.h"
 #include "runtime/cluster_service.h"
 #include "runtime/runtime.h"
 #include "service_discovery/hosts.h"
@@ -29,6 +32,7 @@ static struct bp_health_options health_options;
 static struct bp_health health;
 static struct bp_hosts hosts;
 static struct bp_monitoring monitoring;
+static struct bp_access rules;
 static struct chassis_auth_key *key;
 
 static int start(struct chassis *c, void *data, struct chassis_error *err)
@@ -49,6 +53,33 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     bp_hosts_start(&hosts, &blueprint.sd);
     bp_monitoring_start(&monitoring, &blueprint, chassis_loop(c), chassis_workers(c));
     return 0;
+}
+
+static int start_access(struct chassis *c, void *data, struct chassis_error *err)
+{
+    rules = (struct bp_access){.replica = &blueprint.replica,
+                               .rules = &blueprint.rules,
+                               .server = chassis_runtime_server(c),
+                               .consensus = chassis_consensus(c),
+                               .loop = chassis_loop(c)};
+    dns_options.server = rules.server;
+    return bp_access_start(&rules, err);
+}
+
+static void stop_access(struct chassis *c, void *data)
+{
+    bp_access_stop(&rules);
+}
+
+static void committed(struct replica *replica)
+{
+    bp_access_committed(&rules);
+}
+
+static int verify_token(void *data, const char *token, struct chassis_auth_claims *ret_claims,
+                        struct chassis_error *err)
+{
+    return bp_sd_token_check(&blueprint.sd, token, ret_claims, err);
 }
 
 static int start_dns(struct chassis *c, void *data, struct chassis_error *err)
@@ -129,6 +160,7 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_runtime_with_type(c, &draft__routing__v1__route_version__descriptor);
     chassis_runtime_with_type(c, &draft__routing__v1__quarantine__descriptor);
     chassis_with_runner(c, &(struct chassis_runner){.start = start, .stop = stop});
+    chassis_with_runner(c, &(struct chassis_runner){.start = start_access, .stop = stop_access});
     chassis_with_runner(c, &(struct chassis_runner){.start = start_dns, .stop = stop_dns});
     chassis_with_runner(c, &(struct chassis_runner){.start = start_health, .stop = stop_health});
     chassis_with_runner(c, &(struct chassis_runner){.start = find_fuse_yaml});
@@ -140,6 +172,8 @@ static void setup(struct chassis *c, struct replica *replica)
     bp_certificates_setup(c, replica);
     bp_monitoring_setup(c, replica);
     chassis_runtime_with_closer(c, bp_monitoring_stop, &monitoring);
+    bp_access_setup(c, replica);
+    chassis_runtime_with_own_rules(c, verify_token, NULL);
 }
 
 int main(int argc, char **argv)
@@ -147,8 +181,10 @@ int main(int argc, char **argv)
     bp_blueprint_init(&blueprint);
     blueprint.replica.events = &bp_events;
     blueprint.replica.ask_node = answer_node;
+    blueprint.replica.committed = committed;
     int code = replica_main(&blueprint.replica, argc, argv, setup);
     bp_health_fini(&health);
+    bp_rules_fini(&blueprint.rules);
     bp_history_fini(&blueprint.history);
     chassis_auth_key_close(key);
     return code;

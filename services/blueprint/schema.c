@@ -2,6 +2,7 @@
 
 #include "key_value/model.h"
 #include "service_discovery/model.h"
+#include "access/model.h"
 
 const struct replica_table bp_kinds = {BP_TABLE_KINDS, "kinds", .layout = &replica_counter_layout,
                                        .prefix = 'i', .prefixed = &replica_text_layout};
@@ -25,5 +26,5 @@ const struct replica_schema bp_schema = {
                &bp_nonces, &bp_keys},
     .meta = &bp_meta,
     .histories = {&bp_kv_history, &bp_sd_history},
-    .commands = {bp_kv_commands, bp_sd_commands},
+    .commands = {bp_kv_commands, bp_sd_commands, bp_access_commands},
 };

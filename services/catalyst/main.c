@@ -13,6 +13,7 @@
 #include "runtime/fit.h"
 #include "runtime/runtime.h"
 #include "runtime/streams.h"
+#include "catalyst/rpc/access.h"
 
 /* Room for an event of 64 KB in binary mode, plus the server's overhead for about 2,000 headers. */
 enum { HEADER_BYTES_MAX = 192 << 10 };
@@ -132,6 +133,7 @@ static int init_engines(struct chassis *c, struct chassis_error *err)
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct cat_term *t = &node.term;
+    cat_access_start(chassis_runtime_server(c));
     node.service.loop = chassis_loop(c);
     node.service.streams = chassis_runtime_streams(c);
     t->chassis = c;

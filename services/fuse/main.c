@@ -94,6 +94,7 @@ static enum chassis_check_state check_haproxy(void *data, struct chassis_buf *re
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct chassis_client *client = NULL;
+    fuse_access_start(chassis_runtime_server(c));
     int rc = open_blueprint(c, &client, err);
     const struct chassis_settings *settings = chassis_runtime_settings(c);
     config.statics.own =

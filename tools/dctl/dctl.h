@@ -157,5 +157,6 @@ extern const struct dctl_command dctl_status_commands[];
 extern const struct dctl_command dctl_new_commands[], dctl_proxies_bootstrap_commands[];
 extern const struct dctl_command dctl_register_commands[];
 extern const struct dctl_command dctl_console_commands[];
+extern const struct dctl_command dctl_access_commands[];
 
 #endif

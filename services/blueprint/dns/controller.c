@@ -6,6 +6,7 @@
 #include <chassis/metrics.h>
 
 #include "loop/port.h"
+#include "rpc/guard.h"
 
 enum { IDLE_MS = 10000, ZONE_MAX = 128 };
 
@@ -25,6 +26,11 @@ struct reading {
 static int report_process(const struct bp_sd_process *process, void *data)
 {
     const struct reading *r = data;
+    const struct access_need need = {ACCESS_FIND_SERVICES, .name = process->name};
+    if (r->dns->options.server != NULL &&
+        !access_guard_shows_anyone(r->dns->options.server, &need)) {
+        return 0;
+    }
     r->cb(&(struct dns_instance){process->name, process->pid, process->details.address,
                                  process->details.http_address, bp_sd_is_healthy(process)},
           r->cb_data);

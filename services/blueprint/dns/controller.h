@@ -20,6 +20,7 @@
 
 struct bp_dns_options {
     CONFIG_FIELDS(BP_DNS_KEYS)
+    struct chassis_server *server; /* whose access rules count; NULL = none */
 };
 extern const struct chassis_config_key bp_dns_config[]; /* fills the options */
 

@@ -6,6 +6,7 @@
 #include "../key_value/convert.h"
 #include "../machine.h"
 #include "draft/registry/v1/history.chassis.h"
+#include "rpc/guard.h"
 
 #define HISTORY(name)      Draft__Registry__V1__##name
 #define HISTORY_INIT(name) DRAFT__REGISTRY__V1__##name##__INIT
@@ -16,6 +17,7 @@ enum { LIMIT_DEFAULT = 100, LIMIT_MAX = 1000, ANSWER_BYTES_MAX = 3500000 };
 
 /* The state of Changes and Versions. */
 struct page {
+    struct chassis_call *call;
     uint32_t limit;
     struct replica_position at; /* from the page token; revision 0 = the first page */
     struct chassis_arena *arena;
@@ -48,6 +50,7 @@ static int begin_page(struct chassis_call *call, uint32_t limit, const char *tok
                                  "field 'page_token' is not the next_page_token of an answer");
     }
     page->limit = limit != 0 ? limit : LIMIT_DEFAULT;
+    page->call = call;
     page->items = chassis_arena_alloc(page->arena, page->limit * sizeof *page->items);
     return 0;
 }
@@ -57,6 +60,12 @@ static int begin_page(struct chassis_call *call, uint32_t limit, const char *tok
 static bool add_change(const struct bp_change *c, void *data)
 {
     struct page *page = data;
+    const struct access_need need =
+        c->pid.len != 0 ? (struct access_need){ACCESS_FIND_SERVICES, .name = c->name}
+                        : access_need_of_records(false, c->kind, c->key, false);
+    if (!access_passes(page->call, &need)) {
+        return false;
+    }
     HISTORY(Change) *m = HISTORY_NEW(page->arena, change);
     m->revision = c->at.revision;
     m->time_ns = (uint64_t)c->time_ns;
@@ -95,7 +104,11 @@ static int run_changes(struct chassis_call *call, struct chassis_txn *txn,
                                      .skip_platform = req->skip_platform,
                                      .limit = page->limit};
     uint64_t revision = 0;
-    int r = bp_kv_revisions(txn, &revision, &res.compact_revision, err);
+    int r = query.kind.len != 0 || query.key_prefix.len != 0
+                ? bp_kv_check_read(call, txn, query.kind, query.key_prefix, true, err)
+                : bp_kv_follow_rules(call, txn, err);
+    r = r == 0 ? access_begin_filter(call, ACCESS_NO_RIGHT, err) : r;
+    r = r == 0 ? bp_kv_revisions(txn, &revision, &res.compact_revision, err) : r;
     if (r == 0 && page->at.revision == 0) {
         r = req->until_ns != 0 ? bp_history_revision_at(txn, time_of(req->until_ns), &revision, err)
                                : 0;
@@ -148,8 +161,9 @@ static int run_versions(struct chassis_call *call, struct chassis_txn *txn,
     const HISTORY(VersionsRequest) *req = chassis_call_request(call);
     struct page *page = chassis_call_state(call);
     page->kind = chassis_view_str(req->kind);
-    int r = bp_history_versions(txn, page->kind, bp_kv_key_of(req->key), &page->at, add_version,
-                                page, err);
+    struct chassis_view key = bp_kv_key_of(req->key);
+    int r = bp_kv_check_read(call, txn, page->kind, key, false, err);
+    r = r == 0 ? bp_history_versions(txn, page->kind, key, &page->at, add_version, page, err) : r;
     if (r == 0) {
         HISTORY(VersionsResponse) res = HISTORY_INIT(VERSIONS_RESPONSE);
         res.versions = (HISTORY(Version) **)page->items;
@@ -193,6 +207,11 @@ static int reply_kinds(struct chassis_txn *txn, const struct bp_counts *counts, 
         int r = bp_kv_kind_name(txn, id, &name, err);
         if (r != 0) {
             return r;
+        }
+        const struct access_need need =
+            access_need_of_records(false, name, chassis_view(NULL, 0), true);
+        if (!access_passes(call, &need)) {
+            continue;
         }
         HISTORY(Kind) *kind = HISTORY_NEW(arena, kind);
         kind->type_url = chassis_arena_text(arena, name);

@@ -9,6 +9,7 @@
 #include "base/hash.h"
 #include "base/hex.h"
 #include "base/utf8.h"
+#include "access/rules.h"
 
 enum {
     COMPACT_STEP = 1000,     /* revisions per compaction command; bounds apply */
@@ -101,6 +102,11 @@ int bp_kv_check_op(const struct bp_kv_op *op, struct chassis_error *err)
         chassis_view_eq(op->kind, chassis_view_str(BP_KV_AUTHORITY_KIND))) {
         r = chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
                               "only CertificateService changes the authority");
+    }
+    if (r == 0 && op->type != BP_KV_OP_GET &&
+        chassis_view_starts_with(op->kind, chassis_view_str(ACCESS_KIND_PREFIX))) {
+        r = chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
+                              "only AccessService changes the access rules: use dctl access");
     }
     return r != 0 ? r : check_value(op->value, err);
 }

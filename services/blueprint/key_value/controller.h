@@ -52,10 +52,7 @@ int bp_kv_check_prefix(struct chassis_view prefix, struct chassis_error *err);
 int bp_kv_check_op(const struct bp_kv_op *op, struct chassis_error *err);
 int bp_kv_check_txn(const struct bp_kv_txn *txn, struct chassis_error *err);
 
-/* Only CertificateService writes records of this kind. */
-#define BP_KV_AUTHORITY_KIND "type.googleapis.com/draft.certificates.v1.Authority"
-#define BP_KV_VALUE_KIND     "type.googleapis.com/core.registry.key_value.v1.Value"
-/* Set a record of that kind. `done` runs on the loop. */
+/* Set a record of BP_KV_VALUE_KIND. `done` runs on the loop. */
 void bp_kv_propose_text(struct replica *replica, struct chassis_proposal *proposal,
                         const char *actor, const char *key, struct chassis_view text,
                         void (*done)(struct chassis_proposal *proposal));

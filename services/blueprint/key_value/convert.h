@@ -30,6 +30,19 @@ struct chassis_view bp_kv_type_name(struct chassis_view type_url);
 struct bp_kv_op bp_kv_set_op(const KV(SetRequest) * req);
 struct bp_kv_op bp_kv_delete_op(const KV(DeleteRequest) * req);
 
+/* --- the caller, in rpc.c --- */
+
+struct bp_caller;
+struct chassis_view bp_kv_actor(struct chassis_call *call);
+/* False: there are no access rules, so a plain command will do. */
+bool bp_kv_caller(struct chassis_call *call, struct bp_caller *ret_caller);
+/* Brings this node's guard up to the transaction. */
+int bp_kv_follow_rules(struct chassis_call *call, struct chassis_txn *txn,
+                       struct chassis_error *err);
+/* The same, and checks that the caller may read a record, or all with a prefix. */
+int bp_kv_check_read(struct chassis_call *call, struct chassis_txn *txn, struct chassis_view kind,
+                     struct chassis_view key, bool prefix, struct chassis_error *err);
+
 /* List and Query, in list.c, and the state of their calls. */
 struct bp_kv_page {
     struct bp_kv_range range;

@@ -84,7 +84,8 @@ static int run_list(struct chassis_call *call, struct chassis_txn *txn, struct c
     struct bp_kv_page *page = chassis_call_state(call);
     struct chassis_buf token = {0};
     page->arena = chassis_call_answer_arena(call); /* bounded by LIST_BYTES_MAX */
-    int r = collect(txn, page, each_record, err);
+    int r = bp_kv_check_read(call, txn, page->range.kind, page->range.prefix, true, err);
+    r = r == 0 ? collect(txn, page, each_record, err) : r;
     if (r == 0) {
         if (page->more) {
             bp_kv_token_make(page->revision, page->range.kind, page->range.prefix, page->last_key,
@@ -191,7 +192,10 @@ static int run_query(struct chassis_call *call, struct chassis_txn *txn, struct 
     struct bp_kv_page *page = chassis_call_state(call);
     page->arena = chassis_call_answer_arena(call);
     struct bp_kv_version v;
-    int r;
+    int r = bp_kv_check_read(call, txn, page->range.kind, page->id, page->id.len == 0, err);
+    if (r != 0) {
+        return r;
+    }
     if (page->id.len != 0) {
         uint64_t floor;
         core__registry__key_value__v1__list_response__init(&page->res);

@@ -2,6 +2,8 @@
 
 #include "base/assert.h"
 #include "base/bytes.h"
+#include "base/view.h"
+#include "rules.h"
 
 static void kind_key(struct replica_key *key, struct chassis_view kind)
 {
@@ -201,9 +203,19 @@ static void run_op(struct replica_change *change, const struct bp_kv_op *op,
     run_write(change, op, &slot, ret_result);
 }
 
-static int apply_write(struct replica_change *change, const void *command)
+int bp_kv_run(struct replica_change *change, const struct bp_kv_op *op)
 {
-    const struct bp_kv_write *write = command;
+    struct bp_kv_slot slot;
+    struct bp_kv_result result;
+    int r = check_op(change, op, false, 0, &slot);
+    if (r == 0) {
+        run_write(change, op, &slot, &result);
+    }
+    return r;
+}
+
+static int write_one(struct replica_change *change, const struct bp_kv_write *write)
+{
     change->actor = write->actor;
     if (write->op.type == BP_KV_OP_GET) {
         return replica_change_refuse(change, CHASSIS_MALFORMED, "a get is not a write");
@@ -277,9 +289,8 @@ static int check_answer(struct replica_change *change, const struct bp_kv_op *op
                      BP_KV_TXN_BYTES_MAX);
 }
 
-static int apply_txn(struct replica_change *change, const void *command)
+static int run_txn(struct replica_change *change, const struct bp_kv_txn *txn)
 {
-    const struct bp_kv_txn *txn = command;
     change->actor = txn->actor;
     const struct bp_kv_compare *compare = txn->compare.items;
     struct bp_kv_txn_result result = {.succeeded = true};
@@ -307,6 +318,54 @@ static int apply_txn(struct replica_change *change, const void *command)
     result.revision = change->revision;
     result.results = (struct record_list){results, list->n};
     return replica_change_reply(change, &result);
+}
+
+/* What Blueprint writes by itself, with plain commands. */
+static bool is_own(const struct bp_kv_op *op)
+{
+    return chassis_view_is(op->kind, BP_KV_AUTHORITY_KIND) ||
+           (chassis_view_is(op->kind, BP_KV_VALUE_KIND) &&
+            (chassis_view_is(op->key, "leader") || chassis_view_is(op->key, "events_position")));
+}
+
+static int apply_write(struct replica_change *change, const void *command)
+{
+    const struct bp_kv_write *write = command;
+    int r =
+        bp_rules_of(change) == NULL || is_own(&write->op) ? 0 : bp_rules_check(change, NULL, NULL);
+    return r != 0 ? r : write_one(change, write);
+}
+
+static int apply_txn(struct replica_change *change, const void *command)
+{
+    int r = bp_rules_check(change, NULL, NULL);
+    return r != 0 ? r : run_txn(change, command);
+}
+
+static int apply_checked_write(struct replica_change *change, const void *command)
+{
+    const struct bp_kv_checked_write *c = command;
+    const struct access_need need = bp_kv_op_need(&c->write.op);
+    int r = bp_rules_check(change, &c->caller, &need);
+    return r != 0 ? r : write_one(change, &c->write);
+}
+
+struct checking {
+    struct replica_change *change;
+    const struct bp_caller *caller;
+};
+
+static int check_need(const struct access_need *need, void *data)
+{
+    const struct checking *c = data;
+    return bp_rules_check(c->change, c->caller, need);
+}
+
+static int apply_checked_txn(struct replica_change *change, const void *command)
+{
+    const struct bp_kv_checked_txn *c = command;
+    int r = bp_kv_txn_needs(&c->txn, check_need, &(struct checking){change, &c->caller});
+    return r != 0 ? r : run_txn(change, &c->txn);
 }
 
 static int apply_compact(struct replica_change *change, const void *command)
@@ -337,6 +396,16 @@ static enum chassis_frees txn_frees(const void *command)
     return sets(&txn->success) || sets(&txn->failure) ? CHASSIS_FREES_NOTHING : CHASSIS_FREES_LATER;
 }
 
+static enum chassis_frees checked_write_frees(const void *command)
+{
+    return write_frees(&((const struct bp_kv_checked_write *)command)->write);
+}
+
+static enum chassis_frees checked_txn_frees(const void *command)
+{
+    return txn_frees(&((const struct bp_kv_checked_txn *)command)->txn);
+}
+
 static enum chassis_frees compact_frees(const void *command)
 {
     return CHASSIS_FREES_NOW;
@@ -346,5 +415,9 @@ const struct replica_command bp_kv_commands[] = {
     {&bp_kv_write_layout, apply_write, &bp_kv_result_layout, .frees = write_frees},
     {&bp_kv_txn_layout, apply_txn, &bp_kv_txn_result_layout, .frees = txn_frees},
     {&bp_kv_compact_layout, apply_compact, .frees = compact_frees},
+    {&bp_kv_checked_write_layout, apply_checked_write, &bp_kv_result_layout,
+     .frees = checked_write_frees},
+    {&bp_kv_checked_txn_layout, apply_checked_txn, &bp_kv_txn_result_layout,
+     .frees = checked_txn_frees},
     {0},
 };

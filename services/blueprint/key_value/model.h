@@ -21,6 +21,9 @@ void bp_kv_lease_grant(struct replica_change *change, struct chassis_view lease)
 /* Returns the number of deleted records. */
 unsigned bp_kv_lease_revoke(struct replica_change *change, struct chassis_view lease);
 
+/* A set or a delete within another command. A refusal has changed nothing. */
+int bp_kv_run(struct replica_change *change, const struct bp_kv_op *op);
+
 /* Present revision and floor. */
 int bp_kv_revisions(struct chassis_txn *txn, uint64_t *ret_revision, uint64_t *ret_floor,
                     struct chassis_error *err);

@@ -20,6 +20,10 @@ enum {
     BP_KV_KINDS_MAX = 65536,
 };
 
+/* Only CertificateService writes records of this kind. */
+#define BP_KV_AUTHORITY_KIND "type.googleapis.com/draft.certificates.v1.Authority"
+#define BP_KV_VALUE_KIND     "type.googleapis.com/core.registry.key_value.v1.Value"
+
 enum bp_kv_op_type { BP_KV_OP_SET, BP_KV_OP_DELETE, BP_KV_OP_GET, BP_KV_OP_TYPES };
 enum bp_kv_target {
     BP_KV_TARGET_REVISION,

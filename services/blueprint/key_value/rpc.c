@@ -2,11 +2,13 @@
 
 #include "base/utf8.h"
 #include "convert.h"
+#include "../machine.h"
+#include "rpc/guard.h"
 
-/* --- writes --- */
+/* --- the caller --- */
 
 /* Truncates at a character boundary, so that the actor stays valid UTF-8. */
-static struct chassis_view actor_of(struct chassis_call *call)
+struct chassis_view bp_kv_actor(struct chassis_call *call)
 {
     struct chassis_view actor = chassis_view_str(chassis_call_peer(call)->actor);
     if (actor.len > BP_KV_ACTOR_MAX) {
@@ -17,6 +19,43 @@ static struct chassis_view actor_of(struct chassis_call *call)
     }
     return chassis_utf8_valid(actor) ? actor : chassis_view_str("(not UTF-8)");
 }
+
+static struct bp_rules *rules_of(struct chassis_call *call)
+{
+    return &bp_of(chassis_call_data(call))->rules;
+}
+
+bool bp_kv_caller(struct chassis_call *call, struct bp_caller *ret_caller)
+{
+    struct bp_rules *rules = rules_of(call);
+    if (!access_is_on(call) && rules->applied <= rules->installed) {
+        return false;
+    }
+    _Static_assert(sizeof(struct bp_caller_name) == sizeof(struct chassis_view),
+                   "a name is a view");
+    struct access_caller caller = access_caller_of(call);
+    *ret_caller = (struct bp_caller){access_is_exempt(call), {caller.names, caller.n}};
+    return true;
+}
+
+int bp_kv_follow_rules(struct chassis_call *call, struct chassis_txn *txn,
+                       struct chassis_error *err)
+{
+    return bp_rules_follow(rules_of(call), txn, err);
+}
+
+int bp_kv_check_read(struct chassis_call *call, struct chassis_txn *txn, struct chassis_view kind,
+                     struct chassis_view key, bool prefix, struct chassis_error *err)
+{
+    int r = bp_kv_follow_rules(call, txn, err);
+    if (r != 0 || access_guard_mode(access_server_of(call)) == ACCESS_OFF) {
+        return r;
+    }
+    const struct access_need need = access_need_of_records(false, kind, key, prefix);
+    return access_check(call, &need, err);
+}
+
+/* --- writes: checked here, so that the log takes no others, and again when they are applied --- */
 
 static void reply_set(struct chassis_call *call, const void *result)
 {
@@ -46,7 +85,17 @@ static void write_one(struct chassis_call *call, const struct bp_kv_op *op,
         chassis_call_fail_error(call, &err);
         return;
     }
-    replica_write(call, &bp_kv_write_layout, &(struct bp_kv_write){actor_of(call), *op}, reply);
+    struct bp_kv_checked_write c = {.write = {bp_kv_actor(call), *op}};
+    if (!bp_kv_caller(call, &c.caller)) {
+        replica_write(call, &bp_kv_write_layout, &c.write, reply);
+        return;
+    }
+    const struct access_need need = bp_kv_op_need(op);
+    if (access_check(call, &need, &err) != 0) {
+        chassis_call_fail_error(call, &err);
+    } else {
+        replica_write(call, &bp_kv_checked_write_layout, &c, reply);
+    }
 }
 
 static void rpc_set(struct chassis_call *call, const KV(SetRequest) * req)
@@ -152,7 +201,7 @@ static int txn_of(struct chassis_call *call, const KV(TxnRequest) * req, struct 
     for (size_t i = 0; i < req->n_compare && r == 0; i++) {
         r = compare_of(req->compare[i], &compare[i], err);
     }
-    ret_txn->actor = actor_of(call);
+    ret_txn->actor = bp_kv_actor(call);
     ret_txn->compare = (struct record_list){compare, req->n_compare};
     if (r == 0) {
         r = ops_of(arena, req->success, req->n_success, &ret_txn->success, err);
@@ -211,6 +260,17 @@ static void reply_txn(struct chassis_call *call, const void *data)
     key_value_txn_reply(call, &res);
 }
 
+struct checking {
+    struct chassis_call *call;
+    struct chassis_error *err;
+};
+
+static int check_need(const struct access_need *need, void *data)
+{
+    const struct checking *c = data;
+    return access_check(c->call, need, c->err);
+}
+
 static void rpc_txn(struct chassis_call *call, const KV(TxnRequest) * req)
 {
     struct bp_kv_txn *txn = chassis_call_state(call);
@@ -219,7 +279,16 @@ static void rpc_txn(struct chassis_call *call, const KV(TxnRequest) * req)
         chassis_call_fail_error(call, &err);
         return;
     }
-    replica_write(call, &bp_kv_txn_layout, txn, reply_txn);
+    struct bp_kv_checked_txn c = {.txn = *txn};
+    if (!bp_kv_caller(call, &c.caller)) {
+        replica_write(call, &bp_kv_txn_layout, txn, reply_txn);
+    } else if (bp_kv_txn_needs(txn, check_need, &(struct checking){call, &err}) != 0) {
+        chassis_call_fail_error(call, &err);
+    } else { /* the result has values, so another caller's request id must not lead to it */
+        const struct access_caller caller = access_caller_of(call);
+        const char *scope = (const char *)access_name_of(&caller, ACCESS_READ_RECORDS).data;
+        replica_write_scoped(call, scope, &bp_kv_checked_txn_layout, &c, reply_txn);
+    }
 }
 
 /* --- reads --- */
@@ -229,7 +298,9 @@ static int run_get(struct chassis_call *call, struct chassis_txn *txn, struct ch
     const KV(GetRequest) *req = chassis_call_request(call);
     struct chassis_view kind = bp_kv_kind_of(req->value);
     struct bp_kv_version v;
-    int r = bp_kv_get(txn, kind, bp_kv_key_of(req->key), req->at_revision, &v, err);
+    struct chassis_view key = bp_kv_key_of(req->key);
+    int r = bp_kv_check_read(call, txn, kind, key, false, err);
+    r = r == 0 ? bp_kv_get(txn, kind, key, req->at_revision, &v, err) : r;
     if (r != 0) {
         return r;
     }
@@ -265,6 +336,8 @@ static void rpc_watch(struct chassis_call *call, const KV(WatchRequest) * req)
         r = chassis_error_set(&err, CHASSIS_INVALID_ARGUMENT, "progress_ms is %u, the least is 100",
                               req->progress_ms);
     }
+    const struct access_need need = access_need_of_records(false, kind, prefix, true);
+    r = r == 0 ? access_check(call, &need, &err) : r;
     if (r != 0) {
         chassis_call_fail_error(call, &err);
         return;

@@ -28,6 +28,12 @@ SD(ClusterDetails) * bp_sd_cluster_message(struct bp_sd *sd, struct chassis_aren
 const void *bp_sd_event_message(struct chassis_arena *arena, const void *transition);
 struct chassis_view bp_sd_actor(struct chassis_call *call);
 
+/* In rpc.c. A filter that names a service needs the right to find it. With any other, what the caller
+ * may not find is left out. */
+int bp_sd_check_find(struct chassis_call *call, const struct bp_sd_filter *filter,
+                     struct chassis_error *err);
+bool bp_sd_shows(struct chassis_call *call, const struct bp_sd_process *process);
+
 static inline struct bp_sd *bp_sd_of(struct chassis_call *call)
 {
     return &bp_of(chassis_call_data(call))->sd;

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/host_port.h"
+#include "base/view.h"
 
 #define COUNTER_NONCES    "nonces" /* how many are remembered */
 #define COUNTER_PROCESSES "processes"
@@ -225,9 +226,8 @@ static int check_nonce(struct replica_change *change, const struct bp_sd_registe
                                  fresh ? "and that process has left" : "more than 2 minutes ago");
 }
 
-static int apply_register(struct replica_change *change, const void *command)
+static int run_register(struct replica_change *change, const struct bp_sd_register *reg)
 {
-    const struct bp_sd_register *reg = command;
     change->actor = reg->actor;
     if (reg->pid.len == 0 || reg->name.len == 0 || reg->nonce.len == 0) {
         return replica_change_refuse(change, CHASSIS_MALFORMED,
@@ -480,7 +480,23 @@ static enum chassis_frees remove_frees(const void *command)
     return CHASSIS_FREES_LATER;
 }
 
+static int apply_register(struct replica_change *change, const void *command)
+{
+    int r = bp_rules_check(change, NULL, NULL);
+    return r != 0 ? r : run_register(change, command);
+}
+
+static int apply_checked_register(struct replica_change *change, const void *command)
+{
+    const struct bp_sd_checked_register *c = command;
+    const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = c->registration.name};
+    int r = bp_rules_check(change, &c->caller, &need);
+    return r != 0 ? r : run_register(change, &c->registration);
+}
+
 const struct replica_command bp_sd_commands[] = {
+    {&bp_sd_checked_register_layout, apply_checked_register, &bp_sd_register_result_layout,
+     .idempotent = true, .reply_on_worker = true},
     {&bp_sd_register_layout, apply_register, &bp_sd_register_result_layout, .idempotent = true,
      .reply_on_worker = true},
     {&bp_sd_report_layout, apply_report, &bp_sd_change_result_layout, .frees = report_frees},
@@ -550,4 +566,11 @@ int bp_sd_key_get(struct chassis_txn *txn, struct chassis_view key_id,
     return r != CHASSIS_NOT_FOUND ? r
                                   : chassis_error_set(err, r, "no node signs with key '%.*s'",
                                                       CHASSIS_VIEW_ARG(key_id));
+}
+
+bool bp_sd_is_of_platform(const struct bp_sd_details *details)
+{
+    struct chassis_view group = details->group;
+    return chassis_view_is(group, "catalyst") || chassis_view_is(group, "fuse") ||
+           chassis_view_is(group, "draco") || chassis_view_is(group, "drasi");
 }

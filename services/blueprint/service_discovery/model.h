@@ -41,6 +41,8 @@ bool bp_sd_report_is_known(const struct bp_sd_process *process,
                            const struct bp_sd_details *details);
 /* The last entry with this key; empty without one. */
 struct chassis_view bp_sd_metadata_value(const struct bp_sd_details *details, const char *key);
+/* Catalyst, Fuse, Draco or Drasi. */
+bool bp_sd_is_of_platform(const struct bp_sd_details *details);
 /* Whether it should get requests. */
 bool bp_sd_is_healthy(const struct bp_sd_process *process);
 /* Whether two reports say the same. */

@@ -1,5 +1,6 @@
 /* Query: processes from this node's store, and when they last reported from the leader's memory. */
 #include "convert.h"
+#include "../key_value/convert.h"
 
 enum {
     ANSWER_BYTES_MAX = 3500 << 10,
@@ -36,6 +37,9 @@ static int each_process(const struct bp_sd_process *process, void *data)
 {
     struct run *run = data;
     SD(QueryResponse) *res = &run->res;
+    if (!bp_sd_shows(run->query->call, process)) {
+        return 0;
+    }
     SD(QueryResponse__DataEntry) *e = SD_NEW(run->arena, query_response__data_entry);
     e->value = bp_sd_process_message(run->arena, process, last_of(run, process->pid));
     e->key = e->value->pid;
@@ -68,8 +72,11 @@ static int reply(struct chassis_call *call, struct chassis_txn *txn, struct chas
     struct bp_sd_query *q = chassis_call_state(call);
     struct run run = {q, q->last.seen.items, q->last.seen.n, chassis_call_answer_arena(call),
                       .res = SD_INIT(QUERY_RESPONSE)};
-    int r = bp_lookup_each(&q->sd->lookup, txn, &q->filter, q->after, run.arena, each_process, &run,
-                           err);
+    int r = bp_kv_follow_rules(call, txn, err);
+    r = r == 0 ? bp_sd_check_find(call, &q->filter, err) : r;
+    r = r == 0 ? bp_lookup_each(&q->sd->lookup, txn, &q->filter, q->after, run.arena, each_process,
+                                &run, err)
+               : r;
     if (r == STOP_PAGE && q->page_size == 0) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
                                  "the answer passes %d bytes: ask with page_size, or by id, group, "

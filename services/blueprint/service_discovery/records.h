@@ -5,7 +5,7 @@
 #ifndef BP_SERVICE_DISCOVERY_RECORDS_H
 #define BP_SERVICE_DISCOVERY_RECORDS_H
 
-#include "../schema.h"
+#include "../key_value/rules.h"
 
 enum {
     BP_SD_PID_MAX = 64,
@@ -106,6 +106,12 @@ RECORD_DEFINE(bp_sd_findings, 0, "findings", BP_SD_FINDINGS_FIELDS);
     FIELD(nonce, TEXT, 1, BP_SD_NONCE_MAX)                                                         \
     FIELD(any_nonce, BOOL, 1, 0) /* the legacy constant, which identifies nothing */
 RECORD_DEFINE(bp_sd_register, 16, "register command", BP_SD_REGISTER_FIELDS);
+
+#define BP_SD_CHECKED_REGISTER_FIELDS(FIELD, RECORD, LIST, LOCAL)                                  \
+    RECORD(caller, bp_caller, 2)                                                                   \
+    RECORD(registration, bp_sd_register, 2)
+RECORD_DEFINE(bp_sd_checked_register, 23, "checked register command",
+              BP_SD_CHECKED_REGISTER_FIELDS);
 
 #define BP_SD_REPORT_FIELDS(FIELD, RECORD, LIST, LOCAL)                                            \
     FIELD(actor, TEXT, 1, BP_SD_ACTOR_MAX)                                                         \

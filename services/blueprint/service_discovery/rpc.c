@@ -2,6 +2,8 @@
 
 #include "base/prng.h"
 #include "convert.h"
+#include "../key_value/convert.h"
+#include "rpc/guard.h"
 
 /* --- Initialize --- */
 
@@ -51,7 +53,12 @@ static void rpc_initialize(struct chassis_call *call, const SD(InitializeRequest
         chassis_call_fail_error(call, &err);
         return;
     }
-    replica_write(call, &bp_sd_register_layout, &reg, reply_registered);
+    struct bp_sd_checked_register checked = {.registration = reg};
+    if (!bp_kv_caller(call, &checked.caller)) {
+        replica_write(call, &bp_sd_register_layout, &reg, reply_registered);
+    } else if (access_require(call, ACCESS_REGISTER_SERVICES, reg.name)) {
+        replica_write(call, &bp_sd_checked_register_layout, &checked, reply_registered);
+    }
 }
 
 /* --- Finalize, Remove, ReportHealth --- */
@@ -185,11 +192,34 @@ static void rpc_report_health(struct chassis_call *call, const SD(ReportHealthRe
     replica_write(call, &bp_sd_set_health_layout, &set, reply_health);
 }
 
+/* --- finding --- */
+
+int bp_sd_check_find(struct chassis_call *call, const struct bp_sd_filter *filter,
+                     struct chassis_error *err)
+{
+    const struct access_need need = {ACCESS_FIND_SERVICES, .name = filter->text};
+    return filter->type == BP_SD_FILTER_NAME ? access_check(call, &need, err)
+                                             : access_begin_filter(call, need.right, err);
+}
+
+bool bp_sd_shows(struct chassis_call *call, const struct bp_sd_process *process)
+{
+    return access_shows(call, &(struct access_need){ACCESS_FIND_SERVICES, .name = process->name},
+                        false);
+}
+
+static bool wants(struct chassis_call *call, const void *event)
+{
+    const struct bp_sd_process *process = &((const struct bp_sd_transition *)event)->process;
+    return process->pid.len == 0 || bp_sd_shows(call, process);
+}
+
 static void rpc_watch(struct chassis_call *call, const SD(WatchRequest) * req)
 {
     struct bp_sd_filter filter;
     struct chassis_error err = {0};
-    if (bp_sd_filter_of(req->filter, &filter, &err) != 0) {
+    if (bp_sd_filter_of(req->filter, &filter, &err) != 0 ||
+        bp_sd_check_find(call, &filter, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
@@ -200,6 +230,9 @@ static void rpc_watch(struct chassis_call *call, const SD(WatchRequest) * req)
         .filter = chassis_buf_view(&bytes),
         .begin_with_snapshot = true,
         .event_message = bp_sd_event_message,
+        .wants = filter.type != BP_SD_FILTER_NAME && access_is_on(call) && !access_is_exempt(call)
+                     ? wants
+                     : NULL,
     };
     replica_watch(call, &options);
     chassis_buf_fini(&bytes);
@@ -216,7 +249,7 @@ static const struct service_discovery_handlers handlers = {
     .watch = rpc_watch,
 };
 
-/* Any client that can connect may register. Listeners are on loopback by default. Synchronize is
+/* Without access rules, any client that can connect may register. Listeners are on loopback by default. Synchronize is
  * authenticated by its token. Workers verify the signatures. */
 static const struct chassis_method_options options[] = {
     {.method = "Query",

@@ -5,6 +5,7 @@
  */
 #include "base/host_port.h"
 #include "convert.h"
+#include "rpc/guard.h"
 
 /* Adds a new token when half of the current token's lifetime has passed. */
 static void add_token(struct bp_sd_sync *s, SD(ClusterDetails) * m)
@@ -29,6 +30,7 @@ static void answer(struct bp_sd_sync *s)
     bp_sd_heartbeat(s->sd, s->report.pid);
     SD(ClusterDetails) *m = bp_sd_cluster_message(s->sd, &s->arena);
     add_token(s, m);
+    m->access_mode = access_guard_mode(access_server_of(s->call));
     if (s->warning != NULL) {
         m->warning = chassis_arena_printf(&s->arena, "the check is ignored: %s", s->warning);
     }
@@ -72,6 +74,15 @@ static int compare(struct chassis_txn *txn, void *data, struct chassis_error *er
     return r;
 }
 
+/* The right is checked for as long as the process reports. */
+static int check_right(struct bp_sd_sync *s, struct chassis_error *err)
+{
+    access_end_when_on(s->call); /* so the process hears of the rules at once */
+    const struct access_need need = {ACCESS_REGISTER_SERVICES,
+                                     .name = chassis_view_str(s->claims.name)};
+    return access_check(s->call, &need, err);
+}
+
 static void handle(struct bp_sd_sync *s);
 
 static void refreshed(struct replica_step *step, const void *result,
@@ -94,6 +105,7 @@ static void handle(struct bp_sd_sync *s)
     int r = s->claims.process[0] != '\0'
                 ? 0
                 : bp_sd_authenticate(s->sd, s->token, s->report.pid, &s->claims, &err);
+    r = r == 0 ? check_right(s, &err) : r;
     r = r == 0 ? replica_store_read(o->consensus, compare, s, &err) : r;
     if (r == CHASSIS_NOT_FOUND && !s->refreshed) {
         /* Another node may have registered the process or the key a moment ago. */
@@ -136,6 +148,28 @@ static int admit_permanent(struct bp_sd_sync *s, struct chassis_error *err)
     return 0;
 }
 
+/* Switching the rules on gives the platform's roles to the callers that are noted here. */
+static int admit_platform(struct bp_sd_sync *s, struct chassis_error *err)
+{
+    const struct record_list *list = &s->report.details.metadata;
+    struct bp_sd_metadata *all = (struct bp_sd_metadata *)(uintptr_t)list->items;
+    const struct access_caller caller = access_caller_of(s->call);
+    bool enforces = false;
+    for (size_t i = 0; i < list->n; i++) {
+        if (chassis_view_is(all[i].key, ACCESS_METADATA)) {
+            enforces = true;
+            all[i].value = access_is_exempt(s->call)
+                               ? chassis_view_str("operator")
+                               : access_name_of(&caller, ACCESS_REGISTER_SERVICES);
+        }
+    }
+    return enforces || access_guard_mode(access_server_of(s->call)) != ACCESS_ON
+               ? 0
+               : chassis_error_set(
+                     err, CHASSIS_FAILED_PRECONDITION,
+                     "this release cannot enforce the access rules, which are on: upgrade it");
+}
+
 static int admit(struct bp_sd_sync *s, struct chassis_error *err)
 {
     const struct chassis_peer *peer = chassis_call_peer(s->call);
@@ -146,6 +180,7 @@ static int admit(struct bp_sd_sync *s, struct chassis_error *err)
     int r = s->sd->admit != NULL
                 ? s->sd->admit(s->sd->admit_data, details, &sender, &s->warning, err)
                 : 0;
+    r = r == 0 && bp_sd_is_of_platform(details) ? admit_platform(s, err) : r;
     bool permanent =
         chassis_view_eq(bp_sd_metadata_value(details, "draft.permanent"), chassis_view_str("true"));
     return r == 0 && permanent ? admit_permanent(s, err) : r;

@@ -196,6 +196,9 @@ struct cat_publish {
     bool copy;                       /* hidden from all-streams readers: dead letters */
     /* Runs before `done` for an event that was not stored in all of its streams. May be NULL. */
     void (*refused)(struct cat_publish *publish, uint32_t event, const char *text);
+    /* 0 if the publish may go into this stream. May be NULL. */
+    int (*admits)(struct cat_publish *publish, struct chassis_view stream,
+                  struct chassis_error *err);
     void (*done)(struct cat_publish *publish);
     int status;               /* 0, or an error of the whole publish: CHASSIS_NOT_FOUND (stream),
                  CHASSIS_NO_SPACE, CHASSIS_BUSY; stored events still have status 0 */

@@ -282,7 +282,24 @@ struct spread { /* distributes an event to the streams whose rules match */
     struct item item;
     uint16_t marks;
     int64_t now_ns;
+    const struct stream *admitted; /* the last one that `admits` has allowed */
 };
+
+/* False: the event has been refused. */
+static bool may_go_to(struct spread *to, const struct stream *s)
+{
+    struct cat_publish *p = to->item.publish;
+    struct chassis_error err;
+    if (p->admits == NULL || s == to->admitted) {
+        return true;
+    }
+    if (p->admits(p, stream_name(s), &err) != 0) {
+        cat_refuse_event(to->broker, to->item, err.code, err.text);
+        return false;
+    }
+    to->admitted = s;
+    return true;
+}
 
 static void spread_to(void *data, uint32_t number)
 {
@@ -292,7 +309,7 @@ static void spread_to(void *data, uint32_t number)
         struct chassis_error err = {0};
         cat_stream_refuses(to->broker, stream_name(s), &err);
         cat_refuse_event(to->broker, to->item, err.code, err.text);
-    } else if (s != NULL) {
+    } else if (s != NULL && may_go_to(to, s)) {
         put(s, to->item, to->marks, to->now_ns);
         to->marks |= CAT_MARK_COPY;
     }
@@ -329,7 +346,7 @@ static void put_all(struct cat_broker *b, struct cat_publish *p, struct stream *
             cat_subject_index_match(b->rules, event->source, event->type, event->subject, spread_to,
                                     &to);
         }
-        if (stream != NULL || to.item.first) {
+        if (stream != NULL || (to.item.first && may_go_to(&to, b->catch_all))) {
             put(stream != NULL ? stream : b->catch_all, to.item, to.marks, to.now_ns);
         }
     }
@@ -346,6 +363,9 @@ static int admit(struct cat_broker *b, struct cat_publish *p, struct stream **re
         return chassis_error_set(err, CHASSIS_BUSY,
                                  "%zu bytes of events wait to be stored, at most %zu may",
                                  b->publish_bytes - p->bytes, b->publish_bytes_max);
+    }
+    if (p->stream.len != 0 && p->admits != NULL && p->admits(p, p->stream, err) != 0) {
+        return err->code;
     }
     *ret_stream = p->stream.len != 0 ? cat_model_open_stream(b, p->stream) : NULL;
     if (p->stream.len != 0 && *ret_stream == NULL) {

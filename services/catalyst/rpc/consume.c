@@ -10,6 +10,7 @@
 #include "catalyst/rpc/reading.h"
 #include "catalyst/rpc/template.h"
 #include "core/message_broker/actors/v1/actors.chassis.h"
+#include "catalyst/rpc/access.h"
 
 enum { GAPS_MAX = 16 /* in a message */, GAPS_WAITING_MAX = 1024, WINDOW = 32 };
 
@@ -89,11 +90,18 @@ static void build_message(struct consumer *c, const struct cat_log_event *stored
 
 /* ---- alone ---- */
 
+static bool may_get(struct consumer *c, struct chassis_view stream)
+{
+    return c->template.stream.len != 0 ||
+           access_shows(c->r.call, &(struct access_need){ACCESS_CONSUME_STREAMS, .name = stream},
+                        true);
+}
+
 static int on_event(void *data, struct chassis_view stream, const struct cat_log_event *stored,
                     const struct cat_event *event)
 {
     struct consumer *c = data;
-    if (!cat_template_fits(&c->template, event)) {
+    if (!cat_template_fits(&c->template, event) || !may_get(c, stream)) {
         return 0;
     }
     build_message(c, stored);
@@ -113,6 +121,10 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
 static void on_gap(void *data, struct chassis_view stream, uint64_t from, uint64_t to)
 {
     struct consumer *c = data;
+    if (c->template.stream.len == 0 &&
+        !access_passes(c->r.call, &(struct access_need){ACCESS_CONSUME_STREAMS, .name = stream})) {
+        return;
+    }
     chassis_log_warn(chassis_call_logger(c->r.call),
                      to < from ? "the stream has lost events that a consumer had read: it goes back"
                                : "consumer fell behind what is kept: events are missing for it",
@@ -268,6 +280,9 @@ static void consume(struct chassis_call *call,
     const struct cat_template *t = &c->template;
     struct cat_group_info info;
     chassis_call_on_end(call, on_end, c);
+    if (t->group.len != 0 && !cat_may_consume(call, t->stream)) {
+        return;
+    }
     if (t->group.len == 0) {
         const struct cat_reader_options options = {.stream = t->stream, .ops = &reader_ops};
         if (cat_reading_open(&c->r, options)) {

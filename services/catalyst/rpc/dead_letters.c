@@ -1,5 +1,6 @@
 /* DeadLetterService. */
 #include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/access.h"
 
 enum { PEEK_DEFAULT = 100, PEEK_MAX = 1000, REPLAY_MAX = 10000, ANSWER_BYTES = 3500000 };
 
@@ -18,7 +19,8 @@ static int list_one(void *data, const struct cat_group_info *info)
     struct cat_dead_letters state;
     struct chassis_buf name = {0}, one = {0};
     const struct cat_group_config *c = &info->config;
-    if (cat_dead_letter_state(cat_service_of(page->call)->groups, c->stream, c->name, &state,
+    if (!cat_shows(page->call, c->stream) ||
+        cat_dead_letter_state(cat_service_of(page->call)->groups, c->stream, c->name, &state,
                               NULL) != 0 ||
         state.events == 0) {
         return 0;
@@ -39,6 +41,9 @@ static int list_one(void *data, const struct cat_group_info *info)
 static void list(struct chassis_call *call, const EV(ListDeadLettersRequest) * req)
 {
     struct page page = {.call = call};
+    if (!cat_may_list(call)) {
+        return;
+    }
     cat_group_list(cat_service_of(call)->groups, chassis_view_str(req->stream),
                    chassis_view(NULL, 0), chassis_view(NULL, 0), list_one, &page);
     chassis_call_reply_bytes(call, chassis_buf_view(&page.out));
@@ -76,7 +81,8 @@ static void peek(struct chassis_call *call, const EV(PeekDeadLettersRequest) * r
     struct chassis_error err = {0};
     struct page *page = chassis_call_state(call);
     uint32_t limit;
-    if (cat_limit_of("limit", req->limit, PEEK_DEFAULT, PEEK_MAX, &limit, &err) != 0) {
+    if (cat_check_consume(call, cat_stream_or_default(req->stream), &err) != 0 ||
+        cat_limit_of("limit", req->limit, PEEK_DEFAULT, PEEK_MAX, &limit, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
@@ -124,6 +130,9 @@ static void replay(struct chassis_call *call, const EV(ReplayDeadLettersRequest)
         chassis_call_fail_error(call, &err);
         return;
     }
+    if (!access_require(call, ACCESS_MANAGE_STREAMS, cat_stream_or_default(req->stream))) {
+        return;
+    }
     cat_dead_letter_replay(cat_service_of(call)->groups, cat_stream_or_default(req->stream),
                            chassis_view_str(req->group),
                            req->n_sequences != 0 ? req->sequences : NULL,
@@ -143,6 +152,9 @@ static void purged(void *call, int status, uint64_t count, const struct chassis_
 
 static void purge(struct chassis_call *call, const EV(PurgeDeadLettersRequest) * req)
 {
+    if (!access_require(call, ACCESS_MANAGE_STREAMS, cat_stream_or_default(req->stream))) {
+        return;
+    }
     cat_dead_letter_purge(cat_service_of(call)->groups, cat_stream_or_default(req->stream),
                           chassis_view_str(req->group), req->through_sequence, purged, call);
 }

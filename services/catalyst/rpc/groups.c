@@ -1,6 +1,7 @@
 /* GroupService. Join is in join.c, Pull and Answer are in pull.c. */
 #include "catalyst/rpc/reply.h"
 #include "catalyst/rpc/start.h"
+#include "catalyst/rpc/access.h"
 
 /* The group that a call is about. It is the call's state. */
 struct target {
@@ -37,7 +38,10 @@ static void configure(struct chassis_call *call, const EV(GroupConfig) * wanted,
 {
     struct chassis_error err = {0};
     struct cat_group_config config;
-    if (cat_group_config_of(chassis_call_answer_arena(call), wanted, &config, &err) != 0) {
+    if (cat_group_config_of(chassis_call_answer_arena(call), wanted, &config, &err) != 0 ||
+        access_check(call, &(struct access_need){ACCESS_MANAGE_STREAMS, .name = config.stream},
+                     &err) != 0 ||
+        cat_check_group(call, &config, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
@@ -56,8 +60,9 @@ static void update(struct chassis_call *call, const EV(UpdateGroupRequest) * req
 
 static void get(struct chassis_call *call, const EV(GetGroupRequest) * req)
 {
-    set_target(call, req->stream, req->name);
-    reply_group(call, 0, NULL);
+    if (cat_may_look(call, set_target(call, req->stream, req->name)->stream)) {
+        reply_group(call, 0, NULL);
+    }
 }
 
 static void seek(struct chassis_call *call, const EV(SeekGroupRequest) * req)
@@ -69,18 +74,27 @@ static void seek(struct chassis_call *call, const EV(SeekGroupRequest) * req)
         return;
     }
     const struct target *t = set_target(call, req->stream, req->name);
+    if (!access_require(call, ACCESS_MANAGE_STREAMS, t->stream)) {
+        return;
+    }
     cat_group_seek(t->groups, t->stream, t->name, start, reply_group, call);
 }
 
 static void delete (struct chassis_call *call, const EV(DeleteGroupRequest) * req)
 {
     const struct target *t = set_target(call, req->stream, req->name);
+    if (!access_require(call, ACCESS_MANAGE_STREAMS, t->stream)) {
+        return;
+    }
     cat_group_delete(t->groups, t->stream, t->name, cat_reply_empty, call);
 }
 
 static int list_one(void *data, const struct cat_group_info *info)
 {
     struct cat_page *page = data;
+    if (!cat_shows(page->call, info->config.stream)) {
+        return 0;
+    }
     struct chassis_arena *arena = chassis_call_answer_arena(page->call);
     EV(Group) *group = cat_group_message(arena, info);
     char *token = chassis_arena_printf(arena, "%s/%s", group->config->stream, group->config->name);
@@ -90,7 +104,7 @@ static int list_one(void *data, const struct cat_group_info *info)
 static void list(struct chassis_call *call, const EV(ListGroupsRequest) * req)
 {
     struct cat_page page;
-    if (!cat_page_begin(&page, call, req->limit)) {
+    if (!cat_may_list(call) || !cat_page_begin(&page, call, req->limit)) {
         return;
     }
     const char *slash = strchr(req->page_token, '/'); /* "stream/name": neither has a slash */

@@ -10,6 +10,7 @@
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/reading.h"
 #include "catalyst/rpc/start.h"
+#include "catalyst/rpc/access.h"
 
 enum {
     CREDIT_DEFAULT = 100,
@@ -310,11 +311,13 @@ static int first_message(struct chassis_call *call, struct member *m, const EV(J
     if (rc == 0 && req->create != NULL) {
         rc = cat_group_config_of(chassis_call_answer_arena(call), req->create, &config, err);
     }
+    config.stream = cat_stream_or_default(req->stream);
+    config.name = chassis_view_str(req->group);
+    rc = rc == 0 ? cat_check_consume(call, config.stream, err) : rc;
+    rc = rc == 0 ? cat_check_group(call, &config, err) : rc;
     if (rc != 0) {
         return rc;
     }
-    config.stream = cat_stream_or_default(req->stream);
-    config.name = chassis_view_str(req->group);
     if (req->create == NULL ||
         cat_group_get(groups, config.stream, config.name, &info, NULL) == 0) {
         if (req->create != NULL && config.filter.len != 0 &&

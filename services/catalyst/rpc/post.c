@@ -205,6 +205,7 @@ void cat_http_post(struct chassis_call *call, const struct chassis_http_request 
     const char *type = cat_http_request_header(call, "content-type");
     enum cat_http_mode mode = cat_http_mode(chassis_view_str(type));
     struct cat_producer_batch_options options = {.service = service,
+                                                 .call = call,
                                                  .loop = service->loop,
                                                  .done = published,
                                                  .data = call,

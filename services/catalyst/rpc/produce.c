@@ -102,6 +102,7 @@ static void batch_done(struct cat_producer_batch *batch)
 static struct cat_producer_batch_options batch_options(struct producer *p)
 {
     return (struct cat_producer_batch_options){.service = p->service,
+                                               .call = p->call,
                                                .loop = p->service->loop,
                                                .executor = p->executor,
                                                .done = batch_done,

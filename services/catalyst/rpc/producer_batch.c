@@ -6,6 +6,7 @@
 #include "base/utf8.h"
 #include "catalyst/event/fields.h"
 #include "rpc/transport.h"
+#include "rpc/guard.h"
 
 /* The memory for `room` parsed items. */
 static size_t cost(uint32_t room)
@@ -169,6 +170,15 @@ static void event_refused(struct cat_publish *publish, uint32_t event, const cha
     batch->texts[event] = chassis_arena_copy(&batch->arena, chassis_view_str(text));
 }
 
+static int admits(struct cat_publish *publish, struct chassis_view stream,
+                  struct chassis_error *err)
+{
+    struct cat_producer_batch *batch =
+        chassis_container_of(publish, struct cat_producer_batch, publish);
+    return access_check(batch->options.call,
+                        &(struct access_need){ACCESS_PRODUCE_STREAMS, .name = stream}, err);
+}
+
 static void run_done(struct chassis_task *task)
 {
     struct cat_producer_batch *batch = chassis_container_of(task, struct cat_producer_batch, task);
@@ -264,6 +274,7 @@ static void publish_again(struct cat_producer_batch *batch)
                                     .stop_at_refusal = batch->publish.stop_at_refusal,
                                     .order = queue != NULL ? &queue->order : &batch->order,
                                     .refused = event_refused,
+                                    .admits = batch->checked ? admits : NULL,
                                     .done = publish_done};
     cat_publish(batch->options.service->broker, publish);
     if (met_change_of_leader(publish)) {
@@ -343,6 +354,7 @@ void cat_producer_batch_submit(struct cat_producer_batch *batch)
         complete(batch);
         return;
     }
+    batch->checked = batch->options.call != NULL && access_is_on(batch->options.call);
     batch->task.run = run_publish;
     pass_on(batch, batch->options.loop);
 }

@@ -42,6 +42,7 @@ struct cat_ordered_queue {
 
 struct cat_producer_batch_options {
     const struct cat_service *service;
+    struct chassis_call *call; /* whose rights count; NULL = none are checked */
     struct chassis_executor *loop;
     struct chassis_executor *executor; /* where `done` runs; NULL = the loop */
     void (*done)(struct cat_producer_batch *batch);
@@ -71,6 +72,7 @@ struct cat_producer_batch {
         CAT_BATCH_LOST,
         CAT_BATCH_NOT_RUN, /* likewise, and nothing was published */
     } fate;
+    bool checked;  /* the access rules were on at the submit */
     bool finished; /* the results are there */
     bool alone;    /* small, and the caller's only pending batch: skips the thread hand-off */
     struct cat_producer_batch *next; /* the owner's; the queue's on the loop */

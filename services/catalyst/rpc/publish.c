@@ -127,6 +127,7 @@ static void publish(struct chassis_call *call, const EV(PublishRequest) * req)
     struct cat_producer_batch *batch;
     uint64_t request;
     struct cat_producer_batch_options options = {.service = service,
+                                                 .call = call,
                                                  .loop = service->loop,
                                                  .executor = chassis_call_executor(call),
                                                  .done = publish_done,

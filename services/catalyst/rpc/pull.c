@@ -8,6 +8,7 @@
 
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/reading.h"
+#include "catalyst/rpc/access.h"
 
 enum {
     PULL_MAX = 1000,
@@ -178,6 +179,9 @@ void cat_rpc_pull(struct chassis_call *call, const EV(PullRequest) * req)
     p->call = call;
     p->stream = config.stream = cat_stream_or_default(req->stream);
     config.name = chassis_view_str(req->group);
+    access_lasts(call);
+    rc = rc == 0 ? cat_check_consume(call, config.stream, &err) : rc;
+    rc = rc == 0 ? cat_check_group(call, &config, &err) : rc;
     if (rc != 0 || req->create == NULL ||
         cat_group_get(groups, config.stream, config.name, &info, NULL) == 0) {
         join(call, rc, &err);
@@ -233,7 +237,8 @@ void cat_rpc_answer(struct chassis_call *call, const EV(AnswerRequest) * req)
 {
     struct chassis_error err = {0};
     uint32_t n = 0;
-    int rc = cat_limit_of("answers", req->n_answers, 0, CAT_BATCH_MAX, &n, &err);
+    int rc = cat_check_consume(call, cat_stream_or_default(req->stream), &err);
+    rc = rc == 0 ? cat_limit_of("answers", req->n_answers, 0, CAT_BATCH_MAX, &n, &err) : rc;
     struct cat_token_answer *answers =
         chassis_arena_alloc(chassis_call_answer_arena(call), (n + 1) * sizeof *answers);
     chassis_call_set_state(call, answers);

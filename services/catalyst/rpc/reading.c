@@ -1,6 +1,7 @@
 #include "catalyst/rpc/reading.h"
 
 #include "catalyst/rpc/convert.h"
+#include "catalyst/rpc/access.h"
 
 void cat_reading_init(struct cat_reading *r, struct chassis_call *call)
 {
@@ -25,7 +26,10 @@ bool cat_reading_open(struct cat_reading *r, struct cat_reader_options options)
     options.start = r->start;
     options.filter = r->filter;
     options.data = r;
-    if (cat_reader_open(broker, &options, &r->reader, &err) != 0) {
+    /* A reader of all streams is checked for each event. */
+    int rc = options.stream.len != 0 ? cat_check_consume(r->call, options.stream, &err)
+                                     : access_begin_filter(r->call, ACCESS_NO_RIGHT, &err);
+    if (rc != 0 || cat_reader_open(broker, &options, &r->reader, &err) != 0) {
         chassis_call_fail_error(r->call, &err);
     }
     if (chassis_call_ended(r->call)) { /* also by a reader that could not find its start */

@@ -1,5 +1,6 @@
 /* StreamService. */
 #include "catalyst/rpc/reply.h"
+#include "catalyst/rpc/access.h"
 
 static EV(Stream) * message_of(struct chassis_call *call, const struct cat_stream_info *info)
 {
@@ -25,7 +26,8 @@ static void configure(struct chassis_call *call, const EV(StreamConfig) * wanted
 {
     struct chassis_error err = {0};
     struct cat_stream_config config;
-    if (cat_stream_config_of(chassis_call_answer_arena(call), wanted, &config, &err) != 0) {
+    if (cat_stream_config_of(chassis_call_answer_arena(call), wanted, &config, &err) != 0 ||
+        cat_check_stream(call, &config, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
     }
@@ -45,8 +47,10 @@ static void update(struct chassis_call *call, const EV(UpdateStreamRequest) * re
 
 static void get(struct chassis_call *call, const EV(GetStreamRequest) * req)
 {
-    chassis_call_set_state(call, req->name);
-    reply_stream(call, 0, NULL);
+    if (cat_may_look(call, chassis_view_str(req->name))) {
+        chassis_call_set_state(call, req->name);
+        reply_stream(call, 0, NULL);
+    }
 }
 
 static void purged(void *call, int status, uint64_t n, const struct chassis_error *err)
@@ -68,12 +72,18 @@ static void purged(void *call, int status, uint64_t n, const struct chassis_erro
 
 static void purge(struct chassis_call *call, const EV(PurgeStreamRequest) * req)
 {
+    if (!access_require(call, ACCESS_MANAGE_STREAMS, chassis_view_str(req->name))) {
+        return;
+    }
     cat_stream_purge(cat_service_of(call)->broker, chassis_view_str(req->name),
                      req->keep_from_sequence, req->keep_events, purged, call);
 }
 
 static void delete (struct chassis_call *call, const EV(DeleteStreamRequest) * req)
 {
+    if (!access_require(call, ACCESS_MANAGE_STREAMS, chassis_view_str(req->name))) {
+        return;
+    }
     cat_stream_delete(cat_service_of(call)->broker, chassis_view_str(req->name), cat_reply_empty,
                       call);
 }
@@ -81,6 +91,9 @@ static void delete (struct chassis_call *call, const EV(DeleteStreamRequest) * r
 static int list_one(void *data, const struct cat_stream_info *info)
 {
     struct cat_page *page = data;
+    if (!cat_shows(page->call, info->config.name)) {
+        return 0;
+    }
     EV(Stream) *stream = message_of(page->call, info);
     return cat_page_add(page, stream, stream->config->name);
 }
@@ -88,7 +101,7 @@ static int list_one(void *data, const struct cat_stream_info *info)
 static void list(struct chassis_call *call, const EV(ListStreamsRequest) * req)
 {
     struct cat_page page;
-    if (cat_page_begin(&page, call, req->limit)) {
+    if (cat_may_list(call) && cat_page_begin(&page, call, req->limit)) {
         cat_stream_list(cat_service_of(call)->broker, chassis_view_str(req->name_prefix),
                         chassis_view_str(req->page_token), list_one, &page);
         cat_page_reply(&page);

@@ -42,7 +42,7 @@ target_link_libraries(fuse_controller PRIVATE draft_options
     PUBLIC fuse_control_plane chassis_log chassis_metrics chassis_proto chassis_os)
 
 # The RPC services: what knows messages and calls.
-add_library(fuse_rpc STATIC diff.c rpc.c rpc_explain.c rpc_messages.c rpc_proxies.c rpc_routes.c
+add_library(fuse_rpc STATIC diff.c rpc.c rpc_access.c rpc_explain.c rpc_messages.c rpc_proxies.c rpc_routes.c
     rpc_watch.c)
 target_include_directories(fuse_rpc PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(fuse_rpc PRIVATE draft_options

@@ -7,6 +7,7 @@
 
 #include "convert.h"
 #include "shadow.h"
+#include "rpc_access.h"
 
 struct fuse_rpc *fuse_rpc_begin(struct chassis_call *call)
 {
@@ -39,13 +40,30 @@ static void submit(struct chassis_call *call, const char *name, fuse_result_cb d
                    struct fuse_write write)
 {
     struct fuse_rpc *rpc = fuse_rpc_begin_named(call, name);
-    if (rpc != NULL) {
-        write.name = name;
-        write.actor = actor_of(call);
-        write.done = done;
-        write.data = call;
-        fuse_controller_write(rpc->controller, &write);
+    if (rpc == NULL) {
+        return;
     }
+    const struct fuse_entry *present = fuse_model_route(rpc->model, name);
+    if ((present != NULL && !fuse_may_write(call, present->route->host)) ||
+        (write.route != NULL && !fuse_may_write(call, write.route->host))) {
+        return;
+    }
+    /* The model may be behind, and the stored route may be that of another host. */
+    const uint64_t checked = present != NULL ? present->version : 0;
+    if (!fuse_writes_all(call)) {
+        if (write.expected != NULL && *write.expected != checked) {
+            chassis_call_fail(call, CHASSIS_ABORTED, "route '%s' is at version %llu, expected %llu",
+                              name, (unsigned long long)checked,
+                              (unsigned long long)*write.expected);
+            return;
+        }
+        write.expected = &checked;
+    }
+    write.name = name;
+    write.actor = actor_of(call);
+    write.done = done;
+    write.data = call;
+    fuse_controller_write(rpc->controller, &write);
 }
 
 /* Replies with `response` if the write succeeded, else fails the call. */
@@ -178,6 +196,10 @@ static void add_route(struct chassis_call *call, const NET(AddRouteRequest) * re
     if (rpc == NULL) {
         return;
     }
+    const NET(RouteMatch) *match = req->route != NULL ? req->route->match : NULL;
+    if (!fuse_may_write(call, match != NULL ? match->host : "")) {
+        return;
+    }
     if (req->more_follow) {
         rpc->more_follow(rpc->data, true);
     }
@@ -213,6 +235,10 @@ static void validate(struct chassis_call *call, const ROUTING(ValidateRequest) *
 {
     struct fuse_rpc *rpc = fuse_rpc_begin(call);
     if (rpc == NULL) {
+        return;
+    }
+    const NET(RouteMatch) *match = req->route != NULL ? req->route->match : NULL;
+    if (!fuse_may_read(call, match != NULL ? match->host : "")) {
         return;
     }
     struct chassis_arena *arena = chassis_call_answer_arena(call);
@@ -256,10 +282,37 @@ static void on_rolled_back(const struct fuse_result *result, void *data)
     routing_rollback_reply(call, &res);
 }
 
+static void roll_back_to(struct chassis_call *call, uint64_t version)
+{
+    const ROUTING(RollbackRequest) *req = chassis_call_request(call);
+    submit(call, req->name, on_rolled_back,
+           (struct fuse_write){FUSE_WRITE_ROLLBACK, .to_version = version});
+}
+
+/* The old version may be that of another host. */
+static void check_rollback(int code, const struct chassis_error *err,
+                           const struct fuse_stored_version *versions, unsigned n, void *call)
+{
+    const ROUTING(RollbackRequest) *req = chassis_call_request(call);
+    unsigned i = req->to_version != 0 ? fuse_version_index(versions, n, req->to_version) : 1;
+    if (code != 0) {
+        chassis_call_fail_error(call, err);
+    } else if (i >= n) {
+        chassis_call_fail(call, CHASSIS_NOT_FOUND, "route '%s' has no such version that is kept",
+                          req->name);
+    } else if (fuse_may_use_version(call, &versions[i], fuse_may_write)) {
+        roll_back_to(call, versions[i].version);
+    }
+}
+
 static void rollback(struct chassis_call *call, const ROUTING(RollbackRequest) * req)
 {
-    submit(call, req->name, on_rolled_back,
-           (struct fuse_write){FUSE_WRITE_ROLLBACK, .to_version = req->to_version});
+    struct fuse_rpc *rpc = fuse_rpc_begin_named(call, req->name);
+    if (rpc != NULL && (!access_is_on(call) || access_is_exempt(call))) {
+        roll_back_to(call, req->to_version);
+    } else if (rpc != NULL) {
+        rpc->store->ops->versions(rpc->store, req->name, check_rollback, call);
+    }
 }
 
 /* ---- lifecycle ---- */

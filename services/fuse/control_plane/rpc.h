@@ -15,6 +15,10 @@
 #include "proxies.h"
 #include "snapshot.h"
 
+struct chassis_server;
+/* Before the server starts: names the methods that check access rights. */
+void fuse_access_start(struct chassis_server *server);
+
 struct fuse_rpc {
     struct fuse_model *model; /* listened to */
     struct fuse_controller *controller;

@@ -5,6 +5,7 @@
 #include "decide.h"
 #include "effects.h"
 #include "rpc_parts.h"
+#include "rpc_access.h"
 
 enum { HEADERS_MAX = 128, TEXT_MAX = 8192 };
 
@@ -109,6 +110,12 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
     res.verdicts = chassis_arena_alloc(arena, (decision->n_verdicts + 1) * sizeof *res.verdicts);
     for (unsigned i = 0; i < decision->n_verdicts; i++) {
         const struct fuse_verdict *v = &decision->verdicts[i];
+        if (!access_passes(call,
+                           &(struct access_need){ACCESS_READ_ROUTES,
+                                                 .name = chassis_view_str(v->entry->route->host),
+                                                 .others = 1 << ACCESS_WRITE_ROUTES})) {
+            continue;
+        }
         ROUTING(Verdict) *verdict = ROUTING_NEW(arena, verdict);
         verdict->route = (char *)(uintptr_t)v->entry->route->name;
         verdict->version = v->entry->version;
@@ -124,6 +131,7 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
     res.winner = route != NULL ? (char *)(uintptr_t)route->name : res.winner;
     if (route != NULL && res.status == 0) {
         res.targets = fuse_message_targets(arena, rpc->model, route, &res.n_targets);
+        fuse_hide_instances(call, route, res.targets, res.n_targets);
         res.rewritten_path = (char *)(uintptr_t)decision->rewritten_path;
         res.retries = retries_of(&route->retry, request->method, arena);
         add_forwarding(&res, request, arena);
@@ -170,7 +178,9 @@ void fuse_rpc_explain(struct chassis_call *call, const ROUTING(ExplainRequest) *
         listener = chassis_arena_printf(arena, FUSE_NAMED_ONLY "%s", listener);
     }
     fuse_decide_explain(snapshot, listener, &request, arena, &decision);
-    reply(call, &request, &decision, &arrival.entrance, arena);
+    if (fuse_may_read(call, decision.host[0] != '\0' ? decision.host : req->host)) {
+        reply(call, &request, &decision, &arrival.entrance, arena);
+    }
     if (known == NULL) {
         fuse_snapshot_free(snapshot);
     }

@@ -4,6 +4,7 @@
 
 #include "proto/message.h"
 #include "rpc_parts.h"
+#include "rpc_access.h"
 
 static ROUTING(Proxy) * describe(struct fuse_proxy *proxy, struct chassis_arena *arena)
 {
@@ -16,7 +17,7 @@ static ROUTING(Proxy) * describe(struct fuse_proxy *proxy, struct chassis_arena 
 void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesRequest) * req)
 {
     struct fuse_rpc *rpc = fuse_rpc_begin(call);
-    if (rpc == NULL) {
+    if (rpc == NULL || !fuse_may_read(call, "*")) {
         return;
     }
     struct chassis_arena *arena = chassis_call_answer_arena(call);
@@ -39,7 +40,7 @@ void fuse_rpc_list_proxies(struct chassis_call *call, const ROUTING(ListProxiesR
 void fuse_rpc_get_proxy(struct chassis_call *call, const ROUTING(GetProxyRequest) * req)
 {
     struct fuse_rpc *rpc = fuse_rpc_begin(call);
-    if (rpc == NULL) {
+    if (rpc == NULL || !fuse_may_read(call, "*")) {
         return;
     }
     struct fuse_proxy *proxy = fuse_proxies_find(rpc->proxies, req->id);
@@ -100,6 +101,10 @@ void fuse_rpc_await_withdrawn(struct chassis_call *call, const ROUTING(AwaitWith
 {
     struct fuse_rpc *rpc = fuse_rpc_begin(call);
     if (rpc == NULL) {
+        return;
+    }
+    /* A process that leaves needs no right for this. The access rules let in other callers, too. */
+    if (chassis_call_peer(call)->access < CHASSIS_ACCESS_SERVICE && !fuse_may_read(call, "*")) {
         return;
     }
     struct fuse_withdrawal *w = chassis_call_state(call);

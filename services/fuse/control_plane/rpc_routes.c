@@ -5,10 +5,12 @@
 #include "diff.h"
 #include "record.h"
 #include "rpc_parts.h"
+#include "rpc_access.h"
 
 /* ---- ListRoutes: the bytes of the routes, one after the other ---- */
 
 struct list {
+    struct chassis_call *call;
     struct chassis_buf out;
     uint32_t limit, n;
     const char *last;
@@ -20,6 +22,9 @@ static bool add_route(const struct fuse_entry *entry, void *data)
     struct list *list = data;
     struct chassis_view encoded = entry->route->encoded;
     enum { ROUTES = 1 }; /* of ListRoutesResponse */
+    if (!fuse_shows(list->call, entry->route)) {
+        return true;
+    }
     if ((list->limit != 0 && list->n == list->limit) ||
         (list->n != 0 && list->out.len + encoded.len > FUSE_ANSWER_MAX)) {
         list->more = true;
@@ -34,11 +39,11 @@ static bool add_route(const struct fuse_entry *entry, void *data)
 void fuse_rpc_list_routes(struct chassis_call *call, const NET(ListRoutesRequest) * req)
 {
     struct fuse_rpc *rpc = fuse_rpc_begin(call);
-    if (rpc == NULL) {
+    if (rpc == NULL || !fuse_may_list(call)) {
         return;
     }
     enum { NEXT_PAGE_TOKEN = 100 };
-    struct list list = {.limit = req->limit};
+    struct list list = {.call = call, .limit = req->limit};
     fuse_model_each_route_after(rpc->model, req->page_token, add_route, &list);
     if (list.more && req->limit == 0) {
         chassis_buf_fini(&list.out);
@@ -70,8 +75,12 @@ static void on_got(int code, const struct chassis_error *err,
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "there is no route '%.160s'", req->name);
         return;
     }
+    if (!fuse_may_read(call, entry->route->host)) {
+        return;
+    }
     ROUTING(RouteState) *state =
         fuse_message_state(arena, rpc, entry, FUSE_WITH_PROBLEMS | FUSE_WITH_TARGETS);
+    fuse_hide_instances(call, entry->route, state->targets, state->n_targets);
     struct fuse_record record = {.actor = chassis_view_str(entry->actor)};
     unsigned i = fuse_version_index(versions, n, entry->version);
     if (code == 0 && i < n) {
@@ -98,13 +107,19 @@ void fuse_rpc_get_route(struct chassis_call *call, const ROUTING(GetRouteRequest
 /* ---- History and Diff ---- */
 
 static bool versions_failed(struct chassis_call *call, int code, const struct chassis_error *err,
-                            unsigned n, const char *name)
+                            const struct fuse_stored_version *versions, unsigned n,
+                            const char *name)
 {
     if (code != 0) {
         chassis_call_fail_error(call, err);
     } else if (n == 0) {
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "there is no route '%s', and no version of one",
                           name);
+    }
+    for (unsigned i = 0; code == 0 && i < n; i++) {
+        if (!fuse_may_use_version(call, &versions[i], fuse_may_read)) {
+            return true;
+        }
     }
     return code != 0 || n == 0;
 }
@@ -130,7 +145,7 @@ static void on_history(int code, const struct chassis_error *err,
 {
     struct chassis_call *call = data;
     const ROUTING(HistoryRequest) *req = chassis_call_request(call);
-    if (versions_failed(call, code, err, n, req->name)) {
+    if (versions_failed(call, code, err, versions, n, req->name)) {
         return;
     }
     struct chassis_arena *arena = chassis_call_answer_arena(call);
@@ -191,7 +206,7 @@ static void on_diff(int code, const struct chassis_error *err,
 {
     struct chassis_call *call = data;
     const ROUTING(DiffRequest) *req = chassis_call_request(call);
-    if (versions_failed(call, code, err, n, req->name)) {
+    if (versions_failed(call, code, err, versions, n, req->name)) {
         return;
     }
     unsigned to = req->to_version != 0 ? fuse_version_index(versions, n, req->to_version) : 0;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "rpc_parts.h"
+#include "rpc_access.h"
 
 enum {
     ROWS_PER_BATCH = 32,  /* then yield to other work on the loop */
@@ -49,7 +50,8 @@ static bool list_row(const struct fuse_entry *entry, void *data)
     struct batch *batch = data;
     struct fuse_watch *w = batch->watch;
     if (batch->rows == ROWS_PER_BATCH ||
-        !send_entry(w, DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED, entry)) {
+        (fuse_shows(w->call, entry->route) &&
+         !send_entry(w, DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED, entry))) {
         batch->more = true;
         return false;
     }
@@ -100,6 +102,12 @@ static void notify(struct fuse_watch *w, const struct fuse_entry *before,
     bool listed_later = w->state == FUSE_WATCH_LISTING && strcmp(name, w->cursor) > 0;
     if (w->state == FUSE_WATCH_BEHIND || listed_later ||
         (w->only[0] != '\0' && strcmp(w->only, name) != 0)) {
+        return;
+    }
+    /* For a caller that may read only some hosts, a route that moves appears or disappears. */
+    before = before != NULL && fuse_shows(w->call, before->route) ? before : NULL;
+    after = after != NULL && fuse_shows(w->call, after->route) ? after : NULL;
+    if (before == NULL && after == NULL) {
         return;
     }
     bool sent;
@@ -174,7 +182,7 @@ void fuse_rpc_watch(struct chassis_call *call, const ROUTING(WatchRequest) * req
 {
     struct fuse_rpc *rpc =
         req->name[0] != '\0' ? fuse_rpc_begin_named(call, req->name) : fuse_rpc_begin(call);
-    if (rpc == NULL) {
+    if (rpc == NULL || !fuse_may_list(call)) {
         return;
     }
     struct fuse_watch *w = chassis_call_state(call);

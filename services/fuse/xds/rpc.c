@@ -7,6 +7,7 @@
 #include "envoy/service/listener/v3/lds.chassis.h"
 #include "envoy/service/route/v3/rds.chassis.h"
 #include "envoy/service/secret/v3/sds.chassis.h"
+#include "rpc/guard.h"
 
 static const struct {
     const struct chassis_method *method;
@@ -54,6 +55,16 @@ static struct fuse_xds *xds_of(const struct chassis_call *call)
     return *(struct fuse_xds **)chassis_call_data(call);
 }
 
+/* A proxy gets all routes and the instances behind them. */
+static int check_rights(struct chassis_call *call, struct chassis_error *err)
+{
+    int rc = access_check(
+        call, &(struct access_need){ACCESS_READ_ROUTES, .name = chassis_view_str("*")}, err);
+    return rc == 0 ? access_check(call, &(struct access_need){ACCESS_FIND_SERVICES, .prefix = true},
+                                  err)
+                   : rc;
+}
+
 /* ---- streams: the call's state is its session ---- */
 
 static int stream_send(void *call, struct chassis_view response)
@@ -83,7 +94,8 @@ static void open_stream(struct chassis_call *call)
     unsigned method = method_of(call);
     const struct fuse_xds_wire wire = {stream_send, stream_fail, call};
     const struct fuse_xds_peer peer = peer_of(call);
-    if (fuse_xds_open(xds_of(call), methods[method].protocol, methods[method].only, &peer, &wire,
+    if (check_rights(call, &err) != 0 ||
+        fuse_xds_open(xds_of(call), methods[method].protocol, methods[method].only, &peer, &wire,
                       &session, &err) != 0) {
         chassis_call_fail_error(call, &err);
         return;
@@ -113,7 +125,8 @@ static void on_fetch(struct chassis_call *call,
     struct chassis_error err = {0};
     struct chassis_buf out = {0};
     const struct fuse_xds_peer peer = peer_of(call);
-    if (fuse_xds_fetch(xds_of(call), methods[method_of(call)].only, &peer,
+    if (check_rights(call, &err) != 0 ||
+        fuse_xds_fetch(xds_of(call), methods[method_of(call)].only, &peer,
                        chassis_call_encoded(call), &out, &err) != 0) {
         chassis_call_fail_error(call, &err);
     } else {
@@ -134,7 +147,7 @@ static const struct cds_handlers cds = {STREAMS(clusters), .fetch_clusters = on_
 static const struct eds_handlers eds = {STREAMS(endpoints), .fetch_endpoints = on_fetch};
 static const struct sds_handlers sds = {STREAMS(secrets), .fetch_secrets = on_fetch};
 
-/* Proxies have no tokens. The listener's TLS controls access. */
+/* Proxies have no tokens of processes. The listener's TLS and the access rules control access. */
 static const struct chassis_method_options options[] = {
     {.method = "*",
      .access = CHASSIS_ACCESS_PUBLIC,

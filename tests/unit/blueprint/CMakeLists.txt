@@ -16,3 +16,5 @@ chassis_test(NAME blueprint-kv-limits KIND unit SOURCES kv_limits_test.c ${node}
 chassis_test(NAME blueprint-health KIND unit SOURCES health_test.c DEPS base LIBS blueprint_health)
 chassis_test(NAME blueprint-history KIND unit SOURCES history_test.c ${model}
     DEPS base LIBS blueprint_core)
+chassis_test(NAME blueprint-access KIND unit SOURCES access_test.c ${model}
+    DEPS base LIBS blueprint_core)

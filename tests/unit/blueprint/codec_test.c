@@ -1,6 +1,7 @@
 /* The bytes of commands and records are kept in golden files, one per message and version: a change
  * of the format that forgets to raise the version fails here. With GOLDEN_WRITE set in the
  * environment missing files are written (never replaced). */
+#include "blueprint/access/model.h"
 #include "blueprint/key_value/records.h"
 #include "blueprint/service_discovery/records.h"
 #include "base/utf8.h"
@@ -99,6 +100,16 @@ static const struct bp_sd_nonce nonce = {T("pid"), 5, 40};
 static const struct bp_sd_key key_record = {T("0123456789abcdef0123456789abcdef"), T("n1"), 50};
 static const struct bp_sd_heartbeats beats = {{services, 2}};
 static const struct bp_sd_last_seen last_seen = {{seen, 1}};
+static const struct bp_caller_name callers[] = {{T("cert:a")}, {T("service:b")}};
+static const struct bp_kv_checked_write checked_write = {
+    {true, {callers, 2}}, {T("actor"), {.kind = T("kind"), .key = T("key")}}};
+static const struct bp_kv_checked_txn checked_txn = {
+    {false, {callers, 1}}, {T("actor"), {compares, 1}, {ops, 2}, {ops + 1, 1}}};
+static const struct bp_sd_checked_register checked_register = {
+    {false, {callers, 1}}, {T("actor"), T("pid"), T("echo"), T("nonce"), true}};
+static const struct bp_access_change access_change = {T("actor"), T("add"), T("remove"), true};
+static const struct bp_access_denials access_denials = {T("actor"), true, T("report")};
+static const struct bp_access_result access_result = {7};
 
 static const struct {
     const char *name;
@@ -131,6 +142,12 @@ static const struct {
     {"sd-heartbeats", &bp_sd_heartbeats_layout, &beats},
     {"sd-ask-last-seen", &bp_sd_ask_last_seen_layout, &beats},
     {"sd-last-seen", &bp_sd_last_seen_layout, &last_seen},
+    {"kv-checked-write", &bp_kv_checked_write_layout, &checked_write},
+    {"kv-checked-txn", &bp_kv_checked_txn_layout, &checked_txn},
+    {"sd-checked-register", &bp_sd_checked_register_layout, &checked_register},
+    {"access-change", &bp_access_change_layout, &access_change},
+    {"access-denials", &bp_access_denials_layout, &access_denials},
+    {"access-result", &bp_access_result_layout, &access_result},
 };
 enum { N_GOLDENS = TEST_COUNT(goldens) };
 

@@ -1,0 +1,202 @@
+#include "model.h"
+
+#include <stdio.h>
+
+#include "../key_value/model.h"
+#include "base/hash.h"
+#include "base/wire.h"
+
+/* ---- denials ---- */
+
+bool bp_denial_read(struct chassis_view encoded, struct bp_denial *ret_denial)
+{
+    struct chassis_reader reader = chassis_reader(encoded);
+    struct bp_denial d = {0};
+    for (struct wire_field f; wire_read(&reader, &f);) {
+        d.caller = f.number == 1 ? f.bytes : d.caller;
+        d.right = f.number == 2 && f.value < ACCESS_RIGHTS ? (enum access_right)f.value : d.right;
+        d.pattern = f.number == 3 ? f.bytes : d.pattern;
+        d.type = f.number == 4 ? f.bytes : d.type;
+    }
+    *ret_denial = d;
+    return !reader.bad && access_check_caller(d.caller, NULL) == 0 &&
+           access_check_permission(d.right, d.pattern, d.type, NULL) == 0;
+}
+
+struct chassis_view bp_denial_directory(const struct bp_denial *d)
+{
+    size_t len = d->right <= ACCESS_WRITE_RECORDS ? d->pattern.len : 0;
+    while (len != 0 && d->pattern.data[len - 1] != '/') {
+        len--;
+    }
+    return chassis_view(d->pattern.data, len);
+}
+
+static bool is_allowed(const struct access_rules *rules, const struct bp_denial *d)
+{
+    struct access_need need = access_need_of_pattern(d->right, d->pattern, d->type);
+    return rules != NULL &&
+           access_allows(rules, &(struct access_caller){&d->caller, 1, true}, &need);
+}
+
+static void each_denial(struct replica_change *change, struct chassis_view prefix,
+                        int (*each)(const struct bp_kv_version *v, void *data), void *data)
+{
+    struct chassis_error err = {0};
+    const struct bp_kv_range range = {chassis_view_str(BP_DENIAL_KIND), .prefix = prefix};
+    if (bp_kv_list(change->txn, &range, each, data, &err) != 0) {
+        replica_change_damaged("list the denials: %s", err.text);
+    }
+}
+
+static int count_one(const struct bp_kv_version *v, void *n)
+{
+    ++*(size_t *)n;
+    return 0;
+}
+
+static size_t count(struct replica_change *change, const char *key, size_t len)
+{
+    size_t n = 0;
+    each_denial(change, chassis_view(key, len), count_one, &n);
+    return n;
+}
+
+struct pruning {
+    const struct access_rules *rules; /* NULL: all go */
+    struct chassis_buf keys;          /* blocks */
+};
+
+static int choose(const struct bp_kv_version *v, void *data)
+{
+    struct pruning *p = data;
+    struct bp_denial d;
+    if (p->rules == NULL || !bp_denial_read(v->value, &d) || is_allowed(p->rules, &d)) {
+        chassis_buf_append_block(&p->keys, v->key);
+    }
+    return 0;
+}
+
+static void prune(struct replica_change *change, const struct access_rules *rules)
+{
+    struct pruning p = {.rules = rules};
+    each_denial(change, chassis_view(NULL, 0), choose, &p);
+    for (struct chassis_reader r = chassis_reader(chassis_buf_view(&p.keys));
+         chassis_reader_left(&r) != 0;) {
+        bp_kv_run(change, &(struct bp_kv_op){.type = BP_KV_OP_DELETE,
+                                             .kind = chassis_view_str(BP_DENIAL_KIND),
+                                             .key = chassis_read_block(&r)});
+    }
+    chassis_buf_fini(&p.keys);
+}
+
+static unsigned long long hash_of(struct chassis_view text)
+{
+    return chassis_fnv1a(text.data, text.len);
+}
+
+/* Returns 1 if it was added, 0 if not, or a refusal. */
+static int remember(struct replica_change *change, const struct bp_denial *d)
+{
+    char key[3 * BP_DENIAL_CALLER_LEN];
+    struct chassis_view directory = bp_denial_directory(d);
+    snprintf(key, sizeof key, "%016llx/%016llx/%016llx", hash_of(d->caller),
+             hash_of(directory) * 31 + hash_of(d->type) * 17 + d->right, hash_of(d->pattern));
+    if (count(change, key, sizeof key - 1) != 0 ||
+        (directory.len != 0 &&
+         count(change, key, BP_DENIAL_DIRECTORY_LEN) >= BP_DENIALS_OF_DIRECTORY_MAX) ||
+        count(change, key, BP_DENIAL_CALLER_LEN) >= BP_DENIALS_OF_CALLER_MAX) {
+        return 0;
+    }
+    struct chassis_buf value = {0};
+    wire_append_bytes(&value, 1, d->caller);
+    wire_append_varint(&value, 2, d->right);
+    wire_append_bytes(&value, 3, d->pattern);
+    wire_append_bytes(&value, 4, d->type);
+    int r = bp_kv_run(change, &(struct bp_kv_op){.type = BP_KV_OP_SET,
+                                                 .kind = chassis_view_str(BP_DENIAL_KIND),
+                                                 .key = chassis_view_str(key),
+                                                 .value = chassis_buf_view(&value)});
+    chassis_buf_fini(&value);
+    return r != 0 ? r : 1;
+}
+
+static int apply_denials(struct replica_change *change, const void *command)
+{
+    const struct bp_access_denials *c = command;
+    change->actor = c->actor;
+    if (c->clear) {
+        prune(change, NULL);
+    }
+    const struct access_rules *rules = bp_rules_of(change);
+    struct chassis_reader reader = chassis_reader(c->report);
+    size_t n = count(change, "", 0);
+    for (struct wire_field f; rules != NULL && n < BP_DENIALS_MAX && wire_read(&reader, &f);) {
+        struct bp_denial d;
+        int r = bp_denial_read(f.bytes, &d) && !is_allowed(rules, &d) ? remember(change, &d) : 0;
+        if (r < 0) { /* there is no room for the kind, so nothing was written */
+            return r;
+        }
+        n += (size_t)r;
+    }
+    return replica_change_reply(change, &(struct bp_access_result){change->revision});
+}
+
+/* ---- the rules ---- */
+
+static int store(struct replica_change *change, struct chassis_view encoded)
+{
+    struct chassis_view present;
+    struct chassis_error err = {0};
+    struct bp_access_result result;
+    if (bp_rules_get(change->txn, &present, &result.revision, &err) != 0) {
+        replica_change_damaged("read the access rules: %s", err.text);
+    }
+    if (result.revision == 0 || !chassis_view_eq(present, encoded)) {
+        int r = bp_rules_put(change, encoded);
+        if (r != 0) {
+            return r;
+        }
+        prune(change, bp_rules_of(change));
+        result.revision = change->revision;
+    }
+    return replica_change_reply(change, &result);
+}
+
+static int apply_change(struct replica_change *change, const void *command)
+{
+    static const struct access_rules none;
+    const struct bp_access_change *c = command;
+    const struct access_rules *rules = bp_rules_of(change);
+    struct access_rules *add = NULL, *remove = NULL;
+    struct chassis_error err = {0};
+    struct chassis_buf changed = {0};
+    change->actor = c->actor;
+    rules = rules != NULL ? rules : &none;
+    int r = access_rules_parse(c->add, &add, &err);
+    r = r == 0 ? access_rules_parse(c->remove, &remove, &err) : r;
+    if (r == 0) {
+        add->mode = c->sets_mode ? add->mode : rules->mode;
+        r = access_rules_change(rules, add, remove, &changed, &err);
+    }
+    r = r == 0 ? store(change, chassis_buf_view(&changed))
+               : replica_change_refuse(change, r, "%s", err.text);
+    access_rules_free(add);
+    access_rules_free(remove);
+    chassis_buf_fini(&changed);
+    return r;
+}
+
+/* A right can be taken away, and the rules switched off, also when the store is nearly full. */
+static enum chassis_frees change_frees(const void *command)
+{
+    const struct bp_access_change *c = command;
+    return c->sets_mode || c->remove.len != 0 ? CHASSIS_FREES_LATER : CHASSIS_FREES_NOTHING;
+}
+
+const struct replica_command bp_access_commands[] = {
+    {&bp_access_change_layout, apply_change, &bp_access_result_layout, .frees = change_frees,
+     .reply_on_worker = true},
+    {&bp_access_denials_layout, apply_denials, &bp_access_result_layout, .idempotent = true},
+    {0},
+};

@@ -1,0 +1,146 @@
+#include "platform.h"
+
+#include "../service_discovery/model.h"
+#include "base/array.h"
+#include "base/view.h"
+
+enum { ADDED_MAX = 512 };
+
+/* A service's role is "draft." and its name. */
+static const struct {
+    const char *role;
+    enum access_right right;
+    const char *pattern;
+} defaults[] = {
+    {"draft.catalyst", ACCESS_REGISTER_SERVICES, "catalyst"},
+    {"draft.catalyst", ACCESS_READ_RECORDS, "device*"},
+    {"draft.fuse", ACCESS_REGISTER_SERVICES, "fuse"},
+    {"draft.fuse", ACCESS_FIND_SERVICES, "*"},
+    {"draft.fuse", ACCESS_READ_ROUTES, "*"},
+    {"draft.fuse", ACCESS_WRITE_ROUTES, "*"},
+    {"draft.fuse", ACCESS_READ_RECORDS, "fuse_address*"},
+    {"draft.fuse", ACCESS_WRITE_RECORDS, "fuse_address"},
+    {"draft.draco", ACCESS_REGISTER_SERVICES, "draco"},
+    {"draft.draco", ACCESS_FIND_SERVICES, "*"},
+    {"draft.draco", ACCESS_CALL_SERVICES, "*"},
+    {"draft.draco", ACCESS_PRODUCE_STREAMS, "executions"},
+    {"draft.draco", ACCESS_CONSUME_STREAMS, "executions"},
+    {"draft.draco", ACCESS_MANAGE_STREAMS, "executions"},
+    {"draft.drasi", ACCESS_REGISTER_SERVICES, "drasi"},
+    {"draft.drasi", ACCESS_FIND_SERVICES, "*"},
+    {"draft.drasi", ACCESS_CALL_SERVICES, "*"},
+    {"draft.drasi", ACCESS_READ_RECORDS, "*"},
+    {"draft.drasi", ACCESS_READ_ROUTES, "*"},
+    {"draft.drasi", ACCESS_PRODUCE_STREAMS, "*"},
+    {"draft.drasi", ACCESS_CONSUME_STREAMS, "*"},
+    {"draft.drasi", ACCESS_MANAGE_STREAMS, "*"},
+    {"draft.clients", ACCESS_FIND_SERVICES, "catalyst"},
+    {"draft.clients", ACCESS_FIND_SERVICES, "fuse"},
+    {"draft.clients", ACCESS_FIND_SERVICES, "draco"},
+    {"draft.clients", ACCESS_FIND_SERVICES, "drasi"},
+    {"draft.clients", ACCESS_READ_RECORDS, "fuse_address*"},
+};
+
+struct survey {
+    const struct access_rules *rules;
+    struct access_rules *add;
+    struct chassis_arena *arena;
+    struct chassis_error *err;
+};
+
+static bool has_role(const struct access_rules *rules, struct chassis_view role)
+{
+    for (size_t i = 0; i < rules->n_permissions; i++) {
+        if (chassis_view_eq(rules->permissions[i].role, role)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_bound(const struct access_rules *rules, const struct access_binding *b)
+{
+    for (size_t i = 0; i < rules->n_bindings; i++) {
+        if (chassis_view_eq(rules->bindings[i].role, b->role) &&
+            chassis_view_eq(rules->bindings[i].caller, b->caller)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void add_binding(struct survey *s, const char *role, const char *caller)
+{
+    const struct access_binding b = {chassis_view_str(role), .caller = chassis_view_str(caller)};
+    if (!is_bound(s->rules, &b) && !is_bound(s->add, &b) && s->add->n_bindings < ADDED_MAX) {
+        s->add->bindings[s->add->n_bindings++] = b;
+    }
+}
+
+static void add_permission(struct survey *s, const char *role, enum access_right right,
+                           const char *pattern)
+{
+    if (s->add->n_permissions < ADDED_MAX) {
+        s->add->permissions[s->add->n_permissions++] = (struct access_permission){
+            chassis_view_str(role), chassis_view_str(pattern), .right = right};
+    }
+}
+
+static int refuse(struct survey *s, const struct bp_sd_process *p, const char *why)
+{
+    return chassis_error_set(s->err, CHASSIS_FAILED_PRECONDITION, "%.*s at %.*s %s",
+                             CHASSIS_VIEW_ARG(p->name), CHASSIS_VIEW_ARG(p->details.address), why);
+}
+
+static int each_process(const struct bp_sd_process *p, void *data)
+{
+    struct survey *s = data;
+    if (p->left_ns != 0 || !bp_sd_is_of_platform(&p->details)) {
+        return 0;
+    }
+    struct chassis_view caller = bp_sd_metadata_value(&p->details, ACCESS_METADATA);
+    const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = p->name};
+    if (caller.len == 0) {
+        return refuse(s, p,
+                      "is of an older release, which cannot enforce access rules: upgrade it");
+    }
+    bool nameless = chassis_view_is(caller, ACCESS_ANYONE);
+    if (nameless && s->add->mode == ACCESS_ON &&
+        !access_allows(s->rules, &(struct access_caller){0}, &need)) {
+        return refuse(
+            s, p,
+            "has no name by which it could register under the rules: give it a client "
+            "certificate, or service.token_file with a token of dctl access token create");
+    }
+    const char *role =
+        chassis_arena_printf(s->arena, "draft.%.*s", CHASSIS_VIEW_ARG(p->details.group));
+    const char *name = chassis_arena_text(s->arena, p->name);
+    if (!nameless && access_check_caller(caller, NULL) == 0) {
+        add_binding(s, role, chassis_arena_text(s->arena, caller));
+    }
+    if (!chassis_view_eq(p->name, p->details.group)) {
+        add_permission(s, role, ACCESS_REGISTER_SERVICES, name);
+        add_binding(s, role, chassis_arena_printf(s->arena, "service:%s", name));
+    }
+    return 0;
+}
+
+int bp_access_platform_roles(struct chassis_txn *txn, const struct access_rules *rules,
+                             struct chassis_arena *arena, struct access_rules *add,
+                             struct chassis_error *err)
+{
+    struct survey s = {rules, add, arena, err};
+    add->permissions = chassis_arena_alloc(arena, ADDED_MAX * sizeof *add->permissions);
+    add->bindings = chassis_arena_alloc(arena, ADDED_MAX * sizeof *add->bindings);
+    for (size_t i = 0; i < ARRAY_LEN(defaults); i++) {
+        const char *role = defaults[i].role, *name = role + strlen("draft.");
+        if (!has_role(rules, chassis_view_str(role))) {
+            add_permission(&s, role, defaults[i].right, defaults[i].pattern);
+            add_binding(&s, role,
+                        strcmp(name, "clients") == 0
+                            ? ACCESS_ANYONE
+                            : chassis_arena_printf(arena, "service:%s", name));
+        }
+    }
+    return bp_sd_each(txn, chassis_view(NULL, 0), arena, each_process, &s, err);
+}

@@ -1,0 +1,302 @@
+#include "rpc.h"
+
+#include <time.h>
+
+#include "../key_value/convert.h"
+#include "../machine.h"
+#include "base/hex.h"
+#include "base/prng.h"
+#include "controller.h"
+#include "platform.h"
+#include "proto/message.h"
+#include "rpc/guard.h"
+#include "runtime/runtime.h"
+
+enum { LIFE_MAX_S = 50 * 365 * 86400 };
+
+static struct chassis_server *server_of(struct chassis_call *call)
+{
+    return chassis_runtime_server(((struct replica *)chassis_call_data(call))->chassis);
+}
+
+int bp_access_read_rules(struct chassis_txn *txn, struct access_rules **ret_rules,
+                         struct chassis_error *err)
+{
+    struct chassis_view encoded;
+    uint64_t revision;
+    int r = bp_rules_get(txn, &encoded, &revision, err);
+    return r == 0 ? access_rules_parse(encoded, ret_rules, err) : r;
+}
+
+/* ---- reading ---- */
+
+static void rpc_get_mode(struct chassis_call *call, const AC(GetModeRequest) * req)
+{
+    AC(GetModeResponse) res = AC_INIT(GET_MODE_RESPONSE);
+    res.mode = (AC(Mode))access_guard_mode(server_of(call));
+    access_service_get_mode_reply(call, &res);
+}
+
+static int run_get(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
+{
+    AC(GetRulesResponse) res = AC_INIT(GET_RULES_RESPONSE);
+    struct chassis_view encoded;
+    int r = bp_rules_get(txn, &encoded, &res.revision, err);
+    r = r == 0 ? draft__access__v1__rules__decode(encoded, chassis_call_answer_arena(call),
+                                                  &res.rules, err)
+               : r;
+    if (r == 0) {
+        access_service_get_rules_reply(call, &res);
+    }
+    return r;
+}
+
+static void rpc_get_rules(struct chassis_call *call, const AC(GetRulesRequest) * req)
+{
+    replica_read(call, false, run_get);
+}
+
+/* ---- changing ---- */
+
+/* The state of a call that changes the rules. */
+struct changing {
+    void *response;
+    uint64_t *revision; /* in the response; may be NULL */
+};
+
+/* This node enforces the change before it answers. */
+static int reply_changed(struct chassis_call *call, struct chassis_txn *txn,
+                         struct chassis_error *err)
+{
+    int r = bp_rules_follow(&bp_of(chassis_call_data(call))->rules, txn, err);
+    if (r == 0) {
+        chassis_call_reply(call, ((struct changing *)chassis_call_state(call))->response);
+    }
+    return r;
+}
+
+static void changed(struct chassis_call *call, const void *result)
+{
+    struct changing *c = chassis_call_state(call);
+    if (c->revision != NULL) {
+        *c->revision = ((const struct bp_access_result *)result)->revision;
+    }
+    replica_read(call, true, reply_changed);
+}
+
+static void *new_response(struct chassis_call *call)
+{
+    struct changing *c = chassis_call_state(call);
+    c->response =
+        chassis_message_new(chassis_call_answer_arena(call),
+                            chassis_message_descriptor(chassis_call_method(call)->response));
+    return c->response;
+}
+
+static bool cluster_is_ready(struct chassis_call *call)
+{
+    const struct replica *replica = chassis_call_data(call);
+    if (chassis_consensus_version(replica->consensus) >= BP_VERSION_ACCESS) {
+        return true;
+    }
+    chassis_call_fail(call, CHASSIS_FAILED_PRECONDITION,
+                      "a node of Blueprint is of an older release, which cannot enforce access "
+                      "rules, or has not been seen since the upgrade: upgrade and start all nodes");
+    return false;
+}
+
+/* Frees both. */
+static void submit(struct chassis_call *call, struct chassis_buf *add, struct chassis_buf *remove,
+                   bool sets_mode)
+{
+    const struct bp_access_change command = {bp_kv_actor(call), chassis_buf_view(add),
+                                             chassis_buf_view(remove), sets_mode};
+    if (cluster_is_ready(call)) {
+        replica_write(call, &bp_access_change_layout, &command, changed);
+    }
+    chassis_buf_fini(add);
+    chassis_buf_fini(remove);
+}
+
+static void show_bindings(struct chassis_call *call, const struct access_rules *add,
+                          AC(SetModeResponse) * res)
+{
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    res->bindings = chassis_arena_alloc(arena, (add->n_bindings + 1) * sizeof *res->bindings);
+    for (size_t i = 0; i < add->n_bindings; i++) {
+        AC(Binding) *b = chassis_message_new(arena, &draft__access__v1__binding__descriptor);
+        b->role = chassis_arena_text(arena, add->bindings[i].role);
+        b->caller = chassis_arena_text(arena, add->bindings[i].caller);
+        res->bindings[res->n_bindings++] = b;
+    }
+}
+
+static int run_set_mode(struct chassis_call *call, struct chassis_txn *txn,
+                        struct chassis_error *err)
+{
+    const AC(SetModeRequest) *req = chassis_call_request(call);
+    struct chassis_view stream = chassis_view_str(bp_access_change_stream(chassis_call_data(call)));
+    struct access_rules add = {
+        .mode = (enum access_mode)req->mode, .change_streams = &stream, .n_change_streams = 1};
+    struct access_rules *rules = NULL;
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    int r = bp_access_read_rules(txn, &rules, err);
+    if (r == 0 && add.mode != ACCESS_OFF) {
+        r = bp_access_platform_roles(txn, rules, &arena, &add, err);
+    }
+    if (r == 0) {
+        struct chassis_buf encoded = {0}, nothing = {0};
+        AC(SetModeResponse) *res = new_response(call);
+        ((struct changing *)chassis_call_state(call))->revision = &res->revision;
+        show_bindings(call, &add, res);
+        access_rules_encode(&add, &encoded);
+        submit(call, &encoded, &nothing, true);
+    }
+    access_rules_free(rules);
+    chassis_arena_fini(&arena);
+    return r;
+}
+
+static void rpc_set_mode(struct chassis_call *call, const AC(SetModeRequest) * req)
+{
+    if ((unsigned)req->mode > ACCESS_ON) {
+        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "mode %d is not known", req->mode);
+    } else if (cluster_is_ready(call)) {
+        replica_read(call, false, run_set_mode);
+    }
+}
+
+static bool binds_users(const AC(ChangeRulesRequest) * req)
+{
+    for (size_t i = 0; i < req->n_bind; i++) {
+        const char *caller = req->bind[i]->caller;
+        if (strncmp(caller, "user:", 5) == 0 || strncmp(caller, "group:", 6) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void rpc_change_rules(struct chassis_call *call, const AC(ChangeRulesRequest) * req)
+{
+    struct chassis_arena *arena = chassis_call_answer_arena(call);
+    AC(Rules) add = AC_INIT(RULES), remove = AC_INIT(RULES);
+    const char *issuer = access_guard_issuer(server_of(call));
+    if (binds_users(req) && issuer == NULL) {
+        chassis_call_fail(call, CHASSIS_FAILED_PRECONDITION,
+                          "users and groups need an issuer: set service.identity.issuer and "
+                          "service.identity.audience of Blueprint, Catalyst and Fuse");
+        return;
+    }
+    add.issuer = binds_users(req) ? chassis_arena_strdup(arena, issuer) : add.issuer;
+    add.permissions = req->grant;
+    add.n_permissions = req->n_grant;
+    add.bindings = req->bind;
+    add.n_bindings = req->n_bind;
+    remove.permissions = req->revoke;
+    remove.n_permissions = req->n_revoke;
+    remove.bindings = req->unbind;
+    remove.n_bindings = req->n_unbind;
+    remove.tokens = chassis_arena_alloc(arena, (req->n_revoke_tokens + 1) * sizeof *remove.tokens);
+    for (size_t i = 0; i < req->n_revoke_tokens; i++) {
+        AC(Token) *token = chassis_message_new(arena, &draft__access__v1__token__descriptor);
+        token->name = req->revoke_tokens[i];
+        remove.tokens[remove.n_tokens++] = token;
+    }
+    struct chassis_buf added = {0}, removed = {0};
+    AC(ChangeRulesResponse) *res = new_response(call);
+    ((struct changing *)chassis_call_state(call))->revision = &res->revision;
+    draft__access__v1__rules__encode(&add, &added);
+    draft__access__v1__rules__encode(&remove, &removed);
+    submit(call, &added, &removed, false);
+}
+
+static void rpc_create_token(struct chassis_call *call, const AC(CreateTokenRequest) * req)
+{
+    enum { PREFIX_LEN = sizeof ACCESS_TOKEN_PREFIX - 1 };
+    uint8_t random[(ACCESS_TOKEN_LEN - PREFIX_LEN) / 2], hash[ACCESS_HASH_LEN];
+    if (req->life_s > LIFE_MAX_S || chassis_call_metadata(call, "draft-request-id") != NULL) {
+        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "%s",
+                          req->life_s > LIFE_MAX_S
+                              ? "a token lives 50 years at most; 0 stands for ever"
+                              : "a token is shown once, so this call takes no draft-request-id");
+        return;
+    }
+    AC(CreateTokenResponse) *res = new_response(call);
+    res->token = chassis_arena_alloc(chassis_call_answer_arena(call), ACCESS_TOKEN_LEN + 1);
+    res->expires_s = req->life_s != 0 ? (uint64_t)time(NULL) + req->life_s : 0;
+    chassis_base_random_bytes(random, sizeof random);
+    memcpy(res->token, ACCESS_TOKEN_PREFIX, PREFIX_LEN);
+    hex_encode(random, sizeof random, res->token + PREFIX_LEN);
+    chassis_auth_sha256(chassis_view_str(res->token), hash);
+    struct access_token token = {chassis_view_str(req->name), chassis_view(hash, sizeof hash),
+                                 res->expires_s};
+    struct chassis_buf add = {0}, nothing = {0};
+    access_rules_encode(&(struct access_rules){.tokens = &token, .n_tokens = 1}, &add);
+    submit(call, &add, &nothing, false);
+}
+
+/* ---- denials ---- */
+
+static void reply_empty(struct chassis_call *call, const void *result)
+{
+    chassis_call_reply_bytes(call, chassis_view_str(""));
+}
+
+static void rpc_clear_denials(struct chassis_call *call, const AC(ClearDenialsRequest) * req)
+{
+    if (cluster_is_ready(call)) {
+        replica_write(call, &bp_access_denials_layout,
+                      &(struct bp_access_denials){bp_kv_actor(call), .clear = true}, reply_empty);
+    }
+}
+
+/* Not of class service, which would ask for the right `call`. */
+static void rpc_report_denials(struct chassis_call *call, const AC(ReportDenialsRequest) * req)
+{
+    struct chassis_buf report = {0};
+    if (chassis_call_peer(call)->access < CHASSIS_ACCESS_SERVICE) {
+        chassis_call_fail(call, CHASSIS_PERMISSION_DENIED,
+                          "only a registered process reports denials, while there are rules");
+    } else if (req->n_denials > ACCESS_REPORT_MAX) {
+        chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "%zu denials, the limit is %d",
+                          req->n_denials, ACCESS_REPORT_MAX);
+    } else {
+        draft__access__v1__report_denials_request__encode(req, &report);
+        replica_write(
+            call, &bp_access_denials_layout,
+            &(struct bp_access_denials){bp_kv_actor(call), .report = chassis_buf_view(&report)},
+            reply_empty);
+    }
+    chassis_buf_fini(&report);
+}
+
+static const struct access_service_handlers handlers = {
+    .get_mode = rpc_get_mode,
+    .set_mode = rpc_set_mode,
+    .get_rules = rpc_get_rules,
+    .change_rules = rpc_change_rules,
+    .create_token = rpc_create_token,
+    .check = bp_access_rpc_check,
+    .list_denials = bp_access_rpc_list_denials,
+    .clear_denials = rpc_clear_denials,
+    .report_denials = rpc_report_denials,
+};
+
+static const struct chassis_method_options options[] = {
+    {.method = "GetMode", .access = CHASSIS_ACCESS_PUBLIC, .rare = true},
+    {.method = "ReportDenials", .access = CHASSIS_ACCESS_PUBLIC, .rare = true},
+    {.method = "*",
+     .access = CHASSIS_ACCESS_OPERATOR,
+     .rare = true,
+     .state_bytes = sizeof(struct changing)},
+    {0},
+};
+
+void bp_access_setup(struct chassis *c, struct replica *replica)
+{
+    struct chassis_service service = access_service_service(&handlers, replica);
+    service.options = options;
+    chassis_with_rpc_handler(c, service);
+}

@@ -1,0 +1,159 @@
+#include "catalyst/rpc/access.h"
+
+#define EVENTS "/draft.events.v1."
+#define ACTORS "/core.message_broker.actors.v1."
+
+/* Any other method of class service needs the right `call` on Catalyst. */
+static const char *const methods[] = {
+    ACTORS "Producer/Produce",
+    ACTORS "Consumer/Consume",
+    EVENTS "EventService/Publish",
+    EVENTS "EventService/PublishStream",
+    EVENTS "EventService/Subscribe",
+    EVENTS "EventService/Read",
+    EVENTS "EventService/Tail",
+    EVENTS "StreamService/Create",
+    EVENTS "StreamService/Update",
+    EVENTS "StreamService/Get",
+    EVENTS "StreamService/List",
+    EVENTS "StreamService/Purge",
+    EVENTS "StreamService/Delete",
+    EVENTS "GroupService/Create",
+    EVENTS "GroupService/Update",
+    EVENTS "GroupService/Get",
+    EVENTS "GroupService/List",
+    EVENTS "GroupService/Delete",
+    EVENTS "GroupService/Seek",
+    EVENTS "GroupService/Join",
+    EVENTS "GroupService/Pull",
+    EVENTS "GroupService/Answer",
+    EVENTS "DeadLetterService/List",
+    EVENTS "DeadLetterService/Peek",
+    EVENTS "DeadLetterService/Replay",
+    EVENTS "DeadLetterService/Purge",
+    "POST /events",
+    "GET /events",
+    "/draft.events.relay.v1.Tunnel/POST",
+    "/draft.events.relay.v1.Tunnel/GET",
+    NULL,
+};
+
+enum { BESIDE_CONSUME = 1 << ACCESS_PRODUCE_STREAMS | 1 << ACCESS_MANAGE_STREAMS };
+
+void cat_access_start(struct chassis_server *server)
+{
+    access_guard_set_methods(server, methods, 1 << ACCESS_CONSUME_STREAMS | BESIDE_CONSUME);
+}
+
+static int check(struct chassis_call *call, enum access_right right, struct chassis_view stream,
+                 struct chassis_error *err)
+{
+    return access_check(call, &(struct access_need){right, .name = stream}, err);
+}
+
+static int check_all_streams(struct chassis_call *call, struct chassis_error *err)
+{
+    return access_check(call, &(struct access_need){ACCESS_MANAGE_STREAMS, .prefix = true}, err);
+}
+
+static bool passed(struct chassis_call *call, int rc, const struct chassis_error *err)
+{
+    if (rc != 0) {
+        chassis_call_fail_error(call, err);
+    }
+    return rc == 0;
+}
+
+/* ---- consuming ---- */
+
+struct search {
+    struct chassis_view stream;
+    bool found;
+};
+
+static int has_dead_letters_there(void *data, const struct cat_group_info *info)
+{
+    struct search *s = data;
+    s->found = s->found || chassis_view_eq(info->config.dead_letter_stream, s->stream);
+    return s->found;
+}
+
+/* Whether a group of one of Blueprint's change streams names it for its dead letters. */
+static bool has_dead_changes(struct chassis_call *call, struct chassis_view stream)
+{
+    struct chassis_buf names = {0};
+    struct search s = {.stream = stream};
+    access_guard_change_streams(access_server_of(call), &names);
+    for (size_t at = 0; at < names.len; at += strlen((const char *)names.data + at) + 1) {
+        cat_group_list(cat_service_of(call)->groups, chassis_view_str((char *)names.data + at),
+                       chassis_view(NULL, 0), chassis_view(NULL, 0), has_dead_letters_there, &s);
+    }
+    chassis_buf_fini(&names);
+    return s.found;
+}
+
+int cat_check_consume(struct chassis_call *call, struct chassis_view stream,
+                      struct chassis_error *err)
+{
+    if (!access_is_on(call)) {
+        return 0;
+    }
+    int rc = check(call, ACCESS_CONSUME_STREAMS, stream, err);
+    return rc == 0 && stream.len != 0 && has_dead_changes(call, stream)
+               ? access_check_changes(call, err)
+               : rc;
+}
+
+bool cat_may_consume(struct chassis_call *call, struct chassis_view stream)
+{
+    struct chassis_error err;
+    return passed(call, cat_check_consume(call, stream, &err), &err);
+}
+
+/* ---- configurations ---- */
+
+/* Both send the stream's events elsewhere. A webhook also makes Catalyst call any URL, with any of
+ * its secrets. */
+int cat_check_group(struct chassis_call *call, const struct cat_group_config *config,
+                    struct chassis_error *err)
+{
+    bool dead = config->dead_letter_stream.len != 0, push = config->push.url.len != 0;
+    int rc = dead || push ? cat_check_consume(call, config->stream, err) : 0;
+    rc =
+        rc == 0 && dead ? check(call, ACCESS_PRODUCE_STREAMS, config->dead_letter_stream, err) : rc;
+    return rc == 0 && push ? check_all_streams(call, err) : rc;
+}
+
+/* Subject rules take events that would have gone to other streams. */
+int cat_check_stream(struct chassis_call *call, const struct cat_stream_config *config,
+                     struct chassis_error *err)
+{
+    int rc = check(call, ACCESS_MANAGE_STREAMS, config->name, err);
+    return rc == 0 && config->takes.n != 0 ? check_all_streams(call, err) : rc;
+}
+
+/* ---- looking ---- */
+
+static struct access_need to_look_at(struct chassis_view stream)
+{
+    return (struct access_need){ACCESS_CONSUME_STREAMS, .name = stream, .others = BESIDE_CONSUME};
+}
+
+bool cat_may_look(struct chassis_call *call, struct chassis_view stream)
+{
+    struct chassis_error err;
+    const struct access_need need = to_look_at(stream);
+    return passed(call, access_check(call, &need, &err), &err);
+}
+
+bool cat_may_list(struct chassis_call *call)
+{
+    struct chassis_error err;
+    return passed(call, access_begin_filter(call, ACCESS_NO_RIGHT, &err), &err);
+}
+
+bool cat_shows(struct chassis_call *call, struct chassis_view stream)
+{
+    const struct access_need need = to_look_at(stream);
+    return access_shows(call, &need, false);
+}

@@ -1,0 +1,27 @@
+/* The access rules for routes. Each function passes while the rules are off.
+ *
+ * Threads: the loop.
+ */
+#ifndef FUSE_CONTROL_PLANE_RPC_ACCESS_H
+#define FUSE_CONTROL_PLANE_RPC_ACCESS_H
+
+#include "rpc/guard.h"
+#include "rpc_parts.h"
+
+/* These end the call if they return false. An empty host is "*". Whoever may write a route may also
+ * ask for it by name. */
+bool fuse_may_read(struct chassis_call *call, const char *host);
+bool fuse_may_write(struct chassis_call *call, const char *host);
+bool fuse_may_list(struct chassis_call *call);
+/* `may` is one of the first two. */
+bool fuse_may_use_version(struct chassis_call *call, const struct fuse_stored_version *version,
+                          bool (*may)(struct chassis_call *call, const char *host));
+
+/* Whether a list has the route. */
+bool fuse_shows(struct chassis_call *call, const struct fuse_route *route);
+bool fuse_writes_all(struct chassis_call *call);
+/* Leaves out the instances of services that the caller may not find. */
+void fuse_hide_instances(struct chassis_call *call, const struct fuse_route *route,
+                         ROUTING(TargetState) *const *targets, size_t n);
+
+#endif
