@@ -13,6 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib
 import draco  # noqa: E402
 import e2e  # noqa: E402
 from e2e import check, processes, release_only, wait_for  # noqa: E402
+from findings import findings  # noqa: E402
 from installed import install  # noqa: E402
 
 SOURCE = Path(processes.SOURCE)
@@ -220,6 +221,7 @@ def a_command_and_its_files(running):
     dead = hub.run('test -e "$AT/mended" || exit 75')[1]
     check(dead["attempt"] == 2 and hub.json("executions list --dead")[0]["executionId"] ==
           dead["executionId"], "75 is tried again, and ends as a dead letter")
+    check("dead-executions" in findings(processes.held_address(), env=hub.env), "dctl status finds it")
     (hub.at / "mended").touch()
     hub.json("executions retry", dead["executionId"])
     hub.wait(dead["executionId"], "Succeeded")

@@ -7,7 +7,8 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "lib"))
 from drasi import WARM, Watch, deletion, node, room, single, with_rooms  # noqa: E402
-from e2e import ALL, check, main, wait_for  # noqa: E402
+from e2e import ALL, check, main, processes, wait_for  # noqa: E402
+from findings import findings  # noqa: E402
 
 QUERIES = "/v1/continuousQueries"
 ROOMS = {"subscriptions": [{"id": "rooms"}]}
@@ -197,6 +198,8 @@ def a_costly_query_stops_alone_and_is_built_anew(running):
     api.refuses(503, "TerminalError", "GET", f"{QUERIES}/costly/ready-wait")
     check(api.rows("costly") == [{"n": 2}] and len(api.rows("warm")) == 1,
           "its last rows stay, and the other query goes on")
+    found = findings(processes.held_address(), env={"DRAFT_QUERIES_ENDPOINT": api.node.address})
+    check("!query-failed/costly" in found and "!query-failed/warm" not in found, "dctl status finds it")
     wait_for("the end of the try", tried.ended)
     check("steps" in tried.events[-1]["message"], "a try ends with the reason")
     api.push("rooms", room("b", 3))

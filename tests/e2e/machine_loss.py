@@ -34,6 +34,16 @@ def events_of(stream):
     return [json.loads(line)["event"] for line in done.out.splitlines() if done.code == 0]
 
 
+def status():
+    """The findings that last, as the operator on the workstation sees them."""
+    passing = ("calls-fail", "calls-refused", "disk-full", "ejected", "instance-degraded")
+    done = run(["/mnt/bin/dctl", "status", "-o", "json", *(f"--ignore={kind}" for kind in passing)],
+               seconds=300)
+    found = {"!" * (f["severity"] == "error") + f["id"] for f in done.json()["findings"]}
+    note(sorted(found))
+    return found
+
+
 class Load:
     """Four writers, a group that reads one's events, jobs with files, and requests at an entry port."""
 
@@ -188,6 +198,7 @@ def two_machines_die_one_after_the_other(running):
         follow("1.", machines=[*NAMES, "n4"])
         printed = follow("2.", "3.", "4.")
         check("any one machine may fail" in printed, "the commands of the guide work")
+        until("dctl status warns only of missing access rules", lambda: status() == {"no-access-rules"})
         make_leader("n1")
         load = Load()
         load.goes_on("at three machines")
@@ -195,6 +206,7 @@ def two_machines_die_one_after_the_other(running):
         load.goes_on("without n1, which led every cluster")
         until("dctl machine list says that no other may fail",
               lambda: (dctl("machine", "list") or {}).get("one_may_fail") is False)
+        until("dctl status names the machine", lambda: status() == {"!machine-down/n1", "no-access-rules"})
         phases.append(("n4 replaces it", time.monotonic()))
         printed = follow("5.")
         check(re.search(r"catalyst +removed( +votes){3}\n(.*\n){3}any one machine may fail", printed),

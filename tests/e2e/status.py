@@ -123,7 +123,9 @@ def events_and_routes(running):
                   "groups create orders/idle", "events produce --type order {}",
                   "events consume orders --group billing --answer term -n 1"):
         dctl_ok(catalyst.address, *words.split())
-    finds("a dead letter", at, ["dead-letters/orders/billing"])
+    dctl_ok(catalyst.address, "groups", "create", "orders/hook", f"--push=http://{processes.held_address()}")
+    finds("a dead letter and a webhook", at, ["dead-letters/orders/billing", "webhook/orders/hook"])
+    dctl_ok(catalyst.address, "groups", "delete", "orders/hook")
     top = dctl_ok(at, "top", "-o", "json", "--timeout=30s").json()
     check({g["name"]: g["oldest"] is not None for g in top["groups"]} == {"billing": False, "idle": True},
           "a group tells the time of its oldest event")
@@ -142,7 +144,7 @@ def events_and_routes(running):
     print(dctl(at, "status").out, dctl_ok(at, "top").out)
     actions = [(a["method"].split(".")[-1], a["subject"]) for a in call(catalyst, "Look")["actions"]]
     check(actions[:2] == [("StreamService/Purge", "orders"), ("DeadLetterService/Purge", "orders billing")]
-          and len(actions) == 5, f"what operators changed, newest first: {actions}")
+          and len(actions) == 7, f"what operators changed, newest first: {actions}")
     catalyst.stop()
     finds("Catalyst is stopped", at, ["!service-gone/catalyst"], "--ignore=route-unusable",
           "--ignore=service-gone/echo")

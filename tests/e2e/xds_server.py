@@ -6,6 +6,7 @@ import queue
 
 import lib  # noqa: F401
 from e2e import Client, Failed, check, client, dctl, main, net_pb, wait_for
+from findings import findings
 from registered import Registered
 from routing import NET, add_route
 from xds import xds_messages
@@ -202,6 +203,8 @@ def a_refused_route_is_kept_away_and_the_rest_goes_on(running):
         [found] = shown()["quarantines"]
         check(found["group"] == "edge" and "prefix /bad: not with me" in found["text"],
               f"dctl shows who refused it and its words: {found['proxy']}: {found['text']}")
+        check("not with me" in findings(world.cluster.endpoint)["!route-quarantined/guilty"],
+              "so does dctl status")
         proxy.until("the other change", lambda: b"/good/new" in proxy.have[(RDS, "shop")][1])
         check(b"/bad" not in proxy.have[(RDS, "shop")][1], "the rest is served without it")
         world.fuse.kill()

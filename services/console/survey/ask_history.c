@@ -8,7 +8,6 @@
 #include "model.h"
 #include "round.h"
 
-#define OVERLAP_NS (60 * SURVEY_SECOND_NS) /* the clock of a new leader may be behind */
 enum { PAGE_SIZE = 1000, PAGES_MAX = 100 };
 
 struct survey_left {
@@ -58,7 +57,7 @@ static void read_changes(struct survey_round *r, struct survey_history *h, uint6
 {
     Draft__Registry__V1__ChangesRequest req = DRAFT__REGISTRY__V1__CHANGES_REQUEST__INIT;
     uint64_t newest_ns = h->read_ns;
-    req.since_ns = MAX(since_ns, h->read_ns - MIN(h->read_ns, OVERLAP_NS));
+    req.since_ns = MAX(since_ns, h->read_ns);
     req.processes_only = true;
     req.limit = PAGE_SIZE;
     req.stale = stale;

@@ -164,11 +164,11 @@ static struct survey_proxy proxy_of(const RT(Proxy) * p)
     for (size_t i = 0; i < p->n_resources; i++) {
         const RT(ProxyResources) *resources = p->resources[i];
         uint64_t sent_ns = survey_time_ns(resources->sent_time);
-        if (strcmp(resources->sent_version, resources->acked_version) != 0 &&
-            (proxy.sent_ns == 0 || sent_ns < proxy.sent_ns)) {
+        bool refused = survey_time_ns(resources->last_nack_time) > sent_ns;
+        if ((refused || strcmp(resources->sent_version, resources->acked_version) != 0) &&
+            sent_ns != 0 && (proxy.sent_ns == 0 || sent_ns < proxy.sent_ns)) {
             proxy.sent_ns = sent_ns;
-            proxy.refusal =
-                survey_time_ns(resources->last_nack_time) >= sent_ns ? resources->last_nack : "";
+            proxy.refusal = refused ? resources->last_nack : "";
         }
     }
     return proxy;
