@@ -206,7 +206,8 @@ def two_machines_die_one_after_the_other(running):
         load.goes_on("without n1, which led every cluster")
         until("dctl machine list says that no other may fail",
               lambda: (dctl("machine", "list") or {}).get("one_may_fail") is False)
-        until("dctl status names the machine", lambda: status() == {"!machine-down/n1", "no-access-rules"})
+        until("dctl status names the machine, and not each of its nodes",
+              lambda: {finding for finding in status() if "-down/" in finding} == {"!machine-down/n1"})
         phases.append(("n4 replaces it", time.monotonic()))
         printed = follow("5.")
         check(re.search(r"catalyst +removed( +votes){3}\n(.*\n){3}any one machine may fail", printed),

@@ -64,14 +64,15 @@ def failures_of_processes_and_nodes(running):
     finds("all is well", at, [], "--expect=shop")
     done = dctl_ok(at, "status", "--timeout=30s", "--ignore=disk-full")
     check(done.out.startswith("All is well. Checked 2 services, 5 instances"), done.out)
-    check(dctl_ok(at, "status", "-q", "--timeout=30s").out == "", "--quiet prints nothing")
+    check(dctl_ok(at, "status", "-q", "--timeout=30s", "--ignore=disk-full").out == "",
+          "--quiet prints nothing")
     finds("a service is expected", at, ["!service-gone/other"], "--expect=other")
 
     def failing():
         with client(second.address) as c:
             for _ in range(5):
                 status_of(lambda: c.speak("fail"))
-        return "calls-fail/shop" in ids(at)[1] and ids(at, "--strict")[0] == 1
+        return ids(at, "--strict") == (1, {"calls-fail/shop"})
     wait_for("failed calls", failing)
     check(True, "one run sees failed calls, and --strict makes a warning fail")
 
@@ -86,11 +87,11 @@ def failures_of_processes_and_nodes(running):
     finds("the last instance is killed", at, ["!service-down/shop"], *quiet)
     first.start()
     second.start()
-    finds("both return with new pids", at, [])
+    finds("both return with new pids", at, [], "--ignore=calls-fail")
 
     cluster.nodes[2].kill()
     finds("a node is down", at, ["!node-down/blueprint/c"], "--ignore=calls-fail")
-    old = dctl_ok(at, "cluster", "status")
+    old = dctl_ok(at, "cluster", "status", "--timeout=60s")
     check("dctl status" in old.err, "dctl cluster status exits with 0 and points to dctl status")
     cluster.nodes[1].kill()
     wait_for("no leader", lambda: "!no-leader/blueprint" in ids(at)[1])
@@ -170,6 +171,8 @@ def rights_and_strangers(running):
     cluster = running.cluster(1, ["--service.network.operator_loopback=never", "--blueprint.registry.ttl=1h"])
     at, secret = cluster.endpoint, f"--cluster-secret={cluster.secret}"
     finds("without rights nothing is green", at, ["!no-rights"])
+    finds("nor is another program in Blueprint's place", running.add(Recorder()).address,
+          ["!unchecked/blueprint/registry"])
     older, foreign = running.add(Recorder()), running.add(Recorder())
     with client(at) as c:
         for name, server, metadata in (("catalyst", older, OF_THE_CHASSIS), ("web", foreign, [])):

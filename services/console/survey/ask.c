@@ -61,7 +61,10 @@ struct survey_peer *survey_round_peer(const struct survey_round *r, enum survey_
 void *survey_round_answer(struct survey_round *r, const struct survey_question *q,
                           enum survey_part part, const char *subject)
 {
-    if (q->code != 0 && q->code != CHASSIS_UNIMPLEMENTED) {
+    /* Every Blueprint has a registry: without one, the address is that of another program. */
+    bool is_older =
+        q->code == CHASSIS_UNIMPLEMENTED && q->method != &service_discovery_query_method;
+    if (q->code != 0 && !is_older) {
         struct survey_gap gap = {survey_part_names[part], subject, q->failure,
                                  q->code == CHASSIS_UNAUTHENTICATED ||
                                      q->code == CHASSIS_PERMISSION_DENIED};
@@ -148,6 +151,14 @@ static struct survey_entry *find_configured(struct survey_round *r, const char *
     return NULL;
 }
 
+/* To ask it would cost a timeout. */
+static void give_up(struct survey_entry *e, const char *why)
+{
+    e->visited = true;
+    e->process.reply = SURVEY_SILENT;
+    e->process.failure = why;
+}
+
 static void add_node(struct survey_round *r, const char *name, const char *address, bool lost)
 {
     if (find_configured(r, address, NULL, name) != NULL || !is_plain_address(address)) {
@@ -156,10 +167,8 @@ static void add_node(struct survey_round *r, const char *name, const char *addre
     struct survey_entry *e = add_entry(r, "blueprint", address);
     set_part(e, SURVEY_BLUEPRINT);
     e->node_name = chassis_arena_strdup(&r->arena, name);
-    if (lost) { /* to ask it would cost a timeout */
-        e->visited = true;
-        e->process.reply = SURVEY_SILENT;
-        e->process.failure = "it is not connected";
+    if (lost) {
+        give_up(e, "it is not connected");
     }
 }
 
@@ -213,6 +222,9 @@ static void add_registered(struct survey_round *r, const struct survey_entry *kn
     p->joined_ns = k->joined_ns;
     p->reported_ns = k->reported_ns;
     p->left_ns = k->left_ns;
+    if (k->host_lost && e->askable && !e->visited && r->facts.registry_read) {
+        give_up(e, "its machine does not answer");
+    }
 }
 
 /* ---- the registry ---- */

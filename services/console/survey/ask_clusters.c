@@ -1,4 +1,5 @@
 /* Makes one picture of a cluster from the answers of its nodes. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "draft/cluster/v1/cluster.pb-c.h"
@@ -102,6 +103,12 @@ bool survey_cluster_of(struct survey_round *r, const char *service,
     return true;
 }
 
+static int by_service(const void *a, const void *b)
+{
+    const struct survey_cluster *x = a, *y = b;
+    return strcmp(x->service, y->service);
+}
+
 void survey_take_clusters(struct survey_round *r)
 {
     struct chassis_buf list = {0};
@@ -125,4 +132,5 @@ void survey_take_clusters(struct survey_round *r)
     }
     r->facts.clusters =
         survey_round_keep(r, &list, sizeof *r->facts.clusters, &r->facts.n_clusters);
+    qsort(r->facts.clusters, r->facts.n_clusters, sizeof *r->facts.clusters, by_service);
 }

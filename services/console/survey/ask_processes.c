@@ -167,7 +167,9 @@ static void take_look(struct survey_round *r, struct survey_entry *e,
 static enum survey_reply reply_of(const struct survey_round *r, const struct survey_entry *e,
                                   int code)
 {
-    if (code == CHASSIS_UNAUTHENTICATED || code == CHASSIS_PERMISSION_DENIED) {
+    /* An interceptor of the service may refuse with any of these. */
+    if (code == CHASSIS_UNAUTHENTICATED || code == CHASSIS_PERMISSION_DENIED ||
+        code == CHASSIS_INVALID_ARGUMENT || code == CHASSIS_FAILED_PRECONDITION) {
         return SURVEY_DENIED;
     }
     bool elsewhere = !is_loopback(r->entries[0].process.address);

@@ -122,7 +122,7 @@ static void judge_gaps(struct judge *j)
                          .text = JUDGE_TEXT(j, "Cannot check %s", what),
                          .reason = g->failure,
                          .address = JUDGE_TEXT(j, "#/services/%s", g->service),
-                         .advice = "Try again, or allow more time with --timeout."});
+                         .advice = "Check its address, or allow more time with --timeout."});
     }
     if (denied != NULL) {
         judge_add(j, (struct survey_finding){

@@ -7,7 +7,7 @@
 
 #define STARTING_MAX_NS (300 * SURVEY_SECOND_NS)
 #define TOGETHER_NS     (10 * SURVEY_SECOND_NS)
-#define SILENCE_NS      (60 * SURVEY_SECOND_NS) /* before an expiry, if the last report is unknown */
+#define SILENCE_NS      (20 * SURVEY_SECOND_NS) /* before an expiry, if the last report is unknown */
 
 enum state { HEALTHY, DEGRADED, STARTING, UNHEALTHY, SILENT, EXPIRED, REPLACED };
 static const char *const state_names[] = {"healthy",   "degraded", "starting",
