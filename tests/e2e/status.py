@@ -90,11 +90,11 @@ def failures_of_processes_and_nodes(running):
     finds("both return with new pids", at, [], "--ignore=calls-fail")
 
     cluster.nodes[2].kill()
-    finds("a node is down", at, ["!node-down/blueprint/c"], "--ignore=calls-fail")
+    finds("a node is down", at, ["!node-down/blueprint/c"], *quiet)
     old = dctl_ok(at, "cluster", "status", "--timeout=60s")
     check("dctl status" in old.err, "dctl cluster status exits with 0 and points to dctl status")
     cluster.nodes[1].kill()
-    wait_for("no leader", lambda: "!no-leader/blueprint" in ids(at)[1])
+    wait_for("no leader", lambda: "!no-leader/blueprint" in ids(at, *quiet)[1])
     cluster.nodes[0].kill()
     done = dctl(at, "status", "-q")
     check(done.code == 1 and "error    Service blueprint does not answer" in done.out, done.out)

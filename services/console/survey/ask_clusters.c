@@ -8,13 +8,18 @@
 #define CL(name)      Draft__Cluster__V1__##name
 #define CL_NAME(name) DRAFT__CLUSTER__V1__##name
 
+/* A leader that is cut off still calls itself that for a while. */
 static bool names_leader(const CL(StatusResponse) * s)
 {
+    size_t voters = 0, connected = 0;
     bool found = false;
     for (size_t i = 0; i < s->n_nodes; i++) {
-        found |= s->nodes[i]->connected && strcmp(s->nodes[i]->name, s->leader) == 0;
+        const CL(NodeStatus) *n = s->nodes[i];
+        found |= n->connected && strcmp(n->name, s->leader) == 0;
+        voters += !n->learner;
+        connected += !n->learner && n->connected;
     }
-    return found;
+    return found && connected > voters / 2;
 }
 
 bool survey_entry_knows_leader(const struct survey_entry *e)

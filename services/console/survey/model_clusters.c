@@ -99,16 +99,9 @@ static const struct survey_cluster *find_cluster(const struct survey_facts *f, c
     return NULL;
 }
 
-/* A leader that is cut off still calls itself that for a while. */
 static bool has_leader(const struct survey_cluster *c)
 {
-    const struct survey_node *leader = find_node(c, c->leader);
-    size_t voters = 0, connected = 0;
-    for (size_t i = 0; i < c->n_nodes; i++) {
-        voters += !c->nodes[i].learner;
-        connected += !c->nodes[i].learner && c->nodes[i].connected;
-    }
-    return leader != NULL && leader->connected && connected > voters / 2;
+    return c->leader[0] != '\0';
 }
 
 /* A learner stands still while it receives a checkpoint. */

@@ -70,7 +70,7 @@ struct survey_node {
 };
 
 struct survey_cluster {
-    const char *service, *leader; /* `leader` "" = none */
+    const char *service, *leader; /* `leader` "" = none that reaches a majority */
     const struct survey_node *nodes;
     size_t n_nodes;
 };

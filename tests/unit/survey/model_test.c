@@ -153,6 +153,7 @@ static void a_node_is_lost_and_then_the_leader(void **state)
     w.nodes[1].connected = false;
     silence(&w.p[B2]);
     w.p[B1].not_ready = true;
+    w.clusters[0].leader = "";
     assert_found("!no-leader/blueprint !node-down/blueprint/n2 !node-down/blueprint/n3");
 }
 
