@@ -398,7 +398,9 @@ int access_begin_filter(struct chassis_call *call, enum access_right right,
 
 enum access_builtin access_builtin_role(struct chassis_call *call)
 {
-    if (chassis_call_peer(call)->access >= CHASSIS_ACCESS_OPERATOR) {
+    /* The class that a binding has given stays with the call, but the binding may go. */
+    if (chassis_call_peer(call)->access >= CHASSIS_ACCESS_OPERATOR &&
+        (call->guard == NULL || call->guard->access >= CHASSIS_ACCESS_OPERATOR)) {
         return ACCESS_OPERATOR;
     }
     if (!access_is_on(call) || lock(call, NULL) == NULL) {

@@ -158,8 +158,11 @@ static void announce(struct chassis *c, void *data)
 
 static enum chassis_check_state check_blueprint(void *data, struct chassis_buf *ret_why)
 {
-    return console.targets != NULL ? console_targets_check(console.targets, ret_why)
-                                   : CHASSIS_CHECK_OK;
+    if (console.targets == NULL) {
+        return CHASSIS_CHECK_OK;
+    }
+    console_knows_rules(&console); /* before Blueprint may fail */
+    return console_targets_check(console.targets, ret_why);
 }
 
 static enum chassis_check_state check_rights(void *data, struct chassis_buf *ret_why)

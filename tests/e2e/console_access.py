@@ -123,8 +123,9 @@ def certificates_make_viewers_and_operators(running):
     files = Files(folder, "service", authority, "platform")
     flags = [*files.flags(), NOT_LOOPBACK, "--service.network.operators=platform,root"]
     blueprint = running.add(processes.service("blueprint", flags)).spawn().listening()
-    console = running.add(processes.service(
-        "console", [*flags, f"--service.entrypoint=https://{blueprint.address}"])).spawn().listening()
+    console = running.add(processes.service("console", [
+        *flags, f"--service.entrypoint=https://{blueprint.address}", "--service.report_interval=200ms"]))
+    console.spawn().listening()
     root, ann = (Browser(console.ports["http"], ca=authority.ca, certificate=authority.issue(name))
                  for name in ("root", "ann"))
     phone = Browser(console.ports["http"], ca=authority.ca)
@@ -135,6 +136,25 @@ def certificates_make_viewers_and_operators(running):
     link = invite(blueprint.address, "phone", *as_root)
     check(link.startswith("https://") and "; Secure" in phone.sign_in(link).headers["set-cookie"] and
           read(phone), "an invitation over HTTPS")
+
+    def access(*words):
+        dctl_ok(blueprint.address, "access", *words, *as_root, "--timeout", "60s")
+
+    def role():
+        return ann.own("Whoami").json().get("role")
+    access("enable")
+    wait_for("the rules", lambda: "do not bind 'cert:ann'" in ann.own("Whoami").json().get("message", ""))
+    check(ann.call("blueprint", GET, RECORD).status == 401 and read(phone),
+          "with access rules a certificate alone shows nothing, and a session stays")
+    for given in ("viewer", "operator"):
+        access("bind", given, "cert:ann")
+        wait_for(f"the role {given}", lambda: role() == given)
+        watch = ann.stream("blueprint", f"{KV}/Watch", {"kind": value("")})
+        check(read(ann) and (ann.call("blueprint", SET, RECORD).status == 200) == (given == "operator"),
+              f"a binding gives the role {given}")
+        access("unbind", given, "cert:ann")
+        watch.rest()
+        check("do not bind" in watch.end["error"]["message"], "its removal ends an open stream")
 
     # dctl console, with a context
     project, state = Path(running.directory("context")), running.directory("state")

@@ -30,3 +30,5 @@ async function signIn() {
 
 addEventListener("hashchange", signIn);
 signIn();
+
+export {};

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "console/sessions/browser.h"
+#include "rpc/guard.h"
 #include "runtime/console_url.h"
 #include "runtime/runtime.h"
 
@@ -39,9 +40,22 @@ static bool is_at_this_machine(struct chassis_call *call, const struct chassis_s
            (!published || settings->operator_loopback == SETTINGS_ALWAYS);
 }
 
-static bool may_view(struct chassis_call *call, const struct chassis_settings *settings)
+bool console_knows_rules(struct console *console)
 {
-    return chassis_call_peer(call)->name[0] != '\0';
+    char pid[64];
+    if (!console->has_registered && chassis_runtime_pid(console->chassis, pid)) {
+        console->has_registered = true;
+    }
+    return console->has_registered;
+}
+
+/* Every service has a certificate. With rules on, the console must not show one what they hide. */
+static bool may_view(struct chassis_call *call, enum access_builtin role)
+{
+    struct console *console = chassis_call_data(call);
+    return role == ACCESS_VIEWER ||
+           (chassis_call_peer(call)->name[0] != '\0' && console_knows_rules(console) &&
+            access_guard_mode(chassis_runtime_server(console->chassis)) != ACCESS_ON);
 }
 
 static bool from_peer(struct chassis_call *call, struct console_caller *ret_caller)
@@ -49,16 +63,19 @@ static bool from_peer(struct chassis_call *call, struct console_caller *ret_call
     const struct console *console = chassis_call_data(call);
     const struct chassis_settings *settings = chassis_runtime_settings(console->chassis);
     const struct chassis_peer *peer = chassis_call_peer(call);
-    bool named = peer->name[0] != '\0', is_operator = peer->access >= CHASSIS_ACCESS_OPERATOR;
-    bool proved = is_operator && (!peer->loopback || peer->access == CHASSIS_ACCESS_PEER ||
-                                  is_listed(&settings->operators, peer->name));
-    bool local = is_operator && !proved && is_at_this_machine(call, settings);
-    if (!proved && !local && !may_view(call, settings)) {
+    enum access_builtin role = access_builtin_role(call);
+    bool by_loopback = peer->loopback && peer->access == CHASSIS_ACCESS_OPERATOR &&
+                       !is_listed(&settings->operators, peer->name) && access_is_exempt(call);
+    bool is_operator = by_loopback ? is_at_this_machine(call, settings) : role == ACCESS_OPERATOR;
+    if (!is_operator && !may_view(call, role)) {
         return false;
     }
     struct console_session *is = &ret_caller->is;
-    *is = (struct console_session){.role = proved || local ? CONSOLE_OPERATOR : CONSOLE_VIEWER};
-    ret_caller->via = local ? "loopback" : named ? "certificate" : "secret";
+    *is = (struct console_session){.role = is_operator ? CONSOLE_OPERATOR : CONSOLE_VIEWER};
+    ret_caller->via = by_loopback && is_operator            ? "loopback"
+                      : peer->name[0] != '\0'               ? "certificate"
+                      : peer->access == CHASSIS_ACCESS_PEER ? "secret"
+                                                            : "rules";
     if (strcmp(peer->actor, peer->address) != 0) {
         snprintf(is->name, sizeof is->name, "%.128s", peer->actor);
     } else {
@@ -84,6 +101,15 @@ int console_identify(struct chassis_call *call, struct console_caller *ret_calle
                                                    time(NULL), &ret_caller->is, &why) == 0) ||
         from_peer(call, ret_caller)) {
         return 0;
+    }
+    const char *name = chassis_call_peer(call)->name;
+    if (why.code == 0 && name[0] != '\0') {
+        chassis_error_set(
+            &why, CHASSIS_UNAUTHENTICATED,
+            access_guard_mode(chassis_runtime_server(console->chassis)) == ACCESS_ON
+                ? "the access rules do not bind 'cert:%s' to viewer or operator"
+                : "'cert:%s' is no operator, and Blueprint has not told the access rules",
+            name);
     }
     chassis_error_set(
         err, CHASSIS_UNAUTHENTICATED,

@@ -3,7 +3,8 @@
  *     a session                                            its role
  *     an operator's certificate, the cluster secret        operator
  *     this machine, if service.network.operator_loopback   operator
- *     any other verified certificate                       viewer, unless access rules are on
+ *     a binding to viewer or operator in the access rules  that role
+ *     any other verified certificate                       viewer, unless the rules are enforced
  *
  * Threads: the one that has the call, whose data is the console.
  */

@@ -20,6 +20,7 @@ struct console {
     char cookie[CONSOLE_COOKIE_NAME_SIZE];
     int64_t session_life_s, invitation_life_s;
     atomic_bool refused; /* Blueprint did not accept it as an operator when it was last asked */
+    atomic_bool has_registered; /* at least once */
 
     pthread_mutex_t lock; /* guards what follows */
     struct console_invitations invitations;
@@ -29,6 +30,9 @@ struct console {
 struct chassis_http_route console_files_route(struct console *console);
 struct chassis_http_route console_call_route(struct console *console);
 struct chassis_service console_rpc_service(struct console *console);
+
+/* caller.c: a process learns whether access rules are on when it registers, and then remembers it. */
+bool console_knows_rules(struct console *console);
 
 /* service.c */
 /* Appends the console's URL without a final slash, as the caller of `call` (may be NULL) would open it. */
