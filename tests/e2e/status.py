@@ -316,7 +316,8 @@ def schedules_run_when_asked(running):
 
 
 def series_count_the_calls(running):
-    service = running.service("traced_service")
+    cluster = running.cluster(1)
+    service, console = (running.member(name, cluster, [OFTEN]) for name in ("traced_service", "console"))
     with client(service.address) as c:
         def counted():
             c.speak("wait 0")
@@ -330,6 +331,16 @@ def series_count_the_calls(running):
     later = call(service, "Look", {"afterNs": series["calls"]["lastNs"]})["series"][0]
     check(len(later.get("values", [])) * 10**10 == int(later["lastNs"]) - int(series["calls"]["lastNs"]),
           "after_ns leaves out what the caller has")
+
+    def merged():
+        body = processes.http(console.url("/draft.console.v1.ConsoleService/Overview"), b"{}",
+                              {"content-type": "application/json"}, seconds=60)[2]
+        return next((s for each in json.loads(body).get("services", []) if each["name"] == "traced"
+                     for s in each.get("series", [])
+                     if s["name"] == "calls" and int(s["lastNs"]) >= int(series["calls"]["lastNs"])), None)
+    calls = wait_for("the console's series", merged, 60, 0.3)
+    back = (int(calls["lastNs"]) - int(series["calls"]["lastNs"])) // 10**10
+    check(calls["values"][-1 - back] == last["calls"], "the console has that sample at the same time")
 
 
 main(failures_of_processes_and_nodes, services_that_are_gone, events_and_routes, rights_and_strangers,
