@@ -225,7 +225,8 @@ flow("2, 24: a killed instance is a finding, on the page as in dctl status and t
   }).catch(() => assert.fail(JSON.stringify(lists)));
   await inspect(page, "overview");
   await start("echo", ["--service.name=shop"]);
-  await shows(page, ".verdict .state", ["All is well"]);
+  await row(page, "Services", "shop", "1 of 1 healthy");
+  await until("the finding to go", async () => !(await texts(page, ".findings .bad h2")).some((text) => text.includes("shop")));
 });
 
 flow("a schedule is run on the page", async (open) => {
