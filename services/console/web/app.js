@@ -95,12 +95,14 @@ export function start(application) {
     const view = page.view = new View(name, path, query);
     const describe = application.screens.find((screen) => screen.name === name)?.open(view) ?? nowhere;
     if (!first) closeDialog();
+    document.querySelector("main")?.setAttribute("aria-busy", "true");
     await Promise.race([Promise.all(view.polls.map((poll) => poll.running)), new Promise((resolve) => setTimeout(resolve, HOLD_MS))]);
     if (view !== page.view) return;
     const key = address([name, ...path]);
     const moved = key !== shown.key;
     shown = { key, describe };
     page.places.clear();
+    document.querySelector("main")?.removeAttribute("aria-busy");
     getSelection()?.removeAllRanges();
     drawNow();
     if (moved && !first) {

@@ -3,6 +3,7 @@ import { h } from "./dom.js";
 import { percent, rate } from "./format.js";
 
 const POINTS_MIN = 6; // fewer values take only the right part of the width
+const POINTS_MAX = 90; // beyond it, a point is the highest of several values
 
 /**
  * A line from zero to the largest value, the newest at the right.
@@ -10,6 +11,8 @@ const POINTS_MIN = 6; // fewer values take only the right part of the width
  */
 export function sparkline(values, label, { format = rate, tone = "" } = {}) {
   const top = values.reduce((a, b) => Math.max(a, b), 0);
+  const group = Math.ceil(values.length / POINTS_MAX);
+  if (group > 1) values = values.flatMap((_, i, all) => i % group === 0 ? [Math.max(...all.slice(i, i + group))] : []);
   const step = 100 / (Math.max(values.length, POINTS_MIN) - 1);
   const left = 100 - step * Math.max(0, values.length - 1);
   const line = values.map((value, i) => `${(left + i * step).toFixed(2)},${(29 - 27 * value / (top || 1)).toFixed(2)}`).join(" ");

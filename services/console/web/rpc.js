@@ -1,6 +1,7 @@
 // Calls in the Connect protocol with JSON. A method is named "package.Service/Method".
 
 const TIMEOUT_MS = 15000;
+const GRPC_CONNECT = /failed to connect to all addresses; last error: \w+: ipv[46]:(\S+):(?: Failed to connect to remote host:)?/;
 
 /** @type {Record<number, string>} for answers without a code */
 const CODES = { 400: "internal", 401: "unauthenticated", 403: "permission_denied", 404: "unimplemented", 429: "unavailable",
@@ -16,7 +17,7 @@ export const connection = {
 export class CallError extends Error {
   /** @param {string} code as Connect spells it: "not_found" @param {string} message */
   constructor(code, message) {
-    super(message || code.replaceAll("_", " "));
+    super(message?.replace(GRPC_CONNECT, "cannot connect to $1:") || code.replaceAll("_", " "));
     this.code = code;
   }
 }

@@ -98,7 +98,7 @@ export function loaded(poll, show) {
   if (poll.loadedAt === 0 || codeOf(poll.error) === "not_found") {
     return poll.error ? failure(poll.error) : h("div.loading", { "aria-busy": true }, "Loading…");
   }
-  return [Boolean(poll.error) && notice("warn", h("strong", {}, "Not updated since ", time(new Date(poll.loadedAt))), ": ", reason(poll.error)),
+  return [Boolean(poll.error) && notice("warn", h("strong.stale", {}, "Not updated since ", time(new Date(poll.loadedAt))), ": ", reason(poll.error)),
     show(/** @type {T} */ (poll.value))];
 }
 
@@ -284,5 +284,5 @@ export function confirmAction({ title, verb, body, command: line, name, run }) {
 export function action(text, describe, attributes = {}) {
   const refusal = "A viewer cannot change anything.";
   return page.viewer ? button(text, () => toast(refusal), { ...attributes, "aria-disabled": true, title: refusal })
-    : button(text, () => confirmAction(describe()), attributes);
+    : button(text, () => document.querySelector("main[aria-busy]") || confirmAction(describe()), attributes); // busy: it is being left
 }

@@ -3,5 +3,8 @@ foreach(name fetch grpc_js pushback connect buf_curl catalyst cloudevents xds_pr
     chassis_script_test(NAME ${name} KIND e2e COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh ${name}.test.mjs)
 endforeach()
 set_property(TEST e2e/draco_page e2e/drasi_page PROPERTY PROCESSORS 3) # Chromium
+chassis_script_test(NAME console_page KIND e2e TIMEOUT 900
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh console_page.test.mjs)
+set_property(TEST e2e/console_page PROPERTY PROCESSORS 4) # Chromium, and many flows
 chassis_script_test(NAME contract_peers KIND e2e
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh contract/contract.test.mjs)

@@ -33,9 +33,13 @@ export async function open(t, browser, url, headers = {}) {
   return page;
 }
 
+export function texts(page, selector) {
+  return page.evaluate((wanted) => [...document.querySelectorAll(wanted)].map((e) => e.textContent), selector);
+}
+
 async function becomes(page, selector, good, wanted) {
   let seen;
-  await until(selector, async () => good(seen = await page.$$eval(selector, (all) => all.map((e) => e.textContent))))
+  await until(selector, async () => good(seen = await texts(page, selector)))
     .catch(() => assert.fail(`${selector} shows ${JSON.stringify(seen)}, not ${wanted}`));
 }
 

@@ -11,7 +11,7 @@ import axe from "axe-core";
 import { launch } from "./browser.mjs";
 import { freePort, service, source, until } from "./servers.mjs";
 
-export { MARKUP, shows } from "./browser.mjs";
+export { MARKUP, shows, texts } from "./browser.mjs";
 export { until };
 
 const SCREENSHOTS = join(process.env.DRAFT_BUILD, "console");
@@ -144,7 +144,7 @@ export async function inspect(page, name) {
 async function control(page, text, within) {
   return page.waitForFunction((wanted, scope) =>
     [...document.querySelectorAll(`${document.querySelector("dialog[open]") ? "dialog" : scope} :is(a, button, input, select, textarea)`)]
-      .find((e) => e.ariaDisabled !== "true" && [e.textContent, e.ariaLabel, e.name].includes(wanted)), { polling: 50 }, text, within)
+      .find((e) => e.ariaDisabled !== "true" && !e.closest("[aria-busy]") && [e.textContent, e.ariaLabel, e.name].includes(wanted)), { polling: 50 }, text, within)
     .catch(() => assert.fail(`the page has no control '${text}'`));
 }
 
@@ -184,5 +184,6 @@ export async function row(page, label, ...wanted) {
 }
 
 export function rows(page, label) {
-  return page.$$eval(`table[aria-label="${label}"] tbody tr`, (found) => found.map((tr) => [...tr.cells].map((td) => td.textContent)));
+  return page.evaluate((selector) => [...document.querySelectorAll(selector)].map((tr) => [...tr.cells].map((td) => td.textContent)),
+    `table[aria-label="${label}"] tbody tr`);
 }

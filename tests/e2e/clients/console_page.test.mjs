@@ -1,10 +1,10 @@
 // The console's frame and its screens Overview, Services, Key-value, Cluster and Access, in a real
-// browser. The flows share one platform; the last one stops Blueprint.
+// browser. The flows share one platform; the last one stops Blueprint. Each `inspect` runs axe-core.
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { all, call, dctl, fill, flow, inspect, MARKUP, platform, press, row, rows, shell, shows, start, tabTo, until, usePlatform }
+import { all, call, dctl, fill, flow, inspect, MARKUP, platform, press, row, rows, shell, shows, start, tabTo, texts, until, usePlatform }
   from "./console_harness.mjs";
 
 const KEY_VALUE = "core.registry.key_value.v1.KeyValueService";
@@ -13,14 +13,14 @@ const SECRET = "open-sesame";
 const LIMITS = (max) => `{\n  "currency": "EUR",\n  "max": ${max},\n  "review": true\n}`;
 
 let echo;
-usePlatform({ nodes: 3, blueprint: ["--blueprint.registry.ttl=6s", "--blueprint.registry.interval=500ms"] }, async () => {
+usePlatform({ nodes: 3, blueprint: ["--blueprint.registry.ttl=8s", "--blueprint.registry.interval=500ms"] }, async () => {
   [echo] = await all([start("echo", [`--service.tracing.headers=authorization=${SECRET}`]), start("catalyst"), start("fuse")]);
 });
 
 const record = (key, kind = TEXT) => `#/records/${kind}/${encodeURIComponent(key)}`;
 const stored = (key) => dctl("kv", "get", key, "--raw");
-const speak = (input) => call("echo", "examples.echo.v1.EchoService/Speak", { input });
-const texts = (page, selector) => page.$$eval(selector, (found) => found.map((e) => e.textContent));
+const speak = (input) => fetch(`http://127.0.0.1:${echo.http}/examples.echo.v1.EchoService/Speak`,
+  { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ input }) }).then((answer) => answer.json());
 const shownCommand = async (page, within = "dialog") => (await texts(page, `${within} .same code`))[0];
 
 // In the page: polls never repeat, so only a stream can bring news.
@@ -151,6 +151,7 @@ flow("7: values with HTML, of an unknown type and of a megabyte are shown as tex
   await page.waitForFunction((length) => document.querySelector("pre").textContent.length === length, {}, large.length);
   await onlyText();
   await page.goto(platform.url + record("thing", "acme.Unknown"));
+  await shows(page, "h1", ["thing"]);
   await press(page, "Undo");
   await press(page, "Restore");
   await row(page, "History", "version 3");
@@ -185,6 +186,7 @@ flow("8: a log level set on the page changes the log and appears among the chang
   const page = await open("#/services/echo");
   await row(page, "Instances", "healthy");
   await page.click("[aria-label=Instances] a");
+  await shows(page, "h1", /^echo \w+/);
   await row(page, "Changes", /echo \w+ joined/);
   await inspect(page, "instance");
   await press(page, "Log");
@@ -258,14 +260,20 @@ flow("16: the leader is changed on the page", async (open) => {
   await inspect(page, "cluster");
 });
 
-flow("the Access screen shows the mode, the roles and who changed them", async (open) => {
+flow("the Access screen shows the mode, roles, refusals and who changed the rules", async (open) => {
   const page = await open("#/access");
   await shows(page, ".title .state", ["off"]);
   await dctl("access", "role", "grant", "orders", "write", "records", "orders/*");
   await dctl("access", "bind", "orders", "cert:orders.example.com");
   await row(page, "Roles", /^orders/, "write records orders/*", "cert:orders.example.com");
   await row(page, "Changes", "changed the access rules", new RegExp(`@${hostname()}`));
+  await dctl("access", "enable", "--dry-run");
+  await shows(page, ".title .state", ["dry run"]);
+  await call("blueprint", "draft.access.v1.AccessService/ReportDenials", { denials: [{ caller: "cert:billing", right: "READ_RECORDS", pattern: "prices/*" }] });
+  await row(page, "Refusals", "cert:billing", /^read records prices\/\*/);
   await inspect(page, "access");
+  for (const line of await texts(page, "[aria-label=Refusals] code")) await shell(line);
+  await shows(page, "[data-title=Refusals] .empty", ["Nobody was refused."]);
 });
 
 flow("a viewer is offered no change", async (open, t) => {

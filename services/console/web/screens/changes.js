@@ -56,7 +56,7 @@ export function changeLines(changes) {
   const groups = [];
   changes.forEach((change, i) => i > 0 && changes[i - 1].revision === change.revision ? groups.at(-1)?.push(change) : groups.push([change]));
   return groups.map(([first, ...others]) => ({
-    key: `revision ${first.revision}`, timeNs: first.timeNs, actor: first.actor === first.pid ? "itself" : first.actor,
+    key: `revision ${first.revision}`, timeNs: first.timeNs, actor: ["expired", "forgotten"].includes(first.what) ? "blueprint" : first.actor,
     what: () => [[first, ...others].slice(0, NAMED_PER_REVISION).map((change) => h("div", {}, sentence(change))),
       others.length >= NAMED_PER_REVISION && h("div.note", {}, `and ${count(others.length + 1 - NAMED_PER_REVISION)} more`)],
     details: () => first.reason || (others.length === 0 && first.what === "set" && first.version !== "1" && h("span.mono", {}, summaryOf(first))),

@@ -114,7 +114,7 @@ function open(view) {
     const order = (/** @type {string} */ service) => `${OF_THE_PLATFORM.includes(service) ? 0 : 1}${service}`;
     const isSingle = (/** @type {string} */ service) => clusters.get(service)?.value?.clusterId === undefined && !!clusters.get(service)?.value;
     const replicated = [...clusters].filter(([service]) => !isSingle(service)).sort(([a], [b]) => order(a).localeCompare(order(b)));
-    return [heading("Cluster"), findingsAt("#/cluster"),
+    return [heading("Cluster"), findingsAt("#/cluster", ...replicated.map(([service]) => address(["services", service]))),
       replicated.map(([service, poll]) => section(service, { note: poll.value && !poll.error && [
         poll.value.leader ? state("ok", `${poll.value.leader} leads`) : state("bad", "no leader"),
         `, term ${count(Math.max(...poll.value.nodes.map((node) => Number(node.term ?? 0))))}`],

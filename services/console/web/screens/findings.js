@@ -14,7 +14,7 @@ export function findingList(list) {
       h("div.aside", {}, finding.sinceNs && h("span.note", {}, "since ", time(finding.sinceNs)), finding.command && command(finding.command)))));
 }
 
-/** The findings whose screen has this address or one below it. @param {string} address */
-export function findingsAt(address) {
-  return findingList(findings().filter((finding) => `${finding.address}/`.startsWith(`${address}/`)));
+/** The findings whose screen has one of these addresses, or one below it. @param {...string} addresses */
+export function findingsAt(...addresses) {
+  return findingList(findings().filter((finding) => addresses.some((address) => `${finding.address}/`.startsWith(`${address}/`))));
 }

@@ -15,7 +15,12 @@ export function loadOf(sums) {
 
 const seconds = (/** @type {number} */ n) => n > 0 ? duration(n * 1e9) : NONE;
 const known = (/** @type {number | undefined} */ n, /** @type {(n: number) => string} */ format) => n === undefined ? NONE : format(n);
-const valuesOf = (/** @type {Series[]} */ series, /** @type {string} */ name) => series.find((one) => one.name === name)?.values ?? [];
+
+/** Begins when the first instance ran, which its memory shows. @param {Series[]} series @param {string} name */
+function valuesOf(series, name) {
+  const [values, memory] = [name, "memory"].map((wanted) => series.find((one) => one.name === wanted)?.values ?? []);
+  return memory.some(Boolean) ? values.slice(memory.findIndex(Boolean)) : [];
+}
 
 /** @param {Load} load */
 function errorShare({ calls, errors = 0 }) {
@@ -65,7 +70,7 @@ export function serviceTable(services, options) {
       ["Service", (service) => link(address(["services", service.name]), service.name)],
       ["Instances", serviceState, "nowrap"],
       ...loadColumns((/** @type {Service} */ service) => service.load ?? {}),
-      ["Calls, up to an hour", (service) => sparkline(valuesOf(service.series ?? [], "calls"), `Calls per second of ${service.name}`), "chart"],
+      ["Trend of calls", (service) => sparkline(valuesOf(service.series ?? [], "calls"), `Calls per second of ${service.name}`), "chart"],
     ],
   });
 }
