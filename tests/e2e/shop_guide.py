@@ -35,9 +35,10 @@ WAITS = {
 @heavy("builds the shop")
 def the_commands(running):
     work = running.directory("guide")
-    port, entry = processes.free_ports(2)
+    port, entry, page = processes.free_ports(3)
     changes = {command: f"{wait}; {command}" for command, wait in WAITS.items()}
-    changes |= {"dctl new shop": f"{PRELUDE}cd {work}; dctl new shop --port {port} --entry-port {entry}",
+    changes |= {"dctl new shop": f"{PRELUDE}cd {work}; dctl new shop --port {port} --entry-port {entry}"
+                                 f" --console-port {page}",
                 "dctl run": "timeout 190 dctl run", URL: f"http://127.0.0.1:{entry}"}
     try:
         console.follow(PAGE, {"example": str(EXAMPLE), "DRAFT_ENDPOINT": "", "LC_ALL": "C"},
