@@ -106,6 +106,11 @@ def loopback_is_only_this_machine(running):
     check(outside.call("blueprint", SET, RECORD).status == 401, "the entry port is not this machine")
     outside.sign_in(invite(door.registry, "ann", "--role", "operator"))
     check(written(outside) == "ann", "a session works through it")
+    route = {"name": "by-ann", "match": {"prefix": "/ann"}, "endpoint": {"host": "127.0.0.1", "port": port}}
+    add = "core.control_plane.networking.v1.NetworkingService/AddRoute"
+    wait_for("a route", lambda: outside.call("fuse", add, {"route": route}).json().get("version"))
+    changes = outside.call("blueprint", "draft.registry.v1.HistoryService/Changes", {"keyPrefix": "by-ann"})
+    check({change["actor"] for change in changes.json()["changes"]} == {"ann"}, "Fuse passes the actor on")
     watch = outside.stream("blueprint", f"{KV}/Watch", {"kind": value(""), "startRevision": 1})
     check(wait_for("an event", lambda: watch.next().get("events")), "and so does a stream")
     watch.close()

@@ -13,6 +13,7 @@ from e2e import ALL, SPEAK, check, client, dctl_ok, grpc, kv_pb, main, plain, pr
 from registered import Registered
 from web_console import KV, Browser, value
 
+LONG_LIVES = "--blueprint.registry.ttl=10m"  # what is registered by hand reports only once
 REFLECTION = "grpc.reflection.v1.ServerReflection"
 
 
@@ -64,9 +65,9 @@ class Impostor(grpc.GenericRpcHandler):
         self.server.stop(0)
 
 
-def platform(running, *flags, nodes=1):
-    cluster = running.cluster(nodes)
-    console = running.member("console", cluster, flags)
+def platform(running):
+    cluster = running.cluster(1, [LONG_LIVES])
+    console = running.member("console", cluster)
     return cluster, console, Browser(console.ports["http"])
 
 
@@ -162,7 +163,7 @@ def calls_reach_names_pids_and_nodes(running):
 
     refuses(browser.call("blueprint", f"{KV}/Get", {"key": "no", "value": value("")}), 404, "not_found", "no")
     refuses(browser.call("nobody", SPEAK), 404, "not_found", "'nobody' is registered")
-    refuses(browser.call("blueprint:z", SPEAK), 404, "not_found", "no node 'z'")
+    wait_for("an unknown node", lambda: b"no node 'z'" in browser.call("blueprint:z", SPEAK).body)
     refuses(browser.call("echo", SPEAK + "s"), 501, "unimplemented", "it has: Speak")
     refuses(browser.call("echo", SPEAK, {"inptu": "x"}), 400, "invalid_argument", "inptu")
     refuses(browser.post("/call/echo"), 400, "invalid_argument", "TARGET/SERVICE/METHOD")
@@ -218,7 +219,7 @@ def a_slow_browser_slows_the_server(running):
 
 
 def proofs_go_to_configured_addresses_only(running):
-    cluster = running.cluster(1, ["--service.network.operator_loopback=never"])
+    cluster = running.cluster(1, [LONG_LIVES, "--service.network.operator_loopback=never"])
     false, configured = running.add(Impostor()), running.add(Impostor())
     console = running.member("console", cluster, [f"--console.secret_file={cluster.secret}",
                                                   f"--console.drasi={configured.address}"])

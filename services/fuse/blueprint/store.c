@@ -6,8 +6,11 @@
 #include "base/array.h"
 #include "base/hex.h"
 #include "base/prng.h"
+#include "base/view.h"
+#include "fuse/control_plane/record.h"
 #include "platform/blueprint.h"
 #include "proto/new.h"
+#include "rpc/actor.h"
 
 /* One transaction holds the route, its new version, and the deletions of old versions. */
 enum { PAGE = 1000, PRUNE_MAX = 100, OPS_MAX = PRUNE_MAX + 2 };
@@ -116,6 +119,19 @@ static void read_route(struct fuse_store *store, const char *name, fuse_store_ro
 /* ---- the versions of a route, page by page ---- */
 
 static void list_versions(struct operation *op, const char *token);
+/* The value of `draft-actor` that names who changed the route, for Blueprint's history. */
+static const char *actor_header(struct operation *op)
+{
+    struct fuse_record record = {0};
+    struct chassis_error ignored = {0}; /* Blueprint then names Fuse */
+    struct chassis_buf header = {0};
+    if (fuse_record_decode(op->record, &record, &ignored) != 0 || record.actor.len == 0) {
+        return "";
+    }
+    rpc_actor_encode(chassis_arena_text(&op->arena, record.actor), &header);
+    return (const char *)chassis_arena_take(&op->arena, &header).data;
+}
+
 static void commit(struct operation *op);
 
 static int newest_first(const void *a, const void *b)
@@ -253,9 +269,10 @@ static void commit(struct operation *op)
     for (size_t n = op->n; n >= op->keep && req.n_success < OPS_MAX; n--) {
         steps[req.n_success++] = step_of(&op->arena, op->versions[n - 1].key, &no_record);
     }
-    struct chassis_metadata metadata = {"draft-request-id", id};
+    struct chassis_metadata metadata[] = {{"draft-request-id", id},
+                                          {CHASSIS_ACTOR_HEADER, actor_header(op)}};
     struct chassis_call_options options = {
-        .timeout_ms = FUSE_CALL_MS, .metadata = &metadata, .n_metadata = 1};
+        .timeout_ms = FUSE_CALL_MS, .metadata = metadata, .n_metadata = ARRAY_LEN(metadata)};
     key_value_txn(op->store->client, &req, &options, on_committed, op);
 }
 
