@@ -30,12 +30,14 @@ static bool add_route(const struct fuse_entry *entry, void *data)
 {
     struct walk *w = data;
     const struct fuse_route *route = entry->route;
-    bool usable = route->n_targets == 0; /* a redirect or a fixed answer */
+    bool forwards = false, usable = false; /* the proxy may answer by itself */
     for (unsigned i = 0; i < route->n_targets && !usable; i++) {
-        usable =
-            route->targets[i].weight != 0 && is_usable(w->model, &route->targets[i], route->http2);
+        if (fuse_target_is_used(route, i)) {
+            forwards = true;
+            usable = is_usable(w->model, &route->targets[i], route->http2);
+        }
     }
-    if (!usable) {
+    if (forwards && !usable) {
         chassis_series_add(&w->unusable, &(struct chassis_label){"route", route->name}, 1, 1);
     }
     return true;

@@ -145,8 +145,8 @@ static void print_target(const struct bp_sd_process *p, void *data)
     bool job_ended = p->details.kind == BP_SD_JOB && p->left_ns != 0;
     if (job_ended || !chassis_view_starts_with(path, chassis_view_str("/")) ||
         !host_port_split(p->details.http_address, &at) || at.port == 0 ||
-        (!o->with_loopback && is_loopback(at.host)) ||
-        (o->shows != NULL && !o->shows(p->name, o->data))) {
+        !chassis_view_starts_with(p->name, o->prefix) ||
+        (!o->with_loopback && is_loopback(at.host))) {
         return;
     }
     text_print_comma(out);

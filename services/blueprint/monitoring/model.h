@@ -23,9 +23,8 @@ int bp_count_instances(struct chassis_txn *txn,
                        void *data, uint64_t *ret_total, struct chassis_error *err);
 
 struct bp_targets_options {
-    bool with_loopback; /* also addresses that only this machine can reach */
-    bool (*shows)(struct chassis_view name, void *data); /* NULL = every service */
-    void *data;
+    struct chassis_view prefix; /* of the names of services */
+    bool with_loopback;         /* also addresses that only this machine can reach */
 };
 /* Appends the JSON of Prometheus' HTTP service discovery. It lists the processes of the chassis, and
  * others whose metadata have a `metrics_path`. */

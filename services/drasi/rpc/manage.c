@@ -3,6 +3,8 @@
 
 enum { CLEANUP_WAIT_MS = 5000 };
 
+static const char hidden[] = "the access rules hide the cause";
+
 struct managing {
     bool upgrade, force;
     /* Waiting: `then` runs when the resource is gone or `reached`, or after the timeout. */
@@ -34,6 +36,10 @@ static int show(struct drs_request *r, struct chassis_txn *txn, const struct drs
     DQ(Resource) * message;
     DQ(Status) * status;
     int rc = drs_status_read(txn, resource, warnings, &r->arena, &status, err);
+    if (rc == 0 && !drs_rules_show(r, txn, &resource->spec)) { /* these texts may quote data */
+        status->error = chassis_arena_strdup(&r->arena, status->error[0] != '\0' ? hidden : "");
+        status->n_warnings = 0;
+    }
     if (rc == 0 && r->format != DRS_PROTOBUF) {
         chassis_buf_append_str(&r->answer, r->answer.len > 1 ? "," : "");
         drs_resource_print(&resource->spec, status, r->specs.container, r->node->name, &r->answer);
@@ -103,13 +109,19 @@ static void start_apply(struct drs_request *r)
 {
     const struct managing *m = r->data;
     struct drs_apply command = {.specs = {r->specs.items, r->specs.n}, .upgrade = m->upgrade};
+    r->read = read_applied;
     drs_request_write(r, &drs_apply_layout, &command, read_and_answer);
+}
+
+static void check_and_apply(struct drs_request *r)
+{
+    r->read = drs_rules_check_request;
+    drs_request_read(r, start_apply);
 }
 
 int drs_prepare_apply(struct drs_request *r, bool upgrade, struct chassis_error *err)
 {
-    managing_new(r, start_apply)->upgrade = upgrade;
-    r->read = read_applied;
+    managing_new(r, r->guarded ? check_and_apply : start_apply)->upgrade = upgrade;
     return r->specs.n != 0
                ? 0
                : chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "there is no resource to apply");
@@ -183,6 +195,9 @@ static int read_settled(struct drs_request *r, struct chassis_txn *txn, struct c
     bool rest = r->format != DRS_PROTOBUF;
     int rc = find(r, txn, &found, err);
     if (rc == 0 && (rest ? found.state != DRS_STATE_RUNNING : !is_settled(r, &found))) {
+        if (found.error.len != 0 && !drs_rules_show(r, txn, &found.spec)) {
+            found.error = chassis_view_str(hidden);
+        }
         return chassis_error_set(err, rest ? CHASSIS_UNAVAILABLE : CHASSIS_DEADLINE_EXCEEDED,
                                  "%s '%s' is in the state %s%s%.*s", drs_kind_text(r->kind),
                                  r->name, drs_state_text(found.state),
@@ -231,7 +246,7 @@ static int read_doomed(struct drs_request *r, struct chassis_txn *txn, struct ch
         drs_warn(&m->warnings, &r->arena, chassis_buf_view(&text));
         chassis_buf_fini(&text);
     }
-    return 0;
+    return drs_rules_check(r, txn, &found.spec, err);
 }
 
 static bool is_replaced(const struct drs_request *r, const struct drs_resource *resource)

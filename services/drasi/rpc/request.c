@@ -1,5 +1,7 @@
 #include "drasi/rpc/request.h"
 
+#include "rpc/guard.h"
+
 static void unref(struct drs_request *r)
 {
     struct chassis_call *call = r->call;
@@ -43,6 +45,7 @@ int drs_request_init(struct chassis_call *call, enum drs_format format, struct c
     chassis_list_init(&r->listener.link);
     ref(r);
     chassis_call_on_end(call, on_end, r);
+    r->guarded = access_is_on(call) && !access_is_exempt(call);
     return drs_authenticate(call, &r->caller, err);
 }
 

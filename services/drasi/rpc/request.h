@@ -26,6 +26,7 @@ struct drs_request {
     struct chassis_call *call;
     struct drs_node *node;
     struct drs_caller caller;
+    bool guarded; /* the access rules hold for it */
     struct chassis_arena arena;
     /* What is asked. */
     enum drs_format format;
@@ -63,6 +64,15 @@ void drs_request_write(struct drs_request *r, const struct record_layout *layout
                        const void *command, drs_step_fn then);
 void drs_request_answer(struct drs_request *r);
 
+/* rules.c: whether the caller may see all that flows into a resource. A stream ends when it no longer may. */
+int drs_rules_check(struct drs_request *r, struct chassis_txn *txn, const struct drs_spec *spec,
+                    struct chassis_error *err);
+/* The same for filtering. */
+bool drs_rules_show(struct drs_request *r, struct chassis_txn *txn, const struct drs_spec *spec);
+/* The same for all of `r->specs`, and for the resources that they would replace. */
+int drs_rules_check_request(struct drs_request *r, struct chassis_txn *txn,
+                            struct chassis_error *err);
+
 /* ---- operations ---- */
 
 /* manage.c. To spare strangers the parsing, the caller admits a request before it fills `specs`. */
@@ -82,7 +92,8 @@ int drs_prepare_evaluate(struct drs_request *r, DQ(Change) *const *graph, size_t
                          struct chassis_error *err);
 /* Admits a request for a query that is not stored, and names that query. */
 int drs_prepare_temporary(struct drs_request *r, struct chassis_error *err);
-/* A query without subscriptions gets all sources that it need not wait for. */
+/* A query without subscriptions gets all sources that it need not wait for and the caller may see.
+ * Then it does drs_rules_check_request. */
 int drs_subscribe_all(struct drs_request *r, struct chassis_txn *txn, struct chassis_error *err);
 /* As drs_read_rows. Also appends the rows and signatures of a ReadResponse or WatchResponse. */
 int drs_rows_encode(struct chassis_txn *txn, uint64_t query, struct chassis_view token,

@@ -70,6 +70,7 @@ static int read_page(struct drs_request *r, struct chassis_txn *txn, struct chas
     struct drs_page page;
     int rc =
         drs_read_resource(txn, DRS_KIND_QUERY, chassis_view_str(r->name), &r->arena, &query, err);
+    rc = rc == 0 ? drs_rules_check(r, txn, &query.spec, err) : rc;
     if (rc == 0 && r->format == DRS_PROTOBUF) {
         rc = drs_rows_encode(txn, query.number, p->token, p->limit, &r->arena, &page, &r->answer,
                              err);
@@ -131,7 +132,8 @@ int drs_subscribe_all(struct drs_request *r, struct chassis_txn *txn, struct cha
     for (size_t i = 0; rc == 0 && i < n; i++) {
         struct drs_source_progress progress;
         rc = drs_read_source(txn, sources[i].number, &r->arena, &progress, err);
-        if (rc == 0 && !sources[i].deleting && !progress.awaited) {
+        if (rc == 0 && !sources[i].deleting && !progress.awaited &&
+            drs_rules_show(r, txn, &sources[i].spec)) {
             usable[n_usable++] = (struct drs_subscription){.source = sources[i].spec.name};
         }
     }
@@ -140,7 +142,7 @@ int drs_subscribe_all(struct drs_request *r, struct chassis_txn *txn, struct cha
             r->specs.items[i].subscriptions = (struct record_list){usable, n_usable};
         }
     }
-    return rc;
+    return rc == 0 ? drs_rules_check_request(r, txn, err) : rc;
 }
 
 static int read_plans(struct drs_request *r, struct chassis_txn *txn, struct chassis_error *err)

@@ -38,6 +38,7 @@ struct watcher {
     bool sent, blocked;
     bool joins; /* so its warnings are looked at every second */
     unsigned seconds;
+    uint64_t checked; /* the agenda's `resources` at the last check of the access rules */
     struct chassis_buf warnings; /* as last sent */
 };
 
@@ -262,6 +263,34 @@ static void step_fini(struct step *s)
     chassis_buf_fini(&s->out);
 }
 
+/* After reading and before sending: a source of the query may have been given other inputs. */
+static int check_again(struct chassis_txn *txn, void *data, struct chassis_error *err)
+{
+    struct step *s = data;
+    struct watcher *w = s->r->data;
+    struct drs_agenda agenda;
+    struct drs_resource query;
+    int rc = drs_read_agenda(txn, &agenda, err);
+    if (rc != 0 || agenda.resources == w->checked) {
+        return rc;
+    }
+    rc = drs_read_resource(txn, DRS_KIND_QUERY, chassis_view_str(s->r->name), &s->arena, &query,
+                           err);
+    rc = rc == 0 ? drs_rules_check(s->r, txn, &query.spec, err) : rc;
+    w->checked = rc == 0 ? agenda.resources : w->checked;
+    return rc;
+}
+
+static int may_send(struct step *s, struct chassis_error *err)
+{
+    int rc =
+        s->r->guarded ? replica_store_read(s->r->node->replica.consensus, check_again, s, err) : 0;
+    if (rc != 0) {
+        chassis_buf_clear(&s->out);
+    }
+    return rc;
+}
+
 /* False if the client has no room, or is gone. */
 static bool send_out(struct step *s)
 {
@@ -311,6 +340,7 @@ static void run(struct drs_listener *listener)
     struct step s;
     step_init(&s, r);
     err.code = read_shared(&s, &err);
+    err.code = err.code == 0 ? may_send(&s, &err) : err.code;
     if (err.code == CHASSIS_NOT_FOUND) {
         add_signal(&s, DRS_SIGNAL_DELETED, w->at.after + 1);
         send_last(&s);
@@ -348,6 +378,7 @@ static void send_warnings(struct step *s)
     struct watcher *w = s->r->data;
     struct chassis_error err = {0};
     if (replica_store_read(s->r->node->replica.consensus, read_warnings, s, &err) == 0 &&
+        may_send(s, &err) == 0 &&
         !chassis_view_eq(chassis_buf_view(&s->out), chassis_buf_view(&w->warnings)) &&
         send_out(s)) {
         chassis_buf_fini(&w->warnings);
@@ -399,6 +430,7 @@ static int read_start(struct drs_request *r, struct chassis_txn *txn, struct cha
     struct drs_resource query;
     int rc =
         drs_read_resource(txn, DRS_KIND_QUERY, chassis_view_str(r->name), &r->arena, &query, err);
+    rc = rc == 0 ? drs_rules_check(r, txn, &query.spec, err) : rc;
     rc = rc == 0 ? drs_read_query(txn, query.number, &progress, err) : rc;
     if (rc != 0) {
         return rc;

@@ -1,0 +1,162 @@
+/* The platform's access rules. Drasi reads Blueprint and Catalyst with its own rights, so a caller
+ * needs the rights on all that flows into a resource: from sources, through queries, to reactions. */
+#include "drasi/connectors/connector.h"
+#include "drasi/rpc/request.h"
+#include "rpc/guard.h"
+
+struct walk {
+    struct drs_request *r;
+    struct chassis_txn *txn;
+    struct chassis_arena arena;
+    bool only_asks; /* a refusal is no denial, and has no text */
+    struct chassis_error *err;
+};
+
+static int require(struct walk *w, struct access_need need)
+{
+    if (w->only_asks) {
+        return access_shows(w->r->call, &need, false) ? 0 : CHASSIS_PERMISSION_DENIED;
+    }
+    int rc = access_check(w->r->call, &need, w->err);
+    if (rc == CHASSIS_UNAUTHENTICATED && w->r->caller.n_scopes != 0) {
+        struct access_caller caller = access_caller_of(w->r->call);
+        access_refuse(&caller, &need, w->err);
+        return chassis_error_wrap(w->err, "the token is not of the issuer of the access rules");
+    }
+    return rc;
+}
+
+static int check_connector(struct walk *w, const struct drs_spec *spec)
+{
+    struct drs_connector_spec connector =
+        drs_resource_connector(&(struct drs_resource){.spec = *spec}, &w->arena);
+    bool catalyst = strcmp(connector.kind, "Catalyst") == 0;
+    if (!catalyst && strcmp(connector.kind, "Blueprint") != 0) {
+        return 0;
+    }
+    struct drs_value properties;
+    int rc = drs_connector_properties(&connector, &w->arena, &properties, w->err);
+    if (rc != 0) {
+        return rc;
+    }
+    if (catalyst) {
+        return require(w,
+                       (struct access_need){spec->kind == DRS_KIND_SOURCE ? ACCESS_CONSUME_STREAMS
+                                                                          : ACCESS_PRODUCE_STREAMS,
+                                            .name = drs_value_get(properties, "stream").text});
+    }
+    struct drs_value types = drs_value_get(properties, "types");
+    for (size_t i = 0; rc == 0 && types.type == DRS_LIST && i < types.list.count; i++) {
+        rc = require(
+            w, access_need_of_records(false, types.list.items[i].text, chassis_view_str(""), true));
+    }
+    if (rc == 0 && drs_is_true(drs_value_get(properties, "processes"))) {
+        rc = require(w, (struct access_need){ACCESS_FIND_SERVICES, .prefix = true});
+    }
+    return rc;
+}
+
+static bool is_in_request(const struct drs_request *r, enum drs_kind kind, struct chassis_view name)
+{
+    for (size_t i = 0; i < r->specs.n; i++) {
+        if (r->specs.items[i].kind == kind && chassis_view_eq(r->specs.items[i].name, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Somebody else may make a resource of that name later, with any content. */
+static int check_unknown(struct walk *w, enum drs_kind kind, struct chassis_view name)
+{
+    int rc = require(w, (struct access_need){ACCESS_READ_RECORDS, .prefix = true});
+    rc = rc == 0 ? require(w, (struct access_need){ACCESS_FIND_SERVICES, .prefix = true}) : rc;
+    rc = rc == 0 ? require(w, (struct access_need){ACCESS_CONSUME_STREAMS, .prefix = true}) : rc;
+    return rc != CHASSIS_PERMISSION_DENIED
+               ? rc
+               : chassis_error_set(w->err, CHASSIS_NOT_FOUND, "there is no %s '%.*s'",
+                                   drs_kind_text(kind), CHASSIS_VIEW_ARG(name));
+}
+
+/* Gives the stored resource, if there is one. One in the request is checked by itself. */
+static int find_input(struct walk *w, enum drs_kind kind, struct chassis_view name,
+                      struct drs_resource *ret_stored, bool *ret_found)
+{
+    int rc = drs_read_resource(w->txn, kind, name, &w->arena, ret_stored, w->err);
+    *ret_found = rc == 0;
+    if (rc != CHASSIS_NOT_FOUND) {
+        return rc;
+    }
+    chassis_error_clear(w->err);
+    return is_in_request(w->r, kind, name) ? 0 : check_unknown(w, kind, name);
+}
+
+static int check_query(struct walk *w, const struct drs_spec *query)
+{
+    const struct drs_subscription *subscriptions = query->subscriptions.items;
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < query->subscriptions.n; i++) {
+        struct drs_resource source;
+        bool found;
+        rc = find_input(w, DRS_KIND_SOURCE, subscriptions[i].source, &source, &found);
+        rc = rc == 0 && found ? check_connector(w, &source.spec) : rc;
+    }
+    return rc;
+}
+
+static int check_spec(struct walk *w, const struct drs_spec *spec)
+{
+    if (spec->kind != DRS_KIND_SOURCE && spec->kind != DRS_KIND_REACTION) {
+        return check_query(w, spec); /* a container has no subscriptions */
+    }
+    const struct drs_word *queries = spec->queries.items;
+    int rc = check_connector(w, spec);
+    for (size_t i = 0; rc == 0 && i < spec->queries.n; i++) {
+        struct drs_resource query;
+        bool found;
+        rc = find_input(w, DRS_KIND_QUERY, queries[i].text, &query, &found);
+        rc = rc == 0 && found ? check_query(w, &query.spec) : rc;
+    }
+    return rc;
+}
+
+static int check(struct walk w, const struct drs_spec *spec)
+{
+    if (!w.r->guarded) {
+        return 0;
+    }
+    chassis_arena_init(&w.arena, NULL, 0, 0);
+    int rc = check_spec(&w, spec);
+    chassis_arena_fini(&w.arena);
+    return rc;
+}
+
+int drs_rules_check(struct drs_request *r, struct chassis_txn *txn, const struct drs_spec *spec,
+                    struct chassis_error *err)
+{
+    return check((struct walk){r, txn, .err = err}, spec);
+}
+
+bool drs_rules_show(struct drs_request *r, struct chassis_txn *txn, const struct drs_spec *spec)
+{
+    struct chassis_error unread = {0};
+    return check((struct walk){r, txn, .only_asks = true, .err = &unread}, spec) == 0;
+}
+
+/* A resource that is replaced keeps events from before, so its former inputs count too. */
+int drs_rules_check_request(struct drs_request *r, struct chassis_txn *txn,
+                            struct chassis_error *err)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && r->guarded && i < r->specs.n; i++) {
+        const struct drs_spec *spec = &r->specs.items[i];
+        struct drs_resource former;
+        struct chassis_error none = {0};
+        rc = drs_rules_check(r, txn, spec, err);
+        if (rc == 0 &&
+            drs_read_resource(txn, spec->kind, spec->name, &r->arena, &former, &none) == 0) {
+            rc = drs_rules_check(r, txn, &former.spec, err);
+        }
+    }
+    return rc;
+}
