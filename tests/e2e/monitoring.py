@@ -109,8 +109,9 @@ class Platform:
             service.listening(PATIENCE).wait_ready(PATIENCE)
 
     def use(self):
-        """Something of everything, with a webhook that is not there and a query that fails."""
+        """Something of everything, with a route, a webhook and a query that fail."""
         add_route(self.fuse, "speak", {"prefix": "/"})
+        add_route(self.fuse, "nowhere", {"prefix": "/nowhere"}, [{"service": "absent"}])
         for words in (["streams", "create", "orders"], ["streams", "create", "brief"],
                       ["groups", "create", "orders/hook", "--push", f"http://{processes.held_address()}/"],
                       ["events", "produce", "--stream", "orders", "--type", "t", "{}"]):
@@ -168,7 +169,7 @@ def prometheus_watches_a_platform(running):
     check(until_none(['catalyst_stream_events{stream="orders"} == 1', 'catalyst_stream_bytes{stream="brief"}',
                       'name:blueprint_instances_healthy:leader{name="echo"} == 1', "blueprint_processes == 5",
                       "blueprint_records >= 3", "sum(chassis_consensus_peer_connected) == 6",
-                      "fuse_proxies == 1 and fuse_proxies_behind == 0", "absent(fuse_route_unusable)",
+                      "fuse_proxies == 1 and fuse_proxies_behind == 0", "count(fuse_route_unusable) == 1",
                       'chassis_check_state{check="overload"}', 'draft_rpc_client_endpoints{state="ejected"}',
                       "min(chassis_consensus_has_leader) == 1"],
                      without_data), "the numbers are right")
