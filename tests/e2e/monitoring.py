@@ -188,13 +188,14 @@ def prometheus_watches_a_platform(running):
                      lambda alerts: set(alerts) - prometheus.alerts()), "real trouble raises its alerts")
     check(until_none(['absent(catalyst_stream_bytes{stream="brief"})'], without_data),
           "the series of a deleted stream ends")
+    platform.fuse.stop()  # without a majority each would wait for Blueprint while it stops
+    for service in (platform.catalyst, platform.draco, platform.drasi, platform.vault):
+        service.kill()
     left = platform.cluster.living()
     left[0].kill()
     wait_for("the loss of the leader", lambda: left[1].metric("chassis_consensus_has_leader") == 0, PATIENCE)
     check("echo" in [t["labels"]["service"] for t in targets(left[1])],
           "a node without a majority still lists the targets, expired ones too")
-    for service in (platform.catalyst, platform.draco, platform.drasi):
-        service.kill()  # each would wait for Blueprint while it stops
 
 
 main(prometheus_watches_a_platform)
