@@ -130,8 +130,9 @@ static void walked(struct walk *w)
         finish(w);
         return;
     }
-    if (w->kind == PURGE && w->err.code == 0 && w->from > 1 &&
-        !cat_ranges_add(&g->replayed, 1, w->from - 1)) {
+    uint64_t through = w->from <= w->last ? w->from - 1 : w->last; /* a slice may read further */
+    if (w->kind == PURGE && w->err.code == 0 && through != 0 &&
+        !cat_ranges_add(&g->replayed, 1, through)) {
         chassis_error_set(&w->err, CHASSIS_RESOURCE_EXHAUSTED, "too many gaps: purge all");
     }
     cat_group_dirty(g);

@@ -108,6 +108,15 @@ static void groups_that_share_a_dead_letter_stream_keep_theirs_apart(void **stat
     assert_int_equal(letters.n, 1);
 }
 
+static void a_purge_through_a_sequence_leaves_the_later_letters(void **state)
+{
+    bury(5);
+    assert_int_equal(purge_letters("orders", "billing", 2), 0);
+    assert_int_equal(w.count, 2);
+    peek_letters("orders", "billing", 0, 100, &letters);
+    assert_int_equal(letters.n, 3);
+}
+
 static void replayed_letters_are_delivered_again_and_gone(void **state)
 {
     bury(5);
@@ -258,6 +267,7 @@ int main(void)
         T(a_terminated_event_is_dead_at_once_for_the_reason_given),
         T(silence_is_a_reason_too),
         T(groups_that_share_a_dead_letter_stream_keep_theirs_apart),
+        T(a_purge_through_a_sequence_leaves_the_later_letters),
         T(replayed_letters_are_delivered_again_and_gone),
         T(a_letter_that_dies_again_is_stored_again),
         T(a_letter_whose_event_is_gone_comes_back_to_its_group_alone),
