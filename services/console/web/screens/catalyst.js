@@ -76,10 +76,9 @@ function showEvent(delivery, title) {
   for (const name of Object.keys(event.attributes ?? {})) attributes.push([name, attributeOf(event, name)]);
   const short = attributes.filter(([, value]) => value.length <= 200);
   openDialog(title, () => [
-    facts([["stored", time(timeNs, true)], ...short.map(([name, value]) => /** @type {[string, Child]} */ ([clip(name, 60), value])),
-      ["trace", traceLink(delivery)]]),
-    attributes.map(([name, value]) => value.length > 200 && [h("h3", {}, clip(name, 60)), code(value, `Attribute ${clip(name, 60)}`)]),
+    h("div.first", { tabindex: -1 }, facts([...short, ["stored", time(timeNs, true)], ["trace", traceLink(delivery)]])),
     data && [h("h3", {}, "Data"), code(data, "Data of the event")],
+    attributes.map(([name, value]) => value.length > 200 && [h("h3", {}, clip(name, 60)), code(value, `Attribute ${clip(name, 60)}`)]),
   ], "broad");
 }
 

@@ -12,6 +12,12 @@ import { address, clip, h, link, notice, percent, state, table } from "../ui.js"
  *   quarantines?: Quarantine[], targets?: TargetState[]}} RouteState
  */
 
+/** How Fuse names a target that is a redirect or a fixed answer. */
+const OWN_ANSWER = "the proxy's own answer";
+
+/** @param {TargetState[]} targets @returns {boolean} */
+export const anyUsable = (targets) => targets.some(({ target, endpoints }) => target === OWN_ANSWER || endpoints?.some(({ usable }) => usable));
+
 /** @param {string} method of RoutingService @param {object} [request] */
 export const routing = (method, request) => call("fuse", `draft.routing.v1.RoutingService/${method}`, request);
 
@@ -43,7 +49,7 @@ export function targetTable(targets) {
       ["Instance", ({ endpoint, service }) => endpoint && [
         service && endpoint.pid ? link(address(["services", service, endpoint.pid]), endpoint.address || endpoint.pid) : endpoint.address,
         endpoint.ip && h("span.note", {}, ` at ${endpoint.ip}`), endpoint.tlsName && h("span.note", {}, ` TLS as ${endpoint.tlsName}`)]],
-      ["State", ({ endpoint }) => endpoint?.usable ? state("ok", "usable")
+      ["State", ({ target, endpoint }) => endpoint?.usable || target === OWN_ANSWER ? state("ok", "usable")
         : state("bad", endpoint ? clip(endpoint.reason ?? "not usable", 200) : "no instance")],
     ],
   });

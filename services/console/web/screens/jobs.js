@@ -77,11 +77,11 @@ function openExecutions(view, label, filter) {
     label, rows: executions, key: (execution) => execution.executionId, empty: nothing, pageRows: label === "Dead letters" ? 10 : 100,
     columns: [
       ["Execution", ({ executionId }) => link(address(["jobs", "executions", executionId]), h("span.mono", {}, shortId(executionId))), "nowrap"],
-      ["Extension", (execution) => extensionLink(execution.extensionId)],
+      ["Extension", (execution) => extensionLink(execution.extensionId), "brief"],
       ["Status", statusOf, "nowrap"],
       ["Attempt", (execution) => count(execution.attempt), "number"],
       ["Changed", (execution) => time(execution.lastUpdatedUtc)],
-      ["Message", (execution) => clip(execution.statusMessage ?? "", 300), "wide"],
+      ["Message", (execution) => h("div.few", {}, clip(execution.statusMessage ?? "", 300)), "wide"],
       ["Actions", actionOn, "actions"],
     ],
   }), pages.bar(nextPageToken)]);
@@ -129,14 +129,14 @@ function openCatalog(view) {
       label: "Catalog", rows: results, key: (extension) => extension.id,
       empty: view.query.q ? "No extension has these words." : ["No extension yet.", command("dctl extensions publish -f pdf.yaml")],
       columns: [
-        ["Extension", (extension) => extensionLink(extension.id)],
+        ["Extension", (extension) => extensionLink(extension.id), "brief"],
         ["Waiting", counted("waiting"), "number"],
         ["Running", counted("running"), "number"],
         ["Dead", counted("dead"), "number"],
         ["Owner", (extension) => extension.owner, "brief"],
         ["Category", (extension) => extension.category, "brief"],
         ["Publisher", (extension) => extension.publisherName, "brief"],
-        ["Description", (extension) => clip(extension.description ?? "", 200), "wide soft"],
+        ["Description", (extension) => h("div.few", {}, clip(extension.description ?? "", 200)), "wide soft"],
       ],
     }), pages.bar(next)]));
 }
@@ -191,7 +191,7 @@ function openExtension(view, id) {
           ["Version", (version) => version.version, "nowrap"],
           ["State", (version) => version.isActive ? state("ok", "active") : state("idle", "removed")],
           ["Profiles", ({ profiles = [] }) => clip(profiles.map(({ name, executionModel }) => `${name} (${executionModel})`).join(", "), 300), "brief"],
-          ["Release notes", (version) => clip(version.releaseNotes ?? "", 300), "wide soft"],
+          ["Release notes", (version) => h("div.few", {}, clip(version.releaseNotes ?? "", 300)), "wide soft"],
         ],
       })),
       asJson(view, extension),

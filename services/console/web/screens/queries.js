@@ -63,7 +63,7 @@ function connectorCards(sources, reactions) {
 /** @param {Spec} spec */
 function copyToEditor({ query = "", queryLanguage, sources }) {
   editor.text = query;
-  editor.options = JSON.stringify({ queryLanguage, sources }, null, 2);
+  editor.options = JSON.stringify({ queryLanguage, sources }, null, 1).replace(/\n */g, " ");
   location.hash = address(["queries"], { tab: "try" });
 }
 
@@ -159,7 +159,7 @@ function openEditor(view) {
     h("form.body.editor", { onsubmit, onkeydown },
       input("Query", editor.text, (text) => editor.text = text, { id: "text", rows: 5, required: true, placeholder: "MATCH (p:Process) RETURN p.name" }),
       more && input("Sources, joins and language, as JSON. Empty: all sources, no joins, Cypher.", editor.options,
-        (text) => editor.options = text, { name: "options", rows: 6 }),
+        (text) => editor.options = text, { name: "options", rows: 3 }),
       h("div.bar", {},
         !page.viewer && [h("button.primary", { id: "try" }, "Try"), button("Stop", stop, { id: "stop" })],
         button("Show the plan", () => run(false)),

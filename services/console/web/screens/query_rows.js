@@ -15,6 +15,7 @@ import { clip, h, input, liveness, notice, plural, state, table, time } from "..
 /** @typedef {{signature: string, row: Row, changes: number, changedAt: number, words?: string}} Entry */
 
 const ROWS_SHOWN = 500;
+const VALUE_SHOWN = 1000;
 const CHANGES_SHOWN = 8;
 const MARKED_MS = 1000;
 
@@ -124,7 +125,7 @@ export class LiveRows {
         // Two names for one animation, so that it starts again at each change.
         rowClass: ({ changes, changedAt }) => Date.now() - changedAt < MARKED_MS && `changed${changes % 2}`,
         columns: this.columnsOf(rows[0]?.row).map((name) => /** @type {import("../ui.js").Column<Entry>} */ (
-          [clip(name, 60), ({ row }) => clip(textOf(row[name]), 500)])),
+          [clip(name, 60), ({ row }) => clip(textOf(row[name]), VALUE_SHOWN)])),
       }),
     ];
   }

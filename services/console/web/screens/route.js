@@ -2,7 +2,7 @@
 import { codeOf, reason, unless } from "../rpc.js";
 import { action, address, button, clip, code, dctl, empty, facts, h, heading, input, link, loaded, notice, quote, redraw,
   sameWithDctl, section, select, state, table, time } from "../ui.js";
-import { networking, problemNotices, problemText, routing, targetTable } from "./fuse.js";
+import { anyUsable, networking, problemNotices, problemText, routing, targetTable } from "./fuse.js";
 import { conditionsOf, destinationOf, exampleOf, filtersOf } from "./route_text.js";
 
 /** @typedef {import("../ui.js").Action} Action */
@@ -105,32 +105,35 @@ export function editRoute(current) {
   };
 }
 
-/** @param {RouteState} current @returns {Child} */
-function quarantineNotices({ route, quarantines = [] }) {
+/** @param {RouteState} current @param {Version[]} versions @returns {Child} */
+function quarantineNotices({ route, quarantines = [] }, versions) {
+  const before = versions.slice(1).find(({ change }) => change !== "DELETED")?.version;
+  const offer = (/** @type {string | undefined} */ to) => to && action(`Roll back to v${to}`, () => rollBack(route.name, to));
   return quarantines.map(({ group, version, instead, proxy = "", text = "", time: since }) => notice("bad",
     h("strong", {}, `v${version} is quarantined`, group && ` for the group ${clip(group, 100)}`), " since ", time(since), ". ",
     instead ? `These proxies still use v${instead}.` : "These proxies do not have the route.", ` ${clip(proxy, 100)} said:`,
     h("div.said", {}, code(text, `What ${clip(proxy, 100)} said`)),
-    instead && action(`Roll back to v${instead}`, () => rollBack(route.name, instead))));
+    offer(instead ?? before)));
 }
 
 /** @param {RouteState} current @returns {Child} */
 function describeRoute({ route, targets = [] }) {
   const filters = filtersOf(route);
   const valueOf = (/** @type {unknown} */ value) => value === true ? "on" : typeof value === "string" ? value : JSON.stringify(value);
-  return h("div.columns", {},
-    h("div.stack", {},
-      section("Match", {}, facts([
-        ["Host", route.match?.host ?? "any"],
-        ["Conditions", conditionsOf(route).map((condition) => h("div", {}, clip(condition, 1100)))],
-        ["Priority", route.priority ?? 0],
-      ])),
+  return [
+    h("div.card", {}, facts([
+      ["Host", route.match?.host ?? "*"],
+      ["Match", conditionsOf(route).map((condition) => h("div", {}, clip(condition, 1100)))],
+      ["Priority", route.priority ?? 0],
+    ])),
+    h("div.columns", {},
       section("Targets", { note: targets.length > 0 && (route.enableHttp2 ? "by HTTP/2" : "by HTTP/1.1") },
-        targets.length > 0 ? targetTable(targets) : h("p", {}, `The proxy ${clip(destinationOf(route), 500)}.`))),
-    section("Filters", {}, table({
-      label: "Filters", rows: filters, key: ([name]) => name, empty: "None. Requests are passed on as they are.",
-      columns: [["Filter", ([name]) => name, "nowrap"], ["Setting", ([, value]) => clip(valueOf(value), 1000), "wide mono"]],
-    })));
+        targets.length > 0 ? targetTable(targets) : h("p", {}, `The proxy ${clip(destinationOf(route), 500)}.`)),
+      section("Filters", {}, table({
+        label: "Filters", rows: filters, key: ([name]) => name, empty: "None. Requests are passed on as they are.",
+        columns: [["Filter", ([name]) => name, "nowrap"], ["Setting", ([, value]) => clip(valueOf(value), 1000), "wide mono"]],
+      }))),
+  ];
 }
 
 /** @param {View} view @param {string} name @param {Version[]} versions @param {Diff | undefined} diff @returns {Child} */
@@ -172,8 +175,7 @@ async function load(view, name) {
 function stateOf(current) {
   if (!current) return state("idle", "deleted");
   if (current.quarantines) return state("bad", "quarantined");
-  const dry = current.targets?.every(({ endpoints }) => !endpoints?.some((endpoint) => endpoint.usable));
-  return dry ? state("bad", "no usable instance") : state("ok", "in force");
+  return current.targets && !anyUsable(current.targets) ? state("bad", "no usable instance") : state("ok", "in force");
 }
 
 /** @param {View} view @param {string} name */
@@ -190,7 +192,7 @@ export function openRoute(view, name) {
           action("Edit…", () => editRoute(current)), action("Delete…", () => deleteRoute(current))],
       }),
       loaded(poll, ({ versions, diff }) => [
-        current ? [quarantineNotices(current), problemNotices(current.problems), describeRoute(current)]
+        current ? [quarantineNotices(current, versions), problemNotices(current.problems), describeRoute(current)]
           : notice("idle", "This route is deleted. Roll back to an earlier version to get it again."),
         describeHistory(view, name, versions, diff),
         sameWithDctl(`${dctl("routes get", [name])}; ${dctl("routes history", [name])}`),

@@ -2,7 +2,7 @@
 import { drawNow } from "../dom.js";
 import { codeOf, reason } from "../rpc.js";
 import { button, clip, dctl, facts, h, input, loaded, notice, sameWithDctl, section, select, state, table } from "../ui.js";
-import { routeLink, routing, targetTable } from "./fuse.js";
+import { anyUsable, routeLink, routing, targetTable } from "./fuse.js";
 import { splitUrl } from "./route_text.js";
 
 /** @typedef {import("../ui.js").Child} Child */
@@ -41,7 +41,7 @@ function outcomeOf({ winner, refusal, status, location, body, targets = [] }) {
   const own = status && `with ${status}${location ? ` to ${clip(location, 300)}` : ""}${body ? `: ${clip(body, 300)}` : "."}`;
   if (refusal) return notice("warn", h("strong", {}, "Refused with 400"), ": ", refusal);
   if (!winner) return notice("warn", h("strong", {}, "No route takes it."), own ? ` The listener answers ${own}` : " The answer is 404.");
-  const usable = Boolean(own) || targets.some(({ endpoints }) => endpoints?.some((endpoint) => endpoint.usable));
+  const usable = Boolean(own) || anyUsable(targets);
   return notice(usable ? "ok" : "warn", h("strong", {}, routeLink(winner), " takes it"),
     own ? `. The proxy answers ${own}` : usable ? "." : ", but has no usable instance.");
 }
@@ -62,9 +62,9 @@ function describe(answer) {
     ]),
     targets.length > 0 && targetTable(targets),
     verdicts.length > 0 && table({
-      label: "Verdicts", rows: verdicts, key: (verdict) => verdict.route, pageRows: 10,
+      label: "Verdicts", rows: verdicts, key: (verdict) => verdict.route, pageRows: 10, rowClass: ({ outcome }) => outcome === "WINS" && "chosen",
       columns: [
-        ["Route", (verdict) => routeLink(verdict.route)],
+        ["Route", (verdict) => routeLink(verdict.route), "brief"],
         ["Outcome", ({ outcome }) => state(...OUTCOMES[outcome] ?? ["idle", outcome]), "nowrap"],
         ["Why", (verdict) => clip(verdict.reason ?? "", 500), "wide"],
       ],

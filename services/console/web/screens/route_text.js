@@ -6,12 +6,12 @@
  *   grpcMatchOptions?: {service?: string, method?: string}, headers?: {key?: string, value?: string},
  *   headerMatches?: {name: string, value?: StringMatch}[], queryMatches?: {name: string, value?: StringMatch}[]}} Match
  */
-/** @typedef {{service?: string, host?: string, port?: number, weight?: number}} Target */
 /**
- * @typedef {{name: string, match?: Match, endpoint?: Target, targets?: Target[], enableHttp2?: boolean,
- *   priority?: number, respond?: {status: number},
- *   redirect?: {status?: number, scheme?: string, host?: string, port?: number, path?: string, prefix?: string}}} Route
+ * @typedef {{respond?: {status: number},
+ *   redirect?: {status?: number, scheme?: string, host?: string, port?: number, path?: string, prefix?: string}}} Answer of the proxy itself
  */
+/** @typedef {Answer & {service?: string, host?: string, port?: number, weight?: number}} Target */
+/** @typedef {Answer & {name: string, match?: Match, endpoint?: Target, targets?: Target[], enableHttp2?: boolean, priority?: number}} Route */
 
 /** The fields that the functions below, or the screen, show by themselves. */
 const NOT_FILTERS = ["name", "match", "endpoint", "targets", "enableHttp2", "priority"];
@@ -50,17 +50,22 @@ export function conditionsOf({ match = {} }) {
   ].filter(Boolean);
 }
 
+/** @param {Answer} answer @returns {string} "" if requests are passed on */
+function answerText({ redirect, respond }) {
+  if (!redirect) return respond ? `answers ${respond.status}` : "";
+  const { status = 302, scheme, host = "", port, path = "", prefix = "" } = redirect;
+  return `redirects ${status} ${scheme ? `${scheme}://` : ""}${host}${port ? `:${port}` : ""}${path}${prefix}`;
+}
+
 /** @param {Route} route @returns {string} */
-export function destinationOf({ redirect, respond, endpoint, targets = endpoint?.host ? [endpoint] : [] }) {
-  if (respond) return `answers ${respond.status}`;
-  if (redirect) {
-    const { status = 302, scheme, host = "", port, path = "", prefix = "" } = redirect;
-    return `redirects ${status} ${scheme ? `${scheme}://` : ""}${host}${port ? `:${port}` : ""}${path}${prefix}`;
-  }
+export function destinationOf(route) {
+  const { endpoint, targets = endpoint?.host ? [endpoint] : [] } = route;
   const total = targets.reduce((sum, { weight = 0 }) => sum + weight, 0);
-  return targets.map(({ service, host = "", port, weight = 0 }) =>
-    (service || `${host.includes(":") ? `[${host}]` : host}:${port}`) +
-    (targets.length > 1 && total ? ` ${Math.round(1000 * weight / total) / 10} %` : "")).join(", ");
+  return answerText(route) || targets.map((target) => {
+    const { service, host = "", port, weight = 0 } = target;
+    const share = targets.length > 1 && total ? ` ${Math.round(1000 * weight / total) / 10} %` : "";
+    return (answerText(target) || service || `${host.includes(":") ? `[${host}]` : host}:${port}`) + share;
+  }).join(", ");
 }
 
 /** Fields that a later version adds appear here by themselves. @param {Route} route @returns {[name: string, value: unknown][]} */

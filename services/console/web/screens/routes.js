@@ -2,6 +2,7 @@
 import { findings } from "../platform.js";
 import { action, address, age, button, clip, command, count, dctl, duration, facts, failure, h, heading, input, loaded, NONE, notice,
   openDialog, plural, sameWithDctl, section, state, table, time } from "../ui.js";
+import { findingsAt } from "./findings.js";
 import { networking, problemText, routeLink, routing } from "./fuse.js";
 import { editRoute, openRoute } from "./route.js";
 import { openExplain } from "./route_explain.js";
@@ -69,12 +70,12 @@ function routeTable(list, text) {
     label: "Routes", rows: list.find(text), key: ({ route }) => route.name, pageRows: 50,
     empty: text ? "No route has this text." : ["No route yet.", command("dctl routes add api --prefix /api/ --service shop")],
     columns: [
-      ["Route", ({ route }) => routeLink(route.name)],
+      ["Route", ({ route }) => routeLink(route.name), "brief"],
       ["State", stateOf, "nowrap"],
       ["Host", ({ route }) => route.match?.host ?? "*", "brief"],
-      ["Match", ({ route }) => clip(conditionsOf(route).join(", "), 200), "wide"],
+      ["Match", ({ route }) => h("div.few", {}, clip(conditionsOf(route).join(", "), 200)), "wide"],
       ["Goes to", ({ route }) => clip(destinationOf(route), 120), "brief"],
-      ["Filters", ({ route }) => h("span.tags", {}, filtersOf(route).map(([name]) => h("span.tag", {}, name)))],
+      ["Filters", ({ route }) => filtersOf(route).length > 0 && h("span.tags", {}, filtersOf(route).map(([name]) => h("span.tag", {}, name)))],
       ["Changed", (route) => time(route.time)],
     ],
   })];
@@ -93,8 +94,8 @@ function describeProxy(proxy) {
   if (!proxy) return notice("warn", "This proxy is no longer connected.");
   const { resources = [] } = proxy;
   return [
-    facts([["State", syncOf(proxy)], ["Software", clip(proxy.userAgent ?? "", 200)], ["Group", clip(proxy.group ?? "", 200)],
-      ["Address", proxy.address], ["Protocol", proxy.protocol], ["Connected", time(proxy.connectedTime)]]),
+    h("div.first", { tabindex: -1 }, facts([["State", syncOf(proxy)], ["Software", clip(proxy.userAgent ?? "", 200)], ["Group", clip(proxy.group ?? "", 200)],
+      ["Address", proxy.address], ["Protocol", proxy.protocol], ["Connected", time(proxy.connectedTime)]])),
     table({
       label: "Resources", rows: resources, key: (kind) => kind.type,
       columns: [
@@ -138,6 +139,7 @@ function openList(view) {
   const proxies = openProxies(view);
   return () => [
     heading("Routes", { note: "How requests from outside reach services.", actions: action("Add a route…", () => editRoute()) }),
+    findingsAt("#/routes"),
     explain(),
     section("All routes", { note: list.complete && count(list.complete.size),
       actions: input("Find", view.query.find ?? "", (find) => view.set({ find }), { type: "search" }) },

@@ -13,7 +13,7 @@ import { attributeOf, dataOf, placeOf, PLACES } from "./event_text.js";
 /** @typedef {{key: number | string, delivery?: Delivery, text: string}} Line an event with the start of its data, or a remark */
 
 const PER_SECOND = 20;
-const LIVE_LINES = 100;
+const LIVE_LINES = 50;
 const PAGE_EVENTS = 50;
 const DATA_SHOWN = 160;
 const TYPING_PAUSE_MS = 300;
@@ -40,7 +40,7 @@ function eventTable(lines, nothing) {
       ["Type", ({ delivery }) => clip(delivery?.event?.type ?? "", 60), "brief"],
       ["Source", ({ delivery }) => clip(delivery?.event?.source ?? "", 60), "brief soft"],
       ["Subject", ({ delivery }) => clip(attributeOf(delivery?.event, "subject"), 60), "brief"],
-      ["Data", (line) => line.text, "wide mono"],
+      ["Data", (line) => h("div.few", {}, line.text), "wide mono"],
     ],
   });
 }

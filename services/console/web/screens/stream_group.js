@@ -81,8 +81,8 @@ function letterTable(names, letters, selected) {
         (on) => on ? selected.add(letter.sequence) : selected.delete(letter.sequence), true), eventButton(letter, "Dead letter"))],
       ["Time", (letter) => time(letter.timeNs)],
       ["Type", ({ event }) => clip(event?.type ?? "", 60), "brief"],
-      ["Reason and data", ({ event }) => [clip(attributeOf(event, "deadreason"), 300),
-        h("div.soft", {}, h("span.mono", {}, clip(dataOf(event, 121), 120)))], "wide"],
+      ["Reason and data", ({ event }) => [h("div.few", {}, clip(attributeOf(event, "deadreason"), 300)),
+        h("div.soft.few", {}, h("span.mono", {}, clip(dataOf(event, 121), 120)))], "wide"],
       ["Attempts", ({ event }) => attributeOf(event, "deadattempts"), "number"],
       ["Trace", (letter) => traceLink(letter) ?? NONE],
       ["Actions", ({ sequence }) => action("Replay", () => replay(names, [sequence], `dead letter ${sequence}`),
@@ -105,10 +105,11 @@ function openLetters(view, names) {
   });
   function actions() {
     const { total = "0", last = "0", letters = [] } = poll.value ?? {};
+    const rising = letters.map((letter) => letter.sequence).filter((sequence) => selected.has(sequence));
     return letters.length > 0 && [
       checkbox("Select this page", selected.size === letters.length,
         (on) => on ? letters.forEach((letter) => selected.add(letter.sequence)) : selected.clear()),
-      selected.size > 0 && action(`Replay ${selected.size} selected`, () => replay(names, [...selected], plural(selected.size, "dead letter"))),
+      selected.size > 0 && action(`Replay ${selected.size} selected`, () => replay(names, rising, plural(selected.size, "dead letter"))),
       action("Replay all", () => replay(names, [], `all dead letters of ${names.group}`), { class: "primary" }),
       action("Delete all", () => purge(names, total, last)),
     ];

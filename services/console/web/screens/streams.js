@@ -2,6 +2,7 @@
 import { address, age, bytes, clip, command, count, dctl, duration, facts, h, heading, input, link, loaded, NONE, Pages, plural,
   rate, sameWithDctl, section, sparkline, state, table, tile, time } from "../ui.js";
 import { catalyst, Courses, fullName, groupState, listDeadLetters } from "./catalyst.js";
+import { findingsAt } from "./findings.js";
 import { openEvents } from "./stream_events.js";
 import { openGroup } from "./stream_group.js";
 
@@ -63,12 +64,13 @@ function openList(view) {
   }
   return () => [
     heading("Streams", { note: "Events in Catalyst, and the groups that work through them." }),
+    findingsAt("#/streams"),
     section("All streams", { actions: input("Name begins with", view.query.prefix ?? "", narrow, { type: "search" }) },
       loaded(poll, ({ streams = [], nextPageToken }) => [table({
         label: "Streams", rows: streams, key: (stream) => stream.config.name, empty: "No stream has such a name.",
         columns: [
           ["Stream", ({ config }) => [link(address(["streams", config.name]), config.name),
-            config.description && h("div.note", {}, clip(config.description, 120))]],
+            config.description && h("div.note.few", {}, clip(config.description, 120))]],
           ["Events/s", (stream) => rate(stream.rate ?? 0), "number"],
           ["Trend", (stream) => sparkline(rates.of(stream.config.name), "Events per second")],
           ["Events", (stream) => count(stream.events), "number"],
