@@ -4,8 +4,10 @@ chassis_test(NAME blueprint-kv-model KIND unit SOURCES kv_model_test.c ${model}
     DEPS base LIBS blueprint_core)
 chassis_test(NAME blueprint-kv-random KIND unit SOURCES kv_random_test.c ${model}
     DEPS base LIBS blueprint_core)
-chassis_test(NAME blueprint-sd-model KIND unit SOURCES sd_model_test.c ${node}
-    DEPS base os LIBS blueprint_core)
+foreach(subject model expiry lookup)
+    chassis_test(NAME blueprint-sd-${subject} KIND unit SOURCES sd_${subject}_test.c sd_fixture.c ${node}
+        DEPS base os LIBS blueprint_core)
+endforeach()
 chassis_test(NAME blueprint-controllers KIND unit SOURCES controller_test.c world.c ${node}
     DEPS base os auth LIBS blueprint_core)
 chassis_test(NAME blueprint-events KIND unit SOURCES events_test.c world.c ${node}
