@@ -77,15 +77,23 @@ def interrupted_commands_are_run_again(running):
         refused(None, f"dctl machine add {at('n2')} --ssh root@nowhere", "run this command again")
         until("an invited machine does no harm",
               lambda: states()["n2"] == {"invited", "-"} and dctl("kv", "set", "k", "v"))
-        for step in ("stop draft-catalyst", "daemon-reload", "enable draft-blueprint", "enable draft-draco",
-                     "enable draft-renew.timer"):
+        for step in ("stop draft-catalyst", "daemon-reload", "enable draft-blueprint"):
+            interrupted("n2", add, step)
+        # Its Blueprint has entered and not connected. To the cluster a starting one looks the same.
+        history = hosts.path("n2", "/run/systemctl")
+        history.unlink()
+        for step in ("enable draft-draco", "enable draft-renew.timer"):
             interrupted("n2", add, step)
         on(None, add)
+        check("stop draft-blueprint" not in history.read_text(), "a member that may vote is not stopped")
         until("add finishes", lambda: states() == {host: {"votes", "running"} for host in ("n1", "n2")})
         check(on("n2", "ls -d /var/lib/draft/*/aside-* | wc -l") == "3\n", "each directory was cleared once")
         check(on("n2", "cat /etc/draft/*.yaml") == on("n1", "cat /etc/draft/*.yaml"), "the same NAME.yaml")
         check("before.init" in on("n2", "dctl events consume --from earliest --until-end"),
               "root has a context on the new machine")
+        listed = on("n1", "dctl machine renew >/dev/null; grep -E 'ENTRYPOINT|_URL' /etc/draft/machine.env")
+        check([re.findall(r"//([\d.]+)", line) for line in listed.splitlines()] ==
+              [[ADDRESSES["n1"], ADDRESSES["n2"]]] * 2, f"the first machine learns of the second:\n{listed}")
         pids = on("n2", "cat /run/*.pid")
         on(None, add)
         check(on("n2", "cat /run/*.pid") == pids, "one more run restarts nothing")
@@ -137,10 +145,16 @@ def machines_are_replaced_and_removed(running):
         until("it returns under its old name", one_may_fail)
         follow("Rolling restart")
         until("a rolling restart ends", one_may_fail)
+        refused(None, f"dctl machine add {at('n4')} --replace m1 --ssh root@n4", "no service has a member")
+        check("n4" not in states(), "a mistyped name adds nothing")
         printed = on(None, f"dctl machine add {at('n4')} --replace n1 --ssh root@n4")
         check(set(states()) == {"n2", "n3", "n4"} and "the platform has no fuse" in printed,
               f"a healthy machine is replaced:\n{printed}")
         check(ADDRESSES["n4"] in Path("operator/draft.yaml").read_text(), "the context knows the new one")
+        listed = on("n2", "systemctl start draft-renew; grep ENTRYPOINT /etc/draft/machine.env")
+        listed = re.findall(r"//([\d.]+)", listed)
+        check(listed[0] == ADDRESSES["n2"] and set(listed) == {ADDRESSES[n] for n in ("n2", "n3", "n4")},
+              f"and so does machine.env, after the timer has run: {listed}")
         check("would stop blueprint, drasi" in on(None, "dctl machine remove n3"), "one is removed")
         refused(None, "dctl machine remove n3", "no service has a member")
         on(None, "dctl machine remove n2")

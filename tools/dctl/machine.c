@@ -178,8 +178,14 @@ static bool is_at(struct dctl *d, const machine_member *m, const char *host)
 static int check_members(struct dctl *d, const struct adding *a, struct chassis_error *err)
 {
     const struct machine *new = &a->machine;
-    if (a->old != NULL && !is_known(&a->survey, a->old) && !is_known(&a->survey, new->name)) {
-        dctl_printf(d->err, "dctl: no service has a member '%s' any more\n", a->old);
+    if (a->old != NULL && !is_known(&a->survey, a->old)) {
+        if (!is_known(&a->survey, new->name)) {
+            return chassis_error_set(err, CHASSIS_NOT_FOUND,
+                                     "--replace: no service has a member '%s': see dctl machine "
+                                     "list; if it is removed already, leave the option out",
+                                     a->old);
+        }
+        dctl_printf(d->err, "dctl: no service has a member '%s', so none is removed\n", a->old);
     }
     for (size_t i = 0; i < MACHINE_CLUSTERS; i++) {
         const machine_cluster *c = a->survey.clusters[i];
@@ -486,7 +492,7 @@ const struct dctl_command dctl_machine_commands[] = {
      "Writes NAME.pem, NAME.key and ca.pem. The key is made here and is not sent.",
      1, 1, certificate_options, machine_cmd_certificate},
     {"machine renew", "", "Renew this machine's certificate if half of its time is over.",
-     "As root. The timer draft-renew does it daily.", 0, 0, renew_options, machine_cmd_renew},
+     "As root. Also updates the addresses in machine.env. The timer draft-renew does it daily.", 0, 0, renew_options, machine_cmd_renew},
     {0},
 };
 /* clang-format on */

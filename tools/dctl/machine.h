@@ -116,6 +116,11 @@ const char *machine_env_get(struct dctl *d, const char *variable);
 const char *machine_env_text(struct dctl *d, const struct machine *m, const char *peers,
                              const char *blueprints, const char *catalysts);
 
+/* Sets the lists of Blueprint and Catalyst in machine.env to these voters, after the machine's own
+ * address. NULL leaves a list as it is. */
+int machine_env_set_lists(struct dctl *d, const char *blueprints, const char *catalysts,
+                          struct chassis_error *err);
+
 /* --- machine_certificate.c --- */
 
 /* The three --machine-… files, if given. Those that are not stay NULL. */

@@ -453,6 +453,29 @@ int machine_settle(struct dctl *d, bool *ret_signs, struct chassis_error *err)
                : dctl_context_remember(d, "platform", OPERATOR_FOLDER, err);
 }
 
+static const char *voters_of(struct dctl *d, const struct machine_survey *s,
+                             enum machine_service service)
+{
+    return s->clusters[service] != NULL && s->problems[service] == NULL
+               ? machine_voters(d, s->clusters[service], true)
+               : NULL;
+}
+
+/* A service that starts while this machine's Blueprint or Catalyst is down needs the other members. */
+static void update_addresses(struct dctl *d)
+{
+    struct machine_survey s = {.targets[MACHINE_BLUEPRINT] =
+                                   machine_env_get(d, "DRAFT_SERVICE_ENTRYPOINT"),
+                               .invites = true};
+    struct chassis_error err = {0};
+    if (machine_call_as_self(d, &err) != 0 || machine_survey(d, &s, &err) != 0 ||
+        machine_env_set_lists(d, voters_of(d, &s, MACHINE_BLUEPRINT),
+                              voters_of(d, &s, MACHINE_CATALYST), &err) != 0) {
+        dctl_printf(d->err, "dctl: the addresses in %s were not updated: %s\n", MACHINE_ENV,
+                    chassis_error_text(&err));
+    }
+}
+
 int machine_cmd_renew(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     struct renewal r = {0};
@@ -461,6 +484,9 @@ int machine_cmd_renew(struct dctl *d, int argc, char **argv, struct chassis_erro
         return lock;
     }
     int rc = renew(d, dctl_flag(d, "force"), &r, err);
+    if (rc == 0) {
+        update_addresses(d);
+    }
     close(lock);
     if (rc != 0) {
         return rc;

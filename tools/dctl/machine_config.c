@@ -3,6 +3,7 @@
 #include <netdb.h>
 #include <strings.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "auth/authority.h"
@@ -233,6 +234,49 @@ const char *machine_env_text(struct dctl *d, const struct machine *m, const char
         text = added ? MACHINE_TEXT(d, "%s%s\n", text, *line) : text;
     }
     return text;
+}
+
+/* The line with new addresses. Its first one stays if that is this machine's. */
+static const char *with_list(struct dctl *d, const char *line, const char *variable,
+                             const char *voters)
+{
+    const char *host = machine_env_get(d, "DRAFT_RAFT_HOST"), *list = NULL;
+    if (voters == NULL || host == NULL || !assigns(line, variable) || strchr(line, '=') == NULL) {
+        return line;
+    }
+    const char *first = strstr(line, "://");
+    first =
+        first != NULL ? MACHINE_TEXT(d, "%.*s", (int)strcspn(first + 3, ",\"' "), first + 3) : "";
+    list = strcasecmp(machine_host_of(d, first), host) == 0 ? first : NULL;
+    for (char *rest = MACHINE_TEXT(d, "%s", voters); rest != NULL;) {
+        const char *address = strsep(&rest, ",");
+        if (is_host(machine_host_of(d, address)) && !machine_listed(list, address)) {
+            list = list != NULL ? MACHINE_TEXT(d, "%s,%s", list, address) : address;
+        }
+    }
+    return list != NULL ? MACHINE_TEXT(d, "%s=%s", variable, urls_of(d, list)) : line;
+}
+
+int machine_env_set_lists(struct dctl *d, const char *blueprints, const char *catalysts,
+                          struct chassis_error *err)
+{
+    const char *old = machine_read(d, MACHINE_ENV, err), *text = "";
+    if (old == NULL) {
+        return dctl_code_of(err);
+    }
+    for (char *rest = MACHINE_TEXT(d, "%s", old); rest != NULL;) {
+        const char *line =
+            with_list(d, strsep(&rest, "\n"), "DRAFT_SERVICE_ENTRYPOINT", blueprints);
+        line = with_list(d, line, "DRAFT_BROKERS_CATALYST_URL", catalysts);
+        text = MACHINE_TEXT(d, "%s%s%s", text, line, rest != NULL ? "\n" : "");
+    }
+    struct stat st;
+    if (strcmp(text, old) == 0) {
+        return 0;
+    }
+    return stat(MACHINE_ENV, &st) != 0
+               ? chassis_error_code(err, -errno, "look at '%s'", MACHINE_ENV)
+               : machine_write(MACHINE_ENV, chassis_view_str(text), st.st_mode & 0777, true, err);
 }
 
 /* --- NAME.yaml --- */
