@@ -145,6 +145,17 @@ def a_damaged_copy_is_not_served_and_is_fetched_again(running):
     check(download(at(c, url)) == 404 and it.id in c.output(), "a file that nobody has is named")
 
 
+def damage_that_nobody_downloads_is_repaired(running):
+    cluster, content = three(running, "--draco.objects.scrub-interval=200ms"), os.urandom(1000)
+    a = cluster.nodes[0]
+    it, _ = queued(a, content)
+    wait_for("all copies", lambda: all(holds(node, it, content) for node in cluster.nodes))
+    with open(*copies(a, it), "r+b") as f:
+        f.write(content[::-1])
+    wait_for("the repair", lambda: holds(a, it, content), 90)
+    check("a file is damaged" in a.output(), "a copy with the right size and other bytes is fetched again")
+
+
 def uploads_need_a_majority(running):
     cluster = three(running)
     a, b, c = cluster.nodes
@@ -237,4 +248,4 @@ main(a_file_outlives_the_instance_that_took_it, replaced_late_and_broken_uploads
      an_instance_relays_and_fetches_what_it_lacks, a_file_that_no_majority_takes_is_refused,
      an_instance_that_hangs_holds_up_no_upload, a_damaged_copy_is_not_served_and_is_fetched_again,
      uploads_need_a_majority, earlier_files_are_taken_over, a_new_member_votes_when_it_has_all_files,
-     files_travel_with_tls)
+     files_travel_with_tls, damage_that_nobody_downloads_is_repaired)

@@ -123,10 +123,11 @@ static void proposed(struct chassis_proposal *p)
     rest(l, p->status == 0 ? 5 : PERIOD_MS);
 }
 
+/* A deposed leader's command would expire leases by old heartbeats, or end its successor's epoch. */
 static void propose(struct draco_leader *l, const struct record_layout *layout, const void *command)
 {
-    replica_propose(l->replica->consensus, &l->proposal, layout, command, l->replica->loop,
-                    proposed);
+    replica_propose_as_leader(l->replica->consensus, &l->proposal, layout, command,
+                              l->replica->loop, proposed);
 }
 
 static void begin_epoch(struct draco_leader *l)

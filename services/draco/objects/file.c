@@ -72,6 +72,20 @@ bool objects_file_present(const char *root, const struct objects_file *file)
     return lstat(path, &st) == 0 && S_ISREG(st.st_mode) && (uint64_t)st.st_size == file->size;
 }
 
+bool objects_file_intact(const char *root, const struct objects_file *file, const atomic_bool *stop)
+{
+    char path[PATH_MAX];
+    struct objects_file found = *file;
+    objects_file_where(root, file, path);
+    int fd = objects_file_present(root, file) ? open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW) : -1;
+    if (fd < 0) {
+        return false;
+    }
+    int rc = objects_file_hash(fd, stop, &found);
+    close(fd);
+    return rc == 0 && memcmp(found.sha256, file->sha256, sizeof found.sha256) == 0;
+}
+
 void objects_file_unlink(const struct objects_file *file)
 {
     char path[PATH_MAX];

@@ -31,6 +31,9 @@ bool objects_is_uuid(const char *name);
 void objects_file_where(const char *root, const struct objects_file *file, char ret_path[PATH_MAX]);
 /* Whether it is there with its size. */
 bool objects_file_present(const char *root, const struct objects_file *file);
+/* Whether it is there with its hash. False also once `stop` (may be NULL) is true. */
+bool objects_file_intact(const char *root, const struct objects_file *file,
+                         const atomic_bool *stop);
 void objects_file_unlink(const struct objects_file *file);
 /* Appends `len` bytes from `offset` on. -ENODATA if the file ends before. */
 int objects_read_piece(int fd, uint64_t offset, size_t len, struct chassis_buf *out);

@@ -16,7 +16,7 @@ enum {
     FRESH_MS = 500, /* for so long a pass stands for up to FRESH_ROWS later files */
     FRESH_ROWS = 64,
     PATIENCE_MS = 5000, /* it is normal to lack a file for a moment */
-    DAMAGED_MAX = 64,
+    DAMAGED_MAX = 1024,
 };
 
 enum want {
@@ -97,6 +97,7 @@ bool objects_keeper_distrusts(const struct objects_file *file)
     return find_damaged(file->number, false);
 }
 
+/* Enough for a file that this member has written: its hash was checked then. */
 static bool is_sound(const struct objects_file *file)
 {
     return objects_file_present(draco_objects.root, file) && !objects_keeper_distrusts(file);
@@ -189,7 +190,8 @@ static int fetch(struct pass *p, struct chassis_error *err)
 static void try_for(struct pass *p, struct wanted *w)
 {
     struct chassis_error err = {0};
-    if (!has_row(p, w->number) || is_sound(&p->file)) {
+    if (!has_row(p, w->number) ||
+        objects_file_intact(draco_objects.root, &p->file, &p->io.abandoned)) {
         w->want = WANT_NOTHING;
         return;
     }
@@ -408,7 +410,7 @@ void objects_keeper_damaged(const struct objects_file *file)
         chassis_logger(draco_objects.chassis), "a file is damaged, and is fetched again",
         chassis_f_str("execution", file->execution_id), chassis_f_str("file", file->uuid));
     pthread_mutex_lock(&self.lock);
-    if (self.n_damaged < DAMAGED_MAX) { /* else the next download notices it again */
+    if (self.n_damaged < DAMAGED_MAX) { /* else a download or the scrubber notices it again */
         self.damaged[self.n_damaged++] = file->number;
     }
     pthread_mutex_unlock(&self.lock);

@@ -20,6 +20,10 @@ void objects_keeper_look_again(void);
 void objects_keeper_damaged(const struct objects_file *file);
 bool objects_keeper_distrusts(const struct objects_file *file);
 
+/* scrub.c, on the loop */
+void objects_scrub_start(void);
+void objects_scrub_stop(void);
+
 /* takeover.c */
 /* Any thread. Whether new files get rows. Once true, it stays so. `node` is that of a URL, or NULL. */
 bool objects_are_replicated(const char *node);

@@ -203,6 +203,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     if (rc == 0) {
         add_fuse_routes(o);
         objects_keeper_start();
+        objects_scrub_start();
         objects_space_start();
         objects_sweep_start();
     }
@@ -213,6 +214,7 @@ static void stop(struct chassis *c, void *data)
 {
     objects_space_stop();
     objects_sweep_stop();
+    objects_scrub_stop();
     objects_keeper_stop();
     objects_links_stop();
 }

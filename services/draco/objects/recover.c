@@ -10,7 +10,7 @@ static int name_absent(struct chassis_txn *txn, struct chassis_buf *notes,
     int rc;
     while ((rc = draco_read_file_from(txn, row.number + 1, &row, err)) == 0) {
         objects_file_of(&row, &file);
-        if (!objects_file_present(draco_objects.root, &file)) {
+        if (!objects_file_intact(draco_objects.root, &file, NULL)) {
             chassis_buf_printf(notes, "lacks the %s '%.*s': %s/%s\n",
                                row.output ? "output" : "input", CHASSIS_VIEW_ARG(row.name),
                                file.execution_id, file.uuid);

@@ -25,6 +25,7 @@
     KEY(reserve_bytes, SIZE, "draco.objects.reserve", "0", "Disk space that uploads leave free, bytes; 0 = a tenth of the disk, at most 512MiB.") \
     KEY(output_reserve_bytes, SIZE, "draco.objects.output-reserve", "0", "Further disk space that inputs leave free for outputs, bytes; 0 = a tenth of the disk, at most 1GiB.") \
     KEY(sweep_ms, DURATION, "draco.objects.sweep-interval", "1h", "Time between two searches for files whose execution is gone.", .min = 100, .max = 604800000) \
+    KEY(scrub_ms, DURATION, "draco.objects.scrub-interval", "168h", "Time between two checks of the hashes of all files, in a cluster.", .min = 100, .max = 31536000000) \
     KEY(restore_grace_ms, DURATION, "draco.objects.restore-grace", "24h", "Time in which a new or restored cluster deletes no file.", .min = 0, .max = 31536000000) \
     KEY(peer_timeout_ms, DURATION, "draco.objects.peer-timeout", "20s", "Time in which another instance must have written or synced a piece of a file.", .min = 100, .max = 3600000) \
     KEY(s3_url, STRING, "draco.s3.url", NULL, "URL of the bucket of s3/v1.") \

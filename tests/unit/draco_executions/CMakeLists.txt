@@ -4,3 +4,5 @@ target_link_libraries(draco_rig PRIVATE draft_options PUBLIC draco_core)
 foreach(name executions files leases naive order setbacks)
     chassis_test(NAME draco-${name} KIND unit SOURCES ${name}_test.c LIBS draco_rig m)
 endforeach()
+chassis_test(NAME draco-leader KIND unit SOURCES leader_test.c ../replica/array_store.c
+    ../replica/fake_consensus.c DEPS base os LIBS draco_core)

@@ -37,6 +37,12 @@ static void run_proposal(struct chassis_task *task)
     struct chassis_proposal *p = work->request;
     struct chassis_txn *txn;
     free(work);
+    if (node->deposed && p->leader_only) {
+        p->status = CHASSIS_UNAVAILABLE;
+        chassis_buf_fini(&p->command);
+        p->done(p);
+        return;
+    }
     struct chassis_entry entry = {.version = chassis_consensus_version(node),
                                   .index = ++node->applied,
                                   .term = 1,

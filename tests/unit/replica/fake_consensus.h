@@ -10,6 +10,7 @@ struct chassis_consensus {
     struct chassis_executor *executor;
     const struct chassis_state_machine *machine;
     bool leader;     /* ask_leader reaches this machine, or fails */
+    bool deposed;    /* commands are forwarded, unless they are `leader_only` */
     int64_t wall_ns; /* of entries */
     uint64_t applied;
     uint32_t version;         /* of the cluster; 0 = 1 */
