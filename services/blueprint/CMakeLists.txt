@@ -14,7 +14,7 @@ add_library(blueprint_rpc STATIC
     access/list.c access/rpc.c certificates/rpc.c events.c history/rpc.c raft.c
     key_value/convert.c key_value/list.c key_value/rpc.c
     service_discovery/convert.c service_discovery/query.c service_discovery/rpc.c
-    service_discovery/hosts.c service_discovery/synchronize.c)
+    service_discovery/hosts.c service_discovery/refusals.c service_discovery/synchronize.c)
 target_link_libraries(blueprint_rpc PRIVATE draft_options PUBLIC blueprint_core
     draft_proto_key_value draft_proto_service_discovery draft_proto_raft draft_proto_networking
     draft_proto_routing draft_proto_certificates draft_proto_access draft_proto_history)

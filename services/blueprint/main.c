@@ -50,7 +50,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     kv.scheme = own->raft_scheme;
     sd.key = key;
     bp_blueprint_start(&blueprint, &kv, &sd);
-    bp_hosts_start(&hosts, &blueprint.sd);
+    bp_hosts_start(&hosts, &blueprint.sd, chassis_runtime_loop(c));
     bp_monitoring_start(&monitoring, &blueprint, chassis_loop(c), chassis_workers(c));
     return 0;
 }
@@ -171,6 +171,7 @@ static void setup(struct chassis *c, struct replica *replica)
     chassis_with_rpc_handler(c, bp_raft_service(replica));
     bp_certificates_setup(c, replica);
     bp_monitoring_setup(c, replica);
+    chassis_runtime_with_closer(c, bp_hosts_close, &hosts);
     chassis_runtime_with_closer(c, bp_monitoring_stop, &monitoring);
     bp_access_setup(c, replica);
     chassis_runtime_with_own_rules(c, verify_token, NULL);

@@ -30,7 +30,7 @@ static void set(struct replica *replica, uint64_t revision, struct chassis_propo
 {
     char text[24];
     snprintf(text, sizeof text, "%" PRIu64, revision);
-    bp_kv_propose_text(replica, proposal, "events", KEY, chassis_view_str(text), done);
+    bp_kv_propose_text(replica, proposal, "events", KEY, chassis_view_str(text), false, done);
 }
 
 static bool wrote(struct chassis_txn *txn, const struct replica_row *row)

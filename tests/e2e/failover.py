@@ -135,6 +135,30 @@ def fuse_leaves_a_dead_machine(running):
     wait_for("the instance's next report", lambda: request() == 200, 60, 0.05)
 
 
+def a_machine_without_processes_is_lost(running):
+    lan = start(running, ["--blueprint.registry.ttl=1h", "--blueprint.registry.interval=1m"],
+                patient=("n2", "n3"))
+    n1, n2, n3 = lan.nodes
+    flags = [lan.entrypoint([n1]), "--service.network.plaintext"]
+    dead, alive = (running.add(Service(node.machine, "echo", flags)).spawn() for node in (n2, n3))
+
+    def lost():
+        with client(n1.address) as c:
+            code, found = status_of(lambda: list(c.processes(name="echo").values()))
+        return {p.ip_address: p.host_lost for p in found} if code == "OK" else {}
+    wait_for("both instances", lambda: lost() == {dead.address: False, alive.address: False}, 60)
+    n3.kill()
+    wait_for("the finding", lambda: "n3" in "".join(
+        line for line in n1.output().splitlines() if "its process is gone" in line), 60)
+    n3.spawn()
+    lan.settle()
+    dead.kill()
+    n2.kill()
+    wait_for("the lost instance", lambda: lost().get(dead.address), 60)
+    findings = [line for line in n1.output().splitlines() if "its processes are unhealthy" in line]
+    check(not any(n3.machine.host in line for line in findings), "one that has only lost its Blueprint stays")
+
+
 class Home:
     """The directory of an HAProxy. Its sockets need a short path."""
 
@@ -224,4 +248,5 @@ def ten_busy_minutes_cause_no_election(running):
 hosts.enter()
 main(a_killed_leader_is_replaced_before_the_election_timeout, clients_leave_a_silent_machine,
      fuse_leaves_a_dead_machine, a_graceful_stop_fails_no_call, a_lone_node_answers_with_itself,
-     probes_cause_no_election, *[ten_busy_minutes_cause_no_election] * ALL)
+     a_machine_without_processes_is_lost, probes_cause_no_election,
+     *[ten_busy_minutes_cause_no_election] * ALL)

@@ -300,7 +300,7 @@ static void own_done(struct chassis_proposal *proposal)
 
 void bp_kv_propose_text(struct replica *replica, struct chassis_proposal *proposal,
                         const char *actor, const char *key, struct chassis_view text,
-                        void (*done)(struct chassis_proposal *proposal))
+                        bool leader_only, void (*done)(struct chassis_proposal *proposal))
 {
     struct chassis_buf value = {0};
     chassis_buf_append_byte(&value, 0x0a); /* Value.data: field 1, length-delimited */
@@ -312,7 +312,8 @@ void bp_kv_propose_text(struct replica *replica, struct chassis_proposal *propos
                .key = chassis_view_str(key),
                .value = chassis_buf_view(&value)},
     };
-    replica_propose(replica->consensus, proposal, &bp_kv_write_layout, &write, replica->loop, done);
+    (leader_only ? replica_propose_as_leader : replica_propose)(
+        replica->consensus, proposal, &bp_kv_write_layout, &write, replica->loop, done);
     chassis_buf_fini(&value);
 }
 
@@ -331,7 +332,7 @@ static void record_leader(struct bp_kv *kv)
     kv->compacting_to = 0;
     kv->proposing = true;
     bp_kv_propose_text(kv->replica, &kv->proposal, self->name, "leader", chassis_buf_view(&url),
-                       own_done);
+                       true, own_done);
     chassis_buf_fini(&url);
 }
 

@@ -52,10 +52,11 @@ int bp_kv_check_prefix(struct chassis_view prefix, struct chassis_error *err);
 int bp_kv_check_op(const struct bp_kv_op *op, struct chassis_error *err);
 int bp_kv_check_txn(const struct bp_kv_txn *txn, struct chassis_error *err);
 
-/* Set a record of BP_KV_VALUE_KIND. `done` runs on the loop. */
+/* Set a record of BP_KV_VALUE_KIND; with `leader_only` not after another node has taken over.
+ * `done` runs on the loop. */
 void bp_kv_propose_text(struct replica *replica, struct chassis_proposal *proposal,
                         const char *actor, const char *key, struct chassis_view text,
-                        void (*done)(struct chassis_proposal *proposal));
+                        bool leader_only, void (*done)(struct chassis_proposal *proposal));
 
 /* Page tokens: bound to revision, kind and prefix. */
 void bp_kv_token_make(uint64_t revision, struct chassis_view kind, struct chassis_view prefix,

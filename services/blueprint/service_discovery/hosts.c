@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/host_port.h"
+#include "refusals.h"
 
 static bool has_host(const char *address, const char *host)
 {
@@ -35,28 +36,56 @@ static void on_proposed(struct chassis_proposal *proposal)
 }
 
 static void lose_host(struct bp_sd *sd, const struct chassis_consensus_status *status,
-                      const char *name, const char *address)
+                      const char *name, const char *host)
 {
-    struct host_port at;
     char reason[BP_SD_REASON_MAX];
     if (chassis_consensus_version(sd->options.consensus) < BP_SD_VERSION_FINDINGS ||
-        !host_port_parse(address, &at) || host_answers(sd, status, at.host)) {
+        host_answers(sd, status, host)) {
         return;
     }
     snprintf(reason, sizeof reason, "the machine of node '%s' does not answer", name);
     struct bp_sd_lose_host command = {.actor = chassis_view_str(sd->key_id),
-                                      .host = chassis_view_str(at.host),
+                                      .host = chassis_view_str(host),
                                       .reason = chassis_view_str(reason)};
     chassis_log_warn(sd->log, "a machine does not answer: its processes are unhealthy",
-                     chassis_f_str("node", name), chassis_f_str("host", at.host));
-    replica_propose(sd->options.consensus, chassis_base_alloc(sizeof(struct chassis_proposal)),
-                    &bp_sd_lose_host_layout, &command, sd->options.loop, on_proposed);
+                     chassis_f_str("node", name), chassis_f_str("host", host));
+    replica_propose_as_leader(sd->options.consensus,
+                              chassis_base_alloc(sizeof(struct chassis_proposal)),
+                              &bp_sd_lose_host_layout, &command, sd->options.loop, on_proposed);
 }
 
-static bool was_told(const struct bp_hosts *hosts, uint64_t term, uint64_t member)
+static void on_inquired(void *data, uint64_t member, const char *host, bool all_refuse)
 {
-    for (unsigned i = 0; i < hosts->n_told && hosts->term == term; i++) {
-        if (hosts->told[i] == member) {
+    struct bp_hosts *hosts = data;
+    hosts->inquiries--;
+    if (hosts->closing) {
+        bp_hosts_close(hosts, hosts->closed, hosts->closed_data);
+    } else if (all_refuse && hosts->sd != NULL) {
+        struct chassis_consensus_status status;
+        chassis_consensus_status(hosts->sd->options.consensus, &status);
+        const struct chassis_consensus_member *m = chassis_consensus_member(&status, member);
+        if (m != NULL) {
+            lose_host(hosts->sd, &status, m->name, host);
+        }
+    }
+}
+
+static void look_at_host(struct bp_hosts *hosts, const struct chassis_consensus_status *status,
+                         const struct chassis_consensus_member *m, const char *host, bool silent)
+{
+    if (silent) {
+        lose_host(hosts->sd, status, m->name, host);
+    } else if (!hosts->closing && !host_answers(hosts->sd, status, host)) {
+        hosts->inquiries += bp_refusals_start(
+            &(struct bp_refusals_options){hosts->loop, hosts->sd->options.consensus, host, m->id,
+                                          &hosts->closing, on_inquired, hosts});
+    }
+}
+
+static bool is_listed(const uint64_t *members, unsigned n, uint64_t member)
+{
+    for (unsigned i = 0; i < n; i++) {
+        if (members[i] == member) {
             return true;
         }
     }
@@ -71,28 +100,48 @@ static void on_changed(struct chassis_consensus_observer *observer)
     struct chassis_consensus_status status;
     chassis_consensus_status(node, &status);
     hosts->term = status.term;
-    hosts->n_told = 0;
+    hosts->n_told = hosts->n_probed = 0;
     for (unsigned i = 0; i < status.n_members; i++) {
         const struct chassis_consensus_member *m = &status.members[i];
+        enum chassis_presence presence = chassis_consensus_presence(node, m->id);
+        bool silent = presence == CHASSIS_UNREACHABLE, known;
         struct host_port at;
-        if (chassis_consensus_presence(node, m->id) != CHASSIS_UNREACHABLE) {
+        if (silent) {
+            hosts->told[hosts->n_told++] = m->id;
+            known = is_listed(before.told, before.n_told, m->id);
+        } else if (presence == CHASSIS_DEAD) {
+            hosts->probed[hosts->n_probed++] = m->id;
+            known = is_listed(before.probed, before.n_probed, m->id);
+        } else {
             continue;
         }
-        hosts->told[hosts->n_told++] = m->id;
-        if (was_told(&before, status.term, m->id)) {
+        if (known && before.term == status.term) {
             continue;
         }
-        lose_host(hosts->sd, &status, m->name, m->address);
+        if (host_port_parse(m->address, &at)) {
+            look_at_host(hosts, &status, m, at.host, silent);
+        }
         if (host_port_parse(m->service, &at) && !has_host(m->address, at.host)) {
-            lose_host(hosts->sd, &status, m->name, m->service);
+            look_at_host(hosts, &status, m, at.host, silent);
         }
     }
 }
 
-void bp_hosts_start(struct bp_hosts *hosts, struct bp_sd *sd)
+void bp_hosts_start(struct bp_hosts *hosts, struct bp_sd *sd, struct chassis_loop *loop)
 {
-    *hosts = (struct bp_hosts){.sd = sd, .observer.changed = on_changed};
+    *hosts = (struct bp_hosts){.sd = sd, .observer.changed = on_changed, .loop = loop};
     chassis_consensus_observe(sd->options.consensus, &hosts->observer);
+}
+
+void bp_hosts_close(void *data, void (*closed)(void *closed_data), void *closed_data)
+{
+    struct bp_hosts *hosts = data;
+    hosts->closing = true;
+    hosts->closed = closed;
+    hosts->closed_data = closed_data;
+    if (hosts->inquiries == 0) {
+        closed(closed_data);
+    }
 }
 
 void bp_hosts_stop(struct bp_hosts *hosts)
