@@ -10,6 +10,7 @@ from e2e import CHANNEL, Client, Failed, alone, check, events_pb, grpc, main, no
 CONSUMERS, CONNECTIONS = 1000, 10
 SMALL, LARGE = 200, 3000  # events; the large ones have 10 KB each
 KEPT = 8 << 20
+STEP = 200  # the readers are at most one step behind, so retention cannot overtake them
 METHOD = "/draft.events.v1.EventService/"
 
 
@@ -34,7 +35,8 @@ def publish(client, first, n, size):
 
 def subscribe(channel, **fields):
     call = channel.stream_stream(METHOD + "Subscribe", raw, events_pb.SubscribeResponse.FromString)()
-    request = events_pb.SubscribeRequest(stream="crowd", credit=1000000, progress_ms=100, **fields)
+    # The first position comes at once. Frequent ones for a thousand would outrun this process.
+    request = events_pb.SubscribeRequest(stream="crowd", credit=1000000, progress_ms=600000, **fields)
     return call, request
 
 
@@ -87,9 +89,9 @@ async def a_crowd_and_a_stuck_one(catalyst):
     stuck = grpc.aio.insecure_channel(catalyst.address, CHANNEL)
     channels, readers, call = await crowd(catalyst, client, stuck)
     before = catalyst.server.memory()["RssAnon"]
-    tasks = [asyncio.create_task(c.run(SMALL + LARGE)) for c in readers]
-    await asyncio.to_thread(publish, client, SMALL, LARGE, 10000)
-    await asyncio.wait_for(asyncio.gather(*tasks), 120)
+    for first in range(SMALL, SMALL + LARGE, STEP):
+        await asyncio.wait_for(asyncio.gather(asyncio.to_thread(publish, client, first, STEP, 10000),
+                                              *(c.run(first + STEP) for c in readers)), 120)
     check(True, f"the others go on: {LARGE} events of 10 KB beside two that do not read")
     grown = (catalyst.server.memory()["RssAnon"] - before) / 1e6
     check(grown < 100, f"memory grew by {grown:.0f} MB while {LARGE * 10000 / 1e6:.0f} MB passed by")

@@ -32,7 +32,8 @@ class Pair:
     def __init__(self, running, flags=()):
         flags = ["--raft.election_timeout=60s", *flags]  # a busy leader is not given up
         self.leader = real_service(running, "catalyst", [*SMALL, "--catalyst.replicated=true",
-                                                         "--raft.host=127.0.0.1", *flags])
+                                                         "--raft.host=127.0.0.1", "--raft.new_cluster=true",
+                                                         *flags])
         self.follower = join(running, self.leader.address, "follower", flags, "--learner")
         self.address, self.url = self.follower.address, self.follower.url
         self.await_leader()
@@ -115,6 +116,26 @@ def slow_clients_deadlines_and_cancellation(running):
           "the metrics")
 
 
+def stalled_consumers_hold_up_no_producer(running):
+    """Together they ask for far more than the memory for calls."""
+    pair, n = Pair(running, ["--service.limits.call_bytes=16MiB"] * (not ALL)), 1000 if ALL else 100
+    with client(pair.address) as c:
+        for first in range(0, 200, 100):
+            c.unary(f"{EVENTS}.EventService/Publish", batch("", range(first, first + 100), 10000),
+                    events_pb.PublishResponse, PATIENCE)
+    request = events_pb.SubscribeRequest(start=events_pb.Start(sequence=1), credit=1000)
+    with client(pair.address, options=[("grpc.http2.bdp_probe", 0)]) as deaf, client(pair.address) as c:
+        subscribe = deaf.channel.unary_stream(f"/{EVENTS}.EventService/Subscribe")
+        streams = [subscribe(request.SerializeToString()) for _ in range(n)]
+        check(len(next(streams[0])) < 40000, "a relayed batch is small")
+        for i in range(200, 220):
+            c.unary(f"{EVENTS}.EventService/Publish", batch("", [i], 100), events_pb.PublishResponse, 60)
+            processes.pause(0.05)
+        check(True, f"every event is accepted beside {n} consumers that do not read")
+        for stream in streams:
+            stream.cancel()
+
+
 def rights_are_those_of_the_caller(running):
     authority = Authority(running.directory("tls"))
     certificate, key = authority.issue("node", "IP:127.0.0.1")
@@ -147,6 +168,7 @@ def rights_are_those_of_the_caller(running):
 
 
 main(http_gets_the_same_answers, slow_clients_deadlines_and_cancellation, rights_are_those_of_the_caller,
+     stalled_consumers_hold_up_no_producer,
      catalyst_pull.each_answer_has_its_effect, catalyst_pull.mistakes_are_named,
      dctl_events.places_and_filters_select, catalyst_gaps.more_gaps_than_fit_into_a_message,
      *[catalyst_pull.tokens_end_with_a_restart_and_a_seek,

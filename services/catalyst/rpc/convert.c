@@ -3,6 +3,8 @@
 #include "base/assert.h"
 #include "base/bytes.h"
 #include "base/wire.h"
+#include "rpc/relay.h"
+#include "rpc/transport.h"
 
 enum { FILTERS_MAX = 64 };
 
@@ -282,4 +284,12 @@ void cat_put_gap(struct chassis_buf *out, uint32_t field, uint64_t from, uint64_
     chassis_buf_append_varint(out, len);
     wire_append_nonzero(out, 1, from);
     wire_append_nonzero(out, 2, to);
+}
+
+size_t cat_batch_bytes(const struct chassis_call *call)
+{
+    enum { RELAYED_BYTES = 32 << 10 }; /* the leader cannot see the follower's memory */
+    size_t most = rpc_relay_is_relayed(call) ? RELAYED_BYTES : CAT_MESSAGE_BYTES;
+    size_t queue = chassis_call_queue_max(call);
+    return queue < most ? queue : most;
 }

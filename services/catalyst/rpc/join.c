@@ -116,8 +116,8 @@ static void send_all(void *member)
 static void deliver(void *data, const struct cat_log_event *stored, uint32_t attempt)
 {
     struct member *m = data;
-    bool full =
-        m->n == m->batch_max || (m->n != 0 && m->out.len + stored->bytes.len > CAT_MESSAGE_BYTES);
+    bool full = m->n == m->batch_max ||
+                (m->n != 0 && m->out.len + stored->bytes.len > cat_batch_bytes(m->call));
     if (full) {
         close_out(m);
         send_waiting(m);

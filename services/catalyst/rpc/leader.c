@@ -30,16 +30,18 @@ bool cat_leader_is_other(struct cat_leader *l)
 static void free_previous(struct chassis_timer *timer)
 {
     struct cat_leader *l = chassis_container_of(timer, struct cat_leader, retire);
-    chassis_client_free(l->previous);
-    l->previous = NULL;
+    for (unsigned i = 0; i < CAT_TRAFFICS; i++) {
+        chassis_client_free(l->previous[i]);
+        l->previous[i] = NULL;
+    }
 }
 
 static void retire(struct cat_leader *l)
 {
-    if (l->client != NULL) {
+    if (l->clients[CAT_TRAFFIC_CALLS] != NULL || l->clients[CAT_TRAFFIC_DELIVERIES] != NULL) {
         free_previous(&l->retire);
-        l->previous = l->client;
-        l->client = NULL;
+        memcpy(l->previous, l->clients, sizeof l->clients);
+        memset(l->clients, 0, sizeof l->clients);
         chassis_post_after(chassis_loop(l->chassis), &l->retire, RETIRE_MS * CHASSIS_NS_PER_MS);
     }
 }
@@ -74,7 +76,8 @@ static void on_watch(struct chassis_timer *timer)
     }
 }
 
-static void connect_to_leader(struct cat_leader *l)
+/* Clients with different windows share no connection. */
+static void connect_to_leader(struct cat_leader *l, enum cat_traffic traffic)
 {
     const struct chassis_settings *s = chassis_runtime_settings(l->chassis);
     const struct chassis_tls_files tls = {s->tls_ca, s->tls_certificate, s->tls_key, NULL};
@@ -85,24 +88,27 @@ static void connect_to_leader(struct cat_leader *l)
                                                    .response_bytes_max = ANSWER_BYTES_MAX,
                                                    .keepalive_ms = CHASSIS_KEEPALIVE_MS};
     struct chassis_error err = {0};
-    if (rpc_relay_client_new(&options, &l->client, &err) != 0) {
+    int rc = traffic == CAT_TRAFFIC_DELIVERIES
+                 ? rpc_relay_client_new(&options, &l->clients[traffic], &err)
+                 : chassis_client_new(&options, &l->clients[traffic], &err);
+    if (rc != 0) {
         chassis_log_error(chassis_logger(l->chassis), "the leader cannot be called",
                           chassis_f_str("address", l->address), chassis_f_err(&err));
     }
 }
 
-struct chassis_client *cat_leader_client(struct cat_leader *l)
+struct chassis_client *cat_leader_client(struct cat_leader *l, enum cat_traffic traffic)
 {
     if (!follow(l)) {
         return NULL;
     }
-    if (l->client == NULL) {
-        connect_to_leader(l);
+    if (l->clients[traffic] == NULL) {
+        connect_to_leader(l, traffic);
     }
     if (l->watch.due_ns == 0) {
         chassis_post_after(chassis_loop(l->chassis), &l->watch, WATCH_MS * CHASSIS_NS_PER_MS);
     }
-    return l->client;
+    return l->clients[traffic];
 }
 
 void cat_leader_init(struct cat_leader *l, struct chassis *c)

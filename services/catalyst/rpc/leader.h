@@ -1,4 +1,5 @@
-/* The client with which a follower calls the leader.
+/* The clients with which a follower calls the leader. Each has a connection of its own, so that no
+ * answer waits behind the events for consumers.
  *
  * When another node leads, the calls at the old one get a moment for answers that are on their way.
  * Then they end with CHASSIS_CANCELLED, as they do when no leader was known for a while.
@@ -12,10 +13,12 @@
 #include <chassis/client.h>
 #include <chassis/consensus.h>
 
+enum cat_traffic { CAT_TRAFFIC_CALLS, CAT_TRAFFIC_DELIVERIES, CAT_TRAFFICS };
+
 struct cat_leader {
     struct chassis *chassis;
     size_t users; /* set by the owner: the leader is watched while there are any */
-    struct chassis_client *client, *previous;
+    struct chassis_client *clients[CAT_TRAFFICS], *previous[CAT_TRAFFICS];
     char address[CHASSIS_CONSENSUS_ADDRESS_MAX];
     uint64_t known_ns; /* when a leader was last known */
     struct chassis_timer watch, retire;
@@ -26,6 +29,6 @@ void cat_leader_stop(struct cat_leader *leader);
 /* Whether another node leads, and is connected. */
 bool cat_leader_is_other(struct cat_leader *leader);
 /* NULL while none is known. The leader may be this node. Use the client at once. */
-struct chassis_client *cat_leader_client(struct cat_leader *leader);
+struct chassis_client *cat_leader_client(struct cat_leader *leader, enum cat_traffic traffic);
 
 #endif

@@ -287,12 +287,21 @@ static void on_leader_writable(struct chassis_client_stream *stream, void *data)
     }
 }
 
+/* Producers' streams have only small answers. */
+static enum cat_traffic traffic_of(const struct relay *r)
+{
+    const char *name = strrchr(r->path, '/') + 1;
+    bool produces = strcmp(name, "PublishStream") == 0 || strcmp(name, "Produce") == 0;
+    bool delivers = r->packed.len != 0 ? strcmp(name, "GET") == 0 : !has_one_answer(r) && !produces;
+    return delivers ? CAT_TRAFFIC_DELIVERIES : CAT_TRAFFIC_CALLS;
+}
+
 static void attempt(struct chassis_timer *timer)
 {
     static const struct chassis_stream_handlers handlers = {on_answer, on_leader_writable,
                                                             on_closed};
     struct relay *r = chassis_container_of(timer, struct relay, again);
-    struct chassis_client *client = cat_leader_client(&r->all->leader);
+    struct chassis_client *client = cat_leader_client(&r->all->leader, traffic_of(r));
     struct chassis_pair headers[RPC_RELAY_HEADERS];
     struct chassis_error err = {0};
     struct chassis_arena arena;

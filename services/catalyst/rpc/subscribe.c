@@ -86,8 +86,8 @@ static int on_event(void *data, struct chassis_view stream, const struct cat_log
     if (s->blocked || s->credit == 0) {
         return 1;
     }
-    bool full =
-        s->n == s->batch_max || (s->n != 0 && s->r.out.len + stored->bytes.len > CAT_MESSAGE_BYTES);
+    bool full = s->n == s->batch_max ||
+                (s->n != 0 && s->r.out.len + stored->bytes.len > cat_batch_bytes(s->r.call));
     if (full && !flush(s)) {
         return 1;
     }
