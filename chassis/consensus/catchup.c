@@ -8,7 +8,7 @@
 #include "consensus/peer.h"
 #include "consensus/snapshot.h"
 
-enum { ASK_AGAIN_MS = 1000 };
+enum { ASK_AGAIN_MS = 1000, RETRY_MS = 1000, COMPLAIN_MS = 60000 };
 
 static void catchup_path(struct chassis_consensus *n, char out[512])
 {
@@ -79,6 +79,19 @@ static void fetch_drop(struct chassis_consensus *n)
     n->apply_held = false;
 }
 
+/* The leader repeats its offer with every heartbeat, and a full disk stays full for a while. */
+static void fetch_fail(struct chassis_consensus *n, int rc)
+{
+    uint64_t now = node_now(n);
+    fetch_drop(n);
+    n->fetch_retry_ns = now + RETRY_MS * CHASSIS_NS_PER_MS;
+    if (now >= n->fetch_complain_ns) {
+        n->fetch_complain_ns = now + COMPLAIN_MS * CHASSIS_NS_PER_MS;
+        chassis_log_warn(n->log, "cannot store the leader's checkpoint",
+                         chassis_f_str("directory", n->directory), chassis_f_code(rc));
+    }
+}
+
 static void on_installed(struct chassis_consensus *n, struct checkpoint_header *header)
 {
     fetch_drop(n);
@@ -108,23 +121,22 @@ static void begin(struct chassis_consensus *n, uint64_t peer, const struct frame
         n->disk->ops->open(n->disk, path, CHASSIS_DISK_WRITE | CHASSIS_DISK_CREATE, &n->fetch.file);
     rc = rc != 0 ? rc : n->disk->ops->truncate(n->fetch.file, 0);
     if (rc != 0) {
-        chassis_log_warn(n->log, "cannot receive a checkpoint", chassis_f_str("path", path),
-                         chassis_f_code(rc));
-        fetch_drop(n);
+        fetch_fail(n, rc);
         return;
     }
     n->fetch.peer = peer;
     n->fetch.index = m->index;
     n->fetch.term = m->index_term;
-    chassis_log_info(n->log, "fetching a checkpoint", chassis_f_u64("index", m->index),
-                     chassis_f_u64("from", peer));
+    chassis_log_at(
+        n->log, node_now(n) < n->fetch_complain_ns ? CHASSIS_LOG_DEBUG : CHASSIS_LOG_INFO,
+        "fetching a checkpoint", chassis_f_u64("index", m->index), chassis_f_u64("from", peer));
     ask(n);
 }
 
 static void offered(struct chassis_consensus *n, uint64_t peer, const struct frame_message *m)
 {
     if (m->index == 0 || m->index_term == 0 || m->index <= n->commit ||
-        m->term < raft_current_term(&n->raft) || n->closing) {
+        m->term < raft_current_term(&n->raft) || n->closing || node_now(n) < n->fetch_retry_ns) {
         return;
     }
     switch (n->fetch.state) {
@@ -179,8 +191,7 @@ static void chunk(struct chassis_consensus *n, uint64_t peer, const struct frame
     int rc =
         m->body.len != 0 ? n->disk->ops->write(f->file, f->offset, m->body.data, m->body.len) : 0;
     if (rc != 0) {
-        chassis_log_warn(n->log, "cannot store a piece of a checkpoint", chassis_f_code(rc));
-        fetch_drop(n);
+        fetch_fail(n, rc);
         return;
     }
     f->offset += m->body.len;

@@ -84,10 +84,12 @@ static void stall(struct chassis_consensus *n, struct log_append *a, unsigned co
     }
     a->append.n_records = count;
     a->next = NULL;
+    if (n->stalled == NULL) {
+        chassis_log_warn(n->log, "the disk takes no more entries for now",
+                         chassis_f_u64("index", a->records[0].index));
+    }
     *n->stalled_last = a;
     n->stalled_last = &a->next;
-    chassis_log_warn(n->log, "the disk takes no more entries for now",
-                     chassis_f_u64("index", a->records[0].index));
 }
 
 static void log_retry(struct chassis_consensus *n)

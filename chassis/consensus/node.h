@@ -378,12 +378,14 @@ struct chassis_consensus {
     uint64_t checkpoint_index, checkpoint_term, checkpoint_conf_index;
     struct chassis_buf checkpoint_conf;
     uint64_t checkpoint_low_ns;      /* earliest time for the next low-disk checkpoint */
+    uint64_t checkpoint_due_ns;      /* of replicated streams, by time; 0 = not set */
     uint64_t checkpoint_store_bytes; /* size of the store at the last one */
     uint64_t checkpoint_retry;       /* applied index when one failed */
     struct snapshot_job *job;        /* one at a time: writing or installing */
     struct chassis_list checkpoint_requests;
     struct raft_snapshot_metadata installing; /* index != 0 while the core waits for it */
     struct fetch fetch;
+    uint64_t fetch_retry_ns, fetch_complain_ns; /* after the disk has refused one */
 
     /* close */
     bool closing, answered, stopping_transport, journal_closing;

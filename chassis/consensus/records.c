@@ -151,7 +151,7 @@ bool records_released(struct chassis_consensus *n)
 /* --- appending --------------------------------------------------------------------------------- */
 
 /* An entry that most disks cannot take would block the trims behind it. */
-static bool majority_has_room(struct chassis_consensus *n)
+static bool majority_has_room(struct chassis_consensus *n, enum chassis_room least)
 {
     const struct raft_configuration *c = &n->raft.configuration;
     unsigned voters = 0, low = 0;
@@ -159,7 +159,7 @@ static bool majority_has_room(struct chassis_consensus *n)
         const struct peer *p = peer_find(n, c->servers[i].id);
         bool votes = c->servers[i].role == RAFT_VOTER;
         voters += votes;
-        low += votes && p != NULL && p->up && p->health.disk != CHASSIS_ROOM_ENOUGH;
+        low += votes && p != NULL && p->up && p->health.disk > least;
     }
     return voters - low > voters / 2;
 }
@@ -170,10 +170,11 @@ int chassis_consensus_admit(struct chassis_consensus *n, bool urgent, struct cha
         return 0;
     }
     if (n->space.disk == CHASSIS_ROOM_ENOUGH) {
-        return majority_has_room(n) ? 0
-                                    : chassis_error_set(err, CHASSIS_NO_SPACE,
-                                                        "the disks of the other nodes are nearly "
-                                                        "full: free some space there");
+        return majority_has_room(n, CHASSIS_ROOM_ENOUGH)
+                   ? 0
+                   : chassis_error_set(err, CHASSIS_NO_SPACE,
+                                       "the disks of the other nodes are nearly "
+                                       "full: free some space there");
     }
     if (n->health.worse_off.waiting) {
         return chassis_error_set(err, CHASSIS_UNAVAILABLE,
@@ -184,6 +185,11 @@ int chassis_consensus_admit(struct chassis_consensus *n, bool urgent, struct cha
                              "free some, appends then go on by themselves",
                              n->o.records->journal.directory,
                              (unsigned long long)n->o.reserve_bytes);
+}
+
+bool chassis_consensus_has_reserve(struct chassis_consensus *n)
+{
+    return n->space.disk != CHASSIS_ROOM_FULL && majority_has_room(n, CHASSIS_ROOM_LOW);
 }
 
 bool chassis_consensus_may_append(struct chassis_consensus *n)

@@ -15,6 +15,7 @@
 #include "consensus/status.h"
 
 enum { DEFAULT_ENTRIES = 100000 };
+enum { STREAMS_PERIOD_S = 60 };
 enum { LOW_PAUSE_S = 5 }; /* between checkpoints that a low disk causes */
 
 struct snapshot_job {
@@ -273,6 +274,19 @@ static void make_room(struct chassis_consensus *n)
     }
 }
 
+/* Damage that a start finds is repaired from the peers only if the checkpoint covers it. That of
+ * replicated streams is small, so it also follows the time. */
+static void cover_streams(struct chassis_consensus *n)
+{
+    if (n->o.records == NULL || n->closing || n->applied <= n->checkpoint_index) {
+        n->checkpoint_due_ns = 0;
+    } else if (n->checkpoint_due_ns == 0) {
+        n->checkpoint_due_ns = node_now(n) + STREAMS_PERIOD_S * CHASSIS_NS_PER_S;
+    } else if (node_now(n) >= n->checkpoint_due_ns && snapshot_begin(n, NULL, NULL) == 0) {
+        n->checkpoint_due_ns = 0;
+    }
+}
+
 /* A checkpoint writes the whole store. Unless an interval is given, it waits for a log as large as
  * the store was at the last one (Raft dissertation, 5.1.2). So writes grow as the log does.
  * The wait ends while the disk still has ample room for a checkpoint. */
@@ -287,6 +301,7 @@ void snapshot_iterate(struct chassis_consensus *n)
 {
     requests_iterate(n);
     make_room(n);
+    cover_streams(n);
     if (n->checkpoint_store_bytes == 0) { /* after a start */
         n->checkpoint_store_bytes = n->space.used_bytes;
     }
@@ -376,8 +391,10 @@ static void on_installed(struct chassis_task *task)
     struct chassis_consensus *n = job->n;
     struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT};
     if (job->status == CHASSIS_NO_SPACE) {
-        chassis_log_warn(n->log, "a checkpoint waits for room on the disk",
-                         chassis_f_err(&job->err));
+        if (job->again.run == NULL) {
+            chassis_log_warn(n->log, "a checkpoint waits for room on the disk",
+                             chassis_f_err(&job->err));
+        }
         job->again.run = install_again;
         chassis_post_after(n->o.loop, &job->again, CHASSIS_NS_PER_S);
         return;

@@ -91,7 +91,7 @@ static void on_writable(struct chassis_client_stream *stream, void *data)
     }
 }
 
-/* A node that has lost its data has lost the secret too, so only the others can tell. */
+/* A node that has lost its data has lost the secret too. */
 static void warn_of_stranger(const struct outbound *o)
 {
     chassis_log_warn(o->t->log, "a member runs, and does not know this cluster or this node",
@@ -156,9 +156,11 @@ static void connect_now(struct outbound *o)
                                         .executor = t->self.loop,
                                         .cluster_secret_file = t->cluster_secret_file,
                                         .keepalive_ms = CHASSIS_KEEPALIVE_MS};
+    struct chassis_pair member = {PEER_MEMBER_HEADER, chassis_view_str(o->member.name)};
+    struct chassis_call_options options = {.headers = &member, .n_headers = 1};
     int rc = o->client != NULL ? 0 : chassis_client_new(&co, &o->client, &err);
     rc = rc != 0 ? rc
-                 : chassis_stream_open_path(o->client, PEER_PATH, NULL, &stream_handlers, o,
+                 : chassis_stream_open_path(o->client, PEER_PATH, &options, &stream_handlers, o,
                                             &o->stream, &err);
     if (rc != 0) {
         o->stream = NULL;

@@ -18,6 +18,11 @@
 
 #include "consensus/transport.h"
 
+#define PEER_SERVICE "draft.cluster.v1.PeerService"
+#define PEER_PATH    "/" PEER_SERVICE "/Frames"
+/* The name of the member that is dialed. A node that has lost the secret can still read it. */
+#define PEER_MEMBER_HEADER "draft-member-bin"
+
 struct chassis_loop;
 
 struct chassis_transport_grpc_options {

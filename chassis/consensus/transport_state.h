@@ -16,9 +16,6 @@
 #include "consensus/hello.h"
 #include "consensus/transport.h"
 
-#define PEER_SERVICE "draft.cluster.v1.PeerService"
-#define PEER_PATH    "/" PEER_SERVICE "/Frames"
-
 /* Orders a peer's streams: by session within one boot, else by arrival. */
 struct stream_order {
     uint64_t boot, session, greeted;

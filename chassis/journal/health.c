@@ -19,3 +19,10 @@ void chassis_journal_measure_space(struct chassis_journal *j)
     journal_scrub_start(j); /* also if nothing is ever written */
     journal_prepare(j);
 }
+
+uint64_t chassis_journal_spare_bytes(struct chassis_journal *j)
+{
+    CHASSIS_ASSERT(chassis_is_current(j->owner));
+    uint64_t left = j->free_bytes > j->segment_bytes ? j->free_bytes - j->segment_bytes : 0;
+    return (left < j->reserve_bytes ? left : j->reserve_bytes) / 2;
+}

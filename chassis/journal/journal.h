@@ -115,7 +115,9 @@ struct chassis_journal_health {
 };
 /* Call it several times a second: a stall is measured from call to call (os/stall.h). */
 struct chassis_journal_health chassis_journal_health(struct chassis_journal *journal);
-/* Measures the free space anew, at most once a second. Appends do that by themselves. */
+/* How much of the reserve urgent appends can take without holding up those that free space. */
+uint64_t chassis_journal_spare_bytes(struct chassis_journal *journal);
+/* Measures the free space again, at most once a second. Appends do that by themselves. */
 void chassis_journal_measure_space(struct chassis_journal *journal);
 
 /* A stream's state; zeros if it was never written. */

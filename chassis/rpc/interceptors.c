@@ -103,6 +103,12 @@ static void log_end(struct chassis_call *call, uint64_t duration_ns)
 
 /* ---- limits: permits by count and bytes ---- */
 
+void rpc_precheck_set(struct chassis_server *server, rpc_precheck_fn precheck, void *data)
+{
+    server->precheck = precheck;
+    server->precheck_data = data;
+}
+
 static int limits_begin(struct chassis_call *call, struct chassis_error *err)
 {
     struct chassis_server *server = call->server;
@@ -110,6 +116,11 @@ static int limits_begin(struct chassis_call *call, struct chassis_error *err)
         rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1"));
         return chassis_error_set(err, CHASSIS_SHUTTING_DOWN,
                                  "this server is shutting down: call another one");
+    }
+    int rc = server->precheck != NULL ? server->precheck(server->precheck_data, call, err) : 0;
+    if (rc != 0) {
+        rpc_pairs_set(call, &call->trailers, CHASSIS_NOT_RUN_TRAILER, chassis_view_str("1"));
+        return rc;
     }
     if (call->metadata_bytes > server->options.metadata_bytes_max) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,

@@ -14,6 +14,7 @@
 #include "rpc/call_impl.h"
 #include "rpc/overload/jam.h"
 #include "rpc/overload/queue.h"
+#include "rpc/precheck.h"
 
 enum { RPC_GRPC_CODES = 17, RPC_FREE_CALLS_MAX = 256 };
 
@@ -55,6 +56,8 @@ struct chassis_server {
     struct rpc_grpc *grpc; /* NULL until started with listeners */
     bool started, drained;
     atomic_bool refusing;
+    rpc_precheck_fn precheck; /* may be NULL */
+    void *precheck_data;
 
     atomic_uint calls;
     atomic_size_t call_bytes; /* held by requests and answers (memory.c) */

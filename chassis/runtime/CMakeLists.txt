@@ -5,7 +5,7 @@ endif()
 chassis_module(NAME runtime LAYER 6
     SOURCES access.c background.c boot.c brokers.c caches.c chassis.c checks.c claim.c cluster.c cluster_checks.c
             cluster_backup.c cluster_join.c cluster_members.c cluster_service.c cluster_status.c cluster_watch.c
-            command_line.c contract_routes.c extensions.c fetch.c fit.c hung.c life.c listeners.c notify.c
+            command_line.c contract_routes.c extensions.c fetch.c fit.c hung.c life.c listeners.c lost_member.c notify.c
             origin.c plugins.c process.c reachable.c ready.c record_watch.c records.c recover.c registered.c routes.c
             run.c schedules.c settings.c stages.c streams.c tracing.c urls.c users.c when.c
             arguments.c look.c series.c streams_backup.c streams_offline.c

@@ -16,9 +16,11 @@
 #include "rpc/client/failover.h"
 #include "runtime/fit.h"
 #include "runtime/internal.h"
+#include "runtime/lost_member.h"
 
 enum {
     HAND_OVER_MS = 2000,
+    LAST_CHECKPOINT_MS = 5000,
     STORE_SMALL_MEMORY = 12 << 20,
     STORE_32_BITS = 192 << 20, /* gives the largest possible map, 1 GiB */
 };
@@ -268,37 +270,11 @@ static void open_copy(struct chassis *c)
     }
 }
 
-static bool has_data(const struct chassis *c, const char *name)
-{
-    char path[PATH_MAX];
-    snprintf(path, sizeof path, "%s/%s", c->settings.data_directory, name);
-    return access(path, F_OK) == 0;
-}
-
-/* A member without a list that has lost its disk would otherwise serve an empty cluster of its own. */
-static int check_joined(const struct chassis *c, struct chassis_error *err)
-{
-    const char *data = c->settings.data_directory;
-    if (c->cluster_ops == NULL) {
-        return 0;
-    }
-    if (has_data(c, CLUSTER_JOINING_MARK)) {
-        return chassis_error_set(err, CHASSIS_CONFIG, "--join did not finish in '%s': run it again",
-                                 data);
-    }
-    return c->settings.raft_new_cluster || has_data(c, "consensus/identity") ||
-                   has_data(c, "journal")
-               ? 0
-               : chassis_error_set(err, CHASSIS_CONFIG,
-                                   "'%s' holds no data, and raft.new_cluster is false: put them "
-                                   "back, or remove this node from its cluster and add it again",
-                                   data);
-}
-
 int stage_cluster(struct chassis *c, struct chassis_error *err)
 {
-    if (check_joined(c, err) != 0) {
-        return CHASSIS_CONFIG;
+    int rc = lost_member_check_data(c, err);
+    if (rc != 0) {
+        return rc;
     }
     if (c->machine == NULL) {
         open_copy(c);
@@ -307,7 +283,7 @@ int stage_cluster(struct chassis *c, struct chassis_error *err)
     struct runtime_cluster *k = chassis_base_zalloc(sizeof *k);
     k->c = c;
     c->cluster = k;
-    int rc = open_directory(k, err);
+    rc = open_directory(k, err);
     rc = rc == 0 ? check_owner(k, err) : rc;
     rc = rc == 0 ? start_threads(k, err) : rc;
     rc = rc == 0 ? open_node(k, err) : rc;
@@ -317,13 +293,33 @@ int stage_cluster(struct chassis *c, struct chassis_error *err)
     return rc;
 }
 
+static void on_checkpoint(int status, uint64_t index, void *future)
+{
+    chassis_future_complete(status, "", future);
+}
+
+/* With it the peers can repair whatever damage the next start finds in the journal. */
+static void write_last_checkpoint(struct chassis *c)
+{
+    pthread_mutex_lock(&c->mutex);
+    bool wanted = c->streams != NULL && c->cluster_ready && !c->stuck && !c->removed;
+    pthread_mutex_unlock(&c->mutex);
+    if (wanted) {
+        struct chassis_future *written = chassis_future_new();
+        chassis_consensus_checkpoint(c->cluster->node, on_checkpoint, written);
+        (void)chassis_future_wait_for(written, LAST_CHECKPOINT_MS, "", NULL);
+    }
+}
+
 void unstage_cluster(struct chassis *c)
 {
     struct runtime_cluster *k = c->cluster;
+    lost_member_free(c);
     if (k == NULL) {
         chassis_secret_wipe(&c->cluster_secret);
         return;
     }
+    write_last_checkpoint(c);
     struct chassis_future *closed = chassis_future_new();
     chassis_consensus_close(k->node, chassis_future_done, closed);
     chassis_future_wait(closed);
@@ -396,12 +392,13 @@ static void set_service_address(struct chassis *c)
 
 int stage_cluster_start(struct chassis *c, struct chassis_error *err)
 {
-    if (c->cluster != NULL) {
+    int rc = lost_member_wait(c, err);
+    if (rc == 0 && c->cluster != NULL) {
         set_own_address(c);
         set_service_address(c);
         chassis_consensus_start(c->cluster->node, on_node_ready, c);
     }
-    return 0;
+    return rc;
 }
 
 static void leave(void *node)
@@ -467,8 +464,9 @@ int chassis_runtime_member_client_new(struct chassis *c, const char *address,
 
 int cluster_add_services(struct chassis *c, struct chassis_error *err)
 {
-    if (c->cluster == NULL) {
-        return 0;
+    int rc = lost_member_watch(c, err);
+    if (rc != 0 || c->cluster == NULL) {
+        return rc;
     }
     return chassis_server_add(c->server, chassis_transport_grpc_service(c->cluster->transport),
                               err);

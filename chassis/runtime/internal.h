@@ -210,6 +210,7 @@ struct chassis {
     struct chassis_pool *workers;
     struct chassis_executor *closing; /* limits the time for closing */
     struct runtime_cluster *cluster;
+    struct lost_member *lost_member;
     struct runtime_survivor survivor;
     struct chassis_buf cluster_secret;
     struct chassis_server *server;

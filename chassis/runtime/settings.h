@@ -87,7 +87,7 @@ enum settings_store {
     KEY(raft_scheme, STRING, "raft.scheme", "http", "http or https, as the other nodes write this node's address.") \
     KEY(raft_bootstrap, BOOL, "raft.bootstrap", "false", "This node makes the cluster's secret at its first start.") \
     KEY(raft_members, LIST, "raft.members", NULL, "Nodes of a new cluster, as name@host:port, the same on all; default: this one alone. Ignored once members were added or removed.") \
-    KEY(raft_new_cluster, BOOL, "raft.new_cluster", "true", "An empty data directory begins a new cluster. With false, a node that has lost its disk does not start until --join has run.") \
+    KEY(raft_new_cluster, BOOL, "raft.new_cluster", "true", "An empty data directory begins a new cluster. Unless this is set, a node with raft.node-id or raft.host first waits 5 s for a cluster that has it as a member. With false, a node that has lost its disk does not start until --join has run.") \
     KEY(raft_secret_file, STRING, "raft.secret_file", NULL, "File of the cluster's secret, mode 0600; default of a node: cluster-secret in the data directory. Other services check proofs with it.") \
     KEY(election_ms, DURATION, "raft.election_timeout", "1s", "Silence of the leader after which another one is elected.", .min = 50, .max = 60000) \
     KEY(heartbeat_ms, DURATION, "raft.heartbeat", "50ms", "Time between signs of life of the leader.", .min = 10, .max = 10000) \

@@ -47,6 +47,13 @@ struct chassis_journal_stream chassis_streams_stream(struct chassis_streams *s, 
     return s->node != NULL ? lead_stream(s, stream) : chassis_journal_stream(s->journal, stream);
 }
 
+uint64_t chassis_streams_spare_bytes(struct chassis_streams *s)
+{
+    return s->node == NULL || chassis_consensus_has_reserve(s->node)
+               ? chassis_journal_spare_bytes(s->journal)
+               : 0;
+}
+
 void chassis_streams_trim(struct chassis_streams *s, uint32_t stream, uint64_t through)
 {
     if (s->node != NULL) {

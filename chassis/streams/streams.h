@@ -86,6 +86,8 @@ int chassis_streams_append(struct chassis_streams *streams, struct chassis_strea
 /* As chassis_journal_stream. On a leader it includes all accepted appends, trims and forgets. */
 struct chassis_journal_stream chassis_streams_stream(struct chassis_streams *streams,
                                                      uint32_t stream);
+/* As chassis_journal_spare_bytes; 0 if the disks of a majority are too full. */
+uint64_t chassis_streams_spare_bytes(struct chassis_streams *streams);
 /* As those of the journal. In a cluster they are done when committed, and ignored outside a term. */
 void chassis_streams_trim(struct chassis_streams *streams, uint32_t stream, uint64_t through);
 void chassis_streams_forget(struct chassis_streams *streams, uint32_t stream);

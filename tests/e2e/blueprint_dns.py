@@ -144,7 +144,7 @@ def wrong_settings(running):
 
 
 def a_node_whose_name_is_no_label(running):
-    _, port = with_dns(running, "--raft.node-id=n1.example.com")
+    _, port = with_dns(running, "--raft.node-id=n1.example.com", "--raft.new_cluster=true")
     wait_for("the node's data", lambda: Dig(port, "blueprint.draft").data)
     target = Dig(port, "_grpc._tcp.blueprint.draft", "SRV").data[0].split()[-1]
     check(Dig(port, target).data == ["127.0.0.1"], "the target of its SRV record has an address")

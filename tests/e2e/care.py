@@ -255,7 +255,7 @@ def a_lone_survivor_stops_in_its_grace_time(running):
 
 
 def a_free_port_is_told_as_it_is(running):
-    node = running.service("blueprint", ["--raft.node-id=lone"])
+    node = running.service("blueprint", ["--raft.node-id=lone", "--raft.new_cluster=true"])
     with client(node.address) as c:
         url = wait_for("the leader record", lambda: leader_record(c))
         check(url == f"http://localhost:{node.ports['rpc']}", f"the leader record: {url}")

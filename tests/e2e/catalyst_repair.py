@@ -150,6 +150,16 @@ def a_flipped_bit_heals(running):
     check(True, "the node starts again, with the damage in its journal")
 
 
+def damage_to_a_stopped_node_heals(running):
+    cluster = filled(running, [])
+    node = cluster.led()  # it has applied all that was acknowledged
+    node.stop()
+    check(spoil(node, "<107>"), "a bit of a recent event is flipped")
+    node.start(PATIENCE)
+    wait_for("the copy", lambda: metric(node, "chassis_streams_fetched_bytes_total") > 0, PATIENCE)
+    check(has_written(node, "<107>"), "the node starts, and fetches the event")
+
+
 def lead_after_a_start(cluster, node, spoilt=None):
     """Its caches are empty, and it has no dedupe window."""
     def transferred():
@@ -238,5 +248,5 @@ def lost_events_stop_neither_producers_nor_limits(running):
 
 
 main(a_lone_node_is_backed_up_restored_and_verified, a_cluster_is_backed_up_at_a_follower,
-     a_flipped_bit_heals, a_new_leader_repairs_its_catalog_and_its_searches,
+     a_flipped_bit_heals, damage_to_a_stopped_node_heals, a_new_leader_repairs_its_catalog_and_its_searches,
      damage_on_every_node_is_named_and_purged, lost_events_stop_neither_producers_nor_limits)

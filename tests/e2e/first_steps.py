@@ -29,7 +29,7 @@ def dctl_finds_the_service_of_a_command(running):
 
 
 def data_of_another_service_is_refused(running):
-    hub = start_one(running, ["--raft.node-id=n1"])
+    hub = start_one(running, ["--raft.node-id=n1", "--raft.new_cluster=true"])
     hub.publish("pdf")
     hub.node.stop()
     for program in ("drasi", "blueprint"):

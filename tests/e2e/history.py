@@ -127,7 +127,7 @@ def a_tail_of_each_kind_of_stream(running):
 def a_tail_at_a_follower(running):
     flags = ["--raft.election_timeout=60s"]  # a busy leader is not given up
     leader = running.service("catalyst", [*SMALL, "--catalyst.replicated=true",
-                                          "--raft.host=127.0.0.1", *flags])
+                                          "--raft.host=127.0.0.1", "--raft.new_cluster=true", *flags])
     follower = join(running, leader.address, "follower", flags, "--learner")
     wait_for("the leader", lambda: leads(leader), PATIENCE)
     ask(follower.address, "streams", "create", "near")

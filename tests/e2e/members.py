@@ -6,6 +6,7 @@ import os
 import threading
 
 import lib  # noqa: F401
+import catalysts
 import certificates
 import draco
 import drasi
@@ -207,14 +208,47 @@ def a_join_file_works_once(running):
     check(not twin.listening().ready(), "a second node with the same number does not take part")
 
 
-def a_member_that_starts_empty_is_named(running):
+def refuses_to_start_empty(node):
+    """The other member has 5 s to dial it. On a machine that stalls for so long the start is repeated."""
+    def ends():
+        node.kill()
+        processes.rmtree(node.data)
+        node.spawn()
+        wait_for("its end or its readiness", lambda: not node.alive() or processes.http(
+            node.url("/readyz"))[0] == 200, 120)
+        return not node.alive()
+    wait_for("a refusal", ends, 60)
+    check(node.stop() == 2 and "holds none of its data" in node.tail(), f"{node.name} does not start empty")
+
+
+def a_member_that_has_lost_its_disk_does_not_serve(running):
     m = Members(running)
     n1, n2 = m.begin(), m.add("n2", "--learner")
-    n2.kill()
-    processes.rmtree(n2.data)
-    n2.spawn()
+    refuses_to_start_empty(n2)
+    refused(run([*n2.argv(), "--raft.new_cluster=false"]), 2, "holds no data")
+    n2.spawn(["--raft.new_cluster=true"]).listening()
+    wait_for("the check", lambda: b"dials it as its member 'n2'" in processes.http(n2.url("/readyz"))[2], 120)
     wait_for("the warning", lambda: any("does not know this cluster" in line and "n2" in line
                                         for line in n1.output().splitlines()), 120, every=0.1)
+    check(True, "one that was told to begin a cluster is named by itself and by the others")
+
+
+def nor_does_a_catalyst_that_would_run_without_consensus(running):
+    m = Members(running, "catalyst",
+                lambda name: [*catalysts.SMALL, *["--catalyst.replicated"] * (name == "n1")])
+    m.begin()
+    refuses_to_start_empty(m.add("n2", "--learner"))
+
+
+def a_first_node_waits_and_then_serves(running):
+    node = Members(running).make("n1").spawn().listening()
+
+    def write():
+        with client(node.address) as c:
+            return status_of(lambda: c.set("key", "value"))[0] == "OK"
+    wait_for("a write", write, 120, every=0.1)
+    check(not os.path.exists(f"{node.data}/unconfirmed") and "waiting for a cluster" in node.output(),
+          "it has waited, and will not wait again")
 
 
 def a_node_joins_over_tls(running):
@@ -280,5 +314,6 @@ def a_service_on_the_kit_moves_with_its_shared_file(running):
 
 main(one_node_grows_to_three_and_shrinks_again, a_dead_node_is_replaced_and_another_moves,
      changes_that_would_harm_are_refused, a_join_file_works_once, a_node_joins_over_tls,
-     a_member_that_starts_empty_is_named, draco_moves_with_its_keys, drasi_moves_with_its_sources,
+     a_member_that_has_lost_its_disk_does_not_serve, nor_does_a_catalyst_that_would_run_without_consensus,
+     a_first_node_waits_and_then_serves, draco_moves_with_its_keys, drasi_moves_with_its_sources,
      a_service_on_the_kit_moves_with_its_shared_file)

@@ -91,6 +91,19 @@ static int sweep_row(void *data, struct chassis_view key, struct chassis_view va
     return 0;
 }
 
+/* The windows in memory still have the fingerprints for which the disk had no room. */
+static void save_again(struct cat_broker *b)
+{
+    bool lacks = false;
+    for (uint32_t i = 0; i < b->n_streams; i++) {
+        struct stream *s = b->sorted[i];
+        if (s->dedupe != NULL && s->saved < s->floor_durable) {
+            lacks = cat_fingerprints_release(s) != 0 || lacks;
+        }
+    }
+    b->unsaved = lacks;
+}
+
 /* Beyond the limit of all dedupe windows together, the rows that were written first go too. */
 static void on_sweep(struct chassis_timer *timer)
 {
@@ -111,6 +124,9 @@ static void on_sweep(struct chassis_timer *timer)
                                     .key = chassis_view(w.keys.data + at, sizeof(struct key))};
         }
         (void)cat_broker_commit(b, changes, n, (struct cat_sequel){0}, NULL); /* else next time */
+    }
+    if (b->unsaved) {
+        save_again(b);
     }
     if (w.cost != 0 || w.keys.len != 0) {
         sweep_later(b);
@@ -175,22 +191,54 @@ static int commit(struct stream *s, const struct cat_fingerprints_row *row, uint
     return rc;
 }
 
-/* Commits the next row, if there is one. A full disk needs the space more than the fingerprints. */
-static void save(struct stream *s)
+/* On a nearly full disk a row may take a part of the reserve: its events free more than that. */
+static int commit_despite_space(struct stream *s, const struct cat_fingerprints_row *row,
+                                uint64_t end, struct chassis_error *err)
 {
+    struct cat_broker *b = s->broker;
+    uint64_t taken = b->reserve_taken + row->entries.len + ROW_COST * ENTRY_BYTES;
+    int rc = commit(s, row, end, err);
+    if (rc == 0) {
+        b->reserve_taken = 0;
+    } else if ((rc == CHASSIS_NO_SPACE || rc == CHASSIS_UNAVAILABLE) &&
+               taken <= chassis_streams_spare_bytes(b->streams)) {
+        chassis_error_clear(err);
+        cat_catalog_set_urgent(b->catalog, true);
+        rc = commit(s, row, end, err);
+        cat_catalog_set_urgent(b->catalog, false);
+        b->reserve_taken = rc == 0 ? taken : b->reserve_taken;
+    }
+    return rc;
+}
+
+/* The events can wait for their row then. On a full disk they cannot. */
+static bool passes_soon(int rc)
+{
+    return rc == CHASSIS_BUSY || rc == CHASSIS_UNAVAILABLE || rc == CHASSIS_NOT_LEADER;
+}
+
+/* Commits the next row, if there is one. */
+static int save(struct stream *s)
+{
+    struct cat_broker *b = s->broker;
     struct cat_fingerprints_row row = {0};
     struct chassis_buf entries = {0};
     struct chassis_error err = {0};
     uint64_t end = gather(s, &row, &entries);
-    s->saving = end != 0 && commit(s, &row, end, &err) == 0;
+    int rc = end != 0 ? commit_despite_space(s, &row, end, &err) : 0;
+    s->saving = end != 0 && rc == 0;
     chassis_buf_fini(&entries);
-    if (s->saving) {
-        sweep_later(s->broker);
-    } else if (end != 0) {
-        chassis_log_warn(s->broker->log,
-                         "removed events will not be recognised as duplicates after a restart",
+    if (end != 0) {
+        sweep_later(b);
+    }
+    if (rc != 0 && !passes_soon(rc) && !b->unsaved) {
+        b->unsaved = true;
+        chassis_log_warn(b->log,
+                         "until the disk has room, a restart or a change of leader forgets removed "
+                         "events: if they are sent again, they are stored again",
                          chassis_f_view("stream", stream_name(s)), chassis_f_err(&err));
     }
+    return rc;
 }
 
 bool cat_fingerprints_needed(struct stream *s)
@@ -203,23 +251,29 @@ bool cat_fingerprints_needed(struct stream *s)
            newest_ns >= cat_clock_wall(&s->broker->clock) - window_ns(s);
 }
 
-void cat_fingerprints_release(struct stream *s)
+int cat_fingerprints_release(struct stream *s)
 {
+    int rc = 0;
     if (s->phase != STREAM_OPEN || s->floor_durable <= 1 || s->saving || s->rebuild != NULL) {
-        return; /* the end of the commit or of the rebuild comes here again */
+        return 0; /* the end of the commit or of the rebuild comes here again */
     }
     if (cat_fingerprints_needed(s)) {
         if (s->broker->closing || !cat_rebuild_is_done(s, broker_now(s->broker))) {
-            return;
+            return 0;
         }
         if (!s->saving) { /* a rebuild that ended at once has begun it */
-            save(s);
+            rc = save(s);
         }
+    }
+    if (passes_soon(rc)) {
+        cat_retention_save_soon(s);
+        return rc;
     }
     uint64_t end = s->saving ? s->saved : s->floor_durable;
     if (end > 1) {
         s->log->ops->trim(s->log, end - 1);
     }
+    return rc;
 }
 
 /* ---- reading ---- */

@@ -143,7 +143,9 @@ struct cat_broker {
     struct chassis_list floor_commits;
 
     struct chassis_list own_commits; /* commit.c */
-    struct chassis_timer sweep;      /* fingerprints.c */
+    struct chassis_timer sweep;      /* fingerprints.c, as the next two */
+    uint64_t reserve_taken;          /* by rows, since the disk had room for one */
+    bool unsaved;                    /* events were freed without their row */
 
     struct cat_stream_listener listener;
     void (*opened)(void *data, struct chassis_view name);
@@ -281,8 +283,9 @@ void cat_fingerprints_load_key(struct cat_broker *b);
 int cat_fingerprints_load(struct cat_broker *b, struct chassis_error *err); /* after the streams */
 /* True if events below the durable floor may lie in the dedupe window, and are not saved. */
 bool cat_fingerprints_needed(struct stream *s);
-/* Lets the engine free the events below the durable floor, once their fingerprints are saved. */
-void cat_fingerprints_release(struct stream *s);
+/* Lets the engine free the events below the durable floor, once their fingerprints are saved.
+ * Returns the error if the catalog has refused them; that is tried again. */
+int cat_fingerprints_release(struct stream *s);
 /* Adds the saved fingerprints from `since_ns` on to a new s->dedupe. */
 void cat_fingerprints_restore(struct stream *s, int64_t since_ns);
 

@@ -18,7 +18,7 @@ class Members:
 
     def begin(self, name="n1"):
         self.nodes.append(self.make(name))
-        self.nodes[0].spawn().listening()
+        self.nodes[0].spawn(["--raft.new_cluster=true"]).listening()
         self.wait_voters(name)
         return self.nodes[0]
 

@@ -2,6 +2,7 @@
  * follower writes without a break, and its longest wait is the pause. */
 #include "consensus/observer.h"
 #include "internal.h"
+#include "log/observer.h"
 #include "test.h"
 
 enum { SEEDS = 8 };
@@ -83,9 +84,9 @@ static void script(struct cluster *c)
     scenario();
 }
 
-static void each_seed(void (*play)(void))
+static void play_seeds(void (*play)(void), uint64_t seeds)
 {
-    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+    for (uint64_t seed = 1; seed <= seeds; seed++) {
         struct sim_config config = {
             .seed = seed, .n_nodes = seed % 2 == 0 ? 3 : 5, .script = script};
         struct sim_workload *workload = sim_register_new(0);
@@ -96,6 +97,11 @@ static void each_seed(void (*play)(void))
         chassis_buf_fini(&s.proposal.result);
         sim_register_free(workload);
     }
+}
+
+static void each_seed(void (*play)(void))
+{
+    play_seeds(play, SEEDS);
 }
 
 /* No write has failed or waited for `limit_ms`, and there were so many elections. */
@@ -241,6 +247,50 @@ static void a_leader_that_stops_hands_over_to_a_node_that_stays(void **state)
     each_seed(stop_leader);
 }
 
+static unsigned space_records;
+
+static void count_record(const struct chassis_log_record *record)
+{
+    space_records++;
+}
+
+static bool no_trace(char ret_trace_id[33], char ret_span_id[17])
+{
+    return false;
+}
+
+/* It has been away for so long that it needs a checkpoint. */
+static void fill_a_follower(void)
+{
+    static const struct chassis_log_observer counter = {no_trace, count_record};
+    struct node *full = &s.c->nodes[0];
+    while (full == s.leader || full == s.writer) {
+        full++;
+    }
+    s.c->side[full->index] = 1;
+    run_for(MS(10000));
+    chassis_sim_disk_limit(full->host, 1);
+    s.c->side[full->index] = 0;
+    run_for(MS(5000));
+    space_records = 0;
+    chassis_log_observe(&counter);
+    chassis_log_set_level("", CHASSIS_LOG_WARN);
+    run_for(MS(5000));
+    chassis_log_set_level("", CHASSIS_LOG_FATAL);
+    chassis_log_observe(NULL);
+    assert_in_range(space_records, 0, 2);
+    uint64_t wanted = status_of(s.leader).applied;
+    assert_true(status_of(full).applied < status_of(s.leader).checkpoint_index);
+    chassis_sim_disk_limit(full->host, 0);
+    run_for(MS(15000));
+    assert_true(status_of(full).applied >= wanted);
+}
+
+static void a_full_follower_waits_quietly_and_then_catches_up(void **state)
+{
+    play_seeds(fill_a_follower, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -251,6 +301,7 @@ int main(void)
         cmocka_unit_test(one_broken_link_deposes_nobody),
         cmocka_unit_test(the_leader_tells_a_dead_follower_from_a_busy_one),
         cmocka_unit_test(a_leader_that_stops_hands_over_to_a_node_that_stays),
+        cmocka_unit_test(a_full_follower_waits_quietly_and_then_catches_up),
     };
     chassis_log_set_level("", CHASSIS_LOG_FATAL);
     return cmocka_run_group_tests(tests, NULL, NULL);

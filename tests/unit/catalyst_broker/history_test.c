@@ -167,6 +167,48 @@ static void saved_fingerprints_keep_to_the_limit_of_all_windows(void **state)
     assert_true(post_one("s", id_of(1999)).duplicate);
 }
 
+/* Returns the number of the last event that found room. */
+static unsigned fill_disk(void)
+{
+    unsigned n = 0;
+    fixture_end();
+    fixture_begin(1, 16384);
+    make_stream(.name = V("s"), .dedupe_ms = 600000);
+    chassis_sim_disk_limit(f.rig.host, 10 * 16384);
+    while (post_one("s", id_of(n + 1)).status == 0) {
+        n++;
+    }
+    return n;
+}
+
+static void a_purge_on_a_nearly_full_disk_keeps_the_window(void **state)
+{
+    uint64_t purged;
+    assert_true(fill_disk() > 200);
+    assert_ok(stream_purge("s", 101, 0, &purged));
+    fixture_run_ms(3000);
+    assert_int_equal(first_on_disk(), 101);
+    chassis_sim_disk_limit(f.rig.host, 0);
+    fixture_reopen(true);
+    assert_true(post_one("s", id_of(100)).duplicate);
+}
+
+static void a_window_beyond_the_reserve_is_saved_when_there_is_room(void **state)
+{
+    uint64_t purged;
+    assert_true(fill_disk() > 200);
+    chassis_sim_disk_limit(f.rig.host, 1);
+    fixture_run_ms(3000);
+    assert_ok(stream_purge("s", 101, 0, &purged));
+    fixture_run_ms(3000);
+    assert_int_equal(first_on_disk(), 101);
+    assert_int_equal(rows(CAT_ROW_FINGERPRINTS), 0);
+    chassis_sim_disk_limit(f.rig.host, 0);
+    fixture_run_ms(15000);
+    fixture_reopen(true);
+    assert_true(post_one("s", id_of(100)).duplicate);
+}
+
 #define TEST_OF(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -179,6 +221,8 @@ int main(void)
         TEST_OF(removed_events_stay_duplicates_for_their_window),
         TEST_OF(a_purge_right_after_a_start_keeps_the_window),
         TEST_OF(saved_fingerprints_keep_to_the_limit_of_all_windows),
+        TEST_OF(a_purge_on_a_nearly_full_disk_keeps_the_window),
+        TEST_OF(a_window_beyond_the_reserve_is_saved_when_there_is_room),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -215,6 +215,21 @@ static void a_trim_frees_a_nearly_full_disk(void **state)
     node_fini(&n);
 }
 
+static void a_checkpoint_covers_new_records_within_a_minute(void **state)
+{
+    struct node n;
+    struct chassis_consensus_status status;
+    lone_start(&n);
+    assert_no_error(node_open(&n), &n.rig.err);
+    node_lead(&n);
+    assert_ok(append(&n, KEPT, V("new"), false));
+    rig_run(&n.rig, 62 * CHASSIS_NS_PER_S);
+    chassis_consensus_status(n.consensus, &status);
+    assert_true(status.applied > 2);
+    assert_int_equal(status.checkpoint_index, status.applied);
+    node_fini(&n);
+}
+
 /* The checkpoint has wider bounds than the journal, as after an install. */
 static int recover_with(struct node *n, struct chassis_journal_bounds bounds,
                         struct chassis_buf *notes)
@@ -256,6 +271,7 @@ int main(void)
         cmocka_unit_test(a_member_needs_its_own_journal_and_its_own_consensus),
         cmocka_unit_test(a_member_refuses_the_journal_of_a_lone_node),
         cmocka_unit_test(a_trim_frees_a_nearly_full_disk),
+        cmocka_unit_test(a_checkpoint_covers_new_records_within_a_minute),
         cmocka_unit_test(a_recovery_names_missing_records_and_needs_the_first_stream),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
