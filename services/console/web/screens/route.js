@@ -23,8 +23,8 @@ function diffTable({ changes = [] }) {
     label: "Differences", rows: changes, key: (change) => change.field, empty: "These versions are the same.", pageRows: 20,
     columns: [
       ["Field", (change) => clip(change.field, 200), "mono"],
-      ["Before", ({ from }) => from ? h("del.was", {}, clip(from, 2000)) : h("span.soft", {}, "not set"), "mono"],
-      ["After", ({ to }) => to ? h("ins.is", {}, clip(to, 2000)) : h("span.soft", {}, "not set"), "mono"],
+      ["Before", ({ from }) => from ? h("del.was", {}, clip(from, 2000)) : h("span.soft.nowrap", {}, "not set"), "mono"],
+      ["After", ({ to }) => to ? h("ins.is", {}, clip(to, 2000)) : h("span.soft.nowrap", {}, "not set"), "mono"],
     ],
   });
 }

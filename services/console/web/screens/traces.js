@@ -27,7 +27,7 @@ function silentNotice(parts) {
 
 /** @param {View} view */
 async function loadList({ query: { show, service, least, name } }) {
-  const spans = { method: name, atLeastNs: `${Number(least) || 0}000000`, failed: show === "failed", slowOrFailed: show === "slow", limit: SPANS_ASKED };
+  const spans = { method: name, atLeastNs: 1e6 * (Number(least) || 0), failed: show === "failed", slowOrFailed: show === "slow", limit: SPANS_ASKED };
   /** @type {{parts?: Part[]}} */
   const { parts = [] } = await call("", `${CONSOLE}/Traces`, { spans, service });
   return { parts, traces: summarize(parts).slice(0, LISTED) };
