@@ -1,12 +1,14 @@
 /* A service for tracing.py and cache.py. Speak takes steps, separated by ';', and does them in order:
  *
  *     call TARGET STEPS…    the rest of the input goes to TARGET
+ *     retry TARGET STEPS…   the same, as an idempotent call
  *     publish STEPS…        the rest is the data of an event, which the subscriber does
  *     span NAME             the rest happens in a span
  *     wait MS, fail, invalid, log TEXT, header NAME
  *     get KEY VALUE [FILE]  the load makes VALUE, once FILE exists
  *     peek KEY, set KEY VALUE [TTL], delete KEY, redis WORDS…, loads
  *     sql VALUE [STEPS…]    a query; with more steps also an event of the outbox
+ *     once                  UNAVAILABLE, unless the call is a further attempt
  *     flaky FILE            fails until FILE exists
  */
 #include <poll.h>
@@ -89,16 +91,17 @@ static int use_cache(struct step *s, struct chassis_buf *out, struct chassis_err
     return rc;
 }
 
-static int call(char *target, struct chassis_buf *out, struct chassis_error *err)
+static int call(char *target, bool idempotent, struct chassis_buf *out, struct chassis_error *err)
 {
     Examples__Echo__V1__SpeakRequest req = EXAMPLES__ECHO__V1__SPEAK_REQUEST__INIT;
     Examples__Echo__V1__SpeakResponse *res;
+    const struct chassis_call_options options = {.idempotent = idempotent};
     struct chassis_client *client;
     req.input = target;
     int rc = chassis_client(chassis, strsep(&req.input, " "), &client, err);
     rc = rc != 0 ? rc
-                 : echo_speak_sync(client, &req, NULL, chassis_call_arena(chassis_current()), &res,
-                                   err);
+                 : echo_speak_sync(client, &req, &options, chassis_call_arena(chassis_current()),
+                                   &res, err);
     chassis_buf_append_str(out, rc == 0 ? res->output : "");
     return rc;
 }
@@ -118,7 +121,10 @@ static int run(char *rest, struct chassis_buf *out, struct chassis_error *err)
         return 0;
     }
     if (strncmp(rest, "call ", 5) == 0) {
-        return call(rest + 5, out, err);
+        return call(rest + 5, false, out, err);
+    }
+    if (strncmp(rest, "retry ", 6) == 0) {
+        return call(rest + 6, true, out, err);
     }
     if (strncmp(rest, "sql ", 4) == 0) {
         return chassis_sql_transaction(db, query, rest + 4, err);
@@ -151,6 +157,9 @@ static int run(char *rest, struct chassis_buf *out, struct chassis_error *err)
     } else if (strcmp(verb, "fail") == 0 || strcmp(verb, "flaky") == 0) {
         bool fails = s.n == 1 || access(s.words[1], F_OK) != 0;
         rc = fails ? chassis_error_set(err, CHASSIS_INTERNAL, "a confidential text") : 0;
+    } else if (strcmp(verb, "once") == 0) {
+        bool first = chassis_call_metadata(chassis_current(), "grpc-previous-rpc-attempts") == NULL;
+        rc = first ? chassis_error_set(err, CHASSIS_UNAVAILABLE, "as asked") : 0;
     } else if (strcmp(verb, "invalid") == 0) {
         rc = chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "as asked");
     } else {

@@ -22,15 +22,15 @@ const FORMS = { phone: [{ width: 390, height: 780 }, "light"], dark: [DESKTOP, "
 export const platform = { url: "", endpoint: "", nodes: [], console: null, browser: null, dir: "" };
 const running = [];
 
-async function run(name, flags) {
-  const started = await service(name, flags);
+async function run(name, flags, env) {
+  const started = await service(name, flags, env);
   running.push(started);
   return started;
 }
 
 // A service that registers with Blueprint. It ends with the file, unless a flow stops it.
-export function start(name, flags = []) {
-  return run(name, [`--service.entrypoint=${platform.endpoint.split(",").map((address) => `http://${address}`)}`, ...flags]);
+export function start(name, flags = [], env = {}) {
+  return run(name, [`--service.entrypoint=${platform.endpoint.split(",").map((address) => `http://${address}`)}`, ...flags], env);
 }
 
 async function startBlueprint(count, flags) {

@@ -42,7 +42,7 @@ export async function freePort() {
 }
 
 // A service of the chassis on free ports: { rpc, http, dir, child, log(), stop() }.
-export async function service(name, flags = []) {
+export async function service(name, flags = [], env = {}) {
   mkdirSync(tmp, { recursive: true });
   const dir = mkdtempSync(join(tmp, `e2e-${name}-`));
   const portFile = join(dir, "ports");
@@ -52,7 +52,7 @@ export async function service(name, flags = []) {
     "--service.network.admin_port=0",
     `--service.network.port_file=${portFile}`, `--service.data_directory=${join(dir, "data")}`,
     ...flags,
-  ], { cwd: dir, stdio: ["ignore", "pipe", "pipe"] });
+  ], { cwd: dir, env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
   child.stdout.on("data", (d) => { log += d; });
   child.stderr.on("data", (d) => { log += d; });
   const stop = async () => {
