@@ -187,7 +187,7 @@ flow("8: a log level set on the page changes the log and appears among the chang
   await row(page, "Instances", "healthy");
   await page.click("[aria-label=Instances] a");
   await shows(page, "h1", /^echo \w+/);
-  await row(page, "Changes", /echo \w+ joined/);
+  await row(page, "Changes", /echo \w+ joined/, "itself");
   await inspect(page, "instance");
   await press(page, "Log");
   await press(page, "Set log level");
@@ -266,7 +266,7 @@ flow("the Access screen shows the mode, roles, refusals and who changed the rule
   await dctl("access", "role", "grant", "orders", "write", "records", "orders/*");
   await dctl("access", "bind", "orders", "cert:orders.example.com");
   await row(page, "Roles", /^orders/, "write records orders/*", "cert:orders.example.com");
-  await row(page, "Changes", "changed the access rules", new RegExp(`@${hostname()}`));
+  await row(page, "Changes", "changed the access rules", "bindings: 1 added", new RegExp(`@${hostname()}`));
   await dctl("access", "enable", "--dry-run");
   await shows(page, ".title .state", ["dry run"]);
   await call("blueprint", "draft.access.v1.AccessService/ReportDenials", { denials: [{ caller: "cert:billing", right: "READ_RECORDS", pattern: "prices/*" }] });

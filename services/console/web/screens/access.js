@@ -32,8 +32,10 @@ function modeNotice(mode) {
 /** @param {Rules} rules */
 function rolesCard({ permissions = [], bindings = [] }) {
   const of = /** @template {{role: string}} T @param {T[]} list @param {string} role */ (list, role) => list.filter((one) => one.role === role);
+  const names = [...permissions, ...bindings].map(({ role }) => role).sort();
+  const yours = names.filter((role) => !role.startsWith("draft."));
   return section("Roles", {}, table({
-    label: "Roles", rows: [...new Set([...BUILT_IN.keys(), ...[...permissions, ...bindings].map(({ role }) => role).sort()])], key: (role) => role,
+    label: "Roles", rows: [...new Set([...BUILT_IN.keys(), ...yours, ...names])], key: (role) => role,
     columns: [
       ["Role", (role) => [h("strong", {}, role), " ", BUILT_IN.has(role) && h("span.tag", {}, "built in")]],
       ["May", (role) => BUILT_IN.get(role) ?? (of(permissions, role).length > 0 ? of(permissions, role).map(permissionText) : "nothing")],
@@ -64,7 +66,7 @@ function open(view) {
       findingsAt("#/access"),
       loaded(rules, ({ rules: current = {} }) => [
         modeNotice(mode),
-        section("Refusals", { note: "that the rules still do not allow" }, loaded(refusals, ({ denials = [], full }) => [
+        section("Refusals", { note: "of what the rules still do not allow" }, loaded(refusals, ({ denials = [], full }) => [
           full && notice("warn", "No more refusals are remembered until these are cleared."),
           table({
             label: "Refusals", rows: denials, key: (one) => `${one.caller} ${one.right} ${one.pattern} ${one.type}`, empty: "Nobody was refused.", pageRows: 10,

@@ -11,6 +11,7 @@ import { recordAddress, ROUTE, RULES, summary } from "./values.js";
 
 const NAMED_PER_REVISION = 3;
 const SUMMARIES_KEPT = 500;
+const OWN_REASONS = ["initialized", "reported", "finalized"];
 
 /** @type {Record<string, [import("../ui.js").Tone, string]>} */
 const PROCESS_CHANGES = { joined: ["idle", "joined"], starting: ["busy", "is starting"], healthy: ["ok", "became healthy"],
@@ -50,13 +51,19 @@ function sentence({ what, kind = "", key = "", pid, name = "", revision, version
   return state("busy", h("span", {}, verb, kind === ROUTE ? " route " : kind === RULES ? " the access " : " ", link(href, key)));
 }
 
+/** The registry records a process by its connection, and its own nodes by their keys. @param {Change} change */
+function actorOf({ pid, what, reason = "", actor = "" }) {
+  if (pid && OWN_REASONS.includes(reason)) return "itself";
+  return ["expired", "forgotten"].includes(what) && /^[0-9a-f]{32}$/.test(actor) ? "blueprint" : actor;
+}
+
 /** All changes of one revision are one line. @param {Change[]} changes @returns {Line[]} */
 export function changeLines(changes) {
   /** @type {Change[][]} */
   const groups = [];
   changes.forEach((change, i) => i > 0 && changes[i - 1].revision === change.revision ? groups.at(-1)?.push(change) : groups.push([change]));
   return groups.map(([first, ...others]) => ({
-    key: `revision ${first.revision}`, timeNs: first.timeNs, actor: ["expired", "forgotten"].includes(first.what) ? "blueprint" : first.actor,
+    key: `revision ${first.revision}`, timeNs: first.timeNs, actor: actorOf(first),
     what: () => [[first, ...others].slice(0, NAMED_PER_REVISION).map((change) => h("div", {}, sentence(change))),
       others.length >= NAMED_PER_REVISION && h("div.note", {}, `and ${count(others.length + 1 - NAMED_PER_REVISION)} more`)],
     details: () => first.reason || (others.length === 0 && first.what === "set" && first.version !== "1" && h("span.mono", {}, summaryOf(first))),

@@ -65,7 +65,7 @@ function openRequests({ view, target }) {
   loaded(poll, ({ spans = [] }) => table({
     label: "Requests", rows: /** @type {Message[]} */ (spans), key: (span) => span.spanId, empty: "The process has kept no such request.", pageRows: 25,
     columns: [
-      ["Method", (span) => [link(address(["traces", toHex(span.traceId)]), span.name), " ",
+      ["Method", (span) => [link(address(["traces", toHex(span.traceId)]), span.name?.replace(/^(Recv|Sent|Attempt)\./, "")), " ",
         span.kind !== SERVER_SPAN && h("span.tag", {}, span.kind === "SPAN_KIND_CLIENT" ? "outgoing" : "internal"), " ",
         attempt(span) && h("span.tag", {}, `attempt ${attempt(span)}`)], "wide"],
       ["Result", (span) => span.status?.code === "STATUS_CODE_ERROR" ? state("bad", span.status.message ?? "failed") : state("ok", "OK"), "fit"],

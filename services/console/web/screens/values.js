@@ -69,28 +69,37 @@ export function setCommand(kind, key, text, expect) {
   return `printf %s ${quote(text)} | ${kind === BYTES ? "base64 -d | " : ""}${dctl("kv set", [key, "-"], options)}`;
 }
 
-/** @param {unknown} tree @param {string} path @param {Map<string, string>} leaves */
-function flatten(tree, path, leaves) {
-  if (tree === null || typeof tree !== "object") return leaves.set(path, String(tree));
-  Object.entries(tree).forEach(([name, branch]) => flatten(branch, path ? `${path}.${name}` : name, leaves));
-  return leaves;
-}
-
-/** Text that is JSON counts by its fields. @param {Value} value */
-function leavesOf(value) {
+/** Text that is JSON counts by its fields. @param {Value} value @returns {unknown} */
+function treeOf(value) {
   const text = textOf(value);
   try {
-    return flatten(/^\s*[{[]/.test(text) ? JSON.parse(text) : text, "", new Map());
+    return /^\s*[{[]/.test(text) ? JSON.parse(text) : text;
   } catch {
-    return new Map([["", text]]);
+    return text;
   }
+}
+
+/** @param {unknown[]} a @param {unknown[]} b */
+function listChange(a, b) {
+  const [before, after] = [a, b].map((list) => new Set(list.map((item) => JSON.stringify(item))));
+  const [added, removed] = [[after, before], [before, after]].map(([these, others]) => [...these].filter((item) => !others.has(item)).length);
+  return [added && `${added} added`, removed && `${removed} removed`].filter(Boolean).join(" and ") || `${a.length} → ${b.length} items`;
+}
+
+/** @param {any} a @param {any} b @param {string} path @returns {string[]} */
+function changesOf(a, b, path) {
+  const name = path && `${clip(path, 60)}: `;
+  const both = (/** @type {(tree: any) => boolean} */ is) => (a !== undefined || b !== undefined) && [a, b].every((tree) => tree === undefined || is(tree));
+  if (both(Array.isArray) && (a?.length ?? 0) !== (b?.length ?? 0)) return [name + listChange(a ?? [], b ?? [])];
+  if (both((tree) => tree !== null && typeof tree === "object")) {
+    return Object.keys({ ...a, ...b }).flatMap((field) => changesOf(a?.[field], b?.[field], path ? `${path}.${field}` : field));
+  }
+  const word = (/** @type {unknown} */ leaf) => leaf === undefined || leaf === "" ? "none" : clip(typeof leaf === "string" ? leaf : JSON.stringify(leaf), 30);
+  return a === b ? [] : [`${name}${word(a)} → ${word(b)}`];
 }
 
 /** What a change did, in a few words: "max: 500 → 50". @param {Value} before @param {Value} after */
 export function summary(before, after) {
-  const [a, b] = [before, after].map(leavesOf);
-  const changed = [...new Set([...a.keys(), ...b.keys()])].filter((path) => a.get(path) !== b.get(path));
-  const word = (/** @type {string | undefined} */ leaf) => leaf ? clip(leaf, 30) : "none";
-  const shown = changed.slice(0, 2).map((path) => `${path && `${clip(path, 60)}: `}${word(a.get(path))} → ${word(b.get(path))}`);
-  return shown.join(", ") + (changed.length > 2 ? ` and ${changed.length - 2} more` : "");
+  const changes = changesOf(treeOf(before), treeOf(after), "");
+  return changes.slice(0, 2).join(", ") + (changes.length > 2 ? `, and ${changes.length - 2} more` : "");
 }
