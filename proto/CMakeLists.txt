@@ -102,6 +102,7 @@ chassis_proto(TARGET draft_proto_envoy_messages SERVICES LIBS draft_proto_rpc_st
     envoy/extensions/filters/http/compressor/v3/compressor.proto
     envoy/extensions/filters/http/cors/v3/cors.proto
     envoy/extensions/filters/http/ext_authz/v3/ext_authz.proto
+    envoy/extensions/filters/http/header_mutation/v3/header_mutation.proto
     envoy/extensions/filters/http/local_ratelimit/v3/local_rate_limit.proto
     envoy/extensions/filters/http/router/v3/router.proto
     envoy/extensions/filters/http/stateful_session/v3/stateful_session.proto

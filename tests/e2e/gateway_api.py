@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """What the Gateway API asks of routes beyond their defaults, in a real HAProxy."""
 import json
+import os
 import socket
 import ssl
 import sys
@@ -10,7 +11,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import lib  # noqa: F401
 from door import Door
-from e2e import check, dctl, dctl_ok, main, run
+from e2e import check, dctl, dctl_ok, main, run, wait_for
 from probed import register
 from routing import xds_bootstrap
 
@@ -53,6 +54,7 @@ class Guard(BaseHTTPRequestHandler):
         "page": b"403 Forbidden\r\ncontent-length: 99999\r\n\r\n" + b"x" * 99999,
         "closing": b"403 Forbidden\r\nconnection: close\r\n\r\nbye",
         "broken": b"500 Oops\r\ncontent-length: 0\r\n\r\n",
+        "drip": b"403 Forbidden\r\ncontent-length: 13000\r\n\r\n",
         "cut": b"200 OK\r\nx-user: ",
         None: b"401 Unauthorized\r\nwww-authenticate: Basic\r\ncontent-length: 3\r\n\r\nwho"}
 
@@ -63,6 +65,8 @@ class Guard(BaseHTTPRequestHandler):
         if self.headers["authorization"] == "hang":
             self.server.over.wait()
         self.wfile.write(b"HTTP/1.1 " + self.ANSWERS[self.headers["authorization"]])
+        while self.headers["authorization"] == "drip" and not self.server.over.wait(0.02):
+            self.wfile.write(b"x")
 
     do_PATCH = do_POST = do_GET
 
@@ -199,7 +203,7 @@ def an_authorization_server_decides(running):
     def ask(path, who, method="GET", body=None, **headers):
         return door.ask(path, method, {**({"authorization": who} if who else {}), **headers}, body=body)
 
-    forged = {"x-user": "root", "x-fuse-backend": "none", "cookie": "c=1"}
+    forged = {"x-user": "root", "X_User": "root", "x-fuse-backend": "none", "cookie": "c=1"}
     seen = ask("/app/x?q", "ann", "POST", b"secret", **forged).json
     check((seen["path"], seen["headers"]["x-user"], seen["headers"]["x-role"], "x-other" in seen["headers"])
           == ("/in/x?q", ["ann"], ["a", "b"], False), f"the named headers are copied: {seen}")
@@ -209,11 +213,12 @@ def an_authorization_server_decides(running):
           f"the server gets {guard.seen[-1]}")
     check({"filter": "external_auth", "text": f"guard must answer 200 to POST {path}"}
           in door.explain("/app/x?q", "POST")["effects"], "explained")
-    check("x-user" not in ask("/app", "nameless", **forged).json["headers"], "a client cannot forge one")
+    check(not {"x-user", "x_user"} & set(ask("/app", "nameless", **forged).json["headers"]),
+          "a client cannot forge one, in either spelling")
     check(len(ask("/app", "large", "POST", b"x" * 99999).json["headers"]["x-user"][0]) == 6000, "a large one")
-    seen = ask("/all", "ann").json["headers"]
-    check(seen["x-other"] == ["1"] and "content-type" not in seen and len(with_tls.seen) == 1,
-          "all of them, from a server with TLS, which is asked once")
+    seen = ask("/all", "ann", x_other="2").json["headers"]
+    check(seen["x-other"] == ["1"] and not {"content-type", "x_other"} & set(seen)
+          and len(with_tls.seen) == 1, "all of them, from a server with TLS, which is asked once")
     for body in (b"b" * 30000, iter([b"b" * 10000] * 3)):
         check(ask("/body", "ann", "POST", body).status == 200 and guard.seen[-1][3] == b"b" * 30000,
               "the server gets the body")
@@ -232,11 +237,32 @@ def an_authorization_server_decides(running):
     check([ask(*a).status for a in (("/app", "broken"), ("/app", "cut"), ("/slow", "hang"),
                                     ("/nobody", "ann"), ("/grpc", "ann"))] == [503] * 5,
           "every failure closes the route")
+    check(ask("/slow", "drip").status in (403, 503), "the timeout also ends an answer that comes slowly")
     check(ask("/app", None, "OPTIONS", origin="http://b.test",
               **{"access-control-request-method": "PUT"}).status == 200, "a preflight needs no login")
     check(len(door.web.paths) == served, "none of those has reached the target")
     done = dctl(door.fuse.address, "routes", "add", "g", "-s", "web", "--auth", "guard", "--auth-grpc")
     check(done.code == 0 and "external_auth.grpc: HAProxy cannot" in done.err, "a warning of gRPC")
+
+
+def a_quarantined_route_stays_closed(running):
+    program = f"{running.directory('program')}/haproxy"
+    with open(program, "w") as file:
+        file.write('#!/bin/sh\nfor a; do [ -f "$a" ] && grep -q x-refused "$a" && echo no >&2 && exit 1\n'
+                   'done\nPATH=$PATH:/usr/sbin exec haproxy "$@"\n')
+    os.chmod(program, 0o755)
+    door = Door(running, f"--fuse.haproxy.program={program}")
+    door.old_worker_accepts = lambda: False  # HAProxy is never in sync while it lacks a route
+    door.add({"name": "pages"},
+             {"name": "admin", "match": {"path_prefix": "/admin"}, "external_auth": {"service": "guard"},
+              "request_headers": {"set": {"x-refused": "1"}}})
+    check([door.ask(path).status for path in ("/admin/x", "/x")] == [503, 200] and door.web.paths == ["/x"],
+          "no other route takes its requests")
+    wait_for("the quarantine", lambda: "its requests get 503" in dctl(
+        door.fuse.address, "routes", "get", "admin").out, 60)
+    door.add()
+    check(door.ask("/admin").body == b"the route is quarantined\n"
+          and door.explain("/admin")["winner"] == "admin", "nor when the quarantine is stored")
 
 
 def a_proxyless_client_cannot_pass_an_authorization_server(running):
@@ -276,4 +302,5 @@ def streams_stay_open_while_routes_change(running):
 
 
 main(precedence_and_fallback, filters_of_targets, an_authorization_server_decides,
-     a_proxyless_client_cannot_pass_an_authorization_server, streams_stay_open_while_routes_change)
+     a_quarantined_route_stays_closed, a_proxyless_client_cannot_pass_an_authorization_server,
+     streams_stay_open_while_routes_change)

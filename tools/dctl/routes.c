@@ -106,7 +106,9 @@ static void print_quarantines(struct dctl *d, const route_state *s)
         const Draft__Routing__V1__Quarantine *q = s->quarantines[i];
         dctl_printf(d->out, "quarantined in group '%s': version %llu", q->group,
                     (unsigned long long)q->version);
-        if (q->instead != 0) {
+        if (s->route != NULL && s->route->external_auth != NULL) {
+            fputs(", its requests get 503\n", d->out);
+        } else if (q->instead != 0) {
             dctl_printf(d->out, ", instead it has version %llu\n", (unsigned long long)q->instead);
         } else {
             fputs(", it has no such route\n", d->out);

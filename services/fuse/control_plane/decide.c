@@ -142,6 +142,14 @@ static void say(struct explain *x, const struct fuse_entry *entry, enum fuse_out
     chassis_buf_clear(&x->reason);
 }
 
+/* A closed form has the rank of its route. */
+static const struct fuse_entry *ranked(const struct explain *x, const struct fuse_entry *entry)
+{
+    return entry->route->closed == entry->route
+               ? fuse_model_route(fuse_snapshot_model(x->snapshot), entry->route->name)
+               : entry;
+}
+
 /* Explains one candidate of the chosen host. The winner is included even if there are too many. */
 static bool say_entry(const struct fuse_entry *entry, void *data)
 {
@@ -162,7 +170,7 @@ static bool say_entry(const struct fuse_entry *entry, void *data)
     } else if (fuse_look_matches(&x->look, entry->route, &x->reason)) {
         CHASSIS_ASSERT(winner != NULL);
         chassis_buf_printf(&x->reason, "would match, but '%s' comes first: ", winner->route->name);
-        fuse_order_reason(winner, entry, &x->reason);
+        fuse_order_reason(ranked(x, winner), ranked(x, entry), &x->reason);
         say(x, entry, FUSE_LATER);
     } else {
         say(x, entry, FUSE_NO_MATCH);
@@ -186,7 +194,9 @@ static bool not_here(struct explain *x, const struct fuse_entry *entry)
         const struct fuse_entry *instead = fuse_snapshot_replacement(x->snapshot, name);
         chassis_buf_printf(&x->reason, "quarantined: a proxy of node group '%s' refused it; ",
                            group);
-        if (instead != NULL) {
+        if (route->closed != NULL) {
+            chassis_buf_append_str(&x->reason, "it has external_auth, so its requests get 503");
+        } else if (instead != NULL) {
             chassis_buf_printf(&x->reason, "the group has version %llu instead",
                                (unsigned long long)instead->version);
         } else {

@@ -12,6 +12,16 @@ const struct fuse_filters fuse_no_filters = {
     .sticky = {.cookie = ""},
 };
 
+const struct fuse_filters fuse_closed_filters = {
+    .rewrite_host = "",
+    .rewrite_path = {.text = ""},
+    .redirect = {.scheme = "", .host = "", .path = {.text = ""}},
+    .respond = {.status = 503, .body = "the route is quarantined\n", .content_type = "text/plain"},
+    .cors = {.methods = "", .headers = "", .expose_headers = ""},
+    .rate_limit = {.header = ""},
+    .sticky = {.cookie = ""},
+};
+
 const char *const fuse_compressed_types[FUSE_COMPRESSED_TYPES] = {
     "text/html",        "text/plain",
     "text/css",         "text/csv",
@@ -24,7 +34,7 @@ const char *const fuse_compressed_types[FUSE_COMPRESSED_TYPES] = {
 
 void fuse_filters_free(const struct fuse_filters *filters)
 {
-    if (filters != NULL && filters != &fuse_no_filters) {
+    if (filters != NULL && filters != &fuse_no_filters && filters != &fuse_closed_filters) {
         struct fuse_filters *own = (struct fuse_filters *)(uintptr_t)filters;
         chassis_arena_fini(&own->arena);
         free(own);

@@ -102,7 +102,9 @@ struct fuse_filters {
 };
 /* Of every route that has none. */
 extern const struct fuse_filters fuse_no_filters;
-/* NULL and fuse_no_filters are fine. */
+/* Of a route's closed form: the answer 503. */
+extern const struct fuse_filters fuse_closed_filters;
+/* NULL and those two are fine. */
 void fuse_filters_free(const struct fuse_filters *filters);
 
 /* True if the proxy answers in the place of target i. */

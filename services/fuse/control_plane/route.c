@@ -107,7 +107,7 @@ static void copy_parts(struct copy *c, struct fuse_route *r)
     copy_text(c, &r->hash_name);
 }
 
-struct fuse_route *fuse_route_new(const struct fuse_route *from)
+static struct fuse_route *copy_route(const struct fuse_route *from)
 {
     struct copy c = {0};
     struct fuse_route measured = *from;
@@ -127,7 +127,55 @@ struct fuse_route *fuse_route_new(const struct fuse_route *from)
         route->path = "/";
     }
     route->filters = route->filters != NULL ? route->filters : &fuse_no_filters;
+    route->closed = NULL;
     route->refs = 1;
+    return route;
+}
+
+/* A regular expression may be what a proxy has refused, so the closed form matches without any. Envoy
+ * needs one for an inverted query parameter too. */
+static struct fuse_route *closed_form(const struct fuse_route *route)
+{
+    struct fuse_named_match headers[FUSE_LIST_MAX + 1], queries[FUSE_LIST_MAX];
+    bool by_regex = route->path_kind == FUSE_PATH_REGEX;
+    struct fuse_route draft = {
+        .name = route->name,
+        .host = route->host,
+        .path_kind = by_regex ? FUSE_PATH_PREFIX : route->path_kind,
+        .path = by_regex ? "/" : route->path,
+        .grpc = route->grpc,
+        .by_segments = route->by_segments,
+        .methods = route->methods,
+        .n_methods = route->n_methods,
+        .headers = headers,
+        .queries = queries,
+        .gateway_api = route->gateway_api,
+        .priority = route->priority,
+        .filters = &fuse_closed_filters,
+        .listeners = route->listeners,
+        .n_listeners = route->n_listeners,
+        .groups = route->groups,
+        .n_groups = route->n_groups,
+    };
+    for (unsigned i = 0; i < route->n_headers; i++) {
+        if (route->headers[i].value.kind != FUSE_MATCH_REGEX) {
+            headers[draft.n_headers++] = route->headers[i];
+        }
+    }
+    for (unsigned i = 0; i < route->n_queries; i++) {
+        if (route->queries[i].value.kind != FUSE_MATCH_REGEX && !route->queries[i].value.invert) {
+            queries[draft.n_queries++] = route->queries[i];
+        }
+    }
+    struct fuse_route *closed = copy_route(&draft);
+    closed->closed = closed;
+    return closed;
+}
+
+struct fuse_route *fuse_route_new(const struct fuse_route *from)
+{
+    struct fuse_route *route = copy_route(from);
+    route->closed = route->filters->auth != NULL ? closed_form(route) : NULL;
     return route;
 }
 
@@ -162,6 +210,7 @@ void fuse_route_unref(const struct fuse_route *route)
     uint32_t before = __atomic_fetch_sub(&r->refs, 1, __ATOMIC_ACQ_REL);
     CHASSIS_ASSERT(before != 0);
     if (before == 1) {
+        fuse_route_unref(r->closed != r ? r->closed : NULL);
         fuse_route_free_parts(r);
         free(r);
     }

@@ -5,7 +5,7 @@
  * lower case, IP addresses in their shortest form.
  * Threads: any; the reference count is atomic.
  * Ownership: every owner calls fuse_route_unref. A route is one allocation, apart from its regular
- * expressions and its filters. */
+ * expressions, its filters and its closed form. */
 #ifndef FUSE_CONTROL_PLANE_ROUTE_H
 #define FUSE_CONTROL_PLANE_ROUTE_H
 
@@ -131,6 +131,9 @@ struct fuse_route {
     /* The user wrote the only target as `endpoint`, or headers[0] as HeaderMatchOptions. The route
      * is shown in the same form. */
     bool by_endpoint, by_header_option;
+    /* If the route has an authorization server: what a proxy gets while the route is withheld, so that
+     * no other route takes its requests. That one answers 503, and is its own `closed`. Else NULL. */
+    struct fuse_route *closed;
     struct chassis_view encoded; /* the Route message, defaults filled in */
     uint32_t refs;               /* private to route.c */
 };

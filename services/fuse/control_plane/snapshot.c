@@ -8,6 +8,7 @@
 
 struct override {
     struct fuse_entry instead; /* route NULL = no replacement */
+    struct fuse_entry closed;  /* borrows from the model's entry; see closed_entry */
     struct fuse_tree_node node;
     char texts[]; /* name, actor */
 };
@@ -119,12 +120,22 @@ static bool visible(const struct fuse_snapshot *snapshot, const struct fuse_entr
            (listener == NULL || fuse_route_on_listener(route, listener));
 }
 
+/* The model may have changed since the override was made, so this is filled in at each use. */
+static const struct fuse_entry *closed_entry(struct override *o, const struct fuse_entry *newest)
+{
+    o->closed = *newest;
+    o->closed.route = newest->route->closed;
+    return &o->closed;
+}
+
 const struct fuse_entry *fuse_snapshot_route(const struct fuse_snapshot *snapshot, const char *name)
 {
     const struct fuse_entry *entry = fuse_model_route(snapshot->model, name);
-    const struct override *o = override_of(snapshot, name);
+    struct override *o = override_of(snapshot, name);
     if (entry != NULL && o != NULL) {
-        entry = o->instead.route != NULL ? &o->instead : NULL;
+        entry = entry->route->closed != NULL ? closed_entry(o, entry)
+                : o->instead.route != NULL   ? &o->instead
+                                             : NULL;
     }
     return entry != NULL && visible(snapshot, entry, NULL) ? entry : NULL;
 }
@@ -155,7 +166,8 @@ static const struct fuse_entry *own_next(struct merge *m)
     while (m->own != NULL && m->at_own < m->own->n_entries) {
         const struct fuse_entry *entry = m->own->entries[m->at_own];
         if (visible(m->snapshot, entry, m->listener) &&
-            override_of(m->snapshot, entry->route->name) == NULL) {
+            (entry->route->closed != NULL ||
+             override_of(m->snapshot, entry->route->name) == NULL)) {
             return entry;
         }
         m->at_own++;
@@ -167,8 +179,9 @@ static const struct fuse_entry *replaced_next(struct merge *m)
 {
     while (m->replaced != NULL && m->at_replaced < m->replaced->n_entries) {
         const struct fuse_entry *entry = m->replaced->entries[m->at_replaced];
-        if (visible(m->snapshot, entry, m->listener) &&
-            fuse_model_route(m->snapshot->model, entry->route->name) != NULL) {
+        const struct fuse_entry *newest = fuse_model_route(m->snapshot->model, entry->route->name);
+        if (visible(m->snapshot, entry, m->listener) && newest != NULL &&
+            newest->route->closed == NULL) {
             return entry;
         }
         m->at_replaced++;
@@ -180,8 +193,10 @@ static const struct fuse_entry *merge_next(struct merge *m)
 {
     const struct fuse_entry *a = own_next(m), *b = replaced_next(m);
     if (b == NULL || (a != NULL && fuse_order(a, b) < 0)) {
+        struct override *o =
+            a != NULL && a->route->closed != NULL ? override_of(m->snapshot, a->route->name) : NULL;
         m->at_own++;
-        return a;
+        return o != NULL ? closed_entry(o, a) : a;
     }
     m->at_replaced++;
     return b;

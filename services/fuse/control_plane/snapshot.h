@@ -1,6 +1,7 @@
 /* The model as one node group (and one listener) sees it. Routes for other groups are omitted. A
- * quarantined route is replaced by the group's previous version, or is absent. A snapshot is not a
- * copy: it follows the model.
+ * quarantined route is replaced by the group's previous version, or is absent. But if its newest
+ * version has an authorization server, the group sees that version's closed form (route.h), at the same
+ * rank. A snapshot is not a copy: it follows the model.
  *
  * Threads: as the model's. Ownership: a snapshot references its replacements. */
 #ifndef FUSE_CONTROL_PLANE_SNAPSHOT_H

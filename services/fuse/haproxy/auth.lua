@@ -117,24 +117,37 @@ local function read_body(socket, headers, room)
     return #bytes <= room and table.concat(bytes) or nil
 end
 
+--- CGI and its heirs read "x_user" as "x-user".
+---@param text string
+---@return string
+local function dashed(text)
+    return (text:gsub("_", "-"))
+end
+
 --- A named header never comes from the client. False if a header does not fit into the request.
 ---@param headers Headers
 ---@param copied string
 ---@return boolean
 local function copy_headers(txn, headers, copied)
+    local added, replaced = {}, {}
     for name in copied:gmatch("[^,]+") do
-        txn.http:req_del_header(name)
+        replaced[dashed(name)] = true
     end
-    local added = {}
     for name, values in pairs(headers) do
         local foreign = is_of_connection(name) or name:find("^content%-")
             or has(",host,x-forwarded-for,x-draft-proxy,", name)
         if has(copied, name) or (copied == ",*," and not foreign) then
+            added[name], replaced[dashed(name)] = #values, true
+        end
+    end
+    for name in pairs(headers_of(txn)) do
+        if replaced[dashed(name)] then
             txn.http:req_del_header(name)
-            for _, value in ipairs(values) do
-                txn.http:req_add_header(name, value)
-            end
-            added[name] = #values
+        end
+    end
+    for name in pairs(added) do
+        for _, value in ipairs(headers[name]) do
+            txn.http:req_add_header(name, value)
         end
     end
     local now = headers_of(txn)
@@ -161,17 +174,46 @@ local function refuse(txn, status, headers, body)
     txn:done(reply)
 end
 
+---@return number
+local function now_ms()
+    local now = core.now()
+    return now.sec * 1000.0 + now.usec / 1000
+end
+
+--- A socket's own timeout begins again with each byte that it gets.
+---@param ms number
+---@return table
+local function reader_for(socket, ms)
+    local deadline = now_ms() + ms
+    local reader = {}
+    function reader.receive(_, what)
+        if what == "*l" then
+            return now_ms() < deadline and socket:receive(what) or nil
+        end
+        local bytes = {}
+        for i = 1, what do
+            bytes[i] = now_ms() < deadline and socket:receive(1)
+            if not bytes[i] then
+                return nil
+            end
+        end
+        return table.concat(bytes)
+    end
+    return reader
+end
+
 local function authorize(txn, address, backend, prefix, sent, copied, with_body, timeout_ms)
     local request = request_of(txn, backend, prefix, sent, with_body == "body" and txn.sf:req_body() or "")
     local socket = core.tcp()
     socket:settimeout(tonumber(timeout_ms) / 1000)
+    local reader = reader_for(socket, tonumber(timeout_ms))
     local status, headers, bytes, body
     if socket:connect(address) and socket:send(request) then
-        status, headers, bytes = read_head(socket)
+        status, headers, bytes = read_head(reader)
     end
     local refused = status and status ~= 200 and status < 500
     if refused and txn.sf:method() ~= "HEAD" and status ~= 204 and status ~= 304 then
-        body = read_body(socket, headers, ANSWER_BYTES_MAX - bytes)
+        body = read_body(reader, headers, ANSWER_BYTES_MAX - bytes)
     end
     socket:close()
     if refused then

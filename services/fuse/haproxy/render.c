@@ -115,6 +115,9 @@ static bool add_route(const struct fuse_entry *entry, void *data)
     struct render *r = data;
     const struct fuse_route *route = entry->route;
     if (r->options->hidden != NULL && r->options->hidden(entry, r->options->data)) {
+        route = route->closed;
+    }
+    if (route == NULL) {
         return true;
     }
     bool split = route->strict_weights || route->filters->of_targets != NULL, is_new = false;

@@ -24,7 +24,7 @@ struct fuse_plan_options {
     const char *directory;    /* absolute: where its sockets are */
     unsigned max_connections; /* of clients; 0 = bounded by the open file limit */
     bool reports;             /* of the requests of all listeners, not only of those with a log */
-    /* Returns true to omit a route. NULL = omit none. */
+    /* Returns true to omit a route. One with a closed form gets that. NULL = omit none. */
     bool (*hidden)(const struct fuse_entry *entry, void *data);
     void *data;
 };

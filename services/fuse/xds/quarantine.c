@@ -147,6 +147,7 @@ void fuse_quarantine_add(struct fuse_group *group, const struct fuse_entry *reje
         forget(old);
     }
     struct quarantine *q = quarantine_new(xds, group->name, rejected->route->name);
+    instead = rejected->route->closed == NULL ? instead : NULL; /* see snapshot.h */
     q->version = rejected->version;
     q->instead = instead != NULL ? instead->version : 0;
     if (instead != NULL) {

@@ -61,7 +61,9 @@ function describe(root) {
 const newer = [
   "local_ratelimit.v3.LocalRateLimit.rate_limits", "local_ratelimit.v3.LocalRateLimit.max_dynamic_descriptors",
   "ext_authz.v3.CheckSettings.grpc_service", "ext_authz.v3.CheckSettings.http_service",
-].map((name) => `.envoy.extensions.filters.http.${name}`);
+].map((name) => `.envoy.extensions.filters.http.${name}`).concat(
+  ["remove_on_match", "RemoveOnMatch", "RemoveOnMatch.key_matcher"]
+    .map((name) => `.envoy.config.common.mutation_rules.v3.HeaderMutation.${name}`));
 
 // What ours says and the truth does not, as text.
 function differences(mine, truth) {

@@ -231,6 +231,40 @@ static void a_route_names_its_authorization_server(void **state)
     assert_lacks(world_json(FUSE_ENDPOINTS, "route/closed"), "address");
 }
 
+static void a_client_cannot_set_the_headers_of_the_server(void **state)
+{
+    assert_has(put("default",
+                   TO_WEB ",'externalAuth':{'service':'guard','requestHeaders':['cookie'],"
+                          "'responseHeaders':['X-User','authorization','cookie','role']}"),
+               "'requestMutations':[{'removeOnMatch':{'keyMatcher':{'safeRegex':{'regex':"
+               "'x[-_]user'}}}},{'remove':'role'}]");
+    assert_lacks(
+        put("default", TO_WEB ",'externalAuth':{'service':'guard','responseHeaders':['*']}"),
+        "header_mutation");
+}
+
+static void a_withheld_route_with_a_server_is_closed(void **state)
+{
+    world_put_json(1, "{'name':'a','match':{'host':'h','path':'/a'}," TO_WEB "}");
+    world_put_json(2, "{'name':'rest','match':{'host':'h'}," TO_WEB "}");
+    fuse_snapshot_override(world.snapshot, "a", fuse_snapshot_route(world.snapshot, "a"));
+    fuse_snapshot_override(world.snapshot, "new", NULL);
+    world_put_json(3, "{'name':'a','match':{'host':'h','path':'/"
+                      "a','headerMatches':[{'name':'x','value':{'regex':'y+'}}]},"
+                      "'externalAuth':{'service':'guard'}," TO_WEB "}");
+    world_put_json(4, "{'name':'new','match':{'host':'h','regex':'/"
+                      "n+'},'externalAuth':{'service':'guard'}," TO_WEB "}");
+    assert_json(world_match("listener/default", 0, 0), "{'path':'/a'}");
+    assert_int_equal(world_route_of("listener/default", 0, 0)->direct_response->status, 503);
+    assert_string_equal(route_name("listener/default", 0, 1), "rest"); /* the rank stays */
+    assert_json(world_match("listener/default", 0, 2), "{'prefix':'/'}");
+    assert_int_equal(world_route_of("listener/default", 0, 2)->direct_response->status, 503);
+    assert_json(world_action("h", 0, 0), "{'cluster':'route/closed'}");
+    assert_lacks(world_json(FUSE_ROUTES, "listener/default"), "guard");
+    fuse_snapshot_release(world.snapshot, "a");
+    assert_has(world_json(FUSE_ROUTES, "listener/default"), "guard");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -239,6 +273,8 @@ int main(void)
         TEST(targets_with_actions_get_routes),
         TEST(cors_holds_beside_a_redirect),
         TEST(a_route_names_its_authorization_server),
+        TEST(a_client_cannot_set_the_headers_of_the_server),
+        TEST(a_withheld_route_with_a_server_is_closed),
         TEST(prefixes_and_rewrites),
         TEST(redirects_and_answers),
         TEST(values_of_headers_stay_text),

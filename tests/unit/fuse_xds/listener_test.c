@@ -23,9 +23,12 @@
     "problem+json','application/xml','application/xhtml+xml','application/wasm','image/"           \
     "svg+xml']}}"
 #define IDLE_AUTH                                                                                  \
-    FILTER("ext_authz", "ExtAuthz")                                                                \
-    ",'grpcService':{'envoyGrpc':{'clusterName':'route/closed','authority':'closed'}},"            \
-    "'statusOnError':{'code':'ServiceUnavailable'},'transportApiVersion':'V3'},'disabled':true},"
+    FILTER("header_mutation", "HeaderMutation")                                                    \
+    "},'isOptional':true,'disabled':true}," FILTER(                                                \
+        "ext_authz", "ExtAuthz") ",'grpcService':{'envoyGrpc':{'clusterName':'route/"              \
+                                 "closed','authority':'closed'}},"                                 \
+                                 "'statusOnError':{'code':'ServiceUnavailable'},'"                 \
+                                 "transportApiVersion':'V3'},'disabled':true},"
 #define IDLE_FILTERS                                                                               \
     FILTER("cors", "Cors")                                                                         \
     "}}," FILTER("local_ratelimit", "LocalRateLimit") ",'statPrefix':'routes'}}," IDLE_AUTH        \

@@ -7,6 +7,7 @@
 #include "envoy/extensions/filters/http/compressor/v3/compressor.pb-c.h"
 #include "envoy/extensions/filters/http/cors/v3/cors.pb-c.h"
 #include "envoy/extensions/filters/http/ext_authz/v3/ext_authz.pb-c.h"
+#include "envoy/extensions/filters/http/header_mutation/v3/header_mutation.pb-c.h"
 #include "envoy/extensions/filters/http/local_ratelimit/v3/local_rate_limit.pb-c.h"
 #include "envoy/extensions/filters/http/stateful_session/v3/stateful_session.pb-c.h"
 #include "envoy/extensions/http/stateful_session/cookie/v3/cookie.pb-c.h"
@@ -36,6 +37,8 @@ static const ProtobufCMessageDescriptor *const inside_any[] = {
     &envoy__extensions__filters__http__cors__v3__cors_policy__descriptor,
     &envoy__extensions__filters__http__ext_authz__v3__ext_authz__descriptor,
     &envoy__extensions__filters__http__ext_authz__v3__ext_authz_per_route__descriptor,
+    &envoy__extensions__filters__http__header_mutation__v3__header_mutation__descriptor,
+    &envoy__extensions__filters__http__header_mutation__v3__header_mutation_per_route__descriptor,
     &envoy__extensions__filters__http__local_ratelimit__v3__local_rate_limit__descriptor,
     &envoy__extensions__filters__http__stateful_session__v3__stateful_session__descriptor,
     &envoy__extensions__filters__http__stateful_session__v3__stateful_session_per_route__descriptor,

@@ -2,7 +2,9 @@
  *
  * The route names the server. The filter's own one is a cluster that Envoy does not have, so an Envoy
  * that ignores the route's choice refuses the request. */
+#include "base/array.h"
 #include "envoy/extensions/filters/http/ext_authz/v3/ext_authz.pb-c.h"
+#include "envoy/extensions/filters/http/header_mutation/v3/header_mutation.pb-c.h"
 #include "fuse/xds/resources/filters.h"
 #include "fuse/xds/resources/names.h"
 
@@ -61,6 +63,64 @@ static MATCHER(ListStringMatcher) *
         list->patterns[list->n_patterns] = name;
     }
     return list;
+}
+
+#define MUTATION(NAME) ENVOY__CONFIG__COMMON__MUTATION_RULES__V3__HEADER_MUTATION__ACTION_##NAME
+typedef Envoy__Config__Common__MutationRules__V3__HeaderMutation Mutation;
+
+/* CGI and its heirs read "x_user" as "x-user". Envoy limits the size of an expression. */
+static Mutation *removal_of(const char *name, struct chassis_arena *arena)
+{
+    enum { IN_EXPRESSION_MAX = 48 };
+    Mutation *removal = ENVOY_NEW(arena, config__common__mutation_rules__v3__header_mutation);
+    if (strpbrk(name, "-_") == NULL || strlen(name) > IN_EXPRESSION_MAX) {
+        removal->action_case = MUTATION(REMOVE);
+        removal->remove = fuse_message_text(name);
+        return removal;
+    }
+    const char *regex = "";
+    for (char one[2] = ""; *name != '\0'; name++) {
+        one[0] = *name;
+        regex = chassis_arena_printf(arena, "%s%s", regex,
+                                     *name == '-' || *name == '_' ? "[-_]"
+                                                                  : fuse_match_quote(one, arena));
+    }
+    MATCHER(StringMatcher) *key = MATCHER_NEW(arena, string_matcher);
+    key->match_pattern_case = PATTERN(SAFE_REGEX);
+    key->safe_regex = MATCHER_NEW(arena, regex_matcher);
+    key->safe_regex->regex = fuse_message_text(regex);
+    removal->action_case = MUTATION(REMOVE_ON_MATCH);
+    removal->remove_on_match =
+        ENVOY_NEW(arena, config__common__mutation_rules__v3__header_mutation__remove_on_match);
+    removal->remove_on_match->key_matcher = key;
+    return removal;
+}
+
+static bool server_needs(const struct fuse_auth *auth, const char *name)
+{
+    static const char *const always[] = {"authorization", "x-forwarded-host", "x-forwarded-proto"};
+    return fuse_list_admits(always, ARRAY_LEN(always), name) ||
+           (auth->n_request_headers != 0 &&
+            fuse_list_admits(auth->request_headers, auth->n_request_headers, name));
+}
+
+const ProtobufCMessage *fuse_auth_removals(const struct fuse_auth *auth,
+                                           struct chassis_arena *arena)
+{
+    Envoy__Extensions__Filters__Http__HeaderMutation__V3__HeaderMutationPerRoute *to =
+        ENVOY_NEW(arena, extensions__filters__http__header_mutation__v3__header_mutation_per_route);
+    Mutation **removals =
+        chassis_arena_alloc(arena, (auth->n_response_headers + 1) * sizeof(void *));
+    size_t n = 0;
+    for (unsigned i = 0; i < auth->n_response_headers && !auth->copies_all; i++) {
+        if (!server_needs(auth, auth->response_headers[i])) {
+            removals[n++] = removal_of(auth->response_headers[i], arena);
+        }
+    }
+    to->mutations = ENVOY_NEW(arena, extensions__filters__http__header_mutation__v3__mutations);
+    to->mutations->request_mutations = removals;
+    to->mutations->n_request_mutations = n;
+    return n != 0 ? &to->base : NULL;
 }
 
 static AUTHZ(HttpService) *

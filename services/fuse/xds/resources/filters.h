@@ -40,6 +40,10 @@ const char *fuse_http_filters_origin(const char *origin, struct chassis_arena *a
 
 /* auth.c: the configurations of that HTTP filter */
 const ProtobufCMessage *fuse_auth_of_listener(struct chassis_arena *arena);
+/* For the filter header_mutation before it: removes the client's own copies of the headers that the
+ * server sets. NULL if there are none. */
+const ProtobufCMessage *fuse_auth_removals(const struct fuse_auth *auth,
+                                           struct chassis_arena *arena);
 const ProtobufCMessage *fuse_auth_off(struct chassis_arena *arena);
 const ProtobufCMessage *fuse_auth_of_route(const struct fuse_route *route,
                                            struct chassis_arena *arena);

@@ -3,6 +3,7 @@
 #include "envoy/extensions/compression/gzip/compressor/v3/gzip.pb-c.h"
 #include "envoy/extensions/filters/http/compressor/v3/compressor.pb-c.h"
 #include "envoy/extensions/filters/http/cors/v3/cors.pb-c.h"
+#include "envoy/extensions/filters/http/header_mutation/v3/header_mutation.pb-c.h"
 #include "envoy/extensions/filters/http/local_ratelimit/v3/local_rate_limit.pb-c.h"
 #include "envoy/extensions/filters/http/stateful_session/v3/stateful_session.pb-c.h"
 #include "envoy/extensions/http/stateful_session/cookie/v3/cookie.pb-c.h"
@@ -12,10 +13,13 @@
 #define FILTER_NEW(arena, name) ENVOY_NEW(arena, extensions__filters__http__##name)
 
 /* In the order of the chain. */
-enum filter { CORS, RATE_LIMIT, AUTH, STICKY, COMPRESS, N_FILTERS };
-static const char *const names[N_FILTERS] = {
-    "envoy.filters.http.cors", "envoy.filters.http.local_ratelimit", "envoy.filters.http.ext_authz",
-    "envoy.filters.http.stateful_session", "envoy.filters.http.compressor"};
+enum filter { CORS, RATE_LIMIT, REMOVALS, AUTH, STICKY, COMPRESS, N_FILTERS };
+static const char *const names[N_FILTERS] = {"envoy.filters.http.cors",
+                                             "envoy.filters.http.local_ratelimit",
+                                             "envoy.filters.http.header_mutation",
+                                             "envoy.filters.http.ext_authz",
+                                             "envoy.filters.http.stateful_session",
+                                             "envoy.filters.http.compressor"};
 
 enum { ALL = 1000000, RATE_KEYS_MAX = 100000 };
 
@@ -60,8 +64,11 @@ static FILTER(LocalRatelimit__V3__LocalRateLimit) * idle_rate_limit(struct chass
 void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_arena *arena)
 {
     const ProtobufCMessage *configs[N_FILTERS] = {
-        FILTER_NEW(arena, cors__v3__cors), &idle_rate_limit(arena)->base,
-        fuse_auth_of_listener(arena), FILTER_NEW(arena, stateful_session__v3__stateful_session),
+        FILTER_NEW(arena, cors__v3__cors),
+        &idle_rate_limit(arena)->base,
+        FILTER_NEW(arena, header_mutation__v3__header_mutation),
+        fuse_auth_of_listener(arena),
+        FILTER_NEW(arena, stateful_session__v3__stateful_session),
         idle_compressor(arena)};
     HTTP(HttpFilter) **filters = chassis_arena_alloc(arena, (N_FILTERS + 1) * sizeof(void *));
     for (unsigned i = 0; i < N_FILTERS; i++) {
@@ -70,7 +77,8 @@ void fuse_http_filters_add(HTTP(HttpConnectionManager) * http, struct chassis_ar
         filters[i]->config_type_case = http->http_filters[0]->config_type_case;
         filters[i]->typed_config = fuse_message_any(arena, configs[i]);
     }
-    filters[AUTH]->disabled = true;
+    filters[REMOVALS]->is_optional = true; /* an Envoy without it cannot ask a server either */
+    filters[REMOVALS]->disabled = filters[AUTH]->disabled = true;
     filters[N_FILTERS] = http->http_filters[0];
     http->http_filters = filters;
     http->n_http_filters = N_FILTERS + 1;
@@ -234,6 +242,7 @@ void fuse_http_filters_configure(ROUTE(Route) * to, const struct fuse_route *rou
     const ProtobufCMessage *configs[N_FILTERS] = {
         f->cors.n_origins != 0 ? cors_of(&f->cors, arena) : NULL,
         f->rate_limit.requests != 0 ? rate_limit_of(&f->rate_limit, arena) : NULL,
+        f->auth != NULL ? fuse_auth_removals(f->auth, arena) : NULL,
         f->auth != NULL ? fuse_auth_of_route(route, arena) : NULL,
         f->sticky.cookie[0] != '\0' ? sticky_of(&f->sticky, arena) : NULL,
         f->compress ? compression_on(arena) : NULL};

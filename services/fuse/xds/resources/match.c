@@ -286,7 +286,7 @@ unsigned fuse_match_pieces(const struct fuse_route *route, enum fuse_audience au
     bool forwards = route->http2 && route->prefix_rewrite[0] == '\0' && route->n_targets != 0 &&
                     f->rewrite_path.kind == FUSE_PATH_STAYS && f->rewrite_host[0] == '\0' &&
                     f->actions == NULL;
-    bool followed = (forwards || f->auth != NULL) && route->n_listeners == 0 &&
+    bool followed = (forwards || route->closed != NULL) && route->n_listeners == 0 &&
                     route->n_queries == 0 &&
                     fuse_list_admits(route->methods, route->n_methods, "POST") &&
                     may_be_grpc_path(route) && n_inverted <= INVERTED_MAX;

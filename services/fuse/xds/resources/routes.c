@@ -180,7 +180,7 @@ static void append_forward(struct building *b, const struct fuse_route *route,
 {
     struct variant v = {.route = route, .match = *match, .side_effects = side_effects};
     if (b->audience == FUSE_FOR_PROXYLESS) {
-        v.kind = route->filters->auth != NULL ? CLOSED : AS_IT_IS;
+        v.kind = route->closed != NULL ? CLOSED : AS_IT_IS;
         append_variant(b, v, arena);
     } else if (route->filters->actions != NULL) {
         append_each_target(b, v, arena);
