@@ -210,7 +210,7 @@ def each_right_holds_for_its_names_until_it_is_revoked(running):
 def streams_end(p, ann, operator):
     b, cat, fuse = p.blueprint, p.catalyst, p.fuse
     rights = ["READ_RECORDS orders*", "FIND_SERVICES *", "REGISTER_SERVICES worker", "PRODUCE_STREAMS orders",
-              "CONSUME_STREAMS orders", "READ_ROUTES *", "CONSUME_STREAMS orders2"]
+              "CONSUME_STREAMS orders", "READ_ROUTES *", "CALL_SERVICES orders", "CONSUME_STREAMS orders2"]
     p.change("ann", grant=rights)
     identity = sd_pb.InitializeResponse.FromString(
         ann.call(b, f"{SD}/Initialize", {"name": "worker", "nonce": "w" * 16})[1]).process_identity
@@ -231,6 +231,7 @@ def streams_end(p, ann, operator):
                                template(stream="orders", start="earliest")),
         "a member": ann.open(cat, f"{GROUPS}/Join", {"stream": "orders", "group": "g", "create": {}}, True),
         "a proxy": proxy,
+        "a stream on a worker": ann.open(p.members[-2], "examples.counter.v1.CounterService/Watch"),
     }
     filtered = {"a watch of all services": ann.open(b, f"{SD}/Watch", {}),
                 "a watch of routes": ann.open(fuse, f"{ROUTING}/Watch", {})}

@@ -17,6 +17,7 @@ add_custom_command(OUTPUT ${files}
 set_source_files_properties(${out}/${contract}.pb-c.c ${out}/${contract}.chassis.c
     PROPERTIES COMPILE_OPTIONS -w)
 chassis_service(NAME blueprint_next SOURCES ${files}
-    LIBS draft_proto_service_discovery draft_proto_raft draft_proto_routing draft_proto_certificates)
+    LIBS draft_proto_service_discovery draft_proto_raft draft_proto_routing draft_proto_certificates
+        draft_proto_access draft_proto_history)
 target_include_directories(blueprint_next SYSTEM BEFORE PRIVATE ${out})
 target_compile_options(blueprint_next PRIVATE -O0)

@@ -33,18 +33,16 @@ static struct access_rules *parse_stored(struct replica_change *change)
 const struct access_rules *bp_rules_of(struct replica_change *change)
 {
     struct bp_rules *cache = change->data;
-    if (cache != NULL && cache->none) {
-        return NULL;
-    }
-    uint64_t revision = replica_change_counter(change, BP_COUNTER_ACCESS);
-    if (revision == 0) {
-        if (cache != NULL) {
-            cache->none = true;
+    if (cache == NULL) {
+        if (replica_change_counter(change, BP_COUNTER_ACCESS) != 0) {
+            replica_change_damaged("there are access rules, but the schema has no place for them");
         }
         return NULL;
     }
-    if (cache == NULL) {
-        replica_change_damaged("there are access rules, but the schema has no place for them");
+    uint64_t revision = cache->none ? 0 : replica_change_counter(change, BP_COUNTER_ACCESS);
+    if (revision == 0) {
+        cache->none = true;
+        return NULL;
     }
     if (cache->revision != revision) {
         access_rules_free(cache->parsed);
