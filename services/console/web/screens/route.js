@@ -111,7 +111,9 @@ function quarantineNotices({ route, quarantines = [] }, versions) {
   const offer = (/** @type {string | undefined} */ to) => to && action(`Roll back to v${to}`, () => rollBack(route.name, to));
   return quarantines.map(({ group, version, instead, proxy = "", text = "", time: since }) => notice("bad",
     h("strong", {}, `v${version} is quarantined`, group && ` for the group ${clip(group, 100)}`), " since ", time(since), ". ",
-    instead ? `These proxies still use v${instead}.` : "These proxies do not have the route.", ` ${clip(proxy, 100)} said:`,
+    route.externalAuth ? "These proxies answer its requests with 503, because it has an authorization server."
+      : instead ? `These proxies still use v${instead}.` : "These proxies do not have the route.",
+    ` ${clip(proxy, 100)} said:`,
     h("div.said", {}, code(text, `What ${clip(proxy, 100)} said`)),
     offer(instead ?? before)));
 }

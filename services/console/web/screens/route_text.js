@@ -11,7 +11,7 @@
  *   redirect?: {status?: number, scheme?: string, host?: string, port?: number, path?: string, prefix?: string}}} Answer of the proxy itself
  */
 /** @typedef {Answer & {service?: string, host?: string, port?: number, weight?: number}} Target */
-/** @typedef {Answer & {name: string, match?: Match, endpoint?: Target, targets?: Target[], enableHttp2?: boolean, priority?: number}} Route */
+/** @typedef {Answer & {name: string, match?: Match, endpoint?: Target, targets?: Target[], enableHttp2?: boolean, priority?: number, externalAuth?: object}} Route */
 
 /** The fields that the functions below, or the screen, show by themselves. */
 const NOT_FILTERS = ["name", "match", "endpoint", "targets", "enableHttp2", "priority"];
