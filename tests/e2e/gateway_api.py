@@ -198,7 +198,8 @@ def an_authorization_server_decides(running):
         "nobody": {"service": "nobody"}, "grpc": {**guard.target, "grpc": True}}
     door.add(*({"name": name, "match": {"path_prefix": f"/{name}"}, "external_auth": auth,
                 "rewrite": {"prefix": "/in"}, "cors": {"origins": ["*"]},
-                **({"timeout": "60s"} if name == "all" else {})} for name, auth in servers.items()))
+                **({"timeout": "60s"} if name == "all" else {})} for name, auth in servers.items()),
+             {"name": "pages"}, {"name": "open", "match": {"host": "open.test"}})
 
     def ask(path, who, method="GET", body=None, **headers):
         return door.ask(path, method, {**({"authorization": who} if who else {}), **headers}, body=body)
@@ -240,8 +241,19 @@ def an_authorization_server_decides(running):
     check(ask("/slow", "drip").status in (403, 503), "the timeout also ends an answer that comes slowly")
     check(ask("/app", None, "OPTIONS", origin="http://b.test",
               **{"access-control-request-method": "PUT"}).status == 200, "a preflight needs no login")
+    ambiguous = ["/%61pp", "//app", "/app%2Fx", "/app%5cx", "/app\\x", "/app;x/y"]
+    for path in (*ambiguous, "/x/../app", "/./app"):
+        check(ask(path, None).status == 400 and door.explain(path)["refusal"], f"{path} is refused")
     check(len(door.web.paths) == served, "none of those has reached the target")
-    done = dctl(door.fuse.address, "routes", "add", "g", "-s", "web", "--auth", "guard", "--auth-grpc")
+    path = "/a%20b/%C3%a9%40%25/?next=//%61%2f;"
+    check(ask(path, None).json["path"] == path and door.explain(path)["winner"] == "pages",
+          "ordinary encodings pass, and any query string")
+    check([ask(path, None, host="open.test").json["path"] for path in ambiguous] == ambiguous
+          and dctl(door.fuse.address, "routes", "explain", "http://open.test//%61pp").code == 0,
+          "a host without such a route takes every spelling")
+    done = dctl(door.fuse.address, "routes", "add", "g", "-s", "web", "--auth", "guard", "--auth-grpc",
+                "--prefix", "/@g")
+    check("percent-encoded in another way" in done.err, "a warning of a path with several spellings")
     check(done.code == 0 and "external_auth.grpc: HAProxy cannot" in done.err, "a warning of gRPC")
 
 

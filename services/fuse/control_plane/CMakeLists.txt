@@ -2,6 +2,7 @@
 # One source a line.
 add_library(fuse_control_plane STATIC
     warnings.c
+    ambiguous.c
     convert.c
     convert_auth.c
     convert_filters.c

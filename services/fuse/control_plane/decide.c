@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/decide.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/control_plane/match.h"
@@ -98,6 +99,24 @@ static struct search search_from(const struct fuse_snapshot *snapshot, const cha
     return s;
 }
 
+/* `host` is the chosen one; "" = none. */
+static const char *refusal_of(const struct fuse_snapshot *snapshot, const char *listener,
+                              const char *host, const struct fuse_entry *winner, const char *path)
+{
+    if (fuse_dots_in_path(path)) {
+        return "the path has a segment '.' or '..'";
+    }
+    if (host[0] != '\0' && fuse_ambiguous_path(path) &&
+        fuse_ambiguous_is_refused(snapshot, host, listener)) {
+        return "the host has a route with external_auth, and the path is ambiguous: it has '//', "
+               "'\\', ';' or '#', or percent-encodes a letter, a digit or one of '-._~/\\'";
+    }
+    if (winner != NULL && fuse_dots_come_of_rewrite(winner->route, path)) {
+        return "the rewritten path would have a segment '.' or '..'";
+    }
+    return NULL;
+}
+
 const struct fuse_entry *fuse_decide(const struct fuse_snapshot *snapshot, const char *listener,
                                      const struct fuse_request *request)
 {
@@ -109,11 +128,11 @@ const struct fuse_entry *fuse_decide(const struct fuse_snapshot *snapshot, const
     for (const char *host; !s.any && (host = candidates_next(&hosts)) != NULL;) {
         s = search_from(snapshot, listener, host, &look);
     }
+    const char *refusal =
+        refusal_of(snapshot, listener, s.any ? s.host : "", s.winner, request->path);
     candidates_fini(&hosts);
     fuse_look_fini(&look);
-    bool refused = fuse_dots_in_path(request->path) ||
-                   (s.winner != NULL && fuse_dots_come_of_rewrite(s.winner->route, request->path));
-    return refused ? NULL : s.winner;
+    return refusal != NULL ? NULL : s.winner;
 }
 
 struct explain {
@@ -300,17 +319,6 @@ static void say_other_candidates(struct explain *x, const char *name)
     candidates_fini(&hosts);
 }
 
-static const char *refusal_of(const struct fuse_entry *winner, const char *path)
-{
-    if (fuse_dots_in_path(path)) {
-        return "the path has a segment '.' or '..'";
-    }
-    if (winner != NULL && fuse_dots_come_of_rewrite(winner->route, path)) {
-        return "the rewritten path would have a segment '.' or '..'";
-    }
-    return NULL;
-}
-
 void fuse_decide_explain(const struct fuse_snapshot *snapshot, const char *listener,
                          const struct fuse_request *request, struct chassis_arena *arena,
                          struct fuse_decision *ret_decision)
@@ -322,7 +330,8 @@ void fuse_decide_explain(const struct fuse_snapshot *snapshot, const char *liste
     ret_decision->verdicts =
         chassis_arena_alloc(arena, FUSE_VERDICTS_MAX * sizeof *ret_decision->verdicts);
     choose(&x, x.look.host);
-    ret_decision->refusal = refusal_of(ret_decision->winner, request->path);
+    ret_decision->refusal =
+        refusal_of(snapshot, listener, ret_decision->host, ret_decision->winner, request->path);
     if (ret_decision->refusal != NULL) {
         ret_decision->winner = NULL;
         fuse_look_fini(&x.look);

@@ -38,8 +38,9 @@ struct builder {
 
 void fuse_lookup_fini(struct fuse_lookup *lookup)
 {
-    struct chassis_buf *bufs[] = {&lookup->hosts,   &lookup->wild,  &lookup->exact, &lookup->prefix,
-                                  &lookup->classes, &lookup->steps, &lookup->rules};
+    struct chassis_buf *bufs[] = {&lookup->hosts,  &lookup->wild,    &lookup->exact,
+                                  &lookup->prefix, &lookup->classes, &lookup->steps,
+                                  &lookup->rules,  &lookup->guarded};
     for (unsigned i = 0; i < ARRAY_LEN(bufs); i++) {
         chassis_buf_fini(bufs[i]);
     }
@@ -383,6 +384,12 @@ void fuse_lookup_add_next(struct fuse_lookup *lookup, const struct fuse_lookup_r
     struct builder b = {.lookup = lookup, .routes = routes, .number = ++lookup->n_hosts};
     if (n == 0) {
         return;
+    }
+    for (unsigned i = 0; i < n; i++) {
+        if (routes[i].route->closed != NULL) {
+            chassis_buf_printf(&lookup->guarded, "%u 1\n", b.number);
+            break;
+        }
     }
     chassis_arena_init(&b.arena, NULL, 0, 0);
     take_apart(&b, n);

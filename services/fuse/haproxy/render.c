@@ -3,6 +3,7 @@
 
 #include "base/array.h"
 #include "base/hash.h"
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/haproxy/auth.h"
 #include "fuse/haproxy/deadline.h"
@@ -216,6 +217,18 @@ static void write_host_rules(struct render *r)
     }
 }
 
+static void refuse_ambiguous(struct render *r)
+{
+    if (r->lookup.guarded.len != 0) {
+        chassis_buf_append_str(&r->frontends,
+                               "    http-request return status 400 content-type text/plain"
+                               " string \"ambiguous path\\n\" if { var(txn.v),map_str(");
+        write_map(r, "guarded", &r->lookup.guarded);
+        chassis_buf_append_str(&r->frontends,
+                               ") -m found } { path -m reg '" FUSE_AMBIGUOUS "' }\n");
+    }
+}
+
 /* txn.n = the place of the path (lookup.h). */
 static void write_path_rules(struct render *r)
 {
@@ -285,6 +298,7 @@ static void write_choice(struct render *r)
 {
     struct chassis_buf *out = &r->frontends;
     write_host_rules(r);
+    refuse_ambiguous(r);
     write_path_rules(r);
     if (r->splits.len != 0) {
         chassis_buf_printf(out, "    http-request set-var(txn.d) rand(%d)\n", DRAWS);

@@ -1,4 +1,5 @@
 /* Envoy's routes refuse the paths that Fuse's own matcher refuses. RE2 judges the expressions. */
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/dots.h"
 #include "world.h"
 
@@ -51,9 +52,38 @@ static void a_rewrite_makes_no_dot_segment(void **state)
     re2_free(regex);
 }
 
+static void a_host_with_an_authorization_server_refuses_ambiguous_paths(void **state)
+{
+    world_put_json(1,
+                   "{'name':'admin','match':{'host':'*.a','pathPrefix':'/admin'},'gatewayApi':true,"
+                   "'externalAuth':{'service':'guard'},'targets':[{'service':'web'}]}");
+    world_put_json(2, "{'name':'heir','match':{'host':'b.a'},'targets':[{'service':'web'}]}");
+    world_put_json(3, "{'name':'open','match':{'host':'c'},'targets':[{'service':'web'}]}");
+    assert_string_equal(world_route_of("listener/default", 2, 0)->name, "open");
+    Envoy__Config__Route__V3__Route *refusal = world_route_of("listener/default", 1, 0);
+    assert_non_null(refusal->match->safe_regex);
+    assert_int_equal(refusal->direct_response->status, 400);
+    void *regex = compile(refusal->match->safe_regex->regex);
+    unsigned refused = 0;
+    for (unsigned i = 0; i < 256; i++) {
+        const char *paths[] = {test_printf("/%%%02x", i), test_printf("/\xff%%%02Xa", i),
+                               test_printf("/%ca", (int)i), test_printf("/%%%c", (int)i)};
+        for (size_t k = 0; k < TEST_COUNT(paths); k++) {
+            if ((re2_matches(regex, paths[k], strlen(paths[k])) != 0) !=
+                fuse_ambiguous_path(paths[k])) {
+                fail_msg("'%s'", paths[k]);
+            }
+            refused += fuse_ambiguous_path(paths[k]);
+        }
+    }
+    assert_int_equal(refused, 2 * (26 + 26 + 10 + 6) + 4 + 3);
+    re2_free(regex);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {TEST(every_short_path_is_judged_alike),
-                                       TEST(a_rewrite_makes_no_dot_segment)};
+    const struct CMUnitTest tests[] = {
+        TEST(every_short_path_is_judged_alike), TEST(a_rewrite_makes_no_dot_segment),
+        TEST(a_host_with_an_authorization_server_refuses_ambiguous_paths)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

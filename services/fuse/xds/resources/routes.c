@@ -1,6 +1,7 @@
 /* RouteConfigurations. One resource can have ten thousand routes. Each route is built in its own
  * arena and appended at once, so memory use stays at the size of the result. */
 #include "envoy/config/route/v3/route.pb-c.h"
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/contract.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/xds/resources/filters.h"
@@ -57,10 +58,10 @@ static void append_refusal(struct building *b, ROUTE(RouteMatch) * match)
 /* See dots.h. In RE2, \C is any byte. */
 #define DOTS_TO_THE_END FUSE_DOTS "(?:" FUSE_DOTS_AFTER "\\C*)?"
 
-static void refuse_dots(struct building *b)
+static void refuse_paths(struct building *b, const char *pattern)
 {
     MATCHER(RegexMatcher) regex = ENVOY__TYPE__MATCHER__V3__REGEX_MATCHER__INIT;
-    regex.regex = fuse_message_text("\\C*" FUSE_DOTS_BEFORE DOTS_TO_THE_END);
+    regex.regex = fuse_message_text(pattern);
     ROUTE(RouteMatch) match = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__INIT;
     match.path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_SAFE_REGEX;
     match.safe_regex = &regex;
@@ -270,18 +271,26 @@ static void append_redirect_to_https(struct building *b)
     chassis_arena_fini(&arena);
 }
 
+static void append_candidates(struct building *b, const char *host, const char *listener)
+{
+    if (fuse_ambiguous_is_refused(b->source->snapshot, host, listener)) {
+        refuse_paths(b, "\\C*" FUSE_AMBIGUOUS "\\C*");
+    }
+    fuse_snapshot_each_candidate(b->source->snapshot, host, listener, append_entry, b);
+}
+
 static bool append_host(const char *host, void *data)
 {
     struct building *b = data;
     begin_host(b, host, host);
-    refuse_dots(b);
+    refuse_paths(b, "\\C*" FUSE_DOTS_BEFORE DOTS_TO_THE_END);
     if (b->plain != NULL) {
         b->plain_only = true;
-        fuse_snapshot_each_candidate(b->source->snapshot, host, b->plain, append_entry, b);
+        append_candidates(b, host, b->plain);
         append_redirect_to_https(b);
         b->plain_only = false;
     }
-    fuse_snapshot_each_candidate(b->source->snapshot, host, b->listener, append_entry, b);
+    append_candidates(b, host, b->listener);
     if (b->entrance.https_port != 0 && b->plain == NULL) {
         append_redirect_to_https(b);
     }
