@@ -247,11 +247,11 @@ static void a_leader_that_stops_hands_over_to_a_node_that_stays(void **state)
     each_seed(stop_leader);
 }
 
-static unsigned space_records;
+static unsigned complaints;
 
 static void count_record(const struct chassis_log_record *record)
 {
-    space_records++;
+    complaints += strstr(record->message, "checkpoint") != NULL;
 }
 
 static bool no_trace(char ret_trace_id[33], char ret_span_id[17])
@@ -271,14 +271,13 @@ static void fill_a_follower(void)
     run_for(MS(10000));
     chassis_sim_disk_limit(full->host, 1);
     s.c->side[full->index] = 0;
-    run_for(MS(5000));
-    space_records = 0;
+    complaints = 0;
     chassis_log_observe(&counter);
     chassis_log_set_level("", CHASSIS_LOG_WARN);
-    run_for(MS(5000));
+    run_for(MS(10000));
     chassis_log_set_level("", CHASSIS_LOG_FATAL);
     chassis_log_observe(NULL);
-    assert_in_range(space_records, 0, 2);
+    assert_int_equal(complaints, 1);
     uint64_t wanted = status_of(s.leader).applied;
     assert_true(status_of(full).applied < status_of(s.leader).checkpoint_index);
     chassis_sim_disk_limit(full->host, 0);

@@ -184,29 +184,34 @@ static unsigned fill_disk(void)
 static void a_purge_on_a_nearly_full_disk_keeps_the_window(void **state)
 {
     uint64_t purged;
-    assert_true(fill_disk() > 200);
-    assert_ok(stream_purge("s", 101, 0, &purged));
+    assert_true(fill_disk() > 500);
+    chassis_sim_disk_limit(f.rig.host,
+                           chassis_sim_disk_used(f.rig.host) + 30000); /* reserve: 32 KiB */
+    fixture_reopen(false);
+    assert_ok(stream_purge("s", 301, 0, &purged));
     fixture_run_ms(3000);
-    assert_int_equal(first_on_disk(), 101);
+    assert_int_equal(first_on_disk(), 301);
+    assert_int_equal(rows(CAT_ROW_FINGERPRINTS), 1);
     chassis_sim_disk_limit(f.rig.host, 0);
     fixture_reopen(true);
-    assert_true(post_one("s", id_of(100)).duplicate);
+    assert_true(post_one("s", id_of(1)).duplicate);
 }
 
 static void a_window_beyond_the_reserve_is_saved_when_there_is_room(void **state)
 {
     uint64_t purged;
-    assert_true(fill_disk() > 200);
+    assert_true(fill_disk() > 500);
     chassis_sim_disk_limit(f.rig.host, 1);
     fixture_run_ms(3000);
-    assert_ok(stream_purge("s", 101, 0, &purged));
+    assert_ok(stream_purge("s", 301, 0, &purged));
     fixture_run_ms(3000);
-    assert_int_equal(first_on_disk(), 101);
+    assert_int_equal(first_on_disk(), 301);
     assert_int_equal(rows(CAT_ROW_FINGERPRINTS), 0);
     chassis_sim_disk_limit(f.rig.host, 0);
     fixture_run_ms(15000);
+    assert_int_equal(rows(CAT_ROW_FINGERPRINTS), 1);
     fixture_reopen(true);
-    assert_true(post_one("s", id_of(100)).duplicate);
+    assert_true(post_one("s", id_of(1)).duplicate);
 }
 
 #define TEST_OF(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
