@@ -19,8 +19,9 @@ uint64_t judge_age_ns(const struct judge *j, uint64_t time_ns);         /* 0 if 
 const char *judge_duration(struct judge *j, uint64_t ns);               /* "14 min" */
 const char *judge_size(struct judge *j, uint64_t bytes);                /* "1.2 GiB" */
 const char *judge_count(struct judge *j, uint64_t n, const char *noun); /* "2 events" */
-const char *judge_word(struct judge *j, const char *text); /* as one argument of a shell */
-const char *judge_part(struct judge *j, const char *text); /* as one part of an address */
+const char *judge_word(struct judge *j, const char *text);    /* as one argument of a shell */
+const char *judge_operand(struct judge *j, const char *text); /* the same, but never an option */
+const char *judge_part(struct judge *j, const char *text);    /* as one part of an address */
 /* Adds an item to a list for people, which ends with "…" when it gets long. */
 const char *judge_list(struct judge *j, const char *list, const char *item);
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/percent.h"
+#include "base/utf8.h"
 #include "judge.h"
 
 enum { LIST_MAX = 120, ACTIONS_MAX = 100 };
@@ -46,12 +47,36 @@ static const char *keep(struct judge *j, struct chassis_buf *text)
     return kept;
 }
 
+static bool begins_with_control(const char *text)
+{
+    const uint8_t *p = (const uint8_t *)text;
+    return p[0] < 0x20 || p[0] == 0x7f || (p[0] == 0xc2 && p[1] >= 0x80 && p[1] < 0xa0);
+}
+
+/* A terminal would obey control characters that are pasted, so they are spelt out as in bash. */
+static const char *spelt_out(struct judge *j, const char *text)
+{
+    struct chassis_buf word = {0};
+    chassis_buf_append_str(&word, "$'");
+    for (const uint8_t *p = (const uint8_t *)text; *p != '\0'; p++) {
+        bool plain = *p >= 0x20 && *p < 0x7f && *p != '\'' && *p != '\\';
+        chassis_buf_printf(&word, plain ? "%c" : "\\%03o", *p);
+    }
+    chassis_buf_append_byte(&word, '\'');
+    return keep(j, &word);
+}
+
 const char *judge_word(struct judge *j, const char *text)
 {
     static const char plain[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-/:";
     if (text[0] != '\0' && text[strspn(text, plain)] == '\0') {
         return text;
+    }
+    for (const char *p = text; *p != '\0'; p++) {
+        if (begins_with_control(p)) {
+            return spelt_out(j, text);
+        }
     }
     struct chassis_buf word = {0};
     chassis_buf_append_byte(&word, '\'');
@@ -60,6 +85,11 @@ const char *judge_word(struct judge *j, const char *text)
     }
     chassis_buf_append_byte(&word, '\'');
     return keep(j, &word);
+}
+
+const char *judge_operand(struct judge *j, const char *text)
+{
+    return JUDGE_TEXT(j, "%s%s", text[0] == '-' ? "-- " : "", judge_word(j, text));
 }
 
 const char *judge_part(struct judge *j, const char *text)
@@ -85,11 +115,23 @@ const char *judge_list(struct judge *j, const char *list, const char *item)
 
 /* ---- findings ---- */
 
+/* Texts of other processes may be cut within a character, and no answer can carry such a text. */
+static const char *as_utf8(struct judge *j, const char *text)
+{
+    if (chassis_utf8_valid(chassis_view_str(text))) {
+        return text;
+    }
+    size_t len = strlen(text), size = 4 * len + 8;
+    char *shown = memcpy(chassis_arena_zalloc(j->arena, size), text, len);
+    chassis_utf8_show(shown, size);
+    return shown;
+}
+
 void judge_add(struct judge *j, struct survey_finding f)
 {
-    const char **texts[] = {&f.reason, &f.address, &f.command, &f.advice};
+    const char **texts[] = {&f.id, &f.text, &f.reason, &f.address, &f.command, &f.advice};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        *texts[i] = *texts[i] != NULL ? *texts[i] : "";
+        *texts[i] = *texts[i] != NULL ? as_utf8(j, *texts[i]) : "";
     }
     chassis_buf_append(&j->findings, &f, sizeof f);
 }

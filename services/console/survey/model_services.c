@@ -84,6 +84,7 @@ static const char *why_unwell(struct judge *j, const struct survey_process *p, e
 {
     return state == SILENT                              ? p->failure
            : state != EXPIRED && p->problems[0] != '\0' ? p->problems
+           : state == STARTING                          ? "it is starting"
            : p->registration == SURVEY_STARTING         ? "it has been starting for over 5 min"
            : state == EXPIRED || p->reason[0] != '\0'   ? p->reason
                                                         : "it is not ready";
@@ -148,18 +149,35 @@ static void add_load(struct survey_load *sum, const struct survey_load *load)
     }
 }
 
+static bool is_expected(const struct judge *j, const char *name)
+{
+    const char *const *expected = j->facts->expected;
+    while (expected != NULL && *expected != NULL && strcmp(*expected, name) != 0) {
+        expected++;
+    }
+    return expected != NULL && *expected != NULL;
+}
+
+/* A service that crashes while it starts always has a young instance. So starting excuses only a
+ * service that has lost none and is not expected. */
 static void judge_health(struct judge *j, const struct survey_process *all, size_t n,
                          const enum state *states, size_t n_healthy)
 {
-    size_t last_unwell = n;
+    size_t last_unwell = n, last_starting = n;
+    bool missed = is_expected(j, all->name);
     for (size_t i = 0; i < n; i++) {
         const struct survey_process *p = &all[i];
         bool unwell = states[i] >= UNHEALTHY && states[i] != REPLACED && !p->job;
+        missed |= states[i] == REPLACED;
+        last_starting = states[i] == STARTING && !p->job ? i : last_starting;
         if (unwell && n_healthy == 0) {
             last_unwell = i;
         } else if ((unwell || states[i] == DEGRADED) && !judge_is_explained(j, p)) {
             judge_instance(j, p, states[i]);
         }
+    }
+    if (last_unwell == n && n_healthy == 0 && missed) {
+        last_unwell = last_starting;
     }
     if (last_unwell != n) {
         judge_down(j, &all[last_unwell], states[last_unwell]);
@@ -203,15 +221,6 @@ static int by_name(const void *name, const void *service)
 static const struct survey_service *find(const struct survey_report *r, const char *name)
 {
     return bsearch(name, r->services, r->n_services, sizeof *r->services, by_name);
-}
-
-static bool is_expected(const struct judge *j, const char *name)
-{
-    const char *const *expected = j->facts->expected;
-    while (expected != NULL && *expected != NULL && strcmp(*expected, name) != 0) {
-        expected++;
-    }
-    return expected != NULL && *expected != NULL;
 }
 
 static struct survey_finding gone(struct judge *j, const char *name)

@@ -48,7 +48,7 @@ static void judge_group(struct judge *j, const struct survey_group *g)
         return;
     }
     const char *name = JUDGE_TEXT(j, "%s/%s", g->stream, g->name);
-    const char *args = judge_word(j, name);
+    const char *args = judge_operand(j, name);
     const struct survey_finding common = {
         .address =
             JUDGE_TEXT(j, "#/streams/%s/%s", judge_part(j, g->stream), judge_part(j, g->name)),
@@ -95,7 +95,7 @@ static void judge_route(struct judge *j, const struct survey_route *r)
     struct survey_finding f = {.error = true,
                                .address = JUDGE_TEXT(j, "#/routes/%s", judge_part(j, r->name)),
                                .command =
-                                   JUDGE_TEXT(j, "dctl routes get %s", judge_word(j, r->name))};
+                                   JUDGE_TEXT(j, "dctl routes get %s", judge_operand(j, r->name))};
     if (r->unusable_reason[0] != '\0') {
         f.id = JUDGE_TEXT(j, "route-unusable/%s", r->name);
         f.text = JUDGE_TEXT(j, "%s %s has no usable instance",
@@ -127,7 +127,7 @@ static void judge_proxy(struct judge *j, const struct survey_proxy *p)
                                                      : "it has not acknowledged the last change",
                      .since_ns = p->sent_ns,
                      .address = "#/routes",
-                     .command = JUDGE_TEXT(j, "dctl proxies get %s", judge_word(j, p->id)),
+                     .command = JUDGE_TEXT(j, "dctl proxies get %s", judge_operand(j, p->id)),
                      .advice = "Read its log."});
 }
 
@@ -139,7 +139,7 @@ static void judge_query(struct judge *j, const struct survey_query *q)
                      .text = JUDGE_TEXT(j, "Query %s has stopped with an error", q->name),
                      .reason = q->error,
                      .address = JUDGE_TEXT(j, "#/queries/%s", judge_part(j, q->name)),
-                     .command = JUDGE_TEXT(j, "dctl queries get %s", judge_word(j, q->name)),
+                     .command = JUDGE_TEXT(j, "dctl queries get %s", judge_operand(j, q->name)),
                      .advice = "Correct the cause, then delete the query and apply it again."});
 }
 

@@ -249,6 +249,33 @@ static void an_instance_may_start_for_five_minutes(void **state)
     assert_found("instance-down/shop/p1");
 }
 
+static void a_service_that_crashes_while_it_starts_is_down(void **state)
+{
+    struct survey_process *p = add("x", "p4", "h3:80");
+    p->registration = SURVEY_STARTING;
+    p->joined_ns = NOW - S;
+    assert_found("");
+    w.facts.expected = (const char *[]){"x", NULL};
+    assert_found("!service-down/x");
+    w.facts.expected = NULL;
+    expire(add("x", "p3", "h3:80"), 5 * S);
+    assert_found("!service-down/x");
+    assert_contains(report.findings[0].reason, "it is starting");
+    p->registration = SURVEY_HEALTHY;
+    assert_found("");
+}
+
+static void texts_of_others_stay_text(void **state)
+{
+    struct survey_proxy proxy = {"-a\x15'\xc2\x9b", "cut \xc3", NOW - HOUR};
+    w.facts.stale_proxies = &proxy;
+    w.facts.n_stale_proxies = 1;
+    assert_contains(found(), "!proxy-stale/");
+    assert_string_equal(report.findings[0].command,
+                        "dctl proxies get -- $'-a\\025\\047\\302\\233'");
+    assert_string_equal(report.findings[0].reason, "cut \\xc3");
+}
+
 static void each_new_instance_replaces_one_that_died_before(void **state)
 {
     expire(&w.p[SHOP1], 60 * S);
@@ -469,6 +496,8 @@ int main(void)
         CASE(two_lost_nodes_show_a_dead_machine),
         CASE(the_last_instance_makes_it_an_error),
         CASE(an_instance_may_start_for_five_minutes),
+        CASE(a_service_that_crashes_while_it_starts_is_down),
+        CASE(texts_of_others_stay_text),
         CASE(each_new_instance_replaces_one_that_died_before),
         CASE(instances_that_start_together_do_not_replace_each_other),
         CASE(a_service_that_is_gone_fades),
