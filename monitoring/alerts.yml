@@ -13,8 +13,11 @@ groups:
       - record: name:blueprint_instances_gone:bool
         expr: (name:blueprint_instances_healthy:leader == bool 0) * (name:blueprint_instances_expired:leader > bool 0)
 
+      # A process that is stopped in order is no target any more, so the last day says what should run.
       - alert: DraftPlatformDown
-        expr: max without (instance) (up{job="draft", service=~"blueprint|catalyst|fuse"}) == 0
+        expr: >-
+          max without (instance) (last_over_time(up{job="draft", service=~"blueprint|catalyst|fuse"}[1d]))
+          unless max without (instance) (up{job="draft"}) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -29,14 +32,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Service {{ $labels.name }} has no healthy instance."
-          description: "dctl changes --service {{ $labels.name }} shows what happened to its processes."
+          description: "dctl status says why, and dctl changes --processes shows what happened."
       - alert: DraftInstanceUnhealthy
         expr: name:blueprint_instances_unhealthy:leader > 0 and name:blueprint_instances_healthy:leader > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} instances of {{ $labels.name }} are unhealthy."
-          description: "dctl services get {{ $labels.name }} gives the reason."
+          description: "dctl status gives the reason."
       - alert: DraftInstanceDown
         expr: up{job="draft"} == 0
         for: 2m

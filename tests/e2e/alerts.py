@@ -56,6 +56,8 @@ ONCE = "3+0x10 4+0x9"
 
 ROWS = [
     Row("PlatformDown", SERVICE, {"up": 0, "up instance=b": (0, 1), "up instance=c service=shop": 0}),
+    # Stopped in order, and followed by another or not.
+    Row("PlatformDown", SERVICE, {"up": "1 1 stale", "up instance=b": ("_ 1 stale", "_x5 1+0x15")}),
     Row("ServiceDown", SHOP, {ROLE: 3, HEALTHY: (0, 1), UNHEALTHY: 1, EXPIRED: 0}),
     # The numbers of a follower do not count.
     Row("ServiceDown", SHOP, {ROLE: (3, 1), HEALTHY: 0, UNHEALTHY: 0, EXPIRED: 1}),
