@@ -30,6 +30,7 @@ struct relay {
     struct chassis_error error; /* the console's own, which ends the call */
     uint64_t deadline_ns;       /* UINT64_MAX = none */
     bool enveloped;
+    bool any_as_bytes; /* JSON leaves out the fields that the descriptors lack */
 
     enum relay_state state;
     size_t at; /* in plan.targets */
@@ -103,6 +104,7 @@ static int read_headers(struct relay *r, struct chassis_error *err)
     }
     ms = timeout != NULL ? ms : UNARY_MS;
     r->enveloped = form.stream;
+    r->any_as_bytes = chassis_call_metadata(r->call, "draft-any-as-bytes") != NULL;
     r->deadline_ns = timeout == NULL && form.stream
                          ? UINT64_MAX
                          : chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
@@ -215,8 +217,8 @@ static int print_message(struct relay *r, struct chassis_view encoded, struct ch
         console_redact(r->plan.method.response, encoded, r->plan.types, &redacted);
         encoded = chassis_buf_view(&redacted);
     }
-    int rc =
-        chassis_json_print_bytes(r->plan.method.response, encoded, r->plan.types, out, &r->error);
+    int rc = chassis_json_print_bytes(r->plan.method.response, encoded,
+                                      r->any_as_bytes ? NULL : r->plan.types, out, &r->error);
     chassis_buf_fini(&redacted);
     if (rc != 0) {
         r->error.code = CHASSIS_INTERNAL;
@@ -293,7 +295,8 @@ static void on_reply(const struct chassis_reply *reply, void *data)
     r->state = IDLE;
     r->stream = NULL;
     console_target_report(r->plan.targets.items[r->at], reply->code);
-    bool repeatable = r->n_messages == 0 && (reply->not_run || r->plan.method.no_side_effects);
+    bool repeatable = r->error.code == 0 && r->n_messages == 0 &&
+                      (reply->not_run || r->plan.method.no_side_effects);
     if (r->ended) {
         release(r);
     } else if (result.code == CHASSIS_UNAVAILABLE && repeatable && r->at + 1 < r->plan.targets.n) {

@@ -70,10 +70,11 @@ async function post(target, method, more, body, signal) {
 /**
  * A unary call. It throws a CallError with the service's own words.
  * @param {string} target a registered name, a pid, "blueprint", or "" for the server of the page
- * @param {string} method @param {object} [request] @param {number} [deadlineMs] @returns {Promise<any>}
+ * @param {string} method @param {object} [request] @param {number} [deadlineMs]
+ * @param {Record<string, string>} [more] headers @returns {Promise<any>}
  */
-export async function call(target, method, request = {}, deadlineMs = 10000) {
-  const headers = { "content-type": "application/json", "connect-timeout-ms": String(deadlineMs) };
+export async function call(target, method, request = {}, deadlineMs = 10000, more = {}) {
+  const headers = { ...more, "content-type": "application/json", "connect-timeout-ms": String(deadlineMs) };
   const answer = await post(target, method, headers, JSON.stringify(request), AbortSignal.timeout(TIMEOUT_MS));
   return JSON.parse(await answer.text().catch(unreachable), exact);
 }

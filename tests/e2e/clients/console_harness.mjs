@@ -15,6 +15,8 @@ export { MARKUP, shows, texts } from "./browser.mjs";
 export { until };
 
 const SCREENSHOTS = join(process.env.DRAFT_BUILD, "console");
+// A node that stalls keeps its lead, since a change on the page is not repeated after an election.
+const STEADY_LEADER = ["--raft.election_timeout=5s", "--service.stall_timeout=60s"];
 const DESKTOP = { width: 1280, height: 800 };
 const FORMS = { phone: [{ width: 390, height: 780 }, "light"], dark: [DESKTOP, "dark"], light: [DESKTOP, "light"] };
 
@@ -40,7 +42,7 @@ async function startBlueprint(count, flags) {
   platform.endpoint = ports.map((port) => `127.0.0.1:${port}`).join();
   platform.nodes = await all(ports.map((port, i) => run("blueprint", [`--service.network.bind_port=${port}`,
     `--raft.node-id=n${i + 1}`, `--raft.members=${ports.map((other, k) => `n${k + 1}@127.0.0.1:${other}`)}`,
-    `--raft.secret_file=${secret}`, ...flags])));
+    `--raft.secret_file=${secret}`, ...count > 1 ? STEADY_LEADER : [], ...flags])));
 }
 
 // As Promise.all, but nothing is still starting when it fails.
@@ -82,9 +84,9 @@ export async function shell(line, ...words) {
 export const dctl = (...words) => shell('dctl "$@" --timeout 30s', ...words);
 
 // A unary call through the console. The target "" is the console itself.
-export async function call(target, method, request = {}) {
+export async function call(target, method, request = {}, headers = {}) {
   const answer = await fetch(`${platform.url}${target && `call/${target}/`}${method}`,
-    { method: "POST", headers: { "content-type": "application/json", "connect-timeout-ms": "30000" }, body: JSON.stringify(request) });
+    { method: "POST", headers: { ...headers, "content-type": "application/json", "connect-timeout-ms": "30000" }, body: JSON.stringify(request) });
   assert.ok(answer.ok, `${method}: ${await answer.clone().text()}`);
   return answer.json();
 }

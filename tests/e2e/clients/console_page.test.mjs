@@ -101,6 +101,34 @@ flow("5: if somebody else changes the record first, undo changes nothing and sho
   await inspect(page, "undo-refused");
 });
 
+flow("undo keeps the fields that no running service describes", async (open) => {
+  const kind = "examples.echo.v1.SpeakRequest";
+  const older = btoa("\x0a\x03one\x78\x01"); // with a field 15
+  for (const bytes of [older, btoa("\x0a\x03two")]) {
+    await call("blueprint", `${KEY_VALUE}/Set`, { key: "typed", value: { "@type": `type.googleapis.com/${kind}`, "@bytes": bytes } });
+  }
+  const page = await open(record("typed", kind));
+  await shows(page, "pre", /"input": "two"/);
+  await press(page, "Undo");
+  await press(page, "Restore");
+  await row(page, "History", "version 3");
+  const { value } = await call("blueprint", `${KEY_VALUE}/Get`, { key: "typed", value: { "@type": `type.googleapis.com/${kind}` } }, { "draft-any-as-bytes": "1" });
+  assert.equal(value.value, older);
+});
+
+flow("a rollback does not overwrite a change that its dialog has not shown", async (open) => {
+  const add = (prefix) => dctl("routes", "add", "help", "--prefix", prefix, "--service", "echo");
+  for (const prefix of ["/a", "/b"]) await add(prefix);
+  const page = await open("#/routes/help");
+  await press(page, "Roll back");
+  await shows(page, "dialog td ins", /\/a/);
+  await add("/c");
+  await press(page, "Roll back");
+  await shows(page, "dialog [role=alert]", /^Nothing was changed: somebody else/);
+  assert.match(await dctl("routes", "get", "help", "-o", "json"), /"\/c"/);
+  await dctl("routes", "delete", "help");
+});
+
 flow("6: a deleted record comes back, and the list as of an earlier time equals dctl kv list --at", async (open) => {
   await dctl("kv", "set", "old/a", "1");
   await dctl("kv", "set", "old/b", "2");

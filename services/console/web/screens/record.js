@@ -90,6 +90,23 @@ function edit(subject) {
   };
 }
 
+/**
+ * The value of a version as it is stored. Its JSON lacks the fields that no running service describes.
+ * @param {Subject} subject @param {Version} version @returns {Promise<object>}
+ */
+async function storedValue({ kind, key }, { meta, value = {} }) {
+  if (/(^|\/)google\.protobuf\./.test(kind)) return value; // these always come as JSON
+  let pageToken = "";
+  do {
+    /** @type {{versions?: Version[], nextPageToken?: string}} */
+    const answer = await call("blueprint", `${HISTORY}/Versions`, { kind, key, limit: VERSIONS_PER_PAGE, pageToken }, undefined, { "draft-any-as-bytes": "1" });
+    const found = answer.versions?.find((version) => version.meta.revision === meta.revision)?.value;
+    if (found) return { "@type": kind, "@bytes": found.value };
+    pageToken = answer.nextPageToken ?? "";
+  } while (pageToken);
+  throw new Error("Nothing was changed: this version is no longer kept.");
+}
+
 /** @param {Subject} subject @param {Version} older @returns {Action} */
 function restore(subject, older) {
   const { kind, key } = subject;
@@ -100,7 +117,7 @@ function restore(subject, older) {
     body: () => [h("p", {}, "The older value is stored as a new version."), difference(base.text, older.text), newer(subject, base)],
     command: options.type ? setCommand(kind, key, JSON.stringify(JSON.parse(older.text)), expected(base))
       : `${dctl("kv get", [key], { ...options, at: older.meta.revision, raw: true })} | ${dctl("kv set", [key, "-"], { ...options, expect: expected(base) })}`,
-    run: () => write("Set", key, older.value ?? {}, expected(base)).then(() => `${key} has the value of ${nameOf(older)} again.`),
+    run: async () => write("Set", key, await storedValue(subject, older), expected(base)).then(() => `${key} has the value of ${nameOf(older)} again.`),
   };
 }
 

@@ -33,8 +33,11 @@ function diffTable({ changes = [] }) {
 function rollBack(name, toVersion) {
   /** @type {Child} */
   let preview = empty("Loading the differences…");
-  routing("History", { name, limit: 1 })
-    .then(({ versions: [newest] }) => newest.change === "DELETED" ? h("p", {}, "The route is deleted now, and comes back.")
+  /** @returns {Promise<Version>} */
+  const readNewest = async () => (await routing("History", { name, limit: 1 })).versions[0];
+  const base = readNewest();
+  base
+    .then((newest) => newest.change === "DELETED" ? h("p", {}, "The route is deleted now, and comes back.")
       : routing("Diff", { name, fromVersion: newest.version, toVersion }).then(diffTable))
     .catch((error) => notice("warn", reason(error)))
     .then((shown) => {
@@ -47,6 +50,7 @@ function rollBack(name, toVersion) {
     body: () => [h("p", {}, `The content of v${toVersion} becomes a new version, which all proxies get.`), h("div", {}, preview)],
     command: dctl("routes rollback", [name, toVersion]),
     async run() {
+      if ((await base).version !== (await readNewest()).version) throw new Error("Nothing was changed: somebody else changed the route first.");
       const { version, problems = [] } = await routing("Rollback", { name, toVersion });
       if (!version) throw new Error(problems.map(problemText).join("\n"));
       return `Route ${name} is rolled back, as v${version}.`;
