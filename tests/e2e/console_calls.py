@@ -258,10 +258,10 @@ def nobody_is_asked_while_nobody_looks(running):
     def overview():
         seen = browser.own("Overview").json()
         services = {service["name"]: service for service in seen.get("services", [])}
-        return (seen, services) if services.get("echo", {}).get("healthy") and seen.get("changes") else None
-    seen, services = wait_for("a healthy echo", overview, every=0.2)
-    check(any(change.get("key") == "color" for change in seen["changes"]), "the overview has the change")
-    check([node["target"] for node in services["blueprint"]["processes"]] == ["blueprint:a"], "and the node")
+        named = [node.get("target") for node in services["blueprint"]["processes"]] == ["blueprint:a"]
+        return named and services.get("echo", {}).get("healthy") and seen.get("changes")
+    changes = wait_for("a healthy echo, and the node as a target", overview, 60, 0.2)
+    check(any(change.get("key") == "color" for change in changes), "the overview has the change")
 
     def calls():
         """What the console has sent, but for its registration."""
@@ -273,7 +273,7 @@ def nobody_is_asked_while_nobody_looks(running):
     check(True, f"no call for {time.monotonic() - began:.1f} s")
     echo.kill()
     found = wait_for("a finding", lambda: [f for f in browser.own("Overview").json().get("findings", [])
-                                           if "echo" in f["text"]], 60, every=0.2)
+                                           if f["id"] == "service-down/echo"], 60, every=0.2)
     check(found[0]["command"].startswith("dctl "), f"it looks again: {found[0]['text']}")
 
 

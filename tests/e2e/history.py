@@ -10,6 +10,7 @@ import e2e
 from catalysts import EVENTS, PATIENCE, SMALL, ask, batch, join, leads
 from e2e import VALUE, check, client, dctl, dctl_ok, events_pb, main, processes, refused, wait_for
 from nats_server import Nats
+from registered import stop_in_order
 
 
 def history(node, method, **request):
@@ -31,7 +32,7 @@ def who_changed_what(running):
     rows("kv", "del", "shop/limit")
     echo = running.echo(cluster)
     wait_for("echo's health", lambda: "healthy" in [c["what"] for c in rows("changes", "--processes")])
-    echo.stop()
+    stop_in_order(echo, node.address)
     found = rows("changes")
     check([c["what"] for c in found[-4:]] == ["joined", "deleted", "set", "set"]
           and found[0]["what"] == "left", "changes of records and processes come newest first")

@@ -85,7 +85,7 @@ def targets(node):
 
 class Platform:
     def __init__(self, running):
-        self.cluster = running.cluster(3, ["--blueprint.registry.ttl=3s", "--service.limits.wait=0"])
+        self.cluster = running.cluster(3, ["--blueprint.registry.ttl=6s", "--service.limits.wait=0"])
         entry = "--service.entrypoint=" + ",".join(f"http://{a}" for a in self.cluster.addresses)
         self.entry = f"127.0.0.1:{processes.free_port()}"
         self.authority = Authority(running.directory("tls"))

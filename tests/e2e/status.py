@@ -16,11 +16,12 @@ import lib  # noqa: F401
 from certificates import Authority, Files
 from e2e import (check, client, dctl, dctl_ok, grpc, main, net_pb, processes, sd_pb, status_of,
                  wait_for)
-from registered import Registered
+from registered import Registered, stop_in_order
 from routing import add_route
 
 PROCESS = "draft.process.v1.ProcessService"
 OFTEN = "--service.report_interval=200ms"
+NO_SHEDDING = "--service.limits.wait=0"
 OF_THE_CHASSIS = [sd_pb.Metadata(key="draft.rpc_services", value="")]
 
 
@@ -39,6 +40,14 @@ def finds(text, endpoint, wanted, *words):
     finally:
         print(f"       {seen[-1:]}")
     check(True, text)
+
+
+def prints(text, endpoint, pattern, *words):
+    """A process that stalls is a finding for a while, so one run proves nothing."""
+    def printed():
+        done = dctl(endpoint, "status", "--timeout=30s", "--ignore=disk-full", *words)
+        return done.code == 0 and re.search(pattern, done.out)
+    check(wait_for(text, printed, 60, 0.2), text)
 
 
 def pid_of(cluster, service):
@@ -62,10 +71,8 @@ def failures_of_processes_and_nodes(running):
     pid = pid_of(cluster, first)
     pid_of(cluster, second)
     finds("all is well", at, [], "--expect=shop")
-    done = dctl_ok(at, "status", "--timeout=30s", "--ignore=disk-full")
-    check(done.out.startswith("All is well. Checked 2 services, 5 instances"), done.out)
-    check(dctl_ok(at, "status", "-q", "--timeout=30s", "--ignore=disk-full").out == "",
-          "--quiet prints nothing")
+    prints("the summary", at, r"^All is well\. Checked 2 services, 5 instances")
+    prints("--quiet prints nothing", at, r"\A\Z", "-q")
     finds("a service is expected", at, ["!service-gone/other"], "--expect=other")
 
     def failing():
@@ -73,7 +80,7 @@ def failures_of_processes_and_nodes(running):
             for _ in range(5):
                 status_of(lambda: c.speak("fail"))
         return ids(at, "--strict") == (1, {"calls-fail/shop"})
-    wait_for("failed calls", failing)
+    wait_for("failed calls", failing, 60)
     check(True, "one run sees failed calls, and --strict makes a warning fail")
 
     quiet = ("--ignore=calls-fail", "--timeout=2s")
@@ -138,7 +145,7 @@ def events_and_routes(running):
     dctl_ok(catalyst.address, "streams", "purge", "orders")
     dctl_ok(catalyst.address, "events", "produce", "--type", "order", "{}")
     dctl_ok(catalyst.address, *"events consume orders --group idle -n 1".split())
-    echo.stop()
+    stop_in_order(echo, at)
     finds("events are lost, and a service is stopped", at,
           ["!group-lost/orders/idle", "!route-unusable/api", "service-gone/echo"],
           "--ignore=route-unusable/default-echo", "--ignore=route-unusable/echo-grpc")
@@ -146,7 +153,7 @@ def events_and_routes(running):
     actions = [(a["method"].split(".")[-1], a["subject"]) for a in call(catalyst, "Look")["actions"]]
     check(actions[:2] == [("StreamService/Purge", "orders"), ("DeadLetterService/Purge", "orders billing")]
           and len(actions) == 7, f"what operators changed, newest first: {actions}")
-    catalyst.stop()
+    stop_in_order(catalyst, at)
     finds("Catalyst is stopped", at, ["!service-gone/catalyst"], "--ignore=route-unusable",
           "--ignore=service-gone/echo")
 
@@ -181,8 +188,7 @@ def rights_and_strangers(running):
     check(older.headers and not any("draft-proof" in sent for sent in older.headers),
           "a registered address gets no proof")
     check(not foreign.headers, "a process that is not made with the chassis is not called")
-    check("Of 2 instances only the health is known" in dctl_ok(
-        at, "status", secret, "--timeout=30s", "--ignore=disk-full").out, "and the output says so")
+    prints("and the output says so", at, "Of 2 instances only the health is known", secret)
     dctl(at, "status", secret, "--timeout=30s", env={"DRAFT_EVENTS_ENDPOINT": older.address})
     check("draft-proof" in older.headers[-1], "a configured one does")
 
@@ -269,7 +275,8 @@ def top_on_a_terminal(running):
 
 def a_process_tells_about_itself(running):
     other = processes.held_address()
-    service = running.service("traced_service", ["--service.tracing.headers=authorization=hunter2"])
+    service = running.service("traced_service", [NO_SHEDDING, "--service.stall_timeout=60s",
+                                                 "--service.tracing.headers=authorization=hunter2"])
     with client(service.address) as c:
         for text in ("wait 0", "invalid", f"call {other} wait 0"):
             status_of(lambda: c.speak(text, seconds=30))
@@ -281,11 +288,12 @@ def a_process_tells_about_itself(running):
         request = b"\x10\x01\x1a\x04warn"  # follow, level
         stream = c.channel.unary_stream(f"/{PROCESS}/Logs")(request, timeout=60)
         next(stream)
-        c.speak("log first")
-        check(b'"msg":"first"' in next(stream), "a new record is sent")
-        c.speak("log second")
-        got = next(stream)
-        check(b'"msg":"second"' in got and b"first" not in got, "and only once")
+        got = b""
+        for word in ("first", "second"):
+            c.speak(f"log {word}")
+            while f'"msg":"{word}"'.encode() not in got:  # a stall may be logged in between
+                got += next(stream)
+        check(got.count(b'"msg":"first"') == 1, "a new record is sent, and only once")
 
     settings = {s["key"]: s for s in call(service, "Config")["settings"]}
     check(settings["service.tracing.headers"]["value"] == "***" and "hunter2" not in json.dumps(settings)
@@ -309,7 +317,7 @@ def schedules_run_when_asked(running):
     check(schedule["name"] == "tick" and "lastNs" not in schedule, "a schedule that has not run")
     wait_for("RunNow", lambda: call(first, "RunNow", {"schedule": "tick"}) == {})
     wait_for("the run", lambda: first.metric('chassis_schedule_runs_total{name="tick",result="ok"}') == 1)
-    check("lastNs" in call(first, "Look")["schedules"][0], "it has run")
+    check(wait_for("its time", lambda: "lastNs" in call(first, "Look")["schedules"][0]), "it has run")
     wait_for("a refusal",
              lambda: "another process" in call(second, "RunNow", {"schedule": "tick"})["message"])
     check(True, "a schedule with `once` runs only where it has its turn")
@@ -317,7 +325,8 @@ def schedules_run_when_asked(running):
 
 def series_count_the_calls(running):
     cluster = running.cluster(1)
-    service, console = (running.member(name, cluster, [OFTEN]) for name in ("traced_service", "console"))
+    service, console = (running.member(name, cluster, [OFTEN, NO_SHEDDING])
+                        for name in ("traced_service", "console"))
     with client(service.address) as c:
         def counted():
             c.speak("wait 0")
@@ -335,7 +344,9 @@ def series_count_the_calls(running):
     def merged():
         body = processes.http(console.url("/draft.console.v1.ConsoleService/Overview"), b"{}",
                               {"content-type": "application/json"}, seconds=60)[2]
-        return next((s for each in json.loads(body).get("services", []) if each["name"] == "traced"
+        # A round in which the service did not answer has no load, and a 0 in place of the sample.
+        return next((s for each in json.loads(body).get("services", [])
+                     if each["name"] == "traced" and "load" in each
                      for s in each.get("series", [])
                      if s["name"] == "calls" and int(s["lastNs"]) >= int(series["calls"]["lastNs"])), None)
     calls = wait_for("the console's series", merged, 60, 0.3)

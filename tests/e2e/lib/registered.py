@@ -2,7 +2,7 @@
 import queue
 import secrets
 
-from e2e import Client, processes, sd_pb
+from e2e import Client, client, dctl, processes, sd_pb, wait_for
 
 SD = Client.SD
 STARTING, RUNNING = 1, 3
@@ -21,6 +21,24 @@ def bearer(token):
 def finalize(c, pid, token=None):
     return c.unary(f"{SD}/Finalize", sd_pb.FinalizeRequest(pid=pid), sd_pb.FinalizeResponse,
                    metadata=bearer(token) if token else None)
+
+
+def stop_in_order(service, blueprint):
+    """A service that stops waits only briefly for Blueprint. If it has not left, it gets another try."""
+    def pids():
+        with client(blueprint) as c:
+            return [p.pid for p in c.processes(all="all").values() if p.ip_address == service.address]
+
+    def left():
+        wait_for("its registration", pids)
+        service.stop()
+        remaining = pids()
+        for pid in remaining:
+            dctl(blueprint, "services", "remove", pid)
+        if remaining:
+            service.start()
+        return not remaining
+    wait_for(f"an orderly stop of {service.name}", left, 60)
 
 
 class Session:
