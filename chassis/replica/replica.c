@@ -51,13 +51,13 @@ static void committed(void *data, uint64_t applied)
 {
     struct replica *r = data;
     if (started(r)) {
+        if (r->committed != NULL) { /* first: what it posts may decide who gets the changes */
+            r->committed(r);
+        }
         for (unsigned i = 0; r->schema->histories[i] != NULL; i++) {
             replica_feed_notify(&r->feeds[i]);
         }
         replica_publisher_committed(&r->publisher);
-        if (r->committed != NULL) {
-            r->committed(r);
-        }
     }
 }
 

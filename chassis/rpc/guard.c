@@ -407,6 +407,8 @@ enum access_builtin access_builtin_role(struct chassis_call *call)
         return ACCESS_NO_BUILTIN;
     }
     const struct access_rules *rules = call->server->guard->rules;
+    call->guard->raised = false;
+    guard_renew(call->server->guard, call->guard, (uint64_t)time(NULL));
     enum access_builtin role =
         rules != NULL ? access_builtin_of(rules, &call->guard->caller) : ACCESS_NO_BUILTIN;
     unlock(call, 0);

@@ -48,7 +48,8 @@ bool access_shows(struct chassis_call *call, const struct access_need *need, boo
 /* Whether a check would pass. Nothing is remembered. */
 bool access_passes(struct chassis_call *call, const struct access_need *need);
 
-/* ACCESS_OPERATOR also for callers of class operator or peer. Bindings count unless the rules are off. */
+/* ACCESS_OPERATOR also for callers of class operator or peer. Bindings count unless the rules are off.
+ * The guard does not end a stream that has asked when the role goes: it must ask again. */
 enum access_builtin access_builtin_role(struct chassis_call *call);
 /* The caller's names, also while the rules are off. The first is the one that denials show. */
 struct access_caller access_caller_of(struct chassis_call *call);

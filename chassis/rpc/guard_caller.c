@@ -155,14 +155,16 @@ void rpc_guard_identify(struct chassis_call *call, const struct chassis_error *w
     gc->caller.writes = call->method->method->idempotency != CHASSIS_NO_SIDE_EFFECTS &&
                         strncmp(call->method->method->name, "GET", 3) != 0;
     gc->access = peer->access;
+    call->guard = gc;
     if (guard_mode(call->server) != ACCESS_OFF) {
         peer->actor = gc->n_of_token != 0 ? (const char *)n.names[0].data : peer->actor;
         if (g->rules != NULL && peer->access < CHASSIS_ACCESS_OPERATOR &&
             access_builtin_of(g->rules, &gc->caller) == ACCESS_OPERATOR) {
             peer->access = CHASSIS_ACCESS_OPERATOR;
+            gc->raised = true;
+            guard_keep(call, NULL);
         }
     }
-    call->guard = gc;
     pthread_mutex_unlock(&g->lock);
 }
 

@@ -47,6 +47,7 @@ struct guard_call {
     const char *why;
     enum chassis_access access; /* without the rules */
     bool lasts;
+    bool raised;                /* its class is operator by a binding */
     bool admitted;              /* its class was checked */
     enum access_right filtered; /* ACCESS_NO_RIGHT: it is not */
     uint64_t fingerprint;

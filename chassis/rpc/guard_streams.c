@@ -99,6 +99,13 @@ static void end(struct chassis_call *call, const struct chassis_error *why)
 
 /* ---- checking again ---- */
 
+static bool is_still_operator(const struct chassis_call *call)
+{
+    const struct access_rules *rules = call->server->guard->rules;
+    return guard_mode(call->server) != ACCESS_OFF && rules != NULL &&
+           access_builtin_of(rules, &call->guard->caller) == ACCESS_OPERATOR;
+}
+
 static int check_again(struct chassis_call *call, uint64_t now_s, struct chassis_error *err)
 {
     struct rpc_guard *g = call->server->guard;
@@ -127,6 +134,11 @@ static int check_again(struct chassis_call *call, uint64_t now_s, struct chassis
         rc = chassis_error_set(err, CHASSIS_UNAVAILABLE,
                                "the caller's rights on %s have changed: call again",
                                access_resource(gc->filtered));
+    }
+    /* A handler may have decided by the class alone. */
+    if (rc == 0 && gc->raised && !is_still_operator(call)) {
+        rc = chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                               "the caller is no longer an operator: call again");
     }
     return rc;
 }

@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/hex.h"
 #include "base/view.h"
-#include "rpc/server_impl.h"
+#include "rpc/guard_impl.h"
 
 #define CALLER_HEADER "draft-caller-bin"
 #define PROOF_HEADER  "draft-relay"
@@ -49,7 +49,9 @@ size_t rpc_relay_headers(struct chassis_call *call, const char *path, struct cha
     const char *texts[] = {peer->address, peer->name, peer->process, peer->actor};
     struct chassis_buf caller = {0}, subject = {0};
     char *proof = chassis_arena_alloc(arena, CHASSIS_PROOF_MAX);
-    chassis_buf_append_byte(&caller, (uint8_t)peer->access);
+    /* Without the class that a role gives: the other node must notice when that role goes. */
+    chassis_buf_append_byte(&caller,
+                            (uint8_t)(call->guard != NULL ? call->guard->access : peer->access));
     chassis_buf_append_byte(&caller, (uint8_t)((peer->loopback ? LOOPBACK : 0) |
                                                (peer->encrypted ? ENCRYPTED : 0) |
                                                (call->proved_operator ? PROVED : 0)));

@@ -13,7 +13,7 @@ import lib  # noqa: F401
 from catalysts import SMALL
 from certificates import Authority
 from e2e import check, client, grpc, main, processes, run, sd_pb, wait_for
-from guarded import EVENTS, KV, Caller, batch
+from guarded import EVENTS, GROUPS, KV, Caller, batch
 from registered import Registered
 
 EXAMPLE = Path(processes.SOURCE, "examples/shop")
@@ -235,10 +235,21 @@ def clusters_with_tls_keep_the_rules(running):
     wait_for("the denials", lambda:
              re.search(r"cert:door +produce +streams +orders", operator("access", "denied")))
 
-    revision = json.loads(operator("call", "AccessService/GetRules", "-o", "json"))["revision"]
-    wait_for("the last rules", lambda:
-             all(node.metric("chassis_access_rules_revision", "admin") == int(revision)
-                 for node in catalyst.nodes))
+    def change(*words):
+        operator("access", *words)
+        revision = json.loads(operator("call", "AccessService/GetRules", "-o", "json"))["revision"]
+        wait_for("the last rules", lambda:
+                 all(node.metric("chassis_access_rules_revision", "admin") == int(revision)
+                     for node in catalyst.nodes))
+    change("bind", "operator", "cert:door")
+    idle = {"stream": "orders", "waitMs": 30000, "create": {"filters": [{"sql": "FALSE"}]}}
+    pulls = [door.open(node, f"{GROUPS}/Pull", {**idle, "group": node.name}) for node in catalyst.nodes]
+    streams = [door.open(node, f"{EVENTS}/Tail", {"stream": "orders"}).until() for node in catalyst.nodes]
+    change("unbind", "operator", "cert:door")
+    check([pull.end()[0] for pull in pulls] == ["PERMISSION_DENIED"] * 3 and
+          {stream.end()[0] for stream in streams} <= {"PERMISSION_DENIED", "UNAVAILABLE"},
+          "the calls of a former operator end, also relayed ones")
+
     restarted, damaged = catalyst.nodes[:2]
     for node in (restarted, damaged):
         node.stop()

@@ -92,6 +92,12 @@ static int refuse(struct survey *s, const struct bp_sd_process *p, const char *w
                              CHASSIS_VIEW_ARG(p->name), CHASSIS_VIEW_ARG(p->details.address), why);
 }
 
+static bool anyone_registers(const struct access_rules *rules, struct chassis_view name)
+{
+    return access_allows(rules, &(struct access_caller){0},
+                         &(struct access_need){ACCESS_REGISTER_SERVICES, .name = name});
+}
+
 static int each_process(const struct bp_sd_process *p, void *data)
 {
     struct survey *s = data;
@@ -99,14 +105,13 @@ static int each_process(const struct bp_sd_process *p, void *data)
         return 0;
     }
     struct chassis_view caller = bp_sd_metadata_value(&p->details, ACCESS_METADATA);
-    const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = p->name};
     if (caller.len == 0) {
         return refuse(s, p,
                       "is of an older release, which cannot enforce access rules: upgrade it");
     }
     bool nameless = chassis_view_is(caller, ACCESS_ANYONE);
     if (nameless && s->add->mode == ACCESS_ON &&
-        !access_allows(s->rules, &(struct access_caller){0}, &need)) {
+        !(anyone_registers(s->rules, p->name) && anyone_registers(s->rules, p->details.group))) {
         return refuse(
             s, p,
             "has no name by which it could register under the rules: give it a client "

@@ -256,9 +256,11 @@ static void rpc_clear_denials(struct chassis_call *call, const AC(ClearDenialsRe
 static void rpc_report_denials(struct chassis_call *call, const AC(ReportDenialsRequest) * req)
 {
     struct chassis_buf report = {0};
-    if (chassis_call_peer(call)->access < CHASSIS_ACCESS_SERVICE) {
+    if (access_guard_mode(server_of(call)) == ACCESS_OFF) { /* a late report needs no repeating */
+        reply_empty(call, NULL);
+    } else if (chassis_call_peer(call)->access < CHASSIS_ACCESS_SERVICE) {
         chassis_call_fail(call, CHASSIS_PERMISSION_DENIED,
-                          "only a registered process reports denials, while there are rules");
+                          "only a registered process reports denials");
     } else if (req->n_denials > ACCESS_REPORT_MAX) {
         chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "%zu denials, the limit is %d",
                           req->n_denials, ACCESS_REPORT_MAX);

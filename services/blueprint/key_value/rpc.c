@@ -263,12 +263,26 @@ static void reply_txn(struct chassis_call *call, const void *data)
 struct checking {
     struct chassis_call *call;
     struct chassis_error *err;
+    bool has_right;
 };
 
 static int check_need(const struct access_need *need, void *data)
 {
-    const struct checking *c = data;
+    struct checking *c = data;
+    c->has_right = c->has_right || need->right != ACCESS_NO_RIGHT;
     return access_check(c->call, need, c->err);
+}
+
+/* Even an empty transaction is an entry of the log, which a caller without rights must not add. */
+static int check_txn(struct chassis_call *call, const struct bp_kv_txn *txn,
+                     struct chassis_error *err)
+{
+    struct checking c = {call, err, false};
+    int r = bp_kv_txn_needs(txn, check_need, &c);
+    return r != 0 || c.has_right
+               ? r
+               : access_check(call, &(struct access_need){ACCESS_READ_RECORDS, .prefix = true},
+                              err);
 }
 
 static void rpc_txn(struct chassis_call *call, const KV(TxnRequest) * req)
@@ -282,7 +296,7 @@ static void rpc_txn(struct chassis_call *call, const KV(TxnRequest) * req)
     struct bp_kv_checked_txn c = {.txn = *txn};
     if (!bp_kv_caller(call, &c.caller)) {
         replica_write(call, &bp_kv_txn_layout, txn, reply_txn);
-    } else if (bp_kv_txn_needs(txn, check_need, &(struct checking){call, &err}) != 0) {
+    } else if (check_txn(call, txn, &err) != 0) {
         chassis_call_fail_error(call, &err);
     } else { /* the result has values, so another caller's request id must not lead to it */
         const struct access_caller caller = access_caller_of(call);

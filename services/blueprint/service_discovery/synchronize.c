@@ -148,9 +148,15 @@ static int admit_permanent(struct bp_sd_sync *s, struct chassis_error *err)
     return 0;
 }
 
-/* Switching the rules on gives the platform's roles to the callers that are noted here. */
+/* Switching the rules on gives the platform's roles to the callers that are noted here. A process
+ * chooses its group, so it needs the right to register under that name. */
 static int admit_platform(struct bp_sd_sync *s, struct chassis_error *err)
 {
+    const struct access_need need = {ACCESS_REGISTER_SERVICES, .name = s->report.details.group};
+    int r = access_check(s->call, &need, err);
+    if (r != 0) {
+        return r;
+    }
     const struct record_list *list = &s->report.details.metadata;
     struct bp_sd_metadata *all = (struct bp_sd_metadata *)(uintptr_t)list->items;
     const struct access_caller caller = access_caller_of(s->call);

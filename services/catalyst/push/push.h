@@ -40,6 +40,8 @@ struct cat_push_options {
     int (*secret)(void *data, const char *name, struct chassis_buf *ret_secret,
                   struct chassis_error *err);
     void *secret_data;
+    /* Whether access rules are enforced; gets `secret_data` too. May be NULL. */
+    bool (*has_rules)(void *data);
     const char *ca; /* file of authorities beside the system's; may be NULL; borrowed */
     CONFIG_FIELDS(CAT_PUSH_KEYS) /* borrowed */
 };

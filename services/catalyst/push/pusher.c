@@ -124,6 +124,11 @@ static void fill(struct delivery *d, const struct cat_event *event)
     if (p->authorization[0] != '\0') {
         put_header(&d->headers, "authorization", p->authorization);
     }
+    /* With "via", a service of this machine does not take the event's producer for an operator. */
+    const struct cat_push_options *o = &p->push->options;
+    if (o->has_rules != NULL && o->has_rules(o->secret_data)) {
+        put_header(&d->headers, "via", "1.1 draft-catalyst");
+    }
     snprintf(attempt, sizeof attempt, "%u", d->attempt);
     put_header(&d->headers, "draft-attempt", attempt);
     put_header(&d->headers, "webhook-request-origin", p->push->origin);

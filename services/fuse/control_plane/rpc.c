@@ -45,7 +45,8 @@ static void submit(struct chassis_call *call, const char *name, fuse_result_cb d
     }
     const struct fuse_entry *present = fuse_model_route(rpc->model, name);
     if ((present != NULL && !fuse_may_write(call, present->route->host)) ||
-        (write.route != NULL && !fuse_may_write(call, write.route->host))) {
+        (write.route != NULL &&
+         !(fuse_may_write(call, write.route->host) && fuse_may_expose(call, write.route)))) {
         return;
     }
     /* The model may be behind, and the stored route may be that of another host. */
@@ -300,7 +301,7 @@ static void check_rollback(int code, const struct chassis_error *err,
     } else if (i >= n) {
         chassis_call_fail(call, CHASSIS_NOT_FOUND, "route '%s' has no such version that is kept",
                           req->name);
-    } else if (fuse_may_use_version(call, &versions[i], fuse_may_write)) {
+    } else if (fuse_may_restore(call, &versions[i])) {
         roll_back_to(call, versions[i].version);
     }
 }

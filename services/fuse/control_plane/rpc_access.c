@@ -1,6 +1,10 @@
 /* The access rules for routes, which are named by their host. */
 #include "rpc_access.h"
 
+#include "base/view.h"
+#include "convert.h"
+#include "record.h"
+
 #define NETWORKING "/core.control_plane.networking.v1.NetworkingService/"
 #define ROUTES     "/draft.routing.v1.RoutingService/"
 
@@ -76,6 +80,49 @@ bool fuse_may_use_version(struct chassis_call *call, const struct fuse_stored_ve
                         version->encoded, chassis_call_answer_arena(call), &m, NULL) == 0 &&
                     m->route != NULL && m->route->match != NULL;
     return may(call, has_host ? m->route->match->host : "*");
+}
+
+static bool is_own_service(struct chassis_call *call, const char *service)
+{
+    const struct chassis_view kind = chassis_view_str("service:");
+    const struct access_caller caller = access_caller_of(call);
+    bool own = false;
+    for (size_t i = 0; i < caller.n && !own; i++) {
+        struct chassis_view name = caller.names[i];
+        own = chassis_view_starts_with(name, kind) &&
+              chassis_view_is(chassis_view(name.data + kind.len, name.len - kind.len), service);
+    }
+    return own;
+}
+
+bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route)
+{
+    const struct fuse_target *target;
+    bool may = true;
+    for (unsigned i = 0;
+         may && access_is_on(call) && (target = fuse_route_destination(route, i)) != NULL; i++) {
+        const struct access_need need = {ACCESS_FIND_SERVICES,
+                                         .name = chassis_view_str(target->service),
+                                         .others = 1 << ACCESS_REGISTER_SERVICES};
+        may = need.name.len == 0 || is_own_service(call, target->service) || require(call, &need);
+    }
+    return may;
+}
+
+bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_version *version)
+{
+    struct fuse_record record;
+    struct chassis_error err = {0}; /* the controller refuses a version that cannot be used */
+    struct fuse_problems problems = {0};
+    if (!fuse_may_use_version(call, version, fuse_may_write)) {
+        return false;
+    }
+    const struct fuse_route *route = fuse_record_decode(version->encoded, &record, &err) == 0
+                                         ? fuse_route_of_bytes(record.route, &problems)
+                                         : NULL;
+    bool may = route == NULL || fuse_may_expose(call, route);
+    fuse_route_unref(route);
+    return may;
 }
 
 bool fuse_shows(struct chassis_call *call, const struct fuse_route *route)

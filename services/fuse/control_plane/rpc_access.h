@@ -16,6 +16,10 @@ bool fuse_may_list(struct chassis_call *call);
 /* `may` is one of the first two. */
 bool fuse_may_use_version(struct chassis_call *call, const struct fuse_stored_version *version,
                           bool (*may)(struct chassis_call *call, const char *host));
+/* A route leads only to the caller's own service, and to those that it may find or register. */
+bool fuse_may_expose(struct chassis_call *call, const struct fuse_route *route);
+/* Whether the caller could add this version as a new route. */
+bool fuse_may_restore(struct chassis_call *call, const struct fuse_stored_version *version);
 
 /* Whether a list has the route. */
 bool fuse_shows(struct chassis_call *call, const struct fuse_route *route);

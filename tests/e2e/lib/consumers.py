@@ -77,6 +77,7 @@ class Webhook:
 
     def __init__(self, failures=0):
         self.events, self.failures, self.authorization = [], failures, None
+        self.via = None
         hook = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -85,6 +86,7 @@ class Webhook:
             def do_POST(self):
                 event = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
                 hook.authorization = self.headers["Authorization"]
+                hook.via = self.headers["Via"]
                 hook.failures -= 1
                 if hook.failures < 0:
                     hook.events.append(event)

@@ -107,14 +107,16 @@ def route(name, host, **more):
 
 
 class Platform:
-    def __init__(self, running, *programs, flags=()):
+    def __init__(self, running, *programs, flags=(), of=None):
+        """`flags` are Blueprint's; `of` has those of other programs."""
         self.running, self.rounds = running, 0
         port = processes.free_port()
         publishing = [f"--brokers.catalyst.url=http://127.0.0.1:{port}"] * ("catalyst" in programs)
         self.cluster = running.cluster(1, [*publishing, *flags])
         self.blueprint = self.cluster.nodes[0]
         self.members = [running.add(processes.service(
-            program, [f"--service.entrypoint=http://{self.blueprint.address}"],
+            program, [f"--service.entrypoint=http://{self.blueprint.address}",
+                      *(of or {}).get(program, ())],
             ports={"rpc": port} if program == "catalyst" else None)).spawn() for program in programs]
         for program, member in zip(programs, self.members):
             setattr(self, program, member.listening().wait_ready())
