@@ -23,6 +23,8 @@
 /* clang-format on */
 CONFIG_KEYS(config, KEYS);
 
+enum { SAVE_AGAIN_TICKS = 4 };
+
 /* Owner: the loop, but for the token file. */
 struct runtime_access {
     struct chassis *c;
@@ -34,10 +36,49 @@ struct runtime_access {
     bool known;              /* the guard has rules */
     struct chassis_buf last; /* their bytes */
     struct chassis_error outage, unsaved;
+    unsigned unsaved_ticks; /* since the save that failed */
     struct chassis_timer tick;
     struct session reporting;
     struct chassis_buf report; /* not yet taken by Blueprint */
 };
+
+/* ---- the file ---- */
+
+/* A restart must not bring older rules back. An empty file needs no room, and reads as damaged. */
+static void leave_empty(struct chassis_disk *disk, const char *path)
+{
+    struct chassis_file *file;
+    if (disk->ops->open(disk, path, CHASSIS_DISK_WRITE | CHASSIS_DISK_CREATE, &file) == 0) {
+        if (disk->ops->truncate(file, 0) == 0) {
+            disk->ops->sync(file);
+        }
+        disk->ops->close(file);
+    }
+}
+
+/* On the loop, although it waits for the disk: rules change rarely, and must be saved in order. */
+static void save(struct runtime_access *a)
+{
+    struct chassis_disk *disk = chassis_disk_posix();
+    enum access_mode mode = access_guard_mode(a->c->server);
+    struct chassis_buf file = {0};
+    uint8_t crc[4];
+    chassis_error_clear(&a->unsaved);
+    a->unsaved_ticks = 0;
+    if (mode == ACCESS_OFF) {
+        disk->ops->unlink(disk, a->path);
+        return;
+    }
+    chassis_put_le32(crc, chassis_crc32c(0, a->last.data, a->last.len));
+    chassis_buf_append(&file, crc, sizeof crc);
+    chassis_buf_append_view(&file, chassis_buf_view(&a->last));
+    disk->ops->mkdir(disk, a->c->settings.data_directory); /* the write says what is wrong */
+    if (chassis_disk_replace_file(disk, a->path, chassis_buf_view(&file), &a->unsaved) != 0 &&
+        mode == ACCESS_ON) {
+        leave_empty(disk, a->path);
+    }
+    chassis_buf_fini(&file);
+}
 
 /* ---- denials ---- */
 
@@ -72,6 +113,9 @@ static void on_tick(struct chassis_timer *timer)
 {
     struct runtime_access *a = chassis_container_of(timer, struct runtime_access, tick);
     access_guard_tick(a->c->server);
+    if (a->unsaved.code != 0 && ++a->unsaved_ticks == SAVE_AGAIN_TICKS) {
+        save(a);
+    }
     if (a->report.len == 0 && a->reporting.client != NULL) {
         access_guard_take_denials(a->c->server, &a->report);
         if (a->report.len != 0) {
@@ -99,25 +143,6 @@ static void use(struct runtime_access *a, struct access_rules *rules)
     }
 }
 
-/* On the loop, although it waits for the disk: rules change rarely, and must be saved in order. */
-static void save(struct runtime_access *a)
-{
-    struct chassis_disk *disk = chassis_disk_posix();
-    struct chassis_buf file = {0};
-    uint8_t crc[4];
-    chassis_error_clear(&a->unsaved);
-    if (access_guard_mode(a->c->server) == ACCESS_OFF) {
-        disk->ops->unlink(disk, a->path);
-        return;
-    }
-    chassis_put_le32(crc, chassis_crc32c(0, a->last.data, a->last.len));
-    chassis_buf_append(&file, crc, sizeof crc);
-    chassis_buf_append_view(&file, chassis_buf_view(&a->last));
-    disk->ops->mkdir(disk, a->c->settings.data_directory); /* the write says what is wrong */
-    chassis_disk_replace_file(disk, a->path, chassis_buf_view(&file), &a->unsaved);
-    chassis_buf_fini(&file);
-}
-
 static void on_put(void *data, const char *key, struct chassis_view value,
                    const struct informer_meta *meta)
 {
@@ -129,8 +154,6 @@ static void on_put(void *data, const char *key, struct chassis_view value,
         chassis_buf_append_view(&a->last, value);
         access_rules_parse(value, &rules, &a->outage);
         use(a, rules);
-        save(a);
-    } else if (a->unsaved.code != 0) {
         save(a);
     }
     if (a->known) {
