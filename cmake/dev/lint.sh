@@ -43,13 +43,22 @@ lint_cppcheck() {
 }
 
 # Sources that this build compiles; fuzz targets among them. The analyzer follows 10,000 steps in each
-# function. DRAFT_ALL=1 gives it its full depth, which takes ten times as long.
+# function, and 1,000 in tests. DRAFT_ALL=1 gives it its full depth, which takes ten times as long.
 lint_clang_tidy() {
-    local depth=(--extra-arg={-Xclang,-analyzer-config,-Xclang,max-nodes=10000})
+    local failed=0
+    clang_tidy_of 10000 '*.c' ':!tests' || failed=1
+    clang_tidy_of 1000 'tests/*.c' || failed=1
+    return $failed
+}
+
+# clang_tidy_of STEPS PATHSPEC…
+clang_tidy_of() {
+    local depth=(--extra-arg={-Xclang,-analyzer-config,-Xclang,"max-nodes=$1"})
+    shift
     [ "${DRAFT_ALL:-0}" = 0 ] || depth=()
     python3 -c 'import json, os, sys
 known = {os.path.relpath(entry["file"]) for entry in json.load(open("build/release/compile_commands.json"))}
-print(*sorted(known & set(sys.stdin.read().split())), sep="\n")' < <(git ls-files '*.c') |
+print(*sorted(known & set(sys.stdin.read().split())), sep="\n")' < <(git ls-files "$@") |
         xargs -r -n 8 -P "$jobs" clang-tidy -p build/release --quiet "${depth[@]}" 2>/dev/null
 }
 

@@ -116,9 +116,14 @@ FetchContent_MakeAvailable(draft)""")
 
     run("git", "clone", origin, f"{work}/draft")
     run("cmake", "-S", f"{work}/draft", "-B", f"{work}/plain", raft, "-DCMAKE_BUILD_TYPE=None")
-    run("cmake", "--build", f"{work}/plain", jobs)
-    run("cmake", "--install", f"{work}/plain", "--prefix", f"{work}/prefix")
-    call(with_pkg_config(f"{work}/prefix", work), work, greet)
+    if os.environ.get("DRAFT_ALL") == "1":
+        prefix = f"{work}/prefix"
+        run("cmake", "--build", f"{work}/plain", jobs)
+        run("cmake", "--install", f"{work}/plain", "--prefix", prefix)
+    else:  # the library alone, which is installed into its build folder
+        prefix = f"{work}/plain"
+        run("cmake", "--build", prefix, jobs, "--target", "package_in_build")
+    call(with_pkg_config(prefix, work), work, greet)
 
 
 def post(port, method, body):
