@@ -137,12 +137,22 @@ static size_t group_len(const char *name)
     return end != NULL ? (size_t)(end - name) : 0;
 }
 
-static void put_group(const char *name, const char *before, struct chassis_buf *out)
+static bool same_group(const char *a, const char *b)
 {
-    size_t len = group_len(name);
-    if (before == NULL || group_len(before) != len || strncmp(before, name, len) != 0) {
-        chassis_buf_printf(out, "\n%.*s\n", (int)len, name);
+    return group_len(a) == group_len(b) && strncmp(a, b, group_len(a)) == 0;
+}
+
+static const struct chassis_config_key *
+first_of_group(const struct chassis_config_key *const *tables, const char *name)
+{
+    for (; *tables != NULL; tables++) {
+        for (const struct chassis_config_key *key = *tables; key->name != NULL; key++) {
+            if (same_group(key->name, name)) {
+                return key;
+            }
+        }
     }
+    return NULL;
 }
 
 static void put_flag(const struct chassis_config_key *key, struct chassis_buf *out)
@@ -174,20 +184,33 @@ static void put_details(const struct chassis_config_key *key, struct chassis_buf
     }
 }
 
+/* The keys of one group may come from several tables. */
+static void put_group(const struct chassis_config_key *const *tables, const char *name,
+                      struct chassis_buf *out)
+{
+    chassis_buf_printf(out, "\n%.*s\n", (int)group_len(name), name);
+    for (; *tables != NULL; tables++) {
+        for (const struct chassis_config_key *key = *tables; key->name != NULL; key++) {
+            if (same_group(key->name, name)) {
+                chassis_buf_append_str(out, "  ");
+                put_flag(key, out);
+                chassis_buf_printf(out, "\n        %s\n        ", key->help);
+                put_details(key, out);
+                chassis_buf_append_byte(out, '\n');
+            }
+        }
+    }
+}
+
 void chassis_config_help(const struct chassis_config_key *const *tables, struct chassis_buf *out)
 {
     chassis_buf_append_str(out, "  --config <file>\n        The configuration file; else "
                                 "DRAFT_CONFIG, else ./config.yaml.\n");
-    const char *before = NULL;
-    for (; *tables != NULL; tables++) {
-        for (const struct chassis_config_key *key = *tables; key->name != NULL; key++) {
-            put_group(key->name, before, out);
-            before = key->name;
-            chassis_buf_append_str(out, "  ");
-            put_flag(key, out);
-            chassis_buf_printf(out, "\n        %s\n        ", key->help);
-            put_details(key, out);
-            chassis_buf_append_byte(out, '\n');
+    for (const struct chassis_config_key *const *table = tables; *table != NULL; table++) {
+        for (const struct chassis_config_key *key = *table; key->name != NULL; key++) {
+            if (first_of_group(tables, key->name) == key) {
+                put_group(tables, key->name, out);
+            }
         }
     }
 }

@@ -9,6 +9,9 @@ static struct dctl d;
 static int make(void **state)
 {
     d = (struct dctl){.command = dctl_commands()};
+    while (strcmp(d.command->name, "kv set") != 0) { /* it has the options of values */
+        d.command++;
+    }
     chassis_arena_init(&d.arena, NULL, 0, 0);
     return 0;
 }
