@@ -48,7 +48,8 @@ groups:
           summary: "{{ $labels.service }} at {{ $labels.instance }} does not answer Prometheus."
           description: "Start it again. If it runs, Prometheus' page of targets has the error."
       - alert: DraftNotRegistered
-        expr: chassis_registry_registered == 0
+        # A node of Blueprint has this gauge if service.entrypoint is set, but never registers.
+        expr: chassis_registry_registered{service!="blueprint"} == 0
         for: 2m
         labels: {severity: warning}
         annotations:
