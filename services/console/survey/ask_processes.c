@@ -146,6 +146,7 @@ static void take_look(struct survey_round *r, struct survey_entry *e,
     p->ahead_max_ns = (int64_t)(look->now_ns - q->sent_ns);
     p->open = e->part <= SURVEY_FUSE && look->beyond_loopback &&
               look->access_rules != DRAFT__PROCESS__V1__ACCESS_RULES__ACCESS_RULES_ENFORCED;
+    p->dry_run = look->access_rules == DRAFT__PROCESS__V1__ACCESS_RULES__ACCESS_RULES_DRY_RUN;
     for (size_t i = 0; i < look->n_certificates; i++) {
         const PR(Certificate) *c = look->certificates[i];
         p->certificate_refused |= c->refused;

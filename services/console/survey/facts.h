@@ -46,7 +46,8 @@ struct survey_process {
     const char *certificate_file; /* the one that ends first */
     uint64_t certificate_end_ns;
     bool certificate_refused;
-    bool open; /* other machines can reach it, and it enforces no access rules */
+    bool open;    /* other machines can reach it, and it enforces no access rules */
+    bool dry_run; /* of the access rules */
 };
 
 struct survey_ejection {

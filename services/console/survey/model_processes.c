@@ -117,11 +117,52 @@ static bool is_known_unwell(const struct judge *j, const char *address)
     return found;
 }
 
+/* The client was given a list of the cluster's nodes, and the address that it avoids is not one. */
+static bool is_former_node(const struct survey_cluster *c, const struct survey_ejection *e)
+{
+    bool lists_a_node = false;
+    for (size_t i = 0; i < c->n_nodes; i++) {
+        const char *address = c->nodes[i].address;
+        if (strcmp(address, e->address) == 0) {
+            return false;
+        }
+        lists_a_node |= address[0] != '\0' && strstr(e->target, address) != NULL;
+    }
+    return lists_a_node && c->leader[0] != '\0';
+}
+
+static void judge_former_nodes(struct judge *j, const struct survey_cluster *c)
+{
+    const char *addresses = NULL, *clients = NULL;
+    for (size_t i = 0; i < j->facts->n_processes; i++) {
+        const struct survey_process *p = &j->facts->processes[i];
+        for (size_t k = 0; k < p->n_ejections; k++) {
+            if (is_former_node(c, &p->ejections[k])) {
+                addresses = judge_list(j, addresses, p->ejections[k].address);
+                clients = judge_list(j, clients, JUDGE_TEXT(j, "%s at %s", p->name, p->address));
+            }
+        }
+    }
+    if (addresses != NULL) {
+        judge_add(j, (struct survey_finding){
+                         .id = JUDGE_TEXT(j, "former-node/%s", c->service),
+                         .text = JUDGE_TEXT(j, "No node of %s is at %s", c->service, addresses),
+                         .reason = JUDGE_TEXT(j, "it is still in the configuration of %s", clients),
+                         .address = "#/cluster",
+                         .advice = "Take it out (on a machine: dctl machine renew), and restart "
+                                   "them one at a time."});
+    }
+}
+
 static void judge_ejections(struct judge *j, const struct survey_process *p)
 {
     for (size_t i = 0; i < p->n_ejections; i++) {
         const struct survey_ejection *e = &p->ejections[i];
-        if (is_known_unwell(j, e->address)) {
+        bool explained = is_known_unwell(j, e->address);
+        for (size_t k = 0; k < j->facts->n_clusters && !explained; k++) {
+            explained = is_former_node(&j->facts->clusters[k], e);
+        }
+        if (explained) {
             continue;
         }
         struct survey_finding f = about(j, "ejected", p->name);
@@ -181,9 +222,11 @@ static void judge_clocks(struct judge *j)
 void judge_all_processes(struct judge *j)
 {
     const char *open = NULL;
+    bool dry_run = false;
     for (size_t i = 0; i < j->facts->n_processes; i++) {
         const struct survey_process *p = &j->facts->processes[i];
         open = p->open ? judge_list(j, open, p->name) : open;
+        dry_run |= p->dry_run;
     }
     if (open != NULL) {
         judge_add(
@@ -192,7 +235,13 @@ void judge_all_processes(struct judge *j)
                    .text = "The platform listens beyond loopback without access rules",
                    .reason = JUDGE_TEXT(j, "whoever can connect to %s can change their data", open),
                    .address = "#/access",
-                   .advice = "Begin with dctl access enable --dry-run."});
+                   .command = dry_run ? "dctl access denied" : NULL,
+                   .advice = dry_run ? "The rules are in a dry run. Grant what is missing, then "
+                                       "run dctl access enable."
+                                     : "Begin with dctl access enable --dry-run."});
+    }
+    for (size_t i = 0; i < j->facts->n_clusters; i++) {
+        judge_former_nodes(j, &j->facts->clusters[i]);
     }
     judge_clocks(j);
 }

@@ -356,6 +356,21 @@ static void a_client_avoids_an_instance(void **state)
     assert_found("instance-down/shop/p2");
 }
 
+static void clients_still_list_a_removed_node(void **state)
+{
+    struct survey_ejection e = {"https://h1:2221,https://h4:2221", "h4:2221", "it is silent"};
+    w.p[B2].ejections = w.p[SHOP1].ejections = &e;
+    w.p[B2].n_ejections = w.p[SHOP1].n_ejections = 1;
+    assert_found("former-node/blueprint");
+    assert_contains(report.findings[0].text, "h4:2221");
+    assert_contains(report.findings[0].reason, "blueprint at h2:2221, shop at h1:80");
+    w.p[B2].n_ejections = 0;
+    e.address = "h1:2221";
+    assert_found("ejected/shop/h1:2221");
+    e = (struct survey_ejection){"db1:80,db2:80", "db2:80", "it is silent"};
+    assert_found("ejected/shop/db2:80");
+}
+
 static void certificates_end(void **state)
 {
     w.p[SHOP1].certificate_end_ns = NOW + 15 * DAY;
@@ -467,6 +482,11 @@ static void an_open_platform(void **state)
 {
     w.p[B1].open = w.p[B2].open = true;
     assert_found("no-access-rules");
+    assert_contains(report.findings[0].advice, "--dry-run");
+    w.p[B1].dry_run = true;
+    assert_found("no-access-rules");
+    assert_contains(report.findings[0].advice, "are in a dry run");
+    assert_string_equal(report.findings[0].command, "dctl access denied");
 }
 
 static void actions_of_the_last_hour(void **state)
@@ -503,6 +523,7 @@ int main(void)
         CASE(a_service_that_is_gone_fades),
         CASE(calls_fail_or_are_refused),
         CASE(a_client_avoids_an_instance),
+        CASE(clients_still_list_a_removed_node),
         CASE(certificates_end),
         CASE(versions_differ_for_an_hour),
         CASE(clocks_differ_beyond_the_time_of_a_call),
