@@ -39,8 +39,9 @@ function showCaller({ name, role, via, expiresNs, version }) {
 function status() {
   const errors = findings().filter((finding) => finding.error).length;
   const who = caller.value;
+  const trouble = codeOf(platform.error) === "unauthenticated" ? "Not signed in" : "Not connected";
   return [
-    platform.error ? link("#/overview", state("warn", "Not connected")) : platform.value && link("#/overview", errors > 0 ? state("bad", plural(errors, "error"))
+    platform.error ? link("#/overview", state("warn", trouble)) : platform.value && link("#/overview", errors > 0 ? state("bad", plural(errors, "error"))
       : findings().length > 0 ? state("warn", plural(findings().length, "warning")) : state("ok", "All is well")),
     who && button(who.role, () => showCaller(who), { class: "user", title: who.name }),
   ];

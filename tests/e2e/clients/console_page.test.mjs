@@ -318,6 +318,13 @@ flow("a viewer is offered no change", async (open, t) => {
   assert.equal(await page.$("dialog[open]"), null);
 });
 
+flow("a browser without a session is told to sign in", async (open) => {
+  const page = await open("");
+  await page.setExtraHTTPHeaders({ "x-forwarded-for": "192.0.2.9" });
+  await page.reload();
+  await shows(page, ".top .state, h1", ["Not signed in", "Sign in"]);
+});
+
 flow("differences are complete and short, and a list in any order keeps its focus", async (open) => {
   const page = await open("");
   const wrong = await page.evaluate(async () => {
