@@ -69,6 +69,7 @@ int dctl_main(int argc, char **argv, FILE *out, FILE *err)
     if (getenv("GRPC_VERBOSITY") == NULL) { /* the status of a call has the reason too */
         chassis_log_set_level("rpc.grpc", CHASSIS_LOG_OFF);
     }
+    chassis_log_set_level("certificates", CHASSIS_LOG_WARN); /* machine join replaces its files */
     int rc = dctl_dispatch(&d, argc, argv, &error);
     int exit_code = rc < 0 ? dctl_fail(&d, &error) : rc;
     chassis_client_free(d.client);
