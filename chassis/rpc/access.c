@@ -350,9 +350,8 @@ bool chassis_request_is_local(const char *address,
                               const void *request)
 {
     /* RFC 7239, RFC 9110 7.6.3, and what proxies send by custom. */
-    static const char *const of_proxies[] = {"forwarded",         "via",
-                                             "x-forwarded-for",   "x-forwarded-host",
-                                             "x-forwarded-proto", "x-real-ip"};
+    static const char *const of_proxies[] = {"x-forwarded-for",  "forwarded",         "via",
+                                             "x-forwarded-host", "x-forwarded-proto", "x-real-ip"};
     bool local = rpc_peer_is_local(address);
     for (size_t i = 0; local && i < sizeof of_proxies / sizeof of_proxies[0]; i++) {
         local = !has_header(request, of_proxies[i]);

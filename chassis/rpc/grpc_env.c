@@ -114,6 +114,9 @@ bool rpc_address_is_local(const char *address)
 
 bool rpc_peer_is_local(const char *peer_uri)
 {
+    if (strncmp(peer_uri, "ipv4:", 5) == 0) { /* a transport has written it, so it is canonical */
+        return strncmp(peer_uri + 5, "127.", 4) == 0;
+    }
     struct host_port peer;
     return host_port_of_peer(peer_uri, &peer) ? host_is_local(peer.host)
                                               : strncmp(peer_uri, "unix", 4) == 0;
