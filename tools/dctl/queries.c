@@ -182,7 +182,7 @@ static int cmd_load(struct dctl *d, int argc, char **argv, struct chassis_error 
 static const struct dctl_option apply_options[] = {
     {"file", 'f', DCTL_FILE, "FILE", "YAML documents with kind, name and spec; - is standard input.",
      NULL, false},
-    {"upgrade", 0, DCTL_FLAG, NULL, "Build its queries anew, with the newest engine version.", NULL,
+    {"upgrade", 0, DCTL_FLAG, NULL, "Rebuild its queries with the newest engine version.", NULL,
      false},
     {0},
 };

@@ -17,7 +17,7 @@ static int step_back(struct past *p, struct chassis_error *err)
 {
     int r = chassis_cursor_prev(p->cursor, &p->key, &p->value);
     p->at = r == 0 ? replica_position_of(p->key) : (struct replica_position){0};
-    return r == 0 || r == CHASSIS_NOT_FOUND ? 0 : chassis_error_code(err, r, p->table->name);
+    return r == 0 || r == CHASSIS_NOT_FOUND ? 0 : chassis_error_code(err, r, "%s", p->table->name);
 }
 
 static int go_before(struct chassis_txn *txn, struct past *p, struct replica_position before,
@@ -28,7 +28,7 @@ static int go_before(struct chassis_txn *txn, struct past *p, struct replica_pos
     int r = p->cursor == NULL ? chassis_cursor_open(txn, p->table->number, &p->cursor) : 0;
     r = r == 0 ? chassis_cursor_seek(p->cursor, replica_key_view(&key), &p->key, &p->value) : r;
     return r == 0 || r == CHASSIS_NOT_FOUND ? step_back(p, err)
-                                            : chassis_error_code(err, r, p->table->name);
+                                            : chassis_error_code(err, r, "%s", p->table->name);
 }
 
 static int read_record(struct chassis_txn *txn, const struct past *p, struct bp_change *ret_change,
