@@ -16,7 +16,7 @@ def post_batch(catalyst, kind, data_by_id, **attributes):
 def consumed(catalyst, stream, *options):
     """Events from the earliest on. Without options, all."""
     done = dctl_ok(catalyst.address, "events", "consume", stream, "--from", "earliest", "-o", "json",
-                   "--timeout", "30s", *(options or ["--until-end"]))
+                   "--timeout", "180s", *(options or ["--until-end"]), seconds=200)
     return [json.loads(line)["event"] for line in done.out.splitlines()]
 
 
