@@ -43,6 +43,11 @@ def states():
     return {m["name"]: set(m["services"].values()) for m in listed["machines"]}
 
 
+def votes(host):
+    listed = (dctl("machine", "list") or {}).get("machines", [])
+    return sum(state == "votes" for m in listed if m["name"] == host for state in m["services"].values())
+
+
 def one_may_fail():
     return (dctl("machine", "list") or {}).get("one_may_fail")
 
@@ -56,8 +61,9 @@ def first_machine(*services):
 def interrupted(host, command, step, where=None):
     """The stand-in for systemctl kills dctl at that step."""
     hosts.path(host, "/run/interrupt").write_text(step)
-    on(where, f"! {command}")
-    check(not hosts.path(host, "/run/interrupt").exists(), f"interrupted at '{step}'")
+    printed = on(where, f"! {command}")
+    missed = hosts.path(host, "/run/interrupt").exists()
+    check(not missed, f"interrupted at '{step}'" + f"\n{printed}" * missed)
 
 
 def interrupted_commands_are_run_again(running):
@@ -82,8 +88,9 @@ def interrupted_commands_are_run_again(running):
         # Its Blueprint has entered and not connected. To the cluster a starting one looks the same.
         history = hosts.path("n2", "/run/systemctl")
         history.unlink()
-        for step in ("enable draft-draco", "enable draft-renew.timer"):
-            interrupted("n2", add, step)
+        interrupted("n2", add, "enable draft-draco")
+        until("the started members vote", lambda: votes("n2") == 2)
+        interrupted("n2", add, "enable draft-renew.timer")
         on(None, add)
         check("stop draft-blueprint" not in history.read_text(), "a member that may vote is not stopped")
         until("add finishes", lambda: states() == {host: {"votes", "running"} for host in ("n1", "n2")})

@@ -12,6 +12,7 @@
 enum {
     DAY_MS = 24 * 3600 * 1000,
     LEADER_MS = 15000, /* an election that is under way is no reason to refuse */
+    START_SEEN_MS = 3000,
     REPORT_MS = 15000,
     SSH_MS = 1800000,
 };
@@ -264,6 +265,25 @@ static int add_member(struct dctl *d, struct adding *a, enum machine_service ser
     return 0;
 }
 
+/* An earlier run may have started the member, which has connected since the survey. */
+static bool has_started_since(struct dctl *d, const struct adding *a, enum machine_service service,
+                              uint64_t id)
+{
+    uint64_t began_ns = chassis_os_monotonic_ns();
+    do {
+        struct chassis_error ignored = {0};
+        machine_cluster *cluster;
+        const machine_member *m =
+            machine_status(d, a->survey.targets[service], &cluster, &ignored) == 0
+                ? machine_find(cluster, a->machine.name)
+                : NULL;
+        if (m != NULL && m->id == id && !m->unstarted) {
+            return true;
+        }
+    } while (machine_pause(began_ns, START_SEEN_MS));
+    return false;
+}
+
 /* Members that have started are listed too, so that the machine can finish what it began. */
 static int invite_to(struct dctl *d, struct adding *a, enum machine_service service,
                      struct chassis_error *err)
@@ -279,6 +299,11 @@ static int invite_to(struct dctl *d, struct adding *a, enum machine_service serv
         entry->member = m->id;
     } else if (rc == 0) {
         rc = add_member(d, a, service, &entry->member, err);
+        if (rc != 0 && m != NULL && has_started_since(d, a, service, m->id)) {
+            chassis_error_clear(err);
+            entry->member = m->id;
+            rc = 0;
+        }
     }
     if (rc != 0) {
         return rc;
