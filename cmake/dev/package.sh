@@ -13,7 +13,7 @@ package_build() {
     rm -f "$package_dir"/*.{deb,changes,buildinfo}
     find "$copy" -mindepth 1 -maxdepth 1 ! -name obj -exec rm -rf {} +
     cp -a "$root"/{LICENSE,NOTICE,debian} "$copy"
-    ln -s "$root"/{CMakeLists.txt,chassis,cmake,examples,proto,services,tools} "$copy"
+    ln -s "$root"/{CMakeLists.txt,chassis,cmake,examples,monitoring,proto,services,tools} "$copy"
     say "building the packages (log: ${log#"$root"/})"
     (cd "$copy" && CMAKE_C_COMPILER_LAUNCHER=ccache DRAFT_RAFT_ROOT=$(raft_prefix) \
         dpkg-buildpackage --build=binary --no-sign --no-pre-clean --jobs="$jobs" \
