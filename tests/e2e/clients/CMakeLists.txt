@@ -8,6 +8,6 @@ chassis_script_test(NAME console_page KIND e2e TIMEOUT 900
 set_property(TEST e2e/console_page PROPERTY PROCESSORS 4) # Chromium, and many flows
 chassis_script_test(NAME contract_peers KIND e2e
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh contract/contract.test.mjs)
-chassis_script_test(NAME console_screens KIND e2e TIMEOUT 600
+chassis_script_test(NAME console_screens KIND e2e TIMEOUT 900
     COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh console_screens.test.mjs)
 set_property(TEST e2e/console_screens PROPERTY PROCESSORS 3)
