@@ -86,8 +86,10 @@ def own_service(c):
           "the device library is there")
     check(c.succeeds("protoc -I/usr/share/chassis/proto -o/dev/null draft/events/v1/events.proto"),
           "the contracts are there")
-    projects = Path(SOURCE, "docs/guide/projects.md").read_text()
-    (shop / "draft.yaml").write_text(re.search(r"```yaml\n(.*?)```", projects, re.S)[1])
+    (shop / "draft.yaml").write_text(json.dumps({"name": "shop", "services": [
+        {"name": "blueprint", "command": "blueprint", "health": "grpc://127.0.0.1:2221"},
+        {"name": "greet", "command": "build/greet --service.entrypoint=http://127.0.0.1:2221",
+         "health": "http://127.0.0.1:8091/readyz"}]}))
     c.sh("cd /opt/shop; dctl run --emit systemd --to /tmp/all; grep =/usr/lib/draft/bin/blueprint /tmp/all/*")
     c.sh("cd /opt/shop; dctl run --emit systemd --to /etc/systemd/system --services greet --user nobody;"
          "systemctl enable --now shop.target")

@@ -98,7 +98,7 @@ static void begin_anew(struct fuse_watch *w)
 static void notify(struct fuse_watch *w, const struct fuse_entry *before,
                    const struct fuse_entry *after)
 {
-    const char *name = after != NULL ? after->route->name : before->route->name;
+    const char *name = (after != NULL ? after : before)->route->name;
     bool listed_later = w->state == FUSE_WATCH_LISTING && strcmp(name, w->cursor) > 0;
     if (w->state == FUSE_WATCH_BEHIND || listed_later ||
         (w->only[0] != '\0' && strcmp(w->only, name) != 0)) {
