@@ -75,7 +75,7 @@ int bp_rules_check(struct replica_change *change, const struct bp_caller *caller
     if (rules == NULL || rules->mode != ACCESS_ON || (caller != NULL && caller->exempt)) {
         return 0;
     }
-    if (caller == NULL) {
+    if (caller == NULL || need == NULL) {
         return replica_change_refuse(change, CHASSIS_UNAVAILABLE,
                                      "the access rules were switched on meanwhile: nothing was "
                                      "changed, send a new request");

@@ -95,28 +95,32 @@ static void begin_anew(struct fuse_watch *w)
 
 /* ---- changes ---- */
 
+static bool is_shown(struct fuse_watch *w, const struct fuse_entry *entry)
+{
+    return entry != NULL && fuse_shows(w->call, entry->route);
+}
+
 static void notify(struct fuse_watch *w, const struct fuse_entry *before,
                    const struct fuse_entry *after)
 {
-    const char *name = (after != NULL ? after : before)->route->name;
+    const char *name = after != NULL ? after->route->name : before->route->name;
     bool listed_later = w->state == FUSE_WATCH_LISTING && strcmp(name, w->cursor) > 0;
     if (w->state == FUSE_WATCH_BEHIND || listed_later ||
         (w->only[0] != '\0' && strcmp(w->only, name) != 0)) {
         return;
     }
     /* For a caller that may read only some hosts, a route that moves appears or disappears. */
-    before = before != NULL && fuse_shows(w->call, before->route) ? before : NULL;
-    after = after != NULL && fuse_shows(w->call, after->route) ? after : NULL;
-    if (before == NULL && after == NULL) {
+    bool was_shown = is_shown(w, before), shown = is_shown(w, after);
+    if (!was_shown && !shown) {
         return;
     }
     bool sent;
     if (w->full) {
         sent = false;
-    } else if (after != NULL) {
+    } else if (shown) {
         sent = send_entry(w,
-                          before != NULL ? DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__CHANGED
-                                         : DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED,
+                          was_shown ? DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__CHANGED
+                                    : DRAFT__ROUTING__V1__ROUTE_EVENT__TYPE__ADDED,
                           after);
     } else {
         ROUTING(RouteState) state = ROUTING_INIT(ROUTE_STATE);
