@@ -1,7 +1,7 @@
 # Language level, warnings and sanitizers: the same for every target.
 option(DRAFT_TESTS "Build the tests; the presets do" OFF)
 option(DRAFT_FUZZ "Build the fuzz targets for libFuzzer (clang)" OFF)
-option(DRAFT_WERROR "Warnings are errors; in the presets they are" OFF)
+option(DRAFT_WERROR "Warnings are errors; in the presets but asan they are" OFF)
 set(DRAFT_SANITIZE "" CACHE STRING "Value for -fsanitize, empty for none")
 set(DRAFT_DEBUG_LEVEL 2 CACHE STRING "Debug information of RelWithDebInfo: 1 has lines, 2 also variables")
 
