@@ -12,7 +12,7 @@ from pathlib import Path
 import lib  # noqa: F401
 from catalysts import SMALL
 from certificates import Authority
-from e2e import check, client, grpc, main, processes, run, sd_pb, wait_for
+from e2e import alone, check, client, grpc, main, processes, run, sd_pb, wait_for
 from guarded import EVENTS, GROUPS, KV, Caller, batch
 from registered import Registered
 
@@ -186,6 +186,7 @@ def tls_cluster(running, program, flags):
     return cluster
 
 
+@alone("six nodes begin TLS at once, and each connection has two seconds for it")
 def clusters_with_tls_keep_the_rules(running):
     """The certificates and keys are those of dctl machine."""
     folder = Path(running.directory("tls"))
