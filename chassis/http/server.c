@@ -397,9 +397,12 @@ uint16_t chassis_http_admin_port(const struct chassis_http *http)
 static void notify_thread(struct chassis_http *http, bool stop, uint64_t grace_ms)
 {
     pthread_mutex_lock(&http->mutex);
-    http->quiesce = http->quiesce || !stop;
-    http->stop = http->stop || stop;
-    http->grace_ms = grace_ms;
+    if (stop) { /* keeps the grace time of a quiesce that the thread has not seen yet */
+        http->stop = true;
+    } else {
+        http->quiesce = true;
+        http->grace_ms = grace_ms;
+    }
     eventfd_write(http->wake_fd, 1);
     pthread_mutex_unlock(&http->mutex);
 }

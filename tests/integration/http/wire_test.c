@@ -330,6 +330,21 @@ static void a_handler_that_outlives_its_deadline_and_the_server_leaves_nothing_b
     pthread_join(thread, NULL);
 }
 
+static void a_stop_right_after_the_quiesce_keeps_its_grace_time(void **state)
+{
+    pthread_t thread;
+    int fd = send_request("POST", SPEAK, "Content-Type: application/json\r\n",
+                          "{\"input\":\"wait\"}", 16);
+    test_wait_until(world.waiting != NULL);
+    assert_ok(pthread_create(&thread, NULL, end_while_it_stops, NULL));
+    chassis_http_quiesce(rig.http, 60000);
+    chassis_http_stop(rig.http);
+    rig.http = NULL;
+    pthread_join(thread, NULL);
+    assert_int_equal(world.cancelled, 0);
+    assert_int_equal(receive(fd), 200);
+}
+
 #define TEST_OF(f) cmocka_unit_test_setup_teardown(f, setup, rig_stop)
 int main(void)
 {
@@ -342,6 +357,7 @@ int main(void)
         TEST_OF(a_target_may_be_a_whole_url),
         TEST_OF(a_client_that_only_stops_sending_gets_its_answer),
         TEST_OF(a_handler_that_outlives_its_deadline_and_the_server_leaves_nothing_behind),
+        TEST_OF(a_stop_right_after_the_quiesce_keeps_its_grace_time),
         TEST_OF(a_port_full_of_idle_connections_says_so_and_recovers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
