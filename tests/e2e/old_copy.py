@@ -69,7 +69,8 @@ def an_old_copy_is_refused(running):
 
 def a_node_that_differs_stops(running):
     a, b, c, _ = with_an_old_copy(running)
-    os.unlink(f"{c.data}/consensus/peers")
+    for node in a, c:  # if a remembered, it would refuse b, and hear nothing while b leads
+        os.unlink(f"{node.data}/consensus/peers")
     b.spawn().listening()
     c.start()
     b.wait_ready()
@@ -78,8 +79,7 @@ def a_node_that_differs_stops(running):
         for i in range(10):
             one.set(f"other/{i}", "x")
     a.spawn()
-    wait_for("the end of a node", lambda: not a.alive() or not c.alive())
-    ended = a if not a.alive() else c
+    ended = wait_for("the end of a node", lambda: next((n for n in (a, b, c) if not n.alive()), None))
     check("nodes that differ" in ended.output(), f"{ended.name} stops and says why")
 
 

@@ -285,6 +285,7 @@ def silence_and_trouble(running):
     device(trouble=7, silence_ms=1)
     wait_for("silence", lambda: site.metric('catalyst_devices{health="silent"}') == 1)
     device()
+    wait_for("the last change", lambda: {"trouble": 0} in health(site))  # a reply does not wait for it
     check(health(site) == [{"trouble": 7}, {"silent": 1}, {"silent": 0}, {"trouble": 0}], "each change once")
 
 
