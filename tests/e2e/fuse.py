@@ -66,9 +66,9 @@ class Fuse(Client):
         request = routing_pb.DiffRequest(name=name, from_version=old, to_version=new)
         return self.unary(f"{ROUTING}/Diff", request, routing_pb.DiffResponse)
 
-    def rollback(self, name, version=0):
+    def rollback(self, name, version=0, **fields):
         return self.unary(f"{ROUTING}/Rollback",
-                          routing_pb.RollbackRequest(name=name, to_version=version),
+                          routing_pb.RollbackRequest(name=name, to_version=version, **fields),
                           routing_pb.RollbackResponse)
 
     def explain(self, host, path, method="", headers=(), **fields):
@@ -186,7 +186,15 @@ def routes_have_a_life(running):
     diff = {c.field: (getattr(c, "from"), c.to) for c in fuse.diff("shop").changes}
     check(diff == {"match.prefix": ('"/api"', '"/api/v2"'), "priority": ("", "7")},
           f"the difference by field: {diff}")
-    back = fuse.rollback("shop")
+
+    def if_at(version, verb):
+        return dctl(None, "routes", verb, "shop", "--expect", str(version),
+                    env={"DRAFT_ROUTES_ENDPOINT": node.address})
+    for version, verb in ((answer.version, "rollback"), (0, "rollback"), (answer.version, "delete")):
+        done = if_at(version, verb)
+        check(done.code != 0 and f"is at version {second}, not {version}" in done.err,
+              f"{verb} does not overwrite a newer change: {done.err}")
+    back = fuse.rollback("shop", expected_version=second)
     check(back.version > second and fuse.route("shop").route.match.prefix == "/api",
           f"rolled back as version {back.version}")
     refused(lambda: fuse.rollback("shop", 999999), "NOT_FOUND", "999999", "a version never kept")
@@ -195,8 +203,7 @@ def routes_have_a_life(running):
     refused(lambda: fuse.delete("shop"), "NOT_FOUND", "shop", "deleted twice")
     refused(lambda: fuse.route("shop"), "NOT_FOUND", "shop", "got when it is gone")
     check([v.change for v in fuse.history("shop")] == [3, 4, 2, 1], "its versions stay")
-    fuse.rollback("shop")
-    check(own_names(fuse) == ["shop"], "and bring it back")
+    check(if_at(0, "rollback").code == 0 and own_names(fuse) == ["shop"], "and bring it back")
     done = dctl(None, "routes", "history", "shop", "-o", "json",
                 env={"DRAFT_ROUTES_ENDPOINT": node.address})
     check(done.code == 0 and len(done.json()) == 5, "dctl shows the same history")

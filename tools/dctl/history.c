@@ -165,8 +165,8 @@ static const struct dctl_option changes_options[] = {
 
 const struct dctl_command dctl_history_commands[] = {
     {"kv history", "KEY", "List the versions of a record that are kept, newest first.",
-     "To undo a change: dctl kv get KEY --at REVISION --raw | dctl kv set KEY -", 1, 1,
-     history_options, cmd_history},
+     "To undo a change: dctl kv get KEY --at REVISION --raw | dctl kv set KEY - --expect NEWEST",
+     1, 1, history_options, cmd_history},
     {"kv kinds", "", "List the types of records, with the number of each.", NULL, 0, 0,
      kinds_options, cmd_kinds},
     {"changes", "", "List who changed which record or process, newest first.", NULL, 0, 0,

@@ -162,6 +162,11 @@ static int cmd_delete(struct dctl *d, int argc, char **argv, struct chassis_erro
         CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_REQUEST__INIT;
     Core__ControlPlane__Networking__V1__DeleteRouteResponse *res;
     req.name = argv[0];
+    if (dctl_flag(d, "expect")) {
+        req._expected_version_case =
+            CORE__CONTROL_PLANE__NETWORKING__V1__DELETE_ROUTE_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
+        req.expected_version = dctl_number(d, "expect", 0);
+    }
     if (DCTL_WRITE(d, networking_delete_route, &req, &res, err) != 0) {
         return err->code;
     }
@@ -243,6 +248,11 @@ static int cmd_rollback(struct dctl *d, int argc, char **argv, struct chassis_er
     Draft__Routing__V1__RollbackRequest req = DRAFT__ROUTING__V1__ROLLBACK_REQUEST__INIT;
     Draft__Routing__V1__RollbackResponse *res;
     req.name = argv[0];
+    if (dctl_flag(d, "expect")) {
+        req._expected_version_case =
+            DRAFT__ROUTING__V1__ROLLBACK_REQUEST___EXPECTED_VERSION_EXPECTED_VERSION;
+        req.expected_version = dctl_number(d, "expect", 0);
+    }
     int rc = version_argument(d, argc, argv, 1, &req.to_version);
     rc = rc != 0 ? rc : DCTL_WRITE(d, routing_rollback, &req, &res, err);
     if (rc != 0) {
@@ -262,20 +272,29 @@ static const struct dctl_option routes_history_options[] = {
     {"limit", 'n', DCTL_NUMBER, "COUNT", "At most this many (all that are kept).", NULL, false},
     {0},
 };
+static const struct dctl_option delete_options[] = {
+    {"expect", 0, DCTL_NUMBER, "VERSION", "Only if the route is at this version.", NULL, false},
+    {0},
+};
+static const struct dctl_option rollback_options[] = {
+    {"expect", 0, DCTL_NUMBER, "VERSION", "Only if the route is at this version; 0 = is deleted.",
+     NULL, false},
+    {0},
+};
 
 const struct dctl_command dctl_routes_commands[] = {
     {"routes list", "", "List routes.", NULL, 0, 0, NULL, cmd_list},
     {"routes get", "NAME", "Show a route, its targets now, and where it is quarantined.", NULL,
      1, 1, NULL, cmd_get},
-    {"routes delete", "NAME", "Delete a route; its versions stay.", NULL, 1, 1, NULL,
+    {"routes delete", "NAME", "Delete a route; its versions stay.", NULL, 1, 1, delete_options,
      cmd_delete},
     {"routes history", "NAME", "Versions of a route, newest first; of deleted ones, too.", NULL,
      1, 1, routes_history_options, cmd_history},
     {"routes diff", "NAME [FROM [TO]]", "What is different between two versions.",
      "Without versions: the newest and the one before it.", 1, 3, NULL, cmd_diff},
     {"routes rollback", "NAME [VERSION]", "Bring back an older version, as a new one.",
-     "Without VERSION: the one before the newest. A deleted route comes back.", 1, 2, NULL,
-     cmd_rollback},
+     "Without VERSION: the one before the newest. A deleted route comes back.", 1, 2,
+     rollback_options, cmd_rollback},
     {0},
 };
 /* clang-format on */

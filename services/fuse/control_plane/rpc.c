@@ -286,8 +286,9 @@ static void on_rolled_back(const struct fuse_result *result, void *data)
 static void roll_back_to(struct chassis_call *call, uint64_t version)
 {
     const ROUTING(RollbackRequest) *req = chassis_call_request(call);
+    const uint64_t *expected = req->_expected_version_case != 0 ? &req->expected_version : NULL;
     submit(call, req->name, on_rolled_back,
-           (struct fuse_write){FUSE_WRITE_ROLLBACK, .to_version = version});
+           (struct fuse_write){FUSE_WRITE_ROLLBACK, .to_version = version, .expected = expected});
 }
 
 /* The old version may be that of another host. */
