@@ -356,7 +356,7 @@ static void due(const struct bp_sd_process *process, enum bp_sd_removal kind, co
                      chassis_f_view("name", process->name), chassis_f_str("reason", reason));
     struct removal *removal = chassis_base_zalloc(sizeof *removal);
     struct bp_sd_remove command = {
-        .actor = chassis_view_str(sd->key_id),
+        .actor = chassis_view_str(BP_SD_OWN_ACTOR),
         .pid = process->pid,
         .reason = chassis_view_str(reason),
         .incarnation = process->incarnation,

@@ -18,6 +18,9 @@
 #include "os/os.h"
 #include "watch.h"
 
+/* The actor of what Blueprint finds by itself, such as an expiry. */
+#define BP_SD_OWN_ACTOR "blueprint"
+
 #define BP_SD_KEYS(KEY)                                                                            \
     KEY(ttl_ms, DURATION, "blueprint.registry.ttl", "15s",                                         \
         "Silence after which a process expires.", .min = 100, .max = 86400000)                     \

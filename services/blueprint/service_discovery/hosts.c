@@ -44,7 +44,7 @@ static void lose_host(struct bp_sd *sd, const struct chassis_consensus_status *s
         return;
     }
     snprintf(reason, sizeof reason, "the machine of node '%s' does not answer", name);
-    struct bp_sd_lose_host command = {.actor = chassis_view_str(sd->key_id),
+    struct bp_sd_lose_host command = {.actor = chassis_view_str(BP_SD_OWN_ACTOR),
                                       .host = chassis_view_str(host),
                                       .reason = chassis_view_str(reason)};
     chassis_log_warn(sd->log, "a machine does not answer: its processes are unhealthy",

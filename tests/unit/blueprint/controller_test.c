@@ -411,6 +411,7 @@ static void silent_processes_expire_and_reported_ones_stay(void **state)
     struct chassis_txn *txn = begin_read(w.node.store);
     assert_ok(bp_sd_get(txn, V("quiet"), test_arena(), &p, NULL));
     assert_int_equal(p.details.running, BP_SD_DISCONNECTED);
+    assert_true(chassis_view_eq(p.actor, V("blueprint"))); /* also of the records of its lease */
     assert_ok(bp_sd_get(txn, V("lively"), test_arena(), &p, NULL));
     assert_int_equal(p.details.running, BP_SD_RUNNING);
     chassis_txn_abort(txn);
