@@ -9,6 +9,7 @@ struct listing {
     struct chassis_arena *arena;
     struct bp_kv_version *records;
     size_t n;
+    bool full;
 };
 
 static int collect(const struct bp_kv_version *v, void *data)
@@ -50,13 +51,12 @@ static void reply_denials(struct chassis_call *call, const struct access_rules *
 {
     AC(ListDenialsResponse) res = AC_INIT(LIST_DENIALS_RESPONSE);
     res.denials = chassis_arena_alloc(l->arena, (l->n + 1) * sizeof *res.denials);
-    res.full = l->n == BP_DENIALS_MAX;
+    res.full = l->full;
     for (size_t i = 0, step = 1; i < l->n; i += step, step = 1) {
         struct bp_denial d;
         if (!bp_denial_read(l->records[i].value, &d)) {
             continue;
         }
-        res.full = res.full || run_of(l, i, BP_DENIAL_CALLER_LEN) >= BP_DENIALS_OF_CALLER_MAX;
         struct chassis_view directory = bp_denial_directory(&d);
         size_t alike = run_of(l, i, BP_DENIAL_DIRECTORY_LEN);
         if (directory.len != 0 && alike >= BP_DENIALS_OF_DIRECTORY_MAX) {
@@ -75,7 +75,11 @@ static int run_list(struct chassis_call *call, struct chassis_txn *txn, struct c
     struct access_rules *rules = NULL;
     const struct bp_kv_range range = {.kind = chassis_view_str(BP_DENIAL_KIND)};
     l.records = chassis_arena_alloc(l.arena, BP_DENIALS_MAX * sizeof *l.records);
-    int r = bp_kv_list(txn, &range, collect, &l, err);
+    struct bp_denial_keys keys;
+    int r = bp_denial_keys_read(txn, &keys, err);
+    l.full = bp_denials_are_full(&keys);
+    bp_denial_keys_fini(&keys);
+    r = r == 0 ? bp_kv_list(txn, &range, collect, &l, err) : r;
     r = r >= 0 ? bp_access_read_rules(txn, &rules, err) : r;
     if (r == 0) {
         reply_denials(call, rules, &l);

@@ -1,8 +1,10 @@
 #include "model.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "../key_value/model.h"
+#include "base/assert.h"
 #include "base/hash.h"
 #include "base/wire.h"
 
@@ -39,27 +41,12 @@ static bool is_allowed(const struct access_rules *rules, const struct bp_denial 
            access_allows(rules, &(struct access_caller){&d->caller, 1, true}, &need);
 }
 
-static void each_denial(struct replica_change *change, struct chassis_view prefix,
-                        int (*each)(const struct bp_kv_version *v, void *data), void *data)
+static int each_denial(struct chassis_txn *txn,
+                       int (*each)(const struct bp_kv_version *v, void *data), void *data,
+                       struct chassis_error *err)
 {
-    struct chassis_error err = {0};
-    const struct bp_kv_range range = {chassis_view_str(BP_DENIAL_KIND), .prefix = prefix};
-    if (bp_kv_list(change->txn, &range, each, data, &err) != 0) {
-        replica_change_damaged("list the denials: %s", err.text);
-    }
-}
-
-static int count_one(const struct bp_kv_version *v, void *n)
-{
-    ++*(size_t *)n;
-    return 0;
-}
-
-static size_t count(struct replica_change *change, const char *key, size_t len)
-{
-    size_t n = 0;
-    each_denial(change, chassis_view(key, len), count_one, &n);
-    return n;
+    const struct bp_kv_range range = {.kind = chassis_view_str(BP_DENIAL_KIND)};
+    return bp_kv_list(txn, &range, each, data, err);
 }
 
 struct pruning {
@@ -80,7 +67,10 @@ static int choose(const struct bp_kv_version *v, void *data)
 static void prune(struct replica_change *change, const struct access_rules *rules)
 {
     struct pruning p = {.rules = rules};
-    each_denial(change, chassis_view(NULL, 0), choose, &p);
+    struct chassis_error err = {0};
+    if (each_denial(change->txn, choose, &p, &err) != 0) {
+        replica_change_damaged("list the denials: %s", err.text);
+    }
     for (struct chassis_reader r = chassis_reader(chassis_buf_view(&p.keys));
          chassis_reader_left(&r) != 0;) {
         bp_kv_run(change, &(struct bp_kv_op){.type = BP_KV_OP_DELETE,
@@ -90,24 +80,94 @@ static void prune(struct replica_change *change, const struct access_rules *rule
     chassis_buf_fini(&p.keys);
 }
 
+static int add_key(const struct bp_kv_version *v, void *data)
+{
+    struct bp_denial_keys *keys = data;
+    if (v->key.len == BP_DENIAL_KEY_LEN && keys->n < BP_DENIALS_MAX) {
+        memcpy(keys->items[keys->n++], v->key.data, BP_DENIAL_KEY_LEN);
+    }
+    return 0;
+}
+
+int bp_denial_keys_read(struct chassis_txn *txn, struct bp_denial_keys *ret_keys,
+                        struct chassis_error *err)
+{
+    ret_keys->items = chassis_base_alloc(BP_DENIALS_MAX * sizeof *ret_keys->items);
+    ret_keys->n = 0;
+    return each_denial(txn, add_key, ret_keys, err);
+}
+
+void bp_denial_keys_fini(struct bp_denial_keys *keys)
+{
+    free(keys->items);
+}
+
+/* How many keys have the same bytes as `key` in [from, to). */
+static size_t count(const struct bp_denial_keys *keys, const char *key, size_t from, size_t to)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < keys->n; i++) {
+        n += memcmp(keys->items[i] + from, key + from, to - from) == 0;
+    }
+    return n;
+}
+
+static bool has_room(const struct bp_denial_keys *keys, const char *key)
+{
+    return keys->n < BP_DENIALS_MAX &&
+           count(keys, key, 0, BP_DENIAL_CALLER_LEN) < BP_DENIALS_OF_CALLER_MAX &&
+           count(keys, key, BP_DENIAL_CALLER_LEN, BP_DENIAL_KEY_LEN) <
+               BP_DENIALS_OF_PERMISSION_MAX &&
+           count(keys, key, BP_DENIAL_CALLER_LEN, BP_DENIAL_DIRECTORY_LEN) <
+               BP_DENIALS_OF_RIGHT_MAX;
+}
+
+bool bp_denials_are_full(const struct bp_denial_keys *keys)
+{
+    size_t i = 0;
+    while (i < keys->n && has_room(keys, keys->items[i])) {
+        i++;
+    }
+    return i < keys->n;
+}
+
 static unsigned long long hash_of(struct chassis_view text)
 {
     return chassis_fnv1a(text.data, text.len);
 }
 
-/* Returns 1 if it was added, 0 if not, or a refusal. */
-static int remember(struct replica_change *change, const struct bp_denial *d)
+/* Whether a reported denial is to be added. */
+static bool is_news(const struct bp_denial_keys *keys, const struct access_rules *rules,
+                    struct chassis_view encoded, struct bp_denial *d,
+                    char key[BP_DENIAL_KEY_LEN + 1])
 {
-    char key[3 * BP_DENIAL_CALLER_LEN];
-    struct chassis_view directory = bp_denial_directory(d);
-    snprintf(key, sizeof key, "%016llx/%016llx/%016llx", hash_of(d->caller),
-             hash_of(directory) * 31 + hash_of(d->type) * 17 + d->right, hash_of(d->pattern));
-    if (count(change, key, sizeof key - 1) != 0 ||
-        (directory.len != 0 &&
-         count(change, key, BP_DENIAL_DIRECTORY_LEN) >= BP_DENIALS_OF_DIRECTORY_MAX) ||
-        count(change, key, BP_DENIAL_CALLER_LEN) >= BP_DENIALS_OF_CALLER_MAX) {
-        return 0;
+    if (rules == NULL || !bp_denial_read(encoded, d) || is_allowed(rules, d)) {
+        return false;
     }
+    struct chassis_view directory = bp_denial_directory(d);
+    snprintf(key, BP_DENIAL_KEY_LEN + 1, "%016llx/%016llx/%016llx", hash_of(d->caller),
+             hash_of(directory) * 31 + hash_of(d->type) * 17 + d->right, hash_of(d->pattern));
+    return count(keys, key, 0, BP_DENIAL_KEY_LEN) == 0 && has_room(keys, key) &&
+           (directory.len == 0 ||
+            count(keys, key, 0, BP_DENIAL_DIRECTORY_LEN) < BP_DENIALS_OF_DIRECTORY_MAX);
+}
+
+bool bp_denials_have_news(const struct bp_denial_keys *keys, const struct access_rules *rules,
+                          struct chassis_view report)
+{
+    struct chassis_reader reader = chassis_reader(report);
+    char key[BP_DENIAL_KEY_LEN + 1];
+    struct bp_denial d;
+    for (struct wire_field f; wire_read(&reader, &f);) {
+        if (is_news(keys, rules, f.bytes, &d, key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int remember(struct replica_change *change, const struct bp_denial *d, const char *key)
+{
     struct chassis_buf value = {0};
     wire_append_bytes(&value, 1, d->caller);
     wire_append_varint(&value, 2, d->right);
@@ -118,7 +178,7 @@ static int remember(struct replica_change *change, const struct bp_denial *d)
                                                  .key = chassis_view_str(key),
                                                  .value = chassis_buf_view(&value)});
     chassis_buf_fini(&value);
-    return r != 0 ? r : 1;
+    return r;
 }
 
 static int apply_denials(struct replica_change *change, const void *command)
@@ -130,16 +190,22 @@ static int apply_denials(struct replica_change *change, const void *command)
     }
     const struct access_rules *rules = bp_rules_of(change);
     struct chassis_reader reader = chassis_reader(c->report);
-    size_t n = count(change, "", 0);
-    for (struct wire_field f; rules != NULL && n < BP_DENIALS_MAX && wire_read(&reader, &f);) {
-        struct bp_denial d;
-        int r = bp_denial_read(f.bytes, &d) && !is_allowed(rules, &d) ? remember(change, &d) : 0;
-        if (r < 0) { /* there is no room for the kind, so nothing was written */
-            return r;
-        }
-        n += (size_t)r;
+    struct bp_denial_keys keys;
+    struct chassis_error err = {0};
+    if (bp_denial_keys_read(change->txn, &keys, &err) != 0) {
+        replica_change_damaged("list the denials: %s", err.text);
     }
-    return replica_change_reply(change, &(struct bp_access_result){change->revision});
+    int r = 0; /* a refusal: there is no room for the kind, so nothing was written */
+    for (struct wire_field f; r == 0 && wire_read(&reader, &f);) {
+        char key[BP_DENIAL_KEY_LEN + 1];
+        struct bp_denial d;
+        if (is_news(&keys, rules, f.bytes, &d, key)) {
+            r = remember(change, &d, key);
+            memcpy(keys.items[keys.n++], key, BP_DENIAL_KEY_LEN);
+        }
+    }
+    bp_denial_keys_fini(&keys);
+    return r != 0 ? r : replica_change_reply(change, &(struct bp_access_result){change->revision});
 }
 
 /* ---- the rules ---- */

@@ -1,7 +1,8 @@
 /* Changes of the access rules, and the denials that are remembered.
  *
  * Each denial is a record. Its key is three hashes: of the caller, of the right with the directory of
- * the name, and of the name. So the denials of one caller or one directory can be counted.
+ * the name, and of the name. So denials can be counted by their keys. The limits keep one caller, or one service
+ * that reports, from using up the room of the others.
  *
  * Invariants: no denial is kept that the rules allow.
  * Threads: as the transaction. Ownership: as in record/record.h.
@@ -16,9 +17,12 @@
 enum {
     BP_DENIALS_MAX = 1000,
     BP_DENIALS_OF_CALLER_MAX = 100,
+    BP_DENIALS_OF_PERMISSION_MAX = 100,
+    BP_DENIALS_OF_RIGHT_MAX = 500,   /* of records: for one type and directory */
     BP_DENIALS_OF_DIRECTORY_MAX = 3, /* so many stand for the whole directory */
     BP_DENIAL_CALLER_LEN = 17,       /* bytes of the key, with the slash */
     BP_DENIAL_DIRECTORY_LEN = 34,
+    BP_DENIAL_KEY_LEN = 50,
     BP_DENIALS_BYTES_MAX = 128 << 10, /* of one report */
 };
 
@@ -49,5 +53,20 @@ struct bp_denial {
 bool bp_denial_read(struct chassis_view encoded, struct bp_denial *ret_denial);
 /* Of records: the pattern up to its last slash, with that. Else empty. */
 struct chassis_view bp_denial_directory(const struct bp_denial *denial);
+
+/* The keys of the denials that are kept. */
+struct bp_denial_keys {
+    char (*items)[BP_DENIAL_KEY_LEN];
+    size_t n;
+};
+/* Needs bp_denial_keys_fini, also after a failure. */
+int bp_denial_keys_read(struct chassis_txn *txn, struct bp_denial_keys *ret_keys,
+                        struct chassis_error *err);
+void bp_denial_keys_fini(struct bp_denial_keys *keys);
+/* Whether a limit is reached, so that further denials may be missing. */
+bool bp_denials_are_full(const struct bp_denial_keys *keys);
+/* Whether applying this report would add a denial. */
+bool bp_denials_have_news(const struct bp_denial_keys *keys, const struct access_rules *rules,
+                          struct chassis_view report);
 
 #endif

@@ -23,6 +23,7 @@ static const struct {
     {"draft.draco", ACCESS_REGISTER_SERVICES, "draco"},
     {"draft.draco", ACCESS_FIND_SERVICES, "*"},
     {"draft.draco", ACCESS_CALL_SERVICES, "*"},
+    {"draft.draco", ACCESS_WRITE_ROUTES, "*"}, /* its route /objects/ has no host */
     {"draft.draco", ACCESS_PRODUCE_STREAMS, "executions"},
     {"draft.draco", ACCESS_CONSUME_STREAMS, "executions"},
     {"draft.draco", ACCESS_MANAGE_STREAMS, "executions"},

@@ -4,8 +4,10 @@
 
 #include "../key_value/convert.h"
 #include "../machine.h"
+#include "../service_discovery/model.h"
 #include "base/hex.h"
 #include "base/prng.h"
+#include "base/view.h"
 #include "controller.h"
 #include "platform.h"
 #include "proto/message.h"
@@ -252,10 +254,57 @@ static void rpc_clear_denials(struct chassis_call *call, const AC(ClearDenialsRe
     }
 }
 
+/* Operators grant what the denials name. So a service that checks only who may call it must not
+ * report anything else. */
+static int check_reporter(struct chassis_call *call, struct chassis_txn *txn,
+                          struct chassis_error *err)
+{
+    const AC(ReportDenialsRequest) *req = chassis_call_request(call);
+    const struct chassis_peer *peer = chassis_call_peer(call);
+    struct bp_sd_process p;
+    if (peer->access >= CHASSIS_ACCESS_OPERATOR) {
+        return 0;
+    }
+    int r =
+        bp_sd_get(txn, chassis_view_str(peer->process), chassis_call_answer_arena(call), &p, err);
+    for (size_t i = 0; r == 0 && !bp_sd_is_of_platform(&p.details) && i < req->n_denials; i++) {
+        const AC(Denial) *d = req->denials[i];
+        if ((enum access_right)d->right != ACCESS_CALL_SERVICES || d->type[0] != '\0' ||
+            !chassis_view_is(p.name, d->pattern) || strchr(d->pattern, '*') != NULL) {
+            r = chassis_error_set(err, CHASSIS_PERMISSION_DENIED,
+                                  "service '%.*s' may report only denials of calls to itself",
+                                  CHASSIS_VIEW_ARG(p.name));
+        }
+    }
+    return r;
+}
+
+/* A report that adds nothing stays out of the log. */
+static int run_report(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
+{
+    struct chassis_buf report = {0};
+    struct bp_denial_keys keys = {0};
+    struct access_rules *rules = NULL;
+    draft__access__v1__report_denials_request__encode(chassis_call_request(call), &report);
+    const struct bp_access_denials command = {bp_kv_actor(call),
+                                              .report = chassis_buf_view(&report)};
+    int r = check_reporter(call, txn, err);
+    r = r == 0 ? bp_access_read_rules(txn, &rules, err) : r;
+    r = r == 0 ? bp_denial_keys_read(txn, &keys, err) : r;
+    if (r == 0 && bp_denials_have_news(&keys, rules, command.report)) {
+        replica_write(call, &bp_access_denials_layout, &command, reply_empty);
+    } else if (r == 0) {
+        reply_empty(call, NULL);
+    }
+    bp_denial_keys_fini(&keys);
+    access_rules_free(rules);
+    chassis_buf_fini(&report);
+    return r;
+}
+
 /* Not of class service, which would ask for the right `call`. */
 static void rpc_report_denials(struct chassis_call *call, const AC(ReportDenialsRequest) * req)
 {
-    struct chassis_buf report = {0};
     if (access_guard_mode(server_of(call)) == ACCESS_OFF) { /* a late report needs no repeating */
         reply_empty(call, NULL);
     } else if (chassis_call_peer(call)->access < CHASSIS_ACCESS_SERVICE) {
@@ -265,13 +314,8 @@ static void rpc_report_denials(struct chassis_call *call, const AC(ReportDenials
         chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "%zu denials, the limit is %d",
                           req->n_denials, ACCESS_REPORT_MAX);
     } else {
-        draft__access__v1__report_denials_request__encode(req, &report);
-        replica_write(
-            call, &bp_access_denials_layout,
-            &(struct bp_access_denials){bp_kv_actor(call), .report = chassis_buf_view(&report)},
-            reply_empty);
+        replica_read(call, false, run_report);
     }
-    chassis_buf_fini(&report);
 }
 
 static const struct access_service_handlers handlers = {

@@ -150,15 +150,21 @@ static void no_rules_can_be_made_while_an_older_node_is_a_member(void **state)
 
 /* ---- denials ---- */
 
-static void deny(const char *caller, enum access_right right, const char *pattern)
+static struct chassis_view report_of(const char *caller, enum access_right right,
+                                     const char *pattern)
 {
     struct chassis_buf *denial = test_buf(), *report = test_buf();
     wire_append_bytes(denial, 1, V(caller));
     wire_append_varint(denial, 2, right);
     wire_append_bytes(denial, 3, V(pattern));
     wire_append_bytes(report, 1, chassis_buf_view(denial));
+    return chassis_buf_view(report);
+}
+
+static void deny(const char *caller, enum access_right right, const char *pattern)
+{
     assert_ok(apply(&bp_access_denials_layout,
-                    &(struct bp_access_denials){.report = chassis_buf_view(report)}));
+                    &(struct bp_access_denials){.report = report_of(caller, right, pattern)}));
 }
 
 static int count_one(const struct bp_kv_version *v, void *n)
@@ -196,6 +202,43 @@ static void denials_are_bounded_and_go_when_they_are_allowed(void **state)
     assert_int_equal(denials(), BP_DENIALS_OF_CALLER_MAX + 2);
     assert_ok(apply(&bp_access_denials_layout, &(struct bp_access_denials){.clear = true}));
     assert_int_equal(denials(), 0);
+}
+
+static void flood(const char *service)
+{
+    struct chassis_buf *report = test_buf();
+    for (unsigned i = 0; i < BP_DENIALS_OF_PERMISSION_MAX + 5; i++) {
+        chassis_buf_append_view(
+            report, report_of(test_printf("cert:c%u", i), ACCESS_CALL_SERVICES, service));
+    }
+    assert_ok(apply(&bp_access_denials_layout,
+                    &(struct bp_access_denials){.report = chassis_buf_view(report)}));
+}
+
+static void services_that_flood_leave_room_for_the_denials_of_others(void **state)
+{
+    const struct access_rules none = {0};
+    const enum access_right call = ACCESS_CALL_SERVICES;
+    struct bp_denial_keys keys;
+    set_mode(ACCESS_ON);
+    flood("loud");
+    deny("cert:ann", call, "quiet");
+    assert_int_equal(denials(), BP_DENIALS_OF_PERMISSION_MAX + 1);
+
+    struct chassis_txn *txn = begin_read(store);
+    assert_ok(bp_denial_keys_read(txn, &keys, NULL));
+    chassis_txn_abort(txn);
+    assert_true(bp_denials_are_full(&keys));
+    assert_true(bp_denials_have_news(&keys, &none, report_of("cert:bob", call, "quiet")));
+    assert_false(bp_denials_have_news(&keys, &none, report_of("cert:ann", call, "quiet")));
+    assert_false(bp_denials_have_news(&keys, &none, report_of("cert:bob", call, "loud")));
+    bp_denial_keys_fini(&keys);
+
+    for (unsigned i = 0; i < 10; i++) {
+        flood(test_printf("loud%u", i));
+    }
+    deny("cert:c1", ACCESS_READ_RECORDS, "k");
+    assert_int_equal(denials(), BP_DENIALS_OF_RIGHT_MAX + 1);
 }
 
 static const char *advice(const char *caller, enum access_right right, const char *pattern)
@@ -243,6 +286,7 @@ int main(void)
         CASE(a_transaction_needs_all_that_it_may_touch),
         CASE(no_rules_can_be_made_while_an_older_node_is_a_member),
         CASE(denials_are_bounded_and_go_when_they_are_allowed),
+        CASE(services_that_flood_leave_room_for_the_denials_of_others),
         CASE(the_advice_gives_no_more_than_was_asked_for),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
