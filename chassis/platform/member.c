@@ -325,6 +325,9 @@ static void on_lost(void *data, int code, const char *text)
     chassis_log_at(r->log, level, what, chassis_f_str("node", node), chassis_f_code(code),
                    chassis_f_str("text", text), chassis_f_str("next", node_address(r)),
                    chassis_f_u64("in_ms", m->reporting.pause_ns / CHASSIS_NS_PER_MS));
+    if (level == CHASSIS_LOG_WARN && r->options.unanswered != NULL) {
+        r->options.unanswered(r->options.data);
+    }
     chassis_counter_add(r->reconnects, 1);
     enter(r, REGISTRY_WAITING);
 }

@@ -35,6 +35,8 @@ struct chassis_registry_options {
     struct chassis_token_file *token_file;
     /* Optional, on the loop: the mode of the access rules, before the keys of tokens are used. */
     void (*access_mode)(void *data, unsigned mode);
+    /* Optional, on the loop: an attempt to register or report has failed, and so has the one before. */
+    void (*unanswered)(void *data);
     void *data;
 };
 int chassis_registry_open(const struct chassis_registry_options *options,

@@ -1,7 +1,9 @@
 /* The stage of access rules: it follows them at Blueprint, keeps them in a file, and reports denials.
  *
- *     IDLE ──the file exists, or Blueprint says that rules are on──▶ FOLLOWING ──▶ STOPPED
+ *     ASKING ──no answer──▶ UNANSWERED ──Blueprint says that rules are off──▶ IDLE
+ *     each of these ──the file exists, or Blueprint says that rules are on──▶ FOLLOWING ──▶ STOPPED
  *
+ * Before FOLLOWING no rules are applied: a platform without rules must start without Blueprint.
  * Only a record that says so switches the rules off. A Blueprint without the record does not.
  */
 #include <unistd.h>
@@ -28,7 +30,8 @@ enum { SAVE_AGAIN_TICKS = 4 };
 /* Owner: the loop, but for the token file. */
 struct runtime_access {
     struct chassis *c;
-    enum { IDLE, FOLLOWING, STOPPED } state;
+    enum { ASKING, UNANSWERED, IDLE, FOLLOWING, STOPPED } state;
+    bool has_check;
     struct chassis_token_file *token;
     char *path; /* of the file: crc32c u32 (of what follows) | the rules */
     struct informer informer;
@@ -194,6 +197,12 @@ static void on_lost(void *data, const char *why)
 static enum chassis_check_state check(void *data, struct chassis_buf *ret_why)
 {
     const struct runtime_access *a = data;
+    if (a->state == UNANSWERED) {
+        chassis_buf_append_str(ret_why,
+                               "this process has not registered since its start, so it "
+                               "cannot know whether access rules are on, and applies none");
+        return CHASSIS_CHECK_DEGRADED;
+    }
     if (access_guard_mode(a->c->server) == ACCESS_OFF) {
         return CHASSIS_CHECK_OK;
     }
@@ -208,6 +217,14 @@ static enum chassis_check_state check(void *data, struct chassis_buf *ret_why)
     return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
 }
 
+static void add_check(struct runtime_access *a)
+{
+    if (!a->has_check) {
+        a->has_check = true;
+        chassis_with_check(a->c, "access_rules", check, a);
+    }
+}
+
 static void follow(struct runtime_access *a)
 {
     static const struct informer_ops ops = {
@@ -218,7 +235,7 @@ static void follow(struct runtime_access *a)
     struct chassis_buf target = {0};
     struct chassis_client *client = NULL;
     a->state = FOLLOWING;
-    chassis_with_check(c, "access_rules", check, a);
+    add_check(a);
     if (urls->n == 0) {
         chassis_error_set(&a->outage, CHASSIS_CONFIG, "service.entrypoint is not set");
     } else if (blueprint_target(urls->items, urls->n, &target, &a->outage) == 0 &&
@@ -246,11 +263,29 @@ static void follow(struct runtime_access *a)
 void runtime_access_announced(void *data, unsigned mode)
 {
     struct runtime_access *a = ((struct chassis *)data)->access;
-    if (a->state == IDLE && mode != ACCESS_OFF) {
+    struct chassis_timer *poll = &a->c->poll;
+    if (a->state == UNANSWERED && poll->due_ns != 0) { /* who sees it registered sees it well */
+        chassis_cancel(chassis_loop(a->c), poll);
+        chassis_post_after(chassis_loop(a->c), poll, 0);
+    }
+    if (a->state > IDLE) {
+        return;
+    }
+    a->state = IDLE;
+    if (mode != ACCESS_OFF) {
         if (mode != ACCESS_DRY_RUN) {
             use(a, NULL);
         }
         follow(a);
+    }
+}
+
+void runtime_access_unanswered(void *data)
+{
+    struct runtime_access *a = ((struct chassis *)data)->access;
+    if (a->state == ASKING) {
+        a->state = UNANSWERED;
+        add_check(a);
     }
 }
 

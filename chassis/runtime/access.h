@@ -21,6 +21,8 @@ int stage_rules(struct chassis *c, struct chassis_error *err); /* after it */
 void unstage_rules(struct chassis *c);
 /* On the loop: Blueprint has told the registry's client the mode of the rules. */
 void runtime_access_announced(void *c, unsigned mode);
+/* On the loop: that client gets no answer. */
+void runtime_access_unanswered(void *c);
 /* NULL without service.token_file. */
 struct chassis_token_file *runtime_access_token(const struct chassis *c);
 /* users.c: tells the guard whose tokens the verifier accepts. */

@@ -266,6 +266,7 @@ int stage_registry(struct chassis *c, struct chassis_error *err)
         .interval_ms = s->report_interval_ms,
         .token_file = runtime_access_token(c),
         .access_mode = runtime_access_announced,
+        .unanswered = runtime_access_unanswered,
         .data = c,
     };
     int rc = chassis_registry_open(&options, &c->registry, err);

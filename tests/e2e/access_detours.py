@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """Access rules: a caller gains nothing through the platform's own rights, or through a role that it had."""
+import json
+
 import lib  # noqa: F401
 from consumers import Webhook
 from e2e import check, kv_pb, main, processes, sd_pb, wait_for
@@ -7,6 +9,7 @@ from guarded import EVENTS, GROUPS, KV, NETWORKING, ROUTING, SD, Caller, Platfor
 from web_console import Browser, value
 
 RULES_KIND = "type.googleapis.com/draft.access.v1.Rules"
+REPORT = "draft.access.v1.AccessService/ReportDenials"
 
 
 def a_process_cannot_claim_a_group_of_the_platform(p):
@@ -45,6 +48,21 @@ def a_route_leads_only_to_what_may_be_found(p, operator, orders):
         check(code == "PERMISSION_DENIED" and "'find' on services 'billing'" in text, f"{way}: {code} {text}")
     p.change("web", grant=["FIND_SERVICES billing"])
     check([use()[0] for use in ways.values()] == ["OK"] * len(ways), "with the right all are allowed")
+
+
+def a_service_reports_only_calls_to_itself(p, orders):
+    def report(right, pattern):
+        denial = {"caller": "cert:x", "right": right, "pattern": pattern, "service": "fuse"}
+        return orders.http(p.blueprint, f"/{REPORT}", json.dumps({"denials": [denial]}).encode(),
+                           headers={"content-type": "application/json"})[0]
+    codes = [report(*denial) for denial in (("WRITE_RECORDS", "orders"), ("CALL_SERVICES", "billing"),
+                                            ("CALL_SERVICES", "*"), ("CALL_SERVICES", "orders"))]
+    check(codes == [403, 403, 403, 200], f"a service cannot make up other denials: {codes}")
+    kept = [(d["pattern"], d["service"]) for d in p.ask("ListDenials")["denials"] if d["caller"] == "cert:x"]
+    check(kept == [("orders", "orders")], f"its own has its name: {kept}")
+    p.caller("tom").call(p.catalyst, f"{EVENTS}/Publish", batch("default", "refused"))
+    wait_for("Catalyst's denial", lambda: any(d["caller"] == "token:tom" and d["service"] == "catalyst"
+                                              for d in p.ask("ListDenials")["denials"]))
 
 
 def a_caller_without_rights_adds_nothing_to_the_log(p, operator):
@@ -98,11 +116,25 @@ def no_detour_gives_a_right(running):
 
     orders = a_process_cannot_claim_a_group_of_the_platform(p)
     a_route_leads_only_to_what_may_be_found(p, operator, orders)
+    a_service_reports_only_calls_to_itself(p, orders)
     a_caller_without_rights_adds_nothing_to_the_log(p, operator)
     a_role_ends_for_open_streams(p)
     p.access("disable")
-    check(orders.call(p.blueprint, "draft.access.v1.AccessService/ReportDenials")[0] == "OK",
+    check(orders.call(p.blueprint, REPORT)[0] == "OK",
           "a report of denials that comes after the rules is not refused for ever")
 
 
-main(no_detour_gives_a_right)
+def a_process_says_that_it_has_started_without_rules(running):
+    cluster = running.add(processes.Cluster(1, start=False))
+    entrypoint = f"--service.entrypoint=http://{cluster.addresses[0]}"
+    echo = running.add(processes.service("echo", [entrypoint])).spawn().listening().wait_ready()
+
+    def problem():
+        return json.loads(processes.http(echo.url("/readyz"))[2]).get("problems", {}).get("access_rules")
+    why = wait_for("the check", problem)
+    check("applies none" in why and echo.ready(), f"it is ready, and says: {why}")
+    cluster.nodes[0].spawn()
+    wait_for("Blueprint's answer", lambda: not problem(), 60)
+
+
+main(no_detour_gives_a_right, a_process_says_that_it_has_started_without_rules)
