@@ -229,21 +229,22 @@ const struct access_need access_change_needs[ACCESS_CHANGE_NEEDS] = {
     {.right = ACCESS_READ_ROUTES, .name = {(const uint8_t *)"*", 1}},
 };
 
+/* The stream `name`, or one that its name shows to be for the dead letters of that. */
+static bool is_or_is_fed_by(struct chassis_view stream, struct chassis_view name)
+{
+    bool dead = stream.len > 5 && memcmp(stream.data + stream.len - 5, ".dead", 5) == 0;
+    return chassis_view_starts_with(stream, name) &&
+           (stream.len == name.len || (dead && stream.data[name.len] == '.'));
+}
+
 bool access_is_change_stream(const struct access_rules *rules, struct chassis_view stream)
 {
     /* Drasi puts records and events that it cannot read there. */
-    if (chassis_view_is(stream, "drasi.dead")) {
-        return true;
+    bool is = is_or_is_fed_by(stream, chassis_view_str("drasi.dead"));
+    for (size_t i = 0; i < rules->n_change_streams && !is; i++) {
+        is = is_or_is_fed_by(stream, rules->change_streams[i]);
     }
-    bool dead = stream.len > 5 && memcmp(stream.data + stream.len - 5, ".dead", 5) == 0;
-    for (size_t i = 0; i < rules->n_change_streams; i++) {
-        struct chassis_view name = rules->change_streams[i];
-        if (chassis_view_starts_with(stream, name) &&
-            (stream.len == name.len || (dead && stream.data[name.len] == '.'))) {
-            return true;
-        }
-    }
-    return false;
+    return is;
 }
 
 /* ---- words ---- */

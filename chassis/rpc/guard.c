@@ -95,6 +95,15 @@ void access_guard_change_streams(struct chassis_server *server, struct chassis_b
     pthread_mutex_unlock(&g->lock);
 }
 
+bool access_guard_is_change_stream(struct chassis_server *server, struct chassis_view stream)
+{
+    struct rpc_guard *g = server->guard;
+    pthread_mutex_lock(&g->lock);
+    bool is = g->rules != NULL && access_is_change_stream(g->rules, stream);
+    pthread_mutex_unlock(&g->lock);
+    return is;
+}
+
 /* ---- denials ---- */
 
 static void note_denial(struct rpc_guard *g, const struct access_caller *caller,

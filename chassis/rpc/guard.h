@@ -77,6 +77,8 @@ enum access_mode access_guard_mode(const struct chassis_server *server);
 bool access_guard_shows_anyone(struct chassis_server *server, const struct access_need *need);
 /* The names of Blueprint's change streams, each followed by a NUL. */
 void access_guard_change_streams(struct chassis_server *server, struct chassis_buf *out);
+/* access_is_change_stream by the present rules. */
+bool access_guard_is_change_stream(struct chassis_server *server, struct chassis_view stream);
 
 enum { ACCESS_TICK_MS = 500, ACCESS_REPORT_MAX = 64 };
 /* While the rules are not off, every ACCESS_TICK_MS: ends streams whose token has expired. */

@@ -332,6 +332,8 @@ def no_way_leads_to_a_record_that_may_not_be_read(running):
         operator.call(cat, f"{GROUPS}/Answer", {**asked, "answers": [{"token": token, "kind": "TERM"}]})
         wait_for("the dead letter", lambda asked=asked:
                  b"private" in operator.call(cat, f"{DEAD}/Peek", asked)[1])
+    check(operator.call(cat, f"{GROUPS}/Delete", {"stream": "blueprint", "name": "h"})[0] == "OK",
+          "a group goes, and its dead letters stay")
 
     def read(stream):
         return cat, f"{EVENTS}/Read", {"stream": stream, "start": {"earliest": True}}

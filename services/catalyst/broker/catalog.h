@@ -8,7 +8,8 @@
  * (key: stream number, name), 4 consumer state (key: group number), 5 counters, 6 device (key: name),
  * 7 where a stream ended when the marks of devices were saved (key: number), 8 epochs of a stream (key:
  * number), 9 fingerprints of removed events (key: number, sequence), 10 their secret key,
- * 11 the name under which a cluster claims streams in other engines.
+ * 11 the name under which a cluster claims streams in other engines, 12 a stream has dead letters of
+ * another (key: both names).
  *
  * Invariants: `done` runs in order, when the change is synced; memory shows a change only then; a row
  * of a newer format version is refused naming both versions.
@@ -34,6 +35,7 @@ enum cat_row_kind {
     CAT_ROW_FINGERPRINTS = 9,
     CAT_ROW_DEDUPE_KEY = 10,
     CAT_ROW_ENGINES_OWNER = 11,
+    CAT_ROW_ORIGIN = 12,
 };
 
 struct cat_catalog;

@@ -107,6 +107,19 @@ static bool commit_rows(struct cat_group_change *ch, const struct chassis_view r
 
 /* ---- create ---- */
 
+static int check_namesake(const struct cat_groups *all, const struct cat_group_config *config,
+                          struct chassis_error *err)
+{
+    const struct cat_group *other = cat_group_namesake(all, config);
+    return other == NULL
+               ? 0
+               : chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                   "it would share its dead-letter stream with group '%.*s' of "
+                                   "stream '%.*s': choose another name, or set dead_letter_stream",
+                                   CHASSIS_VIEW_ARG(other->config.name),
+                                   CHASSIS_VIEW_ARG(other->config.stream));
+}
+
 static void made(void *data, int status, const struct chassis_error *err)
 {
     struct cat_group *g = data;
@@ -114,6 +127,7 @@ static void made(void *data, int status, const struct chassis_error *err)
     g->makers = NULL;
     if (status == 0) {
         g->state = CAT_GROUP_LIVE;
+        cat_origin_note(g);
         cat_group_measured(g);
         if (g->config.push.url.len != 0) {
             cat_group_notify_push(g, true);
@@ -210,6 +224,9 @@ static int create(struct cat_groups *all, const struct cat_group_config *config,
         }
         return 0;
     }
+    if (check_namesake(all, &c, err) != 0) {
+        return err->code;
+    }
     if (all->n >= CAT_GROUPS_MAX) {
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
                                  "there are %u groups, the most: delete some", CAT_GROUPS_MAX);
@@ -252,6 +269,7 @@ static void apply(struct cat_group *g, struct chassis_buf *row)
     g->filter = NULL;
     if (!chassis_view_eq(g->config.dead_letter_stream, dead_stream)) {
         cat_ranges_fini(&g->replayed); /* they refer to the old dead-letter stream */
+        cat_origin_note(g);
     }
     chassis_buf_fini(&old);
     struct cat_state_rules rules = cat_group_rules(&g->config);
@@ -294,6 +312,10 @@ static int update(struct cat_groups *all, const struct cat_group_config *config,
     struct cat_group *g = rc == 0 ? cat_groups_live(all, c.stream, c.name, err) : NULL;
     if (g == NULL || may_change(g, err) != 0) {
         return rc != 0 ? rc : err->code;
+    }
+    /* Namesakes that an older release has made can still be changed. */
+    if (g->config.dead_letter_stream.len != 0 && check_namesake(all, &c, err) != 0) {
+        return err->code;
     }
     c.start = g->config.start;
     struct cat_group_change *ch = change_new(g, done, data);
@@ -385,6 +407,7 @@ void cat_groups_stream_deleted(void *data, uint32_t number, struct chassis_view 
         }
         cat_group_unref(g);
     }
+    cat_origins_forget(all, name);
 }
 
 /* ---- seek ---- */

@@ -359,13 +359,16 @@ static void load_finish(struct cat_groups *all)
             cat_group_remove_rows(g);
         }
     }
+    cat_origins_load(all);
     for (size_t i = 0; i < all->n; i++) {
+        cat_origin_note(all->sorted[i]);
         cat_group_measured(all->sorted[i]);
         cat_group_touch(all->sorted[i]);
         if (all->sorted[i]->config.push.url.len != 0) {
             cat_group_notify_push(all->sorted[i], true);
         }
     }
+    cat_origins_sweep(all);
 }
 
 static void groups_free(struct cat_groups *all)
@@ -377,6 +380,7 @@ static void groups_free(struct cat_groups *all)
     chassis_heap_fini(&all->due);
     chassis_buf_fini(&all->infos);
     chassis_buf_fini(&all->unopened.views);
+    cat_origins_free(all);
     free(all->sorted);
     free(all);
 }

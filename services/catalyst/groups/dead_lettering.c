@@ -62,6 +62,26 @@ void cat_dead_letter_stream(const struct cat_group_config *config, struct chassi
     chassis_buf_append_str(buf, ".dead");
 }
 
+const struct cat_group *cat_group_namesake(const struct cat_groups *all,
+                                           const struct cat_group_config *config)
+{
+    const struct cat_group *found = NULL;
+    struct chassis_buf both = {0};
+    if (config->dead_letter_stream.len == 0) {
+        chassis_buf_printf(&both, "%.*s.%.*s", CHASSIS_VIEW_ARG(config->stream),
+                           CHASSIS_VIEW_ARG(config->name));
+    }
+    for (size_t i = 0; i < both.len && found == NULL; i++) {
+        if (both.data[i] == '.' && i != config->stream.len) {
+            found = cat_groups_find(all, chassis_view(both.data, i),
+                                    chassis_view(both.data + i + 1, both.len - i - 1));
+            found = found != NULL && found->config.dead_letter_stream.len == 0 ? found : NULL;
+        }
+    }
+    chassis_buf_fini(&both);
+    return found;
+}
+
 /* ---- completion ---- */
 
 static const char *const causes[CAT_CAUSES] = {
@@ -422,6 +442,7 @@ void cat_group_store_dead(struct cat_group *g)
     if (g->dead_lettering != NULL || g->walking || g->consumer.dead.n == 0) {
         return;
     }
+    cat_origin_note(g);
     struct cat_dead_lettering *b = chassis_base_zalloc(sizeof *b);
     b->generation = g->generation;
     cat_dead_letter_stream(&g->config, &b->stream);

@@ -218,6 +218,11 @@ int cat_group_answer(struct cat_groups *groups, struct chassis_view stream,
 
 /* The name of a group's dead-letter stream, into `buf`. */
 void cat_dead_letter_stream(const struct cat_group_config *config, struct chassis_buf *buf);
+/* Whether a stream has, or is to get, dead letters of a wanted one, also by way of others and from
+ * groups that are gone. `is_wanted` gets no origin that a name shows, as "ORIGIN.….dead" does. */
+bool cat_dead_letters_come_from(struct cat_groups *groups, struct chassis_view stream,
+                                bool (*is_wanted)(void *data, struct chassis_view origin),
+                                void *data);
 struct cat_dead_letters {
     uint64_t
         events; /* of the group's dead-letter stream, without those replayed; a stream that groups

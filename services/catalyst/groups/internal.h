@@ -142,6 +142,10 @@ struct cat_groups {
     size_t n_measured; /* groups with metrics of their own */
     bool measuring;
 
+    struct cat_origin **origins; /* by dead-letter stream, then origin */
+    size_t n_origins, origins_cap;
+    uint64_t searches;
+
     struct chassis_buf infos; /* members of the group that was described last */
 
     uint32_t under_way; /* pending work; 0 = may close */
@@ -248,6 +252,20 @@ void cat_group_save_forget(struct cat_group *group);
 
 /* Starts dead-lettering the DEAD entries, unless that is under way. */
 void cat_group_store_dead(struct cat_group *group);
+/* Another group with the same default dead-letter stream: "a" and "b.c" beside "a.b" and "c".
+ * NULL if there is none, or one of the two has chosen its stream. */
+const struct cat_group *cat_group_namesake(const struct cat_groups *all,
+                                           const struct cat_group_config *config);
+
+/* ---- origins.c ---- */
+
+/* Remembers that the group's dead-letter stream has events of the group's stream. */
+void cat_origin_note(struct cat_group *group);
+void cat_origins_load(struct cat_groups *all);
+/* Forgets what no longer matters about one stream that was deleted, or about all missing ones. */
+void cat_origins_forget(struct cat_groups *all, struct chassis_view dead);
+void cat_origins_sweep(struct cat_groups *all);
+void cat_origins_free(struct cat_groups *all);
 
 /* ---- measure.c ---- */
 

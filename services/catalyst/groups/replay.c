@@ -80,19 +80,29 @@ static void trimmed(void *data, int status, uint64_t purged, const struct chassi
     finish(data); /* after a failure the next walk trims */
 }
 
+/* Whether no other group puts its dead letters into this group's stream. */
+static bool is_own(const struct cat_group *g, struct chassis_view dead_stream)
+{
+    bool own = g->config.dead_letter_stream.len == 0;
+    for (size_t i = 0; own && i < g->all->n; i++) {
+        own = !chassis_view_eq(g->all->sorted[i]->config.dead_letter_stream, dead_stream);
+    }
+    return own && cat_group_namesake(g->all, &g->config) == NULL;
+}
+
 /* Trims removed dead letters off the front of the stream, if it is the group's own. */
 static void trim(struct walk *w)
 {
     struct cat_group *g = w->work.group;
     struct cat_stream_info stream;
-    bool own = g->config.dead_letter_stream.len == 0;
     if (g->state != CAT_GROUP_LIVE ||
         cat_stream_get(g->all->options.broker, chassis_buf_view(&w->dead_stream), &stream, NULL)) {
         finish(w);
         return;
     }
     cat_ranges_cut(&g->replayed, stream.log.first);
-    if (own && g->replayed.n != 0 && g->replayed.items[0].from <= stream.log.first) {
+    if (g->replayed.n != 0 && g->replayed.items[0].from <= stream.log.first &&
+        is_own(g, chassis_buf_view(&w->dead_stream))) {
         uint64_t keep_from = g->replayed.items[0].to + 1;
         cat_stream_purge(g->all->options.broker, chassis_buf_view(&w->dead_stream), keep_from, 0,
                          trimmed, w);

@@ -66,30 +66,16 @@ static bool passed(struct chassis_call *call, int rc, const struct chassis_error
 
 /* ---- consuming ---- */
 
-struct search {
-    struct chassis_view stream;
-    bool found;
-};
-
-static int has_dead_letters_there(void *data, const struct cat_group_info *info)
+static bool is_change_stream(void *server, struct chassis_view stream)
 {
-    struct search *s = data;
-    s->found = s->found || chassis_view_eq(info->config.dead_letter_stream, s->stream);
-    return s->found;
+    return access_guard_is_change_stream(server, stream);
 }
 
-/* Whether a group of one of Blueprint's change streams names it for its dead letters. */
+/* The guard knows only those streams whose names show that they have Blueprint's changes. */
 static bool has_dead_changes(struct chassis_call *call, struct chassis_view stream)
 {
-    struct chassis_buf names = {0};
-    struct search s = {.stream = stream};
-    access_guard_change_streams(access_server_of(call), &names);
-    for (size_t at = 0; at < names.len; at += strlen((const char *)names.data + at) + 1) {
-        cat_group_list(cat_service_of(call)->groups, chassis_view_str((char *)names.data + at),
-                       chassis_view(NULL, 0), chassis_view(NULL, 0), has_dead_letters_there, &s);
-    }
-    chassis_buf_fini(&names);
-    return s.found;
+    return cat_dead_letters_come_from(cat_service_of(call)->groups, stream, is_change_stream,
+                                      access_server_of(call));
 }
 
 int cat_check_consume(struct chassis_call *call, struct chassis_view stream,

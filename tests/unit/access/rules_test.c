@@ -217,7 +217,8 @@ static void change_streams_include_their_dead_letters(void **state)
     assert_ok(change(RULES(.change_streams = &name, .n_change_streams = 1), &nothing));
     assert_true(access_is_change_stream(rules, name) &&
                 access_is_change_stream(rules, V("blueprint.g.dead")) &&
-                access_is_change_stream(rules, V("drasi.dead")));
+                access_is_change_stream(rules, V("drasi.dead")) &&
+                access_is_change_stream(rules, V("drasi.dead.g.dead")));
     assert_false(access_is_change_stream(rules, V("blueprint2")) ||
                  access_is_change_stream(rules, V("blueprints.g.dead")) ||
                  access_is_change_stream(rules, V("blue")));

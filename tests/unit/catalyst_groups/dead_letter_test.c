@@ -108,6 +108,78 @@ static void groups_that_share_a_dead_letter_stream_keep_theirs_apart(void **stat
     assert_int_equal(letters.n, 1);
 }
 
+static void two_groups_do_not_get_one_default_dead_letter_stream(void **state)
+{
+    struct cat_group_config first = billing, second = billing;
+    first.name = V("eu.billing");
+    second.stream = V("orders.eu");
+    assert_ok(make_stream(&(struct cat_stream_config){.name = second.stream}));
+    with(first);
+    assert_int_equal(make_group(&second), CHASSIS_FAILED_PRECONDITION);
+    assert_contains(w.err.text, "group 'eu.billing' of stream 'orders'");
+    second.dead_letter_stream = V("morgue");
+    with(second);
+    with(first);
+    assert_ok(update_group(&first));
+    second.dead_letter_stream = V("");
+    assert_int_equal(update_group(&second), CHASSIS_FAILED_PRECONDITION);
+    assert_ok(delete_group("orders", "eu.billing"));
+    assert_ok(update_group(&second));
+}
+
+static void a_purge_leaves_what_another_group_has_put_into_the_default_stream(void **state)
+{
+    struct cat_group_config guest = billing;
+    guest.name = V("shipping");
+    guest.dead_letter_stream = V(dead_stream);
+    with(billing);
+    with(guest);
+    b.group = "shipping";
+    join_as(&a, ANSWER_TERM);
+    join_as(&b, ANSWER_TERM);
+    publish("e", 2);
+    world_run(1500);
+    assert_ok(purge_letters("orders", "billing", 0));
+    peek_letters("orders", "shipping", 0, 100, &letters);
+    assert_int_equal(letters.n, 2);
+}
+
+static bool is_orders(void *data, struct chassis_view origin)
+{
+    return chassis_view_eq(origin, V("orders"));
+}
+
+static bool has_orders(const char *stream)
+{
+    return cat_dead_letters_come_from(w.groups, V(stream), is_orders, NULL);
+}
+
+static void the_origin_of_dead_letters_is_known_as_long_as_they_are_kept(void **state)
+{
+    struct cat_group_config first = billing, second = billing;
+    second.stream = first.dead_letter_stream = V("morgue");
+    second.dead_letter_stream = V("crypt");
+    assert_ok(make_stream(&(struct cat_stream_config){.name = V("morgue")}));
+    assert_ok(make_stream(&(struct cat_stream_config){.name = V("crypt")}));
+    with(first);
+    with(second);
+    first.dead_letter_stream = V("unused");
+    assert_ok(update_group(&first));
+    assert_true(has_orders("unused"));
+    assert_ok(delete_group("orders", "billing"));
+    world_crash(true);
+    assert_true(has_orders("morgue") && has_orders("crypt") && has_orders("morgue.g.dead"));
+    assert_false(has_orders("unused") || has_orders("morgue2") || has_orders("morgue2.g.dead"));
+
+    assert_ok(delete_stream("morgue"));
+    world_restart();
+    assert_true(has_orders("crypt"));
+    assert_ok(delete_stream("crypt"));
+    assert_false(has_orders("crypt"));
+    world_restart();
+    assert_false(has_orders("crypt") || has_orders("morgue"));
+}
+
 static void a_purge_through_a_sequence_leaves_the_later_letters(void **state)
 {
     bury(5);
@@ -267,6 +339,9 @@ int main(void)
         T(a_terminated_event_is_dead_at_once_for_the_reason_given),
         T(silence_is_a_reason_too),
         T(groups_that_share_a_dead_letter_stream_keep_theirs_apart),
+        T(two_groups_do_not_get_one_default_dead_letter_stream),
+        T(a_purge_leaves_what_another_group_has_put_into_the_default_stream),
+        T(the_origin_of_dead_letters_is_known_as_long_as_they_are_kept),
         T(a_purge_through_a_sequence_leaves_the_later_letters),
         T(replayed_letters_are_delivered_again_and_gone),
         T(a_letter_that_dies_again_is_stored_again),
