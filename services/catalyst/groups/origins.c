@@ -222,13 +222,13 @@ void cat_origins_sweep(struct cat_groups *all)
 
 /* ---- searching ---- */
 
-static void add_origins(struct cat_groups *all, struct chassis_view dead, struct chassis_buf *todo)
+static void add_origins(struct cat_groups *all, struct chassis_view dead, struct chassis_buf *queue)
 {
     for (size_t i = lower_bound(all, dead, chassis_view(NULL, 0)); is_of(all, i, dead); i++) {
         struct cat_origin *o = all->origins[i];
         if (o->search != all->searches) {
             o->search = all->searches;
-            chassis_buf_append(todo, &o->stream, sizeof o->stream);
+            chassis_buf_append(queue, &o->stream, sizeof o->stream);
         }
     }
 }
@@ -237,22 +237,22 @@ bool cat_dead_letters_come_from(struct cat_groups *all, struct chassis_view stre
                                 bool (*is_wanted)(void *data, struct chassis_view origin),
                                 void *data)
 {
-    struct chassis_buf todo = {0}; /* of views */
+    struct chassis_buf queue = {0}; /* of views */
     bool found = false;
     all->searches++;
     for (size_t at = 0; !found; at += sizeof stream) {
-        add_origins(all, stream, &todo);
+        add_origins(all, stream, &queue);
         for (size_t len = 1; has_suffix(stream) && len < stream.len; len++) {
             if (stream.data[len] == '.') {
-                add_origins(all, chassis_view(stream.data, len), &todo);
+                add_origins(all, chassis_view(stream.data, len), &queue);
             }
         }
-        if (at == todo.len) {
+        if (at == queue.len) {
             break;
         }
-        memcpy(&stream, todo.data + at, sizeof stream);
+        memcpy(&stream, queue.data + at, sizeof stream);
         found = is_wanted(data, stream);
     }
-    chassis_buf_fini(&todo);
+    chassis_buf_fini(&queue);
     return found;
 }
