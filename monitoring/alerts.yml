@@ -53,8 +53,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.service }} at {{ $labels.instance }} does not reach Blueprint."
-          description: "Its log has the cause. Check service.entrypoint and the network."
+          summary: "{{ $labels.service }} at {{ $labels.instance }} is not registered at Blueprint."
+          description: "Its log has the cause. Check service.entrypoint, the network and dctl access denied."
       - alert: DraftCheckFailing
         expr: chassis_check_state > 0
         for: 2m
@@ -185,11 +185,11 @@ groups:
   - name: draft-events
     rules:
       - alert: DraftGroupBehind
-        expr: max without (instance) (catalyst_group_behind_seconds > 300 and delta(catalyst_group_behind_seconds[5m]) > 0)
+        expr: max without (instance) (catalyst_group_behind_seconds) > 300
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Group {{ $labels.stream }}/{{ $labels.group }} is {{ $value | humanizeDuration }} behind and falls further behind."
+          summary: "Group {{ $labels.stream }}/{{ $labels.group }} is {{ $value | humanizeDuration }} behind."
           description: "Start or add members. dctl groups get {{ $labels.stream }}/{{ $labels.group }} shows them."
       - alert: DraftGroupLostEvents
         expr: sum without (instance) (increase(catalyst_group_lost_total[1h])) > 0

@@ -28,6 +28,7 @@
 #include "base/hex.h"
 #include "platform/registry_impl.h"
 #include "access/rules.h"
+#include "rpc/client/denials.h"
 
 enum { NONCE_LIFE_S = 90, ANSWER_MIN_MS = 1000, INTERVAL_MIN_MS = 100, INTERVAL_MAX_MS = 60000 };
 enum { FINALIZE_MS = 1000, FINALIZE_PAUSE_MS = 100 }; /* of one attempt, and between two */
@@ -309,8 +310,10 @@ static void on_lost(void *data, int code, const char *text)
         return;
     }
     chassis_cancel(r->loop, &m->next_report);
-    if (code == CHASSIS_PERMISSION_DENIED && strstr(text, "has no right") != NULL) {
+    if (rpc_is_denial(code, text)) {
         announce(r, ACCESS_ON);
+    } else if (code == CHASSIS_UNAUTHENTICATED && m->pid[0] == '\0') { /* service.token_file */
+        rpc_denial_note(&m->reporting, text, m->reporting.pause_ns);
     }
     if (code == CHASSIS_UNAUTHENTICATED || code == CHASSIS_NOT_FOUND) {
         m->pid[0] = '\0';

@@ -6,6 +6,7 @@
  * one has just stored, so a missing route is added only if the next round misses it, too.
  */
 #include "platform/routing_impl.h"
+#include "rpc/client/denials.h"
 
 enum {
     SECOND_LOOK_MS = 1000,
@@ -74,7 +75,11 @@ static void on_added(const struct chassis_reply *reply, void *data)
         routing_withdraw_begin(r);
         return;
     }
+    if (rpc_is_denial(reply->code, reply->text)) {
+        rpc_denial_note(route, reply->text, r->options.interval_ms * 3 / 2 * CHASSIS_NS_PER_MS);
+    }
     if (reply->code == 0) {
+        rpc_denial_end(route);
         join_problems(res, problems, sizeof problems);
         if (res->code == CORE__CONTROL_PLANE__NETWORKING__V1__ADD_ROUTE_RESPONSE_CODE__OK) {
             route->state = ROUTE_ADDED;

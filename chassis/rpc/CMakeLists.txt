@@ -22,5 +22,5 @@ chassis_module(NAME rpc LAYER 3
     LIBS outside::grpc draft_proto_cluster draft_proto_health draft_proto_reflection draft_proto_reflection_v1alpha)
 target_sources(chassis_rpc PRIVATE actions.c load.c)
 target_sources(chassis_rpc PRIVATE decide.c relay.c overload/jam.c overload/queue.c overload/rate.c overload/shed.c)
-target_sources(chassis_rpc PRIVATE actor.c client/reflect.c)
+target_sources(chassis_rpc PRIVATE actor.c client/denials.c client/reflect.c)
 target_sources(chassis_rpc PRIVATE guard.c guard_caller.c guard_streams.c)

@@ -12,6 +12,7 @@
 #include "log/file.h"
 #include "log/output.h"
 #include "os/backlog.h"
+#include "rpc/client/denials.h"
 #include "runtime/internal.h"
 
 enum { LOG_STALL_MS = 2000 };
@@ -103,8 +104,16 @@ static enum chassis_check_state check_workers(void *pool, struct chassis_buf *re
     return CHASSIS_CHECK_DEGRADED;
 }
 
+/* The service stays ready: its calls may work, and the other instances have the same rights. */
+static enum chassis_check_state check_denials(void *data, struct chassis_buf *ret_why)
+{
+    rpc_denials_describe(ret_why);
+    return ret_why->len != 0 ? CHASSIS_CHECK_DEGRADED : CHASSIS_CHECK_OK;
+}
+
 void checks_add(struct chassis *c)
 {
+    chassis_with_check(c, "access_denied", check_denials, NULL);
     chassis_with_check(c, "overload", check_overload, c->server);
     chassis_with_check(c, "workers", check_workers, c->workers);
     chassis_with_check(c, "log", check_log,

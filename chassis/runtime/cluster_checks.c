@@ -66,13 +66,19 @@ static void show_status(const struct chassis_consensus_status *s)
 {
     struct chassis_series peers = {.name = "chassis_consensus_peer_connected",
                                    .help = "1 if this node is connected to the member."};
+    int64_t unstarted = 0;
     for (unsigned i = 0; i < s->n_members; i++) {
         const struct chassis_consensus_member *m = &s->members[i];
-        if (m->id != s->id) {
+        bool is_due = m->connected || !(m->unstarted || m->removing);
+        unstarted += m->id != s->id && m->unstarted && !m->connected;
+        if (m->id != s->id && is_due) {
             chassis_series_add(&peers, &(struct chassis_label){"peer", m->name}, 1, m->connected);
         }
     }
     chassis_series_publish(&peers);
+    chassis_gauge_set(chassis_gauge("chassis_consensus_members_unstarted",
+                                    "Members that were added and have never connected.", NULL, 0),
+                      unstarted);
     chassis_gauge_set(
         chassis_gauge("chassis_consensus_has_leader", "1 if this node knows a leader.", NULL, 0),
         s->leader_id != 0);

@@ -4,6 +4,7 @@
 
 #include "fuse/control_plane/convert.h"
 #include "fuse/measure.h"
+#include "rpc/client/denials.h"
 
 enum { MEASURE_MS = 1000, CUT_OFF_MEASURES = 3 /* an election takes less */ };
 
@@ -126,8 +127,11 @@ enum chassis_check_state fuse_core_check(const struct fuse_core *core, struct ch
     if (!core->rpc.ready || core->measures_cut_off < CUT_OFF_MEASURES) {
         return CHASSIS_CHECK_OK;
     }
-    chassis_buf_append_str(ret_why, "Blueprint does not answer: proxies keep the last routes and "
-                                    "instances, and routes cannot be changed");
+    chassis_buf_printf(
+        ret_why,
+        "Blueprint %s: proxies keep the last routes and instances, and routes cannot "
+        "be changed",
+        rpc_denial_lasts(&core->link.routes.session) ? "denies access" : "does not answer");
     return CHASSIS_CHECK_DEGRADED;
 }
 

@@ -72,6 +72,8 @@ def interrupted_commands_are_run_again(running):
         for host in ("n1", "n2"):
             install(host, *services)
         on("n1", "dctl kv set before init; dctl events produce --type before.init '{}'")
+        wait_for("Draco's route", lambda: "-objects-draco" in on("n1", "dctl routes list || true"),
+                 PATIENCE_S, every=0.2)
         init = f"dctl machine init {at('n1')}"
         for step in ("daemon-reload", "stop draft-catalyst", "start draft-catalyst"):
             interrupted("n1", init, step, "n1")
@@ -79,6 +81,7 @@ def interrupted_commands_are_run_again(running):
         shell(TAKE_CONTEXT)
         check("before.init" in shell("dctl kv get before; dctl events consume --from earliest --until-end"),
               "init finishes, and the data of the packages' services are there")
+        check("-objects-draco" not in shell("dctl routes list"), "Draco's route to loopback is gone")
         add = f"dctl machine add {at('n2')} --ssh root@n2"
         refused(None, f"dctl machine add {at('n2')} --ssh root@nowhere", "run this command again")
         until("an invited machine does no harm",
@@ -162,7 +165,11 @@ def machines_are_replaced_and_removed(running):
         listed = re.findall(r"//([\d.]+)", listed)
         check(listed[0] == ADDRESSES["n2"] and set(listed) == {ADDRESSES[n] for n in ("n2", "n3", "n4")},
               f"and so does machine.env, after the timer has run: {listed}")
+        routes = "--type core.control_plane.networking.v1.Route"
+        shell(f"for n in n3 n30; do dctl kv set core-draco-objects-$n '{{}}' {routes}; done")
         check("would stop blueprint, drasi" in on(None, "dctl machine remove n3"), "one is removed")
+        check(re.findall(r"objects-(\w+)", shell(f"dctl kv list {routes}")) == ["n30"],
+              "with the route to its Draco")
         refused(None, "dctl machine remove n3", "no service has a member")
         on(None, "dctl machine remove n2")
         refused(None, "dctl machine remove n4", "only member")

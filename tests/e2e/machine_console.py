@@ -23,11 +23,18 @@ def answered(who, method):
     return wait_for(method, lambda: who.call("blueprint", f"{KV}/{method}", RECORD).status == 200, PATIENCE_S)
 
 
+def install(host):
+    shell("apt install ./dctl_1.deb ./draft-blueprint_1.deb ./draft-console_1.deb", host, 300)
+    wait_for("its registration", lambda: "console" in shell("dctl services list || true", host), PATIENCE_S,
+             every=0.2)
+
+
 def the_console_follows_its_machine_into_tls(_):
     with machines("console"):
-        shell("apt install ./dctl_1.deb ./draft-blueprint_1.deb ./draft-console_1.deb", "n1", 300)
+        install("n1")
         shell(f"HOME=/opt/root dctl machine init n1@{ADDRESSES['n1']}", "n1", 300)
         shell("ssh root@n1 tar -c -C /etc/draft operator | tar -x; dctl context import operator")
+        check("127.0.0.1" not in shell("dctl services list"), "its registration at loopback is gone")
         operator, phone = browser(("operator/operator.pem", "operator/operator.key")), browser()
         check(answered(operator, "Set") and "warning" not in operator.own("Whoami").json(),
               "the operator's certificate works, and the console has the machine's rights")
@@ -44,6 +51,10 @@ def the_console_follows_its_machine_into_tls(_):
               "a viewer reads, and cannot write")
         check(operator.call("blueprint", f"{KV}/Set", RECORD, {"origin": "https://other.test"}).status == 403,
               "a foreign page gets 403")
+
+        install("n2")
+        check("votes" in shell(f"dctl machine add n2@{ADDRESSES['n2']} --ssh root@n2", None, 300),
+              "a console does not keep its machine from joining")
 
 
 main(the_console_follows_its_machine_into_tls)

@@ -7,10 +7,12 @@ import pty
 import re
 import select
 import signal
+import socket
 import struct
 import subprocess
 import termios
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import lib  # noqa: F401
 from certificates import Authority, Files
@@ -193,6 +195,105 @@ def rights_and_strangers(running):
     check("draft-proof" in older.headers[-1], "a configured one does")
 
 
+def advises(text, endpoint, wanted, reason, *words):
+    """Waits for a finding that points to the access rules."""
+    def found():
+        done = dctl(endpoint, "status", "-o", "json", "--timeout=30s", *words)
+        return [f for f in done.json()["findings"] if "!" * (f["severity"] == "error") + f["id"] == wanted
+                and reason in f["reason"] and f["command"] == "dctl access denied"]
+    check(wait_for(text, found, 60, 0.3), text)
+
+
+def services_that_the_rules_deny(running):
+    cluster = running.cluster(1, ["--service.network.operator_loopback=never"])
+    at, secret = cluster.endpoint, f"--cluster-secret={cluster.secret}"
+
+    def access(words):
+        return dctl_ok(at, secret, "access", *words.split()).out
+
+    def token_of(name):
+        path = Path(running.directory(f"{name}-token"), "token")
+        path.write_text(access(f"token create {name}"), encoding="ascii")
+        return f"--service.token_file={path}"
+
+    def is_denied(service):
+        return service.metric('chassis_check_state{check="access_denied"}') == 1
+    fuse = running.member("fuse", cluster, [OFTEN, token_of("fuse")])
+    wait_for("its registration", lambda: fuse.metric("chassis_registry_registered"))
+    access("enable")
+    wait_for("the rules", lambda: fuse.metric("chassis_access_rules") == 2)
+    finds("the platform has its rights", at, [], secret)
+    access("role revoke draft.fuse read,write routes *")
+    advises("Fuse may not read routes", at, "!denied/fuse", "on routes", secret)
+    check(is_denied(fuse) and '"check":"access_denied"' in fuse.output(), "a metric and its log say so")
+    wait_for("/readyz", lambda: re.search(rb"(?=.*has no right).*Blueprint denies access",
+                                          processes.http(fuse.url("/readyz"), seconds=30)[2]))
+    access("role grant draft.fuse read,write routes *")
+
+    echo = running.member("echo", cluster, [OFTEN, token_of("echo")])
+    advises("a new service may not register", at, "denied/echo", "'register'", secret)
+    advises("and is expected", at, "!service-gone/echo", "'register'", secret, "--expect=echo")
+    wait_for("its own check", lambda: is_denied(echo))
+    echo.kill()
+    access("role grant echo register services echo")
+    access("bind echo token:echo")
+    finds("the grants end the findings", at, [], secret, "--ignore=route-unusable")
+
+
+class Silent:
+    """Listeners that begin HTTP/2 and then say nothing."""
+
+    def __init__(self, n):
+        self.listeners = [socket.create_server(("127.0.0.1", 0)) for _ in range(n)]
+        self.addresses = [f"127.0.0.1:{s.getsockname()[1]}" for s in self.listeners]
+        self.poll, self.connections = select.poll(), []
+        self.waiting = {s.fileno(): s for s in self.listeners}
+        for fd in self.waiting:
+            self.poll.register(fd, select.POLLIN)
+
+    def all_are_called(self):
+        for fd, _ in self.poll.poll(0):
+            self.poll.unregister(fd)
+            self.connections.append(self.waiting.pop(fd).accept()[0])
+            self.connections[-1].send(bytes([0, 0, 0, 4, 0, 0, 0, 0, 0]))  # SETTINGS
+        return not self.waiting
+
+    def remove(self):
+        for s in (*self.listeners, *self.connections):
+            s.close()
+
+
+def silent_instances_do_not_wait_for_each_other(running):
+    cluster = running.cluster(1, ["--blueprint.registry.ttl=1h"])
+    silent = running.add(Silent(200))
+    with client(cluster.endpoint) as c, ThreadPoolExecutor(16) as pool:
+        list(pool.map(lambda at: Registered(c, "mute", at, metadata=OF_THE_CHASSIS).end(), silent.addresses))
+        status = pool.submit(ids, cluster.endpoint)
+        try:
+            check(wait_for("a call to each", silent.all_are_called, 30), "all are called at once")
+        finally:
+            silent.remove()
+        check(status.result() == (1, {"!service-down/mute"}), "and are one finding")
+
+
+def absent_members_raise_no_alert(running):
+    cluster = running.cluster(1)
+    node, former = cluster.nodes[0], processes.held_address()
+    echo = running.add(processes.service(
+        "echo", [f"--service.entrypoint=http://{former},http://{node.address}"])).spawn().listening()
+
+    def endpoints(state):
+        page = processes.http(echo.url("/metrics"), seconds=30)[2].decode()
+        return sum(int(line.split()[-1]) for line in page.splitlines()
+                   if line.startswith("draft_rpc_client_endpoints{") and f'state="{state}"' in line)
+    wait_for("the former node", lambda: endpoints("former") and not endpoints("ejected"))
+    check(True, "a configured address without a member is not counted as ejected")
+    dctl_ok(node.address, "cluster", "add", f"invited@{processes.held_address()}", "--timeout=60s")
+    wait_for("the member", lambda: node.metric("chassis_consensus_members_unstarted") == 1)
+    check(b'peer="invited"' not in processes.http(node.url("/metrics"), seconds=30)[2],
+          "a member that has never started is not counted as disconnected")
+
+
 def tls_and_certificates(running):
     folder = running.directory("tls")
     authority = Authority(folder)
@@ -355,5 +456,6 @@ def series_count_the_calls(running):
 
 
 main(failures_of_processes_and_nodes, services_that_are_gone, events_and_routes, rights_and_strangers,
+     services_that_the_rules_deny, silent_instances_do_not_wait_for_each_other, absent_members_raise_no_alert,
      tls_and_certificates, top_on_a_terminal, a_process_tells_about_itself, schedules_run_when_asked,
      series_count_the_calls)

@@ -17,7 +17,7 @@ target_link_libraries(dctl_core PUBLIC draft_proto_key_value draft_proto_service
     draft_proto_process draft_proto_device_admin draft_proto_queries chassis_rpc chassis_config chassis_loop)
 target_link_libraries(dctl_core PUBLIC chassis_extension)
 target_sources(dctl_core PRIVATE machine.c machine_certificate.c machine_config.c machine_data.c machine_host.c
-    machine_init.c machine_join.c machine_survey.c)
+    machine_init.c machine_join.c machine_leftovers.c machine_survey.c)
 target_link_libraries(dctl_core PUBLIC draft_proto_certificates)
 target_sources(dctl_core PRIVATE history.c)
 target_link_libraries(dctl_core PUBLIC draft_proto_history)

@@ -118,7 +118,8 @@ static int remove_member(struct dctl *d, struct machine_survey *s, enum machine_
 static int remove_machine(struct dctl *d, struct machine_survey *s, const char *name,
                           struct chassis_error *err)
 {
-    int rc = 0;
+    int rc = dctl_client_at(d, s->targets[MACHINE_BLUEPRINT], err);
+    rc = rc != 0 ? rc : machine_delete_draco_route(d, name, err);
     for (int i = MACHINE_CLUSTERS - 1; rc == 0 && i >= 0; i--) {
         const machine_member *m = machine_find(s->clusters[i], name);
         if (m != NULL) {

@@ -198,6 +198,15 @@ bool machine_data_unused(struct dctl *d, enum machine_service s, const char *por
 /* Moves everything into a new folder "aside-TIME" within. */
 int machine_data_move_aside(struct dctl *d, const char *data, struct chassis_error *err);
 
+/* --- machine_leftovers.c: what a service could not take back. Both call the present client. --- */
+
+/* Draco's route to the process that had this raft.node-id. */
+int machine_delete_draco_route(struct dctl *d, const char *node, struct chassis_error *err);
+/* The registrations of packaged services at loopback addresses other than `host`. */
+int machine_remove_loopback_processes(struct dctl *d, const char *host, struct chassis_error *err);
+/* One of machine_services, or the console. */
+bool machine_is_packaged(const char *service);
+
 int machine_cmd_init(struct dctl *d, int argc, char **argv, struct chassis_error *err);
 int machine_cmd_join(struct dctl *d, int argc, char **argv, struct chassis_error *err);
 

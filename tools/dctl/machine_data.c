@@ -111,11 +111,7 @@ static int count_in_blueprint(struct dctl *d, struct chassis_error *err)
     req.page_size = 1000;
     int rc = DCTL_READ(d, service_discovery_query, &req, &res, err);
     for (size_t i = 0; rc == 0 && i < res->n_data; i++) {
-        bool ours = res->data[i]->value == NULL;
-        for (size_t k = 0; !ours && k < MACHINE_SERVICES; k++) {
-            ours = strcmp(res->data[i]->value->name, machine_services[k]) == 0;
-        }
-        rc = !ours;
+        rc = res->data[i]->value != NULL && !machine_is_packaged(res->data[i]->value->name);
     }
     return rc != 0 ? rc : count_records(d, err);
 }

@@ -180,9 +180,12 @@ static int plan_operators(struct dctl *d, struct init *in, struct chassis_error 
 static int each_unit(struct dctl *d, const struct init *in, const char *verb,
                      struct chassis_error *err)
 {
+    /* Draco needs Fuse to take its route back. */
+    static const enum machine_service stops[MACHINE_SERVICES] = {
+        MACHINE_DRASI, MACHINE_DRACO, MACHINE_FUSE, MACHINE_CATALYST, MACHINE_BLUEPRINT};
     int rc = 0;
-    for (int i = 0; rc == 0 && i < MACHINE_SERVICES; i++) {
-        enum machine_service s = strcmp(verb, "stop") == 0 ? MACHINE_SERVICES - 1 - i : i;
+    for (enum machine_service i = 0; rc == 0 && i < MACHINE_SERVICES; i++) {
+        enum machine_service s = strcmp(verb, "stop") == 0 ? stops[i] : i;
         rc = in->configs[s].program != NULL ? machine_systemctl(d, verb, machine_unit(d, s), err)
                                             : 0;
     }
@@ -296,6 +299,18 @@ static int hand_over_authority(struct dctl *d, struct chassis_error *err)
     return machine_sync_folder(MACHINE_ETC, err);
 }
 
+/* The console cannot leave a Blueprint that now has TLS, and a stop may have been cut short.
+ * Without raft.node-id, Draco's node had the name of the service. */
+static int remove_leftovers(struct dctl *d, const struct init *in, struct chassis_error *err)
+{
+    const char *before = machine_services[MACHINE_DRACO];
+    int rc = machine_call_as_self(d, err);
+    rc = rc != 0 ? rc : machine_remove_loopback_processes(d, in->machine.host, err);
+    return rc != 0 || strcmp(in->machine.name, before) == 0
+               ? rc
+               : machine_delete_draco_route(d, before, err);
+}
+
 static int init(struct dctl *d, struct init *in, struct chassis_error *err)
 {
     bool signs = false;
@@ -303,7 +318,8 @@ static int init(struct dctl *d, struct init *in, struct chassis_error *err)
         choose_tls(d, in, err) != 0 || plan_operators(d, in, err) != 0 ||
         write_files(d, in, err) != 0 || each_unit(d, in, "start", err) != 0 ||
         await_services(d, in, err) != 0 || fit_units(d, in, err) != 0 ||
-        hand_over_authority(d, err) != 0 || machine_settle(d, &signs, err) != 0) {
+        hand_over_authority(d, err) != 0 || remove_leftovers(d, in, err) != 0 ||
+        machine_settle(d, &signs, err) != 0) {
         return dctl_code_of(err);
     }
     machine_restart_console(d);

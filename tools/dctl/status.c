@@ -5,6 +5,8 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "os/files.h"
+
 enum { TIMEOUT_MS = 5000, FINDINGS_SHOWN = 20 };
 
 int dctl_survey_new(struct dctl *d, uint32_t timeout_ms, struct survey **ret_survey,
@@ -24,6 +26,7 @@ int dctl_survey_new(struct dctl *d, uint32_t timeout_ms, struct survey **ret_sur
     uint64_t given_ms = dctl_duration_ms(d, "timeout", 0);
     options.expected = expected;
     options.timeout_ms = given_ms != 0 ? (uint32_t)MIN(given_ms, UINT32_MAX) : timeout_ms;
+    chassis_os_files_raise(); /* a connection for each process */
     return survey_new(&options, ret_survey, err);
 }
 

@@ -35,6 +35,7 @@ struct rpc_endpoint {
     char *address; /* without a scheme */
     bool https;
     bool learned; /* from its cluster; the target does not name it */
+    bool former;  /* the target names it, and its cluster has no voter there */
     struct rpc_channel *channel;
     unsigned refs; /* the list and each attempt */
 };

@@ -4,9 +4,9 @@
 #include "os/os.h"
 #include "rpc/client/client_impl.h"
 
-enum { TARGETS_MAX = 64 };
+enum { TARGETS_MAX = 64, IDLE_MS = 60000 };
 
-enum endpoint_state { USED, EJECTED, LEAVING, STATES };
+enum endpoint_state { USED, EJECTED, LEAVING, FORMER, STATES };
 
 struct endpoint_gauge {
     struct rpc_target *target;
@@ -53,28 +53,62 @@ const char *rpc_target_name(const struct rpc_target *target)
 
 /* ---- endpoints ---- */
 
+/* Only a call closes a breaker, so that of an idle client counts for a while only. */
 static enum endpoint_state state_of(const struct rpc_ejection *e, uint64_t now_ns)
 {
-    return now_ns < e->leaving_until_ns                                         ? LEAVING
-           : rpc_ejection_is_out(e, now_ns) || e->breaker != RPC_BREAKER_CLOSED ? EJECTED
-                                                                                : USED;
+    bool open =
+        e->breaker != RPC_BREAKER_CLOSED && now_ns < e->open_until_ns + IDLE_MS * CHASSIS_NS_PER_MS;
+    return now_ns < e->leaving_until_ns             ? LEAVING
+           : rpc_ejection_is_out(e, now_ns) || open ? EJECTED
+                                                    : USED;
+}
+
+/* Not every client of a target watches its cluster, so the word of one counts for all. Each address
+ * is followed by a NUL. */
+static void list_former(const struct rpc_target *target, struct chassis_buf *out)
+{
+    chassis_list_foreach (it, &target->clients) {
+        struct chassis_client *client = chassis_list_entry(it, struct chassis_client, of_target);
+        pthread_mutex_lock(&client->lock);
+        for (size_t i = 0; i < client->balancer.n; i++) {
+            const struct rpc_endpoint *e = client->balancer.endpoints[i];
+            if (e->former) {
+                chassis_buf_append(out, e->address, strlen(e->address) + 1);
+            }
+        }
+        pthread_mutex_unlock(&client->lock);
+    }
+}
+
+static bool is_listed(const struct chassis_buf *list, const char *address)
+{
+    size_t at = 0;
+    while (at < list->len && strcmp((const char *)list->data + at, address) != 0) {
+        at += strlen((const char *)list->data + at) + 1;
+    }
+    return at < list->len;
 }
 
 static int64_t count_endpoints(void *data)
 {
     const struct endpoint_gauge *gauge = data;
     uint64_t now_ns = chassis_os_monotonic_ns();
+    struct chassis_buf former = {0};
     int64_t n = 0;
     pthread_mutex_lock(&all.lock);
+    list_former(gauge->target, &former);
     chassis_list_foreach (it, &gauge->target->clients) {
         struct chassis_client *client = chassis_list_entry(it, struct chassis_client, of_target);
         pthread_mutex_lock(&client->lock);
         for (size_t i = 0; i < client->balancer.n; i++) {
-            n += state_of(&client->balancer.endpoints[i]->ejection, now_ns) == gauge->state;
+            const struct rpc_endpoint *e = client->balancer.endpoints[i];
+            n += (is_listed(&former, e->address) ? FORMER : state_of(&e->ejection, now_ns)) ==
+                 gauge->state;
         }
         pthread_mutex_unlock(&client->lock);
     }
     pthread_mutex_unlock(&all.lock);
+    chassis_buf_fini(&former);
     return n;
 }
 
@@ -120,7 +154,7 @@ void rpc_targets_each_endpoint(void (*each)(const struct rpc_endpoint_info *endp
 
 void rpc_target_add_client(struct rpc_target *target, struct chassis_client *client)
 {
-    static const char *const names[] = {"used", "ejected", "leaving"};
+    static const char *const names[] = {"used", "ejected", "leaving", "former"};
     pthread_mutex_lock(&all.lock);
     chassis_list_append(&target->clients, &client->of_target);
     bool first = !target->has_gauges;

@@ -277,6 +277,10 @@ static void judge(struct rpc_cluster *c, const struct rpc_cluster_view *best)
         }
         node->state = state;
         e->standing = standing_of(node, state);
+        if (best != NULL) {
+            e->former = node->watch == RPC_WATCH_SILENT &&
+                        rpc_cluster_view_find(best, &node->view, e->address) == NULL;
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
+#include "rpc/client/denials.h"
 #include "rpc/client/failover.h"
 
 /* What the client's callbacks get. It lives until the last of them, which may outlast the session. */
@@ -83,6 +84,9 @@ static void fail(struct session *s, int code, const char *text, bool at_once)
         chassis_log_at(s->log, s->level, "broken off: trying again", chassis_f_str("what", s->what),
                        chassis_f_code(code), chassis_f_str("text", text));
     }
+    if (rpc_is_denial(code, text)) {
+        rpc_denial_note(s, text, pause_ns);
+    }
     session_pause(s, at_once ? 0 : pause_ns);
     if (s->ops->lost != NULL) {
         s->ops->lost(s->data, code, text);
@@ -123,6 +127,7 @@ void session_succeeded(struct session *s)
         chassis_log_info(s->log, "connected again", chassis_f_str("what", s->what));
     }
     s->logged_code = 0;
+    rpc_denial_end(s);
     backoff_reset(&s->backoff);
 }
 

@@ -78,7 +78,7 @@ void *survey_round_call(struct survey_round *r, enum survey_part part, const cha
 {
     struct survey_question q = {
         .peer = survey_round_peer(r, part), .method = method, .request = request};
-    survey_ask(r->peers, &q, 1, &r->arena);
+    survey_ask(r->peers, &q, 1, UINT64_MAX, &r->arena);
     return survey_round_answer(r, &q, part, subject);
 }
 
@@ -324,9 +324,13 @@ void survey_round_run(struct survey_round *r, const struct survey_round *previou
     survey_visit(r);
     const struct survey_entry *blueprint = best_entry(r, SURVEY_BLUEPRINT);
     bool stale = blueprint == NULL || !survey_entry_knows_leader(blueprint);
+    bool enforced = blueprint != NULL && blueprint->enforces;
     add_processes(r, previous, stale);
     if (f->registry_read) {
         survey_ask_history(r, history, stale);
+    }
+    if (f->registry_read && enforced && !stale) {
+        survey_ask_denials(r);
     }
     survey_visit(r);
     survey_take_clusters(r);

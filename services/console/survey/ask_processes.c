@@ -7,11 +7,13 @@
 #include "base/host_port.h"
 #include "draft/cluster/v1/cluster.chassis.h"
 #include "draft/process/v1/process.chassis.h"
+#include "os/os.h"
 #include "round.h"
 
 #define PR(name) Draft__Process__V1__##name
 
 enum { LOOK, STATUS, OWN_STATUS, QUESTIONS }; /* to each process */
+enum { VISIT_MS = 10000 };                    /* at least; then no more calls are begun */
 
 static bool is_loopback(const char *address)
 {
@@ -147,6 +149,10 @@ static void take_look(struct survey_round *r, struct survey_entry *e,
     p->open = e->part <= SURVEY_FUSE && look->beyond_loopback &&
               look->access_rules != DRAFT__PROCESS__V1__ACCESS_RULES__ACCESS_RULES_ENFORCED;
     p->dry_run = look->access_rules == DRAFT__PROCESS__V1__ACCESS_RULES__ACCESS_RULES_DRY_RUN;
+    e->enforces = look->access_rules == DRAFT__PROCESS__V1__ACCESS_RULES__ACCESS_RULES_ENFORCED;
+    for (size_t i = 0; i < look->n_problems; i++) {
+        p->denied |= strcmp(look->problems[i]->key, "access_denied") == 0;
+    }
     for (size_t i = 0; i < look->n_certificates; i++) {
         const PR(Certificate) *c = look->certificates[i];
         p->certificate_refused |= c->refused;
@@ -198,10 +204,11 @@ static void take_answers(struct survey_round *r, struct survey_entry *e,
     if (look != NULL) {
         take_look(r, e, &q[LOOK]);
     } else {
-        p->reply = reply_of(r, e, q[LOOK].code);
+        p->reply = q[LOOK].skipped ? SURVEY_SKIPPED : reply_of(r, e, q[LOOK].code);
         p->failure = q[LOOK].failure;
     }
-    if (e->process.platform && p->reply != SURVEY_SILENT && q[STATUS].peer != NULL) {
+    if (e->process.platform && p->reply != SURVEY_SILENT && p->reply != SURVEY_SKIPPED &&
+        q[STATUS].peer != NULL) {
         (void)survey_round_answer(r, &q[STATUS], e->part, "cluster");
     }
 }
@@ -261,7 +268,7 @@ static bool may_use_other_way(const struct survey_round *r, const struct survey_
 }
 
 static void ask_other_way(struct survey_round *r, struct survey_entry *entries, size_t n,
-                          struct survey_question (*first)[QUESTIONS])
+                          struct survey_question (*first)[QUESTIONS], uint64_t until_ns)
 {
     struct survey_question(*q)[QUESTIONS] = chassis_base_zalloc(n * sizeof *q);
     for (size_t i = 0; i < n; i++) {
@@ -271,9 +278,10 @@ static void ask_other_way(struct survey_round *r, struct survey_entry *entries, 
             put_questions(r, e, q[i]);
         }
     }
-    survey_ask(r->peers, (struct survey_question *)q, n * QUESTIONS, &r->arena);
+    survey_ask(r->peers, (struct survey_question *)q, n * QUESTIONS, until_ns, &r->arena);
     for (size_t i = 0; i < n; i++) {
-        if (q[i][LOOK].peer != NULL && q[i][LOOK].code != CHASSIS_UNAVAILABLE) {
+        if (q[i][LOOK].peer != NULL && !q[i][LOOK].skipped &&
+            q[i][LOOK].code != CHASSIS_UNAVAILABLE) {
             memcpy(first[i], q[i], sizeof q[i]);
         }
     }
@@ -298,8 +306,10 @@ void survey_visit(struct survey_round *r)
         }
         entries[i].visited = true;
     }
-    survey_ask(r->peers, (struct survey_question *)q, n * QUESTIONS, &r->arena);
-    ask_other_way(r, entries, n, q);
+    uint64_t limit_ms = MAX((uint64_t)VISIT_MS, r->peers->options->timeout_ms);
+    uint64_t until_ns = chassis_os_monotonic_ns() + limit_ms * CHASSIS_NS_PER_MS;
+    survey_ask(r->peers, (struct survey_question *)q, n * QUESTIONS, until_ns, &r->arena);
+    ask_other_way(r, entries, n, q, until_ns);
     for (size_t i = 0; i < n; i++) {
         if (q[i][LOOK].peer != NULL) {
             take_answers(r, &entries[i], q[i]);

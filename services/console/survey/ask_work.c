@@ -96,6 +96,7 @@ static struct survey_route route_of(struct survey_round *r, const char *name,
         route.n_endpoints += t->n_endpoints;
         route.n_usable += t->share != 0 ? n_usable : 0;
         if (n_usable == 0 && t->share != 0) {
+            route.unseen = t->n_endpoints == 0 ? t->target : NULL;
             route.unusable_reason = chassis_arena_printf(
                 &r->arena, "%s: %s", t->target,
                 t->n_endpoints != 0 ? t->endpoints[0]->reason : "no instance is registered");
@@ -126,7 +127,7 @@ static bool ask_states(struct survey_round *r,
         q[i] = (struct survey_question){
             .peer = peer, .method = &routing_get_route_method, .request = &requests[i]};
     }
-    survey_ask(r->peers, q, n, &r->arena);
+    survey_ask(r->peers, q, n, UINT64_MAX, &r->arena);
     for (size_t i = 0; i < n; i++) {
         if (q[i].code == CHASSIS_NOT_FOUND) { /* deleted meanwhile */
             continue;
@@ -190,7 +191,7 @@ static void ask_proxies(struct survey_round *r)
     }
     size_t n;
     struct survey_question *q = survey_round_keep(r, &questions, sizeof *q, &n);
-    survey_ask(r->peers, q, n, &r->arena);
+    survey_ask(r->peers, q, n, UINT64_MAX, &r->arena);
     for (size_t i = 0; i < n; i++) {
         const RT(ListProxiesResponse) *res = survey_round_answer(r, &q[i], SURVEY_FUSE, "proxies");
         for (size_t k = 0; res != NULL && k < res->n_proxies; k++) {

@@ -15,6 +15,7 @@ enum survey_reply {
     SURVEY_DENIED,
     SURVEY_OUT_OF_REACH, /* it listens on the loopback of another machine */
     SURVEY_SILENT,
+    SURVEY_SKIPPED,   /* the round had no time left for it */
     SURVEY_SUCCEEDED, /* another process of its service has its address now */
 };
 
@@ -48,6 +49,7 @@ struct survey_process {
     bool certificate_refused;
     bool open;    /* other machines can reach it, and it enforces no access rules */
     bool dry_run; /* of the access rules */
+    bool denied;  /* they keep it from its work; `problems` says how */
 };
 
 struct survey_ejection {
@@ -68,6 +70,13 @@ struct survey_proxy {
 
 struct survey_query {
     const char *name, *error;
+};
+
+/* What the access rules have refused, and still do not allow. */
+struct survey_denial {
+    const char *caller, *need; /* "token:shop", "'register' on services 'shop'" */
+    const char *registers;     /* the name under which it tried to; NULL for other rights */
+    uint64_t time_ns;
 };
 
 /* A question to the platform that got no answer. */
@@ -96,6 +105,8 @@ struct survey_facts {
     bool more_dead_executions;
     struct survey_query *failed_queries;
     size_t n_failed_queries;
+    struct survey_denial *denials; /* none unless the rules are enforced */
+    size_t n_denials;
     struct survey_gap *gaps;
     size_t n_gaps;
     struct survey_action *actions;

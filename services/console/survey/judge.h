@@ -9,6 +9,7 @@ struct judge {
     struct chassis_arena *arena;
     struct chassis_buf findings;   /* struct survey_finding */
     struct chassis_buf dead_hosts; /* const char * */
+    struct chassis_buf denied;     /* the same: services of which a finding tells a denial */
 };
 
 #define JUDGE_TEXT(j, ...) chassis_arena_printf((j)->arena, __VA_ARGS__)
@@ -33,13 +34,23 @@ bool judge_is_explained(const struct judge *j, const struct survey_process *proc
 
 /* model_services.c: after judge_clusters. The processes are sorted by name and time of joining. */
 void judge_services(struct judge *j, struct survey_report *report);
+const struct survey_service *judge_find_service(const struct survey_report *report,
+                                                const char *name); /* NULL = there is none */
+
+/* model_access.c */
+/* Changes a finding about a missing or unwell instance, if the rules may be the cause. `process` is
+ * NULL if the service has none. */
+void judge_explain_denial(struct judge *j, const char *service,
+                          const struct survey_process *process, struct survey_finding *finding);
+void judge_denied_instance(struct judge *j, const struct survey_process *process);
+/* After judge_services: the denials that no finding has told. */
+void judge_denials(struct judge *j, const struct survey_report *report);
 
 /* model_processes.c: what Look tells of the processes of one service, and of all together. */
 void judge_instances(struct judge *j, const struct survey_process *processes, size_t n);
 void judge_all_processes(struct judge *j);
 
 /* model_work.c: groups, routes, proxies, executions and queries. */
-void judge_work(struct judge *j);
-bool judge_group_is_behind(const struct survey_facts *facts, const struct survey_group *group);
+void judge_work(struct judge *j, const struct survey_report *report);
 
 #endif

@@ -136,6 +136,29 @@ void judge_add(struct judge *j, struct survey_finding f)
     chassis_buf_append(&j->findings, &f, sizeof f);
 }
 
+static void judge_skipped(struct judge *j)
+{
+    const char *services = NULL;
+    size_t n = 0;
+    for (size_t i = 0; i < j->facts->n_processes; i++) {
+        if (j->facts->processes[i].reply == SURVEY_SKIPPED) {
+            services = judge_list(j, services, j->facts->processes[i].name);
+            n++;
+        }
+    }
+    if (n != 0) {
+        judge_add(
+            j, (struct survey_finding){
+                   .id = "unchecked",
+                   .error = true,
+                   .text =
+                       JUDGE_TEXT(j, "No time was left to check %s", judge_count(j, n, "instance")),
+                   .reason = JUDGE_TEXT(j, "of %s only the registry's word is known", services),
+                   .address = "#/services",
+                   .advice = "Repair or remove the instances that do not answer."});
+    }
+}
+
 /* What could not be checked is a finding, so that the result is never green by ignorance. */
 static void judge_gaps(struct judge *j)
 {
@@ -220,9 +243,6 @@ bool survey_needs_two_rounds(const struct survey_facts *facts)
             behind |= judge_node_is_behind(&facts->clusters[i], &facts->clusters[i].nodes[k]);
         }
     }
-    for (size_t i = 0; i < facts->n_groups; i++) {
-        behind |= judge_group_is_behind(facts, &facts->groups[i]);
-    }
     return behind;
 }
 
@@ -262,9 +282,12 @@ void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
     judge_clusters(&j);
     judge_services(&j, ret_report);
     judge_all_processes(&j);
-    judge_work(&j);
+    judge_denials(&j, ret_report);
+    judge_work(&j, ret_report);
+    judge_skipped(&j);
     judge_gaps(&j);
     take_findings(&j, ret_report);
     chassis_buf_fini(&j.findings);
     chassis_buf_fini(&j.dead_hosts);
+    chassis_buf_fini(&j.denied);
 }

@@ -15,11 +15,11 @@
 #define SURVEY_DAY_NS  (24 * SURVEY_HOUR_NS)
 #define SURVEY_GONE_NS (7 * SURVEY_DAY_NS) /* how long a departure matters */
 
-/* Whether a node or a group is behind. Only a second round can tell if it catches up. */
+/* Whether a node is behind. Only a second round can tell if it catches up. */
 bool survey_needs_two_rounds(const struct survey_facts *facts);
 
-/* `before` are the facts of some seconds ago, or NULL. Sorts the processes of `facts`. The services
- * get no series. */
+/* `before` are the facts of some seconds ago, or NULL. Sorts the processes of `facts`, and marks
+ * its groups. The services get no series. */
 void survey_judge(struct survey_facts *facts, const struct survey_facts *before,
                   struct chassis_arena *arena, struct survey_report *ret_report);
 /* The order of findings, for qsort and bsearch. */

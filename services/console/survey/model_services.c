@@ -104,39 +104,46 @@ static void judge_instance(struct judge *j, const struct survey_process *p, enum
                                         [SILENT] = "does not answer",
                                         [EXPIRED] = "has expired"};
     bool has_pid = p->pid[0] != '\0';
-    judge_add(
-        j,
-        (struct survey_finding){
-            .id = JUDGE_TEXT(j, "instance-%s/%s/%s", state == DEGRADED ? "degraded" : "down",
-                             p->name, has_pid ? p->pid : p->address),
-            .text = JUDGE_TEXT(j, "Instance %s of %s %s",
-                               p->address[0] != '\0' ? p->address : p->pid, p->name, verbs[state]),
-            .reason = why_unwell(j, p, state),
-            .since_ns = p->left_ns,
-            .address = JUDGE_TEXT(j, "#/services/%s%s%s", judge_part(j, p->name),
-                                  has_pid ? "/" : "", judge_part(j, p->pid)),
-            .command = has_pid ? JUDGE_TEXT(j, "dctl services get %s", judge_word(j, p->pid))
-                               : list_command(j, p->name),
-            .advice = state == EXPIRED ? "Start it again, or end its registration with dctl "
-                                         "services remove."
-                                       : "Read its log."});
+    if (p->denied && state == DEGRADED) {
+        judge_denied_instance(j, p);
+        return;
+    }
+    struct survey_finding f = {
+        .id = JUDGE_TEXT(j, "instance-%s/%s/%s", state == DEGRADED ? "degraded" : "down", p->name,
+                         has_pid ? p->pid : p->address),
+        .text = JUDGE_TEXT(j, "Instance %s of %s %s", p->address[0] != '\0' ? p->address : p->pid,
+                           p->name, verbs[state]),
+        .reason = why_unwell(j, p, state),
+        .since_ns = p->left_ns,
+        .address = JUDGE_TEXT(j, "#/services/%s%s%s", judge_part(j, p->name), has_pid ? "/" : "",
+                              judge_part(j, p->pid)),
+        .command = has_pid ? JUDGE_TEXT(j, "dctl services get %s", judge_word(j, p->pid))
+                           : list_command(j, p->name),
+        .advice = state == EXPIRED ? "Start it again, or end its registration with dctl "
+                                     "services remove."
+                                   : "Read its log."};
+    judge_explain_denial(j, p->name, p, &f);
+    judge_add(j, f);
 }
 
 static void judge_down(struct judge *j, const struct survey_process *p, enum state state)
 {
     bool silent = state == SILENT || state == EXPIRED;
-    judge_add(j,
-              (struct survey_finding){
-                  .id = JUDGE_TEXT(j, "service-down/%s", p->name),
-                  .error = true,
-                  .text = JUDGE_TEXT(j, "Service %s %s", p->name,
-                                     silent ? "does not answer" : "has no healthy instance"),
-                  .reason = JUDGE_TEXT(j, "%s%s%s", p->address, p->address[0] != '\0' ? ": " : "",
-                                       why_unwell(j, p, state)),
-                  .since_ns = p->left_ns,
-                  .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, p->name)),
-                  .command = p->pid[0] != '\0' ? list_command(j, p->name) : NULL,
-                  .advice = silent ? "Start it, or check its address." : "Read its log."});
+    struct survey_finding f = {
+        .id = JUDGE_TEXT(j, "service-down/%s", p->name),
+        .error = true,
+        .text = JUDGE_TEXT(j, "Service %s %s", p->name,
+                           silent ? "does not answer" : "has no healthy instance"),
+        .reason = JUDGE_TEXT(j, "%s%s%s", p->address, p->address[0] != '\0' ? ": " : "",
+                             why_unwell(j, p, state)),
+        .since_ns = p->left_ns,
+        .address = JUDGE_TEXT(j, "#/services/%s", judge_part(j, p->name)),
+        .command = p->pid[0] != '\0' ? list_command(j, p->name) : NULL,
+        .advice = state == EXPIRED ? "Start it. If it runs, its log says why it cannot register."
+                  : silent         ? "Start it, or check its address."
+                                   : "Read its log."};
+    judge_explain_denial(j, p->name, p, &f);
+    judge_add(j, f);
 }
 
 static void add_load(struct survey_load *sum, const struct survey_load *load)
@@ -218,7 +225,7 @@ static int by_name(const void *name, const void *service)
     return strcmp(name, ((const struct survey_service *)service)->name);
 }
 
-static const struct survey_service *find(const struct survey_report *r, const char *name)
+const struct survey_service *judge_find_service(const struct survey_report *r, const char *name)
 {
     return bsearch(name, r->services, r->n_services, sizeof *r->services, by_name);
 }
@@ -247,6 +254,7 @@ static void judge_departure(struct judge *j, const struct survey_departure *d)
     f.reason = d->expired ? "its last instance fell silent and did not return"
                           : "its last instance was stopped";
     f.since_ns = d->time_ns;
+    judge_explain_denial(j, d->name, NULL, &f);
     judge_add(j, f);
 }
 
@@ -254,16 +262,17 @@ static void judge_absent(struct judge *j, const struct survey_report *r)
 {
     const struct survey_facts *facts = j->facts;
     for (size_t i = 0; i < facts->n_departures; i++) {
-        if (find(r, facts->departures[i].name) == NULL) {
+        if (judge_find_service(r, facts->departures[i].name) == NULL) {
             judge_departure(j, &facts->departures[i]);
         }
     }
     for (const char *const *name = facts->expected; name != NULL && *name != NULL; name++) {
-        if (find(r, *name) == NULL) {
+        if (judge_find_service(r, *name) == NULL) {
             struct survey_finding f = gone(j, *name);
             f.error = true;
             f.reason = "it is expected, and no instance is registered";
-            f.advice = "Start it.";
+            f.advice = "Start it. If it runs, its log says why it cannot register.";
+            judge_explain_denial(j, *name, NULL, &f);
             judge_add(j, f);
         }
     }

@@ -1,28 +1,24 @@
 /* Findings about the work of the platform: groups, routes, proxies, executions and queries. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "judge.h"
 
 #define BEHIND_NS      (300 * SURVEY_SECOND_NS)
+#define CAUGHT_UP_NS   (240 * SURVEY_SECOND_NS)
 #define OUT_OF_DATE_NS (10 * SURVEY_SECOND_NS)
 
-bool judge_group_is_behind(const struct survey_facts *facts, const struct survey_group *g)
-{
-    return g->oldest_ns != 0 && facts->time_ns > BEHIND_NS &&
-           g->oldest_ns < facts->time_ns - BEHIND_NS;
-}
-
-/* It does if its oldest event gets younger. */
-static bool catches_up(const struct judge *j, const struct survey_group *g)
+/* Consumers work in bursts, so two rounds cannot tell whether a group catches up. The lower limit
+ * keeps the finding steady while the age moves around the upper one. */
+static bool is_behind(const struct judge *j, const struct survey_group *g)
 {
     const struct survey_facts *before = j->before;
     const struct survey_group *was =
         before != NULL && before->n_groups != 0
             ? bsearch(g, before->groups, before->n_groups, sizeof *g, survey_group_cmp)
             : NULL;
-    return was != NULL && was->oldest_ns != 0 &&
-           (g->oldest_ns > was->oldest_ns + (j->facts->time_ns - before->time_ns) ||
-            g->lag < was->lag);
+    return g->oldest_ns != 0 &&
+           judge_age_ns(j, g->oldest_ns) > (was != NULL && was->behind ? CAUGHT_UP_NS : BEHIND_NS);
 }
 
 static void judge_push(struct judge *j, struct survey_finding f, const char *name,
@@ -38,13 +34,13 @@ static void judge_push(struct judge *j, struct survey_finding f, const char *nam
     judge_add(j, f);
 }
 
-static void judge_group(struct judge *j, const struct survey_group *g)
+static void judge_group(struct judge *j, struct survey_group *g)
 {
-    bool behind = judge_group_is_behind(j->facts, g) && !catches_up(j, g);
+    g->behind = is_behind(j, g);
     bool lost = g->lost != 0 && (g->lost_ns == 0 || judge_age_ns(j, g->lost_ns) < SURVEY_DAY_NS);
     bool dead = g->dead_letters != 0 &&
                 (g->last_dead_ns == 0 || judge_age_ns(j, g->last_dead_ns) < SURVEY_DAY_NS);
-    if (!behind && !lost && !dead && g->push == SURVEY_PUSH_FINE) {
+    if (!g->behind && !lost && !dead && g->push == SURVEY_PUSH_FINE) {
         return;
     }
     const char *name = JUDGE_TEXT(j, "%s/%s", g->stream, g->name);
@@ -54,7 +50,7 @@ static void judge_group(struct judge *j, const struct survey_group *g)
             JUDGE_TEXT(j, "#/streams/%s/%s", judge_part(j, g->stream), judge_part(j, g->name)),
         .command = JUDGE_TEXT(j, "dctl groups get %s", args)};
     struct survey_finding f = common;
-    if (behind) {
+    if (g->behind) {
         f.id = JUDGE_TEXT(j, "group-behind/%s", name);
         f.text = JUDGE_TEXT(j, "Group %s is %s behind", name,
                             judge_duration(j, judge_age_ns(j, g->oldest_ns)));
@@ -87,7 +83,25 @@ static void judge_group(struct judge *j, const struct survey_group *g)
     }
 }
 
-static void judge_route(struct judge *j, const struct survey_route *r)
+/* Blueprint leaves out of a watch what its caller may not find. */
+static void explain_unseen(struct judge *j, const struct survey_report *report, const char *target,
+                           struct survey_finding *f)
+{
+    static const char kind[] = "service ";
+    if (target == NULL || strncmp(target, kind, strlen(kind)) != 0) {
+        return;
+    }
+    const struct survey_service *s = judge_find_service(report, target + strlen(kind));
+    if (s != NULL && s->n_healthy != 0) {
+        f->advice = "The service runs, and Fuse does not see it. With access rules, Fuse needs the "
+                    "right to find it.";
+    } else {
+        judge_explain_denial(j, target + strlen(kind), NULL, f);
+    }
+}
+
+static void judge_route(struct judge *j, const struct survey_report *report,
+                        const struct survey_route *r)
 {
     if (r->unusable_reason[0] == '\0' && !r->quarantined) {
         return;
@@ -102,7 +116,9 @@ static void judge_route(struct judge *j, const struct survey_route *r)
                             r->n_usable == 0 ? "Route" : "A target of route", r->name);
         f.reason = r->unusable_reason;
         f.advice = "Start its service, or delete the route.";
-        judge_add(j, f);
+        struct survey_finding explained = f;
+        explain_unseen(j, report, r->unseen, &explained);
+        judge_add(j, explained);
     }
     if (r->quarantined) {
         f.id = JUDGE_TEXT(j, "route-quarantined/%s", r->name);
@@ -143,14 +159,14 @@ static void judge_query(struct judge *j, const struct survey_query *q)
                      .advice = "Correct the cause, then delete the query and apply it again."});
 }
 
-void judge_work(struct judge *j)
+void judge_work(struct judge *j, const struct survey_report *report)
 {
     const struct survey_facts *f = j->facts;
     for (size_t i = 0; i < f->n_groups; i++) {
         judge_group(j, &f->groups[i]);
     }
     for (size_t i = 0; i < f->n_routes; i++) {
-        judge_route(j, &f->routes[i]);
+        judge_route(j, report, &f->routes[i]);
     }
     for (size_t i = 0; i < f->n_stale_proxies; i++) {
         judge_proxy(j, &f->stale_proxies[i]);

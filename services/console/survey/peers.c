@@ -9,7 +9,14 @@
 #include "os/os.h"
 #include "proto/message.h"
 
-enum { AT_ONCE = 256, CLIENTS_KEPT = 512, RESPONSE_BYTES_MAX = 4 << 20 };
+enum {
+    /* Beyond so many open calls the next ones are spaced, or handshakes would starve each other. */
+    AT_ONCE = 128,
+    SPACING_MS = 2,
+    OPEN_MAX = 512,
+    CLIENTS_KEPT = 512,
+    RESPONSE_BYTES_MAX = 4 << 20,
+};
 
 uint64_t survey_now_ns(void)
 {
@@ -43,6 +50,7 @@ static void disconnect(struct survey_peer *peer)
 {
     chassis_client_free(peer->client);
     peer->client = NULL;
+    peer->closing = false;
 }
 
 void survey_peer_set(struct survey_peer *peer, enum survey_trust trust, bool tls,
@@ -126,13 +134,19 @@ static int connect_to(const struct survey_options *o, struct survey_peer *peer,
 /* ---- calls ---- */
 
 struct batch {
-    pthread_mutex_t lock;
+    struct survey_peers *peers;
+    struct chassis_arena *arena;
+    size_t open; /* calls whose answer is not taken; each has a deadline */
+    uint64_t next_ns;
+    pthread_mutex_t lock; /* guards `ended` */
     pthread_cond_t changed;
-    size_t open; /* calls; each has a deadline */
+    struct pending *ended;
 };
 
 struct pending {
     struct batch *batch;
+    struct survey_question *question;
+    struct pending *next;
     struct chassis_buf answer;
     struct chassis_error error;
     uint64_t received_ns;
@@ -149,23 +163,10 @@ static void on_reply(const struct chassis_reply *reply, void *data)
         chassis_buf_append_view(&p->answer, reply->encoded);
     }
     pthread_mutex_lock(&batch->lock);
-    batch->open--;
+    p->next = batch->ended;
+    batch->ended = p;
     pthread_cond_signal(&batch->changed);
     pthread_mutex_unlock(&batch->lock);
-}
-
-static void send_question(struct survey_question *q, struct pending *p)
-{
-    static const struct chassis_call_options options = {.idempotent = true, .detached = true};
-    struct chassis_buf request = {0};
-    chassis_message_encode(q->request, &request);
-    pthread_mutex_lock(&p->batch->lock);
-    p->batch->open++;
-    pthread_mutex_unlock(&p->batch->lock);
-    q->sent_ns = survey_now_ns();
-    chassis_client_call_bytes(q->peer->client, q->method->path, chassis_buf_view(&request),
-                              &options, on_reply, p);
-    chassis_buf_fini(&request);
 }
 
 /* gRPC says the address several times before it comes to the cause. */
@@ -177,61 +178,108 @@ static const char *failure_text(const struct chassis_error *err, struct chassis_
                : chassis_arena_strdup(arena, text);
 }
 
-static void take_answer(const struct survey_peers *peers, struct survey_question *q,
-                        struct pending *p, struct chassis_arena *arena)
+/* Frees `p`. */
+static void take_answer(struct batch *batch, struct pending *p)
 {
     static const struct chassis_decode_limits limits = {.fields_max = CHASSIS_ANSWER_FIELDS_MAX};
+    struct survey_question *q = p->question;
     ProtobufCMessage *message = NULL;
     if (p->error.code == 0) {
         (void)chassis_message_decode(chassis_message_descriptor(q->method->response),
-                                     chassis_buf_view(&p->answer), &limits, arena, &message,
+                                     chassis_buf_view(&p->answer), &limits, batch->arena, &message,
                                      &p->error);
     }
-    chassis_buf_fini(&p->answer);
     q->code = p->error.code;
     q->response = q->code == 0 ? message : NULL;
     q->received_ns = p->received_ns;
     q->failure = q->code == 0 ? ""
                  : q->code == CHASSIS_DEADLINE_EXCEEDED
-                     ? chassis_arena_printf(arena, "no answer within %.1f s",
-                                            peers->options->timeout_ms / 1000.0)
-                     : failure_text(&p->error, arena);
+                     ? chassis_arena_printf(batch->arena, "no answer within %.1f s",
+                                            batch->peers->options->timeout_ms / 1000.0)
+                     : failure_text(&p->error, batch->arena);
+    chassis_buf_fini(&p->answer);
+    free(p);
+    batch->open--;
     /* A client waits ever longer before it connects again, and would miss the peer's return. */
-    if (q->code == CHASSIS_UNAVAILABLE || q->code == CHASSIS_DEADLINE_EXCEEDED ||
-        (peers->n > CLIENTS_KEPT && q->peer->trust == SURVEY_STRANGER)) {
+    q->peer->closing |= q->code == CHASSIS_UNAVAILABLE || q->code == CHASSIS_DEADLINE_EXCEEDED ||
+                        (batch->peers->n > CLIENTS_KEPT && q->peer->trust == SURVEY_STRANGER);
+    if (--q->peer->open == 0 && q->peer->closing) {
         disconnect(q->peer);
     }
 }
 
-static void ask_batch(struct survey_peers *peers, struct survey_question *questions, size_t n,
-                      struct chassis_arena *arena)
+/* Waits until a call has ended, but not beyond `until_ns`. */
+static void take_answers(struct batch *batch, uint64_t until_ns)
 {
-    struct batch batch = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0};
-    struct pending *pending = chassis_base_zalloc(n * sizeof *pending);
-    for (size_t i = 0; i < n; i++) {
-        pending[i].batch = &batch;
-        if (questions[i].peer != NULL &&
-            connect_to(peers->options, questions[i].peer, &pending[i].error) == 0) {
-            send_question(&questions[i], &pending[i]);
+    pthread_mutex_lock(&batch->lock);
+    while (batch->ended == NULL &&
+           chassis_os_cond_wait_until(&batch->changed, &batch->lock, until_ns)) {
+    }
+    struct pending *p = batch->ended;
+    batch->ended = NULL;
+    pthread_mutex_unlock(&batch->lock);
+    while (p != NULL) {
+        struct pending *next = p->next;
+        take_answer(batch, p);
+        p = next;
+    }
+}
+
+static void send_question(struct batch *batch, struct survey_question *q)
+{
+    static const struct chassis_call_options options = {.idempotent = true, .detached = true};
+    struct pending *p = chassis_base_zalloc(sizeof *p);
+    struct chassis_buf request = {0};
+    p->batch = batch;
+    p->question = q;
+    batch->open++;
+    batch->next_ns = chassis_os_monotonic_ns() + SPACING_MS * CHASSIS_NS_PER_MS;
+    q->peer->open++;
+    if (connect_to(batch->peers->options, q->peer, &p->error) != 0) {
+        take_answer(batch, p);
+        return;
+    }
+    chassis_message_encode(q->request, &request);
+    q->sent_ns = survey_now_ns();
+    chassis_client_call_bytes(q->peer->client, q->method->path, chassis_buf_view(&request),
+                              &options, on_reply, p);
+    chassis_buf_fini(&request);
+}
+
+/* False if there is none before `until_ns`. */
+static bool await_room(struct batch *batch, uint64_t until_ns)
+{
+    for (uint64_t now_ns; (now_ns = chassis_os_monotonic_ns()) < until_ns;) {
+        if (batch->open < AT_ONCE || (batch->open < OPEN_MAX && now_ns >= batch->next_ns)) {
+            return true;
         }
+        take_answers(batch, batch->open < OPEN_MAX ? batch->next_ns : until_ns);
     }
-    pthread_mutex_lock(&batch.lock);
-    while (batch.open != 0) {
-        pthread_cond_wait(&batch.changed, &batch.lock);
-    }
-    pthread_mutex_unlock(&batch.lock);
-    for (size_t i = 0; i < n; i++) {
-        if (questions[i].peer != NULL) {
-            take_answer(peers, &questions[i], &pending[i], arena);
-        }
-    }
-    free(pending);
+    return false;
 }
 
 void survey_ask(struct survey_peers *peers, struct survey_question *questions, size_t n,
-                struct chassis_arena *arena)
+                uint64_t until_ns, struct chassis_arena *arena)
 {
-    for (size_t at = 0; at < n; at += AT_ONCE) {
-        ask_batch(peers, questions + at, MIN(n - at, AT_ONCE), arena);
+    struct batch batch = {.peers = peers,
+                          .arena = arena,
+                          .lock = PTHREAD_MUTEX_INITIALIZER,
+                          .changed = PTHREAD_COND_INITIALIZER};
+    for (int strangers = 0; strangers <= 1; strangers++) {
+        for (struct survey_question *q = questions; q != questions + n; q++) {
+            if (q->peer == NULL || (q->peer->trust == SURVEY_STRANGER) != strangers) {
+                continue;
+            }
+            q->skipped = !await_room(&batch, until_ns);
+            if (q->skipped) {
+                q->code = CHASSIS_CANCELLED;
+                q->failure = "no time was left to ask it";
+            } else {
+                send_question(&batch, q);
+            }
+        }
+    }
+    while (batch.open != 0) {
+        take_answers(&batch, UINT64_MAX);
     }
 }

@@ -32,6 +32,8 @@ struct survey_peer {
     struct chassis_client *client; /* NULL until it is called */
     uint64_t used_ns;              /* monotonic */
     struct survey_track *track;    /* may be NULL */
+    unsigned open;                 /* calls */
+    bool closing;                  /* its client is freed after the last of them */
 };
 
 struct survey_peers {
@@ -56,13 +58,15 @@ struct survey_question {
     const void *request;
     /* The result. */
     int code;
+    bool skipped; /* for lack of time; `code` is not 0 */
     const char *failure;
     void *response;
     uint64_t sent_ns, received_ns; /* since 1970 */
 };
-/* Returns when each has an answer, or its time is up. */
+/* Returns when each has an answer, or its time is up. The platform is asked first. No call begins
+ * after `until_ns` (monotonic). */
 void survey_ask(struct survey_peers *peers, struct survey_question *questions, size_t n,
-                struct chassis_arena *arena);
+                uint64_t until_ns, struct chassis_arena *arena);
 
 uint64_t survey_now_ns(void); /* since 1970 */
 

@@ -84,6 +84,7 @@ struct survey_group {
     uint64_t dead_letters, last_dead_ns;
     enum survey_push push;
     const char *push_reason;
+    bool behind; /* set when it is judged */
 };
 
 struct survey_route {
@@ -93,6 +94,7 @@ struct survey_route {
     bool quarantined;
     const char *quarantine_reason;
     uint64_t quarantined_ns;
+    const char *unseen; /* an unusable target of which Fuse knows no instance; may be NULL */
 };
 
 /* A call by which an operator changed something. Changes of records, routes and registrations are

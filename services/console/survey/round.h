@@ -15,6 +15,7 @@ struct survey_entry {
     struct survey_process process;
     enum survey_part part; /* SURVEY_PARTS = none */
     bool configured, askable, clustered, visited;
+    bool enforces;                   /* the access rules */
     const char *tls_name;            /* from the registry; NULL = none */
     struct survey_peer *peer;        /* valid during the round */
     const char *own_pid, *node_name; /* as it says itself; "" = not known */
@@ -55,6 +56,9 @@ void *survey_round_call(struct survey_round *round, enum survey_part part, const
 
 /* ask_processes.c: Look and Status of all entries that are not yet visited. */
 void survey_visit(struct survey_round *round);
+
+/* ask_access.c */
+void survey_ask_denials(struct survey_round *round);
 
 /* ask_clusters.c */
 /* Of the best answer among the entries of this name. False without any. */

@@ -129,7 +129,7 @@ static void add_series(const struct survey *s, struct result *r, uint64_t began_
     struct survey_service *services = (struct survey_service *)(uintptr_t)r->report.services;
     size_t n = r->report.n_services;
     uint64_t last_step = (began_ns - MIN(began_ns, SURVEY_SECOND_NS)) / SURVEY_STEP_NS;
-    float(*sums)[SURVEY_FIGURES][SURVEY_VALUES_MAX] =
+    float(**sums)[SURVEY_VALUES_MAX] =
         chassis_arena_zalloc(&r->round.arena, (n + 1) * sizeof *sums);
     for (size_t i = 0; i < s->peers.n; i++) {
         const struct survey_track *t = s->peers.items[i]->track;
@@ -137,6 +137,9 @@ static void add_series(const struct survey *s, struct result *r, uint64_t began_
             t != NULL ? bsearch(t->service, services, n, sizeof *services, by_name) : NULL;
         if (service == NULL) {
             continue;
+        }
+        if (service->n_values == 0) {
+            sums[service - services] = chassis_arena_zalloc(&r->round.arena, sizeof t->values);
         }
         add_track(t, last_step, sums[service - services]);
         service->n_values = SURVEY_VALUES_MAX;

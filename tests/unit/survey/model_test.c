@@ -58,7 +58,7 @@ static int well(void **state)
                                  .n_routes = 1},
                        .clusters = {{"blueprint", "n1", w.nodes, 3}},
                        .group = {.stream = "orders", .name = "billing", .push_reason = ""},
-                       .route = {"shop", 1, 2, 2, "", false, "", 0}};
+                       .route = {"shop", 1, 2, 2, "", false, "", 0, NULL}};
     for (int i = 0; i < 3; i++) {
         w.nodes[i] = (struct survey_node){.name = test_printf("n%d", i + 1),
                                           .address = test_printf("h%d:2221", i + 1),
@@ -406,18 +406,27 @@ static void clocks_differ_beyond_the_time_of_a_call(void **state)
     assert_found("");
 }
 
-static void a_group_is_behind_unless_it_catches_up(void **state)
+static void a_group_is_behind_until_it_has_caught_up(void **state)
 {
     w.group.lag = 10;
     w.group.oldest_ns = NOW - 299 * S;
     assert_found("");
     w.group.oldest_ns = NOW - 840 * S;
-    assert_true(survey_needs_two_rounds(&w.facts));
-    two_seconds_pass();
-    w.group.oldest_ns += S;
     assert_found("group-behind/orders/billing");
     assert_contains(report.findings[0].text, "14 min");
-    w.group.oldest_ns += 2 * S;
+    for (unsigned i = 0; i < 4; i++) { /* its consumers work in bursts */
+        two_seconds_pass();
+        w.group.oldest_ns += i % 2 * 4 * S;
+        w.group.lag = 10 - i % 2;
+        assert_found("group-behind/orders/billing");
+    }
+    two_seconds_pass();
+    w.group.oldest_ns = w.facts.time_ns - 241 * S;
+    assert_found("group-behind/orders/billing");
+    two_seconds_pass();
+    w.group.oldest_ns = w.facts.time_ns - 239 * S;
+    assert_found("");
+    two_seconds_pass();
     assert_found("");
 }
 
@@ -465,6 +474,10 @@ static void executions_and_queries(void **state)
 
 static void what_cannot_be_checked_is_not_green(void **state)
 {
+    w.p[SHOP1].reply = w.p[SHOP2].reply = SURVEY_SKIPPED;
+    assert_found("!unchecked");
+    assert_contains(report.findings[0].text, "2 instances");
+    w.p[SHOP2].reply = SURVEY_ANSWERED;
     w.p[SHOP1].reply = SURVEY_OUT_OF_REACH;
     assert_found("unchecked/shop");
     w.p[SHOP1].reply = w.p[SHOP2].reply = SURVEY_DENIED;
@@ -487,6 +500,78 @@ static void an_open_platform(void **state)
     assert_found("no-access-rules");
     assert_contains(report.findings[0].advice, "are in a dry run");
     assert_string_equal(report.findings[0].command, "dctl access denied");
+}
+
+static void assert_advises_a_grant(void)
+{
+    assert_contains(report.findings[0].advice, "the right");
+    assert_string_equal(report.findings[0].command, "dctl access denied");
+}
+
+static void a_process_says_that_it_is_denied(void **state)
+{
+    w.facts.denials = &(struct survey_denial){"service:shop", "'read' on routes '*'", NULL, NOW};
+    w.facts.n_denials = 1;
+    w.p[SHOP1].denied = w.p[SHOP2].denied = true;
+    w.p[SHOP1].problems = w.p[SHOP2].problems = "access_denied: no right";
+    assert_found("denied/shop");
+    assert_advises_a_grant();
+    w.p[SHOP1].platform = w.p[SHOP2].platform = true;
+    assert_found("!denied/shop");
+    w.p[SHOP1].not_ready = w.p[SHOP2].not_ready = true;
+    assert_found("!service-down/shop");
+    assert_advises_a_grant();
+}
+
+static void a_service_may_not_register(void **state)
+{
+    struct survey_denial d = {"anyone", "'register' on services 'shop'", "shop", NOW};
+    w.facts.denials = &d;
+    w.facts.n_denials = 1;
+    assert_found("");
+    expire(&w.p[SHOP1], S);
+    assert_found("instance-down/shop/p1");
+    assert_advises_a_grant();
+    expire(&w.p[SHOP2], S);
+    assert_found("!service-down/shop");
+    assert_advises_a_grant();
+    assert_contains(report.findings[0].reason, "'anyone' has no right 'register'");
+    w.facts.n_processes = SHOP1;
+    d.caller = "token:shop";
+    assert_found("denied/shop");
+    w.facts.departures = &(struct survey_departure){"shop", NOW - S, true, false};
+    w.facts.n_departures = 1;
+    assert_found("!service-gone/shop");
+    assert_advises_a_grant();
+    w.facts.expected = (const char *[]){"shop", NULL};
+    assert_found("!service-gone/shop");
+    assert_advises_a_grant();
+    w.route.unusable_reason = "no instance is registered";
+    w.route.unseen = "service shop";
+    assert_found("!route-unusable/shop !service-gone/shop");
+    assert_advises_a_grant();
+}
+
+static void remembered_denials_of_services_warn(void **state)
+{
+    struct survey_denial d[] = {{"user:ann", "'write' on records 'a'", NULL, NOW},
+                                {"service:former", "'call' on services 'b'", NULL, NOW},
+                                {"service:shop", "'call' on services 'b'", NULL, NOW}};
+    w.facts.denials = d;
+    w.facts.n_denials = 3;
+    assert_found("denied/shop");
+    assert_advises_a_grant();
+}
+
+static void fuse_does_not_see_a_service_that_runs(void **state)
+{
+    w.route.unusable_reason = "no instance is registered";
+    w.route.unseen = "service other";
+    assert_found("!route-unusable/shop");
+    assert_contains(report.findings[0].advice, "Start its service");
+    w.route.unseen = "service shop";
+    assert_found("!route-unusable/shop");
+    assert_contains(report.findings[0].advice, "the right to find it");
 }
 
 static void actions_of_the_last_hour(void **state)
@@ -527,13 +612,17 @@ int main(void)
         CASE(certificates_end),
         CASE(versions_differ_for_an_hour),
         CASE(clocks_differ_beyond_the_time_of_a_call),
-        CASE(a_group_is_behind_unless_it_catches_up),
+        CASE(a_group_is_behind_until_it_has_caught_up),
         CASE(lost_events_and_dead_letters_count_for_a_day),
         CASE(webhooks),
         CASE(routes_and_proxies),
         CASE(executions_and_queries),
         CASE(what_cannot_be_checked_is_not_green),
         CASE(an_open_platform),
+        CASE(a_process_says_that_it_is_denied),
+        CASE(a_service_may_not_register),
+        CASE(remembered_denials_of_services_warn),
+        CASE(fuse_does_not_see_a_service_that_runs),
         CASE(actions_of_the_last_hour),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

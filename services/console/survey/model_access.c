@@ -1,0 +1,99 @@
+/* Findings about services that the access rules keep from their work.
+ *
+ * A process knows what it is denied now. Blueprint also remembers single calls and processes that
+ * could not register, but any caller can add to that list, so it gives no error by itself. */
+#include <string.h>
+
+#include "judge.h"
+
+#define DENIED_COMMAND "dctl access denied"
+#define GRANT_ADVICE   "Grant the right that it lacks. It needs no restart."
+
+static bool is_told(const struct judge *j, const char *service)
+{
+    const char *const *names = (const void *)j->denied.data;
+    bool found = false;
+    for (size_t i = 0; i < j->denied.len / sizeof *names && !found; i++) {
+        found = strcmp(names[i], service) == 0;
+    }
+    return found;
+}
+
+static void tell(struct judge *j, const char *service, struct survey_finding *f, const char *advice)
+{
+    if (!is_told(j, service)) {
+        chassis_buf_append(&j->denied, &service, sizeof service);
+    }
+    f->address = "#/access";
+    f->command = DENIED_COMMAND;
+    f->advice = advice;
+}
+
+static const char *reason_of(struct judge *j, const struct survey_denial *d)
+{
+    return JUDGE_TEXT(j, "caller '%s' has no right %s", d->caller, d->need);
+}
+
+void judge_explain_denial(struct judge *j, const char *service, const struct survey_process *p,
+                          struct survey_finding *f)
+{
+    if (p != NULL && p->denied) {
+        tell(j, service, f, GRANT_ADVICE);
+    }
+    if (p != NULL && p->registration != SURVEY_EXPIRED) {
+        return;
+    }
+    for (size_t i = 0; i < j->facts->n_denials; i++) {
+        const struct survey_denial *d = &j->facts->denials[i];
+        if (d->registers != NULL && strcmp(d->registers, service) == 0) {
+            f->reason = reason_of(j, d);
+            tell(j, service, f,
+                 "If that caller is this service, grant it the right, and it registers by itself. "
+                 "Else start the service.");
+            return;
+        }
+    }
+}
+
+void judge_denied_instance(struct judge *j, const struct survey_process *p)
+{
+    struct survey_finding f = {.id = JUDGE_TEXT(j, "denied/%s", p->name),
+                               .error = p->platform,
+                               .text =
+                                   JUDGE_TEXT(j, "The access rules keep %s from its work", p->name),
+                               .reason = JUDGE_TEXT(j, "%s: %s", p->address, p->problems)};
+    tell(j, p->name, &f, GRANT_ADVICE);
+    judge_add(j, f);
+}
+
+/* NULL if the denial concerns no service. Anybody can try to register without a name. */
+static const char *service_of(const struct survey_report *r, const struct survey_denial *d)
+{
+    static const char kind[] = "service:";
+    if (d->registers != NULL) {
+        return strcmp(d->caller, "anyone") != 0 ? d->registers : NULL;
+    }
+    const char *name = strncmp(d->caller, kind, strlen(kind)) == 0 ? d->caller + strlen(kind) : "";
+    return judge_find_service(r, name) != NULL ? name : NULL;
+}
+
+void judge_denials(struct judge *j, const struct survey_report *r)
+{
+    for (size_t i = 0; i < j->facts->n_denials; i++) {
+        const struct survey_denial *d = &j->facts->denials[i];
+        const char *service = service_of(r, d);
+        if (service == NULL || is_told(j, service)) {
+            continue;
+        }
+        struct survey_finding f = {
+            .id = JUDGE_TEXT(j, "denied/%s", service),
+            .text = d->registers != NULL
+                        ? JUDGE_TEXT(j, "A process was not allowed to register as %s", service)
+                        : JUDGE_TEXT(j, "The access rules have refused a call of %s", service),
+            .reason = reason_of(j, d),
+            .since_ns = d->time_ns};
+        tell(j, service, &f,
+             "Grant the right, or forget the denial with " DENIED_COMMAND " --clear.");
+        judge_add(j, f);
+    }
+}
