@@ -1,5 +1,6 @@
 #include "fuse/measure.h"
 
+#include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/reach.h"
 #include "metrics/series.h"
 
@@ -37,7 +38,9 @@ static bool add_route(const struct fuse_entry *entry, void *data)
             usable = is_usable(w->model, &route->targets[i], route->http2);
         }
     }
-    if (forwards && !usable) {
+    const struct fuse_auth *auth = route->filters->auth;
+    if ((forwards && !usable) ||
+        (auth != NULL && !is_usable(w->model, &auth->server, auth->grpc))) {
         chassis_series_add(&w->unusable, &(struct chassis_label){"route", route->name}, 1, 1);
     }
     return true;

@@ -267,7 +267,8 @@ def no_right_gives_another(p, operator):
     bob = p.caller("bob", "WRITE_ROUTES orders", "MANAGE_STREAMS orders", "PRODUCE_STREAMS orders",
                    "WRITE_RECORDS *")
     operator.call(fuse, f"{NETWORKING}/AddRoute", route("moved", "orders2"))
-    operator.call(fuse, f"{NETWORKING}/AddRoute", route("moved", "orders", targets=[{"service": "orders2"}]))
+    operator.call(fuse, f"{NETWORKING}/AddRoute", route("moved", "orders", targets=[{"service": "orders2"}],
+                                                        externalAuth={"service": "orders2"}))
     operator.call(cat, f"{STREAMS}/Update", {"config": {"name": "orders2", "takes": [{"type": "two"}]}})
     group = {"stream": "orders", "name": "x"}
     for what, (service, method, request) in {

@@ -5,13 +5,16 @@ import gzip
 import json
 import os
 import signal
+import socket
 import ssl
+import struct
 from pathlib import Path
 
 import lib  # noqa: F401
 import grpc
 from door import Door, Web
 from e2e import ALL, check, client, dctl, main, processes, run, status_of, wait_for
+from findings import findings
 from probed import register
 from processes import free_port, http
 
@@ -429,7 +432,78 @@ def options_files_and_refusals(running):
     check(done.out == "" and not missing, f"{len(wrong)} routes are refused with their field {missing}")
 
 
-main(dropped_reports_are_counted,
+def an_answer_waits_for_a_small_body_of_http2(running):
+    """An earlier answer is followed by RST_STREAM, and clients then drop it."""
+    data, headers, reset, settings, end_stream, end_headers = 0, 1, 3, 4, 1, 4
+    door = Door(running)
+    door.add({"name": "no", "respond": {"status": 403}})
+
+    def frame(kind, flags, stream, payload=b""):
+        return len(payload).to_bytes(3, "big") + struct.pack("!BBI", kind, flags, stream) + payload
+
+    def request(stream, flags, fields):
+        fields = {":scheme": "http", ":path": "/", ":authority": "a.test", **fields}
+        return frame(headers, end_headers | flags, stream, "".join(
+            f"\0{chr(len(name))}{name}{chr(len(value))}{value}" for name, value in fields.items()).encode())
+
+    with socket.create_connection(("127.0.0.1", door.port), 60) as wire, wire.makefile("rb") as answers:
+        def until_the_end_of(last):
+            seen = []
+            while True:
+                size, kind, flags, stream = struct.unpack("!3sBBI", answers.read(9))
+                answers.read(int.from_bytes(size, "big"))
+                seen.append((stream, kind))
+                if stream == last and kind in (data, headers) and flags & end_stream:
+                    return seen
+
+        wire.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(settings, 0, 0)
+                     + request(1, 0, {":method": "POST", "content-length": "1"}))
+        seen = []
+        for stream in (3, 5):
+            wire.sendall(request(stream, end_stream, {":method": "GET"}))
+            seen += until_the_end_of(stream)
+        check(1 not in dict(seen), f"later requests are answered first: {seen}")
+        wire.sendall(frame(data, end_stream, 1, b"x"))
+        seen = until_the_end_of(1)
+        wire.sendall(request(7, end_stream, {":method": "GET"}))
+        check((1, reset) not in seen + until_the_end_of(7), "its stream ends without a reset")
+
+
+def servers_and_answers_in_the_state_of_routes(running):
+    node = running.service("blueprint")
+    fuse = running.service("fuse", [f"--service.entrypoint={node.address}", "--fuse.listener.port=0"])
+
+    def routes(*words, **options):
+        done = dctl(fuse.address, "routes", "--timeout", "60s", *words, **options)
+        return done.out + done.err
+
+    def errors():
+        return {name: why for name, why in findings(node.address).items() if name.startswith("!route-")}
+
+    def is_unusable():
+        return fuse.metric('fuse_route_unusable{route="guarded"}') == 1
+
+    routes("add", "-f", "-", stdin="{name: split, targets: [{host: 127.0.0.1, port: 1, weight: 1},"
+                                   " {respond: {status: 418}, weight: 1}]}")
+    shown = routes("get", "split")
+    check('targets[1].respond  {"status":418}' in shown, f"the filters of a target are shown: {shown}")
+    routes("add", "guarded", "--path", "/in", "--respond", "200", "--auth", "login")
+    told = routes("get", "guarded"), routes("explain", "/in")
+    check(all("auth    service login  no endpoint" in text for text in told), f"so is the server: {told}")
+    wait_for("Fuse in the registry, and a finding", errors, 60)
+    check(errors() == {"!route-unusable/guarded":
+                       "its authorization server, service login: no instance is registered"},
+          f"a missing server is an error, and an answer of the proxy is none: {errors()}")
+    wait_for("the metric", is_unusable, 60)
+    register(node.address, "login", "--http", "127.0.0.1:1")
+    wait_for("its end", lambda: not is_unusable() and not errors(), 60)
+    told = routes("add", "tls", "--path", "/tls", "--respond", "200", "--auth", "https://127.0.0.1:1")
+    check("warning: external_auth: 127.0.0.1: " in told and "TLS as 127.0.0.1" in routes("get", "tls"),
+          f"a server with TLS, which this Fuse cannot verify: {told}")
+
+
+main(dropped_reports_are_counted, an_answer_waits_for_a_small_body_of_http2,
+     servers_and_answers_in_the_state_of_routes,
      paths_and_precedence, rewrites_and_redirects, values_stay_text, cors_and_compression, rate_limits,
      sticky_cookies_and_targets, the_log_and_the_metrics, a_listener_redirects_to_https,
      an_access_log_that_is_not_read, options_files_and_refusals, headers_are_changed_once_and_always,

@@ -217,7 +217,7 @@ static int cmd_validate(struct dctl *d, int argc, char **argv, struct chassis_er
     {"rate-limit-by", 0, DCTL_STRING, "KEY", \
      "Count for each address, or for each value of header:NAME.", NULL, false}, \
     {"auth", 0, DCTL_STRING, "NAME|HOST:PORT", \
-     "Ask this service or address whether a request may pass.", NULL, false}, \
+     "Ask it whether a request may pass; with https:// before an address, by TLS.", NULL, false}, \
     {"auth-prefix", 0, DCTL_STRING, "PATH", \
      "Put before the path that it gets.", NULL, false}, \
     {"auth-send", 0, DCTL_STRING, "NAME", \

@@ -70,8 +70,10 @@ static void print_explained(struct dctl *d, const explain_request *req, explain_
                 found              ? res->winner
                 : res->status != 0 ? "none: the listener redirects"
                                    : "none: the answer is 404");
-    dctl_printf(d->out, "host    %s\n",
-                res->virtual_host[0] != '\0' ? res->virtual_host : "none that fits");
+    if (res->virtual_host[0] != '\0' || res->status == 0) {
+        dctl_printf(d->out, "host    %s\n",
+                    res->virtual_host[0] != '\0' ? res->virtual_host : "none that fits");
+    }
     if (found && strcmp(res->rewritten_path, req->path) != 0 && res->rewritten_path[0] != '\0') {
         dctl_printf(d->out, "path    %s\n", res->rewritten_path);
     }
@@ -93,7 +95,7 @@ static void print_explained(struct dctl *d, const explain_request *req, explain_
     if (res->retries[0] != '\0') {
         dctl_printf(d->out, "retries %s\n", res->retries);
     }
-    dctl_print_targets(d, res->targets, res->n_targets);
+    dctl_print_targets(d, res->authorization_server, res->targets, res->n_targets);
     const struct dctl_node *verdicts = dctl_find(dctl_message_node(&d->arena, res), "verdicts");
     if (verdicts->first != NULL) {
         fputc('\n', d->out);

@@ -4,7 +4,6 @@
 #include <google/protobuf/duration.pb-c.h>
 
 #include "base/amount.h"
-#include "base/host_port.h"
 #include "proto/new.h"
 #include "routes.h"
 
@@ -175,24 +174,29 @@ static int mirrors_of(struct dctl *d, route_message *route)
     return 0;
 }
 
-/* "NAME" or "HOST:PORT". */
-static void auth_of(struct dctl *d, route_message *route)
+/* "NAME", or an address as that of a target. */
+static int auth_of(struct dctl *d, route_message *route)
 {
     if (!any_of(d, "auth")) {
-        return;
+        return 0;
     }
     ROUTING(ExternalAuth) *a = route->external_auth = ROUTING_NEW(d, external_auth);
-    struct host_port at;
-    if (host_port_parse(dctl_field(d, "auth"), &at)) {
-        a->host = chassis_arena_strdup(&d->arena, at.host);
+    char *server = dctl_field(d, "auth");
+    ROUTING(Target) at = DRAFT__ROUTING__V1__TARGET__INIT;
+    if (strchr(server, ':') == NULL) {
+        a->service = server;
+    } else if (dctl_route_address(d, server, &at)) {
+        a->host = at.host;
         a->port = at.port;
+        a->tls_name = at.tls_name;
     } else {
-        a->service = dctl_field(d, "auth");
+        return dctl_usage(d, "--auth is NAME, HOST:PORT or https://HOST:PORT, not '%s'", server);
     }
     a->grpc = dctl_flag(d, "auth-grpc");
     a->path_prefix = dctl_field(d, "auth-prefix");
     a->request_headers = dctl_fields(d, "auth-send", &a->n_request_headers);
     a->response_headers = dctl_fields(d, "auth-copy", &a->n_response_headers);
+    return 0;
 }
 
 int dctl_route_filters(struct dctl *d, route_message *route)
@@ -202,7 +206,7 @@ int dctl_route_filters(struct dctl *d, route_message *route)
     answers_of(d, route);
     rewrite_of(d, route);
     cors_of(d, route);
-    auth_of(d, route);
+    code = code != 0 ? code : auth_of(d, route);
     if (dctl_flag(d, "sticky")) {
         route->sticky = ROUTING_NEW(d, sticky);
         route->sticky->cookie = dctl_field(d, "sticky");

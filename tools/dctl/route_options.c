@@ -35,18 +35,18 @@ static int weight_of(struct dctl *d, const char *option, char *text, uint32_t *r
     return 0;
 }
 
-static int port_of(struct dctl *d, const char *text, target *t)
+bool dctl_route_address(struct dctl *d, const char *text, target *t)
 {
     struct host_port a;
     bool tls = strncmp(text, "https://", 8) == 0;
     size_t scheme = tls ? 8 : strncmp(text, "http://", 7) == 0 ? 7 : 0;
     if (!host_port_split(chassis_view_str(text + scheme), &a) || !a.has_port || a.host[0] == '\0') {
-        return dctl_usage(d, "--address is HOST:PORT or HOST:PORT=WEIGHT, not '%s'", text);
+        return false;
     }
     t->host = chassis_arena_strdup(&d->arena, a.host);
     t->port = a.port;
     t->tls_name = tls ? t->host : t->tls_name;
-    return 0;
+    return true;
 }
 
 static int targets_of(struct dctl *d, route_message *route)
@@ -71,8 +71,8 @@ static int targets_of(struct dctl *d, route_message *route)
         int code = weight_of(d, service ? "service" : "address", text, &t->weight);
         if (code == 0 && service) {
             t->service = text;
-        } else if (code == 0) {
-            code = port_of(d, text, t);
+        } else if (code == 0 && !dctl_route_address(d, text, t)) {
+            code = dctl_usage(d, "--address is HOST:PORT or HOST:PORT=WEIGHT, not '%s'", text);
         }
         if (code != 0) {
             return code;

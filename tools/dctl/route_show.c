@@ -119,23 +119,33 @@ static const char *share_text(struct dctl *d, uint32_t share)
                            : chassis_arena_printf(&d->arena, "%u.%u%%", share / 10, share % 10);
 }
 
-void dctl_print_targets(struct dctl *d, target_state *const *targets, size_t n)
+/* Ends the line of a target, and lists its endpoints. */
+static void print_endpoints(struct dctl *d, const target_state *t)
 {
+    bool none = t->n_endpoints == 0 && strncmp(t->target, "service ", 8) == 0;
+    dctl_printf(d->out, "%s\n", none ? "  no endpoint" : "");
+    for (size_t e = 0; e < t->n_endpoints; e++) {
+        const Draft__Routing__V1__EndpointState *at = t->endpoints[e];
+        dctl_printf(d->out, "  %-21s  %s%s%s%s%s%s%s\n", at->address,
+                    at->usable              ? "usable"
+                    : at->reason[0] != '\0' ? at->reason
+                                            : "not usable",
+                    at->ip[0] != '\0' ? "  at " : "", at->ip,
+                    at->tls_name[0] != '\0' ? "  TLS as " : "", at->tls_name,
+                    at->pid[0] != '\0' ? "  pid " : "", at->pid);
+    }
+}
+
+void dctl_print_targets(struct dctl *d, const target_state *auth, target_state *const *targets,
+                        size_t n)
+{
+    if (auth != NULL) {
+        dctl_printf(d->out, "auth    %s", auth->target);
+        print_endpoints(d, auth);
+    }
     for (size_t i = 0; i < n; i++) {
-        const target_state *t = targets[i];
-        dctl_printf(d->out, "target  %s  %s%s\n", t->target, share_text(d, t->share),
-                    t->n_endpoints == 0 && strncmp(t->target, "service ", 8) == 0 ? "  no endpoint"
-                                                                                  : "");
-        for (size_t e = 0; e < t->n_endpoints; e++) {
-            const Draft__Routing__V1__EndpointState *at = t->endpoints[e];
-            dctl_printf(d->out, "  %-21s  %s%s%s%s%s%s%s\n", at->address,
-                        at->usable              ? "usable"
-                        : at->reason[0] != '\0' ? at->reason
-                                                : "not usable",
-                        at->ip[0] != '\0' ? "  at " : "", at->ip,
-                        at->tls_name[0] != '\0' ? "  TLS as " : "", at->tls_name,
-                        at->pid[0] != '\0' ? "  pid " : "", at->pid);
-        }
+        dctl_printf(d->out, "target  %s  %s", targets[i]->target, share_text(d, targets[i]->share));
+        print_endpoints(d, targets[i]);
     }
 }
 

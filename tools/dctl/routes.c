@@ -117,6 +117,21 @@ static void print_quarantines(struct dctl *d, const route_state *s)
     }
 }
 
+/* Adds a field for each filter of a target: "targets[0].rewrite". */
+static void add_target_filters(struct chassis_arena *a, struct dctl_node *map,
+                               const struct dctl_node *targets)
+{
+    unsigned i = 0;
+    for (const struct dctl_node *t = targets != NULL ? targets->first : NULL; t != NULL;
+         t = t->next, i++) {
+        for (const struct dctl_node *n = t->first; n != NULL; n = n->next) {
+            if (n->kind == DCTL_MAP) {
+                dctl_add_copy(a, map, chassis_arena_printf(a, "targets[%u].%s", i, n->key), n);
+            }
+        }
+    }
+}
+
 static void print_state(struct dctl *d, const route_state *s)
 {
     struct chassis_arena *a = &d->arena;
@@ -129,11 +144,12 @@ static void print_state(struct dctl *d, const route_state *s)
             dctl_add_copy(a, map, n->key, n);
         }
     }
+    add_target_filters(a, map, dctl_find(rest, "targets"));
     dctl_add_u64(a, map, "version", s->version);
     dctl_add_time(d, map, "changed", s->time);
     dctl_add_text(a, map, "by", s->actor);
     dctl_print(d, map, NULL);
-    dctl_print_targets(d, s->targets, s->n_targets);
+    dctl_print_targets(d, s->authorization_server, s->targets, s->n_targets);
     print_quarantines(d, s);
     dctl_print_problems(d, route->name, s->problems, s->n_problems);
 }

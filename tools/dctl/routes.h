@@ -41,7 +41,11 @@ struct dctl_node *dctl_route_state_node(struct dctl *d, const route_state *state
 /* For tables: name, host, match ("prefix /api, GET"), targets ("echo 90, next 10") and so on. */
 struct dctl_node *dctl_route_summary(struct dctl *d, const route_message *route);
 /* Lines of each target and its endpoints. */
-void dctl_print_targets(struct dctl *d, target_state *const *targets, size_t n);
+/* `auth` is the authorization server; NULL = none. */
+void dctl_print_targets(struct dctl *d, const target_state *auth, target_state *const *targets,
+                        size_t n);
+/* Reads "HOST:PORT", which "http://" or "https://" may precede. False if it is none. */
+bool dctl_route_address(struct dctl *d, const char *text, Draft__Routing__V1__Target *t);
 /* Lines on standard error: "route 'a': warning: match.prefix: …". True if any is an error. */
 bool dctl_print_problems(struct dctl *d, const char *route, route_problem *const *problems,
                          size_t n);

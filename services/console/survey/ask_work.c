@@ -82,6 +82,27 @@ static void ask_groups(struct survey_round *r)
 
 /* ---- Fuse ---- */
 
+static bool is_answered_by_proxy(const RT(RouteState) * s, size_t target)
+{
+    const RT(Target) *t =
+        s->route != NULL && target < s->route->n_targets ? s->route->targets[target] : NULL;
+    return t != NULL && (t->redirect != NULL || t->respond != NULL);
+}
+
+/* Without a usable authorization server no request reaches a target. */
+static void add_auth(struct survey_round *r, const RT(TargetState) * t, struct survey_route *route)
+{
+    for (size_t k = 0; k < t->n_endpoints; k++) {
+        if (t->endpoints[k]->usable) {
+            return;
+        }
+    }
+    route->n_usable = 0;
+    route->unusable_reason = chassis_arena_printf(
+        &r->arena, "its authorization server, %s: %s", t->target,
+        t->n_endpoints != 0 ? t->endpoints[0]->reason : "no instance is registered");
+}
+
 static struct survey_route route_of(struct survey_round *r, const char *name,
                                     const RT(RouteState) * s)
 {
@@ -89,6 +110,9 @@ static struct survey_route route_of(struct survey_round *r, const char *name,
         .name = name, .n_targets = s->n_targets, .unusable_reason = "", .quarantine_reason = ""};
     for (size_t i = 0; i < s->n_targets; i++) {
         const RT(TargetState) *t = s->targets[i];
+        if (is_answered_by_proxy(s, i)) {
+            continue;
+        }
         size_t n_usable = 0;
         for (size_t k = 0; k < t->n_endpoints; k++) {
             n_usable += t->endpoints[k]->usable;
@@ -101,6 +125,9 @@ static struct survey_route route_of(struct survey_round *r, const char *name,
                 &r->arena, "%s: %s", t->target,
                 t->n_endpoints != 0 ? t->endpoints[0]->reason : "no instance is registered");
         }
+    }
+    if (s->authorization_server != NULL) {
+        add_auth(r, s->authorization_server, &route);
     }
     if (s->n_quarantines != 0) {
         const RT(Quarantine) *q = s->quarantines[0];

@@ -163,8 +163,9 @@ static void convert_targets(struct fuse_converting *c, const NET(Route) * messag
     if (n == 1) {
         targets[0].weight = 1;
     } else if (sum == 0) {
-        fuse_problem_error(c->problems, "targets",
-                           "all have weight 0, so that none gets a request: give one a weight");
+        fuse_problem_error(
+            c->problems, "targets",
+            "all have weight 0 or none, so that none gets a request: give each its weight");
     }
     c->draft->targets = targets;
     c->draft->n_targets = n;

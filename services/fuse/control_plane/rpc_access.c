@@ -149,3 +149,16 @@ void fuse_hide_instances(struct chassis_call *call, const struct fuse_route *rou
         }
     }
 }
+
+void fuse_hide_auth_instances(struct chassis_call *call, const struct fuse_route *route,
+                              ROUTING(TargetState) * server)
+{
+    if (server == NULL) {
+        return;
+    }
+    const struct access_need need = {
+        ACCESS_FIND_SERVICES, .name = chassis_view_str(route->filters->auth->server.service)};
+    if (need.name.len != 0 && !access_passes(call, &need)) {
+        server->n_endpoints = 0;
+    }
+}

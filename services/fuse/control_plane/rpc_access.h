@@ -27,5 +27,8 @@ bool fuse_writes_all(struct chassis_call *call);
 /* Leaves out the instances of services that the caller may not find. */
 void fuse_hide_instances(struct chassis_call *call, const struct fuse_route *route,
                          ROUTING(TargetState) *const *targets, size_t n);
+/* The same for its authorization server. NULL is fine. */
+void fuse_hide_auth_instances(struct chassis_call *call, const struct fuse_route *route,
+                              ROUTING(TargetState) * server);
 
 #endif

@@ -129,6 +129,10 @@ static void reply(struct chassis_call *call, const struct fuse_request *request,
         add_effects(&res, fuse_effects_of(route, request, entrance, arena), arena);
     }
     res.winner = route != NULL ? (char *)(uintptr_t)route->name : res.winner;
+    if (route != NULL) {
+        res.authorization_server = fuse_message_auth(arena, rpc->model, route);
+        fuse_hide_auth_instances(call, route, res.authorization_server);
+    }
     if (route != NULL && res.status == 0) {
         res.targets = fuse_message_targets(arena, rpc->model, route, &res.n_targets);
         fuse_hide_instances(call, route, res.targets, res.n_targets);

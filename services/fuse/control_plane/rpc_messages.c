@@ -99,6 +99,25 @@ ROUTING(TargetState) * *fuse_message_targets(struct chassis_arena *arena,
     return list;
 }
 
+ROUTING(TargetState) * fuse_message_auth(struct chassis_arena *arena,
+                                         const struct fuse_model *model,
+                                         const struct fuse_route *route)
+{
+    const struct fuse_auth *auth = route->filters->auth;
+    if (auth == NULL) {
+        return NULL;
+    }
+    ROUTING(TargetState) *t = ROUTING_NEW(arena, target_state);
+    t->share = 1000;
+    if (auth->server.service[0] != '\0') {
+        t->target = chassis_arena_printf(arena, "service %s", auth->server.service);
+        add_instances(t, arena, model, auth->server.service, auth->grpc, FUSE_ENDPOINTS_MAX);
+    } else {
+        add_fixed(t, arena, model, &auth->server);
+    }
+    return t;
+}
+
 /* ---- the state of a route ---- */
 
 struct quarantines {
@@ -147,6 +166,7 @@ ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, const stru
     }
     if (with & FUSE_WITH_TARGETS) {
         s->targets = fuse_message_targets(arena, rpc->model, entry->route, &s->n_targets);
+        s->authorization_server = fuse_message_auth(arena, rpc->model, entry->route);
     }
     return s;
 }

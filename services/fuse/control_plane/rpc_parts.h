@@ -52,6 +52,10 @@ ROUTING(Problem) * *fuse_message_problems(struct chassis_arena *arena,
 ROUTING(TargetState) * *fuse_message_targets(struct chassis_arena *arena,
                                              const struct fuse_model *model,
                                              const struct fuse_route *route, size_t *ret_n);
+/* NULL if the route has no authorization server. */
+ROUTING(TargetState) * fuse_message_auth(struct chassis_arena *arena,
+                                         const struct fuse_model *model,
+                                         const struct fuse_route *route);
 enum { FUSE_WITH_PROBLEMS = 1, FUSE_WITH_TARGETS = 2 };
 ROUTING(RouteState) * fuse_message_state(struct chassis_arena *arena, const struct fuse_rpc *rpc,
                                          const struct fuse_entry *entry, unsigned with);

@@ -81,6 +81,7 @@ static void on_got(int code, const struct chassis_error *err,
     ROUTING(RouteState) *state =
         fuse_message_state(arena, rpc, entry, FUSE_WITH_PROBLEMS | FUSE_WITH_TARGETS);
     fuse_hide_instances(call, entry->route, state->targets, state->n_targets);
+    fuse_hide_auth_instances(call, entry->route, state->authorization_server);
     struct fuse_record record = {.actor = chassis_view_str(entry->actor)};
     unsigned i = fuse_version_index(versions, n, entry->version);
     if (code == 0 && i < n) {

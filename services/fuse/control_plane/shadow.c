@@ -1,6 +1,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/filters.h"
 #include "fuse/control_plane/match.h"
 #include "fuse/control_plane/order.h"
@@ -225,7 +226,7 @@ static void check_other(const struct fuse_entry *other, const struct fuse_entry 
 }
 
 /* Returns true if it warns. A first look-up that is under way is no problem yet. */
-static bool check_reach(const struct fuse_reach *reach, const char *address, unsigned target,
+static bool check_reach(const struct fuse_reach *reach, const char *address, const char *field,
                         struct fuse_problems *problems)
 {
     const char *text = reach->obstacle != NULL  ? reach->obstacle
@@ -234,30 +235,34 @@ static bool check_reach(const struct fuse_reach *reach, const char *address, uns
     if (text == NULL || reach->looking || address[0] == '\0') {
         return false;
     }
-    char field[32];
-    snprintf(field, sizeof field, "targets[%u]", target);
     fuse_problem_warning(problems, field, "", "%.100s: %s", address, text);
     return true;
 }
 
-/* Names the first place of each target that proxies cannot reach. */
+/* Names the first place of the target that proxies cannot reach. */
+static void check_place(const struct fuse_model *model, const struct fuse_target *target,
+                        bool http2, const char *field, struct fuse_problems *problems)
+{
+    const struct fuse_service *service = fuse_model_service(model, target->service);
+    bool warned = false;
+    if (target->host[0] != '\0') {
+        struct fuse_reach reach = fuse_reach_target(model, target);
+        warned = check_reach(&reach, target->host, field, problems);
+    }
+    for (unsigned k = 0; service != NULL && k < service->n_instances && !warned; k++) {
+        const struct fuse_instance *instance = service->instances[k];
+        struct fuse_reach reach = fuse_reach_instance(model, instance, http2);
+        warned = check_reach(&reach, fuse_instance_address(instance, http2), field, problems);
+    }
+}
+
 static void check_places(const struct fuse_model *model, const struct fuse_route *route,
                          struct fuse_problems *problems)
 {
     for (unsigned i = 0; i < route->n_targets; i++) {
-        const struct fuse_target *target = &route->targets[i];
-        const struct fuse_service *service = fuse_model_service(model, target->service);
-        bool warned = false;
-        if (target->host[0] != '\0') {
-            struct fuse_reach reach = fuse_reach_target(model, target);
-            warned = check_reach(&reach, target->host, i, problems);
-        }
-        for (unsigned k = 0; service != NULL && k < service->n_instances && !warned; k++) {
-            const struct fuse_instance *instance = service->instances[k];
-            struct fuse_reach reach = fuse_reach_instance(model, instance, route->http2);
-            warned =
-                check_reach(&reach, fuse_instance_address(instance, route->http2), i, problems);
-        }
+        char field[32];
+        snprintf(field, sizeof field, "targets[%u]", i);
+        check_place(model, &route->targets[i], route->http2, field, problems);
     }
 }
 
@@ -288,6 +293,68 @@ static void check_auth(const struct fuse_model *model, const struct fuse_auth *a
                              "no instance of service '%s' is registered: requests get 503 until "
                              "one is",
                              name);
+    }
+    check_place(model, &auth->server, auth->grpc, "external_auth", problems);
+}
+
+static bool is_ambiguous(const struct fuse_route *route)
+{
+    return route->path_kind != FUSE_PATH_REGEX && fuse_ambiguous_path(route->path);
+}
+
+/* True if `guard` makes a host of `route` refuse ambiguous paths, wherever `route` exists. */
+static bool guards(const struct fuse_route *guard, const struct fuse_route *route)
+{
+    return guard->filters->auth != NULL &&
+           (strcmp(guard->host, route->host) == 0 ||
+            (fuse_route_is_fallback(guard) && host_covers(guard->host, route->host))) &&
+           list_covers(guard->groups, guard->n_groups, route->groups, route->n_groups) &&
+           list_covers(guard->listeners, guard->n_listeners, route->listeners, route->n_listeners);
+}
+
+struct guard_search {
+    const struct fuse_route *route, *guard;
+};
+
+static bool find_guard(const struct fuse_vhost *vhost, void *data)
+{
+    struct guard_search *s = data;
+    unsigned n = host_covers(vhost->host, s->route->host) ? vhost->n_entries : 0;
+    for (unsigned i = 0; i < n && s->guard == NULL; i++) {
+        const struct fuse_route *other = vhost->entries[i]->route;
+        if (strcmp(other->name, s->route->name) != 0 && guards(other, s->route)) {
+            s->guard = other;
+        }
+    }
+    return s->guard == NULL;
+}
+
+static void check_ambiguous(const struct fuse_model *model, const struct fuse_route *route,
+                            struct fuse_problems *problems)
+{
+    struct guard_search s = {route, NULL};
+    fuse_model_each_vhost(model, find_guard, &s);
+    if (s.guard != NULL) {
+        fuse_problem_warning(problems, "match", s.guard->name,
+                             "gets no request: its path is ambiguous, and its host answers 400 to "
+                             "those because route '%.100s' has external_auth",
+                             s.guard->name);
+    }
+}
+
+/* Names the first route of the host that `route` shuts out with its authorization server. */
+static void check_shut_out(const struct fuse_vhost *vhost, const struct fuse_route *route,
+                           struct fuse_problems *problems)
+{
+    for (unsigned i = 0; vhost != NULL && i < vhost->n_entries; i++) {
+        const struct fuse_route *other = vhost->entries[i]->route;
+        if (strcmp(other->name, route->name) != 0 && is_ambiguous(other) && guards(route, other)) {
+            fuse_problem_warning(problems, "match", other->name,
+                                 "with external_auth the host answers 400 to ambiguous paths, so "
+                                 "route '%.100s' gets no request",
+                                 other->name);
+            return;
+        }
     }
 }
 
@@ -329,5 +396,9 @@ void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *
     check_fallbacks(model, route, old, problems);
     if (route->filters->auth != NULL) {
         check_auth(model, route->filters->auth, problems);
+        check_shut_out(vhost, route, problems);
+    }
+    if (is_ambiguous(route)) {
+        check_ambiguous(model, route, problems);
     }
 }

@@ -14,7 +14,7 @@ bool fuse_covers(const struct fuse_route *a, const struct fuse_route *b);
 /* Checks `route` as if it were in the model, replacing any route of that name. Error: another route
  * has the same match and priority and shares a group and a listener, so the older would always win.
  * Warnings: an earlier route covers it, it covers a later route (one each), a target service is not
- * registered (one each). Scans all routes of the host, which takes 0.3 to 2 ms for 10,000. Do not
+ * registered or cannot be reached (one each), a host refuses its path or another's. Scans all routes of the host, which takes 0.3 to 2 ms for 10,000. Do not
  * call it for every route of a long list. */
 void fuse_shadow_check(const struct fuse_model *model, const struct fuse_route *route,
                        struct fuse_problems *problems);

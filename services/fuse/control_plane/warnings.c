@@ -245,6 +245,97 @@ static void advise_headers(const struct fuse_route *route, struct fuse_problems 
     }
 }
 
+/* ---- settings that another one undoes ---- */
+
+static bool names(const char *const *list, unsigned n, const char *header)
+{
+    return n != 0 && fuse_list_admits(list, n, header);
+}
+
+static bool is_copied(const struct fuse_auth *auth, const char *header)
+{
+    /* A server that gets a header may check it, and copy it back. */
+    return strcmp(header, "authorization") != 0 &&
+           !names(auth->request_headers, auth->n_request_headers, header) &&
+           names(auth->response_headers, auth->n_response_headers, header);
+}
+
+static void advise_too_early(const struct fuse_auth *auth, const char *field, const char *header,
+                             struct fuse_problems *problems)
+{
+    if (is_copied(auth, header)) {
+        fuse_problem_warning(problems, field, NULL,
+                             "'%.64s' is read before external_auth sets it, so the client chooses "
+                             "its value",
+                             header);
+    }
+}
+
+static void advise_copied(const struct fuse_route *r, struct fuse_problems *problems)
+{
+    const struct fuse_auth *auth = r->filters->auth;
+    const struct fuse_rate_limit *limit = &r->filters->rate_limit;
+    if (limit->key == FUSE_RATE_BY_HEADER) {
+        advise_too_early(auth, "rate_limit.by.header", limit->header, problems);
+    }
+    for (unsigned i = 0; i < r->n_headers; i++) {
+        advise_too_early(auth, "match", r->headers[i].name, problems);
+    }
+    if (is_copied(auth, "set-cookie")) {
+        fuse_problem_warning(problems, "external_auth.response_headers", NULL,
+                             "'set-cookie' is copied into the request: the client does not get it");
+    }
+}
+
+static bool replaces(const struct fuse_header_changes *changes, const char *header)
+{
+    bool found = names(changes->remove, changes->n_remove, header);
+    for (unsigned i = 0; i < changes->n_set; i++) {
+        found = found || strcmp(changes->set[i].name, header) == 0;
+    }
+    return found;
+}
+
+/* Names the first header that the target changes in vain. */
+static void advise_changes(unsigned target, const char *member, const struct fuse_header_changes *c,
+                           const struct fuse_header_changes *of_route,
+                           struct fuse_problems *problems)
+{
+    for (unsigned i = 0; i < c->n_set + c->n_add + c->n_remove; i++) {
+        const char *name = i < c->n_set              ? c->set[i].name
+                           : i < c->n_set + c->n_add ? c->add[i - c->n_set].name
+                                                     : c->remove[i - c->n_set - c->n_add];
+        if (replaces(of_route, name)) {
+            char field[80];
+            snprintf(field, sizeof field, "targets[%u].%s", target, member);
+            fuse_problem_warning(problems, field, NULL,
+                                 "has no effect on '%.64s', which the route's own %s then set or "
+                                 "remove: change it in each target instead",
+                                 name, member);
+            return;
+        }
+    }
+}
+
+static void advise_targets(const struct fuse_route *r, struct fuse_problems *problems)
+{
+    const struct fuse_filters *f = r->filters;
+    for (unsigned i = 0; i < r->n_targets; i++) {
+        if (r->n_targets > 1 && r->targets[i].weight == 0) {
+            char field[80];
+            snprintf(field, sizeof field, "targets[%u].weight", i);
+            fuse_problem_warning(problems, field, NULL,
+                                 "is 0 or left out, so the target gets no request");
+        }
+        if (f->of_targets != NULL) {
+            advise_changes(i, "request_headers", &f->of_targets[i].request, &f->headers.request,
+                           problems);
+            advise_changes(i, "response_headers", &f->of_targets[i].response, &f->headers.response,
+                           problems);
+        }
+    }
+}
+
 void fuse_route_warnings(const struct fuse_route *route, struct fuse_problems *problems)
 {
     advise_route(route, problems);
@@ -255,4 +346,8 @@ void fuse_route_warnings(const struct fuse_route *route, struct fuse_problems *p
                    route->n_headers, problems);
     advise_matches("match.query_matches", route->queries, 0, route->n_queries, problems);
     advise_headers(route, problems);
+    advise_targets(route, problems);
+    if (route->filters->auth != NULL) {
+        advise_copied(route, problems);
+    }
 }

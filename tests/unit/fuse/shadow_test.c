@@ -5,6 +5,7 @@
 #include "fuse/control_plane/order.h"
 #include "fuse/control_plane/shadow.h"
 
+#include "json.h"
 #include "random.h"
 
 static bool covers(struct fuse_route *a, struct fuse_route *b)
@@ -268,6 +269,29 @@ static void the_gateway_api_allows_the_same_match_twice(void **state)
     assert_contains(problems.items[0].text, "it is older");
 }
 
+static struct fuse_route *guard(const char *host, const char *path, const char *rest)
+{
+    return json_accepted(
+        test_printf("{'name':'guard','match':{'host':'%s','path':'%s'},'respond':"
+                    "{'status':200},'externalAuth':{'host':'10.0.0.1','port':1}%s}",
+                    host, path, rest));
+}
+
+static void a_path_that_its_host_refuses_is_named(void **state)
+{
+    fixture_put(model, 1, route(.name = "slash", .host = "a.b", .path = "/a%2Fb"));
+    assert_string_equal(check(guard("a.b", "/in", "")), "slash match");
+    assert_string_equal(check(guard("a.b", "/in", ",'listeners':['one']")), "");
+    fixture_put(model, 2, guard("*.b", "/in", ""));
+    assert_string_equal(check(route(.name = "r", .host = "*.b", .path = "/x//")), "guard match");
+    assert_string_equal(check(route(.name = "r", .host = "*.b", .path = "/x%20")), "");
+    assert_string_equal(check(route(.name = "r", .host = "a.b", .path = "/x//")), "");
+    fixture_put(model, 3, guard("*.b", "/in", ",'gatewayApi':true"));
+    assert_string_equal(check(route(.name = "r", .host = "a.b", .path = "/x//")), "guard match");
+    assert_string_equal(check(route(.name = "r", .host = "a.c", .path = "/x//")), "");
+    assert_string_equal(check(route(.name = "guard", .host = "*.b", .path = "/x//")), "");
+}
+
 static void fallbacks_times_hosts_are_limited(void **state)
 {
     for (unsigned i = 1; i <= 1000; i++) {
@@ -293,6 +317,7 @@ int main(void)
         cmocka_unit_test(no_comparison_covers_what_it_does_not),
         TEST(the_same_match_twice_is_refused),
         TEST(the_gateway_api_allows_the_same_match_twice),
+        TEST(a_path_that_its_host_refuses_is_named),
         TEST(fallbacks_times_hosts_are_limited),
         TEST(routes_that_never_win_are_named),
         TEST(a_service_nobody_registered_is_named),

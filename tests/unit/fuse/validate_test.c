@@ -235,6 +235,9 @@ static void what_is_at_the_limit_is_accepted(void **state)
     }
 }
 
+#define COPIES(header, rest)                                                                       \
+    ROUTE(",'externalAuth':{'service':'a','responseHeaders':['" header "']}" rest)
+
 static const struct row warned[] = {
     {ROUTE(",'retry':{'on':['GRPC_INTERNAL'],'retries':1}"), "retry.on", "HAProxy"},
     {ROUTE(",'enableHttp2':true,'retry':{'on':['RESET'],'retries':1}"), "retry.on", "proxyless"},
@@ -268,6 +271,18 @@ static const struct row warned[] = {
     {ROUTE(",'enableHttp2':true,'match':{'headers':{'key':'a'},'headerMatches':[{'name':'x-bin',"
            "'value':{'present':true}}]}"),
      "match.header_matches[0].name", "x-bin"},
+    {"{'name':'r','targets':[{'service':'a'},{'service':'b','weight':5}]}", "targets[0].weight",
+     "gets no request"},
+    {"{'name':'r','requestHeaders':{'set':{'a':'1'}},'targets':[{'service':'a','requestHeaders':"
+     "{'set':{'b':'1'},'add':{'c':'1'},'remove':['A']}}]}",
+     "targets[0].request_headers", "no effect on 'a'"},
+    {"{'name':'r','responseHeaders':{'remove':['a']},'targets':[{'service':'a','responseHeaders':"
+     "{'set':{'a':'1'}}}]}",
+     "targets[0].response_headers", "no effect on 'a'"},
+    {COPIES("X-User", ",'rateLimit':{'requests':1,'by':{'header':'x-USER'}}"),
+     "rate_limit.by.header", "the client chooses"},
+    {COPIES("x-role", ",'match':{'headers':{'key':'x-role'}}"), "match", "the client chooses"},
+    {COPIES("Set-Cookie", ""), "external_auth.response_headers", "does not get it"},
     {MATCH("'prefix':'/api/*'"), "match.prefix", "use the prefix '/api/'"},
     {MATCH("'path':'/users/:id'"), "match.path", "no parameter"},
     {MATCH("'prefix':'/a/../b'"), "match.prefix", "never matches"},
@@ -302,8 +317,11 @@ static void an_ordinary_route_has_no_remarks(void **state)
         "{'name':'r','hashKey':{'sourceAddress':true},'targets':[{'service':'a','weight':1},"
         "{'service':'b','weight':0}]}",
         ROUTE(",'enableHttp2':true,'circuitBreaker':{'maxRequests':9}"),
+        COPIES("authorization", ",'rateLimit':{'requests':1,'by':{'header':'authorization'}}"),
+        "{'name':'r','requestHeaders':{'add':{'a':'1'}},'targets':[{'service':'a','requestHeaders':"
+        "{'set':{'a':'2'}}}]}",
     };
-    static const unsigned remarks[] = {0, 1, 0, 0, 0, 0};
+    static const unsigned remarks[] = {0, 1, 0, 0, 1, 0, 0, 0};
     for (size_t i = 0; i < TEST_COUNT(plain); i++) {
         struct fuse_problems problems;
         struct fuse_route *r = json_route(plain[i], NULL, &problems);
