@@ -1,4 +1,5 @@
 /* Files of YAML or JSON: text -> trees -> checked against a type -> messages. See value.h. */
+#include <ctype.h>
 #include <string.h>
 
 #include <google/protobuf/duration.pb-c.h>
@@ -276,6 +277,22 @@ static int read_yaml(const struct reading *r, struct chassis_view text)
                    : read_document(r, chassis_view(text.data + start, text.len - start), before);
 }
 
+/* "{name: a}" and "[{name: a}]" are YAML, because their first key has no quotes. */
+static bool begins_as_json(struct chassis_view text)
+{
+    bool opened = false, in_map = false;
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.data[i];
+        if (c == '{' || c == '[') {
+            opened = true;
+            in_map = c == '{';
+        } else if (!isspace(c)) {
+            return opened ? !(in_map && isalpha(c)) : c == '/'; /* a comment */
+        }
+    }
+    return opened;
+}
+
 int dctl_documents_read(struct dctl *d, const char *file, struct dctl_node **ret_list,
                         struct chassis_error *err)
 {
@@ -286,9 +303,7 @@ int dctl_documents_read(struct dctl *d, const char *file, struct dctl_node **ret
     if (rc != 0) {
         return rc;
     }
-    struct chassis_view rest = text, first = dctl_json_next(&rest);
-    bool json = first.len != 0 && strchr("{[/", first.data[0]) != NULL; /* '/': a comment */
-    rc = json ? read_json(&r, text) : read_yaml(&r, text);
+    rc = begins_as_json(text) ? read_json(&r, text) : read_yaml(&r, text);
     if (rc == 0) {
         *ret_list = r.documents;
     }

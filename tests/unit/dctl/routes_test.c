@@ -97,6 +97,8 @@ static void many_routes_come_in_every_form(void **state)
 static void files_are_read_however_they_were_saved(void **state)
 {
     static const char *const files[] = {
+        " {name: a, enable_http2: true}\n---\n{name: b, enable_http2: true}\n",
+        "[\n  { name: a, enable_http2: true },\n  { name: b, enable_http2: true }\n]\n",
         "name: a\renable_http2: TRUE\r---\rname: b\renable_http2: Yes\r",
         "\xef\xbb\xbfname: a\r\nenable_http2: on\r\n---\r\nname: b\r\nenable_http2: 'true'\r\n",
     };
