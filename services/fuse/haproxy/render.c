@@ -344,6 +344,11 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
     }
     fuse_deadline_frontend(r->options->directory, number, &r->frontends);
     write_arrival(r, listener, number);
+    /* If HAProxy answers a request of HTTP/2 before its body has come, it resets the stream, and
+     * clients drop the answer. So it waits for a body that its buffer can hold. */
+    chassis_buf_append_str(&r->frontends,
+                           "    http-request wait-for-body time 5m if { fc_http_major 2 }"
+                           " { req.hdr_val(content-length) 0:16384 }\n");
     chassis_buf_printf(&r->frontends, "    " FUSE_RULE_REFUSE " if { path -m reg '%s' }\n",
                        FUSE_DOTS_BEFORE FUSE_DOTS "(?:" FUSE_DOTS_AFTER "|$)");
     write_forwarding(r, listener);
