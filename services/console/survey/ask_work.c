@@ -98,6 +98,7 @@ static void add_auth(struct survey_round *r, const RT(TargetState) * t, struct s
         }
     }
     route->n_usable = 0;
+    route->unseen = t->n_endpoints == 0 ? t->target : NULL;
     route->unusable_reason = chassis_arena_printf(
         &r->arena, "its authorization server, %s: %s", t->target,
         t->n_endpoints != 0 ? t->endpoints[0]->reason : "no instance is registered");
