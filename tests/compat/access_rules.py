@@ -39,6 +39,9 @@ def stored_rules_hold(running):
         check([ann.call(catalyst, *read("default"))[0], ann.call(catalyst, *read("billing"))[0],
                bob.call(catalyst, *read("default"))[0]] == ["OK", "PERMISSION_DENIED", "UNAUTHENTICATED"],
               "without Blueprint, the saved copy decides")
+        if Path(folder, "with-origins").exists():
+            check("on records '*'" in ann.call(catalyst, *read("morgue"))[1],
+                  "the dead-letter stream of a deleted group is known to have changes")
         blueprint.start()
         check("billing/old" in dctl_ok(blueprint.address, "access", "denied").out, "the denial is remembered")
         check([ann.call(blueprint, *get("orders/1"))[0], ann.call(blueprint, *get("billing/1"))[0],
@@ -60,6 +63,11 @@ def make(running):
     dctl("kv set orders/1 tea")
     dctl("access role grant orders read,write records orders/*")
     dctl("access role grant orders consume streams default")
+    dctl("access role grant orders consume streams morgue")
+    for line in ("streams create blueprint", "streams create morgue",
+                 "groups create blueprint/g --dead-letters morgue", "groups delete blueprint/g"):
+        dctl_ok(catalyst.address, *line.split())
+    Path(folder, "with-origins").touch()
     for name in ("ann", "bob"):
         Path(folder, f"{name}.token").write_text(dctl(f"access token create {name}"), encoding="ascii")
         dctl(f"access bind orders token:{name}")
@@ -75,7 +83,7 @@ def make(running):
     wait_for("the revocation", lambda: saved.read_bytes() != before)
     catalyst.kill(), blueprint.kill()
     subprocess.run(["tar", "-cJf", f"{target}/killed.tar.xz", "-C", folder, "blueprint", "ann.token",
-                    "bob.token", "--no-recursion", "catalyst", "catalyst/access-rules"], check=True)
+                    "bob.token", "catalyst", "with-origins"], check=True)
 
 
 if "DRAFT_COMPAT_NEW" in os.environ:
