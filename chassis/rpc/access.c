@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "base/hex.h"
 #include "base/prng.h"
+#include "base/view.h"
 #include "rpc/actor.h"
 #include "rpc/grpc_env.h"
 #include "rpc/server_impl.h"
@@ -322,12 +323,15 @@ static const char *keep(struct chassis_call *call, const char *text)
 }
 
 static void resolve_token(struct rpc_access *a, struct chassis_call *call,
-                          struct chassis_error *err)
+                          struct chassis_view bearer, struct chassis_error *err)
 {
-    const char *bearer = chassis_auth_bearer(chassis_call_metadata(call, "authorization"));
+    if (bearer.len == 0 ||
+        chassis_view_starts_with(bearer, chassis_view_str(ACCESS_TOKEN_PREFIX))) {
+        return;
+    }
+    const char *token = chassis_arena_strndup(&call->arena, bearer.data, bearer.len);
     struct chassis_auth_claims claims = {0};
-    if (bearer == NULL || strncmp(bearer, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 ||
-        token_check(a, bearer, &claims, err) != 0) {
+    if (token == NULL || token_check(a, token, &claims, err) != 0) {
         return;
     }
     raise(&call->peer, CHASSIS_ACCESS_SERVICE);
@@ -367,7 +371,7 @@ static bool call_has_header(const void *request, const char *name)
 }
 
 static void resolve_class(struct rpc_access *a, struct chassis_call *call,
-                          struct chassis_error *err)
+                          struct chassis_view bearer, struct chassis_error *err)
 {
     struct chassis_transport_peer from = {0};
     struct chassis_peer *peer = &call->peer;
@@ -391,7 +395,7 @@ static void resolve_class(struct rpc_access *a, struct chassis_call *call,
     if (call->method->intercepted && call_has_header(call, "draft-relay")) {
         return; /* the rights of a relaying node are not those of its caller */
     }
-    resolve_token(a, call, err);
+    resolve_token(a, call, bearer, err);
     if (a->operator_loopback && peer->loopback) {
         raise(peer, CHASSIS_ACCESS_OPERATOR);
     }
@@ -420,11 +424,12 @@ void rpc_access_resolve(struct rpc_access *a, struct chassis_call *call, struct 
         err = &own;
         chassis_error_clear(err);
     }
-    resolve_class(a, call, err);
+    struct chassis_view bearer = rpc_bearer_of(call);
+    resolve_class(a, call, bearer, err);
     /* A role does not let its holder act under another name. */
     bool names_actor = !call->relayed && call->peer.access >= CHASSIS_ACCESS_OPERATOR;
     if (rules) {
-        rpc_guard_identify(call, err);
+        rpc_guard_identify(call, bearer, err);
     }
     if (names_actor) {
         resolve_actor(call);

@@ -2,6 +2,7 @@
 #include <time.h>
 
 #include "auth/jwt.h"
+#include "base/array.h"
 #include "base/view.h"
 #include "rpc/guard_impl.h"
 
@@ -45,6 +46,18 @@ static void fail_with(struct naming *n, const struct chassis_error *why)
 static const char *const REVOKED = "the token is not known: it may have been revoked";
 static const char *const EXPIRED = "the token has expired";
 
+/* In constant time. By words, because CRYPTO_memcmp would add 0.3 % to a Get. */
+static bool same_token(const void *a, const void *b)
+{
+    uint64_t x[(ACCESS_TOKEN_LEN + 7) / 8] = {0}, y[ARRAY_LEN(x)] = {0}, differs = 0;
+    memcpy(x, a, ACCESS_TOKEN_LEN);
+    memcpy(y, b, ACCESS_TOKEN_LEN);
+    for (size_t i = 0; i < ARRAY_LEN(x); i++) {
+        differs |= x[i] ^ y[i];
+    }
+    return differs == 0;
+}
+
 /* Under the lock. */
 static void name_token(struct rpc_guard *g, struct naming *n, struct chassis_view text)
 {
@@ -55,7 +68,7 @@ static void name_token(struct rpc_guard *g, struct naming *n, struct chassis_vie
     }
     size_t slot = (text.data[text.len - 1] * 16u + text.data[text.len - 2]) % GUARD_TOKENS;
     char *known = g->memory->tokens[slot].text;
-    if (chassis_auth_equal(chassis_view(known, text.len), text)) {
+    if (same_token(known, text.data)) {
         memcpy(gc->hash, g->memory->tokens[slot].hash, sizeof gc->hash);
     } else {
         chassis_auth_sha256(text, gc->hash);
@@ -112,8 +125,7 @@ static void name_user(struct rpc_guard *g, struct naming *n)
     n->gc->expires_s = (uint64_t)user->expires_s;
 }
 
-/* The token in the header `authorization`; empty if there is none. */
-static struct chassis_view bearer_of(struct chassis_call *call)
+struct chassis_view rpc_bearer_of(struct chassis_call *call)
 {
     struct chassis_view header;
     if (!call->ops->header(call, "authorization", &header) || header.len <= 7 ||
@@ -127,7 +139,8 @@ static struct chassis_view bearer_of(struct chassis_call *call)
     return chassis_view(header.data + at, header.len - at);
 }
 
-void rpc_guard_identify(struct chassis_call *call, const struct chassis_error *why)
+void rpc_guard_identify(struct chassis_call *call, struct chassis_view bearer,
+                        const struct chassis_error *why)
 {
     struct rpc_guard *g = call->server->guard;
     struct chassis_peer *peer = &call->peer;
@@ -137,7 +150,7 @@ void rpc_guard_identify(struct chassis_call *call, const struct chassis_error *w
         return;
     }
     struct naming n = {call, gc, (struct chassis_view *)(gc + 1)};
-    struct chassis_view bearer = call->service == NULL ? bearer_of(call) : chassis_view(NULL, 0);
+    bearer = call->service == NULL ? bearer : chassis_view(NULL, 0);
     bool own = chassis_view_starts_with(bearer, chassis_view_str(ACCESS_TOKEN_PREFIX));
     if (bearer.len != 0 && !own && knows_users(g)) {
         name_user(g, &n);
@@ -174,7 +187,7 @@ struct guard_call *guard_call_of(struct chassis_call *call)
         chassis_call_peer(call);
     }
     if (call->guard == NULL) { /* the rules were off when the peer was asked for */
-        rpc_guard_identify(call, NULL);
+        rpc_guard_identify(call, rpc_bearer_of(call), NULL);
     }
     return call->guard;
 }

@@ -70,8 +70,11 @@ static inline enum access_mode guard_mode(const struct chassis_server *server)
 
 struct rpc_guard *rpc_guard_new(void);
 void rpc_guard_free(struct rpc_guard *guard);
+/* The token in the header `authorization`; empty if there is none. */
+struct chassis_view rpc_bearer_of(struct chassis_call *call);
 /* After the peer is known. `why`: what was wrong with its credentials; may be NULL. */
-void rpc_guard_identify(struct chassis_call *call, const struct chassis_error *why);
+void rpc_guard_identify(struct chassis_call *call, struct chassis_view bearer,
+                        const struct chassis_error *why);
 /* Whether the caller may reach a method that is not public. GUARD_BY_CLASS: the rules have no say. */
 enum { GUARD_BY_CLASS = 1 };
 int rpc_guard_admit(struct chassis_call *call, struct chassis_error *err);

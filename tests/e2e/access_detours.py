@@ -65,6 +65,17 @@ def a_service_reports_only_calls_to_itself(p, orders):
                                               for d in p.ask("ListDenials")["denials"]))
 
 
+def a_token_that_was_seen_lets_no_similar_one_in(p):
+    token = p.ask("CreateToken", {"name": "seen"})["token"]
+    caller = p.running.add(Caller())
+
+    def code(text):
+        caller.headers[1:] = [("authorization", f"Bearer {text}")]
+        return caller.call(p.blueprint, f"{KV}/Txn")[0]
+    codes = {(code(token), code(f"{token[:at]}x{token[at + 1:]}")) for at in range(6, len(token))}
+    check(codes == {("PERMISSION_DENIED", "UNAUTHENTICATED")}, f"each character of a token counts: {codes}")
+
+
 def a_caller_without_rights_adds_nothing_to_the_log(p, operator):
     rules = kv_pb.TxnRequest()
     get = rules.success.add().get
@@ -118,6 +129,7 @@ def no_detour_gives_a_right(running):
     a_route_leads_only_to_what_may_be_found(p, operator, orders)
     a_service_reports_only_calls_to_itself(p, orders)
     a_caller_without_rights_adds_nothing_to_the_log(p, operator)
+    a_token_that_was_seen_lets_no_similar_one_in(p)
     a_role_ends_for_open_streams(p)
     p.access("disable")
     check(orders.call(p.blueprint, REPORT)[0] == "OK",
