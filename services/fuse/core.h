@@ -28,7 +28,7 @@ struct fuse_core_options {
     /* See address.h. */
     bool (*self)(void *data, char ret_url[300], char ret_pid[64]);
     /* `synced` runs once, when the model is complete. `regrouped` runs when a node group's snapshot
-     * changes without a change of the model. */
+     * changes without a change of the model; NULL stands for any group. */
     void (*synced)(void *data);
     void (*regrouped)(void *data, const char *group);
     void (*addresses_changed)(void *data); /* a host name moved, or first look-ups have ended */

@@ -11,10 +11,8 @@
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/utf8.h"
-#include "draft/routing/v1/routing.chassis.h"
 #include "fuse/haproxy/render.h"
 #include "os/disk.h"
-#include "proto/timestamp.h"
 
 #define KEYS(KEY)                                                                                  \
     KEY(enabled, BOOL, "fuse.haproxy.enabled", "false",                                            \
@@ -41,17 +39,6 @@ enum { TEXT_MAX = 2048 }; /* bytes of a proxy's error text in a record */
 
 /* ---- routes that HAProxy rejects ---- */
 
-static void on_written(int code, const struct chassis_error *err, uint64_t version, void *data)
-{
-    struct fuse_local_haproxy *local = data;
-    if (code != 0) {
-        chassis_log_warn(local->log,
-                         "HAProxy refused a route, which could not be written down: it is left out "
-                         "all the same",
-                         chassis_f_err(err));
-    }
-}
-
 static char *cut(struct chassis_arena *arena, const char *text)
 {
     size_t len = strlen(text), kept = 0;
@@ -65,26 +52,20 @@ static char *cut(struct chassis_arena *arena, const char *text)
     return chassis_arena_strndup(arena, text, kept);
 }
 
-static void on_refused(const struct fuse_entry *entry, const char *text, void *data)
+static void on_refused(const struct fuse_entry *entry, const struct fuse_entry *accepted,
+                       const char *text, void *data)
 {
     struct fuse_local_haproxy *local = data;
+    struct fuse_core *core = local->core;
+    const struct fuse_entry *newest = fuse_model_route(core->model, entry->route->name);
+    if (entry->version != newest->version && entry->route->closed != NULL) {
+        return; /* a replacement that is refused too: the adapter keeps its closed form */
+    }
     struct chassis_arena arena;
-    struct chassis_buf record = {0};
-    Draft__Routing__V1__Quarantine q = DRAFT__ROUTING__V1__QUARANTINE__INIT;
     chassis_arena_init(&arena, NULL, 0, 0);
-    q.group = (char *)(uintptr_t)config.group;
-    q.route = (char *)(uintptr_t)entry->route->name;
-    q.version = entry->version;
-    q.proxy = (char *)(uintptr_t) "haproxy";
-    q.text = cut(&arena, text);
-    q.time = chassis_timestamp(&arena, local->core->options.wall_ns(NULL));
-    draft__routing__v1__quarantine__encode(&q, &record);
-    chassis_log_error(local->log, "HAProxy refuses a route", chassis_f_str("route", q.route),
-                      chassis_f_u64("version", q.version), chassis_f_str("text", q.text));
-    struct fuse_store *store = &local->core->store.store;
-    store->ops->quarantine(store, q.group, q.route, chassis_buf_view(&record), on_written, local);
-    chassis_buf_fini(&record);
+    fuse_xds_refused(core->xds, config.group, newest, accepted, "haproxy", cut(&arena, text));
     chassis_arena_fini(&arena);
+    fuse_lookups_follow(core->lookups, fuse_xds_snapshot(core->xds, config.group));
 }
 
 /* ---- lifecycle ---- */
@@ -100,7 +81,7 @@ static void on_model_changed(void *data, const struct fuse_change *change)
 static bool looking_up(void *data)
 {
     const struct fuse_local_haproxy *local = data;
-    return fuse_lookups_pending(local->core->lookups);
+    return fuse_lookups_pending(local->core->lookups) || fuse_xds_is_fetching(local->core->xds);
 }
 
 /* Paths of sockets are short. A data directory that is too deep gets a folder in /tmp, always the
@@ -197,6 +178,10 @@ void fuse_local_haproxy_changed(struct fuse_local_haproxy *local, const char *gr
 {
     if (local->haproxy != NULL && (group == NULL || strcmp(group, config.group) == 0)) {
         fuse_haproxy_changed(local->haproxy, NULL);
+    }
+    if (local->haproxy != NULL && group == NULL) {
+        fuse_lookups_follow(local->core->lookups,
+                            fuse_xds_snapshot(local->core->xds, config.group));
     }
 }
 

@@ -19,7 +19,7 @@ int fuse_local_haproxy_open(struct fuse_local_haproxy *local, struct fuse_core *
                             const char *data_directory, struct chassis_error *err);
 /* Call when the model is complete. */
 void fuse_local_haproxy_synced(struct fuse_local_haproxy *local);
-/* Call when a group's snapshot changed without the model. NULL = the static resources changed. */
+/* Call when a group's snapshot changed without the model. NULL = anything may have changed. */
 void fuse_local_haproxy_changed(struct fuse_local_haproxy *local, const char *group);
 /* Call when host names have other addresses. */
 void fuse_local_haproxy_addresses_changed(struct fuse_local_haproxy *local);

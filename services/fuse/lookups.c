@@ -309,6 +309,8 @@ struct fuse_lookups *fuse_lookups_start(const struct fuse_lookups_options *optio
 void fuse_lookups_follow(struct fuse_lookups *l, const struct fuse_snapshot *snapshot)
 {
     l->snapshot = snapshot;
+    fuse_model_each_route(l->options.model, use_route, l);
+    start_calls(l);
 }
 
 bool fuse_lookups_pending(const struct fuse_lookups *l)

@@ -23,7 +23,8 @@ struct fuse_lookups_options {
     void *data;
 };
 struct fuse_lookups *fuse_lookups_start(const struct fuse_lookups_options *options);
-/* Also looks up the targets of the older versions that this snapshot has in place of routes. */
+/* Also looks up the targets of the older versions that this snapshot has in place of routes.
+ * Call it again when the snapshot has a new replacement. */
 void fuse_lookups_follow(struct fuse_lookups *lookups, const struct fuse_snapshot *snapshot);
 /* True while new names wait for their first answer, but no longer than 2 s at a time. */
 bool fuse_lookups_pending(const struct fuse_lookups *lookups);

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import lib  # noqa: F401
 import grpc
-from door import Door, Web
+from door import Door, Web, use_one_processor
 from e2e import ALL, check, client, dctl, main, processes, run, status_of, wait_for
 from findings import findings
 from probed import register
@@ -235,11 +235,6 @@ def sticky_cookies_and_targets(running):
         check((door.ask(path).status, door.web.paths.count(path)) == (status, attempts),
               f"{attempts} for {status}")
     check(door.ask("/slow?hang").status == 504, "an attempt that takes too long")
-
-
-def use_one_processor():
-    """HAProxy then has one thread. With several, it may drop a report on a busy machine."""
-    os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
 
 
 def dropped_reports_are_counted(running):

@@ -6,11 +6,13 @@ import socket
 import ssl
 import sys
 import threading
+from contextlib import ExitStack, closing, suppress
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import lib  # noqa: F401
-from door import Door
+from door import Door, use_one_processor
 from e2e import check, dctl, dctl_ok, main, run, wait_for
 from probed import register
 from routing import xds_bootstrap
@@ -55,6 +57,10 @@ class Guard(BaseHTTPRequestHandler):
         "closing": b"403 Forbidden\r\nconnection: close\r\n\r\nbye",
         "broken": b"500 Oops\r\ncontent-length: 0\r\n\r\n",
         "drip": b"403 Forbidden\r\ncontent-length: 13000\r\n\r\n",
+        "2000": b"2000 OK\r\ncontent-length: 0\r\n\r\n",
+        "nul": b"200 OK\r\nx-user: root\0ann\r\ncontent-length: 0\r\n\r\n",
+        "busy": b"503 Busy\r\ncontent-length: 0\r\n\r\n",
+        "long": b"403 Forbidden\r\ncontent-length: 13000\r\n\r\n" + b"x" * 13000,
         "cut": b"200 OK\r\nx-user: ",
         None: b"401 Unauthorized\r\nwww-authenticate: Basic\r\ncontent-length: 3\r\n\r\nwho"}
 
@@ -63,7 +69,10 @@ class Guard(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers["content-length"]))
         self.server.seen.append((self.command, self.path, dict(self.headers), body))
         if self.headers["authorization"] == "hang":
-            self.server.over.wait()
+            with suppress(ConnectionError):
+                self.rfile.read()
+            self.server.seen.append("closed")
+            return
         self.wfile.write(b"HTTP/1.1 " + self.ANSWERS[self.headers["authorization"]])
         while self.headers["authorization"] == "drip" and not self.server.over.wait(0.02):
             self.wfile.write(b"x")
@@ -159,6 +168,8 @@ def filters_of_targets(running):
                                        "targets": [{**web, "rewrite": {"prefix": "/b"}}]}),
         ("targets[0].rewrite", {"prefix_rewrite": "/a", "targets": [{**web, "rewrite": {"path": "/b"}}]}),
         ("external_auth", {**to, "external_auth": {}}),
+        *(("external_auth", {**to, "match": match, "external_auth": {"service": "a"}})
+          for match in ({"path": "/a%2Fb"}, {"regex": "/%40.*"}, {"prefix": "/" + "@" * 65})),
         *((f"external_auth.{field}", {**to, "external_auth": {"service": "a", **auth}}) for field, auth in (
             ("tls_name", {"tls_name": "a"}), ("path_prefix", {"path_prefix": "/a b"}),
             ("path_prefix", {"path_prefix": "/.."}), ("path_prefix", {"path_prefix": "/a", "grpc": True}),
@@ -238,7 +249,7 @@ def an_authorization_server_decides(running):
     check([ask(*a).status for a in (("/app", "broken"), ("/app", "cut"), ("/slow", "hang"),
                                     ("/nobody", "ann"), ("/grpc", "ann"))] == [503] * 5,
           "every failure closes the route")
-    check(ask("/slow", "drip").status in (403, 503), "the timeout also ends an answer that comes slowly")
+    check(ask("/slow", "drip").status == 503, "the timeout also ends an answer that comes slowly")
     check(ask("/app", None, "OPTIONS", origin="http://b.test",
               **{"access-control-request-method": "PUT"}).status == 200, "a preflight needs no login")
     ambiguous = ["/%61pp", "//app", "/app%2Fx", "/app%5cx", "/app\\x", "/app;x/y"]
@@ -252,9 +263,101 @@ def an_authorization_server_decides(running):
           and dctl(door.fuse.address, "routes", "explain", "http://open.test//%61pp").code == 0,
           "a host without such a route takes every spelling")
     done = dctl(door.fuse.address, "routes", "add", "g", "-s", "web", "--auth", "guard", "--auth-grpc",
-                "--prefix", "/@g")
-    check("percent-encoded in another way" in done.err, "a warning of a path with several spellings")
+                "--prefix", "/g")
     check(done.code == 0 and "external_auth.grpc: HAProxy cannot" in done.err, "a warning of gRPC")
+
+
+def no_spelling_or_length_passes_an_authorization_server(running):
+    door, guard = Door(running), running.add(Server(Guard))
+    repeated = {"name": "x-a", "value": {"regex": "(a|b)*c"}}
+    matches = [{"path_prefix": "/@me"}, {"path": "/caf%C3%A9/a%2Cb"}, {"regex": "(/[^/]+)*/admin"},
+               {"host": "strict.test", "regex": "/v1/.*:delete"},
+               {"path": "/h", "header_matches": [{**repeated, "name": f"x-{c}"} for c in "abcdefg"],
+                "query_matches": [{**repeated, "name": "q"}]}]
+    door.add(*({"name": f"g{i}", "match": match, "priority": 1,
+                "external_auth": {**guard.target, "timeout": "60s"}} for i, match in enumerate(matches)),
+             {"name": "pages"}, {"name": "strict", "match": {"host": "strict.test"}})
+    wanted = {"/@me/a%40b": 401, "/%40me": 400, "/%40me/x": 400, "/%40you": 200, "/x/%40me": 200,
+              "/caf%C3%A9/a%2Cb": 401, "/caf%c3%a9/a%2Cb": 400, "/caf%C3%a9/a%2Cb": 400,
+              "/caf%C3%A9/a,b": 400, "/caf%C3%A9/a%2cb": 400, "/caf%C3%A9/x": 200, "/@me%00": 400,
+              "/%u0040me": 400, "/x/admin": 401, "/x/admins": 200}
+    for path, status in wanted.items():
+        check((door.ask(path).status, bool(door.explain(path).get("refusal"))) == (status, status == 400),
+              f"{path} gets {status}")
+    check([door.ask(path, headers={"host": "strict.test"}).status
+           for path in ("/v1/a:delete", "/v1/a%3Adelete", "/v1/a?%3A")] == [401, 400, 200]
+          and "regular expression could miss" in dctl(
+              door.fuse.address, "routes", "explain", "-o", "json", "http://strict.test/v1/a%3Adelete").out,
+          "a regular expression with a reserved character")
+    short = {f"x-{c}": "abc" for c in "abcdefg"}
+    check([door.ask(*a).status for a in (
+        ("/a" * 5000 + "/admin",), ("/h?q=c", "GET", {**short, "x-g": "a" * 9000 + "c"}),
+        (f"/h?q={'a' * 9000}c", "GET", short), ("/h?q=c", "GET", short))] == [401] * 4,
+        "a text that is too long for HAProxy's regular expressions")
+    check([door.ask(*a).status for a in (("/h?q=c",), ("/h", "GET", short), ("/h?x", "GET", short),
+                                         ("/h?q=d", "GET", short))] == [200] * 4, "which still can fail")
+
+
+def the_cause_of_a_failure_is_named(running):
+    use_one_processor()
+    log = Path(running.directory("log"), "access")
+    door = Door(running, f"--fuse.listener.access_log={log}")
+    guard, silent = running.add(Server(Guard)), running.add(Server(Streams))
+    patient = {**guard.target, "timeout": "60s", "response_headers": ["x-user"]}
+    servers = {"app": patient, "timed": patient, "slow": {**guard.target, "timeout": "0.2s"},
+               "nobody": {"service": "nobody", "timeout": "60s"}, "grpc": {**guard.target, "grpc": True}}
+    door.add(*({"name": name, "match": {"path_prefix": f"/{name}"}, "external_auth": auth,
+                **({"timeout": "60s"} if name == "timed" else {})} for name, auth in servers.items()),
+             {"name": "silent", "match": {"path": "/silent"}, "timeout": "60s", "gateway_api": True,
+              "targets": [silent.target]})
+    wanted = {"/app/ann": (200, "allowed"), "/app/long": (403, "denied"), "/app/busy": (503, "error"),
+              "/app/2000": (503, "error"), "/app/nul": (503, "invalid"), "/app/cut": (503, "invalid"),
+              "/timed/ann": (200, "allowed"), "/timed/broken": (503, "error"), "/slow/hang": (503, "timeout"),
+              "/nobody/ann": (503, "unreachable"), "/grpc/ann": (503, "unsupported"), "/silent": (503, None)}
+    got = {path: door.ask(path, headers={"authorization": path.split("/")[-1]}) for path in wanted}
+    check(got["/app/long"].body == b"x" * 13000 and "x-fuse-length" not in got["/app/long"].headers,
+          "a long refusal arrives as it is")
+    wait_for("the last line", lambda: '"/silent"' in log.read_text() and log.read_text().endswith("\n"), 60)
+    lines = {line["path"]: line for line in map(json.loads, log.read_text().splitlines())}
+    said = {path: (lines[path]["status"], lines[path].get("auth")) for path in wanted}
+    check(said == wanted, f"the access log has {said}")
+    check(lines["/silent"]["flags"] == "SH", "and a target's failure in the second pass")
+    check([door.fuse.metric(f'fuse_auth_failures_total{{cause="{cause}"}}')
+           for cause in ("error", "invalid", "timeout", "unreachable", "internal")] == [3, 2, 1, 1, 0],
+          "each cause is counted")
+    wait_for("the log", lambda: '"route":"nobody","cause":"unreachable"' in door.fuse.output(), 60)
+    wait_for("the end of the connection to the silent server", lambda: ("closed" in guard.seen) == any(
+        seen[1] == "/slow/hang" for seen in guard.seen), 45)
+
+
+def a_full_or_replaced_haproxy_still_asks(running):
+    door, guard = Door(running, "--fuse.haproxy.max_connections=5"), running.add(Server(Guard))
+    door.add({"name": "app", "timeout": "60s", "external_auth": {**guard.target, "timeout": "50s"}})
+
+    def connect():
+        connection = stack.enter_context(closing(HTTPConnection("127.0.0.1", door.port, timeout=90)))
+        connection.connect()
+        return connection
+
+    def ask(connection):
+        connection.request("GET", "/", headers={"authorization": "ann"})
+        answer = connection.getresponse()
+        answer.read()
+        return answer.status
+
+    with ExitStack() as stack:
+        first = connect()
+        ask(first)
+        for _ in range(200):
+            connect().sock.sendall(b"GET /")
+        check(ask(first) == 200, "clients do not take the connections to the authorization server")
+    door.add({"name": "app", "external_auth": {**guard.target, "timeout": "50s"}})
+    with ExitStack() as stack:
+        first = connect()
+        ask(first)
+        door.old_worker_accepts = lambda: False  # it stays for that connection
+        door.add({"name": "app", "external_auth": {**guard.target, "timeout": "51s"}})
+        check(ask(first) == 200, "a replaced worker finds the server")
 
 
 def a_quarantined_route_stays_closed(running):
@@ -275,6 +378,12 @@ def a_quarantined_route_stays_closed(running):
     door.add()
     check(door.ask("/admin").body == b"the route is quarantined\n"
           and door.explain("/admin")["winner"] == "admin", "nor when the quarantine is stored")
+    guard = running.add(Server(Guard))
+    admin = {"name": "admin", "match": {"path_prefix": "/admin"}}
+    door.add({**admin, "external_auth": {**guard.target, "timeout": "60s"}})
+    door.add({**admin, "respond": {"status": 403}, "response_headers": {"set": {"x-refused": "1"}}})
+    check(door.ask("/admin").status == 401, "a refused change without a server leaves the previous version")
+    check("instead it has version" in dctl(door.fuse.address, "routes", "get", "admin").out, "and says so")
 
 
 def a_proxyless_client_cannot_pass_an_authorization_server(running):
@@ -314,5 +423,6 @@ def streams_stay_open_while_routes_change(running):
 
 
 main(precedence_and_fallback, filters_of_targets, an_authorization_server_decides,
-     a_quarantined_route_stays_closed, a_proxyless_client_cannot_pass_an_authorization_server,
-     streams_stay_open_while_routes_change)
+     no_spelling_or_length_passes_an_authorization_server, the_cause_of_a_failure_is_named,
+     a_full_or_replaced_haproxy_still_asks, a_quarantined_route_stays_closed,
+     a_proxyless_client_cannot_pass_an_authorization_server, streams_stay_open_while_routes_change)

@@ -1,4 +1,5 @@
 /* The field external_auth. The message is the filters' own copy, and is normalised here. */
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/convert_parts.h"
 #include "fuse/control_plane/dots.h"
 
@@ -78,12 +79,30 @@ static void refuse_beside_grpc(struct fuse_converting *c, const char *field, boo
     }
 }
 
+/* See ambiguous.h. */
+static const char *check_guarded_path(const struct fuse_route *route)
+{
+    if (route->path_kind == FUSE_PATH_REGEX) {
+        return strchr(route->path, '%') != NULL
+                   ? "has '%', but the host would answer 400 to such paths: match a prefix instead"
+                   : NULL;
+    }
+    if (fuse_ambiguous_path(route->path)) {
+        return "is an ambiguous path, to which the host would answer 400: match a prefix before "
+               "the '//', ';' or '%'";
+    }
+    return fuse_ambiguous_count(route->path) > FUSE_SPELLINGS_MAX
+               ? "has more than 64 reserved or percent-encoded bytes: match a shorter prefix"
+               : NULL;
+}
+
 const struct fuse_auth *fuse_convert_auth(struct fuse_converting *c,
                                           const ROUTING(ExternalAuth) * m)
 {
     static const struct fuse_time_range limit = {1, 60000, "1 ms to 1 min are allowed"};
     struct fuse_auth *to = chassis_arena_zalloc(c->arena, sizeof *to);
     convert_server(c, m, &to->server);
+    fuse_convert_fine(c, "external_auth", c->draft->path, check_guarded_path(c->draft));
     to->grpc = m->grpc;
     to->path_prefix = convert_prefix(c, m->path_prefix);
     to->request_headers = (const char *const *)m->request_headers;

@@ -106,10 +106,10 @@ static const char *refusal_of(const struct fuse_snapshot *snapshot, const char *
     if (fuse_dots_in_path(path)) {
         return "the path has a segment '.' or '..'";
     }
-    if (host[0] != '\0' && fuse_ambiguous_path(path) &&
-        fuse_ambiguous_is_refused(snapshot, host, listener)) {
-        return "the host has a route with external_auth, and the path is ambiguous: it has '//', "
-               "'\\', ';' or '#', or percent-encodes a letter, a digit or one of '-._~/\\'";
+    const char *ambiguous =
+        host[0] != '\0' ? fuse_ambiguous_refusal(snapshot, host, listener, path) : NULL;
+    if (ambiguous != NULL) {
+        return ambiguous;
     }
     if (winner != NULL && fuse_dots_come_of_rewrite(winner->route, path)) {
         return "the rewritten path would have a segment '.' or '..'";

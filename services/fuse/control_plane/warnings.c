@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/control_plane/forwarding.h"
 #include "fuse/control_plane/pattern.h"
@@ -138,11 +139,12 @@ static void advise_filters(const struct fuse_route *r, struct fuse_problems *pro
          "with the origin '*', every site can read answers in the name of your users"},
         {f->auth != NULL && f->auth->grpc, "external_auth.grpc",
          "HAProxy cannot ask such a server: it answers every request of the route with 503"},
-        {f->auth != NULL && r->path_kind != FUSE_PATH_REGEX &&
-             strpbrk(r->path, "%!$&'()*+,;=:@[]^`|<>}") != NULL,
-         "external_auth",
-         "the path has a character that can be percent-encoded in another way, and such a request "
-         "misses this route: match a prefix that ends before that character"},
+        {fuse_ambiguous_of_route(r) == FUSE_REFUSES_ESCAPES, "match.regex",
+         "could miss a percent-encoded character, so with external_auth its host answers 400 to "
+         "every path that has '%'"},
+        {f->auth != NULL && r->n_queries != 0, "match.query_matches",
+         "a request that encodes or repeats a parameter can miss this route and its external_auth: "
+         "no open route should lead to the same target"},
         {f->auth != NULL && grpc, "external_auth",
          "proxyless gRPC clients cannot ask the server: their calls of this route fail"},
         {f->rate_limit.requests != 0 && f->actions != NULL && r->n_targets > 1, "rate_limit",

@@ -1,5 +1,5 @@
 # The data plane where there is no Envoy: render is pure, the adapter lives on the loop.
-add_library(fuse_haproxy_render STATIC auth.c condition.c lookup.c backend.c deadline.c files.c
+add_library(fuse_haproxy_render STATIC auth.c choice.c condition.c lookup.c backend.c deadline.c files.c
     filters.c render.c report.c text.c)
 file(READ auth.lua bytes HEX)
 string(REGEX REPLACE "(..)" "0x\\1," bytes "${bytes}")

@@ -61,6 +61,7 @@ void haproxy_forget(struct fuse_haproxy *h)
 void haproxy_adopt(struct fuse_haproxy *h, struct fuse_plan *plan, struct fuse_live *live)
 {
     haproxy_forget(h);
+    haproxy_accept_versions(h, plan);
     h->plan = plan;
     h->live = live;
     h->backend_changed = chassis_base_alloc(plan->backends.n + 1);
@@ -102,6 +103,7 @@ static void finish(struct fuse_haproxy *h)
     }
     fuse_requests_close(h->requests);
     free(h->rejected);
+    fuse_plan_versions_fini(&h->accepted);
     free(h->directory);
     free(h->program);
     free(h);

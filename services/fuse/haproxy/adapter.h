@@ -37,9 +37,11 @@ struct fuse_haproxy_options {
     bool route_metrics;       /* HAProxy reports every request (requests.h) */
     bool stop_with_us;        /* stop HAProxy on close; else it keeps running */
     /* Reports that HAProxy rejected this version of a route, with its error text. The adapter omits
-     * the route until the snapshot has another version. May be NULL. */
-    void (*quarantine)(const struct fuse_entry *entry, const char *text, void *data);
-    /* True while new host names are being looked up: a new configuration waits. May be NULL. */
+     * the route until the snapshot has another version. `accepted` is the one that HAProxy took last, or
+     * NULL. The function may put that into the snapshot, and may be NULL. */
+    void (*quarantine)(const struct fuse_entry *entry, const struct fuse_entry *accepted,
+                       const char *text, void *data);
+    /* True while new host names or earlier versions are being looked up: a new configuration waits. May be NULL. */
     bool (*looking_up)(void *data);
     void *data; /* of the functions */
 };

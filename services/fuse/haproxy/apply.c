@@ -143,6 +143,9 @@ struct fuse_plan *haproxy_render(struct fuse_haproxy *h)
         chassis_log_error(h->options.log, "no configuration for haproxy", chassis_f_err(&err));
         return NULL;
     }
+    if (h->nack.step == NACK_NONE) {
+        haproxy_note_versions(h, plan);
+    }
     return plan;
 }
 
@@ -259,6 +262,7 @@ void haproxy_apply(struct fuse_haproxy *h)
     }
     haproxy_track_sent(h, &h->configuration_track, plan->revision, plan->structure);
     if (h->plan != NULL && plan->structure == h->plan->structure && !force) {
+        haproxy_accept_versions(h, plan);
         fuse_plan_free(plan);
         haproxy_track_acked(h, &h->configuration_track);
         return;

@@ -49,8 +49,19 @@ static void write_refusal(const char *why, const char *condition, struct chassis
         condition);
 }
 
-void fuse_auth_write_closed(const char *why, struct chassis_buf *out)
+/* The script's wait begins again with each byte, so it gets a refusal only when that is whole or fills
+ * the buffer. The script ends every wait; HAProxy may overlook that, and then closes the connection
+ * at these limits. Above 500 the status is HAProxy's own. */
+const char fuse_auth_server_lines[] =
+    "    option abortonclose\n"
+    "    http-request set-timeout server req.hdr_val(x-envoy-expected-rq-timeout-ms)\n"
+    "    http-response set-status 500 if { status gt 500 }\n"
+    "    http-response wait-for-body time 61s if { status 201:499 }\n"
+    "    http-response set-header x-fuse-length %[res.body_len] if { status 201:499 }\n";
+
+void fuse_auth_write_unsupported(const char *why, struct chassis_buf *out)
 {
+    chassis_buf_append_str(out, "    http-request set-var(txn.q) str(unsupported)\n");
     write_refusal(why, "", out);
 }
 
@@ -87,8 +98,10 @@ void fuse_auth_write_rules(const struct fuse_auth *auth, const char *directory, 
     write_names(auth->response_headers, auth->n_response_headers, out);
     chassis_buf_printf(out, " %s %llu\n.else\n", auth->body_bytes_max != 0 ? "body" : "none",
                        (unsigned long long)auth->timeout_ms);
-    fuse_auth_write_closed("HAProxy needs Lua to ask an authorization server", out);
-    chassis_buf_append_str(out, ".endif\n");
+    fuse_auth_write_unsupported("HAProxy needs Lua to ask an authorization server", out);
+    chassis_buf_append_str(
+        out, ".endif\n"
+             "    http-request set-var(txn.q) str(internal) unless { var(txn.q) -m found }\n");
     write_refusal("the authorization server has failed", " unless { var(txn.y) -m found }", out);
 }
 

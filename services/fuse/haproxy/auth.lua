@@ -1,7 +1,8 @@
 -- Made by Fuse. Asks a route's authorization server whether a request may pass.
--- The request passes only if this sets txn.y. After any failure it gets 503.
+-- The request passes only if this sets txn.y. After any failure it gets 503. txn.q is the outcome.
 
 local ANSWER_BYTES_MAX = 14000 -- of a refusal, which must fit into one of HAProxy's buffers
+local CLOCK_SLACK_MS = 3 -- timers count whole milliseconds
 local ALWAYS_SENT = ",host,authorization,x-forwarded-proto,x-forwarded-host,x-draft-proxy,"
 
 ---@alias Headers table<string, string[]>
@@ -33,8 +34,9 @@ end
 ---@param prefix string ends with "/"
 ---@param sent string
 ---@param body string
+---@param timeout_ms string
 ---@return string
-local function request_of(txn, backend, prefix, sent, body)
+local function request_of(txn, backend, prefix, sent, body, timeout_ms)
     local headers = headers_of(txn)
     local clients = headers["x-forwarded-for"] or {}
     clients[#clients + 1] = txn.sf:src()
@@ -42,11 +44,12 @@ local function request_of(txn, backend, prefix, sent, body)
         txn.sf:method() .. " " .. prefix .. txn.sf:pathq():sub(2) .. " HTTP/1.1",
         "x-fuse-backend: " .. backend,
         "x-forwarded-for: " .. table.concat(clients, ", "),
+        "x-envoy-expected-rq-timeout-ms: " .. timeout_ms,
         "content-length: " .. #body,
         "connection: close",
     }
     for name, values in pairs(headers) do
-        if name ~= "x-forwarded-for" and name ~= "x-fuse-backend"
+        if not has(",x-forwarded-for,x-fuse-backend,x-envoy-expected-rq-timeout-ms,", name)
             and (has(ALWAYS_SENT, name) or has(sent, name)) then
             for _, value in ipairs(values) do
                 lines[#lines + 1] = name .. ": " .. value
@@ -57,23 +60,37 @@ local function request_of(txn, backend, prefix, sent, body)
     return table.concat(lines, "\r\n") .. "\r\n\r\n" .. body
 end
 
---- The answer has passed HAProxy, so it is well formed, and its names are in lower case.
----@return integer? status nil if there was no answer
+---@return number
+local function now_ms()
+    local now = core.now()
+    return now.sec * 1000.0 + now.usec / 1000
+end
+
+--- HAProxy sends a head in one piece, with its names in lower case. It passes on a status of more
+--- than three digits, and a NUL, at which a value would be cut.
+---@param deadline number
+---@return integer? status nil if there was no valid answer in time
 ---@return Headers? headers
 ---@return integer? bytes
-local function read_head(socket)
+local function read_head(socket, deadline)
     local status, headers, bytes
     repeat
-        status = tonumber((socket:receive("*l") or ""):match("^HTTP/1%.%d (%d%d%d)"))
-        headers, bytes = {}, 0
+        local left_ms = deadline - now_ms()
+        if left_ms < 1 then
+            return nil
+        end
+        socket:settimeout(left_ms / 1000)
+        local first = socket:receive("*l") or ""
+        status, headers, bytes = tonumber(first:match("^HTTP/1%.%d (%d%d%d)%f[%D]")), {}, #first
         while status do
             local line = socket:receive("*l")
-            if not line then
-                return nil
-            elseif line == "" then
+            if line == "" then
                 break
             end
-            local name, value = line:match("^([^:]+): ?(.*)$")
+            local name, value = (line or ""):match("^([^:]+): ?([^\0]*)$")
+            if not name then
+                return nil
+            end
             headers[name] = headers[name] or {}
             table.insert(headers[name], value)
             bytes = bytes + #line + 8
@@ -99,22 +116,20 @@ local function read_chunks(socket, room)
     end
 end
 
+--- HAProxy has waited for the body, and says how much of it there is.
 ---@param headers Headers
 ---@param room integer
 ---@return string? body nil if it is incomplete or too large
 local function read_body(socket, headers, room)
-    if headers["transfer-encoding"] then
-        return read_chunks(socket, room)
-    elseif headers["content-length"] then
-        local size = tonumber(headers["content-length"][1])
-        return size > 0 and size <= room and socket:receive(size) or nil
+    local size = tonumber(headers["x-fuse-length"][1]) or 0
+    if size == 0 or size > room then
+        return nil
+    elseif headers["transfer-encoding"] then
+        return read_chunks(socket, size)
+    elseif headers["content-length"] and tonumber(headers["content-length"][1]) ~= size then
+        return nil
     end
-    local bytes = {} -- until the connection ends; a longer read would lose its last part
-    repeat
-        local byte = socket:receive(1)
-        bytes[#bytes + 1] = byte
-    until not byte or #bytes > room
-    return #bytes <= room and table.concat(bytes) or nil
+    return socket:receive(size)
 end
 
 --- CGI and its heirs read "x_user" as "x-user".
@@ -165,7 +180,8 @@ end
 local function refuse(txn, status, headers, body)
     local reply = txn:reply({ status = status, body = body })
     for name, values in pairs(headers) do
-        if not is_of_connection(name) and (body or name ~= "content-encoding") then
+        if not is_of_connection(name) and name ~= "x-fuse-length"
+            and (body or name ~= "content-encoding") then
             for _, value in ipairs(values) do
                 reply:add_header(name, value)
             end
@@ -174,52 +190,35 @@ local function refuse(txn, status, headers, body)
     txn:done(reply)
 end
 
----@return number
-local function now_ms()
-    local now = core.now()
-    return now.sec * 1000.0 + now.usec / 1000
-end
-
---- A socket's own timeout begins again with each byte that it gets.
----@param ms number
----@return table
-local function reader_for(socket, ms)
-    local deadline = now_ms() + ms
-    local reader = {}
-    function reader.receive(_, what)
-        if what == "*l" then
-            return now_ms() < deadline and socket:receive(what) or nil
-        end
-        local bytes = {}
-        for i = 1, what do
-            bytes[i] = now_ms() < deadline and socket:receive(1)
-            if not bytes[i] then
-                return nil
-            end
-        end
-        return table.concat(bytes)
-    end
-    return reader
-end
+--- The backend turns the server's own errors into 500, so the others are HAProxy's.
+local FAILURES = { [500] = "error", [503] = "unreachable", [504] = "timeout" }
 
 local function authorize(txn, address, backend, prefix, sent, copied, with_body, timeout_ms)
-    local request = request_of(txn, backend, prefix, sent, with_body == "body" and txn.sf:req_body() or "")
+    local request =
+        request_of(txn, backend, prefix, sent, with_body == "body" and txn.sf:req_body() or "", timeout_ms)
+    local deadline = now_ms() + tonumber(timeout_ms)
     local socket = core.tcp()
     socket:settimeout(tonumber(timeout_ms) / 1000)
-    local reader = reader_for(socket, tonumber(timeout_ms))
+    local asked = socket:connect(address) and socket:send(request)
     local status, headers, bytes, body
-    if socket:connect(address) and socket:send(request) then
-        status, headers, bytes = read_head(reader)
+    if asked then
+        status, headers, bytes = read_head(socket, deadline)
     end
     local refused = status and status ~= 200 and status < 500
-    if refused and txn.sf:method() ~= "HEAD" and status ~= 204 and status ~= 304 then
-        body = read_body(reader, headers, ANSWER_BYTES_MAX - bytes)
+    if refused and headers["x-fuse-length"] then
+        body = read_body(socket, headers, ANSWER_BYTES_MAX - bytes)
     end
     socket:close()
     if refused then
+        txn:set_var("txn.q", "denied")
         refuse(txn, status, headers, body)
     elseif status == 200 and copy_headers(txn, headers, copied) then
+        txn:set_var("txn.q", "allowed")
         txn:set_var("txn.y", 1)
+    elseif not status and now_ms() + CLOCK_SLACK_MS >= deadline then
+        txn:set_var("txn.q", "timeout")
+    else
+        txn:set_var("txn.q", not asked and "unreachable" or FAILURES[status] or "invalid")
     end
 end
 

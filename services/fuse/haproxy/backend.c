@@ -98,8 +98,7 @@ static void write_timeouts(const struct fuse_route *route, struct chassis_buf *o
     if (whole != 0) {
         chassis_buf_append_str(out, "    option abortonclose\n"); /* the first pass has given up */
         chassis_buf_printf(out, "    timeout queue %llums\n", whole);
-        chassis_buf_append_str(out, "    http-after-response set-header " FUSE_INSTANCE_HEADER
-                                    " %s,%rc if " FUSE_SECOND_PASS "\n");
+        fuse_report_second_pass(out);
     }
     chassis_buf_printf(out, "    http-request set-header x-envoy-expected-rq-timeout-ms %llu\n",
                        ms);
@@ -334,17 +333,17 @@ static void write_auth(struct fuse_backends *backends, const struct fuse_auth *a
                        const struct fuse_entrance *entrance, struct chassis_buf *out)
 {
     if (auth->grpc) {
-        fuse_auth_write_closed("HAProxy cannot ask an authorization server by gRPC", out);
+        fuse_auth_write_unsupported("HAProxy cannot ask an authorization server by gRPC", out);
         return;
     }
     const struct fuse_route to_server = {.name = "",
                                          .targets = &auth->server,
                                          .n_targets = 1,
                                          .prefix_rewrite = "",
-                                         .attempt_timeout_ms = auth->timeout_ms,
                                          .filters = &fuse_no_filters,
                                          .hash_name = ""};
-    const char *name = backend_with(backends, &to_server, NULL, entrance, "")->name;
+    const char *name =
+        backend_with(backends, &to_server, NULL, entrance, fuse_auth_server_lines)->name;
     fuse_auth_write_rules(auth, backends->directory, name, out);
     backends->asks = true;
     uint32_t buffer = fuse_auth_buffer(auth);

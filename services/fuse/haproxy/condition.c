@@ -9,6 +9,20 @@ static void write_regex(struct chassis_buf *out, const char *before, const char 
     chassis_buf_append_str(out, ")$'");
 }
 
+/* HAProxy takes a match that PCRE2 gives up, as for a long text, for one that has failed. A route with
+ * an authorization server must not lose a request that way, so it tests that the opposite fails. */
+static bool fails_closed(const struct fuse_route *route, const struct fuse_string_match *match)
+{
+    return route->closed != NULL && match->kind == FUSE_MATCH_REGEX && !match->invert;
+}
+
+static void write_opposite(struct chassis_buf *out, const char *before, const char *pattern)
+{
+    chassis_buf_printf(out, " -m reg -- '^(?!%s(?:", before);
+    fuse_text_inner(out, pattern);
+    chassis_buf_append_str(out, ")$)' }");
+}
+
 /* Writes a literal text as a regular expression, for cases that a plain word cannot express. */
 static void write_literal(struct chassis_buf *out, const char *before, const char *text,
                           const char *after)
@@ -97,7 +111,8 @@ void fuse_condition_headers_fini(struct fuse_condition_headers *headers)
     chassis_buf_fini(&headers->rules);
 }
 
-static void write_header(struct chassis_buf *out, const struct fuse_named_match *header,
+static void write_header(struct chassis_buf *out, const struct fuse_route *route,
+                         const struct fuse_named_match *header,
                          struct fuse_condition_headers *headers)
 {
     struct chassis_buf name = {0};
@@ -111,17 +126,29 @@ static void write_header(struct chassis_buf *out, const struct fuse_named_match 
             headers->n++;
             write_header_rules(&headers->rules, (const char *)name.data, number);
         }
-        chassis_buf_printf(out, " %s{ var(txn.h%u)", header->value.invert ? "!" : "", number);
-        write_header_match(out, &header->value);
-        chassis_buf_append_str(out, " }");
+        if (fails_closed(route, &header->value)) {
+            chassis_buf_printf(out, " { var(txn.h%u) -m found } !{ var(txn.h%u)", number, number);
+            write_opposite(out, "", header->value.text);
+        } else {
+            chassis_buf_printf(out, " %s{ var(txn.h%u)", header->value.invert ? "!" : "", number);
+            write_header_match(out, &header->value);
+            chassis_buf_append_str(out, " }");
+        }
     }
     chassis_buf_fini(&name);
 }
 
-static void write_query(struct chassis_buf *out, const struct fuse_named_match *query)
+static void write_query(struct chassis_buf *out, const struct fuse_route *route,
+                        const struct fuse_named_match *query)
 {
     if (!fuse_text_is_plain(query->value.text)) {
         write_impossible(out, &query->value);
+        return;
+    }
+    if (fails_closed(route, &query->value)) {
+        chassis_buf_append_str(out, " { query -m found } !{ ");
+        write_query_fetch(out, query->name);
+        write_opposite(out, " ", query->value.text);
         return;
     }
     chassis_buf_append_str(out, query->value.invert ? " !{ " : " { ");
@@ -132,12 +159,15 @@ static void write_query(struct chassis_buf *out, const struct fuse_named_match *
 
 static void write_path(struct chassis_buf *out, const struct fuse_route *route)
 {
-    if (fuse_text_is_plain(route->path)) {
+    if (!fuse_text_is_plain(route->path)) {
+        chassis_buf_append_str(out, " { always_false }");
+    } else if (fails_closed(route, &(struct fuse_string_match){.kind = FUSE_MATCH_REGEX})) {
+        chassis_buf_append_str(out, " { path -m found } !{ path");
+        write_opposite(out, "", route->path);
+    } else {
         chassis_buf_append_str(out, " { path");
         write_regex(out, "", route->path);
         chassis_buf_append_str(out, " }");
-    } else {
-        chassis_buf_append_str(out, " { always_false }");
     }
 }
 
@@ -152,16 +182,17 @@ void fuse_conditions_init(struct fuse_conditions *conditions, const struct fuse_
 {
     conditions->text = (struct chassis_buf){0};
     conditions->n = 0;
+    conditions->of_a_line = route->closed != NULL ? 3 : 6; /* a line has at most 64 words */
     if (route->path_kind == FUSE_PATH_REGEX) {
         write_path(&conditions->text, route);
         end_one(conditions);
     }
     for (unsigned i = 0; i < route->n_headers; i++) {
-        write_header(&conditions->text, &route->headers[i], headers);
+        write_header(&conditions->text, route, &route->headers[i], headers);
         end_one(conditions);
     }
     for (unsigned i = 0; i < route->n_queries; i++) {
-        write_query(&conditions->text, &route->queries[i]);
+        write_query(&conditions->text, route, &route->queries[i]);
         end_one(conditions);
     }
 }

@@ -16,12 +16,14 @@ struct fuse_condition_headers {
 };
 void fuse_condition_headers_fini(struct fuse_condition_headers *headers);
 
-/* Each condition is " { … }" with at most 7 words. All must hold. Excludes method and gRPC. */
+/* Each condition is " { … }" with at most 7 words, or two of those in a route with an authorization
+ * server. All must hold. Excludes method and gRPC. */
 enum { FUSE_CONDITIONS_MAX = 2 * FUSE_LIST_MAX + 2 }; /* + 2: path and HeaderMatchOptions */
 struct fuse_conditions {
     struct chassis_buf text;
     size_t ends[FUSE_CONDITIONS_MAX]; /* in `text` */
     unsigned n;
+    unsigned of_a_line; /* how many fit into one rule */
 };
 void fuse_conditions_init(struct fuse_conditions *conditions, const struct fuse_route *route,
                           struct fuse_condition_headers *headers);

@@ -47,6 +47,7 @@ void fuse_deadline_backend(const char *directory, unsigned number,
                        (unsigned long long)backend->timeout_ms);
     chassis_buf_append_str(
         out, "    http-after-response set-var(txn.i) res.fhdr(" FUSE_INSTANCE_HEADER ")\n"
+             "    http-after-response set-var(txn.q) var(txn.i),field(2,;)\n"
              "    http-after-response del-header " FUSE_INSTANCE_HEADER "\n");
     chassis_buf_append_str(out, backend->first_pass);
     write_server(directory, number, "second", backend->http2 || backend->retries ? " proto h2" : "",

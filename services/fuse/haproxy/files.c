@@ -87,6 +87,5 @@ bool fuse_files_write_bind(struct fuse_plan *plan, const struct fuse_statics *st
     if (listener->n_secrets != 0) {
         write_tls(plan, statics, listener, out);
     }
-    chassis_buf_append_byte(out, '\n');
     return true;
 }

@@ -11,7 +11,7 @@ const char *fuse_files_add(struct fuse_plan *plan, const char *kind, const char 
                            struct chassis_view content);
 /* The options of servers with TLS. Empty without an authority: then no server has TLS. */
 const char *fuse_files_of_upstream(struct fuse_plan *plan, const struct fuse_upstream *upstream);
-/* False if one of the listener's certificates is missing. */
+/* Leaves the line open. False if one of the listener's certificates is missing. */
 bool fuse_files_write_bind(struct fuse_plan *plan, const struct fuse_statics *statics,
                            const struct fuse_socket_listener *listener, struct chassis_buf *out);
 

@@ -119,6 +119,7 @@ struct fuse_haproxy {
     struct fuse_haproxy_rejected *rejected;
     unsigned n_rejected;
     struct fuse_haproxy_nack nack;
+    struct fuse_plan_versions accepted; /* the last that HAProxy took of each route */
 
     struct fuse_haproxy_job main, servers, probe;
     uint64_t probe_at_ns;
@@ -156,6 +157,10 @@ void haproxy_nack_end(struct fuse_haproxy *h);
 /* Forgets rejected versions that the snapshot no longer has. */
 void haproxy_forgive(struct fuse_haproxy *h);
 bool haproxy_hides(const struct fuse_entry *entry, void *data);
+/* Fills in the versions of a plan that was just rendered. A withheld route keeps its accepted one. */
+void haproxy_note_versions(const struct fuse_haproxy *h, struct fuse_plan *plan);
+/* HAProxy runs this plan: moves its versions, if it still has them, to h->accepted. */
+void haproxy_accept_versions(struct fuse_haproxy *h, struct fuse_plan *plan);
 
 extern const struct fuse_proxy_ops haproxy_proxy_ops;
 void haproxy_track_sent(struct fuse_haproxy *h, struct fuse_haproxy_track *track, uint64_t revision,

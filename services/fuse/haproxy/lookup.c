@@ -3,6 +3,7 @@
 #include <chassis/arena.h>
 
 #include "base/array.h"
+#include "fuse/control_plane/ambiguous.h"
 #include "fuse/haproxy/condition.h"
 #include "fuse/haproxy/lookup.h"
 
@@ -40,7 +41,7 @@ void fuse_lookup_fini(struct fuse_lookup *lookup)
 {
     struct chassis_buf *bufs[] = {&lookup->hosts,  &lookup->wild,    &lookup->exact,
                                   &lookup->prefix, &lookup->classes, &lookup->steps,
-                                  &lookup->rules,  &lookup->guarded};
+                                  &lookup->rules,  &lookup->guarded, &lookup->spellings};
     for (unsigned i = 0; i < ARRAY_LEN(bufs); i++) {
         chassis_buf_fini(bufs[i]);
     }
@@ -112,9 +113,6 @@ static bool has_method(const struct fuse_route *route, const char *method)
                           : route->n_methods == 0;
 }
 
-/* A line has at most 64 words. */
-enum { CONDITIONS_OF_A_LINE = 6 };
-
 /* txn.s = the last step that held, txn.w = the route that wins. */
 static void write_steps(struct fuse_lookup *l, unsigned list, const struct fuse_conditions *c)
 {
@@ -122,8 +120,8 @@ static void write_steps(struct fuse_lookup *l, unsigned list, const struct fuse_
     unsigned route = ++l->n_long;
     size_t from = 0;
     for (unsigned done = 0, step = 0; done < c->n; step++, l->n_rules++) {
-        bool last = c->n - done <= CONDITIONS_OF_A_LINE;
-        done = last ? c->n : done + CONDITIONS_OF_A_LINE;
+        bool last = c->n - done <= c->of_a_line;
+        done = last ? c->n : done + c->of_a_line;
         if (last) {
             chassis_buf_printf(out, "    http-request set-var(txn.w) str(%u) if", route);
             chassis_buf_append_str(out, " !{ var(txn.w) -m found }");
@@ -148,7 +146,7 @@ static void write_rule(struct fuse_lookup *l, unsigned list, const struct fuse_l
     chassis_buf_printf(&l->rules,
                        "    http-request set-var(txn.n) str(%s/%s) if { var(txn.n) -m str !%u }",
                        r->backend, r->route->name, list);
-    if (conditions.n <= CONDITIONS_OF_A_LINE) {
+    if (conditions.n <= conditions.of_a_line) {
         chassis_buf_append_view(&l->rules, chassis_buf_view(&conditions.text));
     } else {
         write_steps(l, list, &conditions);
@@ -378,6 +376,25 @@ bool fuse_lookup_add_host(struct fuse_lookup *lookup, const char *host,
     return true;
 }
 
+static void write_spelling(const char *prefix, void *data)
+{
+    struct builder *b = data;
+    chassis_buf_printf(&b->lookup->spellings, "%u:%s 1\n", b->number, prefix);
+}
+
+static void write_refusals(struct builder *b, unsigned n)
+{
+    enum fuse_strictness most = FUSE_REFUSES_NOTHING;
+    for (unsigned i = 0; i < n; i++) {
+        enum fuse_strictness strictness = fuse_ambiguous_of_route(b->routes[i].route);
+        most = strictness > most ? strictness : most;
+        fuse_ambiguous_each_spelling(b->routes[i].route, write_spelling, b);
+    }
+    if (most != FUSE_REFUSES_NOTHING) {
+        chassis_buf_printf(&b->lookup->guarded, "%u %d\n", b->number, (int)most);
+    }
+}
+
 void fuse_lookup_add_next(struct fuse_lookup *lookup, const struct fuse_lookup_route *routes,
                           unsigned n)
 {
@@ -385,12 +402,7 @@ void fuse_lookup_add_next(struct fuse_lookup *lookup, const struct fuse_lookup_r
     if (n == 0) {
         return;
     }
-    for (unsigned i = 0; i < n; i++) {
-        if (routes[i].route->closed != NULL) {
-            chassis_buf_printf(&lookup->guarded, "%u 1\n", b.number);
-            break;
-        }
-    }
+    write_refusals(&b, n);
     chassis_arena_init(&b.arena, NULL, 0, 0);
     take_apart(&b, n);
     write_paths(&b);

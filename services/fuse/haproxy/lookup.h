@@ -35,7 +35,8 @@ struct fuse_lookup_route {
 };
 struct fuse_lookup {
     struct chassis_buf hosts, wild, exact, prefix, classes; /* lines of maps */
-    struct chassis_buf guarded;      /* a map of the virtual hosts that refuse ambiguous paths */
+    struct chassis_buf guarded;      /* a map of virtual hosts to their enum fuse_strictness */
+    struct chassis_buf spellings;    /* a map of the prefixes that they refuse, like `prefix` */
     struct chassis_buf steps, rules; /* lines of a frontend: steps come before the rules */
     struct fuse_condition_headers headers;
     struct fuse_texts lists;

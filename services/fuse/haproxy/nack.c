@@ -70,6 +70,57 @@ static bool collect(const struct fuse_entry *newest, void *data)
     return true;
 }
 
+static int by_route_name(const void *name, const void *item)
+{
+    return strcmp(name, ((const struct fuse_entry *)item)->route->name);
+}
+
+static const struct fuse_entry *accepted_version(const struct fuse_haproxy *h, const char *name)
+{
+    return h->accepted.n == 0 ? NULL
+                              : bsearch(name, h->accepted.items, h->accepted.n,
+                                        sizeof *h->accepted.items, by_route_name);
+}
+
+struct noting {
+    const struct fuse_haproxy *h;
+    struct fuse_plan_versions *versions;
+};
+
+static bool note_version(const struct fuse_entry *newest, void *data)
+{
+    struct noting *n = data;
+    const char *name = newest->route->name;
+    const struct fuse_entry *entry = fuse_snapshot_route(n->h->options.snapshot, name);
+    if (entry != NULL && (entry->route->closed == entry->route || is_rejected(n->h, entry))) {
+        entry = accepted_version(n->h, name);
+    }
+    if (entry != NULL) {
+        struct fuse_entry *copy = &n->versions->items[n->versions->n++];
+        *copy = *entry;
+        copy->actor = "";
+        fuse_route_ref(copy->route);
+    }
+    return true;
+}
+
+void haproxy_note_versions(const struct fuse_haproxy *h, struct fuse_plan *plan)
+{
+    const struct fuse_model *model = fuse_snapshot_model(h->options.snapshot);
+    plan->versions.items =
+        chassis_base_alloc((fuse_model_n_routes(model) + 1) * sizeof *plan->versions.items);
+    fuse_model_each_route(model, note_version, &(struct noting){h, &plan->versions}); /* by name */
+}
+
+void haproxy_accept_versions(struct fuse_haproxy *h, struct fuse_plan *plan)
+{
+    if (plan->versions.items != NULL) {
+        fuse_plan_versions_fini(&h->accepted);
+        h->accepted = plan->versions;
+        plan->versions = (struct fuse_plan_versions){0};
+    }
+}
+
 static void step(struct fuse_haproxy *h);
 
 static void give_up(struct fuse_haproxy *h)
@@ -91,11 +142,14 @@ static void quarantine(struct fuse_haproxy *h, const char *words)
     struct fuse_haproxy_rejected *s = &h->nack.candidates[h->nack.low];
     h->rejected = chassis_base_realloc(h->rejected, (h->n_rejected + 1) * sizeof *h->rejected);
     h->rejected[h->n_rejected++] = *s;
-    chassis_log_error(h->options.log, "haproxy refuses a route, which is left out",
+    chassis_log_error(h->options.log, "haproxy refuses a version of a route",
                       chassis_f_str("route", s->name), chassis_f_str("words", words));
     const struct fuse_entry *entry = fuse_snapshot_route(h->options.snapshot, s->name);
     if (h->options.quarantine != NULL && entry != NULL && entry->version == s->version) {
-        h->options.quarantine(entry, words, h->options.data);
+        const struct fuse_entry *before = accepted_version(h, s->name);
+        h->options.quarantine(entry,
+                              before != NULL && before->version != s->version ? before : NULL,
+                              words, h->options.data);
     }
     haproxy_nack_end(h);
     h->changed = h->force = true;

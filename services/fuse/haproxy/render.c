@@ -3,9 +3,9 @@
 
 #include "base/array.h"
 #include "base/hash.h"
-#include "fuse/control_plane/ambiguous.h"
 #include "fuse/control_plane/dots.h"
 #include "fuse/haproxy/auth.h"
+#include "fuse/haproxy/choice.h"
 #include "fuse/haproxy/deadline.h"
 #include "fuse/haproxy/files.h"
 #include "fuse/haproxy/filters.h"
@@ -14,8 +14,9 @@
 #include "fuse/haproxy/report.h"
 
 static const char description_start[] = "fuse structure ";
-enum { OWN_FILES = 200 }; /* of HAProxy: listeners, sockets, checks */
-enum { DRAWS = 1000000 }; /* txn.d is one of so many numbers */
+enum { OWN_FILES = 200 };       /* of HAProxy: listeners, sockets, checks */
+enum { CONNECTIONS_MIN = 100 }; /* HAProxy does not start without files for so many */
+enum { BACKLOG = 65535 };       /* of a listener; the kernel lowers it to its own limit */
 enum { BUFFER_BYTES = 16384, BUFFER_SPARE_BYTES = 8192, RESERVE_BYTES = 1024 };
 
 /* Requests and tunnels have no time limit; TCP keep-alive detects dead peers. Headers and idle
@@ -56,12 +57,14 @@ struct render {
     struct fuse_texts limited; /* the routes that have their table of rates */
     struct chassis_buf tables;
     unsigned n_splits;
+    bool has_second_pass;
     /* of the present listener */
     const char *listener;
     const char
         *plain; /* what selects the routes for plain HTTP, if HTTPS comes here too; or NULL */
     struct fuse_entrance entrance;
-    struct chassis_buf splits; /* rules */
+    struct chassis_buf splits; /* see choice.h */
+    unsigned widest;
     unsigned number;
     struct fuse_texts timed; /* the backends that have their first pass */
     struct chassis_buf first_passes;
@@ -75,6 +78,7 @@ static const char *backend_of(struct render *r, const struct fuse_route *route,
         fuse_backends_of_route(&r->plan->backends, route, of_target, &r->entrance);
     bool is_new = false;
     if (backend->timeout_ms != 0) {
+        r->has_second_pass = true;
         fuse_texts_put(&r->timed, chassis_view_str(backend->name), 0, &is_new);
     }
     if (is_new) {
@@ -92,6 +96,8 @@ static const char *split_of(struct render *r, const struct fuse_route *route)
     for (unsigned i = 0; i < route->n_targets; i++) {
         total += route->targets[i].weight;
     }
+    chassis_buf_printf(&r->splits, "%s ", name);
+    r->widest = route->n_targets > r->widest ? route->n_targets : r->widest;
     for (unsigned i = 0; i < route->n_targets && sum < total; i++) {
         struct fuse_route one = *route;
         struct fuse_filters filters = fuse_filters_of_target(route->filters, i);
@@ -100,14 +106,12 @@ static const char *split_of(struct render *r, const struct fuse_route *route)
         one.n_targets = !fuse_target_is_answered(route->filters, i);
         sum += one.targets->weight;
         if (one.targets->weight != 0) {
-            chassis_buf_printf(
-                &r->splits,
-                "    use_backend %s%s if { var(txn.n) -m beg %s/ } { var(txn.d) -m int lt %llu }\n",
-                backend_of(r, &one, of_targets != NULL ? &of_targets[i] : NULL),
-                route->timeout_ms != 0 ? FUSE_PASS_SUFFIX : "", name,
-                (unsigned long long)(sum * DRAWS / total));
+            chassis_buf_printf(&r->splits, "%llu/%s/",
+                               (unsigned long long)(sum * FUSE_DRAWS / total),
+                               backend_of(r, &one, of_targets != NULL ? &of_targets[i] : NULL));
         }
     }
+    chassis_buf_append_byte(&r->splits, '\n');
     return name;
 }
 
@@ -150,12 +154,6 @@ static bool add_host(const char *host, void *data)
     return true;
 }
 
-static void write_map(struct render *r, const char *kind, const struct chassis_buf *lines)
-{
-    chassis_buf_append_str(&r->frontends,
-                           fuse_files_add(r->plan, kind, "map", chassis_buf_view(lines)));
-}
-
 /* See forwarding.h. In the second pass the headers are our own. */
 static void write_forwarding(struct render *r, const struct fuse_socket_listener *listener)
 {
@@ -178,91 +176,6 @@ static void write_forwarding(struct render *r, const struct fuse_socket_listener
                        listener->n_secrets != 0 ? "https" : "http");
     if (r->options->statics->upstream.certificate.len != 0) {
         chassis_buf_append_str(out, "    http-request set-header " FUSE_PROXY_HEADER " 1\n");
-    }
-}
-
-/* txn.v = the number of the virtual host. */
-static void write_host_rules(struct render *r)
-{
-    struct chassis_buf *out = &r->frontends;
-    const struct fuse_lookup *l = &r->lookup;
-    static const char none_yet[] = " if !{ var(txn.v) -m found }\n";
-    chassis_buf_append_str(
-        out,
-        "    http-request set-var(txn.h) req.fhdr(host),host_only\n"
-        "    http-request set-var(txn.h) 'var(txn.h),regsub(\\.$,)' if { var(txn.h) -m end . }\n");
-    if (l->hosts.len != 0) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.v) var(txn.h),map_str(");
-        write_map(r, "hosts", &l->hosts);
-        chassis_buf_append_str(out, ")\n");
-    }
-    if (l->wild.len != 0) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.t) var(txn.h),regsub(^.[^.]*,)");
-        chassis_buf_append_str(out, none_yet);
-    }
-    for (unsigned labels = 127; labels > 0; labels--) {
-        if ((l->wild_labels[labels / 8] & 1u << labels % 8) != 0) {
-            chassis_buf_printf(
-                out, "    http-request set-var(txn.v) var(txn.t),field(-1,.,%u),map_str(", labels);
-            write_map(r, "wild", &l->wild);
-            chassis_buf_printf(out, ")%s", none_yet);
-        }
-    }
-    if (l->any_host != 0) {
-        chassis_buf_printf(out, "    http-request set-var(txn.v) str(%u)%s", l->any_host, none_yet);
-    }
-    if (r->plain != NULL) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.v) var(txn.v),add(1)"
-                                    " unless " FUSE_IS_HTTPS "\n");
-    }
-}
-
-static void refuse_ambiguous(struct render *r)
-{
-    if (r->lookup.guarded.len != 0) {
-        chassis_buf_append_str(&r->frontends,
-                               "    http-request return status 400 content-type text/plain"
-                               " string \"ambiguous path\\n\" if { var(txn.v),map_str(");
-        write_map(r, "guarded", &r->lookup.guarded);
-        chassis_buf_append_str(&r->frontends,
-                               ") -m found } { path -m reg '" FUSE_AMBIGUOUS "' }\n");
-    }
-}
-
-/* txn.n = the place of the path (lookup.h). */
-static void write_path_rules(struct render *r)
-{
-    struct chassis_buf *out = &r->frontends;
-    const struct fuse_lookup *l = &r->lookup;
-    chassis_buf_append_str(out, "    http-request set-var-fmt(txn.k) %[var(txn.v)]:%[path]\n");
-    if (l->exact.len != 0) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.n) var(txn.k),map_str(");
-        write_map(r, "exact", &l->exact);
-        chassis_buf_append_str(out, ")\n");
-    }
-    if (l->prefix.len != 0) {
-        chassis_buf_append_str(out, "    http-request set-var(txn.n) var(txn.k),map_beg(");
-        write_map(r, "prefix", &l->prefix);
-        chassis_buf_append_str(out, ") if !{ var(txn.n) -m found }\n");
-    }
-    if (l->classes.len == 0) {
-        return;
-    }
-    static const char open[] = " if { var(txn.n) -m beg ? }";
-    chassis_buf_printf(out,
-                       "    http-request set-var(txn.g) str(g)%s"
-                       " { req.fhdr(content-type,1) -m beg application/grpc+ }\n"
-                       "    http-request set-var(txn.g) str(g)%s"
-                       " { req.fhdr(content-type,1) -m str application/grpc }"
-                       " { req.fhdr_cnt(content-type) eq 1 }\n",
-                       open, open);
-    for (unsigned i = 0; i < 2; i++) {
-        chassis_buf_printf(out,
-                           "    http-request set-var-fmt(txn.c) %%[var(txn.n)].%%[var(txn.g)]%s%s\n"
-                           "    http-request set-var(txn.n) var(txn.c),map_str(",
-                           i == 0 ? ".%[method]" : "", open);
-        write_map(r, "classes", &l->classes);
-        chassis_buf_printf(out, ")%s\n", open);
     }
 }
 
@@ -293,30 +206,6 @@ static void write_arrival(struct render *r, const struct fuse_socket_listener *l
     }
 }
 
-/* Ends with txn.n = "<backend>/<route>". A request that the maps have decided skips the rules. */
-static void write_choice(struct render *r)
-{
-    struct chassis_buf *out = &r->frontends;
-    write_host_rules(r);
-    refuse_ambiguous(r);
-    write_path_rules(r);
-    if (r->splits.len != 0) {
-        chassis_buf_printf(out, "    http-request set-var(txn.d) rand(%d)\n", DRAWS);
-    }
-    if (r->lookup.rules.len != 0) {
-        chassis_buf_append_str(out, "    http-request allow unless { var(txn.n) -m beg ! }\n");
-    }
-    chassis_buf_append_view(out, chassis_buf_view(&r->lookup.headers.rules));
-    chassis_buf_append_view(out, chassis_buf_view(&r->lookup.steps));
-    chassis_buf_append_view(out, chassis_buf_view(&r->lookup.rules));
-    chassis_buf_append_str(
-        out,
-        "    use_backend %[var(txn.n),field(1,/)] if { var(txn.n) -m beg " FUSE_BACKEND_PLAIN " }\n"
-        "    use_backend %[var(txn.n),field(1,/)]" FUSE_PASS_SUFFIX
-        " if { var(txn.n) -m beg " FUSE_BACKEND_TIMED " }\n");
-    chassis_buf_append_view(out, chassis_buf_view(&r->splits));
-}
-
 static void write_default(struct render *r)
 {
     if (r->entrance.https_port == 0) {
@@ -342,6 +231,11 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
         r->frontends.len = before;
         return 0;
     }
+    if (r->options->max_connections != 0) { /* the rest is for HAProxy's connections to itself */
+        chassis_buf_printf(&r->frontends, " maxconn %u backlog %d", r->options->max_connections,
+                           BACKLOG);
+    }
+    chassis_buf_append_byte(&r->frontends, '\n');
     fuse_deadline_frontend(r->options->directory, number, &r->frontends);
     write_arrival(r, listener, number);
     /* If HAProxy answers a request of HTTP/2 before its body has come, it resets the stream, and
@@ -364,10 +258,12 @@ static int write_frontend(struct render *r, const struct fuse_socket_listener *l
                                "parameters and regular expressions",
                                listener->name, FUSE_LOOKUP_RULES_MAX);
     } else if (r->lookup.n_hosts != 0) {
-        write_choice(r);
+        fuse_choice_write(&(struct fuse_choice){r->plan, &r->lookup, &r->splits, r->widest,
+                                                r->plain != NULL, &r->frontends});
     }
     write_default(r);
     chassis_buf_clear(&r->splits);
+    r->widest = 0;
     chassis_buf_append_view(&r->frontends, chassis_buf_view(&r->first_passes));
     chassis_buf_fini(&r->first_passes);
     fuse_texts_fini(&r->timed);
@@ -478,10 +374,12 @@ static void write_global(struct render *r, struct chassis_buf *out)
                            (unsigned)(buffer + room), (unsigned)(RESERVE_BYTES + room));
     }
     if (r->options->max_connections != 0) {
-        /* One file for the client, one for the server. maxconn would refuse to start where fewer files
-         * may be open. */
+        /* One file for the client and one for the server, in each pass. maxconn would refuse to start
+         * where fewer files may be open. */
+        unsigned passes = 1u + r->has_second_pass + r->plan->backends.asks;
+        unsigned n = passes * r->options->max_connections;
         chassis_buf_printf(out, "    fd-hard-limit %u\n",
-                           2 * r->options->max_connections + OWN_FILES);
+                           2 * (n > CONNECTIONS_MIN ? n : CONNECTIONS_MIN) + OWN_FILES);
     }
 }
 
@@ -534,6 +432,15 @@ int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **re
     return rc;
 }
 
+void fuse_plan_versions_fini(struct fuse_plan_versions *versions)
+{
+    for (unsigned i = 0; i < versions->n; i++) {
+        fuse_route_unref(versions->items[i].route);
+    }
+    free(versions->items);
+    *versions = (struct fuse_plan_versions){0};
+}
+
 void fuse_plan_free(struct fuse_plan *plan)
 {
     if (plan == NULL) {
@@ -545,6 +452,7 @@ void fuse_plan_free(struct fuse_plan *plan)
     free(plan->files);
     fuse_texts_fini(&plan->file_names);
     free(plan->servers);
+    fuse_plan_versions_fini(&plan->versions);
     chassis_buf_fini(&plan->config);
     fuse_backends_fini(&plan->backends);
     chassis_arena_fini(&plan->arena);

@@ -37,6 +37,13 @@ struct fuse_plan_servers {
     struct fuse_server *items;
     unsigned n;
 };
+/* Versions of routes, by name. The routes are referenced, and the actors are "". */
+struct fuse_plan_versions {
+    struct fuse_entry *items;
+    unsigned n;
+};
+void fuse_plan_versions_fini(struct fuse_plan_versions *versions);
+
 struct fuse_plan {
     struct chassis_buf config;
     struct fuse_plan_file *files;
@@ -49,6 +56,7 @@ struct fuse_plan {
     uint64_t structure;
     uint64_t revision; /* of the model */
     unsigned n_routes;
+    struct fuse_plan_versions versions; /* left to the caller to fill */
 };
 /* CHASSIS_TOO_LARGE: more rules than HAProxy could go through. */
 int fuse_plan_new(const struct fuse_plan_options *options, struct fuse_plan **ret_plan,

@@ -6,7 +6,7 @@
 #include "base/view.h"
 #include "fuse/haproxy/deadline.h"
 
-/* The words of a line. */
+/* The words of a line. The outcome of authorization comes last, after the details if there are any. */
 enum word {
     MARK,
     LISTENER,
@@ -20,7 +20,7 @@ enum word {
     ENDED,
     CLIENT,
     SERVER,
-    SECOND_PASS, /* "<server>,<retries>" */
+    SECOND_PASS, /* "<server>,<retries>,<answered>,<status>;<outcome of authorization>" */
     METHOD,
     HOST,
     PATH,
@@ -30,18 +30,19 @@ enum word {
 
 void fuse_report_frontend(unsigned number, bool details, struct chassis_buf *out)
 {
-    chassis_buf_printf(out,
-                       ".if defined(FUSE_REPORTS)\n"
-                       "    log fd@3 len %d format raw local0\n"
-                       "    option dontlognull\n"
-                       "    log-format 'request %u %%[var(txn.n),field(2,/)] %%ST %%Ta%s'\n"
-                       "    http-request set-log-level silent if " FUSE_SECOND_PASS "\n"
-                       ".endif\n",
-                       FUSE_REPORT_MAX, number,
-                       !details ? ""
-                                : " %[date(0,ms)] %Tr %B %rc %ts %[var(txn.a)] %s %[var(txn.i)]"
-                                  " %[var(txn.m)] %[var(txn.j),hex] %[var(txn.u),hex]"
-                                  " %[var(txn.r),hex]");
+    chassis_buf_printf(
+        out,
+        ".if defined(FUSE_REPORTS)\n"
+        "    log fd@3 len %d format raw local0\n"
+        "    option dontlognull\n"
+        "    log-format 'request %u %%[var(txn.n),field(2,/)] %%ST %%Ta%s %%[var(txn.q)]'\n"
+        "    http-request set-log-level silent if " FUSE_SECOND_PASS "\n"
+        ".endif\n",
+        FUSE_REPORT_MAX, number,
+        !details ? ""
+                 : " %[date(0,ms)] %Tr %B %rc %ts %[var(txn.a)] %s %[var(txn.i)]"
+                   " %[var(txn.m)] %[var(txn.j),hex] %[var(txn.u),hex]"
+                   " %[var(txn.r),hex]");
     if (details) { /* the query string stays out: it may hold a secret */
         chassis_buf_append_str(
             out, "    http-request set-var(txn.m) method,concat(),bytes(0,32)\n"
@@ -49,6 +50,15 @@ void fuse_report_frontend(unsigned number, bool details, struct chassis_buf *out
                  "    http-request set-var(txn.u) path,bytes(0,1024)\n"
                  "    http-request set-var(txn.r) req.fhdr(traceparent),bytes(0,55)\n");
     }
+}
+
+/* txn.z = the target has answered. */
+void fuse_report_second_pass(struct chassis_buf *out)
+{
+    chassis_buf_append_str(out, "    http-response set-var(txn.z) int(1)\n"
+                                "    http-after-response set-header " FUSE_INSTANCE_HEADER
+                                " %s,%rc,%[var(txn.z)],%[status];%[var(txn.q)] if " FUSE_SECOND_PASS
+                                "\n");
 }
 
 static int64_t number_of(struct chassis_view word)
@@ -72,18 +82,44 @@ static struct chassis_view after(struct chassis_view text, size_t len)
                           : chassis_view("", 0);
 }
 
+/* Returns the text before the next comma, and moves past that. */
+static struct chassis_view next_field(struct chassis_view *rest)
+{
+    struct chassis_view field = up_to(*rest, ',');
+    *rest = after(*rest, field.len);
+    return field;
+}
+
+/* To the first pass, an error page of the second one is an ordinary answer. */
+static void parse_second_pass(struct chassis_view word, struct fuse_report *r)
+{
+    static const char *const flags[] = {"SH", "SC", "sH"}; /* of 502, 503 and 504 */
+    word = up_to(word, ';');
+    r->instance = next_field(&word);
+    r->retries = number_of(next_field(&word));
+    bool answered = number_of(next_field(&word)) == 1;
+    int64_t status = number_of(next_field(&word));
+    if (!answered && status >= 502 && status <= 504 &&
+        memchr(r->instance.data, ':', r->instance.len) != NULL &&
+        chassis_view_eq(r->ended, chassis_view_str("--"))) {
+        r->ended = chassis_view_str(flags[status - 502]);
+    }
+}
+
 static void parse_details(const struct chassis_view *words, struct fuse_report *r)
 {
-    bool twice = words[SECOND_PASS].len != 0;
-    struct chassis_view server = twice ? up_to(words[SECOND_PASS], ',') : words[SERVER];
     r->end_ms = number_of(words[END]);
     r->wait_ms = number_of(words[WAIT]);
     r->bytes = number_of(words[BYTES]);
-    r->retries = number_of(twice ? after(words[SECOND_PASS], server.len) : words[RETRIES]);
+    r->retries = number_of(words[RETRIES]);
     r->ended = words[ENDED];
     r->client = words[CLIENT];
     r->method = words[METHOD];
-    server = up_to(server, '-'); /* see place_of in backend.c */
+    r->instance = words[SERVER];
+    if (words[SECOND_PASS].len != 0) {
+        parse_second_pass(words[SECOND_PASS], r);
+    }
+    struct chassis_view server = up_to(r->instance, '-'); /* see place_of in backend.c */
     r->instance = up_to(server, ':').len < server.len ? server : chassis_view("", 0);
     r->host = words[HOST];
     r->path = words[PATH];
@@ -92,18 +128,21 @@ static void parse_details(const struct chassis_view *words, struct fuse_report *
 
 bool fuse_report_parse(struct chassis_view line, struct fuse_report *ret_report)
 {
-    struct chassis_view words[N_WORDS];
+    struct chassis_view words[N_WORDS + 1];
     unsigned n = 0;
-    for (; line.len != 0 && n < N_WORDS; n++) {
+    for (; line.len != 0 && n <= N_WORDS; n++) {
         words[n] = up_to(line, ' ');
         line = after(line, words[n].len);
         words[n].len = chassis_view_eq(words[n], chassis_view_str("-")) ? 0 : words[n].len;
     }
+    bool has_auth = n == END + 1 || n == N_WORDS + 1; /* not from an earlier release's HAProxy */
+    n -= has_auth;
     if ((n != END && n != N_WORDS) || !chassis_view_eq(words[MARK], chassis_view_str("request"))) {
         return false;
     }
     *ret_report = (struct fuse_report){.listener = number_of(words[LISTENER]),
                                        .route = words[ROUTE],
+                                       .auth = has_auth ? words[n] : chassis_view("", 0),
                                        .status = number_of(words[STATUS]),
                                        .duration_ms = number_of(words[DURATION]),
                                        .has_details = n == N_WORDS};
@@ -200,6 +239,9 @@ void fuse_report_print(const struct fuse_report *r, const char *listener, struct
     print_number("wait_ms", r->wait_ms, out);
     print_number("retries", r->retries, out);
     print_text("flags", r->ended, out);
+    if (r->auth.len != 0) {
+        print_text("auth", r->auth, out);
+    }
     print_text("trace_id", trace_id_of(decode(r->traceparent, room)), out);
     chassis_buf_append_str(out, "}\n");
 }

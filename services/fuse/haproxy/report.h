@@ -11,17 +11,21 @@
 #define FUSE_REPORT_PIPE "requests.pipe"
 /* For sh -c, with the pipe and then HAProxy's command as its arguments. */
 #define FUSE_REPORT_SCRIPT "[ -p \"$0\" ] && exec 3<>\"$0\" && export FUSE_REPORTS=3; exec \"$@\""
-/* Tells the first pass of a request which instance the second one chose (deadline.h). */
+/* Tells the first pass of a request what happened in the second one (deadline.h). */
 #define FUSE_INSTANCE_HEADER "x-fuse-instance"
 enum { FUSE_REPORT_MAX = 4000 }; /* bytes of a line; a pipe takes that many in one piece */
 
 /* The lines of frontend `number`. With `details`, reports have all that an access log needs. */
 void fuse_report_frontend(unsigned number, bool details, struct chassis_buf *out);
 
+/* The lines of a backend that write that header. */
+void fuse_report_second_pass(struct chassis_buf *out);
+
 /* Views point into the line. They are empty, and numbers are -1, where HAProxy had nothing. */
 struct fuse_report {
     int64_t listener, status, duration_ms;
     struct chassis_view route;
+    struct chassis_view auth; /* what came of asking the authorization server (auth.lua) */
     bool has_details;
     int64_t end_ms, wait_ms, bytes, retries;
     struct chassis_view ended, client, method, instance;

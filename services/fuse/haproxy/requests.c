@@ -27,9 +27,24 @@ enum {
     PAUSE_MS = 10,        /* between reads, so that each takes many lines */
     ASK_EVERY_MS = 5000,  /* for dropped reports, while reports come */
     ASK_TIMEOUT_MS = 200,
-    ROUTES_MAX = 998,   /* with metrics of their own; a family has 1,000 members */
-    NAMES_MAX = 100000, /* that are remembered */
+    WARN_EVERY_MS = 10000, /* of each cause of failed authorization */
+    ROUTES_MAX = 998,      /* with metrics of their own; a family has 1,000 members */
+    NAMES_MAX = 100000,    /* that are remembered */
 };
+
+/* The outcomes of auth.lua and auth.c that give 503. */
+static const struct {
+    const char *cause, *text;
+} auth_failures[] = {
+    {"timeout", "the authorization server has not answered in time"},
+    {"unreachable",
+     "the authorization server has no usable instance, or no connection to it succeeds"},
+    {"error", "the authorization server has answered with a status of 500 or more"},
+    {"invalid", "the authorization server's answer is missing, malformed or too large"},
+    {"unsupported", "HAProxy cannot ask the authorization server by gRPC, or without Lua"},
+    {"internal", "HAProxy's script has failed to ask the authorization server"},
+};
+enum { AUTH_FAILURES = sizeof auth_failures / sizeof *auth_failures };
 
 struct route_metrics {
     struct chassis_counter *requests, *client_errors, *errors;
@@ -50,7 +65,8 @@ struct fuse_requests {
     struct route_metrics routes[ROUTES_MAX + 2];
     struct access_log *logs; /* by listener */
     bool overrun;            /* at the last read */
-    struct chassis_counter *overruns, *drops;
+    struct chassis_counter *overruns, *drops, *auth_failures[AUTH_FAILURES];
+    uint64_t quiet_until_ns[AUTH_FAILURES];
     char socket[PATH_MAX];    /* HAProxy's runtime socket */
     uint64_t worker, dropped; /* as it last said */
 };
@@ -98,6 +114,27 @@ static void count(struct fuse_requests *q, const struct fuse_report *report)
     chassis_counter_add(m->requests, 1);
 }
 
+static void count_auth(struct fuse_requests *q, const struct fuse_report *report)
+{
+    unsigned i = 0;
+    while (i < AUTH_FAILURES &&
+           !chassis_view_eq(report->auth, chassis_view_str(auth_failures[i].cause))) {
+        i++;
+    }
+    if (i == AUTH_FAILURES) {
+        return;
+    }
+    uint64_t now_ns = chassis_os_monotonic_ns();
+    if (now_ns >= q->quiet_until_ns[i]) {
+        char route[FUSE_NAME_MAX + 1];
+        snprintf(route, sizeof route, "%.*s", CHASSIS_VIEW_ARG(report->route));
+        q->quiet_until_ns[i] = now_ns + WARN_EVERY_MS * CHASSIS_NS_PER_MS;
+        chassis_log_warn(q->log, auth_failures[i].text, chassis_f_str("route", route),
+                         chassis_f_str("cause", auth_failures[i].cause));
+    }
+    chassis_counter_add(q->auth_failures[i], 1);
+}
+
 /* ---- reading ---- */
 
 static void take_line(struct fuse_requests *q, struct chassis_view line)
@@ -107,6 +144,7 @@ static void take_line(struct fuse_requests *q, struct chassis_view line)
         return;
     }
     count(q, &report);
+    count_auth(q, &report);
     if (report.has_details && report.listener >= 0 && report.listener < q->statics->n_listeners &&
         q->logs[report.listener].file != NULL) {
         fuse_report_print(&report, q->statics->listeners[report.listener].name,
@@ -237,6 +275,12 @@ int fuse_requests_open(const char *directory, const struct fuse_statics *statics
                         "Times that HAProxy's reports of requests may have been lost.", NULL, 0);
     q->drops = chassis_counter("fuse_haproxy_reports_dropped_total",
                                "Requests that HAProxy could not report.", NULL, 0);
+    for (unsigned i = 0; i < AUTH_FAILURES; i++) {
+        q->auth_failures[i] =
+            chassis_counter("fuse_auth_failures_total",
+                            "Requests that got 503 because their authorization server failed.",
+                            &(struct chassis_label){"cause", auth_failures[i].cause}, 1);
+    }
     snprintf(q->socket, sizeof q->socket, "%s/" FUSE_PLAN_RUNTIME_SOCKET, directory);
     int rc = open_pipe(q, directory, err);
     rc = rc == 0 ? open_logs(q, group, err) : rc;

@@ -162,6 +162,16 @@ void fuse_quarantine_add(struct fuse_group *group, const struct fuse_entry *reje
     store(xds, q->group, q->route, chassis_buf_view(&q->record));
 }
 
+void fuse_xds_refused(struct fuse_xds *xds, const char *group_name,
+                      const struct fuse_entry *rejected, const struct fuse_entry *instead,
+                      const char *proxy, const char *words)
+{
+    struct fuse_group *group = fuse_group_get(xds, group_name);
+    fuse_nack_leave(group, rejected->route->name);
+    fuse_group_override(group, rejected->route->name, instead);
+    fuse_quarantine_add(group, rejected, instead, proxy, words);
+}
+
 static void release(struct quarantine *q, bool remove)
 {
     struct fuse_xds *xds = q->xds;

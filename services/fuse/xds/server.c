@@ -165,9 +165,19 @@ void fuse_xds_fetched(struct fuse_xds *xds)
     xds->n_fetching--;
     if (xds->closing) {
         free_when_idle(xds);
-    } else if (xds->ready_wanted && !xds->ready && xds->n_fetching == 0) {
+        return;
+    }
+    if (xds->ready_wanted && !xds->ready && xds->n_fetching == 0) {
         become_ready(xds);
     }
+    if (xds->n_fetching == 0 && xds->options.snapshot_changed != NULL) {
+        xds->options.snapshot_changed(xds->options.snapshot_data, NULL);
+    }
+}
+
+bool fuse_xds_is_fetching(const struct fuse_xds *xds)
+{
+    return xds->n_fetching != 0;
 }
 
 /* ---- lifecycle ---- */

@@ -31,7 +31,7 @@ struct fuse_xds_options {
     void *wall_data;
     unsigned proxies_max; /* 0 = 10,000 */
     /* Called when a snapshot from fuse_xds_snapshot changes without a change of the model: a route
-     * is withheld or released. May be NULL. */
+     * is withheld or released. `group` is NULL when the last fetch has ended. May be NULL. */
     void (*snapshot_changed)(void *data, const char *group);
     void *snapshot_data;
 };
@@ -45,6 +45,12 @@ void fuse_xds_statics_changed(struct fuse_xds *xds);
 /* Applies a quarantine record from Blueprint. An empty record releases the route. */
 void fuse_xds_quarantine(struct fuse_xds *xds, const char *group, const char *route,
                          struct chassis_view record);
+/* Quarantines the newest version of a route, which a proxy without xDS has refused. The group gets
+ * `instead`, which may be NULL, at once. The group's snapshot must come from fuse_xds_snapshot. */
+void fuse_xds_refused(struct fuse_xds *xds, const char *group, const struct fuse_entry *rejected,
+                      const struct fuse_entry *instead, const char *proxy, const char *words);
+/* True while the replacement of a quarantined route is fetched. Its group lacks the route meanwhile. */
+bool fuse_xds_is_fetching(const struct fuse_xds *xds);
 /* Quarantines of a route, for GetRoute; views live until the next change. */
 void fuse_xds_each_quarantine(const struct fuse_xds *xds, const char *route,
                               void (*each)(struct chassis_view record, void *data), void *data);

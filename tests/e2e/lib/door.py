@@ -1,5 +1,6 @@
 """An entry port with a web server behind it."""
 import json
+import os
 import threading
 from http.client import HTTPConnection, HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -7,6 +8,11 @@ from urllib.parse import parse_qs, urlsplit
 
 from e2e import Failed, dctl, wait_for
 from processes import free_port, http
+
+
+def use_one_processor():
+    """HAProxy then has one thread. With several, it may drop a report on a busy machine."""
+    os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
 
 
 class Web:

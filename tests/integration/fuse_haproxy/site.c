@@ -25,7 +25,8 @@ static int64_t wall_ns(void *data)
     return chassis_wall_ns(chassis_clock_posix());
 }
 
-static void on_quarantine(const struct fuse_entry *entry, const char *text, void *data)
+static void on_quarantine(const struct fuse_entry *entry, const struct fuse_entry *accepted,
+                          const char *text, void *data)
 {
     site.n_quarantined++;
     snprintf(site.quarantined, sizeof site.quarantined, "%s", entry->route->name);

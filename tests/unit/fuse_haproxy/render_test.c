@@ -271,6 +271,27 @@ static void ten_thousand_routes_need_no_rule_and_share_their_pools(void **state)
     assert_lacks(text, "-m str !");
 }
 
+static void a_request_of_a_split_is_not_tried_against_the_others(void **state)
+{
+    struct fuse_target targets[] = {{.service = "a", .weight = 1}, {.service = "b", .weight = 3}};
+    size_t lines[2] = {0};
+    for (unsigned i = 0; i < 100; i++) {
+        struct fuse_route *split =
+            fuse_route_new(&(struct fuse_route){.name = test_printf("r%u", i),
+                                                .path = test_printf("/%u", i),
+                                                .targets = targets,
+                                                .n_targets = 2,
+                                                .strict_weights = true});
+        fuse_model_put_route(model, split, i + 1, i + 1, 0, "");
+        fuse_route_unref(split);
+        for (const char *at = i % 99 == 0 ? render() : ""; *at != '\0'; at++) {
+            lines[i != 0] += *at == '\n';
+        }
+    }
+    assert_int_equal(lines[0], lines[1]);
+    assert_contains(file_of("splits-"), "s-100 250000/p-a.");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +304,7 @@ int main(void)
         T(a_share_is_the_weight_divided_by_the_instances),
         T(only_listeners_of_the_group_and_with_their_certificate_are_there),
         T(connections_are_limited_whatever_the_machine_allows),
+        T(a_request_of_a_split_is_not_tried_against_the_others),
         T(ten_thousand_routes_need_no_rule_and_share_their_pools),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

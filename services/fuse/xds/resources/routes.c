@@ -271,10 +271,43 @@ static void append_redirect_to_https(struct building *b)
     chassis_arena_fini(&arena);
 }
 
+static void refuse_prefix(const char *prefix, void *data)
+{
+    ROUTE(RouteMatch) match = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__INIT;
+    match.path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_PREFIX;
+    match.prefix = fuse_message_text(prefix);
+    append_refusal(data, &match);
+}
+
+static bool refuse_spellings(const struct fuse_entry *entry, void *data)
+{
+    fuse_ambiguous_each_spelling(entry->route, refuse_prefix, data);
+    return true;
+}
+
+/* RE2 cannot name a byte that is no UTF-8, so the expression is for the other paths. */
+static void refuse_malformed(struct building *b)
+{
+    struct chassis_arena arena;
+    chassis_arena_init(&arena, NULL, 0, 0);
+    ROUTE(RouteMatch) match = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__INIT;
+    match.path_specifier_case = ENVOY__CONFIG__ROUTE__V3__ROUTE_MATCH__PATH_SPECIFIER_PREFIX;
+    match.prefix = fuse_message_text("/");
+    fuse_match_exclude(&match, ":path", FUSE_WELL_FORMED, &arena);
+    append_refusal(b, &match);
+    chassis_arena_fini(&arena);
+}
+
 static void append_candidates(struct building *b, const char *host, const char *listener)
 {
-    if (fuse_ambiguous_is_refused(b->source->snapshot, host, listener)) {
+    enum fuse_strictness strictness = fuse_ambiguous_of_host(b->source->snapshot, host, listener);
+    if (strictness != FUSE_REFUSES_NOTHING) {
         refuse_paths(b, "\\C*" FUSE_AMBIGUOUS "\\C*");
+        refuse_malformed(b);
+        fuse_snapshot_each_candidate(b->source->snapshot, host, listener, refuse_spellings, b);
+    }
+    if (strictness == FUSE_REFUSES_ESCAPES) {
+        refuse_paths(b, "\\C*%\\C*");
     }
     fuse_snapshot_each_candidate(b->source->snapshot, host, listener, append_entry, b);
 }
