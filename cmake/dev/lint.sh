@@ -36,8 +36,11 @@ lint_javascript() {
             --module nodenext --types node "${typed[@]}")
 }
 
+# One setting of the macros for each file. DRAFT_ALL=1 tries the others too.
 lint_cppcheck() {
-    cppcheck --quiet --error-exitcode=1 --inline-suppr --std=c11 --enable=warning,portability \
+    local configurations=(--max-configs=1 --suppress=toomanyconfigs)
+    [ "${DRAFT_ALL:-0}" = 0 ] || configurations=()
+    cppcheck "${configurations[@]}" --quiet --error-exitcode=1 --inline-suppr --std=c11 --enable=warning,portability \
         --suppress=missingIncludeSystem --suppressions-list=tests/lint/cppcheck.txt -j "$jobs" \
         -I chassis/include -I chassis -I services chassis services tools examples
 }

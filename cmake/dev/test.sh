@@ -6,6 +6,7 @@
 test_reports=()  # ctest's JUnit files
 scripts_passed=0 # tests that ctest does not list
 scripts_failed=0
+sanitized=sanitized # the label of the end-to-end tests that run under ASan
 
 # ctest's output, shortened: one line per test; the output of failing tests in full.
 ctest_filter() {
@@ -55,7 +56,7 @@ test_report() {
 test_in() {
     local options=()
     case $1 in
-    asan) options=(-L '^(unit|fuzz|integration|sim|sanitized)$' -E '^sim/.*planted$') ;;
+    asan) options=(-L "^(unit|fuzz|integration|sim|$sanitized)\$" -E '^sim/.*planted$') ;;
     tsan) options=(-L '^(unit|integration)$') ;;
     esac
     [ -z "${2:-}" ] || options+=(-R "$2")
@@ -99,7 +100,7 @@ cmd_test() {
         case $1 in
         --asan | --tsan) presets=("${1#--}") ;;
         --foreign) foreign=1 ;;
-        --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 ;;
+        --ci) presets=(release asan) foreign=1 DRAFT_REBUILD=1 sanitized=sanitized-in-ci ;;
         --all) presets=(release asan tsan) foreign=1 DRAFT_REBUILD=1 DRAFT_ALL=1 ;;
         --board | --debian13) special=${1#--} ;;
         --packages) usage_error "test: --packages goes alone" ;;

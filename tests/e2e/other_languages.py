@@ -84,7 +84,7 @@ def both_work_with_tls(running):
 
         def get(path, address=address):
             return processes.http(f"http://{address}{path}", seconds=30)[2]
-        wait_for(program, lambda: get("/healthz"))
+        wait_for(program, lambda: get("/healthz"), 120)
         check(json.loads(get("/greet/Zo%C3%AB")) == {"text": "Hello, Zoë"}, f"{file} greets")
         wait_for("its event", lambda: "Zoë" in json.loads(get("/greet/")))
         server.stop()

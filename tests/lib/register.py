@@ -26,6 +26,11 @@ SANITIZED = re.compile(r"(dra(co|si)|entry)_.*|catalyst_(engines|engine_access|r
                        r"|contracts?_.*|example_shop|history|project_watch"
                        r"|console_(calls|access)|sql(_.*)?|status|tracing|typed_records|members"
                        r"|catalyst_(cluster|recover|repair)|recover")
+# Those of them that do so in CI: some of each service, the console and dctl.
+SANITIZED_IN_CI = re.compile(r"access|backup|blueprint_dns|history|members|catalyst_(engines|troubles|gaps)"
+                             r"|entry_tls|gateway_api|draco_(executions|cluster|rest|catalog|moments)"
+                             r"|drasi_(rest|postgres|sql|dctl|limits)|console_calls|status|dctl(_events)?"
+                             r"|contract|rest|rules|tokens|cache|sql_statements|tracing|typed_records")
 # Of a program that writes to the test's own output.
 SANITIZER_REPORT = "==ERROR: [A-Za-z]+Sanitizer;[0-9]: runtime error: "
 
@@ -65,8 +70,10 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
         argv = ["sh", "-c", "echo skipped: needs --all && exit 77"]
     elif file.stem.startswith("foreign_") and not FOREIGN:
         argv = ["sh", "-c", "echo skipped: needs --foreign && exit 77"]
-    sanitized = SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks
-    properties = {"LABELS": "e2e;sanitized" if sanitized else "e2e", "ENVIRONMENT": environment,
+    labels = "e2e"
+    if SANITIZED.fullmatch(file.stem) and "release_only" not in case.marks:
+        labels += ";sanitized" + (";sanitized-in-ci" if SANITIZED_IN_CI.fullmatch(file.stem) else "")
+    properties = {"LABELS": labels, "ENVIRONMENT": environment,
                   "TIMEOUT": TIMEOUT_S, "SKIP_RETURN_CODE": 77, "RUN_SERIAL": "alone" in case.marks,
                   "PROCESSORS": 3 if "heavy" in case.marks else 1,
                   "FAIL_REGULAR_EXPRESSION": SANITIZER_REPORT}
