@@ -6,7 +6,7 @@ target_include_directories(console_traces PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(console_traces PRIVATE draft_options PUBLIC chassis_rpc draft_proto_process)
 
 # A library, so that tests link the very same objects.
-add_library(console_rules STATIC sessions/browser.c sessions/model.c targets/redact.c)
+add_library(console_rules STATIC sessions/browser.c sessions/model.c targets/described.c targets/redact.c)
 target_include_directories(console_rules PUBLIC ${PROJECT_SOURCE_DIR}/services)
 target_link_libraries(console_rules PRIVATE draft_options PUBLIC chassis_rpc)
 

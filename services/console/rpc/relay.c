@@ -10,6 +10,7 @@
  */
 #include "base/wire.h"
 #include "console/rpc/caller.h"
+#include "console/targets/described.h"
 #include "console/targets/plan.h"
 #include "console/targets/redact.h"
 #include "http/connect.h"
@@ -31,6 +32,7 @@ struct relay {
     uint64_t deadline_ns;       /* UINT64_MAX = none */
     bool enveloped;
     bool any_as_bytes; /* JSON leaves out the fields that the descriptors lack */
+    bool whole_json;   /* an answer with such fields is an error */
 
     enum relay_state state;
     size_t at; /* in plan.targets */
@@ -105,6 +107,7 @@ static int read_headers(struct relay *r, struct chassis_error *err)
     ms = timeout != NULL ? ms : UNARY_MS;
     r->enveloped = form.stream;
     r->any_as_bytes = chassis_call_metadata(r->call, "draft-any-as-bytes") != NULL;
+    r->whole_json = chassis_call_metadata(r->call, "draft-whole-json") != NULL;
     r->deadline_ns = timeout == NULL && form.stream
                          ? UINT64_MAX
                          : chassis_os_monotonic_ns() + ms * CHASSIS_NS_PER_MS;
@@ -217,13 +220,14 @@ static int print_message(struct relay *r, struct chassis_view encoded, struct ch
         console_redact(r->plan.method.response, encoded, r->plan.types, &redacted);
         encoded = chassis_buf_view(&redacted);
     }
-    int rc = chassis_json_print_bytes(r->plan.method.response, encoded,
-                                      r->any_as_bytes ? NULL : r->plan.types, out, &r->error);
-    chassis_buf_fini(&redacted);
-    if (rc != 0) {
+    const ProtobufCMessageDescriptor *type = r->plan.method.response;
+    const struct chassis_type_registry *types = r->any_as_bytes ? NULL : r->plan.types;
+    int rc = r->whole_json ? console_check_described(type, encoded, types, &r->error) : 0;
+    if (rc == 0 && (rc = chassis_json_print_bytes(type, encoded, types, out, &r->error)) != 0) {
         r->error.code = CHASSIS_INTERNAL;
         chassis_error_wrap(&r->error, "the answer of '%s'", r->plan.method.path);
     }
+    chassis_buf_fini(&redacted);
     return rc;
 }
 

@@ -3,6 +3,7 @@
 
 #include "console/sessions/browser.h"
 #include "console/sessions/model.h"
+#include "console/targets/described.h"
 #include "console/targets/redact.h"
 #include "core/message_broker/actors/v1/actors.pb-c.h"
 #include "core/registry/key_value/v1/key_value.pb-c.h"
@@ -150,6 +151,32 @@ static void viewers_see_no_keys_and_all_else(void **state)
     assert_contains(shown(event, change_of("shop.v1.Limit")), "the record");
 }
 
+/* Of a list whose record is a Timestamp, or of an unknown type. */
+static int check_record(const char *type, const char *base64)
+{
+    const ProtobufCMessageDescriptor *list =
+        &core__registry__key_value__v1__list_response__descriptor;
+    struct chassis_buf *encoded = test_buf();
+    const char *json = test_json("{'values':{'a':{'@type':'x/%s','@bytes':'%s'}}}", type, base64);
+    assert_ok(chassis_json_parse_bytes(list, V(json), NULL, false, test_arena(), encoded, &err));
+    return console_check_described(list, chassis_buf_view(encoded), NULL, &err);
+}
+
+static void a_field_that_json_would_lose_is_named(void **state)
+{
+    assert_ok(check_record("google.protobuf.Timestamp", ""));
+    assert_ok(check_record("google.protobuf.Timestamp", "CAEQAg=="));
+    assert_ok(check_record("no.Message", "eAE="));
+    assert_int_equal(check_record("google.protobuf.Timestamp", "CAF4AQ=="),
+                     CHASSIS_FAILED_PRECONDITION);
+    assert_contains(err.text, "field 15 of 'google.protobuf.Timestamp'");
+    assert_int_equal(check_record("google.protobuf.Timestamp", "EgFh"), /* a string for a number */
+                     CHASSIS_FAILED_PRECONDITION);
+    assert_contains(err.text, "field 2 of");
+    assert_int_equal(check_record("google.protobuf.Timestamp", "e3w="), /* a group */
+                     CHASSIS_FAILED_PRECONDITION);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -158,6 +185,7 @@ int main(void)
         cmocka_unit_test(an_actor_survives_its_header),
         cmocka_unit_test(headers_tell_foreign_pages_and_names),
         cmocka_unit_test(viewers_see_no_keys_and_all_else),
+        cmocka_unit_test(a_field_that_json_would_lose_is_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,8 @@
 // One record: its versions, their differences, and the changes that a person can make.
 import { HISTORY, KEY_VALUE } from "../platform.js";
-import { call, codeOf } from "../rpc.js";
+import { call, codeOf, reason, unless } from "../rpc.js";
 import { action, address, big, button, code, count, dctl, difference, empty, h, heading, input, link, loaded, notice, page, Pages,
-  sameWithDctl, section, select, state, table, time } from "../ui.js";
+  redraw, sameWithDctl, section, select, state, table, time } from "../ui.js";
 import { BYTES, kindName, kindOptions, kindTitle, recordAddress, ROUTE, setCommand, TEXT, textOf, valueOf } from "./values.js";
 
 /** @typedef {{revision: string, version?: string, time?: string, actor?: string}} Meta */
@@ -73,6 +73,22 @@ export function create(kind, key) {
   };
 }
 
+/**
+ * Throws unless the text of a version has all its fields. Saving the text would remove the others.
+ * @param {Subject} subject @param {Version} version
+ */
+async function checkWhole({ kind, key }, { meta, text }) {
+  const stored = await call("blueprint", `${KEY_VALUE}/Get`, { key, value: { "@type": kind } }, undefined, { "draft-whole-json": "1" })
+    .catch(unless("not_found")).catch((error) => {
+      throw codeOf(error) !== "failed_precondition" ? error
+        : new Error(`This record cannot be edited here: ${reason(error)}. Saving it as JSON would remove that data, also with dctl. ` +
+          "Change it with a program that knows the whole type.", { cause: error });
+    });
+  if (stored?.meta.revision === meta.revision && textOf(stored.value) !== text) {
+    throw new Error("The description of this type has changed since the record was loaded. Close this dialog and edit it again.");
+  }
+}
+
 /** @param {Subject} subject @returns {Action} */
 function edit(subject) {
   const { kind, key } = subject;
@@ -81,12 +97,20 @@ function edit(subject) {
   // A text area knows only LF.
   const crlf = typed.includes("\r\n") && !/(?<!\r)\n/.test(typed);
   const text = () => crlf ? typed.replace(/\r?\n/g, "\r\n") : typed;
+  let warning = "";
+  const early = checkWhole(subject, base).catch((error) => warning = reason(error)).then(redraw);
   return {
     title: `Edit ${key}`, verb: "Save",
-    body: () => [editor(kind, typed, (value) => typed = value), newer(subject, base, () => base = subject.newest()),
-      text() !== base.text && difference(base.text, text())],
+    body: () => [warning && notice("warn", warning), editor(kind, typed, (value) => typed = value),
+      newer(subject, base, () => base = subject.newest()), text() !== base.text && difference(base.text, text())],
     command: () => setCommand(kind, key, text(), expected(base)),
-    run: async () => `${key} is at version ${count((await write("Set", key, valueOf(kind, text()), expected(base))).meta.version)}.`,
+    async run() {
+      const [from, value] = [base, valueOf(kind, text())];
+      await early;
+      warning = "";
+      await checkWhole(subject, from);
+      return `${key} is at version ${count((await write("Set", key, value, expected(from))).meta.version)}.`;
+    },
   };
 }
 
