@@ -29,29 +29,40 @@ function diffTable({ changes = [] }) {
   });
 }
 
-/** @param {string} name @param {string} toVersion @returns {Action} */
-function rollBack(name, toVersion) {
+/** @param {Version} theirs @param {() => unknown} accept @returns {Child} */
+function conflict({ actor, change, version, time: when }, accept) {
+  return h("div.newer", {}, notice("warn", h("strong", {}, `${clip(actor ?? "Somebody", 100)} has ${change === "DELETED" ? "deleted" : "changed"} the route`),
+    ` in v${version}, at `, time(when), ". ", button(`Compare with v${version} instead`, accept, { class: "link" })));
+}
+
+/** @param {string} name @param {string} toVersion @param {Version} newest that the screen shows @returns {Action} */
+function rollBack(name, toVersion, newest) {
   /** @type {Child} */
-  let preview = empty("Loading the differences…");
-  /** @returns {Promise<Version>} */
-  const readNewest = async () => (await routing("History", { name, limit: 1 })).versions[0];
-  const base = readNewest();
-  base
-    .then((newest) => newest.change === "DELETED" ? h("p", {}, "The route is deleted now, and comes back.")
-      : routing("Diff", { name, fromVersion: newest.version, toVersion }).then(diffTable))
-    .catch((error) => notice("warn", reason(error)))
-    .then((shown) => {
-      preview = shown;
-      redraw();
-    });
+  let preview;
+  let base = newest;
+  /** @type {Version | undefined} what somebody else has made of the route since `base` */
+  let theirs;
+  const expected = () => base.change === "DELETED" ? "0" : base.version;
+  /** @param {Version} from */
+  async function startFrom(from) {
+    [base, theirs, preview] = [from, undefined, empty("Loading the differences…")];
+    preview = from.change === "DELETED" ? h("p", {}, "The route is deleted now, and comes back.")
+      : await routing("Diff", { name, fromVersion: from.version, toVersion }).then(diffTable, (error) => notice("warn", reason(error)));
+    redraw();
+  }
+  startFrom(newest);
   return {
     title: `Roll ${name} back to v${toVersion}`,
     verb: "Roll back",
-    body: () => [h("p", {}, `The content of v${toVersion} becomes a new version, which all proxies get.`), h("div", {}, preview)],
-    command: dctl("routes rollback", [name, toVersion]),
+    body: () => [h("p", {}, `The content of v${toVersion} becomes a new version, which all proxies get.`), h("div", {}, preview),
+      theirs && conflict(theirs, startFrom.bind(null, theirs))],
+    command: () => dctl("routes rollback", [name, toVersion], { expect: expected() }),
     async run() {
-      if ((await base).version !== (await readNewest()).version) throw new Error("Nothing was changed: somebody else changed the route first.");
-      const { version, problems = [] } = await routing("Rollback", { name, toVersion });
+      const { version, problems = [] } = await routing("Rollback", { name, toVersion, expectedVersion: expected() }).catch(async (error) => {
+        if (codeOf(error) !== "aborted") throw error;
+        theirs = (await routing("History", { name, limit: 1 }).catch(() => {}))?.versions[0];
+        throw new Error("Nothing was changed: somebody else changed the route first.", { cause: error });
+      });
       if (!version) throw new Error(problems.map(problemText).join("\n"));
       return `Route ${name} is rolled back, as v${version}.`;
     },
@@ -65,7 +76,7 @@ function deleteRoute({ route: { name }, version }) {
     verb: "Delete",
     name,
     body: () => h("p", {}, "Its requests go to the next route that matches, or get 404. Its versions stay, so it can be brought back."),
-    command: dctl("routes delete", [name]),
+    command: dctl("routes delete", [name], { expect: version }),
     async run() {
       const answer = await networking("DeleteRoute", { name, expectedVersion: version });
       if (answer.code !== "DELETE_ROUTE_OK") throw new Error("Fuse did not delete the route.");
@@ -112,7 +123,7 @@ export function editRoute(current) {
 /** @param {RouteState} current @param {Version[]} versions @returns {Child} */
 function quarantineNotices({ route, quarantines = [] }, versions) {
   const before = versions.slice(1).find(({ change }) => change !== "DELETED")?.version;
-  const offer = (/** @type {string | undefined} */ to) => to && action(`Roll back to v${to}`, () => rollBack(route.name, to));
+  const offer = (/** @type {string | undefined} */ to) => to && action(`Roll back to v${to}`, () => rollBack(route.name, to, versions[0]));
   return quarantines.map(({ group, version, instead, proxy = "", text = "", time: since }) => notice("bad",
     h("strong", {}, `v${version} is quarantined`, group && ` for the group ${clip(group, 100)}`), " since ", time(since), ". ",
     route.externalAuth ? "These proxies answer its requests with 503, because it has an authorization server."
@@ -157,7 +168,7 @@ function describeHistory(view, name, versions, diff) {
         ["Time", (version) => time(version.time)],
         ["Change", (version) => [whatOf(version), version.actor && h("span.soft", {}, ` by ${clip(version.actor, 100)}`)], "wide"],
         ["Actions", ({ version, change }) => version !== versions[0].version && change !== "DELETED" &&
-          action("Roll back", () => rollBack(name, version), { "aria-label": `Roll back to v${version}` }), "actions"],
+          action("Roll back", () => rollBack(name, version, versions[0]), { "aria-label": `Roll back to v${version}` }), "actions"],
       ],
     })),
     section("Differences", { actions: diff && [select("From", from, options, (version) => view.set({ from: version, to })),
