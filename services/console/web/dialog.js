@@ -18,6 +18,7 @@ export function openDialog(title, body, kind = "") {
   closeDialog();
   current = { title, body, kind, id: ++opened };
   drawNow();
+  for (const area of element().querySelectorAll("textarea")) area.setSelectionRange(0, 0); // else it shows its end
   element().showModal();
 }
 

@@ -226,7 +226,7 @@ async function copy(event, text) {
 
 /** A command line with a button that copies it. @param {string} text from `dctl()` */
 export function command(text) {
-  const words = clip(text, 2000).split(/(?<= )(--[\w-]{1,24})/).map((part, i) => i % 2 ? h("span.nowrap", {}, part) : part);
+  const words = clip(text, 2000).split(/(?<= )(--?[a-z][\w-]{0,24})/).map((part, i) => i % 2 ? h("span.nowrap", {}, part) : part);
   return h("div.command", {}, h("code", {}, words),
     button("Copy", (event) => copy(event, text), { class: "quiet", "aria-label": `Copy: ${clip(text, 80)}` }));
 }

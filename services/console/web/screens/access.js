@@ -16,9 +16,11 @@ const BUILT_IN = new Map([["operator", "everything"], ["viewer", "everything tha
 
 const moment = (/** @type {string | undefined} */ seconds) => time(new Date(1000 * Number(seconds)));
 
-/** @param {Permission} permission */
-function permissionText({ right, pattern, type }) {
-  return h("div", {}, right.toLowerCase().replace("_", " "), " ", h("span.mono", {}, pattern), type && h("span.note", {}, ` of type ${type}`));
+/** One line for each right. @param {Permission[]} permissions */
+function permissionLines(permissions) {
+  return [...new Set(permissions.map(({ right }) => right))].map((right) => h("div", {}, right.toLowerCase().replace("_", " "), " ",
+    permissions.filter((one) => one.right === right).map(({ pattern, type }, i) =>
+      [i > 0 && ", ", h("span.mono", {}, pattern), type && h("span.note", {}, ` of type ${type}`)])));
 }
 
 /** @param {string | undefined} mode */
@@ -38,7 +40,7 @@ function rolesCard({ permissions = [], bindings = [] }) {
     label: "Roles", rows: [...new Set([...BUILT_IN.keys(), ...yours, ...names])], key: (role) => role,
     columns: [
       ["Role", (role) => [h("strong", {}, role), " ", BUILT_IN.has(role) && h("span.tag", {}, "built in")]],
-      ["May", (role) => BUILT_IN.get(role) ?? (of(permissions, role).length > 0 ? of(permissions, role).map(permissionText) : "nothing")],
+      ["May", (role) => BUILT_IN.get(role) ?? (of(permissions, role).length > 0 ? permissionLines(of(permissions, role)) : "nothing")],
       ["Callers", (role) => of(bindings, role).length > 0 ? of(bindings, role).map(({ caller }) => h("div", {}, caller)) : NONE, "mono"],
     ],
   }));
@@ -66,11 +68,11 @@ function open(view) {
       findingsAt("#/access"),
       loaded(rules, ({ rules: current = {} }) => [
         modeNotice(mode),
-        section("Refusals", { note: "of what the rules still do not allow" }, loaded(refusals, ({ denials = [], full }) => [
+        section("Refusals", { note: "that the present rules would repeat" }, loaded(refusals, ({ denials = [], full }) => [
           full && notice("warn", "No more refusals are remembered until these are cleared."),
           table({
             label: "Refusals", rows: denials, key: (one) => `${one.caller} ${one.right} ${one.pattern} ${one.type}`, empty: "Nobody was refused.", pageRows: 10,
-            columns: [["Caller", (one) => one.caller, "mono"], ["Wanted to", (one) => [permissionText(one), h("div.note", {}, `at ${one.service}, `, moment(one.timeS))]],
+            columns: [["Caller", (one) => one.caller, "mono"], ["Wanted to", (one) => [permissionLines([one]), h("div.note", {}, `at ${one.service}, `, moment(one.timeS))]],
               ["To allow it", (one) => one.commands?.map(command), "commands"]],
           })])),
         rolesCard(current), tokensCard(current.tokens ?? []), changes.describe()]),

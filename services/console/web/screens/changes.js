@@ -66,7 +66,7 @@ export function changeLines(changes) {
     key: `revision ${first.revision}`, timeNs: first.timeNs, actor: actorOf(first),
     what: () => [[first, ...others].slice(0, NAMED_PER_REVISION).map((change) => h("div", {}, sentence(change))),
       others.length >= NAMED_PER_REVISION && h("div.note", {}, `and ${count(others.length + 1 - NAMED_PER_REVISION)} more`)],
-    details: () => first.reason || (others.length === 0 && first.what === "set" && first.version !== "1" && h("span.mono", {}, summaryOf(first))),
+    details: () => (!OWN_REASONS.includes(first.reason ?? "") && first.reason) || (others.length === 0 && first.what === "set" && first.version !== "1" && h("span.mono", {}, summaryOf(first))),
   }));
 }
 

@@ -67,7 +67,7 @@ function openRequests({ view, target }) {
     columns: [
       ["Method", (span) => [link(address(["traces", toHex(span.traceId)]), span.name?.replace(/^(Recv|Sent|Attempt)\./, "")), " ",
         span.kind !== SERVER_SPAN && h("span.tag", {}, span.kind === "SPAN_KIND_CLIENT" ? "outgoing" : "internal"), " ",
-        attempt(span) && h("span.tag", {}, `attempt ${attempt(span)}`)], "wide"],
+        span.name?.startsWith("Attempt.") && h("span.tag", {}, `attempt ${attempt(span) ?? 1}`)], "wide"],
       ["Result", (span) => span.status?.code === "STATUS_CODE_ERROR" ? state("bad", span.status.message ?? "failed") : state("ok", "OK"), "fit"],
       ["Duration", (span) => duration(big(span.endTimeUnixNano) - big(span.startTimeUnixNano)), "number"],
       ["Time", (span) => time(span.startTimeUnixNano, true), "soft number"],
@@ -75,12 +75,27 @@ function openRequests({ view, target }) {
   })));
 }
 
+const isName = (/** @type {string} */ target) => /^[\w.-]+$/.test(target);
+
+/** Named services come first. Clients that are given the same address share a row, unless one of them avoids it. @param {Message[]} endpoints */
+function callRows(endpoints) {
+  /** @type {Map<string, Message>} */
+  const rows = new Map();
+  for (const one of endpoints) {
+    const target = isName(one.target) ? one.target : "";
+    const key = `${target} ${one.address} ${one.reason}`;
+    const { inFlight = 0, latencyNs = 0 } = rows.get(key) ?? {};
+    rows.set(key, { ...one, key, target, inFlight: inFlight + (one.inFlight ?? 0), latencyNs: Math.max(latencyNs, Number(one.latencyNs ?? 0)) });
+  }
+  return [...rows.values()].sort((a, b) => Number(!a.target) - Number(!b.target) || a.key.localeCompare(b.key));
+}
+
 /** @param {Subject} subject */
 function openCalls(subject) {
   return () => section("Calls to", { note: "the instances that its clients know" }, whilePresent(subject, ({ endpoints = [], nowNs }) => table({
-    label: "Calls to", rows: /** @type {Message[]} */ (endpoints), key: (one) => `${one.target} ${one.address}`, empty: "It calls no other service.",
+    label: "Calls to", rows: callRows(endpoints), key: (one) => one.key, empty: "It calls no other service.",
     columns: [
-      ["Service", (one) => /^[\w.-]+$/.test(one.target) ? link(address(["services", one.target]), one.target) : one.target],
+      ["Service", (one) => one.target ? link(address(["services", one.target]), one.target) : h("span.soft", {}, "by address")],
       ["Address", (one) => one.address, "mono"],
       ["State", (one) => big(one.outUntilNs) > big(nowNs) ? state("warn", `ejected for ${duration(big(one.outUntilNs) - big(nowNs))}: ${one.reason}`)
         : one.reason ? state("warn", one.reason) : state("ok", "in use")],

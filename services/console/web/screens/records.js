@@ -5,7 +5,7 @@ import { action, address, button, count, dctl, h, heading, input, link, liveness
   table, time, toDate } from "../ui.js";
 import { changesCard } from "./changes.js";
 import { create, followChanges, openRecord } from "./record.js";
-import { kindName, kindOf, kindOptions, kindTitle, preview, recordAddress, TEXT } from "./values.js";
+import { kindName, kindOf, kindOptions, kindTitle, preview, recordAddress, ROUTE, ROUTE_VERSION, TEXT } from "./values.js";
 
 /** @typedef {import("../ui.js").View} View */
 /** @typedef {{typeUrl: string, records?: string}} Kind */
@@ -89,7 +89,8 @@ function openList(view, kind) {
 async function search(keyPrefix) {
   /** @type {{kinds?: Kind[]}} */
   const { kinds = [] } = await call("blueprint", `${HISTORY}/Kinds`, { stale: true });
-  const largest = kinds.filter((kind) => kind.records).sort((a, b) => Number(b.records) - Number(a.records)).slice(0, KINDS_SEARCHED);
+  const largest = kinds.filter((kind) => kind.records && ![ROUTE, ROUTE_VERSION].includes(kind.typeUrl)) // Routes finds these
+    .sort((a, b) => Number(b.records) - Number(a.records)).slice(0, KINDS_SEARCHED);
   const found = await Promise.allSettled(largest.map(async ({ typeUrl }) => (await list(typeUrl, { keyPrefix, limit: 5, stale: true })).rows
     .map(({ key }) => ({ title: key, note: `record, ${kindTitle(typeUrl).replace(/.*\./, "")}`, address: recordAddress(typeUrl, key) }))));
   return found.flatMap((result) => result.status === "fulfilled" ? result.value : []);

@@ -70,7 +70,7 @@ function routeTable(list, text) {
     label: "Routes", rows: list.find(text), key: ({ route }) => route.name, pageRows: 50,
     empty: text ? "No route has this text." : ["No route yet.", command("dctl routes add api --prefix /api/ --service shop")],
     columns: [
-      ["Route", ({ route }) => routeLink(route.name), "brief"],
+      ["Route", ({ route }) => h("div", {}, routeLink(route.name)), "fit name"],
       ["State", stateOf, "nowrap"],
       ["Host", ({ route }) => route.match?.host ?? "*", "brief"],
       ["Match", ({ route }) => h("div.few", {}, clip(conditionsOf(route).join(", "), 200)), "wide"],

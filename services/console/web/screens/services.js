@@ -40,7 +40,7 @@ function openService(view, name) {
       heading(name, { above: [["Services", "#/services"]], beside: service && serviceState(service),
         actions: link(address(["traces"], { service: name }), "Traces") }),
       findingsAt(address(["services", name])),
-      service && loadTiles(service.load ?? {}, service.series),
+      (service?.healthy || service?.series?.length) ? loadTiles(service.load ?? {}, service.series) : undefined,
       section("Instances", {}, loaded(list, ({ instances, next }) => [table({
         label: "Instances", rows: instances, key: (instance) => instance.id, empty: "No instance is registered.",
         columns: [

@@ -7,6 +7,7 @@ const PREFIX = "type.googleapis.com/";
 export const TEXT = `${PREFIX}core.registry.key_value.v1.Value`;
 export const BYTES = `${PREFIX}google.protobuf.BytesValue`;
 export const ROUTE = `${PREFIX}core.control_plane.networking.v1.Route`;
+export const ROUTE_VERSION = `${PREFIX}draft.routing.v1.RouteVersion`;
 export const RULES = `${PREFIX}draft.access.v1.Rules`;
 
 /** A kind within an address: the type's name, or "/" and the whole of an unusual URL. @param {string} kind */
