@@ -9,18 +9,25 @@ import { until } from "./servers.mjs";
 
 export const MARKUP = "<img src=x onerror=alert(1)>";
 
+const program = (name) => process.env.PATH.split(":").map((folder) => join(folder, name)).find(existsSync);
+
+// The headless shell is Chromium without its windows and menus. It needs less than half the processor time.
 export function launch() {
+  const shell = program("chromium-headless-shell");
   return puppeteer.launch({
-    executablePath: process.env.PATH.split(":").map((folder) => join(folder, "chromium")).find(existsSync),
+    executablePath: shell ?? program("chromium"),
+    headless: shell ? "shell" : true,
+    networkEnabled: false, // reports of each request would double its cost
     pipe: true,
     timeout: 120000,
     args: ["--disable-gpu", "--disable-quic", "--disable-component-update", "--no-proxy-server",
+      "--process-per-site", "--enable-features=NetworkServiceInProcess2", "--disable-software-rasterizer", "--force-prefers-reduced-motion",
       "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", ...process.getuid() === 0 ? ["--no-sandbox"] : []],
   });
 }
 
 // The page ends with the test `t`, which fails if a script threw.
-export async function open(t, browser, url, headers = {}) {
+export async function open(t, browser, url) {
   const page = await browser.newPage();
   const thrown = [];
   page.on("pageerror", (error) => thrown.push(error.message));
@@ -28,7 +35,6 @@ export async function open(t, browser, url, headers = {}) {
     await page.close();
     assert.deepEqual(thrown, []);
   });
-  await page.setExtraHTTPHeaders(headers);
   await page.goto(url);
   return page;
 }

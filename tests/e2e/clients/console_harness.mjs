@@ -1,5 +1,5 @@
 // What the console's flows share: one platform and one browser for all flows of a file.
-// FLOW=REGEXP runs only the flows whose names match.
+// FLOW=REGEXP runs only the flows whose names match. SCREENSHOTS=1 saves every screen that is inspected.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import axe from "axe-core";
-import { launch } from "./browser.mjs";
+import { launch, shows } from "./browser.mjs";
 import { freePort, service, source, until } from "./servers.mjs";
 
 export { MARKUP, shows, texts } from "./browser.mjs";
@@ -16,9 +16,15 @@ export { until };
 
 const SCREENSHOTS = join(process.env.DRAFT_BUILD, "console");
 // A node that stalls keeps its lead, since a change on the page is not repeated after an election.
-const STEADY_LEADER = ["--raft.election_timeout=5s", "--service.stall_timeout=60s"];
+const STEADY_LEADER = ["--raft.election_timeout=5s", "--raft.heartbeat=250ms", "--service.stall_timeout=60s"];
 const DESKTOP = { width: 1280, height: 800 };
-const FORMS = { phone: [{ width: 390, height: 780 }, "light"], dark: [DESKTOP, "dark"], light: [DESKTOP, "light"] };
+// All rules of axe-core run in the light form. The dark one has other colours; the phone's hides and scrolls other elements.
+const FORMS = {
+  phone: [{ width: 390, height: 780 }, "light", { runOnly: ["scrollable-region-focusable", "button-name", "link-name", "label", "select-name", "th-has-data-cells"] }],
+  dark: [DESKTOP, "dark", { runOnly: ["color-contrast", "link-in-text-block"] }],
+  light: [DESKTOP, "light", {}],
+};
+const SAVES_SCREENS = [process.env.SCREENSHOTS, process.env.DRAFT_ALL].includes("1");
 
 // `url` is the console's, `endpoint` Blueprint's, `nodes` are Blueprint's processes.
 export const platform = { url: "", endpoint: "", nodes: [], console: null, browser: null, dir: "" };
@@ -91,56 +97,103 @@ export async function call(target, method, request = {}, headers = {}) {
   return answer.json();
 }
 
-// `body` gets `open(address, options)`, which gives a new tab. A flow fails if a script throws or
-// if the page asks another origin. Its tabs are then saved as failed-*.png.
+const problems = [];
+let shared;
+
+// In the page: a request to another origin is an error, whether or not the browser has blocked it.
+function reportOtherOrigins() {
+  const report = (url) => url.startsWith(`${location.origin}/`) || reportError(new Error(`the page asked for ${url}`));
+  document.addEventListener("securitypolicyviolation", (event) => report(event.blockedURI));
+  new PerformanceObserver((list) => list.getEntries().forEach((entry) => report(entry.name))).observe({ type: "resource" });
+}
+
+async function newTab(address, { context = platform.browser, prepare } = {}) {
+  const page = await context.newPage();
+  page.on("pageerror", (error) => problems.push(error.stack));
+  await page.evaluateOnNewDocument(reportOtherOrigins);
+  await page.setViewport(DESKTOP);
+  if (prepare) await page.evaluateOnNewDocument(prepare);
+  await page.goto(platform.url + address);
+  return page;
+}
+
+// Goes to another address of the page. From then on, the screen before is marked as busy or gone.
+export function go(page, address) {
+  return page.evaluate((hash) => new Promise((resolve) => {
+    addEventListener("hashchange", () => resolve(), { once: true });
+    if (location.hash === hash) resolve();
+    location.hash = hash;
+  }), address);
+}
+
+// Leaves nothing of a flow on the screen, and stops the screen's calls.
+async function leave(page) {
+  await go(page, "#/nowhere");
+  await page.evaluate(async () => (await import("./dialog.js")).toast(""));
+  await shows(page, "h1, .toast p", ["No such screen"]);
+}
+
+// Loading the page and axe-core costs more than most flows do, so they take turns in one tab.
+async function sharedTab(address) {
+  if (!shared || shared.isClosed()) return shared = await newTab(address);
+  await shared.bringToFront();
+  await shared.evaluate(async () => (await import("./platform.js")).platform.refresh());
+  await go(shared, address);
+  return shared;
+}
+
+// `body` gets `open(address, options)`, which gives the shared tab, or with options a new one. A flow
+// fails if a script throws or if the page asks another origin. Its last tab is then saved as failed-*.png.
 export function flow(name, body) {
   if (!new RegExp(process.env.FLOW ?? "").test(name)) return;
   test(name, async (t) => {
-    const pages = [];
-    const problems = [];
-    async function open(address, { url = platform.url, context = platform.browser, prepare } = {}) {
-      const page = await context.newPage();
-      pages.push(page);
-      page.on("pageerror", (error) => problems.push(error.stack));
-      page.on("request", (request) => request.url().startsWith(url) || request.url().startsWith("data:") || problems.push(request.url()));
-      await page.setViewport(DESKTOP);
-      if (prepare) await page.evaluateOnNewDocument(prepare);
-      await page.goto(url + address);
+    const pages = new Set();
+    async function open(address, options) {
+      const page = await (options ? newTab(address, options) : sharedTab(address));
+      pages.add(page);
       return page;
     }
     try {
       await body(open, t);
+      if (pages.has(shared)) await leave(shared);
+      pages.delete(shared);
     } catch (error) {
-      await pages.at(-1)?.screenshot({ path: join(SCREENSHOTS, `failed-${name.replace(/\W+/g, "-").slice(0, 40)}.png`) }).catch(() => {});
-      problems.forEach((problem) => t.diagnostic(problem));
+      await [...pages].at(-1)?.screenshot({ path: join(SCREENSHOTS, `failed-${name.replace(/\W+/g, "-").slice(0, 40)}.png`) }).catch(() => {});
+      problems.splice(0).forEach((problem) => t.diagnostic(problem));
       throw error;
     } finally {
-      await Promise.all(pages.map((page) => page.isClosed() || page.close()));
+      await Promise.all([...pages].map((page) => page.isClosed() || page.close()));
     }
-    assert.deepEqual(problems, []);
+    assert.deepEqual(problems.splice(0), []);
   });
 }
 
-// Saves the screen as NAME-light.png, NAME-dark.png and NAME-phone.png. In each form axe-core must
-// find nothing, and the page must fit the window's width.
+// In each form axe-core must find nothing, and the page must fit the window's width.
+// The screenshots are NAME-light.png, NAME-dark.png and NAME-phone.png.
 export async function inspect(page, name) {
-  await page.waitForFunction(() => !document.querySelector("[aria-busy]"));
+  await shows(page, "[aria-busy]", []);
   if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe.source);
   const found = [];
-  for (const [form, [viewport, value]] of Object.entries(FORMS)) {
-    await page.setViewport(viewport);
+  for (const [form, [viewport, value, rules]] of Object.entries(FORMS)) {
+    if (page.viewport().width !== viewport.width) await page.setViewport(viewport);
     await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }]);
     await page.evaluate(() => scrollTo(0, 0));
-    await page.screenshot({ path: join(SCREENSHOTS, `${name}-${form}.png`), fullPage: !await page.$("dialog[open]"), optimizeForSpeed: true });
-    found.push(...await page.evaluate(async (prefix) => {
-      const { violations, passes } = await window.axe.run({ resultTypes: ["violations"] });
+    if (SAVES_SCREENS) {
+      await page.screenshot({ path: join(SCREENSHOTS, `${name}-${form}.png`), fullPage: !await page.$("dialog[open]"), optimizeForSpeed: true });
+    }
+    found.push(...await page.evaluate(async (prefix, options) => {
+      const { violations, passes } = await window.axe.run({ ...options, resultTypes: ["violations"], preload: false });
       const excess = document.documentElement.scrollWidth - document.documentElement.clientWidth;
       return [...violations.map(({ id, nodes }) => `${id}: ${nodes[0].html.slice(0, 200)} ${nodes[0].failureSummary}`),
-        ...excess > 0 ? [`${excess} pixels too wide`] : [], ...passes.length > 10 ? [] : ["too few rules ran"]].map((text) => prefix + text);
-    }, `${name}, ${form}: `));
+        ...excess > 0 ? [`${excess} pixels too wide`] : [], ...passes.length > (options.runOnly ? 0 : 10) ? [] : ["too few rules ran"]]
+        .map((text) => prefix + text);
+    }, `${name}, ${form}: `, rules));
   }
   assert.deepEqual(found, []);
 }
+
+// What a dialog has changed can be on the screen before the dialog has its answer and closes.
+export const closed = (page) => shows(page, "dialog[open]", []);
 
 // The element of a link, button or field with this text or label. An open dialog hides the others.
 async function control(page, text, within) {
@@ -152,7 +205,12 @@ async function control(page, text, within) {
 
 // A row may move between finding and clicking, so the click goes to the element and not to a place.
 export async function press(page, text, within = "main") {
-  await (await control(page, text, within)).evaluate((e) => (e.focus(), e.click()));
+  await (await control(page, text, within)).evaluate((e) => new Promise((resolve) => {
+    if (e.hash && e.hash !== location.hash) addEventListener("hashchange", () => resolve(), { once: true });
+    else resolve();
+    e.focus();
+    e.click();
+  }));
 }
 
 // Replaces the text of a field, or chooses in a list.

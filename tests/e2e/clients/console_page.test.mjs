@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { join } from "node:path";
-import { all, call, dctl, fill, flow, inspect, MARKUP, platform, press, row, rows, shell, shows, start, tabTo, texts, until, usePlatform }
-  from "./console_harness.mjs";
+import { all, call, closed, dctl, fill, flow, go, inspect, MARKUP, platform, press, row, rows, shell, shows, start, tabTo, texts, until,
+  usePlatform } from "./console_harness.mjs";
 
 const KEY_VALUE = "core.registry.key_value.v1.KeyValueService";
 const TEXT = "core.registry.key_value.v1.Value";
@@ -13,7 +13,7 @@ const SECRET = "open-sesame";
 const LIMITS = (max) => `{\n  "currency": "EUR",\n  "max": ${max},\n  "review": true\n}`;
 
 let echo;
-usePlatform({ nodes: 3, blueprint: ["--blueprint.registry.ttl=8s", "--blueprint.registry.interval=500ms"] }, async () => {
+usePlatform({ nodes: 3, blueprint: ["--blueprint.registry.ttl=8s", "--blueprint.registry.interval=2s"] }, async () => {
   [echo] = await all([start("echo", [`--service.tracing.headers=authorization=${SECRET}`]), start("catalyst"), start("fuse")]);
 });
 
@@ -22,6 +22,8 @@ const stored = (key) => dctl("kv", "get", key, "--raw");
 const speak = (input) => fetch(`http://127.0.0.1:${echo.http}/examples.echo.v1.EchoService/Speak`,
   { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ input }) }).then((answer) => answer.json());
 const shownCommand = async (page, within = "dialog") => (await texts(page, `${within} .same code`))[0];
+
+const openInstance = async (page) => press(page, (await row(page, "Instances", "healthy"))[0]);
 
 // In the page: polls never repeat, so only a stream can bring news.
 function withoutPolls() {
@@ -73,6 +75,7 @@ flow("4, 18: with the keyboard alone, a person finds a record, compares two vers
   await shows(page, "dialog .diff mark", ["50", "500"]);
   await page.keyboard.press("Enter");
   await row(page, "History", "version 4");
+  await closed(page);
   assert.equal(await stored("shop/limits"), LIMITS(500));
 
   await page.keyboard.type("gv");
@@ -101,7 +104,7 @@ flow("5: if somebody else changes the record first, undo changes nothing and sho
   await inspect(page, "undo-refused");
 });
 
-flow("undo keeps the fields that no running service describes", async (open) => {
+flow("undo keeps the fields that no running service describes, and an edit that would drop them is refused", async (open) => {
   const kind = "examples.echo.v1.SpeakRequest";
   const older = btoa("\x0a\x03one\x78\x01"); // with a field 15
   for (const bytes of [older, btoa("\x0a\x03two")]) {
@@ -112,8 +115,24 @@ flow("undo keeps the fields that no running service describes", async (open) => 
   await press(page, "Undo");
   await press(page, "Restore");
   await row(page, "History", "version 3");
+  await press(page, "Edit");
+  const refusal = /^This record cannot be edited here: field 15 of 'examples.echo.v1.SpeakRequest'/;
+  await shows(page, "dialog [role=status]", refusal);
+  await fill(page, "Value", '{"input": "three"}');
+  await press(page, "Save");
+  await shows(page, "dialog [role=alert]", refusal);
   const { value } = await call("blueprint", `${KEY_VALUE}/Get`, { key: "typed", value: { "@type": `type.googleapis.com/${kind}` } }, { "draft-any-as-bytes": "1" });
   assert.equal(value.value, older);
+
+  await press(page, "Cancel");
+  await press(page, "Undo");
+  await press(page, "Restore");
+  await row(page, "History", "version 4");
+  await press(page, "Edit");
+  await fill(page, "Value", '{"input": "three"}');
+  await press(page, "Save");
+  await row(page, "History", "version 5");
+  await shows(page, "main pre", /"input": "three"/);
 });
 
 flow("a rollback does not overwrite a change that its dialog has not shown", async (open) => {
@@ -125,7 +144,14 @@ flow("a rollback does not overwrite a change that its dialog has not shown", asy
   await add("/c");
   await press(page, "Roll back");
   await shows(page, "dialog [role=alert]", /^Nothing was changed: somebody else/);
+  await shows(page, "dialog .newer strong", new RegExp(`@${hostname()}.* has changed the route$`));
+  await assert.rejects(shell(await shownCommand(page)), /is at version/);
   assert.match(await dctl("routes", "get", "help", "-o", "json"), /"\/c"/);
+  await press(page, (await texts(page, "dialog .newer button"))[0]);
+  await shows(page, "dialog td del", /\/c/);
+  await press(page, "Roll back");
+  await closed(page);
+  assert.match(await dctl("routes", "get", "help", "-o", "json"), /"\/a"/);
   await dctl("routes", "delete", "help");
 });
 
@@ -143,7 +169,7 @@ flow("6: a deleted record comes back, and the list as of an earlier time equals 
   await dctl("kv", "set", "old/b", "3");
   await dctl("kv", "set", "old/c", "4");
 
-  await page.goto(`${platform.url}#/records?prefix=old/&at=${meta.time}`);
+  await go(page, `#/records?prefix=old/&at=${meta.time}`);
   await shows(page, "[aria-label=Records] td:nth-child(-n+2)", ["old/a", "1", "old/b", "2"]);
   const line = await shownCommand(page, "main");
   assert.equal(line, `dctl kv list old/ --at ${meta.revision}`);
@@ -174,11 +200,11 @@ flow("7: values with HTML, of an unknown type and of a megabyte are shown as tex
   await press(page, `text/${MARKUP}`);
   await shows(page, "h1, pre", [`text/${MARKUP}`, `<script>alert(1)</script>${MARKUP}`]);
   await onlyText();
-  await page.goto(platform.url + record("text/large"));
+  await go(page, record("text/large"));
   await press(page, `Show all ${large.length.toLocaleString("en")} characters`);
   await page.waitForFunction((length) => document.querySelector("pre").textContent.length === length, {}, large.length);
   await onlyText();
-  await page.goto(platform.url + record("thing", "acme.Unknown"));
+  await go(page, record("thing", "acme.Unknown"));
   await shows(page, "h1", ["thing"]);
   await press(page, "Undo");
   await press(page, "Restore");
@@ -212,8 +238,7 @@ flow("the dctl command that a dialog shows does the same, whatever the text", as
 
 flow("8: a log level set on the page changes the log and appears among the changes; secrets are ***", async (open) => {
   const page = await open("#/services/echo");
-  await row(page, "Instances", "healthy");
-  await page.click("[aria-label=Instances] a");
+  await openInstance(page);
   await shows(page, "h1", /^echo \w+/);
   await row(page, "Changes", /echo \w+ joined/, "itself");
   await inspect(page, "instance");
@@ -263,8 +288,7 @@ flow("a schedule is run on the page", async (open) => {
   await dctl("streams", "create", "shop", "--take", "type=invoice.>");
   await start("orders", ["--brokers.catalyst.url=catalyst"]);
   const page = await open("#/services/orders");
-  await row(page, "Instances", "healthy");
-  await page.click("[aria-label=Instances] a");
+  await openInstance(page);
   await press(page, "Schedules");
   await press(page, "Run now: overdue");
   await press(page, "Run");
@@ -284,7 +308,8 @@ flow("16: the leader is changed on the page", async (open) => {
   assert.equal(await shownCommand(page), `dctl cluster transfer ${name}`);
   await press(page, "Make leader");
   await row(page, "Nodes of blueprint", follower, "leader");
-  assert.equal(JSON.parse(await dctl("cluster", "status", "-o", "json")).leader, name);
+  await until("dctl to name the same leader", async () => JSON.parse(await dctl("cluster", "status", "-o", "json")).leader === name);
+  await closed(page);
   await inspect(page, "cluster");
 });
 
@@ -311,18 +336,20 @@ flow("a viewer is offered no change", async (open, t) => {
   t.after(() => context.close());
   const page = await open(link.replace(/^.*?\/\/.*?\//, ""), { context });
   await page.waitForSelector(".user");
-  await page.goto(platform.url + record("shop/motto"));
+  await go(page, record("shop/motto"));
   await shows(page, ".user, .heading [aria-disabled=true]", ["viewer", "Delete", "Edit"]);
-  await page.click(".heading .primary");
+  await page.$eval(".heading .primary", (e) => e.click());
   await shows(page, ".toast", ["A viewer cannot change anything."]);
   assert.equal(await page.$("dialog[open]"), null);
 });
 
 flow("a browser without a session is told to sign in", async (open) => {
   const page = await open("");
-  await page.setExtraHTTPHeaders({ "x-forwarded-for": "192.0.2.9" });
-  await page.reload();
+  const session = await page.createCDPSession();
+  await session.send("Network.enable");
+  await session.send("Network.setExtraHTTPHeaders", { headers: { "x-forwarded-for": "192.0.2.9" } });
   await shows(page, ".top .state, h1", ["Not signed in", "Sign in"]);
+  await session.detach();
 });
 
 flow("differences are complete and short, and a list in any order keeps its focus", async (open) => {
@@ -345,6 +372,7 @@ flow("differences are complete and short, and a list in any order keeps its focu
       if (round === 0) list.children[keys.indexOf("d")].focus();
       if (list.textContent !== keys.join("") || document.activeElement.textContent !== "d") return { keys, shown: list.textContent };
     }
+    list.remove();
   });
   assert.equal(wrong, undefined);
 });
@@ -354,7 +382,12 @@ flow("20: the page can reach no other origin, and an injected script does not ru
   await page.waitForSelector("h1");
   const blocked = await page.evaluate((other) => new Promise((resolve) => {
     const directives = [];
-    document.addEventListener("securitypolicyviolation", (event) => directives.push(event.effectiveDirective) === 2 && resolve(directives.sort()));
+    addEventListener("securitypolicyviolation", function expected(event) {
+      event.stopPropagation(); // else the flow fails
+      if (directives.push(event.effectiveDirective) < 2) return;
+      removeEventListener(event.type, expected, true);
+      resolve(directives.sort());
+    }, true);
     document.head.append(Object.assign(document.createElement("script"), { textContent: "window.injected = true" }));
     fetch(other, { mode: "no-cors" }).then(() => resolve("fetched"), () => {});
     if (window.injected) resolve("injected");
@@ -370,10 +403,13 @@ flow("21: eight tabs stay up to date, although a browser opens six connections",
     if (n > 0) await pages[n].emulateFocusedPage(true); // it stays visible, like a window of its own
     await shows(pages[n], "pre", ["before"]);
   }
-  const hidden = await Promise.all(pages.map((page) => page.evaluate(() => document.hidden)));
-  assert.deepEqual(hidden, pages.map((_, n) => n === 0));
+  const first = await pages[0].windowId();
+  await platform.browser.setWindowBounds(first, { windowState: "minimized" });
+  await until("only the first tab to be hidden", async () =>
+    (await Promise.all(pages.map((page) => page.evaluate(() => document.hidden)))).every((hidden, n) => hidden === (n === 0)));
   await dctl("kv", "set", "tabs", "after");
   await Promise.all(pages.slice(1).map((page) => shows(page, "pre", ["after"])));
+  await platform.browser.setWindowBounds(first, { windowState: "normal" });
   await pages[0].bringToFront();
   await shows(pages[0], "pre", ["after"]);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { all, call, dctl, fill, flow, inspect, MARKUP, platform, press, row, rows, shell, shows, start, tabTo, until, usePlatform }
+import { all, call, closed, dctl, fill, flow, inspect, MARKUP, platform, press, row, rows, shell, shows, start, tabTo, until, usePlatform }
   from "./console_harness.mjs";
 import { freePort } from "./servers.mjs";
 
@@ -44,7 +44,6 @@ async function look(page, name) {
   await inspect(page, name);
 }
 
-const closed = (page) => shows(page, "dialog[open]", []);
 const registered = (name) => until(`${name} in the registry`, async () =>
   (await call("", "draft.console.v1.ConsoleService/Overview")).services?.some((service) => service.name === name && service.healthy));
 
@@ -333,11 +332,17 @@ async function throughEntry(id, input) {
   await post(`${entry}/speak`, { input }, { traceparent: `00-${id}-b7ad6b7169203331-01` });
 }
 
-// A span is kept only after its answer has gone out.
-async function openTrace(open, id, spans) {
-  await until("all spans", async () =>
-    (await call("", "draft.console.v1.ConsoleService/Trace", { traceId: id })).parts?.flatMap((part) => part.spans ?? []).length === spans);
-  return open(`#/traces/${id}`);
+// A span is kept only after its answer has gone out, and a process that is slow to answer is left out.
+async function openTrace(open, id, lines) {
+  const page = await open(`#/traces/${id}`);
+  await until(`${lines} lines`, async () => {
+    await page.evaluate(async () => {
+      await (await import("./ui.js")).page.view.refresh();
+      await new Promise(requestAnimationFrame);
+    });
+    return (await waterfall(page)).length === lines;
+  });
+  return page;
 }
 
 const waterfall = (page) => page.$$eval(".waterfall tbody tr:not(.details)", (found) => found.map((tr) => {
@@ -348,7 +353,7 @@ const waterfall = (page) => page.$$eval(".waterfall tbody tr:not(.details)", (fo
 flow("13: a call through the entry port is one waterfall, with its attempts and log records", async (open) => {
   const markup = MARKUP.replaceAll(" ", "/");
   await throughEntry(TRACE, `wait 10;span ${markup};retry billing wait 30;once;log card_service_is_slow;span charge;wait 80;log ${markup}${"W".repeat(3000)}`);
-  const page = await openTrace(open, TRACE, 8);
+  const page = await openTrace(open, TRACE, 10);
   await shows(page, ".waterfall .state", /^UNAVAILABLE$/);
   const lines = await waterfall(page);
   assert.deepEqual(lines.map(({ text }) => text.slice(0, 45)), [
@@ -383,7 +388,7 @@ flow("14: with one clock 5 s ahead the spans are in order, and the page names th
   await registered("ahead");
   const id = "14".repeat(16);
   await throughEntry(id, "call ahead wait 50;log half_way;wait 50");
-  const page = await openTrace(open, id, 4);
+  const page = await openTrace(open, id, 5);
   // The correction is exact to half the time that the call spent on its way.
   await shows(page, ".notice strong", /^The clock of ahead at \S+ is [3-7](\.\d)? s ahead\.$/);
   const [, , attempt, server, record] = await waterfall(page);
@@ -461,7 +466,8 @@ flow("17: a dead job is retried, and rows of a query change live; without the se
   await push({ 17: { driver: "Kim", minutes: 13 }, 18: { driver: "Lee", minutes: 0 }, 19: { driver: "Sam", minutes: 20 } });
   await row(page, "Changes", "added", /^orderId=19 +driver=Sam/);
   await row(page, "Changes", "updated", /12 → 13$/);
-  assert.deepEqual((await rows(page, "Rows of the query")).map(([order, , minutes]) => `${order} ${minutes}`).sort(), ["16 11", "17 13", "19 20"]);
+  await until("the new rows", async () =>
+    (await rows(page, "Rows of the query")).map(([order, , minutes]) => `${order} ${minutes}`).sort().join() === "16 11,17 13,19 20");
   await look(page, "queries");
   await press(page, "Copy to the editor");
   await press(page, "Try");

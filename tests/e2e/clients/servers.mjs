@@ -11,11 +11,11 @@ export const source = process.env.DRAFT_SOURCE;
 
 export async function until(what, condition, ms = 30000) {
   const end = Date.now() + ms;
-  for (;;) {
+  for (let pauseMs = 20; ; pauseMs = Math.min(1.3 * pauseMs, 250)) {
     const value = await condition();
     if (value) return value;
     if (Date.now() > end) throw new Error(`${what} did not happen within ${ms} ms`);
-    await pause(20);
+    await pause(pauseMs);
   }
 }
 
