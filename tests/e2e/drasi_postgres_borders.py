@@ -28,7 +28,12 @@ class Proxy:
     def accept(self):
         with contextlib.suppress(OSError):
             while True:
-                pair = self.server.accept()[0], socket.create_connection(("127.0.0.1", self.to))
+                near = self.server.accept()[0]
+                try:
+                    pair = near, socket.create_connection(("127.0.0.1", self.to))
+                except OSError:  # the server is being restarted
+                    near.close()
+                    continue
                 self.pairs.append(pair)
                 for ends in (pair, pair[::-1]):
                     threading.Thread(target=self.pump, args=ends, daemon=True).start()

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import lib  # noqa: F401
 import ledger
-from e2e import check, main, refused, wait_for
+from e2e import check, main, refused, status_of, wait_for
 from ledger import Cable, Ledger, statement
 from postgres_server import Postgres
 
@@ -55,10 +55,14 @@ def postgres_read_only_crowded_and_frozen(running):
     cable = running.add(Cable(pg.port))
     db = Ledger(running, [*ledger.postgres(running, cable.port), "--databases.main.timeout=10m",
                           "--service.limits.wait=0"]).start()
-    pg.restart(default_transaction_read_only="on")
+
+    def restart(**settings):
+        pg.restart(**settings)
+        wait_for("a connection", lambda: status_of(lambda: db.sql("SELECT 1"))[0] == "OK")
+    restart(default_transaction_read_only="on")
     refused(lambda: db.sql(INSERT, "a"), "UNAVAILABLE", "", "a write")
     names(db, "read-only")
-    pg.restart(default_transaction_read_only="off")
+    restart(default_transaction_read_only="off")
     recovers(db, "read-only")
     pg.sql("ALTER ROLE drasi CONNECTION LIMIT 3", "postgres")
     with ThreadPoolExecutor(8) as pool:

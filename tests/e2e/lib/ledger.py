@@ -109,7 +109,11 @@ class Cable:
             except OSError:
                 return
             self.clients.append(client)
-            server, cut = socket.create_connection(("127.0.0.1", self.target)), threading.Event()
+            try:
+                server, cut = socket.create_connection(("127.0.0.1", self.target)), threading.Event()
+            except OSError:  # the server is being restarted
+                client.close()
+                continue
             for ends in ((client, server, True), (server, client, False)):
                 threading.Thread(target=self.carry, args=(*ends, cut), daemon=True).start()
 
