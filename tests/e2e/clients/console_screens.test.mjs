@@ -242,6 +242,19 @@ flow("11: explain names the winner and why the others lose; a header changes the
   await shows(page, ".outcome", ["beta takes it."]);
 });
 
+flow("routes: an authorization server is shown with its state", async (open) => {
+  const route = { name: "admin", match: { prefix: "/admin" } };
+  await addRoute({ ...route, externalAuth: { service: "gate" } });
+  const page = await open("#/routes?url=/admin");
+  await shows(page, ".outcome", ["admin takes it, but its authorization server has no usable instance."]);
+  await press(page, "admin");
+  await shows(page, ".title .state", ["no usable authorization server"]);
+  await row(page, "Authorization server", "gate", "no instance");
+  await addRoute({ ...route, externalAuth: { service: "billing" } });
+  await row(page, "Authorization server", "billing", "usable");
+  await dctl("routes", "delete", "admin");
+});
+
 flow("12: a quarantined route shows the proxy's words, and rolling back ends the quarantine", async (open) => {
   const route = { name: "checkout", match: { path: "/checkout" }, prefixRewrite: `/${SPEAK}`, timeout: "20s" };
   const good = await addRoute(route);

@@ -9,7 +9,7 @@ import { address, clip, h, link, notice, percent, state, table } from "../ui.js"
 /** @typedef {{target: string, share?: number, endpoints?: Endpoint[]}} TargetState */
 /**
  * @typedef {{route: Route, version: string, time?: string, actor?: string, problems?: Problem[],
- *   quarantines?: Quarantine[], targets?: TargetState[]}} RouteState
+ *   quarantines?: Quarantine[], targets?: TargetState[], authorizationServer?: TargetState}} RouteState
  */
 
 /** How Fuse names a target that is a redirect or a fixed answer. */
@@ -36,16 +36,16 @@ export function problemNotices(problems = []) {
     problem.route && [" See ", routeLink(problem.route), "."]));
 }
 
-/** @param {TargetState[]} targets */
-export function targetTable(targets) {
+/** @param {TargetState[]} targets @param {boolean} [authorizes] it is the route's authorization server, which has no share */
+export function targetTable(targets, authorizes = false) {
   const rows = targets.flatMap(({ target, share = 0, endpoints = [] }, n) =>
     (endpoints.length > 0 ? endpoints : [undefined]).map((endpoint, i) =>
       ({ key: `${n} ${endpoint?.pid ?? endpoint?.address}`, target, share, endpoint, first: i === 0, service: /^service (.*)/s.exec(target)?.[1] })));
   return table({
-    label: "Targets", rows, key: (row) => row.key, pageRows: 20,
+    label: authorizes ? "Authorization server" : "Targets", rows, key: (row) => row.key, pageRows: 20,
     columns: [
-      ["Target", ({ target, service, first }) => first && (service ? link(address(["services", service]), service) : target)],
-      ["Share", ({ share, first }) => first && percent(share / 1000), "number"],
+      [authorizes ? "Authorization server" : "Target", ({ target, service, first }) => first && (service ? link(address(["services", service]), service) : target)],
+      !authorizes && ["Share", ({ share, first }) => first && percent(share / 1000), "number"],
       ["Instance", ({ endpoint, service }) => endpoint && [
         service && endpoint.pid ? link(address(["services", service, endpoint.pid]), endpoint.address || endpoint.pid) : endpoint.address,
         endpoint.ip && h("span.note", {}, ` at ${endpoint.ip}`), endpoint.tlsName && h("span.note", {}, ` TLS as ${endpoint.tlsName}`)]],

@@ -134,7 +134,7 @@ function quarantineNotices({ route, quarantines = [] }, versions) {
 }
 
 /** @param {RouteState} current @returns {Child} */
-function describeRoute({ route, targets = [] }) {
+function describeRoute({ route, targets = [], authorizationServer }) {
   const filters = filtersOf(route);
   const valueOf = (/** @type {unknown} */ value) => value === true ? "on" : typeof value === "string" ? value : JSON.stringify(value);
   return [
@@ -145,7 +145,8 @@ function describeRoute({ route, targets = [] }) {
     ])),
     h("div.columns", {},
       section("Targets", { note: targets.length > 0 && (route.enableHttp2 ? "by HTTP/2" : "by HTTP/1.1") },
-        targets.length > 0 ? targetTable(targets) : h("p", {}, `The proxy ${clip(destinationOf(route), 500)}.`)),
+        targets.length > 0 ? targetTable(targets) : h("p", {}, `The proxy ${clip(destinationOf(route), 500)}.`),
+        authorizationServer && targetTable([authorizationServer], true)),
       section("Filters", {}, table({
         label: "Filters", rows: filters, key: ([name]) => name, empty: "None. Requests are passed on as they are.",
         columns: [["Filter", ([name]) => name, "nowrap"], ["Setting", ([, value]) => clip(valueOf(value), 1000), "wide mono"]],
@@ -192,6 +193,7 @@ async function load(view, name) {
 function stateOf(current) {
   if (!current) return state("idle", "deleted");
   if (current.quarantines) return state("bad", "quarantined");
+  if (current.authorizationServer && !anyUsable([current.authorizationServer])) return state("bad", "no usable authorization server");
   return current.targets && !anyUsable(current.targets) ? state("bad", "no usable instance") : state("ok", "in force");
 }
 

@@ -10,6 +10,7 @@ import { splitUrl } from "./route_text.js";
 /**
  * @typedef {{winner?: string, virtualHost?: string, verdicts?: {route: string, outcome: string, reason?: string}[],
  *   targets?: import("./fuse.js").TargetState[], rewrittenPath?: string, rewrittenHost?: string, refusal?: string,
+ *   authorizationServer?: import("./fuse.js").TargetState,
  *   forwardingHeaders?: {name: string, value?: string}[], retries?: string, status?: number, location?: string,
  *   body?: string, effects?: {filter: string, text: string}[]}} Explanation
  */
@@ -37,10 +38,13 @@ async function ask({ query: { method, url = "", group, listener, client } }, lin
 }
 
 /** @param {Explanation} answer @returns {Child} */
-function outcomeOf({ winner, refusal, status, location, body, targets = [] }) {
+function outcomeOf({ winner, refusal, status, location, body, targets = [], authorizationServer }) {
   const own = status && `with ${status}${location ? ` to ${clip(location, 300)}` : ""}${body ? `: ${clip(body, 300)}` : "."}`;
   if (refusal) return notice("warn", h("strong", {}, "Refused with 400"), ": ", refusal);
   if (!winner) return notice("warn", h("strong", {}, "No route takes it."), own ? ` The listener answers ${own}` : " The answer is 404.");
+  if (authorizationServer && !anyUsable([authorizationServer])) {
+    return notice("warn", h("strong", {}, routeLink(winner), " takes it"), ", but its authorization server has no usable instance.");
+  }
   const usable = Boolean(own) || anyUsable(targets);
   return notice(usable ? "ok" : "warn", h("strong", {}, routeLink(winner), " takes it"),
     own ? `. The proxy answers ${own}` : usable ? "." : ", but has no usable instance.");
@@ -60,6 +64,7 @@ function describe(answer) {
       ["Filters", lines(effects.map(({ filter, text }) => `${filter}: ${text}`))],
       ["Forwarding headers", lines(forwardingHeaders.map(({ name, value = "" }) => `${name}: ${value}`))],
     ]),
+    answer.authorizationServer && targetTable([answer.authorizationServer], true),
     targets.length > 0 && targetTable(targets),
     verdicts.length > 0 && table({
       label: "Verdicts", rows: verdicts, key: (verdict) => verdict.route, pageRows: 10, rowClass: ({ outcome }) => outcome === "WINS" && "chosen",
