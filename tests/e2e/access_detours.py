@@ -142,9 +142,10 @@ def a_process_says_that_it_has_started_without_rules(running):
     echo = running.add(processes.service("echo", [entrypoint])).spawn().listening().wait_ready()
 
     def problem():
-        return json.loads(processes.http(echo.url("/readyz"))[2]).get("problems", {}).get("access_rules")
+        page = processes.http(echo.url("/readyz"), seconds=30)[2]
+        return json.loads(page).get("problems", {}).get("access_rules")
     why = wait_for("the check", problem)
-    check("applies none" in why and echo.ready(), f"it is ready, and says: {why}")
+    check("applies none" in why and wait_for("readiness", echo.ready), f"it is ready, and says: {why}")
     cluster.nodes[0].spawn()
     wait_for("Blueprint's answer", lambda: not problem(), 60)
 
