@@ -167,11 +167,13 @@ def the_last_limit_has_a_key(running):
 
 
 def whole_messages_of_requests_that_never_end_give_way(running):
-    node = running.cluster(1, ["--service.limits.call_bytes=2MiB"]).nodes[0]
+    node = running.cluster(1, ["--service.limits.call_bytes=2MiB", "--service.limits.wait=0"]).nodes[0]
     for _ in range(2):
         sender = HalfSender(node, 1, None, 56, 56 * PIECE)
         sender.start()
         wait_for("a whole message", sender.done)
+    # A write that overtook the second message would take its room.
+    wait_for("both to be held", lambda: node.tail(1000).count("a call is not answered") == 2, 60, every=0.2)
     with client(node.address) as c:
         wait_for("a large write in the place of one of them", lambda: status_of(
             lambda: c.set("large", "x" * 500000))[0] == "OK" and "was cut off" in node.tail(1000), every=0.2)
