@@ -136,7 +136,7 @@ function(chassis_test_properties kind name timeout)
         ENVIRONMENT "${DRAFT_TEST_ENVIRONMENT}")
     set_tests_properties(${kind}/${name} PROPERTIES SKIP_RETURN_CODE 77
         FAIL_REGULAR_EXPRESSION "==ERROR: [A-Za-z]+Sanitizer") # of a child process
-    # ./dev runs three tests per core, since most of them wait. These compute.
+    # ./dev runs two tests per core, since most of them wait. These compute.
     if(kind MATCHES "^(unit|fuzz|lint|sim)$")
         set_tests_properties(${kind}/${name} PROPERTIES PROCESSORS 2)
     endif()

@@ -24,7 +24,7 @@ ctest_filter() {
     '
 }
 
-# run_ctest PRESET [ctest options…]. Most tests wait for timers and disks, so three share a core.
+# run_ctest PRESET [ctest options…]. Most tests wait for timers and disks, so two share a core.
 run_ctest() {
     local dir=$root/build/$1 xml=$root/build/$1/ctest-$$-${#test_reports[@]}.xml
     shift
@@ -32,7 +32,7 @@ run_ctest() {
     find "$dir" -maxdepth 1 -name 'ctest-*.xml' -mtime +0 -delete # newer ones may be of another run
     mkdir -p "$dir/tmp"
     # A failing test shows in the report, not in the exit code of the pipe.
-    { ctest --test-dir "$dir" -j "${DRAFT_TEST_JOBS:-$((3 * jobs))}" --output-on-failure \
+    { ctest --test-dir "$dir" -j "${DRAFT_TEST_JOBS:-$((2 * jobs))}" --output-on-failure \
         --test-output-size-passed 100000 --output-junit "$xml" "$@" 2>&1 || true; } | ctest_filter
     test_reports+=("$xml")
 }

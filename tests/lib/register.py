@@ -75,7 +75,7 @@ def commands(prefix: str, file: Path, case: Case, environment: str) -> str:
         labels += ";sanitized" + (";sanitized-in-ci" if SANITIZED_IN_CI.fullmatch(file.stem) else "")
     properties = {"LABELS": labels, "ENVIRONMENT": environment,
                   "TIMEOUT": TIMEOUT_S, "SKIP_RETURN_CODE": 77, "RUN_SERIAL": "alone" in case.marks,
-                  "PROCESSORS": 3 if "heavy" in case.marks else 1,
+                  "PROCESSORS": 2 if "heavy" in case.marks else 1,
                   "FAIL_REGULAR_EXPRESSION": SANITIZER_REPORT}
     if "fixed_ports" in case.marks:
         properties["RESOURCE_LOCK"] = "fixed_ports"
