@@ -76,7 +76,7 @@ def dctl_says_what_to_do(running):
     hub.publish("pdf")
     for words, hint in (("extensions list", "'extensions search'"), ("sources apply -f x", "'queries apply'"),
                         ("executions run pdf -d @/dev/null", "is empty"),
-                        ("executions run pdf --timeout 2s", "the execution goes on")):
+                        ("executions run pdf --timeout 5s", "the execution goes on")):
         done = dctl(hub.node.address, *words.split())
         check(done.code != 0 and hint in done.err, f"{words}: {done.err!r}")
 

@@ -249,7 +249,9 @@ def dropped_reports_are_counted(running):
         check(all(door.ask("/a").status == 200 for _ in range(5)), "a full pipe stops no request")
     finally:
         door.fuse.server.process.send_signal(signal.SIGCONT)
-    wait_for("the metric", lambda: door.fuse.metric("fuse_haproxy_reports_dropped_total"), 90, 0.2)
+    # Fuse gives HAProxy 200 ms to tell the number, and asks again only after another report.
+    wait_for("the metric", lambda: door.ask("/a") and door.fuse.metric("fuse_haproxy_reports_dropped_total"),
+             90, 0.2)
     wait_for("the log", lambda: "HAProxy has dropped reports" in door.fuse.output())
 
 

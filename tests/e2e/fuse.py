@@ -10,7 +10,7 @@ import lib  # noqa: F401
 from e2e import (Client, check, client, dctl, heavy, main, net_pb, refused, routing_pb, run, sd_pb,
                  status_of, text_of, wait_for)
 from processes import free_port, http
-from registered import Registered, bearer
+from registered import Registered, bearer, stop_in_order
 from routing import NET, ROUTING, list_proxies, xds_bootstrap
 from traffic import by_http
 
@@ -57,6 +57,9 @@ class Fuse(Client):
     def route(self, name):
         return self.unary(f"{ROUTING}/GetRoute", routing_pb.GetRouteRequest(name=name),
                           routing_pb.RouteState)
+
+    def usable(self, name):
+        return [e.pid for target in self.route(name).targets for e in target.endpoints if e.usable]
 
     def history(self, name, limit=0):
         return self.unary(f"{ROUTING}/History", routing_pb.HistoryRequest(name=name, limit=limit),
@@ -169,6 +172,7 @@ def routes_have_a_life(running):
           f"a conflict names the other route: {clash.problems[0]!r}")
 
     second = fuse.added("shop", "/api/v2", host="shop.example.com", priority=7)
+    wait_for("Fuse to know echo", lambda: fuse.usable("shop"))
     state = fuse.route("shop")
     check(state.version == second and state.created_version == answer.version,
           "the state knows its first and its newest version")
@@ -417,8 +421,7 @@ def who_leaves_is_awaited(running):
     fuse.added("e", "/", service="echo")
     with client(cluster.addresses[0]) as blueprint:
         pid = wait_for("echo's pid", lambda: next(iter(blueprint.processes(name="echo")), None))
-    wait_for("Fuse to know it", lambda: any(
-        e.pid == pid and e.usable for t in fuse.route("e").targets for e in t.endpoints))
+    wait_for("Fuse to know it", lambda: pid in fuse.usable("e"))
     check(not fuse.withdrawn(pid, 100), "a process that is registered is not withdrawn")
     other = start_fuse(running, cluster)
     at_other = Fuse(other.address)
@@ -451,7 +454,7 @@ def what_happens_to_processes_has_a_revision(running):
         while synced.type != sd_pb.ProcessEvent.SYNCED:
             synced = next(events)
         check(synced.revision >= first.process.incarnation, "the list has one")
-        echo.stop()
+        stop_in_order(echo, cluster.addresses[0])
         left = next(e for e in events if e.type == sd_pb.ProcessEvent.LEFT)
         check(left.process.pid == pid and left.revision > synced.revision, "and each change")
         events.cancel()
@@ -495,16 +498,17 @@ def data_planes_are_programmed(running):
         f"--fuse.haproxy.directory={work}"])
     fuse = Fuse(node.address)
     wait_for("echo's routes", lambda: "default-echo" in fuse.names())
+    pid, = wait_for("Fuse to know echo", lambda: fuse.usable("default-echo"))
     bootstrap = xds_bootstrap(node.address, id="unit", cluster="group")
     done = run([sys.executable, "-c", XDS_CLIENT, "50"],
                env={"GRPC_XDS_BOOTSTRAP_CONFIG": bootstrap})
     check(done.code == 0, f"gRPC's own client finds a service by xds:///, 50 times {done.err[-400:]}")
 
     wait_for("HAProxy to serve echo's route", lambda: by_http(f"127.0.0.1:{edge}")("hi") is None)
+    wait_for("the end of the client's streams", lambda: list_proxies(node).total == 1)
     proxies = list_proxies(node)
     check([p.id for p in proxies.proxies] == ["haproxy"] and proxies.total == 1,
           "HAProxy is listed among the proxies")
-    pid = next(e.pid for e in fuse.route("default-echo").targets[0].endpoints)
     waiting = []
     thread = threading.Thread(target=lambda: waiting.append(fuse.withdrawn(pid, 10000)))
     thread.start()

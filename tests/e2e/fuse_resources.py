@@ -182,9 +182,10 @@ def judge(name, command, agent, sticky):
                     *agent], check=True)
     control = Control(folder)
     calls = [call(path, metadata) for path, metadata, _ in PLAIN]
-    calls += [call("/demo.Demo/Split", times=200), call("/demo.Demo/HashSource", None, 10, 2),
-              call("/demo.Demo/HashCookie", None, 3, 2), call("/demo.Demo/HashQuery", None, 3, 2)]
-    calls += [call("/demo.Demo/HashHeader", {"x-user": f"user-{u}"}, 3, 2) for u in range(USERS)]
+    seconds = 2 if sticky else CALL_SECONDS  # only grpc-js forgets calls, see verdict
+    calls += [call("/demo.Demo/Split", times=200), call("/demo.Demo/HashSource", None, 10, seconds),
+              call("/demo.Demo/HashCookie", None, 3, seconds), call("/demo.Demo/HashQuery", None, 3, seconds)]
+    calls += [call("/demo.Demo/HashHeader", {"x-user": f"user-{u}"}, 3, seconds) for u in range(USERS)]
     bootstrap = {"xds_servers": [{"server_uri": f"127.0.0.1:{control.port}",
                                   "channel_creds": [{"type": "insecure"}],
                                   "server_features": ["xds_v3"]}],

@@ -95,7 +95,7 @@ def traffic_goes_on_without_fuse_and_the_next_one_takes_over(running):
     traffic = running.add(Traffic(entry.address))
     entry.fuse.kill()
     check(entry.answers(by_http) and entry.answers(by_grpc), "requests are answered without Fuse")
-    entry.cluster.leader().kill()
+    wait_for("a leader", entry.cluster.leader).kill()
     wait_for("a new leader", lambda: entry.cluster.leader() is not None)
     second = running.echo(entry.cluster, name="echo")
     entry.fuse.start()

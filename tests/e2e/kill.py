@@ -192,7 +192,7 @@ def nothing_acknowledged_is_lost(running):
     check(total() > ROUNDS * 100, f"{total()} changes acknowledged in {ROUNDS} rounds; errors seen "
           f"by clients: {[w.errors for w in writers]}")
     wait_for("equal applied indexes", cluster.level)
-    with client(cluster.leader().address) as c:
+    with client(wait_for("a leader", cluster.leader).address) as c:
         final = c.set("load/end", "x").meta.revision
     wait_for("equal applied indexes", cluster.level)
     wait_for("the watch to reach the end", lambda: watcher.error or
