@@ -379,7 +379,7 @@ static void followers_hear_that_the_connection_is_alive(void **state)
 static void headers_hold_an_event_back_or_end_its_life(void **state)
 {
     rig_stream("s");
-    post_text("/events/s", BINARY("1") "ce-delayms: 300\r\n", "{}", 200, "\"accepted\":1");
+    post_text("/events/s", BINARY("1") "ce-delayms: 3000\r\n", "{}", 200, "\"accepted\":1");
     post_text("/events/s", BINARY("2") "ce-expirytime: 2020-01-01T00:00:00Z\r\n", "{}", 200,
               "\"accepted\":1");
     post_text("/events/s", BINARY("3"), "{}", 200, "\"accepted\":1");

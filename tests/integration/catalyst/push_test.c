@@ -85,7 +85,7 @@ static void an_endpoint_that_is_gone_is_left_alone_until_the_group_is_updated(vo
 
 static void a_post_without_an_answer_ends_in_time(void **state)
 {
-    group->push->timeout_ms = 200;
+    group->push->timeout_ms = 2500; /* also of the post that is answered */
     hook.status[0] = 1;
     push_group_create();
     rig_publish("s", 1, 1);

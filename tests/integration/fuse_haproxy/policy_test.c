@@ -111,7 +111,7 @@ static uint64_t now_ms(void)
 
 static void an_instance_with_errors_is_left_out_for_its_time(void **state)
 {
-    enum { EJECTION_MS = 1000 };
+    enum { EJECTION_MS = 3000 }; /* outlasts the requests */
     uint64_t ejected_ms = 0;
     site_start(4, 1,
                route(.name = "web", .service = "web",

@@ -224,7 +224,7 @@ static void an_answer_may_come_later_from_another_thread(void **state)
 
 static void the_client_hears_of_its_deadline_though_the_handler_goes_on(void **state)
 {
-    expect("POST", SPEAK, CONNECT "Connect-Timeout-Ms: 50\r\n", "{\"input\":\"wait\"}", 504,
+    expect("POST", SPEAK, CONNECT "Connect-Timeout-Ms: 2500\r\n", "{\"input\":\"wait\"}", 504,
            "{\"code\":\"deadline_exceeded\",\"message\":\"deadline exceeded\"}");
     test_wait_until(world.cancelled != 0);
     end_waiting_call();
@@ -232,7 +232,7 @@ static void the_client_hears_of_its_deadline_though_the_handler_goes_on(void **s
 
 static void a_stream_that_sends_at_once_ends_at_its_deadline(void **state)
 {
-    const char *headers = "Content-Type: application/connect+proto\r\nConnect-Timeout-Ms: 500\r\n";
+    const char *headers = "Content-Type: application/connect+proto\r\nConnect-Timeout-Ms: 2500\r\n";
     receive(send_request("POST", "/grpc.health.v1.Health/Watch", headers, "\0\0\0\0\0", 5));
     envelope(MESSAGE);
     assert_contains(envelope(END_OF_STREAM), "deadline_exceeded");

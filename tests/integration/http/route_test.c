@@ -128,7 +128,7 @@ static int setup(void **state)
                                            .name = "test",
                                            .version = "1",
                                            .body_bytes_max = 100000,
-                                           .call_timeout_ms = 300};
+                                           .call_timeout_ms = 2500};
     return rig_start(options);
 }
 
@@ -167,14 +167,14 @@ static void failures_are_json_with_the_status_of_their_code(void **state)
     expect("GET", "/hurry", "", NULL, 504,
            "{\"code\":\"deadline_exceeded\",\"message\":\"deadline "
            "exceeded\"}");
-    assert_int_equal(world.cancelled, 1);
+    test_wait_until(world.cancelled == 1);
 }
 
 static void an_answer_just_after_the_deadline_is_no_success(void **state)
 {
     const char *error = "{\"code\":\"deadline_exceeded\",\"message\":\"deadline exceeded\"}";
-    expect("GET", "/late", "", NULL, 504, error);
-    expect("GET", "/late/pieces", "", NULL, 504, error);
+    expect("GET", "/late", "Connect-Timeout-Ms: 300\r\n", NULL, 504, error);
+    expect("GET", "/late/pieces", "Connect-Timeout-Ms: 300\r\n", NULL, 504, error);
 }
 
 static void a_body_beyond_the_routes_limit_is_refused(void **state)

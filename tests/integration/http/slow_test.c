@@ -50,9 +50,9 @@ static int drip(int fd, const char *text)
     return BYTES;
 }
 
-static void check(int fd, const char *text)
+/* `begin` is from before the server started to count. */
+static void check(uint64_t begin, int fd, const char *text)
 {
-    uint64_t begin = chassis_os_monotonic_ns();
     int bytes = drip(fd, text);
     uint64_t ms = (chassis_os_monotonic_ns() - begin) / CHASSIS_NS_PER_MS;
     assert_true(bytes < BYTES);
@@ -62,12 +62,14 @@ static void check(int fd, const char *text)
 
 static void a_client_that_drips_its_headers_is_cut_off(void **state)
 {
-    check(raw_connect(port), "GET /livez HTTP/1.1\r\nHost: localhost\r\nX-Slow: ");
+    uint64_t begin = chassis_os_monotonic_ns();
+    check(begin, raw_connect(port), "GET /livez HTTP/1.1\r\nHost: localhost\r\nX-Slow: ");
 }
 
 static void a_client_that_drips_its_body_is_cut_off(void **state)
 {
-    check(raw_connect(chassis_http_admin_port(http)),
+    uint64_t begin = chassis_os_monotonic_ns();
+    check(begin, raw_connect(chassis_http_admin_port(http)),
           "POST /loglevel HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000\r\n\r\n");
 }
 
@@ -76,6 +78,7 @@ static void a_kept_connection_that_drips_its_next_request_is_cut_off(void **stat
     int fd = raw_connect(port);
     const char first[] = "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n";
     char answer[512] = "";
+    uint64_t begin = chassis_os_monotonic_ns();
     assert_int_equal(write(fd, first, sizeof first - 1), (ssize_t)sizeof first - 1);
     size_t n = 0;
     while (strstr(answer, "\r\n\r\n") == NULL || answer[n - 1] != '\n') {
@@ -84,7 +87,7 @@ static void a_kept_connection_that_drips_its_next_request_is_cut_off(void **stat
         n += (size_t)more;
     }
     assert_non_null(strstr(answer, "200"));
-    check(fd, "GET /livez HTTP/1.1\r\nX-Slow: ");
+    check(begin, fd, "GET /livez HTTP/1.1\r\nX-Slow: ");
 }
 
 static void a_silent_client_is_cut_off(void **state)

@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 
-enum { MIB = 1 << 20, PERIOD_MS = 500 };
+enum { MIB = 1 << 20, PERIOD_MS = 1500 };
 
 static struct {
     struct chassis_executor *loop;

@@ -321,7 +321,7 @@ static void *end_while_it_stops(void *data)
 static void a_handler_that_outlives_its_deadline_and_the_server_leaves_nothing_behind(void **state)
 {
     pthread_t thread;
-    expect("POST", SPEAK, "Content-Type: application/json\r\nConnect-Timeout-Ms: 20\r\n",
+    expect("POST", SPEAK, "Content-Type: application/json\r\nConnect-Timeout-Ms: 2500\r\n",
            "{\"input\":\"wait\"}", 504, NULL);
     assert_ok(pthread_create(&thread, NULL, end_while_it_stops, NULL));
     chassis_http_quiesce(rig.http, 0);

@@ -382,10 +382,22 @@ static void hang_at_first(struct node *node, struct chassis_call *call)
     (chassis_call_metadata(call, "grpc-previous-rpc-attempts") == NULL ? hang : answer)(node, call);
 }
 
+static void put_off_at_first(struct node *node, struct chassis_call *call)
+{
+    if (chassis_call_metadata(call, "grpc-previous-rpc-attempts") != NULL) {
+        answer(node, call);
+        return;
+    }
+    chassis_call_set_trailer(call, "grpc-retry-pushback-ms", V("100"));
+    chassis_call_fail(call, CHASSIS_UNAVAILABLE, "as the test wishes");
+}
+
+/* Two calls of 100 ms set the hedge's delay. At its minimum of 2 ms, it may be over before this
+ * thread has sent the first attempt, and then there is no hedge. */
 static void learn_what_is_slow(const struct chassis_method *method)
 {
-    a->act = b->act = answer;
     for (int i = 0; i < 20; i++) { /* the last of them makes hedges possible */
+        a->act = b->act = i < 2 ? put_off_at_first : answer;
         assert_ok(CALL(method, 0));
     }
     a->act = b->act = hang_at_first;

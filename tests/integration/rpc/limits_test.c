@@ -90,7 +90,7 @@ static void a_call_without_its_request_runs_nothing_and_leaves_nothing(void **st
 
 static void a_rare_method_is_served_like_any_other(void **state)
 {
-    const struct chassis_call_options short_time = {.timeout_ms = 100};
+    const struct chassis_call_options short_time = {.timeout_ms = 2500}; /* it must begin */
     char *big = test_repeat("x", 20000);
     RIG_START(&rig, .message_bytes_max = 10000);
     assert_int_equal(probe(rig.client, "Rare", big, NULL, &r), CHASSIS_RESOURCE_EXHAUSTED);
@@ -428,9 +428,8 @@ static void a_client_that_stops_answering_is_dropped(void **state)
 {
     char bytes[512];
     ssize_t n;
-    RIG_START(&rig, .keepalive_ms = 100, .keepalive_timeout_ms = 100);
+    RIG_START(&rig, .keepalive_ms = 100, .keepalive_timeout_ms = 2500);
     int fd = silent_client(PARK);
-    test_wait_until(probe_parked() == 1);
     test_wait_until(probe_cancels == 1); /* its call was told */
     do {
         n = read(fd, bytes, sizeof bytes);
@@ -441,9 +440,9 @@ static void a_client_that_stops_answering_is_dropped(void **state)
 
 static void an_answering_client_outlives_the_keepalive(void **state)
 {
-    const struct chassis_call_options options = {.timeout_ms = 600};
-    RIG_START(&rig, .keepalive_ms = 100, .keepalive_timeout_ms = 100);
-    /* idle for six keepalives, then its deadline */
+    const struct chassis_call_options options = {.timeout_ms = 3000};
+    RIG_START(&rig, .keepalive_ms = 100, .keepalive_timeout_ms = 2500);
+    /* idle for longer than a keepalive and its timeout, then its deadline */
     assert_int_equal(probe(rig.client, "Park", "", &options, &r), CHASSIS_DEADLINE_EXCEEDED);
     assert_ok(probe(rig.client, "Echo", "", NULL, &r));
 }

@@ -84,7 +84,7 @@ static void a_burst_is_handled_in_turns_and_answered_in_order(void **state)
 
 static void deadline_ends_a_call_on_both_sides(void **state)
 {
-    const struct chassis_call_options options = {.timeout_ms = 100};
+    const struct chassis_call_options options = {.timeout_ms = 2500}; /* the handler must begin */
     assert_int_equal(probe(rig.client, "Park", "", &options, &r), CHASSIS_DEADLINE_EXCEEDED);
     test_wait_until(probe_cancels == 1);
 }
@@ -277,7 +277,7 @@ static void slow_reader_is_bounded_and_loses_nothing(void **state)
 static void a_loop_can_send_a_long_stream_to_a_slow_reader(void **state)
 {
     const struct chassis_stream_handlers handlers = {slow_message, NULL, result_stream.closed};
-    const struct chassis_call_options in_time = {0}, short_time = {.timeout_ms = 300};
+    const struct chassis_call_options in_time = {0}, short_time = {.timeout_ms = 2500};
     static struct slow slow;
     struct chassis_client_stream *s;
     struct chassis_executor *thread;
