@@ -16,7 +16,7 @@ POOL = concurrent.futures.ThreadPoolExecutor(4)
 def any_instance_answers_any_call(running):
     cluster = start_cluster(running)
     a, b = map(Hub, cluster.followers())
-    leader = Hub(cluster.leader())
+    leader = Hub(wait_for("a leader", cluster.leader))
     pdf = a.publish("pdf", {"attempts": 1})
     for _ in range(20):
         made = leader.create(pdf)
@@ -66,7 +66,7 @@ def events_wait_for_catalyst_and_a_backup_restores_the_queue(running):
     catalyst.kill()
     back = time.monotonic() + (600 if ALL else 0)
     execute(5)
-    leader = cluster.leader()
+    leader = wait_for("a leader", cluster.leader)
     wait_for("draco_events_behind", lambda: 15 <= Hub(leader).metric("draco_events_behind") <= 24)
     leader.kill()
     leader = wait_for("another leader", cluster.leader)

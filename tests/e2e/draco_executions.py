@@ -74,6 +74,7 @@ def reports_need_their_key_and_count_once(running):
     run = hub.create(pdf, requestData='{"n": 1}', properties={"a": "b"})
     hub.create(pdf)
     job, other = hub.take(pdf, max=2)
+    hub.beat([job, other])
     check((job["requestParameters"], job["properties"]) == ('{"n": 1}', {"a": "b"}),
           "the job has the request")
     before = hub.get(run)
@@ -89,6 +90,7 @@ def reports_need_their_key_and_count_once(running):
     first = hub.report(job, "Succeeded", resultData="[1]")
     check(hub.report(job, "Succeeded", resultData="[1]") == first == waiting.result(20),
           "the same report again and a waiting Get have the same answer")
+    wait_for("its metrics", lambda: hub.metric("draco_run_seconds_count"))  # a reply does not wait for them
     check(hub.metric('draco_ended_total{status="Succeeded"}') == 1, "it ended once")
     names = ("running", "wait_seconds_count", "run_seconds_count")
     check([hub.metric(f"draco_{name}") for name in names] == [1, 2, 1], "attempts are measured")
@@ -137,6 +139,7 @@ def fifty_agents_keep_to_max_running(running):
         hub.create(pdf)
     free = hub.create(pdf, profileName="free", priority="Low")
     jobs = hub.take(pdf, max=64)
+    hub.beat(jobs)
     check(ids(jobs[3:]) == ids([free]), "a full profile does not block another one")
     hub.report(jobs.pop(), "Succeeded")
 
@@ -158,6 +161,7 @@ def large_answers_come_in_pieces(running):
     pdf, other = hub.publish("pdf"), hub.publish("other")
     large = [hub.create(pdf, requestData=LARGE) for _ in range(20)]
     while jobs := hub.take(pdf, max=64):
+        hub.beat(jobs)
         check(len(json.dumps(jobs)) < 2 << 20, f"{len(jobs)} large jobs fit a message")
         for job in jobs:
             hub.report(job, "Succeeded", resultData=LARGE)

@@ -343,8 +343,9 @@ def an_agent_in_c(running):
     entry = [f"--service.entrypoint=http://{blueprint}"]
     agent = running.service("pdf", entry)
     hub = Hub(running, entry)
-    wait_for("Draco in the registry", lambda: "draco" in e2e.dctl(blueprint, "services", "list").out,
-             every=0.1)
+    wait_for("Draco in the registry", lambda: any(
+        (p["name"], p["state"], p["health"]) == ("draco", "running", "healthy")
+        for p in e2e.dctl_ok(blueprint, "services", "list", "-o", "json").json()), every=0.1)
     hub.env |= {"DRAFT_EXTENSIONS_ENDPOINT": "", "DRAFT_ENDPOINT": blueprint}
     hub.json("extensions publish -f", SOURCE / "examples/pdf/extension.yaml")
     convert_postscript(hub)

@@ -112,7 +112,8 @@ def judge(cluster, catalyst, created):
 def kill_under_load(running, pool):
     catalyst, blueprint = running.service("catalyst"), running.service("blueprint")
     cluster = start_cluster(running, 3, [f"--brokers.catalyst.url=http://{catalyst.address}",
-                                         f"--service.entrypoint=http://{blueprint.address}"])
+                                         f"--service.entrypoint=http://{blueprint.address}",
+                                         "--service.limits.wait=0"])
     pdf = Hub(cluster.nodes[0]).publish("pdf", profiles=[
         {"name": name, "executionModel": "agent/v1", "attempts": n}
         for name, n in (("once", 1), ("often", 100))])

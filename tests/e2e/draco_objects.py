@@ -247,7 +247,7 @@ def a_shared_directory_outlives_an_instance(running):
     wait_for("the old URL at Fuse", lambda: put(proxied(it.url()), b"abc") == 201, every=0.1)
     check(it.reversed() == b"cba", "the others do the rest")
     url = it.result()["url"]
-    cluster.leader().kill()
+    wait_for("a leader", cluster.leader).kill()
     check(get(url) == b"cba", "a download needs no majority")
 
 

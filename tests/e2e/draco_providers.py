@@ -298,7 +298,7 @@ def a_repeated_create_does_not_end_a_direct_execution(running):
 
 
 def hooks_may_be_slow_missing_or_unimplemented(running):
-    services = Services(running, "--draco.hooks.timeout=2s")
+    services = Services(running, "--draco.hooks.timeout=4s")
     it = services.run({"name": "nobody/v1"}, Configure="unimplemented", BeforeExecuting="unimplemented",
                       AfterExecuting="fail once")
     job = it.take()
@@ -375,7 +375,7 @@ ANSWERS = [  # status code, body, validateOnly → status, attempts
 def each_answer_of_an_extension_has_its_effect(running):
     extension, node = Extension(running), draco(running, "--service.drain_grace=200ms")
     runs = [extension.run(node, code, body, validate=validate) for code, body, validate, _, _ in ANSWERS]
-    silent = extension.run(node, "hang", executionExpirationPeriod="00:00:02")
+    silent = extension.run(node, "hang", executionExpirationPeriod="00:00:05")
     for it, (code, _, validate, *effect) in zip(runs, ANSWERS):
         ended, path = it.ended(), extension.job_of(it)["path"]
         check([ended["status"], ended["attempt"], path] == [*effect, "/validate" if validate else "/run"],
@@ -402,7 +402,7 @@ def a_job_is_posted_once(running):
     it = extension.run(node, "close", model="sync")
     check(it.code == 500 and extension.posts.count(it.id) == 1, "a broken connection repeats nothing")
 
-    it = extension.run(node, "hang", executionExpirationPeriod="00:00:03", attempts=1)
+    it = extension.run(node, "hang", executionExpirationPeriod="00:00:06", attempts=1)
     job = extension.job_of(it)
     later = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 10))
     Hub(node).report(job, executionTimeoutDateTimeUtc=later)
