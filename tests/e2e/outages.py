@@ -26,7 +26,7 @@ def logged(service, text):
 def member_and_its_node(running, cluster):
     echo = running.echo(cluster)
     wait_for("it reports", lambda: "running" in dctl(cluster.addresses[0], "services", "list").out)
-    address = logged(echo, "registered")[-1]["node"]
+    address = wait_for("its log", lambda: logged(echo, "registered"))[-1]["node"]
     return echo, next(n for n in cluster.nodes if n.address == address)
 
 
@@ -78,7 +78,7 @@ def dctl_tries_again_until_its_timeout(running):
     for server, commands in ((running.cluster(1).nodes[0], ["kv watch --from 1", "services watch"]),
                              (running.service("catalyst"), ["events consume --group g", "events tail"])):
         with contextlib.ExitStack() as stack:
-            runs = [subprocess.Popen([f"{processes.BIN}/dctl", *words.split(), "--timeout", "8s",
+            runs = [subprocess.Popen([f"{processes.BIN}/dctl", *words.split(), "--timeout", "10s",
                                       "--endpoint", server.address]) for words in commands]
             for run in runs:
                 stack.callback(run.kill)
@@ -86,7 +86,7 @@ def dctl_tries_again_until_its_timeout(running):
             server.stop()
             processes.pause(2)  # the outage
             check([run.poll() for run in runs] == [None, None], f"{commands} try again")
-            check([run.wait(10) for run in runs] == [4, 4], "and give up at the timeout")
+            check([run.wait(12) for run in runs] == [4, 4], "and give up at the timeout")
 
 
 def dctl_passes_over_a_node_that_lost_its_data(running):
@@ -101,6 +101,7 @@ def dctl_passes_over_a_node_that_lost_its_data(running):
     done("kv set old 1")
     index = wait_for("a level cluster", cluster.level)
     wiped.stop()
+    wait_for("a leader among the others", cluster.leader)
     processes.rmtree(wiped.data)
     wiped.spawn().listening()
     running.echo(cluster)

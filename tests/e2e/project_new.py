@@ -30,7 +30,8 @@ def try_out(running, programs):
     check(len(started(project.healthy(280))) == 7, "it builds, and runs the platform and the service")
     wait_for("the address", lambda: f"The console is at http://127.0.0.1:{page}" in project.output())
     item = wait_for("the route", lambda: ask(entry, "/v1/orders", {"name": "it's tea"}))
-    check(ask(entry, f"/v1/orders/{item['id']}")["name"] == "it's tea", "the entry port leads to it")
+    read = wait_for("the next route", lambda: ask(entry, f"/v1/orders/{item['id']}"))
+    check(read["name"] == "it's tea", "the entry port leads to it")
     document = json.loads((project.folder / "build/orders.openapi.json").read_text())
     check("/v1/orders/{id}" in document["paths"], "the build describes it as OpenAPI")
     return project, entry, item

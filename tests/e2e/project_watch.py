@@ -72,8 +72,9 @@ def a_program_that_does_not_start_takes_one_instance(running):
                                 "services:\n  - {name: e, command: ./wrapper, ports: auto, instances: 2}\n")
 
     def program(flag):
-        project.write("wrapper", f"#!/bin/sh\nexec {processes.BIN}/echo {flag}\n")
-        (project.folder / "wrapper").chmod(0o755)
+        project.write("next", f"#!/bin/sh\nexec {processes.BIN}/echo {flag}\n")
+        (project.folder / "next").chmod(0o755)
+        (project.folder / "next").rename(project.folder / "wrapper")
 
     program("")
     ports = re.findall(r"ports: gRPC \d+, HTTP (\d+)", project.run("--watch").healthy())

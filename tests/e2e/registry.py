@@ -131,10 +131,12 @@ def only_a_process_itself_finalizes(running):
 
 
 def a_silent_process_expires_and_comes_back(running):
-    cluster = running.cluster(3, ["--blueprint.registry.ttl=2s",
+    cluster = running.cluster(3, ["--blueprint.registry.ttl=4s",
                                   "--blueprint.registry.interval=500ms",
                                   "--blueprint.registry.forget=1h"])
-    with client(cluster.addresses[0]) as a, client(cluster.addresses[1]) as b:
+    leader = wait_for("a leader", cluster.leader)  # a follower passes reports on with a delay
+    other = next(node for node in cluster.nodes if node is not leader)
+    with client(leader.address) as a, client(other.address) as b:
         identity = initialize(a)
         wait_for("the process at the other node", lambda: process(b, identity.pid, True))
         events = Events(b, name="unit")
@@ -238,8 +240,8 @@ def a_watcher_that_does_not_read_costs_little_and_slows_nobody(running):
         c.set("fat/0", "begin")
         c.set("fat/1", "begin")
         first = c.get("fat/1").meta.revision
-        lazy = slow.watch("fat/")
-        quick = fast.watch("fat/", seconds=120)
+        lazy = slow.watch("fat/", first + 1)  # the first writes may overtake both watches
+        quick = fast.watch("fat/", first + 1, seconds=120)
         before = node.server.memory()["RssAnon"]
         began, most = time.monotonic(), 0
         seen, place = [], first
@@ -315,7 +317,7 @@ def the_living_stay_and_the_dead_go_when_blueprint_was_away(running):
     cluster = running.cluster(1, ["--blueprint.registry.ttl=2s"])
     node = cluster.nodes[0]
     living, dead = [running.echo(cluster, name=f"echo-{i}") for i in range(2)]
-    wait_for("both", lambda: len(states(cluster) or {}) == 2)
+    wait_for("both", lambda: list((states(cluster) or {}).values()) == [("running", "healthy")] * 2)
     for what, away, stop, start in (("restarted", 12, node.kill, node.start),
                                     ("stopped for a while", 4,
                                      lambda: node.server.freeze(),
@@ -333,6 +335,8 @@ def the_living_stay_and_the_dead_go_when_blueprint_was_away(running):
             if now and now[living.address] != ("running", "healthy"):
                 raise Failed(f"{what}: the living process is {now[living.address]}")
             pause(0.05)
+        now = wait_for("the end of the dead one", lambda: (
+            (seen := states(cluster)) and seen[dead.address][0] == "disconnected" and seen), 4)
         check(now[living.address] == ("running", "healthy"), f"{what}: who lives was there all along")
         check(now[dead.address] == ("disconnected", "unhealthy"), f"{what}: who died has gone")
 

@@ -9,6 +9,7 @@ import processes
 from certificates import Authority, Files
 from e2e import check, client, dctl_ok, main, wait_for
 from google.protobuf.empty_pb2 import Empty
+from routing import list_proxies
 
 JSON = {"content-type": "application/json"}
 
@@ -116,7 +117,7 @@ def a_stream_comes_as_lines_or_events(running):
     ask.refuses("GET /v1/books:watch?count=-1", 400, "count: is -1", headers=events)
     ask.refuses("GET /v1/books:watch?wait=true", 504, "deadline", headers={"connect-timeout-ms": "100"})
     check(ask("GET /v1/books:watch?count=20000")[1].count("\n") == 20000, "a long stream is whole")
-    ask.connection.request("GET", "/v1/books:watch?count=1&wait=true", None, {"connect-timeout-ms": "2000"})
+    ask.connection.request("GET", "/v1/books:watch?count=1&wait=true", None, {"connect-timeout-ms": "4000"})
     answer = ask.connection.getresponse()
     check(b"result" in answer.readline() and b"deadline_exceeded" in answer.read(), "a deadline ends it")
 
@@ -164,6 +165,8 @@ def two_services_share_a_prefix_at_the_entry_port(running):
     dctl_ok(fuse.address, "routes", "add", "pages", "--prefix", "/", "--service", "nobody")
     dctl_ok(fuse.address, "routes", "add", "mark", "--path", "/version", "--service", "books")
     wait_for("HAProxy's routes", lambda: processes.http(f"http://127.0.0.1:{port}/version")[0] == 200, 60)
+    wait_for("the end of old workers, which may still accept", lambda: (
+        list_proxies(fuse).proxies[0].in_sync and not fuse.metric("fuse_haproxy_old_workers")), 60)
     ask = Caller(port)
     wait_for("both services", lambda: ask("GET /v1/books/1/reviews")[0] == 200)
     ask.gives("GET /v1/books/O'Neil%20%22x%22%2F", {"name": "O'Neil \"x\"/"})

@@ -12,11 +12,12 @@ from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import ALL, SPEAK, check, main, note, processes, run, wait_for
-from routing import xds_bootstrap
+from routing import list_proxies, xds_bootstrap
 from traffic import Traffic, by_grpc, by_http, served
 
 ROUNDS = int(os.environ.get("DRAFT_E2E_ROUNDS", "10" if ALL else "2"))
 PAUSE = 0.004  # of a client between two requests
+NO_SHEDDING = "--service.limits.wait=0"
 
 
 class Home:
@@ -54,7 +55,7 @@ class Edge:
         wait_for("all instances behind the entry port", self.served)
 
     def echo(self, name, *flags):
-        return self.running.echo(self.cluster, list(flags), name=name)
+        return self.running.echo(self.cluster, [NO_SHEDDING, *flags], name=name)
 
     def dctl(self, *words):
         return run([f"{processes.BIN}/dctl", *words], env={"DRAFT_ENDPOINT": self.cluster.endpoint})
@@ -119,6 +120,8 @@ def weights_share_the_requests(running):
                      "--service", "echo=90", "--service", "echo-next=10")
     check(done.code == 0, "a route splits 90 to 10")
     wait_for("requests at echo-next", lambda: edge.answers(by_http) and served(edge.echoes[1]) > 0)
+    wait_for("the end of old workers, which may still accept", lambda: (
+        list_proxies(edge.fuse).proxies[0].in_sync and not edge.fuse.metric("fuse_haproxy_old_workers")), 60)
     before = [served(e) for e in edge.echoes]
     call = by_http(edge.address)
     check(all(call(str(n)) is None for n in range(1000)), "no request fails")
@@ -172,7 +175,7 @@ def proxyless_clients_see_no_failure_either(running):
     bootstrap = os.path.join(cluster.directory, "bootstrap.json")
     Path(bootstrap).write_text(xds_bootstrap(fuse.address, id="rolling", cluster="edge"))
     os.environ["GRPC_XDS_BOOTSTRAP"] = bootstrap
-    echoes = [running.echo(cluster, name=f"echo-{i}") for i in range(3)]
+    echoes = [running.echo(cluster, [NO_SHEDDING], name=f"echo-{i}") for i in range(3)]
     loads = running.add(Traffic("xds:///echo", [by_xds], 3, PAUSE))
     restart_all(loads, echoes)
 

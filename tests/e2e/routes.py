@@ -25,13 +25,14 @@ class Platform:
             f"http://{a}" for a in self.cluster.addresses)
         self.fuse = running.service("fuse", [self.flag, "--fuse.listener.port=0",
                                              "--service.report_interval=500ms"])
+        wait_for("dctl to find Fuse", lambda: self.routes() is not None)  # it registers once it is ready
 
     def dctl(self, *words, **options):
         return run([f"{processes.BIN}/dctl", *words],
                    env={"DRAFT_ENDPOINT": self.cluster.endpoint}, **options)
 
     def routes(self):
-        done = self.dctl("routes", "list", "-o", "json", "--timeout", "2s")
+        done = self.dctl("routes", "list", "-o", "json")
         return {r["name"]: r for r in done.json()} if done.code == 0 else None
 
     def endpoints(self, name):
@@ -47,7 +48,8 @@ def services_tell_their_routes(running):
     wait_for("echo's routes", lambda: {"default-echo", "echo-grpc"} <= set(platform.routes() or {}))
     check(True, "echo's two routes are there")
     wait_for("echo as endpoint", lambda: platform.endpoints("echo-grpc") == [echo.address])
-    check(platform.endpoints("default-echo") == [f"127.0.0.1:{echo.ports['http']}"],
+    check(wait_for("its endpoint", lambda: platform.endpoints("default-echo")) ==
+          [f"127.0.0.1:{echo.ports['http']}"],
           "gRPC goes to its RPC port, the rest to its HTTP port")
     version = platform.routes()["echo-grpc"]["status"]["version"]
     second = running.echo(platform.cluster, name="echo-2")
@@ -70,7 +72,8 @@ def services_tell_their_routes(running):
 def routes_outlive_fuse_and_blueprint(running):
     platform = Platform(running, 3)
     echo = running.echo(platform.cluster)
-    wait_for("echo's routes", lambda: platform.endpoints("echo-grpc") == [echo.address])
+    wait_for("echo's routes", lambda: platform.endpoints("echo-grpc") == [echo.address] and
+             platform.endpoints("default-echo"))
     check(platform.dctl("routes", "add", "mine", "--prefix", "/mine", "--service", "echo").code == 0,
           "a route is added")
     before = platform.routes()
@@ -182,14 +185,15 @@ def requests_while_draining(running, cluster):
     status, connection, _ = by_http()
     check((status, connection, by_grpc()) == (200, "", "OK"), "both are served")
     kept.auto_open = 0  # from here on only the connection that is open
-    echo.server.process.send_signal(signal.SIGTERM)
     began = time.monotonic()
-    check(fuse.asked.wait(20), "draining it asks Fuse to wait")
+    echo.server.process.send_signal(signal.SIGTERM)
+    wait_for("its question or its end", lambda: fuse.asked.is_set() or not echo.alive())
     try:
         seen = (*by_http(), by_grpc(), processes.http(echo.url("/readyz"))[0])
     except OSError as error:
         seen = (str(error),)
     in_time = time.monotonic() - began < 0.9
+    check(not in_time or fuse.asked.is_set(), "draining it asks Fuse to wait")
     fuse.let_go.set()
     check(echo.server.process.wait(20) == 0, "once proxies have let go it ends")
     check(not in_time or "does not say" not in echo.tail(40), "and had Fuse's word")

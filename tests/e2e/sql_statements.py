@@ -15,6 +15,8 @@ from e2e import check, grpc, main, processes, refused, run, status_of, wait_for
 from ledger import Cable, Ledger, pb, statement
 from postgres_server import AS_OWNER, PASSWORD, Postgres
 
+NO_SHEDDING = "--service.limits.wait=0"  # for the cases with several callers at a time
+
 
 def libraries(service):
     with open(f"/proc/{service.server.pid}/maps", encoding="utf-8") as f:
@@ -24,7 +26,7 @@ def libraries(service):
 
 def on_sqlite(running):
     check(libraries(running.service("echo")) == [], "a service without a database maps no engine")
-    db = Ledger(running).start()
+    db = Ledger(running, [NO_SHEDDING]).start()
     check(libraries(db.service) == ["libsqlite3"], "SQLite is the default")
     check(stat.S_IMODE(os.stat(f"{db.service.data}/main.sqlite").st_mode) == 0o600, "in a private file")
     check(db.sql("SELECT * FROM pragma_journal_mode, pragma_synchronous") == ["wal", 2], "WAL, FULL")
@@ -33,7 +35,7 @@ def on_sqlite(running):
 
 def on_postgres(running):
     pg = running.add(Postgres(timezone="Europe/Amsterdam", datestyle="German", bytea_output="escape"))
-    db = Ledger(running, ledger.postgres(running, pg.port)).start()
+    db = Ledger(running, [*ledger.postgres(running, pg.port), NO_SHEDDING]).start()
     check(libraries(db.service) == ["libpq"], "only the engine of the URL is loaded")
     prepared = db.transaction(statement("SELECT 41"), statement(
         "SELECT count(*) FROM pg_prepared_statements WHERE statement = 'SELECT 41'"))
@@ -59,7 +61,7 @@ def through_pgbouncer(running):
         os.chmod(f"{place}/{name}", 0o644)
     running.add(processes.Server([*AS_OWNER, "/usr/sbin/pgbouncer", f"{place}/ini"], cwd="/",
                                  log=f"{place}/log"))
-    db = Ledger(running, ledger.postgres(running, port)).start()
+    db = Ledger(running, [*ledger.postgres(running, port), NO_SHEDDING]).start()
     check(db.sql("SELECT count(*) FROM pg_prepared_statements") == [0], "nothing is prepared")
     sql_suite.run_all(db, pg)
 
@@ -96,7 +98,7 @@ def lost_connections(running):
 def outages(running):
     pg = running.add(Postgres())
     pg.stop()
-    db = Ledger(running, ledger.postgres(running, pg.port))
+    db = Ledger(running, [*ledger.postgres(running, pg.port), NO_SHEDDING])
     code, log = db.exit_code("--databases.main.wait=300ms")
     check(code == 1 and "databases.main.wait" in log, "the wait at the start has a limit")
     db.service.spawn()
@@ -128,10 +130,11 @@ def outages(running):
 def a_silent_server(running):
     pg = running.add(Postgres())
     cable = running.add(Cable(pg.port))
-    db = Ledger(running, ledger.postgres(running, cable.port))
+    db = Ledger(running, [*ledger.postgres(running, cable.port), NO_SHEDDING])
     check(db.exit_code("--migrate")[0] == 0, "--migrate ends")
     db.service.flags.append("--databases.main.timeout=2s")
-    db.start().sql("SELECT 1")
+    db.start()
+    wait_for("an answer within that time", lambda: status_of(lambda: db.sql("SELECT 1"))[0] == "OK")
     cable.silent = True
     with ThreadPoolExecutor(4) as pool:
         got = set(pool.map(lambda _: status_of(lambda: db.sql("SELECT 2", seconds=None))[0], range(4)))

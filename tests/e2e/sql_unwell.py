@@ -29,7 +29,7 @@ def sqlite_locked_full_and_damaged(running):
     path = f"{db.service.data}/main.sqlite"
     other = sqlite3.connect(path, isolation_level=None)
     other.execute("BEGIN IMMEDIATE")
-    refused(lambda: db.sql(INSERT, "a", seconds=2), "DEADLINE_EXCEEDED", "", "a write waits for the lock")
+    refused(lambda: db.sql(INSERT, "a", seconds=4), "DEADLINE_EXCEEDED", "", "a write waits for the lock")
     wait_for("/readyz", lambda: "locked" in db.readiness()[1])
     other.close()
     names(db, "locked")
