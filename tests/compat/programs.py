@@ -35,6 +35,8 @@ def of_release(running, release, work, platform):
          if "hello Ada" in json.dumps(o)), None))
     check('"totalCents": "300"' in json.dumps(made), "orders calls greet by name")
     number = made.get("id") or made["order"]["id"]
+    wait_for("the group, which begins at the end of the stream",
+             lambda: dctl(catalyst.address, "groups", "get", "default/orders").code == 0)
     sent = dctl(catalyst.address, "events", "produce", "--type", "payment.done", "--subject",
                 number, "x")
     check(sent.code == 0, "a payment is published")

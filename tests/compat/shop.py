@@ -56,10 +56,11 @@ def start_platform(running):
 
 def try_out(running, programs, database):
     cluster, entry = start_platform(running)
-    catalog = running.member(f"{programs}/catalog", cluster, database)
+    flags = [*database, "--service.limits.wait=0"]  # no call is shed
+    catalog = running.member(f"{programs}/catalog", cluster, flags)
     billing = running.member(f"{programs}/billing", cluster,
-                             [*database, BROKER, f"--billing.blueprint={cluster.endpoint}"])
-    orders = running.member(f"{programs}/orders", cluster, [*database, BROKER])
+                             [*flags, BROKER, f"--billing.blueprint={cluster.endpoint}"])
+    orders = running.member(f"{programs}/orders", cluster, [*flags, BROKER])
     renderer = running.member(f"{programs}/renderer", cluster)
 
     def says(*words):

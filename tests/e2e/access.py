@@ -288,8 +288,9 @@ def no_right_gives_another(p, operator):
     check(b"on streams 'orders2'" in bob.call(cat, f"{EVENTS}/Publish", batch("", "1", "two"))[1],
           "an event that subject rules send to another stream is refused")
     address = f"127.0.0.1:{p.members[-1].ports['http']}".encode()
-    check(address in operator.call(fuse, f"{ROUTING}/GetRoute", {"name": "moved"})[1] and
-          address not in bob.call(fuse, f"{ROUTING}/GetRoute", {"name": "moved"})[1],
+    wait_for("the route's instance",
+             lambda: address in operator.call(fuse, f"{ROUTING}/GetRoute", {"name": "moved"})[1])
+    check(address not in bob.call(fuse, f"{ROUTING}/GetRoute", {"name": "moved"})[1],
           "a route does not show the instances of a service that the caller may not find")
     viewer, admin = p.caller("v", role="viewer"), p.caller("o", role="operator")
     check([viewer.call(*c)[0]
@@ -305,7 +306,8 @@ def no_right_gives_another(p, operator):
 
 def no_way_leads_to_a_record_that_may_not_be_read(running):
     dns = processes.free_port()
-    p = Platform(running, "catalyst", "fuse", flags=[f"--blueprint.dns.port={dns}"])
+    p = Platform(running, "catalyst", "fuse", flags=[f"--blueprint.dns.port={dns}",
+                                                     "--blueprint.registry.ttl=10m"])
     b, cat, fuse = p.blueprint, p.catalyst, p.fuse
     operator = running.add(Caller())
     operator.headers = []

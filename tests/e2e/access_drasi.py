@@ -29,7 +29,7 @@ def watch(caller, node, query):
 
 def drasi_shows_only_what_its_caller_may_read(running):
     issuer = Issuer(running)
-    p = Platform(running, "catalyst")
+    p = Platform(running, "catalyst", flags=["--blueprint.registry.ttl=10m"])
     node = running.member("drasi", p.cluster, [f"--drasi.auth.keys={issuer.public}", "--drasi.auth.issuer=us",
                                                f"--brokers.catalyst.url=http://{p.catalyst.address}"])
     p.members.append(node)

@@ -79,11 +79,12 @@ class Shop:
 
 def refusals_to_switch_on(shop):
     fuse = shop.spawn("fuse", f"--fuse.listener.port={processes.free_port()}", token=False).listening()
-    wait_for("Fuse", lambda: "fuse" in shop.dctl("services", "list") and fuse.ready())
+    wait_for("Fuse", lambda: fuse.ready() and " healthy" in shop.dctl("services", "list"))
     done = shop.dctl.tries("access", "enable")
     check(done.code == 1 and "has no name by which it could register" in done.err,
           "the rules stay off while they would shut Fuse out")
     fuse.stop()
+    wait_for("Fuse to go", lambda: " healthy" not in shop.dctl("services", "list"))
     with client(shop.cluster.endpoint) as c:
         old = Registered(c, "catalyst", metadata=[sd_pb.Metadata(key="draft.group", value="catalyst")])
         done = shop.dctl.tries("access", "enable", "--dry-run")
@@ -265,12 +266,13 @@ def clusters_with_tls_keep_the_rules(running):
     check(ann.call(damaged, *publish)[0] == "UNAVAILABLE", "a node with a damaged file serves only operators")
     damaged.kill()
     wait_for("a restarted node", lambda: ann.call(restarted.listening(), *publish)[0] == "OK", 60)
-    check(orders.call(restarted, *publish)[0] == "PERMISSION_DENIED" and
-          b"the last rules stay in use" in admin(restarted, "/readyz")[2],
+    wait_for("/readyz", lambda: b"the last rules stay in use" in admin(restarted, "/readyz")[2])
+    check(orders.call(restarted, *publish)[0] == "PERMISSION_DENIED",
           "without Blueprint a restarted node has the last rules, and says so")
 
     for node in blueprint.nodes:
         node.spawn()
+    wait_for("all nodes", lambda: all(admin(n.listening(), "/readyz")[0] == 200 for n in blueprint.nodes), 60)
     wait_for("Blueprint", lambda: orders.call(blueprint.nodes[0].listening(), f"{KV}/Get", get)[0] ==
              "PERMISSION_DENIED", 60)
     operator("access", "disable")

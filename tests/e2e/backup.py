@@ -10,7 +10,7 @@ from frozen import flip
 
 
 def cluster_id(cluster):
-    return cluster.status()["cluster_id"]
+    return wait_for("the status", cluster.status)["cluster_id"]
 
 
 def state(node, prefix=""):
@@ -33,7 +33,7 @@ def a_new_cluster_starts_from_a_backup(running):
             c.delete(f"k/{i}")
         for i in range(1, 500, 7):
             c.set(f"k/{i}", "again")
-    before, revision = state(cluster.leader())
+    before, revision = state(wait_for("a leader", cluster.leader))
     old_id = cluster_id(cluster)
     file = f"{cluster.directory}/backup.draft"
     done = dctl(cluster.endpoint, "cluster", "backup", file)

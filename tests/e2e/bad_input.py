@@ -11,8 +11,8 @@ import struct
 import time
 
 import lib  # noqa: F401
-from e2e import (VALUE, Client, check, client, cluster_pb, dctl, kv_pb, main, plain, processes, raft_pb,
-                 refused, run, sd_pb, status_of, text_of, wait_for)
+from e2e import (VALUE, Client, alone, check, client, cluster_pb, dctl, kv_pb, main, plain, processes,
+                 raft_pb, refused, run, sd_pb, status_of, text_of, wait_for)
 
 INVALID, MIB = "INVALID_ARGUMENT", 1 << 20
 KV, SD = Client.KV, Client.SD
@@ -270,7 +270,8 @@ def processes_with_wrong_credentials(running):
 
 
 def strangers_at_the_peer_door(running):
-    cluster = running.cluster(3, ["--service.env=production"])
+    cluster = running.cluster(3, ["--service.env=production",
+                                  "--raft.election_timeout=3s"])  # it also limits a transfer
     address = cluster.addresses[0]
     for name, message in (("garbage", b"\xff" * 64), ("nothing", b""),
                           ("a frame before hello", cluster_pb.PeerMessage(frame=b"x" * 100)),
@@ -334,7 +335,7 @@ def a_node_of_another_cluster_is_not_let_in(running):
     wait_for("the refusal in a log", lambda: any(
         w in node.tail(200) for node in cluster.nodes for w in ("secret", "UNAUTHENTICATED")), 20)
     check(True, "a node with a wrong secret is refused, and a log says so")
-    with client(cluster.leader().address) as c:
+    with client(wait_for("a leader", cluster.leader).address) as c:
         c.set("x", "y")
     check(cluster.applied(victim) in (None, 0) or not victim.ready(), "it gets no data")
     victim.kill()
@@ -343,27 +344,38 @@ def a_node_of_another_cluster_is_not_let_in(running):
     unharmed(cluster, "after the right secret is back")
 
 
-def without_a_quorum(running):
+def lose_the_quorum(running):
     cluster = running.cluster(3)
     with client(cluster.addresses[0]) as c:
         c.set("kept", "before")
     wait_for("equal applied indexes", cluster.level)
-    alone, *others = cluster.nodes
+    last, *others = cluster.nodes
     for node in others:
         node.kill()
-    with client(alone.address) as c:
-        for name, call in (("write", lambda: c.set("lost", "x", seconds=4)),
-                           ("linearizable read", lambda: c.get("kept", seconds=4))):
+    return cluster, last, others
+
+
+@alone("the answer leaves the node 250 ms before the deadline")
+def without_a_quorum_answers_come_in_time(running):
+    _, last, _ = lose_the_quorum(running)
+    with client(last.address) as c:
+        for name, call in (("write", lambda: c.set("lost", "x", seconds=2)),
+                           ("linearizable read", lambda: c.get("kept", seconds=2))):
             began = time.monotonic()
             refused(call, "UNAVAILABLE", "timeout", f"a {name} without quorum")
-            check(time.monotonic() - began < 4, f"the {name}'s answer came within its deadline")
-        check(text_of(c.get("kept", stale=True).value) == "before", "a stale read works")
-        check(processes.http(alone.url("/livez"))[0] == 200, "the node says that it is alive")
-        wait_for("readiness to be withdrawn",
-                 lambda: processes.http(alone.url("/readyz"))[0] == 503)
-        check(True, "and not ready")
-        done = dctl(alone.address, "kv", "set", "a", "b", "--timeout", "3s")
+            check(time.monotonic() - began < 2, f"the {name}'s answer came within its deadline")
+
+
+def without_a_quorum(running):
+    cluster, last, others = lose_the_quorum(running)
+    with client(last.address) as c:
+        done = dctl(last.address, "kv", "set", "a", "b", "--timeout", "3s")
         check(done.code == 4, f"dctl ends with 4: {done.err.strip()!r}")
+        check(text_of(c.get("kept", stale=True).value) == "before", "a stale read works")
+        check(processes.http(last.url("/livez"))[0] == 200, "the node says that it is alive")
+        wait_for("readiness to be withdrawn",
+                 lambda: processes.http(last.url("/readyz"))[0] == 503)
+        check(True, "and not ready")
     for node in others:
         node.start()
     unharmed(cluster, "after the quorum is back")
@@ -372,4 +384,4 @@ def without_a_quorum(running):
 main(keys_and_values_beyond_the_limits, messages_no_client_would_send, json_of_the_same_kind,
      values_that_do_not_hold_what_their_type_says,
      frames_no_client_would_send, processes_with_wrong_credentials, strangers_at_the_peer_door,
-     a_node_of_another_cluster_is_not_let_in, without_a_quorum)
+     a_node_of_another_cluster_is_not_let_in, without_a_quorum_answers_come_in_time, without_a_quorum)

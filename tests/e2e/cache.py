@@ -87,8 +87,8 @@ def values_and_commands(running):
 
 def loads_across_processes(running):
     redis = Redis(running)
-    one, two = (running.service("traced_service", [redis.url, PATIENT, "--service.workers=16"])
-                for _ in range(2))
+    flags = [redis.url, PATIENT, "--service.workers=16", "--service.limits.wait=0"]
+    one, two = (running.service("traced_service", flags) for _ in range(2))
     with ThreadPoolExecutor(12) as pool:
         gate = Path(redis.directory, "gate")
         readers = [pool.submit(says, one, f"get many {i} {gate}") for i in range(12)]
@@ -113,12 +113,12 @@ def loads_across_processes(running):
 def redis_down_and_silent(running):
     redis = Redis(running)
     redis.remove()
-    service = running.service("traced_service", [redis.url, "--caches.main.timeout=1s"])
+    service = running.service("traced_service", [redis.url, "--caches.main.timeout=3s"])
     wait_for("the cause", lambda: "Connection refused" in readyz(service)[1])
     check(readyz(service)[0] == 200 and says(service, "get k 1;get k 2") == "12",
           "without Redis it is ready, and loads")
     check(service.metric('chassis_cache_errors_total{name="main"}') >= 2
-          and "Redis fails" in service.output(),
+          and wait_for("the log", lambda: "Redis fails" in service.output()),
           "a metric and the log say so")
     refused(lambda: says(service, "redis INCR n"), "UNAVAILABLE", "refused", "a command fails")
     redis.start()
@@ -151,7 +151,7 @@ def a_short_deadline_is_no_failure_of_redis(running):
     redis = Redis(running)
     patient = running.service("traced_service", [redis.url, PATIENT])
     says(patient, "set k 1")
-    status_of(lambda: says(patient, "redis BLPOP none 0", seconds=2))
+    status_of(lambda: says(patient, "redis BLPOP none 0", seconds=3))
     wait_for("its end", lambda: patient.metric('chassis_cache_errors_total{name="main"}') == 1)
     check(says(patient, "get k 2") == "1" and "Redis fails" not in patient.output(),
           "other calls still use Redis")
@@ -215,8 +215,8 @@ def bad_settings_and_a_wrong_server(running):
             threading.Thread(target=serve, args=(listener, answer), daemon=True).start()
             service = running.service("traced_service", [
                 f"--caches.main.url=redis://127.0.0.1:{listener.getsockname()[1]}", PATIENT])
-            check(says(service, "get k 1") == "1" and "Redis fails" in service.output(),
-                  f"the answer {answer[:16]}")
+            check(says(service, "get k 1") == "1", f"the answer {answer[:16]}")
+            wait_for("the log", lambda: "Redis fails" in service.output())
             service.stop()
             listener.shutdown(socket.SHUT_RDWR)
 

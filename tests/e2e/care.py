@@ -9,9 +9,10 @@ import threading
 import time
 
 import lib  # noqa: F401
-from e2e import Client, check, client, dctl, grpc, kv_pb, main, run, sd_pb, wait_for
+from e2e import Client, alone, check, client, dctl, grpc, kv_pb, main, run, sd_pb, wait_for
 
 SD = "core.registry.service_discovery.v1.ServiceDiscoveryService"
+STEADY = ["--raft.election_timeout=3s"]  # it also limits a transfer
 
 
 def fill(address, n=300):
@@ -98,7 +99,7 @@ def three_nodes_are_restored_as_another_cluster(running):
     written = fill(old.nodes[0].address)
     leader = wait_for("a leader", old.leader)
     path = backup(old, leader)
-    identity = old.status()
+    wait_for("the status", old.status)
     old.stop()
     for node in old.nodes:
         os.rename(f"{node.data}/consensus", f"{node.data}/consensus.old")
@@ -116,16 +117,15 @@ def three_nodes_are_restored_as_another_cluster(running):
         node.listening()
     wait_for("readiness of two", lambda: a.ready() and b.ready(), 20)
     check(sorted(records(a.address)[0]) == sorted(written), "records are served by two of three")
-    check("another cluster" in a.tail(100) + b.tail(100) + c.tail(100),
-          "a node of the old cluster is refused")
-    check(not c.ready(), "and is not ready")
+    wait_for("the refusal", lambda: "another cluster" in a.tail(100) + b.tail(100) + c.tail(100))
+    check(not c.ready(), "a node of the old cluster is refused, and is not ready")
     c.stop()
     os.rename(f"{c.data}/consensus", f"{c.data}/consensus.old")
     check(restore(c, path, "--restore-id", rid).code == 0, "the third")
     c.start()
     check(sorted(records(c.address)[0]) == sorted(written), "all three serve")
     wait_for("one index on all", old.level)
-    check(old.status() is not None and identity is not None, "status answers")
+    check(wait_for("the status", old.status), "status answers")
 
 
 class Writer(threading.Thread):
@@ -161,6 +161,7 @@ class Writer(threading.Thread):
         self.join()
 
 
+@alone("no write may take as long as an election timeout")
 def stopping_the_leader_is_not_noticed(running):
     cluster = running.cluster(3)
     writer = Writer(cluster)
@@ -275,7 +276,7 @@ def leader_record(c):
 
 
 def a_node_that_lost_its_data_is_refused(running):
-    cluster = running.cluster(3)
+    cluster = running.cluster(3, STEADY)
     written = fill(cluster.nodes[0].address, 50)
     wait_for("a level cluster", cluster.level)
     leader, victim = wait_for("a leader", cluster.leader), cluster.followers()[0]
@@ -311,7 +312,7 @@ def a_node_that_lost_its_data_is_refused(running):
 
 
 def leadership_goes_where_it_is_told(running):
-    cluster = running.cluster(3)
+    cluster = running.cluster(3, STEADY)
     for _ in range(3):
         wait_for("a level cluster", cluster.level)
         leader, other = wait_for("a leader", cluster.leader), cluster.followers()[0]
