@@ -111,7 +111,7 @@ def keys_are_replaced_and_streams_end_with_their_token(running):
     old, new = Issuer(running), Issuer(running, "RS256")
     node = single(running, [STRICT, f"--drasi.auth.keys={old.public}"]).node
     former, present = with_rooms(bearer(node, old.token("manage"))), bearer(node, new.token("manage"))
-    watch = bearer(node, old.token("query:*:read", exp=int(time.time()) - 55)).watch("warm")
+    watch = bearer(node, old.token("query:*:read", exp=int(time.time()) - 52)).watch("warm")
     old.public.write_text("{")
     wait_for("a warning", lambda: "former keys" in node.tail())
     check(former.call("GET", QUERY)[0] == 200, "a broken file changes nothing")

@@ -303,7 +303,7 @@ def rows_too_large_for_a_stream(running):
 
 
 def a_consumer_by_its_name(running):
-    blueprint = running.cluster(1)
+    blueprint = running.cluster(1, ["--blueprint.registry.ttl=1h"])
     rest = pushed(running, [f"--service.entrypoint=http://{blueprint.endpoint}"])
     with client(blueprint.endpoint) as registry:
         for value in (1, 2):
@@ -349,13 +349,15 @@ def gaps(running):
         says(rest, "reactions", name, "not today")
     rest.push("s", drasi.deletion("0"))
     push(rest, *range(3, 20))
+    says(rest, "reactions", "skip", "have left the outbox")  # no call from before the gap is under way
+    says(rest, "reactions", "stop", "have left the outbox and onGap is 'stop'")
     for consumer in to.values():
         consumer.refusing = False
     has("reset", range(1, 20), "after a gap, reset sends all rows")
     has("original", range(1, 20), "also in the original's protocol")
     has("skip", [1, *range(15, 20)], "skip sends what the outbox still has")
     says(rest, "reactions", "stop", "have left the outbox and onGap is 'stop'")
-    check(rest.metric('drasi_reaction_behind_events{reaction="stop"}') == 19, "and is 19 behind")
+    becomes(lambda: rest.metric('drasi_reaction_behind_events{reaction="stop"}'), 19, "and is 19 behind")
     rest.must("DELETE", "/v1/continuousQueries/q?force=true")
     becomes(lambda: signals(to["skip"].events), ["deleted"], "a deleted query says so")
     rest.query("q", "MATCH (n:N) RETURN n.v", ["s"])

@@ -96,7 +96,7 @@ def a_bootstrap_builds_a_list_only_a_few_times(running):
     api.query("q", "MATCH (a:A) RETURN size(collect(a.v))", ["s"])
     api.query("later", "MATCH (a:A) RETURN 1", ["s"])
     wait_for("fresh metrics", lambda: api.metric('drasi_steps_total{query="later"}'))
-    steps = api.metric('drasi_steps_total{query="q"}')
+    steps = wait_for("those of 'q'", lambda: api.metric('drasi_steps_total{query="q"}'))
     check(steps < 60000, f"it took {steps} steps")
 
 

@@ -172,8 +172,10 @@ def status_and_deletion(running):
 
     rest.must("DELETE", "/v1/continuousQueries/q")
     pg.stop()
-    rest.dctl("sources", "delete", "shop", "--timeout", "1s")
+    deleting = processes.Server([f"{processes.BIN}/dctl", "sources", "delete", "shop", "--endpoint",
+                                 rest.node.address], log=f"{pg.directory}/deleting")
     shop.says("the deletion waits")
+    deleting.stop()
     pg.start()
     becomes(lambda: rest.must("GET", "/v1/sources"), [], "it ends when the database is back")
     check(shop.left() == ["Their's"], "slot and publication are gone, the owner's stays")

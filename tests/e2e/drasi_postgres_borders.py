@@ -79,7 +79,7 @@ def one_table_at_a_time(running):
     shop.agrees("TRUNCATE t; INSERT INTO t VALUES (1), (2)", "and TRUNCATE")
     check((shop.loads(), shop.copies()) == (1, 0), "need no load")
     shop.agrees("ALTER TABLE legacy ADD x int; INSERT INTO legacy VALUES (2)", "ADD COLUMN", "old")
-    check((shop.loads(), shop.copies()) == (1, 1), "loads only that table")
+    becomes(lambda: (shop.loads(), shop.copies()), (1, 1), "loads only that table")
 
     shop.sql("ALTER TABLE legacy DROP CONSTRAINT legacy_pkey")
     shop.says("table 'legacy' has no primary key")
@@ -160,7 +160,7 @@ def silent_servers(running):
     proxy.lose_backends()
     shop.agrees("INSERT INTO t VALUES (2)", "the source leaves a proxy whose backend has gone")
     becomes(lambda: shop.sql("SELECT max(n) FROM seen"), "2", "so does the reaction")
-    check("does not answer within" in shop.rest.node.tail(10000), "and the log says why")
+    becomes(lambda: "does not answer within" in shop.rest.node.tail(10000), True, "and the log says why")
     with open_transaction(shop, "LOCK seen") as pid:
         shop.sql("INSERT INTO t VALUES (3)")
         says(shop.rest, "reactions", "r", f"waits for the open transaction of process {pid}")
@@ -207,7 +207,7 @@ class Impostor:
     def serve(self):
         with contextlib.suppress(OSError):
             while True:
-                with self.server.accept()[0] as peer:
+                with self.server.accept()[0] as peer, contextlib.suppress(ConnectionError):
                     first = peer.recv(4096)
                     peer.sendall(b"R\0\0\0\x08\0\0\0\3")
                     self.heard.append(first + peer.recv(4096))

@@ -147,8 +147,8 @@ def a_browser_gets_what_it_missed_or_all_rows(running):
     for last in ("5", "9999", "reset"):
         late = api.watch("warm", {**SSE, "Last-Event-ID": last}, first.folded)
         wait_for("the reset", lambda: late.signals() == ["bootstrapStarted", "bootstrapCompleted"])
-        check(late.rows() == rows and late.last_id == f"2506@{cluster}",
-              f"after id {last} it gets all rows")
+        wait_for("its id", lambda: late.last_id == f"2506@{cluster}")
+        check(late.rows() == rows, f"after id {last} it gets all rows")
     check([e.get("more") for e in late.events[1:-1]] == [True, True, None], "in three pages")
     check(api.node.stop() == 0, "it stops with open streams")
 

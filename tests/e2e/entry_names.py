@@ -18,13 +18,15 @@ class Hosts:
 
     def __init__(self, directory):
         self.path = Path(directory, "hosts")
+        self.path.touch()
         self.write("")
         Path(directory, "nsswitch.conf").write_text("hosts: files\n")
         for name in ("hosts", "nsswitch.conf"):
             subprocess.run(["mount", "--bind", f"{directory}/{name}", f"/etc/{name}"], check=True)
 
     def write(self, text):
-        self.path.write_text(f"127.0.0.1 localhost\n{text}\n")
+        with self.path.open("r+") as f:  # in place, so that no look-up finds it empty
+            f.write(f"127.0.0.1 localhost\n{text:40}\n")
 
     def remove(self):
         subprocess.run(["umount", "-l", "/etc/hosts", "/etc/nsswitch.conf"], check=True)
@@ -32,7 +34,7 @@ class Hosts:
 
 def a_name_is_followed_to_its_new_address(running):
     hosts = running.add(Hosts(running.directory("names")))
-    cluster, port, app_port = running.cluster(1), free_port(), free_port()
+    cluster, port, app_port = running.cluster(1, ["--blueprint.registry.ttl=1h"]), free_port(), free_port()
     fuse = running.member("fuse", cluster, [
         "--fuse.haproxy.enabled=true", "--fuse.haproxy.stop=true", f"--fuse.listener.port={port}",
         "--fuse.upstream.lookup_interval=100ms"])

@@ -15,10 +15,10 @@ import lib  # noqa: F401
 import processes
 from application import Application, ask
 from certificates import Authority
-from e2e import check, dctl, dctl_ok, main, wait_for
+from e2e import check, dctl, dctl_ok, main, run, wait_for
 from processes import free_port, http
 from routing import add_route
-from traffic import Traffic, by_grpc
+from traffic import Traffic, by_grpc, by_http
 
 
 class Door:
@@ -39,6 +39,8 @@ class Door:
         self.add("mark", {"host": "mark.test", "path": f"/{self.marks}"})
         wait_for("the routes in HAProxy",
                  lambda: ask(self.port, f"/{self.marks}", headers={"host": "mark.test"})[0] == 200)
+        wait_for("the new worker to listen alone",
+                 lambda: run(["ss", "-Hltnp", "sport", f":{self.port}"]).out.count("pid=") == 1)
 
     def explain(self, url, *words):
         return dctl(self.fuse.address, "routes", "explain", *words, url, "-o", "json").json()
@@ -158,12 +160,13 @@ def connections_outlive_reloads_and_a_file_is_one_reload(running):
     Held.release.clear()
     door = Door(running, behave=Held.behave)
     door.add("app", {"prefix": "/hold"})
-    running.echo(door.cluster)
+    running.echo(door.cluster, ["--service.limits.wait=0"])
     for name, match in (("json", {"prefix": "/examples."}), ("calls", {"grpc_match_options": {}})):
         add_route(door.fuse, name, match, enable_http2=name == "calls", priority=1 + (name == "calls"),
                   timeout={"seconds": 30})
     door.settle()
-    wait_for("the instance", lambda: by_grpc(f"127.0.0.1:{door.port}")("hi") is None)
+    for way in (by_grpc, by_http):
+        wait_for("the instance", lambda w=way: w(f"127.0.0.1:{door.port}")("hi") is None)
     held = Held(door, "/hold")
     traffic = running.add(Traffic(f"127.0.0.1:{door.port}", threads=1, pause=0.02))
     for _ in range(22):

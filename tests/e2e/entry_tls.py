@@ -17,6 +17,8 @@ from registered import Registered
 from routing import xds_bootstrap
 from traffic import by_grpc, by_http
 
+NO_EXPIRY = "--blueprint.registry.ttl=1h"  # a process that is registered by hand reports once
+
 
 class Installation:
     def __init__(self, running, fuse_flags=()):
@@ -90,8 +92,8 @@ def a_certificate_of_another_name_or_authority_gets_no_request(running):
     site.routes("add", "-f", f"{site.directory}/routes.json")
     wait_for("the right one", lambda: ask(site.port, "/right")[0] == 200)
     for name in ("name", "authority"):
-        check(ask(site.port, f"/{name}")[0] in (502, 503, 504) and not apps[name].requests,
-              f"another {name}: no request")
+        status, _ = wait_for("the new worker", lambda n=name: (a := ask(site.port, f"/{n}"))[0] != 404 and a)
+        check(status in (502, 503, 504) and not apps[name].requests, f"another {name}: no request")
     for name, words in (("name", "does not have its TLS name"), ("authority", "authority that Fuse lacks")):
         wait_for(f"the route shows another {name}", lambda n=name, w=words: w in site.shown(n))
         check("usable" not in site.shown(name), "and not as usable")
@@ -103,7 +105,7 @@ def an_instance_of_another_authority_is_shown_until_fuse_trusts_it(running):
     ours, stranger = Authority(directory), Authority(directory, "stranger")
     ca = f"{directory}/trusted.pem"
     bundle(ca, ours.ca)
-    cluster = running.cluster(1)
+    cluster = running.cluster(1, [NO_EXPIRY])
     fuse = running.member("fuse", cluster, [f"--service.network.tls.ca={ca}"])
     dctl_ok(fuse.address, "routes", "add", "web", "--service", "web", "--http2")
     app = running.add(Application(certificate=stranger.issue("web")))
@@ -166,7 +168,7 @@ def proxyless_clients_verify_instances(running):
     """Fuse has no TLS here: this gRPC cannot show a certificate to its xDS server."""
     directory = running.directory("proxyless")
     authority = Authority(directory)
-    cluster = running.cluster(1)
+    cluster = running.cluster(1, [NO_EXPIRY])
     fuse = running.member("fuse", cluster)
     echo = running.add(processes.service("echo", [
         *Files(directory, "echo", authority, "echo").flags(),

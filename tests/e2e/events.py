@@ -140,8 +140,8 @@ def every_change_of_blueprint_is_stored_once_and_in_order(running):
         writer.start()
 
     def revision():
-        code, answer = status_of(lambda: Client(cluster.leader().address).records("leader")[1]
-                                 if cluster.leader() else 0)
+        leader = cluster.leader()
+        code, answer = status_of(lambda: Client(leader.address).records("leader")[1] if leader else 0)
         return answer if code == "OK" else 0
 
     for number in range(ROUNDS):

@@ -84,7 +84,10 @@ def sells(shop):
              lambda: '"450"' in shop.dctl("call", "catalog/Put", "-s", "catalog", "-d", product("tea", 450)))
     check('"imported": 2' in shop.dctl("call", "catalog/Import", "-s", "catalog", "-d", product("cup", 900),
                                        "-d", product("théière", 3000)), "a stream from the client")
-    wait_for("the routes", lambda: shop.ask("/products/tea")[0] == shop.order("tea", 1, "/quotes")[0] == 200)
+    wait_for("the routes", lambda: shop.ask("/products/tea")[0] == shop.ask("/products")[0] ==
+             shop.order("tea", 1, "/quotes")[0] == 200)
+    wait_for("HAProxy's new worker to listen alone",
+             lambda: run(["ss", "-Hltnp", "sport", f":{shop.entry}"]).out.count("pid=") == 1)
     skus = [json.loads(line)["result"]["sku"] for line in shop.ask("/products")[1].splitlines()]
     check(skus == ["cup", "tea", "théière"], "a stream from the server")
     check(shop.ask("/shop.catalog.v1.CatalogService/Put", json.loads(product("tea", 1)))[0] == 401,
