@@ -9,7 +9,7 @@ import lib  # noqa: F401
 from e2e import check, client, dctl, heavy, main, note, processes, run, status_of, wait_for
 
 VALUE = "v" * 900000
-FLAGS = ["--raft.store_size=32MiB"]
+FLAGS = ["--service.stall_timeout=1m", "--raft.store_size=32MiB"]
 
 
 def fill(node, writers=32, each=3):
@@ -108,9 +108,9 @@ def deletions_may_use_the_reserve_of_the_disk(running):
     dctl(node.address, "kv", "set", "k", "v")
     node.stop()
     node.flags.append("--raft.reserve=1024GiB")
-    node.spawn().listening()
+    node.start()
     wait_for("the state in dctl cluster status", lambda: room(cluster, node) == "low")
-    check("raft.reserve" in str(checks(node)), "/readyz names the disk")
+    wait_for("the disk in /readyz", lambda: "raft.reserve" in str(checks(node)))
     with client(node.address) as c:
         check(refused(c), "a put is refused")
         check(status_of(lambda: c.delete("k"))[0] == "OK", "a deletion is taken")

@@ -185,6 +185,7 @@ def an_outage_of_a_subscriber_makes_no_dead_letter(running):
     post(source, "publish invalid")
     line = wait_for("a dead letter",
                     lambda: [x for x in catalyst.output().splitlines() if "dead letter" in x])[0]
+    wait_for("the subscriber's record", lambda: "INVALID_ARGUMENT" in sink.output())
     check('"level":"warn"' in line and sink.output().count("INVALID_ARGUMENT") == 1,
           "an invalid event is one at once, with a warning")
 
@@ -271,7 +272,8 @@ def export_of_full_batches_and_at_the_end(running):
         post(service, "span s;" * 100, traceparent=SAMPLED)
     wait_for("a full batch", lambda: exported(service, "taken") >= 512)
     post(service, "span the-last", traceparent=SAMPLED)
-    check(service.stop() == 0 and b"the-last" in collector.seen[-1][3], "a service that stops sends the rest")
+    check(service.stop() == 0, "the service stops")
+    wait_for("the rest, which it has sent", lambda: b"the-last" in collector.seen[-1][3])
     check(collector.seen[0][1] == "/otlp/v1/traces", "the URL may have a path")
     lonely = running.service("traced_service", [f"--service.tracing.url=http://{processes.held_address()}",
                                                 "--service.tracing.interval=10ms"], name="lonely")

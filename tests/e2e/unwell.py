@@ -43,6 +43,14 @@ def problem(service, name, status):
     return wait_for(f"the problem '{name}' in /readyz of {service.name}", said, every=0.1)
 
 
+def hanging_write(service, *words):
+    """The problem that it causes. A slow dctl gives up before it has sent the write."""
+    ailment(service, "disk").touch()
+    wait_for("a write that hangs", lambda: dctl(service.address, *words, "--timeout", "1s").code != 0
+             and "journal" in readyz(service)[1].get("problems", {}))
+    return problem(service, "journal", 503)
+
+
 def state(service, name):
     return service.metric(f'chassis_check_state{{check="{name}"}}', "admin")
 
@@ -67,6 +75,10 @@ class Manager:
                 return True
         return False
 
+    def forget(self):
+        while select.select([self.socket], [], [], 0)[0]:
+            self.socket.recv(4096)
+
     def remove(self):
         self.socket.close()
 
@@ -80,8 +92,8 @@ def led_by_first(cluster):
 
 @release_only("it preloads a library")
 def a_leader_whose_disk_hangs_hands_over(running):
-    cluster = running.add(processes.Cluster(3, ["--service.stall_timeout=1s"], start=False))
-    ailing(cluster.nodes[0])
+    cluster = running.add(processes.Cluster(3, ["--service.stall_timeout=1h"], start=False))
+    ailing(cluster.nodes[0]).flags[-1] = "--service.stall_timeout=1s"
     cluster.start()
     sick, other = led_by_first(cluster), cluster.nodes[1]
     ailment(sick, "disk").touch()
@@ -89,9 +101,10 @@ def a_leader_whose_disk_hangs_hands_over(running):
         for n in range(3):
             wait_for("a write", lambda: status_of(lambda: c.set(f"k{n}", "v"))[0] == "OK", 60)
     check("does not answer" in problem(sick, "journal", 503), "writes go on, and it is not ready")
-    check("handing over leadership" in sick.output(), "the log says that it handed over")
-    table = dctl_ok(other.address, "cluster", "status").out
-    check("not ready" in table and "a: journal: the disk" in table, table)
+    wait_for("the handover in the log", lambda: "handing over leadership" in sick.output())
+    table = wait_for("the cause in dctl cluster status", lambda: "a: journal: the disk" in (
+        said := dctl_ok(other.address, "cluster", "status").out) and said, every=0.1)
+    check("not ready" in table, table)
     with client(sick.address) as c:
         check(status_of(lambda: c.set("k", "v"))[0] == "UNAVAILABLE", "it sends its callers away")
     ailment(sick, "disk").unlink()
@@ -105,9 +118,9 @@ def the_watchdog_is_not_fed_while_the_disk_hangs(running):
     node = running.add(processes.service("blueprint", [QUICK]))
     ailing(node, NOTIFY_SOCKET=manager.address, WATCHDOG_USEC="400000").start()
     check(manager.hears("READY=1") and manager.hears("WATCHDOG=1"), "it is fed at first")
-    ailment(node, "disk").touch()
-    dctl(node.address, "kv", "set", "k", "v", "--timeout", "1s")
-    check(manager.hears("STATUS=not ready"), problem(node, "journal", 503))
+    why = hanging_write(node, "kv", "set", "k", "v")
+    check(manager.hears("STATUS=not ready"), why)
+    manager.forget()  # a slow sync may have made it not ready before, and beats have followed
     check(not manager.hears("WATCHDOG=1", 1) and state(node, "journal") == 3, "then it is not")
     check(node.stop() == 1 and "closing does not end" in node.output(), "SIGTERM ends it without the disk")
 
@@ -118,9 +131,8 @@ def catalyst_is_not_ready_while_its_disk_hangs(running):
     node = running.add(processes.service("catalyst", [QUICK]))
     ailing(node, NOTIFY_SOCKET=manager.address, WATCHDOG_USEC="400000").start()
     check(manager.hears("READY=1"), "it is ready at first")
-    ailment(node, "disk").touch()
-    dctl(node.address, "streams", "create", "s", "--timeout", "1s")
-    check(manager.hears("STATUS=not ready"), problem(node, "journal", 503))
+    why = hanging_write(node, "streams", "create", "s")
+    check(manager.hears("STATUS=not ready"), why)
     ailment(node, "disk").unlink()
     check(manager.hears("STATUS=ready") and manager.hears("WATCHDOG=1"), "it recovers with the disk")
 
@@ -220,7 +232,7 @@ def a_full_disk_is_named(running):
               f"{program} is degraded")
         free, reserve = (node.metric(f"chassis_disk_{name}_bytes", "admin") for name in ("free", "reserve"))
         check(0 < free < reserve and state(node, "disk_space") == 1, "the metrics say so")
-        check("a check fails" in node.output(), "so does the log")
+        wait_for("the check in the log", lambda: "a check fails" in node.output())
         if program != "catalyst":
             row = dctl_ok(node.address, "cluster", "status", "-o", "json").json()["nodes"][0]
             check(row["health"] == "degraded" and "raft.reserve" in row["problems"], "so does dctl")

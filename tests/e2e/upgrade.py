@@ -175,7 +175,7 @@ def to_this_build(cluster, writers):
         replace(cluster, node, "blueprint", writers)
         lead(cluster, c, writers)
         lead(cluster, node, writers)
-        check(versions(cluster) == {(0, 0), (1, 0)}, "either build leads, and nothing is raised")
+        wait_for("both builds, with nothing raised", lambda: versions(cluster) == {(0, 0), (1, 0)}, every=0.1)
     replace(cluster, c, "blueprint", writers)
     wait_for("level 3", lambda: versions(cluster) == {(2, 3)}, every=0.1)
 
@@ -191,7 +191,7 @@ def to_the_next_build(cluster, writers):
             lead(cluster, leader, writers)
             code, answer = call(node, "Set", contentType="text/plain")
             check(code != 200 and "cluster version 3" in str(answer), f"too early: {answer}")
-    check(versions(cluster) == {(2, 3)}, "one old node holds the version")
+    wait_for("the version that one old node holds", lambda: versions(cluster) == {(2, 3)}, every=0.1)
     replace(cluster, c, "blueprint_next", writers)
     wait_for("version 3", lambda: versions(cluster) == {(3, 3)}, every=0.1)
     check(b"chassis_consensus_cluster_version 3" in processes.http(

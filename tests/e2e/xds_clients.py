@@ -8,7 +8,7 @@ from pathlib import Path
 
 import lib  # noqa: F401
 from e2e import Failed, check, client, main, note, wait_for
-from processes import SOURCE
+from processes import SOURCE, service
 from registered import Registered
 from routing import add_route, list_proxies, xds_bootstrap
 from traffic import served
@@ -51,13 +51,13 @@ class Foreign:
 
 
 class World:
-    """A cluster, Fuse, and echoes that are registered by the test alone."""
+    """A cluster, Fuse, and echoes that are registered by the test alone. A case starts Fuse after its
+    first registrations: a Fuse that is ready knows them."""
 
     def __init__(self, running, nodes=1):
         self.running = running
         self.cluster = running.cluster(nodes, ["--blueprint.registry.ttl=1h"])
-        self.fuse = running.service("fuse", [
-            "--service.entrypoint=" + ",".join(self.cluster.addresses)])
+        self.fuse = running.add(service("fuse", ["--service.entrypoint=" + self.cluster.endpoint]))
         self.directory = self.fuse.directory
         self.protos = os.path.join(self.directory, "protos")
         os.makedirs(self.protos, exist_ok=True)
@@ -99,6 +99,7 @@ def clients_follow_instances(running):
     first, second = world.echo(), world.echo()
     with client(world.cluster.endpoint) as registry:
         one = Registered(registry, "echo", first.address)
+        world.fuse.start()
         for kind in KINDS:
             foreign = world.foreign(kind, "xds:///echo")
             foreign.all_succeed(20, "resolves xds:///echo and calls it")
@@ -125,6 +126,7 @@ def clients_follow_weights(running):
     with client(world.cluster.endpoint) as registry:
         Registered(registry, "echo-old", old.address)
         Registered(registry, "echo-new", new.address)
+        world.fuse.start()
         world.split(90, 10)
         for kind in KINDS:
             foreign = world.foreign(kind, "xds:///shop")
@@ -141,6 +143,7 @@ def clients_follow_weights(running):
 def a_service_that_comes_later_is_found(running):
     world = World(running)
     echo = world.echo()
+    world.fuse.start()
     foreign = [world.foreign(kind, "xds:///later") for kind in KINDS]
     for f in foreign:
         succeeded, failed, words = f.calls(1)
@@ -155,20 +158,19 @@ def a_service_that_comes_later_is_found(running):
 def traffic_goes_on_without_fuse_and_over_a_lost_leader(running):
     world = World(running, nodes=3)
     first, second = world.echo(), world.echo()
-    with client(world.cluster.leader().address) as registry:
+    with client(wait_for("a leader", world.cluster.leader).address) as registry:
         Registered(registry, "echo", first.address)
+    world.fuse.start()
     foreign = [world.foreign(kind, "xds:///echo") for kind in KINDS]
     for f in foreign:
         f.all_succeed(10, "calls before")
     world.fuse.kill()
     for f in foreign:
         f.all_succeed(50, "calls while Fuse is dead")
-    leader = world.cluster.leader()
-    leader.kill()
+    wait_for("a leader", world.cluster.leader).kill()
     for f in foreign:
         f.all_succeed(50, "calls while the leader is dead, too")
-    wait_for("a new leader", lambda: world.cluster.leader() is not None)
-    with client(world.cluster.leader().address) as registry:
+    with client(wait_for("a new leader", world.cluster.leader).address) as registry:
         Registered(registry, "echo", second.address)
         world.fuse.start()
         for f in foreign:

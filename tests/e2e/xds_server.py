@@ -5,10 +5,10 @@ route gets all the others, while dctl shows which and why."""
 import queue
 
 import lib  # noqa: F401
-from e2e import Client, Failed, check, client, dctl, main, net_pb, wait_for
+from e2e import Client, Failed, check, client, dctl, kv_pb, main, net_pb, routing_pb, wait_for
 from findings import findings
 from registered import Registered
-from routing import NET, add_route
+from routing import NET, ROUTING, add_route
 from xds import xds_messages
 
 ADS = "envoy.service.discovery.v3.AggregatedDiscoveryService"
@@ -98,6 +98,19 @@ class World:
             c.unary(f"{NET}/DeleteRoute", net_pb.DeleteRouteRequest(name=name),
                     net_pb.DeleteRouteResponse)
 
+    def usable(self, route):
+        """How many of its instances Fuse takes for usable, and how many it knows."""
+        with client(self.fuse.address) as c:
+            state = c.unary(f"{ROUTING}/GetRoute", routing_pb.GetRouteRequest(name=route),
+                            routing_pb.RouteState)
+        endpoints = state.targets[0].endpoints
+        return sum(e.usable for e in endpoints), len(endpoints)
+
+
+def stored_quarantines(blueprint):
+    request = kv_pb.ListRequest(value={"type_url": URL + "draft.routing.v1.Quarantine"})
+    return blueprint.unary(f"{Client.KV}/List", request, kv_pb.ListResponse).values
+
 
 def everything(proxy, hosts):
     """All that a proxy with these hosts asks for."""
@@ -123,6 +136,7 @@ def a_restarted_fuse_gives_the_same_bytes_and_resends_nothing(running):
         world.delete("s3")  # a deletion leaves no trace in what is there
         world.add("r5", service="echo", host="h5", prefix="/again")
         kept[2].healthy(False)
+        wait_for("the unhealthy instance at Fuse", lambda: world.usable("r0") == (2, 3))
         first = world.proxy()
         everything(first, hosts)
         world.fuse.kill()
@@ -207,6 +221,7 @@ def a_refused_route_is_kept_away_and_the_rest_goes_on(running):
               "so does dctl status")
         proxy.until("the other change", lambda: b"/good/new" in proxy.have[(RDS, "shop")][1])
         check(b"/bad" not in proxy.have[(RDS, "shop")][1], "the rest is served without it")
+        wait_for("the quarantine in Blueprint", lambda: stored_quarantines(registry))
         world.fuse.kill()
         world.fuse.start()
         again = world.proxy(group="edge", node="again", refuses=refuses)

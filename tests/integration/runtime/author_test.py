@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 from probe import Probe, expect, expect_in, p  # first: it sets the path
-from e2e import SPEAK, client, dctl_ok, echo_pb, main, raw, refused, run, wait_for
+from e2e import SPEAK, client, dctl, dctl_ok, echo_pb, main, raw, refused, run, wait_for
 
 FREE_PORTS = [f"--service.network.{port}=0" for port in ("bind_port", "http_port", "admin_port")]
 
@@ -22,7 +22,8 @@ def a_handler_may_ask_for_its_client_each_time(running):
 def prepare_may_block_and_start_is_told_that_it_may_not(running):
     blueprint, catalyst = running.cluster(1), running.service("catalyst")
     echo = running.echo(blueprint)
-    wait_for("the registration", lambda: "echo" in dctl_ok(blueprint.endpoint, "services", "list").out)
+    wait_for("the registration",
+             lambda: '"healthy"' in dctl(blueprint.endpoint, "services", "get", "echo", "-o", "json").out)
     for flags in ([f"--brokers.catalyst.url={catalyst.address}"],
                   [f"--service.entrypoint=http://{blueprint.endpoint}", "--probe.target=echo"]):
         done = run([f"{p.BIN}/probe_service", *FREE_PORTS, *flags], env={"PROBE_BOOT": "start"},
@@ -40,7 +41,7 @@ def the_words_of_a_status_decide_nothing(running):
     far = running.add(Probe()).start()
     near = running.add(Probe(f"--probe.target={far.address}")).start()
     expect("a relayed text", near.json("call:fail:14 GOAWAY received")[1]["code"], "unavailable")
-    expect("runs of the handler", far.output().count("the handler ran"), 1)
+    expect("runs of the handler", wait_for("its record", lambda: far.output().count("the handler ran")), 1)
     expect("a handler's own status", near.json("call:fail:1 CANCELLED")[1]["code"], "canceled")
 
 

@@ -5,6 +5,7 @@ import threading
 
 from probe import Probe, expect, p  # first: it sets the path
 from e2e import SPEAK, dctl, main
+from traffic import served
 
 
 def processes(endpoint, name="probe"):
@@ -47,6 +48,7 @@ def a_service_outlives_each_node_it_talks_to(running):
     service = running.add(Probe(f"--service.entrypoint={cluster.addresses[0]}",
                                 "--service.report_interval=200ms")).start()
     pids = registered(cluster.endpoint)
+    p.wait_for("the answer that names the other nodes", lambda: service.metric("chassis_registry_registered"))
     for _ in range(3):
         victim = next(n for n in cluster.nodes if n.address == node_of(service))
         victim.kill()
@@ -95,6 +97,7 @@ def callers_by_name_follow_instances_without_a_failed_call(running):
 
     echos = [echo()]
     registered(cluster.endpoint, name="echo")
+    p.wait_for("the caller to hear of it", lambda: caller.json("call:x")[0] == 200)
     for state in ("a=1,\tb=2", "a=\xe9"):  # HTTP takes both, gRPC neither
         headers = {"content-type": "application/json", "tracestate": state,
                    "traceparent": f"00-{'1' * 32}-{'2' * 16}-01"}
@@ -114,14 +117,15 @@ def callers_by_name_follow_instances_without_a_failed_call(running):
     for _ in range(4):
         echos.append(echo())
         registered(cluster.endpoint, name="echo", count=2)
+        p.wait_for("a call at the new one", lambda: served(echos[-1]))
         leaving = echos.pop(0)
         expect("exit code of the one that leaves", leaving.stop(), 0)
         registered(cluster.endpoint, name="echo", count=1)
+    p.wait_for("more than 100 calls", lambda: calls[0] > 100)
     stop.set()
     for thread in threads:
         thread.join(30)
     print(f"     {calls[0]} calls by name", flush=True)
-    assert calls[0] > 100, calls
     expect("failed calls", failures, [])
 
 

@@ -99,7 +99,8 @@ def levels_change_while_it_runs(running):
 
     expect("debug records at first", records(), 0)
     expect("set", p.http(admin + "?module=probe&level=debug", b"", method="POST")[0], 200)
-    expect("debug records then", records(), 1)
+    service.json("log:")
+    expect("debug records then", p.wait_for("one", lambda: service.output().count("a debug record")), 1)
     expect("set back", p.http(admin + "?module=probe&level=info", b"", method="POST")[0], 200)
     expect("debug records afterwards", records(), 1)
     status, _, text = p.http(admin + "?level=loud", b"", method="POST")
