@@ -9,12 +9,17 @@ import lib  # noqa: F401
 from e2e import Failed, check, client, dctl, grpc, main, note, wait_for
 from worker import Worker
 
+PATIENT = ["--raft.election_timeout=3s"]  # a leader that stalls is not given up
 # 16 MiB of log are kept behind a checkpoint: values of 200 KB get past that soon.
 SMALL = ["--raft.checkpoint_entries=500", "--raft.checkpoint_size=4MiB", "--raft.segment_size=1MiB"]
 
 
+def led(cluster):
+    return wait_for("a leader", cluster.leader)
+
+
 def write(cluster, prefix, n, size=100):
-    with client(cluster.leader().address) as c:
+    with client(led(cluster).address) as c:
         for i in range(n):
             c.set(f"{prefix}/{i}", f"{i}" + "v" * size)
 
@@ -33,11 +38,12 @@ def equal(cluster, text):
 
 
 def row(cluster, node):
-    return next(r for r in cluster.status(node)["nodes"] if r["id"] == node.name)
+    status = wait_for(f"the status at {node.name}", lambda: cluster.status(node))
+    return next(r for r in status["nodes"] if r["id"] == node.name)
 
 
 def briefly_away_by_the_log(running):
-    cluster = running.cluster(3)
+    cluster = running.cluster(3, PATIENT)
     write(cluster, "before", 50)
     away = cluster.followers()[0]
     away.kill()
@@ -48,12 +54,12 @@ def briefly_away_by_the_log(running):
 
 
 def long_away_by_a_checkpoint(running):
-    cluster = running.cluster(3, SMALL)
+    cluster = running.cluster(3, SMALL + PATIENT)
     write(cluster, "before", 50)
     away = cluster.followers()[0]
     last = row(cluster, away)["applied"]
     away.stop()
-    folder = f"{cluster.leader().data}/consensus/journal"
+    folder = f"{led(cluster).data}/consensus/journal"
     first = sorted(n for n in os.listdir(folder) if n.endswith(".seg"))[0]
     rounds = 0
     while first in os.listdir(folder):  # until the log he would need is gone
@@ -62,7 +68,7 @@ def long_away_by_a_checkpoint(running):
         if rounds > 6:
             raise Failed(f"'{first}' was never trimmed: {os.listdir(folder)}")
     note(f"{rounds * 50} writes of 200 KB, the leader's log was trimmed past index {last}")
-    with client(cluster.leader().address) as c:
+    with client(led(cluster).address) as c:
         c.delete("before/1")
     away.start(60)
     equal(cluster, "after the log was trimmed")
@@ -75,7 +81,7 @@ def long_away_by_a_checkpoint(running):
 
 def with_its_data_lost(running):
     """Not a new member: the same node whose store, a cache, is gone."""
-    cluster = running.cluster(3, SMALL)
+    cluster = running.cluster(3, SMALL + PATIENT)
     write(cluster, "x", 700)
     node = cluster.followers()[0]
     node.stop()
@@ -113,19 +119,19 @@ class Steady(Worker):
 
 
 def leadership_moves_on_request(running):
-    cluster = running.cluster(3)
+    cluster = running.cluster(3, PATIENT)
     steady = Steady(cluster.addresses)
     steady.start()
-    first = cluster.leader()
+    first = led(cluster)
     for node in [n for n in cluster.nodes if n is not first] + [first]:
         before = steady.done
         wait_for("writes", lambda b=before: steady.done > b + 20 or steady.error)
         done = dctl(cluster.endpoint, "cluster", "transfer", node.name)
         check(done.code == 0, f"transfer to {node.name}: {done.code} {(done.out + done.err).strip()}")
-        check(cluster.leader() is node, f"{node.name} leads")
-    before = cluster.leader()
+        check(led(cluster) is node, f"{node.name} leads")
+    before = led(cluster)
     done = dctl(cluster.endpoint, "cluster", "transfer")
-    check(done.code == 0 and cluster.leader() is not before,
+    check(done.code == 0 and led(cluster) is not before,
           f"transfer to whoever is most advanced: {(done.out + done.err).strip()}")
     done = dctl(cluster.endpoint, "cluster", "transfer", "nobody")
     check(done.code in (1, 3) and "nobody" in done.err, f"to a stranger: {done.err.strip()}")
@@ -140,12 +146,12 @@ def a_drained_leader_hands_over(running):
     cluster = running.cluster(3, [f"--raft.election_timeout={election:.0f}s",
                                   "--raft.heartbeat=100ms", "--service.logging.level=info"])
     for _ in range(3):
-        leader = wait_for("a leader", cluster.leader)
+        leader = led(cluster)
         rest = [n for n in cluster.nodes if n is not leader]
         steady = Steady([n.address for n in rest])
         steady.start()
         wait_for("writes", lambda s=steady: s.done > 50 or s.error)
-        began = time.monotonic()
+        began, steady.longest = time.monotonic(), 0.0  # earlier writes say nothing about the drain
         leader.server.process.send_signal(signal.SIGTERM)
         wait_for("another leader", lambda o=leader: cluster.leader() not in (None, o))
         took = time.monotonic() - began
