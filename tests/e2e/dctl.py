@@ -118,6 +118,7 @@ def watches(running):
           "kv watch --from shows all changes in order, over a killed server, and ends after -n 4")
     with subprocess.Popen([DCTL, "services", "watch", "--name", "echo", "-o", "json",
                            "--endpoint", at], stdout=subprocess.PIPE, text=True) as watch:
+        check('"SYNCED"' in watch.stdout.readline(), "services watch has listed what there is")
         running.echo(cluster)
         line = next((line for line in watch.stdout if "echo" in line), "")
         watch.terminate()
@@ -125,10 +126,11 @@ def watches(running):
 
 
 def services_and_cluster(running):
-    cluster = running.cluster(3)
+    cluster = running.cluster(3, ["--raft.election_timeout=3s"])  # a leader that stalls is not given up
     at = cluster.endpoint
-    echo = running.echo(cluster)
-    wait_for("echo in the list", lambda: "echo" in dctl(at, "services", "list").out)
+    echo = running.echo(cluster, ["--service.limits.wait=0"])
+    wait_for("a healthy echo in the list", lambda: any(
+        {"echo", "healthy"} <= set(row.split()) for row in dctl(at, "services", "list").out.splitlines()))
     table, _ = three_forms(at, "services", "list")
     check(echo.address in table, "services list shows where echo listens")
     three_forms(at, "services", "get", "echo")
