@@ -134,7 +134,7 @@ def pages_are_served_and_linked(running):
 
 def calls_reach_names_pids_and_nodes(running):
     cluster, console, browser = platform(running)
-    echo = running.echo(cluster)
+    echo = running.echo(cluster, ["--service.limits.wait=0"])
     check(answers(browser, "echo", SPEAK, {"input": "hi"}) == {"output": "hi"}, "by name")
     with client(cluster.endpoint) as registry:
         pid, = registry.processes(name="echo")

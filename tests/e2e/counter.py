@@ -11,10 +11,11 @@ from e2e import check, client, counter_pb, dctl, main, processes, refused, run, 
 
 SERVICE = "examples.counter.v1.CounterService"
 NAME = "visits-of-the-front-page"
+NO_SHEDDING = "--service.limits.wait=0"
 
 
 def counters(running, nodes=3, flags=()):
-    cluster = running.add(processes.Cluster(nodes, flags, start=False))
+    cluster = running.add(processes.Cluster(nodes, [NO_SHEDDING, *flags], start=False))
     for node in cluster.nodes:
         node.program = "counter"
     return cluster
@@ -100,7 +101,7 @@ def every_change_is_published_once(running):
     events = wait_for("the events after Catalyst was away", lambda: published("50"), 60)
     check([(int(e.id), int(json.loads(e.text_data)["value"])) for e in events] == sums(1, 50),
           "each once and in order")
-    source = f"/counter/{cluster.status()['cluster_id']}"
+    source = f"/counter/{wait_for('the status', cluster.status)['cluster_id']}"
     check({(e.source, e.type) for e in events} == {(source, "counter.changed")}, f"from {source}")
     check(b"counter_events_published_total" in processes.http(survivor.url("/metrics"))[2],
           "the metrics carry the service's name")
