@@ -137,6 +137,9 @@ def streams_on_a_cluster_have_three_replicas(running):
         cluster = f'cluster {{name: c, listen: "127.0.0.1:{port}", routes: [{routes}]}}'
         node.start(f"server_name: n{port}\n{cluster}", "varz")
     wait_for("the cluster", lambda: all(node.answers("healthz") for node in nodes), 60)
+    # Its leader places no replica on a server that has not reported its room yet.
+    wait_for("room for three replicas",
+             lambda: "error" not in nodes[0].api("STREAM.CREATE.probe", name="probe", num_replicas=3), 60)
     url = ",".join(node.url for node in nodes)
     for name, keys, replicas in (("far", (), 3), ("one", ["replicas=1"], 1)):
         catalyst = catalyst_on(running, "nats", url, *keys)
@@ -196,8 +199,11 @@ def kafka_takes_tls_and_a_login_and_logs_as_catalyst_does(running):
     for what, keys, password in (("certificate verify failed", (), "hunter2"),
                                  ("Invalid username", [ca], "guess")):
         other = secured(running, "kafka", url, *keys, password=password)
-        dctl(other.address, "streams", "create", "other", "--backend", "kafka", "--timeout", "1s")
-        wait_for(f"'{what}' in the log", lambda: what in other.output())
+
+        def logged():  # a second can be over before Catalyst has the call
+            dctl(other.address, "streams", "create", "other", "--backend", "kafka", "--timeout", "1s")
+            return what in other.output()
+        wait_for(f"'{what}' in the log", logged)
         other.kill()
         lines = other.output().splitlines()
         check(all(json.loads(line) and password not in line for line in lines),

@@ -17,7 +17,7 @@ STREAM, GROUP, TYPE = "orders", "billing", "shop.order"
 WRITERS, MEMBERS, WINDOW, POISON = 3, 2, 64, 97
 KEYS = 8     # of each writer
 AHEAD = 3000  # events a writer may be ahead of the group
-ACK_WAIT_MS, DELIVERIES = 2000, 3
+ACK_WAIT_MS, DELIVERIES = 6000, 3  # a member that stalls keeps its events, and so their order
 GONE = ("UNAVAILABLE", "CANCELLED", "DEADLINE_EXCEEDED", "UNKNOWN", "INTERNAL")
 EVENTS = "draft.events.v1"
 
