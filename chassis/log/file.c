@@ -75,7 +75,7 @@ static void wait_until_empty(uint64_t ms)
     }
 }
 
-static void at_exit(void)
+void chassis_log_file_flush(void)
 {
     if (owner == getpid()) {
         pthread_mutex_lock(&lock);
@@ -95,7 +95,7 @@ static void start(void)
         pthread_setname_np(thread, "log");
         pthread_detach(thread);
         owner = getpid();
-        (void)atexit(at_exit);
+        (void)atexit(chassis_log_file_flush);
     }
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }

@@ -17,6 +17,8 @@ enum { CHASSIS_LOG_FILE_BACKLOG = 1 << 20 };
 bool chassis_log_file_start(void);
 /* Waits at most 200 ms, and not at all behind a backlog. False if the text is dropped. */
 bool chassis_log_file_write(int fd, const char *text, size_t len);
+/* Gives the backlog a short time to be written. exit() does this, and _exit() does not. */
+void chassis_log_file_flush(void);
 
 struct chassis_log_file_health {
     uint64_t stalled_ms; /* for so long text has waited and none was written */

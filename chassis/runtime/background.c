@@ -1,3 +1,4 @@
+#include "log/file.h"
 #include "runtime/background.h"
 
 #include <unistd.h>
@@ -177,6 +178,7 @@ void background_finish(struct chassis *c)
     if (late != NULL) {
         chassis_log_fatal(c->log, "work does not end although it was cancelled: ending without it",
                           chassis_f_str("work", late));
+        chassis_log_file_flush();
         _exit(1);
     }
     pthread_mutex_unlock(&c->mutex);

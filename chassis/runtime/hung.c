@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
+#include "log/file.h"
 #include "os/future.h"
 
 static atomic_bool came;
@@ -71,6 +72,7 @@ static void look(struct chassis_timer *timer)
                           limit->phase == HUNG_BOOT
                               ? "told to stop, but the start does not end: ending without it"
                               : "the loop hangs, as when the disk does: ending without it");
+        chassis_log_file_flush();
         _exit(1);
     }
     look_later(limit);

@@ -5,6 +5,7 @@
 
 #include "os/files.h"
 #include "os/future.h"
+#include "log/file.h"
 #include "runtime/drain.h"
 #include "runtime/hung.h"
 #include "runtime/internal.h"
@@ -79,6 +80,7 @@ static void on_overdue(struct chassis_timer *timer)
     struct chassis *c = chassis_container_of(timer, struct chassis, overdue);
     chassis_log_fatal(c->log, "calls do not end although they were cancelled: ending without them",
                       chassis_f_u64("calls", chassis_server_calls_in_flight(c->server)));
+    chassis_log_file_flush();
     _exit(1);
 }
 
@@ -146,6 +148,7 @@ static void on_closing_overdue(struct chassis_timer *timer)
 {
     struct chassis *c = chassis_container_of(timer, struct chassis, overdue);
     chassis_log_fatal(c->log, "closing does not end, as when the disk hangs: ending without it");
+    chassis_log_file_flush();
     _exit(1);
 }
 

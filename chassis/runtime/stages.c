@@ -7,6 +7,7 @@
 #include "config/warnings.h"
 #include "os/future.h"
 #include "rpc/context.h"
+#include "log/file.h"
 #include "runtime/hung.h"
 #include "runtime/internal.h"
 
@@ -61,6 +62,7 @@ static void on_stop_signal(int signal, void *data)
     }
     if (first != 0) {
         chassis_log_warn(c->log, "second signal: ending at once", chassis_f_i64("signal", signal));
+        chassis_log_file_flush();
         _exit(1);
     }
     chassis_log_info(c->log, "signal: draining", chassis_f_i64("signal", signal));
