@@ -351,6 +351,7 @@ static void in_use(struct fuse_haproxy *h, const struct fuse_master *master)
     chassis_histogram_observe(h->apply_time[0], (double)took / CHASSIS_NS_PER_S);
     chassis_counter_add(h->reloads, 1);
     h->probes_failed = 0;
+    chassis_gauge_set(h->old_workers, master->n_old);
     limit_old_workers(h);
     wait_for_old_workers(h);
     chassis_log_info(

@@ -185,13 +185,14 @@ static void read_pipe(struct fuse_requests *q)
     }
 }
 
-/* A thread of HAProxy also drops its line if another one is held up while it writes to the pipe. */
-static void ask_for_drops(struct fuse_requests *q)
+/* A thread of HAProxy also drops its line if another one is held up while it writes to the pipe.
+ * False without an answer. */
+static bool ask_for_drops(struct fuse_requests *q)
 {
     struct chassis_buf answer = {0};
     char pid[32], number[32];
-    if (fuse_runtime_ask(q->socket, "show info", ASK_TIMEOUT_MS, &answer, NULL) == 0 &&
-        fuse_runtime_info((const char *)answer.data, "Pid", pid, sizeof pid) &&
+    bool answered = fuse_runtime_ask(q->socket, "show info", ASK_TIMEOUT_MS, &answer, NULL) == 0;
+    if (answered && fuse_runtime_info((const char *)answer.data, "Pid", pid, sizeof pid) &&
         fuse_runtime_info((const char *)answer.data, "DroppedLogs", number, sizeof number)) {
         uint64_t worker = strtoull(pid, NULL, 10), dropped = strtoull(number, NULL, 10);
         uint64_t known = worker == q->worker ? q->dropped : 0;
@@ -206,13 +207,14 @@ static void ask_for_drops(struct fuse_requests *q)
         q->dropped = dropped;
     }
     chassis_buf_fini(&answer);
+    return answered;
 }
 
 static void run(void *data)
 {
     struct fuse_requests *q = data;
     struct pollfd fds[] = {{.fd = q->stop, .events = POLLIN}, {.fd = q->pipe, .events = POLLIN}};
-    uint64_t ask_ns = 0; /* 0 = no report since the last question */
+    uint64_t ask_ns = 0; /* 0 = no report since the last answer */
     while (fds[0].revents == 0) {
         if (poll(fds, 2, ask_ns != 0 ? ASK_EVERY_MS : -1) > 0) {
             (void)poll(fds, 1, PAUSE_MS);
@@ -221,8 +223,8 @@ static void run(void *data)
                 ask_ns != 0 ? ask_ns : chassis_os_monotonic_ns() + ASK_EVERY_MS * CHASSIS_NS_PER_MS;
         }
         if (ask_ns != 0 && chassis_os_monotonic_ns() >= ask_ns) {
-            ask_for_drops(q);
-            ask_ns = 0;
+            ask_ns =
+                ask_for_drops(q) ? 0 : chassis_os_monotonic_ns() + ASK_EVERY_MS * CHASSIS_NS_PER_MS;
         }
     }
 }
