@@ -355,7 +355,6 @@ def a_full_or_replaced_haproxy_still_asks(running):
     with ExitStack() as stack:
         first = connect()
         ask(first)
-        door.old_worker_accepts = lambda: False  # it stays for that connection
         door.add({"name": "app", "external_auth": {**guard.target, "timeout": "51s"}})
         check(ask(first) == 200, "a replaced worker finds the server")
 

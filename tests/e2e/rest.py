@@ -7,6 +7,7 @@ import ssl
 import lib  # noqa: F401
 import processes
 from certificates import Authority, Files
+from door import listens_alone
 from e2e import check, client, dctl_ok, main, wait_for
 from google.protobuf.empty_pb2 import Empty
 from routing import list_proxies
@@ -165,8 +166,8 @@ def two_services_share_a_prefix_at_the_entry_port(running):
     dctl_ok(fuse.address, "routes", "add", "pages", "--prefix", "/", "--service", "nobody")
     dctl_ok(fuse.address, "routes", "add", "mark", "--path", "/version", "--service", "books")
     wait_for("HAProxy's routes", lambda: processes.http(f"http://127.0.0.1:{port}/version")[0] == 200, 60)
-    wait_for("the end of old workers, which may still accept", lambda: (
-        list_proxies(fuse).proxies[0].in_sync and not fuse.metric("fuse_haproxy_old_workers")), 60)
+    wait_for("the new worker to listen alone",
+             lambda: list_proxies(fuse).proxies[0].in_sync and listens_alone(port), 60)
     ask = Caller(port)
     wait_for("both services", lambda: ask("GET /v1/books/1/reviews")[0] == 200)
     ask.gives("GET /v1/books/O'Neil%20%22x%22%2F", {"name": "O'Neil \"x\"/"})

@@ -11,6 +11,7 @@ import tempfile
 from pathlib import Path
 
 import lib  # noqa: F401
+from door import listens_alone
 from e2e import ALL, SPEAK, check, main, note, processes, run, wait_for
 from routing import list_proxies, xds_bootstrap
 from traffic import Traffic, by_grpc, by_http, served
@@ -120,8 +121,8 @@ def weights_share_the_requests(running):
                      "--service", "echo=90", "--service", "echo-next=10")
     check(done.code == 0, "a route splits 90 to 10")
     wait_for("requests at echo-next", lambda: edge.answers(by_http) and served(edge.echoes[1]) > 0)
-    wait_for("the end of old workers, which may still accept", lambda: (
-        list_proxies(edge.fuse).proxies[0].in_sync and not edge.fuse.metric("fuse_haproxy_old_workers")), 60)
+    wait_for("the new worker to listen alone", lambda: (
+        list_proxies(edge.fuse).proxies[0].in_sync and listens_alone(edge.port)), 60)
     before = [served(e) for e in edge.echoes]
     call = by_http(edge.address)
     check(all(call(str(n)) is None for n in range(1000)), "no request fails")

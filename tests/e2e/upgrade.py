@@ -10,7 +10,8 @@ import subprocess
 import threading
 
 import lib  # noqa: F401
-from e2e import VALUE, Client, Failed, check, client, dctl, main, note, processes, run, status_of, wait_for
+from e2e import (VALUE, Client, Failed, check, client, dctl, heavy, main, note, processes, run, status_of,
+                 wait_for)
 
 RELEASE = "6492e35"
 FLAGS = ["--raft.segment_size=1MiB", "--raft.checkpoint_size=1MiB"]
@@ -208,6 +209,7 @@ def restore(running, backup):
           "the newer one restores the backup, with the field")
 
 
+@heavy("it builds the first release")
 def a_cluster_under_load_is_upgraded_twice(running):
     old = first_release()
     cluster = running.add(processes.Cluster(3, FLAGS, start=False))

@@ -1,18 +1,24 @@
 """An entry port with a web server behind it."""
 import json
 import os
+import re
 import threading
 from http.client import HTTPConnection, HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
-from e2e import Failed, dctl, wait_for
+from e2e import Failed, dctl, run, wait_for
 from processes import free_port, http
 
 
 def use_one_processor():
     """HAProxy then has one thread. With several, it may drop a report on a busy machine."""
     os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
+
+
+def listens_alone(port):
+    """After a reload, HAProxy's old worker accepts for a moment beside the new one."""
+    return len(set(re.findall(r"pid=\d+", run(["ss", "-Hltnp", "sport", f":{port}"]).out))) == 1
 
 
 class Web:
@@ -111,8 +117,8 @@ class Door:
     def old_worker_accepts(self):
         proxies = http(self.fuse.url("/draft.routing.v1.RoutingService/ListProxies"), b"{}",
                        {"content-type": "application/json"})
-        return proxies[0] != 200 or not json.loads(proxies[2])["proxies"][0].get("inSync") or bool(
-            self.fuse.metric("fuse_haproxy_old_workers"))
+        return (proxies[0] != 200 or not json.loads(proxies[2])["proxies"][0].get("inSync")
+                or not listens_alone(self.port))
 
     def ask(self, path, method="GET", headers=None, source=None, tls=None, body=None):
         options = {"timeout": 60, "source_address": source and (source, 0)}

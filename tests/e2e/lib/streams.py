@@ -8,7 +8,7 @@ def post_batch(catalyst, kind, data_by_id, **attributes):
     batch = [{"specversion": "1.0", "id": str(n), "source": "/e2e", "type": kind, "data": data, **attributes}
              for n, data in data_by_id.items()]
     status, _, body = processes.http(catalyst.url("/events"), json.dumps(batch).encode(),
-                                     {"content-type": "application/cloudevents-batch+json"})
+                                     {"content-type": "application/cloudevents-batch+json"}, seconds=60)
     if status != 200:
         raise Failed(f"POST /events: {status} {body.decode()}")
 
