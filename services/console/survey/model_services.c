@@ -43,12 +43,13 @@ static int by_time(const void *a, const void *b)
 }
 
 /* It lived at least until its last report. Instances that were started together must not count as
- * each other's successors, unless they have the same address. */
+ * each other's successors, unless they have the same address or the first had expired by then. */
 static uint64_t last_alive_ns(const struct survey_process *p, const struct survey_process *end)
 {
     uint64_t alive_ns =
         p->reported_ns != 0 ? p->reported_ns : p->left_ns - MIN(p->left_ns, SILENCE_NS);
     alive_ns = MAX(alive_ns, p->joined_ns + TOGETHER_NS);
+    alive_ns = p->left_ns != 0 ? MIN(alive_ns, p->left_ns) : alive_ns;
     for (const struct survey_process *next = p + 1; next != end && next->joined_ns <= alive_ns;
          next++) {
         if (p->address[0] != '\0' && strcmp(next->address, p->address) == 0) {

@@ -187,6 +187,15 @@ static void instances_that_start_together_do_not_replace_each_other(void **state
     assert_found("");
 }
 
+static void an_instance_that_starts_after_an_early_expiry_is_the_successor(void **state)
+{
+    struct survey_process *dead = &w.p[SHOP1];
+    expire(dead, S);
+    dead->joined_ns = dead->reported_ns = NOW - 4 * S;
+    w.p[SHOP2].joined_ns = NOW - S / 2;
+    assert_found("");
+}
+
 static void a_service_that_is_gone_fades(void **state)
 {
     static const struct {
@@ -487,6 +496,7 @@ int main(void)
         CASE(texts_of_others_stay_text),
         CASE(each_new_instance_replaces_one_that_died_before),
         CASE(instances_that_start_together_do_not_replace_each_other),
+        CASE(an_instance_that_starts_after_an_early_expiry_is_the_successor),
         CASE(a_service_that_is_gone_fades),
         CASE(calls_fail_or_are_refused),
         CASE(a_client_avoids_an_instance),
