@@ -379,6 +379,11 @@ void core_receive(struct chassis_consensus *n, uint64_t peer, const struct frame
             m->version, m->term, peer, m->index, m->index_term, m->disrupt, m->pre_vote};
         break;
     case FRAME_VOTE_RESULT:
+        /* Whatever the role, libraft reads a candidate's part of a union to tell a pre-vote. If that
+         * happens to be zero, it adopts the term that was only proposed. */
+        if (raft_state(&n->raft) != RAFT_CANDIDATE) {
+            return;
+        }
         message.type = RAFT_REQUEST_VOTE_RESULT;
         message.request_vote_result = (struct raft_request_vote_result){
             m->version, m->term, m->granted, m->pre_vote, m->features, m->capacity};

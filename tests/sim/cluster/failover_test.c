@@ -1,5 +1,6 @@
 /* The promised times of a failover, in virtual time and with the default timers. A writer at a
  * follower writes without a break, and its longest wait is the pause. */
+#include "consensus/frame.h"
 #include "consensus/observer.h"
 #include "internal.h"
 #include "log/observer.h"
@@ -201,6 +202,32 @@ static void one_broken_link_deposes_nobody(void **state)
     each_seed(cut_one_link);
 }
 
+/* The answer to a pre-vote carries the term that its asker proposed, which nobody has. */
+static void receive_late_answer(void *data)
+{
+    struct node *node = data;
+    struct chassis_buf frame = {0};
+    frame_begin(&frame);
+    frame_append(
+        &frame, &(struct frame_message){
+                    .type = FRAME_VOTE_RESULT, .version = 2, .term = s.term + 1, .pre_vote = true});
+    frame_seal(&frame);
+    node->events->frame(node->events_data, bystander()->id, chassis_buf_view(&frame));
+    chassis_buf_fini(&frame);
+}
+
+static void answer_late(void)
+{
+    chassis_sim_call(s.leader->loop, receive_late_answer, s.leader);
+    chassis_sim_call(s.writer->loop, receive_late_answer, s.writer);
+    expect(50, 0);
+}
+
+static void a_late_answer_to_a_pre_vote_deposes_nobody(void **state)
+{
+    play_seeds(answer_late, 2);
+}
+
 static void lose_follower(void)
 {
     uint64_t id = status_of(bystander()).id;
@@ -298,6 +325,7 @@ int main(void)
         cmocka_unit_test(a_busy_leader_causes_no_election),
         cmocka_unit_test(a_leader_that_hangs_is_replaced_after_the_election_timeout),
         cmocka_unit_test(one_broken_link_deposes_nobody),
+        cmocka_unit_test(a_late_answer_to_a_pre_vote_deposes_nobody),
         cmocka_unit_test(the_leader_tells_a_dead_follower_from_a_busy_one),
         cmocka_unit_test(a_leader_that_stops_hands_over_to_a_node_that_stays),
         cmocka_unit_test(a_full_follower_waits_quietly_and_then_catches_up),
