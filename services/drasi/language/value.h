@@ -26,7 +26,9 @@ enum {
     /* Decimals, and times as PostgreSQL has them; times of different types compare; n:A:B; times
      * made of other times; drs_query_refuse. */
     DRS_ENGINE_EXACT = 2,
-    DRS_ENGINE_NEWEST = DRS_ENGINE_EXACT,
+    /* More of openCypher. docs/reference/query-language.md lists it under "Versions". */
+    DRS_ENGINE_CYPHER = 3,
+    DRS_ENGINE_NEWEST = DRS_ENGINE_CYPHER,
 };
 static inline bool drs_engine_has(uint32_t engine, uint32_t since)
 {
@@ -66,6 +68,7 @@ struct drs_time {
     int64_t seconds; /* since 1970 in UTC; for time and localtime since midnight */
     int32_t nanos;
     int32_t offset_s; /* east of UTC; 0 for types without a zone */
+    const char *zone; /* datetime: a name such as "Europe/Rome", or NULL for a fixed offset */
 };
 struct drs_duration {
     int64_t seconds;
