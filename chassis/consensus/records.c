@@ -7,6 +7,8 @@
 #include "consensus/peer.h"
 #include "journal/damage.h"
 
+enum { SHORT_LOG_DIVISOR = 16 };
+
 struct chassis_journal *chassis_consensus_journal(struct chassis_consensus *n)
 {
     return n->journal;
@@ -82,9 +84,26 @@ void records_journal_options(struct chassis_consensus *n, struct chassis_journal
                            : 1;
 }
 
+static bool expects_new_member(const struct chassis_consensus *n)
+{
+    peer_foreach (p, n) {
+        if (p->member->unstarted) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The leader's loop sends the log, at any rate. So the log is kept short for a new member, which
+ * then fetches the records from the followers, at the copy rate. */
+static uint64_t trailing_bytes(const struct chassis_consensus *n)
+{
+    return n->o.trailing_bytes / (expects_new_member(n) ? SHORT_LOG_DIVISOR : 1);
+}
+
 uint64_t records_trailing(struct chassis_consensus *n, uint64_t checkpoint_index)
 {
-    uint64_t from = chassis_journal_log_within(n->journal, n->o.trailing_bytes);
+    uint64_t from = chassis_journal_log_within(n->journal, trailing_bytes(n));
     uint64_t damaged = chassis_journal_damaged_log(n->journal);
     from = from > damaged ? from : damaged + 1;
     uint64_t keep = from <= checkpoint_index ? checkpoint_index - from + 1 : 1;
@@ -95,8 +114,14 @@ uint64_t records_trailing(struct chassis_consensus *n, uint64_t checkpoint_index
 
 bool records_need_checkpoint(struct chassis_consensus *n)
 {
-    uint64_t damaged = n->o.records != NULL ? chassis_journal_damaged_log(n->journal) : 0;
-    return damaged != 0 && n->applied >= damaged;
+    if (n->o.records == NULL) {
+        return false;
+    }
+    uint64_t damaged = chassis_journal_damaged_log(n->journal);
+    return (damaged != 0 && n->applied >= damaged) ||
+           (expects_new_member(n) &&
+            chassis_journal_log_within(n->journal, 2 * trailing_bytes(n)) >
+                chassis_journal_stream(n->journal, n->log_stream).first_index);
 }
 
 void records_restored(struct chassis_consensus *n)

@@ -47,7 +47,7 @@ void records_receive_range(struct chassis_consensus *n, uint64_t peer,
                            const struct frame_message *message);
 /* Whether a transfer of leadership may start. */
 bool records_released(struct chassis_consensus *n);
-/* Whether a checkpoint would now cover damaged entries. */
+/* Whether a checkpoint would now cover damaged entries, or shorten the log for a new member. */
 bool records_need_checkpoint(struct chassis_consensus *n);
 /* How many entries to keep behind the checkpoint. */
 uint64_t records_trailing(struct chassis_consensus *n, uint64_t checkpoint_index);

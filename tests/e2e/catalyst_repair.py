@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 
 import lib  # noqa: F401
-from catalysts import EVENTS, PATIENCE, SMALL, Catalysts, Load, ask, batch, leads
+from catalysts import EVENTS, PATIENCE, SMALL, Catalysts, Load, ask, batch, join, leads
 from e2e import check, client, dctl, events_pb, grpc, main, processes, run, wait_for
 from frozen import flip
 from streams import ids
@@ -160,6 +160,21 @@ def damage_to_a_stopped_node_heals(running):
     check(has_written(node, "<107>"), "the node starts, and fetches the event")
 
 
+def a_new_member_fetches_what_the_log_still_held(running):
+    flags = ["--raft.checkpoint_size=8MiB"]
+    cluster = Catalysts(running, flags)
+    ask(cluster.led().address, "streams", "create", "orders", "--dedupe", "1h")
+    for first in range(1, 3000, 100):
+        publish(cluster.addresses, "orders", range(first, first + 100), 1000)
+    node = join(running, cluster.endpoint, "n4", flags, "--cluster-secret", cluster.secret, start=False)
+    wait_for("checkpoints", lambda: all(glob.glob(f"{n.data}/consensus/*.ckpt") for n in cluster.nodes),
+             PATIENCE)
+    node.start(PATIENCE)
+    wait_for("most events by the limited copy",
+             lambda: metric(node, "chassis_streams_fetched_bytes_total") > 1.5e6, PATIENCE)
+    wait_for("all events", lambda: all(has_written(node, f"<{n}>") for n in (1, 1500, 3000)), PATIENCE)
+
+
 def lead_after_a_start(cluster, node, spoilt=None):
     """Its caches are empty, and it has no dedupe window."""
     def transferred():
@@ -249,4 +264,5 @@ def lost_events_stop_neither_producers_nor_limits(running):
 
 main(a_lone_node_is_backed_up_restored_and_verified, a_cluster_is_backed_up_at_a_follower,
      a_flipped_bit_heals, damage_to_a_stopped_node_heals, a_new_leader_repairs_its_catalog_and_its_searches,
-     damage_on_every_node_is_named_and_purged, lost_events_stop_neither_producers_nor_limits)
+     a_new_member_fetches_what_the_log_still_held, damage_on_every_node_is_named_and_purged,
+     lost_events_stop_neither_producers_nor_limits)

@@ -45,8 +45,8 @@ def ask(endpoint, *words):
     return wait_for(f"dctl {' '.join(words)}", once, PATIENCE, 0.05)
 
 
-def join(running, endpoint, name, flags=(), *how, **options):
-    """A new node of the cluster at `endpoint`, started."""
+def join(running, endpoint, name, flags=(), *how, start=True, **options):
+    """A new node of the cluster at `endpoint`."""
     node = running.add(processes.service("catalyst", [*SMALL, f"--raft.node-id={name}", *flags], name=name,
                                          **options))
 
@@ -57,7 +57,7 @@ def join(running, endpoint, name, flags=(), *how, **options):
         print(done.err, end="")
         return done.code == 0
     wait_for(f"the joining of {name}", enter, PATIENCE, 0.2)
-    return node.start(PATIENCE)
+    return node.start(PATIENCE) if start else node
 
 
 def batch(stream, numbers, size=0):
