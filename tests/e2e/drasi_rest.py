@@ -40,12 +40,30 @@ def resources_are_created_shown_and_deleted(running):
     check(api.node.stop() == 0, "it stops")
 
 
+def a_top_list_is_read_in_order_also_after_a_restart(running):
+    api = with_rooms(single(running))
+    api.push("rooms", *[room(key, temp) for key, temp in zip("abcde", (3, 9, 1, 7, 5))])
+    api.query("top", "MATCH (r:Room) RETURN r.temp ORDER BY r.temp DESC LIMIT 3", ["rooms"])
+
+    def read():
+        first = api.must("GET", f"{QUERIES}/top/results?limit=2")
+        rest = api.must("GET", f"{QUERIES}/top/results?pageToken={first['nextPageToken']}")
+        return [row["temp"] for row in first["rows"] + rest["rows"]]
+
+    check(read() == [9, 7, 5], f"the pages are in order: {read()}")
+    check(api.node.stop() == 0, "it stops")
+    api.node.start()
+    api.wait("continuousQueries", "top")
+    api.push("rooms", deletion("b"), room("c", 6))
+    check(read() == [7, 6, 5], f"the list goes on after a restart: {read()}")
+
+
 def wrong_resources_are_refused_with_the_field(running):
     api = with_rooms(single(running))
     key = {"label": "Room", "property": "id"}
     for words, spec in {
         "'spec.query' is missing": {"query": ""},
-        "1:26: ORDER BY": {"query": "MATCH (r) RETURN r.id, r ORDER BY r.id"},
+        "1:32: LIMIT": {"query": "MATCH (r) RETURN r.id, r LIMIT r.id"},
         "16": {"query": WARM + " " * 17000},
         "'spec.source' is unknown": {"source": {}},
         "'spec.queryLanguage'": {"queryLanguage": "SQL"},
@@ -241,4 +259,5 @@ main(request_ids_belong_to_their_source, pages_of_other_sites_cannot_write,
      changes_are_applied_all_or_none, events_have_their_exact_form,
      a_browser_gets_what_it_missed_or_all_rows, tried_queries_leave_nothing_behind,
      a_costly_query_stops_alone_and_is_built_anew, a_query_waits_for_a_source_that_fails,
+     a_top_list_is_read_in_order_also_after_a_restart,
      *[the_try_of_a_killed_node_expires] * ALL)

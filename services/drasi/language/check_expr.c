@@ -8,7 +8,8 @@ void drs_check_emit(struct drs_checker *c, struct drs_clause clause)
         drs_parse_fail(c->p, c->at, "the query needs more than %d operators; make it simpler",
                        DRS_CLAUSES_MAX);
     }
-    clause.width_in = count != 0 ? c->clauses[count - 1].width_out : 0;
+    clause.first = count == c->branch;
+    clause.width_in = clause.first ? 0 : c->clauses[count - 1].width_out;
     clause.width_out = c->width;
     c->query->clauses = c->clauses = drs_grow(c->p->arena, c->clauses, count, sizeof clause);
     c->clauses[count] = clause;
@@ -22,6 +23,30 @@ unsigned drs_check_add_slot(struct drs_checker *c, struct drs_variable variable)
     }
     c->slots[c->width] = variable;
     return c->width++;
+}
+
+void drs_values_add(struct drs_checker *c, struct drs_values *values, const struct drs_expr *expr,
+                    struct drs_variable variable)
+{
+    size_t count = values->exprs.count;
+    values->variables = drs_grow(c->p->arena, values->variables, count, sizeof variable);
+    values->variables[count] = variable;
+    drs_exprs_add(c->p, &values->exprs, expr);
+}
+
+void drs_check_append(struct drs_checker *c, struct drs_values values)
+{
+    struct drs_exprs all = {0};
+    for (unsigned i = 0; i < c->width; i++) {
+        drs_exprs_add(c->p, &all, drs_check_slot(c, chassis_view(c->at.data, 0), i));
+    }
+    for (size_t i = 0; i < values.exprs.count; i++) {
+        const struct drs_expr **e = &values.exprs.items[i];
+        drs_exprs_add(c->p, &all, *e);
+        *e = drs_check_slot(c, (*e)->text, drs_check_add_slot(c, values.variables[i]));
+    }
+    drs_check_emit(c, (struct drs_clause){
+                          .kind = DRS_CLAUSE_PROJECT, .exprs = all.items, .expr_count = all.count});
 }
 
 static int find(const struct drs_variable *variables, unsigned count, struct chassis_view name)
@@ -85,6 +110,10 @@ static const struct drs_expr *check_name(struct drs_checker *c, const struct drs
     }
     if (slot >= 0) {
         return drs_check_slot(c, e->text, (unsigned)slot);
+    }
+    int path = find(c->paths.variables, (unsigned)c->paths.exprs.count, e->name);
+    if (path >= 0) {
+        return c->paths.exprs.items[path];
     }
     return refuse(c, e, chassis_arena_printf(c->p->arena, "'%.*s'", CHASSIS_VIEW_ARG(e->name)),
                   drs_names_has(c->ungrouped, e->name)
@@ -259,7 +288,9 @@ const struct drs_expr *drs_check_expr(struct drs_checker *c, const struct drs_ex
     case EXPR_HISTORY:
         return lift_history(c, e);
     case EXPR_EXISTS:
-        return refuse(c, e, "EXISTS", not_here);
+        return refuse(c, e,
+                      drs_word_among(chassis_view(e->text.data, 1), "E") ? "EXISTS" : "a pattern",
+                      not_here);
     case EXPR_AGGREGATE:
         return refuse(c, e, drs_aggregate_name(e->index),
                       "cannot stand here; give it a name with WITH");

@@ -7,13 +7,16 @@ struct builder {
     struct drs_place *places;
     unsigned count;
     struct drs_exprs terms; /* of the conditions, not checked yet */
+    bool is_predicate;
+    unsigned *indexes; /* the place of each that is written */
 };
 
 /* `count` if there is none. */
 static unsigned place_of_slot(const struct builder *b, unsigned slot)
 {
     unsigned i = 0;
-    while (i < b->count && b->places[i].slot != slot) {
+    while (i < b->count && b->places[i].slot != slot &&
+           !(b->places[i].has_trail && b->places[i].slot + 1 == slot)) {
         i++;
     }
     return i;
@@ -46,7 +49,9 @@ static void validate_name(struct builder *b, const struct drs_written_place *w, 
 {
     const struct drs_variable *v = slot >= 0 ? &b->c->slots[slot] : NULL;
     const char *wrong = NULL;
-    if (v == NULL) {
+    if (v == NULL && b->is_predicate && w->place.name.len != 0) {
+        wrong = "is not defined; for a pattern with new variables, write EXISTS { pattern }";
+    } else if (v == NULL) {
         wrong = drs_names_has(b->c->ungrouped, w->place.name) ? "is no key of the group" : NULL;
     } else if (v->holds == 0 || (w->place.is_relation ? v->is_node : v->is_relation)) {
         wrong = w->place.is_relation ? "is no relation" : "is no node";
@@ -54,6 +59,7 @@ static void validate_name(struct builder *b, const struct drs_written_place *w, 
         wrong = "is named twice, but a relation fills only one place of a MATCH";
     }
     if (wrong != NULL) {
+        b->p->wrong_predicate |= b->is_predicate;
         drs_parse_fail(b->p, w->text, "'%.*s' %s", CHASSIS_VIEW_ARG(w->place.name), wrong);
     }
 }
@@ -79,6 +85,9 @@ static unsigned add_place(struct builder *b, const struct drs_written_place *w)
                                  .is_relation = place.is_relation};
         v.name = earlier < 0 ? place.name : v.name;
         place.slot = drs_check_add_slot(b->c, v);
+        if (place.has_trail) {
+            drs_check_add_slot(b->c, (struct drs_variable){.holds = HOLDS_ELEMENTS});
+        }
     }
     if (earlier >= 0 && place.is_relation) { /* it is searched again, and compared */
         const struct drs_expr *found = drs_check_slot(b->c, w->text, place.slot);
@@ -138,7 +147,7 @@ static void note_slots(const struct builder *b, const struct drs_expr *e,
 
 static bool is_disconnected(const struct builder *b)
 {
-    uint32_t reached = b->c->query->clause_count == 0;
+    uint32_t reached = b->c->query->clause_count == b->c->branch;
     for (unsigned round = 0; round < b->count; round++) {
         for (unsigned i = 0; i < b->count; i++) {
             const struct drs_place *place = &b->places[i];
@@ -154,7 +163,7 @@ static void add_places(struct builder *b, const struct drs_statement *s)
     unsigned previous = 0;
     for (size_t i = 0; i < s->place_count && !b->p->failed; i++) {
         const struct drs_written_place *w = &s->places[i];
-        unsigned index = add_place(b, w);
+        unsigned index = b->indexes[i] = add_place(b, w);
         if (w->place.is_relation) {
             b->places[index].left = previous;
         } else if (i > 0 && w[-1].place.is_relation) {
@@ -168,12 +177,52 @@ static void add_places(struct builder *b, const struct drs_statement *s)
     }
 }
 
+/* The path that begins at the written place `first`. */
+static void add_path(struct builder *b, const struct drs_statement *s, size_t first)
+{
+    struct drs_checker *c = b->c;
+    struct chassis_view name = s->places[first].path, text = s->places[first].text;
+    struct drs_exprs parts = {0};
+    bool taken = drs_check_find_slot(c, name) >= 0;
+    for (size_t i = 0; i < c->paths.exprs.count; i++) {
+        taken = taken || chassis_view_eq(c->paths.variables[i].name, name);
+    }
+    for (size_t i = first; i < s->place_count; i++) {
+        const struct drs_place *place = &b->places[b->indexes[i]];
+        if (i != first && !place->is_relation && !s->places[i - 1].place.is_relation) {
+            break;
+        }
+        if (i == first || !s->places[i - 1].place.has_trail) {
+            drs_exprs_add(b->p, &parts, drs_check_slot(c, text, place->slot + place->has_trail));
+        }
+    }
+    if (taken) {
+        drs_parse_fail(b->p, text, "'%.*s' is defined already; take another name",
+                       CHASSIS_VIEW_ARG(name));
+    } else if (s->kind == DRS_CLAUSE_OPTIONAL && parts.count == 1 &&
+               b->places[b->indexes[first]].bound) {
+        drs_parse_fail(b->p, text, "a named path of OPTIONAL MATCH needs more than a known node");
+    }
+    struct drs_expr list = {
+        .kind = EXPR_LIST, .text = text, .operands = parts.items, .count = parts.count};
+    const struct drs_expr *path =
+        drs_tree_call(b->p, text, "#path", drs_tree_node(b->p, list), NULL);
+    drs_values_add(c, &c->paths, drs_check_expr(c, path),
+                   (struct drs_variable){.name = name, .holds = HOLDS_ELEMENTS});
+}
+
 void drs_check_pattern(struct drs_checker *c, const struct drs_statement *s,
                        const struct drs_expr *where, const struct drs_expr *exists)
 {
-    struct builder b = {.c = c, .p = c->p, .width_in = c->width};
+    struct builder b = {.c = c, .p = c->p, .width_in = c->width, .is_predicate = s->is_predicate};
+    b.indexes = DRS_NEW(b.p->arena, unsigned, s->place_count);
     b.places = DRS_NEW(b.p->arena, struct drs_place, s->place_count);
     add_places(&b, s);
+    for (size_t i = 0; i < s->place_count && !b.p->failed; i++) {
+        if (s->places[i].path.len != 0) {
+            add_path(&b, s, i);
+        }
+    }
     if (b.p->failed) {
         return;
     }
@@ -184,6 +233,9 @@ void drs_check_pattern(struct drs_checker *c, const struct drs_statement *s,
         conditions[i] = (struct drs_condition){.expr = drs_check_expr(c, b.terms.items[i])};
         note_slots(&b, conditions[i].expr, &conditions[i]);
     }
+    const struct drs_expr *item = s->item != NULL ? drs_check_expr(c, s->item) : NULL;
+    struct drs_values paths = c->paths;
+    c->paths = (struct drs_values){0};
     c->in_pattern = false;
     struct drs_pattern pattern = {b.places,      b.count,  conditions,
                                   b.terms.count, c->width, is_disconnected(&b)};
@@ -192,7 +244,11 @@ void drs_check_pattern(struct drs_checker *c, const struct drs_statement *s,
     }
     if (exists != NULL) {
         c->width = b.width_in;
-        drs_check_add_slot(c, (struct drs_variable){.origin = exists});
+        drs_check_add_slot(
+            c, (struct drs_variable){.origin = exists, .holds = item != NULL ? item->holds : 0});
     }
-    drs_check_emit(c, (struct drs_clause){.kind = s->kind, .pattern = pattern});
+    drs_check_emit(c, (struct drs_clause){.kind = s->kind, .pattern = pattern, .expr = item});
+    if (exists == NULL && paths.exprs.count != 0) {
+        drs_check_append(c, paths);
+    }
 }

@@ -42,7 +42,8 @@ struct drs_expr {
     const struct drs_expr *exact; /* of a constant float: what gives it without rounding, or NULL */
     struct chassis_view name;     /* of a variable or property */
     bool distinct;
-    const struct drs_statement *match; /* of EXISTS */
+    const struct drs_statement
+        *match; /* of EXISTS, which also stands for COUNT {} and [pattern | e] */
 
     struct chassis_view text;
     struct chassis_view title; /* of its column, if that is not the text */
@@ -88,6 +89,9 @@ struct drs_function {
 };
 
 extern const struct drs_function drs_operator_functions[], drs_text_functions[];
+extern const struct drs_function drs_row_functions[];
+/* Of a key of #rank. */
+enum { DRS_SORT_DESCENDING = 1, DRS_SORT_NULL_LEAST = 2 };
 /* In any case of letters; NULL if there is none. Names that begin with # cannot be written. */
 const struct drs_function *drs_function_find(struct chassis_view name);
 /* A decimal number, also +7, 007 and .5; null if it is none. Digits alone are an integer if they fit. */

@@ -236,7 +236,8 @@ bool drs_word_among(struct chassis_view word, const char *words)
 
 const struct drs_function *drs_function_find(struct chassis_view name)
 {
-    const struct drs_function *tables[] = {drs_operator_functions, drs_text_functions, functions};
+    const struct drs_function *tables[] = {drs_operator_functions, drs_text_functions,
+                                           drs_row_functions, functions};
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
         for (const struct drs_function *f = tables[i]; f->names != NULL; f++) {
             if (drs_word_among(name, f->names)) {

@@ -19,15 +19,17 @@ struct drs_written_place {
     struct chassis_view text;
     struct drs_names also;              /* labels that it must have too: B of (n:A:B) */
     const struct drs_expr *map, *where; /* may be NULL */
+    struct chassis_view path;           /* the name of the path that begins here, or empty */
 };
 
 struct drs_column {
     const struct drs_expr *expr;
     struct chassis_view name;
+    bool implicit; /* it has no AS */
 };
 
 struct drs_statement {
-    enum drs_clause_kind kind; /* never GROUP or REMEMBER */
+    enum drs_clause_kind kind; /* never GROUP, REMEMBER or SLICE */
     struct chassis_view text;  /* its first word */
     struct drs_written_place *places;
     size_t place_count;
@@ -37,6 +39,9 @@ struct drs_statement {
     size_t column_count;
     bool distinct, keeps_all, has_group_by;
     struct drs_exprs group_by;
+    const struct drs_expr *rank, *skip, *limit; /* each may be NULL; the first is a call of #rank */
+    const struct drs_expr *item;                /* of [pattern | item] */
+    bool is_predicate; /* a pattern that stands in an expression by itself */
 };
 
 enum drs_token_kind {
@@ -66,6 +71,8 @@ struct drs_parser {
     unsigned nodes, nodes_max, depth;
     struct drs_statement *statements;
     size_t statement_count;
+    /* (a)--(b) is a subtraction if it makes no sense as a pattern. Then the text is read again. */
+    bool no_predicates, wrong_predicate;
 };
 
 /* lex.c. `words` has spaces between its alternatives, and fits words in any case and symbols. */
@@ -104,6 +111,8 @@ struct drs_expr *drs_tree_each(struct drs_parser *p, const struct drs_expr *list
                                const struct drs_expr *variable, const struct drs_expr *item);
 void drs_tree_limit_depth(struct drs_parser *p, struct chassis_view at, unsigned depth);
 bool drs_tree_same(const struct drs_expr *a, const struct drs_expr *b);
+/* Does an expression that is not checked yet read this variable? */
+bool drs_tree_reads(const struct drs_expr *e, struct chassis_view name);
 void drs_exprs_add(struct drs_parser *p, struct drs_exprs *exprs, const struct drs_expr *expr);
 /* Adds the terms between the ANDs of `expr`, which may be NULL. */
 void drs_exprs_add_terms(struct drs_parser *p, struct drs_exprs *exprs,
@@ -118,6 +127,11 @@ const struct drs_expr *drs_parse_variable(struct drs_parser *p);
 const struct drs_expr *drs_parse_map(struct drs_parser *p);
 const struct drs_expr *drs_parse_call(struct drs_parser *p);
 struct drs_statement drs_parse_pattern(struct drs_parser *p, enum drs_clause_kind kind);
+/* Adds the places of one path. */
+void drs_parse_path(struct drs_parser *p, struct drs_statement *s);
 void drs_parse_query(struct drs_parser *p);
+
+/* parse_subquery.c. A pattern in an expression, in any form. NULL if none begins here. */
+const struct drs_expr *drs_parse_subquery(struct drs_parser *p);
 
 #endif

@@ -128,16 +128,6 @@ static const struct drs_expr *parse_case(struct drs_parser *p, struct chassis_vi
     return finish_list(p, start, EXPR_CASE, operands);
 }
 
-static const struct drs_expr *parse_exists(struct drs_parser *p, struct chassis_view start)
-{
-    struct drs_statement *match = DRS_NEW(p->arena, struct drs_statement, 1);
-    drs_expect(p, "{");
-    drs_take(p, "MATCH");
-    *match = drs_parse_pattern(p, DRS_CLAUSE_EXISTS);
-    drs_expect(p, "}");
-    return finish(p, start, (struct drs_expr){.kind = EXPR_EXISTS, .match = match});
-}
-
 static const struct drs_expr *parse_atom(struct drs_parser *p)
 {
     const struct drs_token *token = drs_peek(p, 0);
@@ -154,6 +144,10 @@ static const struct drs_expr *parse_atom(struct drs_parser *p)
                                  drs_word_among(start, "null")
                                      ? drs_null()
                                      : drs_boolean(drs_word_among(start, "true")));
+    }
+    const struct drs_expr *subquery = drs_parse_subquery(p);
+    if (subquery != NULL) {
+        return subquery;
     }
     if (drs_take(p, "(")) {
         const struct drs_expr *inner = drs_parse_expr(p);
@@ -173,9 +167,6 @@ static const struct drs_expr *parse_atom(struct drs_parser *p)
     }
     if (drs_take(p, "CASE")) {
         return parse_case(p, start);
-    }
-    if (drs_sees(p, 1, "{") && drs_take(p, "EXISTS")) {
-        return parse_exists(p, start);
     }
     if (!drs_sees_name(p) || drs_sees(p, 0, "RETURN WITH WHERE AND OR NOT AS THEN")) {
         drs_parse_expected(p, "an expression");

@@ -3,6 +3,11 @@
 
 enum { LABELS_MAX = 32 }; /* of a place; one step of a search compares them all */
 
+static bool knows_cypher(const struct drs_parser *p)
+{
+    return drs_engine_has(p->engine, DRS_ENGINE_CYPHER);
+}
+
 /* A number that is too large stays too large. */
 static unsigned parse_count(struct drs_parser *p, unsigned absent)
 {
@@ -26,12 +31,13 @@ static void parse_steps(struct drs_parser *p, struct drs_place *place, const cha
     place->steps_max =
         drs_take(p, separator) ? parse_count(p, DRS_CHAIN_MAX + 1) : place->steps_min;
     struct chassis_view text = drs_text_since(p, start);
+    unsigned least = knows_cypher(p) ? 0 : 1;
     if (place->steps_max > DRS_CHAIN_MAX) {
         drs_parse_fail(p, text, "%.*s: say how many steps, at most %d", CHASSIS_VIEW_ARG(text),
                        DRS_CHAIN_MAX);
-    } else if (place->steps_min == 0 || place->steps_min > place->steps_max) {
-        drs_parse_fail(p, text, "%.*s: the least number of steps must be from 1 to the greatest",
-                       CHASSIS_VIEW_ARG(text));
+    } else if (place->steps_min < least || place->steps_min > place->steps_max) {
+        drs_parse_fail(p, text, "%.*s: the least number of steps must be from %u to the greatest",
+                       CHASSIS_VIEW_ARG(text), least);
     }
 }
 
@@ -93,22 +99,38 @@ static void parse_relation(struct drs_parser *p, struct drs_written_place *w)
     }
 }
 
+void drs_parse_path(struct drs_parser *p, struct drs_statement *s)
+{
+    struct chassis_view name = {0};
+    if (drs_sees(p, 1, "=") && !knows_cypher(p)) {
+        drs_parse_fail(p, drs_peek(p, 0)->text, "a path has no name; name its nodes and relations");
+    } else if (drs_sees(p, 1, "=")) {
+        name = drs_expect_name(p);
+        drs_expect(p, "=");
+    }
+    if (knows_cypher(p) && drs_sees(p, 0, "shortestPath allShortestPaths")) {
+        drs_parse_fail(p, drs_peek(p, 0)->text, "shortest paths are not supported");
+    }
+    for (bool first = true;; first = false) {
+        struct drs_written_place *node = add_place(p, s);
+        node->path = first ? name : node->path;
+        drs_expect(p, "(");
+        parse_place(p, node, ")");
+        if (!drs_sees(p, 0, "< -")) {
+            return;
+        }
+        struct drs_written_place *relation = add_place(p, s);
+        parse_relation(p, relation);
+        relation->place.has_trail = relation->place.is_chain && name.len != 0;
+    }
+}
+
 struct drs_statement drs_parse_pattern(struct drs_parser *p, enum drs_clause_kind kind)
 {
     struct drs_statement s = {.kind = kind, .text = drs_peek(p, 0)->text};
-    for (;;) {
-        struct drs_written_place *node = add_place(p, &s);
-        if (drs_sees(p, 1, "=")) {
-            drs_parse_fail(p, node->text, "a path has no name; name its nodes and relations");
-        }
-        drs_expect(p, "(");
-        parse_place(p, node, ")");
-        if (drs_sees(p, 0, "< -")) {
-            parse_relation(p, add_place(p, &s));
-        } else if (!drs_take(p, ",")) {
-            break;
-        }
-    }
+    do {
+        drs_parse_path(p, &s);
+    } while (drs_take(p, ","));
     s.expr = drs_take(p, "WHERE") ? drs_parse_expr(p) : NULL;
     return s;
 }
@@ -119,6 +141,43 @@ static void add_column(struct drs_parser *p, struct drs_statement *s, struct drs
     s->columns[s->column_count++] = column;
 }
 
+/* Behind ORDER. */
+static const struct drs_expr *parse_rank(struct drs_parser *p)
+{
+    struct drs_exprs keys = {0};
+    uint8_t *flags = NULL;
+    drs_expect(p, "BY");
+    struct chassis_view start = drs_peek(p, 0)->text;
+    do {
+        flags = drs_grow(p->arena, flags, keys.count, 1);
+        drs_exprs_add(p, &keys, drs_parse_expr(p));
+        bool descending = !drs_take(p, "ASC ASCENDING") && drs_take(p, "DESC DESCENDING");
+        bool null_first = descending;
+        if (drs_take(p, "NULLS")) {
+            null_first = drs_take(p, "FIRST");
+            if (!null_first) {
+                drs_expect(p, "LAST");
+            }
+        }
+        flags[keys.count - 1] = (descending ? DRS_SORT_DESCENDING : 0) |
+                                (null_first != descending ? DRS_SORT_NULL_LEAST : 0);
+    } while (drs_take(p, ","));
+    struct chassis_view text = drs_text_since(p, start);
+    struct drs_expr list = {
+        .kind = EXPR_LIST, .text = text, .operands = keys.items, .count = keys.count};
+    return drs_tree_call(p, text, "#rank", drs_tree_node(p, list),
+                         drs_tree_constant(p, text, drs_text(chassis_view(flags, keys.count))));
+}
+
+static void parse_order(struct drs_parser *p, struct drs_statement *s)
+{
+    if (knows_cypher(p)) {
+        s->rank = drs_take(p, "ORDER") ? parse_rank(p) : NULL;
+        s->skip = drs_take(p, "SKIP OFFSET") ? drs_parse_expr(p) : NULL;
+        s->limit = drs_take(p, "LIMIT") ? drs_parse_expr(p) : NULL;
+    }
+}
+
 static void parse_columns(struct drs_parser *p, struct drs_statement *s)
 {
     s->kind = DRS_CLAUSE_PROJECT;
@@ -127,7 +186,8 @@ static void parse_columns(struct drs_parser *p, struct drs_statement *s)
     for (bool more = !s->keeps_all || drs_take(p, ","); more; more = drs_take(p, ",")) {
         const struct drs_expr *e = drs_parse_expr(p);
         struct chassis_view name = e->title.len != 0 ? e->title : e->text;
-        add_column(p, s, (struct drs_column){e, drs_take(p, "AS") ? drs_expect_name(p) : name});
+        bool named = drs_take(p, "AS");
+        add_column(p, s, (struct drs_column){e, named ? drs_expect_name(p) : name, !named});
     }
     s->has_group_by = p->language == DRS_GQL && drs_take(p, "GROUP");
     if (s->has_group_by) {
@@ -138,17 +198,17 @@ static void parse_columns(struct drs_parser *p, struct drs_statement *s)
             s->group_by = drs_parse_exprs(p);
         }
     }
+    parse_order(p, s);
 }
 
 static void refuse_statement(struct drs_parser *p, const char *expected)
 {
     static const char *const refusals[][2] = {
-        {"ORDER SKIP OFFSET LIMIT", "a changing result has no order, sort where it is read"},
         {"CREATE INSERT MERGE SET DELETE DETACH REMOVE CALL FOREACH", "a query only reads"},
-        {"UNION", "make two queries"},
+        {"ORDER SKIP OFFSET LIMIT UNION", "this needs a newer version of Drasi on all nodes"},
     };
     struct chassis_view word = drs_peek(p, 0)->text;
-    for (size_t i = 0; i < sizeof refusals / sizeof refusals[0]; i++) {
+    for (size_t i = 0; i < (knows_cypher(p) ? 1 : 2); i++) {
         if (drs_take(p, refusals[i][0])) {
             drs_take(p, "BY");
             drs_parse_fail(p, word, "%.*s: %s", CHASSIS_VIEW_ARG(drs_text_since(p, word)),
@@ -194,14 +254,20 @@ static void parse_gql(struct drs_parser *p, struct drs_statement *s)
         do {
             struct chassis_view name = drs_expect_name(p);
             drs_expect(p, "=");
-            add_column(p, s, (struct drs_column){drs_parse_expr(p), name});
+            add_column(p, s, (struct drs_column){drs_parse_expr(p), name, false});
         } while (drs_take(p, ","));
     } else {
         refuse_statement(p, "MATCH, FILTER, LET, FOR, YIELD or RETURN");
     }
 }
 
-void drs_parse_query(struct drs_parser *p)
+static void add_statement(struct drs_parser *p, struct drs_statement s)
+{
+    p->statements = drs_grow(p->arena, p->statements, p->statement_count, sizeof s);
+    p->statements[p->statement_count++] = s;
+}
+
+static void parse_branch(struct drs_parser *p)
 {
     if (!drs_sees(p, 0, "MATCH")) {
         refuse_statement(p, "MATCH at the beginning");
@@ -219,13 +285,28 @@ void drs_parse_query(struct drs_parser *p)
         } else if (drs_take(p, "RETURN")) {
             parse_columns(p, &s);
             more = p->language == DRS_GQL && drs_take(p, "NEXT");
+        } else if (knows_cypher(p) && drs_sees(p, 0, "ORDER SKIP OFFSET LIMIT")) {
+            s.kind = DRS_CLAUSE_PROJECT;
+            s.keeps_all = true;
+            parse_order(p, &s);
         } else if (p->language == DRS_GQL) {
             parse_gql(p, &s);
         } else {
             parse_cypher(p, &s);
         }
-        p->statements = drs_grow(p->arena, p->statements, p->statement_count, sizeof s);
-        p->statements[p->statement_count++] = s;
+        add_statement(p, s);
+    }
+}
+
+void drs_parse_query(struct drs_parser *p)
+{
+    parse_branch(p);
+    while (knows_cypher(p) && drs_sees(p, 0, "UNION")) {
+        struct drs_statement s = {.kind = DRS_CLAUSE_UNION, .text = drs_peek(p, 0)->text};
+        p->next++;
+        s.distinct = drs_take(p, "DISTINCT") || !drs_take(p, "ALL");
+        add_statement(p, s);
+        parse_branch(p);
     }
     drs_take(p, ";");
     if (drs_peek(p, 0)->kind != TOKEN_END) {

@@ -7,31 +7,6 @@
 
 enum { FOLDING_STEPS = 10000, FOLDING_BYTES = 256 << 10 };
 
-static void emit_filter(struct drs_checker *c, struct drs_exprs terms)
-{
-    if (terms.count == 0) {
-        return;
-    }
-    struct chassis_view first = terms.items[0]->text, last = terms.items[terms.count - 1]->text;
-    struct drs_expr all = {
-        .kind = EXPR_AND, .operands = drs_check_exprs(c, terms), .count = terms.count};
-    all.text = chassis_view(first.data, (size_t)(last.data + last.len - first.data));
-    drs_check_emit(
-        c, (struct drs_clause){.kind = DRS_CLAUSE_FILTER, .expr = drs_tree_node(c->p, all)});
-}
-
-/* Filters by `terms` and by those of `where`, which may be NULL. */
-static void check_where(struct drs_checker *c, struct drs_exprs terms, const struct drs_expr *where)
-{
-    struct drs_exprs of_rows = {0};
-    drs_exprs_add_terms(c->p, &terms, where);
-    for (size_t i = 0; i < terms.count; i++) {
-        drs_exprs_add(c->p, drs_expr_has(terms.items[i], EXPR_AGGREGATE) ? &c->having : &of_rows,
-                      terms.items[i]);
-    }
-    emit_filter(c, of_rows);
-}
-
 /* A WHERE that needs state is no part of the pattern: a call of history sees also rows that fail. */
 static bool stands_apart(const struct drs_statement *s, const struct drs_expr *where)
 {
@@ -51,28 +26,7 @@ static void check_match(struct drs_checker *c, const struct drs_statement *s)
     }
     bool apart = terms.count != 0 || stands_apart(s, s->expr);
     drs_check_pattern(c, s, apart ? NULL : s->expr, NULL);
-    check_where(c, terms, apart ? s->expr : NULL);
-}
-
-static bool is_aggregated(const struct drs_checker *c, const struct drs_expr *e)
-{
-    bool found = e->kind == EXPR_SLOT && c->slots[e->index].aggregated;
-    for (size_t i = 0; !found && i < e->count; i++) {
-        found = is_aggregated(c, e->operands[i]);
-    }
-    return found;
-}
-
-/* A variable for the value of a checked expression. */
-static struct drs_variable variable_of(const struct drs_checker *c, const struct drs_expr *e,
-                                       struct chassis_view name)
-{
-    return (struct drs_variable){.name = name,
-                                 .holds = e->holds,
-                                 .aggregated = is_aggregated(c, e),
-                                 .is_node = e->kind == EXPR_SLOT && c->slots[e->index].is_node,
-                                 .is_relation =
-                                     e->kind == EXPR_SLOT && c->slots[e->index].is_relation};
+    drs_check_where(c, terms, apart ? s->expr : NULL);
 }
 
 static void check_unwind(struct drs_checker *c, const struct drs_statement *s)
@@ -83,173 +37,68 @@ static void check_unwind(struct drs_checker *c, const struct drs_statement *s)
         drs_parse_fail(c->p, s->text, "'%.*s' is defined already; take another name",
                        CHASSIS_VIEW_ARG(s->name));
     }
-    drs_check_add_slot(c, variable_of(c, list, s->name));
+    drs_check_add_slot(c, drs_check_variable(c, list, s->name));
     drs_check_emit(c, (struct drs_clause){.kind = DRS_CLAUSE_UNWIND, .expr = list});
 }
 
-static void replace_slots(struct drs_checker *c, const struct drs_variable *variables, size_t count)
-{
-    c->width = 0;
-    for (size_t i = 0; i < count; i++) {
-        drs_check_add_slot(c, variables[i]);
-    }
-}
+/* What the branches of a union have in common. */
+struct branches {
+    const struct drs_statement *word; /* the first UNION; NULL before it */
+    struct drs_variable *columns;
+    size_t count;
+};
 
-/* Equal aggregates are found once. */
-static void find_aggregates(struct drs_checker *c, const struct drs_expr *e,
-                            struct drs_exprs *found)
+/* Emits the columns of a branch in the order that the first one has. */
+static void end_branch(struct drs_checker *c, struct branches *b, const struct drs_statement *word)
 {
-    if (e->kind != EXPR_AGGREGATE) {
-        for (size_t i = 0; i < e->count; i++) {
-            find_aggregates(c, e->operands[i], found);
-        }
-        return;
-    }
-    for (size_t i = 0; i < found->count; i++) {
-        if (drs_tree_same(found->items[i], e)) {
-            return;
-        }
-    }
-    drs_exprs_add(c->p, found, e);
-}
-
-static void emit_group(struct drs_checker *c, struct drs_exprs keys, struct drs_exprs calls)
-{
-    struct drs_exprs inputs = keys;
-    for (size_t i = 0; i < calls.count; i++) {
-        drs_exprs_add(c->p, &inputs, calls.items[i]->operands[0]);
-    }
-    const struct drs_expr **checked = drs_check_exprs(c, inputs);
-    struct drs_variable *variables = DRS_NEW(c->p->arena, struct drs_variable, inputs.count);
-    struct drs_aggregate *aggregates = DRS_NEW(c->p->arena, struct drs_aggregate, calls.count);
-    for (size_t i = 0; i < keys.count; i++) {
-        const struct drs_expr *key = keys.items[i];
-        variables[i] =
-            variable_of(c, checked[i], key->kind == EXPR_NAME ? key->name : chassis_view(NULL, 0));
-        variables[i].origin = key;
-        variables[i].aggregated = false;
-    }
-    for (size_t i = 0; i < calls.count; i++) {
-        const struct drs_expr *call = calls.items[i], *argument = checked[keys.count + i];
-        aggregates[i] = (struct drs_aggregate){call->index, call->distinct, argument};
-        variables[keys.count + i] =
-            (struct drs_variable){.origin = call,
-                                  .holds = call->index >= DRS_MIN ? argument->holds : 0,
-                                  .aggregated = true};
-    }
-    for (unsigned i = 0; i < c->width; i++) {
-        if (c->slots[i].name.len != 0) {
-            drs_names_add(c->p, &c->ungrouped, c->slots[i].name);
-        }
-    }
-    replace_slots(c, variables, inputs.count);
-    c->has_aggregates = true;
-    drs_check_emit(c, (struct drs_clause){.kind = DRS_CLAUSE_GROUP,
-                                          .exprs = checked,
-                                          .expr_count = keys.count,
-                                          .aggregates = aggregates,
-                                          .aggregate_count = calls.count});
-}
-
-/* GROUP BY may name a column. */
-static const struct drs_expr *key_of(const struct drs_statement *s, const struct drs_expr *written)
-{
-    for (size_t i = 0; written->kind == EXPR_NAME && i < s->column_count; i++) {
-        if (chassis_view_eq(s->columns[i].name, written->name)) {
-            return s->columns[i].expr;
-        }
-    }
-    return written;
-}
-
-static void check_grouping(struct drs_checker *c, const struct drs_statement *s,
-                           struct drs_exprs columns)
-{
-    struct drs_exprs keys = {0}, calls = {0};
-    for (size_t i = 0; i < columns.count; i++) {
-        find_aggregates(c, columns.items[i], &calls);
-        if (!s->has_group_by && !drs_expr_has(columns.items[i], EXPR_AGGREGATE)) {
-            drs_exprs_add(c->p, &keys, columns.items[i]);
-        }
-    }
-    for (size_t i = 0; i < s->group_by.count; i++) {
-        drs_exprs_add(c->p, &keys, key_of(s, s->group_by.items[i]));
-    }
-    for (size_t i = 0; i < c->having.count; i++) {
-        find_aggregates(c, c->having.items[i], &calls);
-    }
-    if (calls.count != 0 || s->has_group_by) {
-        emit_group(c, keys, calls);
-        emit_filter(c, c->having);
-        c->having = (struct drs_exprs){0};
-    }
-}
-
-/* Sets the columns of the query, and returns their expressions. */
-static struct drs_exprs list_columns(struct drs_checker *c, const struct drs_statement *s)
-{
+    struct drs_names names = c->query->columns;
     struct drs_exprs exprs = {0};
-    struct drs_names names = {0};
-    for (unsigned i = 0; s->keeps_all && i < c->width; i++) {
-        if (c->slots[i].name.len != 0) {
-            drs_names_add(c->p, &names, c->slots[i].name);
-            drs_exprs_add(c->p, &exprs, drs_tree_name(c->p, s->text, c->slots[i].name));
+    if (b->word == NULL) {
+        *b = (struct branches){word, DRS_NEW(c->p->arena, struct drs_variable, names.count),
+                               names.count};
+        for (size_t i = 0; i < names.count; i++) {
+            b->columns[i] = (struct drs_variable){.name = names.items[i]};
         }
     }
-    for (size_t i = 0; i < s->column_count; i++) {
-        struct drs_column column = s->columns[i];
-        if (drs_names_has(names, column.name)) {
-            drs_parse_fail(c->p, column.expr->text,
-                           "two columns are called '%.*s'; rename one with AS",
-                           CHASSIS_VIEW_ARG(column.name));
-            break;
-        }
-        drs_names_add(c->p, &names, column.name);
-        drs_exprs_add(c->p, &exprs, column.expr);
+    if (word->distinct != b->word->distinct) {
+        drs_parse_fail(c->p, word->text, "a query cannot have both UNION and UNION ALL");
     }
-    if (exprs.count == 0) {
-        drs_parse_fail(c->p, s->text, "*: there are no variables");
-    }
-    c->query->columns = names;
-    return exprs;
-}
-
-static void check_projection(struct drs_checker *c, const struct drs_statement *s, bool is_result)
-{
-    struct drs_exprs columns = list_columns(c, s);
-    check_grouping(c, s, columns);
-    const struct drs_expr **checked = drs_check_exprs(c, columns);
-    struct drs_variable *variables = DRS_NEW(c->p->arena, struct drs_variable, columns.count);
-    for (size_t i = 0; i < columns.count; i++) {
-        variables[i] = variable_of(c, checked[i], c->query->columns.items[i]);
-    }
-    replace_slots(c, variables, columns.count);
-    c->ungrouped = (struct drs_names){0};
-    if (s->distinct) {
-        drs_check_emit(c, (struct drs_clause){.kind = DRS_CLAUSE_GROUP,
-                                              .exprs = checked,
-                                              .expr_count = columns.count});
-        if (!is_result) {
+    for (size_t i = 0; i < b->count; i++) {
+        int slot = drs_check_find_slot(c, b->columns[i].name);
+        if (slot < 0 || names.count != b->count) {
+            drs_parse_fail(c->p, c->at, "all parts of a UNION must return the same column names");
             return;
         }
-        checked = DRS_NEW(c->p->arena, const struct drs_expr *, c->width);
-        for (unsigned i = 0; i < c->width; i++) {
-            checked[i] = drs_check_slot(c, columns.items[i]->text, i);
-        }
+        b->columns[i].holds |= c->slots[slot].holds;
+        drs_exprs_add(c->p, &exprs, drs_check_slot(c, chassis_view(c->at.data, 0), (unsigned)slot));
     }
-    for (unsigned i = 0; is_result && i < c->width; i++) {
-        checked[i] = drs_check_plain(c, checked[i]);
-        if (c->has_aggregates && !variables[i].aggregated) {
-            drs_names_add(c->p, &c->query->grouping_keys, variables[i].name);
-        }
+    c->width = (unsigned)b->count;
+    drs_check_emit(c, (struct drs_clause){.kind = DRS_CLAUSE_PROJECT,
+                                          .exprs = exprs.items,
+                                          .expr_count = b->count});
+}
+
+static void unite(struct drs_checker *c, struct branches *b)
+{
+    struct drs_statement all = {.kind = DRS_CLAUSE_PROJECT,
+                                .text = b->word->text,
+                                .distinct = b->word->distinct,
+                                .keeps_all = true};
+    end_branch(c, b, b->word);
+    c->width = 0;
+    for (size_t i = 0; i < b->count; i++) {
+        drs_check_add_slot(c, b->columns[i]);
     }
-    drs_check_emit(c, (struct drs_clause){
-                          .kind = DRS_CLAUSE_PROJECT, .exprs = checked, .expr_count = c->width});
+    drs_check_emit(c, (struct drs_clause){.kind = DRS_CLAUSE_UNION});
+    c->has_aggregates = false;
+    c->query->has_union = true;
+    drs_check_projection(c, &all, NULL, true);
 }
 
 static void check(struct drs_parser *p, struct drs_query *query)
 {
     struct drs_checker c = {.p = p, .query = query};
+    struct branches branches = {0};
     c.folding = (struct drs_eval){.arena = p->arena,
                                   .steps_max = FOLDING_STEPS,
                                   .bytes_max = FOLDING_BYTES,
@@ -257,17 +106,51 @@ static void check(struct drs_parser *p, struct drs_query *query)
     p->nodes_max = 8 * DRS_QUERY_NODES_MAX; /* the check makes a few nodes of each */
     for (size_t i = 0; i < p->statement_count && !p->failed; i++) {
         const struct drs_statement *s = &p->statements[i];
-        c.at = s->text;
+        bool last = i + 1 == p->statement_count;
+        c.at = s->kind != DRS_CLAUSE_UNION ? s->text : c.at;
         if (s->kind == DRS_CLAUSE_PROJECT) {
-            check_projection(&c, s, i + 1 == p->statement_count);
+            bool where = !last && s[1].kind == DRS_CLAUSE_FILTER && p->language == DRS_CYPHER;
+            i += drs_check_projection(&c, s, where ? s[1].expr : NULL,
+                                      last && branches.word == NULL);
         } else if (s->kind == DRS_CLAUSE_FILTER) {
-            check_where(&c, (struct drs_exprs){0}, s->expr);
+            drs_check_where(&c, (struct drs_exprs){0}, s->expr);
         } else if (s->kind == DRS_CLAUSE_UNWIND) {
             check_unwind(&c, s);
+        } else if (s->kind == DRS_CLAUSE_UNION) {
+            end_branch(&c, &branches, s);
+            c.branch = query->clause_count;
+            c.width = 0;
         } else {
             check_match(&c, s);
         }
     }
+    if (branches.word != NULL && !p->failed) {
+        unite(&c, &branches);
+    }
+}
+
+/* NULL if it fails. The parser has the text and the settings. */
+static struct drs_query *compile(struct drs_parser *p)
+{
+    struct drs_query *query = chassis_base_zalloc(sizeof *query);
+    chassis_arena_init(&query->arena, NULL, 0, 0);
+    p->arena = &query->arena;
+    p->text = query->text = chassis_arena_copy(p->arena, p->text);
+    p->nodes_max = DRS_QUERY_NODES_MAX;
+    drs_lex(p);
+    drs_parse_query(p);
+    check(p, query);
+    query->typography = drs_lex_typography(p);
+    if (p->failed && query->typography.len != 0) { /* the likely cause of whatever has failed */
+        p->failed = false;
+        drs_parse_fail(p, query->typography, "%s",
+                       drs_typography_advice(query->typography, p->arena));
+    }
+    if (p->failed) {
+        drs_query_free(query);
+        return NULL;
+    }
+    return query;
 }
 
 int drs_query_new(struct chassis_view text, enum drs_language language,
@@ -286,27 +169,18 @@ int drs_query_new_for(struct chassis_view text, enum drs_language language, uint
     if (chassis_view_starts_with(text, chassis_view_str("\xef\xbb\xbf"))) { /* a byte-order mark */
         text = chassis_view(text.data + 3, text.len - 3);
     }
-    struct drs_query *query = chassis_base_zalloc(sizeof *query);
-    chassis_arena_init(&query->arena, NULL, 0, 0);
-    struct drs_parser p = {.text = chassis_arena_copy(&query->arena, text),
-                           .language = language,
-                           .engine = engine,
-                           .arena = &query->arena,
-                           .err = err,
-                           .nodes_max = DRS_QUERY_NODES_MAX};
-    drs_lex(&p);
-    drs_parse_query(&p);
-    check(&p, query);
-    query->text = p.text;
-    query->typography = drs_lex_typography(&p);
-    if (p.failed && query->typography.len != 0) { /* the likely cause of whatever has failed */
-        p.failed = false;
-        drs_parse_fail(&p, query->typography, "%s",
-                       drs_typography_advice(query->typography, p.arena));
+    struct chassis_error why = {0}, ignored = {0};
+    struct drs_parser p = {.text = text, .language = language, .engine = engine, .err = &why};
+    struct drs_query *query = compile(&p);
+    if (query == NULL && p.wrong_predicate) {
+        query = compile(&(struct drs_parser){.text = text,
+                                             .language = language,
+                                             .engine = engine,
+                                             .err = &ignored,
+                                             .no_predicates = true});
     }
-    if (p.failed) {
-        drs_query_free(query);
-        return CHASSIS_INVALID_ARGUMENT;
+    if (query == NULL) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "%s", why.text);
     }
     *ret_query = query;
     return 0;

@@ -7,8 +7,10 @@
  *     MATCH (o:Order) WHERE drasi.trueFor(sum(o.v) > 1, D) RETURN o.k, sum(o.v) AS total
  *     MATCH [o]  GROUP [o.k, sum]  REMEMBER [o.k, sum, trueFor]  FILTER  PROJECT [k, total]
  *
- * Invariants: the first clause is a MATCH. The last is a PROJECT, whose values are the columns. They
- * hold no elements, only maps of their properties.
+ * ORDER BY only gives each row a rank: a text that sorts as its keys do.
+ *
+ * Invariants: the first clause is a MATCH. The last is a PROJECT, whose values are the columns, and
+ * then the rank if there is one. They hold no elements, only maps of their properties.
  * Threads: immutable, so any. Ownership: everything lies in the query and goes with it.
  */
 #ifndef DRASI_LANGUAGE_QUERY_H
@@ -42,8 +44,10 @@ struct drs_place {
     /* Relations only. One from a node to itself fits DRS_EITHER once. */
     unsigned left, right; /* indexes of places; they may be equal */
     enum drs_direction direction;
-    bool is_chain;                 /* the slot holds a list of relations, from left to right */
-    unsigned steps_min, steps_max; /* at least 1; both 1 if it is no chain */
+    bool is_chain; /* the slot holds a list of relations, from left to right */
+    bool
+        has_trail; /* a chain in a named path: the next slot has each relation and the node behind */
+    unsigned steps_min, steps_max; /* both 1 if it is no chain */
     struct chassis_view text;      /* its first character in the query */
 };
 
@@ -102,7 +106,18 @@ enum drs_clause_kind {
     /* `calls`: appends a result for each. A call may read the results of those before it. When a
      * timer of one is due, all are evaluated again, in order. */
     DRS_CLAUSE_REMEMBER,
+    DRS_CLAUSE_COUNT, /* `pattern`: appends the number of matches */
+    DRS_CLAUSE_LIST,  /* `pattern`: appends the list of `expr` for each match, by drs_values_sort */
+    /* Keeps `limit` rows behind the first `skip`, by the rank `expr`, which may be NULL. */
+    DRS_CLAUSE_SLICE,
+    DRS_CLAUSE_UNION, /* the rows of all branches. One begins at each clause that is `first`. */
 };
+
+/* Its pattern gives one value for each row. */
+static inline bool drs_is_subquery(enum drs_clause_kind kind)
+{
+    return kind == DRS_CLAUSE_EXISTS || kind == DRS_CLAUSE_COUNT || kind == DRS_CLAUSE_LIST;
+}
 
 struct drs_clause {
     enum drs_clause_kind kind;
@@ -115,6 +130,8 @@ struct drs_clause {
     size_t aggregate_count;
     const struct drs_history_call *calls;
     size_t call_count;
+    uint64_t skip, limit; /* UINT64_MAX: no limit */
+    bool first;           /* a MATCH without input */
 };
 
 /* What the text reads of elements. The keys of joins are not in it. */
@@ -130,6 +147,7 @@ struct drs_query {
     size_t clause_count;
     struct drs_names columns;
     struct drs_names grouping_keys; /* of an aggregated result: the columns that name the group */
+    bool ordered, has_union;
     struct drs_reads reads;
     struct chassis_view text;       /* the texts of its expressions lie in it */
     struct chassis_view typography; /* a curly quote or the like inside a name, or empty */

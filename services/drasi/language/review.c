@@ -136,6 +136,14 @@ static struct drs_facts review_choice(struct drs_reviewer *r, const struct drs_e
     return facts;
 }
 
+static struct drs_facts review_rank(struct drs_reviewer *r, const struct drs_expr *keys)
+{
+    for (size_t i = 0; i < keys->count; i++) {
+        remark(r, keys->operands[i], review(r, keys->operands[i], NULL).on_order);
+    }
+    return drs_facts_of(DRS_TYPE(DRS_TEXT));
+}
+
 /* What each operand of the other kinds must be. */
 static uint32_t operand_types(const struct drs_expr *e, size_t i)
 {
@@ -162,6 +170,9 @@ static struct drs_facts review(struct drs_reviewer *r, const struct drs_expr *e,
     case EXPR_COALESCE:
         return review_choice(r, e);
     case EXPR_CALL: {
+        if (strcmp(e->function->names, "#rank") == 0) {
+            return review_rank(r, e->operands[0]);
+        }
         struct drs_facts arguments[DRS_ARGUMENTS_MAX] = {0};
         for (size_t i = 0; i < e->count; i++) {
             arguments[i] = review(r, e->operands[i], e);
@@ -195,6 +206,9 @@ static void review_pattern(struct drs_reviewer *r, const struct drs_pattern *pat
         if (given != 0 && (given & DRS_TYPE(DRS_NODE)) == 0) {
             drs_review_note(r, place->text, true, "'%.*s' is %s, but must be a node",
                             CHASSIS_VIEW_ARG(place->name), drs_review_types(r, given));
+        }
+        if (place->has_trail) {
+            set_slot(r, place->slot + 1, drs_facts_of(LIST));
         }
         if (!place->bound) {
             enum drs_type type = place->is_chain      ? DRS_LIST
@@ -285,6 +299,22 @@ static void review_clause(struct drs_reviewer *r, const struct drs_clause *c)
     case DRS_CLAUSE_EXISTS:
         review_pattern(r, &c->pattern);
         set_slot(r, c->width_in, drs_facts_of(BOOLEAN));
+        break;
+    case DRS_CLAUSE_COUNT:
+        review_pattern(r, &c->pattern);
+        set_slot(r, c->width_in, drs_facts_of(DRS_TYPE(DRS_INTEGER)));
+        break;
+    case DRS_CLAUSE_LIST:
+        review_pattern(r, &c->pattern);
+        review(r, c->expr, NULL);
+        set_slot(r, c->width_in, drs_facts_of(LIST));
+        break;
+    case DRS_CLAUSE_SLICE:
+        break;
+    case DRS_CLAUSE_UNION:
+        for (size_t i = 0; i < c->width_out; i++) {
+            set_slot(r, i, drs_facts_of(DRS_ALL_TYPES));
+        }
         break;
     case DRS_CLAUSE_FILTER:
         expect(r, c->expr, BOOLEAN);

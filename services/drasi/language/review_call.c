@@ -35,6 +35,7 @@ static const struct drs_element relation = {
     .is_relation = true, .labels = {&label, 1}, .number = 2};
 static const struct drs_entry year = {VIEW("year"), ONE}, days = {VIEW("days"), ONE};
 static const struct drs_value one = ONE;
+static const struct drs_value path = {.type = DRS_NODE, .element = &node};
 
 /* If a function gives a type for any values, it does so for some of these. */
 static const struct drs_value samples[] = {
@@ -43,6 +44,7 @@ static const struct drs_value samples[] = {
     {.type = DRS_NODE, .element = &node},
     {.type = DRS_RELATION, .element = &relation},
     {.type = DRS_LIST, .list = {&one, 1}},
+    {.type = DRS_LIST, .list = {&path, 1}},
     {.type = DRS_DATETIME},
     {.type = DRS_LOCALDATETIME},
     {.type = DRS_DATE},

@@ -80,6 +80,24 @@ bool drs_tree_same(const struct drs_expr *a, const struct drs_expr *b)
     return same;
 }
 
+bool drs_tree_reads(const struct drs_expr *e, struct chassis_view name)
+{
+    bool reads = e->kind == EXPR_NAME && chassis_view_eq(e->name, name);
+    for (size_t i = 0; e->match != NULL && e->match->is_predicate && i < e->match->place_count;
+         i++) {
+        reads = reads || chassis_view_eq(e->match->places[i].place.name, name);
+    }
+    /* So many operands of a loop are outside of it, and as many variables follow. */
+    size_t outer = e->kind == EXPR_EACH ? 1 : e->kind == EXPR_REDUCE ? 2 : e->count;
+    for (size_t i = 0; !reads && i < e->count; i++) {
+        reads = drs_tree_reads(e->operands[i], name);
+        if (reads && i >= outer && i < 2 * outer) {
+            return false;
+        }
+    }
+    return reads;
+}
+
 void drs_exprs_add(struct drs_parser *p, struct drs_exprs *exprs, const struct drs_expr *expr)
 {
     exprs->items = drs_grow(p->arena, exprs->items, exprs->count, sizeof *exprs->items);

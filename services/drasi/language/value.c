@@ -272,3 +272,25 @@ int drs_word_index(struct chassis_view word, const char *words, const char *sepa
     }
     return -1;
 }
+
+static int by_order_then_bytes(const void *left, const void *right)
+{
+    const struct drs_value *a = left, *b = right;
+    int order = drs_value_order(*a, *b);
+    if (order == 0 && !drs_value_same(*a, *b)) {
+        struct chassis_buf x = {0}, y = {0};
+        drs_value_encode(*a, &x);
+        drs_value_encode(*b, &y);
+        order = chassis_view_cmp(chassis_buf_view(&x), chassis_buf_view(&y));
+        chassis_buf_fini(&x);
+        chassis_buf_fini(&y);
+    }
+    return order;
+}
+
+void drs_values_sort(struct drs_value *values, size_t count)
+{
+    if (count > 1) {
+        qsort(values, count, sizeof *values, by_order_then_bytes);
+    }
+}

@@ -213,6 +213,9 @@ struct drs_value drs_value_canonical(struct drs_value value, struct chassis_aren
 /* Equal in type and content: 1.0 is not 1. Elements count by identity. */
 bool drs_value_same(struct drs_value a, struct drs_value b);
 
+/* By drs_value_order, and values of one place in it by their types. */
+void drs_values_sort(struct drs_value *values, size_t count);
+
 /* ---- elements ---- */
 
 /* Checks ids, ends, UTF-8, depth and size. CHASSIS_INVALID_ARGUMENT. */

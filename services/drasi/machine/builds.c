@@ -362,8 +362,14 @@ static bool walk_nodes(struct drs_machine *m, struct drs_part *build, size_t lim
 {
     struct drs_numbers nodes = {&m->change->arena, .limit = limit};
     struct drs_eval total = {.steps_max = drs_steps_max(m), .bytes_max = DRS_BYTES_DEFAULT / 4};
-    drs_search_candidates(&m->graph, build->plan, build->plan->query->clauses->pattern.places,
-                          build->stored.mark, &nodes);
+    const struct drs_query *query = build->plan->query;
+    for (const struct drs_clause *c = query->clauses; c < query->clauses + query->clause_count;
+         c++) {
+        if (c->first) {
+            drs_search_candidates(&m->graph, build->plan, c->pattern.places, build->stored.mark,
+                                  &nodes);
+        }
+    }
     drs_numbers_cut(&nodes, build->stored.end);
     bool last = nodes.n < limit;
     do {

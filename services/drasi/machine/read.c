@@ -1,7 +1,8 @@
 #include "drasi/machine/read.h"
 
+#include "base/hash.h"
 #include "base/hex.h"
-#include "drasi/indexes/tables.h"
+#include "drasi/indexes/sorted.h"
 
 enum { PAGE_BYTES = 1 << 20, TOKEN_DIGITS = 16 };
 enum { MESSAGE_BYTES = 3 << 20 }; /* gRPC clients take 4 MiB by default */
@@ -155,7 +156,7 @@ static int open_result(struct chassis_txn *txn, uint64_t query, struct chassis_a
         names[i] = chassis_read_block(&in);
         grouping[i] = chassis_read_byte(&in);
     }
-    *ret_header = (struct drs_header){names, grouping, n};
+    *ret_header = (struct drs_header){names, grouping, n, chassis_reader_left(&in) != 0};
     return 0;
 }
 
@@ -170,47 +171,152 @@ static const struct drs_value *decode_row(struct chassis_view bytes, size_t widt
     return values;
 }
 
-int drs_read_rows(struct chassis_txn *txn, uint64_t query, struct chassis_view token, size_t limit,
-                  struct chassis_arena *arena, struct drs_page *ret_page, struct chassis_error *err)
+/* A page that is being filled. */
+struct pager {
+    struct chassis_txn *txn;
+    uint64_t query;
+    size_t limit, bytes;
+    struct chassis_arena *arena;
+    struct drs_page page;
+};
+
+static bool is_full(const struct pager *p)
+{
+    return p->page.n == p->limit || p->bytes > PAGE_BYTES;
+}
+
+static void add_row(struct pager *p, uint64_t signature, struct chassis_view columns)
+{
+    struct drs_diff *rows = drs_grow(p->arena, p->page.rows, p->page.n, sizeof *rows);
+    rows[p->page.n++] =
+        (struct drs_diff){signature, NULL, decode_row(columns, p->page.header.n, p->arena)};
+    p->page.rows = rows;
+    p->bytes += columns.len;
+}
+
+static int bad_token(struct chassis_error *err)
+{
+    return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                             "the page token is not valid: take it from the page before");
+}
+
+/* The token is the signature of the next row. */
+static int read_by_signature(struct pager *p, struct chassis_view token, struct chassis_error *err)
 {
     uint64_t from = 1;
     if (token.len != 0 &&
         (token.len != TOKEN_DIGITS || !hex_number(token.data, token.len, HEX_LOWER_CASE, &from) ||
          from == 0)) {
-        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
-                                 "the page token is not valid: take it from the page before");
+        return bad_token(err);
     }
-    struct drs_query_progress progress;
-    struct drs_page page = {0};
-    int r = open_result(txn, query, arena, &progress, &page.header, err);
-    if (r != 0) {
-        return r;
-    }
-    page.sequence = progress.sequence;
-    page.ready = progress.ready;
     struct replica_key key;
-    struct chassis_view prefix = drs_key_begin(&key, query);
-    struct replica_scan s = replica_scan_begin(txn, &drs_table_rows, drs_key_number(&key, from));
-    for (size_t bytes = 0; r == 0 && page.ready && drs_scan_within(&s, prefix);
-         replica_scan_next(&s)) {
+    struct chassis_view prefix = drs_key_begin(&key, p->query);
+    struct replica_scan s = replica_scan_begin(p->txn, &drs_table_rows, drs_key_number(&key, from));
+    int r = 0;
+    for (; r == 0 && p->page.ready && drs_scan_within(&s, prefix); replica_scan_next(&s)) {
         struct chassis_reader rest = chassis_reader(drs_view_from(s.key, prefix.len));
         uint64_t signature = drs_key_read_number(&rest);
-        if (page.n == limit || bytes > PAGE_BYTES) {
-            page.next = chassis_view_str(
-                chassis_arena_printf(arena, "%016llx", (unsigned long long)signature));
+        if (is_full(p)) {
+            p->page.next = chassis_view_str(
+                chassis_arena_printf(p->arena, "%016llx", (unsigned long long)signature));
             break;
         }
         struct drs_stored_bytes stored = {0};
-        struct drs_diff *rows = drs_grow(arena, page.rows, page.n, sizeof *rows);
-        r = decode_copy(&s, arena, &stored, err);
-        rows[page.n++] =
-            (struct drs_diff){signature, NULL, decode_row(stored.bytes, page.header.n, arena)};
-        page.rows = rows;
-        bytes += s.value.len;
+        r = decode_copy(&s, p->arena, &stored, err);
+        add_row(p, signature, stored.bytes);
     }
-    r = replica_scan_end(&s, r, err);
+    return replica_scan_end(&s, r, err);
+}
+
+/* The token of an ordered result has the signature of the next row, then the checksum and the
+ * beginning of its key. The row supplies the rest. If it has moved, the page starts at that
+ * beginning, which may repeat rows but skips none. */
+enum { CHECKSUM_DIGITS = 8, HEAD_DIGITS = TOKEN_DIGITS + CHECKSUM_DIGITS, TOKEN_KEY_BYTES = 200 };
+
+static struct chassis_view order_token(struct pager *p, uint64_t signature, struct chassis_view key)
+{
+    char digits[2 * TOKEN_KEY_BYTES + 1];
+    hex_encode(key.data, key.len < TOKEN_KEY_BYTES ? key.len : TOKEN_KEY_BYTES, digits);
+    return chassis_view_str(chassis_arena_printf(p->arena, "%016llx%08x%s",
+                                                 (unsigned long long)signature,
+                                                 chassis_crc32c(0, key.data, key.len), digits));
+}
+
+static int get_row(struct pager *p, uint64_t signature, struct drs_stored_bytes *ret_row,
+                   struct chassis_error *err)
+{
+    struct replica_key key;
+    return get_copy(p->txn, &drs_table_rows, drs_key_pair(&key, p->query, signature), p->arena,
+                    ret_row, err);
+}
+
+static int key_of_token(struct pager *p, struct chassis_view token, struct chassis_buf *key,
+                        struct chassis_error *err)
+{
+    uint8_t start[TOKEN_KEY_BYTES];
+    uint64_t signature, checksum;
+    size_t len = (token.len - HEAD_DIGITS) / 2;
+    if (token.len <= HEAD_DIGITS || token.len % 2 != 0 || len > sizeof start ||
+        !hex_number(token.data, TOKEN_DIGITS, HEX_LOWER_CASE, &signature) || signature == 0 ||
+        !hex_number(token.data + TOKEN_DIGITS, CHECKSUM_DIGITS, HEX_LOWER_CASE, &checksum) ||
+        !hex_decode(token.data + HEAD_DIGITS, len, HEX_LOWER_CASE, start)) {
+        return bad_token(err);
+    }
+    struct drs_stored_bytes row = {0};
+    int r = get_row(p, signature, &row, err);
+    drs_order_key(row.bytes, p->page.header.n, signature, p->arena, key);
+    if (r != 0 || chassis_crc32c(0, key->data, key->len) != checksum) {
+        chassis_buf_clear(key);
+        chassis_buf_append(key, start, len);
+    }
+    return r == CHASSIS_NOT_FOUND ? 0 : r;
+}
+
+static int read_in_order(struct pager *p, struct chassis_view token, struct chassis_error *err)
+{
+    struct drs_sorted order = drs_order_of(p->query);
+    struct chassis_buf from = {0}, found = {0};
+    int r = token.len != 0 ? key_of_token(p, token, &from, err) : 0;
+    while (r == 0 && p->page.ready && p->page.next.len == 0) {
+        struct replica_counter signature = {0};
+        struct drs_stored_bytes row = {0};
+        struct replica_key room;
+        r = drs_sorted_seek(p->txn, order, chassis_buf_view(&from), DRS_AT_OR_AFTER, &found);
+        if (r != 0) {
+            r = r == CHASSIS_NOT_FOUND ? 0 : chassis_error_code(err, r, "walk the order of rows");
+            break;
+        }
+        struct chassis_view key = chassis_buf_view(&found);
+        r = replica_store_get(p->txn, order.table, drs_sorted_place(order, key, &room), NULL,
+                              &signature, err);
+        if (r == 0 && is_full(p)) {
+            p->page.next = order_token(p, signature.value, key);
+        } else if (r == 0 && (r = get_row(p, signature.value, &row, err)) == 0) {
+            add_row(p, signature.value, row.bytes);
+        }
+        chassis_buf_clear(&from);
+        chassis_buf_append_view(&from, key);
+        chassis_buf_append_byte(&from, 0);
+    }
+    chassis_buf_fini(&from);
+    chassis_buf_fini(&found);
+    return r;
+}
+
+int drs_read_rows(struct chassis_txn *txn, uint64_t query, struct chassis_view token, size_t limit,
+                  struct chassis_arena *arena, struct drs_page *ret_page, struct chassis_error *err)
+{
+    struct drs_query_progress progress;
+    struct pager p = {txn, query, limit, .arena = arena};
+    int r = open_result(txn, query, arena, &progress, &p.page.header, err);
+    if (r != 0) {
+        return r;
+    }
+    p.page.sequence = progress.sequence;
+    p.page.ready = progress.ready;
+    r = (p.page.header.ordered ? read_in_order : read_by_signature)(&p, token, err);
     if (r == 0) {
-        *ret_page = page;
+        *ret_page = p.page;
     }
     return r;
 }

@@ -52,6 +52,7 @@ struct drs_header {
     const struct chassis_view *names;
     const bool *grouping; /* the column is a key of the group */
     size_t n;
+    bool ordered;
 };
 /* Without `before` the row was added, without `after` deleted. */
 struct drs_diff {
@@ -67,7 +68,7 @@ struct drs_page {
     bool ready;               /* false, and no rows, until the bootstrap is complete */
     struct chassis_view next; /* the token of the next page, in hex digits; empty: none */
 };
-/* Up to `limit` rows, fewer beyond 1 MiB. An empty token begins.
+/* Up to `limit` rows, fewer beyond 1 MiB. An empty token begins. An ordered result comes in order.
  * CHASSIS_INVALID_ARGUMENT for a bad token. */
 int drs_read_rows(struct chassis_txn *txn, uint64_t query, struct chassis_view token, size_t limit,
                   struct chassis_arena *arena, struct drs_page *ret_page,

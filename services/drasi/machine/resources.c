@@ -222,6 +222,9 @@ static void begin_result(struct drs_machine *m, struct drs_part *build)
         chassis_buf_append_byte(&m->scratch,
                                 drs_names_has(query->grouping_keys, query->columns.items[i]));
     }
+    if (query->ordered) {
+        chassis_buf_append_byte(&m->scratch, true);
+    }
     replica_change_put(m->change, &drs_table_rows, drs_key_pair(&key, build->stored.owner, 0),
                        &(struct drs_stored_bytes){chassis_buf_view(&m->scratch)});
     build->progress.base = build->progress.floor = build->progress.sequence =

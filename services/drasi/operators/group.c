@@ -232,19 +232,6 @@ static void write_accumulator(const struct accumulator *a, struct chassis_buf *o
     }
 }
 
-static bool holds_changed(struct drs_run *run, struct drs_value value)
-{
-    bool holds = drs_is_element(value) && value.element->number != 0 &&
-                 drs_run_item(run, value.element->number)->changed;
-    for (size_t i = 0; !holds && value.type == DRS_LIST && i < value.list.count; i++) {
-        holds = holds_changed(run, value.list.items[i]);
-    }
-    for (size_t i = 0; !holds && value.type == DRS_MAP && i < value.map.count; i++) {
-        holds = holds_changed(run, value.map.entries[i].value);
-    }
-    return holds;
-}
-
 struct group {
     struct drs_run *run;
     const struct drs_clause *clause;
@@ -314,7 +301,7 @@ static bool unchanged(struct group *g)
     struct drs_value before = drs_list(g->values[DRS_BEFORE], g->clause->width_out);
     struct drs_value after = drs_list(g->values[DRS_AFTER], g->clause->width_out);
     return before.list.items != NULL && after.list.items != NULL && drs_value_same(before, after) &&
-           !holds_changed(g->run, after);
+           !drs_run_holds_changed(g->run, after);
 }
 
 static void update(struct group *g, struct chassis_view identity, struct drs_rows rows,

@@ -13,6 +13,12 @@ enum drs_injected {
     DRS_INJECTED_GROUP,       /* a group stays when its last row goes */
     DRS_INJECTED_RESULT,      /* an update with equal sides is sent */
     DRS_INJECTED_BOOTSTRAP,   /* live matches count beyond the mark */
+    DRS_INJECTED_SLICE,       /* a row that is pushed out stays */
+    DRS_INJECTED_ORDER,       /* the index of a result leaves out the ranks */
+    DRS_INJECTED_UNION,       /* rows of different branches may have one identity */
+    DRS_INJECTED_COUNT,       /* only a change from or to no match is sent */
+    DRS_INJECTED_LIST,        /* a list is not made again when its matches change */
+    DRS_INJECTED_TRAIL,       /* a path has the nodes of the graph after */
     DRS_INJECTED_END,
 };
 

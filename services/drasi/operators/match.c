@@ -7,21 +7,33 @@
 
 static void found_first(struct drs_search *s)
 {
-    drs_run_emit(s->run, s->data, drs_search_result(s));
+    struct drs_row row = drs_search_result(s);
+    row.branch = (uint32_t)(s->clause - s->run->plan->query->clauses);
+    drs_run_emit(s->run, s->data, row);
 }
 
 void drs_first_match(struct drs_run *run, struct drs_rows *out)
 {
+    const struct drs_query *query = run->plan->query;
     struct drs_search search;
-    drs_search_init(&search, run, run->plan->query->clauses, found_first, out);
-    drs_search_changed(&search);
+    for (size_t i = 0; i < query->clause_count; i++) {
+        if (query->clauses[i].first) {
+            drs_search_init(&search, run, &query->clauses[i], found_first, out);
+            drs_search_changed(&search);
+        }
+    }
 }
 
 void drs_first_match_at(struct drs_run *run, uint64_t node, struct drs_rows *out)
 {
+    const struct drs_query *query = run->plan->query;
     struct drs_search search;
-    drs_search_init(&search, run, run->plan->query->clauses, found_first, out);
-    drs_search_node(&search, node);
+    for (size_t i = 0; i < query->clause_count; i++) {
+        if (query->clauses[i].first) {
+            drs_search_init(&search, run, &query->clauses[i], found_first, out);
+            drs_search_node(&search, node);
+        }
+    }
 }
 
 struct match {
@@ -29,6 +41,7 @@ struct match {
     const struct drs_clause *clause;
     struct drs_rows *out;
     uint64_t found;
+    struct drs_value *items; /* of a list: one for each match that was found */
     struct drs_rows
         stayed; /* an input row that stays, once for each match that it gains or loses */
 };
@@ -92,6 +105,10 @@ static void emit_by_number(const struct match *m, struct drs_row row, enum drs_s
     struct drs_value *values = drs_run_values(m->run, row.values, c->width_in, c->width_out);
     if (c->kind == DRS_CLAUSE_EXISTS) {
         values[c->width_in] = drs_boolean(matches != 0);
+    } else if (c->kind == DRS_CLAUSE_COUNT) {
+        values[c->width_in] = drs_integer((int64_t)matches);
+    } else if (c->kind == DRS_CLAUSE_LIST) {
+        values[c->width_in] = drs_list(m->items, (size_t)matches);
     } else {
         row.identity = drs_run_identity(m->run, row.identity, 0);
     }
@@ -103,8 +120,14 @@ static void emit_by_number(const struct match *m, struct drs_row row, enum drs_s
 static void found(struct drs_search *s)
 {
     struct match *m = s->data;
+    if (m->clause->kind == DRS_CLAUSE_LIST && !s->delta) {
+        struct drs_eval *eval = &m->run->eval;
+        m->items = drs_grow(eval->arena, m->items, (size_t)m->found, sizeof *m->items);
+        m->items[m->found] = drs_eval(eval, m->clause->expr, s->values);
+        drs_eval_charge(eval, drs_list(&m->items[m->found], 1));
+    }
     m->found++;
-    if (m->clause->kind != DRS_CLAUSE_EXISTS) {
+    if (!drs_is_subquery(m->clause->kind)) {
         drs_run_emit(m->run, m->out, drs_search_result(s));
     }
     if (s->delta && m->clause->kind != DRS_CLAUSE_MATCH) {
@@ -129,6 +152,34 @@ static void inputs(struct drs_search *s)
     drs_range_end(&range);
 }
 
+/* Sets `found`, and the items of a list. */
+static void search_row(struct match *m, struct drs_search *search, const struct drs_row *row,
+                       enum drs_side side)
+{
+    m->found = 0;
+    m->items = NULL;
+    search->side = side;
+    drs_search_row(search, row);
+    if (m->items != NULL && drs_run_ok(m->run)) {
+        drs_values_sort(m->items, (size_t)m->found);
+    }
+}
+
+/* A list is not stored, so both of its sides are searched. */
+static void relist(struct match *m, struct drs_search *search, const struct drs_row *row)
+{
+    search_row(m, search, row, DRS_BEFORE);
+    struct match before = *m;
+    search_row(m, search, row, DRS_AFTER);
+    struct drs_value list = drs_list(m->items, (size_t)m->found);
+    if (drs_run_ok(m->run) && m->run->injected != DRS_INJECTED_LIST &&
+        (!drs_value_same(drs_list(before.items, (size_t)before.found), list) ||
+         drs_run_holds_changed(m->run, list))) {
+        emit_by_number(&before, *row, DRS_BEFORE, before.found);
+        emit_by_number(m, *row, DRS_AFTER, m->found);
+    }
+}
+
 static void recount(struct match *m, struct drs_rows rows)
 {
     struct drs_row row = rows.items[0];
@@ -144,7 +195,8 @@ static void recount(struct match *m, struct drs_rows rows)
         row.side = DRS_AFTER;
         store(m, &row, after);
     }
-    if ((before == 0) != (after == 0)) {
+    bool counts = m->clause->kind == DRS_CLAUSE_COUNT && m->run->injected != DRS_INJECTED_COUNT;
+    if (counts ? before != after : (before == 0) != (after == 0)) {
         emit_by_number(m, row, DRS_BEFORE, before);
         emit_by_number(m, row, DRS_AFTER, after);
     }
@@ -153,17 +205,16 @@ static void recount(struct match *m, struct drs_rows rows)
 static void take_rows(struct match *m, struct drs_search *search, struct drs_rows in,
                       enum drs_side side)
 {
-    search->side = side;
+    bool counts = m->clause->kind == DRS_CLAUSE_EXISTS || m->clause->kind == DRS_CLAUSE_COUNT;
     for (size_t i = 0; i < in.n && drs_run_ok(m->run); i++) {
         const struct drs_row *row = &in.items[i];
         if (row->side != side) {
             continue;
         }
-        m->found = 0;
-        if (side == DRS_BEFORE && m->clause->kind == DRS_CLAUSE_EXISTS) {
+        if (side == DRS_BEFORE && counts) {
             m->found = stored_matches(m, row);
         } else {
-            drs_search_row(search, row);
+            search_row(m, search, row, side);
         }
         store(m, row, m->found);
         emit_by_number(m, *row, side, m->found);
@@ -182,7 +233,11 @@ void drs_match(struct drs_run *run, const struct drs_clause *clause, struct drs_
     drs_search_changed(&search);
     drs_rows_sort(m.stayed);
     for (struct drs_rows rows; drs_run_ok(run) && drs_rows_take(&m.stayed, &rows);) {
-        recount(&m, rows);
+        if (clause->kind == DRS_CLAUSE_LIST) {
+            relist(&m, &search, rows.items);
+        } else {
+            recount(&m, rows);
+        }
     }
     take_rows(&m, &search, in, DRS_AFTER);
 }

@@ -94,12 +94,59 @@ static void run_row(struct drs_naive *n, const struct drs_clause *c, const struc
     }
 }
 
+static int by_rank(const void *left, const void *right)
+{
+    struct drs_list a = ((const struct drs_value *)left)->list;
+    struct drs_list b = ((const struct drs_value *)right)->list;
+    int order = drs_value_order(a.items[a.count], b.items[b.count]);
+    return order != 0 ? order : by_order(left, right);
+}
+
+/* Equal ranks stay in the order of `in`. */
+static struct naive_rows slice(struct drs_naive *n, const struct drs_clause *c,
+                               struct naive_rows in)
+{
+    struct naive_rows out = {0};
+    struct drs_value *pairs = DRS_NEW(n->eval.arena, struct drs_value, in.count);
+    for (size_t i = 0; i < in.count; i++) {
+        struct drs_value *pair = DRS_NEW(n->eval.arena, struct drs_value, 2);
+        pair[0] = c->expr != NULL ? drs_eval(&n->eval, c->expr, in.items[i].values) : drs_null();
+        pair[1] = drs_integer((int64_t)i);
+        pairs[i] = drs_list(pair, 2);
+    }
+    drs_naive_sort_values(pairs, in.count);
+    for (uint64_t i = c->skip; i < in.count && i - c->skip < c->limit; i++) {
+        drs_naive_add(n, &out, &in.items[pairs[i].list.items[1].integer], c->width_in, c->width_in);
+    }
+    return out;
+}
+
+/* A branch ends before the next one, or before the union. */
+static struct naive_rows unite(struct drs_naive *n, const struct drs_clause *c)
+{
+    struct naive_rows out = {0};
+    for (size_t end = 1; n->query->clauses + end <= c; end++) {
+        struct naive_rows rows = n->last[end - 1];
+        bool ends = n->query->clauses[end].first || n->query->clauses + end == c;
+        for (size_t i = 0; ends && i < rows.count && !drs_eval_exhausted(&n->eval); i++) {
+            struct naive_row *row =
+                drs_naive_add(n, &out, &rows.items[i], c->width_in, c->width_in);
+            drs_naive_identify(n, row, drs_integer((int64_t)end));
+        }
+    }
+    return out;
+}
+
 static struct naive_rows run_clause(struct drs_naive *n, const struct drs_clause *c,
                                     struct naive_rows in)
 {
     struct naive_rows out = {0};
     if (c->kind == DRS_CLAUSE_GROUP) {
         out = drs_naive_group(n, c, in);
+    } else if (c->kind == DRS_CLAUSE_SLICE) {
+        out = slice(n, c, in);
+    } else if (c->kind == DRS_CLAUSE_UNION) {
+        out = unite(n, c);
     } else {
         for (size_t i = 0; i < in.count && !drs_eval_exhausted(&n->eval); i++) {
             run_row(n, c, &in.items[i], &out);
@@ -127,9 +174,10 @@ int drs_naive_evaluate(struct drs_naive *n, int64_t time_ms, int64_t now_ms,
     n->now_ms = now_ms;
     n->due_ms = INT64_MAX;
     drs_naive_survey(n);
-    struct naive_rows rows = {&(struct naive_row){0}, 1};
+    struct naive_rows one = {&(struct naive_row){0}, 1}, rows = one;
     for (size_t i = 0; i < n->query->clause_count; i++) {
-        rows = n->last[i] = run_clause(n, &n->query->clauses[i], rows);
+        const struct drs_clause *c = &n->query->clauses[i];
+        rows = n->last[i] = run_clause(n, c, c->first ? one : rows);
     }
     struct drs_value *result = DRS_NEW(n->eval.arena, struct drs_value, rows.count);
     for (size_t i = 0; i < rows.count; i++) {
@@ -142,7 +190,7 @@ int drs_naive_evaluate(struct drs_naive *n, int64_t time_ms, int64_t now_ms,
             "the query needs more than %llu steps or 64 MiB; try it on fewer elements",
             (unsigned long long)n->eval.steps_max);
     }
-    drs_naive_sort_values(result, rows.count);
+    qsort(result, rows.count, sizeof *result, n->query->ordered ? by_rank : by_order);
     n->result = (struct drs_list){result, rows.count};
     return 0;
 }

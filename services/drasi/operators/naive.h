@@ -27,7 +27,8 @@ int drs_naive_evaluate(struct drs_naive *naive, int64_t time_ms, int64_t now_ms,
 int64_t drs_naive_due_ms(const struct drs_naive *naive);
 /* An expression that failed in the last evaluation, or NULL. */
 const struct drs_expr *drs_naive_failed(const struct drs_naive *naive);
-/* Each row is a list of the columns. They are sorted, and valid until the next evaluation. */
+/* Each row is a list of the columns. They are sorted, and valid until the next evaluation.
+ * In an ordered result they are sorted by their ranks, which stand behind the end of each list. */
 struct drs_list drs_naive_rows(const struct drs_naive *naive);
 
 #endif

@@ -145,7 +145,7 @@ static struct drs_value aggregate(struct drs_naive *n, const struct drs_aggregat
     return a->kind == DRS_COUNT ? drs_integer((int64_t)count) : drs_list(values, count);
 }
 
-static bool has_changed_element(const struct drs_naive *n, struct drs_value value)
+bool drs_naive_holds_changed(const struct drs_naive *n, struct drs_value value)
 {
     if (drs_is_element(value)) {
         return value.element->number != 0 && n->items[value.element->number - 1]->changed;
@@ -155,7 +155,7 @@ static bool has_changed_element(const struct drs_naive *n, struct drs_value valu
                     : value.type == DRS_LIST ? value.list.count
                                              : 0;
          i-- > 0;) {
-        if (has_changed_element(n, is_map ? value.map.entries[i].value : value.list.items[i])) {
+        if (drs_naive_holds_changed(n, is_map ? value.map.entries[i].value : value.list.items[i])) {
             return true;
         }
     }
@@ -183,7 +183,7 @@ static void add_group(struct drs_naive *n, const struct drs_clause *c, const str
         group->identity = rows[i].identity;
         group->time_ms = rows[i].time_ms > group->time_ms ? rows[i].time_ms : group->time_ms;
     }
-    group->touched = has_changed_element(n, drs_list(group->values, c->width_out));
+    group->touched = drs_naive_holds_changed(n, drs_list(group->values, c->width_out));
 }
 
 struct naive_rows drs_naive_group(struct drs_naive *n, const struct drs_clause *c,

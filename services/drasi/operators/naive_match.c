@@ -6,7 +6,8 @@ struct matcher {
     const struct drs_clause *clause;
     struct naive_row row; /* the input, with room for the places */
     struct naive_rows *out;
-    bool found;
+    size_t found;
+    struct drs_value *items;  /* of a list */
     struct naive_edge *trail; /* all edges that were followed */
     size_t trail_len;
 };
@@ -23,7 +24,8 @@ static void extend(struct matcher *m, uint32_t filled, uint32_t fresh);
 
 static bool goes_on(struct matcher *m)
 {
-    return drs_eval_spend(&m->n->eval, 1, 0) && !(m->found && m->clause->kind == DRS_CLAUSE_EXISTS);
+    return drs_eval_spend(&m->n->eval, 1, 0) &&
+           !(m->found != 0 && m->clause->kind == DRS_CLAUSE_EXISTS);
 }
 
 static bool fits(struct matcher *m, const struct drs_place *place, const struct drs_element *e)
@@ -45,8 +47,13 @@ static void include(struct matcher *m, struct naive_row *row, const struct drs_e
 static void complete(struct matcher *m)
 {
     const struct drs_clause *c = m->clause;
-    m->found = true;
-    if (c->kind == DRS_CLAUSE_EXISTS) {
+    if (c->kind == DRS_CLAUSE_LIST) {
+        m->items = drs_grow(m->n->eval.arena, m->items, m->found, sizeof *m->items);
+        m->items[m->found] = drs_eval(&m->n->eval, c->expr, m->row.values);
+        drs_eval_charge(&m->n->eval, drs_list(&m->items[m->found], 1));
+    }
+    m->found++;
+    if (drs_is_subquery(c->kind)) {
         return;
     }
     struct naive_row *row = drs_naive_add(m->n, m->out, &m->row, c->width_out, c->width_out);
@@ -61,6 +68,23 @@ static void complete(struct matcher *m)
         /* A node inside a chain is at no place, so its time does not count. */
         row->touched |= m->n->items[m->trail[i].other->number - 1]->changed;
     }
+}
+
+/* Of a leg that has reached its end. */
+static struct drs_value trail_of(struct matcher *m, const struct leg *leg)
+{
+    const struct naive_edge *edges = &m->trail[leg->start];
+    size_t count = m->trail_len - leg->start;
+    struct drs_value *items = DRS_NEW(m->n->eval.arena, struct drs_value, 2 * count);
+    struct drs_value right = m->row.values[m->clause->pattern.places[leg->place->right].slot];
+    drs_eval_spend(&m->n->eval, 0, 2 * count * DRS_VALUE_BYTES);
+    for (size_t i = 0; i < count; i++) {
+        size_t k = leg->backward ? count - 1 - i : i;
+        items[2 * i] = drs_element_value(edges[k].relation);
+        items[2 * i + 1] =
+            i + 1 == count ? right : drs_element_value(edges[k - leg->backward].other);
+    }
+    return drs_list(items, 2 * count);
 }
 
 static void arrive(struct matcher *m, const struct leg *leg, const struct drs_element *node)
@@ -80,6 +104,9 @@ static void arrive(struct matcher *m, const struct leg *leg, const struct drs_el
     }
     *at_end = drs_element_value(node);
     m->row.values[leg->place->slot] = leg->place->is_chain ? drs_list(chain, count) : chain[0];
+    if (leg->place->has_trail) {
+        m->row.values[leg->place->slot + 1] = trail_of(m, leg);
+    }
     extend(m, leg->filled, 1U << end | 1U << (leg->place - places));
 }
 
@@ -174,10 +201,15 @@ void drs_naive_match(struct drs_naive *n, const struct drs_clause *c, const stru
     if (possible) {
         extend(&m, 0, bound);
     }
-    if (c->kind == DRS_CLAUSE_EXISTS) {
-        drs_naive_add(n, out, row, c->width_in, c->width_out)->values[c->width_in] =
-            drs_boolean(m.found);
-    } else if (c->kind == DRS_CLAUSE_OPTIONAL && !m.found) {
+    if (drs_is_subquery(c->kind)) {
+        struct naive_row *added = drs_naive_add(n, out, row, c->width_in, c->width_out);
+        struct drs_value value = c->kind == DRS_CLAUSE_EXISTS  ? drs_boolean(m.found != 0)
+                                 : c->kind == DRS_CLAUSE_COUNT ? drs_integer((int64_t)m.found)
+                                                               : drs_list(m.items, m.found);
+        drs_values_sort(m.items, m.items != NULL && !drs_eval_exhausted(&n->eval) ? m.found : 0);
+        added->values[c->width_in] = value;
+        added->touched |= drs_naive_holds_changed(n, value);
+    } else if (c->kind == DRS_CLAUSE_OPTIONAL && m.found == 0) {
         struct naive_row *empty = drs_naive_add(n, out, row, c->width_in, c->width_out);
         drs_naive_identify(n, empty,
                            drs_list(empty->values + c->width_in, c->width_out - c->width_in));

@@ -81,6 +81,7 @@ void drs_naive_match(struct drs_naive *n, const struct drs_clause *clause,
                      const struct naive_row *row, struct naive_rows *out);
 void drs_naive_remember(struct drs_naive *n, const struct drs_clause *clause,
                         const struct naive_row *row, struct naive_rows *out);
+bool drs_naive_holds_changed(const struct drs_naive *n, struct drs_value value);
 struct naive_rows drs_naive_group(struct drs_naive *n, const struct drs_clause *clause,
                                   struct naive_rows in);
 

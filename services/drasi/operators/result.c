@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "drasi/indexes/sorted.h"
 #include "drasi/language/decimal.h"
 
 enum { STEP_BYTES = 1 << 20, RELEASE_BYTES = 16 << 20 };
@@ -31,9 +32,15 @@ static struct entry look_up(struct drs_result *r, struct chassis_view identity,
     return e;
 }
 
+/* The columns, and the rank if there is one. */
+static size_t width_of(const struct drs_run *run)
+{
+    return run->plan->query->columns.count + run->plan->query->ordered;
+}
+
 static struct drs_value decode_row(struct drs_result *r, struct chassis_view columns)
 {
-    size_t n = r->run->plan->query->columns.count;
+    size_t n = width_of(r->run);
     struct chassis_reader in = chassis_reader(columns);
     struct drs_value *values = DRS_NEW(r->run->eval.arena, struct drs_value, n);
     for (size_t i = 0; i < n; i++) {
@@ -53,6 +60,24 @@ static bool only_retyped(struct drs_result *r, const struct entry *e)
     struct drs_value before = decode_row(r, e->before), after = decode_row(r, e->after);
     return (drs_decimal_within(before) || drs_decimal_within(after)) &&
            drs_value_order(before, after) == 0;
+}
+
+static void reorder(struct drs_result *r, const struct entry *e)
+{
+    struct drs_run *run = r->run;
+    struct replica_counter signature = {e->stored.signature};
+    size_t columns = run->plan->query->columns.count + (run->injected == DRS_INJECTED_ORDER);
+    if (e->before.len != 0) {
+        drs_sorted_del(
+            run->graph->change, drs_order_of(r->query),
+            drs_order_key(e->before, columns, signature.value, run->eval.arena, run->scratch));
+    }
+    if (e->after.len != 0) {
+        drs_sorted_put(
+            run->graph->change, drs_order_of(r->query),
+            drs_order_key(e->after, columns, signature.value, run->eval.arena, run->scratch),
+            &signature);
+    }
 }
 
 static void write_entry(struct drs_result *r, struct entry *e)
@@ -83,6 +108,9 @@ static void write_entry(struct drs_result *r, struct entry *e)
     } else {
         replica_change_del(change, &drs_table_rows, row);
         r->progress->rows--;
+    }
+    if (r->run->plan->query->ordered) {
+        reorder(r, e);
     }
     if (only_retyped(r, e)) {
         return;
@@ -123,7 +151,7 @@ static struct chassis_view columns_after(struct drs_run *run, struct drs_rows ro
         return chassis_view(NULL, 0);
     }
     drs_run_charge_items(run, last->values, columns.count);
-    return drs_run_encode(run, last->values, columns.count);
+    return drs_run_encode(run, last->values, width_of(run));
 }
 
 void drs_result_apply(struct drs_result *r, struct drs_rows rows)

@@ -36,6 +36,19 @@ const struct drs_item *drs_run_item(struct drs_run *run, uint64_t number)
     return item;
 }
 
+bool drs_run_holds_changed(struct drs_run *run, struct drs_value value)
+{
+    bool holds = drs_is_element(value) && value.element->number != 0 &&
+                 drs_run_item(run, value.element->number)->changed;
+    for (size_t i = 0; !holds && value.type == DRS_LIST && i < value.list.count; i++) {
+        holds = drs_run_holds_changed(run, value.list.items[i]);
+    }
+    for (size_t i = 0; !holds && value.type == DRS_MAP && i < value.map.count; i++) {
+        holds = drs_run_holds_changed(run, value.map.entries[i].value);
+    }
+    return holds;
+}
+
 bool drs_run_select(struct drs_run *run)
 {
     for (size_t i = 0; i < run->graph->n_written; i++) {
@@ -254,7 +267,36 @@ static void unwind(struct drs_run *run, const struct drs_clause *clause, struct 
     }
 }
 
-struct drs_rows drs_run_clauses(struct drs_run *run, struct drs_rows rows)
+static struct drs_rows begin_branch(struct drs_run *run, struct drs_rows matches, size_t clause)
+{
+    struct drs_rows own = {0};
+    if (!run->plan->query->has_union) {
+        return matches;
+    }
+    for (size_t i = 0; i < matches.n; i++) {
+        if (matches.items[i].branch == clause) {
+            drs_run_emit(run, &own, matches.items[i]);
+        }
+    }
+    return own;
+}
+
+/* The number of the branch goes before each identity. */
+static void end_branch(struct drs_run *run, struct drs_rows in, size_t number,
+                       struct drs_rows *united)
+{
+    for (size_t i = 0; i < in.n && drs_eval_spend(&run->eval, 1, 0); i++) {
+        struct drs_row row = in.items[i];
+        chassis_buf_clear(run->scratch);
+        drs_append_number(run->scratch, run->injected == DRS_INJECTED_UNION ? 0 : number);
+        row.root_len += (uint32_t)run->scratch->len;
+        chassis_buf_append_view(run->scratch, row.identity);
+        row.identity = drs_run_copy(run, chassis_buf_view(run->scratch));
+        drs_run_emit(run, united, row);
+    }
+}
+
+struct drs_rows drs_run_clauses(struct drs_run *run, struct drs_rows matches)
 {
     static void (*const operators[])(struct drs_run *, const struct drs_clause *, struct drs_rows,
                                      struct drs_rows *) = {
@@ -262,11 +304,20 @@ struct drs_rows drs_run_clauses(struct drs_run *run, struct drs_rows rows)
         [DRS_CLAUSE_EXISTS] = drs_match, [DRS_CLAUSE_FILTER] = filter,
         [DRS_CLAUSE_UNWIND] = unwind,    [DRS_CLAUSE_PROJECT] = project,
         [DRS_CLAUSE_GROUP] = drs_group,  [DRS_CLAUSE_REMEMBER] = drs_remember,
+        [DRS_CLAUSE_COUNT] = drs_match,  [DRS_CLAUSE_LIST] = drs_match,
+        [DRS_CLAUSE_SLICE] = drs_slice,
     };
     const struct drs_query *query = run->plan->query;
-    for (size_t i = 1; i < query->clause_count && drs_run_ok(run); i++) {
+    struct drs_rows rows = begin_branch(run, matches, 0), united = {0};
+    for (size_t i = 1, branch = 0; i < query->clause_count && drs_run_ok(run); i++) {
+        const struct drs_clause *clause = &query->clauses[i];
         struct drs_rows out = {0};
-        operators[query->clauses[i].kind](run, &query->clauses[i], rows, &out);
+        if (clause->first || clause->kind == DRS_CLAUSE_UNION) {
+            end_branch(run, rows, branch++, &united);
+            out = clause->first ? begin_branch(run, matches, i) : united;
+        } else {
+            operators[clause->kind](run, clause, rows, &out);
+        }
         rows = out;
     }
     return rows;

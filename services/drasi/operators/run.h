@@ -20,6 +20,7 @@ struct drs_row {
     uint32_t root_len;     /* its root is the beginning of its identity */
     uint32_t order;        /* makes sorting stable */
     int64_t time_ms;       /* the newest of its elements */
+    uint32_t branch;       /* out of First match: its clause */
     uint32_t decimal_keys; /* inside Group: a bit for each key that holds a decimal */
 };
 struct drs_rows {
@@ -76,6 +77,8 @@ void drs_group(struct drs_run *run, const struct drs_clause *clause, struct drs_
                struct drs_rows *out);
 void drs_remember(struct drs_run *run, const struct drs_clause *clause, struct drs_rows in,
                   struct drs_rows *out);
+void drs_slice(struct drs_run *run, const struct drs_clause *clause, struct drs_rows in,
+               struct drs_rows *out);
 
 static inline bool drs_run_ok(const struct drs_run *run)
 {
@@ -88,6 +91,8 @@ static inline int64_t drs_later(int64_t a_ms, int64_t b_ms)
 void drs_run_fail(struct drs_run *run, const char *why);
 /* With `visible` and `changed` set for this run. */
 const struct drs_item *drs_run_item(struct drs_run *run, uint64_t number);
+/* Is there a changed element in the value? */
+bool drs_run_holds_changed(struct drs_run *run, struct drs_value value);
 /* Begins a key of the clause's state. */
 struct chassis_view drs_run_key(const struct drs_run *run, const struct drs_clause *clause,
                                 struct replica_key *key);

@@ -113,6 +113,24 @@ static bool points(const struct drs_place *p, enum way way, bool outgoing)
            ((p->direction == DRS_RIGHTWARD) == (way == RIGHT)) == outgoing;
 }
 
+/* Each relation of a chain, and the node behind it. */
+static struct drs_value trail_of(struct drs_search *s, unsigned place)
+{
+    const struct drs_chain *chain = &s->chains[place];
+    size_t count = 2 * (size_t)length_of(chain);
+    struct drs_value *items = drs_run_values(s->run, NULL, 0, count);
+    uint64_t node = s->nodes[place_at(s, place)->left]->number;
+    for (size_t i = 0; i < count; i += 2) {
+        const struct drs_element *relation = member(chain, (unsigned)i / 2);
+        node = relation->from == node ? relation->to : relation->from;
+        const struct drs_item *item = drs_run_item(s->run, node);
+        bool newer = s->run->injected == DRS_INJECTED_TRAIL && item->at[DRS_AFTER] != NULL;
+        items[i] = drs_element_value(relation);
+        items[i + 1] = drs_element_value(item->at[newer ? DRS_AFTER : s->side]);
+    }
+    return drs_list(items, count);
+}
+
 static void complete_chain(struct drs_search *s, unsigned place)
 {
     const struct drs_place *p = place_at(s, place);
@@ -124,6 +142,9 @@ static void complete_chain(struct drs_search *s, unsigned place)
     }
     for (unsigned i = 0; i < length_of(chain); i++) {
         items[i] = drs_element_value(member(chain, i));
+    }
+    if (p->has_trail) {
+        s->values[p->slot + 1] = trail_of(s, place);
     }
     if (fill(s, drs_bit(place))) {
         proceed(s);
@@ -363,7 +384,7 @@ static void start_at(struct drs_search *s, const struct drs_item *item)
         if (p->steps_max > 1) {
             grow(s, (struct growth){s->start, LEFT, item, true}, item);
         }
-    } else if (drs_labels_fit(p->labels, e->labels)) {
+    } else if (p->steps_max != 0 && drs_labels_fit(p->labels, e->labels)) {
         const struct drs_item *from = drs_run_item(s->run, e->from);
         const struct drs_item *to = drs_run_item(s->run, e->to);
         if (p->direction != DRS_LEFTWARD) {

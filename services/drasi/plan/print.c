@@ -66,9 +66,17 @@ static void print_clause(const struct drs_plan *plan, const struct drs_clause *c
         [DRS_CLAUSE_EXISTS] = "Exists", [DRS_CLAUSE_FILTER] = "Filter",
         [DRS_CLAUSE_UNWIND] = "Unwind", [DRS_CLAUSE_PROJECT] = "Project",
         [DRS_CLAUSE_GROUP] = "Group",   [DRS_CLAUSE_REMEMBER] = "Remember",
+        [DRS_CLAUSE_COUNT] = "Count",   [DRS_CLAUSE_LIST] = "List",
+        [DRS_CLAUSE_SLICE] = "Slice",   [DRS_CLAUSE_UNION] = "Union",
     };
-    chassis_buf_append_str(out, c == plan->query->clauses ? "First match" : names[c->kind]);
-    print_expr(" ", c->expr, out);
+    chassis_buf_append_str(out, c->first ? "First match" : names[c->kind]);
+    print_expr(c->kind == DRS_CLAUSE_SLICE ? " by " : " ", c->expr, out);
+    if (c->skip != 0) {
+        chassis_buf_printf(out, "\n  skip %llu", (unsigned long long)c->skip);
+    }
+    if (c->kind == DRS_CLAUSE_SLICE && c->limit != UINT64_MAX) {
+        chassis_buf_printf(out, "\n  limit %llu", (unsigned long long)c->limit);
+    }
     for (size_t i = 0; i < c->expr_count; i++) {
         print_expr(c->kind == DRS_CLAUSE_GROUP ? "\n  by " : "\n  ", c->exprs[i], out);
     }
@@ -102,7 +110,7 @@ void drs_plan_print(const struct drs_plan *plan, struct chassis_buf *out)
         chassis_buf_printf(out, "%s %.*s", i == 0 ? "Result" : ",",
                            CHASSIS_VIEW_ARG(query->columns.items[i]));
     }
-    chassis_buf_append_byte(out, '\n');
+    chassis_buf_append_str(out, query->ordered ? " in order\n" : "\n");
     for (const struct drs_join *j = plan->joins; j < plan->joins + plan->n_joins; j++) {
         for (unsigned k = 0; k < 2; k++) {
             chassis_buf_printf(out, "Index on %.*s.%.*s for %.*s\n",

@@ -3,7 +3,7 @@
 
 enum { VARIABLES_MAX = 64 };
 
-/* Types are n(ode), r(elation), c(hain), g(roup of nodes) and v(alue). */
+/* Types are n(ode), r(elation), c(hain), p(ath), g(roup of nodes) and v(alue). */
 struct scope {
     struct variable {
         char type;
@@ -17,6 +17,7 @@ struct grammar {
     struct chassis_buf *out;
     struct scope scope;
     unsigned names, paths;
+    bool newest;   /* of engines: it has order, unions, paths and more subqueries */
     bool history;  /* its functions may be called */
     bool confined; /* neither they nor EXISTS may stand here */
 };
@@ -52,6 +53,10 @@ static const struct {
              "$T);drasi.trueLater($B, $T);"
              "drasi.trueNowOrLater($e.t <= datetime.realtime().epochMillis, $T);$N $< "
              "drasi.previousValue($N)"},
+    ['K'] =
+        {"toFloat($e.x);toFloat($e.y);$e.s;$e.s"}, /* equal in order only if they are the same */
+    ['W'] = {";; DESC; DESC; NULLS FIRST; DESC NULLS LAST"},
+    ['X'] = {" LIMIT 1; LIMIT 2; LIMIT $I; SKIP 1; SKIP $I LIMIT 2; SKIP 1 LIMIT 3;"},
     ['U'] = {";;DISTINCT "},
     ['F'] = {"count(*);count($U$e);count($U$V);sum($U$N);avg($U$N);min($O);max($O);collect($U$O)"},
     ['O'] =
@@ -127,18 +132,27 @@ static void path(struct grammar *g)
 {
     bool known_first = !one_in(g, 4),
          known_last = one_in(g, known_first ? 8 : 1) && (known_first || g->paths > 0);
+    bool named = g->newest && one_in(g, 5);
+    struct scope name = {0};
+    if (named) {
+        declare(g, &name, 'p');
+        say(g, " = ", 0);
+    }
     g->paths++;
     node(g, known_first);
-    for (unsigned hops = one_in(g, 4) ? 0 : 1 + one_in(g, 4); hops > 0; hops--) {
-        bool leftward = one_in(g, 3), chain = one_in(g, 7);
+    for (unsigned hops = !named && one_in(g, 4) ? 0 : 1 + one_in(g, 4); hops > 0; hops--) {
+        bool leftward = one_in(g, 3), chain = one_in(g, named ? 2 : 7);
         say(g, leftward ? "<-[" : "-[", 0);
         if (one_in(g, 2)) {
             declare(g, &g->scope, chain ? 'c' : 'r');
         }
-        say(g, chain ? "$R$S" : "$R", 0);
+        say(g, !chain ? "$R" : g->newest ? "$R$S;$R$S;$R*0..2;$R*0..1;$R*0" : "$R$S", 0);
         say(g, one_in(g, 15) ? " {x: $I}" : "", 0);
         say(g, leftward ? "]-" : "]-;]->", 0);
         node(g, known_last && hops == 1);
+    }
+    if (named) {
+        g->scope.items[g->scope.count++] = name.items[0];
     }
 }
 
@@ -161,14 +175,52 @@ static void exists(struct grammar *g)
         return;
     }
     unsigned count = g->scope.count;
-    say(g, "EXISTS { ", 0);
+    bool counts = g->newest && one_in(g, 2);
+    say(g, counts ? "COUNT { " : "EXISTS { ", 0);
     pattern(g);
-    say(g, " }", 0);
+    say(g, counts ? " } > 1; } % 2 = 1" : " }", 0);
     g->scope.count = count;
+}
+
+static bool has(const struct grammar *g, char type)
+{
+    bool found = false;
+    for (unsigned i = 0; i < g->scope.count; i++) {
+        found = found || g->scope.items[i].type == type;
+    }
+    return found;
+}
+
+/* A value or a condition that only the newest engine has. False if none fits here. */
+static bool novelty(struct grammar *g, char rule)
+{
+    unsigned count = g->scope.count;
+    if (rule == 'V' && has(g, 'p')) {
+        say(g, "$p;length($p);[i IN nodes($p) | i.x];relationships($p)", 0);
+        return true;
+    }
+    if (g->confined || g->paths > 3 || !has(g, 'n')) {
+        return false;
+    }
+    g->paths++;
+    g->confined = true;
+    say(g, rule == 'B' ? "($n)-[$R]->($L);($n)--($n);exists(($L)<-[$R]-($n))" : "[($n)-[$R]-(", 0);
+    if (rule == 'V') {
+        declare(g, &g->scope, 'n');
+        chassis_buf_printf(g->out, ") %s | n%u.", one_in(g, 3) ? "WHERE true" : "", g->names);
+        say(g, "x];y];x + $N]", 0);
+    }
+    g->confined = false;
+    g->scope.count = count;
+    return true;
 }
 
 static void expand(struct grammar *g, char rule, int depth)
 {
+    if (g->newest && (rule == 'V' || rule == 'B') && depth > 0 && one_in(g, rule == 'V' ? 3 : 8) &&
+        novelty(g, rule)) {
+        return;
+    }
     if (rule == 'E') {
         exists(g);
     } else if (rule >= 'a') {
@@ -212,6 +264,30 @@ static void projection(struct grammar *g, bool is_last)
     g->scope = next;
 }
 
+/* Which of equal rows pass is the engine's choice, so the keys end with all columns. A node stands
+ * there by its property u, which no other has. */
+static void sorted_projection(struct grammar *g, bool is_last)
+{
+    struct scope next = {0};
+    bool groups = one_in(g, 3), distinct = one_in(g, 5);
+    say(g, is_last ? "\nRETURN " : "\nWITH ", 0);
+    say(g, distinct ? "DISTINCT " : "", 0);
+    for (unsigned i = 0, count = 1 + one_in(g, 2) + groups; i < count; i++) {
+        bool is_node = i == 0 && has(g, 'n') && one_in(g, 2);
+        say(g, i > 0 ? ", " : "", 0);
+        say(g, is_node ? "$n AS " : groups && i + 1 == count ? "count(*) AS " : "$K AS ", 0);
+        declare(g, &next, is_node ? 'n' : 'v');
+    }
+    say(g, groups || distinct ? " ORDER BY " : " ORDER BY ; ORDER BY $K$W, ", 0);
+    for (unsigned i = next.count; i-- > 0;) {
+        struct variable v = next.items[i];
+        chassis_buf_printf(g->out, "%c%u%s", v.type, v.number, v.type == 'n' ? ".u" : "");
+        say(g, i > 0 ? "$W, " : "$W$X", 0);
+    }
+    g->scope = next;
+    g->history = false; /* it would depend on that choice, and on the order of the bootstrap */
+}
+
 static void unwind(struct grammar *g)
 {
     say(g, "\nUNWIND ", 0);
@@ -221,24 +297,49 @@ static void unwind(struct grammar *g)
     declare(g, &g->scope, type == 'g' ? 'n' : type == 'c' ? 'r' : 'v');
 }
 
-void grammar_query(struct chassis_prng *prng, enum history history, struct chassis_buf *out)
+/* All but its RETURN. */
+static void branch(struct grammar *g, enum history history, uint64_t clauses)
 {
-    struct grammar g = {.prng = prng, .out = out, .history = history != HISTORY_NOWHERE};
-    say(&g, "MATCH ", 0);
-    pattern(&g);
-    g.paths += history == HISTORY_AT_FIRST_MATCH ? 4 : 0; /* no further patterns */
-    say(&g, history == HISTORY_AT_FIRST_MATCH ? " WHERE $B" : ";; WHERE $B", 2);
-    g.history = history == HISTORY_ANYWHERE;
-    for (uint64_t clauses = chassis_prng_below(prng, 4); clauses > 0; clauses--) {
-        if (g.paths <= 3 && one_in(&g, 2)) {
-            say(&g, "\nMATCH ;\nOPTIONAL MATCH ;\nOPTIONAL MATCH ", 0);
-            pattern(&g);
-        } else if (one_in(&g, 3)) {
-            unwind(&g);
+    g->scope.count = 0;
+    g->history = history != HISTORY_NOWHERE;
+    say(g, "MATCH ", 0);
+    pattern(g);
+    g->paths += history == HISTORY_AT_FIRST_MATCH ? 4 : 0; /* no further patterns */
+    say(g, history == HISTORY_AT_FIRST_MATCH ? " WHERE $B" : ";; WHERE $B", 2);
+    g->history = history == HISTORY_ANYWHERE;
+    for (clauses = chassis_prng_below(g->prng, clauses); clauses > 0; clauses--) {
+        if (g->paths <= 3 && one_in(g, 2)) {
+            say(g, "\nMATCH ;\nOPTIONAL MATCH ;\nOPTIONAL MATCH ", 0);
+            pattern(g);
+        } else if (one_in(g, 3)) {
+            unwind(g);
+        } else if (g->newest && one_in(g, 2)) {
+            sorted_projection(g, false);
         } else {
-            projection(&g, false);
-            say(&g, ";; WHERE $B", 2);
+            projection(g, false);
+            say(g, ";; WHERE $B", 2);
         }
+    }
+}
+
+void grammar_query(struct chassis_prng *prng, enum history history, bool newest,
+                   struct chassis_buf *out)
+{
+    struct grammar g = {.prng = prng, .out = out, .newest = newest};
+    if (newest && one_in(&g, 5)) {
+        const char *word = one_in(&g, 2) ? "\nUNION\n" : "\nUNION ALL\n";
+        for (unsigned left = 2 + one_in(&g, 4); left > 0; left--) {
+            g.paths = 3;
+            branch(&g, history, 2);
+            say(&g, "\nRETURN $V AS v;\nRETURN $O AS v;\nRETURN $G AS v", 1);
+            say(&g, left > 1 ? word : "", 0);
+        }
+        return;
+    }
+    branch(&g, history, 4);
+    if (newest && one_in(&g, 3)) {
+        sorted_projection(&g, true);
+        return;
     }
     say(&g, one_in(&g, 10) ? " WHERE true WHERE $H" : "", 1);
     projection(&g, true);

@@ -51,7 +51,7 @@ static const char *fold(struct judge *judge, const struct drs_diff *diffs, size_
         if (!is_row(judge, row, diffs[i].before, width)) {
             return "an event does not begin with what was sent for its signature";
         }
-        if (!judge->by_value && is_row(judge, row, diffs[i].after, width)) {
+        if (!judge->by_value && !judge->ordered && is_row(judge, row, diffs[i].after, width)) {
             return "an update has equal sides";
         }
         if (diffs[i].before == NULL && row->cap != 0) {
@@ -115,6 +115,22 @@ static const char *compare_rows(struct rig *rig, struct drs_page page, struct dr
     return wrong;
 }
 
+/* Each row must be among the expected ones that have the rank of its place. */
+static bool is_in_order(struct drs_page page, struct drs_list expected)
+{
+    size_t width = page.header.n;
+    bool found = true;
+    for (size_t i = 0; found && i < page.n; i++) {
+        found = false;
+        for (size_t k = 0; !found && k < page.n; k++) {
+            const struct drs_value *row = &expected.items[(i + k) % page.n];
+            found = drs_value_same(row->list.items[width], expected.items[i].list.items[width]) &&
+                    drs_value_same(*row, drs_list(page.rows[i].after, width));
+        }
+    }
+    return found;
+}
+
 const char *judge_query(struct judge *judge, struct rig *rig, const char *name,
                         struct drs_list expected)
 {
@@ -130,7 +146,10 @@ const char *judge_query(struct judge *judge, struct rig *rig, const char *name,
                             ? fold(judge, page.rows, page.n, page.header.n)
                             : follow_events(judge, rig_events(rig, name, judge->sequence), page);
     judge->sequence = page.sequence;
-    return wrong != NULL ? wrong : compare_rows(rig, page, expected);
+    wrong = wrong != NULL ? wrong : compare_rows(rig, page, expected);
+    return wrong == NULL && judge->ordered && !is_in_order(page, expected)
+               ? "the rows are out of order"
+               : wrong;
 }
 
 bool judge_stores_equal(struct rig *a, struct rig *b)

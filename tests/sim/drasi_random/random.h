@@ -8,13 +8,15 @@
 
 /* grammar.c */
 enum history { HISTORY_NOWHERE, HISTORY_AT_FIRST_MATCH, HISTORY_ANYWHERE };
-void grammar_query(struct chassis_prng *prng, enum history history, struct chassis_buf *out);
+void grammar_query(struct chassis_prng *prng, enum history history, bool newest,
+                   struct chassis_buf *out);
 /* One of the choices, which have ; between them. */
 struct chassis_view grammar_pick(struct chassis_prng *prng, const char *choices);
 
 /* judge.c: follows the events of one query. */
 struct judge {
     bool by_value;            /* events need not tell the types of equal numbers */
+    bool ordered;             /* a row whose rank changes is an update */
     uint64_t sequence;        /* 0 until the query is ready */
     struct chassis_buf *rows; /* encoded, by signature; empty where there is none */
     size_t signatures;

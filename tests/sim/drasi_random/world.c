@@ -41,7 +41,8 @@ struct world {
     struct chassis_arena arena;
     struct rig rigs[RIGS_MAX]; /* all get the same commands, but are killed at other times */
     size_t rig_count;
-    bool decimals;   /* the newest engine runs, and many numbers are decimals */
+    bool newest;     /* of the engines runs, or else the first */
+    bool decimals;   /* many numbers are */
     bool disordered; /* times of changes go back and forth */
     bool failed;
     int64_t now_ms, source_ms;
@@ -112,7 +113,7 @@ static struct chassis_view id_of(unsigned index)
     return chassis_view(&"abcdefghijklm"[index], 1);
 }
 
-static struct drs_map random_properties(struct world *w)
+static struct drs_map random_properties(struct world *w, unsigned unique)
 {
     static const char *const choices[][2] = {
         {"x", "0;1;1;2;2;3;null"},
@@ -122,7 +123,7 @@ static struct drs_map random_properties(struct world *w)
         {"t", "-1000;0;1000;2000;6000"},
         {"unread", "0;1"},
     };
-    struct drs_entry *entries = DRS_NEW(&w->arena, struct drs_entry, 6);
+    struct drs_entry *entries = DRS_NEW(&w->arena, struct drs_entry, 7);
     size_t count = 0;
     for (unsigned i = 0, rarity = below(w, 3) == 0 ? 4 : 1; i < 6; i++) {
         struct drs_value value;
@@ -141,10 +142,11 @@ static struct drs_map random_properties(struct world *w)
         entries[count] = (struct drs_entry){chassis_view_str(choices[i][0]), value};
         count += below(w, rarity) == 0;
     }
+    entries[count++] = (struct drs_entry){chassis_view_str("u"), drs_integer(unique)};
     return drs_map_make(entries, count);
 }
 
-static struct drs_element random_element(struct world *w, unsigned index)
+static struct drs_element random_element(struct world *w, unsigned source, unsigned index)
 {
     struct drs_element e = {.is_relation = (index >= NODES) != (below(w, 50) == 0),
                             .id = id_of(index)};
@@ -155,7 +157,7 @@ static struct drs_element random_element(struct world *w, unsigned index)
         labels[i] = chassis_view(&letters.data[i], 1);
     }
     e.labels = (struct drs_names){labels, letters.len};
-    e.properties = random_properties(w);
+    e.properties = random_properties(w, source * IDS + index);
     if (e.is_relation) {
         bool moves = below(w, 2) == 0;
         e.from_id = id_of(moves ? below(w, NODES) : index % NODES);
@@ -224,7 +226,7 @@ static void change_set(struct world *w)
         changes[i] = (struct drs_change){DRS_DELETE, {.id = id_of(index)}, w->source_ms};
         if (below(w, source == 0 ? 6 : 2) != 0) {
             changes[i].operation = DRS_INSERT + below(w, 2);
-            changes[i].element = random_element(w, index);
+            changes[i].element = random_element(w, source, index);
         }
         note(w, source, changes[i]);
     }
@@ -283,7 +285,7 @@ static void reload(struct world *w, unsigned source)
             gone[gone_count++] = removal;
             continue;
         }
-        struct drs_element e = random_element(w, i);
+        struct drs_element e = random_element(w, source, i);
         e = below(w, 3) != 0 && old != NULL ? *old : drs_element_merge(NULL, &e, &w->arena);
         rows[row_count++] = (struct drs_change){DRS_INSERT, e, w->now_ms};
         if (old == NULL || strcmp(describe(w, old), describe(w, &e)) != 0 ||
@@ -324,6 +326,14 @@ static void invent_query(struct world *w, struct subject *s, enum history histor
         "MATCH (a)-->(b)-->(c) RETURN a.x, b.y, c.s;"
         "MATCH (a)-[r]->() WITH r MATCH (b)-[r]-(c) RETURN b.x, r.y;"
         "MATCH (a)-->(b)-->(c) WITH b, c, avg(a.y) AS mean RETURN c.x, avg(mean)";
+    static const char newer[] =
+        "MATCH (a) RETURN a.u, COUNT { (a)--() };"
+        "MATCH (a) WITH COUNT { (a)-->(b) WHERE b.x > 0 } AS n RETURN n, count(*);"
+        "MATCH p = (a)-[*2]-() RETURN [n IN nodes(p) | n.x], count(*);"
+        "MATCH (a) OPTIONAL MATCH p = (a)-[*0..3]->(:B) RETURN DISTINCT [n IN nodes(p) | n.s];"
+        "MATCH (a) WITH a ORDER BY a.s DESC, a.u LIMIT 3 RETURN collect(a.u), collect(DISTINCT "
+        "a.x);"
+        "MATCH (a) WITH a.u AS u, [(a)--(b) | b] AS l UNWIND l AS b RETURN b.x, sum(u)";
     struct chassis_error err;
     drs_naive_free(s->naive);
     drs_query_free(s->query);
@@ -331,8 +341,10 @@ static void invent_query(struct world *w, struct subject *s, enum history histor
     s->too_costly = false;
     if (below(w, 12) == 0) {
         chassis_buf_append_view(&s->text, grammar_pick(&w->prng, classics));
+    } else if (w->newest && below(w, 10) == 0) {
+        chassis_buf_append_view(&s->text, grammar_pick(&w->prng, newer));
     } else {
-        grammar_query(&w->prng, history, &s->text);
+        grammar_query(&w->prng, history, w->newest, &s->text);
     }
     if (drs_query_new(chassis_buf_view(&s->text), DRS_CYPHER, &s->query, &err) != 0) {
         CHASSIS_PANIC("%s in %s", err.text, s->text.data);
@@ -357,8 +369,9 @@ static void add_query(struct world *w, size_t index)
     do { /* most queries should have rows */
         invent_query(w, s, history);
     } while ((drs_naive_rows(s->naive).count < 2 && below(w, 8) != 0) ||
-             (w->decimals && drs_query_refuse(s->query, NULL) != 0));
+             (w->newest && drs_query_refuse(s->query, NULL) != 0));
     s->judge.by_value = w->decimals;
+    s->judge.ordered = s->query->ordered;
     w->trial->queries++;
     TELL(w, "query %s: %s\n", names[index], s->text.data);
     apply(w, index);
@@ -418,13 +431,14 @@ static void step(struct world *w, unsigned number)
 bool world_passes(struct trial *trial)
 {
     struct world w = {.trial = trial,
-                      .rig_count = trial->seed % 16 == 0 ? RIGS_MAX : 1,
+                      .rig_count = trial->seed % 32 == 0 || trial->seed % 32 == 17 ? RIGS_MAX : 1,
+                      .newest = trial->seed % 2 == 1,
                       .decimals = trial->seed % 4 == 3,
                       .disordered = trial->seed % 7 == 0};
     chassis_arena_init(&w.arena, NULL, 0, 0);
     for (struct rig *rig = w.rigs; rig < w.rigs + w.rig_count; rig++) {
         rig_init(rig, NULL);
-        rig->version = w.decimals ? DRS_ENGINE_NEWEST : rig->version;
+        rig->version = w.newest ? DRS_ENGINE_NEWEST : rig->version;
         rig->injected = trial->injected;
         rig_restart(rig);
         rig_source(rig, sources[0]);

@@ -24,9 +24,8 @@ static void positions_count_lines_and_characters(void **state)
     static const char *const ends[] = {"\n", "\r\n", "\r"};
     for (size_t i = 0; i < COUNT(ends); i++) {
         const char *text = chassis_arena_printf(
-            &arena, "\ufeffMATCH\u00a0(é) // all%sRETURN%s  é ORDER BY é", ends[i], ends[i]);
-        assert_string_equal(refusal(text),
-                            "3:5: ORDER BY: a changing result has no order, sort where it is read");
+            &arena, "\ufeffMATCH\u00a0(é) // all%sRETURN%s  é SET é", ends[i], ends[i]);
+        assert_string_equal(refusal(text), "3:5: SET: a query only reads");
     }
     assert_refusal("MATCH (\xff) RETURN 1", "UTF-8");
 }
@@ -34,19 +33,26 @@ static void positions_count_lines_and_characters(void **state)
 static void a_refusal_says_where_and_why(void **state)
 {
     static const char *const cases[][2] = {
-        {"MATCH (a) RETURN a SKIP 1", "1:20: SKIP: a changing result has no order"},
-        {"MATCH (a) WITH a LIMIT 1 RETURN a", "LIMIT: a changing result has no order"},
+        {"MATCH (a) RETURN a SKIP -1", "1:25: SKIP takes a constant integer that is not negative"},
+        {"MATCH (a) WITH a LIMIT a.n RETURN a", "LIMIT takes a constant integer"},
+        {"MATCH (a) RETURN DISTINCT a.x ORDER BY a.y", "'a' is no key of the group"},
+        {"MATCH (a) RETURN a.x ORDER BY count(*)", "count cannot stand here"},
+        {"MATCH (a) RETURN a UNION MATCH (a) RETURN a UNION ALL MATCH (a) RETURN a",
+         "both UNION and UNION ALL"},
+        {"MATCH a = (a)-->() RETURN a", "'a' is defined already"},
+        {"MATCH p = shortestPath((a)-->()) RETURN a", "shortest paths"},
+        {"MATCH (a) RETURN COUNT { (a)-->(b) WITH b }", "WITH: a subquery has only one MATCH"},
         {"CREATE (a)", "1:1: CREATE: a query only reads"},
         {"MERGE (a)", "a query only reads"},
         {"MATCH (a) SET a.x = 1", "a query only reads"},
         {"MATCH (a) DELETE a", "a query only reads"},
         {"MATCH (a) REMOVE a.x", "a query only reads"},
         {"CALL db.labels()", "a query only reads"},
-        {"MATCH (a) RETURN a UNION MATCH (a) RETURN a", "UNION: make two queries"},
+        {"MATCH (a) RETURN a UNION MATCH (b) RETURN b", "the same column names"},
         {"MATCH ()-[*]-() RETURN 1", "1:11: *: say how many steps, at most 5"},
         {"MATCH ()-[*2..]-() RETURN 1", "*2..: say how many steps, at most 5"},
         {"MATCH ()-[*6]-() RETURN 1", "at most 5"},
-        {"MATCH ()-[*0..2]-() RETURN 1", "must be from 1"},
+        {"MATCH ()-[*2..1]-() RETURN 1", "must be from 0 to the greatest"},
         {"MATCH () RETURN rand()", "gives another value each time"},
         {"MATCH () RETURN randomUUID()", "gives another value each time"},
         {"MATCH () RETURN datetime()", "for the time take datetime.realtime()"},
@@ -55,7 +61,7 @@ static void a_refusal_says_where_and_why(void **state)
         {"OPTIONAL MATCH (a) RETURN a", "expected MATCH at the beginning"},
         {"MATCH (a)", "but the query ends"},
         {"MATCH (a) WHERE RETURN a", "expected an expression, found 'RETURN'"},
-        {"MATCH (a), (b) RETURN a.id, b.id", "1:29: two columns are called 'id'"},
+        {"MATCH (a), (b) RETURN a.id, a.id", "1:29: two columns are called 'a.id'"},
         {"MATCH (a) WITH a.x AS x RETURN a", "'a' is not defined"},
         {"MATCH (a) WHERE EXISTS { (a)--(b) } RETURN b", "'b' is not defined"},
         {"MATCH (a) RETURN a.x + count(*)", "'a' is no key of the group"},
@@ -66,7 +72,8 @@ static void a_refusal_says_where_and_why(void **state)
         {"MATCH (a) RETURN [x IN a.l | drasi.previousValue(x)]", "cannot stand in"},
         {"MATCH () OPTIONAL MATCH (b) WHERE b.t < datetime.realtime() RETURN 1", "cannot stand in"},
         {"MATCH (a) RETURN EXISTS { (a) WHERE drasi.previousValue(1) }", "cannot stand in"},
-        {"MATCH (a) WHERE NOT (a)-[:R]->() RETURN a", "as EXISTS { pattern }"},
+        {"MATCH (a) WHERE NOT (a)-[:R]->(b) RETURN a",
+         "'b' is not defined; for a pattern with new"},
         {"MATCH (a) RETURN drasi.trueFor(a.x, 10)", "needs a duration"},
         {"MATCH (a) RETURN drasi.slidingWindow(a.d, a.x)", "must be an aggregate"},
         {"MATCH () RETURN duration({minute: 10})", "no valid duration"},

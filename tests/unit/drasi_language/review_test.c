@@ -44,7 +44,7 @@ static void what_always_fails_is_refused(void **state)
         {"RETURN date({month: n.x})", "!2:13: {month: n.x}: a date needs a year"},
         {"RETURN datetime({year: n.x, timezone: 'Europe/Rome'})",
          "!2:39: 'Europe/Rome': named time zones"},
-        {"WHERE (n)--(m) RETURN 1", "!2:11: -(m): this is always null for a node; write a pattern"},
+        {"WHERE (1)--(m) RETURN 1", "!2:11: -(m): this is always null for a node; write a pattern"},
         {"WHERE size(n.x) RETURN 1", "!2:7: size(n.x): this is a number, but must be a boolean"},
         {"WHERE n.x IN 'ab' RETURN 1", "!2:7: n.x IN 'ab': IN needs a list"},
         {"RETURN sum(duration(n.x))",

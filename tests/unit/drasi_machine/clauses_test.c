@@ -1,0 +1,218 @@
+/* Order, slices, unions, paths and subqueries, as their users see them. */
+#include "script.h"
+
+static int setup(void **state)
+{
+    script_setup(state);
+    rig.version = DRS_ENGINE_NEWEST;
+    return 0;
+}
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, script_teardown)
+
+static struct drs_page page_of(const char *name, const char *token, size_t limit)
+{
+    uint64_t number = rig_resource(&rig, DRS_KIND_QUERY, name).number;
+    struct drs_page page;
+    assert_int_equal(drs_read_rows(rig_txn(&rig), number, chassis_view_str(token), limit,
+                                   &rig.arena, &page, NULL),
+                     0);
+    return page;
+}
+
+/* The first column, as a reader gets it in pages of two rows. */
+static const char *sequence_from(const char *name, const char *token)
+{
+    const char *text = "";
+    do {
+        struct drs_page page = page_of(name, token, 2);
+        for (size_t i = 0; i < page.n; i++) {
+            text = text_of("%s %.*s", text,
+                           CHASSIS_VIEW_ARG(drs_json_text(page.rows[i].after[0], &rig.arena)));
+        }
+        token = text_of("%.*s", CHASSIS_VIEW_ARG(page.next));
+    } while (*token != '\0');
+    return text + (*text != '\0');
+}
+#define expect_sequence(name, text) assert_string_equal(sequence_from(name, ""), text)
+
+static void expect_answer(const char *text, const char *sequence)
+{
+    assert_int_equal(rig_query(&rig, "once", text, NULL, 0), 0);
+    rig_settle(&rig);
+    expect_sequence("once", sequence);
+    assert_int_equal(rig_delete(&rig, DRS_KIND_QUERY, "once", false), 0);
+}
+
+static void a_top_list_follows_its_rows(void **state)
+{
+    push_nodes(6);
+    query("q", "MATCH (n:N) RETURN n.v ORDER BY n.v DESC SKIP 1 LIMIT 3");
+    expect_sequence("q", "4 3 2");
+    push("x:N {'v': 9}");
+    expect("q", "+ (5), - (2)");
+    push("n0 {'v': 1}");
+    expect("q", "none");
+    rig_restart(&rig);
+    push("-n4");
+    expect("q", "+ (2), - (4)");
+    push("n2 {'v': 7}");
+    expect("q", "(2) -> (7)");
+    expect_sequence("q", "7 5 3");
+    push("-x; -n2; -n5; -n3");
+    expect_sequence("q", "1");
+}
+
+static void keys_sort_by_type_and_direction(void **state)
+{
+    push("a:N {'v': 2, 'w': 1}; b:N {'v': 'x'}; c:N {'w': 1}; d:N {'v': 1.5}; e:N {'v': [1]}");
+    expect_answer("MATCH (n) RETURN n.v ORDER BY v", "[1] \"x\" 1.5 2 null");
+    expect_answer("MATCH (n) RETURN n.v ORDER BY n.v DESC", "null 2 1.5 \"x\" [1]");
+    expect_answer("MATCH (n) RETURN n.v ORDER BY n.v NULLS FIRST LIMIT 2", "null [1]");
+    expect_answer("MATCH (n) RETURN n.v ORDER BY n.w, n.v DESC NULLS LAST", "2 null 1.5 \"x\" [1]");
+    expect_answer("MATCH (n) RETURN count(*) AS c, n.w ORDER BY count(*) DESC", "3 2");
+    expect_answer("MATCH (w) RETURN w.w ORDER BY w.v LIMIT 4", "null null null 1");
+    expect_answer("MATCH (n) RETURN n.v LIMIT 0", "");
+}
+
+static void an_order_lasts_until_the_next_grouping(void **state)
+{
+    push_nodes(5);
+    expect_answer("MATCH (n) WITH n ORDER BY -n.v RETURN n.v * 2 LIMIT 2", "8 6");
+    expect_answer("MATCH (n) WITH n ORDER BY n.v DESC RETURN collect(n.v % 3)", "[1,0,2,1,0]");
+    expect_answer("MATCH (n) WITH n ORDER BY n.v DESC RETURN collect(DISTINCT n.v % 3)", "[1,0,2]");
+    expect_answer("MATCH (n) WITH n ORDER BY n.v DESC RETURN DISTINCT n.v % 3", "1 0 2");
+    expect_answer("MATCH (n) WITH n.v * 2 AS d ORDER BY d LIMIT 3 WHERE n.v > 0 RETURN d", "2 4");
+    expect_answer("MATCH (n) WITH -n.v AS n ORDER BY n LIMIT 1 RETURN n", "-4");
+}
+
+static void a_row_that_only_moves_is_an_update(void **state)
+{
+    push_nodes(3);
+    query("q", "MATCH (n:N) RETURN elementId(n) ORDER BY n.v");
+    push("n2 {'v': -1}");
+    expect("q", "(n2) -> (n2)");
+    expect_sequence("q", "\"n2\" \"n0\" \"n1\"");
+}
+
+static void long_keys_that_begin_alike_keep_their_order(void **state)
+{
+    query("q", "MATCH (n:N) RETURN n.i ORDER BY n.v DESC SKIP 1 LIMIT 5");
+    for (int i = 0; i < 7; i++) {
+        push("n%d:N {'v': '%*d', 'i': %d}", i, 1000, i * 3 % 7, i * 3 % 7);
+    }
+    expect_sequence("q", "5 4 3 2 1");
+    const char *token = text_of("%.*s", CHASSIS_VIEW_ARG(page_of("q", "", 2).next));
+    push("-n1"); /* the 3, which the token names */
+    assert_string_equal(sequence_from("q", token), "5 4 2 1 0");
+    push("-n2");
+    expect_sequence("q", "4 2 1 0");
+}
+
+static void a_page_goes_on_behind_a_row_that_has_gone(void **state)
+{
+    push_nodes(5);
+    query("q", "MATCH (n:N) RETURN n.v ORDER BY n.v DESC");
+    const char *token = text_of("%.*s", CHASSIS_VIEW_ARG(page_of("q", "", 2).next));
+    push("-n2");
+    assert_string_equal(sequence_from("q", token), "1 0");
+    uint64_t number = rig_resource(&rig, DRS_KIND_QUERY, "q").number;
+    struct drs_page page;
+    assert_int_equal(drs_read_rows(rig_txn(&rig), number, chassis_view_str("0000000000000001"), 1,
+                                   &rig.arena, &page, NULL),
+                     CHASSIS_INVALID_ARGUMENT);
+}
+
+static uint64_t steps_of(const char *name)
+{
+    uint64_t number = rig_resource(&rig, DRS_KIND_QUERY, name).number;
+    struct drs_query_progress progress;
+    assert_int_equal(drs_read_query(rig_txn(&rig), number, &progress, NULL), 0);
+    return progress.steps;
+}
+
+static void a_change_costs_nothing_for_the_other_rows_of_a_slice(void **state)
+{
+    push_nodes(900);
+    query("q", "MATCH (n:N) RETURN n.v ORDER BY n.v SKIP 300 LIMIT 300");
+    uint64_t before = steps_of("q");
+    push("n0 {'v': 1000}");
+    expect("q", "+ (600), - (300)");
+    assert_in_range(steps_of("q") - before, 1, 60);
+}
+
+static void a_union_has_the_rows_of_all_its_parts(void **state)
+{
+    push("a:A {'v': 1}; b:B {'v': 1}; c:A:B {'v': 2}");
+    query("all", "MATCH (n:A) RETURN n.v, 0 AS z UNION ALL MATCH (n:B) RETURN 0 AS z, n.v");
+    query("set", "MATCH (n:A) RETURN n.v UNION MATCH (n:B) RETURN n.v ORDER BY n.v LIMIT 1");
+    expect_rows("all", "(1, 0), (1, 0), (2, 0), (2, 0)");
+    expect_rows("set", "(1), (2)");
+    push("-a");
+    expect("all", "- (1, 0)");
+    expect("set", "none");
+    push("c {'v': 0}");
+    expect("all", "(2, 0) -> (0, 0), (2, 0) -> (0, 0)");
+    expect_rows("set", "(0)");
+}
+
+static void patterns_stand_in_expressions(void **state)
+{
+    push("a:A {'v': 1}; b:B {'v': 2}; c:B {'v': 3}; r:R a>b");
+    query("lone", "MATCH (n:B) WHERE NOT (n)<--() AND NOT exists((n)-[:R]->()) RETURN n.v");
+    query("list", "MATCH (n:A) RETURN [(n)-->(m) WHERE m.v > 1 | m.v], COUNT { (n)--() }");
+    expect_rows("lone", "(3)");
+    push("s:R a>c");
+    expect("lone", "- (3)");
+    expect("list", "([2], 1) -> ([2,3], 2)");
+    push("b {'v': 0}");
+    expect("list", "([2,3], 2) -> ([3], 2)");
+    expect_answer("MATCH (n:A) WITH n.v AS x, 2 AS y RETURN (x)--(y)", "3");
+}
+
+static void a_path_has_the_nodes_inside_its_chains(void **state)
+{
+    push("a:A {'v': 1}; b:B {'v': 2}; c:B {'v': 3}; r:R a>b; s:R c>b");
+    query("q", "MATCH p = (:A)-[*0..2]-() RETURN length(p), [n IN nodes(p) | n.v]");
+    expect_rows("q", "(0, [1]), (1, [1,2]), (2, [1,2,3])");
+    push("b {'v': 7}");
+    expect("q", "(1, [1,2]) -> (1, [1,7]), (2, [1,2,3]) -> (2, [1,7,3])");
+    expect_answer("MATCH (a:A) OPTIONAL MATCH p = (a)<--() RETURN p", "null");
+    expect_answer("MATCH p = (:A)-->() RETURN p", "[{\"v\":1},{},{\"v\":7}]");
+}
+
+static void a_cluster_with_an_older_node_refuses_them(void **state)
+{
+    static const char *const texts[] = {
+        "MATCH (n) RETURN n.v ORDER BY n.v",
+        "MATCH (n) RETURN n.v LIMIT 1",
+        "MATCH (n) RETURN n.v UNION MATCH (n) RETURN n.v",
+        "MATCH (n) WHERE (n)-->() RETURN n.v",
+        "MATCH (n) RETURN COUNT { (n)-->() }",
+        "MATCH p = (n)-->() RETURN p",
+        "MATCH (n)-[*0..1]->() RETURN n.v",
+        "MATCH (n) WITH n.v AS v WHERE n.w RETURN v",
+        "MATCH (n), (m) RETURN n.v, m.v",
+    };
+    for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+        rig.version = DRS_ENGINE_EXACT;
+        assert_int_equal(rig_query(&rig, "q", texts[i], NULL, 0), CHASSIS_INVALID_ARGUMENT);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_top_list_follows_its_rows),
+        TEST(keys_sort_by_type_and_direction),
+        TEST(an_order_lasts_until_the_next_grouping),
+        TEST(a_row_that_only_moves_is_an_update),
+        TEST(long_keys_that_begin_alike_keep_their_order),
+        TEST(a_page_goes_on_behind_a_row_that_has_gone),
+        TEST(a_change_costs_nothing_for_the_other_rows_of_a_slice),
+        TEST(a_union_has_the_rows_of_all_its_parts),
+        TEST(patterns_stand_in_expressions),
+        TEST(a_path_has_the_nodes_inside_its_chains),
+        SCRIPT_TEST(a_cluster_with_an_older_node_refuses_them),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
