@@ -38,14 +38,14 @@ static int written(struct dctl *d, const char *key, const kv_meta *meta)
                          meta != NULL ? (unsigned long long)meta->revision : 0ULL);
 }
 
-static int set(struct dctl *d, char *key, const char *argument, const uint64_t *expected,
+static int set(struct dctl *d, char *key, const char *argument, bool raw, const uint64_t *expected,
                struct chassis_error *err)
 {
     struct chassis_view text;
     set_request req = CORE__REGISTRY__KEY_VALUE__V1__SET_REQUEST__INIT;
     set_response *res;
     if (dctl_read_input(d, argument, &text, err) != 0 ||
-        dctl_value_parse(d, text, &req.value, err) != 0) {
+        (raw ? dctl_value_of_content : dctl_value_parse)(d, text, &req.value, err) != 0) {
         dctl_fail(d, err);
         return DCTL_USAGE;
     }
@@ -63,7 +63,8 @@ static int set(struct dctl *d, char *key, const char *argument, const uint64_t *
 static int cmd_set(struct dctl *d, int argc, char **argv, struct chassis_error *err)
 {
     uint64_t expected = dctl_number(d, "expect", 0);
-    return set(d, argv[0], argv[1], dctl_flag(d, "expect") ? &expected : NULL, err);
+    return set(d, argv[0], argv[1], dctl_flag(d, "raw"), dctl_flag(d, "expect") ? &expected : NULL,
+               err);
 }
 
 static int cmd_cas(struct dctl *d, int argc, char **argv, struct chassis_error *err)
@@ -72,7 +73,7 @@ static int cmd_cas(struct dctl *d, int argc, char **argv, struct chassis_error *
     if (dctl_parse_number(argv[1], &expected) != 0) {
         return dctl_usage(d, "REVISION is a number, not '%s'", argv[1]);
     }
-    return set(d, argv[0], argv[2], &expected, err);
+    return set(d, argv[0], argv[2], false, &expected, err);
 }
 
 /* Prints only the value: a message as JSON, a text unchanged or escaped for a terminal. */
@@ -210,7 +211,13 @@ static int cmd_list(struct dctl *d, int argc, char **argv, struct chassis_error 
 #define EXPECT \
     {"expect", 0, DCTL_NUMBER, "REVISION", \
      "Only if the record is at this revision; 0 = does not exist.", NULL, false}
-static const struct dctl_option kv_set_options[] = {DCTL_TYPE_OPTIONS, EXPECT, LEASE, {0}};
+static const struct dctl_option kv_set_options[] = {
+    DCTL_TYPE_OPTIONS,
+    EXPECT,
+    LEASE,
+    {"raw", 0, DCTL_FLAG, NULL, "VALUE is what kv get --raw prints: with --type, the encoded message.", NULL, false},
+    {0},
+};
 static const struct dctl_option kv_get_options[] = {
     DCTL_TYPE_OPTIONS,
     DCTL_STALE_OPTION,

@@ -200,6 +200,34 @@ static int parse_json(struct dctl *d, const char *name, struct chassis_view text
     return rc;
 }
 
+int dctl_value_of_content(struct dctl *d, struct chassis_view bytes,
+                          Google__Protobuf__Any **ret_any, struct chassis_error *err)
+{
+    const char *name = dctl_type_name(type_option(d));
+    const ProtobufCMessageDescriptor *type =
+        schema_type_of_any(dctl_types(), chassis_view_str(name));
+    Google__Protobuf__Any *any;
+    ProtobufCMessage *message;
+    int rc = dctl_kind(d, &any, err);
+    if (rc != 0) {
+        return rc;
+    }
+    if (type == &core__registry__key_value__v1__value__descriptor) {
+        rc = parse_plain(d, bytes, any, err);
+    } else if (type == &google__protobuf__bytes_value__descriptor) {
+        pack_bytes(d, bytes, any);
+    } else if (type != NULL &&
+               chassis_message_decode(type, bytes, NULL, &d->arena, &message, err) != 0) {
+        rc = chassis_error_wrap(err, "the value is no encoded '%s'", name);
+    } else {
+        any->value = (ProtobufCBinaryData){bytes.len, (uint8_t *)(uintptr_t)bytes.data};
+    }
+    if (rc == 0) {
+        *ret_any = any;
+    }
+    return rc;
+}
+
 int dctl_value_parse(struct dctl *d, struct chassis_view text, Google__Protobuf__Any **ret_any,
                      struct chassis_error *err)
 {

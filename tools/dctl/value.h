@@ -28,6 +28,9 @@ int dctl_kind(struct dctl *d, Google__Protobuf__Any **ret_kind, struct chassis_e
 /* A value of that kind: text for the plain Value, anything with --bytes, else JSON of the message. */
 int dctl_value_parse(struct dctl *d, struct chassis_view text, Google__Protobuf__Any **ret_any,
                      struct chassis_error *err);
+/* The reverse of dctl_any_content. A message keeps its bytes, and its type need not be known. */
+int dctl_value_of_content(struct dctl *d, struct chassis_view bytes,
+                          Google__Protobuf__Any **ret_any, struct chassis_error *err);
 /* Add to `parent` under `key`: text of a plain Value, the tree of a known message, else
  * {"@type", "value"} with base64. */
 void dctl_add_any(struct dctl *d, struct dctl_node *parent, const char *key,

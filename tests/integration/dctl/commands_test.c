@@ -97,6 +97,16 @@ static void a_value_comes_back_byte_for_byte(void **state)
     assert_string_equal(ran.out, "R0lG/w==\n");
 }
 
+static void a_raw_value_is_stored_as_get_has_printed_it(void **state)
+{
+    RUN_OK("kv", "set", "k", "{\"data\":\"x\"}", "--raw", "--type", FAKE_TEXT_KIND);
+    assert_contains(fake_last(blueprint, "Set", "value.data"), "data");
+    RUN_OK("kv", "set", "k", "GIF\xff", "--raw", "--type", "google.protobuf.BytesValue");
+    assert_string_equal(fake_last(blueprint, "Set", "value"), BYTES("R0lG/w=="));
+    RUN("kv", "set", "k", "\xff", "--raw", "--type", "google.protobuf.Duration");
+    assert_exit(DCTL_USAGE, "no encoded 'google.protobuf.Duration'");
+}
+
 static void what_others_wrote_gives_no_orders_to_a_terminal(void **state)
 {
     fake_blueprint_put(blueprint, "rude", "\\u001b[2Jgone");
@@ -341,6 +351,7 @@ int main(void)
         TEST(set_reads_files),
         TEST(a_value_that_is_no_text_is_refused_unless_bytes_are_meant),
         TEST(a_value_comes_back_byte_for_byte),
+        TEST(a_raw_value_is_stored_as_get_has_printed_it),
         TEST(what_others_wrote_gives_no_orders_to_a_terminal),
         TEST(a_number_below_zero_is_a_value),
         TEST(an_endpoint_may_be_written_as_a_url),
