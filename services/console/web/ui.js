@@ -233,7 +233,7 @@ export function command(text) {
 
 /** @param {string} text */
 export function sameWithDctl(text) {
-  return h("div.same", {}, h("span.note", {}, "The same with dctl"), command(text));
+  return text !== "" && h("div.same", {}, h("span.note", {}, "The same with dctl"), command(text));
 }
 
 /**
@@ -241,7 +241,7 @@ export function sameWithDctl(text) {
  * @property {string} title of the dialog: "Delete route shop"
  * @property {string} verb on the button that does it
  * @property {() => Child} [body] what will happen, and fields
- * @property {string | (() => string)} command the same with dctl
+ * @property {string | (() => string)} command the same with dctl; "" while none would do the same
  * @property {string} [name] has to be typed first; for actions that delete
  * @property {() => Promise<string>} run returns the sentence that reports success. What it throws is shown in the dialog.
  */

@@ -113,11 +113,15 @@ flow("undo keeps the fields that no running service describes, and an edit that 
   const page = await open(record("typed", kind));
   await shows(page, "pre", /"input": "two"/);
   await press(page, "Undo");
+  const undo = await until("the command", () => shownCommand(page));
   await press(page, "Restore");
   await row(page, "History", "version 3");
+  await shell(undo.replace(/kv set typed (.*) --expect \d+/, "kv set 'typed copy' $1"));
+  assert.equal(await dctl("kv", "get", "typed copy", "--raw", "--type", kind), atob(older));
   await press(page, "Edit");
   const refusal = /^This record cannot be edited here: field 15 of 'examples.echo.v1.SpeakRequest'/;
   await shows(page, "dialog [role=status]", refusal);
+  await shows(page, "dialog .same", []);
   await fill(page, "Value", '{"input": "three"}');
   await press(page, "Save");
   await shows(page, "dialog [role=alert]", refusal);
@@ -130,6 +134,7 @@ flow("undo keeps the fields that no running service describes, and an edit that 
   await row(page, "History", "version 4");
   await press(page, "Edit");
   await fill(page, "Value", '{"input": "three"}');
+  await shows(page, "dialog .same code", /^dctl kv set typed .*three/);
   await press(page, "Save");
   await row(page, "History", "version 5");
   await shows(page, "main pre", /"input": "three"/);

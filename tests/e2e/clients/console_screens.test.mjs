@@ -411,6 +411,38 @@ flow("14: with one clock 5 s ahead the spans are in order, and the page names th
   assert.ok(server.left < record.right && record.left < server.right, "and its log record in it");
 });
 
+// In the page: the clock stands still, and the overview has 256 processes. The list's calls are counted.
+function withManyProcesses() {
+  const { fetch: real, setTimeout: later } = window;
+  Object.assign(window, { asked: [], now: 0, timers: [] });
+  performance.now = () => window.now;
+  window.setTimeout = (run, ms) => ms === 500 ? -window.timers.push(run) : later(run, ms);
+  const cancel = window.clearTimeout;
+  window.clearTimeout = (id) => id < 0 ? window.timers[-id - 1] = () => {} : cancel(id);
+  window.fetch = async (url, options) => {
+    if (String(url).endsWith("/Overview")) return Response.json({ services: [{ name: "many", instances: 256, healthy: 256 }] });
+    if (String(url).endsWith("/Traces")) window.asked.push(JSON.parse(options.body).spans.method ?? "");
+    return real(url, options);
+  };
+}
+
+flow("traces: many processes are asked rarely, and not for each key that is typed", async (open) => {
+  const page = await open("#/traces", { prepare: withManyProcesses });
+  const askedAfter = (ms) => page.evaluate(async (now) => {
+    await (await import("./platform.js")).platform.refresh();
+    window.now = now;
+    window.timers.splice(0).forEach((run) => run());
+    await (await import("./ui.js")).page.view.refresh();
+    return window.asked;
+  }, ms);
+  await shows(page, "h1", ["Traces"]);
+  assert.deepEqual(await askedAfter(60000), [""]);
+  assert.deepEqual(await askedAfter(64000), ["", ""]);
+  await fill(page, "Name contains", "S");
+  await page.keyboard.type("peak");
+  assert.deepEqual(await askedAfter(64000), ["", "", "Speak"]);
+});
+
 flow("traces: deep chains and circles of parents are arranged, and a clock that is behind is corrected", async (open) => {
   const page = await open("#/traces/none");
   await shows(page, "[role=alert]", ["A trace id has 32 hexadecimal digits."]);

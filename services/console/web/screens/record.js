@@ -98,12 +98,16 @@ function edit(subject) {
   const crlf = typed.includes("\r\n") && !/(?<!\r)\n/.test(typed);
   const text = () => crlf ? typed.replace(/\r?\n/g, "\r\n") : typed;
   let warning = "";
-  const early = checkWhole(subject, base).catch((error) => warning = reason(error)).then(redraw);
+  /** @type {Version | undefined} the last one that has passed the check */
+  let whole;
+  const check = (/** @type {Version} */ version) =>
+    checkWhole(subject, version).then(() => (whole = version, warning = ""), (error) => warning = reason(error)).then(redraw);
+  let early = check(base);
   return {
     title: `Edit ${key}`, verb: "Save",
     body: () => [warning && notice("warn", warning), editor(kind, typed, (value) => typed = value),
-      newer(subject, base, () => base = subject.newest()), text() !== base.text && difference(base.text, text())],
-    command: () => setCommand(kind, key, text(), expected(base)),
+      newer(subject, base, () => early = check(base = subject.newest())), text() !== base.text && difference(base.text, text())],
+    command: () => whole === base || !kindOptions(kind).type ? setCommand(kind, key, text(), expected(base)) : "",
     async run() {
       const [from, value] = [base, valueOf(kind, text())];
       await early;
@@ -139,8 +143,8 @@ function restore(subject, older) {
   return {
     title: `Set ${key} to ${nameOf(older)} again`, verb: "Restore",
     body: () => [h("p", {}, "The older value is stored as a new version."), difference(base.text, older.text), newer(subject, base)],
-    command: options.type ? setCommand(kind, key, JSON.stringify(JSON.parse(older.text)), expected(base))
-      : `${dctl("kv get", [key], { ...options, at: older.meta.revision, raw: true })} | ${dctl("kv set", [key, "-"], { ...options, expect: expected(base) })}`,
+    command: `${dctl("kv get", [key], { ...options, at: older.meta.revision, raw: true })} | ` +
+      dctl("kv set", [key, "-"], { ...options, raw: Boolean(options.type), expect: expected(base) }),
     run: async () => write("Set", key, await storedValue(subject, older), expected(base)).then(() => `${key} has the value of ${nameOf(older)} again.`),
   };
 }

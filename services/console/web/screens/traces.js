@@ -12,6 +12,9 @@ import { shortName, Waterfall } from "./waterfall.js";
 
 const LISTED = 100;
 const SPANS_ASKED = 300;
+const EVERY_MS = 3000;
+const MS_PER_PROCESS = 250; // each load asks every process, so many of them are asked less often
+const TYPING_MS = 500;
 /** @type {[string, string][]} milliseconds */
 const LENGTHS = [["", "any time"], ["10", "10 ms"], ["100", "100 ms"], ["1000", "1 s"], ["10000", "10 s"]];
 
@@ -23,6 +26,12 @@ function silentNotice(parts) {
   const silent = parts.filter((part) => part.error);
   return silent.length > 0 && notice("warn", h("strong", {}, `${plural(silent.length, "process", "processes")} did not answer, so spans may be missing.`),
     silent.slice(0, 5).map((part) => `\n${nameOf(part)}: ${clip(part.error ?? "", 300)}`));
+}
+
+/** @param {string} [service] empty = all @returns {number} */
+function periodMs(service) {
+  const processes = services().filter(({ name }) => !service || name === service).reduce((n, { instances = 0 }) => n + instances, 0);
+  return Math.max(EVERY_MS, processes * MS_PER_PROCESS);
 }
 
 /** @param {View} view */
@@ -55,14 +64,26 @@ function traceTable(traces) {
 function openList(view) {
   let following = true;
   let asked = "";
-  /** @type {Awaited<ReturnType<typeof loadList>> | undefined} */
+  let askedAt = 0;
+  /** @type {ReturnType<typeof loadList> | undefined} kept also if it has failed, so that a failure causes no more calls */
   let last;
-  const poll = view.poll(async () => {
-    const wanted = view.with({});
-    if (!last || following || asked !== wanted) last = await loadList(view);
-    asked = wanted;
+  let failed = false;
+  const poll = view.poll(() => {
+    const due = (following || failed) && performance.now() - askedAt >= periodMs(view.query.service);
+    if (!last || due || asked !== view.with({})) {
+      [asked, askedAt, failed] = [view.with({}), performance.now(), false];
+      last = loadList(view);
+      last.catch(() => failed = true);
+    }
     return last;
-  }, 3000);
+  }, EVERY_MS);
+  let wanted = view.query.name ?? "";
+  let typing = 0;
+  function filter(/** @type {string} */ text) {
+    wanted = text;
+    clearTimeout(typing);
+    typing = window.setTimeout(() => view.set({ name: text }), TYPING_MS);
+  }
   let typed = "";
   function go(/** @type {string} */ text) {
     typed = text;
@@ -75,13 +96,14 @@ function openList(view) {
     return [
       heading("Traces", { note: "What one request has caused, in all services.",
         actions: input("Go to", typed, go, { placeholder: "trace id or traceparent", size: 32, "aria-invalid": typed !== "" }) }),
-      section("Recent traces", { actions: checkbox("Keep up to date", following, (on) => following = on) },
+      section("Recent traces", { note: following && periodMs(service) > EVERY_MS && `loaded about every ${Math.round(periodMs(service) / 1000)} s`,
+        actions: checkbox("Keep up to date", following, (on) => following = on) },
         h("div.bar", {},
           choices("Which traces", show, [["", "Newest"], ["slow", "Slow or failed"], ["failed", "Failed"]], (value) => view.set({ show: value })),
           select("Service", service, [["", "all"], ...names.map((one) => /** @type {[string, string]} */ ([one, clip(one, 40)]))],
             (value) => view.set({ service: value })),
           select("At least", least, LENGTHS, (value) => view.set({ least: value })),
-          input("Name contains", name, (value) => view.set({ name: value }), { type: "search", class: "wide" })),
+          input("Name contains", wanted, filter, { type: "search", class: "wide" })),
         loaded(poll, ({ parts, traces }) => [silentNotice(parts), traceTable(traces)])),
       sameWithDctl(dctl("trace", [], { all: !show, failed: show === "failed", service, "at-least": least && `${least}ms`, method: name })),
     ];
