@@ -247,6 +247,11 @@ bool access_is_change_stream(const struct access_rules *rules, struct chassis_vi
     return is;
 }
 
+bool access_is_change_type(struct chassis_view type)
+{
+    return STARTS(type, "draft.blueprint.") || chassis_view_is(type, "draft.drasi.dead");
+}
+
 /* ---- words ---- */
 
 struct chassis_view access_name_of(const struct access_caller *caller, enum access_right right)

@@ -131,6 +131,8 @@ const struct access_token *access_token_by_hash(const struct access_rules *rules
                                                 const uint8_t hash[ACCESS_HASH_LEN]);
 /* Whether a stream has Blueprint's changes, or by its name is one for their dead letters. */
 bool access_is_change_stream(const struct access_rules *rules, struct chassis_view stream);
+/* Whether events of this type are published to those streams. A dead letter keeps the type. */
+bool access_is_change_type(struct chassis_view type);
 
 /* What it takes to see all that those changes show. */
 enum { ACCESS_CHANGE_NEEDS = 3 };

@@ -95,18 +95,44 @@ void access_guard_change_streams(struct chassis_server *server, struct chassis_b
     pthread_mutex_unlock(&g->lock);
 }
 
-bool access_guard_is_change_stream(struct chassis_server *server, struct chassis_view stream)
+void access_guard_set_origins(struct chassis_server *server, access_has_changes_fn *has_changes,
+                              void *data)
+{
+    server->guard->has_changes = has_changes;
+    server->guard->has_changes_data = data;
+}
+
+static int not_known(struct chassis_error *err)
+{
+    return chassis_error_set(err, CHASSIS_UNAVAILABLE,
+                             "this process has not read the access rules yet: try again");
+}
+
+static bool has_changes(const struct rpc_guard *g, struct chassis_view stream)
+{
+    return access_is_change_stream(g->rules, stream) ||
+           (g->has_changes != NULL && g->has_changes(g->has_changes_data, g->rules, stream));
+}
+
+int access_guard_has_changes(struct chassis_server *server, struct chassis_view stream,
+                             struct chassis_error *err)
 {
     struct rpc_guard *g = server->guard;
     pthread_mutex_lock(&g->lock);
-    bool is = g->rules != NULL && access_is_change_stream(g->rules, stream);
+    int rc = g->rules != NULL ? has_changes(g, stream) : not_known(err);
     pthread_mutex_unlock(&g->lock);
-    return is;
+    return rc;
 }
 
 /* ---- denials ---- */
 
-static void note_denial(struct rpc_guard *g, const struct access_caller *caller,
+void access_guard_prove_denials(struct chassis_server *server)
+{
+    server->guard->proves_denials = true;
+}
+
+/* `token` proves `name`; it may be empty. */
+static void note_denial(struct rpc_guard *g, struct chassis_view name, struct chassis_view token,
                         const struct access_need *need)
 {
     struct chassis_buf pattern = {0}, denial = {0};
@@ -115,11 +141,13 @@ static void note_denial(struct rpc_guard *g, const struct access_caller *caller,
         return;
     }
     access_pattern_of(need, &pattern);
-    struct chassis_view name = access_name_of(caller, need->right);
     wire_append_bytes(&denial, 1, name);
     wire_append_varint(&denial, 2, need->right);
     wire_append_bytes(&denial, 3, chassis_buf_view(&pattern));
     wire_append_bytes(&denial, 4, need->type);
+    if (token.len != 0) {
+        wire_append_bytes(&denial, 8, token);
+    }
     uint64_t hash = chassis_fnv1a(denial.data, denial.len);
     int64_t now_s = time(NULL);
     size_t slot = hash % GUARD_SEEN;
@@ -135,6 +163,22 @@ static void note_denial(struct rpc_guard *g, const struct access_caller *caller,
     chassis_buf_fini(&denial);
 }
 
+/* Only tokens that Blueprint has made are sent to it. They can be read during the admission alone. */
+static void note_denial_of(struct chassis_call *call, const struct access_need *need)
+{
+    struct rpc_guard *g = call->server->guard;
+    const struct guard_call *gc = call->guard;
+    bool proves = g->proves_denials && need->right == ACCESS_CALL_SERVICES && !gc->admitted &&
+                  gc->caller.n != 0;
+    if (proves && gc->has_hash) {
+        note_denial(g, gc->caller.names[0], rpc_bearer_of(call), need);
+    } else if (proves && call->service != NULL) {
+        note_denial(g, gc->caller.names[gc->caller.n - 1], rpc_bearer_of(call), need);
+    } else {
+        note_denial(g, access_name_of(&gc->caller, need->right), chassis_view(NULL, 0), need);
+    }
+}
+
 void access_guard_take_denials(struct chassis_server *server, struct chassis_buf *out)
 {
     struct rpc_guard *g = server->guard;
@@ -148,12 +192,6 @@ void access_guard_take_denials(struct chassis_server *server, struct chassis_buf
 }
 
 /* ---- deciding; under the lock ---- */
-
-static int not_known(struct chassis_error *err)
-{
-    return chassis_error_set(err, CHASSIS_UNAVAILABLE,
-                             "this process has not read the access rules yet: try again");
-}
 
 /* Without the rules the caller would get so far, and they are not enforced. */
 static bool is_lenient(const struct chassis_call *call)
@@ -171,7 +209,7 @@ static int decide_one(struct chassis_call *call, const struct access_need *need,
         return 0;
     }
     if (on && note && (gc->failure == 0 || gc->caller.n != 0)) {
-        note_denial(g, &gc->caller, need);
+        note_denial_of(call, need);
     }
     if (is_lenient(call)) {
         return 0;
@@ -195,7 +233,7 @@ int guard_decide(struct chassis_call *call, const struct access_need *need, bool
     }
     int rc = decide_one(call, need, note, err);
     if (need->right == ACCESS_CONSUME_STREAMS && need->others == 0 &&
-        access_is_change_stream(rules, need->name)) {
+        has_changes(call->server->guard, need->name)) {
         for (size_t i = 0; i < ACCESS_CHANGE_NEEDS && rc == 0; i++) {
             rc = decide_one(call, &access_change_needs[i], note, err);
         }
@@ -323,9 +361,10 @@ int rpc_guard_admit(struct chassis_call *call, struct chassis_error *err)
     if (gc == NULL) {
         return CHASSIS_RESOURCE_EXHAUSTED;
     }
-    gc->admitted = true;
     guard_keep(call, NULL);
-    return unlock(call, guard_admit(call, err));
+    int rc = guard_admit(call, err);
+    gc->admitted = true;
+    return unlock(call, rc);
 }
 
 static int check(struct chassis_call *call, const struct access_need *need, bool remember,
@@ -445,7 +484,7 @@ bool access_guard_shows_anyone(struct chassis_server *server, const struct acces
     pthread_mutex_lock(&g->lock);
     bool allowed = g->rules != NULL && access_allows(g->rules, &anyone, need);
     if (!allowed) {
-        note_denial(g, &anyone, need);
+        note_denial(g, chassis_view_str(ACCESS_ANYONE), chassis_view(NULL, 0), need);
     }
     allowed = allowed || guard_mode(server) != ACCESS_ON;
     pthread_mutex_unlock(&g->lock);

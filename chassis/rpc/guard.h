@@ -77,12 +77,25 @@ enum access_mode access_guard_mode(const struct chassis_server *server);
 bool access_guard_shows_anyone(struct chassis_server *server, const struct access_need *need);
 /* The names of Blueprint's change streams, each followed by a NUL. */
 void access_guard_change_streams(struct chassis_server *server, struct chassis_buf *out);
-/* access_is_change_stream by the present rules. */
-bool access_guard_is_change_stream(struct chassis_server *server, struct chassis_view stream);
+/* Before the server starts. `has_changes` knows the streams that have dead letters of Blueprint's
+ * changes although their names do not show it. It runs under the guard's lock, on the loop or where
+ * the right `consume` is checked. */
+typedef bool access_has_changes_fn(void *data, const struct access_rules *rules,
+                                   struct chassis_view stream);
+void access_guard_set_origins(struct chassis_server *server, access_has_changes_fn *has_changes,
+                              void *data);
+/* While the rules are not off. 1: consuming the stream needs the rights on Blueprint's changes. 0: it
+ * does not. CHASSIS_UNAVAILABLE: the rules are not known. */
+int access_guard_has_changes(struct chassis_server *server, struct chassis_view stream,
+                             struct chassis_error *err);
 
 enum { ACCESS_TICK_MS = 500, ACCESS_REPORT_MAX = 64 };
 /* While the rules are not off, every ACCESS_TICK_MS: ends streams whose token has expired. */
 void access_guard_tick(struct chassis_server *server);
+/* From now on the denial of a call to this service has the caller's token, as a proof. */
+void access_guard_prove_denials(struct chassis_server *server);
+/* Whether this is the token of the caller `name`, which begins with "token:" or "service:". */
+bool access_guard_is_token_of(struct chassis_server *server, const char *token, const char *name);
 /* Appends new denials as a draft.access.v1.ReportDenialsRequest. Nothing if there are none. */
 void access_guard_take_denials(struct chassis_server *server, struct chassis_buf *out);
 

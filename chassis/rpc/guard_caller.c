@@ -206,6 +206,32 @@ void guard_renew(const struct rpc_guard *g, struct guard_call *gc, uint64_t now_
     }
 }
 
+static bool is_named(const char *name, const char *kind, struct chassis_view rest)
+{
+    return strncmp(name, kind, strlen(kind)) == 0 && chassis_view_is(rest, name + strlen(kind));
+}
+
+bool access_guard_is_token_of(struct chassis_server *server, const char *token, const char *name)
+{
+    const struct chassis_server_options *o = &server->options;
+    struct rpc_guard *g = server->guard;
+    struct chassis_auth_claims claims = {0};
+    uint8_t hash[ACCESS_HASH_LEN];
+    if (strncmp(token, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) != 0) {
+        struct chassis_error ignored = {0};
+        return token[0] != '\0' && o->verify_token != NULL &&
+               o->verify_token(o->verify_token_data, token, &claims, &ignored) == 0 &&
+               is_named(name, "service:", chassis_view_str(claims.name));
+    }
+    chassis_auth_sha256(chassis_view_str(token), hash);
+    pthread_mutex_lock(&g->lock);
+    const struct access_token *known =
+        g->rules != NULL ? access_token_by_hash(g->rules, hash) : NULL;
+    bool is = known != NULL && is_named(name, "token:", known->name);
+    pthread_mutex_unlock(&g->lock);
+    return is;
+}
+
 struct access_caller access_caller_of(struct chassis_call *call)
 {
     struct guard_call *gc = guard_call_of(call);

@@ -15,6 +15,9 @@ struct rpc_guard {
     const char *name, *issuer, *groups;
     const char *const *paths;
     unsigned rights;
+    access_has_changes_fn *has_changes; /* may be NULL */
+    void *has_changes_data;
+    bool proves_denials;
     pthread_mutex_t lock;       /* guards what follows, and changes of the server's `access_mode` */
     struct access_rules *rules; /* NULL: not known */
     uint64_t expiry_s;          /* the earliest among the tokens of open streams; 0 = none */

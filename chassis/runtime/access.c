@@ -351,6 +351,7 @@ int stage_rules(struct chassis *c, struct chassis_error *err)
         chassis_runtime_add_metadata(c, ACCESS_METADATA, ACCESS_ANYONE);
     }
     if (!c->in_memory && c->verify_token == NULL) {
+        access_guard_prove_denials(c->server);
         chassis_os_call(chassis_loop(c), load, c->access);
     }
     return 0;

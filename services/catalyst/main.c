@@ -130,15 +130,10 @@ static int init_engines(struct chassis *c, struct chassis_error *err)
     return cat_engines_init(&node.engines, &options, err);
 }
 
-static bool has_rules(void *c)
-{
-    return access_guard_mode(chassis_runtime_server(c)) == ACCESS_ON;
-}
-
 static int start(struct chassis *c, void *data, struct chassis_error *err)
 {
     struct cat_term *t = &node.term;
-    cat_access_start(chassis_runtime_server(c));
+    cat_access_start(chassis_runtime_server(c), &node.service);
     node.service.loop = chassis_loop(c);
     node.service.streams = chassis_runtime_streams(c);
     t->chassis = c;
@@ -156,7 +151,7 @@ static int start(struct chassis *c, void *data, struct chassis_error *err)
     t->push_options.log = chassis_log_module("catalyst.push");
     t->push_options.secret = secret;
     t->push_options.secret_data = c;
-    t->push_options.has_rules = has_rules;
+    t->push_options.has_rules = cat_has_rules;
     t->push_options.ca = chassis_runtime_settings(c)->tls_ca;
     int rc = cat_push_check_origin(t->push_options.origin, err);
     rc = rc == 0 ? init_engines(c, err) : rc;

@@ -1,6 +1,7 @@
 #include "catalyst/term.h"
 
 #include "catalyst/broker/standby.h"
+#include "catalyst/rpc/access.h"
 #include "catalyst/rpc/relay.h"
 #include "catalyst/rpc/tunnel.h"
 #include "runtime/runtime.h"
@@ -89,7 +90,9 @@ static void begin_groups(struct cat_term *t)
                                                .log = chassis_log_module("catalyst.groups"),
                                                .filter = cat_group_filter_of,
                                                .push = cat_push_group,
-                                               .push_data = t->push};
+                                               .push_data = t->push,
+                                               .check_dead_letters = cat_check_dead_letters,
+                                               .check_data = chassis_runtime_server(t->chassis)};
     s->groups = cat_groups_new(&options);
 }
 

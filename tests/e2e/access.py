@@ -203,6 +203,9 @@ def each_right_holds_for_its_names_until_it_is_revoked(running):
               and codes == ["OK", "PERMISSION_DENIED"] and use("orders") == without,
               f"{verb} {resource}: without, with, beside and after it: {without[0]}, {codes}")
 
+    wait_for("the denial that a service reports", lambda:
+             any((d["caller"], d["service"]) == ("token:ann", "orders2")
+                 for d in p.ask("ListDenials")["denials"]))
     streams_end(p, ann, operator)
     no_right_gives_another(p, operator)
 
@@ -311,11 +314,15 @@ def no_way_leads_to_a_record_that_may_not_be_read(running):
     b, cat, fuse = p.blueprint, p.catalyst, p.fuse
     operator = running.add(Caller())
     operator.headers = []
+    wait_for("the stream of changes", lambda:
+             operator.call(cat, f"{STREAMS}/Get", {"name": "blueprint"})[0] == "OK")
+    only = [{"exact": {"values": {"subject": "private/k"}}}]
+    for group, dead in (("g", ""), ("h", "elsewhere")):
+        operator.call(cat, f"{GROUPS}/Create", {"config": {"stream": "blueprint", "name": group,
+                                                           "filters": only, "deadLetterStream": dead}})
     p.enable()
     eve = p.caller("eve", "READ_RECORDS open/*", "CONSUME_STREAMS *", "FIND_SERVICES open",
                    "READ_ROUTES open")
-    wait_for("the stream of changes", lambda:
-             operator.call(cat, f"{STREAMS}/Get", {"name": "blueprint"})[0] == "OK")
     everything = eve.open(cat, f"{ACTORS}.Consumer/Consume", template())
     services, routes = eve.open(b, f"{SD}/Watch", {}).until(), eve.open(fuse, f"{ROUTING}/Watch", {}).until()
     wait_for("the consumer", lambda:
@@ -326,11 +333,9 @@ def no_way_leads_to_a_record_that_may_not_be_read(running):
     for name in ("private", "open"):
         operator.call(b, f"{KV}/Set", record(f"{name}/k", f"{name} value"))
         operator.call(fuse, f"{NETWORKING}/AddRoute", route(name, name, targets=[{"service": name}]))
-    only = [{"exact": {"values": {"subject": "private/k"}}}]
-    for group, dead in (("g", ""), ("h", "elsewhere")):
+    for group in ("g", "h"):
         asked = {"stream": "blueprint", "group": group}
-        config = {"start": {"earliest": True}, "filters": only, "deadLetterStream": dead}
-        pulled = operator.call(cat, f"{GROUPS}/Pull", {**asked, "waitMs": 30000, "create": config})[1]
+        pulled = operator.call(cat, f"{GROUPS}/Pull", {**asked, "waitMs": 30000})[1]
         token = re.search(rb"\d+-\d+-[0-9a-f]{16}", pulled).group().decode()
         operator.call(cat, f"{GROUPS}/Answer", {**asked, "answers": [{"token": token, "kind": "TERM"}]})
         wait_for("the dead letter", lambda asked=asked:

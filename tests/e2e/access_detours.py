@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Access rules: a caller gains nothing through the platform's own rights, or through a role that it had."""
 import json
+from pathlib import Path
 
 import lib  # noqa: F401
 from consumers import Webhook
@@ -51,15 +52,27 @@ def a_route_leads_only_to_what_may_be_found(p, operator, orders):
 
 
 def a_service_reports_only_calls_to_itself(p, orders):
-    def report(right, pattern):
-        denial = {"caller": "cert:x", "right": right, "pattern": pattern, "service": "fuse"}
+    def report(right, pattern, caller="cert:x", token=""):
+        denial = {"caller": caller, "right": right, "pattern": pattern, "service": "fuse", "token": token}
         return orders.http(p.blueprint, f"/{REPORT}", json.dumps({"denials": [denial]}).encode(),
                            headers={"content-type": "application/json"})[0]
+
+    def kept():
+        return sorted((d["caller"], d["service"]) for d in p.ask("ListDenials").get("denials", [])
+                      if d["right"] == "CALL_SERVICES")
     codes = [report(*denial) for denial in (("WRITE_RECORDS", "orders"), ("CALL_SERVICES", "billing"),
-                                            ("CALL_SERVICES", "*"), ("CALL_SERVICES", "orders"))]
-    check(codes == [403, 403, 403, 200], f"a service cannot make up other denials: {codes}")
-    kept = [(d["pattern"], d["service"]) for d in p.ask("ListDenials")["denials"] if d["caller"] == "cert:x"]
-    check(kept == [("orders", "orders")], f"its own has its name: {kept}")
+                                            ("CALL_SERVICES", "*"))]
+    check(codes == [403, 403, 403], f"a service cannot make up other denials: {codes}")
+    met, own = p.ask("CreateToken", {"name": "met"})["token"], dict(orders.headers)["authorization"][7:]
+    codes = {report("CALL_SERVICES", "orders", caller, token)
+             for caller in ("anyone", "cert:met", "user:met", "token:eve", "service:met", "service:fuse")
+             for token in ("", "x", met, own)}
+    check(codes == {200} and not kept(), f"nor callers whose token it does not have: {kept()}")
+    report("CALL_SERVICES", "orders", "token:met", met)
+    report("CALL_SERVICES", "orders", "service:orders", own)
+    check(kept() == [("service:orders", "orders"), ("token:met", "orders")], f"others are kept: {kept()}")
+    stored = b"".join(path.read_bytes() for path in Path(p.blueprint.data).rglob("*") if path.is_file())
+    check(b"token:met" in stored and met.encode() not in stored, "the caller's token is not stored")
     p.caller("tom").call(p.catalyst, f"{EVENTS}/Publish", batch("default", "refused"))
     wait_for("Catalyst's denial", lambda: any(d["caller"] == "token:tom" and d["service"] == "catalyst"
                                               for d in p.ask("ListDenials")["denials"]))

@@ -254,20 +254,27 @@ static void rpc_clear_denials(struct chassis_call *call, const AC(ClearDenialsRe
     }
 }
 
+/* The state of ReportDenials. */
+struct reporting {
+    bool proved[ACCESS_REPORT_MAX]; /* the denial has the token of its caller */
+};
+
 /* Operators grant what the denials name. So a service that checks only who may call it must not
- * report anything else. */
-static int check_reporter(struct chassis_call *call, struct chassis_txn *txn,
+ * report anything else, nor callers that it has not met. */
+static int check_reporter(struct chassis_call *call, struct chassis_txn *txn, bool *ret_trusted,
                           struct chassis_error *err)
 {
     const AC(ReportDenialsRequest) *req = chassis_call_request(call);
     const struct chassis_peer *peer = chassis_call_peer(call);
     struct bp_sd_process p;
     if (peer->access >= CHASSIS_ACCESS_OPERATOR) {
+        *ret_trusted = true;
         return 0;
     }
     int r =
         bp_sd_get(txn, chassis_view_str(peer->process), chassis_call_answer_arena(call), &p, err);
-    for (size_t i = 0; r == 0 && !bp_sd_is_of_platform(&p.details) && i < req->n_denials; i++) {
+    *ret_trusted = r == 0 && bp_sd_is_of_platform(&p.details);
+    for (size_t i = 0; r == 0 && !*ret_trusted && i < req->n_denials; i++) {
         const AC(Denial) *d = req->denials[i];
         if ((enum access_right)d->right != ACCESS_CALL_SERVICES || d->type[0] != '\0' ||
             !chassis_view_is(p.name, d->pattern) || strchr(d->pattern, '*') != NULL) {
@@ -279,16 +286,35 @@ static int check_reporter(struct chassis_call *call, struct chassis_txn *txn,
     return r;
 }
 
+/* The denials that are believed, without their tokens. */
+static void encode_report(struct chassis_call *call, bool trusted, struct chassis_buf *out)
+{
+    const AC(ReportDenialsRequest) *req = chassis_call_request(call);
+    const struct reporting *state = chassis_call_state(call);
+    for (size_t i = 0; i < req->n_denials; i++) {
+        AC(ReportDenialsRequest) report = AC_INIT(REPORT_DENIALS_REQUEST);
+        AC(Denial) denial = AC_INIT(DENIAL), *one = &denial;
+        denial.caller = req->denials[i]->caller;
+        denial.right = req->denials[i]->right;
+        denial.pattern = req->denials[i]->pattern;
+        denial.type = req->denials[i]->type;
+        report.denials = &one;
+        report.n_denials = trusted || state->proved[i];
+        draft__access__v1__report_denials_request__encode(&report, out);
+    }
+}
+
 /* A report that adds nothing stays out of the log. */
 static int run_report(struct chassis_call *call, struct chassis_txn *txn, struct chassis_error *err)
 {
     struct chassis_buf report = {0};
     struct bp_denial_keys keys = {0};
     struct access_rules *rules = NULL;
-    draft__access__v1__report_denials_request__encode(chassis_call_request(call), &report);
+    bool trusted;
+    int r = check_reporter(call, txn, &trusted, err);
+    encode_report(call, trusted, &report);
     const struct bp_access_denials command = {bp_kv_actor(call),
                                               .report = chassis_buf_view(&report)};
-    int r = check_reporter(call, txn, err);
     r = r == 0 ? bp_access_read_rules(txn, &rules, err) : r;
     r = r == 0 ? bp_denial_keys_read(txn, &keys, err) : r;
     if (r == 0 && bp_denials_have_news(&keys, rules, command.report)) {
@@ -314,6 +340,11 @@ static void rpc_report_denials(struct chassis_call *call, const AC(ReportDenials
         chassis_call_fail(call, CHASSIS_INVALID_ARGUMENT, "%zu denials, the limit is %d",
                           req->n_denials, ACCESS_REPORT_MAX);
     } else {
+        struct reporting *state = chassis_call_state(call);
+        for (size_t i = 0; i < req->n_denials; i++) {
+            const AC(Denial) *d = req->denials[i];
+            state->proved[i] = access_guard_is_token_of(server_of(call), d->token, d->caller);
+        }
         replica_read(call, false, run_report);
     }
 }
@@ -332,7 +363,10 @@ static const struct access_service_handlers handlers = {
 
 static const struct chassis_method_options options[] = {
     {.method = "GetMode", .access = CHASSIS_ACCESS_PUBLIC, .rare = true},
-    {.method = "ReportDenials", .access = CHASSIS_ACCESS_PUBLIC, .rare = true},
+    {.method = "ReportDenials",
+     .access = CHASSIS_ACCESS_PUBLIC,
+     .rare = true,
+     .state_bytes = sizeof(struct reporting)},
     {.method = "*",
      .access = CHASSIS_ACCESS_OPERATOR,
      .rare = true,

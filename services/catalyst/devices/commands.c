@@ -1,5 +1,6 @@
 /* Commands. Catalyst itself is the member of each device's consumer group, also while the device sleeps.
  * So a call that does not wait finds its commands, and a long sleep uses up no deliveries. */
+#include "access/rules.h"
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "catalyst/devices/internal.h"
@@ -12,6 +13,7 @@ struct command {
     struct cat_device_command is;
     int64_t expiry_ns;
     bool fits, sent;
+    bool is_change; /* a dead letter of one of Blueprint's changes */
 };
 
 static struct command *find(struct cat_device *d, uint64_t sequence)
@@ -43,6 +45,14 @@ static void settle(struct cat_device *d, struct command *c, const char *reason)
     free(c);
 }
 
+static bool is_dead_change(const struct cat_event *e)
+{
+    struct cat_value value;
+    return access_is_change_type(e->type) &&
+           (cat_event_attribute(e, chassis_view_str("deadstream"), &value) ||
+            cat_event_attribute(e, chassis_view_str("deadreplay"), &value));
+}
+
 static void on_deliver(void *data, const struct cat_log_event *stored, uint32_t attempt)
 {
     struct cat_device *d = data;
@@ -63,6 +73,7 @@ static void on_deliver(void *data, const struct cat_log_event *stored, uint32_t 
     c->fits = cat_event_parse(stored->bytes, &e, NULL) == 0 && e.type.len <= CAT_DEVICE_WORD_MAX &&
               e.data.len <= CAT_DEVICE_COMMAND_MAX;
     if (c->fits) {
+        c->is_change = is_dead_change(&e);
         c->expiry_ns = e.has_expirytime ? cat_timestamp_ns(e.expirytime) : INT64_MAX;
         c->is.len = (uint32_t)e.data.len;
         memcpy(c->is.type, e.type.data, e.type.len);
@@ -105,6 +116,7 @@ static bool is_removed(const struct cat_device *d, const struct command *c)
 
 void cat_commands_renew(struct cat_device *d)
 {
+    const struct cat_devices_options *o = &d->all->options;
     chassis_list_foreach_safe (link, &d->commands) {
         struct command *c = chassis_list_entry(link, struct command, link);
         if (is_removed(d, c)) {
@@ -113,6 +125,8 @@ void cat_commands_renew(struct cat_device *d)
             settle(d, c, NULL);
         } else if (!c->fits) {
             settle(d, c, "too large for a device: a type may have 31 bytes and data 64");
+        } else if (c->is_change && o->has_rules != NULL && o->has_rules(o->rules_data)) {
+            settle(d, c, "the access rules give a device none of Blueprint's changes");
         } else if (c->expiry_ns <= cat_clock_wall(cat_broker_clock(d->all->options.broker)) ||
                    answer(d, c, CAT_IN_PROGRESS, NULL) != 0) {
             settle(d, c, NULL); /* expired, or the group was moved past it */

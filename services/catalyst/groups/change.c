@@ -231,6 +231,9 @@ static int create(struct cat_groups *all, const struct cat_group_config *config,
         return chassis_error_set(err, CHASSIS_RESOURCE_EXHAUSTED,
                                  "there are %u groups, the most: delete some", CAT_GROUPS_MAX);
     }
+    if (cat_origin_admit(all, &c, err) != 0) {
+        return err->code;
+    }
     struct chassis_buf row = {0};
     struct cat_group_row as = {++all->last_number,
                                cat_clock_wall(cat_broker_clock(all->options.broker)), c};
@@ -315,6 +318,9 @@ static int update(struct cat_groups *all, const struct cat_group_config *config,
     }
     /* Namesakes that an older release has made can still be changed. */
     if (g->config.dead_letter_stream.len != 0 && check_namesake(all, &c, err) != 0) {
+        return err->code;
+    }
+    if (cat_origin_admit(all, &c, err) != 0) {
         return err->code;
     }
     c.start = g->config.start;

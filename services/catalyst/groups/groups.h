@@ -97,6 +97,10 @@ struct cat_groups_options {
     void *push_data;
     uint32_t entries_max; /* events in flight or waiting, over all groups; 0 = 1,048,576 (about 128
                              bytes each). Beyond it a group keeps to CAT_ENTRIES_EACH. */
+    /* May refuse a dead-letter stream whose name does not show the group's stream. May be NULL. */
+    int (*check_dead_letters)(void *data, struct chassis_view stream, struct chassis_view dead,
+                              struct chassis_error *err);
+    void *check_data;
 };
 int cat_groups_open(const struct cat_groups_options *options, struct cat_groups **ret_groups,
                     struct chassis_error *err);
@@ -221,8 +225,8 @@ void cat_dead_letter_stream(const struct cat_group_config *config, struct chassi
 /* Whether a stream has, or is to get, dead letters of a wanted one, also by way of others and from
  * groups that are gone. `is_wanted` gets no origin that a name shows, as "ORIGIN.….dead" does. */
 bool cat_dead_letters_come_from(struct cat_groups *groups, struct chassis_view stream,
-                                bool (*is_wanted)(void *data, struct chassis_view origin),
-                                void *data);
+                                bool (*is_wanted)(const void *data, struct chassis_view origin),
+                                const void *data);
 struct cat_dead_letters {
     uint64_t
         events; /* of the group's dead-letter stream, without those replayed; a stream that groups

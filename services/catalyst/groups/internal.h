@@ -259,6 +259,9 @@ const struct cat_group *cat_group_namesake(const struct cat_groups *all,
 
 /* ---- origins.c ---- */
 
+/* Before a configuration is committed: checks its dead-letter stream, and keeps the origin in memory. */
+int cat_origin_admit(struct cat_groups *all, const struct cat_group_config *config,
+                     struct chassis_error *err);
 /* Remembers that the group's dead-letter stream has events of the group's stream. */
 void cat_origin_note(struct cat_group *group);
 void cat_origins_load(struct cat_groups *all);

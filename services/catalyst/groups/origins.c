@@ -115,6 +115,24 @@ static bool write_row(struct cat_groups *all, const struct cat_origin *o, struct
     return rc == 0;
 }
 
+int cat_origin_admit(struct cat_groups *all, const struct cat_group_config *config,
+                     struct chassis_error *err)
+{
+    const struct cat_groups_options *o = &all->options;
+    struct chassis_buf name = {0};
+    cat_dead_letter_stream(config, &name);
+    struct chassis_view dead = chassis_buf_view(&name);
+    bool chosen = !names_origin(dead, config->stream);
+    int rc = chosen && o->check_dead_letters != NULL
+                 ? o->check_dead_letters(o->check_data, config->stream, dead, err)
+                 : 0;
+    if (chosen && rc == 0) {
+        find_or_add(all, dead, config->stream);
+    }
+    chassis_buf_fini(&name);
+    return rc;
+}
+
 void cat_origin_note(struct cat_group *g)
 {
     struct chassis_buf dead = {0};
@@ -234,8 +252,8 @@ static void add_origins(struct cat_groups *all, struct chassis_view dead, struct
 }
 
 bool cat_dead_letters_come_from(struct cat_groups *all, struct chassis_view stream,
-                                bool (*is_wanted)(void *data, struct chassis_view origin),
-                                void *data)
+                                bool (*is_wanted)(const void *data, struct chassis_view origin),
+                                const void *data)
 {
     struct chassis_buf queue = {0}; /* of views */
     bool found = false;

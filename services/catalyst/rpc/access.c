@@ -1,5 +1,7 @@
 #include "catalyst/rpc/access.h"
 
+#include "runtime/runtime.h"
+
 #define EVENTS "/draft.events.v1."
 #define ACTORS "/core.message_broker.actors.v1."
 
@@ -40,9 +42,29 @@ static const char *const methods[] = {
 
 enum { BESIDE_CONSUME = 1 << ACCESS_PRODUCE_STREAMS | 1 << ACCESS_MANAGE_STREAMS };
 
-void cat_access_start(struct chassis_server *server)
+static bool is_change_stream(const void *rules, struct chassis_view stream)
+{
+    return access_is_change_stream(rules, stream);
+}
+
+/* Between terms no call is served. */
+static bool has_dead_changes(void *data, const struct access_rules *rules,
+                             struct chassis_view stream)
+{
+    const struct cat_service *service = data;
+    return service->groups != NULL &&
+           cat_dead_letters_come_from(service->groups, stream, is_change_stream, rules);
+}
+
+void cat_access_start(struct chassis_server *server, struct cat_service *service)
 {
     access_guard_set_methods(server, methods, 1 << ACCESS_CONSUME_STREAMS | BESIDE_CONSUME);
+    access_guard_set_origins(server, has_dead_changes, service);
+}
+
+bool cat_has_rules(void *chassis)
+{
+    return access_guard_mode(chassis_runtime_server(chassis)) == ACCESS_ON;
 }
 
 static int check(struct chassis_call *call, enum access_right right, struct chassis_view stream,
@@ -66,28 +88,10 @@ static bool passed(struct chassis_call *call, int rc, const struct chassis_error
 
 /* ---- consuming ---- */
 
-static bool is_change_stream(void *server, struct chassis_view stream)
-{
-    return access_guard_is_change_stream(server, stream);
-}
-
-/* The guard knows only those streams whose names show that they have Blueprint's changes. */
-static bool has_dead_changes(struct chassis_call *call, struct chassis_view stream)
-{
-    return cat_dead_letters_come_from(cat_service_of(call)->groups, stream, is_change_stream,
-                                      access_server_of(call));
-}
-
 int cat_check_consume(struct chassis_call *call, struct chassis_view stream,
                       struct chassis_error *err)
 {
-    if (!access_is_on(call)) {
-        return 0;
-    }
-    int rc = check(call, ACCESS_CONSUME_STREAMS, stream, err);
-    return rc == 0 && stream.len != 0 && has_dead_changes(call, stream)
-               ? access_check_changes(call, err)
-               : rc;
+    return check(call, ACCESS_CONSUME_STREAMS, stream, err);
 }
 
 bool cat_may_consume(struct chassis_call *call, struct chassis_view stream)
@@ -108,6 +112,26 @@ int cat_check_group(struct chassis_call *call, const struct cat_group_config *co
     rc =
         rc == 0 && dead ? check(call, ACCESS_PRODUCE_STREAMS, config->dead_letter_stream, err) : rc;
     return rc == 0 && push ? check_all_streams(call, err) : rc;
+}
+
+/* So no stream needs more rights than it did when its readers, webhooks and queries were let in. */
+int cat_check_dead_letters(void *server, struct chassis_view stream, struct chassis_view dead,
+                           struct chassis_error *err)
+{
+    if (access_guard_mode(server) != ACCESS_ON) {
+        return 0;
+    }
+    int from = access_guard_has_changes(server, stream, err);
+    int to = from == 1 ? access_guard_has_changes(server, dead, err) : from;
+    if (from == 1 && to == 0) {
+        return chassis_error_set(err, CHASSIS_FAILED_PRECONDITION,
+                                 "stream '%.*s' has Blueprint's changes, and the access rules do "
+                                 "not guard '%.*s' for those: use the default dead-letter stream, "
+                                 "or one named '%.*s.NAME.dead'",
+                                 CHASSIS_VIEW_ARG(stream), CHASSIS_VIEW_ARG(dead),
+                                 CHASSIS_VIEW_ARG(stream));
+    }
+    return to < 0 ? to : 0;
 }
 
 /* Subject rules take events that would have gone to other streams. */

@@ -9,13 +9,18 @@
 #include "rpc/guard.h"
 
 /* Before the server starts: names the methods that check rights. */
-void cat_access_start(struct chassis_server *server);
+void cat_access_start(struct chassis_server *server, struct cat_service *service);
+/* Whether the rules are enforced. */
+bool cat_has_rules(void *chassis);
 
 int cat_check_consume(struct chassis_call *call, struct chassis_view stream,
                       struct chassis_error *err);
 /* What a group's configuration needs beyond the right to make the group. */
 int cat_check_group(struct chassis_call *call, const struct cat_group_config *config,
                     struct chassis_error *err);
+/* Whether a group of `stream` may choose `dead` for its dead letters, whoever asks. */
+int cat_check_dead_letters(void *server, struct chassis_view stream, struct chassis_view dead,
+                           struct chassis_error *err);
 int cat_check_stream(struct chassis_call *call, const struct cat_stream_config *config,
                      struct chassis_error *err);
 

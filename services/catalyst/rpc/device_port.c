@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/hex.h"
+#include "catalyst/rpc/access.h"
 #include "catalyst/rpc/convert.h"
 #include "catalyst/rpc/devices.h"
 #include "core/registry/key_value/v1/key_value.chassis.h"
@@ -246,7 +247,9 @@ int cat_device_port_open(struct cat_device_port *p, struct chassis_error *err)
                                           .groups = p->catalyst->groups,
                                           .loop = p->catalyst->loop,
                                           .log = chassis_log_module("catalyst.devices"),
-                                          .subject_filter = subject_filter};
+                                          .subject_filter = subject_filter,
+                                          .has_rules = cat_has_rules,
+                                          .rules_data = p->chassis};
     int rc = cat_devices_open(&options, &p->devices, err);
     rc = rc == 0 && p->unsaved ? confirm_secret(p, err) : rc;
     follow_settings(p);

@@ -26,7 +26,8 @@ struct drs_request {
     struct chassis_call *call;
     struct drs_node *node;
     struct drs_caller caller;
-    bool guarded; /* the access rules hold for it */
+    bool guarded;       /* the access rules hold for it */
+    bool reads_streams; /* a check of the rules has met a Catalyst source */
     struct chassis_arena arena;
     /* What is asked. */
     enum drs_format format;

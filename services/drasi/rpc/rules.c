@@ -1,6 +1,7 @@
 /* The platform's access rules. Drasi reads Blueprint and Catalyst with its own rights, so a caller
  * needs the rights on all that flows into a resource: from sources, through queries, to reactions. */
 #include "drasi/connectors/connector.h"
+#include "drasi/connectors/sources/feed.h"
 #include "drasi/rpc/request.h"
 #include "rpc/guard.h"
 
@@ -26,6 +27,24 @@ static int require(struct walk *w, struct access_need need)
     return rc;
 }
 
+/* The name of a stream need not show that it has dead letters of Blueprint's changes. */
+static int check_mark(struct walk *w, struct chassis_view name)
+{
+    struct drs_resource source;
+    struct drs_source_progress progress = {0};
+    int rc = drs_read_resource(w->txn, DRS_KIND_SOURCE, name, &w->arena, &source, w->err);
+    rc = rc == 0 ? drs_read_source(w->txn, source.number, &w->arena, &progress, w->err) : rc;
+    if (rc == CHASSIS_NOT_FOUND) {
+        chassis_error_clear(w->err);
+        return 0;
+    }
+    bool marked = drs_feed_is_marked(progress.state);
+    for (size_t i = 0; rc == 0 && marked && i < ACCESS_CHANGE_NEEDS; i++) {
+        rc = require(w, access_change_needs[i]);
+    }
+    return rc;
+}
+
 static int check_connector(struct walk *w, const struct drs_spec *spec)
 {
     struct drs_connector_spec connector =
@@ -40,10 +59,12 @@ static int check_connector(struct walk *w, const struct drs_spec *spec)
         return rc;
     }
     if (catalyst) {
-        return require(w,
-                       (struct access_need){spec->kind == DRS_KIND_SOURCE ? ACCESS_CONSUME_STREAMS
-                                                                          : ACCESS_PRODUCE_STREAMS,
-                                            .name = drs_value_get(properties, "stream").text});
+        bool source = spec->kind == DRS_KIND_SOURCE;
+        rc = require(w,
+                     (struct access_need){source ? ACCESS_CONSUME_STREAMS : ACCESS_PRODUCE_STREAMS,
+                                          .name = drs_value_get(properties, "stream").text});
+        w->r->reads_streams |= source;
+        return rc == 0 && source ? check_mark(w, spec->name) : rc;
     }
     struct drs_value types = drs_value_get(properties, "types");
     for (size_t i = 0; rc == 0 && types.type == DRS_LIST && i < types.list.count; i++) {

@@ -263,7 +263,8 @@ static void step_fini(struct step *s)
     chassis_buf_fini(&s->out);
 }
 
-/* After reading and before sending: a source of the query may have been given other inputs. */
+/* After reading and before sending: a source of the query may have been given other inputs, or
+ * have found Blueprint's changes in its stream. */
 static int check_again(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
     struct step *s = data;
@@ -271,7 +272,7 @@ static int check_again(struct chassis_txn *txn, void *data, struct chassis_error
     struct drs_agenda agenda;
     struct drs_resource query;
     int rc = drs_read_agenda(txn, &agenda, err);
-    if (rc != 0 || agenda.resources == w->checked) {
+    if (rc != 0 || (agenda.resources == w->checked && !s->r->reads_streams)) {
         return rc;
     }
     rc = drs_read_resource(txn, DRS_KIND_QUERY, chassis_view_str(s->r->name), &s->arena, &query,

@@ -5,6 +5,13 @@
 
 static struct cat_devices *all;
 static uint64_t stored;
+static size_t commands;
+static bool enforced;
+
+static bool has_rules(void *data)
+{
+    return enforced;
+}
 
 static void no_filter(const char *subject, struct chassis_buf *out)
 {
@@ -17,8 +24,9 @@ static void on_added(void *data, int status, const struct chassis_error *err)
 
 static void open_and_add(void *data)
 {
-    struct cat_devices_options options = {w.broker, w.groups, w.rig.options.owner,
-                                          chassis_log_module("devices"), no_filter};
+    struct cat_devices_options options = {
+        w.broker,  w.groups, w.rig.options.owner, chassis_log_module("devices"), no_filter,
+        has_rules, NULL};
     assert_int_equal(cat_devices_open(&options, &all, NULL), 0);
     if (all->n == 0) {
         cat_device_add(all, "d", "", on_added, NULL);
@@ -37,6 +45,7 @@ static void on_reply(struct cat_exchange *x, const struct cat_device_reply *repl
                      const struct chassis_error *err)
 {
     stored = reply->stored;
+    commands = reply->n_commands;
 }
 
 static void send_two(void *data)
@@ -87,10 +96,48 @@ static void a_checkpoint_between_two_streams_of_one_request_misses_no_event(void
     free_after_a_crash();
 }
 
+static void ask_for_commands(void *data)
+{
+    static struct cat_exchange x;
+    x = (struct cat_exchange){.identity = {"d", 1}, .commands_max = 4, .done = on_reply};
+    cat_exchange_start(all, &x);
+}
+
+static void on_closed(void *data)
+{
+}
+
+static void close_devices(void *data)
+{
+    cat_devices_close(all, on_closed, NULL);
+}
+
+static void under_access_rules_a_device_gets_no_dead_letter_of_a_change(void **state)
+{
+    world_init_orders(1, 0);
+    assert_ok(make_stream(&(struct cat_stream_config){.name = V("commands")}));
+    call_and_run(open_and_add);
+    with((struct cat_group_config){
+        .stream = V("orders"), .name = V("billing"), .dead_letter_stream = V("commands")});
+    join_as(&a, ANSWER_TERM);
+    assert_ok(publish("order", 1));
+    w.type = "draft.blueprint.record.put";
+    assert_ok(publish("change", 1));
+    world_run(1500);
+    call_and_run(ask_for_commands);
+    assert_int_equal(commands, 2);
+    enforced = true;
+    call_and_run(ask_for_commands);
+    assert_int_equal(commands, 1);
+    call_and_run(close_devices);
+    world_fini();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_checkpoint_between_two_streams_of_one_request_misses_no_event),
+        cmocka_unit_test(under_access_rules_a_device_gets_no_dead_letter_of_a_change),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -144,7 +144,7 @@ static void a_purge_leaves_what_another_group_has_put_into_the_default_stream(vo
     assert_int_equal(letters.n, 2);
 }
 
-static bool is_orders(void *data, struct chassis_view origin)
+static bool is_orders(const void *data, struct chassis_view origin)
 {
     return chassis_view_eq(origin, V("orders"));
 }

@@ -231,7 +231,7 @@ int publish_to(const char *stream, const char *prefix, unsigned n, const char *s
         snprintf(id, sizeof id, "%s%u", prefix, i + 1);
         struct cat_event_parts parts = {.id = V(id),
                                         .source = V("/test"),
-                                        .type = V("test.event"),
+                                        .type = V(w.type != NULL ? w.type : "test.event"),
                                         .attributes = attributes + first,
                                         .attribute_count = 1 - first + n_more,
                                         .data_kind = CAT_DATA_TEXT,

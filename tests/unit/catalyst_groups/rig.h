@@ -24,6 +24,7 @@ struct world {
     unsigned pushes;
     uint32_t entries_max; /* of the next start */
     int64_t ahead_ns;     /* somebody set the wall clock */
+    const char *type;     /* of published events; NULL = "test.event" */
     char pushed[TEXT_MAX];
 };
 extern struct world w;

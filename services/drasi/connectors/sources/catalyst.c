@@ -12,6 +12,8 @@
 #include "base/hash.h"
 #include "drasi/connectors/sources/feed.h"
 #include "os/future.h"
+#include "rpc/guard.h"
+#include "runtime/runtime.h"
 
 #define DATA(name) CORE__MESSAGE_BROKER__ACTORS__V1__CLOUD_EVENT__DATA_##name
 
@@ -178,6 +180,32 @@ static void mark_read(struct source *s, uint64_t sequence, const drs_cloud_event
     s->feed.read.offset = sequence + 1;
 }
 
+/* Also one that was replayed into a stream of dead letters. */
+static bool is_dead_change(const drs_cloud_event *event)
+{
+    return access_is_change_type(chassis_view_str(event->type)) &&
+           (drs_catalyst_attribute(event, "deadstream")[0] != '\0' ||
+            drs_catalyst_attribute(event, "deadreplay")[0] != '\0');
+}
+
+/* The first such event of a source. Reactions that were let in under enforced rules were checked by
+ * the stream's name, so the source cannot begin to need more then. */
+static int admit_dead_change(struct source *s, struct drs_feed_change *change,
+                             struct chassis_error *err)
+{
+    struct chassis_server *server = chassis_runtime_server(s->feed.connector->options->chassis);
+    if (access_guard_mode(server) != ACCESS_ON) {
+        return drs_feed_mark(&s->feed, err);
+    }
+    int rc = access_guard_has_changes(server, chassis_view_str(s->stream), err);
+    if (rc == 0) {
+        change->id = chassis_view(NULL, 0); /* the warning would show the record's key */
+        change->problem = "under access rules, dead letters of Blueprint's changes are taken only "
+                          "from a stream with a name like 'blueprint.NAME.dead'";
+    }
+    return rc < 0 ? rc : 0;
+}
+
 static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chassis_error *err)
 {
     struct drs_feed_change change = {.op = DRS_UPDATE,
@@ -187,10 +215,17 @@ static int take(struct source *s, const EVENTS(Delivery) * delivery, struct chas
     struct chassis_arena arena;
     chassis_arena_init(&arena, NULL, 0, 0);
     read_event(delivery->event, &arena, &change);
+    int rc = !s->feed.has_changes && is_dead_change(delivery->event)
+                 ? admit_dead_change(s, &change, err)
+                 : 0;
+    if (rc != 0) {
+        chassis_arena_fini(&arena);
+        return rc;
+    }
     if (s->feed.loading && change.problem == NULL) {
         fold(s, &change, &arena);
     }
-    int rc = !s->feed.loading || change.problem != NULL ? drs_feed_add(&s->feed, &change, err) : 0;
+    rc = !s->feed.loading || change.problem != NULL ? drs_feed_add(&s->feed, &change, err) : 0;
     mark_read(s, delivery->sequence, delivery->event);
     drs_feed_end_set(&s->feed);
     chassis_arena_fini(&arena);

@@ -25,7 +25,8 @@ enum {
 #define STORED(FIELD, RECORD, LIST, LOCAL)                                                         \
     FIELD(origin, U64, 1, 0)                                                                       \
     RECORD(at, drs_feed_offset, 1)                                                                 \
-    FIELD(state, BYTES, 1, 0)
+    FIELD(state, BYTES, 1, 0)                                                                      \
+    FIELD(has_changes, BOOL, 2, 0)
 RECORD_DEFINE(stored, 0, "state of a source", STORED);
 
 struct drs_feed_entry {
@@ -33,6 +34,13 @@ struct drs_feed_entry {
     int64_t time_ns;
     struct chassis_buf bytes; /* what the write points to */
 };
+
+bool drs_feed_is_marked(struct chassis_view state)
+{
+    struct stored stored;
+    struct chassis_error ignored = {0};
+    return record_decode(&stored_layout, state, NULL, &stored, &ignored) == 0 && stored.has_changes;
+}
 
 static int read_progress(struct chassis_txn *txn, void *data, struct chassis_error *err)
 {
@@ -47,6 +55,7 @@ static int read_progress(struct chassis_txn *txn, void *data, struct chassis_err
     f->first = progress.awaited;
     f->held = f->split = progress.held;
     f->n_waits = progress.waits.n;
+    f->has_changes = drs_feed_is_marked(progress.state);
     f->loaded = progress.loaded &&
                 record_decode(&stored_layout, progress.state, NULL, &stored, &ignored) == 0 &&
                 stored.origin == f->origin;
@@ -200,8 +209,9 @@ static struct drs_feed_entry entry_of(const struct drs_feed_change *change)
 
 static struct chassis_view encode_state(const struct drs_feed *f, struct chassis_buf *out)
 {
-    struct stored stored = {f->origin, f->closed, chassis_buf_view(&f->state)};
-    record_encode(&stored_layout, 1, &stored, out);
+    struct stored stored = {f->origin, f->closed, chassis_buf_view(&f->state), f->has_changes};
+    /* An older release loads a marked source again, and goes on with any other. */
+    record_encode(&stored_layout, f->has_changes ? 2 : 1, &stored, out);
     return chassis_buf_view(out);
 }
 
@@ -309,6 +319,8 @@ static int propose_changes(struct drs_feed *f, struct chassis_error *err)
     }
     if (!f->loading) {
         command.reached = next;
+    }
+    if (!f->loading || f->has_changes) {
         command.state = encode_state(f, &state);
     }
     int rc = drs_connector_propose(f->connector, &drs_changes_layout, &command, &result, err);
@@ -336,6 +348,12 @@ int drs_feed_commit(struct drs_feed *f, bool always, struct chassis_error *err)
     }
     int rc = news && f->verify != NULL && !needs_hold(f) ? f->verify(f, err) : 0;
     return rc == 0 ? propose_changes(f, err) : rc;
+}
+
+int drs_feed_mark(struct drs_feed *f, struct chassis_error *err)
+{
+    f->has_changes = true;
+    return drs_feed_commit(f, true, err);
 }
 
 void drs_feed_end_set(struct drs_feed *f)

@@ -62,6 +62,7 @@ struct drs_feed {
     bool loading;
     bool first;       /* no load has ever ended */
     uint32_t version; /* of the cluster, when the feed was opened */
+    bool has_changes; /* see drs_feed_mark */
 
     /* Private. */
     uint64_t origin;
@@ -98,6 +99,12 @@ void drs_feed_end_set(struct drs_feed *feed);
 /* Commits the change sets that have ended. Without `always`, only if they have a change or
  * end a hold. */
 int drs_feed_commit(struct drs_feed *feed, bool always, struct chassis_error *err);
+
+/* Before the source adds a dead letter of one of Blueprint's changes. Stores that its data needs the
+ * rights on those. That lasts as long as the source, since queries keep events from before a load. */
+int drs_feed_mark(struct drs_feed *feed, struct chassis_error *err);
+/* Whether the stored state of a source has that mark. Any thread. */
+bool drs_feed_is_marked(struct chassis_view state);
 
 /* Between these, the source adds each of its elements once. */
 int drs_feed_begin_load(struct drs_feed *feed, struct chassis_error *err);
