@@ -8,8 +8,10 @@ from pathlib import Path
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
-from e2e import VALUE, check, dctl_ok, main, processes, wait_for  # noqa: E402
-from guarded import EVENTS, KV, Caller  # noqa: E402
+import drasi  # noqa: E402
+from e2e import VALUE, check, client, dctl_ok, main, processes, wait_for  # noqa: E402
+from guarded import EVENTS, KV, Caller, event  # noqa: E402
+from registered import Registered  # noqa: E402
 
 
 def get(key):
@@ -24,6 +26,20 @@ def services(running, folder):
     blueprint = running.add(processes.service("blueprint", directory=folder))
     return blueprint, running.add(processes.service(
         "catalyst", [f"--service.entrypoint=http://{blueprint.address}"], directory=folder))
+
+
+def drasi_node(running, folder, blueprint, catalyst):
+    return running.add(processes.service("drasi", [f"--service.entrypoint=http://{blueprint.address}",
+                                                   f"--brokers.catalyst.url=http://{catalyst.address}"],
+                                         directory=folder)).start()
+
+
+def the_mark_of_a_source_holds(running, node, blueprint):
+    with client(blueprint.address) as registry:
+        reader = running.add(Caller(Registered(registry, "reader").token))
+    check(wait_for("Drasi's refusal", lambda:
+                   b"on records '*'" in reader.http(node, "/v1/continuousQueries/letters/results")[2]),
+          "a source is known to have taken a dead letter of a change")
 
 
 def stored_rules_hold(running):
@@ -47,6 +63,19 @@ def stored_rules_hold(running):
         check([ann.call(blueprint, *get("orders/1"))[0], ann.call(blueprint, *get("billing/1"))[0],
                bob.call(blueprint, *get("orders/1"))[0]] == ["OK", "PERMISSION_DENIED", "UNAUTHENTICATED"],
               "Blueprint enforces the role, and refuses the revoked token")
+        if Path(folder, "drasi").exists():
+            the_mark_of_a_source_holds(running, drasi_node(running, folder, blueprint, catalyst), blueprint)
+
+
+def mark_a_source(running, node, catalyst):
+    operator, api = running.add(Caller()), drasi.Rest(node)
+    operator.headers = []
+    attributes = {"subject": {"ceString": "k"}, "deadstream": {"ceString": "blueprint"}}
+    operator.call(catalyst, f"{EVENTS}/Publish", {"stream": "morgue", "batch": {"events": [
+        {**event("1", "draft.blueprint.record.put"), "attributes": attributes, "textData": "{}"}]}})
+    api.source("morgue", "Catalyst", stream="morgue", label="Letter")
+    api.query("letters", "MATCH (l:Letter) RETURN count(l) AS n", ["morgue"])
+    wait_for("the letter", lambda: api.rows("letters") == [{"n": 1}])
 
 
 def make(running):
@@ -68,6 +97,10 @@ def make(running):
                  "groups create blueprint/g --dead-letters morgue", "groups delete blueprint/g"):
         dctl_ok(catalyst.address, *line.split())
     Path(folder, "with-origins").touch()
+    node = drasi_node(running, folder, blueprint, catalyst)
+    wait_for("the registration", lambda: node.metric("chassis_registry_registered"))
+    mark_a_source(running, node, catalyst)
+    dctl("access bind orders service:reader")
     for name in ("ann", "bob"):
         Path(folder, f"{name}.token").write_text(dctl(f"access token create {name}"), encoding="ascii")
         dctl(f"access bind orders token:{name}")
@@ -81,9 +114,9 @@ def make(running):
     before = saved.read_bytes()
     dctl("access token revoke bob")
     wait_for("the revocation", lambda: saved.read_bytes() != before)
-    catalyst.kill(), blueprint.kill()
+    node.kill(), catalyst.kill(), blueprint.kill()
     subprocess.run(["tar", "-cJf", f"{target}/killed.tar.xz", "-C", folder, "blueprint", "ann.token",
-                    "bob.token", "catalyst", "with-origins"], check=True)
+                    "bob.token", "catalyst", "drasi", "with-origins"], check=True)
 
 
 if "DRAFT_COMPAT_NEW" in os.environ:
