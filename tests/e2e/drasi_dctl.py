@@ -68,8 +68,8 @@ def a_try_shows_its_warnings_with_its_first_rows(running):
     api.query("stored", text, ["rooms"])
     check(place in api.dctl("queries", "list").err, "a stored query has it in its status")
     for words in (["try", "-n", "1"], ["try", "-f", "-"], ["explain"]):
-        done = api.dctl("queries", *words, "MATCH (r) RETURN r.temp ^ 0.3", stdin=json.dumps(room("a", 0)))
-        check(done.code != 0 and "1:18: r.temp ^ 0.3" in done.err, f"{words} refuses what always fails")
+        done = api.dctl("queries", *words, "MATCH (r) RETURN r.temp % 0", stdin=json.dumps(room("a", 0)))
+        check(done.code != 0 and "1:18: r.temp % 0" in done.err, f"{words} refuses what always fails")
 
 
 main(a_write_whose_answer_was_lost_counts_once, a_try_shows_its_warnings_with_its_first_rows)

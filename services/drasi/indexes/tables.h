@@ -54,8 +54,10 @@ RECORD_DEFINE(drs_meta, 24, "counters", DRS_META);
     FIELD(few_from, U64, 1, 0) /* not 0: from this node on, a run of its bootstrap takes few */    \
     FIELD(one_from, U64, 1, 0) /* the same for one */                                              \
     FIELD(replaces, BOOL, 1, 0)                                                                    \
-    FIELD(held_rows, U64, 2, 0)   /* not 0: the owner in `pending` of rows that wait to be sent */ \
-    FIELD(held_memory, U64, 2, 0) /* not 0: it holds. The owner of its memory as that was before. */
+    FIELD(held_rows, U64, 2, 0) /* not 0: the owner in `pending` of rows that wait to be sent */   \
+    FIELD(held_memory, U64, 2,                                                                     \
+          0)                /* not 0: it holds. The owner of its memory as that was before. */     \
+    FIELD(zones, U64, 3, 0) /* not 0: the part with the time zones of a build */
 RECORD_DEFINE(drs_stored_part, 25, "part", DRS_STORED_PART);
 
 #define DRS_STORED_ELEMENT(FIELD, RECORD, LIST, LOCAL)                                             \

@@ -54,6 +54,9 @@ const struct drs_expr **drs_check_exprs(struct drs_checker *c, struct drs_exprs 
 /* A checked expression that gives maps in the place of elements. */
 const struct drs_expr *drs_check_plain(struct drs_checker *c, const struct drs_expr *e);
 
+/* check_zones.c. Notes the named time zones of a checked expression, but not of its operands. */
+void drs_check_zones(struct drs_checker *c, const struct drs_expr *call);
+
 /* check_pattern.c. Emits the clause. `where` and `exists`, the expression it stands for, may be NULL. */
 void drs_check_pattern(struct drs_checker *c, const struct drs_statement *s,
                        const struct drs_expr *where, const struct drs_expr *exists);

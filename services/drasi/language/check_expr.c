@@ -217,10 +217,12 @@ static const char *hint_for_time(struct drs_checker *c, const struct drs_expr *c
     }
     bool named = (zone.type == DRS_TEXT && !drs_offset_parse(zone.text, &offset_s)) ||
                  (x.type == DRS_TEXT && x.text.len != 0 && x.text.data[x.text.len - 1] == ']');
-    return named ? ": " DRS_NO_NAMED_ZONES : "";
+    const char *why = drs_zone_refusal((enum drs_type)call->function->variant, c->p->engine);
+    return named && !c->folding.has_assumed ? chassis_arena_printf(c->p->arena, ": %s", why) : "";
 }
 
-/* What fails is left as it is, so that it counts as an error each time. */
+/* What fails is left as it is, so that it counts as an error each time. So is what needs the rules
+ * of a zone. */
 static const struct drs_expr *fold(struct drs_checker *c, const struct drs_expr *e)
 {
     for (size_t i = 0; i < e->count; i++) {
@@ -229,6 +231,7 @@ static const struct drs_expr *fold(struct drs_checker *c, const struct drs_expr 
         }
     }
     c->folding.errors = 0;
+    c->folding.has_assumed = false;
     struct drs_value value = drs_eval(&c->folding, e, NULL);
     if (drs_eval_exhausted(&c->folding)) {
         return e;
@@ -239,7 +242,7 @@ static const struct drs_expr *fold(struct drs_checker *c, const struct drs_expr 
         return refuse(c, e, "this is no valid",
                       chassis_arena_printf(c->p->arena, "%s%s", type, hint_for_time(c, e)));
     }
-    if (c->folding.errors != 0) {
+    if (c->folding.errors != 0 || c->folding.has_assumed) {
         return e;
     }
     struct drs_expr *constant = drs_tree_constant(c->p, e->text, value);
@@ -270,6 +273,7 @@ static const struct drs_expr *check_operands(struct drs_checker *c, const struct
     node.operands = operands;
     node.holds = trace_elements(c, &node);
     c->query->reads.time |= e->kind == EXPR_CALL && (e->function->flags & FUNCTION_READS_TIME) != 0;
+    drs_check_zones(c, &node);
     return fold(c, drs_tree_node(c->p, node));
 }
 

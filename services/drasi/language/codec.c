@@ -66,6 +66,9 @@ void drs_value_encode(struct drs_value value, struct chassis_buf *out)
         for (size_t i = 0; i < DRS_TEMPORAL_FIELDS; i++) {
             put_signed(out, fields.at[i]);
         }
+        if (drs_zone_name(value) != NULL) {
+            chassis_buf_append_block(out, chassis_view_str(value.time.zone));
+        }
     }
     }
 }
@@ -153,7 +156,10 @@ static struct drs_value get_value(struct drs_decoder *d, unsigned depth)
         for (size_t i = 0; i < DRS_TEMPORAL_FIELDS; i++) {
             fields.at[i] = get_signed(d->in);
         }
-        return drs_decoder_require(d, drs_temporal_join(type, fields));
+        struct drs_value value = drs_decoder_require(d, drs_temporal_join(type, fields));
+        return drs_decoder_awaits_zone(type, fields)
+                   ? drs_decoder_name_zone(d, value, chassis_read_block(d->in))
+                   : value;
     }
     }
 }

@@ -2,7 +2,8 @@
 #ifndef DRASI_LANGUAGE_CODEC_H
 #define DRASI_LANGUAGE_CODEC_H
 
-#include "drasi/language/value.h"
+#include "drasi/language/temporal.h"
+#include "drasi/language/zone.h"
 
 /* Each collect() adds a level to what an expression made, and an element adds its properties. */
 enum { DRS_STORED_DEPTH_MAX = 200 };
@@ -25,6 +26,23 @@ static inline struct drs_value drs_decoder_resolve(struct drs_decoder *d, uint64
     const struct drs_element *element =
         d->resolver != NULL && !d->in->bad ? d->resolver->find(d->resolver->data, number) : NULL;
     return element != NULL ? drs_element_value(element) : drs_null();
+}
+
+/* Since DRS_ENGINE_CYPHER, the name of a zone may follow the fields of a datetime. */
+static inline bool drs_decoder_awaits_zone(uint8_t type, struct drs_temporal_fields fields)
+{
+    return type == DRS_DATETIME && fields.at[DRS_TEMPORAL_FIELDS - 1] == 1;
+}
+
+static inline struct drs_value drs_decoder_name_zone(struct drs_decoder *d, struct drs_value time,
+                                                     struct chassis_view name)
+{
+    d->in->bad |= !drs_zone_is_name(name) || drs_is_infinite(time);
+    if (d->in->bad) {
+        return drs_null();
+    }
+    time.time.zone = chassis_arena_strndup(d->arena, name.data, name.len);
+    return time;
 }
 
 #endif

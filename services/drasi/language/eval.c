@@ -26,6 +26,7 @@ static unsigned weigh(const struct drs_value *value, uint64_t *bytes, uint64_t m
     bool is_map = value->type == DRS_MAP;
     if (!is_map && value->type != DRS_LIST) {
         *bytes += value->type == DRS_TEXT || value->type == DRS_DECIMAL ? value->text.len : 0;
+        *bytes += drs_zone_name(*value) != NULL ? strlen(value->time.zone) : 0;
         return 0;
     }
     unsigned deepest = 0;
@@ -62,6 +63,9 @@ struct drs_value drs_eval_property(struct drs_eval *eval, struct drs_value owner
             drs_map_get(owner.type == DRS_MAP ? owner.map : owner.element->properties, name);
         return value.type != DRS_DECIMAL || drs_eval_is_exact(eval) ? value
                                                                     : drs_float(drs_real_of(value));
+    }
+    if (drs_zone_name(owner) != NULL && chassis_view_is(name, "timezone")) {
+        return drs_text(chassis_view_str(owner.time.zone));
     }
     if (drs_has_zone(owner.type) && drs_eval_is_exact(eval) &&
         (chassis_view_is(name, "timezone") || chassis_view_is(name, "offset"))) {
@@ -136,6 +140,8 @@ static bool fit_argument(struct drs_value *value, char parameter)
         return value->type == DRS_BOOLEAN;
     case 'l':
         return value->type == DRS_LIST;
+    case 'm':
+        return value->type == DRS_MAP;
     case 'e':
         return drs_is_element(*value);
     default:
@@ -153,7 +159,8 @@ static struct drs_value run_call(struct frame *f, const struct drs_expr *e)
     for (size_t i = 0; i < e->count; i++) {
         struct drs_value *arg = &call.args[i];
         *arg = run(f, e->operands[i]);
-        if (arg->type == DRS_NULL && (flags & FUNCTION_TAKES_NULL) == 0) {
+        if (arg->type == DRS_NULL &&
+            ((flags & FUNCTION_TAKES_NULL) == 0 || e->function->parameters[i] != 'a')) {
             return drs_null();
         }
         if (!fit_argument(arg, e->function->parameters[i])) {

@@ -23,6 +23,9 @@ struct drs_eval {
     uint64_t errors;               /* expressions that failed and became null */
     const struct drs_expr *failed; /* one of them, or NULL */
     uint32_t engine;
+    struct chassis_view zones; /* a table of zone.h; may be empty */
+    /* For folding and review, which have no table: each named zone is taken as UTC. */
+    bool assumes_zones, has_assumed;
 };
 
 static inline bool drs_eval_exhausted(const struct drs_eval *eval)

@@ -66,7 +66,7 @@ struct drs_call {
 };
 
 enum {
-    FUNCTION_TAKES_NULL = 1, /* otherwise null in gives null out, without a call */
+    FUNCTION_TAKES_NULL = 1, /* for `a`; otherwise null in gives null out, without a call */
     FUNCTION_GIVES_NULL = 2, /* otherwise null out counts as an error */
     FUNCTION_QUICK = 4,      /* its time does not grow with the lists and maps it gets */
     FUNCTION_PASSES = 8,     /* elements in the arguments may be in the result */
@@ -77,11 +77,14 @@ enum {
     FUNCTION_COMPUTES = 256,  /* + - * / %; the variant is the sign */
     FUNCTION_EQUATES = 512,
     FUNCTION_ORDERS = 1024,
+    FUNCTION_READS_ZONES = 1 << 11, /* its last parameter may name a time zone */
+    FUNCTION_TRUNCATES = 1 << 12,   /* the variant is the type of its result */
 };
 
 struct drs_function {
     const char *names; /* with spaces between; NULL ends a table */
-    /* A letter for each: text, integer, number, boolean, list, element, any. A capital may be left out. */
+    /* A letter for each: text, integer, number, boolean, list, map, element, any.
+     * A capital may be left out. */
     const char *parameters;
     struct drs_value (*run)(const struct drs_call *call);
     int variant;
@@ -89,11 +92,22 @@ struct drs_function {
 };
 
 extern const struct drs_function drs_operator_functions[], drs_text_functions[];
-extern const struct drs_function drs_row_functions[];
+/* Since DRS_ENGINE_CYPHER. */
+extern const struct drs_function drs_list_functions[], drs_math_functions[], drs_row_functions[],
+    drs_time_functions[];
+#define DRS_ROUNDING_MODES "UP, DOWN, CEILING, FLOOR, HALF_UP, HALF_DOWN, HALF_EVEN"
+#define DRS_TRUNCATION_UNITS                                                                       \
+    "millennium, century, decade, year, weekYear, quarter, month, week, day, hour, minute, "       \
+    "second, millisecond, microsecond"
 /* Of a key of #rank. */
 enum { DRS_SORT_DESCENDING = 1, DRS_SORT_NULL_LEAST = 2 };
+
 /* In any case of letters; NULL if there is none. Names that begin with # cannot be written. */
 const struct drs_function *drs_function_find(struct chassis_view name);
+/* The same among the functions that an engine has. */
+const struct drs_function *drs_function_find_for(struct chassis_view name, uint32_t engine);
+/* Is it a map with a value that is null? */
+bool drs_map_has_null(struct drs_value value);
 /* A decimal number, also +7, 007 and .5; null if it is none. Digits alone are an integer if they fit. */
 struct drs_value drs_number_parse(struct chassis_view text);
 /* Is it one of the words, in any case of letters? */

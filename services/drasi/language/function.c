@@ -174,7 +174,7 @@ static struct drs_value run_plain(const struct drs_call *c)
     return plain;
 }
 
-static bool has_null(struct drs_value value)
+bool drs_map_has_null(struct drs_value value)
 {
     bool found = false;
     for (size_t i = 0; value.type == DRS_MAP && i < value.map.count; i++) {
@@ -186,11 +186,10 @@ static bool has_null(struct drs_value value)
 /* A part that is unknown makes the time unknown, which is no failure. */
 static struct drs_value run_temporal(const struct drs_call *c)
 {
-    if (drs_eval_is_exact(c->eval) && has_null(c->args[0])) {
+    if (drs_eval_is_exact(c->eval) && drs_map_has_null(c->args[0])) {
         return drs_null();
     }
-    struct drs_value made =
-        drs_temporal_make((enum drs_type)c->variant, c->args[0], c->eval->engine);
+    struct drs_value made = drs_zoned_make(c->eval, (enum drs_type)c->variant, c->args[0]);
     return made.type != DRS_NULL ? made : drs_eval_fail(c->eval);
 }
 
@@ -222,7 +221,7 @@ static const struct drs_function functions[] = {
     {"localtime local_time", "a", run_temporal, DRS_LOCALTIME,
      FUNCTION_VALIDATES | FUNCTION_GIVES_NULL},
     {"datetime zoned_datetime", "a", run_temporal, DRS_DATETIME,
-     FUNCTION_VALIDATES | FUNCTION_GIVES_NULL},
+     FUNCTION_VALIDATES | FUNCTION_GIVES_NULL | FUNCTION_READS_ZONES},
     {"localdatetime local_datetime", "a", run_temporal, DRS_LOCALDATETIME,
      FUNCTION_VALIDATES | FUNCTION_GIVES_NULL},
     {"duration", "a", run_temporal, DRS_DURATION, FUNCTION_VALIDATES | FUNCTION_GIVES_NULL},
@@ -236,10 +235,26 @@ bool drs_word_among(struct chassis_view word, const char *words)
 
 const struct drs_function *drs_function_find(struct chassis_view name)
 {
-    const struct drs_function *tables[] = {drs_operator_functions, drs_text_functions,
-                                           drs_row_functions, functions};
-    for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {
-        for (const struct drs_function *f = tables[i]; f->names != NULL; f++) {
+    return drs_function_find_for(name, DRS_ENGINE_NEWEST);
+}
+
+const struct drs_function *drs_function_find_for(struct chassis_view name, uint32_t engine)
+{
+    static const struct {
+        const struct drs_function *functions;
+        uint32_t since;
+    } tables[] = {
+        {drs_operator_functions, DRS_ENGINE_FIRST},
+        {drs_text_functions, DRS_ENGINE_FIRST},
+        {functions, DRS_ENGINE_FIRST},
+        {drs_list_functions, DRS_ENGINE_CYPHER},
+        {drs_math_functions, DRS_ENGINE_CYPHER},
+        {drs_row_functions, DRS_ENGINE_CYPHER},
+        {drs_time_functions, DRS_ENGINE_CYPHER},
+    };
+    for (size_t i = 0;
+         i < sizeof tables / sizeof tables[0] && drs_engine_has(engine, tables[i].since); i++) {
+        for (const struct drs_function *f = tables[i].functions; f->names != NULL; f++) {
             if (drs_word_among(name, f->names)) {
                 return f;
             }

@@ -1,6 +1,7 @@
 /* The operators of expressions. */
 #include <math.h>
 
+#include "drasi/language/elementary.h"
 #include "drasi/language/expr.h"
 #include "drasi/language/temporal.h"
 
@@ -139,11 +140,16 @@ static struct drs_value run_quantifier(const struct drs_call *c)
                                                         : MAYBE);
 }
 
-static struct drs_value power(double base, double exponent)
+static struct drs_value power(struct drs_eval *eval, double base, double exponent)
 {
     struct drs_value whole = drs_number(fabs(exponent));
+    if (exponent == 0.5) {
+        return drs_float(sqrt(base));
+    }
     if (whole.type != DRS_INTEGER) {
-        return exponent == 0.5 ? drs_float(sqrt(base)) : drs_null();
+        bool can = drs_engine_has(eval->engine, DRS_ENGINE_CYPHER) && isfinite(base) &&
+                   isfinite(exponent) && drs_eval_spend(eval, DRS_ELEMENTARY_STEPS, 0);
+        return can ? drs_float(drs_power(base, exponent)) : drs_null();
     }
     double product = 1;
     for (int64_t n = whole.integer; n != 0; n >>= 1) {
@@ -160,7 +166,7 @@ static struct drs_value decimal_power(struct drs_eval *eval, struct drs_value ba
     enum { EXPONENT_MAX = 64 };
     struct drs_value whole = drs_value_canonical(exponent, NULL), product = drs_integer(1);
     if (whole.type != DRS_INTEGER || whole.integer < 0 || whole.integer > EXPONENT_MAX) {
-        return power(drs_real_of(base), drs_real_of(exponent));
+        return power(eval, drs_real_of(base), drs_real_of(exponent));
     }
     for (int64_t n = whole.integer; n > 0 && product.type != DRS_NULL; n--) {
         product = drs_eval_decimal(eval, '*', product, base);
@@ -177,7 +183,7 @@ static struct drs_value of_numbers(struct drs_eval *eval, int sign, struct drs_v
     if (a.type == DRS_FLOAT || b.type == DRS_FLOAT || sign == '/' || sign == '^') {
         double x = drs_real_of(a), y = drs_real_of(b);
         if (sign == '^') {
-            return power(x, y);
+            return power(eval, x, y);
         }
         return drs_float(sign == '+'   ? x + y
                          : sign == '-' ? x - y
@@ -195,12 +201,20 @@ static struct drs_value of_numbers(struct drs_eval *eval, int sign, struct drs_v
     return overflow ? drs_null() : drs_integer(n);
 }
 
-static struct drs_value of_times(const struct drs_eval *eval, int sign, struct drs_value a,
+static struct drs_value scaled(const struct drs_eval *eval, struct drs_value duration,
+                               struct drs_value number, bool divide)
+{
+    return drs_engine_has(eval->engine, DRS_ENGINE_CYPHER)
+               ? drs_duration_scale_down(duration, number, divide)
+               : drs_duration_scale(duration, number, divide);
+}
+
+static struct drs_value of_times(struct drs_eval *eval, int sign, struct drs_value a,
                                  struct drs_value b)
 {
     switch (sign) {
     case '+':
-        return b.type == DRS_DURATION ? drs_temporal_add(a, b) : drs_temporal_add(b, a);
+        return b.type == DRS_DURATION ? drs_zoned_add(eval, a, b) : drs_zoned_add(eval, b, a);
     case '-':
         if (drs_is_time(a) && drs_is_time(b) && drs_eval_is_exact(eval)) {
             make_alike(a.type == DRS_DATE ? &a : &b, a.type == DRS_DATE ? &b : &a);
@@ -211,11 +225,11 @@ static struct drs_value of_times(const struct drs_eval *eval, int sign, struct d
                        ? drs_duration_make(0, seconds / DRS_DAY_S, 0, 0)
                        : drs_duration_make(0, 0, seconds, a.time.nanos - b.time.nanos);
         }
-        return drs_temporal_add(a, drs_duration_scale(b, drs_integer(-1), false));
+        return drs_zoned_add(eval, a, drs_duration_scale(b, drs_integer(-1), false));
     case '*':
-        return drs_is_number(a) ? drs_duration_scale(b, a, false) : drs_duration_scale(a, b, false);
+        return drs_is_number(a) ? scaled(eval, b, a, false) : scaled(eval, a, b, false);
     default:
-        return sign == '/' ? drs_duration_scale(a, b, true) : drs_null();
+        return sign == '/' ? scaled(eval, a, b, true) : drs_null();
     }
 }
 

@@ -186,6 +186,9 @@ static void put_key(struct drs_value value, bool ordered, struct chassis_buf *ou
         for (size_t i = 0; i < DRS_TEMPORAL_FIELDS; i++) {
             put_whole(out, fields.at[i]);
         }
+        if (drs_zone_name(value) != NULL) {
+            put_text(out, chassis_view_str(value.time.zone));
+        }
     }
 }
 
@@ -243,7 +246,9 @@ static struct drs_value get_key(struct drs_decoder *d, uint8_t tag, unsigned dep
         for (size_t i = 0; i < DRS_TEMPORAL_FIELDS; i++) {
             fields.at[i] = get_whole(d->in);
         }
-        return drs_decoder_require(d, drs_temporal_join(tag, fields));
+        struct drs_value value = drs_decoder_require(d, drs_temporal_join(tag, fields));
+        return drs_decoder_awaits_zone(tag, fields) ? drs_decoder_name_zone(d, value, get_text(d))
+                                                    : value;
     }
     }
 }

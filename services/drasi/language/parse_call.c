@@ -81,7 +81,9 @@ static bool parse_aggregate(struct call *c)
 
 static bool parse_history(struct call *c)
 {
-    for (unsigned kind = 0; kind <= DRS_REALTIME; kind++) {
+    bool has_zone = drs_engine_has(c->p->engine, DRS_ENGINE_CYPHER) &&
+                    drs_word_among(c->prefix, clocks) && !drs_sees(c->p, 0, ")");
+    for (unsigned kind = 0; !has_zone && kind <= DRS_REALTIME; kind++) {
         if (drs_word_among(c->name, history[kind].name)) {
             c->node.kind = EXPR_HISTORY;
             c->node.index = kind;
@@ -97,7 +99,12 @@ static bool parse_history(struct call *c)
     struct drs_expr clock = {.kind = EXPR_HISTORY, .text = c->node.text};
     clock.index = drs_word_among(c->node.title, "realtime") ? DRS_REALTIME : DRS_TRANSACTION_TIME;
     c->node.function = drs_function_find(c->prefix);
-    drs_exprs_add(c->p, &c->args, drs_tree_node(c->p, clock));
+    const struct drs_expr *now = drs_tree_node(c->p, clock);
+    if (has_zone) {
+        const struct drs_expr *zone = drs_parse_expr(c->p);
+        now = drs_tree_call(c->p, zone->text, "#zone", now, zone);
+    }
+    drs_exprs_add(c->p, &c->args, now);
     return true;
 }
 
@@ -193,7 +200,7 @@ static void parse_function(struct call *c)
     const char *name =
         chassis_arena_printf(c->p->arena, "%s%.*s", apart ? "#" : "", CHASSIS_VIEW_ARG(c->name));
     const struct drs_function *function = c->node.function =
-        drs_function_find(chassis_view_str(name));
+        drs_function_find_for(chassis_view_str(name), c->p->engine);
     if (drs_word_among(c->name, "rand randomUUID timestamp") ||
         (drs_word_among(c->name, clocks) && drs_sees(c->p, 0, ")"))) {
         refuse(c, "gives another value each time; for the time take datetime.realtime()");
@@ -209,8 +216,15 @@ static void parse_function(struct call *c)
     } else if (drs_word_among(c->name, "coalesce")) {
         c->node.kind = EXPR_COALESCE;
         parse_arguments(c, 1, SIZE_MAX);
+    } else if (drs_word_among(c->name, "round") &&
+               drs_engine_has(c->p->engine, DRS_ENGINE_CYPHER)) {
+        parse_arguments(c, 1, 3);
+        c->node.function =
+            c->args.count == 3 ? drs_function_find(chassis_view_str("#round")) : function;
     } else if (function != NULL) {
-        parse_arguments(c, strspn(function->parameters, "tinblea"), strlen(function->parameters));
+        parse_arguments(c, strspn(function->parameters, "tinblmea"), strlen(function->parameters));
+    } else if (drs_function_find(c->name) != NULL) {
+        refuse(c, "needs a newer engine; upgrade all nodes");
     } else {
         refuse(c, "there is no such function");
     }

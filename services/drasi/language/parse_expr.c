@@ -1,4 +1,7 @@
 /* Expressions, by precedence climbing. */
+#include <stdlib.h>
+#include <strings.h>
+
 #include "drasi/language/parse.h"
 
 enum level { NO_OPERATOR, OR, XOR, AND, NOT, COMPARISON, PREDICATE, SUM, PRODUCT, POWER, SIGN };
@@ -48,6 +51,21 @@ const struct drs_expr *drs_parse_variable(struct drs_parser *p)
     return drs_tree_name(p, text, drs_expect_name(p));
 }
 
+/* 0x1F or 0o17, with an optional minus sign. Null if it is neither, or too large. */
+static struct drs_value parse_based(const char *text)
+{
+    bool negative = *text == '-';
+    text += negative;
+    int base = strncasecmp(text, "0x", 2) == 0 ? 16 : strncasecmp(text, "0o", 2) == 0 ? 8 : 0;
+    const char *digits = base == 16 ? "0123456789abcdefABCDEF" : "01234567";
+    if (base == 0 || text[2] == 0 || text[2 + strspn(text + 2, digits)] != 0) {
+        return drs_null();
+    }
+    uint64_t size = strtoull(text + 2, NULL, base); /* the greatest one if it overflows */
+    return size <= (uint64_t)INT64_MAX + negative ? drs_integer((int64_t)(negative ? -size : size))
+                                                  : drs_null();
+}
+
 /* The sign belongs to it, or the least integer could not be written. */
 static const struct drs_expr *parse_number(struct drs_parser *p, struct chassis_view start)
 {
@@ -56,6 +74,9 @@ static const struct drs_expr *parse_number(struct drs_parser *p, struct chassis_
         chassis_arena_printf(p->arena, "%s%.*s", sign, CHASSIS_VIEW_ARG(drs_peek(p, 0)->text));
     struct drs_value number = drs_number_parse(chassis_view_str(text));
     p->next++;
+    if (drs_engine_has(p->engine, DRS_ENGINE_CYPHER) && parse_based(text).type == DRS_INTEGER) {
+        return drs_tree_constant(p, drs_text_since(p, start), parse_based(text));
+    }
     struct drs_expr *exact = DRS_NEW(p->arena, struct drs_expr, 1);
     *exact = (struct drs_expr){.kind = EXPR_CONSTANT};
     if (number.type == DRS_FLOAT && drs_engine_has(p->engine, DRS_ENGINE_EXACT)) {
@@ -65,7 +86,7 @@ static const struct drs_expr *parse_number(struct drs_parser *p, struct chassis_
     if (whole && exact->value.type == DRS_DECIMAL) {
         number = exact->value;
     } else if (number.type != (whole ? DRS_INTEGER : DRS_FLOAT)) {
-        drs_parse_fail(p, start, "'%.40s' is no decimal number of 64 bits", text);
+        drs_parse_fail(p, start, "'%.40s' is no number of 64 bits", text);
     }
     struct drs_expr *constant = drs_tree_constant(p, drs_text_since(p, start), number);
     constant->exact = exact->value.type == DRS_DECIMAL ? exact : NULL;

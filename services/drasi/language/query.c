@@ -102,7 +102,8 @@ static void check(struct drs_parser *p, struct drs_query *query)
     c.folding = (struct drs_eval){.arena = p->arena,
                                   .steps_max = FOLDING_STEPS,
                                   .bytes_max = FOLDING_BYTES,
-                                  .engine = p->engine};
+                                  .engine = p->engine,
+                                  .assumes_zones = true};
     p->nodes_max = 8 * DRS_QUERY_NODES_MAX; /* the check makes a few nodes of each */
     for (size_t i = 0; i < p->statement_count && !p->failed; i++) {
         const struct drs_statement *s = &p->statements[i];
@@ -140,6 +141,7 @@ static struct drs_query *compile(struct drs_parser *p)
     drs_lex(p);
     drs_parse_query(p);
     check(p, query);
+    query->engine = p->engine;
     query->typography = drs_lex_typography(p);
     if (p->failed && query->typography.len != 0) { /* the likely cause of whatever has failed */
         p->failed = false;

@@ -142,6 +142,16 @@ struct drs_reads {
     bool time;           /* changeDateTime, slidingWindow */
 };
 
+/* The named time zones of a query. */
+struct drs_zone_use {
+    struct chassis_view name, text; /* `text` is where it stands */
+};
+struct drs_zone_uses {
+    const struct drs_zone_use *items; /* those that are constant */
+    size_t count;
+    bool any; /* it may meet a name, also in its data, so its evaluation needs a table of zones */
+};
+
 struct drs_query {
     const struct drs_clause *clauses;
     size_t clause_count;
@@ -149,6 +159,8 @@ struct drs_query {
     struct drs_names grouping_keys; /* of an aggregated result: the columns that name the group */
     bool ordered, has_union;
     struct drs_reads reads;
+    struct drs_zone_uses zones;
+    uint32_t engine;
     struct chassis_view text;       /* the texts of its expressions lie in it */
     struct chassis_view typography; /* a curly quote or the like inside a name, or empty */
     struct chassis_arena arena;
@@ -169,6 +181,9 @@ int drs_query_new(struct chassis_view text, enum drs_language language,
 /* The same, with the meaning that it has in that version of the engine. */
 int drs_query_new_for(struct chassis_view text, enum drs_language language, uint32_t engine,
                       struct drs_query **ret_query, struct chassis_error *err);
+/* CHASSIS_INVALID_ARGUMENT if it names a time zone that the table of zone.h does not have. */
+int drs_query_check_zones(const struct drs_query *query, struct chassis_view table,
+                          struct chassis_error *err);
 void drs_query_free(struct drs_query *query);
 
 /* For people: the expression as it was written, and the names of calls. */

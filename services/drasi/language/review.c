@@ -144,6 +144,21 @@ static struct drs_facts review_rank(struct drs_reviewer *r, const struct drs_exp
     return drs_facts_of(DRS_TYPE(DRS_TEXT));
 }
 
+static void review_nesting(struct drs_reviewer *r, const struct drs_expr *e)
+{
+    if ((e->kind != EXPR_LIST && e->kind != EXPR_MAP) ||
+        !drs_engine_has(r->query->engine, DRS_ENGINE_CYPHER)) {
+        return;
+    }
+    for (size_t i = 0; i < e->count; i++) {
+        struct drs_eval size = {.bytes_max = DRS_BYTES_DEFAULT};
+        if (drs_eval_charge(&size, e->operands[i]->value) >= DRS_DEPTH_MAX) {
+            drs_review_note(r, e->text, true, "lists and maps are nested more than %d deep",
+                            DRS_DEPTH_MAX);
+        }
+    }
+}
+
 /* What each operand of the other kinds must be. */
 static uint32_t operand_types(const struct drs_expr *e, size_t i)
 {
@@ -183,6 +198,7 @@ static struct drs_facts review(struct drs_reviewer *r, const struct drs_expr *e,
         for (size_t i = 0; i < e->count; i++) {
             expect(r, e->operands[i], operand_types(e, i));
         }
+        review_nesting(r, e);
         return drs_facts_of(e->kind == EXPR_AND || e->kind == EXPR_OR      ? BOOLEAN
                             : e->kind == EXPR_LIST || e->kind == EXPR_EACH ? LIST
                             : e->kind == EXPR_MAP                          ? DRS_TYPE(DRS_MAP)

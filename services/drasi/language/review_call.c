@@ -6,6 +6,7 @@
 enum {
     TRIAL_STEPS = 1000,
     TRIAL_BYTES = 64 << 10,
+    SAMPLE_DAY_S = 1609372800, /* 2020-12-31: its month, quarter and year are as long as any */
     TEXT = DRS_TYPE(DRS_TEXT),
     ZONED = DRS_TYPE(DRS_DATETIME) | DRS_TYPE(DRS_TIME),
     DATED = DRS_TYPE(DRS_DATETIME) | DRS_TYPE(DRS_LOCALDATETIME) | DRS_TYPE(DRS_DATE),
@@ -45,9 +46,9 @@ static const struct drs_value samples[] = {
     {.type = DRS_RELATION, .element = &relation},
     {.type = DRS_LIST, .list = {&one, 1}},
     {.type = DRS_LIST, .list = {&path, 1}},
-    {.type = DRS_DATETIME},
-    {.type = DRS_LOCALDATETIME},
-    {.type = DRS_DATE},
+    {.type = DRS_DATETIME, .time = {SAMPLE_DAY_S}},
+    {.type = DRS_LOCALDATETIME, .time = {SAMPLE_DAY_S}},
+    {.type = DRS_DATE, .time = {SAMPLE_DAY_S}},
     {.type = DRS_TIME},
     {.type = DRS_LOCALTIME},
     {.type = DRS_DURATION},
@@ -57,6 +58,7 @@ static const struct drs_value samples[] = {
     TEXT_SAMPLE("second"),
     TEXT_SAMPLE("day"),
     TEXT_SAMPLE("days"),
+    TEXT_SAMPLE("UP"),
     {.type = DRS_BOOLEAN},
     ONE,
     {.type = DRS_FLOAT, .real = 1},
@@ -67,7 +69,7 @@ struct trial {
     struct drs_expr expr, operands[DRS_ARGUMENTS_MAX];
     const struct drs_expr *pointers[DRS_ARGUMENTS_MAX];
     uint32_t types[DRS_ARGUMENTS_MAX]; /* none: the operand stays the constant that it is */
-    uint32_t results;
+    uint32_t engine, results;
     bool succeeded; /* once at least, if only with null */
 };
 
@@ -77,8 +79,8 @@ static void try_from(struct trial *t, size_t operand)
         uint8_t room[512];
         struct chassis_arena arena;
         chassis_arena_init(&arena, room, sizeof room, 0);
-        struct drs_eval eval = {&arena, TRIAL_STEPS, .bytes_max = TRIAL_BYTES,
-                                .engine = DRS_ENGINE_EXACT};
+        struct drs_eval eval = {&arena, TRIAL_STEPS, .bytes_max = TRIAL_BYTES, .engine = t->engine,
+                                .assumes_zones = true};
         struct drs_value value = drs_eval(&eval, &t->expr, NULL);
         t->results |=
             drs_eval_exhausted(&eval) ? DRS_ALL_TYPES : DRS_TYPE(value.type) & DRS_ALL_TYPES;
@@ -96,9 +98,11 @@ static void try_from(struct trial *t, size_t operand)
     }
 }
 
-static void trial_init(struct trial *t, const struct drs_expr *e)
+static void trial_init(struct trial *t, const struct drs_reviewer *r, const struct drs_expr *e)
 {
-    *t = (struct trial){.expr = *e};
+    uint32_t engine = r->query->engine;
+    *t = (struct trial){.expr = *e,
+                        .engine = engine == DRS_ENGINE_FIRST ? DRS_ENGINE_EXACT : engine};
     t->expr.operands = t->pointers;
     for (size_t i = 0; i < e->count; i++) {
         t->operands[i] = (struct drs_expr){.kind = EXPR_CONSTANT, .value = e->operands[i]->value};
@@ -109,7 +113,7 @@ static void trial_init(struct trial *t, const struct drs_expr *e)
 struct drs_facts drs_review_part(struct drs_reviewer *r, const struct drs_expr *e, uint32_t owner)
 {
     struct trial t;
-    trial_init(&t, e);
+    trial_init(&t, r, e);
     t.types[0] = owner;
     try_from(&t, 0);
     if (t.results == 0) {
@@ -258,14 +262,24 @@ static void review_in(struct drs_reviewer *r, const struct drs_expr *e,
 
 /* --- the other functions --- */
 
-/* The map of date({…}) to duration({…}), where only some of its values are constant. */
-static void review_time_map(struct drs_reviewer *r, enum drs_type type, const struct drs_expr *map)
+static bool takes_zone(const struct drs_reviewer *r, enum drs_type type, struct drs_value zone)
 {
-    bool has_year = !drs_has_date(type);
+    int64_t offset_s;
+    return zone.type == DRS_TEXT &&
+           (drs_offset_parse(zone.text, &offset_s) ||
+            (type == DRS_DATETIME && drs_engine_has(r->query->engine, DRS_ENGINE_CYPHER) &&
+             drs_zone_is_named(zone.text)));
+}
+
+/* The parts of a time or duration, where only some of them are constant. */
+static void review_time_map(struct drs_reviewer *r, const struct drs_function *function,
+                            const struct drs_expr *map)
+{
+    enum drs_type type = (enum drs_type)function->variant;
+    bool has_year = !drs_has_date(type) || (function->flags & FUNCTION_TRUNCATES) != 0;
     for (size_t i = 0; i < map->count; i += 2) {
         struct chassis_view key = map->operands[i]->value.text;
         struct drs_value value = map->operands[i + 1]->value;
-        int64_t offset_s;
         has_year |= drs_word_among(key, "year date datetime epochSeconds epochMillis");
         if (!drs_temporal_takes(type, key)) {
             drs_review_note(r, map->operands[i]->text, true, "a %s has no such part",
@@ -273,8 +287,9 @@ static void review_time_map(struct drs_reviewer *r, enum drs_type type, const st
             return;
         }
         if (chassis_view_is(key, "timezone") && value.type != DRS_NULL &&
-            (value.type != DRS_TEXT || !drs_offset_parse(value.text, &offset_s))) {
-            drs_review_note(r, map->operands[i + 1]->text, true, DRS_NO_NAMED_ZONES);
+            !takes_zone(r, type, value)) {
+            drs_review_note(r, map->operands[i + 1]->text, true, "%s",
+                            drs_zone_refusal(type, r->query->engine));
         }
     }
     if (!has_year) {
@@ -289,10 +304,18 @@ static bool is(const struct drs_expr *e, const char *name)
            drs_word_among(chassis_view_str(name), e->function->names);
 }
 
-static const char *advice_for(const struct drs_expr *e, const struct drs_facts *arguments)
+static const char *advice_for(const struct drs_reviewer *r, const struct drs_expr *e,
+                              const struct drs_facts *arguments)
 {
-    if (is(e, "^") && (arguments[0].types & DRS_NUMBER_TYPES) != 0) {
+    if (is(e, "^") && (arguments[0].types & DRS_NUMBER_TYPES) != 0 &&
+        !drs_engine_has(r->query->engine, DRS_ENGINE_CYPHER)) {
         return "; the exponent must be whole or 0.5";
+    }
+    if (is(e, "#round")) {
+        return "; the modes are " DRS_ROUNDING_MODES;
+    }
+    if ((e->function->flags & FUNCTION_TRUNCATES) != 0) {
+        return "; the result must have the unit, such as 'month' or 'hour', and the given parts";
     }
     if ((is(e, "-") || is(e, "#negate")) && arguments[0].types == DRS_TYPE(DRS_NODE)) {
         return "; write a pattern in an expression as EXISTS { pattern }";
@@ -308,12 +331,13 @@ static const char *advice_for(const struct drs_expr *e, const struct drs_facts *
 /* The types that a parameter takes, by its letter. */
 static uint32_t parameter_types(char letter)
 {
-    static const char letters[] = "tinble";
+    static const char letters[] = "tinblme";
     static const uint32_t types[] = {TEXT,
                                      DRS_NUMBER_TYPES,
                                      DRS_NUMBER_TYPES,
                                      DRS_TYPE(DRS_BOOLEAN),
                                      DRS_TYPE(DRS_LIST),
+                                     DRS_TYPE(DRS_MAP),
                                      DRS_TYPE(DRS_NODE) | DRS_TYPE(DRS_RELATION)};
     const char *found = strchr(letters, letter | 0x20);
     return found != NULL ? types[found - letters] : DRS_ALL_TYPES;
@@ -337,9 +361,10 @@ static uint32_t try_function(struct drs_reviewer *r, const struct drs_expr *e,
         }
     }
     struct trial t;
-    trial_init(&t, e);
+    trial_init(&t, r, e);
     /* Whether these overflow depends on all operands, so one that is constant is sampled too. */
-    bool overflows = is(e, "+") || is(e, "-") || is(e, "*") || is(e, "range");
+    bool overflows =
+        is(e, "+") || is(e, "-") || is(e, "*") || is(e, "range") || is(e, "coll.insert");
     const char *shown = "";
     for (size_t i = 0; i < e->count; i++) {
         bool stays = e->operands[i]->kind == EXPR_CONSTANT && (constant || !overflows);
@@ -351,7 +376,7 @@ static uint32_t try_function(struct drs_reviewer *r, const struct drs_expr *e,
     try_from(&t, 0);
     if (!t.succeeded || (t.results == 0 && !picks && !constant)) {
         drs_review_note(r, e->text, !t.succeeded, "this is always null for %s%s", shown,
-                        advice_for(e, arguments));
+                        advice_for(r, e, arguments));
     }
     return picks || t.results == 0 ? DRS_ALL_TYPES : t.results;
 }
@@ -364,8 +389,9 @@ struct drs_facts drs_review_call(struct drs_reviewer *r, const struct drs_expr *
         (is(e, "#in") ? review_in : review_comparison)(r, e, arguments);
         return drs_facts_of(DRS_TYPE(DRS_BOOLEAN));
     }
-    if ((flags & FUNCTION_VALIDATES) != 0 && e->operands[0]->kind == EXPR_MAP) {
-        review_time_map(r, (enum drs_type)e->function->variant, e->operands[0]);
+    if ((flags & (FUNCTION_VALIDATES | FUNCTION_TRUNCATES)) != 0 &&
+        e->operands[e->count - 1]->kind == EXPR_MAP) {
+        review_time_map(r, e->function, e->operands[e->count - 1]);
     }
     if (is(e, "/") && arguments[0].types == DRS_TYPE(DRS_INTEGER) &&
         arguments[1].types == DRS_TYPE(DRS_INTEGER) && !is(parent, "toInteger") &&

@@ -89,8 +89,8 @@ struct drs_value drs_duration_make(int64_t months, int64_t days, int64_t seconds
 struct drs_temporal_fields drs_temporal_split(struct drs_value value)
 {
     if (value.type != DRS_DURATION) {
-        return (struct drs_temporal_fields){
-            {value.time.seconds, value.time.nanos, value.time.offset_s}};
+        return (struct drs_temporal_fields){{value.time.seconds, value.time.nanos,
+                                             value.time.offset_s, drs_zone_name(value) != NULL}};
     }
     struct drs_duration d = value.duration;
     int64_t length_s = (int64_t)d.months * DRS_MONTH_S + (int64_t)d.days * DRS_DAY_S + d.seconds;
@@ -148,7 +148,9 @@ struct drs_value drs_duration_unit(struct chassis_view name)
     return drs_null();
 }
 
-struct drs_value drs_duration_scale(struct drs_value duration, struct drs_value number, bool divide)
+/* A fraction of a nanosecond counts if it reaches `threshold`. */
+static struct drs_value scale(struct drs_value duration, struct drs_value number, bool divide,
+                              double threshold)
 {
     if (duration.type != DRS_DURATION || !drs_is_number(number)) {
         return drs_null();
@@ -166,11 +168,23 @@ struct drs_value drs_duration_scale(struct drs_value duration, struct drs_value 
         if (number.type == DRS_INTEGER && !divide) {
             parts[i] *= number.integer;
         } else {
-            parts[i] = (int64_t)(i == 3 ? round(real) : real);
+            parts[i] = (int64_t)real;
+            parts[i] += i == 3 && fabs(real - trunc(real)) >= threshold ? (real < 0 ? -1 : 1) : 0;
             carry = (real - (double)parts[i]) * to_next[i];
         }
     }
     return drs_duration_make(parts[0], parts[1], parts[2], parts[3]);
+}
+
+struct drs_value drs_duration_scale(struct drs_value duration, struct drs_value number, bool divide)
+{
+    return scale(duration, number, divide, 0.5);
+}
+
+struct drs_value drs_duration_scale_down(struct drs_value duration, struct drs_value number,
+                                         bool divide)
+{
+    return scale(duration, number, divide, 0.9); /* what is closer is an error of the floats */
 }
 
 static struct drs_value add_months(struct drs_value time, int64_t months)

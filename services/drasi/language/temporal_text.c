@@ -146,6 +146,27 @@ static struct drs_value read_duration(struct chassis_reader *in)
     return negative ? drs_duration_scale(sum, drs_integer(-1), false) : sum;
 }
 
+struct drs_value drs_duration_parse_fields(struct chassis_view text)
+{
+    struct chassis_reader in = chassis_reader(text);
+    struct drs_civil c = {0};
+    in.bad |= !take(&in, "P");
+    c.year = read_digits(&in, 4);
+    take(&in, "-");
+    c.month = read_digits(&in, 2);
+    take(&in, "-");
+    c.day = read_digits(&in, 2);
+    if (take(&in, "T")) {
+        read_clock(&in, &c);
+    }
+    if (in.bad || in.next != in.end || c.month > 12 || c.day > 31 || c.hour > 24 || c.minute > 59 ||
+        c.second > 59) {
+        return drs_null();
+    }
+    return drs_duration_make(c.year * 12 + c.month, c.day, c.hour * 3600 + c.minute * 60 + c.second,
+                             c.nanos);
+}
+
 static struct drs_value read_time(struct chassis_reader *in, enum drs_type type)
 {
     struct drs_civil c = {.year = 1970, .month = 1, .day = 1};
@@ -290,5 +311,8 @@ void drs_time_print(struct drs_value value, struct chassis_buf *out)
     }
     if (drs_has_zone(value.type)) {
         drs_offset_print(value.time.offset_s, out);
+    }
+    if (drs_zone_name(value) != NULL) {
+        chassis_buf_printf(out, "[%s]", value.time.zone);
     }
 }

@@ -142,6 +142,10 @@ struct drs_value drs_value_copy(struct drs_value value, struct chassis_arena *ar
         value.text = chassis_arena_copy(arena, value.text);
         return value;
     }
+    if (drs_zone_name(value) != NULL) {
+        value.time.zone = chassis_arena_strdup(arena, value.time.zone);
+        return value;
+    }
     if (drs_is_element(value)) {
         return drs_element_value(drs_element_copy(value.element, arena));
     }
@@ -235,7 +239,7 @@ static int order(const struct drs_value *a, const struct drs_value *b, bool stri
         for (size_t i = 0; found == 0 && i < DRS_TEMPORAL_FIELDS; i++) {
             found = COMPARE(x.at[i], y.at[i]);
         }
-        return found;
+        return found == 0 && drs_zone_name(*a) != NULL ? strcmp(a->time.zone, b->time.zone) : found;
     }
     }
 }

@@ -133,7 +133,7 @@ static struct drs_run run_begin(struct drs_machine *m, struct drs_part *build)
         .time_ms = m->time_ms,
         .wall_ms = m->wall_ms,
         .eval = {&m->arena, drs_steps_max(m), .bytes_max = drs_bytes_max(m),
-                 .engine = build->stored.engine},
+                 .engine = build->stored.engine, .zones = build->zones},
         .scratch = &m->scratch,
         .injected = m->hooks.injected,
         .wakes = build->wakes,
@@ -206,13 +206,16 @@ static void restart(struct drs_machine *m, struct drs_part *build, uint64_t firs
     again.mark = 0;
     again.replaces = true;
     drs_part_retire(m, build);
-    drs_part_add(m, again);
+    drs_part_add_build(m, again, build->zones);
 }
 
-static void add_replacement(struct drs_machine *m, struct drs_stored_part of)
+static void add_replacement(struct drs_machine *m, const struct drs_part *of)
 {
-    drs_part_add(m, (struct drs_stored_part){DRS_PART_BUILD, DRS_PHASE_WAITING, of.owner, of.name,
-                                             .engine = m->change->version, .replaces = true});
+    drs_part_add_build(m,
+                       (struct drs_stored_part){DRS_PART_BUILD, DRS_PHASE_WAITING, of->stored.owner,
+                                                of->stored.name, .engine = m->change->version,
+                                                .replaces = true},
+                       of->zones);
 }
 
 #define REBUILDING                                                                                 \
@@ -227,7 +230,7 @@ static void rebuild(struct drs_machine *m, struct drs_part *build)
     struct drs_stored_part old = build->stored;
     set_state(m, build, DRS_STATE_BOOTSTRAPPING, NULL);
     set_warning(m, build, REBUILDING);
-    add_replacement(m, old); /* first, so that the indexes and pipelines stay */
+    add_replacement(m, build); /* first, so that the indexes and pipelines stay */
     struct drs_part *fresh = build->twin;
     for (struct drs_part *p = m->parts; p != NULL; p = p->next) {
         if (p->stored.type == DRS_PART_BUILD && p->stored.owner == old.owner && p != fresh) {
@@ -260,7 +263,7 @@ void drs_build_renew(struct drs_machine *m, struct drs_part *build)
     const struct drs_stored_part *s = &build->stored;
     if (s->type == DRS_PART_BUILD && s->phase == DRS_PHASE_READY && build->twin == NULL &&
         s->engine < m->change->version) {
-        add_replacement(m, *s);
+        add_replacement(m, build);
     }
 }
 

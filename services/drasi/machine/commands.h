@@ -9,12 +9,15 @@
 #include "drasi/indexes/records.h"
 #include "replica/store.h"
 
+enum { DRS_ZONES_BYTES_MAX = 1 << 20 };
+
 /* Creates or changes all resources, or none. Their order does not matter.
  * INVALID_ARGUMENT: a query or its middleware is wrong. ALREADY_EXISTS: a query would change.
  * FAILED_PRECONDITION: a needed resource is missing. RESOURCE_EXHAUSTED: too many queries. */
 #define DRS_APPLY(FIELD, RECORD, LIST, LOCAL)                                                      \
     LIST(specs, drs_spec, 1, 1000)                                                                 \
-    FIELD(upgrade, BOOL, 1, 0) /* build those of the queries anew that exist */
+    FIELD(upgrade, BOOL, 1, 0)                  /* build those of the queries anew that exist */   \
+    FIELD(zones, BYTES, 3, DRS_ZONES_BYTES_MAX) /* for the builds that need a table of zone.h */
 RECORD_DEFINE(drs_apply, 1, "apply command", DRS_APPLY);
 
 /* NOT_FOUND. Without `force`, FAILED_PRECONDITION while others need it, and a resource with

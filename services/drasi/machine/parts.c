@@ -135,6 +135,13 @@ static uint64_t use(struct drs_machine *m, struct drs_part *build, struct drs_st
     return p->number;
 }
 
+static void use_zones(struct drs_part *build, struct drs_part *zones)
+{
+    zones->users++;
+    build->uses[build->n_uses++] = zones;
+    build->zones = zones->stored.text;
+}
+
 static void bind_build(struct drs_machine *m, struct drs_part *build)
 {
     struct drs_resource query, source;
@@ -146,7 +153,7 @@ static void bind_build(struct drs_machine *m, struct drs_part *build)
     }
     struct drs_plan *plan = build->plan;
     const struct drs_subscription *subscriptions = query.spec.subscriptions.items;
-    build->uses = DRS_NEW(&plan->arena, struct drs_part *, plan->n_inputs + plan->n_indexes);
+    build->uses = DRS_NEW(&plan->arena, struct drs_part *, plan->n_inputs + plan->n_indexes + 1);
     build->sources = DRS_NEW(&plan->arena, uint64_t, plan->n_inputs);
     for (size_t i = 0; i < plan->n_inputs; i++) {
         if (!drs_stored_resource(m, DRS_KIND_SOURCE, subscriptions[i].source, &source)) {
@@ -159,6 +166,11 @@ static void bind_build(struct drs_machine *m, struct drs_part *build)
     }
     for (struct drs_plan_index *x = plan->indexes; x < plan->indexes + plan->n_indexes; x++) {
         x->number = use(m, build, drs_part_for_index(x));
+    }
+    for (struct drs_part *p = m->parts; p != NULL; p = p->next) {
+        if (p->number == build->stored.zones) {
+            use_zones(build, p);
+        }
     }
     struct drs_part *oldest = drs_part_of_query(m, build->stored.owner);
     if (oldest != build) {
@@ -234,6 +246,20 @@ struct drs_part *drs_part_add(struct drs_machine *m, struct drs_stored_part stor
         list_indexes(m);
     }
     return part;
+}
+
+struct drs_part *drs_part_add_build(struct drs_machine *m, struct drs_stored_part stored,
+                                    struct chassis_view zones)
+{
+    stored.zones = 0;
+    struct drs_part *build = drs_part_add(m, stored);
+    if (build->plan->query->zones.any && zones.len != 0) {
+        build->stored.zones =
+            use(m, build, (struct drs_stored_part){DRS_PART_ZONES, DRS_PHASE_READY, .text = zones});
+        build->zones = build->uses[build->n_uses - 1]->stored.text;
+        drs_part_save(m, build);
+    }
+    return build;
 }
 
 void drs_part_drop(struct drs_machine *m, uint64_t owner, const struct replica_table *table)

@@ -7,6 +7,7 @@
  *   sweep     source   label                          deletes the elements with stamps up to `stamp`
  *   drop      any                                     deletes the records of the owner
  *   ids       source                                  releases the ids that a hold has kept
+ *   zones                      a table of zone.h      the rules of time zones, for builds
  *
  * Invariants: the list in memory equals the table `parts`. A part that is not ready gets walks.
  * Only a walk removes a part, so the list may be changed while it is being read.
@@ -26,6 +27,7 @@ enum drs_part_type {
     DRS_PART_SWEEP,
     DRS_PART_DROP,
     DRS_PART_IDS,
+    DRS_PART_ZONES,
 };
 enum drs_phase {
     DRS_PHASE_WALKING,
@@ -41,7 +43,7 @@ struct drs_part {
     uint64_t number;
     struct drs_stored_part stored;
     struct chassis_buf name, text; /* `stored` borrows them */
-    size_t users;                  /* the builds that use this index or pipeline */
+    size_t users;                  /* the builds that use it */
     struct drs_index index;
     struct drs_pipeline *pipeline;
     uint64_t pipeline_bytes; /* spent in the present change set */
@@ -49,9 +51,10 @@ struct drs_part {
     struct drs_plan *plan;
     struct drs_part **uses;
     size_t n_uses;
-    uint64_t *sources;      /* one for each input of the plan */
-    struct drs_part *twin;  /* the other build of the query during an upgrade */
-    struct drs_wakes wakes; /* for its next run */
+    struct chassis_view zones; /* borrowed from the part that has them */
+    uint64_t *sources;         /* one for each input of the plan */
+    struct drs_part *twin;     /* the other build of the query during an upgrade */
+    struct drs_wakes wakes;    /* for its next run */
     struct drs_query_progress progress;
     bool has_progress; /* read by this command, and written at its end */
 };
@@ -63,6 +66,9 @@ void drs_parts_load(struct drs_machine *m);
 void drs_parts_free(struct drs_machine *m);
 /* A build needs its resource to be stored. It adds the indexes and pipelines that are missing. */
 struct drs_part *drs_part_add(struct drs_machine *m, struct drs_stored_part stored);
+/* The same for a build that evaluates with this table of time zones, if its query needs one. */
+struct drs_part *drs_part_add_build(struct drs_machine *m, struct drs_stored_part stored,
+                                    struct chassis_view zones);
 void drs_part_save(struct drs_machine *m, struct drs_part *part);
 void drs_part_set_text(struct drs_part *part, struct chassis_view text);
 /* Turns a part into what clears it away, and with it the parts that only it has used. */

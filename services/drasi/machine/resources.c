@@ -233,11 +233,11 @@ static void begin_result(struct drs_machine *m, struct drs_part *build)
 }
 
 static void apply_query(struct drs_machine *m, struct drs_resource *query, bool exists,
-                        bool upgrade)
+                        const struct drs_apply *command)
 {
     const struct drs_part *old = drs_part_of_query(m, query->number);
     bool building = old != NULL && (old->twin != NULL || old->stored.phase != DRS_PHASE_READY);
-    bool builds = !exists || (upgrade && !building);
+    bool builds = !exists || (command->upgrade && !building);
     if (query->spec.temporary) {
         set_expiry(m, query, false);
         query->expires_ms = m->wall_ms + (int64_t)DRS_TRY_LIFE_S * 1000;
@@ -252,17 +252,23 @@ static void apply_query(struct drs_machine *m, struct drs_resource *query, bool 
         drs_store_resource(m, query);
     }
     if (builds) {
-        struct drs_part *build =
-            drs_part_add(m, (struct drs_stored_part){
-                                DRS_PART_BUILD, DRS_PHASE_WAITING, query->number, query->spec.name,
-                                .engine = m->change->version, .replaces = exists});
+        /* A node without tzdata leaves a query the rules that it has. */
+        struct chassis_view zones =
+            command->zones.len == 0 && old != NULL ? old->zones : command->zones;
+        struct drs_part *build = drs_part_add_build(
+            m,
+            (struct drs_stored_part){DRS_PART_BUILD, DRS_PHASE_WAITING, query->number,
+                                     query->spec.name, .engine = m->change->version,
+                                     .replaces = exists},
+            zones);
         if (!exists) {
             begin_result(m, build);
         }
     }
 }
 
-static void apply_spec(struct drs_machine *m, const struct drs_spec *spec, bool upgrade)
+static void apply_spec(struct drs_machine *m, const struct drs_spec *spec,
+                       const struct drs_apply *command)
 {
     struct drs_resource r;
     bool exists = drs_stored_resource(m, spec->kind, spec->name, &r);
@@ -270,7 +276,7 @@ static void apply_spec(struct drs_machine *m, const struct drs_spec *spec, bool 
         r = (struct drs_resource){*spec, .number = ++m->meta.number};
     }
     if (spec->kind == DRS_KIND_QUERY) {
-        apply_query(m, &r, exists, upgrade);
+        apply_query(m, &r, exists, command);
         return;
     }
     if (exists && same_spec(m, spec, &r.spec)) {
@@ -312,7 +318,7 @@ int drs_do_apply(struct drs_machine *m, const struct drs_apply *command)
     for (uint32_t kind = DRS_KIND_SOURCE; r == 0 && kind <= DRS_KIND_REACTION; kind++) {
         for (size_t i = 0; i < command->specs.n; i++) {
             if (specs[i].kind == kind) {
-                apply_spec(m, &specs[i], command->upgrade);
+                apply_spec(m, &specs[i], command);
             }
         }
     }

@@ -32,6 +32,11 @@ struct drs_naive *drs_naive_new(const struct drs_query *query, const struct drs_
     return n;
 }
 
+void drs_naive_set_zones(struct drs_naive *n, struct chassis_view zones)
+{
+    n->eval.zones = zones;
+}
+
 static int by_id(const void *a, const void *b)
 {
     const struct naive_item *x = a, *y = b;

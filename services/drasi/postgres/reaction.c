@@ -58,6 +58,9 @@ static const char *argument(struct drs_value value, struct chassis_arena *arena)
     if (value.type == DRS_TEXT || value.type == DRS_DECIMAL) {
         chassis_buf_append_view(&text, value.text);
     } else if (drs_is_time(value) || value.type == DRS_DURATION) {
+        if (value.type == DRS_DATETIME) {
+            value.time.zone = NULL; /* PostgreSQL reads no name in brackets */
+        }
         drs_time_print(value, &text);
     } else {
         drs_json_print(value, &text);

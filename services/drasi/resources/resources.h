@@ -28,6 +28,7 @@ struct drs_specs {
     struct drs_spec *items;
     struct drs_warnings *warnings; /* for each item */
     size_t n;
+    struct chassis_view zones; /* this node's table of time zones, if a query needs one */
 };
 
 /* Errors of all these are CHASSIS_INVALID_ARGUMENT or the like, and name the field. */

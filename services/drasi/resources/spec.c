@@ -3,6 +3,7 @@
 
 #include "base/assert.h"
 #include "drasi/resources/fields.h"
+#include "drasi/zones/tzdata.h"
 
 enum { SPECS_MAX = 1000, BODY_BYTES_MAX = 256 << 10, PIPELINES_BYTES_MAX = 256 << 10 };
 
@@ -97,6 +98,23 @@ static int fill_subscriptions(struct drs_specs *specs, struct drs_spec *spec,
     return 0;
 }
 
+/* The zones are read each time, so that a new tzdata needs no restart. */
+static int check_text(struct drs_specs *specs, const struct drs_spec *spec,
+                      struct chassis_error *err)
+{
+    struct drs_query *query;
+    int rc = drs_query_new(spec->text, spec->gql ? DRS_GQL : DRS_CYPHER, &query, err);
+    if (rc != 0) {
+        return rc;
+    }
+    if (query->zones.any && specs->zones.len == 0) {
+        specs->zones = drs_tzdata_read(NULL, specs->arena);
+    }
+    rc = drs_query_check_zones(query, specs->zones, err);
+    drs_query_free(query);
+    return rc;
+}
+
 static int fill_query(struct drs_specs *specs, struct drs_spec *spec, struct drs_value body,
                       struct chassis_error *err)
 {
@@ -104,17 +122,15 @@ static int fill_query(struct drs_specs *specs, struct drs_spec *spec, struct drs
     struct drs_list given = drs_value_get(sources, "joins").list;
     struct drs_join_spec *joins = DRS_NEW(specs->arena, struct drs_join_spec, given.count);
     struct chassis_view language = text_of(body, "queryLanguage");
-    struct drs_query *parsed;
     spec->text = text_of(body, "query");
     spec->temporary = specs->temporary;
     spec->gql = chassis_view_is(language, "GQL");
     if (!spec->gql && !chassis_view_is(language, "Cypher")) {
         return INVALID(err, "'spec.queryLanguage' must be Cypher or GQL");
     }
-    if (drs_query_new(spec->text, spec->gql ? DRS_GQL : DRS_CYPHER, &parsed, err) != 0) {
+    if (check_text(specs, spec, err) != 0) {
         return err->code;
     }
-    drs_query_free(parsed);
     for (size_t i = 0; i < given.count; i++) {
         struct drs_list keys = drs_value_get(given.items[i], "keys").list;
         if (keys.count != 2) {

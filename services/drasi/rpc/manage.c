@@ -108,9 +108,8 @@ static void read_and_answer(struct drs_request *r)
 static void start_apply(struct drs_request *r)
 {
     const struct managing *m = r->data;
-    struct drs_apply command = {.specs = {r->specs.items, r->specs.n}, .upgrade = m->upgrade};
     r->read = read_applied;
-    drs_request_write(r, &drs_apply_layout, &command, read_and_answer);
+    drs_request_apply(r, m->upgrade, read_and_answer);
 }
 
 static void check_and_apply(struct drs_request *r)

@@ -66,6 +66,15 @@ void drs_request_start(struct chassis_call *call)
     }
 }
 
+void drs_request_apply(struct drs_request *r, bool upgrade, drs_step_fn then)
+{
+    struct drs_apply command = {.specs = {r->specs.items, r->specs.n}, .upgrade = upgrade};
+    if (chassis_consensus_version(r->node->replica.consensus) >= DRS_ENGINE_CYPHER) {
+        command.zones = r->specs.zones;
+    }
+    drs_request_write(r, &drs_apply_layout, &command, then);
+}
+
 void drs_request_answer(struct drs_request *r)
 {
     struct chassis_buf answer = chassis_buf_move(&r->answer);

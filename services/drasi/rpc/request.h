@@ -63,6 +63,8 @@ void drs_request_start(struct chassis_call *call);
 void drs_request_read(struct drs_request *r, drs_step_fn then);
 void drs_request_write(struct drs_request *r, const struct record_layout *layout,
                        const void *command, drs_step_fn then);
+/* Writes the command that applies `specs`. */
+void drs_request_apply(struct drs_request *r, bool upgrade, drs_step_fn then);
 void drs_request_answer(struct drs_request *r);
 
 /* rules.c: whether the caller may see all that flows into a resource. A stream ends when it no longer may. */

@@ -277,6 +277,7 @@ int drs_prepare_evaluate(struct drs_request *r, DQ(Change) *const *graph, size_t
     int rc = drs_query_new(spec->text, spec->gql ? DRS_GQL : DRS_CYPHER, &query, err);
     if (rc == 0) {
         struct drs_naive *naive = drs_naive_new(query, joins, spec->joins.n, 0);
+        drs_naive_set_zones(naive, r->specs.zones);
         rc = drs_query_refuse(query, err);
         rc = rc == 0 ? evaluate(r, naive, query, graph, n, err) : rc;
         drs_naive_free(naive);

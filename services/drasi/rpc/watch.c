@@ -507,8 +507,7 @@ static void find_query(struct drs_request *r)
 
 static void create_query(struct drs_request *r)
 {
-    drs_request_write(r, &drs_apply_layout, &(struct drs_apply){.specs = {r->specs.items, 1}},
-                      find_query);
+    drs_request_apply(r, false, find_query);
 }
 
 static void start(struct drs_request *r)

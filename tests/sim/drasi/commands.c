@@ -82,7 +82,8 @@ void random_command(struct chassis_prng *prng, uint64_t *load, struct chassis_bu
          .subscriptions = {query == QUERIES - 1 ? &piped : &plain, 1}, .joins = {&join, 1}},
     };
     if (dice < 12) {
-        record_encode(&drs_apply_layout, 1, &(struct drs_apply){{specs, 2}, dice < 2}, out);
+        record_encode(&drs_apply_layout, 1, &(struct drs_apply){{specs, 2}, .upgrade = dice < 2},
+                      out);
     } else if (dice < 13) {
         record_encode(&drs_delete_layout, 1, &(struct drs_delete){DRS_KIND_QUERY, .name = name},
                       out);

@@ -8,6 +8,7 @@
 #define COUNT(array) (sizeof(array) / sizeof(array)[0])
 
 static struct chassis_arena arena = {.limit = SIZE_MAX};
+static struct chassis_view zone_table; /* of every evaluation */
 
 static inline struct chassis_view keep(struct chassis_buf *buf)
 {
@@ -39,7 +40,8 @@ static inline struct drs_query *query_of(const char *text, enum drs_language lan
 
 static inline struct drs_eval budget(void)
 {
-    return (struct drs_eval){&arena, DRS_STEPS_DEFAULT, .bytes_max = DRS_BYTES_DEFAULT};
+    return (struct drs_eval){&arena, DRS_STEPS_DEFAULT, .bytes_max = DRS_BYTES_DEFAULT,
+                             .zones = zone_table};
 }
 
 static inline struct drs_value value_within(struct drs_eval *eval, const char *expression)
@@ -56,6 +58,21 @@ static inline struct drs_value value_of(const char *expression)
 {
     struct drs_eval eval = budget();
     return value_within(&eval, expression);
+}
+
+/* A number with a point must be a float, and one without an integer. */
+static inline void assert_values(const char *const (*cases)[2], size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct drs_value value = value_of(cases[i][0]);
+        const char *text = shown(value);
+        if (value.type == DRS_FLOAT && strpbrk(text, ".e") == NULL) {
+            text = chassis_arena_printf(&arena, "%s.0", text);
+        }
+        if (strcmp(text, cases[i][1]) != 0) {
+            fail_msg("%s is %s, not %s", cases[i][0], text, cases[i][1]);
+        }
+    }
 }
 
 /* Of [id, label, properties] or [id, label, properties, from, to]. */

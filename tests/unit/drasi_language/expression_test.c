@@ -1,20 +1,5 @@
 #include "common.h"
 
-/* A number with a point must be a float, and one without an integer. */
-static void assert_values(const char *const (*cases)[2], size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        struct drs_value value = value_of(cases[i][0]);
-        const char *text = shown(value);
-        if (value.type == DRS_FLOAT && strpbrk(text, ".e") == NULL) {
-            text = chassis_arena_printf(&arena, "%s.0", text);
-        }
-        if (strcmp(text, cases[i][1]) != 0) {
-            fail_msg("%s is %s, not %s", cases[i][0], text, cases[i][1]);
-        }
-    }
-}
-
 static void null_means_unknown(void **state)
 {
     static const char *const cases[][2] = {
@@ -66,7 +51,7 @@ static void numbers_are_exact(void **state)
         {"5 / 2", "2.5"},
         {"4 / 2", "2.0"},
         {"-5 % 3", "-2"},
-        {"[2 ^ -1, 9 ^ 0.5, 2 ^ 0.3, -1 ^ .5, 0 ^ -1, 0 ^ 0]", "[0.5,3,null,null,null,1]"},
+        {"[2 ^ -1, 9 ^ 0.5, 16 ^ 0.25, -1 ^ .5, 0 ^ -1, 0 ^ 0]", "[0.5,3,2,null,null,1]"},
         {"round(2.5)", "3.0"},
         {"round(-2.5)", "-2.0"},
         {"[round(0.49999999999999994), round(1.256, 2)]", "[0,1.26]"},

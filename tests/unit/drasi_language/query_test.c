@@ -78,7 +78,7 @@ static void a_refusal_says_where_and_why(void **state)
         {"MATCH (a) RETURN drasi.slidingWindow(a.d, a.x)", "must be an aggregate"},
         {"MATCH () RETURN duration({minute: 10})", "no valid duration"},
         {"MATCH () RETURN left('a')", "left(): takes 2 arguments, not 1"},
-        {"MATCH () RETURN sin(1)", "no such function"},
+        {"MATCH () RETURN sine(1)", "no such function"},
         {"MATCH () RETURN 1e999", "of 64 bits"},
         {"MATCH () RETURN 'a", "1:17: the closing ' is missing"},
         {"MATCH () RETURN '\\u0000'", "no character"},

@@ -26,8 +26,13 @@ static void assert_findings(const char *const (*cases)[2], size_t count)
 static void what_always_fails_is_refused(void **state)
 {
     static const char *const cases[][2] = {
-        {"RETURN n.x ^ 0.3",
-         "!2:8: n.x ^ 0.3: this is always null for a number and 0.3; the exponent"},
+        {"RETURN date.truncate('hour', n.x)",
+         "!2:8: date.truncate('hour', n.x): this is always null for 'hour' and any value; the "
+         "result must have the unit"},
+        {"RETURN date.truncate('year', n.x, {days: n.y})", "!2:36: days: a date has no such part"},
+        {"RETURN round(n.x, 1, 'EVEN')", "!2:8: round(n.x, 1, 'EVEN'): this is always null for a "
+                                         "number and 1 and 'EVEN'; the modes are UP, "},
+        {"RETURN [[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[[]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]]", "!2:8: [[[["},
         {"RETURN n.x / 0", "!2:8: n.x / 0: this is always null"},
         {"RETURN toString(n.x) + 1",
          "!2:8: toString(n.x) + 1: this is always null for a text and a number; toString"},
@@ -42,8 +47,10 @@ static void what_always_fails_is_refused(void **state)
         {"RETURN l.weight", "!2:8: l.weight: a list has no property"},
         {"RETURN duration({day: n.x})", "!2:18: day: a duration has no such part"},
         {"RETURN date({month: n.x})", "!2:13: {month: n.x}: a date needs a year"},
-        {"RETURN datetime({year: n.x, timezone: 'Europe/Rome'})",
-         "!2:39: 'Europe/Rome': named time zones"},
+        {"RETURN time({hour: n.x, timezone: 'Europe/Rome'})",
+         "!2:35: 'Europe/Rome': only a datetime can be in a named time zone"},
+        {"RETURN datetime({year: n.x, timezone: '../Rome'})",
+         "!2:39: '../Rome': a time zone is a name"},
         {"WHERE (1)--(m) RETURN 1", "!2:11: -(m): this is always null for a node; write a pattern"},
         {"WHERE size(n.x) RETURN 1", "!2:7: size(n.x): this is a number, but must be a boolean"},
         {"WHERE n.x IN 'ab' RETURN 1", "!2:7: n.x IN 'ab': IN needs a list"},
@@ -85,6 +92,10 @@ static void what_can_work_passes(void **state)
 {
     static const char *const cases[] = {
         "range(n.x, 100000), 9223372036854775807 + n.x, 2 ^ n.x, n.x ^ 0.5, n.x / 2",
+        "n.x ^ 0.3, coll.insert(n.l, 5, 1), round(n.x, 2, n.mode), date.truncate(n.unit, "
+        "n.x, n.parts)",
+        "date.truncate('year', n.x, {ordinalDay: 366}), datetime({year: n.x, timezone: "
+        "'Europe/Rome'})",
         "date(n.x) - duration({years: 2010}), n.x + duration('P1D'), (n.x + n.y).year",
         "head(l).weight, l[0].weight, n[n.k], date(n.x)[n.k], {a: n}.a.x, [r IN l | r.w]",
         "coalesce(n.x, 0) + 'a', CASE WHEN n.x THEN 'a' ELSE 1 END * 2, null + n.x",

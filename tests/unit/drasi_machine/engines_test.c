@@ -50,7 +50,7 @@ static void a_stored_query_keeps_its_meaning_until_it_is_built_anew(void **state
 
 static void what_is_now_refused_is_a_warning_of_a_stored_query(void **state)
 {
-    const char *text = "MATCH (n:N) RETURN n.v, n.v ^ 0.3 AS root";
+    const char *text = "MATCH (n:N) RETURN n.v, n.v % 0 AS rest";
     push_nodes(1);
     query("old", text);
     rig.version = DRS_ENGINE_EXACT;
@@ -58,8 +58,8 @@ static void what_is_now_refused_is_a_warning_of_a_stored_query(void **state)
     upgrade("old", text);
     push("n1:N {'v': 1}");
     expect("old", "+ (1, null)");
-    assert_string_equal(warnings_of("old"), "1:25: n.v ^ 0.3: this is always null for a number and "
-                                            "0.3; the exponent must be whole or 0.5");
+    assert_string_equal(warnings_of("old"),
+                        "1:25: n.v % 0: this is always null for a number and 0");
 }
 
 static void a_failure_is_named_until_the_next_build(void **state)

@@ -55,7 +55,7 @@ static void resources_are_applied_all_or_none(void **state)
     struct drs_spec specs[] = {{DRS_KIND_REACTION, chassis_view_str("r"), .queries = {&needed, 1}},
                                spec_of("a", VALUES),
                                spec_of("b", VALUES " LIMIT 1")};
-    struct drs_apply all = {{specs, 3}, false};
+    struct drs_apply all = {.specs = {specs, 3}};
     expect_refusal(rig_command(&rig, &drs_apply_layout, &all), CHASSIS_INVALID_ARGUMENT,
                    "'b': 1:24");
     expect_refusal(rig_apply(&rig, specs, false), CHASSIS_FAILED_PRECONDITION, "'b'");

@@ -71,7 +71,7 @@ struct chassis_txn *rig_txn(struct rig *rig)
 
 int rig_apply(struct rig *rig, const struct drs_spec *spec, bool upgrade)
 {
-    return rig_command(rig, &drs_apply_layout, &(struct drs_apply){{spec, 1}, upgrade});
+    return rig_command(rig, &drs_apply_layout, &(struct drs_apply){{spec, 1}, upgrade, rig->zones});
 }
 
 int rig_delete(struct rig *rig, enum drs_kind kind, const char *name, bool force)

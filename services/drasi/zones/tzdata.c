@@ -1,0 +1,78 @@
+#include "drasi/zones/tzdata.h"
+
+#include <dirent.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "os/disk.h"
+
+enum { DEPTH_MAX = 3, ZONES_MAX = 2000, FILE_BYTES_MAX = 16 << 10 };
+
+/* Copies of the database, and names whose meaning depends on the machine. */
+static const char left_out[] = "posix right localtime posixrules";
+
+struct listing {
+    const char *root;
+    struct chassis_arena arena;
+    struct drs_zone *zones;
+    size_t count;
+};
+
+static void add_file(struct listing *l, const char *name, const char *path)
+{
+    struct chassis_buf file = {0};
+    struct drs_zone zone;
+    if (chassis_disk_read_file(chassis_disk_posix(), path, FILE_BYTES_MAX, &file, NULL) == 0 &&
+        drs_tzif_parse(chassis_buf_view(&file), &l->arena, &zone)) {
+        zone.name = name;
+        l->zones = drs_grow(&l->arena, l->zones, l->count, sizeof zone);
+        l->zones[l->count++] = zone;
+    }
+    chassis_buf_fini(&file);
+}
+
+/* `prefix` is empty, or ends with a slash. */
+static void add_directory(struct listing *l, const char *prefix, unsigned depth)
+{
+    DIR *dir = opendir(chassis_arena_printf(&l->arena, "%s/%s", l->root, prefix));
+    if (dir == NULL) {
+        return;
+    }
+    for (const struct dirent *entry; l->count < ZONES_MAX && (entry = readdir(dir)) != NULL;) {
+        const char *name = chassis_arena_printf(&l->arena, "%s%s", prefix, entry->d_name);
+        const char *path = chassis_arena_printf(&l->arena, "%s/%s", l->root, name);
+        struct stat status;
+        if (!drs_zone_is_name(chassis_view_str(name)) ||
+            drs_word_index(chassis_view_str(name), left_out, " ", strncmp) >= 0 ||
+            stat(path, &status) != 0) {
+            continue;
+        }
+        if (S_ISREG(status.st_mode)) {
+            add_file(l, name, path);
+        } else if (S_ISDIR(status.st_mode) && depth < DEPTH_MAX) {
+            add_directory(l, chassis_arena_printf(&l->arena, "%s/", name), depth + 1);
+        }
+    }
+    closedir(dir);
+}
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct drs_zone *)a)->name, ((const struct drs_zone *)b)->name);
+}
+
+struct chassis_view drs_tzdata_read(const char *directory, struct chassis_arena *arena)
+{
+    directory = directory != NULL ? directory : getenv("TZDIR");
+    struct listing l = {.root = directory != NULL && *directory != 0 ? directory
+                                                                     : "/usr/share/zoneinfo"};
+    struct chassis_buf table = {0};
+    chassis_arena_init(&l.arena, NULL, 0, 0);
+    add_directory(&l, "", 1);
+    if (l.count != 0) {
+        qsort(l.zones, l.count, sizeof *l.zones, by_name);
+        drs_zone_table_encode(l.zones, l.count, &table);
+    }
+    chassis_arena_fini(&l.arena);
+    return chassis_arena_take(arena, &table);
+}
