@@ -22,6 +22,12 @@ QUERIES = {
     "history": "MATCH (r:Room) RETURN r.temp, drasi.previousValue(r.temp) AS was, "
                "drasi.trueFor(r.temp > 0, duration({years: 100})) AS long",
 }
+QUERIES_3 = {
+    "zoned": "MATCH (r:Room) RETURN datetime({year: 2021, month: toInteger(r.temp), "
+             "timezone: 'Europe/Rome'}) AS at, count(*)",
+    "top": "MATCH (r:Room) RETURN r.temp ORDER BY r.temp DESC LIMIT 1",
+    "union": "MATCH (r:Room) RETURN r.name AS name UNION MATCH (f:Floor) RETURN f.id AS name",
+}
 JOIN = {"id": "NAMED", "keys": [{"label": "Room", "property": "name"}, {"label": "Floor", "property": "id"}]}
 
 
@@ -69,7 +75,7 @@ def store(hub, api):
     api.source("house")
     api.push("house", node("f", "Floor", id="f"), node("a", "Room", temp=1.5, name="f"),
              node("b", "Room", temp=7, name="ü" * 300), *(relation(f"{r}f", "ON", r, "f") for r in "ab"))
-    for name, text in QUERIES.items():
+    for name, text in (QUERIES | QUERIES_3).items():
         api.query(name, text, ["house"], joins=[JOIN] if name == "joined" else [])
     for service in (hub.node, api.node):  # what follows stands behind a checkpoint
         check(dctl(service.address, "cluster", "backup", f"{service.data}.backup").code == 0, "a checkpoint")
@@ -78,7 +84,7 @@ def store(hub, api):
     job, = hub.take(pdf)
     hub.beat([job])
     hub.report(job, "Queued")
-    return {"pdf": pdf, "strict": strict, "rows": {name: api.rows(name) for name in QUERIES}}
+    return {"pdf": pdf, "strict": strict, "rows": {name: api.rows(name) for name in QUERIES | QUERIES_3}}
 
 
 def draco_goes_on(hub, pdf):
@@ -100,8 +106,11 @@ def drasi_goes_on(api, rows):
     api.push("house", node("a", "Room", temp=9), deletion("b"))
     for name, row in (("groups", {"id": "f", "avg": 9, "min": 9, "collect": ["f"]}),
                       ("optional", {"id": "f", "temp": 9}), ("joined", {"id": "f", "temp": 9}),
-                      ("history", {"temp": 9, "was": 2.5, "long": False})):
-        check(api.rows(name) == ordered([row]), f"{name} follows a change: {api.rows(name)}")
+                      ("history", {"temp": 9, "was": 2.5, "long": False}),
+                      ("zoned", {"at": "2021-09-01T00:00:00+02:00[Europe/Rome]", "count": 1}),
+                      ("top", {"temp": 9}), ("union", {"name": "f"})):
+        if name in rows:
+            check(api.rows(name) == ordered([row]), f"{name} follows a change: {api.rows(name)}")
 
 
 def data_of_earlier_releases_opens_whole(running):
