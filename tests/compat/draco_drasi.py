@@ -27,6 +27,8 @@ QUERIES_3 = {
              "timezone: 'Europe/Rome'}) AS at, count(*)",
     "top": "MATCH (r:Room) RETURN r.temp ORDER BY r.temp DESC LIMIT 1",
     "union": "MATCH (r:Room) RETURN r.name AS name UNION MATCH (f:Floor) RETURN f.id AS name",
+    "older": "MATCH (r:Room) WITH DISTINCT drasi.getVersionsByTimeRange(r, 0, drasi.changeDateTime(r)) AS l "
+             "RETURN [v IN l | v.temp] AS temps",
 }
 JOIN = {"id": "NAMED", "keys": [{"label": "Room", "property": "name"}, {"label": "Floor", "property": "id"}]}
 
@@ -108,7 +110,8 @@ def drasi_goes_on(api, rows):
                       ("optional", {"id": "f", "temp": 9}), ("joined", {"id": "f", "temp": 9}),
                       ("history", {"temp": 9, "was": 2.5, "long": False}),
                       ("zoned", {"at": "2021-09-01T00:00:00+02:00[Europe/Rome]", "count": 1}),
-                      ("top", {"temp": 9}), ("union", {"name": "f"})):
+                      ("top", {"temp": 9}), ("union", {"name": "f"}),
+                      ("older", {"temps": [1.5, 2.5, 9]})):
         if name in rows:
             check(api.rows(name) == ordered([row]), f"{name} follows a change: {api.rows(name)}")
 

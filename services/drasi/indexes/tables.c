@@ -25,7 +25,6 @@ TABLE(15, pending, &drs_stored_bytes_layout);
 TABLE(16, signatures, &drs_stored_signature_layout);
 TABLE(17, rows, &drs_stored_bytes_layout);
 TABLE(18, events, &drs_stored_event_layout);
-/* Reserved for older versions of elements: a table cannot be added later. */
 TABLE(19, versions, &drs_stored_element_layout);
 
 enum { NUMBER_BYTES_MAX = 9 };

@@ -193,6 +193,7 @@ static unsigned trace_elements(struct drs_checker *c, const struct drs_expr *e)
         reads->all_properties = reads->all_labels = true;
         return HOLDS_ELEMENTS | HOLDS_IN_MAPS;
     case EXPR_CALL:
+        reads->versions |= (e->function->flags & FUNCTION_READS_VERSIONS) != 0;
         reads->all_labels |= (e->function->flags & FUNCTION_READS_LABELS) != 0;
         reads->all_properties |= (e->function->flags & FUNCTION_READS_PROPERTIES) != 0;
         if (strcmp(e->function->names, "#label") == 0) {
@@ -292,6 +293,7 @@ const struct drs_expr *drs_check_expr(struct drs_checker *c, const struct drs_ex
     case EXPR_HISTORY:
         return lift_history(c, e);
     case EXPR_EXISTS:
+        c->p->wrong_predicate |= e->match->is_predicate;
         return refuse(c, e,
                       drs_word_among(chassis_view(e->text.data, 1), "E") ? "EXISTS" : "a pattern",
                       not_here);

@@ -24,6 +24,20 @@ static void put_map(struct drs_map map, struct chassis_buf *out)
     }
 }
 
+static void put_reference(const struct drs_element *e, struct chassis_buf *out)
+{
+    chassis_buf_append_varint(out, e->is_older ? 0 : e->number);
+    if (e->is_older) {
+        chassis_buf_append_varint(out, 0);
+        chassis_buf_append_varint(out, e->number);
+        put_signed(out, e->time_ms);
+    } else if (e->number == 0) {
+        chassis_buf_append_varint(out, e->from);
+        chassis_buf_append_varint(out, e->to);
+        chassis_buf_append_block(out, e->id);
+    }
+}
+
 void drs_value_encode(struct drs_value value, struct chassis_buf *out)
 {
     chassis_buf_append_byte(out, (uint8_t)value.type);
@@ -54,12 +68,7 @@ void drs_value_encode(struct drs_value value, struct chassis_buf *out)
         break;
     case DRS_NODE:
     case DRS_RELATION:
-        chassis_buf_append_varint(out, value.element->number);
-        if (value.element->number == 0) {
-            chassis_buf_append_varint(out, value.element->from);
-            chassis_buf_append_varint(out, value.element->to);
-            chassis_buf_append_block(out, value.element->id);
-        }
+        put_reference(value.element, out);
         break;
     default: {
         struct drs_temporal_fields fields = drs_temporal_split(value);
@@ -123,6 +132,9 @@ static struct drs_value get_reference(struct drs_decoder *d)
         return drs_decoder_resolve(d, number);
     }
     uint64_t from = chassis_read_varint(d->in), to = chassis_read_varint(d->in);
+    if (from == 0) {
+        return drs_decoder_resolve_older(d, to, get_signed(d->in));
+    }
     return drs_element_value(drs_element_join(chassis_read_block(d->in), from, to, d->arena));
 }
 

@@ -45,4 +45,14 @@ static inline struct drs_value drs_decoder_name_zone(struct drs_decoder *d, stru
     return time;
 }
 
+/* An older version is written as a join from node 0: two zeros, its number and its time. */
+static inline struct drs_value drs_decoder_resolve_older(struct drs_decoder *d, uint64_t number,
+                                                         int64_t time_ms)
+{
+    const struct drs_resolver *r = d->in->bad ? NULL : d->resolver;
+    const struct drs_element *element =
+        r != NULL && r->find_older != NULL ? r->find_older(r->data, number, time_ms) : NULL;
+    return element != NULL ? drs_element_value(element) : drs_null();
+}
+
 #endif

@@ -16,6 +16,17 @@ enum {
     DRS_VALUE_BYTES = 32, /* what one value counts; sizeof differs between machines */
 };
 
+struct drs_eval;
+
+/* Keeps older versions of elements. */
+struct drs_archive {
+    /* The newest one that is not newer than `time_ms`, or NULL. It counts the memory that it takes. */
+    const struct drs_element *(*find)(const struct drs_archive *archive, struct drs_eval *eval,
+                                      uint64_t number, int64_t time_ms);
+    void *data;
+    uint64_t owner;
+};
+
 struct drs_eval {
     struct chassis_arena *arena;
     uint64_t steps_max, bytes_max;
@@ -26,6 +37,7 @@ struct drs_eval {
     struct chassis_view zones; /* a table of zone.h; may be empty */
     /* For folding and review, which have no table: each named zone is taken as UTC. */
     bool assumes_zones, has_assumed;
+    const struct drs_archive *archive; /* may be NULL */
 };
 
 static inline bool drs_eval_exhausted(const struct drs_eval *eval)

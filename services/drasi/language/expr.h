@@ -79,6 +79,7 @@ enum {
     FUNCTION_ORDERS = 1024,
     FUNCTION_READS_ZONES = 1 << 11, /* its last parameter may name a time zone */
     FUNCTION_TRUNCATES = 1 << 12,   /* the variant is the type of its result */
+    FUNCTION_READS_VERSIONS = 1 << 13,
 };
 
 struct drs_function {
@@ -94,7 +95,7 @@ struct drs_function {
 extern const struct drs_function drs_operator_functions[], drs_text_functions[];
 /* Since DRS_ENGINE_CYPHER. */
 extern const struct drs_function drs_list_functions[], drs_math_functions[], drs_row_functions[],
-    drs_time_functions[];
+    drs_time_functions[], drs_version_functions[];
 #define DRS_ROUNDING_MODES "UP, DOWN, CEILING, FLOOR, HALF_UP, HALF_DOWN, HALF_EVEN"
 #define DRS_TRUNCATION_UNITS                                                                       \
     "millennium, century, decade, year, weekYear, quarter, month, week, day, hour, minute, "       \

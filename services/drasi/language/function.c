@@ -251,6 +251,7 @@ const struct drs_function *drs_function_find_for(struct chassis_view name, uint3
         {drs_math_functions, DRS_ENGINE_CYPHER},
         {drs_row_functions, DRS_ENGINE_CYPHER},
         {drs_time_functions, DRS_ENGINE_CYPHER},
+        {drs_version_functions, DRS_ENGINE_CYPHER},
     };
     for (size_t i = 0;
          i < sizeof tables / sizeof tables[0] && drs_engine_has(engine, tables[i].since); i++) {

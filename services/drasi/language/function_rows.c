@@ -1,4 +1,4 @@
-/* Functions of paths, and those that carry the order of rows. */
+/* Functions of paths, and those that serve the order of rows and statistics. */
 #include <stdlib.h>
 
 #include "drasi/language/expr.h"
@@ -149,6 +149,27 @@ static struct drs_value run_unranked(const struct drs_call *call)
                     call->variant ? drop_repeats(call->eval, items, pairs.count) : pairs.count);
 }
 
+/* --- statistics --- */
+
+/* A point in time counts as its milliseconds. Null for other values. */
+static struct drs_value number_of(struct drs_value value)
+{
+    int64_t ms;
+    return drs_is_number(value) ? value : drs_moment_ms(value, &ms) ? drs_integer(ms) : drs_null();
+}
+
+/* The first argument as a decimal, if all are numbers. */
+static struct drs_value run_sample(const struct drs_call *call)
+{
+    struct drs_value first = number_of(call->args[0]);
+    if (first.type == DRS_NULL || number_of(call->args[call->count - 1]).type == DRS_NULL) {
+        return drs_null();
+    }
+    first = drs_decimal_of(first, call->eval->arena);
+    drs_eval_charge(call->eval, first);
+    return first;
+}
+
 enum { CARRIES = FUNCTION_PASSES | FUNCTION_GIVES_NULL };
 
 const struct drs_function drs_row_functions[] = {
@@ -160,5 +181,6 @@ const struct drs_function drs_row_functions[] = {
     {"#ranked", "aa", run_ranked, 0, FUNCTION_PASSES | FUNCTION_QUICK},
     {"#unranked", "l", run_unranked, false, FUNCTION_PASSES},
     {"#unranked_distinct", "l", run_unranked, true, FUNCTION_PASSES},
+    {"#sample", "aA", run_sample, 0, 0},
     {0},
 };

@@ -162,6 +162,11 @@ static void put_key(struct drs_value value, bool ordered, struct chassis_buf *ou
         put_text(out, value.text);
     } else if (tag == DRS_BOOLEAN) {
         chassis_buf_append_byte(out, value.boolean);
+    } else if (drs_is_element(value) && value.element->is_older) {
+        put_whole(out, 0);
+        put_whole(out, 0);
+        put_whole(out, (int64_t)value.element->number);
+        put_whole(out, value.element->time_ms);
     } else if (drs_is_element(value)) {
         put_whole(out, (int64_t)value.element->number);
         if (value.element->number == 0) {
@@ -222,6 +227,9 @@ static struct drs_value get_key(struct drs_decoder *d, uint8_t tag, unsigned dep
             return drs_decoder_resolve(d, number);
         }
         uint64_t from = (uint64_t)get_whole(d->in), to = (uint64_t)get_whole(d->in);
+        if (from == 0) {
+            return drs_decoder_resolve_older(d, to, get_whole(d->in));
+        }
         return drs_element_value(drs_element_join(get_text(d), from, to, d->arena));
     }
     case DRS_LIST: {

@@ -134,4 +134,10 @@ void drs_parse_query(struct drs_parser *p);
 /* parse_subquery.c. A pattern in an expression, in any form. NULL if none begins here. */
 const struct drs_expr *drs_parse_subquery(struct drs_parser *p);
 
+/* parse_statistics.c */
+const struct drs_expr *drs_tree_gradient(struct drs_parser *p, struct chassis_view text,
+                                         const struct drs_expr *x, const struct drs_expr *y);
+const struct drs_expr *drs_tree_deviation(struct drs_parser *p, struct chassis_view text,
+                                          const struct drs_expr *x, bool of_sample);
+
 #endif

@@ -44,10 +44,27 @@ static void refuse(struct call *c, const char *reason)
     drs_parse_fail(c->p, c->node.text, "%.*s(): %s", CHASSIS_VIEW_ARG(c->name), reason);
 }
 
+/* The original lets `head(x IN l WHERE p)` stand for `head([x IN l WHERE p])`. */
+static void parse_bare_filter(struct call *c)
+{
+    const struct drs_expr *in = c->args.items[0];
+    if (in->kind == EXPR_CALL && strcmp(in->function->names, "#in") == 0 &&
+        in->operands[0]->kind == EXPR_NAME && drs_take(c->p, "WHERE")) {
+        const struct drs_expr *variable = in->operands[0], *condition = drs_parse_expr(c->p);
+        c->args.items[0] = drs_tree_node(
+            c->p, (struct drs_expr){.kind = EXPR_EACH,
+                                    .text = drs_text_since(c->p, in->text),
+                                    DRS_OPERANDS(in->operands[1], variable, condition, variable)});
+    }
+}
+
 static void parse_arguments(struct call *c, size_t min, size_t max)
 {
     if (!drs_sees(c->p, 0, ")")) {
         c->args = drs_parse_exprs(c->p);
+    }
+    if (c->args.count == 1 && drs_engine_has(c->p->engine, DRS_ENGINE_CYPHER)) {
+        parse_bare_filter(c);
     }
     size_t count = c->args.count, bound = count < min ? min : max;
     if (count < min || count > max) {
@@ -192,6 +209,42 @@ static void parse_cast(struct call *c)
     drs_parse_expected(c->p, "STRING, INTEGER, FLOAT, BOOLEAN, DATE or DURATION");
 }
 
+static void parse_versions(struct call *c)
+{
+    parse_arguments(c, 3, 4);
+    if (c->args.count == 4) {
+        struct drs_value initial = c->args.items[--c->args.count]->value;
+        if (initial.type != DRS_BOOLEAN) {
+            refuse(c, "the fourth argument must be written as true or false");
+        } else if (initial.boolean) {
+            c->node.function = drs_function_find(chassis_view_str("#versions_since"));
+        }
+    }
+}
+
+/* From behind the opening bracket to the end of the call. */
+static const struct drs_expr *parse_statistic(struct call *c)
+{
+    struct drs_parser *p = c->p;
+    size_t count = drs_word_among(c->name, "drasi.linearGradient") ? 2 : 1;
+    if (drs_sees(p, 0, "DISTINCT")) {
+        refuse(c, "DISTINCT is not supported here; write WITH DISTINCT before it");
+    }
+    parse_arguments(c, count, count);
+    drs_expect(p, ")");
+    struct chassis_view text = drs_text_since(p, c->node.text);
+    if (p->failed) {
+        return drs_tree_constant(p, text, drs_null());
+    }
+    const struct drs_expr **args = c->args.items;
+    struct drs_expr formula =
+        count == 2
+            ? *drs_tree_gradient(p, text, args[0], args[1])
+            : *drs_tree_deviation(p, text, args[0], drs_word_among(c->name, "stDev stddev_samp"));
+    formula.title = c->name;
+    return drs_tree_node(p, formula);
+}
+
 static void parse_function(struct call *c)
 {
     bool apart =
@@ -204,9 +257,8 @@ static void parse_function(struct call *c)
     if (drs_word_among(c->name, "rand randomUUID timestamp") ||
         (drs_word_among(c->name, clocks) && drs_sees(c->p, 0, ")"))) {
         refuse(c, "gives another value each time; for the time take datetime.realtime()");
-    } else if (drs_word_among(c->name,
-                              "drasi.getVersionByTimestamp drasi.getVersionsByTimeRange")) {
-        refuse(c, "older versions of elements are not kept; see drasi.previousValue()");
+    } else if (function != NULL && drs_word_among(c->name, "drasi.getVersionsByTimeRange")) {
+        parse_versions(c);
     } else if (drs_word_among(c->name, "reduce")) {
         parse_reduce(c);
     } else if (drs_word_among(c->name, "all any none single")) {
@@ -237,6 +289,10 @@ const struct drs_expr *drs_parse_call(struct drs_parser *p)
     c.node.title = drs_take(p, ".") ? drs_expect_name(p) : c.prefix;
     c.name = drs_text_since(p, c.node.text);
     drs_expect(p, "(");
+    if (drs_engine_has(p->engine, DRS_ENGINE_CYPHER) &&
+        drs_word_among(c.name, "stDev stDevP stddev_samp stddev_pop drasi.linearGradient")) {
+        return parse_statistic(&c);
+    }
     if (!parse_aggregate(&c) && !parse_history(&c)) {
         parse_function(&c);
     }

@@ -196,6 +196,24 @@ void drs_query_free(struct drs_query *query)
     }
 }
 
+bool drs_query_keeps(const struct drs_query *query, const struct drs_element *element)
+{
+    for (size_t i = 0; query->reads.versions && i < query->clause_count; i++) {
+        const struct drs_pattern *pattern = &query->clauses[i].pattern;
+        for (const struct drs_place *p = pattern->places;
+             p != NULL && p < pattern->places + pattern->place_count; p++) {
+            bool named = p->labels.count == 0;
+            for (size_t k = 0; k < p->labels.count; k++) {
+                named = named || drs_names_has(element->labels, p->labels.items[k]);
+            }
+            if (p->is_relation == element->is_relation ? named && !p->bound : p->has_trail) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 struct chassis_view drs_expr_text(const struct drs_expr *expr)
 {
     return expr->text;

@@ -140,6 +140,7 @@ struct drs_reads {
     bool all_labels;     /* labels(n), type(r) */
     bool all_properties; /* RETURN n, n[key], keys(n), properties(n) */
     bool time;           /* changeDateTime, slidingWindow */
+    bool versions;       /* older ones */
 };
 
 /* The named time zones of a query. */
@@ -185,6 +186,8 @@ int drs_query_new_for(struct chassis_view text, enum drs_language language, uint
 int drs_query_check_zones(const struct drs_query *query, struct chassis_view table,
                           struct chassis_error *err);
 void drs_query_free(struct drs_query *query);
+/* Whether it keeps this version of an element when that is replaced. */
+bool drs_query_keeps(const struct drs_query *query, const struct drs_element *element);
 
 /* For people: the expression as it was written, and the names of calls. */
 struct chassis_view drs_expr_text(const struct drs_expr *expr);

@@ -179,6 +179,11 @@ static int order_mixed(int64_t integer, double real)
 
 static int order_elements(const struct drs_element *a, const struct drs_element *b)
 {
+    if (a->is_older || b->is_older) {
+        return a->is_older != b->is_older ? COMPARE(b->is_older, a->is_older)
+               : a->number != b->number   ? COMPARE(a->number, b->number)
+                                          : COMPARE(a->time_ms, b->time_ms);
+    }
     if (a->number != 0 || b->number != 0) {
         return COMPARE(a->number, b->number);
     }

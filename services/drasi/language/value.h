@@ -110,6 +110,7 @@ struct drs_element {
     uint64_t number;   /* its identity, from 1; 0 for the virtual relation of a join */
     uint64_t from, to; /* relations: the numbers of the nodes */
     int64_t time_ms;   /* of its last change */
+    bool is_older;     /* a former version; its identity is its number and its time */
 };
 
 /* Insert and update both create or merge. The numbers are stored. */
@@ -236,6 +237,7 @@ const struct drs_element *drs_element_join(struct chassis_view label, uint64_t a
 struct drs_resolver {
     const struct drs_element *(*find)(void *data, uint64_t number); /* NULL makes the value null */
     void *data;
+    const struct drs_element *(*find_older)(void *data, uint64_t number, int64_t time_ms);
 };
 
 /* The compact form. Values have equal bytes exactly if drs_value_same holds.

@@ -1,5 +1,6 @@
 /* Runs the builds of queries, leads them through their phases, and writes their events. */
 #include "base/hash.h"
+#include "drasi/indexes/versions.h"
 #include "drasi/machine/state.h"
 #include "drasi/operators/result.h"
 #include "drasi/operators/search.h"
@@ -142,6 +143,8 @@ static struct drs_run run_begin(struct drs_machine *m, struct drs_part *build)
         .held_memory = build->stored.held_memory,
         .retypes = m->retypes,
     };
+    m->archive = drs_versions_of(m->change, build->stored.owner);
+    run.eval.archive = &m->archive;
     if (is_successor(build)) {
         run.predecessor = build->twin->number;
     } else if (build->twin != NULL && build->twin->stored.phase == DRS_PHASE_WALKING) {
@@ -300,8 +303,33 @@ static void run_through(struct drs_machine *m, struct drs_part *build, struct dr
     }
 }
 
+enum keeping { ADD_REPLACED, REMOVE_DELETED };
+
+/* Versions belong to the query, so they change outside the runs of its builds. */
+static void keep_versions(struct drs_machine *m, enum keeping what)
+{
+    for (const struct drs_part *p = m->parts; p != NULL; p = p->next) {
+        bool keeps =
+            p->stored.type == DRS_PART_BUILD && p->plan->reads.versions && !is_successor(p);
+        for (size_t i = 0; keeps && i < m->graph.n_written; i++) {
+            const struct drs_item *item = m->graph.written[i];
+            const struct drs_element *before = item->at[DRS_BEFORE], *after = item->at[DRS_AFTER];
+            if (what == REMOVE_DELETED && before != NULL && after == NULL) {
+                drs_versions_remove(m->change, p->stored.owner, item->number);
+            } else if (what == ADD_REPLACED && before != NULL && after != NULL &&
+                       before->time_ms != after->time_ms &&
+                       drs_plan_sees(p->plan, item->source, before) &&
+                       drs_query_keeps(p->plan->query, before)) {
+                drs_versions_add(m->change, p->stored.owner, before, &m->scratch);
+            }
+        }
+    }
+}
+
 void drs_builds_run(struct drs_machine *m)
 {
+    bool late = m->hooks.injected == DRS_INJECTED_VERSIONS;
+    keep_versions(m, late ? REMOVE_DELETED : ADD_REPLACED);
     for (struct drs_part *p = m->parts; p != NULL; p = p->next) {
         if (p->stored.type != DRS_PART_BUILD || p->stored.phase == DRS_PHASE_WAITING) {
             continue;
@@ -314,6 +342,7 @@ void drs_builds_run(struct drs_machine *m)
         }
         chassis_arena_fini(&m->arena);
     }
+    keep_versions(m, late ? ADD_REPLACED : REMOVE_DELETED);
 }
 
 void drs_build_release(struct drs_machine *m, struct drs_part *build, size_t limit)

@@ -58,7 +58,13 @@ int drs_compile(const struct drs_spec *query, uint32_t engine, enum drs_standing
             if (r != 0) {
                 return r;
             }
+            bool known = drs_engine_has(engine, drs_pipeline_engine(pipeline));
             drs_pipeline_free(pipeline);
+            if (!known) {
+                return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                         "the middleware decoder and the limits of parse_json need "
+                                         "a newer engine; upgrade all nodes");
+            }
         }
     }
     return (standing == DRS_NEW_QUERY ? plan_new : plan_stored)(query, engine, ret_plan, err);

@@ -29,6 +29,7 @@ struct drs_machine {
     struct drs_graph graph;
     /* Of the present run. */
     struct chassis_buf scratch, diffs;
+    struct drs_archive archive;
     struct chassis_arena arena;
     uint8_t room[2 << 20]; /* for a run over 1,000 changes; larger ones fault their pages in anew */
 };

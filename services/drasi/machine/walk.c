@@ -93,9 +93,9 @@ static bool walk_elements(struct drs_machine *m, struct drs_part *part, size_t l
 static bool drop_records(struct drs_machine *m, uint64_t owner, size_t limit)
 {
     static const struct replica_table *const tables[] = {
-        &drs_table_memory,     &drs_table_matches, &drs_table_groups,
-        &drs_table_values,     &drs_table_pending, &drs_table_keys,
-        &drs_table_signatures, &drs_table_rows,    &drs_table_events};
+        &drs_table_memory,  &drs_table_matches, &drs_table_groups,     &drs_table_values,
+        &drs_table_pending, &drs_table_keys,    &drs_table_signatures, &drs_table_rows,
+        &drs_table_events,  &drs_table_versions};
     struct replica_key start, found;
     struct chassis_view prefix = drs_key_begin(&start, owner);
     for (size_t i = 0; i < sizeof tables / sizeof tables[0]; i++) {

@@ -18,6 +18,7 @@ struct drs_pipeline {
     struct chassis_arena arena;
     struct stage *stages;
     size_t count;
+    uint32_t engine;
 };
 
 /* They stand beside kind and name, or below `config`. */
@@ -33,12 +34,13 @@ static struct drs_value own_settings(struct drs_value spec, struct chassis_arena
 
 static struct stage read_stage(struct drs_settings *s, struct drs_value spec)
 {
-    static const struct drs_stage_kind *const kinds[] = {&drs_stage_unwind, &drs_stage_map,
+    static const struct drs_stage_kind *const kinds[] = {&drs_stage_unwind,  &drs_stage_map,
                                                          &drs_stage_promote, &drs_stage_parse_json,
-                                                         &drs_stage_relabel};
+                                                         &drs_stage_relabel, &drs_stage_decoder};
     struct stage stage = {.name = drs_settings_get(s, spec, "name", DRS_TEXT, DRS_MAY).text};
     drs_settings_get(s, spec, "kind", DRS_TEXT, DRS_MUST);
-    int kind = drs_settings_choice(s, spec, "kind", "unwind, map, promote, parse_json, relabel");
+    int kind =
+        drs_settings_choice(s, spec, "kind", "unwind, map, promote, parse_json, relabel, decoder");
     if (kind >= 0) {
         stage.kind = kinds[kind];
         stage.settings = stage.kind->read(s, own_settings(spec, s->arena));
@@ -65,7 +67,7 @@ int drs_pipeline_new(struct drs_list stages, struct drs_pipeline **ret_pipeline,
                                  STAGES_MAX);
     }
     struct drs_pipeline *pipeline = chassis_base_alloc(sizeof *pipeline);
-    struct drs_settings s = {.arena = &pipeline->arena};
+    struct drs_settings s = {.arena = &pipeline->arena, .engine = DRS_ENGINE_FIRST};
     chassis_arena_init(s.arena, NULL, 0, 0);
     pipeline->stages = DRS_NEW(s.arena, struct stage, stages.count);
     pipeline->count = stages.count;
@@ -77,8 +79,14 @@ int drs_pipeline_new(struct drs_list stages, struct drs_pipeline **ret_pipeline,
             return rc;
         }
     }
+    pipeline->engine = s.engine;
     *ret_pipeline = pipeline;
     return 0;
+}
+
+uint32_t drs_pipeline_engine(const struct drs_pipeline *pipeline)
+{
+    return pipeline->engine;
 }
 
 void drs_pipeline_free(struct drs_pipeline *pipeline)

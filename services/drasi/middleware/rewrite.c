@@ -66,17 +66,38 @@ static int promote(const void *stage, struct drs_element *e, struct drs_flow *fl
 
 struct parse_json {
     struct chassis_view target, output;
+    uint64_t bytes_max, depth_max;
     bool skips_errors;
 };
 
 static const void *read_parse_json(struct drs_settings *s, struct drs_value settings)
 {
     struct parse_json *p = DRS_NEW(s->arena, struct parse_json, 1);
-    drs_settings_allow(s, settings, "target_property, output_property, on_error");
+    drs_settings_allow(
+        s, settings,
+        "target_property, output_property, on_error, max_json_size, max_nesting_depth");
+    p->bytes_max = drs_settings_limit(s, settings, "max_json_size");
+    p->depth_max = drs_settings_limit(s, settings, "max_nesting_depth");
     p->target = drs_settings_get(s, settings, "target_property", DRS_TEXT, DRS_MUST).text;
     p->output = drs_settings_get(s, settings, "output_property", DRS_TEXT, DRS_MAY).text;
     p->skips_errors = skips_errors(s, settings);
     return p;
+}
+
+static int parse_within(const struct parse_json *p, struct drs_value *value,
+                        struct chassis_arena *arena, struct chassis_error *err)
+{
+    if (value->text.len > p->bytes_max) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "it is longer than max_json_size");
+    }
+    struct drs_eval uncounted = {.bytes_max = UINT64_MAX};
+    int rc = drs_json_parse(value->text, arena, value, err);
+    if (rc == 0 && p->depth_max != UINT64_MAX &&
+        drs_eval_charge(&uncounted, *value) > p->depth_max) {
+        return chassis_error_set(err, CHASSIS_INVALID_ARGUMENT,
+                                 "it is deeper than max_nesting_depth");
+    }
+    return rc;
 }
 
 static int parse_json(const void *stage, struct drs_element *e, struct drs_flow *flow,
@@ -87,7 +108,7 @@ static int parse_json(const void *stage, struct drs_element *e, struct drs_flow 
     if (value.type != DRS_TEXT) {
         chassis_error_set(err, CHASSIS_INVALID_ARGUMENT, "it is no text");
     } else if (!drs_eval_spend(flow->eval, 1, (uint64_t)value.text.len * DRS_VALUE_BYTES) ||
-               drs_json_parse(value.text, flow->eval->arena, &value, err) == 0) {
+               parse_within(p, &value, flow->eval->arena, err) == 0) {
         e->properties =
             drs_flow_set(flow, e->properties, p->output.len != 0 ? p->output : p->target, value);
         return 0;

@@ -42,6 +42,20 @@ int drs_settings_choice(struct drs_settings *s, struct drs_value map, const char
     return index;
 }
 
+uint64_t drs_settings_limit(struct drs_settings *s, struct drs_value map, const char *key)
+{
+    struct drs_value value = drs_value_get(map, key);
+    if (value.type == DRS_NULL) {
+        return UINT64_MAX;
+    }
+    s->engine = DRS_ENGINE_CYPHER;
+    if (s->err.code == 0 && (value.type != DRS_INTEGER || value.integer < 0)) {
+        chassis_error_set(&s->err, CHASSIS_INVALID_ARGUMENT,
+                          "'%s' must be an integer that is not negative", key);
+    }
+    return s->err.code == 0 ? (uint64_t)value.integer : 0;
+}
+
 const struct drs_path *drs_settings_path(struct drs_settings *s, struct drs_value map,
                                          const char *key, enum drs_need need)
 {

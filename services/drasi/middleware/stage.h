@@ -9,6 +9,7 @@
 struct drs_settings {
     struct chassis_arena *arena;
     struct chassis_error err;
+    uint32_t engine; /* the first that knows all that was read */
 };
 
 enum drs_need { DRS_MAY, DRS_MUST };
@@ -21,6 +22,8 @@ struct drs_value drs_settings_get(struct drs_settings *s, struct drs_value map, 
 /* The index among `choices`, which have ", " between them; -1 if it is not there. */
 int drs_settings_choice(struct drs_settings *s, struct drs_value map, const char *key,
                         const char *choices);
+/* A number that is not negative; UINT64_MAX if it is not there. */
+uint64_t drs_settings_limit(struct drs_settings *s, struct drs_value map, const char *key);
 const struct drs_path *drs_settings_path(struct drs_settings *s, struct drs_value map,
                                          const char *key, enum drs_need need);
 /* The key of an entry of the settings, which ends with a NUL. */
@@ -61,6 +64,6 @@ struct drs_stage_kind {
 };
 
 extern const struct drs_stage_kind drs_stage_unwind, drs_stage_map, drs_stage_promote,
-    drs_stage_parse_json, drs_stage_relabel;
+    drs_stage_parse_json, drs_stage_relabel, drs_stage_decoder;
 
 #endif

@@ -19,6 +19,7 @@ enum drs_injected {
     DRS_INJECTED_COUNT,       /* only a change from or to no match is sent */
     DRS_INJECTED_LIST,        /* a list is not made again when its matches change */
     DRS_INJECTED_TRAIL,       /* a path has the nodes of the graph after */
+    DRS_INJECTED_VERSIONS,    /* a version is stored only after the queries have run */
     DRS_INJECTED_END,
 };
 

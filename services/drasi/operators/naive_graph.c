@@ -19,6 +19,34 @@ static void add_join_keys(struct drs_naive *n, struct drs_names *names, bool lab
     names->items = items;
 }
 
+static const struct drs_element *find_older(const struct drs_archive *archive,
+                                            struct drs_eval *eval, uint64_t number, int64_t time_ms)
+{
+    const struct naive_item *item = ((const struct drs_naive *)archive->data)->items[number - 1];
+    const struct drs_element *found = NULL;
+    for (size_t i = 0; i < item->older_count; i++) {
+        const struct drs_element *e = item->older[i];
+        found =
+            e->time_ms <= time_ms && (found == NULL || e->time_ms >= found->time_ms) ? e : found;
+    }
+    return found;
+}
+
+static void note_older(struct drs_naive *n, struct naive_item *item)
+{
+    const struct drs_element *old = item->evaluated;
+    if (item->element == NULL) {
+        item->older_count = 0;
+    } else if (old != NULL && old->time_ms != item->element->time_ms &&
+               drs_query_keeps(n->query, old)) {
+        struct drs_element *older = DRS_NEW(&n->lasting, struct drs_element, 1);
+        *older = *old;
+        older->is_older = true;
+        item->older = drs_grow(&n->lasting, item->older, item->older_count, sizeof *item->older);
+        item->older[item->older_count++] = older;
+    }
+}
+
 struct drs_naive *drs_naive_new(const struct drs_query *query, const struct drs_join *joins,
                                 size_t join_count, uint64_t steps_max)
 {
@@ -26,6 +54,8 @@ struct drs_naive *drs_naive_new(const struct drs_query *query, const struct drs_
     *n = (struct drs_naive){query, joins, join_count, query->reads, .due_ms = INT64_MAX};
     n->eval.steps_max = steps_max != 0 ? steps_max : DRS_STEPS_DEFAULT;
     n->eval.bytes_max = DRS_BYTES_DEFAULT;
+    n->archive = (struct drs_archive){.find = find_older, .data = n};
+    n->eval.archive = &n->archive;
     chassis_arena_init(&n->lasting, NULL, 0, 0);
     add_join_keys(n, &n->reads.labels, true);
     add_join_keys(n, &n->reads.properties, false);
@@ -182,6 +212,7 @@ void drs_naive_survey(struct drs_naive *n)
     for (size_t i = 0; i < n->item_count; i++) {
         struct naive_item *item = n->items[i];
         item->changed = differs(&n->reads, item->evaluated, item->element);
+        note_older(n, item);
         item->evaluated = item->element;
         item->edge_count = 0;
     }

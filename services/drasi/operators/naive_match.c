@@ -194,7 +194,8 @@ void drs_naive_match(struct drs_naive *n, const struct drs_clause *c, const stru
         const struct drs_place *place = &c->pattern.places[i];
         if (place->bound) {
             struct drs_value given = row->values[place->slot];
-            possible &= given.type == DRS_NODE && fits(&m, place, given.element);
+            possible &= given.type == DRS_NODE && !given.element->is_older &&
+                        fits(&m, place, given.element);
             bound |= 1U << i;
         }
     }

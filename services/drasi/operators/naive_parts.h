@@ -17,6 +17,8 @@ struct naive_item {
     uint64_t number;
     const struct drs_element *element, *evaluated; /* now and at the last evaluation, or NULL */
     bool changed;                                  /* in something that the query reads */
+    const struct drs_element **older;              /* in the order in which they were replaced */
+    size_t older_count;
     struct naive_edge *edges;
     size_t edge_count;
 };
@@ -54,6 +56,7 @@ struct drs_naive {
     struct naive_item **items;    /* by number - 1 */
     size_t item_count;
     void *by_id;
+    struct drs_archive archive;
 
     uint64_t evaluations;
     struct chassis_arena arenas[2]; /* of this evaluation and of the last one, in turn */

@@ -131,10 +131,17 @@ static const struct drs_element *find_after(void *run, uint64_t number)
     return drs_run_ok(run) ? drs_run_item(run, number)->at[DRS_AFTER] : NULL;
 }
 
+static const struct drs_element *find_older(void *data, uint64_t number, int64_t time_ms)
+{
+    struct drs_eval *eval = &((struct drs_run *)data)->eval;
+    return drs_eval_spend(eval, 1, 0) ? eval->archive->find(eval->archive, eval, number, time_ms)
+                                      : NULL;
+}
+
 static struct drs_value *decode(struct drs_run *run, struct chassis_view bytes, size_t n,
                                 enum drs_side side, bool keys)
 {
-    struct drs_resolver resolver = {side == DRS_BEFORE ? find_before : find_after, run};
+    struct drs_resolver resolver = {side == DRS_BEFORE ? find_before : find_after, run, find_older};
     struct chassis_reader in = chassis_reader(drs_run_copy(run, bytes));
     struct drs_value *values = drs_run_values(run, NULL, 0, n);
     for (size_t i = 0; i < n && drs_run_ok(run); i++) {

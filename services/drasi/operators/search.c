@@ -421,8 +421,8 @@ void drs_search_row(struct drs_search *s, const struct drs_row *input)
     for (unsigned i = 0; fits && i < s->clause->pattern.place_count; i++) {
         if (place_at(s, i)->bound) {
             struct drs_value node = input->values[place_at(s, i)->slot];
-            fits =
-                node.type == DRS_NODE && put_node(s, i, drs_run_item(s->run, node.element->number));
+            fits = node.type == DRS_NODE && !node.element->is_older &&
+                   put_node(s, i, drs_run_item(s->run, node.element->number));
         }
     }
     if (fits && fill(s, INPUT)) {

@@ -199,6 +199,14 @@ static bool novelty(struct grammar *g, char rule)
         say(g, "$p;length($p);[i IN nodes($p) | i.x];relationships($p)", 0);
         return true;
     }
+    if (rule == 'V' && has(g, 'n') && one_in(g, 3)) {
+        say(g,
+            "drasi.getVersionByTimestamp($n, $T).s;[i IN drasi.getVersionsByTimeRange($n, $T, $T, "
+            "true) | i.s];"
+            "[i IN drasi.getVersionsByTimeRange($n, 0, $T) | drasi.changeDateTime(i)]",
+            0);
+        return true;
+    }
     if (g->confined || g->paths > 3 || !has(g, 'n')) {
         return false;
     }

@@ -204,6 +204,7 @@ static bool can_split(const struct world *w)
 {
     bool can = w->rigs->version >= DRS_VERSION_HOLDS;
     for (const struct subject *s = w->subjects; s < w->subjects + QUERIES; s++) {
+        can = can && (s->query == NULL || !s->query->reads.versions);
         for (size_t i = 0; s->query != NULL && i < s->query->clause_count; i++) {
             can = can && s->query->clauses[i].kind != DRS_CLAUSE_REMEMBER;
         }
@@ -327,6 +328,11 @@ static void invent_query(struct world *w, struct subject *s, enum history histor
         "MATCH (a)-[r]->() WITH r MATCH (b)-[r]-(c) RETURN b.x, r.y;"
         "MATCH (a)-->(b)-->(c) WITH b, c, avg(a.y) AS mean RETURN c.x, avg(mean)";
     static const char newer[] =
+        "MATCH (a) UNWIND drasi.getVersionsByTimeRange(a, a.t - 3000, a.t + 9000, true) AS v WITH "
+        "DISTINCT v "
+        "RETURN v.s, drasi.getVersionByTimestamp(v, drasi.changeDateTime(v) - duration('PT1S')).s "
+        "AS t;"
+        "MATCH (a) RETURN a.s, stDev(a.x), drasi.linearGradient(a.x, a.u);"
         "MATCH (a) RETURN a.u, COUNT { (a)--() };"
         "MATCH (a) WITH COUNT { (a)-->(b) WHERE b.x > 0 } AS n RETURN n, count(*);"
         "MATCH p = (a)-[*2]-() RETURN [n IN nodes(p) | n.x], count(*);"

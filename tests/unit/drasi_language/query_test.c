@@ -57,7 +57,7 @@ static void a_refusal_says_where_and_why(void **state)
         {"MATCH () RETURN randomUUID()", "gives another value each time"},
         {"MATCH () RETURN datetime()", "for the time take datetime.realtime()"},
         {"MATCH ({x: $name}) RETURN 1", "1:12: $name: parameters have no values here"},
-        {"MATCH (a) RETURN drasi.getVersionByTimestamp(a, 1)", "older versions"},
+        {"MATCH (a) RETURN drasi.getVersionsByTimeRange(a, 1, 2, a.x)", "written as true or false"},
         {"OPTIONAL MATCH (a) RETURN a", "expected MATCH at the beginning"},
         {"MATCH (a)", "but the query ends"},
         {"MATCH (a) WHERE RETURN a", "expected an expression, found 'RETURN'"},

@@ -1,4 +1,5 @@
-/* Order, slices, unions, paths and subqueries, as their users see them. */
+/* Order, slices, unions, paths, subqueries, older versions and decoders, as their users see them. */
+#include "drasi/indexes/tables.h"
 #include "script.h"
 
 static int setup(void **state)
@@ -167,6 +168,8 @@ static void patterns_stand_in_expressions(void **state)
     push("b {'v': 0}");
     expect("list", "([2,3], 2) -> ([3], 2)");
     expect_answer("MATCH (n:A) WITH n.v AS x, 2 AS y RETURN (x)--(y)", "3");
+    expect_answer("MATCH (n:A) RETURN [x IN [n.v] | (x)--(x)]", "[2]");
+    expect_answer("MATCH (n:A) RETURN head(v IN [(n)-->(m) | m.v] WHERE v > 0)", "3");
 }
 
 static void a_path_has_the_nodes_inside_its_chains(void **state)
@@ -178,6 +181,73 @@ static void a_path_has_the_nodes_inside_its_chains(void **state)
     expect("q", "(1, [1,2]) -> (1, [1,7]), (2, [1,2,3]) -> (2, [1,7,3])");
     expect_answer("MATCH (a:A) OPTIONAL MATCH p = (a)<--() RETURN p", "null");
     expect_answer("MATCH p = (:A)-->() RETURN p", "[{\"v\":1},{},{\"v\":7}]");
+}
+
+static void a_query_keeps_the_versions_that_it_may_read(void **state)
+{
+    int64_t start_ms = rig.now_ms;
+    push("a:N {'v': 1}; m:M {'v': 1}");
+    const char *text = text_of(
+        "MATCH (n:N) WITH n, %lld AS t RETURN drasi.getVersionByTimestamp(n, t - 1) AS none, "
+        "drasi.getVersionByTimestamp(n, t + 15).v, [o IN drasi.getVersionsByTimeRange(n, t + 5, "
+        "t + 20) | o.v] AS l, drasi.getVersionsByTimeRange(n, t + 5, t + 9, true) AS initial",
+        (long long)start_ms);
+    query("q", text);
+    for (int v = 2; v <= 4; v++) {
+        rig.now_ms += 10;
+        push("a {'v': 0}");
+        push("a {'v': %d}; m {'v': %d}", v, v); /* of one millisecond, the last one counts */
+    }
+    rig_restart(&rig);
+    assert_int_equal(rig_query(&rig, "q", text, NULL, 0), 0);
+    rig_settle(&rig);
+    expect_rows("q", "(null, 2, [2,3], [{\"v\":1}])");
+    assert_int_equal(chassis_txn_count(rig_txn(&rig), drs_table_versions.number), 3);
+    push("-a; b:N");
+    assert_int_equal(chassis_txn_count(rig_txn(&rig), drs_table_versions.number), 0);
+    rig.now_ms += 10;
+    push("b {'v': 1}"); /* this one goes with the query */
+}
+
+static void statistics_lose_nothing_to_large_values(void **state)
+{
+    query("q", "MATCH (n:N) RETURN drasi.linearGradient(n.t, n.v), stDev(n.t), stDevP(n.v)");
+    expect_rows("q", "(null, 0, 0)");
+    push("a:N {'t': 1767225600001, 'v': 1}; b:N {'t': 1767225600003, 'v': 2}; c:N {'t': "
+         "1767225600005}");
+    expect_rows("q", "(0.5, 2, 0.5)");
+    push("-b; -c");
+    expect_rows("q", "(null, 0, 0)");
+}
+
+static void a_decoder_gives_the_text_or_drops_the_change(void **state)
+{
+    static const char *const cases[][3] = {
+        {"base64", "w6k/Pg==", "w6k*"},
+        {"base64url", "w6k_Pg", "_w"},
+        {"hex", "C3a93f3e", "c3a"},
+        {"url", "%C3%a9?%3e", "%c3"},
+        {"json_escape", "\\\\u00e9?>", "\\\\x"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        rig.pipeline =
+            text_of("[{\"kind\": \"decoder\", \"encoding_type\": \"%s\", \"strip_quotes\": true, "
+                    "\"target_property\": \"v\", \"output_property\": \"w\"}]",
+                    cases[i][0]);
+        query(cases[i][0], "MATCH (n:N) RETURN n.w");
+        push("good:N {'v': '\\'%s\\''}; bad:N {'v': '%s'}", cases[i][1], cases[i][2]);
+        expect_rows(cases[i][0], "(\u00e9?>)");
+        push("-good; -bad");
+    }
+}
+
+static void parse_json_keeps_to_its_limits(void **state)
+{
+    rig.pipeline = "[{\"kind\": \"parse_json\", \"target_property\": \"v\", \"max_json_size\": 5, "
+                   "\"max_nesting_depth\": 1}]";
+    query("q", "MATCH (n:N) RETURN n.v");
+    push("a:N {'v': '[1,2]'}; b:N {'v': '[1,22]'}; c:N {'v': '[[1]]'}");
+    expect_rows("q", "([1,2])");
 }
 
 static void a_cluster_with_an_older_node_refuses_them(void **state)
@@ -192,11 +262,17 @@ static void a_cluster_with_an_older_node_refuses_them(void **state)
         "MATCH (n)-[*0..1]->() RETURN n.v",
         "MATCH (n) WITH n.v AS v WHERE n.w RETURN v",
         "MATCH (n), (m) RETURN n.v, m.v",
+        "MATCH (n) RETURN length([n])",
+        "MATCH (n) RETURN drasi.getVersionByTimestamp(n, 1)",
+        "MATCH (n) RETURN stDev(n.v)",
     };
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         rig.version = DRS_ENGINE_EXACT;
         assert_int_equal(rig_query(&rig, "q", texts[i], NULL, 0), CHASSIS_INVALID_ARGUMENT);
     }
+    rig.pipeline =
+        "[{\"kind\": \"decoder\", \"encoding_type\": \"hex\", \"target_property\": \"v\"}]";
+    assert_int_equal(rig_query(&rig, "q", "MATCH (n) RETURN n", NULL, 0), CHASSIS_INVALID_ARGUMENT);
 }
 
 int main(void)
@@ -212,6 +288,10 @@ int main(void)
         TEST(a_union_has_the_rows_of_all_its_parts),
         TEST(patterns_stand_in_expressions),
         TEST(a_path_has_the_nodes_inside_its_chains),
+        TEST(a_query_keeps_the_versions_that_it_may_read),
+        TEST(statistics_lose_nothing_to_large_values),
+        TEST(a_decoder_gives_the_text_or_drops_the_change),
+        TEST(parse_json_keeps_to_its_limits),
         SCRIPT_TEST(a_cluster_with_an_older_node_refuses_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
