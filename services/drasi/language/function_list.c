@@ -1,4 +1,4 @@
-/* The functions coll.*. Items are equal as they are for DISTINCT. */
+/* Functions of lists and maps. Items are equal as they are for DISTINCT. */
 #include <stdlib.h>
 
 #include "drasi/language/expr.h"
@@ -69,9 +69,23 @@ static struct drs_value run_insert(const struct drs_call *c)
     return drs_eval_charge(c->eval, longer) <= DRS_DEPTH_MAX ? longer : drs_null();
 }
 
+/* Of equal keys, that of the second map counts. */
+static struct drs_value run_merge(const struct drs_call *c)
+{
+    struct drs_map a = c->args[0].map, b = c->args[1].map;
+    struct drs_entry *entries = DRS_NEW(c->eval->arena, struct drs_entry, a.count + b.count);
+    for (size_t i = 0; i < a.count + b.count; i++) {
+        entries[i] = i < a.count ? a.entries[i] : b.entries[i - a.count];
+    }
+    struct drs_value merged = drs_map_value(drs_map_make(entries, a.count + b.count));
+    drs_eval_charge(c->eval, merged);
+    return merged;
+}
+
 const struct drs_function drs_list_functions[] = {
     {"coll.distinct", "l", run_distinct, 0, FUNCTION_PASSES},
     {"coll.indexOf", "la", run_index_of, 0, 0},
     {"coll.insert", "lia", run_insert, 0, FUNCTION_PASSES | FUNCTION_TAKES_NULL},
+    {"#merge", "mm", run_merge, 0, FUNCTION_PASSES},
     {0},
 };

@@ -149,6 +149,48 @@ static const struct drs_expr *parse_case(struct drs_parser *p, struct chassis_vi
     return finish_list(p, start, EXPR_CASE, operands);
 }
 
+static const struct drs_expr *property(struct drs_parser *p, struct chassis_view start,
+                                       const struct drs_expr *owner, struct chassis_view name)
+{
+    return finish(
+        p, start,
+        (struct drs_expr){.kind = EXPR_PROPERTY, .name = name, .title = name, DRS_OPERANDS(owner)});
+}
+
+/* n {.a, b: 1, c} is {a: n.a, b: 1, c: c}, unless n is null. With .* it has all properties of n. */
+static const struct drs_expr *parse_map_projection(struct drs_parser *p, struct chassis_view start)
+{
+    const struct drs_expr *owner = drs_parse_variable(p);
+    struct drs_exprs operands = {0};
+    bool takes_all = false;
+    drs_expect(p, "{");
+    for (bool more = !drs_sees(p, 0, "}"); more; more = drs_take(p, ",")) {
+        struct chassis_view text = drs_peek(p, 0)->text;
+        bool is_property = drs_take(p, ".");
+        if (is_property && drs_take(p, "*")) {
+            takes_all = true;
+            continue;
+        }
+        struct chassis_view key = drs_expect_name(p);
+        drs_exprs_add(p, &operands, drs_tree_constant(p, text, drs_text(key)));
+        drs_exprs_add(p, &operands,
+                      is_property        ? property(p, text, owner, key)
+                      : drs_take(p, ":") ? drs_parse_expr(p)
+                                         : drs_tree_name(p, text, key));
+    }
+    drs_expect(p, "}");
+    const struct drs_expr *map = finish_list(p, start, EXPR_MAP, operands);
+    if (takes_all) {
+        map =
+            finish_call(p, start, "#merge", finish_call(p, start, "properties", owner, NULL), map);
+    }
+    const struct drs_expr *is_there = finish_call(p, start, "exists", owner, NULL);
+    const struct drs_expr *null = drs_tree_constant(p, start, drs_null());
+    return finish(p, start,
+                  (struct drs_expr){
+                      .kind = EXPR_CASE, .title = owner->name, DRS_OPERANDS(is_there, map, null)});
+}
+
 static const struct drs_expr *parse_atom(struct drs_parser *p)
 {
     const struct drs_token *token = drs_peek(p, 0);
@@ -193,15 +235,10 @@ static const struct drs_expr *parse_atom(struct drs_parser *p)
         drs_parse_expected(p, "an expression");
     }
     bool is_call = token->kind == TOKEN_WORD && drs_sees(p, drs_sees(p, 1, ".") ? 3 : 1, "(");
+    if (drs_sees(p, 1, "{") && drs_engine_has(p->engine, DRS_ENGINE_CYPHER)) {
+        return parse_map_projection(p, start);
+    }
     return is_call ? drs_parse_call(p) : drs_parse_variable(p);
-}
-
-static const struct drs_expr *property(struct drs_parser *p, struct chassis_view start,
-                                       const struct drs_expr *owner, struct chassis_view name)
-{
-    return finish(
-        p, start,
-        (struct drs_expr){.kind = EXPR_PROPERTY, .name = name, .title = name, DRS_OPERANDS(owner)});
 }
 
 static const struct drs_expr *parse_index(struct drs_parser *p, struct chassis_view start,

@@ -311,6 +311,9 @@ static const char *advice_for(const struct drs_reviewer *r, const struct drs_exp
         !drs_engine_has(r->query->engine, DRS_ENGINE_CYPHER)) {
         return "; the exponent must be whole or 0.5";
     }
+    if (is(e, "range")) {
+        return "; a range has at most 10,000 items, and a step other than 0";
+    }
     if (is(e, "#round")) {
         return "; the modes are " DRS_ROUNDING_MODES;
     }

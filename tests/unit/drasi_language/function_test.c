@@ -98,6 +98,23 @@ static void lists_are_searched_extended_and_measured(void **state)
     assert_values(cases, COUNT(cases));
 }
 
+static void a_map_is_projected(void **state)
+{
+    static const char *const cases[][2] = {
+        {"[m IN [{a: 1, b: 2}, null] | m {.a, .z, sum: m.a + m.b}]",
+         "[{'a':1,'sum':3,'z':null},null]"},
+        {"[m IN [{a: 1, b: 2}] | [c IN [3] | m {b: 0, .*, c}]]", "[[{'a':1,'b':0,'c':3}]]"},
+    };
+    assert_values(cases, COUNT(cases));
+    struct drs_query *some = query_of("MATCH (n) RETURN n {.a}", DRS_CYPHER);
+    struct drs_query *all = query_of("MATCH (n) RETURN n {.*}", DRS_CYPHER);
+    assert_true(chassis_view_is(some->columns.items[0], "n"));
+    assert_true(drs_names_has(some->reads.properties, chassis_view_str("a")));
+    assert_true(!some->reads.all_properties && all->reads.all_properties);
+    drs_query_free(some);
+    drs_query_free(all);
+}
+
 static void older_engines_do_not_have_them(void **state)
 {
     static const char *const texts[] = {"sin(1)",
@@ -124,6 +141,7 @@ int main(void)
         cmocka_unit_test(they_agree_with_the_math_library),
         cmocka_unit_test(rounding_has_modes),
         cmocka_unit_test(lists_are_searched_extended_and_measured),
+        cmocka_unit_test(a_map_is_projected),
         cmocka_unit_test(older_engines_do_not_have_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
