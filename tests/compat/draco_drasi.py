@@ -3,6 +3,7 @@
 import glob
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -136,6 +137,9 @@ def make(running):
     """A new set from today's programs, in the folder that DRAFT_COMPAT_NEW names."""
     folder = f"{HERE}/{os.environ['DRAFT_COMPAT_NEW']}/draco-drasi"
     os.makedirs(folder)
+    os.environ["TZDIR"] = running.directory("zones")  # Drasi would store all zones
+    os.mkdir(f"{os.environ['TZDIR']}/Europe")
+    shutil.copy("/usr/share/zoneinfo/Europe/Rome", f"{os.environ['TZDIR']}/Europe")
     for name, how in (("stopped", signal.SIGTERM), ("killed", signal.SIGKILL)):
         directory = running.directory("compat")
         both = start(running, directory)
