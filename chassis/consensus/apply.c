@@ -10,10 +10,18 @@
 #include "consensus/sum.h"
 #include "consensus/upgrade.h"
 
+/* The entries are left untouched, so an idle node has no pages for them. */
+static struct apply_batch *batch_new(void)
+{
+    struct apply_batch *b = chassis_base_alloc(sizeof *b);
+    memset(b, 0, offsetof(struct apply_batch, entries));
+    return b;
+}
+
 static struct apply_batch *batch_get(struct chassis_consensus *n)
 {
-    struct apply_batch *b = n->n_batches_free != 0 ? n->batches_free[--n->n_batches_free]
-                                                   : chassis_base_zalloc(sizeof *b);
+    struct apply_batch *b =
+        n->n_batches_free != 0 ? n->batches_free[--n->n_batches_free] : batch_new();
     b->node = n;
     b->n = 0;
     chassis_buf_clear(&b->payloads);
