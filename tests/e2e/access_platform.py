@@ -144,6 +144,8 @@ def the_shop_runs_with_the_commands_of_a_dry_run(running):
     check(done.code == 1 and
           "caller 'token:orders' has no right 'write' on records 'billing/limit'" in done.err,
           "dctl presents a token, and is refused")
+    done = shop.dctl.tries("access", "can", "service:drasi", "consume", "streams", "orders")
+    check(done.code == 0 and "dead letters" in done.err, f"a yes on a stream names its limit: {done.err}")
     done = shop.dctl.tries("access", "can", "token:orders", "write", "records", "billing/limit")
     check(done.code == 1 and
           re.fullmatch(r"no: none of its roles \(orders, draft.clients\) has 'write' on records "

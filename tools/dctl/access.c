@@ -280,6 +280,11 @@ static int cmd_can(struct dctl *d, int argc, char **argv, struct chassis_error *
     dctl_add_bool(&d->arena, map, "allowed", res->allowed);
     dctl_add_text(&d->arena, map, "reason", res->reason);
     dctl_print_or(d, map, "%s: %s", res->allowed ? "yes" : "no", res->reason);
+    if (res->allowed && req.right == DRAFT__ACCESS__V1__RIGHT__CONSUME_STREAMS) {
+        fputs("if the stream got dead letters of Blueprint's changes before the rules were on, "
+              "Catalyst also asks for the rights to read those changes\n",
+              d->err);
+    }
     return res->allowed ? DCTL_OK : DCTL_FAILED;
 }
 
