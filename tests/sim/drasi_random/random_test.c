@@ -28,8 +28,9 @@ static void shorten_and_tell(struct trial trial)
 static bool passes(const struct sim_run *run)
 {
     if (run->bug != NULL) {
-        /* Only odd seeds have the newer operators. */
-        uint64_t seed = run->bug->workload >= DRS_INJECTED_SLICE ? 2 * run->seed + 1 : run->seed;
+        /* Only the seeds 3, 4, 7, 8 … have the newer operators. */
+        uint64_t seed =
+            run->bug->workload >= DRS_INJECTED_SLICE ? 2 * run->seed + run->seed % 2 : run->seed;
         bool ok = world_passes(&(struct trial){.seed = seed, .injected = run->bug->workload});
         assert_true(ok || world_passes(&(struct trial){.seed = seed})); /* it was the bug */
         return ok;

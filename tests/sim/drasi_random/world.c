@@ -438,7 +438,7 @@ bool world_passes(struct trial *trial)
 {
     struct world w = {.trial = trial,
                       .rig_count = trial->seed % 32 == 0 || trial->seed % 32 == 17 ? RIGS_MAX : 1,
-                      .newest = trial->seed % 2 == 1,
+                      .newest = trial->seed % 4 == 0 || trial->seed % 4 == 3,
                       .decimals = trial->seed % 4 == 3,
                       .disordered = trial->seed % 7 == 0};
     chassis_arena_init(&w.arena, NULL, 0, 0);
