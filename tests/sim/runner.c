@@ -17,7 +17,7 @@
 static struct {
     uint64_t seeds, seed, first, nodes, injected;
     char *kept; /* file of seeds that failed once */
-    bool verbose;
+    bool verbose, members;
 } settings = {.first = 1};
 static const struct sim_runner *self;
 static struct sim_run run;
@@ -25,14 +25,15 @@ static uint64_t n_run, n_failed;
 
 static void print_failed(FILE *out)
 {
+    const char *members = settings.members ? "DRAFT_SIM_MEMBERS=1 " : "";
     /* NOLINTNEXTLINE(bugprone-signal-handler): the process is ending, and the seed must be seen */
     fprintf(out,
             "FAILED: %s, seed %" PRIu64 ", %u nodes\n"
-            "  again:  ./dev sim %s --seed %" PRIu64 " --nodes %u   (DRAFT_SIM_TRACE=1: what "
+            "  again:  %s./dev sim %s --seed %" PRIu64 " --nodes %u   (DRAFT_SIM_TRACE=1: what "
             "happens)\n"
             "  for ever: add the line \"%s %" PRIu64 " %u\" to tests/sim/seeds.txt\n",
-            self->name, run.seed, run.nodes, self->name, run.seed, run.nodes, self->name, run.seed,
-            run.nodes);
+            self->name, run.seed, run.nodes, members, self->name, run.seed, run.nodes, self->name,
+            run.seed, run.nodes);
 }
 
 /* The run ends here in any case: an assertion, or what AddressSanitizer found. */
@@ -177,6 +178,7 @@ static void parse(int argc, char **argv)
     settings.seeds = environment_number("DRAFT_SIM_SEEDS");
     settings.seed = environment_number("DRAFT_SIM_SEED");
     settings.nodes = environment_number("DRAFT_SIM_NODES");
+    settings.members = getenv("DRAFT_SIM_MEMBERS") != NULL;
     run.trace = environment_number("DRAFT_SIM_TRACE") == 1;
     run.seconds = self->seconds;
     const struct flag flags[] = {

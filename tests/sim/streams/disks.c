@@ -38,7 +38,9 @@ static bool holds(struct machine *m, const struct acknowledgement *a)
     for (uint64_t index = a->from; rc == 0 && synced && !w.base.copies && index <= a->to; index++) {
         t->facts[index].holders |= (uint16_t)(1U << m->node);
     }
-    return rc == CHASSIS_CORRUPT || rc == CHASSIS_UNAVAILABLE || l.value == t->facts[a->to].value;
+    /* An old copy may have replaced the disk since it answered. */
+    return (w.base.copies && t->facts[a->to].value < m->first_value) || rc == CHASSIS_CORRUPT ||
+           rc == CHASSIS_UNAVAILABLE || l.value == t->facts[a->to].value;
 }
 
 static void count_holders(const struct acknowledgement *a)

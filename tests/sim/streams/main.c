@@ -26,6 +26,7 @@ static struct chassis_state_machine *machine_new(struct sim_workload *base, unsi
     }
     struct machine *m = w.machines[node] = chassis_base_zalloc(sizeof *m);
     m->node = node;
+    m->first_value = w.next_value;
     m->streams = chassis_streams_new(&options);
     chassis_list_init(&m->appends);
     chassis_streams_listen(m->streams, &writer_events, m);

@@ -54,6 +54,8 @@ struct machine {
     struct chassis_timer act;
     struct chassis_list appends;
     struct chassis_streams_barrier barrier;
+    uint32_t first_value; /* records with lower values were appended before it started */
+    uint32_t next_stream; /* the world's, when it last forgot all doomed streams */
     bool confirming;
     struct {
         uint32_t stream;

@@ -41,6 +41,17 @@ static void on_end(void *data)
     m->state = MACHINE_RELEASING; /* released by the next act */
 }
 
+/* Another leader may have been asked in vain, before this term or, cut off, during it. */
+static void forget_doomed(struct machine *m)
+{
+    for (uint32_t stream = 1; stream < w.next_stream; stream++) {
+        if (w.truth[stream].doomed) {
+            chassis_streams_forget(m->streams, stream);
+        }
+    }
+    m->next_stream = w.next_stream;
+}
+
 static void on_begin(void *data)
 {
     struct machine *m = data;
@@ -56,10 +67,8 @@ static void on_begin(void *data)
         if (stream != LOG_STREAM && is.written_index != is.last_index) {
             wrong("node %u begins with uncommitted records in stream %u", m->node, stream);
         }
-        if (w.truth[stream].doomed) {
-            chassis_streams_forget(m->streams, stream);
-        }
     }
+    forget_doomed(m);
 }
 
 static void on_committed(void *data, uint32_t stream, uint32_t dedupe_ms,
@@ -209,6 +218,7 @@ static void change(struct machine *m)
         w.truth[*live].doomed = true;
         chassis_streams_forget(m->streams, *live);
         *live = w.next_stream++;
+        m->next_stream++;
     } else if (what < 120) {
         trim(m, *live);
     } else if (what < 140 && under_way < UNDER_WAY_MAX) {
@@ -222,6 +232,9 @@ static void on_act(struct chassis_timer *timer)
 {
     struct machine *m = chassis_container_of(timer, struct machine, act);
     chassis_post_after(m->loop, &m->act, 1 + dice(30 * CHASSIS_NS_PER_MS));
+    if (m->state == MACHINE_LEADING && m->next_stream != w.next_stream) {
+        forget_doomed(m);
+    }
     for (uint64_t n = 1 + dice(3); m->state == MACHINE_LEADING && !writer_finished() && n > 0;
          n--) {
         change(m);
