@@ -104,6 +104,15 @@ static void drop(struct bp_expiry *e, struct bp_seen *s)
     free(s);
 }
 
+static void note_report(struct bp_expiry *e, struct bp_seen *s, uint64_t now_ns)
+{
+    s->seen_ns = now_ns;
+    s->gone_ns = 0;
+    if (s->look_ns != UINT64_MAX && s->look_ns > now_ns + e->limits.ttl_ns) {
+        look_at_ns(e, s, now_ns + e->limits.ttl_ns); /* a disconnected process is back */
+    }
+}
+
 void bp_expiry_touch(struct bp_expiry *e, struct chassis_view pid, uint64_t now_ns, int64_t wall_ns)
 {
     if (pid.len == 0 || pid.len > BP_SD_PID_MAX ||
@@ -111,12 +120,8 @@ void bp_expiry_touch(struct bp_expiry *e, struct chassis_view pid, uint64_t now_
         return;
     }
     struct bp_seen *s = find_or_add(e, pid, now_ns);
-    s->seen_ns = now_ns;
     s->wall_ns = wall_ns;
-    s->gone_ns = 0;
-    if (s->look_ns != UINT64_MAX && s->look_ns > now_ns + e->limits.ttl_ns) {
-        look_at_ns(e, s, now_ns + e->limits.ttl_ns); /* a disconnected process is back */
-    }
+    note_report(e, s, now_ns);
 }
 
 int64_t bp_expiry_last(const struct bp_expiry *expiry, struct chassis_view pid)
@@ -166,6 +171,18 @@ static int walk(struct bp_expiry *e, struct chassis_txn *txn)
     return replica_scan_end(&s, 0, NULL);
 }
 
+/* Only a report brings a process back. A follower passes its heartbeat on later, or loses it. */
+static void note_transition(struct bp_expiry *e, const struct bp_sd_process *process)
+{
+    struct bp_seen *s = find_or_add(e, process->pid, e->now_ns);
+    s->came = true;
+    if (process->left_ns != 0 && s->gone_ns == 0) {
+        s->gone_ns = e->now_ns;
+    } else if (process->left_ns == 0 && s->gone_ns != 0) {
+        note_report(e, s, e->now_ns);
+    }
+}
+
 static int follow(struct bp_expiry *e, struct chassis_txn *txn, struct chassis_error *err)
 {
     struct replica_scan s =
@@ -177,7 +194,7 @@ static int follow(struct bp_expiry *e, struct chassis_txn *txn, struct chassis_e
         chassis_arena_init(&arena, NULL, 0, 0);
         r = replica_store_decode(s.table, s.key, s.value, &arena, &t, err);
         if (r == 0) {
-            find_or_add(e, t.process.pid, e->now_ns)->came = true;
+            note_transition(e, &t.process);
             e->tail = replica_position_of(s.key);
         }
         chassis_arena_fini(&arena);

@@ -89,6 +89,30 @@ static void a_leader_that_stood_still_gives_time_to_find_it_again(void **state)
     assert_int_equal(scan(S(86)), 1); /* it was heard: two seconds */
 }
 
+/* The leader sees such a return in the store only: no heartbeat has reached it. */
+static void a_process_that_returns_through_a_follower_gets_a_time_to_live(void **state)
+{
+    start_expiry((struct bp_expiry_limits){S(15), S(120), S(600)});
+    reg("p", "echo", NONCE);
+    report("p", 1, BP_SD_RUNNING);
+    assert_int_equal(scan(S(50)), 0);
+    assert_int_equal(scan(S(65)), 1);
+    assert_ok(removal("p", 1, BP_SD_EXPIRED));
+    bp_expiry_settled(&e, V("p"));
+    assert_ok(report("p", 1, BP_SD_RUNNING)); /* before the next scan */
+    assert_int_equal(scan(S(66)), 0);
+    assert_int_equal(scan(S(80)), 0);
+    assert_int_equal(scan(S(81)), 1);
+    assert_ok(removal("p", 1, BP_SD_EXPIRED));
+    bp_expiry_settled(&e, V("p"));
+    assert_int_equal(scan(S(82)), 0);
+    assert_ok(report("p", 1, BP_SD_RUNNING)); /* while it waits to be forgotten */
+    assert_int_equal(scan(S(100)), 0);
+    assert_int_equal(scan(S(114)), 0);
+    assert_int_equal(scan(S(115)), 1);
+    assert_int_equal(due.last, BP_SD_EXPIRED);
+}
+
 static void a_process_that_never_reported_is_removed_after_two_minutes(void **state)
 {
     start_expiry((struct bp_expiry_limits){S(15), S(120), S(600)});
@@ -181,6 +205,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         EXPIRY_TEST(silence_expires_and_a_new_leader_gives_a_full_time_to_live),
         EXPIRY_TEST(a_leader_that_stood_still_gives_time_to_find_it_again),
+        EXPIRY_TEST(a_process_that_returns_through_a_follower_gets_a_time_to_live),
         EXPIRY_TEST(a_process_that_never_reported_is_removed_after_two_minutes),
         EXPIRY_TEST(a_scan_costs_what_is_due),
         EXPIRY_TEST(those_due_are_those_who_are_silent),
