@@ -19,6 +19,7 @@ from hosts import ADDRESSES, NAMES, shell  # noqa: E402
 from machines import PATIENCE_S, blocks, dctl, follow, machines, until  # noqa: E402
 
 TAKE_CONTEXT = "ssh root@n1 tar -c -C /etc/draft operator | tar -x; dctl context import operator"
+ROUTES = "--type core.control_plane.networking.v1.Route"
 
 
 def at(host):
@@ -50,6 +51,10 @@ def votes(host):
 
 def one_may_fail():
     return (dctl("machine", "list") or {}).get("one_may_fail")
+
+
+def routed():
+    return re.findall(r"objects-(\w+)", shell(f"dctl kv list {ROUTES}"))
 
 
 def first_machine(*services):
@@ -151,8 +156,12 @@ def machines_are_replaced_and_removed(running):
         refused("n2", "systemctl start draft-drasi", "Assertion failed")
         until("a member that has lost its data is away", lambda: "unreachable" in states()["n2"])
         refused(None, f"dctl machine add {at('n2')} --ssh root@n2", "--replace")
+        shell(f"for n in n2 n3 n30; do dctl kv set core-draco-objects-$n '{{}}' {ROUTES}; done")
+        refused(None, "dctl machine remove n3", "remove 'n3' from drasi")
+        check(routed() == ["n2", "n3", "n30"], "a machine that stays keeps the route to its Draco")
         on(None, f"dctl machine add {at('n2')} --replace n2 --ssh root@n2")
         until("it returns under its old name", one_may_fail)
+        check(routed() == ["n3", "n30"], "without the route to its former Draco")
         follow("Rolling restart")
         until("a rolling restart ends", one_may_fail)
         refused(None, f"dctl machine add {at('n4')} --replace m1 --ssh root@n4", "no service has a member")
@@ -165,11 +174,8 @@ def machines_are_replaced_and_removed(running):
         listed = re.findall(r"//([\d.]+)", listed)
         check(listed[0] == ADDRESSES["n2"] and set(listed) == {ADDRESSES[n] for n in ("n2", "n3", "n4")},
               f"and so does machine.env, after the timer has run: {listed}")
-        routes = "--type core.control_plane.networking.v1.Route"
-        shell(f"for n in n3 n30; do dctl kv set core-draco-objects-$n '{{}}' {routes}; done")
         check("would stop blueprint, drasi" in on(None, "dctl machine remove n3"), "one is removed")
-        check(re.findall(r"objects-(\w+)", shell(f"dctl kv list {routes}")) == ["n30"],
-              "with the route to its Draco")
+        check(routed() == ["n30"], "with the route to its Draco")
         refused(None, "dctl machine remove n3", "no service has a member")
         on(None, "dctl machine remove n2")
         refused(None, "dctl machine remove n4", "only member")

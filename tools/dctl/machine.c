@@ -114,15 +114,23 @@ static int remove_member(struct dctl *d, struct machine_survey *s, enum machine_
     }
 }
 
-/* Blueprint comes last, because the others are found through it. */
+static int delete_route(struct dctl *d, const struct machine_survey *s, const char *name,
+                        struct chassis_error *err)
+{
+    int rc = dctl_client_at(d, s->targets[MACHINE_BLUEPRINT], err);
+    return rc != 0 ? rc : machine_delete_draco_route(d, name, err);
+}
+
+/* Blueprint comes last, because the others are found through it. Draco's route goes just before:
+ * a Draco that still runs would add it again, and afterwards a second run would not find the name. */
 static int remove_machine(struct dctl *d, struct machine_survey *s, const char *name,
                           struct chassis_error *err)
 {
-    int rc = dctl_client_at(d, s->targets[MACHINE_BLUEPRINT], err);
-    rc = rc != 0 ? rc : machine_delete_draco_route(d, name, err);
+    int rc = 0;
     for (int i = MACHINE_CLUSTERS - 1; rc == 0 && i >= 0; i--) {
         const machine_member *m = machine_find(s->clusters[i], name);
-        if (m != NULL) {
+        rc = i == MACHINE_BLUEPRINT ? delete_route(d, s, name, err) : 0;
+        if (rc == 0 && m != NULL) {
             rc = remove_member(d, s, (enum machine_service)i, m, err);
         }
     }
@@ -398,8 +406,12 @@ static int await_votes(struct dctl *d, struct adding *a, struct chassis_error *e
 /* With the old name, a member that has never started is the new one, of an earlier run. */
 static int remove_silent(struct dctl *d, struct adding *a, struct chassis_error *err)
 {
-    int rc = 0;
-    for (int i = MACHINE_CLUSTERS - 1; a->old != NULL && rc == 0 && i >= 0; i--) {
+    if (a->old == NULL) {
+        return 0;
+    }
+    const machine_member *draco = machine_find(a->survey.clusters[MACHINE_DRACO], a->old);
+    int rc = draco == NULL || !draco->connected ? delete_route(d, &a->survey, a->old, err) : 0;
+    for (int i = MACHINE_CLUSTERS - 1; rc == 0 && i >= 0; i--) {
         const machine_member *m = machine_find(a->survey.clusters[i], a->old);
         if (m != NULL && !m->connected && !(m->unstarted && strcmp(a->old, a->machine.name) == 0)) {
             rc = remove_member(d, &a->survey, (enum machine_service)i, m, err);
