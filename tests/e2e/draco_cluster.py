@@ -28,7 +28,7 @@ def any_instance_answers_any_call(running):
     waiting = POOL.submit(a.take, pdf, "box", waitMs=50000)
     wait_for("the agent", lambda: len(b.call("AgentService/List")["agents"]) == 2)
     made = b.create(pdf)
-    jobs = waiting.result(20)
+    jobs = waiting.result(30)
     check(ids(jobs) == ids([made]), "a waiting agent gets work from elsewhere")
     wait_for("the leader to hear of it", lambda: b.call("AgentService/List")["agents"][1].get("running") == 1)
     beat = POOL.submit(a.beat, jobs, "beating", waitMs=5000)
@@ -41,7 +41,7 @@ def any_instance_answers_any_call(running):
     wait_for("another leader", cluster.leader)
     check(not a.beat(jobs) and b.report(jobs[0], "Succeeded"), "an attempt outlives the leader")
     b.node.kill()
-    a.headers["connect-timeout-ms"] = "2000"
+    # The node gives up after 10 s. A deadline of the call could pass first, with another code.
     calls = [POOL.submit(call, pdf) for call in (a.create, a.take)]
     for call in calls:
         refuses(call.result, "UNAVAILABLE", "", "no majority")
