@@ -308,6 +308,7 @@ static void begin_closing(void *data)
 void unstage_runners(struct chassis *c)
 {
     chassis_server_refuse(c->server); /* a boot that failed has had no drain to end its streams */
+    cluster_leave(c);                 /* nor the reads that wait for its node to start */
     background_finish(c);
     chassis_os_call(chassis_loop(c), stop_runners, c);
     background_finish(c); /* what they have started */

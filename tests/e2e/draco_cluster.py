@@ -3,6 +3,7 @@
 import concurrent.futures
 import json
 import os
+import socket
 import sys
 import time
 
@@ -45,6 +46,16 @@ def any_instance_answers_any_call(running):
     calls = [POOL.submit(call, pdf) for call in (a.create, a.take)]
     for call in calls:
         refuses(call.result, "UNAVAILABLE", "", "no majority")
+
+
+def a_member_that_cannot_listen_ends(running):
+    """Its work on the files has begun by then, and waits for a node that will not start."""
+    node = start_cluster(running).followers()[0]
+    Hub(node).publish("pdf")
+    node.stop()
+    with socket.create_server(("127.0.0.1", node.ports["http"])):
+        done = run(node.argv())
+    check(done.code == 1 and "cannot start" in done.out + done.err, "it says why, and ends")
 
 
 def events_wait_for_catalyst_and_a_backup_restores_the_queue(running):
@@ -117,5 +128,6 @@ def events_that_are_gone_leave_a_gap(running):
         f"an event says what is missing: {before.id} {gap.text_data} {after.id}")
 
 
-main(any_instance_answers_any_call, events_that_are_gone_leave_a_gap,
+main(any_instance_answers_any_call, a_member_that_cannot_listen_ends,
+     events_that_are_gone_leave_a_gap,
      events_wait_for_catalyst_and_a_backup_restores_the_queue)
